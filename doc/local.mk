@@ -24,7 +24,7 @@ dist_examples_DATA = doc/examples/enlisted.c doc/examples/fastapi_transfer.py do
 	doc/examples/transfer_sqlalchemy.py doc/examples/tx.c doc/examples/tx_connections.c doc/examples/saga_order.py \
 	doc/examples/election.py doc/examples/tutorial.py doc/examples/snapshot.c doc/examples/outbox_relay.py
 dist_examples_DATA += doc/examples/example.h doc/examples/transfer.go doc/examples/tutorial.c
-dist_examples_DATA += doc/examples/SpringTransfer.java
+dist_examples_DATA += doc/examples/SpringTransfer.java doc/examples/order_server.c
 httpexamplesdir = $(examplesdir)/http
 dist_httpexamples_DATA = doc/examples/http/order.py doc/examples/http/package.json doc/examples/http/payment_service.py \
 	doc/examples/http/shop.sql doc/examples/http/transfer.mjs doc/examples/http/transfer.sh

@@ -82,7 +82,7 @@ def pytest_collection(session):
     if not os.path.exists("src/txcoord/txcoord"):
         raise pytest.UsageError(f"{os.getcwd()} has no build of txcoord: run the tests there, or give --build=DIRECTORY")
     os.environ["TXC_BUILD"] = os.getcwd()
-    os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.0"))
+    os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.1"))
 
 
 # --- which tests run, and in which order

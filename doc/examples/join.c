@@ -8,6 +8,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <txcoord/txc_control.h>
+#include <txcoord/txc_share.h>
+
 #include "example.h"
 
 enum { TICKET_MAX = 65536 };

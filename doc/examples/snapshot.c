@@ -2,7 +2,7 @@
  * cc snapshot.c $(pkg-config --cflags --libs libtxcoord) -o snapshot */
 #include <stdio.h>
 #include <stdlib.h>
-#include <txcoord/txcoord.h>
+#include <txcoord/txc_snapshot.h>
 
 static int add_up (txc_tx_t *tx, long long *total)
 {

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <txcoord/txcoord.h>
 
-/* After a failure here, the transaction can only roll back, and txc_tx_commit gives the first reason. */
+/* After a failure here, the transaction can only roll back, and txc_run gives the first reason. */
 static void change_account (txc_tx_t *tx, const char *rm, const char *sql, int account)
 {
     txc_param_t id = txc_param_int (account);
@@ -15,32 +15,28 @@ static void change_account (txc_tx_t *tx, const char *rm, const char *sql, int a
     txc_result_destroy (&result);
 }
 
-static int transfer (txc_tx_t *tx)
+/* txc_run commits after this function, and calls it again after an error such as a deadlock. */
+static int transfer (txc_tx_t *tx, void *account)
 {
-    change_account (tx, "bank_pg", "UPDATE acct SET bal = bal - 5 WHERE id = $1", 1);
-    change_account (tx, "bank_my", "UPDATE acct SET bal = bal + 5 WHERE id = ?", 1);
-    return txc_tx_commit (tx);
+    change_account (tx, "bank_pg", "UPDATE acct SET bal = bal - 5 WHERE id = $1", *(int *) account);
+    change_account (tx, "bank_my", "UPDATE acct SET bal = bal + 5 WHERE id = ?", *(int *) account);
+    return TXC_OK;
 }
 
 int main (int argc, char **argv)
 {
     txc_client_t *client = txc_client_new (argc > 1 ? argv[1] : "tcp://127.0.0.1:7400", NULL);
-    int rc, tries = 0, is_retryable;
-    do {
-        txc_tx_t *tx = client ? txc_tx_begin (client, &(txc_tx_options_t){.timeout_ms = 10000}) : NULL;
-        if (!tx)
-            errx (1, "%s", txc_last_error().text);
-        rc = transfer (tx);
-        txc_error_info_t error = txc_tx_error (tx);
-        if (rc == TXC_OK)
-            printf ("%s: committed\n", txc_tx_gtrid (tx));
-        else if (rc == TXC_UNKNOWN) /* It may be committed, so another try could pay twice. */
-            printf ("%s: outcome unknown: do not repeat it, but ask txctl show\n", txc_tx_gtrid (tx));
-        else
-            printf ("%s: %s: %s\n", txc_tx_gtrid (tx), txc_code_name (rc), error.text);
-        is_retryable = rc == TXC_ROLLED_BACK && txc_error_is_retryable (&error); /* such as a deadlock */
-        txc_tx_destroy (&tx);
-    } while (is_retryable && ++tries < 5);
+    if (!client)
+        errx (1, "%s", txc_last_error().text);
+    int account = 1;
+    int rc = txc_run (client, &(txc_tx_options_t){.timeout_ms = 10000}, transfer, &account);
+    txc_error_info_t error = txc_last_error();
+    if (rc == TXC_OK)
+        printf ("%s: committed\n", error.gtrid);
+    else if (rc == TXC_UNKNOWN) /* It may be committed, so another try could pay twice. */
+        printf ("%s: outcome unknown: do not repeat it, but ask txctl show\n", error.gtrid);
+    else
+        printf ("%s: %s: %s\n", error.gtrid, txc_code_name (rc), error.text);
     txc_client_destroy (&client);
     return rc == TXC_OK ? 0 : 1;
 }

@@ -8,8 +8,12 @@ static int transfer (txc_tx_t *tx, const char *from, const char *to)
 {
     /* If a statement does not find exactly one row, both databases roll back. */
     txc_statement_t statements[] = {
-        {.rm = from, .sql = "UPDATE tutorial_account SET balance = balance - 100 WHERE id = 1", .rows = 1},
-        {.rm = to, .sql = "UPDATE tutorial_account SET balance = balance + 100 WHERE id = 1", .rows = 1},
+        {.rm = from,
+         .sql = "UPDATE tutorial_account SET balance = balance - 100 WHERE id = 1",
+         .rows = TXC_ROWS (1)},
+        {.rm = to,
+         .sql = "UPDATE tutorial_account SET balance = balance + 100 WHERE id = 1",
+         .rows = TXC_ROWS (1)},
         {.rm = from, .sql = "SELECT balance FROM tutorial_account WHERE id = 1"},
         {.rm = to, .sql = "SELECT balance FROM tutorial_account WHERE id = 1"}};
     txc_result_t *results[4];

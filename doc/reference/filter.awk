@@ -18,6 +18,10 @@
 
 NR == 1 && /^\/\*/ { sub (/^\/\*/, "/** @file") }
 
+# An inline function is explained at its declaration.  Its definition would put it into a second group.
+/^\/\* --- the binary interface/ { in_definitions = 1 }
+in_definitions && /^static inline/, /^}/ { print ""; next }
+
 /^\/\* --- / {
     title = $0
     gsub (/^\/\* -+ *| *-+ \*\/$/, "", title)

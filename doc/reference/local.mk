@@ -3,7 +3,7 @@
 dist_man_MANS += doc/man/txc_tx_begin.3 doc/man/txc_client_new.3 doc/man/txc_tx_commit.3 doc/man/txc_tx_enlist.3 doc/man/txc_tx_enlist_xa.3 doc/man/txc_tx_exec.3 \
 	doc/man/txc_tx_export.3 doc/man/txc_client_outcome.3 doc/man/txc_param.3 doc/man/txc_result.3 doc/man/txc_tx_rollback.3 doc/man/txc_tx_savepoint.3 \
 	doc/man/txc_strerror.3 doc/man/txc_tx_error.3 doc/man/txc_lock_acquire.3 doc/man/txc_node_get.3 doc/man/txc_tx_guard.3 \
-	doc/man/txc_tx_oneshot.3 doc/man/txc_tx_snapshot.3 doc/man/txc_tx_step.3
+	doc/man/txc_tx_oneshot.3 doc/man/txc_tx_snapshot.3 doc/man/txc_tx_step.3 doc/man/txc_run.3 doc/man/txc_tx_poll.3
 
 TXC_CLIENT_NEW_LINKS = doc/man/links/txc_client_destroy.3
 TXC_TX_BEGIN_LINKS = doc/man/links/txc_tx_destroy.3 doc/man/links/txc_tx_gtrid.3 \
@@ -14,14 +14,17 @@ TXC_TX_ONESHOT_LINKS = doc/man/links/txc_tx_failed_statement.3
 TXC_TX_SNAPSHOT_LINKS = doc/man/links/txc_tx_snapshot_rm.3 doc/man/links/txc_tx_snapshot_sql.3 \
 	doc/man/links/txc_tx_snapshot_position.3
 TXC_TX_ROLLBACK_LINKS = doc/man/links/txc_tx_cancel.3 doc/man/links/txc_tx_set_rollback_only.3
-TXC_PARAM_LINKS = doc/man/links/txc_param_int.3 doc/man/links/txc_param_double.3 doc/man/links/txc_param_bytes.3
+TXC_PARAM_LINKS = doc/man/links/txc_param_int.3 doc/man/links/txc_param_double.3 doc/man/links/txc_param_bytes.3 \
+	doc/man/links/txc_param_text.3
 TXC_TX_SAVEPOINT_LINKS = doc/man/links/txc_tx_rollback_to_savepoint.3 doc/man/links/txc_tx_release_savepoint.3
 TXC_RESULT_LINKS = doc/man/links/txc_result_destroy.3 doc/man/links/txc_result_rows.3 \
 	doc/man/links/txc_result_columns.3 doc/man/links/txc_result_affected.3 doc/man/links/txc_result_name.3 \
 	doc/man/links/txc_result_type.3 doc/man/links/txc_result_kind.3 doc/man/links/txc_result_value.3 doc/man/links/txc_result_is_null.3 \
-	doc/man/links/txc_result_tag.3 doc/man/links/txc_result_insert_id.3 doc/man/links/txc_result_values.3
-TXC_TX_COMMIT_LINKS = doc/man/links/txc_tx_commit_async.3 doc/man/links/txc_tx_commit_poll.3 doc/man/links/txc_tx_commit_within.3 \
-	doc/man/links/txc_tx_fd.3 doc/man/links/txc_tx_progress.3
+	doc/man/links/txc_result_tag.3 doc/man/links/txc_result_insert_id.3 doc/man/links/txc_result_values.3 \
+	doc/man/links/txc_result_int.3 doc/man/links/txc_result_double.3 doc/man/links/txc_result_bool.3
+TXC_TX_COMMIT_LINKS = doc/man/links/txc_tx_commit_within.3 doc/man/links/txc_tx_progress.3
+TXC_TX_POLL_LINKS = doc/man/links/txc_client_fd.3 doc/man/links/txc_client_ready.3 \
+	doc/man/links/txc_tx_set_data.3 doc/man/links/txc_tx_data.3
 TXC_TX_ENLIST_LINKS = doc/man/links/txc_tx_enlist_cb.3 doc/man/links/txc_tx_enlist_failed.3 doc/man/links/txc_tx_enlist_mysql.3 \
 	doc/man/links/txc_tx_enlist_pg.3 doc/man/links/txc_tx_must_discard.3 doc/man/links/txc_pg_notice.3
 TXC_TX_STEP_LINKS = doc/man/links/txc_tx_step_wait.3 doc/man/links/txc_tx_enlist_start.3 \
@@ -42,7 +45,7 @@ TXC_TX_GUARD_LINKS = doc/man/links/txc_tx_check_node.3 doc/man/links/txc_tx_put_
 MAN_LINKS = $(TXC_CLIENT_NEW_LINKS) $(TXC_TX_BEGIN_LINKS) $(TXC_TX_EXEC_LINKS) $(TXC_TX_ROLLBACK_LINKS) $(TXC_PARAM_LINKS) $(TXC_TX_SAVEPOINT_LINKS) \
 	$(TXC_RESULT_LINKS) $(TXC_TX_COMMIT_LINKS) $(TXC_TX_ENLIST_LINKS) $(TXC_TX_ENLIST_XA_LINKS) $(TXC_XOPEN_PG_LINKS) $(TXC_TX_EXPORT_LINKS) $(TXC_TX_ERROR_LINKS) $(TXC_STRERROR_LINKS) \
 	$(TXC_LOCK_LINKS) $(TXC_NODE_LINKS) $(TXC_TX_GUARD_LINKS) $(TXC_TX_ONESHOT_LINKS) $(TXC_TX_SNAPSHOT_LINKS) \
-	$(TXC_TX_STEP_LINKS)
+	$(TXC_TX_STEP_LINKS) $(TXC_TX_POLL_LINKS)
 nodist_man_MANS += $(MAN_LINKS)
 CLEANFILES += $(MAN_LINKS)
 
@@ -58,6 +61,7 @@ $(TXC_RESULT_LINKS): PAGE = txc_result
 $(TXC_TX_COMMIT_LINKS): PAGE = txc_tx_commit
 $(TXC_TX_ENLIST_LINKS): PAGE = txc_tx_enlist
 $(TXC_TX_STEP_LINKS): PAGE = txc_tx_step
+$(TXC_TX_POLL_LINKS): PAGE = txc_tx_poll
 $(TXC_TX_ENLIST_XA_LINKS): PAGE = txc_tx_enlist_xa
 $(TXC_XOPEN_PG_LINKS): PAGE = txc_xopen_pg
 $(TXC_TX_EXPORT_LINKS): PAGE = txc_tx_export

@@ -1,10 +1,24 @@
 #include "base/buffer.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/mem.h"
 
 enum { ROOM_FIRST = 256 };
+
+bool buffer_reserve (buffer_t *self, size_t size)
+{
+    size_t need = self->size + size;
+    if (need <= self->room)
+        return true;
+    uint8_t *bytes = realloc (self->bytes, need);
+    if (!bytes)
+        return false;
+    self->bytes = bytes;
+    self->room = need;
+    return true;
+}
 
 uint8_t *buffer_extend (buffer_t *self, size_t size)
 {

@@ -4,6 +4,7 @@
 #ifndef BASE_BUFFER_H
 #define BASE_BUFFER_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -11,6 +12,9 @@ typedef struct buffer {
     uint8_t *bytes;
     size_t size, room;
 } buffer_t;
+
+/* Makes room for size more bytes, so that appending them needs no memory.  False: there is no memory. */
+bool buffer_reserve (buffer_t *self, size_t size);
 
 /* Appends size bytes for the caller to fill in.  The pointer is valid until the buffer grows again. */
 uint8_t *buffer_extend (buffer_t *self, size_t size);

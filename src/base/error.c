@@ -16,3 +16,8 @@ int error_set (errinfo_t *self, int code, const char *format, ...)
     va_end (args);
     return code;
 }
+
+int error_no_memory (errinfo_t *self)
+{
+    return error_set (self, TXC_ENOMEM, "this process is out of memory");
+}

@@ -22,4 +22,7 @@ typedef struct error {
 /* Sets code and text (printf's format); the other fields become empty.  self may be NULL.  Returns code. */
 int error_set (errinfo_t *self, int code, const char *format, ...) __attribute__ ((format (printf, 3, 4)));
 
+/* Sets TXC_ENOMEM, and returns it.  self may be NULL. */
+int error_no_memory (errinfo_t *self);
+
 #endif

@@ -3,30 +3,36 @@
 #include <stdlib.h>
 
 #include "base/check.h"
-#include "base/mem.h"
 
-enum { BUCKETS_MIN = 16 };
+static hash_node_t **s_buckets (hash_t *self)
+{
+    return self->grown ? self->grown : self->first;
+}
+
+static hash_node_t *s_chain (const hash_t *self, size_t bucket)
+{
+    return self->grown ? self->grown[bucket] : self->first[bucket];
+}
 
 void hash_init (hash_t *self)
 {
-    self->buckets = mem_calloc (BUCKETS_MIN, sizeof *self->buckets);
-    self->mask = BUCKETS_MIN - 1;
-    self->count = 0;
+    *self = (hash_t){.mask = HASH_FIRST_BUCKETS - 1};
 }
 
 void hash_fini (hash_t *self)
 {
-    free (self->buckets);
-    self->buckets = NULL;
-    self->count = 0;
+    free (self->grown);
+    hash_init (self);
 }
 
 static void s_grow (hash_t *self)
 {
     size_t buckets = (self->mask + 1) * 2;
-    hash_node_t **grown = mem_calloc (buckets, sizeof *grown);
+    hash_node_t **grown = calloc (buckets, sizeof *grown);
+    if (!grown)
+        return;
     for (size_t i = 0; i <= self->mask; i++) {
-        hash_node_t *node = self->buckets[i];
+        hash_node_t *node = s_chain (self, i);
         while (node) {
             hash_node_t *next = node->next;
             hash_node_t **head = &grown[node->hash & (buckets - 1)];
@@ -35,8 +41,8 @@ static void s_grow (hash_t *self)
             node = next;
         }
     }
-    free (self->buckets);
-    self->buckets = grown;
+    free (self->grown);
+    self->grown = grown;
     self->mask = buckets - 1;
 }
 
@@ -44,7 +50,7 @@ void hash_add (hash_t *self, hash_node_t *node, uint64_t hash)
 {
     if (self->count > self->mask)
         s_grow (self);
-    hash_node_t **head = &self->buckets[hash & self->mask];
+    hash_node_t **head = &s_buckets (self)[hash & self->mask];
     node->hash = hash;
     node->next = *head;
     *head = node;
@@ -53,7 +59,7 @@ void hash_add (hash_t *self, hash_node_t *node, uint64_t hash)
 
 void hash_remove (hash_t *self, hash_node_t *node)
 {
-    hash_node_t **at = &self->buckets[node->hash & self->mask];
+    hash_node_t **at = &s_buckets (self)[node->hash & self->mask];
     while (*at != node) {
         ASSERT (*at != NULL);
         at = &(*at)->next;
@@ -72,7 +78,7 @@ static hash_node_t *s_match (hash_node_t *node, uint64_t hash)
 
 hash_node_t *hash_first (const hash_t *self, uint64_t hash)
 {
-    return s_match (self->buckets[hash & self->mask], hash);
+    return s_match (s_chain (self, hash & self->mask), hash);
 }
 
 hash_node_t *hash_next (const hash_node_t *node)
@@ -83,7 +89,7 @@ hash_node_t *hash_next (const hash_node_t *node)
 hash_node_t *hash_begin (const hash_t *self, hash_cursor_t *cursor)
 {
     cursor->bucket = 0;
-    cursor->next = self->buckets[0];
+    cursor->next = s_chain (self, 0);
     return hash_step (self, cursor);
 }
 
@@ -92,7 +98,7 @@ hash_node_t *hash_step (const hash_t *self, hash_cursor_t *cursor)
     while (!cursor->next) {
         if (cursor->bucket == self->mask)
             return NULL;
-        cursor->next = self->buckets[++cursor->bucket];
+        cursor->next = s_chain (self, ++cursor->bucket);
     }
     hash_node_t *node = cursor->next;
     cursor->next = node->next;

@@ -17,9 +17,13 @@ typedef struct hash_node {
     uint64_t hash;
 } hash_node_t;
 
+enum { HASH_FIRST_BUCKETS = 16 };
+
+/* No function fails: without memory to grow, the chains only become longer. */
 typedef struct hash {
-    hash_node_t **buckets;
-    size_t mask; /* buckets - 1 */
+    hash_node_t *first[HASH_FIRST_BUCKETS];
+    hash_node_t **grown; /* NULL: the buckets are in `first` */
+    size_t mask;         /* buckets - 1 */
     size_t count;
 } hash_t;
 

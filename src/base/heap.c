@@ -59,6 +59,18 @@ static void s_take (heap_t *self, heap_node_t *node)
     s_down (self, last->place - 1);
 }
 
+bool heap_reserve (heap_t *self, size_t count)
+{
+    if (count <= self->room)
+        return true;
+    heap_node_t **nodes = realloc (self->nodes, 2 * count * sizeof *nodes);
+    if (!nodes)
+        return false;
+    self->nodes = nodes;
+    self->room = 2 * count;
+    return true;
+}
+
 void heap_set (heap_t *self, heap_node_t *node, uint64_t due_ms)
 {
     if (node->place)

@@ -7,6 +7,7 @@
 #ifndef BASE_HEAP_H
 #define BASE_HEAP_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -24,6 +25,9 @@ typedef struct heap {
 
 void heap_init (heap_t *self);
 void heap_fini (heap_t *self); /* does not free the nodes */
+
+/* Makes room for so many nodes, so that heap_set needs no memory.  False: there is no memory. */
+bool heap_reserve (heap_t *self, size_t count);
 
 /* Sets the node's due time, and inserts or moves the node.  NEVER_MS removes the node from the heap. */
 void heap_set (heap_t *self, heap_node_t *node, uint64_t due_ms);

@@ -7,7 +7,7 @@
 
 static _Noreturn void s_out_of_memory (size_t size)
 {
-    fprintf (stderr, "txcoord: out of memory (%zu bytes): the process stops; its log is intact\n", size);
+    fprintf (stderr, "txcoord: out of memory (%zu bytes) in a step that cannot be undone\n", size);
     abort();
 }
 

@@ -59,7 +59,9 @@ extern "C" {
     X (TXC_ENONODE, -32, "no such node")                                                             \
     X (TXC_ECONFLICT, -33, "the node does not have the expected version")                            \
     X (TXC_ELOST, -34, "the lock is no longer held")                                             \
-    X (TXC_EROWS, -35, "a statement had another number of rows than expected")
+    X (TXC_EROWS, -35, "a statement had another number of rows than expected")                       \
+    X (TXC_ENULL, -36, "the value is NULL")                                                          \
+    X (TXC_ETYPE, -37, "the value does not fit the type")
 /* clang-format on */
 
 #define TXC_CODE_ENUM(name, value, text) name = (value),

@@ -21,7 +21,7 @@ lib_LTLIBRARIES += src/libtxcoord-tx/libtxcoord-tx.la
 src_libtxcoord_tx_libtxcoord_tx_la_SOURCES =
 src_libtxcoord_tx_libtxcoord_tx_la_LIBADD = src/libtxcoord-tx/libxo.la src/libtxcoord/libtxcoord-xa.la \
 	src/libtxcoord/libtxcoord.la
-src_libtxcoord_tx_libtxcoord_tx_la_LDFLAGS = $(AM_LDFLAGS) -version-info 0:0:0 -no-undefined \
+src_libtxcoord_tx_libtxcoord_tx_la_LDFLAGS = $(library_ldflags) \
 	-Wl,--version-script=$(top_srcdir)/src/libtxcoord-tx/libtxcoord-tx.map
 EXTRA_src_libtxcoord_tx_libtxcoord_tx_la_DEPENDENCIES = $(top_srcdir)/src/libtxcoord-tx/libtxcoord-tx.map
 
@@ -35,7 +35,7 @@ endif
 src_libtxcoord_tx_libtxcoord_tx_pg_la_SOURCES = src/libtxcoord-tx/pg.c src/dialect/pg_tls.c src/dialect/pg_tls.h
 src_libtxcoord_tx_libtxcoord_tx_pg_la_CFLAGS = $(AM_CFLAGS) $(LIBPQ_CFLAGS)
 src_libtxcoord_tx_libtxcoord_tx_pg_la_LIBADD = src/libtxcoord-tx/libtxcoord-tx.la src/libtxcoord/libtxcoord-pg.la $(LIBPQ_LIBS)
-src_libtxcoord_tx_libtxcoord_tx_pg_la_LDFLAGS = $(AM_LDFLAGS) -version-info 0:0:0 -no-undefined \
+src_libtxcoord_tx_libtxcoord_tx_pg_la_LDFLAGS = $(library_ldflags) \
 	-Wl,--version-script=$(top_srcdir)/src/libtxcoord-tx/libtxcoord-tx-pg.map
 EXTRA_src_libtxcoord_tx_libtxcoord_tx_pg_la_DEPENDENCIES = $(top_srcdir)/src/libtxcoord-tx/libtxcoord-tx-pg.map
 
@@ -49,6 +49,6 @@ src_libtxcoord_tx_libtxcoord_tx_mysql_la_SOURCES = src/libtxcoord-tx/mysql.c \
 src_libtxcoord_tx_libtxcoord_tx_mysql_la_CFLAGS = $(AM_CFLAGS) $(MYSQL_CFLAGS)
 src_libtxcoord_tx_libtxcoord_tx_mysql_la_LIBADD = src/libtxcoord-tx/libtxcoord-tx.la src/libtxcoord/libtxcoord-mysql.la \
 	src/os/libsecret.la $(MYSQL_LIBS)
-src_libtxcoord_tx_libtxcoord_tx_mysql_la_LDFLAGS = $(AM_LDFLAGS) -version-info 0:0:0 -no-undefined \
+src_libtxcoord_tx_libtxcoord_tx_mysql_la_LDFLAGS = $(library_ldflags) \
 	-Wl,--version-script=$(top_srcdir)/src/libtxcoord-tx/libtxcoord-tx-mysql.map
 EXTRA_src_libtxcoord_tx_libtxcoord_tx_mysql_la_DEPENDENCIES = $(top_srcdir)/src/libtxcoord-tx/libtxcoord-tx-mysql.map

@@ -11,6 +11,7 @@
 
 static pthread_mutex_t s_mutex = PTHREAD_MUTEX_INITIALIZER;
 static pthread_once_t s_once = PTHREAD_ONCE_INIT;
+static bool s_has_handlers;
 /* Under s_mutex: */
 static unsigned s_open;
 static pid_t s_owner;
@@ -33,8 +34,7 @@ static void s_unlock (void)
  * there. */
 static void s_init (void)
 {
-    int rc = pthread_atfork (s_lock, s_unlock, s_unlock);
-    ASSERT (rc == 0);
+    s_has_handlers = pthread_atfork (s_lock, s_unlock, s_unlock) == 0;
 }
 
 static void s_drop (void)
@@ -66,6 +66,8 @@ static int s_connect (errinfo_t *error)
 int xo_process_open (errinfo_t *error)
 {
     pthread_once (&s_once, s_init);
+    if (!s_has_handlers)
+        return error_no_memory (error);
     s_lock();
     if (s_owner != getpid()) {
         s_drop(); /* in a forked child, this only frees the memory of the parent's client */

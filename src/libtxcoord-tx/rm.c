@@ -6,6 +6,8 @@
 #include <string.h>
 
 #include <tx.h>
+#include <txcoord/txc_control.h>
+#include <txcoord/txc_steps.h>
 
 #include "base/check.h"
 #include "libtxcoord-tx/state.h"
@@ -16,7 +18,7 @@
 static void s_append (xo_rms_t *self, const txc_xopen_rm_t *rm, const txc_xopen_driver_t *driver, void *conn)
 {
     ASSERT (self->n < BRANCHES_MAX); /* the configuration has at most so many, and none is added twice */
-    self->items[self->n++] = (xo_rm_t){rm, driver, conn};
+    self->items[self->n++] = (xo_rm_t){.rm = rm, .driver = *driver, .conn = conn};
 }
 
 int xo_rms_open_switches (xo_rms_t *self, const xo_config_t *config, char *why)
@@ -68,8 +70,8 @@ int xo_rms_close (xo_rms_t *self, char *why)
         const xo_rm_t one = self->items[i];
         char text[TXC_TX_ERROR_SIZE] = "";
         int rc = TX_OK;
-        if (one.driver->close)
-            one.driver->close (one.conn);
+        if (one.driver.close)
+            one.driver.close (one.conn);
         else
             rc = xo_xa_close (one.conn, text);
         if (rc == TX_OK)
@@ -88,8 +90,8 @@ void xo_rms_abandon (xo_rms_t *self)
 {
     while (self->n > 0) {
         const xo_rm_t *one = &self->items[--self->n];
-        if (one->driver->abandon)
-            one->driver->abandon (one->conn);
+        if (one->driver.abandon)
+            one->driver.abandon (one->conn);
     }
 }
 
@@ -97,19 +99,20 @@ void xo_rms_abandon (xo_rms_t *self)
 
 static bool s_is_lost (const xo_rm_t *one)
 {
-    return one->driver->lost && one->driver->reopen && one->driver->lost (one->conn);
+    return one->driver.lost && one->driver.reopen && (one->must_reopen || one->driver.lost (one->conn));
 }
 
 int xo_rms_ready (xo_rms_t *self, char *why)
 {
     for (size_t i = 0; i < self->n; i++) {
-        const xo_rm_t *one = &self->items[i];
+        xo_rm_t *one = &self->items[i];
         char text[TXC_TX_ERROR_SIZE] = "";
-        if (s_is_lost (one) && one->driver->reopen (one->conn, one->rm, text) != TXC_OK) {
+        if (s_is_lost (one) && one->driver.reopen (one->conn, one->rm, text) != TXC_OK) {
             snprintf (why, TXC_TX_ERROR_SIZE, "the connection was lost: %.200s", text);
             return TX_ERROR;
         }
-        const char *outside = one->driver->outside ? one->driver->outside (one->conn) : NULL;
+        one->must_reopen = false;
+        const char *outside = one->driver.outside ? one->driver.outside (one->conn) : NULL;
         if (outside) {
             snprintf (why, TXC_TX_ERROR_SIZE, "%s: %.200s", one->rm->name, outside);
             return TX_OUTSIDE;
@@ -132,7 +135,7 @@ int xo_rms_enlist (xo_rms_t *self, txc_tx_t *tx, bool *lost, char *why)
     *lost = false;
     for (size_t i = 0; i < self->n; i++) {
         const xo_rm_t *one = &self->items[i];
-        if (one->driver->enlist (tx, one->rm->name, one->conn) == TXC_OK)
+        if (one->driver.enlist (tx, one->rm->name, one->conn) == TXC_OK)
             continue;
         txc_error_info_t error = txc_tx_error (tx);
         snprintf (why, TXC_TX_ERROR_SIZE, "%s: %s", one->rm->name, error.text);
@@ -142,10 +145,19 @@ int xo_rms_enlist (xo_rms_t *self, txc_tx_t *tx, bool *lost, char *why)
     return TX_OK;
 }
 
+void xo_rms_destroy_tx (xo_rms_t *self, txc_tx_t **tx_p)
+{
+    for (size_t i = 0; i < self->n && !txc_tx_has_ended (*tx_p); i++) {
+        xo_rm_t *one = &self->items[i];
+        one->must_reopen = txc_tx_must_discard (*tx_p, one->rm->name);
+    }
+    txc_tx_destroy (tx_p);
+}
+
 bool xo_rms_spoiled (const xo_rms_t *self)
 {
     for (size_t i = 0; i < self->n; i++)
-        if (self->items[i].driver->spoiled && self->items[i].driver->spoiled (self->items[i].conn))
+        if (self->items[i].driver.spoiled && self->items[i].driver.spoiled (self->items[i].conn))
             return true;
     return false;
 }

@@ -11,8 +11,9 @@
 
 typedef struct xo_rm {
     const txc_xopen_rm_t *rm;
-    const txc_xopen_driver_t *driver;
+    txc_xopen_driver_t driver;
     void *conn;
+    bool must_reopen; /* its last transaction has shut the socket down, which the driver does not know */
 } xo_rm_t;
 
 typedef struct xo_rms {
@@ -41,6 +42,9 @@ int xo_rms_ready (xo_rms_t *self, char *why);
 /* Enlists all resource managers in tx, and returns the result for tx_begin.  Sets *lost if a connection
  * turned out to be lost.  The caller can then call xo_rms_ready, and try again with a new transaction. */
 int xo_rms_enlist (xo_rms_t *self, txc_tx_t *tx, bool *lost, char *why);
+
+/* Destroys the transaction, and notes which connections it leaves unusable. */
+void xo_rms_destroy_tx (xo_rms_t *self, txc_tx_t **tx_p);
 
 /* True if a branch is known to allow only a rollback.  No server is asked. */
 bool xo_rms_spoiled (const xo_rms_t *self);

@@ -10,6 +10,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include <txcoord/txc_control.h>
+
 #include "base/check.h"
 #include "base/bounds.h"
 #include "libtxcoord-tx/process.h"
@@ -29,6 +31,7 @@ int xo_thread_say (xo_thread_t *self, int rc, const char *format, ...)
 
 static pthread_once_t s_once = PTHREAD_ONCE_INIT;
 static pthread_key_t s_key;
+static bool s_has_key;
 
 /* Closes all resource managers.  An XA switch that fails to close is dropped from the list all the same. */
 static void s_close_all (xo_thread_t *self)
@@ -54,8 +57,7 @@ static void s_destroy (void *arg)
 
 static void s_make_key (void)
 {
-    int rc = pthread_key_create (&s_key, s_destroy);
-    ASSERT (rc == 0);
+    s_has_key = pthread_key_create (&s_key, s_destroy) == 0;
 }
 
 static void s_reset (xo_thread_t *self)
@@ -73,6 +75,8 @@ static void s_reset (xo_thread_t *self)
 xo_thread_t *xo_thread_self (void)
 {
     pthread_once (&s_once, s_make_key);
+    if (!s_has_key)
+        return NULL;
     xo_thread_t *self = pthread_getspecific (s_key);
     if (!self) {
         self = calloc (1, sizeof *self);
@@ -173,15 +177,18 @@ int xo_thread_begin (xo_thread_t *self)
 static int s_ended (xo_thread_t *self, int rc)
 {
     if (xo_is_end (rc))
-        txc_tx_destroy (&self->tx);
+        xo_rms_destroy_tx (&self->rms, &self->tx);
     return rc;
 }
 
 /* Asks the coordinator for the outcome of the thread's transaction, and sets `doubtful` and the reason. */
 static int s_ask (xo_thread_t *self)
 {
-    int outcome = txc_client_outcome (xo_process_client(), txc_tx_gtrid (self->tx),
-                                      xo_process_config()->outcome_wait_ms);
+    uint32_t wait_ms = xo_process_config()->outcome_wait_ms;
+    /* A commit that has reached its limit may still have to read a reply on this thread's connections. */
+    bool is_suspended = self->doubtful && !txc_tx_has_ended (self->tx);
+    int outcome = is_suspended ? txc_tx_commit_within (self->tx, wait_ms)
+                               : txc_client_outcome (xo_process_client(), txc_tx_gtrid (self->tx), wait_ms);
     self->doubtful = xo_of_commit (outcome) == TX_FAIL;
     if (self->doubtful)
         xo_thread_say (self, TX_FAIL,
@@ -260,7 +267,7 @@ static const txc_xopen_rm_t *s_configured (xo_thread_t *self, const char *rm,
                                            const txc_xopen_driver_t *driver)
 {
     const txc_xopen_rm_t *found = xo_config_rm (xo_process_config(), rm);
-    if (!rm || !driver || !driver->kind || !driver->open || !driver->enlist || !driver->close)
+    if (!rm || !driver->kind || !driver->open || !driver->enlist || !driver->close)
         xo_thread_say (self, 0, "the name is missing, or a driver with kind, open, enlist and close");
     else if (!found)
         xo_thread_say (self, 0, "the configuration has no resource manager '%.40s': see rm in tx.cfg(5)", rm);

@@ -27,6 +27,7 @@ typedef struct xo_thread {
     bool doubtful;               /* a commit was requested, and the outcome is not known */
     xo_rms_t rms;                /* empty in the state S0 */
     char reason[TEXT_MAX + 1];
+    int guest_state; /* of the running call, for guest_leave */
 } xo_thread_t;
 
 /* Returns the state of the calling thread, and creates it at the first call.  In a forked child the state

@@ -6,11 +6,13 @@
 #include <txcoord/txc_xopen_driver.h>
 
 #include "base/check.h"
+#include "base/sized.h"
 #include "libtxcoord-tx/process.h"
 #include "libtxcoord-tx/thread.h"
+#include "os/guest.h"
 
-/* Begins a call.  Returns TX_OK; TX_PROTOCOL_ERROR if the state does not allow the call; TX_FAIL without
- * memory. */
+/* Begins a call.  Returns TX_OK, and then s_leave or s_refuse must follow; TX_PROTOCOL_ERROR if the state
+ * does not allow the call; TX_FAIL without memory. */
 static int s_enter (xo_call_t call, const char *name, xo_thread_t **self)
 {
     *self = xo_thread_self();
@@ -18,8 +20,10 @@ static int s_enter (xo_call_t call, const char *name, xo_thread_t **self)
         return TX_FAIL;
     (*self)->reason[0] = 0;
     xo_state_t state = (*self)->state;
-    if (xo_allows (state, call))
+    if (xo_allows (state, call)) {
+        (*self)->guest_state = guest_enter();
         return TX_OK;
+    }
     return xo_thread_say (*self, TX_PROTOCOL_ERROR, "%s: %s", name,
                           state == XO_S0                 ? "tx_open was not called"
                           : xo_is_in_transaction (state) ? "the thread is in a transaction"
@@ -33,6 +37,7 @@ static int s_leave (xo_thread_t *self, xo_call_t call, int rc)
     if (rc >= TX_OK)
         self->reason[0] = 0;
     INVARIANT (xo_is_in_transaction (self->state) == (self->tx != NULL));
+    guest_leave (self->guest_state);
     return rc;
 }
 
@@ -96,6 +101,13 @@ int tx_info (TXINFO *info)
 
 /* --- characteristics ------------------------------------------------------------------- */
 
+/* Ends a call whose argument is wrong. */
+static int s_refuse (xo_thread_t *self, const char *name, long value, const char *why)
+{
+    guest_leave (self->guest_state);
+    return xo_thread_say (self, TX_EINVAL, "%s: %ld %s", name, value, why);
+}
+
 int tx_set_commit_return (COMMIT_RETURN when_return)
 {
     xo_thread_t *self;
@@ -103,7 +115,7 @@ int tx_set_commit_return (COMMIT_RETURN when_return)
     if (rc != TX_OK)
         return rc;
     if (when_return != TX_COMMIT_COMPLETED && when_return != TX_COMMIT_DECISION_LOGGED)
-        return xo_thread_say (self, TX_EINVAL, "tx_set_commit_return: %ld is not a valid value", when_return);
+        return s_refuse (self, "tx_set_commit_return", when_return, "is not a valid value");
     self->when_return = when_return;
     return s_leave (self, XO_SET_COMMIT_RETURN, TX_OK);
 }
@@ -116,8 +128,7 @@ int tx_set_transaction_control (TRANSACTION_CONTROL control)
     if (rc != TX_OK)
         return rc;
     if (control != TX_CHAINED && control != TX_UNCHAINED)
-        return xo_thread_say (self, TX_EINVAL, "tx_set_transaction_control: %ld is not a valid value",
-                              control);
+        return s_refuse (self, "tx_set_transaction_control", control, "is not a valid value");
     return s_leave (self, call, TX_OK);
 }
 
@@ -128,8 +139,7 @@ int tx_set_transaction_timeout (TRANSACTION_TIMEOUT timeout)
     if (rc != TX_OK)
         return rc;
     if (timeout < 0)
-        return xo_thread_say (self, TX_EINVAL,
-                              "tx_set_transaction_timeout: %ld seconds is not a valid time-out", timeout);
+        return s_refuse (self, "tx_set_transaction_timeout", timeout, "seconds is not a valid time-out");
     self->timeout = timeout;
     return s_leave (self, XO_SET_TIMEOUT, TX_OK);
 }
@@ -151,14 +161,23 @@ txc_client_t *txc_xopen_client (void)
 const char *txc_xopen_reason (void)
 {
     const xo_thread_t *self = xo_thread_self();
-    return self ? self->reason : "out of memory";
+    return self ? self->reason : "the process has no memory, or no free key for thread-specific data";
 }
 
-void *txc_xopen_connection (const char *rm, const txc_xopen_driver_t *driver)
+void *txc_xopen_connection_sized (const char *rm, const txc_xopen_driver_t *given, size_t size)
 {
     xo_thread_t *self = xo_thread_self();
     if (!self)
         return NULL;
     self->reason[0] = 0;
-    return xo_thread_connection (self, rm, driver);
+    txc_xopen_driver_t driver;
+    errinfo_t error;
+    if (sized_copy (&driver, sizeof driver, given, size, &error) != TXC_OK) {
+        xo_thread_say (self, 0, "%s", error.text);
+        return NULL;
+    }
+    int guest_state = guest_enter();
+    void *conn = xo_thread_connection (self, rm, &driver);
+    guest_leave (guest_state);
+    return conn;
 }

@@ -7,7 +7,6 @@
 #include <strings.h>
 
 #include "base/check.h"
-#include "base/mem.h"
 
 enum { NOT_ROLLED_BACK = 1196 }; /* MariaDB, MySQL: a statement has written to a table without transactions */
 
@@ -27,9 +26,13 @@ static bool s_texts_are_equal (const char *a, const char *b)
 
 static bool s_options_are_equal (const txc_tx_options_t *a, const txc_tx_options_t *b)
 {
-    return a->timeout_ms == b->timeout_ms && a->isolation == b->isolation &&
-           a->commit_return == b->commit_return && a->mode == b->mode && !a->ordered == !b->ordered &&
-           s_texts_are_equal (a->name, b->name) && s_texts_are_equal (a->traceparent, b->traceparent);
+    bool wait_alike =
+        a->timeout_ms == b->timeout_ms && a->grace_ms == b->grace_ms && !a->nonblocking == !b->nonblocking;
+    bool run_alike = a->isolation == b->isolation && !a->ordered == !b->ordered;
+    bool commit_alike = a->commit_return == b->commit_return && a->mode == b->mode;
+    if (!wait_alike || !run_alike || !commit_alike)
+        return false;
+    return s_texts_are_equal (a->name, b->name) && s_texts_are_equal (a->traceparent, b->traceparent);
 }
 
 static bool s_is_same_kind (const batch_call_t *a, const batch_call_t *b)
@@ -81,7 +84,12 @@ void batches_arrive (batches_t *self, batch_call_t *call, uint64_t now_ms)
         self->n_waiting++;
         return;
     }
-    lane_t *lane = mem_calloc (1, sizeof *lane);
+    lane_t *lane = calloc (1, sizeof *lane);
+    if (!lane) { /* without a lane, the call runs alone */
+        call->state = BATCH_LEADS;
+        call->lane = NULL;
+        return;
+    }
     list_init (&lane->waiting);
     list_append (&self->lanes, &lane->link);
     s_give_turn (lane, call, now_ms);
@@ -99,6 +107,11 @@ uint64_t batches_review (batches_t *self, batch_call_t *call, uint64_t now_ms)
         s_give_turn (lane, call, now_ms);
     }
     return slow_ms < call->deadline_ms ? slow_ms : call->deadline_ms;
+}
+
+void batches_leave (batches_t *self, batch_call_t *call)
+{
+    s_stop_waiting (self, call, BATCH_EXPIRED);
 }
 
 int batches_gather (batches_t *self, batch_call_t *leader, uint64_t now_ms, batch_call_t *batch[BATCH_CALLS])

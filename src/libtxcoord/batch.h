@@ -2,7 +2,7 @@
  * batch.h - decides which one-shot transactions share a global transaction.
  *
  * Transactions of one kind (batch_call_t) take turns in one lane.  "Leader"
- * here means the call whose thread runs a batch, not a coordinator.
+ * here means the call that starts a batch, not a coordinator.
  *
  * A call that finds the turn free leads at once.  The others wait, and the
  * first of them leads the next batch, into which it takes those that wait with
@@ -13,7 +13,7 @@
  * may belong to the thread of a waiting call, which no deadlock detector can
  * see.  So a waiting call then takes the turn away.
  *
- * This file has no I/O, no clock and no lock: batched.c adds them.  The idea is
+ * This file has no I/O, no clock and no lock: shots.c adds them.  The idea is
  * that of `Batch` in bbolt.
  */
 #ifndef LIBTXCOORD_BATCH_H
@@ -35,7 +35,7 @@ enum {
 
 typedef enum batch_state {
     BATCH_WAITS,
-    BATCH_LEADS,  /* its thread runs the batch */
+    BATCH_LEADS,  /* the call starts the batch */
     BATCH_TAKEN,  /* the call is in the batch of another one, and cannot leave */
     BATCH_EXPIRED /* the call's time-out has passed while it waited */
 } batch_state_t;
@@ -71,6 +71,9 @@ void batches_arrive (batches_t *self, batch_call_t *call, uint64_t now_ms);
 /* Lets a call that WAITS expire, or take the turn from a slow batch.  Returns when to call again, if it
  * still waits. */
 uint64_t batches_review (batches_t *self, batch_call_t *call, uint64_t now_ms);
+
+/* Removes a call that WAITS. */
+void batches_leave (batches_t *self, batch_call_t *call);
 
 /* Forms the batch of a call that LEADS, with this call first.  Returns its size. */
 int batches_gather (batches_t *self, batch_call_t *leader, uint64_t now_ms, batch_call_t *batch[BATCH_CALLS]);

@@ -7,7 +7,9 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/sized.h"
 #include "libtxcoord/fork.h"
+#include "os/guest.h"
 
 enum { CLIENT_MAGIC = 0x7c0c11e7 };
 
@@ -23,31 +25,42 @@ struct txc_client {
 };
 
 static _Thread_local errinfo_t s_last_error;
+static _Thread_local char s_last_gtrid[GTRID_MAX + 1];
 
 void client_set_last_error (const errinfo_t *error)
 {
     s_last_error = *error;
+    s_last_gtrid[0] = '\0';
 }
 
-txc_error_info_t client_error_info (const errinfo_t *error)
+void client_set_last_gtrid (const char *gtrid)
+{
+    copy_text (s_last_gtrid, sizeof s_last_gtrid, gtrid);
+}
+
+txc_error_info_t client_error_info (const errinfo_t *error, const char *gtrid)
 {
     return (txc_error_info_t){.code = error->code,
                               .native = error->native,
                               .sqlstate = error->sqlstate,
                               .rm = error->rm,
+                              .gtrid = gtrid,
                               .text = error->text[0] ? error->text : txc_strerror (error->code)};
 }
 
 txc_error_info_t txc_last_error (void)
 {
-    return client_error_info (&s_last_error);
+    return client_error_info (&s_last_error, s_last_gtrid);
 }
 
 /* --- the engine of the moment --------------------------------------------------- */
 
 static engine_t *s_make_engine (const txc_client_t *self, errinfo_t *error)
 {
-    return engine_new (self->endpoints, &self->options, error);
+    int guest_state = guest_enter();
+    engine_t *engine = engine_new (self->endpoints, &self->options, error);
+    guest_leave (guest_state);
+    return engine;
 }
 
 /* True while another thread opens the session.  After a fork, an attempt by a thread of the parent does not
@@ -62,8 +75,10 @@ static bool s_is_opening (const txc_client_t *self)
 static int s_open (txc_client_t *self, errinfo_t *error)
 {
     if (s_is_opening (self)) {
+        int guest_state = guest_enter();
         while (s_is_opening (self))
             fork_wait();
+        guest_leave (guest_state);
         *error = self->opened;
         return error->code;
     }
@@ -144,35 +159,48 @@ int client_run (txc_client_t *self, session_event_t *event, engine_answer_t *ans
 
 /* --- life ---------------------------------------------------------------------------- */
 
-static char *s_copy (const char *text)
+/* Returns a client without an engine, or NULL if there is no memory. */
+static txc_client_t *s_new (const char *endpoints, const txc_client_options_t *options)
 {
-    return text ? mem_strdup (text) : NULL;
-}
-
-txc_client_t *txc_client_new (const char *endpoints, const txc_client_options_t *options)
-{
-    errinfo_t error;
-    if (!endpoints || !*endpoints) {
-        error_set (&error, TXC_EINVAL,
-                   "the coordinator's endpoint is missing, for example \"tcp://host:port\"");
-        client_set_last_error (&error);
+    txc_client_t *self = fork_init() ? calloc (1, sizeof *self) : NULL;
+    if (!self)
         return NULL;
-    }
-    fork_init();
-    txc_client_t *self = mem_calloc (1, sizeof *self);
     MAGIC_SET (self, CLIENT_MAGIC);
-    self->endpoints = mem_strdup (endpoints);
-    if (options)
-        self->options = *options;
-    self->options.key = s_copy (self->options.key);
-    self->options.keyring = s_copy (self->options.keyring);
+    self->endpoints = strdup (endpoints);
+    self->options = *options;
+    self->options.key = options->key ? strdup (options->key) : NULL;
+    self->options.keyring = options->keyring ? strdup (options->keyring) : NULL;
     if (self->options.connect_timeout_ms == 0)
         self->options.connect_timeout_ms = CONNECT_TIMEOUT_MS;
-    self->engine = s_make_engine (self, &error);
-    if (!self->engine) {
-        client_set_last_error (&error);
+    bool lacks_key = options->key && !self->options.key;
+    bool lacks_keyring = options->keyring && !self->options.keyring;
+    if (!self->endpoints || lacks_key || lacks_keyring)
         txc_client_destroy (&self);
-    }
+    return self;
+}
+
+static txc_client_t *s_connect (const char *endpoints, const txc_client_options_t *options, errinfo_t *error)
+{
+    txc_client_t *self = NULL;
+    if (!endpoints || !*endpoints)
+        error_set (error, TXC_EINVAL,
+                   "the coordinator's endpoint is missing, for example \"tcp://host:port\"");
+    else if (!(self = s_new (endpoints, options)))
+        error_no_memory (error);
+    else if (!(self->engine = s_make_engine (self, error)))
+        txc_client_destroy (&self);
+    return self;
+}
+
+txc_client_t *txc_client_new_sized (const char *endpoints, const txc_client_options_t *given, size_t size)
+{
+    errinfo_t error;
+    txc_client_options_t options;
+    txc_client_t *self = NULL;
+    if (sized_copy (&options, sizeof options, given, size, &error) == TXC_OK)
+        self = s_connect (endpoints, &options, &error);
+    if (!self)
+        client_set_last_error (&error);
     return self;
 }
 
@@ -194,25 +222,26 @@ void txc_client_destroy (txc_client_t **self_p)
 
 /* --- outcomes ---------------------------------------------------------------------- */
 
-static int s_outcome (txc_client_t *self, const char *gtrid, uint32_t timeout_ms, uint32_t flags)
+static int s_outcome (txc_client_t *self, const char *gtrid, uint32_t wait_ms, uint32_t flags)
 {
     if (!self || !gtrid)
         return TXC_EINVAL;
     MAGIC_CHECK (self, CLIENT_MAGIC);
-    session_event_t event = {
-        .op = OP_OUTCOME, .flags = flags, .timeout_ms = timeout_ms ? timeout_ms : OUTCOME_TIMEOUT_MS};
+    if (wait_ms == TXC_DEFAULT_WAIT)
+        wait_ms = OUTCOME_TIMEOUT_MS;
+    session_event_t event = {.op = OP_OUTCOME, .flags = flags, .timeout_ms = wait_ms ? wait_ms : 1};
     if (!gtrid_parse (gtrid, strlen (gtrid), &event.gtrid))
         return TXC_EINVAL;
     errinfo_t error;
     return client_run (self, &event, NULL, NULL, &error);
 }
 
-int txc_client_outcome (txc_client_t *self, const char *gtrid, uint32_t timeout_ms)
+int txc_client_outcome (txc_client_t *self, const char *gtrid, uint32_t wait_ms)
 {
-    return s_outcome (self, gtrid, timeout_ms, 0);
+    return s_outcome (self, gtrid, wait_ms, 0);
 }
 
-int txc_client_two_phase_outcome (txc_client_t *self, const char *gtrid, uint32_t timeout_ms)
+int txc_client_two_phase_outcome (txc_client_t *self, const char *gtrid, uint32_t wait_ms)
 {
-    return s_outcome (self, gtrid, timeout_ms, FLAG_TWO_PHASE);
+    return s_outcome (self, gtrid, wait_ms, FLAG_TWO_PHASE);
 }

@@ -28,7 +28,10 @@ engine_t *client_engine (txc_client_t *self);
 /* Keeps error as this thread's last one, see txc_last_error. */
 void client_set_last_error (const errinfo_t *error);
 
+/* Adds the id of a transaction to the last error. */
+void client_set_last_gtrid (const char *gtrid);
+
 /* A view of an error for the application. */
-txc_error_info_t client_error_info (const errinfo_t *error);
+txc_error_info_t client_error_info (const errinfo_t *error, const char *gtrid);
 
 #endif

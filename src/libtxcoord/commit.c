@@ -1,29 +1,42 @@
+/* commit.c - the calls that end a transaction.  steps.c does their work. */
 #include "config.h"
 
-#include <sys/eventfd.h>
 #include <errno.h>
 #include <string.h>
+#include <time.h>
 
+#include "libtxcoord/client.h"
+#include "libtxcoord/options.h"
 #include "libtxcoord/transaction.h"
+#include "os/guest.h"
+
+/* The pause of txc_run is random.  Its bound begins with this value, and doubles so many times. */
+enum { FIRST_PAUSE_US = 10000, PAUSE_DOUBLINGS = 6 };
+
+/* --- commit and rollback ------------------------------------------------------------ */
+
+static int s_enter_commit (txc_tx_t *self)
+{
+    return tx_is_in (self, TX_STATE_SUSPENDED) ? TXC_OK : tx_enter (self);
+}
 
 int txc_tx_set_commit_return (txc_tx_t *self, txc_commit_return_t commit_return)
 {
-    int rc = tx_enter (self);
+    int rc = s_enter_commit (self);
     if (rc != TXC_OK)
         return rc;
     if ((unsigned) commit_return > TXC_DECISION_LOGGED)
         return tx_fail (self, TXC_EINVAL, "commit_return is not one of txc_commit_return_t");
-    self->commit_return = commit_return;
+    self->options.commit_return = commit_return;
     return TXC_OK;
 }
 
 int txc_tx_commit_start (txc_tx_t *self, uint32_t wait_ms)
 {
-    int rc = tx_enter (self);
+    int rc = s_enter_commit (self);
     if (rc != TXC_OK)
         return rc;
-    self->commit_code = TXC_PENDING;
-    self->commit_wait_ms = wait_ms;
+    tx_set_limit (self, wait_ms);
     self->state = TX_STATE_COMMITTING;
     return TXC_OK;
 }
@@ -31,32 +44,14 @@ int txc_tx_commit_start (txc_tx_t *self, uint32_t wait_ms)
 int txc_tx_commit_within (txc_tx_t *self, uint32_t wait_ms)
 {
     int rc = txc_tx_commit_start (self, wait_ms);
-    return rc == TXC_OK ? tx_step_without_host (self, true) : rc;
+    return rc == TXC_OK ? tx_operate (self, TX_STATE_COMMITTING) : rc;
 }
 
 int txc_tx_commit (txc_tx_t *self)
 {
-    if (!tx_is_in (self, TX_STATE_COMMITTING))
-        return txc_tx_commit_within (self, 0);
-    self->commit_code = tx_step_without_host (self, true);
-    return self->commit_code;
-}
-
-/* The polling thread begins the commit.  This saves a wake-up, and the commits whose last answers have
- * arrived together share one frame and one fsync. */
-void tx_run_all (txc_tx_t *self, int n, session_event_t *events, call_t *calls, bool commits)
-{
-    session_event_t commit = tx_commit_event (self);
-    call_t *whole = call_new();
-    whole->then = commits ? &commit : NULL;
-    loop_run_all (&self->engine->loop, n, events, calls, whole);
-    if (!whole->then) {
-        call_destroy (&whole);
-        return;
-    }
-    whole->then = NULL;
-    self->call = whole;
-    self->state = TX_STATE_COMMITTING;
+    if (tx_is_in (self, TX_STATE_COMMITTING))
+        return tx_operate (self, TX_STATE_COMMITTING);
+    return txc_tx_commit_within (self, TXC_DEFAULT_WAIT);
 }
 
 int txc_tx_progress (txc_tx_t *self, const char *rm)
@@ -68,42 +63,109 @@ int txc_tx_progress (txc_tx_t *self, const char *rm)
     return progress;
 }
 
-int txc_tx_commit_async (txc_tx_t *self)
+int txc_tx_rollback_start (txc_tx_t *self)
 {
+    if (tx_is_in (self, TX_STATE_EXECUTING) || tx_is_in (self, TX_STATE_COLLECTING))
+        self->state = TX_STATE_OPEN;
     int rc = tx_enter (self);
     if (rc != TXC_OK)
         return rc;
-    if (!list_is_empty (&self->statements))
-        return tx_fail (self, TXC_EPROTO, "a statement is still running: call txc_tx_wait first");
-    txc_tx_commit_start (self, 0);
-    tx_begin_call (self);
+    tx_set_limit (self, TXC_DEFAULT_WAIT);
+    self->state = TX_STATE_ROLLING_BACK;
     return TXC_OK;
 }
 
-int txc_tx_commit_poll (txc_tx_t *self)
+int txc_tx_rollback (txc_tx_t *self)
 {
-    if (tx_is_in (self, TX_STATE_COMMITTING)) {
-        self->commit_code = tx_step_without_host (self, false);
-        return self->commit_code;
-    }
-    if (self && !engine_is_foreign (self->engine) && self->commit_code != TXC_PENDING)
-        return self->commit_code;
-    int rc = tx_enter (self);
-    return rc == TXC_OK ? tx_fail (self, TXC_EPROTO, "txc_tx_commit_async was not called") : rc;
+    if (tx_is_in (self, TX_STATE_ENLISTING) && !self->options.nonblocking)
+        tx_operate (self, TX_STATE_ENLISTING);
+    int rc = tx_is_in (self, TX_STATE_ROLLING_BACK) ? TXC_OK : txc_tx_rollback_start (self);
+    return rc == TXC_OK ? tx_operate (self, TX_STATE_ROLLING_BACK) : rc;
 }
 
-int txc_tx_fd (txc_tx_t *self)
+/* --- txc_run ------------------------------------------------------------------------- */
+
+/* Ends the transaction after the work has returned this code.  Returns the outcome. */
+static int s_end_work (txc_tx_t *tx, int code)
 {
-    if (!self)
-        return TXC_EINVAL;
-    if (engine_is_foreign (self->engine))
-        return tx_enter (self);
-    if (self->fd >= 0)
-        return self->fd;
-    self->fd = eventfd (0, EFD_CLOEXEC | EFD_NONBLOCK);
-    if (self->fd < 0)
-        return error_set (&self->error, TXC_EIO, "cannot make an eventfd: %s", strerror (errno));
-    if (self->call)
-        loop_notify (&self->engine->loop, self->call, self->fd);
-    return self->fd;
+    if (tx->outcome != TXC_PENDING)
+        return tx->outcome;
+    tx_forget_results (tx); /* their variables were probably on the stack of the work */
+    if (tx->options.batch)  /* the work has not run txc_tx_oneshot, so there is no transaction */
+        return code == TXC_OK ? TXC_OK : tx_fail (tx, TXC_ROLLED_BACK, "the program's work has failed");
+    if (code == TXC_OK)
+        return txc_tx_commit (tx);
+    errinfo_t reason = tx->error;
+    /* The session keeps an earlier reason, such as a deadlock. */
+    error_set (&tx->error, TXC_ECANCELED, "the program's work has returned %d", code);
+    if (reason.code == TXC_OK)
+        reason = tx->error;
+    tx_refuse (tx);
+    int rc = txc_tx_rollback (tx);
+    if (tx->outcome != TXC_PENDING)
+        return tx->outcome;
+    if (rc != TXC_ETIMEDOUT)
+        return tx->error.code = TXC_UNKNOWN;
+    /* The rollback is not confirmed yet, but nobody has requested a commit. */
+    tx->error = reason;
+    return TXC_ROLLED_BACK;
+}
+
+/* Runs the transaction once, and sets the last error.  Returns the outcome, and whether another try can help.
+ */
+static int s_try (txc_client_t *client, const txc_tx_options_t *options, txc_work_fn *work, void *arg,
+                  bool *is_retryable)
+{
+    *is_retryable = false;
+    txc_tx_t *tx = txc_tx_begin (client, options);
+    if (!tx)
+        return txc_last_error().code;
+    int outcome = s_end_work (tx, work (tx, arg));
+    if (outcome == TXC_OK)
+        memset (&tx->error, 0, sizeof tx->error);
+    else if (tx->error.code == TXC_OK)
+        tx->error.code = outcome;
+    txc_error_info_t error = txc_tx_error (tx);
+    if (outcome == TXC_ROLLED_BACK && tx->cancel.state != CANCEL_REQUESTED)
+        *is_retryable = txc_error_is_retryable (&error);
+    client_set_last_error (&tx->error);
+    client_set_last_gtrid (tx->gtrid);
+    txc_tx_destroy (&tx);
+    return outcome;
+}
+
+/* The gtrid differs for each try of each program, and so serves as the random number. */
+static void s_pause (uint32_t tries)
+{
+    const char *gtrid = txc_last_error().gtrid;
+    uint64_t bound_us = (uint64_t) FIRST_PAUSE_US << (tries <= PAUSE_DOUBLINGS ? tries - 1 : PAUSE_DOUBLINGS);
+    uint64_t random = mix64 (digest64 (runner_now_ms(), gtrid, strlen (gtrid)));
+    struct timespec left = {.tv_nsec = (long) (random % bound_us) * 1000};
+    while (nanosleep (&left, &left) != 0 && errno == EINTR)
+        continue;
+}
+
+int txc_run_sized (txc_client_t *client, const txc_tx_options_t *given, txc_work_fn *work, void *arg,
+                   size_t size)
+{
+    errinfo_t error;
+    txc_tx_options_t options;
+    int rc = options_read (&options, given, size, &error);
+    if (rc == TXC_OK && (!work || options.nonblocking))
+        rc = error_set (&error, TXC_EINVAL,
+                        "txc_run needs a function, and does not take the option nonblocking");
+    if (rc != TXC_OK) {
+        client_set_last_error (&error);
+        return rc;
+    }
+    int guest_state = guest_enter();
+    for (uint32_t tries = 1;; tries++) {
+        bool is_retryable;
+        rc = s_try (client, &options, work, arg, &is_retryable);
+        if (!is_retryable || tries == options.tries)
+            break;
+        s_pause (tries);
+    }
+    guest_leave (guest_state);
+    return rc;
 }

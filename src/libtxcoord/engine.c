@@ -13,18 +13,19 @@
 #include "base/mem.h"
 #include "libtxcoord/fork.h"
 #include "net/calls.h"
+#include "os/guest.h"
 
 enum { ENGINE_MAGIC = 0x7c0e9619 };
 
-/* A random number from the kernel, never 0. */
-static uint64_t s_random (void)
+/* Draws the session's random numbers from the kernel. */
+static int s_draw (session_config_t *config, errinfo_t *error)
 {
-    uint64_t number = 0;
-    while (number == 0) {
-        ssize_t rc = getrandom (&number, sizeof number, 0);
-        ASSERT (rc == (ssize_t) sizeof number || (rc < 0 && errno == EINTR));
-    }
-    return number;
+    uint64_t numbers[2];
+    if (getentropy (numbers, sizeof numbers) != 0)
+        return error_set (error, TXC_EIO, "the system gives no random numbers: %s", strerror (errno));
+    config->nonce = numbers[0] | 1;
+    config->seed = numbers[1];
+    return TXC_OK;
 }
 
 /* Nobody answered. */
@@ -58,7 +59,6 @@ int engine_open (engine_t *self, const char *endpoints, uint32_t timeout_ms, err
 {
     MAGIC_CHECK (self, ENGINE_MAGIC);
     call_t call;
-    call_init (&call);
     session_event_t event = {.op = OP_OPEN, .timeout_ms = timeout_ms};
     loop_run (&self->loop, &event, &call, NULL);
     int rc = call.code;
@@ -67,34 +67,44 @@ int engine_open (engine_t *self, const char *endpoints, uint32_t timeout_ms, err
     else if (rc != TXC_OK)
         rc = error_set (error, rc, "%s (%s)", call.error.text[0] ? call.error.text : txc_strerror (rc),
                         endpoints);
-    call_fini (&call);
     return rc;
+}
+
+static int s_start_loop (engine_t *self, const session_config_t *config, const txc_client_options_t *options,
+                         errinfo_t *error)
+{
+    link_t *link = link_new (options->key, options->keyring, error);
+    if (!link)
+        return error->code;
+    session_t *session = session_new (config);
+    if (session)
+        return loop_init (&self->loop, session, link, error);
+    link_destroy (&link);
+    return error_no_memory (error);
 }
 
 engine_t *engine_new (const char *endpoints, const txc_client_options_t *options, errinfo_t *error)
 {
-    session_config_t config = {.nonce = s_random(),
-                               .seed = s_random(),
-                               .max_transactions = options->max_transactions,
+    session_config_t config = {.max_transactions = options->max_transactions,
                                .request_ms = options->request_timeout_ms};
     if (calls_parse (endpoints, config.coordinators, &config.n_coordinators, error) != TXC_OK)
         return NULL;
-    s_name_process (config.client, sizeof config.client);
-    link_t *link = link_new (options->key, options->keyring, error);
-    if (!link)
+    if (s_draw (&config, error) != TXC_OK)
         return NULL;
-    engine_t *self = mem_calloc (1, sizeof *self);
-    MAGIC_SET (self, ENGINE_MAGIC);
-    self->generation = fork_generation();
-    atomic_init (&self->references, 1);
-    if (loop_init (&self->loop, session_new (&config), link, error) != TXC_OK) {
+    s_name_process (config.client, sizeof config.client);
+    engine_t *self = calloc (1, sizeof *self);
+    session_cache_t *cache = self ? session_cache_new() : NULL;
+    int rc = cache ? s_start_loop (self, &config, options, error) : error_no_memory (error);
+    if (rc != TXC_OK) {
+        session_cache_destroy (&cache);
         free (self);
         return NULL;
     }
-    batches_init (&self->batches);
-    int rc = pthread_mutex_init (&self->batches_lock, NULL);
-    ASSERT (rc == 0);
-    self->session_cache = session_cache_new();
+    MAGIC_SET (self, ENGINE_MAGIC);
+    self->generation = fork_generation();
+    atomic_init (&self->references, 1);
+    self->session_cache = cache;
+    shots_init (&self->shots, &self->loop, options->max_branches);
     if (engine_open (self, endpoints, options->connect_timeout_ms, error) != TXC_OK)
         engine_unref (&self);
     return self;
@@ -120,8 +130,10 @@ void engine_unref (engine_t **self_p)
     }
     if (atomic_fetch_sub_explicit (&self->references, 1, memory_order_acq_rel) > 1)
         return;
+    int guest_state = guest_enter();
     loop_fini (&self->loop);
-    pthread_mutex_destroy (&self->batches_lock);
+    guest_leave (guest_state);
+    shots_fini (&self->shots);
     session_cache_destroy (&self->session_cache);
     MAGIC_CLEAR (self, ENGINE_MAGIC);
     free (self);
@@ -131,14 +143,13 @@ int engine_run (engine_t *self, session_event_t *event, engine_answer_t *answer,
 {
     MAGIC_CHECK (self, ENGINE_MAGIC);
     call_t call;
-    call_init (&call);
     uint64_t tx = 0;
     loop_run (&self->loop, event, &call, &tx);
     *error = call.error;
     error->code = call.code;
     if (answer)
-        *answer = (engine_answer_t){tx, call.number, call.code == TXC_OK ? call_take_body (&call) : NULL};
-    call_fini (&call);
+        *answer = (engine_answer_t){tx, call.number, call.code == TXC_OK ? blob_ref (call.body) : NULL};
+    blob_destroy (&call.body);
     return error->code;
 }
 

@@ -10,9 +10,9 @@
 
 #include <txcoord/txcoord.h>
 
-#include "libtxcoord/batch.h"
 #include "libtxcoord/enlist/session_cache.h"
 #include "libtxcoord/loop.h"
+#include "libtxcoord/shots.h"
 
 typedef struct engine {
     unsigned magic;
@@ -20,8 +20,7 @@ typedef struct engine {
     unsigned generation; /* of the process, see fork.h */
     loop_t loop;
     /* An engine has one key, so transactions of different keys never meet in a batch. */
-    batches_t batches;
-    pthread_mutex_t batches_lock;
+    shots_t shots;
     session_cache_t *session_cache; /* of enlisted connections */
 } engine_t;
 

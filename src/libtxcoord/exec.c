@@ -7,74 +7,27 @@
 
 #include "base/check.h"
 #include "libtxcoord/transaction.h"
-#include "wire/statement.h"
 
-enum { FEW_PARAMS = 16, SAVEPOINT_NAME_MAX = 63 };
+enum { SAVEPOINT_NAME_MAX = 63 };
 
 /* --- statements -------------------------------------------------------------------- */
 
-/* The wire's form of the parameters; in few if they fit, else from malloc.  NULL: no memory. */
-static value_t *s_values (int n_params, const txc_param_t *params, value_t *few)
-{
-    value_t *values = few;
-    if (n_params > FEW_PARAMS && !(values = calloc ((size_t) n_params, sizeof *values)))
-        return NULL;
-    for (int i = 0; i < n_params; i++) {
-        const txc_param_t *param = &params[i];
-        bool is_text = param->type != TXC_BYTES;
-        const char *value = !param->value && param->number[0] ? param->number : param->value;
-        values[i].data = value;
-        values[i].size = value && param->size == 0 && is_text ? strlen (value) : param->size;
-        values[i].type = param->type;
-    }
-    return values;
-}
+/* A statement that was sent, or a list of them, whose result the program does not have yet. */
+typedef struct tx_statement {
+    list_t link;
+    call_t call;
+    txc_result_t **result; /* the program's variable, or NULL */
+    int64_t *affected;     /* for a list: the program's variable, or NULL */
+    int n;                 /* the length of that list */
+} tx_statement_t;
 
-static int s_pack_failed (txc_tx_t *self, int rc)
-{
-    if (rc == TXC_ELIMIT)
-        return error_set (&self->error, rc,
-                          "the statement was not sent: with its parameters it is larger than %d bytes, or it "
-                          "has more than %d parameters",
-                          STATEMENT_MAX, PARAMS_MAX);
-    if (rc == TXC_EINVAL)
-        return tx_fail (self, rc, "the statement is empty, or a parameter's type is not one of txc_type_t");
-    return tx_fail (self, rc, txc_strerror (rc));
-}
-
-int tx_pack (txc_tx_t *self, const txc_statement_t *statement, blob_t **body)
-{
-    const char *sql = statement->sql;
-    int n_params = statement->n_params;
-    const txc_param_t *params = statement->params;
-    if (!statement->rm || !name_is_valid (statement->rm))
-        return tx_fail (self, TXC_EINVAL,
-                        "the name of a resource manager must be 1 to 31 characters of [a-z0-9_-]");
-    if (statement->rows < 0 && statement->rows != TXC_NO_ROWS)
-        return tx_fail (self, TXC_EINVAL,
-                        "rows cannot be negative: use 0 for any number, and TXC_NO_ROWS for none");
-    if (!sql || n_params < 0 || (n_params > 0 && !params))
-        return tx_fail (self, TXC_EINVAL, "the statement or its list of parameters is missing");
-    if (n_params > PARAMS_MAX)
-        return s_pack_failed (self, TXC_ELIMIT);
-    value_t few[FEW_PARAMS] = {0};
-    value_t *values = s_values (n_params, params, few);
-    if (!values)
-        return s_pack_failed (self, TXC_ENOMEM);
-    int64_t rows = statement->rows == 0 ? ANY_ROWS : statement->rows == TXC_NO_ROWS ? 0 : statement->rows;
-    int rc = statement_pack (sql, strlen (sql), (uint32_t) n_params, values, rows, body);
-    if (values != few)
-        free (values);
-    return rc == TXC_OK ? TXC_OK : s_pack_failed (self, rc);
-}
-
-int tx_enter_statement (txc_tx_t *self)
+static int s_enter (txc_tx_t *self)
 {
     int rc = tx_enter (self);
     if (rc != TXC_OK)
         return rc;
     self->has_statements = true;
-    if (self->is_ordered) {
+    if (self->options.ordered) {
         tx_fail (self, TXC_EPROTO,
                  "a transaction with the option ordered runs its statements only with txc_tx_oneshot");
         return tx_refuse (self);
@@ -82,95 +35,164 @@ int tx_enter_statement (txc_tx_t *self)
     return TXC_OK;
 }
 
-/* Checks and encodes; on success event is ready, with a body that the caller gives up afterwards. */
-static int s_prepare (txc_tx_t *self, const char *rm, const char *sql, int n_params,
-                      const txc_param_t *params, bool last, session_event_t *event)
+/* Sends a body, and appends a copy of `wanted` to the transaction's statements. */
+static int s_send (txc_tx_t *self, const char *rm, blob_t *body, uint32_t flags, const tx_statement_t *wanted)
 {
-    int rc = tx_enter_statement (self);
-    if (rc != TXC_OK)
-        return rc;
-    *event = (session_event_t){.op = OP_EXEC, .tx = self->handle, .rm = rm, .flags = last ? FLAG_LAST : 0};
-    txc_statement_t statement = {.rm = rm, .sql = sql, .n_params = n_params, .params = params};
-    if (tx_pack (self, &statement, &event->body) != TXC_OK)
-        return tx_refuse (self);
+    tx_statement_t *statement = malloc (sizeof *statement);
+    if (!statement)
+        return error_no_memory (&self->error);
+    *statement = *wanted;
+    statement->call.waiter = &self->waiter;
+    list_append (&self->statements, &statement->link);
+    session_event_t event = {.op = OP_EXEC, .tx = self->handle, .rm = rm, .flags = flags, .body = body};
+    loop_begin (&self->engine->loop, &event, &statement->call);
     return TXC_OK;
 }
 
-static int s_exec (txc_tx_t *self, const char *rm, const char *sql, int n_params, const txc_param_t *params,
-                   bool last, txc_result_t **result)
+static int s_start (txc_tx_t *self, const txc_statement_t *statement, unsigned flags, txc_result_t **result)
 {
     if (result)
         *result = NULL;
-    session_event_t event;
-    int rc = s_prepare (self, rm, sql, n_params, params, last, &event);
+    int rc = s_enter (self);
     if (rc != TXC_OK)
         return rc;
-    call_t call;
-    call_init (&call);
-    loop_run (&self->engine->loop, &event, &call, NULL);
-    blob_destroy (&event.body);
-    rc = tx_take (self, &call);
-    if (rc == TXC_OK && result && (rc = results_new (call.body, 1, result)) != TXC_OK) {
-        tx_fail (self, rc, "the statement ran, but its result cannot be read");
-        tx_refuse (self);
+    blob_t *body = NULL;
+    if (flags & ~TXC_LAST_STATEMENT)
+        rc = tx_fail (self, TXC_EINVAL, "flags must be 0 or TXC_LAST_STATEMENT");
+    else
+        rc = statement_encode (statement, &body, &self->error);
+    if (rc == TXC_OK)
+        rc = s_send (self, statement->rm, body, flags ? FLAG_LAST : 0, &(tx_statement_t){.result = result});
+    blob_destroy (&body);
+    return rc == TXC_OK ? TXC_OK : tx_refuse (self);
+}
+
+static int s_add_affected (const tx_statement_t *statement)
+{
+    txc_result_t **results = malloc ((size_t) statement->n * sizeof *results);
+    int rc = results ? results_new (statement->call.body, statement->n, results) : TXC_ENOMEM;
+    for (int i = 0; rc == TXC_OK && i < statement->n; i++) {
+        int64_t rows = txc_result_affected (results[i]);
+        *statement->affected += rows > 0 ? rows : 0;
+        txc_result_destroy (&results[i]);
     }
-    call_fini (&call);
+    free (results);
+    return rc;
+}
+
+static void s_drop (tx_statement_t *statement)
+{
+    list_remove (&statement->link);
+    blob_destroy (&statement->call.body);
+    free (statement);
+}
+
+/* Gives the program the result of a statement that is done, and frees the statement. */
+static int s_deliver (txc_tx_t *self, tx_statement_t *statement)
+{
+    int rc = tx_take (self, &statement->call), read = TXC_OK;
+    if (rc == TXC_OK && statement->result)
+        read = results_new (statement->call.body, 1, statement->result);
+    else if (rc == TXC_OK && statement->affected)
+        read = s_add_affected (statement);
+    if (read != TXC_OK)
+        rc = error_set (&self->error, read, "the statement ran, but its result cannot be read: %s",
+                        txc_strerror (read));
+    s_drop (statement);
     if (rc != TXC_OK)
         tx_refuse (self);
     return rc;
 }
 
+int tx_collect_statements (txc_tx_t *self)
+{
+    /* The newest statement usually ends last. */
+    for (list_t *link = self->statements.prev; link != &self->statements; link = link->prev)
+        if (!CONTAINER (link, tx_statement_t, link)->call.done)
+            return TX_WAITS;
+    int first = TXC_OK;
+    errinfo_t error = {0};
+    LIST_EACH (&self->statements, link) {
+        int rc = s_deliver (self, CONTAINER (link, tx_statement_t, link));
+        if (first == TXC_OK && rc != TXC_OK) {
+            first = rc;
+            error = self->error;
+        }
+    }
+    self->error = error;
+    return first;
+}
+
+void tx_forget_results (txc_tx_t *self)
+{
+    LIST_EACH (&self->statements, link)
+        CONTAINER (link, tx_statement_t, link)->result = NULL;
+}
+
+void tx_drop_statements (txc_tx_t *self)
+{
+    LIST_EACH (&self->statements, link)
+        s_drop (CONTAINER (link, tx_statement_t, link));
+}
+
+int tx_advance_exec (txc_tx_t *self)
+{
+    tx_statement_t *newest = CONTAINER (self->statements.prev, tx_statement_t, link);
+    return newest->call.done ? s_deliver (self, newest) : TX_WAITS;
+}
+
+static int s_exec (txc_tx_t *self, const txc_statement_t *statement, unsigned flags, txc_result_t **result)
+{
+    int rc = s_start (self, statement, flags, result);
+    return rc == TXC_OK ? tx_operate (self, TX_STATE_EXECUTING) : rc;
+}
+
 int txc_tx_exec (txc_tx_t *self, const char *rm, const char *sql, int n_params, const txc_param_t *params,
                  txc_result_t **result)
 {
-    return s_exec (self, rm, sql, n_params, params, false, result);
+    txc_statement_t statement = {.rm = rm, .sql = sql, .n_params = n_params, .params = params};
+    return s_exec (self, &statement, 0, result);
 }
 
 int txc_tx_exec_last (txc_tx_t *self, const char *rm, const char *sql, int n_params,
                       const txc_param_t *params, txc_result_t **result)
 {
-    return s_exec (self, rm, sql, n_params, params, true, result);
+    txc_statement_t statement = {.rm = rm, .sql = sql, .n_params = n_params, .params = params};
+    return s_exec (self, &statement, TXC_LAST_STATEMENT, result);
 }
 
 int txc_tx_exec_async (txc_tx_t *self, const char *rm, const char *sql, int n_params,
-                       const txc_param_t *params, int last)
+                       const txc_param_t *params, unsigned flags, txc_result_t **result)
 {
-    session_event_t event;
-    int rc = s_prepare (self, rm, sql, n_params, params, last != 0, &event);
-    if (rc != TXC_OK)
-        return rc;
-    call_t *call = call_new();
-    list_append (&self->statements, &call->owner);
-    loop_begin (&self->engine->loop, &event, call, NULL);
-    blob_destroy (&event.body);
-    return TXC_OK;
-}
-
-int tx_settle (txc_tx_t *self)
-{
-    int first = TXC_OK;
-    errinfo_t error = {0};
-    list_t *node;
-    while ((node = list_take_first (&self->statements)) != NULL) {
-        call_t *call = CONTAINER (node, call_t, owner);
-        loop_wait (&self->engine->loop, call);
-        int rc = tx_take (self, call);
-        if (first == TXC_OK && rc != TXC_OK) {
-            first = rc;
-            error = self->error;
-        }
-        call_destroy (&call);
-    }
-    self->error = error;
-    if (first != TXC_OK)
-        tx_refuse (self);
-    return first;
+    txc_statement_t statement = {.rm = rm, .sql = sql, .n_params = n_params, .params = params};
+    int rc = s_start (self, &statement, flags, result);
+    if (rc == TXC_OK && self->options.nonblocking && !self->is_armed)
+        tx_arm (self, NEVER_MS);
+    return rc;
 }
 
 int txc_tx_wait (txc_tx_t *self)
 {
     int rc = tx_enter (self);
-    return rc == TXC_OK ? tx_settle (self) : rc;
+    return rc == TXC_OK ? tx_operate (self, TX_STATE_COLLECTING) : rc;
+}
+
+int txc_tx_exec_many_sized (txc_tx_t *self, int n, const txc_statement_t *statements, int64_t *affected,
+                            size_t size)
+{
+    if (affected)
+        *affected = 0;
+    int rc = s_enter (self);
+    if (rc != TXC_OK)
+        return rc;
+    statement_set_t set;
+    rc = statement_set_init (&set, n, statements, size, &self->error);
+    if (rc == TXC_OK && set.n_rms > 1)
+        rc = tx_fail (self, TXC_EINVAL, "txc_tx_exec_many takes the statements of one resource manager");
+    if (rc == TXC_OK)
+        rc = s_send (self, set.rms[0], set.bodies[0], 0, &(tx_statement_t){.affected = affected, .n = n});
+    statement_set_fini (&set);
+    return rc == TXC_OK ? tx_operate (self, TX_STATE_EXECUTING) : tx_refuse (self);
 }
 
 /* --- savepoints: plain SQL, the same in every database that has them --------------------- */
@@ -195,7 +217,7 @@ static int s_savepoint (txc_tx_t *self, const char *rm, const char *verb, const 
     }
     char sql[sizeof "ROLLBACK TO SAVEPOINT " + SAVEPOINT_NAME_MAX];
     snprintf (sql, sizeof sql, "%s %s", verb, name);
-    return s_exec (self, rm, sql, 0, NULL, false, NULL);
+    return txc_tx_exec (self, rm, sql, 0, NULL, NULL);
 }
 
 int txc_tx_savepoint (txc_tx_t *self, const char *rm, const char *name)

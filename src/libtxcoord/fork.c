@@ -4,9 +4,9 @@
 
 #include <pthread.h>
 #include <stdatomic.h>
+#include <stdlib.h>
 
 #include "base/check.h"
-#include "base/mem.h"
 
 typedef struct s_abandoned {
     struct s_abandoned *next;
@@ -16,6 +16,7 @@ typedef struct s_abandoned {
 static pthread_once_t s_once = PTHREAD_ONCE_INIT;
 static pthread_mutex_t s_mutex = PTHREAD_MUTEX_INITIALIZER;
 static pthread_cond_t s_chosen = PTHREAD_COND_INITIALIZER;
+static bool s_is_installed;
 static atomic_uint s_generation;
 static s_abandoned_t *s_abandoned; /* under s_mutex */
 
@@ -52,13 +53,13 @@ static void s_in_child (void)
 
 static void s_install (void)
 {
-    int rc = pthread_atfork (fork_lock, fork_unlock, s_in_child);
-    ASSERT (rc == 0);
+    s_is_installed = pthread_atfork (fork_lock, fork_unlock, s_in_child) == 0;
 }
 
-void fork_init (void)
+bool fork_init (void)
 {
     pthread_once (&s_once, s_install);
+    return s_is_installed;
 }
 
 unsigned fork_generation (void)
@@ -68,7 +69,9 @@ unsigned fork_generation (void)
 
 void fork_abandon (void *memory)
 {
-    s_abandoned_t *entry = mem_alloc (sizeof *entry);
+    s_abandoned_t *entry = malloc (sizeof *entry);
+    if (!entry)
+        return;
     entry->memory = memory;
     fork_lock();
     entry->next = s_abandoned;

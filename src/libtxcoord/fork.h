@@ -7,8 +7,10 @@
 #ifndef LIBTXCOORD_FORK_H
 #define LIBTXCOORD_FORK_H
 
-/* Installs the handlers, once; before the first object is made. */
-void fork_init (void);
+#include <stdbool.h>
+
+/* Installs the handlers, once; before the first object is made.  False: there was no memory for them. */
+bool fork_init (void);
 
 /* 0 in the first process, one more in each child. */
 unsigned fork_generation (void);

@@ -2,18 +2,25 @@
 
 #include "libtxcoord/link.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "libtxcoord/resources.h"
 #include "net/calls.h"
 
 enum {
     LINK_MAGIC = 0x7c0117c5,
     ROUTES_MAX = AGENTS_MAX * 4, /* as core remembers endpoints: agents may have moved */
     RECEIVE_BUDGET = 64,
-    LINGER_MS = 200
+    LINGER_MS = 200,
+    /* ZeroMQ needs two threads, five descriptors for itself, and four for a connection with keys.  The loop
+       needs one thread and four descriptors. */
+    START_THREADS = 3,
+    START_FDS = 13,
+    SHORTAGE_MS = 12000 /* a request is repeated within this time, so an older failure explains nothing */
 };
 
 typedef struct s_agent {
@@ -27,11 +34,30 @@ struct link {
     net_t *net;
     calls_t coordinators;
     s_agent_t *agents;
-    int n_agents, max_agents;
+    int n_agents;
     unsigned version;
     link_visit_fn *visit; /* of the link_receive under way */
     void *visit_arg;
+    uint64_t now_ms;    /* of the last link_flush */
+    errinfo_t shortage; /* why this process could not connect, send or receive */
+    uint64_t shortage_until_ms;
+    uint64_t n_no_memory; /* the net's counter, when it was last read */
 };
+
+static void s_note_shortage (link_t *self, const errinfo_t *error)
+{
+    if (error->code == TXC_ECONFIG) /* net_last_error has it, until it is repaired */
+        return;
+    self->shortage = *error;
+    self->shortage_until_ms = self->now_ms + SHORTAGE_MS;
+}
+
+static void s_note_no_memory (link_t *self)
+{
+    errinfo_t error;
+    error_no_memory (&error);
+    s_note_shortage (self, &error);
+}
 
 /* --- agents -------------------------------------------------------------------- */
 
@@ -43,12 +69,17 @@ static uint64_t s_agent_route (link_t *self, uint64_t number, const char *endpoi
             return self->agents[i].route;
     if (self->n_agents == ROUTES_MAX)
         return 0;
-    uint64_t route = net_connect (self->net, endpoint, NULL);
-    if (route == 0)
+    s_agent_t *agents = realloc (self->agents, (size_t) (self->n_agents + 1) * sizeof *agents);
+    if (!agents) {
+        s_note_no_memory (self);
         return 0;
-    if (self->n_agents == self->max_agents) {
-        self->max_agents = self->max_agents ? self->max_agents * 2 : 8;
-        self->agents = mem_realloc (self->agents, (size_t) self->max_agents * sizeof *self->agents);
+    }
+    self->agents = agents;
+    errinfo_t error;
+    uint64_t route = net_connect (self->net, endpoint, &error);
+    if (route == 0) {
+        s_note_shortage (self, &error);
+        return 0;
     }
     s_agent_t *agent = &self->agents[self->n_agents++];
     agent->number = number;
@@ -77,22 +108,38 @@ static const char *s_nth (const void *session, uint32_t i)
 void link_send (link_t *self, const char *endpoint, const msg_t *message)
 {
     MAGIC_CHECK (self, LINK_MAGIC);
+    errno = 0;
     uint64_t route = message->route == ROUTE_LEADER ? calls_route (&self->coordinators, self->net, endpoint)
                                                     : s_agent_route (self, message->route, endpoint);
-    if (route != 0)
-        net_send (self->net, route, message);
+    if (route == 0 && errno == ENOMEM)
+        s_note_no_memory (self);
+    else if (route != 0 && net_send (self->net, route, message) == TXC_ENOMEM)
+        s_note_no_memory (self);
 }
 
 void link_close_others (link_t *self, const session_t *session)
 {
     MAGIC_CHECK (self, LINK_MAGIC);
     calls_close_others (&self->coordinators, self->net, s_nth, session);
+    for (int i = self->n_agents; i-- > 0;) {
+        if (!net_is_blocked (self->net, self->agents[i].route))
+            continue;
+        net_disconnect (self->net, self->agents[i].route);
+        self->agents[i] = self->agents[--self->n_agents];
+        self->version++;
+    }
 }
 
 void link_flush (link_t *self, uint64_t now_ms)
 {
     MAGIC_CHECK (self, LINK_MAGIC);
     net_flush_due (self->net, now_ms);
+    self->now_ms = now_ms;
+    net_counters_t counters;
+    net_counters (self->net, &counters);
+    if (counters.no_memory != self->n_no_memory)
+        s_note_no_memory (self);
+    self->n_no_memory = counters.no_memory;
 }
 
 uint64_t link_next_ms (const link_t *self)
@@ -143,6 +190,11 @@ unsigned link_version (const link_t *self)
 const char *link_last_error (const link_t *self)
 {
     MAGIC_CHECK (self, LINK_MAGIC);
+    if (self->now_ms < self->shortage_until_ms)
+        return self->shortage.text;
+    /* ZeroMQ does not report that it gets no descriptor for a connection. */
+    if (resources_check_fds (1, NULL) != TXC_OK)
+        return "this process has too many open files, and cannot connect: raise the limit (ulimit -n)";
     return net_last_error (self->net);
 }
 
@@ -165,17 +217,26 @@ const char *link_refusal (const link_t *self, const char *leader)
 
 link_t *link_new (const char *key, const char *keyring, errinfo_t *error)
 {
+    if (resources_check_fds (START_FDS, error) != TXC_OK ||
+        resources_check_threads (START_THREADS, error) != TXC_OK)
+        return NULL;
     net_config_t config = {.linger_ms = LINGER_MS};
     net_t *net = net_new (&config);
     if (!net) {
-        error_set (error, TXC_EIO, "cannot create a ZeroMQ context: raise the limit of open files");
+        error_set (error, errno == ENOMEM ? TXC_ENOMEM : TXC_EIO, "cannot create a ZeroMQ context: %s",
+                   strerror (errno));
         return NULL;
     }
     if (net_use_client_key (net, key, keyring, error) != TXC_OK) {
         net_destroy (&net);
         return NULL;
     }
-    link_t *self = mem_calloc (1, sizeof *self);
+    link_t *self = calloc (1, sizeof *self);
+    if (!self) {
+        error_no_memory (error);
+        net_destroy (&net);
+        return NULL;
+    }
     MAGIC_SET (self, LINK_MAGIC);
     self->net = net;
     return self;

@@ -24,7 +24,8 @@ void link_destroy (link_t **self_p);
  * dropped: requests are repeated. */
 void link_send (link_t *self, const char *endpoint, const msg_t *message);
 
-/* Forgets the coordinators that are none any more for the session.  Not while receiving. */
+/* Closes the routes to former coordinators, and the blocked ones, which the next message opens again.  Must
+ * not be called while messages are received. */
 void link_close_others (link_t *self, const session_t *session);
 
 /* Sends what is queued, but for messages that may wait a little for others. */
@@ -48,7 +49,7 @@ void link_polled (link_t *self, const struct pollfd *fds, int n);
 /* A number that changes whenever those descriptors do. */
 unsigned link_version (const link_t *self);
 
-/* Why connections with keys fail, or "". */
+/* Returns why this process may not reach a peer: its keys, DNS, or a lack of resources.  Or "". */
 const char *link_last_error (const link_t *self);
 
 /* Returns the explanation if an agent, or the replica at the endpoint `leader`, does not have this process's

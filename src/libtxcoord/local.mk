@@ -1,15 +1,21 @@
 # src/libtxcoord: the client library.
 pkginclude_HEADERS += src/include/txcoord/txcoord.h src/include/txcoord/txc_rm.h src/include/txcoord/txc_enlist.h \
-	src/include/txcoord/txc_names.h src/include/txcoord/txc_steps.h
+	src/include/txcoord/txc_names.h src/include/txcoord/txc_steps.h src/include/txcoord/txc_async.h \
+	src/include/txcoord/txc_control.h src/include/txcoord/txc_share.h src/include/txcoord/txc_snapshot.h
 pkgconfig_DATA += src/libtxcoord/libtxcoord.pc
-EXTRA_DIST += src/libtxcoord/libtxcoord.map
+EXTRA_DIST += src/libtxcoord/libtxcoord.map src/libtxcoord/public.abi
+
+# For all public libraries.  contrib/abi says when the version must change.
+# nodelete: a thread can return into a library after dlclose: from DNS, or to end its transaction of <tx.h>.
+library_ldflags = $(AM_LDFLAGS) -version-info 1:0:0 -no-undefined -Wl,-z,nodelete
 
 # All of it, for the shared library and for tests that look inside.
 noinst_LTLIBRARIES += src/libtxcoord/libclient.la
 src_libtxcoord_libclient_la_SOURCES = \
-	src/libtxcoord/batch.c src/libtxcoord/batch.h src/libtxcoord/batched.c \
-	src/libtxcoord/oneshot.c src/libtxcoord/oneshot.h \
-	src/libtxcoord/call.c src/libtxcoord/call.h \
+	src/libtxcoord/batch.c src/libtxcoord/batch.h src/libtxcoord/admission.c src/libtxcoord/admission.h \
+	src/libtxcoord/oneshot.c src/libtxcoord/shots.c src/libtxcoord/shots.h \
+	src/libtxcoord/call.h src/libtxcoord/options.c src/libtxcoord/options.h src/os/guest.h \
+	src/libtxcoord/resources.c src/libtxcoord/resources.h src/libtxcoord/statements.c src/libtxcoord/statements.h \
 	src/libtxcoord/client.c src/libtxcoord/client.h \
 	src/libtxcoord/loop.c src/libtxcoord/loop.h \
 	src/libtxcoord/engine.c src/libtxcoord/engine.h \
@@ -30,8 +36,7 @@ src_libtxcoord_libclient_la_LIBADD = src/core/client/libclient.la
 lib_LTLIBRARIES += src/libtxcoord/libtxcoord.la
 src_libtxcoord_libtxcoord_la_SOURCES =
 src_libtxcoord_libtxcoord_la_LIBADD = src/libtxcoord/libclient.la src/net/libnet.la src/wire/libwire.la
-# nodelete: a thread that waits for DNS can outlive its client, and then returns into this library.
-src_libtxcoord_libtxcoord_la_LDFLAGS = $(AM_LDFLAGS) -version-info 0:0:0 -no-undefined -Wl,-z,nodelete \
+src_libtxcoord_libtxcoord_la_LDFLAGS = $(library_ldflags) \
 	-Wl,--version-script=$(top_srcdir)/src/libtxcoord/libtxcoord.map
 EXTRA_src_libtxcoord_libtxcoord_la_DEPENDENCIES = $(top_srcdir)/src/libtxcoord/libtxcoord.map
 
@@ -45,7 +50,7 @@ endif
 src_libtxcoord_libtxcoord_pg_la_SOURCES = src/libtxcoord/enlist/enlist_pg.c
 src_libtxcoord_libtxcoord_pg_la_CFLAGS = $(AM_CFLAGS) $(LIBPQ_CFLAGS)
 src_libtxcoord_libtxcoord_pg_la_LIBADD = src/libtxcoord/libtxcoord.la $(LIBPQ_LIBS)
-src_libtxcoord_libtxcoord_pg_la_LDFLAGS = $(AM_LDFLAGS) -version-info 0:0:0 -no-undefined \
+src_libtxcoord_libtxcoord_pg_la_LDFLAGS = $(library_ldflags) \
 	-Wl,--version-script=$(top_srcdir)/src/libtxcoord/libtxcoord-pg.map
 EXTRA_src_libtxcoord_libtxcoord_pg_la_DEPENDENCIES = $(top_srcdir)/src/libtxcoord/libtxcoord-pg.map
 
@@ -58,7 +63,7 @@ src_libtxcoord_libxaclient_la_SOURCES = src/libtxcoord/enlist/enlist_xa.c src/li
 lib_LTLIBRARIES += src/libtxcoord/libtxcoord-xa.la
 src_libtxcoord_libtxcoord_xa_la_SOURCES =
 src_libtxcoord_libtxcoord_xa_la_LIBADD = src/libtxcoord/libxaclient.la src/libtxcoord/libtxcoord.la
-src_libtxcoord_libtxcoord_xa_la_LDFLAGS = $(AM_LDFLAGS) -version-info 0:0:0 -no-undefined \
+src_libtxcoord_libtxcoord_xa_la_LDFLAGS = $(library_ldflags) \
 	-Wl,--version-script=$(top_srcdir)/src/libtxcoord/libtxcoord-xa.map
 EXTRA_src_libtxcoord_libtxcoord_xa_la_DEPENDENCIES = $(top_srcdir)/src/libtxcoord/libtxcoord-xa.map
 
@@ -70,6 +75,6 @@ endif
 src_libtxcoord_libtxcoord_mysql_la_SOURCES = src/libtxcoord/enlist/enlist_mysql.c
 src_libtxcoord_libtxcoord_mysql_la_CFLAGS = $(AM_CFLAGS) $(MYSQL_CFLAGS)
 src_libtxcoord_libtxcoord_mysql_la_LIBADD = src/libtxcoord/libtxcoord.la $(MYSQL_LIBS)
-src_libtxcoord_libtxcoord_mysql_la_LDFLAGS = $(AM_LDFLAGS) -version-info 0:0:0 -no-undefined \
+src_libtxcoord_libtxcoord_mysql_la_LDFLAGS = $(library_ldflags) \
 	-Wl,--version-script=$(top_srcdir)/src/libtxcoord/libtxcoord-mysql.map
 EXTRA_src_libtxcoord_libtxcoord_mysql_la_DEPENDENCIES = $(top_srcdir)/src/libtxcoord/libtxcoord-mysql.map

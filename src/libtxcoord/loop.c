@@ -5,16 +5,21 @@
 #include <errno.h>
 #include <signal.h>
 #include <string.h>
+#include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <unistd.h>
 
 #include "base/check.h"
+#include "os/guest.h"
 
 enum {
     POLL_FDS = 1 + 16 + AGENTS_MAX * 4, /* the eventfd, the coordinators, the agents */
     BATCH_MAX = 16,                     /* messages that may be left for an arriving thread to send */
-    NAP_MS = 20                         /* how long the background thread leaves the polling to the callers */
+    REFUSED_MS = 2, /* how often sockets are tried while the system refuses to wait for them */
+    NAP_MS = 20     /* how long the background thread leaves the polling to the callers */
 };
+
+_Static_assert(ATOMIC_INT_LOCK_FREE == 2 && ATOMIC_POINTER_LOCK_FREE == 2, "for signal handlers");
 
 /* --- waking ---------------------------------------------------------------- */
 
@@ -39,48 +44,123 @@ static void s_end_poll (poller_t *poller)
     poller->polls = false;
 }
 
-/* Announces that a call is done: signals the call's eventfd, wakes the waiting thread, or frees an orphaned
- * call. */
-static void s_tell (loop_t *self, call_t *call)
+void loop_wake (loop_t *self, waiter_t *waiter)
 {
-    if (call->background) {
-        ASSERT (self->background > 0);
-        self->background--;
-    }
-    if (call->notify_fd >= 0)
-        s_signal (call->notify_fd);
-    switch (call->wait) {
-    case CALL_SLEEPS:
-        call->wait = CALL_RELEASED;
-        list_remove (&call->node);
-        list_append (&self->wakes, &call->node);
+    heap_set (&self->timers, &waiter->timer, NEVER_MS);
+    waiter->is_woken = true;
+    switch (waiter->state) {
+    case WAITER_SLEEPS: /* its thread returns without taking the lock again */
+        waiter->is_woken = false;
+        waiter->state = WAITER_IDLE;
+        list_remove (&waiter->node);
+        list_append (&self->wakes, &waiter->node);
         break;
-    case CALL_POLLS:
+    case WAITER_POLLS:
         s_end_poll (&self->call_poller);
         break;
-    case CALL_IDLE:
-        if (call->orphaned) {
-            list_remove (&call->node);
-            call_destroy (&call);
-        }
+    case WAITER_ARMED:
+        self->n_armed--;
+        waiter->state = WAITER_READY;
+        if (list_is_empty (&self->ready))
+            s_signal (self->ready_fd);
+        list_append (&self->ready, &waiter->node);
         break;
-    case CALL_PROMOTED: /* the call's thread was already woken */
+    default:
         break;
-    case CALL_RELEASED:
-        NEVER();
     }
+}
+
+/* Announces the calls that the session has completed.  Their callbacks can begin and complete more. */
+static void s_announce (loop_t *self)
+{
+    for (list_t *node; (node = list_take_first (&self->runner.done)) != NULL;) {
+        call_t *call = CONTAINER (node, call_t, completed);
+        waiter_t *waiter = call->waiter;
+        call->done = true; /* the waiter's owner may free the call from now on */
+        if (waiter)
+            loop_wake (self, waiter);
+        else
+            call->on_done (call->arg);
+    }
+}
+
+/* --- cancellation ----------------------------------------------------------- */
+
+bool loop_cancel (loop_t *self, cancel_t *cancel)
+{
+    int state = CANCEL_POSSIBLE;
+    if (!atomic_compare_exchange_strong (&cancel->state, &state, CANCEL_REQUESTED))
+        return state == CANCEL_REQUESTED;
+    cancel->next = self->cancels;
+    while (!atomic_compare_exchange_weak (&self->cancels, &cancel->next, cancel))
+        continue;
+    s_signal (self->call_poller.fd);
+    s_signal (self->background_poller.fd);
+    return true;
+}
+
+static void s_cancel (loop_t *self, const cancel_t *cancel)
+{
+    runner_begin (&self->runner, &(session_event_t){.op = OP_CANCEL, .tx = cancel->tx}, NULL, NULL);
+    loop_wake (self, cancel->waiter);
+}
+
+static void s_take_cancels (loop_t *self)
+{
+    if (!self->cancels)
+        return;
+    for (const cancel_t *cancel = atomic_exchange (&self->cancels, NULL); cancel; cancel = cancel->next)
+        s_cancel (self, cancel);
+}
+
+void loop_forbid_cancel (loop_t *self, cancel_t *cancel)
+{
+    int state = CANCEL_POSSIBLE;
+    atomic_compare_exchange_strong (&cancel->state, &state, CANCEL_TOO_LATE);
+    if (state == CANCEL_REQUESTED) /* the request may not be on the list yet */
+        s_cancel (self, cancel);
+}
+
+/* --- the lock ---------------------------------------------------------------- */
+
+/* Does all work that is due now. */
+static void s_turn (loop_t *self)
+{
+    s_take_cancels (self);
+    do {
+        runner_turn (&self->runner);
+        s_announce (self);
+    } while (self->runner.unsent > 0);
+    for (heap_node_t *timer; (timer = heap_pop (&self->timers, runner_now_ms())) != NULL;)
+        loop_wake (self, CONTAINER (timer, waiter_t, timer));
+}
+
+/* Finishes the work of the thread that has the lock.  When threads queue at the lock, the last of them sends
+ * for all. */
+static void s_settle (loop_t *self)
+{
+    s_announce (self);
+    unsigned unsent = self->runner.unsent;
+    if (unsent >= BATCH_MAX || (unsent > 0 && self->arriving == 0))
+        s_turn (self);
+}
+
+static uint64_t s_next_ms (const loop_t *self)
+{
+    uint64_t runner_ms = runner_next_ms (&self->runner), timer_ms = heap_next_ms (&self->timers);
+    return timer_ms < runner_ms ? timer_ms : runner_ms;
 }
 
 /* Interrupts the polling thread if the descriptors have changed or a timer is due earlier.  Wakes the
  * background thread if no thread polls and there is work for it. */
 static void s_check_poller (loop_t *self)
 {
-    uint64_t next_ms = runner_next_ms (&self->runner);
-    poller_t *poller = self->polling_call ? &self->call_poller : &self->background_poller;
+    uint64_t next_ms = s_next_ms (self);
+    poller_t *poller = self->polling ? &self->call_poller : &self->background_poller;
     if (poller->polls && (poller->version != link_version (self->runner.link) || next_ms < poller->until))
         s_end_poll (poller);
-    if (!self->polling_call && self->background_sleeps &&
-        (self->background > 0 || next_ms < self->background_until)) {
+    if (!self->polling && self->background_sleeps &&
+        (self->n_armed > 0 || next_ms < self->background_until)) {
         pthread_cond_signal (&self->background_wake);
         self->background_sleeps = false;
     }
@@ -95,24 +175,48 @@ static void s_enter (loop_t *self)
 /* Releases the lock, and then wakes the threads whose calls are done or that must take over the polling. */
 static void s_leave (loop_t *self)
 {
-    list_t *node;
-    while ((node = list_take_first (&self->runner.done)) != NULL)
-        s_tell (self, CONTAINER (node, call_t, completed));
+    ASSERT (list_is_empty (&self->runner.done));
     /* If any thread sleeps, another one must poll for it. */
-    ASSERT (self->polling_call || list_is_empty (&self->sleeping));
+    ASSERT (self->polling || list_is_empty (&self->sleeping));
     s_check_poller (self);
     list_t wakes;
-    list_init (&wakes);
-    while ((node = list_take_first (&self->wakes)) != NULL)
-        list_append (&wakes, node);
+    list_take (&wakes, &self->wakes);
     int rc = pthread_mutex_unlock (&self->lock);
     ASSERT (rc == 0);
-    /* After sem_post, the woken thread may free the call at once, so the call is taken off the list first. */
-    while ((node = list_take_first (&wakes)) != NULL)
-        sem_post (&CONTAINER (node, call_t, node)->wake);
+    /* After sem_post, the woken thread may free the waiter at once, so it is taken off the list first. */
+    for (list_t *node; (node = list_take_first (&wakes)) != NULL;)
+        sem_post (&CONTAINER (node, waiter_t, node)->wake);
+}
+
+const session_t *loop_lock (loop_t *self)
+{
+    int guest_state = guest_enter();
+    self->arriving++;
+    s_enter (self);
+    self->arriving--;
+    self->guest_state = guest_state;
+    s_take_cancels (self);
+    return self->runner.session;
+}
+
+void loop_unlock (loop_t *self)
+{
+    int guest_state = self->guest_state;
+    s_settle (self);
+    s_leave (self);
+    guest_leave (guest_state);
 }
 
 /* --- polling --------------------------------------------------------------- */
+
+void loop_poll (struct pollfd *fds, int n, int timeout_ms)
+{
+    if (poll (fds, (nfds_t) n, timeout_ms) >= 0 || errno == EINTR)
+        return;
+    nanosleep (&(struct timespec){.tv_nsec = REFUSED_MS * 1000000}, NULL);
+    for (int i = 0; i < n; i++)
+        fds[i].revents = fds[i].events;
+}
 
 /* Polls once.  The lock is released during the wait. */
 static void s_poll (loop_t *self, poller_t *poller)
@@ -122,7 +226,7 @@ static void s_poll (loop_t *self, poller_t *poller)
     int n = 1 + link_fds (self->runner.link, fds + 1, POLL_FDS - 1);
     uint64_t now_ms = runner_now_ms();
     poller->version = link_version (self->runner.link);
-    poller->until = runner_next_ms (&self->runner);
+    poller->until = s_next_ms (self);
     int timeout = -1;
     if (poller->until <= now_ms)
         timeout = 0;
@@ -130,11 +234,9 @@ static void s_poll (loop_t *self, poller_t *poller)
         timeout = (int) (poller->until - now_ms);
     poller->polls = true;
     s_leave (self);
-    int rc = poll (fds, (nfds_t) n, timeout); /* the caller treats EINTR like any other wake-up */
+    loop_poll (fds, n, timeout);
     s_enter (self);
     poller->polls = false;
-    if (rc < 0)
-        return;
     link_polled (self->runner.link, fds + 1, n - 1);
     if (fds[0].revents)
         s_unsignal (poller->fd);
@@ -143,167 +245,195 @@ static void s_poll (loop_t *self, poller_t *poller)
 /* Stops polling, and wakes the thread that has slept longest to poll. */
 static void s_hand_over (loop_t *self)
 {
-    self->polling_call = NULL;
+    self->polling = NULL;
     list_t *node = list_take_first (&self->sleeping);
     if (node) {
-        self->polling_call = CONTAINER (node, call_t, node);
-        self->polling_call->wait = CALL_PROMOTED;
+        self->polling = CONTAINER (node, waiter_t, node);
+        self->polling->state = WAITER_PROMOTED;
         list_append (&self->wakes, node);
     }
 }
 
-/* Polls for all threads until this call is done.  The call is still polling_call afterwards. */
-static void s_poll_until_done (loop_t *self, call_t *call)
+/* Polls for all threads until this waiter is woken.  It is still self->polling afterwards. */
+static void s_poll_until_woken (loop_t *self, waiter_t *waiter)
 {
-    self->polling_call = call;
-    call->wait = CALL_POLLS;
+    self->polling = waiter;
+    waiter->state = WAITER_POLLS;
     s_end_poll (&self->background_poller);
-    while (!call->done) {
+    while (!waiter->is_woken) {
         s_poll (self, &self->call_poller);
-        runner_turn (&self->runner);
+        s_turn (self);
     }
-    call->wait = CALL_IDLE;
 }
 
-/* Sleeps until the call is done or its thread is to poll.  The lock is given back; it is held again only if
- * the result is CALL_PROMOTED. */
-static call_wait_t s_sleep (loop_t *self, call_t *call)
+/* Gives the lock back, and sleeps.  True: the thread must poll, and has the lock again.  False: the waiter
+ * was woken. */
+static bool s_sleep (loop_t *self, waiter_t *waiter)
 {
-    call->wait = CALL_SLEEPS;
-    list_append (&self->sleeping, &call->node);
+    waiter->state = WAITER_SLEEPS;
+    list_append (&self->sleeping, &waiter->node);
     s_leave (self);
-    while (sem_wait (&call->wake) != 0)
+    while (sem_wait (&waiter->wake) != 0)
         ASSERT (errno == EINTR);
-    if (call->wait == CALL_RELEASED)
-        return CALL_RELEASED;
+    if (waiter->state != WAITER_PROMOTED)
+        return false;
     s_enter (self);
-    ASSERT (call->wait == CALL_PROMOTED);
-    call->wait = CALL_IDLE;
-    return CALL_PROMOTED;
+    return true;
 }
 
-/* Waits until the call is done.  The caller holds the lock, and this function releases it. */
-static void s_wait (loop_t *self, call_t *call)
+/* Waits until the waiter is woken.  The caller has called loop_lock, and this function releases the lock. */
+static void s_wait (loop_t *self, waiter_t *waiter)
 {
-    while (!call->done) {
+    int guest_state = self->guest_state;
+    s_settle (self);
+    while (!waiter->is_woken) {
         /* A thread that was woken to poll and is not awake yet gives way to a thread that is. */
-        if (!self->polling_call || self->polling_call == call || self->polling_call->wait == CALL_PROMOTED) {
-            s_poll_until_done (self, call);
-        } else if (s_sleep (self, call) == CALL_RELEASED) {
-            call->wait = CALL_IDLE;
+        if (!self->polling || self->polling->state == WAITER_PROMOTED) {
+            s_poll_until_woken (self, waiter);
+        } else if (!s_sleep (self, waiter)) {
+            guest_leave (guest_state);
             return;
         }
     }
-    if (self->polling_call == call)
+    waiter->is_woken = false;
+    waiter->state = WAITER_IDLE;
+    heap_set (&self->timers, &waiter->timer, NEVER_MS);
+    if (self->polling == waiter)
         s_hand_over (self);
     s_leave (self);
+    guest_leave (guest_state);
 }
 
-/* --- calls ------------------------------------------------------------------- */
+/* --- waiters and calls --------------------------------------------------------- */
 
-/* Takes the lock, and begins n calls.  When threads queue at the lock, the last of them sends for all. */
-static void s_begin (loop_t *self, int n, session_event_t *events, call_t *calls, uint64_t *tx)
+static void s_waiter_init (waiter_t *waiter)
 {
-    atomic_fetch_add_explicit (&self->arriving, 1, memory_order_relaxed);
-    s_enter (self);
-    int others = atomic_fetch_sub_explicit (&self->arriving, 1, memory_order_relaxed) - 1;
-    for (int i = 0; i < n; i++) {
-        if (calls[i].background)
-            self->background++;
-        runner_begin (&self->runner, &events[i], &calls[i], tx);
-    }
-    if (others == 0 || self->runner.unsent >= BATCH_MAX)
-        runner_turn (&self->runner);
+    *waiter = (waiter_t){.state = WAITER_IDLE};
+    int rc = sem_init (&waiter->wake, 0, 0);
+    ASSERT (rc == 0);
 }
 
-void loop_begin (loop_t *self, session_event_t *event, call_t *call, uint64_t *tx)
+bool loop_attach (loop_t *self, waiter_t *waiter)
 {
-    s_begin (self, 1, event, call, tx);
-    s_leave (self);
+    if (!heap_reserve (&self->timers, self->n_attached + 1))
+        return false;
+    self->n_attached++;
+    s_waiter_init (waiter);
+    return true;
+}
+
+void loop_detach (loop_t *self, waiter_t *waiter)
+{
+    ASSERT (waiter->state == WAITER_IDLE);
+    s_announce (self);
+    self->n_attached--;
+    sem_destroy (&waiter->wake);
+}
+
+void loop_begin (loop_t *self, session_event_t *event, call_t *call)
+{
+    loop_lock (self);
+    runner_begin (&self->runner, event, call, NULL);
+    loop_unlock (self);
 }
 
 void loop_run (loop_t *self, session_event_t *event, call_t *call, uint64_t *tx)
 {
-    s_begin (self, 1, event, call, tx);
-    s_wait (self, call);
+    waiter_t waiter;
+    s_waiter_init (&waiter);
+    *call = (call_t){.waiter = &waiter};
+    loop_lock (self);
+    runner_begin (&self->runner, event, call, tx);
+    s_wait (self, &waiter);
+    call->waiter = NULL;
+    sem_destroy (&waiter.wake);
 }
 
-void loop_run_all (loop_t *self, int n, session_event_t *events, call_t *parts, call_t *whole)
+void loop_wait (loop_t *self, waiter_t *waiter, uint64_t until_ms)
 {
-    ASSERT (n > 0);
-    whole->n_running = n;
-    for (int i = 0; i < n; i++)
-        parts[i].whole = whole;
-    s_begin (self, n, events, parts, NULL);
-    s_wait (self, whole);
-}
-
-void loop_wait (loop_t *self, call_t *call)
-{
-    s_enter (self);
-    s_wait (self, call);
-}
-
-bool loop_is_done (loop_t *self, const call_t *call)
-{
-    s_enter (self);
-    bool done = call->done;
-    s_leave (self);
-    return done;
-}
-
-void loop_notify (loop_t *self, call_t *call, int fd)
-{
-    s_enter (self);
-    call->notify_fd = fd;
-    if (call->done)
-        s_signal (fd);
-    s_leave (self);
-}
-
-void loop_orphan (loop_t *self, call_t **call_p)
-{
-    call_t *call = *call_p;
-    *call_p = NULL;
-    s_enter (self);
-    call->notify_fd = -1;
-    call->orphaned = true;
-    if (call->done)
-        call_destroy (&call);
-    else
-        list_append (&self->orphans, &call->node);
-    s_leave (self);
+    loop_lock (self);
+    heap_set (&self->timers, &waiter->timer, until_ms);
+    s_wait (self, waiter);
 }
 
 void loop_tell_leader (loop_t *self, const msg_t *message)
 {
     ASSERT (message->route == ROUTE_LEADER);
-    s_enter (self);
-    link_send (self->runner.link, session_leader (self->runner.session), message);
-    runner_turn (&self->runner);
-    s_leave (self);
+    link_send (self->runner.link, session_leader (loop_lock (self)), message);
+    self->runner.unsent++;
+    loop_unlock (self);
 }
 
-const session_t *loop_lock (loop_t *self)
+/* --- the program's event loop --------------------------------------------------- */
+
+void loop_arm (loop_t *self, waiter_t *waiter, uint64_t until_ms, const struct pollfd *sockets, int n)
 {
-    s_enter (self);
-    return self->runner.session;
+    loop_lock (self);
+    ASSERT (waiter->state == WAITER_IDLE);
+    for (int i = 0; i < n; i++) {
+        struct epoll_event event = {.events = EPOLLONESHOT, .data.ptr = waiter};
+        event.events |= sockets[i].events & POLLIN ? EPOLLIN : 0;
+        event.events |= sockets[i].events & POLLOUT ? EPOLLOUT : 0;
+        if (epoll_ctl (self->epoll_fd, EPOLL_CTL_ADD, sockets[i].fd, &event) != 0)
+            until_ms = runner_now_ms() + REFUSED_MS;
+    }
+    self->n_sockets += n;
+    self->n_armed++;
+    waiter->state = WAITER_ARMED;
+    heap_set (&self->timers, &waiter->timer, until_ms);
+    if (waiter->is_woken)
+        loop_wake (self, waiter);
+    loop_unlock (self);
 }
 
-void loop_unlock (loop_t *self)
+static void s_leave_queue (loop_t *self, waiter_t *waiter)
 {
-    s_leave (self);
+    waiter->state = WAITER_IDLE;
+    list_remove (&waiter->node);
+    if (list_is_empty (&self->ready))
+        s_unsignal (self->ready_fd);
+}
+
+void loop_disarm (loop_t *self, waiter_t *waiter, const struct pollfd *sockets, int n)
+{
+    loop_lock (self);
+    for (int i = 0; i < n; i++)
+        epoll_ctl (self->epoll_fd, EPOLL_CTL_DEL, sockets[i].fd, NULL);
+    self->n_sockets -= n;
+    if (waiter->state == WAITER_ARMED)
+        self->n_armed--;
+    else if (waiter->state == WAITER_READY)
+        s_leave_queue (self, waiter);
+    waiter->state = WAITER_IDLE;
+    waiter->is_woken = false;
+    heap_set (&self->timers, &waiter->timer, NEVER_MS);
+    loop_unlock (self);
+}
+
+waiter_t *loop_next_ready (loop_t *self)
+{
+    struct epoll_event events[BRANCHES_MAX];
+    loop_lock (self);
+    int n = self->n_sockets > 0 ? epoll_wait (self->epoll_fd, events, BRANCHES_MAX, 0) : 0;
+    for (int i = 0; i < n; i++)
+        if (events[i].data.ptr)
+            loop_wake (self, events[i].data.ptr);
+    waiter_t *waiter = list_is_empty (&self->ready) ? NULL : CONTAINER (self->ready.next, waiter_t, node);
+    if (waiter)
+        s_leave_queue (self, waiter);
+    loop_unlock (self);
+    return waiter;
 }
 
 /* --- the background thread ---------------------------------------------------------------- */
 
 static void s_background_poll (loop_t *self)
 {
-    runner_turn (&self->runner);
-    while (!self->polling_call && !self->stopping) {
+    s_turn (self);
+    while (!self->polling && !self->stopping) {
         s_poll (self, &self->background_poller);
-        if (!self->polling_call)
-            runner_turn (&self->runner);
+        if (!self->polling)
+            s_turn (self);
     }
 }
 
@@ -313,7 +443,7 @@ static void s_background_poll (loop_t *self)
 static void s_background_sleep (loop_t *self)
 {
     ASSERT (list_is_empty (&self->runner.done) && list_is_empty (&self->wakes));
-    uint64_t next_ms = runner_next_ms (&self->runner), now_ms = runner_now_ms();
+    uint64_t next_ms = s_next_ms (self), now_ms = runner_now_ms();
     self->background_until = next_ms < now_ms + NAP_MS ? next_ms : now_ms + NAP_MS;
     self->background_sleeps = true;
     struct timespec until; /* a condition variable cannot use the session's CLOCK_BOOTTIME */
@@ -330,7 +460,7 @@ static void *s_background (void *arg)
     loop_t *self = arg;
     s_enter (self);
     while (!self->stopping) {
-        if (self->polling_call)
+        if (self->polling)
             s_background_sleep (self);
         else
             s_background_poll (self);
@@ -365,12 +495,25 @@ static void s_background_stop (loop_t *self)
 static void s_free (loop_t *self)
 {
     runner_fini (&self->runner);
-    if (self->call_poller.fd >= 0)
-        close (self->call_poller.fd);
-    if (self->background_poller.fd >= 0)
-        close (self->background_poller.fd);
+    heap_fini (&self->timers);
+    const int fds[] = {self->call_poller.fd, self->background_poller.fd, self->ready_fd, self->epoll_fd};
+    for (size_t i = 0; i < sizeof fds / sizeof *fds; i++)
+        if (fds[i] >= 0)
+            close (fds[i]);
     pthread_cond_destroy (&self->background_wake);
     pthread_mutex_destroy (&self->lock);
+}
+
+/* False: errno says why. */
+static bool s_open_fds (loop_t *self)
+{
+    int *const eventfds[] = {&self->call_poller.fd, &self->background_poller.fd, &self->ready_fd};
+    for (size_t i = 0; i < sizeof eventfds / sizeof *eventfds; i++)
+        if ((*eventfds[i] = eventfd (0, EFD_CLOEXEC | EFD_NONBLOCK)) < 0)
+            return false;
+    self->epoll_fd = epoll_create1 (EPOLL_CLOEXEC);
+    struct epoll_event event = {.events = EPOLLIN};
+    return self->epoll_fd >= 0 && epoll_ctl (self->epoll_fd, EPOLL_CTL_ADD, self->ready_fd, &event) == 0;
 }
 
 int loop_init (loop_t *self, session_t *session, link_t *link, errinfo_t *error)
@@ -388,32 +531,24 @@ int loop_init (loop_t *self, session_t *session, link_t *link, errinfo_t *error)
     ASSERT (rc == 0);
     list_init (&self->sleeping);
     list_init (&self->wakes);
-    list_init (&self->orphans);
-    runner_init (&self->runner, session, link);
-    self->call_poller.fd = eventfd (0, EFD_CLOEXEC | EFD_NONBLOCK);
-    self->background_poller.fd = eventfd (0, EFD_CLOEXEC | EFD_NONBLOCK);
-    if (self->call_poller.fd < 0 || self->background_poller.fd < 0) {
-        error_set (error, TXC_EIO, "cannot make an eventfd: %s", strerror (errno));
-        s_free (self);
-        return TXC_EIO;
-    }
-    rc = s_background_start (self);
-    if (rc != 0) {
+    list_init (&self->ready);
+    heap_init (&self->timers);
+    self->call_poller.fd = self->background_poller.fd = self->ready_fd = self->epoll_fd = -1;
+    if (!runner_init (&self->runner, session, link))
+        error_no_memory (error);
+    else if (!s_open_fds (self))
+        error_set (error, TXC_EIO, "cannot open a descriptor: %s", strerror (errno));
+    else if ((rc = s_background_start (self)) != 0)
         error_set (error, TXC_EIO, "cannot start a thread: %s", strerror (rc));
-        s_free (self);
-        return TXC_EIO;
-    }
-    return TXC_OK;
+    else
+        return TXC_OK;
+    s_free (self);
+    return error->code;
 }
 
 void loop_fini (loop_t *self)
 {
     s_background_stop (self);
-    ASSERT (!self->polling_call && list_is_empty (&self->sleeping));
-    list_t *node;
-    while ((node = list_take_first (&self->orphans)) != NULL) {
-        call_t *call = CONTAINER (node, call_t, node);
-        call_destroy (&call);
-    }
+    ASSERT (!self->polling && list_is_empty (&self->sleeping));
     s_free (self);
 }

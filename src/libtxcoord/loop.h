@@ -9,18 +9,22 @@
  * The background thread polls while no application thread does: it keeps
  * the session alive, repeats requests, and completes what nobody waits for.  A
  * thread that comes to wait takes the role from it; then the background thread sleeps
- * until the session's next timer, so that a busy application wakes it a few
- * times a second at most.
+ * for at most NAP_MS, so that a busy application need not wake it.
  *
- * All functions take the loop's lock themselves.  Semaphores are posted after
- * it was given back, so that no thread wakes up only to wait for the lock.
+ * A transaction that must not block is armed instead of waiting.  When it can go
+ * on, it enters the ready queue, which makes the client's descriptor readable.
+ *
+ * Functions take the loop's lock themselves, unless they say otherwise.  Semaphores are posted after the lock
+ * was given back, so that no thread wakes up only to wait for the lock.
  */
 #ifndef LIBTXCOORD_LOOP_H
 #define LIBTXCOORD_LOOP_H
 
 #include <pthread.h>
+#include <semaphore.h>
 #include <stdatomic.h>
 
+#include "base/heap.h"
 #include "libtxcoord/runner.h"
 
 /* The state of a polling thread, which is either the thread of a call or the background thread. */
@@ -31,16 +35,54 @@ typedef struct poller {
     unsigned version; /* of the descriptors that it polls */
 } poller_t;
 
+typedef enum waiter_state {
+    WAITER_IDLE,
+    WAITER_POLLS,    /* its thread polls the sockets for everybody */
+    WAITER_SLEEPS,   /* its thread sleeps on `wake` */
+    WAITER_PROMOTED, /* its thread was woken to poll */
+    WAITER_ARMED,    /* the program's event loop waits for it */
+    WAITER_READY     /* it is in the ready queue */
+} waiter_state_t;
+
+/* A transaction, or a thread with a single call.  After each wait, its owner looks what has changed. */
+typedef struct waiter {
+    waiter_state_t state;
+    bool is_woken; /* the present wait must end, or else the next one */
+    list_t node;   /* on one of the loop's lists */
+    heap_node_t timer;
+    sem_t wake;
+} waiter_t;
+
+typedef enum cancel_state { CANCEL_POSSIBLE, CANCEL_REQUESTED, CANCEL_TOO_LATE } cancel_state_t;
+
+/* Decides without a lock whether a transaction's cancellation or its commit has come first. */
+typedef struct cancel {
+    atomic_int state; /* cancel_state_t */
+    uint64_t tx;      /* the session's handle */
+    waiter_t *waiter;
+    struct cancel *next;
+} cancel_t;
+
 typedef struct loop {
     pthread_mutex_t lock;
-    atomic_int arriving; /* threads about to take the lock in order to send */
+    int guest_state;           /* of the thread in loop_lock, for guest_leave */
+    atomic_int arriving;       /* threads that are about to take the lock */
+    cancel_t *_Atomic cancels; /* requests that the session has not seen yet */
     runner_t runner;
-    list_t sleeping;      /* calls with CALL_SLEEPS, the longest waiting first */
-    list_t wakes;         /* calls whose threads are to be woken when the lock is given back */
-    list_t orphans;       /* calls that nobody will wait for */
-    call_t *polling_call; /* with CALL_POLLS or CALL_PROMOTED; NULL: the background thread polls, or nobody */
+    heap_t timers; /* of waiters; has room for all attached ones */
+    size_t n_attached;
+    /* Threads that wait */
+    list_t sleeping;   /* the longest waiting first */
+    list_t wakes;      /* waiters whose threads are woken when the lock is given back */
+    waiter_t *polling; /* POLLS or PROMOTED; NULL: the background thread polls, or nobody */
     poller_t call_poller, background_poller;
-    unsigned background; /* calls under way whose completion no thread waits for */
+    /* The program's event loop */
+    unsigned n_armed;
+    list_t ready;
+    int ready_fd; /* an eventfd that is readable while `ready` has a waiter */
+    int epoll_fd; /* the client's descriptor: it has ready_fd, and the sockets of armed waiters */
+    int n_sockets;
+    /* The background thread */
     bool background_sleeps, stopping;
     uint64_t background_until; /* how long it sleeps */
     pthread_cond_t background_wake;
@@ -48,40 +90,54 @@ typedef struct loop {
 } loop_t;
 
 /* Takes session and link, whatever it returns, and starts the background thread.  TXC_EIO if the system has
- * no thread or descriptor left. */
+ * no thread or descriptor left; TXC_ENOMEM. */
 int loop_init (loop_t *self, session_t *session, link_t *link, errinfo_t *error);
 
 /* Stops the background thread and frees everything.  No other thread may be inside. */
 void loop_fini (loop_t *self);
 
-/* Begins a call and returns; event->operation and event->now_ms are filled in.  *tx as in session_step.
- */
-void loop_begin (loop_t *self, session_event_t *event, call_t *call, uint64_t *tx);
+/* Begins a call, and returns.  event->operation and event->now_ms are filled in. */
+void loop_begin (loop_t *self, session_event_t *event, call_t *call);
 
-/* Begins a call and waits until it is done. */
+/* Initializes and begins a call, and waits until it is done.  *tx as in session_step. */
 void loop_run (loop_t *self, session_event_t *event, call_t *call, uint64_t *tx);
 
-/* Begins n calls as the parts of `whole`, and waits until that is done.  The messages of the parts leave
- * together. If all parts succeed and whole->then is set, this operation follows without waking the calling
- * thread. */
-void loop_run_all (loop_t *self, int n, session_event_t *events, call_t *parts, call_t *whole);
+/* Waits until the waiter is woken, or until this time, which can be NEVER_MS. */
+void loop_wait (loop_t *self, waiter_t *waiter, uint64_t until_ms);
 
-/* Waits until a call that was begun is done. */
-void loop_wait (loop_t *self, call_t *call);
+/* Lets loop_next_ready return the waiter when loop_wait would return, or when one of the n sockets has one of
+ * its events.  loop_disarm must follow, with the same sockets. */
+void loop_arm (loop_t *self, waiter_t *waiter, uint64_t until_ms, const struct pollfd *sockets, int n);
+void loop_disarm (loop_t *self, waiter_t *waiter, const struct pollfd *sockets, int n);
 
-bool loop_is_done (loop_t *self, const call_t *call);
+/* Takes the first waiter from the ready queue.  NULL: it is empty. */
+waiter_t *loop_next_ready (loop_t *self);
 
-/* Lets fd, an eventfd that is not owned, become readable when the call is done. */
-void loop_notify (loop_t *self, call_t *call, int fd);
+/* Cancels a transaction.  False: it is too late.  This function takes no lock, and is async-signal-safe.
+ * `cancel` must stay valid until the lock was taken once more. */
+bool loop_cancel (loop_t *self, cancel_t *cancel);
 
-/* Takes a call from call_new that nobody will wait for. */
-void loop_orphan (loop_t *self, call_t **call_p);
+/* Calls poll (2), and takes no lock.  A signal ends the wait.  If the system refuses the call, this function
+ * pauses, and reports all descriptors as ready. */
+void loop_poll (struct pollfd *fds, int n, int timeout_ms);
 
 /* Sends a message to the leader once, past the session.  Does not wait, and the message can be lost. */
 void loop_tell_leader (loop_t *self, const msg_t *message);
 
-/* To look at the session; the lock is held until loop_unlock. */
 const session_t *loop_lock (loop_t *self);
+/* Announces the completed calls, sends the queued messages, and gives the lock back. */
 void loop_unlock (loop_t *self);
+
+/* --- These functions need the lock. */
+
+/* Initializes a waiter.  False: there is no memory for its timer. */
+bool loop_attach (loop_t *self, waiter_t *waiter);
+/* Announces the completed calls, and then forgets a waiter that is not armed. */
+void loop_detach (loop_t *self, waiter_t *waiter);
+
+void loop_wake (loop_t *self, waiter_t *waiter);
+
+/* Must precede OP_COMMIT.  Afterwards the session has seen the cancellation, or none is possible. */
+void loop_forbid_cancel (loop_t *self, cancel_t *cancel);
 
 #endif

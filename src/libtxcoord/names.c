@@ -72,6 +72,7 @@ static int s_run (txc_client_t *client, session_event_t *event, const void *resu
 /* --- nodes --------------------------------------------------------------------------- */
 
 /* Returns one block: `head` bytes, the nodes of the answer, their names and data.  Takes the answer's body.
+ * NULL: there is no memory, which is then the last error.
  */
 static void *s_unpack (engine_answer_t *answer, size_t head, size_t *count)
 {
@@ -80,7 +81,12 @@ static void *s_unpack (engine_answer_t *answer, size_t head, size_t *count)
     for (kv_items_t items = kv_items_of (answer->body); kv_items_next (&items, &item);)
         ++*count;
     /* An item's head is larger than the two NUL bytes that take its place. */
-    char *block = mem_calloc (1, head + *count * sizeof (txc_node_t) + blob_size (answer->body) + 1);
+    char *block = calloc (1, head + *count * sizeof (txc_node_t) + blob_size (answer->body) + 1);
+    if (!block) {
+        blob_destroy (&answer->body);
+        s_fail (&(errinfo_t){.code = TXC_ENOMEM});
+        return NULL;
+    }
     txc_node_t *node = (txc_node_t *) (void *) (block + head);
     char *text = (char *) (node + *count);
     for (kv_items_t items = kv_items_of (answer->body); kv_items_next (&items, &item);) {
@@ -113,6 +119,8 @@ int txc_node_get (txc_client_t *client, const char *name, unsigned flags, txc_no
         return rc;
     size_t count;
     *node = s_unpack (&answer, 0, &count);
+    if (!*node)
+        return TXC_ENOMEM;
     if (count == 1)
         return TXC_OK;
     txc_node_destroy (node);
@@ -176,6 +184,8 @@ int txc_node_watch (txc_client_t *client, const char *prefix, uint64_t after, ui
         return rc;
     size_t count;
     *nodes = s_unpack (&answer, sizeof **nodes, &count);
+    if (!*nodes)
+        return TXC_ENOMEM;
     txc_node_t *items = (txc_node_t *) (*nodes + 1);
     if (!after)
         qsort (items, count, sizeof *items, s_by_name);
@@ -210,11 +220,15 @@ int txc_lock_acquire (txc_client_t *client, const char *name, unsigned flags, ui
     session_event_t event = {.op = OP_KV_CHANGE, .item = &item, .timeout_ms = wait_ms};
     engine_answer_t answer;
     engine_t *engine;
-    int rc = s_run (client, &event, lock, &answer, &engine);
-    if (rc != TXC_OK)
+    txc_lock_t *self = calloc (1, sizeof *self);
+    int rc =
+        self ? s_run (client, &event, lock, &answer, &engine) : s_fail (&(errinfo_t){.code = TXC_ENOMEM});
+    if (rc != TXC_OK) {
+        free (self);
         return rc;
+    }
     ASSERT (!answer.body);
-    txc_lock_t *self = *lock = mem_calloc (1, sizeof *self);
+    *lock = self;
     MAGIC_SET (self, LOCK_MAGIC);
     self->engine = engine;
     self->handle = answer.number;

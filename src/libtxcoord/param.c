@@ -16,6 +16,11 @@ txc_param_t txc_param (txc_type_t type, const char *text)
     return (txc_param_t){.value = text, .size = text && type == TXC_BYTES ? strlen (text) : 0, .type = type};
 }
 
+txc_param_t txc_param_text (const char *text, size_t size)
+{
+    return (txc_param_t){.value = text && size == 0 ? "" : text, .size = text ? size : 0};
+}
+
 txc_param_t txc_param_int (int64_t value)
 {
     txc_param_t self = {.type = TXC_INTEGER};

@@ -1,5 +1,9 @@
 #include "config.h"
 
+#include <ctype.h>
+#include <errno.h>
+#include <locale.h>
+#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,8 +11,7 @@
 #include <txcoord/txcoord.h>
 
 #include "base/check.h"
-#include "base/mem.h"
-#include "libtxcoord/transaction.h"
+#include "libtxcoord/statements.h"
 #include "wire/rows.h"
 
 enum { RESULT_MAGIC = 0x7c04e501 };
@@ -20,14 +23,22 @@ struct txc_result {
 
 int results_new (const blob_t *body, int n, txc_result_t **results)
 {
-    rows_t **rows = mem_calloc ((size_t) n, sizeof *rows);
-    int rc = body ? rows_list_read (blob_data (body), blob_size (body), n, rows) : TXC_OK;
+    rows_t **rows = calloc ((size_t) n, sizeof *rows);
+    int rc = rows ? TXC_OK : TXC_ENOMEM;
     for (int i = 0; i < n; i++) {
-        results[i] = rc == TXC_OK ? mem_calloc (1, sizeof **results) : NULL;
-        if (results[i]) {
+        results[i] = calloc (1, sizeof **results);
+        if (results[i])
             MAGIC_SET (results[i], RESULT_MAGIC);
+        else
+            rc = TXC_ENOMEM;
+    }
+    if (rc == TXC_OK && body)
+        rc = rows_list_read (blob_data (body), blob_size (body), n, rows);
+    for (int i = 0; i < n; i++) {
+        if (rc == TXC_OK)
             results[i]->rows = rows[i];
-        }
+        else
+            txc_result_destroy (&results[i]);
     }
     free (rows);
     return rc;
@@ -140,4 +151,76 @@ const char *txc_result_tag (const txc_result_t *self)
 {
     const rows_t *rows = s_rows (self);
     return rows ? rows_tag (rows) : "";
+}
+
+/* --- typed values ------------------------------------------------------------------ */
+
+/* Finds a value for a conversion.  Returns as txc_result_int. */
+static int s_text (const txc_result_t *self, int row, int column, const char **text)
+{
+    bool has_row = row >= 0 && row < txc_result_rows (self);
+    if (!has_row || column < 0 || column >= txc_result_columns (self))
+        return TXC_EINVAL;
+    *text = txc_result_value (self, row, column, NULL);
+    if (!*text)
+        return TXC_ENULL;
+    /* The bytes of a BIT column could look like digits. */
+    bool is_text = txc_result_kind (self, column) != TXC_BYTES;
+    return is_text && isgraph ((unsigned char) **text) ? TXC_OK : TXC_ETYPE;
+}
+
+int txc_result_int (const txc_result_t *self, int row, int column, int64_t *value)
+{
+    if (!value)
+        return TXC_EINVAL;
+    *value = 0;
+    const char *text;
+    int rc = s_text (self, row, column, &text);
+    if (rc != TXC_OK)
+        return rc;
+    char *end;
+    errno = 0;
+    long long number = strtoll (text, &end, 10);
+    if (*end || errno == ERANGE)
+        return TXC_ETYPE;
+    *value = number;
+    return TXC_OK;
+}
+
+int txc_result_double (const txc_result_t *self, int row, int column, double *value)
+{
+    if (!value)
+        return TXC_EINVAL;
+    *value = 0;
+    const char *text;
+    int rc = s_text (self, row, column, &text);
+    if (rc != TXC_OK)
+        return rc;
+    locale_t plain = newlocale (LC_NUMERIC_MASK, "C", (locale_t) 0);
+    if (!plain)
+        return TXC_ENOMEM;
+    char *end;
+    errno = 0;
+    double number = strtod_l (text, &end, plain);
+    bool overflows = errno == ERANGE && isinf (number);
+    freelocale (plain);
+    if (*end || overflows)
+        return TXC_ETYPE;
+    *value = number;
+    return TXC_OK;
+}
+
+int txc_result_bool (const txc_result_t *self, int row, int column, int *value)
+{
+    if (!value)
+        return TXC_EINVAL;
+    *value = 0;
+    const char *text;
+    int rc = s_text (self, row, column, &text);
+    if (rc != TXC_OK)
+        return rc;
+    if (text[1] || !strchr ("tf10", text[0]))
+        return TXC_ETYPE;
+    *value = text[0] == 't' || text[0] == '1';
+    return TXC_OK;
 }

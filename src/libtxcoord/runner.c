@@ -8,6 +8,9 @@
 #include "base/check.h"
 #include "base/mem.h"
 
+/* A step of the session with at most so many messages and completions needs no memory for them. */
+enum { STEP_ROOM = 64 };
+
 uint64_t runner_now_ms (void)
 {
     struct timespec now;
@@ -15,14 +18,20 @@ uint64_t runner_now_ms (void)
     return (uint64_t) now.tv_sec * 1000 + (uint64_t) now.tv_nsec / 1000000;
 }
 
-void runner_init (runner_t *self, session_t *session, link_t *link)
+uint32_t runner_left_ms (uint64_t until_ms)
+{
+    uint64_t now_ms = runner_now_ms(), left_ms = until_ms > now_ms ? until_ms - now_ms : 1;
+    return left_ms < UINT32_MAX ? (uint32_t) left_ms : UINT32_MAX;
+}
+
+bool runner_init (runner_t *self, session_t *session, link_t *link)
 {
     self->session = session;
     self->link = link;
     self->unsent = 0;
     update_init (&self->update);
     list_init (&self->done);
-    list_init (&self->wholes);
+    return update_reserve (&self->update, STEP_ROOM);
 }
 
 void runner_fini (runner_t *self)
@@ -42,7 +51,7 @@ static const char *s_refusal (const runner_t *self)
     return link_refusal (self->link, status.open ? session_leader (self->session) : NULL);
 }
 
-/* Core sees only that a peer is silent.  The keys can be the reason. */
+/* Core sees only that a peer is silent.  The keys can be the reason, or this process's lack of resources. */
 static void s_explain_silence (const runner_t *self, call_t *call)
 {
     errinfo_t *error = &call->error;
@@ -68,33 +77,17 @@ static void s_complete (runner_t *self, completion_t *completion)
 {
     call_t *call = (call_t *) (uintptr_t) completion->operation;
     ASSERT (!call->done);
-    call->done = true;
     call->code = completion->code;
     call->error = completion->error;
     s_explain_silence (self, call);
+    /* A rollback keeps the code of its cause.  Other outcomes replace this code, so that they never look
+     * retryable. */
+    if (call->error.code == TXC_OK || (call->code > 0 && call->code != TXC_ROLLED_BACK))
+        call->error.code = call->code;
     call->number = completion->number;
     call->body = completion->body;
     completion->body = NULL;
-    call_t *whole = call->whole;
-    if (!whole) {
-        list_append (&self->done, &call->completed);
-        return;
-    }
-    if (call->code != TXC_OK)
-        whole->then = NULL;
-    if (--whole->n_running == 0)
-        list_append (&self->wholes, &whole->completed);
-}
-
-/* Goes on with a call whose parts are done. */
-static void s_continue (runner_t *self, call_t *whole)
-{
-    if (whole->then) {
-        runner_begin (self, whole->then, whole, NULL);
-        return;
-    }
-    whole->done = true;
-    list_append (&self->done, &whole->completed);
+    list_append (&self->done, &call->completed);
 }
 
 static void s_carry_out (runner_t *self)
@@ -112,9 +105,6 @@ static void s_carry_out (runner_t *self)
     for (uint32_t i = 0; i < update->n_completions; i++)
         s_complete (self, &update->completions[i]);
     update_clear (update);
-    list_t *node;
-    while ((node = list_take_first (&self->wholes)) != NULL)
-        s_continue (self, CONTAINER (node, call_t, completed));
 }
 
 void runner_begin (runner_t *self, session_event_t *event, call_t *call, uint64_t *tx)

@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "libtxcoord/client.h"
+#include "libtxcoord/options.h"
 #include "libtxcoord/ticket.h"
 #include "libtxcoord/transaction.h"
 
@@ -17,7 +18,8 @@ static int s_issue (txc_tx_t *self, op_t op, char **ticket)
         return rc;
     if (!ticket)
         return tx_fail (self, TXC_EINVAL, "the argument for the ticket is missing");
-    tx_settle (self);
+    if (!self->options.nonblocking)
+        txc_tx_wait (self);
     blob_t *body = NULL;
     session_event_t event = {.op = (uint8_t) op};
     rc = tx_run (self, &event, &body);
@@ -69,13 +71,17 @@ txc_tx_t *txc_tx_join (txc_client_t *client, const char *ticket)
         session_event_t event = {.op = OP_JOIN, .body = body};
         engine_t *engine;
         engine_answer_t answer;
-        if (client_run (client, &event, &answer, &engine, &error) == TXC_OK) {
-            self = tx_new (engine, answer.tx);
-            self->is_shared = true;
-        }
+        txc_tx_options_t options;
+        options_read (&options, NULL, 0, &error);
+        if (client_run (client, &event, &answer, &engine, &error) == TXC_OK)
+            self = tx_new (engine, answer.tx, &options, &error);
     }
     blob_destroy (&body);
-    if (!self)
+    if (!self) {
         client_set_last_error (&error);
+        return NULL;
+    }
+    self->is_shared = true;
+    self->cancel.state = CANCEL_TOO_LATE; /* only the process that began it can roll it back */
     return self;
 }

@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "base/sized.h"
 #include "libtxcoord/transaction.h"
 #include "dialect/my_sql.h"
 #include "dialect/pg_sql.h"
@@ -43,8 +44,8 @@ void tx_snapshot_destroy (tx_snapshot_t **self_p)
 /* Copies the facts of the latest attempt.  Positions exist only after the last one. */
 static int s_describe (txc_tx_t *tx)
 {
-    if (!tx->snapshot)
-        tx->snapshot = mem_calloc (1, sizeof *tx->snapshot);
+    if (!tx->snapshot && !(tx->snapshot = calloc (1, sizeof *tx->snapshot)))
+        return TXC_ENOMEM;
     tx_snapshot_t *self = tx->snapshot;
     int rc = TXC_OK;
     const session_t *session = loop_lock (&tx->engine->loop);
@@ -63,39 +64,49 @@ static int s_describe (txc_tx_t *tx)
 }
 
 /* Checks those options of txc_tx_begin that mean nothing to the session. */
-static int s_check_options (txc_tx_t *self)
+static int s_check_options (txc_tx_t *self, const txc_snapshot_options_t *options)
 {
-    if (self->is_ordered)
+    if (self->options.nonblocking && options->during)
+        return tx_fail (self, TXC_EINVAL,
+                        "the option during needs a transaction without the option nonblocking");
+    if (self->options.ordered)
         return tx_fail (self, TXC_EINVAL, "a snapshot takes no locks: begin it without the option ordered");
-    if (self->isolation != TXC_ISOLATION_DEFAULT && self->isolation != TXC_ISOLATION_REPEATABLE_READ)
+    if (self->options.isolation != TXC_ISOLATION_DEFAULT &&
+        self->options.isolation != TXC_ISOLATION_REPEATABLE_READ)
         return tx_fail (self, TXC_EINVAL,
                         "a snapshot is always REPEATABLE READ: begin it without another isolation");
     return TXC_OK;
 }
 
-int txc_tx_snapshot (txc_tx_t *self, const char *rms, const txc_snapshot_options_t *options)
+int txc_tx_snapshot_sized (txc_tx_t *self, const char *rms, const txc_snapshot_options_t *given, size_t size)
 {
-    static const txc_snapshot_options_t defaults;
-    if (!options)
-        options = &defaults;
     int rc = tx_enter (self);
     if (rc != TXC_OK)
         return rc;
-    if (s_check_options (self) != TXC_OK)
+    txc_snapshot_options_t options;
+    if (sized_copy (&options, sizeof options, given, size, &self->error) != TXC_OK ||
+        s_check_options (self, &options) != TXC_OK)
         return tx_refuse (self);
     session_event_t event = {.op = OP_SNAPSHOT,
                              .rm = rms,
-                             .timeout_ms = options->wait_ms,
-                             .pause_ms = options->pause_ms,
-                             .flags = (options->during ? FLAG_DURING : 0u) |
-                                      (options->positions ? FLAG_POSITIONS : 0u)};
-    rc = tx_run (self, &event, NULL);
+                             .timeout_ms = options.wait_ms,
+                             .pause_ms = options.pause_ms,
+                             .flags = (options.during ? FLAG_DURING : 0u) |
+                                      (options.positions ? FLAG_POSITIONS : 0u)};
+    tx_begin_call (self, event);
+    return tx_operate (self, TX_STATE_SNAPSHOT);
+}
+
+int tx_advance_snapshot (txc_tx_t *self)
+{
+    int rc = tx_end_call (self);
     if (rc != TXC_OK && rc != SESSION_DURING)
         return rc;
     memset (&self->error, 0, sizeof self->error);
     int code = s_describe (self);
     if (code != TXC_OK) {
-        tx_fail (self, code, "the position of a database cannot be read");
+        error_set (&self->error, code, "the description of the snapshot cannot be read: %s",
+                   txc_strerror (code));
         return tx_refuse (self);
     }
     return rc == TXC_OK ? TXC_OK : TXC_PENDING;

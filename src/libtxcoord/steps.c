@@ -1,71 +1,83 @@
 /*
- * steps.c - the operations that can need the application's connections: enlist, commit and rollback.
+ * steps.c - the course of a transaction's operations.
  *
- * Each of them alternates between a call of the session and steps on the connections.  The blocking functions
- * run the same code as txc_tx_step.
+ * s_advance does all work that is possible now.  A blocking call then waits, and repeats it.  A non-blocking
+ * call arms the transaction, and txc_tx_poll repeats it.
+ *
+ * Enlist, commit and rollback alternate between a call of the session and steps on the application's
+ * connections.
  */
 #include "config.h"
 
-#include <errno.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/check.h"
 #include "base/id.h"
+#include "base/sized.h"
+#include "libtxcoord/client.h"
+#include "libtxcoord/options.h"
 #include "libtxcoord/transaction.h"
+#include "os/guest.h"
+
+/* A thread that waits for the application's sockets looks this often for a cancellation.  An enlist then gets
+ * this much more time, because giving up costs the connection. */
+enum { CANCEL_MS = 250 };
 
 /* --- calls of the session ------------------------------------------------------------------------ */
 
-session_event_t tx_commit_event (const txc_tx_t *self)
+void tx_set_limit (txc_tx_t *self, uint32_t wait_ms)
 {
-    return (session_event_t){.op = OP_COMMIT,
-                             .tx = self->handle,
-                             .rm = enlist_probable_writer (self),
-                             .flags = self->commit_return == TXC_DECISION_LOGGED ? FLAG_DECISION_LOGGED : 0,
-                             .timeout_ms = self->commit_wait_ms};
+    uint64_t now_ms = runner_now_ms();
+    self->wait_ms = wait_ms;
+    if (wait_ms == TXC_DEFAULT_WAIT)
+        self->limit_ms = (self->deadline_ms > now_ms ? self->deadline_ms : now_ms) + self->options.grace_ms;
+    else
+        self->limit_ms = wait_ms == TXC_FOREVER ? NEVER_MS : now_ms + wait_ms;
 }
 
 static session_event_t s_event (const txc_tx_t *self)
 {
-    if (self->state == TX_STATE_COMMITTING)
-        return tx_commit_event (self);
-    if (self->state == TX_STATE_ROLLING_BACK)
-        return (session_event_t){.op = OP_ROLLBACK, .tx = self->handle};
-    const script_t *script = &self->enlisted->script;
-    return (session_event_t){.op = OP_ENLIST, .tx = self->handle, .rm = script->rm, .lock = script->lock};
-}
-
-void tx_begin_call (txc_tx_t *self)
-{
-    ASSERT (self->call == NULL);
-    uint64_t count;
-    if (self->fd >= 0 && read (self->fd, &count, sizeof count) < 0)
-        ASSERT (errno == EAGAIN || errno == EINTR);
-    self->call = call_new();
-    self->call->background = true;
-    self->call->notify_fd = self->fd;
-    session_event_t event = s_event (self);
-    loop_begin (&self->engine->loop, &event, self->call, NULL);
-}
-
-/* Makes or continues the operation's call of the session.  Returns its code, or TXC_PENDING. */
-static int s_call_session (txc_tx_t *self, bool blocks)
-{
-    if (blocks && !self->call) {
-        if (self->state != TX_STATE_ENLISTING)
-            tx_settle (self); /* a statement that has failed shows in the outcome */
-        session_event_t event = s_event (self);
-        return tx_run (self, &event, NULL);
+    if (self->state == TX_STATE_COMMITTING) {
+        session_event_t event = options_commit_event (&self->options, self->handle, self->limit_ms);
+        event.rm = enlist_probable_writer (self);
+        return event;
     }
-    if (!self->call)
-        tx_begin_call (self);
-    if (blocks)
-        loop_wait (&self->engine->loop, self->call);
-    else if (!loop_is_done (&self->engine->loop, self->call))
-        return TXC_PENDING;
-    int rc = tx_take (self, self->call);
-    call_destroy (&self->call);
-    return rc;
+    if (self->state == TX_STATE_ROLLING_BACK) {
+        uint32_t left_ms = runner_left_ms (self->limit_ms);
+        return (session_event_t){.op = OP_ROLLBACK,
+                                 .timeout_ms = left_ms < ROLLBACK_WAIT_MS ? left_ms : ROLLBACK_WAIT_MS};
+    }
+    const script_t *script = &self->enlisted->script;
+    return (session_event_t){.op = OP_ENLIST, .rm = script->rm, .lock = script->lock};
+}
+
+void tx_begin_call (txc_tx_t *self, session_event_t event)
+{
+    ASSERT (!self->call.waiter);
+    loop_t *loop = &self->engine->loop;
+    self->call = (call_t){.waiter = &self->waiter};
+    event.tx = self->handle;
+    loop_lock (loop);
+    if (event.op == OP_COMMIT)
+        loop_forbid_cancel (loop, &self->cancel);
+    runner_begin (&loop->runner, &event, &self->call, NULL);
+    loop_unlock (loop);
+}
+
+int tx_end_call (txc_tx_t *self)
+{
+    if (!self->call.done)
+        return TX_WAITS;
+    self->call.waiter = NULL;
+    return tx_take (self, &self->call);
+}
+
+/* Makes or continues the operation's call of the session, which keeps the limit by itself. */
+static int s_call_session (txc_tx_t *self)
+{
+    if (!self->call.waiter)
+        tx_begin_call (self, s_event (self));
+    return tx_end_call (self);
 }
 
 /* --- the results --------------------------------------------------------------------------------- */
@@ -80,9 +92,17 @@ static bool s_is_final (txc_tx_t *self, int rc)
 static void s_end (txc_tx_t *self, int outcome)
 {
     self->state = TX_STATE_OVER;
+    self->outcome = outcome;
     if (outcome == TXC_ROLLED_BACK)
         tx_report_rollback (self);
     enlist_release (self);
+}
+
+static void s_suspend (txc_tx_t *self)
+{
+    self->state = TX_STATE_SUSPENDED;
+    self->outcome = TXC_UNKNOWN;
+    enlist_suspend (self);
 }
 
 /* After an error without effect, or while the outcome is not known yet, commit can be called again. */
@@ -93,8 +113,16 @@ static int s_commit_result (txc_tx_t *self, int rc)
         rc = TXC_OK;
     if (rc == TXC_OK)
         memset (&self->error, 0, sizeof self->error);
-    if (rc < 0 || (rc == TXC_UNKNOWN && !s_is_final (self, rc)))
+    if (self->shot)
+        tx_end_shot (self, rc);
+    if (rc == TXC_EATTACHED) /* the session has not taken the commit */
+        self->cancel.state = CANCEL_POSSIBLE;
+    if (self->options.batch)
+        s_end (self, rc);
+    else if (rc < 0)
         self->state = TX_STATE_OPEN;
+    else if (rc == TXC_UNKNOWN && !s_is_final (self, rc))
+        s_suspend (self);
     else
         s_end (self, rc);
     return rc;
@@ -121,74 +149,195 @@ static int s_rollback_result (txc_tx_t *self, int rc)
 
 /* --- the operations ------------------------------------------------------------------------------ */
 
-static int s_step_enlist (txc_tx_t *self, bool blocks, txc_step_t **steps)
+/* What an operation waits for, besides its calls of the session and the sockets of enlisted connections. */
+typedef struct wait {
+    uint64_t until_ms;
+    txc_step_t *steps; /* the host must run these */
+} wait_t;
+
+/* True if the limit allows the operation to wait for a statement or a socket. */
+static bool s_may_wait (const txc_tx_t *self, wait_t *wait)
+{
+    if (runner_now_ms() >= self->limit_ms)
+        return false;
+    wait->until_ms = self->limit_ms;
+    return true;
+}
+
+/* Runs the steps on the application's connections.  TXC_OK: all are over.  TX_WAITS.  TXC_UNKNOWN: a commit
+ * has reached its limit, and can be continued.  Other operations give a silent connection up. */
+static int s_run_steps (txc_tx_t *self, wait_t *wait)
+{
+    while ((wait->steps = enlist_advance (self)) == NULL) {
+        const char *rm = enlist_awaited_rm (self);
+        if (!rm)
+            return TXC_OK;
+        if (s_may_wait (self, wait))
+            break;
+        if (self->state == TX_STATE_COMMITTING)
+            return error_set (&self->error, TXC_UNKNOWN,
+                              "the enlisted connection of \"%s\" has not answered yet", rm);
+        enlist_cut_awaited (self);
+    }
+    return TX_WAITS;
+}
+
+static int s_advance_enlist (txc_tx_t *self, wait_t *wait)
 {
     const script_t *script = &self->enlisted->script;
-    while ((*steps = enlist_advance (self)) == NULL) {
+    if (self->cancel.state == CANCEL_REQUESTED && runner_left_ms (self->limit_ms) > CANCEL_MS)
+        tx_set_limit (self, CANCEL_MS);
+    while (s_run_steps (self, wait) == TXC_OK) {
         /* After TXC_ENOTREADY the agent may have a new lock, so the session waits for the next directory. */
         if (script->over && script->done.error.code != TXC_ENOTREADY) {
             self->error = script->done.error;
-            self->state = TX_STATE_OPEN;
-            return script->done.status == WORK_OK ? TXC_OK : enlist_give_up (self);
+            return script->done.status == WORK_OK ? enlist_succeed (self) : enlist_give_up (self);
         }
-        int rc = s_call_session (self, blocks);
-        if (rc == TXC_PENDING)
+        int rc = s_call_session (self);
+        if (rc == TX_WAITS)
             break;
-        if (rc != TXC_OK) {
-            self->state = TX_STATE_OPEN;
+        if (rc != TXC_OK)
             return enlist_give_up (self);
-        }
         enlist_start_begin (self);
     }
-    return TXC_PENDING;
+    return TX_WAITS;
 }
 
-static int s_step_end (txc_tx_t *self, bool blocks, txc_step_t **steps)
+/* Continues a commit or a rollback.  Returns the session's answer, or TX_WAITS. */
+static int s_advance_end (txc_tx_t *self, wait_t *wait)
 {
-    while ((*steps = enlist_advance (self)) == NULL) {
-        int rc = s_call_session (self, blocks);
-        if (rc == TXC_PENDING)
-            break;
+    int rc;
+    while ((rc = s_run_steps (self, wait)) == TXC_OK && (rc = s_call_session (self)) != TX_WAITS) {
         if (rc == SESSION_WORK) {
             enlist_start_work (self);
             continue;
         }
-        if (self->enlisted && s_is_final (self, rc) && enlist_start_cleanup (self))
-            continue; /* the session repeats the outcome afterwards */
-        return self->state == TX_STATE_COMMITTING ? s_commit_result (self, rc) : s_rollback_result (self, rc);
+        /* After a cleanup, the session repeats the outcome. */
+        if (!self->enlisted || !s_is_final (self, rc) || !enlist_start_cleanup (self))
+            break;
     }
-    return TXC_PENDING;
+    return rc;
 }
 
-bool tx_is_in (const txc_tx_t *self, tx_state_t state)
+static int s_advance_commit (txc_tx_t *self, wait_t *wait)
 {
-    return self && !engine_is_foreign (self->engine) && self->state == state;
+    int rc = TX_WAITS;
+    if (tx_collect_statements (self) != TX_WAITS) /* a statement that has failed shows in the outcome */
+        rc = s_advance_end (self, wait);
+    else if (!s_may_wait (self, wait))
+        rc = tx_fail (self, TXC_UNKNOWN, "a statement is still running: call txc_tx_commit again");
+    return rc == TX_WAITS ? rc : s_commit_result (self, rc);
 }
 
+static int s_advance_rollback (txc_tx_t *self, wait_t *wait)
+{
+    tx_forget_results (self);
+    int rc = s_advance_end (self, wait);
+    return rc == TX_WAITS ? rc : s_rollback_result (self, rc);
+}
+
+static int s_advance_oneshot (txc_tx_t *self, wait_t *wait)
+{
+    if (!tx_advance_shot (self, &wait->until_ms))
+        return TX_WAITS;
+    int rc = self->shot->code;
+    if (self->options.batch)
+        return s_commit_result (self, rc == SHOT_NOT_RUN ? TXC_ROLLED_BACK : rc);
+    if (rc == SHOT_NOT_RUN)
+        tx_refuse (self);
+    else if (!self->enlisted || rc == TXC_UNKNOWN)
+        return s_commit_result (self, rc);
+    wait->until_ms = NEVER_MS;
+    self->state = TX_STATE_COMMITTING;
+    return s_advance_commit (self, wait);
+}
+
+/* Continues the started operation.  Returns its result, or TX_WAITS. */
+static int s_advance (txc_tx_t *self, wait_t *wait)
+{
+    int rc;
+    *wait = (wait_t){.until_ms = NEVER_MS};
+    switch (self->state) {
+    case TX_STATE_ONESHOT:
+        return s_advance_oneshot (self, wait);
+    case TX_STATE_COMMITTING:
+        return s_advance_commit (self, wait);
+    case TX_STATE_ROLLING_BACK:
+        return s_advance_rollback (self, wait);
+    case TX_STATE_ENLISTING:
+        rc = s_advance_enlist (self, wait);
+        break;
+    case TX_STATE_SNAPSHOT:
+        rc = tx_advance_snapshot (self);
+        break;
+    case TX_STATE_EXECUTING:
+        rc = tx_advance_exec (self);
+        break;
+    default:
+        rc = tx_collect_statements (self);
+    }
+    if (rc != TX_WAITS)
+        self->state = TX_STATE_OPEN;
+    return rc;
+}
+
+/* --- waiting ------------------------------------------------------------------------------------- */
+
+void tx_arm (txc_tx_t *self, uint64_t until_ms)
+{
+    struct pollfd sockets[BRANCHES_MAX];
+    int n = enlist_awaited_sockets (self, sockets);
+    self->is_armed = true;
+    loop_arm (&self->engine->loop, &self->waiter, until_ms, sockets, n);
+}
+
+void tx_disarm (txc_tx_t *self)
+{
+    if (!self->is_armed)
+        return;
+    struct pollfd sockets[BRANCHES_MAX];
+    int n = enlist_awaited_sockets (self, sockets);
+    self->is_armed = false;
+    loop_disarm (&self->engine->loop, &self->waiter, sockets, n);
+}
+
+static void s_block (txc_tx_t *self, uint64_t until_ms)
+{
+    struct pollfd sockets[BRANCHES_MAX];
+    int n = enlist_awaited_sockets (self, sockets);
+    if (n == 0) {
+        loop_wait (&self->engine->loop, &self->waiter, until_ms);
+        return;
+    }
+    uint32_t left_ms = runner_left_ms (until_ms);
+    loop_poll (sockets, n, left_ms < CANCEL_MS ? (int) left_ms : CANCEL_MS);
+}
+
+/* Continues the started operation as txc_tx_step or txc_tx_step_wait does. */
 static int s_step (txc_tx_t *self, bool blocks, txc_step_t **steps)
 {
-    if (!steps)
-        return TXC_EINVAL;
-    *steps = NULL;
-    if (tx_is_in (self, TX_STATE_ENLISTING))
-        return s_step_enlist (self, blocks, steps);
-    if (tx_is_in (self, TX_STATE_COMMITTING) || tx_is_in (self, TX_STATE_ROLLING_BACK))
-        return s_step_end (self, blocks, steps);
-    int rc = tx_enter (self);
-    return rc == TXC_OK ? tx_fail (self, TXC_EPROTO, "no enlist, commit or rollback was started") : rc;
+    int guest_state = guest_enter(), rc;
+    tx_disarm (self);
+    /* A host may have taken any time for its steps, and the session still needs time for its answer. */
+    if (self->wait_ms == TXC_DEFAULT_WAIT && enlist_needs_host (self) && !enlist_awaited_rm (self))
+        tx_set_limit (self, TXC_DEFAULT_WAIT);
+    wait_t wait;
+    while ((rc = s_advance (self, &wait)) == TX_WAITS && !wait.steps) {
+        if (!blocks) {
+            tx_arm (self, wait.until_ms);
+            break;
+        }
+        s_block (self, wait.until_ms);
+    }
+    bool has_statements = self->state == TX_STATE_OPEN && !list_is_empty (&self->statements);
+    if (rc != TX_WAITS && has_statements && self->options.nonblocking) /* they may have ended meanwhile */
+        tx_arm (self, runner_now_ms());
+    guest_leave (guest_state);
+    *steps = wait.steps;
+    return rc == TX_WAITS ? TXC_PENDING : rc;
 }
 
-int txc_tx_step (txc_tx_t *self, txc_step_t **steps)
-{
-    return s_step (self, false, steps);
-}
-
-int txc_tx_step_wait (txc_tx_t *self, txc_step_t **steps)
-{
-    return s_step (self, true, steps);
-}
-
-int tx_step_without_host (txc_tx_t *self, bool blocks)
+static int s_step_without_host (txc_tx_t *self, bool blocks)
 {
     txc_step_t *steps;
     int rc;
@@ -198,73 +347,131 @@ int tx_step_without_host (txc_tx_t *self, bool blocks)
     return rc;
 }
 
-/* --- rollback ------------------------------------------------------------------------------------ */
-
-int txc_tx_rollback_start (txc_tx_t *self)
+int tx_operate (txc_tx_t *self, tx_state_t state)
 {
-    int rc = tx_enter (self);
-    if (rc == TXC_OK)
-        self->state = TX_STATE_ROLLING_BACK;
-    return rc;
+    self->state = state;
+    return s_step_without_host (self, !self->options.nonblocking);
 }
 
-int txc_tx_rollback (txc_tx_t *self)
+bool tx_is_in (const txc_tx_t *self, tx_state_t state)
 {
-    if (tx_is_in (self, TX_STATE_ENLISTING))
-        tx_step_without_host (self, true);
-    int rc = tx_is_in (self, TX_STATE_ROLLING_BACK) ? TXC_OK : txc_tx_rollback_start (self);
-    return rc == TXC_OK ? tx_step_without_host (self, true) : rc;
+    return self && !engine_is_foreign (self->engine) && self->state == state;
+}
+
+/* Returns TXC_OK if an operation or a statement was started, and has not given its result yet. */
+static int s_check_pending (txc_tx_t *self)
+{
+    if (tx_is_in (self, TX_STATE_OPEN))
+        return list_is_empty (&self->statements) ? tx_fail (self, TXC_EPROTO, "no call is pending") : TXC_OK;
+    bool is_usable = self && !engine_is_foreign (self->engine);
+    return is_usable && self->state < TX_STATE_SUSPENDED ? TXC_OK : tx_enter (self);
+}
+
+static int s_step_with_host (txc_tx_t *self, bool blocks, txc_step_t **steps)
+{
+    if (!steps)
+        return TXC_EINVAL;
+    *steps = NULL;
+    int rc = s_check_pending (self);
+    return rc == TXC_OK ? s_step (self, blocks, steps) : rc;
+}
+
+int txc_tx_step (txc_tx_t *self, txc_step_t **steps)
+{
+    return s_step_with_host (self, false, steps);
+}
+
+int txc_tx_step_wait (txc_tx_t *self, txc_step_t **steps)
+{
+    return s_step_with_host (self, true, steps);
+}
+
+int txc_tx_poll (txc_tx_t *self)
+{
+    int rc = s_check_pending (self);
+    return rc == TXC_OK ? s_step_without_host (self, false) : rc;
+}
+
+int txc_client_fd (txc_client_t *client)
+{
+    errinfo_t error = {.code = TXC_EINVAL};
+    engine_t *engine = client ? client_acquire (client, &error) : NULL;
+    if (!engine) {
+        client_set_last_error (&error);
+        return error.code;
+    }
+    int fd = engine->loop.epoll_fd;
+    engine_unref (&engine);
+    return fd;
+}
+
+txc_tx_t *txc_client_ready (txc_client_t *client)
+{
+    engine_t *engine = client ? client_engine (client) : NULL;
+    waiter_t *waiter = engine ? loop_next_ready (&engine->loop) : NULL;
+    engine_unref (&engine);
+    return waiter ? CONTAINER (waiter, txc_tx_t, waiter) : NULL;
 }
 
 /* --- enlist -------------------------------------------------------------------------------------- */
 
-int txc_tx_enlist_start (txc_tx_t *self, const char *rm, const txc_connection_t *connection)
+int txc_tx_enlist_start_sized (txc_tx_t *self, const char *rm, const txc_connection_t *given, size_t size)
 {
     int rc = tx_enter (self);
     if (rc != TXC_OK)
         return rc;
-    if (enlist_add (self, rm, connection) != TXC_OK)
+    txc_connection_t connection;
+    if (sized_copy (&connection, sizeof connection, given, size, &self->error) != TXC_OK ||
+        enlist_add (self, rm, &connection) != TXC_OK)
         return tx_refuse (self);
+    tx_set_limit (self, runner_left_ms (self->deadline_ms));
     self->state = TX_STATE_ENLISTING;
     return TXC_OK;
 }
 
 static int s_check_driver (txc_tx_t *self, const txc_enlist_driver_t *driver)
 {
-    if (!driver)
-        return tx_fail (
-            self, TXC_EINVAL,
-            "the connection cannot be enlisted: it is missing, non-blocking, or in pipeline mode");
-    bool runs_sql = driver->send ? driver->receive != NULL : driver->run != NULL;
+    bool runs_sql = driver->send ? driver->receive && driver->socket : driver->run != NULL;
     if (driver->dialect >= TXC_DIALECT_XA ? !driver->call : !runs_sql)
         return tx_fail (self, TXC_EINVAL,
-                        "the driver must have a dialect, and one of: run; send and receive; call");
+                        "the driver must have a dialect, and one of: run; send, receive and socket; call");
     return TXC_OK;
 }
 
-static int s_start_with_driver (txc_tx_t *self, const char *rm, const txc_enlist_driver_t *driver, void *arg)
+/* Copies the program's driver, and starts the enlist. */
+static int s_start_with_driver (txc_tx_t *self, const char *rm, const txc_enlist_driver_t *given, size_t size,
+                                void *arg)
 {
     int rc = tx_enter (self);
     if (rc != TXC_OK)
         return rc;
-    if (s_check_driver (self, driver) != TXC_OK)
+    txc_enlist_driver_t copy, *driver = &copy;
+    if (!given)
+        rc = tx_fail (self, TXC_EINVAL,
+                      "the connection cannot be enlisted: it is missing, or in pipeline mode");
+    else
+        rc = sized_copy (driver, sizeof *driver, given, size, &self->error);
+    if (rc != TXC_OK || s_check_driver (self, driver) != TXC_OK)
         return tx_refuse (self);
     uint64_t session = driver->session ? driver->session (arg) : 0;
     txc_connection_t connection = {.dialect = driver->dialect,
                                    .in_transaction = driver->in_transaction && driver->in_transaction (arg),
                                    .session = session ? digest64 (session, &arg, sizeof arg) : 0};
-    return txc_tx_enlist_start (self, rm, &connection);
-}
-
-int txc_tx_enlist_cb (txc_tx_t *self, const char *rm, const txc_enlist_driver_t *driver, void *arg)
-{
-    int rc = s_start_with_driver (self, rm, driver, arg);
-    if (rc != TXC_OK) {
-        if (driver && driver->release)
-            driver->release (arg);
+    rc = txc_tx_enlist_start (self, rm, &connection);
+    if (rc != TXC_OK)
         return rc;
-    }
     self->enlisted->driver = *driver;
     self->enlisted->arg = arg;
-    return tx_step_without_host (self, true);
+    return TXC_OK;
+}
+
+int txc_tx_enlist_cb_sized (txc_tx_t *self, const char *rm, const txc_enlist_driver_t *driver, void *arg,
+                            size_t size)
+{
+    int rc = s_start_with_driver (self, rm, driver, size, arg);
+    if (rc == TXC_OK)
+        return tx_operate (self, TX_STATE_ENLISTING);
+    if (driver && driver->release)
+        driver->release (arg);
+    return rc;
 }

@@ -2,164 +2,129 @@
 
 #include "libtxcoord/transaction.h"
 
-#include <stdio.h>
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/check.h"
 #include "base/mem.h"
 #include "libtxcoord/client.h"
+#include "libtxcoord/options.h"
+#include "os/guest.h"
 
 enum { TX_MAGIC = 0x7c07a5ac };
 
 /* --- life -------------------------------------------------------------------- */
 
-static txc_tx_t *s_new (engine_t *engine)
+/* The caller has the loop's lock. */
+static void s_forget (loop_t *loop, uint64_t handle)
 {
-    txc_tx_t *self = mem_calloc (1, sizeof *self);
+    runner_begin (&loop->runner, &(session_event_t){.op = OP_FORGET, .tx = handle}, NULL, NULL);
+}
+
+txc_tx_t *tx_new (engine_t *engine, uint64_t handle, const txc_tx_options_t *options, errinfo_t *error)
+{
+    txc_tx_t *self = calloc (1, sizeof *self);
+    gtrid_t gtrid = session_gtrid (loop_lock (&engine->loop), handle);
+    if (!self || !loop_attach (&engine->loop, &self->waiter)) {
+        s_forget (&engine->loop, handle);
+        loop_unlock (&engine->loop);
+        engine_unref (&engine);
+        free (self);
+        error_no_memory (error);
+        return NULL;
+    }
+    loop_unlock (&engine->loop);
     MAGIC_SET (self, TX_MAGIC);
     self->state = TX_STATE_OPEN;
     self->engine = engine;
-    self->failed_statement = -1;
-    self->fd = -1;
-    self->commit_code = TXC_PENDING;
-    list_init (&self->statements);
-    return self;
-}
-
-txc_tx_t *tx_new (engine_t *engine, uint64_t handle)
-{
-    txc_tx_t *self = s_new (engine);
     self->handle = handle;
-    const session_t *session = loop_lock (&engine->loop);
-    gtrid_t gtrid = session_gtrid (session, handle);
-    loop_unlock (&engine->loop);
-    gtrid_format (&gtrid, self->gtrid);
+    copy_text (self->label, sizeof self->label, options->name);
+    self->options = *options;
+    self->options.name = self->label;
+    self->deadline_ms = runner_now_ms() + options->timeout_ms;
+    self->cancel = (cancel_t){
+        .state = options->batch ? CANCEL_TOO_LATE : CANCEL_POSSIBLE, .tx = handle, .waiter = &self->waiter};
+    self->outcome = TXC_PENDING;
+    self->failed_statement = -1;
+    list_init (&self->statements);
+    if (!options->batch)
+        gtrid_format (&gtrid, self->gtrid);
     return self;
 }
 
-static bool s_is_name (const char *text)
+/* Begins a transaction in the session.  Returns a reference to its engine, or NULL. */
+static engine_t *s_begin (txc_client_t *client, const txc_tx_options_t *options, engine_answer_t *answer,
+                          errinfo_t *error)
 {
-    size_t size = 0;
-    while (text[size] >= ' ' && text[size] <= '~')
-        size++;
-    return !text[size] && size <= TX_NAME_MAX;
-}
-
-static bool s_options_are_valid (const txc_tx_options_t *options, errinfo_t *error)
-{
-    if ((unsigned) options->mode == MODE_REMOVED - MODE_2PC) /* from a program that was built for 0.3 */
-        error_set (error, TXC_EINVAL, MODE_REMOVED_TEXT);
-    else if ((unsigned) options->mode > TXC_MODE_3PC)
-        error_set (error, TXC_EINVAL, "mode %d is not one of txc_mode_t", (int) options->mode);
-    else if ((unsigned) options->isolation > TXC_ISOLATION_SERIALIZABLE)
-        error_set (error, TXC_EINVAL, "isolation %d is not one of txc_isolation_t", (int) options->isolation);
-    else if (options->name && !s_is_name (options->name))
-        error_set (error, TXC_EINVAL, "name must have at most %d characters, all of them printable ASCII",
-                   TX_NAME_MAX);
-    else if (options->traceparent && !traceparent_is_valid (options->traceparent))
-        error_set (
-            error, TXC_EINVAL,
-            "traceparent must have the form 00-TRACE-PARENT-FLAGS of W3C Trace Context, in lower case");
-    else if ((unsigned) options->commit_return > TXC_DECISION_LOGGED)
-        error_set (error, TXC_EINVAL, "commit_return %d is not one of txc_commit_return_t",
-                   (int) options->commit_return);
-    else if (options->batch && options->recorded)
-        error_set (error, TXC_EINVAL,
-                   "recorded and batch exclude each other, because a batch has no id before it runs");
-    else
-        return true;
-    return false;
-}
-
-txc_tx_t *tx_start (txc_client_t *client, const txc_tx_options_t *options, errinfo_t *error)
-{
-    char label[LABEL_MAX + 1];
-    label_format (options->name, options->traceparent, label);
-    session_event_t event = {.op = OP_BEGIN,
-                             .label = label,
-                             .isolation = (uint8_t) options->isolation,
-                             .mode = (uint8_t) (MODE_2PC + options->mode),
-                             .flags = options->recorded ? FLAG_RECORDED : 0,
-                             .timeout_ms = options->timeout_ms};
+    if (options->batch)
+        return client_acquire (client, error);
+    session_event_t event = options_begin_event (options);
     engine_t *engine;
-    engine_answer_t answer;
-    int rc = client_run (client, &event, &answer, &engine, error);
+    if (options->nonblocking) { /* a lost session opens again by itself, and the error is retryable */
+        engine = client_acquire (client, error);
+        if (engine && engine_run (engine, &event, answer, error) != TXC_OK)
+            engine_unref (&engine);
+        return engine;
+    }
+    int rc = client_run (client, &event, answer, &engine, error);
     session_event_t wait = {.op = OP_AWAIT_WINDOW, .timeout_ms = options->timeout_ms};
     while (rc == TXC_EOVERLOAD && client_run (client, &wait, NULL, NULL, error) == TXC_OK)
-        rc = client_run (client, &event, &answer, &engine, error);
-    if (rc != TXC_OK)
-        return NULL;
-    txc_tx_t *self = tx_new (engine, answer.tx);
-    self->commit_return = options->commit_return;
-    self->isolation = (uint8_t) options->isolation;
-    copy_text (self->label, sizeof self->label, label);
-    self->is_ordered = options->ordered != 0;
-    return self;
+        rc = client_run (client, &event, answer, &engine, error);
+    return engine;
 }
 
-static txc_tx_t *s_begin_batched (txc_client_t *client, const txc_tx_options_t *options, errinfo_t *error)
+txc_tx_t *txc_tx_begin_sized (txc_client_t *client, const txc_tx_options_t *given, size_t size)
 {
-    engine_t *engine = client_acquire (client, error);
-    if (!engine)
-        return NULL;
-    txc_tx_t *self = s_new (engine);
-    tx_batched_t *batched = self->batched = mem_calloc (1, sizeof *batched);
-    batched->client = client;
-    batched->options = *options;
-    copy_text (batched->name, sizeof batched->name, options->name);
-    copy_text (batched->traceparent, sizeof batched->traceparent, options->traceparent);
-    batched->options.name = options->name ? batched->name : NULL;
-    batched->options.traceparent = options->traceparent ? batched->traceparent : NULL;
-    batched->deadline_ms = runner_now_ms() + (options->timeout_ms ? options->timeout_ms : SESSION_TIMEOUT_MS);
-    return self;
-}
-
-txc_tx_t *txc_tx_begin (txc_client_t *client, const txc_tx_options_t *options)
-{
-    static const txc_tx_options_t defaults;
     errinfo_t error;
+    txc_tx_options_t options;
     txc_tx_t *self = NULL;
-    if (!options)
-        options = &defaults;
     if (!client)
         error_set (&error, TXC_EINVAL, "the client is missing");
-    else if (s_options_are_valid (options, &error))
-        self =
-            options->batch ? s_begin_batched (client, options, &error) : tx_start (client, options, &error);
+    else if (options_read (&options, given, size, &error) == TXC_OK) {
+        char label[LABEL_MAX + 1];
+        label_format (options.name, options.traceparent, label);
+        options.name = label;
+        options.traceparent = NULL;
+        engine_answer_t answer = {0};
+        engine_t *engine = s_begin (client, &options, &answer, &error);
+        self = engine ? tx_new (engine, answer.tx, &options, &error) : NULL;
+    }
     if (!self)
         client_set_last_error (&error);
     return self;
-}
-
-/* Abandons the running statements.  The loop frees each of them when it is done. */
-static void s_orphan_statements (txc_tx_t *self)
-{
-    list_t *node;
-    while ((node = list_take_first (&self->statements)) != NULL) {
-        call_t *call = CONTAINER (node, call_t, owner);
-        loop_orphan (&self->engine->loop, &call);
-    }
-}
-
-/* Runs an operation without arguments, and writes to no field of the handle, because another thread may be
- * using the transaction. */
-static int s_run_on_side (txc_tx_t *self, op_t op)
-{
-    session_event_t event = {.op = (uint8_t) op, .tx = self->handle};
-    errinfo_t error;
-    return engine_run (self->engine, &event, NULL, &error);
 }
 
 /* Only this thread can end the branches on the application's connections.  Left open, they would become a
  * part of the next transaction there. */
 static void s_end_enlisted (txc_tx_t *self)
 {
-    if (self->state == TX_STATE_COMMITTING)
-        txc_tx_commit (self);
-    if (self->state != TX_STATE_OVER)
+    if (!self->options.nonblocking) {
+        tx_forget_results (self);
+
+        if (self->state == TX_STATE_COMMITTING)
+            txc_tx_commit (self);
         txc_tx_rollback (self);
+    }
+    if (self->state != TX_STATE_SUSPENDED)
+        enlist_suspend (self);
+    enlist_abandon (self);
+}
+
+static void s_leave_session (txc_tx_t *self)
+{
+    loop_t *loop = &self->engine->loop;
+    tx_disarm (self);
+    if (enlist_has_callbacks (self))
+        s_end_enlisted (self);
+    loop_lock (loop);
+    if (self->shot)
+        shots_release (&self->engine->shots, self->shot);
+    s_forget (loop, self->handle);
+    loop_detach (loop, &self->waiter);
+    loop_unlock (loop);
+    ASSERT (!self->call.waiter || self->call.done);
+    tx_drop_statements (self);
 }
 
 void txc_tx_destroy (txc_tx_t **self_p)
@@ -169,23 +134,27 @@ void txc_tx_destroy (txc_tx_t **self_p)
     txc_tx_t *self = *self_p;
     *self_p = NULL;
     MAGIC_CHECK (self, TX_MAGIC);
+    int guest_state = guest_enter();
     /* In a forked child the calls under way are the parent's memory, as the engine is. */
-    if (!engine_is_foreign (self->engine) && !self->batched) {
-        s_orphan_statements (self);
-        if (enlist_has_callbacks (self))
-            s_end_enlisted (self);
-        if (self->call)
-            loop_orphan (&self->engine->loop, &self->call);
-        s_run_on_side (self, OP_FORGET);
-    }
+    if (!engine_is_foreign (self->engine))
+        s_leave_session (self);
     MAGIC_CLEAR (self, TX_MAGIC);
     enlist_destroy (self);
-    if (self->fd >= 0)
-        close (self->fd);
     engine_unref (&self->engine);
     tx_snapshot_destroy (&self->snapshot);
-    free (self->batched);
     free (self);
+    guest_leave (guest_state);
+}
+
+void txc_tx_set_data (txc_tx_t *self, void *data)
+{
+    if (self)
+        self->data = data;
+}
+
+void *txc_tx_data (const txc_tx_t *self)
+{
+    return self ? self->data : NULL;
 }
 
 /* --- errors ------------------------------------------------------------------------ */
@@ -202,9 +171,9 @@ txc_error_info_t txc_tx_error (const txc_tx_t *self)
 {
     static const errinfo_t none = {.code = TXC_EINVAL};
     if (!self)
-        return client_error_info (&none);
+        return client_error_info (&none, "");
     MAGIC_CHECK (self, TX_MAGIC);
-    return client_error_info (&self->error);
+    return client_error_info (&self->error, self->gtrid);
 }
 
 int txc_tx_is_rollback_only (const txc_tx_t *self)
@@ -243,23 +212,25 @@ int tx_enter_oneshot (txc_tx_t *self)
         return tx_fail (self, TXC_EFORKED, "the transaction belongs to the parent process");
     if (self->state == TX_STATE_OVER)
         return tx_fail (self, TXC_EPROTO, "the transaction has already ended");
-    if (self->state == TX_STATE_COMMITTING)
+    if (self->state == TX_STATE_SUSPENDED)
+        return tx_fail (self, TXC_EPROTO, "commit was called: only its outcome can be asked for");
+    if (self->state == TX_STATE_COMMITTING || self->state == TX_STATE_ONESHOT)
         return tx_fail (self, TXC_EPROTO, "the transaction is being committed");
     if (self->state == TX_STATE_OPEN)
         return TXC_OK;
-    tx_fail (self, TXC_EPROTO, "an enlist or a rollback is running: first send the replies to its steps");
+    tx_fail (self, TXC_EPROTO,
+             "an earlier call is still pending: first poll for its result, or send the replies to its steps");
     return tx_refuse (self);
 }
 
 int tx_enter (txc_tx_t *self)
 {
     int rc = tx_enter_oneshot (self);
-    if (rc != TXC_OK || !self->batched)
+    if (rc != TXC_OK || !self->options.batch)
         return rc;
     /* The refused call may be a guard or a rollback, so the transaction must not run without it. */
-    self->state = TX_STATE_OVER;
-    return tx_fail (self, TXC_EPROTO,
-                    "a transaction with the option batch can only be run with txc_tx_oneshot");
+    tx_fail (self, TXC_EPROTO, "a transaction with the option batch can only be run with txc_tx_oneshot");
+    return tx_refuse (self);
 }
 
 /* --- calls --------------------------------------------------------------------------- */
@@ -267,10 +238,6 @@ int tx_enter (txc_tx_t *self)
 int tx_take (txc_tx_t *self, const call_t *call)
 {
     self->error = call->error;
-    /* A rollback keeps the code of its cause.  Other outcomes replace this code, so that they never look
-     * retryable. */
-    if (self->error.code == TXC_OK || (call->code > 0 && call->code != TXC_ROLLED_BACK))
-        self->error.code = call->code;
     /* A refused write is otherwise retryable, as a sign of a failover.  In a snapshot, each try fails. */
     if (self->snapshot && self->error.code == TXC_ERM && strcmp (self->error.sqlstate, "25006") == 0) {
         self->error.code = TXC_EREFUSED;
@@ -282,13 +249,12 @@ int tx_take (txc_tx_t *self, const call_t *call)
 int tx_run (txc_tx_t *self, session_event_t *event, blob_t **body)
 {
     call_t call;
-    call_init (&call);
     event->tx = self->handle;
     loop_run (&self->engine->loop, event, &call, NULL);
     int rc = tx_take (self, &call);
     if (body)
-        *body = call_take_body (&call);
-    call_fini (&call);
+        *body = blob_ref (call.body);
+    blob_destroy (&call.body);
     return rc;
 }
 
@@ -312,6 +278,10 @@ void tx_report_rollback (txc_tx_t *self)
 
 int tx_refuse (txc_tx_t *self)
 {
+    if (self->options.batch) {
+        self->state = TX_STATE_OVER;
+        return self->outcome = self->error.code;
+    }
     errinfo_t reason = self->error;
     session_event_t event = {.op = OP_SET_ROLLBACK_ONLY, .error = &reason};
     tx_run (self, &event, NULL);
@@ -338,5 +308,9 @@ int txc_tx_cancel (txc_tx_t *self)
     MAGIC_CHECK (self, TX_MAGIC);
     if (engine_is_foreign (self->engine))
         return TXC_EFORKED;
-    return self->batched ? TXC_EPROTO : s_run_on_side (self, OP_CANCEL);
+    int saved = errno, guest_state = guest_enter();
+    bool is_canceled = loop_cancel (&self->engine->loop, &self->cancel);
+    guest_leave (guest_state);
+    errno = saved;
+    return is_canceled ? TXC_OK : TXC_EPROTO;
 }

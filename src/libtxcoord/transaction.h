@@ -1,41 +1,43 @@
 /*
  * transaction.h - a transaction's handle, as the library's files share it.
  *
- *   transaction.c        life and errors
- *   steps.c  the course of enlist, commit and rollback
- *   exec.c   statements and savepoints
- *   commit.c commit, at once and asynchronous
- *   oneshot.c, batched.c  all statements and the commit in one call (oneshot.h)
- *   snapshot.c  transactions that read a cut
- *   share.c  one transaction in several processes
+ *   transaction.c  life and errors
+ *   steps.c        the course of each operation, and its waits
+ *   exec.c         statements and savepoints
+ *   commit.c       the calls that commit and roll back, and txc_run
+ *   oneshot.c      all statements and the commit in one call
+ *   snapshot.c     transactions that read a cut
+ *   share.c        one transaction in several processes
+ *
+ * Each function that can wait starts an operation, and calls tx_operate.  The code of an operation never
+ * waits: it returns TX_WAITS, and is called again later.
  */
 #ifndef LIBTXCOORD_TRANSACTION_H
 #define LIBTXCOORD_TRANSACTION_H
 
-#include <txcoord/txcoord.h>
+#include <txcoord/txc_control.h>
+#include <txcoord/txc_share.h>
+#include <txcoord/txc_snapshot.h>
 
 #include "libtxcoord/engine.h"
 #include "libtxcoord/enlist/enlist.h"
 
-enum { TX_NAME_MAX = 32 };
+enum { TX_WAITS = 200 };
 
 typedef enum tx_state {
     TX_STATE_OPEN,
-    /* One of these three operations was started, and the application does not have its result yet. */
+    /* One of these operations was started, and the application does not have its result yet. */
+    TX_STATE_EXECUTING,  /* waits for the newest statement */
+    TX_STATE_COLLECTING, /* waits for all statements */
+    TX_STATE_SNAPSHOT,
     TX_STATE_ENLISTING,
+    TX_STATE_ONESHOT, /* goes on as COMMITTING, unless the transaction has the option batch */
     TX_STATE_COMMITTING,
     TX_STATE_ROLLING_BACK,
-    TX_STATE_OVER /* committed, rolled back, or detached */
-} tx_state_t;
 
-/* The handle of a transaction with the option batch has no transaction in the session.  It only receives the
- * outcome of one that batched.c begins. */
-typedef struct tx_batched {
-    txc_client_t *client;
-    txc_tx_options_t options; /* its strings are the two below */
-    char name[TX_NAME_MAX + 1], traceparent[TRACEPARENT_SIZE + 1];
-    uint64_t deadline_ms;
-} tx_batched_t;
+    TX_STATE_SUSPENDED, /* a commit has returned TXC_UNKNOWN at its limit; only another commit can follow */
+    TX_STATE_OVER       /* committed, rolled back, or detached */
+} tx_state_t;
 
 typedef struct tx_snapshot tx_snapshot_t;
 
@@ -43,31 +45,36 @@ struct txc_tx {
     unsigned magic;
     tx_state_t state;
     engine_t *engine;
-    txc_commit_return_t commit_return;
-    uint8_t isolation;       /* txc_isolation_t */
-    uint64_t handle;         /* the session's */
-    list_t statements;       /* calls of txc_tx_exec_async, in order */
-    call_t *call;            /* of the started operation, if no thread waits for it */
-    uint32_t commit_wait_ms; /* of the started commit; 0: the default */
-    int commit_code;         /* the result of the commit; TXC_PENDING until the application has fetched it */
-    int fd;                  /* of txc_tx_fd, -1: not asked for */
-    errinfo_t error;         /* of the last call */
-    enlisted_t *enlisted;    /* the application's connections in it */
-    tx_batched_t *batched;   /* NULL: without the option batch */
-    tx_snapshot_t *snapshot; /* NULL until txc_tx_snapshot has returned TXC_PENDING or TXC_OK */
-    bool is_ordered;
-    bool is_shared;       /* the transaction was exported or joined */
-    bool has_statements;  /* a function that runs statements was called */
-    int failed_statement; /* of txc_tx_oneshot; -1: none */
-    char gtrid[GTRID_MAX + 1];
+    uint64_t handle; /* the session's; 0 with the option batch, where shots.c begins the transaction */
+    txc_tx_options_t options; /* its name is `label`, which includes the traceparent */
     char label[LABEL_MAX + 1];
+    char gtrid[GTRID_MAX + 1];
+    uint64_t deadline_ms;
+    void *data; /* of txc_tx_set_data */
+    /* The work */
+    list_t statements;       /* whose results the application does not have yet, in order */
+    enlisted_t *enlisted;    /* the application's connections in it */
+    shot_t *shot;            /* while txc_tx_oneshot runs */
+    txc_result_t **results;  /* the argument of that call */
+    tx_snapshot_t *snapshot; /* NULL until txc_tx_snapshot has returned TXC_PENDING or TXC_OK */
+    bool is_shared;          /* the transaction was exported or joined */
+    bool has_statements;     /* a function that runs statements was called */
+    /* The started operation */
+    call_t call;       /* call.waiter is NULL unless the call has begun, and its result was not taken */
+    uint32_t wait_ms;  /* the argument of tx_set_limit */
+    uint64_t limit_ms; /* when an enlist, a commit or a rollback stops waiting */
+    waiter_t waiter;
+    bool is_armed; /* loop_disarm is due */
+    cancel_t cancel;
+    /* The results */
+    int outcome;          /* as txc_tx_commit has returned it, or would have; TXC_PENDING: there is none */
+    errinfo_t error;      /* of the last call */
+    int failed_statement; /* of txc_tx_oneshot; -1: none */
 };
 
-/* A handle for what BEGIN or JOIN gave; takes the reference to engine. */
-txc_tx_t *tx_new (engine_t *engine, uint64_t handle);
-
-/* Begins a transaction in the session, with options that are valid.  NULL: see *error. */
-txc_tx_t *tx_start (txc_client_t *client, const txc_tx_options_t *options, errinfo_t *error);
+/* Makes the handle for a transaction of BEGIN or JOIN.  Takes that transaction and the reference to engine,
+ * also if it returns NULL and sets *error.  options: from options_read. */
+txc_tx_t *tx_new (engine_t *engine, uint64_t handle, const txc_tx_options_t *options, errinfo_t *error);
 
 /* Begins a function on the transaction: clears the last error.  TXC_OK; TXC_EINVAL, TXC_EFORKED, or
  * TXC_EPROTO if it is not open, or has the option batch. */
@@ -75,9 +82,6 @@ int tx_enter (txc_tx_t *self);
 
 /* Does the same, but accepts the option batch. */
 int tx_enter_oneshot (txc_tx_t *self);
-
-/* Does the same as tx_enter, for a function that runs statements through an agent. */
-int tx_enter_statement (txc_tx_t *self);
 
 /* Sets the last error and returns its code. */
 int tx_fail (txc_tx_t *self, int code, const char *text);
@@ -89,37 +93,52 @@ int tx_refuse (txc_tx_t *self);
 /* Stores the result of a call as the transaction's last error, and returns the code. */
 int tx_take (txc_tx_t *self, const call_t *call);
 
-/* Runs an operation of this transaction; returns its code.  *body, if not NULL, becomes the caller's. */
+/* Runs an operation that the session completes at once; returns its code.  *body, if not NULL, becomes the
+ * caller's. */
 int tx_run (txc_tx_t *self, session_event_t *event, blob_t **body);
 
 /* True if the handle is this process's, and in this state.  self can be NULL. */
 bool tx_is_in (const txc_tx_t *self, tx_state_t state);
 
-session_event_t tx_commit_event (const txc_tx_t *self);
+/* Starts or continues the operation of this state.  Returns its result, or TXC_PENDING if the transaction
+ * must not block.  Only txc_tx_step can hand steps to a language binding, which is called the host.  Here
+ * such a step counts as a lost connection. */
+int tx_operate (txc_tx_t *self, tx_state_t state);
 
-/* Makes the started operation's call of the session, without waiting. */
-void tx_begin_call (txc_tx_t *self);
+/* Sets the limit of an operation.  wait_ms: as for txc_tx_commit_within. */
+void tx_set_limit (txc_tx_t *self, uint32_t wait_ms);
 
-/* Continues the started operation as txc_tx_step does.  The steps for a host count as lost. */
-int tx_step_without_host (txc_tx_t *self, bool blocks);
+/* Begins the operation's call of the session. */
+void tx_begin_call (txc_tx_t *self, session_event_t event);
 
-/* Runs n operations of this transaction at the same time, and waits for all.  commits: if all succeed, the
- * commit follows at once, and txc_tx_commit must be called for its outcome. */
-void tx_run_all (txc_tx_t *self, int n, session_event_t *events, call_t *calls, bool commits);
+/* Returns the code of that call as tx_take does, or TX_WAITS. */
+int tx_end_call (txc_tx_t *self);
+
+/* Lets txc_client_ready return the transaction when it can go on, at the latest at until_ms. */
+void tx_arm (txc_tx_t *self, uint64_t until_ms);
+void tx_disarm (txc_tx_t *self);
 
 /* Tells the console that the transaction has been rolled back, with the last error as the reason.  Does
  * nothing without enlisted branches, because the agents report their own.  Call it before enlist_release. */
 void tx_report_rollback (txc_tx_t *self);
 
-/* Waits for the statements under way; returns the first error. */
-int tx_settle (txc_tx_t *self);
+/* Each continues an operation, and returns its result or TX_WAITS. */
+int tx_advance_exec (txc_tx_t *self);
+int tx_advance_snapshot (txc_tx_t *self);
+int tx_collect_statements (txc_tx_t *self);
 
-/* Checks and encodes a statement; *body becomes the caller's.  Sets the last error if it fails. */
-int tx_pack (txc_tx_t *self, const txc_statement_t *statement, blob_t **body);
+/* Makes sure that no running statement stores its result in a variable of the program. */
+void tx_forget_results (txc_tx_t *self);
+
+/* Frees the statements without giving their results away.  Their calls must be done. */
+void tx_drop_statements (txc_tx_t *self);
+
+/* True if self->shot is done; its error is then the last error.  Otherwise sets when to call again. */
+bool tx_advance_shot (txc_tx_t *self, uint64_t *until_ms);
+
+/* Gives the application the results of self->shot, and frees it. */
+void tx_end_shot (txc_tx_t *self, int outcome);
 
 void tx_snapshot_destroy (tx_snapshot_t **self_p);
-
-/* Makes handles for the n results in the body of a reply.  All are NULL after an error. */
-int results_new (const blob_t *body, int n, txc_result_t **results);
 
 #endif

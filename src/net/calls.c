@@ -41,7 +41,7 @@ static bool s_is_named (const char *endpoint, calls_nth_fn *nth, const void *arg
 void calls_close_others (calls_t *self, net_t *net, calls_nth_fn *nth, const void *arg)
 {
     for (uint32_t i = self->n; i-- > 0;) {
-        if (s_is_named (self->items[i].endpoint, nth, arg))
+        if (s_is_named (self->items[i].endpoint, nth, arg) && !net_is_blocked (net, self->items[i].route))
             continue;
         net_disconnect (net, self->items[i].route);
         self->items[i] = self->items[--self->n];

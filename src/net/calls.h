@@ -33,7 +33,7 @@ uint64_t calls_route (calls_t *self, net_t *net, const char *endpoint);
 const char *calls_endpoint (const calls_t *self, uint64_t route);
 
 /* Closes the connections to all endpoints that nth does not return.  nth gets 0, 1, ..., and returns NULL at
- * the end.  Must not be called inside of net_receive. */
+ * the end.  Must not be called inside of net_receive.  Blocked routes are closed, too. */
 typedef const char *(calls_nth_fn) (const void *arg, uint32_t i);
 void calls_close_others (calls_t *self, net_t *net, calls_nth_fn *nth, const void *arg);
 

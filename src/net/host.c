@@ -74,7 +74,9 @@ static void *s_lookup_thread (void *arg)
 /* The thread takes no signal, because signals belong to the program. */
 static lookup_t *s_lookup_start (const endpoint_t *endpoint)
 {
-    lookup_t *lookup = mem_calloc (1, sizeof *lookup);
+    lookup_t *lookup = calloc (1, sizeof *lookup);
+    if (!lookup)
+        return NULL; /* host_look tries again */
     lookup->endpoint = *endpoint;
     sigset_t all, before;
     sigfillset (&all);
@@ -110,7 +112,9 @@ struct host {
 
 host_t *host_new (const endpoint_t *endpoint, const net_config_t *config)
 {
-    host_t *self = mem_calloc (1, sizeof *self);
+    host_t *self = calloc (1, sizeof *self);
+    if (!self)
+        return NULL;
     self->endpoint = *endpoint;
     self->config = config;
     snprintf (self->last_error, sizeof self->last_error, "no address for %s: DNS has not answered yet",

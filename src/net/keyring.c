@@ -61,8 +61,9 @@ static char *s_read (const char *file, bool secret, size_t *size, errinfo_t *err
     *size = 0;
     if (!S_ISREG (status.st_mode) || status.st_size > FILE_MAX)
         error_set (error, TXC_ECONFIG, "%.160s: not a regular file, or larger than 4 MB", file);
+    else if (!(text = calloc (1, (size_t) status.st_size + 1)))
+        error_no_memory (error);
     else {
-        text = mem_calloc (1, (size_t) status.st_size + 1);
         for (ssize_t got; *size < (size_t) status.st_size; *size += (size_t) got)
             if ((got = read (fd, text + *size, (size_t) status.st_size - *size)) <= 0)
                 break;
@@ -182,7 +183,9 @@ static const char *s_parse_attribute (const char *word, role_t role, const char 
                "name";
     bool valid = !*values[i] && role >= s_attributes[i].first && role <= s_attributes[i].last;
     values[i] = word + strlen (s_attributes[i].key);
-    char *copy = mem_strdup (values[i]), *rest = copy;
+    char *copy = strdup (values[i]), *rest = copy;
+    if (!copy)
+        return txc_strerror (TXC_ENOMEM);
     for (char *item; valid && (item = strsep (&rest, i >= QUOTA ? "" : ",")) != NULL;)
         valid = s_attributes[i].is_valid (item);
     free (copy);
@@ -212,10 +215,12 @@ static const char *s_parse (char *line, principal_t *owner)
     for (char *word; (word = strtok_r (NULL, SPACES, &save)) != NULL;)
         if ((wrong = s_parse_attribute (word, owner->role, values)) != NULL)
             return wrong;
-    owner->rms = mem_strdup (values[RM]);
-    owner->endpoints = mem_strdup (values[AT]);
-    owner->names = mem_strdup (values[NAMES]);
-    owner->readable = mem_strdup (values[READ]);
+    owner->rms = strdup (values[RM]);
+    owner->endpoints = strdup (values[AT]);
+    owner->names = strdup (values[NAMES]);
+    owner->readable = strdup (values[READ]);
+    if (!owner->rms || !owner->endpoints || !owner->names || !owner->readable)
+        return txc_strerror (TXC_ENOMEM);
     owner->max_connections = s_count_or (values[CONNECTIONS], DEFAULT_CONNECTIONS);
     uint32_t timeout_s = s_count_or (values[TIMEOUT], DEFAULT_TIMEOUT_S);
     owner->grant = (key_grant_t){.key = digest64 (0, owner->key, KEY_TEXT) | 1,
@@ -245,13 +250,33 @@ const char *keyring_check (const char *line)
     return wrong;
 }
 
+/* Adds an owner.  Returns NULL, or what is wrong. */
+static const char *s_add (keyring_t *self, const principal_t *owner)
+{
+    if (keyring_find (self, owner->key))
+        return "another line has the same key";
+    if ((self->n & (self->n - 1)) == 0) {
+        principal_t *owners = realloc (self->owners, (self->n ? 2 * self->n : 1) * sizeof *owners);
+        if (!owners)
+            return txc_strerror (TXC_ENOMEM);
+        self->owners = owners;
+    }
+    self->owners[self->n++] = *owner;
+    return NULL;
+}
+
 keyring_t *keyring_load (const char *file, errinfo_t *error)
 {
     size_t size;
     char *text = s_read (file, false, &size, error);
     if (!text)
         return NULL;
-    keyring_t *self = mem_calloc (1, sizeof *self);
+    keyring_t *self = calloc (1, sizeof *self);
+    if (!self) {
+        free (text);
+        error_no_memory (error);
+        return NULL;
+    }
     self->digest = digest64 (size, text, size);
     char *rest = text;
     unsigned number = 0;
@@ -259,15 +284,10 @@ keyring_t *keyring_load (const char *file, errinfo_t *error)
     for (char *line; !wrong && (line = s_line (&rest, &number)) != NULL;) {
         principal_t owner = {.role = ROLE_NONE};
         wrong = s_parse (line, &owner);
-        if (!wrong && keyring_find (self, owner.key)) {
-            wrong = "another line has the same key";
-            s_principal_fini (&owner);
-        }
+        if (!wrong)
+            wrong = s_add (self, &owner);
         if (wrong)
-            break;
-        if ((self->n & (self->n - 1)) == 0)
-            self->owners = mem_realloc (self->owners, (self->n ? 2 * self->n : 1) * sizeof *self->owners);
-        self->owners[self->n++] = owner;
+            s_principal_fini (&owner);
     }
     free (text);
     if (wrong) {

@@ -27,10 +27,14 @@ enum {
 
 net_t *net_new (const net_config_t *config)
 {
-    void *context = zmq_ctx_new();
-    if (!context)
+    net_t *self = calloc (1, sizeof *self);
+    frame_reader_t *reader = self ? frame_reader_new() : NULL;
+    void *context = reader ? zmq_ctx_new() : NULL;
+    if (!context) {
+        frame_reader_destroy (&reader);
+        free (self);
         return NULL;
-    net_t *self = mem_calloc (1, sizeof *self);
+    }
     MAGIC_SET (self, MAGIC);
     if (config)
         self->config = *config;
@@ -47,7 +51,7 @@ net_t *net_new (const net_config_t *config)
         seed = (uint64_t) (uintptr_t) self ^ (uint64_t) time (NULL);
     routes_init (&self->routes, self->config.max_routes, seed);
     list_init (&self->pending);
-    self->reader = frame_reader_new();
+    self->reader = reader;
     return self;
 }
 
@@ -254,6 +258,27 @@ socket_t *net_open (net_t *self, const char *endpoint, bool fresh, call_t *call,
     return socket;
 }
 
+/* Makes the route for a new socket, and takes socket and call.  NULL: there is no memory. */
+static route_t *s_add_call (net_t *self, const char *endpoint, socket_t *socket, call_t *call)
+{
+    endpoint_t parsed;
+    bool is_named = endpoint_parse (endpoint, false, &parsed, NULL) == TXC_OK && parsed.is_named;
+    host_t *host = is_named ? host_new (&parsed, &self->config) : NULL;
+    route_t **calls = realloc (self->calls, (self->n_calls + 1) * sizeof *calls);
+    if (calls)
+        self->calls = calls;
+    route_t *route = calls && (host || !is_named) ? routes_call (&self->routes, socket) : NULL;
+    if (!route) {
+        s_close_call (self, &(route_t){.socket = socket, .call = call, .host = host});
+        free (call);
+        return NULL;
+    }
+    route->call = call;
+    route->host = host;
+    self->calls[self->n_calls++] = route;
+    return route;
+}
+
 static uint64_t s_connect (net_t *self, const char *endpoint, bool fresh, errinfo_t *error)
 {
     MAGIC_CHECK (self, MAGIC);
@@ -265,7 +290,11 @@ static uint64_t s_connect (net_t *self, const char *endpoint, bool fresh, errinf
         owner = net_expect (self, endpoint, 0, error);
         if (!owner)
             return 0;
-        call = mem_calloc (1, sizeof *call);
+        call = calloc (1, sizeof *call);
+        if (!call) {
+            error_no_memory (error);
+            return 0;
+        }
         copy_text (call->endpoint, sizeof call->endpoint, endpoint);
         call->pause_ms = CALL_PAUSE_MS;
     }
@@ -274,18 +303,17 @@ static uint64_t s_connect (net_t *self, const char *endpoint, bool fresh, errinf
         free (call);
         return 0;
     }
-    route_t *route = routes_call (&self->routes, socket);
-    route->call = call;
+    route_t *route = s_add_call (self, endpoint, socket, call);
+    if (!route) {
+        error_no_memory (error);
+        return 0;
+    }
     route->is_fresh = fresh;
-    endpoint_t parsed;
-    if (endpoint_parse (endpoint, false, &parsed, NULL) == TXC_OK && parsed.is_named) {
-        route->host = host_new (&parsed, &self->config);
+    if (route->host) {
         host_use (route->host, socket);
         self->hosts_due_ms = 0;
     }
     net_set_key (route, owner);
-    self->calls = mem_realloc (self->calls, (self->n_calls + 1) * sizeof *self->calls);
-    self->calls[self->n_calls++] = route;
     return route->number;
 }
 
@@ -335,6 +363,14 @@ bool net_is_connected (const net_t *self, uint64_t number)
     return route && route->socket && socket_can_send (route->socket);
 }
 
+bool net_is_blocked (const net_t *self, uint64_t number)
+{
+    MAGIC_CHECK (self, MAGIC);
+    const route_t *route = routes_find (&self->routes, number);
+    /* The net itself connects again to a host name, and after a failed handshake. */
+    return route && !route->host && net_is_accepted (self, number) && !net_is_connected (self, number);
+}
+
 void net_disconnect (net_t *self, uint64_t number)
 {
     MAGIC_CHECK (self, MAGIC);
@@ -365,6 +401,7 @@ static bool s_send_frame (net_t *self, route_t *route)
     bool gone = !sent && errno == EHOSTUNREACH;
     if (!sent) {
         self->counters.dropped += count;
+        self->counters.no_memory += errno == ENOMEM;
     } else {
         self->counters.frames_out++;
         self->counters.messages_out += count;
@@ -373,20 +410,23 @@ static bool s_send_frame (net_t *self, route_t *route)
     return gone;
 }
 
-static void s_begin_frame (net_t *self, route_t *route)
+/* False: there is no memory for a frame. */
+static bool s_begin_frame (net_t *self, route_t *route)
 {
     if (route->frame)
-        return;
+        return true;
     route->frame = self->n_spare ? self->spare[--self->n_spare] : frame_new();
+    if (!route->frame)
+        return false;
     route->may_wait = true;
     route->due_ms = 0;
     list_append (&self->pending, &route->pending);
+    return true;
 }
 
 bool net_probe (net_t *self, route_t *route)
 {
-    s_begin_frame (self, route);
-    bool is_gone = s_send_frame (self, route);
+    bool is_gone = s_begin_frame (self, route) && s_send_frame (self, route);
     if (is_gone)
         net_forget (self, route);
     return !is_gone;
@@ -405,7 +445,10 @@ int net_send (net_t *self, uint64_t number, const msg_t *message)
         return TXC_OK;
     }
     for (int attempt = 0;; attempt++) {
-        s_begin_frame (self, route);
+        if (!s_begin_frame (self, route)) {
+            self->counters.dropped++;
+            return TXC_ENOMEM;
+        }
         route->may_wait = route->may_wait && message->may_wait;
         int rc = frame_add (route->frame, message);
         if (rc == TXC_OK)
@@ -564,6 +607,8 @@ static void s_take_frame (net_t *self, uint64_t route, zmq_msg_t *part, net_visi
     s_visit_t context = {self, route, socket_peer (part), visit, arg};
     int rc =
         frame_reader_read (self->reader, zmq_msg_data (part), zmq_msg_size (part), s_visit_message, &context);
+    if (rc == TXC_ENOMEM)
+        self->counters.no_memory++;
     if (rc)
         s_malformed (self, route, zmq_msg_size (part), txc_strerror (rc));
 }

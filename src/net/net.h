@@ -37,7 +37,7 @@ typedef struct net_config {
     void *arg;
 } net_config_t;
 
-/* config may be NULL.  Returns NULL if ZeroMQ cannot create a context (too many open files). */
+/* config may be NULL.  Returns NULL and sets errno if there is no memory or no descriptor. */
 net_t *net_new (const net_config_t *config);
 
 /* Flushes, closes every socket, and sets the caller's pointer to NULL.  Takes up to linger_ms. */
@@ -120,11 +120,15 @@ uint64_t net_connect_fresh (net_t *self, const char *endpoint, errinfo_t *error)
 /* True if a route from net_connect_fresh has a connection that takes messages now. */
 bool net_is_connected (const net_t *self, uint64_t route);
 
+/* True if a route from net_connect takes no more messages.  Its queue is full, or ZeroMQ has given the
+ * connection up for ever, as it does if it has no memory for a message from there.  A new route helps. */
+bool net_is_blocked (const net_t *self, uint64_t route);
+
 /* Closes the socket of a route from net_connect.  Unknown routes are ignored. */
 void net_disconnect (net_t *self, uint64_t route);
 
 /* Adds a copy of the message to its route's frame.  TXC_OK; TXC_ECONN: the route is unknown (the message is
- * counted as dropped); TXC_ELIMIT: the message is too large. */
+ * counted as dropped); TXC_ELIMIT: the message is too large; TXC_ENOMEM. */
 int net_send (net_t *self, uint64_t route, const msg_t *message);
 
 /* Gives all collected frames to ZeroMQ.  Never waits: if ZeroMQ's queue is full, a frame is dropped and
@@ -169,6 +173,7 @@ typedef struct net_counters {
     uint64_t refused;   /* messages that their senders may not send */
     uint64_t malformed; /* frames that were ignored because they were not valid */
     uint64_t dropped;   /* messages that could not be sent: the peer is gone, or does not read */
+    uint64_t no_memory; /* frames that were dropped or ignored because memory was lacking */
     uint64_t evicted;   /* routes forgotten because the table was full */
     uint32_t routes;    /* known at present */
 } net_counters_t;

@@ -81,9 +81,15 @@ int net_use_keys (net_t *self, const char *key, const char *keyring, bool follow
     keyring_t *owners = rc == TXC_OK ? keyring_load (keyring, error) : NULL;
     if (!owners)
         return TXC_ECONFIG;
-    self->secure = mem_calloc (1, sizeof *self->secure);
-    *self->secure = (secure_t){
-        .pair = pair, .file = mem_strdup (keyring), .keyring = owners, .stamp = stamp, .follow = follow};
+    char *file = strdup (keyring);
+    self->secure = file ? malloc (sizeof *self->secure) : NULL;
+    if (!self->secure) {
+        free (file);
+        keyring_destroy (&owners);
+        return error_no_memory (error);
+    }
+    *self->secure =
+        (secure_t){.pair = pair, .file = file, .keyring = owners, .stamp = stamp, .follow = follow};
     s_know_role (self->secure);
     return TXC_OK;
 }

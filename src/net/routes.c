@@ -45,9 +45,8 @@ route_t *routes_find_peer (const routes_t *self, const void *identity, size_t si
     return NULL;
 }
 
-static route_t *s_new (routes_t *self)
+static route_t *s_add (routes_t *self, route_t *route)
 {
-    route_t *route = mem_calloc (1, sizeof *route);
     list_init (&route->used);
     list_init (&route->pending);
     route->number = ++self->last;
@@ -58,7 +57,7 @@ static route_t *s_new (routes_t *self)
 route_t *routes_add_peer (routes_t *self, const void *identity, size_t size)
 {
     ASSERT (self->n_peers < self->max && size <= IDENTITY_MAX);
-    route_t *route = s_new (self);
+    route_t *route = s_add (self, mem_calloc (1, sizeof *route));
     memcpy (route->identity, identity, size);
     route->identity_size = (uint8_t) size;
     hash_add (&self->by_identity, &route->by_identity, s_identity_hash (self, identity, size));
@@ -77,9 +76,11 @@ route_t *routes_victim (const routes_t *self)
 route_t *routes_call (routes_t *self, void *socket)
 {
     ASSERT (socket);
-    route_t *route = s_new (self);
+    route_t *route = calloc (1, sizeof *route);
+    if (!route)
+        return NULL;
     route->socket = socket;
-    return route;
+    return s_add (self, route);
 }
 
 route_t *routes_find (const routes_t *self, uint64_t number)

@@ -53,10 +53,14 @@ bool send_quota_send (send_quota_t **self_p, socket_t *socket, const void *bytes
     if (size < SMALL)
         return socket_send (socket, bytes, size, false);
     if (!*self_p) {
-        *self_p = mem_calloc (1, sizeof **self_p);
+        *self_p = calloc (1, sizeof **self_p);
+        if (!*self_p)
+            return false;
         atomic_init (&(*self_p)->users, 1);
     }
-    parcel_t *parcel = mem_alloc (sizeof *parcel + size);
+    parcel_t *parcel = malloc (sizeof *parcel + size);
+    if (!parcel)
+        return false;
     parcel->send_quota = *self_p;
     parcel->size = size;
     memcpy (parcel->bytes, bytes, size);

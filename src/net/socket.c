@@ -50,7 +50,12 @@ socket_t *socket_new (void *context, int type, const net_config_t *config, errin
                    zmq_strerror (errno));
         return NULL;
     }
-    socket_t *self = mem_calloc (1, sizeof *self);
+    socket_t *self = calloc (1, sizeof *self);
+    if (!self) {
+        zmq_close (zmq);
+        error_no_memory (error);
+        return NULL;
+    }
     self->zmq = zmq;
     self->alert = true; /* to connect or bind uses the socket */
     size_t size = sizeof self->fd;
@@ -81,8 +86,10 @@ bool socket_send_own (socket_t *self, void *bytes, size_t size, zmq_free_fn *rel
 {
     zmq_msg_t part;
     self->alert = true;
-    int rc = zmq_msg_init_data (&part, bytes, size, release, hint);
-    ASSERT (rc == 0);
+    if (zmq_msg_init_data (&part, bytes, size, release, hint) != 0) {
+        release (bytes, hint);
+        return false;
+    }
     if (zmq_msg_send (&part, self->zmq, ZMQ_DONTWAIT) >= 0)
         return true;
     int error = errno;

@@ -11,7 +11,7 @@
 #include <string.h>
 #include <time.h>
 
-#include <txcoord/txcoord.h>
+#include <txcoord/txc_snapshot.h>
 
 #include "os/system.h"
 #include "admin/admin.h"

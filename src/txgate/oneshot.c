@@ -112,7 +112,7 @@ static answer_t s_not_committed (const txc_tx_t *tx, int rc)
 /* Returns txc_statement_t.rows.  rows: from the request, or negative if it has none. */
 static int64_t s_expected_rows (int64_t rows)
 {
-    return rows < 0 ? 0 : rows == 0 ? TXC_NO_ROWS : rows;
+    return rows < 0 ? TXC_ANY_ROWS : TXC_ROWS (rows);
 }
 
 static answer_t s_execute (const oneshot_t *self, txc_tx_t *tx)

@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include <txcoord/txc_snapshot.h>
+
 #include "base/bounds.h"
 #include "txgate/api.h"
 

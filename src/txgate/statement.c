@@ -32,9 +32,9 @@ static answer_t s_read_sql (statement_t *self, json_t *json, statement_use_t use
                         : json_unpack_ex (json, &error, JSON_STRICT, "{ss ss s?o s?I}", "rm", &self->rm,
                                           "sql", &self->sql, "params", &params, "rows", &self->rows))
         return api_invalid (&error);
-    if (json_object_get (json, "rows") && self->rows < 0)
+    if (json_object_get (json, "rows") && (self->rows < 0 || self->rows >= TXC_ROWS (0)))
         return api_problem (400, TXC_EINVAL, RETRY_NO,
-                            "rows must be at least 0: leave it out to allow any number");
+                            "rows must be at least 0, and below 2^62: leave it out to allow any number");
     if (params && (!json_is_array (params) || json_array_size (params) > PARAMS_MAX))
         return api_problem (400, TXC_EINVAL, RETRY_NO, "params must be an array of at most %d values",
                             PARAMS_MAX);

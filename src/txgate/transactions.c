@@ -16,6 +16,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <txcoord/txc_control.h>
+
 #include "base/check.h"
 #include "base/hash.h"
 #include "base/id.h"

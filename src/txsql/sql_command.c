@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <txcoord/txc_control.h>
+#include <txcoord/txc_snapshot.h>
 #include <txcoord/txc_names.h>
 
 #include "base/bounds.h"
@@ -263,7 +265,7 @@ static sql_status_t s_outcome (sql_shell_t *shell, const s_words_t *words)
     if (words->n != 2)
         return s_wrong (shell, "usage: \\outcome GTRID");
     tool_progress_start ("asking the coordinator");
-    int rc = txc_client_outcome (shell->client, words->words[1], 0);
+    int rc = txc_client_outcome (shell->client, words->words[1], TXC_DEFAULT_WAIT);
     tool_progress_stop();
     if (rc < 0) {
         fprintf (shell->errors, "error: %s: %s [%s]\n", words->words[1], txc_strerror (rc),

@@ -1,7 +1,5 @@
 /*
  * sql_interrupt.h - Ctrl-C in the interactive shell cancels the statement that runs.
- *
- * A signal handler may not call txc_tx_cancel, so it wakes a thread that does.
  */
 #ifndef TXSQL_SQL_INTERRUPT_H
 #define TXSQL_SQL_INTERRUPT_H

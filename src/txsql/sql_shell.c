@@ -8,6 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <txcoord/txc_control.h>
+
 #include "base/bounds.h"
 #include "base/mem.h"
 #include "cli/terminal.h"

@@ -40,10 +40,16 @@ struct frame {
 
 frame_t *frame_new (void)
 {
-    frame_t *self = mem_alloc (sizeof *self);
+    frame_t *self = malloc (sizeof *self);
+    if (!self)
+        return NULL;
     MAGIC_SET (self, FRAME_MAGIC);
     self->room = ROOM_FIRST;
-    self->bytes = mem_alloc (self->room);
+    self->bytes = malloc (self->room);
+    if (!self->bytes) {
+        free (self);
+        return NULL;
+    }
     arena_init (&self->arena, self->scratch, sizeof self->scratch);
     frame_reset (self);
     return self;
@@ -65,9 +71,10 @@ void frame_destroy (frame_t **self_p)
 void frame_reset (frame_t *self)
 {
     MAGIC_CHECK (self, FRAME_MAGIC);
-    if (self->room > ROOM_KEPT) {
+    uint8_t *smaller = self->room > ROOM_KEPT ? realloc (self->bytes, ROOM_KEPT) : NULL;
+    if (smaller) {
+        self->bytes = smaller;
         self->room = ROOM_KEPT;
-        self->bytes = mem_realloc (self->bytes, self->room);
     }
     self->bytes[0] = TAG_VERSION;
     self->bytes[1] = VERSION_WRITES;
@@ -181,7 +188,9 @@ struct frame_reader {
 
 frame_reader_t *frame_reader_new (void)
 {
-    frame_reader_t *self = mem_alloc (sizeof *self);
+    frame_reader_t *self = malloc (sizeof *self);
+    if (!self)
+        return NULL;
     MAGIC_SET (self, READER_MAGIC);
     self->busy = false;
     arena_init (&self->arena, self->first, sizeof self->first);
@@ -264,6 +273,8 @@ int frame_reader_read (frame_reader_t *self, const void *bytes, size_t size, fra
 int frame_read (const void *bytes, size_t size, frame_visit_fn *visit, void *arg)
 {
     frame_reader_t *reader = frame_reader_new();
+    if (!reader)
+        return TXC_ENOMEM;
     int rc = frame_reader_read (reader, bytes, size, visit, arg);
     frame_reader_destroy (&reader);
     return rc;

@@ -24,7 +24,7 @@ enum {
 
 typedef struct frame frame_t;
 
-frame_t *frame_new (void);
+frame_t *frame_new (void); /* NULL: there is no memory */
 void frame_destroy (frame_t **self_p);
 
 /* Appends a message to the frame, and keeps no pointer to it.  `route` is not sent.  TXC_ELIMIT: the frame is
@@ -47,7 +47,7 @@ void frame_reset (frame_t *self);
 /* Memory that is used again from frame to frame. */
 typedef struct frame_reader frame_reader_t;
 
-frame_reader_t *frame_reader_new (void);
+frame_reader_t *frame_reader_new (void); /* NULL: there is no memory */
 void frame_reader_destroy (frame_reader_t **self_p);
 
 /* Is called for each message in turn.  The message and the data that it points to are valid only during the

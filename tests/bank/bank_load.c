@@ -19,7 +19,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include <txcoord/txcoord.h>
+#include <txcoord/txc_control.h>
+#include <txcoord/txc_share.h>
 
 #include "tests/bank/bank_ask.h"
 #include "tests/bank/bank_history.h"

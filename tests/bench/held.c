@@ -7,12 +7,12 @@
  * for a line of input. Then it requests all commits at once, prints "asked", and exits when all have
  * committed. Between these steps, tests/bench/run keeps the votes from reaching the coordinator.
  */
-#include <poll.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include <txcoord/txcoord.h>
+#include <txcoord/txc_steps.h>
+#include <txcoord/txc_control.h>
 
 enum { THREADS = 16, TIMEOUT_MS = 600000, TRANSACTIONS_MAX = 60000 };
 
@@ -77,26 +77,15 @@ static void s_say (const char *word)
     fflush (stdout);
 }
 
-/* Waits for a transaction that is committing. */
-static int s_outcome (txc_tx_t *tx)
-{
-    int rc;
-    while ((rc = txc_tx_commit_poll (tx)) == TXC_PENDING) {
-        struct pollfd fd = {.fd = txc_tx_fd (tx), .events = POLLIN};
-        poll (&fd, 1, 1000);
-    }
-    return rc;
-}
-
 static int s_commit_all (txc_tx_t **txs, int n)
 {
     int committed = 0;
     for (int i = 0; i < n; i++)
-        if (txc_tx_commit_async (txs[i]) != TXC_OK)
+        if (txc_tx_commit_start (txs[i], TXC_DEFAULT_WAIT) != TXC_OK || txc_tx_poll (txs[i]) != TXC_PENDING)
             return s_fail ("commit", txs[i]);
     s_say ("asked");
     for (int i = 0; i < n; i++) {
-        if (s_outcome (txs[i]) == TXC_OK)
+        if (txc_tx_commit (txs[i]) == TXC_OK)
             committed++;
         else
             s_fail ("a commit", txs[i]);

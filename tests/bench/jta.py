@@ -126,7 +126,7 @@ def leftovers(cluster, path):
 
 def jta(options):
     """transfers in Java, against Bitronix with an fsync of its journal; and what each leaves behind after a kill"""
-    os.environ["TXCOORD_LIBRARY"] = os.path.abspath(f"{options.build}/src/libtxcoord/.libs/libtxcoord.so.0")
+    os.environ["TXCOORD_LIBRARY"] = os.path.abspath(f"{options.build}/src/libtxcoord/.libs/libtxcoord.so.1")
     settings = {"lease": "10s", "scan": "10s", "inquiry": "2s", "heartbeat": "1s", "agent": f"    sweep = {SWEEP_MS}ms"}
     with jvm.jdbc_cluster(rows=ROWS, settings=settings, build=options.build, agents=agents(options)) as cluster:
         cluster.start_daemons()

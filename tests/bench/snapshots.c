@@ -19,7 +19,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include <txcoord/txcoord.h>
+#include <txcoord/txc_snapshot.h>
 
 /* SILENCE_US lies between the default of snapshot/pause and the end of the rest after such a pause. */
 enum { THREADS_MAX = 100, RATE_OF_THREAD = 10, SILENCE_US = 100000, SECOND_US = 1000000 };

@@ -38,7 +38,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include <txcoord/txcoord.h>
+#include <txcoord/txc_async.h>
+#include <txcoord/txc_control.h>
 
 #include "../lib/mode.h"
 
@@ -119,7 +120,7 @@ static int s_update (const options_t *options, txc_tx_t *tx, const char *rm, con
 {
     txc_param_t params[2] = {txc_param_int (amount), txc_param_int (id)};
     if (options->together)
-        return txc_tx_exec_async (tx, rm, sql, 2, params, 1);
+        return txc_tx_exec_async (tx, rm, sql, 2, params, 1, NULL);
     return (options->hint ? txc_tx_exec_last : txc_tx_exec) (tx, rm, sql, 2, params, NULL);
 }
 

@@ -4,6 +4,7 @@ include tests/system/connections/local.mk
 include tests/system/crashes/local.mk
 include tests/system/documentation/local.mk
 include tests/system/enlist/local.mk
+include tests/system/library/local.mk
 include tests/system/names/local.mk
 include tests/system/python/local.mk
 include tests/system/setup/local.mk

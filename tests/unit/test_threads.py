@@ -9,7 +9,7 @@ from programs import NICE, UNIT_PROGRAMS, run, run_cmocka
 pytestmark = [pytest.mark.tsan, pytest.mark.timeout(600, func_only=True)]
 
 WITH_THREADS = ["test_client_api", "test_client_loop", "test_client_leader", "test_client_batch", "test_log",
-                "test_agent_pool", "test_agent_daemon"]
+                "test_agent_pool", "test_agent_daemon", "test_client_async"]
 
 
 @pytest.fixture(scope="module")

@@ -13,7 +13,8 @@ from typing import Any, Optional, TypeVar, Union
 from .codes import Code, CommitReturn, Isolation, Mode
 from .errors import Error, has_no_server, is_driver_error, server_number, with_causes
 from .names import Data, Lock, Node, Nodes, Wait, Watch, check, expected_version, put_arguments, read_node
-from .native import CACHED, ClientOptions, ErrorInfo, NodeInfo, TxOptions, count, encode, lib, make_error, milliseconds, plain_error
+from .native import (CACHED, ClientOptions, DEFAULT_WAIT, ErrorInfo, NodeInfo, TxOptions, client_new, count, encode,
+                     lib, make_error, milliseconds, plain_error, tx_begin)
 from .snapshot import Request, Snapshot
 from .statement import Results, Statements
 from .transaction import MARK, Transaction
@@ -46,7 +47,7 @@ class Client:
 
     @uninterrupted
     def _open_session(self, endpoints: bytes, options: ClientOptions) -> None:
-        self._handle = c_void_p(lib.txc_client_new(endpoints, byref(options)))
+        self._handle = c_void_p(client_new(endpoints, byref(options)))
         if not self._handle.value:
             raise make_error(lib.txc_last_error())
         self._handles = [self._handle]  # the thread that takes the handle from here frees it
@@ -150,7 +151,7 @@ class Client:
         options = TxOptions(milliseconds(timeout, "timeout"), isolation, commit_return, mode, recorded,
                             None if name is None else encode(name, "name"),
                             None if traceparent is None else encode(traceparent, "traceparent"), bool(ordered), bool(batch))
-        return self._new_transaction(lib.txc_tx_begin, byref(options), Transaction)
+        return self._new_transaction(tx_begin, byref(options), Transaction)
 
     def snapshot(self, *rms: str, connections: Optional[Mapping[str, Any]] = None, during: Optional[Callable[[], object]] = None,
                  timeout: Optional[float] = None, wait: Optional[float] = None, pause: Optional[float] = None,
@@ -179,7 +180,7 @@ class Client:
         options = TxOptions(timeout_ms=milliseconds(timeout, "timeout"), name=None if name is None else encode(name, "name"),
                             traceparent=None if traceparent is None else encode(traceparent, "traceparent"))
         request = Request(rms, connections or {}, during, wait, pause)
-        return self._new_transaction(lib.txc_tx_begin, byref(options), functools.partial(Snapshot, request=request))
+        return self._new_transaction(tx_begin, byref(options), functools.partial(Snapshot, request=request))
 
     def _begin_try(self, snapshot: Union[Sequence[str], bool], options: Mapping[str, Any]) -> Transaction:
         """Begins the transaction for one try of run."""
@@ -210,7 +211,7 @@ class Client:
     def outcome(self, gtrid: str, *, timeout: Optional[float] = None) -> Code:
         """What became of a transaction: OK (committed), ROLLED_BACK, MIXED, HAZARD; UNKNOWN or PENDING when it cannot be told
         yet; FORGOTTEN when it is no longer kept.  timeout: seconds to wait for it [10]."""
-        text, wait = encode(gtrid, "gtrid"), milliseconds(timeout, "timeout")
+        text, wait = encode(gtrid, "gtrid"), milliseconds(timeout, "timeout") or DEFAULT_WAIT
         with self._use() as handle:
             code = lib.txc_client_outcome(handle, text, wait)
         if code < 0:

@@ -47,6 +47,8 @@ class Code(enum.IntEnum):
     ECONFLICT = -33
     ELOST = -34
     EROWS = -35
+    ENULL = -36
+    ETYPE = -37
 
     @classmethod
     def _missing_(cls, value: object) -> "Code":

@@ -5,27 +5,29 @@ import ctypes
 import ctypes.util
 import enum
 import os
+from collections.abc import Callable
 from ctypes import POINTER, byref, c_char, c_char_p, c_int, c_int64, c_size_t, c_uint, c_uint32, c_uint64, c_ulong, c_void_p
 from typing import Any, Optional
 
 from .codes import Code
 from .errors import Error, error_class
 
-SONAME = "libtxcoord.so.0"
+SONAME = "libtxcoord.so.1"
 SQL_VALUES, SQL_VALUE_SIZE = 8, 96
 ANY_VERSION, FOREVER = (1 << 64) - 1, (1 << 32) - 1
+DEFAULT_WAIT = FOREVER - 1
 CACHED, EPHEMERAL, SHARED = 1, 2, 4
 
 
 class ClientOptions(ctypes.Structure):
     _fields_ = [("connect_timeout_ms", c_uint32), ("max_transactions", c_uint32), ("key", c_char_p), ("keyring", c_char_p),
-                ("request_timeout_ms", c_uint32)]
+                ("request_timeout_ms", c_uint32), ("max_branches", c_uint32)]
 
 
 class TxOptions(ctypes.Structure):
     _fields_ = [("timeout_ms", c_uint32), ("isolation", c_int), ("commit_return", c_int), ("mode", c_int),
                 ("recorded", c_int), ("name", c_char_p), ("traceparent", c_char_p), ("ordered", c_int),
-                ("batch", c_int)]
+                ("batch", c_int), ("nonblocking", c_int), ("grace_ms", c_uint32), ("tries", c_uint32), ("reserved", c_uint32)]
 
 
 class SnapshotOptions(ctypes.Structure):
@@ -46,7 +48,7 @@ class Param(ctypes.Structure):
     _fields_ = [("value", c_char_p), ("size", c_size_t), ("type", c_int), ("number", c_char * 32)]
 
 
-NO_ROWS = -2**63  # TXC_NO_ROWS
+ROWS = 1 << 62  # TXC_ROWS (0)
 
 
 class StatementInfo(ctypes.Structure):
@@ -54,7 +56,8 @@ class StatementInfo(ctypes.Structure):
 
 
 class ErrorInfo(ctypes.Structure):
-    _fields_ = [("code", c_int), ("native", c_int), ("sqlstate", c_char_p), ("rm", c_char_p), ("text", c_char_p)]
+    _fields_ = [("code", c_int), ("native", c_int), ("sqlstate", c_char_p), ("rm", c_char_p), ("text", c_char_p),
+                ("gtrid", c_char_p)]
 
 
 class SqlReply(ctypes.Structure):
@@ -88,22 +91,22 @@ _PUT = (c_void_p, c_char_p, c_char_p, c_size_t, c_uint64, c_uint)
 _FUNCTIONS: dict[str, tuple[Any, tuple[Any, ...]]] = {
     "txc_strerror": (c_char_p, (c_int,)),
     "txc_code_name": (c_char_p, (c_int,)),
-    "txc_client_new": (c_void_p, (c_char_p, POINTER(ClientOptions))),
+    "txc_client_new_sized": (c_void_p, (c_char_p, POINTER(ClientOptions), c_size_t)),
     "txc_client_destroy": (None, (POINTER(c_void_p),)),
     "txc_last_error": (ErrorInfo, ()),
     "txc_error_is_retryable": (c_int, (POINTER(ErrorInfo),)),
-    "txc_tx_begin": (c_void_p, (c_void_p, POINTER(TxOptions))),
+    "txc_tx_begin_sized": (c_void_p, (c_void_p, POINTER(TxOptions), c_size_t)),
     "txc_tx_destroy": (None, (POINTER(c_void_p),)),
     "txc_tx_gtrid": (c_char_p, (c_void_p,)),
     "txc_tx_error": (ErrorInfo, (c_void_p,)),
     "txc_tx_exec": (c_int, (*_EXEC, POINTER(c_void_p))),
     "txc_tx_exec_last": (c_int, (*_EXEC, POINTER(c_void_p))),
-    "txc_tx_exec_async": (c_int, (*_EXEC, c_int)),
-    "txc_tx_exec_many": (c_int, (c_void_p, c_int, POINTER(StatementInfo), POINTER(c_int64))),
+    "txc_tx_exec_async": (c_int, (*_EXEC, c_uint, POINTER(c_void_p))),
+    "txc_tx_exec_many_sized": (c_int, (c_void_p, c_int, POINTER(StatementInfo), POINTER(c_int64), c_size_t)),
     "txc_tx_wait": (c_int, (c_void_p,)),
-    "txc_tx_oneshot": (c_int, (c_void_p, c_int, POINTER(StatementInfo), POINTER(c_void_p))),
+    "txc_tx_oneshot_sized": (c_int, (c_void_p, c_int, POINTER(StatementInfo), POINTER(c_void_p), c_size_t)),
     "txc_tx_failed_statement": (c_int, (c_void_p,)),
-    "txc_tx_snapshot": (c_int, (c_void_p, c_char_p, POINTER(SnapshotOptions))),
+    "txc_tx_snapshot_sized": (c_int, (c_void_p, c_char_p, POINTER(SnapshotOptions), c_size_t)),
     "txc_tx_snapshot_rm": (c_char_p, (c_void_p, c_int)),
     "txc_tx_snapshot_sql": (POINTER(c_char_p), (c_void_p, c_char_p, c_int)),
     "txc_tx_savepoint": (c_int, (c_void_p, c_char_p, c_char_p)),
@@ -118,11 +121,11 @@ _FUNCTIONS: dict[str, tuple[Any, tuple[Any, ...]]] = {
     "txc_tx_join": (c_void_p, (c_void_p, c_char_p)),
     "txc_tx_detach": (c_int, (c_void_p, POINTER(c_void_p))),
     "txc_tx_reattach": (c_int, (c_void_p, c_char_p)),
-    "txc_tx_enlist_start": (c_int, (c_void_p, c_char_p, POINTER(ConnectionInfo))),
+    "txc_tx_enlist_start_sized": (c_int, (c_void_p, c_char_p, POINTER(ConnectionInfo), c_size_t)),
     "txc_tx_step_wait": (c_int, (c_void_p, POINTER(c_void_p))),
     "txc_tx_must_discard": (c_int, (c_void_p, c_char_p)),
     "txc_tx_has_ended": (c_int, (c_void_p,)),
-    "txc_tx_enlist_failed": (c_int, (c_void_p, c_char_p)),
+    "txc_tx_enlist_failed": (c_int, (c_void_p, c_char_p, POINTER(ErrorInfo))),
     "txc_result_destroy": (None, (POINTER(c_void_p),)),
     "txc_result_rows": (c_int, (c_void_p,)),
     "txc_result_columns": (c_int, (c_void_p,)),
@@ -171,6 +174,21 @@ def _load() -> ctypes.CDLL:
 
 
 lib = _load()
+
+
+def _sized(function: Any, structure: Any) -> Callable[..., Any]:
+    """Adds the size of the structure to each call, as the inline functions of the C headers do."""
+    size = ctypes.sizeof(structure)
+    return lambda *arguments: function(*arguments, size)
+
+
+client_new = _sized(lib.txc_client_new_sized, ClientOptions)
+tx_begin = _sized(lib.txc_tx_begin_sized, TxOptions)
+tx_oneshot = _sized(lib.txc_tx_oneshot_sized, StatementInfo)
+tx_exec_many = _sized(lib.txc_tx_exec_many_sized, StatementInfo)
+tx_snapshot = _sized(lib.txc_tx_snapshot_sized, SnapshotOptions)
+tx_enlist_start = _sized(lib.txc_tx_enlist_start_sized, ConnectionInfo)
+
 _libc = ctypes.CDLL(None)
 _libc.free.argtypes = (c_void_p,)
 _libc.pthread_self.restype = c_ulong

@@ -12,7 +12,8 @@ from .codes import Code
 from .drivers import IN_TRANSACTION, MYSQL_LOST, POSTGRESQL, Reply
 from .enlist import Enlisted
 from .errors import Error, RolledBack
-from .native import ErrorInfo, Server, SnapshotOptions, encode, lib, make_error, milliseconds, plain_error, text
+from .native import (ErrorInfo, Server, SnapshotOptions, encode, lib, make_error, milliseconds, plain_error, text,
+                     tx_snapshot)
 from .transaction import Transaction
 from .uninterrupted import in_callers_hub, interruptible, uninterrupted
 
@@ -156,7 +157,7 @@ class Snapshot(Transaction):
                                   bool(self._readers or request.during))
         with self._lock:
             self._has_started = True
-            while (code := self._ask(lib.txc_tx_snapshot, rms, byref(options))) == Code.PENDING:
+            while (code := self._ask(tx_snapshot, rms, byref(options))) == Code.PENDING:
                 for reader in self._readers:
                     reader.take(self._sql(reader))
                 if request.during:

@@ -5,7 +5,7 @@ import ctypes
 from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple, Optional, Union
 
-from .native import NO_ROWS, StatementInfo, encode, lib
+from .native import ROWS, StatementInfo, encode, lib
 from .parameters import Parameter, parameters
 from .result import Result, read_result
 
@@ -40,10 +40,10 @@ def _convert(item: Any) -> StatementInfo:
     rm, sql, params, rows = Statement(*item)
     if rows is not None and (not isinstance(rows, int) or isinstance(rows, bool)):
         raise TypeError(f"rows is to be an int or None, not {type(rows).__name__}")
-    if rows is not None and not 0 <= rows < 1 << 63:
-        raise ValueError("rows is to be at least 0 and below 2**63; None allows any number")
+    if rows is not None and not 0 <= rows < ROWS:
+        raise ValueError("rows is to be at least 0 and below 2**62; None allows any number")
     values = parameters(params)
-    return StatementInfo(encode(rm, "rm"), encode(sql, "sql"), len(values), values, NO_ROWS if rows == 0 else rows or 0)
+    return StatementInfo(encode(rm, "rm"), encode(sql, "sql"), len(values), values, 0 if rows is None else ROWS + rows)
 
 
 def convert_statements(statements: Statements) -> "ctypes.Array[StatementInfo]":

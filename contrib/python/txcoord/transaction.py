@@ -13,7 +13,8 @@ from .codes import Code
 from .enlist import Enlisted, run_steps
 from .errors import Error, database_text, is_driver_error, with_causes
 from .names import Acquisition, Data, expected_version, number, put_arguments
-from .native import ErrorInfo, StatementInfo, Step, encode, lib, make_error, milliseconds, plain_error, take_string, text
+from .native import (DEFAULT_WAIT, ErrorInfo, StatementInfo, Step, encode, lib, make_error, milliseconds, plain_error,
+                     take_string, text, tx_enlist_start, tx_exec_many, tx_oneshot)
 from .parameters import Json, Parameter, parameters
 from .result import Result, read_result
 from .statement import Results, Statements, convert_statements, read_results
@@ -75,7 +76,6 @@ class Transaction:
         self._alive = PerProcess(RLock)  # held while cancel uses the handle, and while _free takes the handle away
         self._enlisted: list[Enlisted] = []
         self._over = False  # committed, rolled back or detached; nothing is left to do at the end of the block
-        self._has_async_statements = False
         self._reason = ""  # why only a rollback was left, when it was rolled back
         self._torn: Optional[BaseException] = None  # Mixed or Hazard, if _roll_back has found that
         self.outcome: Optional[Code] = None  # what commit or rollback came to, also when another exception hides it
@@ -171,8 +171,6 @@ class Transaction:
     def _free(self) -> None:
         with self._lock:
             if self._handle.value and any(one.is_held for one in self._enlisted):
-                if self._has_async_statements:  # the rollback would wait for them
-                    self.cancel()
                 self._operate(lib.txc_tx_rollback_start)
                 self._release(self._enlisted)
             with self._alive.get():
@@ -269,7 +267,7 @@ class Transaction:
     def _execute_list(self, statements: list[StatementInfo]) -> int:
         affected = c_int64()
         with self._lock:
-            self._call(lib.txc_tx_exec_many, len(statements), (StatementInfo * len(statements))(*statements), byref(affected))
+            self._call(tx_exec_many, len(statements), (StatementInfo * len(statements))(*statements), byref(affected))
         return affected.value
 
     def call(self, rm: str, name: str, body: Any = None) -> Any:
@@ -285,8 +283,7 @@ class Transaction:
         """Starts a statement, without its result: those at several resource managers run at the same time.  See wait."""
         values = parameters(params)
         with self._lock:
-            self._has_async_statements = True
-            self._call(lib.txc_tx_exec_async, encode(rm, "rm"), encode(sql, "sql"), len(values), values, int(last))
+            self._call(lib.txc_tx_exec_async, encode(rm, "rm"), encode(sql, "sql"), len(values), values, int(last), None)
 
     @interruptible
     def wait(self) -> None:
@@ -339,7 +336,7 @@ class Transaction:
                 self._refuse(error)
                 raise
             self._enlisted.append(enlisted)
-            if self._operate(lib.txc_tx_enlist_start, name, byref(described)) != Code.OK:
+            if self._operate(tx_enlist_start, name, byref(described)) != Code.OK:
                 self._release([enlisted])
                 raise self._error()
 
@@ -353,7 +350,7 @@ class Transaction:
     def fail(self, rm: str) -> None:
         """Says that a statement on the enlisted connection has failed, and that the transaction must not commit."""
         with self._lock:
-            self._call(lib.txc_tx_enlist_failed, encode(rm, "rm"))
+            self._call(lib.txc_tx_enlist_failed, encode(rm, "rm"), None)
 
     # --- guards and nodes: these send nothing; the commit compares and changes all at once
 
@@ -396,7 +393,8 @@ class Transaction:
     @uninterrupted
     def commit(self, *, wait: Optional[float] = None) -> None:
         """Commits.  Raises RolledBack, Mixed, Hazard; OutcomeUnknown, after which it may be called again to wait on.  wait:
-        seconds at most until then; otherwise the rest of the transaction's time-out, and ten more.
+        seconds at most until then; otherwise the rest of the transaction's time-out, and ten more.  If a statement was still
+        running then, only another commit() continues the commit.
 
         Error with EATTACHED while another process is attached: nothing happened.
         """
@@ -404,7 +402,7 @@ class Transaction:
             for one in self._enlisted:
                 if one.refusal and self.outcome is None:
                     self.set_rollback_only(one.refusal)
-            code = self._operate(lib.txc_tx_commit_start, milliseconds(wait, "wait"))
+            code = self._operate(lib.txc_tx_commit_start, milliseconds(wait, "wait") or DEFAULT_WAIT)
             if code >= 0:
                 self.outcome = Code(code)
                 self._over = code not in (Code.UNKNOWN, Code.PENDING)
@@ -420,7 +418,7 @@ class Transaction:
         converted = convert_statements(statements)
         handles = (c_void_p * len(converted))()
         with self._lock:
-            code = self._ask(lib.txc_tx_oneshot, len(converted), converted, handles)
+            code = self._ask(tx_oneshot, len(converted), converted, handles)
             if code >= 0:
                 self.outcome, self._over = Code(code), True
             self.gtrid = text(lib.txc_tx_gtrid(self._handle))

@@ -10,6 +10,8 @@
 #include "core/protocol/work.h"
 
 enum { SESSION_TIMEOUT_MS = 60000 }; /* the default time-out of a transaction */
+enum { SESSION_GRACE_MS = 10000 };   /* how long a commit waits after the time-out, by default */
+enum { ROLLBACK_WAIT_MS = 5000 };    /* how long the caller waits for the branches of a rollback */
 enum { ONE_PHASE_LATE_MS = 500 };    /* a commit in one phase may end this long after the time-out */
 
 typedef struct session_config {
@@ -35,8 +37,8 @@ typedef enum op {
     /* timeout_ms isolation mode label flags(DECISION_LOGGED) -> tx; sends no message, and completes at once
      */
     OP_BEGIN,
-    /* timeout_ms: follows a BEGIN that has failed with EOVERLOAD.  Completes when BEGIN can succeed, or with
-     * EOVERLOAD if waiting does not help */
+    /* timeout_ms: follows a BEGIN that has failed with EOVERLOAD or ESESSION.  Completes when BEGIN can
+       succeed, or with one of these errors if waiting does not help */
     OP_AWAIT_WINDOW,
     /* tx rm flags(LAST) body -> body: the encoded result; the statements of a branch run in order */
     OP_EXEC,
@@ -50,7 +52,7 @@ typedef enum op {
     OP_SET_ROLLBACK_ONLY,
     /* gtrid flags(TWO_PHASE) -> TXC_OK, ROLLED_BACK, MIXED, HAZARD, UNKNOWN, FORGOTTEN, PENDING */
     OP_OUTCOME,
-    OP_FORGET,   /* tx: the application releases its handle; completes at once */
+    OP_FORGET,   /* tx: the application releases its handle; all its operations complete at once */
     OP_EXPORT,   /* tx -> body: a ticket for another process */
     OP_JOIN,     /* body: a ticket -> tx */
     OP_DETACH,   /* tx -> body: a ticket with the work of this process, for REATTACH; ends tx */

@@ -33,7 +33,9 @@ struct session {
 session_t *session_new (const session_config_t *config)
 {
     ASSERT (config->nonce != 0);
-    session_t *self = mem_calloc (1, sizeof *self);
+    session_t *self = calloc (1, sizeof *self);
+    if (!self)
+        return NULL;
     MAGIC_SET (self, SESSION_MAGIC);
     self->context.config = *config;
     session_config_t *c = &self->context.config;
@@ -52,6 +54,9 @@ session_t *session_new (const session_config_t *config)
     parts->lease = lease_new (parts->context, parts->table, parts->directory);
     parts->queries = queries_new (parts->context, parts->table);
     parts->kv = client_kv_new (parts->context, parts->lease);
+    bool has_tables = parts->table && parts->directory && parts->lease;
+    if (!has_tables || !parts->queries || !parts->kv)
+        session_destroy (&self);
     return self;
 }
 
@@ -62,8 +67,10 @@ void session_destroy (session_t **self_p)
     if (!self)
         return;
     MAGIC_CHECK (self, SESSION_MAGIC);
-    TX_TABLE_EACH (self->parts.table, tx)
-        client_snapshot_destroy (&tx->snapshot);
+    if (self->parts.table) {
+        TX_TABLE_EACH (self->parts.table, tx)
+            client_snapshot_destroy (&tx->snapshot);
+    }
     client_kv_destroy (&self->parts.kv);
     queries_destroy (&self->parts.queries);
     lease_destroy (&self->parts.lease);

@@ -18,6 +18,7 @@
 
 typedef struct session session_t;
 
+/* Returns NULL if there is no memory. */
 session_t *session_new (const session_config_t *config);
 void session_destroy (session_t **self_p);
 

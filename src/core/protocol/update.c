@@ -30,6 +30,19 @@ void update_init (update_t *self)
     memset (self, 0, sizeof *self);
 }
 
+bool update_reserve (update_t *self, uint32_t count)
+{
+    ASSERT (!self->messages && !self->completions && !self->arena);
+    self->messages = malloc (count * sizeof *self->messages);
+    self->completions = malloc (count * sizeof *self->completions);
+    self->max_messages = self->max_completions = count;
+    self->keeps_arrays = true;
+    arena_block_t *block = self->arena = calloc (1, sizeof *block + ARENA_BLOCK);
+    if (block)
+        block->size = ARENA_BLOCK;
+    return self->messages && self->completions && block;
+}
+
 void *update_alloc (update_t *self, size_t size)
 {
     size = (size + 15) & ~(size_t) 15;
@@ -50,9 +63,9 @@ void *update_alloc (update_t *self, size_t size)
 
 /* Frees an empty array that a burst, such as a catch-up, has made large.  Then it sets *max to 0 and
  * returns NULL.  A small array is returned as it is. */
-static void *s_trim (void *array, uint32_t *max, size_t size)
+static void *s_trim (const update_t *self, void *array, uint32_t *max, size_t size)
 {
-    if (*max * size <= ARRAY_KEPT)
+    if (*max * size <= ARRAY_KEPT || self->keeps_arrays)
         return array;
     free (array);
     *max = 0;
@@ -68,10 +81,10 @@ void update_clear (update_t *self)
     for (uint32_t i = 0; i < self->n_completions; i++)
         blob_destroy (&self->completions[i].body);
     self->n_entries = self->n_messages = self->n_work = self->n_completions = 0;
-    self->entries = s_trim (self->entries, &self->max_entries, sizeof *self->entries);
-    self->messages = s_trim (self->messages, &self->max_messages, sizeof *self->messages);
-    self->work = s_trim (self->work, &self->max_work, sizeof *self->work);
-    self->completions = s_trim (self->completions, &self->max_completions, sizeof *self->completions);
+    self->entries = s_trim (self, self->entries, &self->max_entries, sizeof *self->entries);
+    self->messages = s_trim (self, self->messages, &self->max_messages, sizeof *self->messages);
+    self->work = s_trim (self, self->work, &self->max_work, sizeof *self->work);
+    self->completions = s_trim (self, self->completions, &self->max_completions, sizeof *self->completions);
     self->checkpoint = false;
     arena_block_t *block = self->arena;
     while (block && block->next) {

@@ -69,13 +69,18 @@ typedef struct update {
     completion_t *completions;
     uint32_t n_entries, n_messages, n_work, n_completions;
     uint32_t max_entries, max_messages, max_work, max_completions;
-    uint64_t clock;  /* hybrid timestamp (protocol/hlc.h) of the messages that are added */
+    bool keeps_arrays; /* set by update_reserve: even a large array stays for the next step */
+    uint64_t clock;    /* hybrid timestamp (protocol/hlc.h) of the messages that are added */
     bool checkpoint; /* a replica: take a checkpoint (replica_checkpoint) as soon as the log is ready for one
                       */
     void *arena;     /* memory to which messages point */
 } update_t;
 
 void update_init (update_t *self);
+
+/* Gives a new update room for so many messages and completions, and for their lists.  A step that stays
+ * within this room needs no memory.  False: there is no memory; update_fini must still follow. */
+bool update_reserve (update_t *self, uint32_t count);
 
 /* Empties the update for the next step, but keeps its arrays if they are small. */
 void update_clear (update_t *self);

@@ -25,7 +25,8 @@
  * The connection must stay open until txc_tx_commit or txc_tx_rollback has
  * returned an outcome, or the transaction was destroyed.  Then the application
  * can use it for anything, unless txc_tx_must_discard says otherwise.
- * After TXC_UNKNOWN it still belongs to the transaction.
+ * After TXC_UNKNOWN it still belongs to the transaction.  If txc_tx_destroy must
+ * leave a branch on the connection, it shuts the socket down.
  * If the application does not commit within the transaction's
  * time-out, the agent ends the session at the server.  It cannot find the session
  * of a READ ONLY branch in MariaDB or MySQL, so give those a wait_timeout.
@@ -51,10 +52,15 @@ typedef struct txc_enlist_driver {
     /* Runs one statement without parameters, and waits until it has ended.  The driver must add nothing: no
      * other transaction (autocommit is on), and no prepared statement. */
     void (*run) (void *arg, const char *sql, txc_sql_reply_t *reply);
-    /* The same as `run` in two steps, so that several connections can work at the same time.  NULL: the
-     * library uses `run`. */
-    void (*send) (void *arg, const char *sql);
-    void (*receive) (void *arg, txc_sql_reply_t *reply);
+    /* The same as `run` in two parts that do not wait, so that connections work at the same time and limits
+     * are kept.  Each returns 0 when its part is done, and -1 if the connection is lost.  Or it returns
+     * events of poll(2): the library waits for them on the descriptor that `socket` returns, and calls again
+     * with the same arguments, sometimes earlier.  Give all three or none. */
+    int (*send) (void *arg, const char *sql);
+    int (*receive) (void *arg, txc_sql_reply_t *reply);
+    int (*socket) (void *arg);
+    /* Called when the branch has begun.  Can be NULL. */
+    void (*begun) (void *arg);
     /* Called when the library no longer needs arg.  Can be NULL. */
     void (*release) (void *arg);
     /* Only for PostgreSQL.  1: `run` accepts several statements, separated by semicolons, and stops at the
@@ -86,12 +92,26 @@ typedef struct txc_enlist_driver {
  * database lacks a table or a grant of txctl setup, or the driver cannot insert markers.  TXC_ERMFAIL:
  * the connection is lost, or leads to a copy of the database that the agent does not serve.  TXC_ERM, and
  * the errors of txc_tx_exec.  After an error, the transaction can only be rolled back. */
-int txc_tx_enlist_cb (txc_tx_t *tx, const char *rm, const txc_enlist_driver_t *driver, void *arg);
+static inline int txc_tx_enlist_cb (txc_tx_t *tx, const char *rm, const txc_enlist_driver_t *driver,
+                                    void *arg);
 
-/* Says that a statement of the enlisted branch has failed, so the transaction must not commit.  (This is not
- * necessary for PostgreSQL, where the server knows it.) Returns TXC_OK, or TXC_ENORM: no connection is
- * enlisted for rm; the transaction can only be rolled back then, too. */
-int txc_tx_enlist_failed (txc_tx_t *tx, const char *rm);
+/* Says that a statement of the enlisted branch has failed, so the transaction must not commit.  cause, unless
+ * NULL, has the driver's sqlstate, native and text, which are copied.  txc_run needs them to try again after
+ * a deadlock.  Returns TXC_OK, or TXC_ENORM: no connection is enlisted for rm; the transaction can only be
+ * rolled back then, too. */
+int txc_tx_enlist_failed (txc_tx_t *tx, const char *rm, const txc_error_info_t *cause);
+
+/* --- the binary interface: these functions pass the size of a struct, which can grow (libtxcoord(3)) --- */
+
+/* Implements txc_tx_enlist_cb.  size: of the caller's *driver, in bytes. */
+int txc_tx_enlist_cb_sized (txc_tx_t *tx, const char *rm, const txc_enlist_driver_t *driver, void *arg,
+                            size_t size);
+
+static inline int txc_tx_enlist_cb (txc_tx_t *tx, const char *rm, const txc_enlist_driver_t *driver,
+                                    void *arg)
+{
+    return txc_tx_enlist_cb_sized (tx, rm, driver, arg, sizeof *driver);
+}
 
 #if defined __GNUC__
 #pragma GCC visibility pop

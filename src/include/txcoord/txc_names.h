@@ -37,7 +37,6 @@ extern "C" {
 #define TXC_NODE_MAX    4096       /* bytes of a node's data */
 #define TXC_ANY_VERSION UINT64_MAX /* as the expected version: do not compare */
 #define TXC_NO_NODE     0          /* as the expected version: the node must not exist */
-#define TXC_FOREVER     UINT32_MAX /* as a time to wait: no limit */
 
 /* Flags. */
 #define TXC_CACHED    1u /* txc_node_get: the library keeps the answer until the node changes */

@@ -17,7 +17,7 @@ extern "C" {
 #pragma GCC visibility push(default)
 #endif
 
-/* Makes conn a branch of tx at the resource manager rm.  conn must be blocking, and neither in a transaction
+/* Makes conn a branch of tx at the resource manager rm.  conn must be neither in a transaction
  * nor in pipeline mode.  It still belongs to the caller, who may close it when tx has an outcome or is
  * destroyed.  Returns the same as txc_tx_enlist_cb. */
 int txc_tx_enlist_pg (txc_tx_t *tx, const char *rm, PGconn *conn);

@@ -1,11 +1,11 @@
 /*
  * txc_steps.h - enlist connections without callbacks.  This is the interface for
- * other languages, and for programs that must not block inside the library.
+ * other languages.  A C program with an event loop needs only txc_async.h.
  *
  * The library never sees the connection.  It hands out steps, and the caller, which
  * is called the host, runs them and fills in the replies:
  *
- *     int rc = txc_tx_commit_start (tx, 0);
+ *     int rc = txc_tx_commit_start (tx, TXC_DEFAULT_WAIT);
  *     txc_step_t *steps;
  *     if (rc == TXC_OK)
  *         while ((rc = txc_tx_step_wait (tx, &steps)) == TXC_PENDING)
@@ -24,7 +24,7 @@
 #ifndef TXC_STEPS_H
 #define TXC_STEPS_H
 
-#include <txcoord/txcoord.h>
+#include <txcoord/txc_async.h>
 
 #ifdef __cplusplus
 extern "C" {
@@ -120,15 +120,15 @@ typedef struct txc_step {
  * or txc_tx_step_wait until it has the operation's result.  These results are those of txc_tx_enlist_cb,
  * txc_tx_commit_within and txc_tx_rollback.  TXC_EPROTO: the transaction has ended, or another operation
  * runs. */
-int txc_tx_enlist_start (txc_tx_t *tx, const char *rm, const txc_connection_t *connection);
+static inline int txc_tx_enlist_start (txc_tx_t *tx, const char *rm, const txc_connection_t *connection);
 /* Starts a commit.  wait_ms is that of txc_tx_commit_within. */
 int txc_tx_commit_start (txc_tx_t *tx, uint32_t wait_ms);
 /* Starts a rollback. */
 int txc_tx_rollback_start (txc_tx_t *tx);
 
 /* Takes the replies to the last steps, and continues the operation.  Returns its result, or TXC_PENDING.
- * With TXC_PENDING, either run the list *steps, or, if that is NULL, wait until txc_tx_fd is readable.  Then
- * call again.  Blocks only in the callbacks of connections that txc_tx_enlist_cb has enlisted. */
+ * With TXC_PENDING, either run the list *steps, or, if that is NULL, wait until txc_client_ready returns tx.
+ * Then call again.  Blocks only where txc_tx_poll does. */
 int txc_tx_step (txc_tx_t *tx, txc_step_t **steps);
 
 /* Does the same, but waits for the coordinator by itself.  So TXC_PENDING always comes with steps. */
@@ -143,7 +143,17 @@ int txc_tx_must_discard (const txc_tx_t *tx, const char *rm);
  * commit was never started, or that the transaction has enlisted connections on which no step of
  * TXC_PHASE_ONE_PHASE has run or will run.  A missing record then proves a rollback, even if the transaction
  * is not `recorded`. */
-int txc_client_two_phase_outcome (txc_client_t *client, const char *gtrid, uint32_t timeout_ms);
+int txc_client_two_phase_outcome (txc_client_t *client, const char *gtrid, uint32_t wait_ms);
+
+/* --- the binary interface: these functions pass the size of a struct, which can grow (libtxcoord(3)) --- */
+
+/* Implements txc_tx_enlist_start.  size: of the caller's *connection, in bytes. */
+int txc_tx_enlist_start_sized (txc_tx_t *tx, const char *rm, const txc_connection_t *connection, size_t size);
+
+static inline int txc_tx_enlist_start (txc_tx_t *tx, const char *rm_name, const txc_connection_t *connection)
+{
+    return txc_tx_enlist_start_sized (tx, rm_name, connection, sizeof *connection);
+}
 
 #if defined __GNUC__
 #pragma GCC visibility pop

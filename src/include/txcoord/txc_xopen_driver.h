@@ -76,9 +76,19 @@ typedef struct txc_xopen_driver {
 
 /* Returns the thread's connection to the resource manager rm, enlisted in the thread's transaction, if there
  * is one.  The connection belongs to the library and is valid until tx_close.  The program must not close it,
- * or end its transactions.  driver must stay valid until the process ends.  NULL: txc_xopen_reason says
- * why. */
-void *txc_xopen_connection (const char *rm, const txc_xopen_driver_t *driver);
+ * or end its transactions.  driver is copied; its functions must stay loaded until tx_close.  NULL:
+ * txc_xopen_reason says why. */
+static inline void *txc_xopen_connection (const char *rm, const txc_xopen_driver_t *driver);
+
+/* --- the binary interface: these functions pass the size of a struct, which can grow (libtxcoord(3)) --- */
+
+/* Implements txc_xopen_connection.  size: of the caller's *driver, in bytes. */
+void *txc_xopen_connection_sized (const char *rm, const txc_xopen_driver_t *driver, size_t size);
+
+static inline void *txc_xopen_connection (const char *rm, const txc_xopen_driver_t *driver)
+{
+    return txc_xopen_connection_sized (rm, driver, sizeof *driver);
+}
 
 #if defined __GNUC__
 #pragma GCC visibility pop

@@ -1,9 +1,18 @@
 /*
  * txcoord.h - distributed transactions over several databases: the C API.
  *
- * A program makes one client (txc_client_new).  For each transaction it calls
- * txc_tx_begin, txc_tx_exec, txc_tx_commit and txc_tx_destroy.
- * doc/examples/transfer.c is a whole program, with the checks that it needs.
+ * A program makes one client (txc_client_new), and calls txc_run for each
+ * transaction, with a function that runs the statements (txc_tx_exec,
+ * txc_tx_oneshot).  doc/examples/transfer.c is a whole program.
+ *
+ * This header has all that most programs need.  The others are:
+ *
+ *   txc_pg.h, txc_mysql.h  the program's own connections
+ *   txc_async.h            event loops, and statements that run at the same time
+ *   txc_control.h          savepoints, fewer round trips, the state of a transaction
+ *   txc_snapshot.h         read several databases at one moment
+ *   txc_share.h            one transaction in several processes
+ *   txc_names.h            locks, and a key-value store
  *
  * Results (txc_codes.h): 0 is success.  A positive value is an outcome other
  * than "committed".  A negative value is an error.
@@ -14,8 +23,7 @@
  * After fork, a child can use its parent's client, which then opens its own
  * session.  The parent's transactions give it the error TXC_EFORKED.
  *
- * The library installs no signal handler, raises no SIGPIPE, and never calls
- * exit.
+ * libtxcoord(3) has the rules for signals, threads and a lack of memory.
  */
 #ifndef TXCOORD_H
 #define TXCOORD_H
@@ -41,6 +49,10 @@ typedef struct txc_client txc_client_t; /* a session with the coordinator */
 typedef struct txc_tx txc_tx_t;         /* a transaction */
 typedef struct txc_result txc_result_t; /* the result of a statement */
 
+/* Two special values for an argument wait_ms.  0 always means that the call does not wait. */
+#define TXC_FOREVER      UINT32_MAX       /* no limit */
+#define TXC_DEFAULT_WAIT (UINT32_MAX - 1) /* for a commit or an outcome: the function's default */
+
 /* Initialize options with zeros: 0 means the default, which is in brackets.  Later versions may add fields at
  * the end. */
 typedef struct txc_client_options {
@@ -49,6 +61,8 @@ typedef struct txc_client_options {
     const char *key; /* the file of this program's secret key, for tcp [$TXCOORD_KEY; none: without keys] */
     const char *keyring; /* the file with the public keys [$TXCOORD_KEYRING, or keyring in /etc/txcoord] */
     uint32_t request_timeout_ms; /* how long a function of txc_names.h waits for a leader, in ms [30,000] */
+    /* how many branches the non-blocking one-shot transactions may have at one resource manager [64] */
+    uint32_t max_branches;
 } txc_client_options_t;
 
 typedef enum txc_isolation {
@@ -83,6 +97,10 @@ typedef struct txc_tx_options {
     /* A transaction with one of these two runs its statements only with txc_tx_oneshot. */
     int ordered; /* 1: the resource managers work one after the other, in the order of their names */
     int batch;   /* 1: it may share a global transaction with those of other threads; see txc_tx_oneshot(3) */
+    int nonblocking;   /* 1: a call that would wait returns TXC_PENDING; see txc_async.h */
+    uint32_t grace_ms; /* how long a commit or a rollback may wait beyond the time-out, in ms [10,000] */
+    uint32_t tries;    /* how often txc_run runs the transaction at most [5] */
+    uint32_t reserved; /* must be 0 */
 } txc_tx_options_t;
 
 /* A parameter of a statement: $1, $2, ... in PostgreSQL, ? in MariaDB and MySQL.  Make it with txc_param and
@@ -90,32 +108,23 @@ typedef struct txc_tx_options {
 typedef struct txc_param {
     const char *value; /* text, which must stay valid during the call; NULL: the text in `number`, or SQL's
                           NULL if that is empty */
-    size_t size;       /* in bytes; 0: up to the NUL byte, but for TXC_BYTES no bytes */
+    size_t size;       /* in bytes; may be left out for text that ends with a NUL byte */
     txc_type_t type;
     char number[32];
 } txc_param_t;
 
-#define TXC_NO_ROWS INT64_MIN
+/* The values of a statement's field `rows`.  A plain number is refused, because a computed 0 would turn the
+ * check off. */
+#define TXC_ANY_ROWS 0
+#define TXC_ROWS(n)  ((int64_t) (n) | INT64_C (1) << 62)
 
 /* A statement of txc_tx_oneshot.  The first four fields are as the arguments of txc_tx_exec. */
 typedef struct txc_statement {
     const char *rm, *sql;
     int n_params;
     const txc_param_t *params;
-    int64_t rows; /* how many rows it must return or match; 0: any number; TXC_NO_ROWS: none */
+    int64_t rows; /* TXC_ROWS (n): it must return or match exactly n rows [TXC_ANY_ROWS] */
 } txc_statement_t;
-
-typedef struct txc_snapshot_options {
-    uint32_t wait_ms; /* how long to try, within the transaction's time-out, in ms [30,000] */
-    /* the longest pause of commits, in ms [snapshot/pause]; only an operator's key may ask for more, up to
-     * 2,000
-     */
-    uint32_t pause_ms;
-    int during;    /* 1: the caller also takes snapshots of its own, see txc_tx_snapshot */
-    int positions; /* 1: also read the positions of the databases' logs */
-} txc_snapshot_options_t;
-
-typedef enum txc_server { TXC_POSTGRESQL = 1, TXC_MARIADB = 2, TXC_MYSQL = 3 } txc_server_t;
 
 /* An error of a client or a transaction. */
 typedef struct txc_error_info {
@@ -124,6 +133,7 @@ typedef struct txc_error_info {
     const char *sqlstate; /* "" if there is none */
     const char *rm;       /* the resource manager that reported the error; "": none */
     const char *text;
+    const char *gtrid; /* the transaction's identifier; "": none */
 } txc_error_info_t;
 
 /* --- clients ------------------------------------------------------------ */
@@ -131,15 +141,15 @@ typedef struct txc_error_info {
 /* Connects to a coordinator and opens a session.  endpoints: the endpoints of its replicas, separated by
  * commas ("tcp://a:7400,tcp://b:7400"); one that answers is enough.  options can be NULL.  Returns the
  * client, which the caller must destroy, or NULL: then txc_last_error says why.  Any thread. */
-txc_client_t *txc_client_new (const char *endpoints, const txc_client_options_t *options);
+static inline txc_client_t *txc_client_new (const char *endpoints, const txc_client_options_t *options);
 
 /* Rolls back open transactions, closes the session, frees the client, and sets *self_p to NULL.  First
  * destroy the client's transactions.  No other thread may use the client. */
 void txc_client_destroy (txc_client_t **self_p);
 
-/* Returns the error of this thread's last failed txc_client_new, txc_tx_begin, txc_tx_join, or function of a
- * client or a lock in txc_names.h.  Its strings are valid until the next failure of one of them in this
- * thread. */
+/* Returns the result of this thread's last txc_run, or the error of its last failed txc_client_new,
+ * txc_tx_begin, txc_tx_join, or function of a client or a lock in txc_names.h.  The next such event in this
+ * thread overwrites its strings, so copy a gtrid that you want to keep. */
 txc_error_info_t txc_last_error (void);
 
 /* Returns 1 if the same transaction can succeed when it runs again from its start: after serialization
@@ -149,13 +159,23 @@ int txc_error_is_retryable (const txc_error_info_t *error);
 
 /* --- transactions ------------------------------------------------------- */
 
+/* The work of txc_run.  Returns TXC_OK to commit, and any other value to roll back.  It may also end the
+ * transaction itself, as txc_tx_oneshot does, but must not destroy it. */
+typedef int txc_work_fn (txc_tx_t *tx, void *arg);
+
+/* Begins a transaction, calls work (tx, arg), commits, and destroys the transaction.  After a rollback with a
+ * retryable error, it pauses and does all this again, at most options->tries times in all.  It never repeats
+ * a transaction that may be committed.  options can be NULL.  Returns the same as txc_tx_commit;
+ * txc_last_error has the reason and the gtrid.  Any thread. */
+static inline int txc_run (txc_client_t *client, const txc_tx_options_t *options, txc_work_fn *work,
+                           void *arg);
+
 /* Begins a transaction, without a message to the coordinator.  options can be NULL.  Returns the transaction,
  * which the caller must destroy, or NULL: then txc_last_error says why.  Any thread. */
-txc_tx_t *txc_tx_begin (txc_client_t *client, const txc_tx_options_t *options);
+static inline txc_tx_t *txc_tx_begin (txc_client_t *client, const txc_tx_options_t *options);
 
 /* Frees the transaction, and sets *self_p to NULL.  If the transaction is still open, it is rolled back.
- * After txc_tx_commit_async the commit goes on; with enlisted connections this call waits for it, as
- * txc_tx_commit does. */
+ * A commit that has begun, or has returned TXC_UNKNOWN, may still succeed. */
 void txc_tx_destroy (txc_tx_t **self_p);
 
 /* Returns the global identifier of the transaction.  The string is valid as long as tx.  With the option
@@ -171,29 +191,6 @@ txc_error_info_t txc_tx_error (const txc_tx_t *tx);
  * Returns TXC_OK, or TXC_EPROTO if txc_tx_commit or txc_tx_rollback was called before. */
 int txc_tx_set_rollback_only (txc_tx_t *tx, const char *reason);
 
-/* Returns 1 if the transaction can only be rolled back: a statement has failed, a call has found that the
- * time-out had passed, or txc_tx_set_rollback_only was called.  Otherwise 0, also in a forked child. */
-int txc_tx_is_rollback_only (const txc_tx_t *tx);
-
-/* Returns 1 if a call has returned the final outcome.  Use it after TXC_UNKNOWN.  0: txc_tx_commit can be
- * called again.  1: another call would not tell more, for example because the connection was lost while the
- * only branch was being committed. */
-int txc_tx_has_ended (const txc_tx_t *tx);
-
-/* Changes the option commit_return.  Call it before the commit.  Returns TXC_OK or an error. */
-int txc_tx_set_commit_return (txc_tx_t *tx, txc_commit_return_t commit_return);
-
-/* Makes a parameter of any type from text.  text must stay valid as long as the parameter.  NULL: SQL's
- * NULL. */
-txc_param_t txc_param (txc_type_t type, const char *text);
-/* Makes a parameter from a whole number. */
-txc_param_t txc_param_int (int64_t value);
-/* Makes a parameter from a floating-point number. */
-txc_param_t txc_param_double (double value);
-/* Makes a parameter from bytes, which must stay valid as long as the parameter.  If size is 0, data can be
- * NULL; this is an empty value, not SQL's NULL. */
-txc_param_t txc_param_bytes (const void *data, size_t size);
-
 /* Runs a statement at the resource manager rm, in the transaction's branch there.  The first statement begins
  * the branch.  params: n_params parameters, which must stay valid during the call.  *result receives the
  * result, which the caller must destroy; result can be NULL.  Returns TXC_OK or an error.  After an error,
@@ -201,128 +198,61 @@ txc_param_t txc_param_bytes (const void *data, size_t size);
 int txc_tx_exec (txc_tx_t *tx, const char *rm, const char *sql, int n_params, const txc_param_t *params,
                  txc_result_t **result);
 
-/* Does the same as txc_tx_exec, and says that this is the last statement at this resource manager.  The
- * branch is then prepared together with the statement, which saves a round trip. */
-int txc_tx_exec_last (txc_tx_t *tx, const char *rm, const char *sql, int n_params, const txc_param_t *params,
-                      txc_result_t **result);
-
-/* Starts a statement without waiting for it.  The arguments can be freed afterwards.  last not 0: as
- * txc_tx_exec_last.  Statements at the same resource manager run in order, and at different ones at the same
- * time.  Returns TXC_OK, when the statement has started, or an error. */
-int txc_tx_exec_async (txc_tx_t *tx, const char *rm, const char *sql, int n_params, const txc_param_t *params,
-                       int last);
-
-/* Waits for all statements that txc_tx_exec_async has started.  Returns TXC_OK, or the first error. */
-int txc_tx_wait (txc_tx_t *tx);
-
-/* Sets a savepoint at one resource manager.  name: 1 to 63 characters of A-Z a-z 0-9 _, not beginning with a
- * digit.  Returns TXC_OK or an error, as txc_tx_exec. */
-int txc_tx_savepoint (txc_tx_t *tx, const char *rm, const char *name);
-/* Undoes everything since the savepoint at this resource manager.  Returns TXC_OK or an error, as
- * txc_tx_exec. */
-int txc_tx_rollback_to_savepoint (txc_tx_t *tx, const char *rm, const char *name);
-/* Removes a savepoint.  Returns TXC_OK or an error, as txc_tx_exec. */
-int txc_tx_release_savepoint (txc_tx_t *tx, const char *rm, const char *name);
-
-/* Commits the transaction at all resource managers or at none.  Waits until ten seconds after the
- * transaction's time-out.  Returns TXC_OK, TXC_ROLLED_BACK, TXC_MIXED, TXC_HAZARD, or an error.  TXC_UNKNOWN:
- * the outcome is not known yet, and the transaction may be committed; call the function again, or ask
- * txc_client_outcome.  TXC_EATTACHED: another process still takes part, and nothing has happened. */
-int txc_tx_commit (txc_tx_t *tx);
-
-/* Does the same as txc_tx_commit, but waits for at most wait_ms, independent of the transaction's time-out.
- * 0: the same time as txc_tx_commit.  Returns the same, and TXC_EPROTO after txc_tx_commit_async. */
-int txc_tx_commit_within (txc_tx_t *tx, uint32_t wait_ms);
-
-/* Says how far the commit has come at one resource manager, for example after txc_tx_commit_within has
- * returned TXC_UNKNOWN.  TXC_OK: the branch is committed.  TXC_PENDING: the commit is decided, and the branch
- * may not have ended yet.  TXC_UNKNOWN: no commit is known to be decided, or there is no such branch.  Does
- * not wait. */
-int txc_tx_progress (txc_tx_t *tx, const char *rm);
-
-/* Rolls the transaction back.  Returns TXC_OK: it will never be committed; if it could not have been
- * committed anyway, txc_tx_error gives the reason.  TXC_MIXED, TXC_HAZARD: a part of it is committed, or may
- * be.  TXC_EPROTO: the commit was already requested.  Or another error. */
-int txc_tx_rollback (txc_tx_t *tx);
-
-/* Interrupts a call on tx by another thread, usually txc_tx_exec.  This call returns TXC_EPROTO, its
- * statement is canceled in the database, and the transaction can only be rolled back.  Returns TXC_OK, or
- * TXC_EPROTO if the commit was already requested: then nothing has happened.  This is the only function that
- * can be called while another thread uses tx.  Do not destroy tx before it has returned. */
-int txc_tx_cancel (txc_tx_t *tx);
-
-/* Begins to commit, and does not wait.  Returns TXC_OK or an error. */
-int txc_tx_commit_async (txc_tx_t *tx);
-/* Returns TXC_PENDING until the outcome is known.  Then it returns the same as txc_tx_commit. */
-int txc_tx_commit_poll (txc_tx_t *tx);
-/* Returns a file descriptor that becomes readable when txc_tx_commit_poll or txc_tx_step can go on.  It
- * belongs to tx: only wait for it, for example with poll(2), and do not read or close it. */
-int txc_tx_fd (txc_tx_t *tx);
-
-/* Returns the outcome of any transaction: TXC_OK, TXC_ROLLED_BACK, TXC_MIXED, TXC_HAZARD.  TXC_PENDING: it
- * has not ended.  TXC_UNKNOWN: no answer in time, or no record.  TXC_FORGOTTEN: the outcome is no longer
- * kept.  Or an error.  Waits up to timeout_ms for the end; 0: 10,000.  Any thread. */
-int txc_client_outcome (txc_client_t *client, const char *gtrid, uint32_t timeout_ms);
-
-/* --- lists of statements -------------------------------------------------- */
-
-/* Runs n statements (1 to 1,000) of one resource manager in order, with one round trip to its agent.  They
- * count together for the agent's statement_size.  Returns the same as txc_tx_exec.  *affected, unless NULL,
- * receives the number of rows that they have changed in all. */
-int txc_tx_exec_many (txc_tx_t *tx, int n, const txc_statement_t *statements, int64_t *affected);
-
-/* --- one-shot transactions ----------------------------------------------- */
-
 /* Runs n statements (1 to 1,000) and commits, in a transaction that has not run a statement yet.  Returns the
  * same as txc_tx_commit.  If a statement fails, or has another number of rows than it expects (TXC_EROWS),
  * the result is TXC_ROLLED_BACK, and txc_tx_error says why.  results: NULL, or an array of n.  With TXC_OK it
  * receives the results, which the caller must destroy; otherwise all are NULL. */
-int txc_tx_oneshot (txc_tx_t *tx, int n, const txc_statement_t *statements, txc_result_t **results);
+static inline int txc_tx_oneshot (txc_tx_t *tx, int n, const txc_statement_t *statements,
+                                  txc_result_t **results);
 
 /* Returns the index of the statement because of which txc_tx_oneshot has failed.  -1: it has not failed, or
  * not because of one statement, for example on a deferred constraint. */
 int txc_tx_failed_statement (const txc_tx_t *tx);
 
-/* --- snapshots ----------------------------------------------------------- */
+/* Commits the transaction at all resource managers or at none.  Waits until grace_ms after the
+ * transaction's time-out.  Returns TXC_OK, TXC_ROLLED_BACK, TXC_MIXED, TXC_HAZARD, or an error.  TXC_UNKNOWN:
+ * the outcome is not known yet, and the transaction may be committed; ask txc_client_outcome, or call the
+ * function again unless txc_tx_has_ended.  TXC_EATTACHED: another process still takes part, and nothing has
+ * happened. */
+int txc_tx_commit (txc_tx_t *tx);
 
-/* Makes a new transaction read-only, and lets it see each global transaction in all of these databases or in
- * none, with all commits that were answered before the call.  rms: names, separated by commas; NULL: all
- * databases.  options can be NULL.  Returns TXC_OK, or an error, after which the transaction can only be
- * rolled back.  txc_tx_cancel interrupts the call.
- *
- * With the option `during` it also returns TXC_PENDING, while commits pause: end your snapshots of the
- * previous attempt, begin new ones at once, and call it again with the same arguments.  Your snapshots are
- * valid only after TXC_OK. */
-int txc_tx_snapshot (txc_tx_t *tx, const char *rms, const txc_snapshot_options_t *options);
+/* Does the same as txc_tx_commit, but waits for at most wait_ms, independent of the transaction's time-out.
+ * The limit includes running statements and enlisted connections. */
+int txc_tx_commit_within (txc_tx_t *tx, uint32_t wait_ms);
 
-/* Returns the name of the snapshot's i-th resource manager, or NULL after the last one.  Call it after
- * TXC_PENDING or TXC_OK.  The string is valid as long as tx. */
-const char *txc_tx_snapshot_rm (txc_tx_t *tx, int i);
+/* Cancels running statements, and rolls the transaction back.  Returns TXC_OK: it will never be committed; if
+ * it could not have been committed anyway, txc_tx_error gives the reason.  TXC_MIXED, TXC_HAZARD: a part of
+ * it is committed, or may be.  TXC_EPROTO: the commit was already requested.  TXC_ETIMEDOUT: the rollback is
+ * not confirmed yet, and continues by itself. */
+int txc_tx_rollback (txc_tx_t *tx);
 
-/* Returns the statements that begin a snapshot on the caller's own connection to rm; the last element is
- * NULL.  The last statement returns one value: unless it is 1, the connection leads to another server or a
- * standby, and must not be used.  Call it after TXC_PENDING or TXC_OK.  The list is valid until the next call
- * on tx.  NULL: txc_tx_error says why. */
-const char *const *txc_tx_snapshot_sql (txc_tx_t *tx, const char *rm, txc_server_t server);
+/* Interrupts a call on tx, usually txc_tx_exec.  That call returns TXC_ECANCELED, its statement is canceled
+ * in the database, and the transaction can only be rolled back.  Returns TXC_OK, or TXC_EPROTO if the commit
+ * was already requested, or with the option batch: then nothing has happened.  Any thread and any signal
+ * handler may call this function, also during another call on tx.  Do not destroy tx before it has returned.
+ */
+int txc_tx_cancel (txc_tx_t *tx);
 
-/* Returns the position of rm after TXC_OK with the option `positions`: one row with kind, database, identity,
- * log and position.  The result belongs to tx.  NULL: there is none. */
-const txc_result_t *txc_tx_snapshot_position (txc_tx_t *tx, const char *rm);
+/* Returns the outcome of any transaction: TXC_OK, TXC_ROLLED_BACK, TXC_MIXED, TXC_HAZARD.  TXC_PENDING: it
+ * has not ended.  TXC_UNKNOWN: no answer in time, or no record.  TXC_FORGOTTEN: the outcome is no longer
+ * kept.  Or an error.  Waits up to wait_ms for the end; TXC_DEFAULT_WAIT: 10,000.  Any thread. */
+int txc_client_outcome (txc_client_t *client, const char *gtrid, uint32_t wait_ms);
 
-/* --- one transaction in several processes -------------------------------- */
+/* --- parameters --------------------------------------------------------- */
 
-/* Makes a ticket, with which one other process can join the transaction.  *ticket receives a text, which the
- * caller must free with free().  Returns TXC_OK or an error. */
-int txc_tx_export (txc_tx_t *tx, char **ticket);
-/* Joins the transaction of a ticket from txc_tx_export.  Returns the transaction, which the caller must
- * destroy, or NULL: then txc_last_error says why.  Any thread. */
-txc_tx_t *txc_tx_join (txc_client_t *client, const char *ticket);
-/* Ends the work of a process that has joined.  *ticket receives a text for the owner of the transaction,
- * which the caller must free with free().  Returns TXC_OK or an error. */
-int txc_tx_detach (txc_tx_t *tx, char **ticket);
-/* Adds the work of another process to the transaction.  ticket: from txc_tx_detach.  The owner must call this
- * for each exported ticket before it can commit.  Returns TXC_OK or an error. */
-int txc_tx_reattach (txc_tx_t *tx, const char *ticket);
+/* Makes a parameter of any type from text.  text must stay valid as long as the parameter.  NULL: SQL's
+ * NULL. */
+txc_param_t txc_param (txc_type_t type, const char *text);
+/* Makes a parameter from size bytes of text, which need no NUL byte, and must stay valid as long as the
+ * parameter.  NULL: SQL's NULL. */
+txc_param_t txc_param_text (const char *text, size_t size);
+/* Makes a parameter from a whole number. */
+txc_param_t txc_param_int (int64_t value);
+/* Makes a parameter from a floating-point number. */
+txc_param_t txc_param_double (double value);
+/* Makes a parameter from bytes, which must stay valid as long as the parameter.  If size is 0, data can be
+ * NULL; this is an empty value, not SQL's NULL. */
+txc_param_t txc_param_bytes (const void *data, size_t size);
 
 /* --- results ------------------------------------------------------------ */
 
@@ -343,6 +273,15 @@ txc_type_t txc_result_kind (const txc_result_t *self, int column);
 /* Returns a value as text (TXC_BYTES: as bytes), followed by a NUL byte.  It belongs to the result.  NULL:
  * SQL's NULL, or there is no such row or column.  *size receives the size in bytes; size can be NULL. */
 const char *txc_result_value (const txc_result_t *self, int row, int column, size_t *size);
+/* Reads a value as a whole number.  Returns TXC_OK, or an error, and *value is then 0.  TXC_ENULL: SQL's
+ * NULL.  TXC_ETYPE: the value is not such a number, or does not fit.  TXC_EINVAL: there is no such row or
+ * column. */
+int txc_result_int (const txc_result_t *self, int row, int column, int64_t *value);
+/* Reads a value as a floating-point number, whatever the program's locale is.  Returns as txc_result_int, or
+ * TXC_ENOMEM. */
+int txc_result_double (const txc_result_t *self, int row, int column, double *value);
+/* Reads t or 1 as 1, and f or 0 as 0.  Returns as txc_result_int. */
+int txc_result_bool (const txc_result_t *self, int row, int column, int *value);
 /* Returns all values at once, for languages in which each call is expensive.  They follow each other row by
  * row, each with its NUL byte; SQL's NULL has no bytes at all.  *ends receives rows * columns numbers: the
  * offset behind each value.  Both belong to the result, and are NULL if it has no values. */
@@ -350,6 +289,44 @@ const char *txc_result_values (const txc_result_t *self, const uint32_t **ends);
 int txc_result_is_null (const txc_result_t *self, int row,
                         int column);                   /* 1 if txc_result_value returns NULL */
 const char *txc_result_tag (const txc_result_t *self); /* the database's command tag; "" if it has none */
+
+/* --- the binary interface: these functions pass the size of a struct, which can grow (libtxcoord(3)) --- */
+
+/* Implements txc_client_new.  size: of the caller's *options, in bytes. */
+txc_client_t *txc_client_new_sized (const char *endpoints, const txc_client_options_t *options, size_t size);
+
+static inline txc_client_t *txc_client_new (const char *endpoints, const txc_client_options_t *options)
+{
+    return txc_client_new_sized (endpoints, options, sizeof *options);
+}
+
+/* Implements txc_run.  size: of the caller's *options, in bytes. */
+int txc_run_sized (txc_client_t *client, const txc_tx_options_t *options, txc_work_fn *work, void *arg,
+                   size_t size);
+
+static inline int txc_run (txc_client_t *client, const txc_tx_options_t *options, txc_work_fn *work,
+                           void *arg)
+{
+    return txc_run_sized (client, options, work, arg, sizeof *options);
+}
+
+/* Implements txc_tx_begin.  size: of the caller's *options, in bytes. */
+txc_tx_t *txc_tx_begin_sized (txc_client_t *client, const txc_tx_options_t *options, size_t size);
+
+static inline txc_tx_t *txc_tx_begin (txc_client_t *client, const txc_tx_options_t *options)
+{
+    return txc_tx_begin_sized (client, options, sizeof *options);
+}
+
+/* Implements txc_tx_oneshot.  size: of the caller's *statements, in bytes. */
+int txc_tx_oneshot_sized (txc_tx_t *tx, int n, const txc_statement_t *statements, txc_result_t **results,
+                          size_t size);
+
+static inline int txc_tx_oneshot (txc_tx_t *tx, int n, const txc_statement_t *statements,
+                                  txc_result_t **results)
+{
+    return txc_tx_oneshot_sized (tx, n, statements, results, sizeof *statements);
+}
 
 #if defined __GNUC__
 #pragma GCC visibility pop

@@ -2,26 +2,21 @@
 #include "config.h"
 
 #include <string.h>
+#include <sys/socket.h>
 
 #include "libtxcoord/enlist/enlist.h"
 
-typedef struct progress {
-    enlisted_t *enlisted;
-    int answered; /* so many statements of the step have a reply */
-    bool is_over;
-} progress_t;
-
 enum { JOINED_SIZE = SCRIPT_TEXT_SIZE + SCRIPT_SQLS };
 
-static bool s_joins (const enlisted_t *enlisted)
+static bool s_joins (const enlisted_t *self)
 {
-    return enlisted->driver.several && enlisted->driver.dialect == TXC_DIALECT_POSTGRESQL;
+    return self->driver.several && self->driver.dialect == TXC_DIALECT_POSTGRESQL;
 }
 
-static const char *s_next_text (const progress_t *self, char joined[JOINED_SIZE])
+static const char *s_next_text (const enlisted_t *self, char joined[JOINED_SIZE])
 {
-    const txc_step_t *step = &self->enlisted->script.step;
-    if (!s_joins (self->enlisted))
+    const txc_step_t *step = &self->script.step;
+    if (!s_joins (self))
         return step->sqls[self->answered];
     char *at = stpcpy (joined, step->sqls[0]);
     for (int i = 1; i < step->n_sqls; i++)
@@ -29,54 +24,58 @@ static const char *s_next_text (const progress_t *self, char joined[JOINED_SIZE]
     return joined;
 }
 
-static void s_send (const progress_t *self)
+/* Continues the next statement.  Returns as the driver's `receive`. */
+static int s_exchange (enlisted_t *self)
 {
-    char joined[JOINED_SIZE];
-    const enlisted_t *enlisted = self->enlisted;
-    if (enlisted->driver.send && !enlisted->script.step.call)
-        enlisted->driver.send (enlisted->arg, s_next_text (self, joined));
+    if (self->state == CONNECTION_SENDING) {
+        char joined[JOINED_SIZE];
+        self->reply = (txc_sql_reply_t){.lost = 1};
+        if (!self->driver.send) {
+            self->driver.run (self->arg, s_next_text (self, joined), &self->reply);
+            return 0;
+        }
+        int events = self->driver.send (self->arg, s_next_text (self, joined));
+        if (events)
+            return events;
+        self->state = CONNECTION_RECEIVING;
+    }
+    return self->driver.receive (self->arg, &self->reply);
 }
 
-/* Reads the reply to the last statement, and sends the next one. */
-static void s_receive (progress_t *self)
+/* Adds the reply of a statement to that of the step.  True: the step is over. */
+static bool s_take_reply (enlisted_t *self)
 {
-    enlisted_t *enlisted = self->enlisted;
-    txc_step_t *step = &enlisted->script.step;
-    if (step->call) {
-        enlisted->driver.call (enlisted->arg, step);
-        self->is_over = true;
-        return;
+    txc_step_t *step = &self->script.step;
+    txc_sql_reply_t *reply = &self->reply;
+    if (reply->n_values == 0) {
+        reply->n_values = step->reply.n_values;
+        memcpy (reply->values, step->reply.values, sizeof reply->values);
     }
-    char joined[JOINED_SIZE];
-    txc_sql_reply_t reply = {.lost = 1};
-    if (enlisted->driver.send)
-        enlisted->driver.receive (enlisted->arg, &reply);
-    else
-        enlisted->driver.run (enlisted->arg, s_next_text (self, joined), &reply);
-    if (reply.n_values == 0) {
-        reply.n_values = step->reply.n_values;
-        memcpy (reply.values, step->reply.values, sizeof reply.values);
-    }
-    step->reply = reply;
-    self->answered = s_joins (enlisted) ? step->n_sqls : self->answered + 1;
-    self->is_over = reply.lost || !script_ok (&reply) || self->answered == step->n_sqls;
-    if (!self->is_over)
-        s_send (self);
+    step->reply = *reply;
+    self->answered = s_joins (self) ? step->n_sqls : self->answered + 1;
+    return reply->lost || !script_ok (reply) || self->answered == step->n_sqls;
 }
 
-void callbacks_run (enlisted_t *const *all, int n)
+bool callbacks_advance (enlisted_t *self)
 {
-    progress_t steps[BRANCHES_MAX];
-    for (int i = 0; i < n; i++) {
-        steps[i] = (progress_t){.enlisted = all[i]};
-        s_send (&steps[i]);
+    if (self->script.step.call) {
+        self->driver.call (self->arg, &self->script.step);
+        return true;
     }
-    /* MySQL's XA PREPARE follows its XA END, and would otherwise wait for PostgreSQL's fsync. */
-    for (int i = 0; i < n; i++)
-        if (all[i]->driver.dialect == TXC_DIALECT_MARIADB)
-            s_receive (&steps[i]);
-    for (int statement = 0; statement < SCRIPT_SQLS; statement++)
-        for (int i = 0; i < n; i++)
-            if (!steps[i].is_over)
-                s_receive (&steps[i]);
+    if (self->state == CONNECTION_DUE) {
+        self->answered = 0;
+        self->state = CONNECTION_SENDING;
+    }
+    int events;
+    while ((events = s_exchange (self)) <= 0) {
+        self->reply.lost |= events < 0;
+        /* The session may still be alive, and must not take the application's next statements. */
+        if (self->reply.lost && self->driver.socket)
+            shutdown (self->driver.socket (self->arg), SHUT_RDWR);
+        if (s_take_reply (self))
+            return true;
+        self->state = CONNECTION_SENDING;
+    }
+    self->awaited = (struct pollfd){.fd = self->driver.socket (self->arg), .events = (short) events};
+    return false;
 }

@@ -2,8 +2,11 @@
 
 #include "libtxcoord/enlist/enlist.h"
 
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -30,8 +33,21 @@ static void s_report (txc_tx_t *tx, const script_t *script)
     tx->error = kept;
 }
 
+static bool s_is_awaited (const enlisted_t *one)
+{
+    return one->state == CONNECTION_SENDING || one->state == CONNECTION_RECEIVING;
+}
+
+static void s_close_spare (enlisted_t *self)
+{
+    if (self->spare_socket >= 0)
+        close (self->spare_socket);
+    self->spare_socket = -1;
+}
+
 static void s_release (enlisted_t *self)
 {
+    s_close_spare (self);
     if (s_is_held (self) && self->driver.release)
         self->driver.release (self->arg);
     self->state = CONNECTION_RELEASED;
@@ -48,18 +64,21 @@ int enlist_add (txc_tx_t *tx, const char *rm, const txc_connection_t *connection
         return tx_fail (
             tx, TXC_EPROTO,
             "a connection is already enlisted for this resource manager: run the statements on it");
-    if (!connection || connection->dialect < TXC_DIALECT_POSTGRESQL || connection->dialect > TXC_DIALECT_JTA)
+    if (connection->dialect < TXC_DIALECT_POSTGRESQL || connection->dialect > TXC_DIALECT_JTA)
         return tx_fail (tx, TXC_EINVAL, "the connection must have a dialect of txc_dialect_t");
     if ((unsigned) connection->isolation > TXC_ISOLATION_SERIALIZABLE)
         return tx_fail (tx, TXC_EINVAL, "the connection's isolation is not one of txc_isolation_t");
 
-    enlisted_t *self = mem_calloc (1, sizeof *self);
+    enlisted_t *self = calloc (1, sizeof *self);
+    if (!self)
+        return error_no_memory (&tx->error);
+    self->spare_socket = -1;
     script_t *script = &self->script;
     copy_text (script->rm, sizeof script->rm, rm);
     copy_text (script->gtrid, sizeof script->gtrid, tx->gtrid);
     script->connection = *connection;
-    if (tx->isolation)
-        script->connection.isolation = (txc_isolation_t) tx->isolation;
+    if (tx->options.isolation)
+        script->connection.isolation = tx->options.isolation;
     script->is_reusable = true;
     session_cache_recall (tx->engine->session_cache, script);
     self->next = tx->enlisted;
@@ -92,6 +111,13 @@ void enlist_start_begin (txc_tx_t *tx)
 
     script_start (script, SCRIPT_BEGIN, false);
     tx->enlisted->state = CONNECTION_DUE;
+}
+
+int enlist_succeed (txc_tx_t *tx)
+{
+    if (tx->enlisted->driver.begun)
+        tx->enlisted->driver.begun (tx->enlisted->arg);
+    return TXC_OK;
 }
 
 int enlist_give_up (txc_tx_t *tx)
@@ -135,31 +161,47 @@ bool enlist_start_cleanup (txc_tx_t *tx)
     return has_started;
 }
 
-static void s_read_replies (txc_tx_t *tx)
+static void s_read_reply (enlisted_t *one)
 {
-    for (enlisted_t *one = tx->enlisted; one; one = one->next) {
-        if (one->state != CONNECTION_WORKING)
-            continue;
-        one->script.now_ms = runner_now_ms();
-        script_next (&one->script);
-        one->state = CONNECTION_DUE;
-    }
+    one->script.now_ms = runner_now_ms();
+    script_next (&one->script);
+    one->state = CONNECTION_DUE;
 }
 
-/* Marks the due steps of one kind of connection as handed out.  Returns the number of connections in due. */
-static int s_hand_out (txc_tx_t *tx, bool has_callbacks, enlisted_t *due[BRANCHES_MAX])
+static bool s_has_step (const enlisted_t *one)
+{
+    return s_is_awaited (one) || (one->state == CONNECTION_DUE && !one->script.over);
+}
+
+/* Lists the connections of one kind that have a step.  Returns their number. */
+static int s_list_due (txc_tx_t *tx, bool has_callbacks, enlisted_t *due[BRANCHES_MAX])
 {
     int n = 0;
     for (enlisted_t *one = tx->enlisted; one; one = one->next) {
-        if (one->state != CONNECTION_DUE || one->script.over)
+        if (!s_has_step (one) || (one->driver.dialect != 0) != has_callbacks)
             continue;
-        if ((one->driver.dialect != 0) != has_callbacks)
-            continue;
-        one->state = CONNECTION_WORKING;
         memmove (due + 1, due, (size_t) n++ * sizeof *due); /* the oldest connection comes first */
         due[0] = one;
     }
     return n;
+}
+
+/* Runs the steps of connections with callbacks, until each script is over or waits for its socket. */
+static void s_run_callbacks (txc_tx_t *tx)
+{
+    enlisted_t *due[BRANCHES_MAX];
+    int n = s_list_due (tx, true, due);
+    while (n > 0) {
+        int n_next = 0;
+        for (int i = 0; i < n; i++) {
+            if (!callbacks_advance (due[i]))
+                continue;
+            s_read_reply (due[i]);
+            if (s_has_step (due[i]))
+                due[n_next++] = due[i];
+        }
+        n = n_next;
+    }
 }
 
 /* True if the transaction is committed when the present steps have succeeded. */
@@ -181,6 +223,7 @@ static txc_step_t *s_link_steps (const txc_tx_t *tx, enlisted_t *const *due, int
 {
     bool may_be_last = due[0]->script.op == SCRIPT_BEGIN || s_is_last_of_commit (tx);
     for (int i = 0; i < n; i++) {
+        due[i]->state = CONNECTION_HOSTED;
         due[i]->script.step.is_last &= may_be_last;
         due[i]->script.step.next = i + 1 < n ? &due[i + 1]->script.step : NULL;
     }
@@ -190,13 +233,14 @@ static txc_step_t *s_link_steps (const txc_tx_t *tx, enlisted_t *const *due, int
 txc_step_t *enlist_advance (txc_tx_t *tx)
 {
     enlisted_t *due[BRANCHES_MAX];
-    int n;
-    s_read_replies (tx);
-    while ((n = s_hand_out (tx, true, due)) > 0) {
-        callbacks_run (due, n);
-        s_read_replies (tx);
-    }
-    if ((n = s_hand_out (tx, false, due)) > 0)
+    for (enlisted_t *one = tx->enlisted; one; one = one->next)
+        if (one->state == CONNECTION_HOSTED)
+            s_read_reply (one);
+    s_run_callbacks (tx);
+    if (enlist_awaited_rm (tx))
+        return NULL;
+    int n = s_list_due (tx, false, due);
+    if (n > 0)
         return s_link_steps (tx, due, n);
 
     for (enlisted_t *one = tx->enlisted; one; one = one->next) {
@@ -224,6 +268,57 @@ const char *enlist_probable_writer (const txc_tx_t *tx)
     if (!writer)
         writer = tx->enlisted;
     return writer ? writer->script.rm : NULL;
+}
+
+/* --- sockets ------------------------------------------------------------------------- */
+
+const char *enlist_awaited_rm (const txc_tx_t *tx)
+{
+    for (const enlisted_t *one = tx->enlisted; one; one = one->next)
+        if (s_is_awaited (one))
+            return one->script.rm;
+    return NULL;
+}
+
+int enlist_awaited_sockets (const txc_tx_t *tx, struct pollfd sockets[BRANCHES_MAX])
+{
+    int n = 0;
+    for (const enlisted_t *one = tx->enlisted; one; one = one->next)
+        if (s_is_awaited (one))
+            sockets[n++] = one->awaited;
+    return n;
+}
+
+void enlist_cut_awaited (txc_tx_t *tx)
+{
+    for (enlisted_t *one = tx->enlisted; one; one = one->next) {
+        if (!s_is_awaited (one))
+            continue;
+        shutdown (one->awaited.fd, SHUT_RDWR);
+        callbacks_advance (one); /* the driver notices the loss, and can tell the application of it */
+        one->script.step.reply = (txc_sql_reply_t){.lost = 1, .text = "it did not answer in time"};
+        s_read_reply (one);
+    }
+}
+
+void enlist_suspend (txc_tx_t *tx)
+{
+    for (enlisted_t *one = tx->enlisted; one; one = one->next) {
+        s_close_spare (one);
+        if (!s_is_held (one) || one->script.is_reusable || !one->driver.socket)
+            continue;
+        int socket = one->driver.socket (one->arg);
+        one->spare_socket = fcntl (socket, F_DUPFD_CLOEXEC, 0);
+        if (one->spare_socket < 0) /* this is the last moment at which the socket is known to be valid */
+            shutdown (socket, SHUT_RDWR);
+    }
+}
+
+void enlist_abandon (txc_tx_t *tx)
+{
+    for (enlisted_t *one = tx->enlisted; one; one = one->next)
+        if (one->spare_socket >= 0)
+            shutdown (one->spare_socket, SHUT_RDWR);
 }
 
 /* --- the end ------------------------------------------------------------------------- */
@@ -264,7 +359,7 @@ void enlist_destroy (txc_tx_t *tx)
 
 /* --- the application's calls --------------------------------------------------------- */
 
-int txc_tx_enlist_failed (txc_tx_t *tx, const char *rm)
+int txc_tx_enlist_failed (txc_tx_t *tx, const char *rm, const txc_error_info_t *cause)
 {
     int rc = tx_enter (tx);
     if (rc != TXC_OK)
@@ -276,6 +371,12 @@ int txc_tx_enlist_failed (txc_tx_t *tx, const char *rm)
     errinfo_t reason;
     error_set (&reason, TXC_ERM, "the application said that a statement of the enlisted branch had failed");
     copy_text (reason.rm, sizeof reason.rm, rm);
+    if (cause) {
+        reason.native = cause->native;
+        copy_text (reason.sqlstate, sizeof reason.sqlstate, cause->sqlstate);
+        if (cause->text)
+            copy_text (reason.text, sizeof reason.text, cause->text);
+    }
     session_event_t event = {.op = OP_SET_ROLLBACK_ONLY, .error = &reason};
     return tx_run (tx, &event, NULL);
 }

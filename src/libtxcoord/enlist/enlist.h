@@ -8,15 +8,19 @@
 #ifndef LIBTXCOORD_ENLIST_ENLIST_H
 #define LIBTXCOORD_ENLIST_ENLIST_H
 
+#include <poll.h>
+
 #include <txcoord/txc_enlist.h>
 
 #include "libtxcoord/enlist/script.h"
 
 typedef enum connection_state {
-    CONNECTION_IDLE,    /* no script runs */
-    CONNECTION_DUE,     /* the script has a step that nobody has got yet, or has a result */
-    CONNECTION_WORKING, /* the step was handed out */
-    CONNECTION_RELEASED /* the connection is the application's again */
+    CONNECTION_IDLE,      /* no script runs */
+    CONNECTION_DUE,       /* the script has a step that nobody has got yet, or has a result */
+    CONNECTION_SENDING,   /* the driver sends a statement of the step */
+    CONNECTION_RECEIVING, /* the driver reads its reply */
+    CONNECTION_HOSTED,    /* the step was handed to the host */
+    CONNECTION_RELEASED   /* the connection is the application's again */
 } connection_state_t;
 
 typedef struct enlisted {
@@ -25,6 +29,13 @@ typedef struct enlisted {
     script_t script;
     txc_enlist_driver_t driver; /* all zero if the host runs the steps */
     void *arg;
+    /* SENDING and RECEIVING */
+    int answered;          /* so many statements of the step have a reply */
+    txc_sql_reply_t reply; /* to the next one */
+    struct pollfd awaited;
+    /* A duplicate of the socket while a commit is suspended, because the application may then close the
+     * connection.  -1: none */
+    int spare_socket;
 } enlisted_t;
 
 /* Adds a connection at the front of tx->enlisted.  Returns TXC_OK, or sets the transaction's error. */
@@ -32,6 +43,9 @@ int enlist_add (txc_tx_t *tx, const char *rm, const txc_connection_t *connection
 
 /* Starts the script that begins the newest connection's branch.  OP_ENLIST must have completed. */
 void enlist_start_begin (txc_tx_t *tx);
+
+/* Ends the enlisting of the newest connection, and returns TXC_OK. */
+int enlist_succeed (txc_tx_t *tx);
 
 /* Ends the enlisting of the newest connection with the transaction's last error, and returns its code. */
 int enlist_give_up (txc_tx_t *tx);
@@ -44,8 +58,25 @@ void enlist_start_work (txc_tx_t *tx);
 bool enlist_start_cleanup (txc_tx_t *tx);
 
 /* Reads the replies to the last steps, and runs the steps of connections with callbacks.  Returns the steps
- * for the host.  NULL: all scripts are over, and the session has the results of its work. */
+ * for the host.  NULL: a driver waits for its socket; or all scripts are over, and the session has the
+ * results of its work. */
 txc_step_t *enlist_advance (txc_tx_t *tx);
+
+/* Returns the resource manager of a driver that waits for its socket, or NULL. */
+const char *enlist_awaited_rm (const txc_tx_t *tx);
+
+/* Lists the sockets for which drivers wait, and returns their number. */
+int enlist_awaited_sockets (const txc_tx_t *tx, struct pollfd sockets[BRANCHES_MAX]);
+
+/* Shuts these sockets down, so that no later statement can get a late reply.  Their steps count as lost. */
+void enlist_cut_awaited (txc_tx_t *tx);
+
+/* Prepares for enlist_abandon.  The application may close its connections from now on, unless it continues
+ * the commit. */
+void enlist_suspend (txc_tx_t *tx);
+
+/* Shuts down the sockets of the connections that still had a branch or a step at enlist_suspend. */
+void enlist_abandon (txc_tx_t *tx);
 
 /* Returns the resource manager that should vote last, or NULL if several have probably written. */
 const char *enlist_probable_writer (const txc_tx_t *tx);
@@ -62,7 +93,7 @@ void enlist_release (txc_tx_t *tx);
 /* Releases the connections, and frees the list. */
 void enlist_destroy (txc_tx_t *tx);
 
-/* callbacks.c: runs the steps of these connections, at the same time as far as their drivers allow. */
-void callbacks_run (enlisted_t *const *all, int n);
+/* callbacks.c: begins or continues the step of a connection.  True: the step has its reply. */
+bool callbacks_advance (enlisted_t *self);
 
 #endif

@@ -1,6 +1,7 @@
 #include "config.h"
 
-#include <pthread.h>
+#include <poll.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -11,7 +12,7 @@
 /* The reply that this thread is reading, or NULL. */
 static _Thread_local txc_sql_reply_t *s_reading;
 
-static PQnoticeReceiver s_default_receiver;
+static _Atomic PQnoticeReceiver s_default_receiver;
 
 static bool s_has_field (const PGresult *notice, int field, const char *value)
 {
@@ -32,22 +33,23 @@ static void s_receive_notice (void *unused, const PGresult *notice)
 {
     txc_pg_notice (notice);
     if (!s_has_field (notice, PG_DIAG_SQLSTATE, "25P01"))
-        s_default_receiver (unused, notice);
+        atomic_load (&s_default_receiver) (unused, notice);
 }
 
 /* The options are not valid, so libpq makes a handle without connecting. */
 static void s_find_default_receiver (void)
 {
     PGconn *conn = PQconnectStart ("=");
-    s_default_receiver = PQsetNoticeReceiver (conn, NULL, NULL);
+    if (conn)
+        s_default_receiver = PQsetNoticeReceiver (conn, NULL, NULL);
     PQfinish (conn);
 }
 
 /* libpq does not tell the argument of a notice receiver, so the program's own one could not be restored. */
 static bool s_may_replace_receiver (PGconn *conn)
 {
-    static pthread_once_t once = PTHREAD_ONCE_INIT;
-    pthread_once (&once, s_find_default_receiver);
+    if (!s_default_receiver)
+        s_find_default_receiver();
     return PQsetNoticeReceiver (conn, NULL, NULL) == s_default_receiver;
 }
 
@@ -64,12 +66,18 @@ static void s_refuse (txc_sql_reply_t *reply, const char *sqlstate, const char *
 
 static void s_take (const PGresult *result, txc_sql_reply_t *reply)
 {
+    if (reply->sqlstate[0])
+        return;
+    reply->lost = 0;
     ExecStatusType status = PQresultStatus (result);
     if (status != PGRES_COMMAND_OK && status != PGRES_TUPLES_OK) {
         s_copy (reply->sqlstate, sizeof reply->sqlstate, PQresultErrorField (result, PG_DIAG_SQLSTATE));
         s_copy (reply->text, sizeof reply->text, PQresultErrorField (result, PG_DIAG_MESSAGE_PRIMARY));
-        if (!reply->sqlstate[0])
-            s_copy (reply->sqlstate, sizeof reply->sqlstate, "XX000");
+        /* An error without a SQLSTATE is libpq's own, such as a lack of memory.  The statement may be done.
+         */
+        reply->lost = !reply->sqlstate[0];
+        if (reply->lost)
+            s_refuse (reply, "08006", PQresultErrorMessage (result));
         return;
     }
     s_copy (reply->tag, sizeof reply->tag, PQcmdStatus ((PGresult *) result));
@@ -81,40 +89,80 @@ static void s_take (const PGresult *result, txc_sql_reply_t *reply)
         s_copy (reply->values[i], sizeof reply->values[i], PQgetvalue (result, 0, i));
 }
 
-/* Ends a COPY that the application has left open.  Returns false if this is not possible. */
-static bool s_end_copy (PGconn *conn, ExecStatusType status)
-{
-    if (status == PGRES_COPY_IN)
-        return PQputCopyEnd (conn, "the transaction ends while a COPY is still open") == 1;
-    char *row = NULL;
-    int size = 0;
-    while (status == PGRES_COPY_OUT && (size = PQgetCopyData (conn, &row, 0)) > 0)
-        PQfreemem (row);
-    return status == PGRES_COPY_OUT && size == -1;
-}
-
 static bool s_is_copy (ExecStatusType status)
 {
     return status == PGRES_COPY_IN || status == PGRES_COPY_BOTH || status == PGRES_COPY_OUT;
 }
 
-static void s_send (void *arg, const char *sql)
+/* Returns 0 if PQgetResult would not block, -1 if the connection is useless, or the events to wait for. */
+static int s_await_result (PGconn *conn)
 {
-    /* First discard the results that the application has left unread.  They would be mistaken for the answer
-     * to this statement. */
-    PGconn *conn = arg;
-    if (PQpipelineStatus (conn) != PQ_PIPELINE_OFF)
-        return;
-    for (PGresult *left; (left = PQgetResult (conn)) != NULL;) {
-        ExecStatusType status = PQresultStatus (left);
-        PQclear (left);
-        if (s_is_copy (status) && !s_end_copy (conn, status))
-            return; /* the statement cannot be sent; s_receive then reports the failure */
-    }
-    PQsendQuery (conn, sql);
+    int unsent = PQflush (conn);
+    if (!PQisBusy (conn))
+        return 0;
+    if (!PQconsumeInput (conn))
+        return -1;
+    if (!PQisBusy (conn))
+        return 0;
+    return unsent > 0 ? POLLIN | POLLOUT : POLLIN;
 }
 
-static void s_receive (void *arg, txc_sql_reply_t *reply)
+/* Ends a COPY that the application has left open.  Returns as s_await_result. */
+static int s_end_copy (PGconn *conn, ExecStatusType status)
+{
+    if (status == PGRES_COPY_IN)
+        return PQputCopyEnd (conn, "the transaction ends while a COPY is still open") == 1 ? 0 : -1;
+    if (status != PGRES_COPY_OUT || !PQconsumeInput (conn))
+        return -1;
+    char *row = NULL;
+    int size;
+    while ((size = PQgetCopyData (conn, &row, 1)) > 0)
+        PQfreemem (row);
+    if (size == 0)
+        return POLLIN;
+    return size == -1 ? 0 : -1;
+}
+
+/* Discards the results that the application has left unread.  They would be mistaken for the answer to the
+ * next statement.  Returns as s_await_result. */
+static int s_discard_results (PGconn *conn)
+{
+    int events;
+    for (PGresult *left; (events = s_await_result (conn)) == 0 && (left = PQgetResult (conn)) != NULL;) {
+        ExecStatusType status = PQresultStatus (left);
+        PQclear (left);
+        if (s_is_copy (status) && (events = s_end_copy (conn, status)) != 0)
+            break;
+    }
+    return events;
+}
+
+static int s_send (void *arg, const char *sql)
+{
+    PGconn *conn = arg;
+    if (PQpipelineStatus (conn) != PQ_PIPELINE_OFF)
+        return 0; /* s_receive explains this */
+    int events = s_discard_results (conn);
+    if (events != 0)
+        return events;
+    return PQsendQuery (conn, sql) ? 0 : -1;
+}
+
+/* Adds the results that have arrived to the reply.  Returns as s_await_result. */
+static int s_take_results (PGconn *conn, txc_sql_reply_t *reply)
+{
+    int events;
+    for (PGresult *result; (events = s_await_result (conn)) == 0 && (result = PQgetResult (conn)) != NULL;) {
+        ExecStatusType status = PQresultStatus (result);
+        s_take (result, reply);
+        PQclear (result);
+        if (s_is_copy (status))
+            return -1;
+    }
+    return events;
+}
+
+static int s_receive (void *arg, txc_sql_reply_t *reply)
 {
     PGconn *conn = arg;
     if (PQpipelineStatus (conn) != PQ_PIPELINE_OFF) {
@@ -123,27 +171,27 @@ static void s_receive (void *arg, txc_sql_reply_t *reply)
         s_refuse (reply, "55000",
                   "the application has put the enlisted connection into pipeline mode: end that "
                   "(PQexitPipelineMode) before the transaction");
-        return;
+        return 0;
     }
     bool replaces = s_may_replace_receiver (conn);
     if (replaces)
         PQsetNoticeReceiver (conn, s_receive_notice, NULL);
     s_reading = reply;
-    int n = 0;
-    for (PGresult *result; (result = PQgetResult (conn)) != NULL;) {
-        ExecStatusType status = PQresultStatus (result);
-        s_take (result, reply); /* an error is always the last result */
-        n++;
-        PQclear (result);
-        if (s_is_copy (status))
-            break;
-    }
+    int events = s_take_results (conn, reply);
     s_reading = NULL;
     if (replaces)
         PQsetNoticeReceiver (conn, s_default_receiver, NULL);
-    reply->lost = n == 0 || PQstatus (conn) != CONNECTION_OK;
+    if (events > 0)
+        return events;
+    reply->lost |= events < 0 || PQstatus (conn) != CONNECTION_OK;
     if (reply->lost)
         s_copy (reply->text, sizeof reply->text, PQerrorMessage (conn));
+    return 0;
+}
+
+static int s_socket (void *arg)
+{
+    return PQsocket (arg);
 }
 
 /* Identifies the session by the server's pid and the socket, which change with a reconnection.  The user's
@@ -168,9 +216,10 @@ int txc_tx_enlist_pg (txc_tx_t *tx, const char *rm, PGconn *conn)
     static const txc_enlist_driver_t driver = {.dialect = TXC_DIALECT_POSTGRESQL,
                                                .send = s_send,
                                                .receive = s_receive,
+                                               .socket = s_socket,
                                                .several = 1,
                                                .session = s_session,
                                                .in_transaction = s_in_transaction};
-    bool usable = conn && PQpipelineStatus (conn) == PQ_PIPELINE_OFF && !PQisnonblocking (conn);
+    bool usable = conn && PQpipelineStatus (conn) == PQ_PIPELINE_OFF;
     return txc_tx_enlist_cb (tx, rm, usable ? &driver : NULL, conn);
 }

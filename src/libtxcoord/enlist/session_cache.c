@@ -36,7 +36,9 @@ struct session_cache {
 
 session_cache_t *session_cache_new (void)
 {
-    session_cache_t *self = mem_alloc (sizeof *self);
+    session_cache_t *self = malloc (sizeof *self);
+    if (!self)
+        return NULL;
     *self = (session_cache_t){.mutex = PTHREAD_MUTEX_INITIALIZER};
     hash_init (&self->sessions);
     list_init (&self->by_age);
@@ -97,7 +99,9 @@ static s_entry_t *s_add (session_cache_t *self, const s_key_t *key)
 {
     if (self->sessions.count == CACHED_SESSIONS_MAX)
         s_drop (self, CONTAINER (self->by_age.next, s_entry_t, list));
-    s_entry_t *one = mem_calloc (1, sizeof *one);
+    s_entry_t *one = calloc (1, sizeof *one);
+    if (!one)
+        return NULL;
     one->key = *key;
     list_init (&one->list);
     hash_add (&self->sessions, &one->hash, digest64 (0, key, sizeof *key));
@@ -113,8 +117,10 @@ void session_cache_save (session_cache_t *self, const script_t *script)
     s_entry_t *one = s_find (self, &key);
     if (!one)
         one = s_add (self, &key);
-    one->session = script->pg;
-    list_remove (&one->list);
-    list_append (&self->by_age, &one->list);
+    if (one) {
+        one->session = script->pg;
+        list_remove (&one->list);
+        list_append (&self->by_age, &one->list);
+    }
     pthread_mutex_unlock (&self->mutex);
 }

@@ -23,7 +23,7 @@
 
 #include <txcoord/txc_mysql.h>
 #include <txcoord/txc_pg.h>
-#include <txcoord/txcoord.h>
+#include <txcoord/txc_snapshot.h>
 
 #include "tests/lib/pace.h"
 

@@ -17,15 +17,6 @@ from processes import poll
 
 README = Path(TOP, "README.md").read_text()
 ENVIRONMENT = {"PATH": "/usr/bin:/bin", "LANG": "C.UTF-8", "CFLAGS": "-O0"}
-C_PROGRAM = """
-#include <stdio.h>
-#include <txcoord/txcoord.h>
-int main (int argc, char **argv)
-{
-    txc_tx_t *tx = txc_tx_begin (txc_client_new (argv[1], NULL), NULL);
-    %s
-}
-"""
 MODELS = """
 import txcoord.sqlalchemy
 from sqlalchemy import Column, Integer, Text, create_engine
@@ -228,10 +219,12 @@ def test_the_example_of_the_readme_commits(reader, example):
 
 
 def test_the_c_of_the_readme_bills_only_what_is_in_stock(reader, example):
-    (reader.directory / "program.c").write_text(C_PROGRAM % examples.blocks("README.md", "c")[0])
+    program = examples.blocks("README.md", "c")[0]
+    assert len(program.splitlines()) <= 25
+    (reader.directory / "program.c").write_text(program)
     order = reader.dev.field(r"^  C +(.*?)$") + ' && ./a.out "$(cat .txcoord/endpoint)"'
     reader.servers.pg("CREATE TABLE stock (item text, n int)")
-    assert reader.run(order).stdout.startswith("TXC_ROLLED_BACK: ")
+    assert "TXC_ROLLED_BACK: " in reader.run(f"! ({order} 2>&1)").stdout
     assert reader.servers.my("SELECT * FROM invoices") == ""
     reader.servers.pg("INSERT INTO stock VALUES ('book', 1)")
     assert reader.run(order).stdout == ""

@@ -14,6 +14,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <txcoord/txc_async.h>
+#include <txcoord/txc_control.h>
+
 #include "tests/system/enlist/enlist_driver.h"
 #include "tests/system/enlist/enlist_fixture.h"
 
@@ -135,14 +138,20 @@ static int s_commit_after_reset (txc_tx_t *tx)
     return txc_tx_commit (tx);
 }
 
+static int s_start_commit (txc_tx_t *tx)
+{
+    return txc_tx_commit_start (tx, TXC_DEFAULT_WAIT);
+}
+
 /* Begins the commit, and does at most so many rounds of its work.  Returns the last result. */
 static int s_commit_rounds (txc_tx_t *tx, int rounds)
 {
     int rc = TXC_PENDING;
-    MUST (txc_tx_commit_async (tx) == TXC_OK);
+    MUST (s_start_commit (tx) == TXC_OK);
     for (int i = 0; i < rounds && rc == TXC_PENDING; i++) {
-        MUST (poll (&(struct pollfd){.fd = txc_tx_fd (tx), .events = POLLIN}, 1, 30000) == 1);
-        rc = txc_tx_commit_poll (tx);
+        MUST (i == 0 ||
+              poll (&(struct pollfd){.fd = txc_client_fd (fixture.client), .events = POLLIN}, 1, 30000) == 1);
+        rc = txc_tx_poll (tx);
     }
     return rc;
 }
@@ -166,7 +175,7 @@ static void s_option_after_endings (bool on)
                    {"the option after a hazard", s_commit_after_reset, TXC_HAZARD, false},
                    {"the option after an asynchronous commit", s_commit_polled, TXC_OK, false},
                    {"the option after txc_tx_destroy", NULL, TXC_OK, true},
-                   {"the option after txc_tx_destroy in a commit", txc_tx_commit_async, TXC_OK, true}};
+                   {"the option after txc_tx_destroy in a commit", s_start_commit, TXC_OK, true}};
     for (size_t i = 0; i < sizeof endings / sizeof *endings; i++) {
         txc_tx_t *tx = s_transfer();
         bool was_off = !s_reconnects();
@@ -401,6 +410,10 @@ static void s_failed_prepare (void)
     txc_tx_t *tx = s_transfer();
     MUST (mysql_query (backup, "FLUSH TABLES WITH READ LOCK") == 0);
     MUST (s_commit_rounds (tx, 1) == TXC_PENDING);
+    while (!txc_tx_is_rollback_only (tx)) {
+        MUST (poll (&(struct pollfd){.fd = txc_client_fd (fixture.client), .events = POLLIN}, 1, 30000) == 1);
+        MUST (txc_tx_poll (tx) == TXC_PENDING);
+    }
     mysql_close (backup);
     fixture_check ("a failed prepare is rolled back",
                    txc_tx_commit (tx) == TXC_ROLLED_BACK && fixture_moved (0), tx);

@@ -16,6 +16,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <txcoord/txc_async.h>
+#include <txcoord/txc_control.h>
+#include <txcoord/txc_share.h>
 #include <txcoord/txc_mysql.h>
 #include <txcoord/txc_pg.h>
 
@@ -85,10 +88,10 @@ static void s_callbacks (bool commit)
 }
 
 /* The other half is missing. */
-static void s_send_nothing (void *arg, const char *sql)
+static int s_send_nothing (void *arg, const char *sql)
 {
-    (void) arg;
-    (void) sql;
+    (void) arg, (void) sql;
+    return 0;
 }
 
 static void s_bad_drivers (void)
@@ -137,14 +140,14 @@ static void s_commits (txc_commit_return_t commit_return)
 static void s_async (bool wait)
 {
     txc_tx_t *tx = s_begin (TXC_COMPLETED);
-    bool ok = s_transfer (tx) == TXC_OK && txc_tx_commit_async (tx) == TXC_OK;
+    bool ok = s_transfer (tx) == TXC_OK && txc_tx_commit_start (tx, TXC_DEFAULT_WAIT) == TXC_OK;
     int rc = TXC_PENDING;
     if (wait)
         rc = txc_tx_commit (tx);
-    struct pollfd fd = {.fd = ok ? txc_tx_fd (tx) : -1, .events = POLLIN};
-    for (int i = 0; ok && !wait && i < 100 && (rc = txc_tx_commit_poll (tx)) == TXC_PENDING; i++)
+    struct pollfd fd = {.fd = txc_client_fd (fixture.client), .events = POLLIN};
+    for (int i = 0; ok && !wait && i < 100 && (rc = txc_tx_poll (tx)) == TXC_PENDING; i++)
         ok = poll (&fd, 1, 10000) == 1;
-    ok = ok && rc == TXC_OK && txc_tx_commit_poll (tx) == TXC_OK && fixture_moved (5) && fixture_is_idle();
+    ok = ok && rc == TXC_OK && fixture_moved (5) && fixture_is_idle();
     fixture_check (wait ? "asynchronous, waited for with txc_tx_commit"
                         : "asynchronous, polled through its descriptor",
                    ok, tx);
@@ -157,8 +160,8 @@ static void s_abandoned (void)
     txc_tx_t *tx = s_begin (TXC_COMPLETED);
     char gtrid[128];
     snprintf (gtrid, sizeof gtrid, "%s", txc_tx_gtrid (tx));
-    bool ok = s_transfer (tx) == TXC_OK && txc_tx_commit_async (tx) == TXC_OK;
-    ok = ok && txc_tx_commit_poll (tx) <= TXC_PENDING;
+    bool ok = s_transfer (tx) == TXC_OK && txc_tx_commit_start (tx, TXC_DEFAULT_WAIT) == TXC_OK;
+    ok = ok && txc_tx_poll (tx) <= TXC_PENDING;
     txc_tx_destroy (&tx);
     ok = ok && fixture_moved (5) && fixture_is_idle();
     fixture_check ("asynchronous, given up: ends as it was decided",
@@ -171,7 +174,7 @@ static void s_abandoned (void)
  * transaction of its own on new connections. Returns 0 on success. */
 static int s_child (txc_tx_t *tx)
 {
-    if (txc_tx_enlist_failed (tx, "bank_pg") != TXC_EFORKED || txc_tx_commit (tx) != TXC_EFORKED)
+    if (txc_tx_enlist_failed (tx, "bank_pg", NULL) != TXC_EFORKED || txc_tx_commit (tx) != TXC_EFORKED)
         return 1;
     txc_tx_destroy (&tx);
     fixture.pg = PQconnectdb (fixture.conninfo);

@@ -13,6 +13,7 @@
 #include <string.h>
 #include <sys/socket.h>
 
+#include <txcoord/txc_control.h>
 #include <txcoord/txc_mysql.h>
 #include <txcoord/txc_pg.h>
 

@@ -391,14 +391,15 @@ static void s_enlisting (void)
 static void s_told (void)
 {
     txc_tx_t *tx = s_transfer();
-    bool ok = tx && txc_tx_enlist_failed (tx, "bank_my") == TXC_OK;
+    bool ok = tx && txc_tx_enlist_failed (tx, "bank_my", NULL) == TXC_OK;
     int outcome = TXC_PENDING;
     outcome = txc_tx_commit (tx);
     fixture_check ("what the application calls failed is a no",
                    ok && outcome == TXC_ROLLED_BACK && s_has (tx, "failed") && fixture_moved (0), tx);
     txc_tx_destroy (&tx);
     tx = txc_tx_begin (fixture.client, NULL);
-    fixture_check ("failed, of none that is enlisted", txc_tx_enlist_failed (tx, "bank_my") == TXC_ENORM, tx);
+    fixture_check ("failed, of none that is enlisted",
+                   txc_tx_enlist_failed (tx, "bank_my", NULL) == TXC_ENORM, tx);
     txc_tx_destroy (&tx);
 }
 

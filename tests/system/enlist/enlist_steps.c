@@ -13,6 +13,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <txcoord/txc_control.h>
+
 #include "tests/system/enlist/enlist_driver.h"
 #include "tests/system/enlist/enlist_fixture.h"
 
@@ -76,7 +78,7 @@ static int s_next (txc_step_t **steps)
 {
     int rc;
     while ((rc = txc_tx_step (s_tx, steps)) == TXC_PENDING && !*steps)
-        MUST (poll (&(struct pollfd){.fd = txc_tx_fd (s_tx), .events = POLLIN}, 1, 60000) == 1);
+        MUST (poll (&(struct pollfd){.fd = txc_client_fd (fixture.client), .events = POLLIN}, 1, 60000) == 1);
     return rc;
 }
 
@@ -116,7 +118,7 @@ static int s_start_enlist (int database, bool read_only)
 
 static int s_commit (void)
 {
-    MUST (txc_tx_commit_start (s_tx, 0) == TXC_OK);
+    MUST (txc_tx_commit_start (s_tx, TXC_DEFAULT_WAIT) == TXC_OK);
     return s_finish();
 }
 
@@ -189,7 +191,7 @@ static void s_beside_callbacks (void)
     s_begin();
     MUST (txc_tx_enlist_pg (s_tx, "bank_pg", fixture.pg) == TXC_OK && fixture_pg (fixture.pg, DEBIT));
     MUST (s_start_enlist (MY, false) == TXC_OK && s_finish() == TXC_OK && fixture_my (CREDIT));
-    MUST (txc_tx_commit_start (s_tx, 0) == TXC_OK);
+    MUST (txc_tx_commit_start (s_tx, TXC_DEFAULT_WAIT) == TXC_OK);
     int rc;
     for (txc_step_t *steps; (rc = txc_tx_step_wait (s_tx, &steps)) == TXC_PENDING;)
         MUST (steps && !steps->next && s_run (steps));
@@ -241,10 +243,10 @@ static void s_one_writer (void)
         int reader = BOTH - writer;
         MUST (s_commit_with (writer, (struct fault){writer, TXC_PHASE_ONE_PHASE, false}) == TXC_ROLLED_BACK);
         MUST (s_commit_with (writer, (struct fault){writer, TXC_PHASE_ONE_PHASE, true}) == TXC_OK);
-        MUST (txc_client_outcome (fixture.client, s_gtrid, 0) != TXC_ROLLED_BACK);
+        MUST (txc_client_outcome (fixture.client, s_gtrid, TXC_DEFAULT_WAIT) != TXC_ROLLED_BACK);
         MUST (s_commit_with (writer, (struct fault){reader, TXC_PHASE_PREPARE, false}) == TXC_ROLLED_BACK);
         MUST (s_commit_with (writer, (struct fault){reader, TXC_PHASE_COMMIT, false}) == TXC_OK);
-        MUST (txc_client_outcome (fixture.client, s_gtrid, 0) != TXC_ROLLED_BACK);
+        MUST (txc_client_outcome (fixture.client, s_gtrid, TXC_DEFAULT_WAIT) != TXC_ROLLED_BACK);
     }
 }
 
@@ -270,17 +272,18 @@ static void s_destroyed (void)
         for (txc_phase_t phase = TXC_PHASE_PREPARE; phase <= TXC_PHASE_COMMIT; phase++) {
             bool is_decided = phase == TXC_PHASE_COMMIT;
             s_work (BOTH);
-            MUST (txc_tx_commit_start (s_tx, 0) == TXC_OK);
+            MUST (txc_tx_commit_start (s_tx, TXC_DEFAULT_WAIT) == TXC_OK);
             s_abandon (phase, runs);
             MUST (s_changed (is_decided ? BOTH : 0));
             MUST (txc_client_two_phase_outcome (fixture.client, s_gtrid, 30000) ==
                   (is_decided ? TXC_OK : TXC_ROLLED_BACK));
         }
         s_work (MY);
-        MUST (txc_tx_commit_start (s_tx, 0) == TXC_OK);
+        MUST (txc_tx_commit_start (s_tx, TXC_DEFAULT_WAIT) == TXC_OK);
         s_abandon (TXC_PHASE_ONE_PHASE, runs);
         MUST (s_changed (runs ? MY : 0));
-        MUST (txc_client_outcome (fixture.client, s_gtrid, 0) != (runs ? TXC_ROLLED_BACK : TXC_OK));
+        MUST (txc_client_outcome (fixture.client, s_gtrid, TXC_DEFAULT_WAIT) !=
+              (runs ? TXC_ROLLED_BACK : TXC_OK));
     }
 }
 
@@ -290,7 +293,7 @@ static void s_canceled (void)
     for (txc_phase_t phase = TXC_PHASE_PREPARE; phase <= TXC_PHASE_ONE_PHASE; phase++) {
         int writers = phase == TXC_PHASE_ONE_PHASE ? PG : BOTH;
         s_work (writers);
-        MUST (txc_tx_commit_start (s_tx, 0) == TXC_OK);
+        MUST (txc_tx_commit_start (s_tx, TXC_DEFAULT_WAIT) == TXC_OK);
         txc_step_t *steps = s_run_until (phase);
         txc_tx_cancel (s_tx);
         for (; steps; steps = steps->next)
@@ -308,7 +311,7 @@ static void s_stalled (void)
     s_options.timeout_ms = 3000;
     for (int runs = 0; runs < 2; runs++) {
         s_work (PG);
-        MUST (txc_tx_commit_start (s_tx, 0) == TXC_OK);
+        MUST (txc_tx_commit_start (s_tx, TXC_DEFAULT_WAIT) == TXC_OK);
         txc_step_t *step = s_run_until (TXC_PHASE_ONE_PHASE);
         MUST (!runs || s_run (step));
         int outcome = runs ? TXC_OK : TXC_ROLLED_BACK;
@@ -321,7 +324,8 @@ static void s_stalled (void)
 
 static bool s_starts_nothing (void)
 {
-    return s_start_enlist (MY, false) == TXC_EPROTO && txc_tx_commit_start (s_tx, 0) == TXC_EPROTO &&
+    return s_start_enlist (MY, false) == TXC_EPROTO &&
+           txc_tx_commit_start (s_tx, TXC_DEFAULT_WAIT) == TXC_EPROTO &&
            txc_tx_rollback_start (s_tx) == TXC_EPROTO;
 }
 
@@ -333,7 +337,8 @@ static void s_misuse (void)
     MUST (txc_tx_step (s_tx, NULL) == TXC_EINVAL && txc_tx_step_wait (s_tx, &steps) == TXC_EPROTO && !steps);
     MUST (!txc_tx_must_discard (NULL, "bank_pg") && !txc_tx_must_discard (s_tx, NULL) && !s_discarded());
     MUST (s_start_enlist (PG, false) == TXC_OK && s_finish() == TXC_OK);
-    MUST (fixture_pg (fixture.pg, DEBIT) && txc_tx_commit_start (s_tx, 0) == TXC_OK && s_starts_nothing());
+    MUST (fixture_pg (fixture.pg, DEBIT) && txc_tx_commit_start (s_tx, TXC_DEFAULT_WAIT) == TXC_OK &&
+          s_starts_nothing());
     MUST (s_finish() == TXC_OK && s_changed (PG));
     MUST (s_starts_nothing() && txc_tx_step (s_tx, &steps) == TXC_EPROTO);
 
@@ -361,7 +366,8 @@ static void s_refused_while_enlisting (void)
         MUST (s_start_enlist (PG, false) == TXC_OK);
         MUST ((executes ? txc_tx_exec (s_tx, "bank_my", CREDIT, 0, NULL, NULL)
                         : s_start_enlist (MY, false)) == TXC_EPROTO);
-        MUST (txc_tx_commit_start (s_tx, 0) == TXC_EPROTO && txc_tx_rollback_start (s_tx) == TXC_EPROTO);
+        MUST (txc_tx_commit_start (s_tx, TXC_DEFAULT_WAIT) == TXC_EPROTO &&
+              txc_tx_rollback_start (s_tx) == TXC_EPROTO);
         MUST (s_finish() != TXC_OK || fixture_pg (fixture.pg, DEBIT));
         MUST (s_commit() == TXC_ROLLED_BACK && s_changed (0) && fixture_is_idle());
     }
@@ -437,7 +443,7 @@ static void s_exec_many (void)
         s_refuse_list (0, list, TXC_EINVAL);
         s_refuse_list (1, NULL, TXC_EINVAL);
         s_refuse_list (1001, list, TXC_ELIMIT);
-        list[1].rows = 2;
+        list[1].rows = TXC_ROWS (2);
         s_refuse_list (3, list, TXC_EROWS);
         list[1].sql = "SELECT no_such_column";
         s_refuse_list (3, list, TXC_ERM);

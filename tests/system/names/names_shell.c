@@ -16,6 +16,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <txcoord/txc_control.h>
 #include <txcoord/txc_mysql.h>
 #include <txcoord/txc_names.h>
 #include <txcoord/txc_pg.h>

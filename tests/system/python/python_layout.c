@@ -3,6 +3,7 @@
 #include <stddef.h>
 #include <stdio.h>
 
+#include <txcoord/txc_snapshot.h>
 #include <txcoord/txc_names.h>
 #include <txcoord/txc_steps.h>
 
@@ -17,6 +18,7 @@ static void s_options (void)
     MEMBER (txc_client_options_t, key);
     MEMBER (txc_client_options_t, keyring);
     MEMBER (txc_client_options_t, request_timeout_ms);
+    MEMBER (txc_client_options_t, max_branches);
     putchar ('\n');
     STRUCT ("TxOptions", txc_tx_options_t);
     MEMBER (txc_tx_options_t, timeout_ms);
@@ -28,6 +30,10 @@ static void s_options (void)
     MEMBER (txc_tx_options_t, traceparent);
     MEMBER (txc_tx_options_t, ordered);
     MEMBER (txc_tx_options_t, batch);
+    MEMBER (txc_tx_options_t, nonblocking);
+    MEMBER (txc_tx_options_t, grace_ms);
+    MEMBER (txc_tx_options_t, tries);
+    MEMBER (txc_tx_options_t, reserved);
     putchar ('\n');
     STRUCT ("Param", txc_param_t);
     MEMBER (txc_param_t, value);
@@ -41,6 +47,7 @@ static void s_options (void)
     MEMBER (txc_error_info_t, sqlstate);
     MEMBER (txc_error_info_t, rm);
     MEMBER (txc_error_info_t, text);
+    MEMBER (txc_error_info_t, gtrid);
     putchar ('\n');
 }
 

@@ -216,7 +216,7 @@ def test_a_thread_cancels_what_another_one_waits_for(cluster):
         thread.start()
         with pytest.raises(txcoord.Error) as caught:
             txcoord.run(client, waits)
-        assert caught.value.code == Code.EPROTO, f"code: {caught.value}"
+        assert caught.value.code == Code.ECANCELED, f"code: {caught.value}"
         thread.join()
     assert len(transactions) == 1 and transactions[0].outcome == Code.ROLLED_BACK, "and not tried again"
 

@@ -50,10 +50,9 @@ static void s_read (caller_t *self, txc_client_t *client, const json_t *request)
     for (size_t i = 0; i < json_array_size (list); i++) {
         const json_t *statement = json_array_get (list, i);
         self->statements[i] = (txc_statement_t){.rm = json_string_value (json_array_get (statement, 0)),
-                                                .sql = json_string_value (json_array_get (statement, 1)),
-                                                .rows = json_integer_value (json_array_get (statement, 2))};
-        if (json_array_size (statement) > 2 && self->statements[i].rows == 0)
-            self->statements[i].rows = TXC_NO_ROWS;
+                                                .sql = json_string_value (json_array_get (statement, 1))};
+        if (json_array_size (statement) > 2)
+            self->statements[i].rows = TXC_ROWS (json_integer_value (json_array_get (statement, 2)));
     }
 }
 
@@ -69,9 +68,9 @@ static void *s_call (void *arg)
 static void s_await (engine_t *engine, uint32_t n)
 {
     for (bool is_so = false; !is_so; usleep (1000)) {
-        pthread_mutex_lock (&engine->batches_lock);
-        is_so = engine->batches.n_waiting == n;
-        pthread_mutex_unlock (&engine->batches_lock);
+        loop_lock (&engine->loop);
+        is_so = engine->shots.batches.n_waiting == n;
+        loop_unlock (&engine->loop);
     }
 }
 
@@ -100,7 +99,7 @@ int main (int argc, char **argv)
     uint32_t n = (uint32_t) json_array_size (requests);
     ASSERT (client && n > 0 && n <= CALLERS);
     engine_t *engine = client_engine (client);
-    engine->batches.patience_ms = UINT32_MAX;
+    engine->shots.batches.patience_ms = UINT32_MAX;
     bool forms_batch = n > 1 && s_option (json_array_get (requests, 0), "batch");
     for (uint32_t i = 0; i < n; i++) {
         s_read (&callers[i], client, json_array_get (requests, i));

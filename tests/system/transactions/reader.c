@@ -17,7 +17,9 @@
 
 #include <jansson.h>
 
-#include <txcoord/txcoord.h>
+#include <txcoord/txc_steps.h>
+#include <txcoord/txc_control.h>
+#include <txcoord/txc_snapshot.h>
 
 static txc_client_t *s_client;
 static txc_tx_t *_Atomic s_tx;
@@ -114,8 +116,10 @@ static int s_call (json_t *values)
         return s_fork();
     if (s_is ("oneshot"))
         return txc_tx_oneshot (s_tx, 1, &(txc_statement_t){.rm = "bank_pg", .sql = "SELECT 1"}, NULL);
-    if (s_is ("commit_async"))
-        return txc_tx_commit_async (s_tx);
+    if (s_is ("commit_start"))
+        return txc_tx_commit_start (s_tx, TXC_DEFAULT_WAIT);
+    if (s_is ("poll"))
+        return txc_tx_poll (s_tx);
     if (s_is ("commit"))
         return txc_tx_commit (s_tx);
     if (!s_is ("position"))

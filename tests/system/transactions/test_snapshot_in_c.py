@@ -95,7 +95,8 @@ def half_a_transfer(cluster, writer, account):
     writer.prepare_transfer(account)
     with mariadb(cluster, "root") as connection:
         connection.cursor().execute("FLUSH TABLES WITH READ LOCK")
-        writer.call("commit_async")
+        writer.call("commit_start")
+        writer.call("poll", "TXC_PENDING")
         poll(lambda: balances(cluster, account) == (BALANCE - 5, BALANCE), 120, "PostgreSQL has committed")
         yield
     writer.call("commit")
@@ -161,7 +162,7 @@ def test_another_thread_cancels_the_wait(cluster, reader, writer):
         reader.send("snapshot", wait_ms=PATIENCE_MS)
         wait_for_readers(cluster, 1)
         reader.child.send_signal(signal.SIGUSR1)
-        reader.receive("TXC_EPROTO")
+        reader.receive("TXC_ECANCELED")
         assert "canceled" in reader.answer["text"]
         wait_for_readers(cluster, 0)
     reader.call("commit", "TXC_ROLLED_BACK")
@@ -171,7 +172,7 @@ def test_a_child_process_leaves_the_snapshot_alone(reader):
     reader.snapshot(positions=1)
     reader.call("fork", "TXC_EFORKED")
     assert reader.balances(5) == moved(0)
-    reader.call("commit_async")
+    reader.call("commit_start")
     reader.call("commit")
 
 

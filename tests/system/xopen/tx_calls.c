@@ -85,7 +85,7 @@ static void the_xid_is_the_transaction_s (void)
     memcpy (gtrid, info.xid.data, (size_t) info.xid.gtrid_length);
     s_move (2, 5);
     CHECK (tx_commit() == TX_OK);
-    CHECK (txc_client_outcome (txc_xopen_client(), gtrid, 0) == TXC_OK);
+    CHECK (txc_client_outcome (txc_xopen_client(), gtrid, TXC_DEFAULT_WAIT) == TXC_OK);
     CHECK (tx_begin() == TX_OK);
     CHECK (tx_info (&info) == 1 && memcmp (gtrid, info.xid.data, sizeof gtrid) != 0);
     CHECK (tx_rollback() == TX_OK);
@@ -152,7 +152,7 @@ static void the_decision_is_enough (void)
     char gtrid[65];
     snprintf (gtrid, sizeof gtrid, "%s", txc_tx_gtrid (txc_xopen_current()));
     CHECK (tx_commit() == TX_OK);
-    CHECK (txc_client_outcome (txc_xopen_client(), gtrid, 0) == TXC_OK);
+    CHECK (txc_client_outcome (txc_xopen_client(), gtrid, TXC_DEFAULT_WAIT) == TXC_OK);
     CHECK (tx_set_commit_return (TX_COMMIT_COMPLETED) == TX_OK);
 }
 

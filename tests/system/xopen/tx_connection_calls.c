@@ -232,7 +232,7 @@ static void statements_that_failed (void)
     CHECK (tx_begin() == TX_OK);
     CHECK (!s_on_my (s_my, "UPDATE acct SET bal = bal - 100000 WHERE id = 6"));
     s_move (6, 5);
-    CHECK (txc_tx_enlist_failed (txc_xopen_current(), "bank_my") == TXC_OK);
+    CHECK (txc_tx_enlist_failed (txc_xopen_current(), "bank_my", NULL) == TXC_OK);
     CHECK (tx_commit() == TX_ROLLBACK);
     s_expect (6, 5);
 }
@@ -314,7 +314,7 @@ static void the_decision_is_enough (void)
     char gtrid[80];
     snprintf (gtrid, sizeof gtrid, "%s", txc_tx_gtrid (txc_xopen_current()));
     CHECK (tx_commit() == TX_OK);
-    CHECK (txc_client_outcome (txc_xopen_client(), gtrid, 0) == TXC_OK);
+    CHECK (txc_client_outcome (txc_xopen_client(), gtrid, TXC_DEFAULT_WAIT) == TXC_OK);
     CHECK (tx_set_commit_return (TX_COMMIT_COMPLETED) == TX_OK);
     s_expect (9, 5);
 }

@@ -60,7 +60,7 @@ static void s_mixed (void)
     CHECK (tx_commit() == TX_MIXED);
     CHECK (strstr (txc_xopen_reason(), gtrid));
     CHECK (tx_info (NULL) == 0);
-    CHECK (txc_client_outcome (txc_xopen_client(), gtrid, 0) == TXC_MIXED);
+    CHECK (txc_client_outcome (txc_xopen_client(), gtrid, TXC_DEFAULT_WAIT) == TXC_MIXED);
     /* A chained tx_commit also reports the mixed outcome, and still begins a usable next transaction. */
     CHECK (tx_set_transaction_control (TX_CHAINED) == TX_OK);
     CHECK (tx_begin() == TX_OK);
@@ -92,7 +92,8 @@ static void s_unknown (pid_t coordinator, long timeout)
         rc = tx_commit(); /* waits on */
     CHECK (rc == TX_OK || rc == TX_ROLLBACK);
     CHECK (tx_info (NULL) == 0);
-    CHECK (txc_client_outcome (txc_xopen_client(), gtrid, 0) == (rc == TX_OK ? TXC_OK : TXC_ROLLED_BACK));
+    CHECK (txc_client_outcome (txc_xopen_client(), gtrid, TXC_DEFAULT_WAIT) ==
+           (rc == TX_OK ? TXC_OK : TXC_ROLLED_BACK));
 }
 
 int main (int argc, char **argv)

@@ -7,6 +7,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include <txcoord/txc_control.h>
+#include <txcoord/txc_steps.h>
 #include <txcoord/txc_xa.h>
 #include <txcoord/txc_xopen.h>
 
@@ -21,8 +23,9 @@ tx_world_script_t tx_script;
 tx_world_seen_t tx_seen;
 tx_world_xa_t tx_xa;
 
-txc_client_t *txc_client_new (const char *endpoints, const txc_client_options_t *options)
+txc_client_t *txc_client_new_sized (const char *endpoints, const txc_client_options_t *options, size_t size)
 {
+    (void) size;
     assert_string_equal (endpoints, "ipc:///test");
     assert_int_equal (options->connect_timeout_ms, 700);
     if (tx_script.connect != TXC_OK)
@@ -46,8 +49,9 @@ txc_error_info_t txc_last_error (void)
     return (txc_error_info_t){.code = code, .text = "as told"};
 }
 
-txc_tx_t *txc_tx_begin (txc_client_t *client, const txc_tx_options_t *options)
+txc_tx_t *txc_tx_begin_sized (txc_client_t *client, const txc_tx_options_t *options, size_t size)
 {
+    (void) size;
     assert_non_null (client);
     assert_int_equal (options->mode, TXC_MODE_2PC);
     assert_int_equal (options->isolation, TXC_ISOLATION_SERIALIZABLE);
@@ -87,6 +91,12 @@ int txc_tx_is_rollback_only (const txc_tx_t *self)
     return self->spoiled;
 }
 
+int txc_tx_must_discard (const txc_tx_t *self, const char *rm)
+{
+    assert_true (self && rm);
+    return 0;
+}
+
 int txc_tx_has_ended (const txc_tx_t *self)
 {
     assert_non_null (self);
@@ -110,6 +120,8 @@ int txc_tx_commit_within (txc_tx_t *self, uint32_t wait_ms)
 int txc_tx_rollback (txc_tx_t *self)
 {
     assert_non_null (self);
+    if (tx_script.commit == TXC_UNKNOWN) /* a commit that is continued from now on learns the outcome */
+        tx_script.commit = tx_script.outcome;
     return tx_script.rollback;
 }
 

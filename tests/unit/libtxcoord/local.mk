@@ -5,6 +5,7 @@ check_PROGRAMS += tests/unit/libtxcoord/test_client_api tests/unit/libtxcoord/te
 	tests/unit/libtxcoord/test_client_script_my tests/unit/libtxcoord/test_client_script_pg \
 	tests/unit/libtxcoord/test_client_fork tests/unit/libtxcoord/test_xa_calls
 check_PROGRAMS += tests/unit/libtxcoord/test_client_batch tests/unit/libtxcoord/test_client_script_xa
+check_PROGRAMS += tests/unit/libtxcoord/test_client_async
 endif
 dist_check_SCRIPTS += tests/unit/libtxcoord/test_client_symbols
 
@@ -22,6 +23,12 @@ tests_unit_libtxcoord_test_client_batch_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=sessi
 tests_unit_libtxcoord_test_client_batch_CPPFLAGS = $(tests_unit_libtxcoord_test_client_api_CPPFLAGS)
 tests_unit_libtxcoord_test_client_batch_CFLAGS = $(tests_unit_libtxcoord_test_client_api_CFLAGS)
 tests_unit_libtxcoord_test_client_batch_LDADD = $(tests_unit_libtxcoord_test_client_api_LDADD)
+
+tests_unit_libtxcoord_test_client_async_SOURCES = tests/unit/libtxcoord/test_client_async.c $(client_patience)
+tests_unit_libtxcoord_test_client_async_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=session_new
+tests_unit_libtxcoord_test_client_async_CPPFLAGS = $(tests_unit_libtxcoord_test_client_api_CPPFLAGS)
+tests_unit_libtxcoord_test_client_async_CFLAGS = $(tests_unit_libtxcoord_test_client_api_CFLAGS)
+tests_unit_libtxcoord_test_client_async_LDADD = $(tests_unit_libtxcoord_test_client_api_LDADD)
 
 tests_unit_libtxcoord_test_client_script_my_SOURCES = tests/unit/libtxcoord/test_client_script_my.c tests/unit/test.h
 tests_unit_libtxcoord_test_client_script_my_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)

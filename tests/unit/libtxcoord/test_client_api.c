@@ -14,7 +14,9 @@
 
 #include <cmocka.h>
 
-#include <txcoord/txcoord.h>
+#include <txcoord/txc_steps.h>
+#include <txcoord/txc_control.h>
+#include <txcoord/txc_share.h>
 
 #include "base/bounds.h"
 #include "fake_peer.h"
@@ -133,50 +135,17 @@ static void test_async_statements (void **state)
     (void) state;
     txc_tx_t *tx = s_begin();
     for (int i = 0; i < 10; i++)
-        assert_int_equal (txc_tx_exec_async (tx, i % 2 ? "a" : "b", "x", 0, NULL, i >= 8), TXC_OK);
-    assert_int_equal (txc_tx_commit_async (tx), TXC_EPROTO); /* they are still under way */
+        assert_int_equal (
+            txc_tx_exec_async (tx, i % 2 ? "a" : "b", "x", 0, NULL, i >= 8 ? TXC_LAST_STATEMENT : 0, NULL),
+            TXC_OK);
     assert_int_equal (txc_tx_wait (tx), TXC_OK);
     assert_int_equal (txc_tx_wait (tx), TXC_OK);
     assert_int_equal (txc_tx_commit (tx), TXC_OK);
     txc_tx_destroy (&tx);
     /* Given up while under way. */
     tx = s_begin();
-    assert_int_equal (txc_tx_exec_async (tx, "a", "x", 0, NULL, 0), TXC_OK);
+    assert_int_equal (txc_tx_exec_async (tx, "a", "x", 0, NULL, 0, NULL), TXC_OK);
     txc_tx_destroy (&tx);
-}
-
-static void s_wait_readable (int fd)
-{
-    struct pollfd item = {.fd = fd, .events = POLLIN};
-    assert_int_equal (poll (&item, 1, 10000), 1);
-}
-
-static void test_async_commit (void **state)
-{
-    (void) state;
-    for (int i = 0; i < 4; i++) {
-        txc_tx_t *tx = s_begin_two();
-        int fd = -1;
-        assert_int_equal (txc_tx_commit_poll (tx), TXC_EPROTO);
-        if (i % 2)
-            assert_true ((fd = txc_tx_fd (tx)) >= 0); /* before or after: it becomes readable */
-        assert_int_equal (txc_tx_commit_async (tx), TXC_OK);
-        assert_int_equal (txc_tx_exec (tx, "a", "x", 0, NULL, NULL), TXC_EPROTO);
-        fd = txc_tx_fd (tx);
-        assert_int_equal (fd, txc_tx_fd (tx));
-        s_wait_readable (fd);
-        assert_int_equal (txc_tx_commit_poll (tx), TXC_OK);
-        assert_int_equal (txc_tx_commit_poll (tx), TXC_OK);
-        assert_int_equal (txc_tx_exec (tx, "a", "x", 0, NULL, NULL), TXC_EPROTO);
-        txc_tx_destroy (&tx);
-    }
-    txc_tx_t *tx = s_begin_two();
-    assert_int_equal (txc_tx_commit_async (tx), TXC_OK);
-    assert_int_equal (txc_tx_commit (tx), TXC_OK); /* waits for it */
-    txc_tx_destroy (&tx);
-    tx = s_begin_two();
-    assert_int_equal (txc_tx_commit_async (tx), TXC_OK);
-    txc_tx_destroy (&tx); /* does not wait */
 }
 
 static void test_savepoints (void **state)
@@ -297,9 +266,9 @@ static void test_cancel (void **state)
         sched_yield();
     assert_int_equal (txc_tx_cancel (tx), TXC_OK);
     assert_int_equal (pthread_join (thread, &rc), 0);
-    assert_int_equal ((intptr_t) rc, TXC_EPROTO);
+    assert_int_equal ((intptr_t) rc, TXC_ECANCELED);
     assert_int_equal (txc_tx_cancel (tx), TXC_OK); /* again */
-    assert_int_equal (txc_tx_exec (tx, "a", "x", 0, NULL, NULL), TXC_EPROTO);
+    assert_int_equal (txc_tx_exec (tx, "a", "x", 0, NULL, NULL), TXC_ECANCELED);
     assert_int_equal (txc_tx_rollback (tx), TXC_OK);
     assert_int_equal (s_counts().rollbacks, 1);
     txc_tx_destroy (&tx);
@@ -317,10 +286,10 @@ static void test_lost_answer (void **state)
     (void) state;
     fake_peer_set_outcome (s_peer, TXC_PENDING, "");
     txc_tx_t *tx = s_begin_two();
-    assert_int_equal (txc_tx_commit_async (tx), TXC_OK);
+    assert_int_equal (txc_tx_commit_start (tx, TXC_DEFAULT_WAIT), TXC_OK);
     assert_int_equal (txc_tx_commit_within (tx, 1), TXC_EPROTO); /* The commit is already running. */
     while (s_counts().commits < 2)
-        assert_int_equal (txc_tx_commit_poll (tx), TXC_PENDING);
+        assert_int_equal (txc_tx_poll (tx), TXC_PENDING);
     fake_peer_set_outcome (s_peer, TXC_OK, "");
     assert_int_equal (txc_tx_commit (tx), TXC_OK);
     txc_tx_destroy (&tx);
@@ -409,8 +378,8 @@ static void test_misuse (void **state)
     assert_null (txc_tx_join (s_client, NULL));
     assert_int_equal (txc_tx_exec (NULL, "a", "x", 0, NULL, NULL), TXC_EINVAL);
     assert_int_equal (txc_tx_commit (NULL), TXC_EINVAL);
-    assert_int_equal (txc_tx_commit_poll (NULL), TXC_EINVAL);
-    assert_int_equal (txc_tx_fd (NULL), TXC_EINVAL);
+    assert_int_equal (txc_tx_poll (NULL), TXC_EINVAL);
+    assert_int_equal (txc_client_fd (NULL), TXC_EINVAL);
     assert_int_equal (txc_tx_rollback (NULL), TXC_EINVAL);
     assert_int_equal (txc_client_outcome (s_client, "nonsense", 1), TXC_EINVAL);
     assert_int_equal (txc_client_outcome (s_client, NULL, 1), TXC_EINVAL);
@@ -495,8 +464,8 @@ static void *s_transfers (void *arg)
             rc = txc_tx_exec (tx, "a", "x", 0, NULL, NULL);
             rc = rc ? rc : txc_tx_exec (tx, "b", "y", 0, NULL, NULL);
         } else if (rc == TXC_OK) {
-            txc_tx_exec_async (tx, "a", "x", 0, NULL, 0);
-            txc_tx_exec_async (tx, "b", "y", 0, NULL, 1);
+            txc_tx_exec_async (tx, "a", "x", 0, NULL, 0, NULL);
+            txc_tx_exec_async (tx, "b", "y", 0, NULL, TXC_LAST_STATEMENT, NULL);
             rc = txc_tx_wait (tx);
         }
         rc = rc ? rc : txc_tx_commit (tx);
@@ -533,7 +502,7 @@ int main (void)
         TEST (test_one_branch),
         TEST (test_parameters),
         TEST (test_async_statements),
-        TEST (test_async_commit),
+
         TEST (test_savepoints),
         TEST (test_outcomes),
         TEST (test_statement_fails),

@@ -6,15 +6,18 @@
 
 #include <unistd.h>
 
+#include <txcoord/txc_control.h>
+#include <txcoord/txc_share.h>
+
 #include "fake_peer.h"
 #include "libtxcoord/client.h"
-#include "libtxcoord/oneshot.h"
+#include "libtxcoord/transaction.h"
 #include "patience.h"
 
 enum { LATE_MS = 600000 }; /* longer than any machine sleeps */
 
 static const char *const s_rms[] = {"a", "b", "c"};
-static const txc_tx_options_t s_batch = {.timeout_ms = LATE_MS, .batch = 1};
+static const txc_tx_options_t s_batch = {.timeout_ms = LATE_MS, .grace_ms = LATE_MS, .batch = 1};
 
 /* --- the rules -------------------------------------------------------------------- */
 
@@ -80,8 +83,9 @@ static void test_only_equal_kinds_meet (void **state)
 {
     (void) state;
     /* A new option belongs into s_options_are_equal, and into this list. */
-    _Static_assert(offsetof (txc_tx_options_t, batch) + sizeof (int) == sizeof (txc_tx_options_t), "");
-    txc_tx_options_t options[] = {s_batch, s_batch, s_batch, s_batch, s_batch, s_batch, s_batch, s_batch};
+    _Static_assert(offsetof (txc_tx_options_t, reserved) + sizeof (int) == sizeof (txc_tx_options_t), "");
+    txc_tx_options_t options[] = {s_batch, s_batch, s_batch, s_batch, s_batch,
+                                  s_batch, s_batch, s_batch, s_batch, s_batch};
     options[1].timeout_ms++;
     options[2].isolation = TXC_ISOLATION_SERIALIZABLE;
     options[3].commit_return = TXC_DECISION_LOGGED;
@@ -89,6 +93,8 @@ static void test_only_equal_kinds_meet (void **state)
     options[5].name = "other";
     options[6].traceparent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
     options[7].ordered = 1;
+    options[8].nonblocking = 1;
+    options[9].grace_ms++;
     batch_call_t other = s_member();
     for (size_t i = 0; i < sizeof options / sizeof *options; i++) {
         other.options = &options[i];
@@ -261,13 +267,13 @@ typedef struct turn {
 
 static batches_t *s_lock (turn_t *self)
 {
-    assert_int_equal (pthread_mutex_lock (&self->engine->batches_lock), 0);
-    return &self->engine->batches;
+    loop_lock (&self->engine->loop);
+    return &self->engine->shots.batches;
 }
 
 static void s_unlock (turn_t *self)
 {
-    assert_int_equal (pthread_mutex_unlock (&self->engine->batches_lock), 0);
+    loop_unlock (&self->engine->loop);
 }
 
 static void s_take_turn (turn_t *self, const txc_tx_options_t *options, uint32_t patience)
@@ -275,14 +281,16 @@ static void s_take_turn (turn_t *self, const txc_tx_options_t *options, uint32_t
     *self = (turn_t){s_member(), client_engine (s_client)};
     self->member.options = options;
     s_lock (self)->patience_ms = patience;
-    batches_arrive (&self->engine->batches, &self->member, runner_now_ms());
+    batches_arrive (&self->engine->shots.batches, &self->member, runner_now_ms());
     s_unlock (self);
 }
 
-/* Returns the member whose thread must now be woken to lead, or NULL. */
+/* Returns the member that leads now, or NULL. */
 static batch_call_t *s_drop_turn (turn_t *self)
 {
     batch_call_t *next = batches_pass (s_lock (self), &self->member, runner_now_ms());
+    if (next)
+        loop_wake (&self->engine->loop, CONTAINER (next, shot_t, batch)->owner->waiter);
     s_unlock (self);
     engine_unref (&self->engine);
     return next;
@@ -303,7 +311,7 @@ static void s_run_together (caller_t callers[CALLERS])
         n = s_lock (&turn)->n_waiting;
         s_unlock (&turn);
     }
-    batched_wake (s_drop_turn (&turn));
+    s_drop_turn (&turn);
     for (int i = 0; i < CALLERS; i++)
         pthread_join (callers[i].thread, NULL);
 }
@@ -375,7 +383,7 @@ static void test_a_batch_leaves_its_calls_half_of_their_time (void **state)
 static void s_run_beside (txc_client_t *client, uint32_t timeout_ms, uint32_t patience, const char *sql,
                           int outcome)
 {
-    txc_tx_options_t options = {.timeout_ms = timeout_ms, .batch = 1};
+    txc_tx_options_t options = {.timeout_ms = timeout_ms, .grace_ms = LATE_MS, .batch = 1};
     turn_t turn;
     caller_t caller;
     s_take_turn (&turn, &options, patience);
@@ -501,7 +509,8 @@ static void test_wrong_arguments_send_nothing (void **state)
                                             {.rm = "a"},
                                             {.rm = "a", .sql = ""},
                                             {.rm = "a", .sql = "x", .n_params = 1},
-                                            {.rm = "a", .sql = "x", .rows = -1}};
+                                            {.rm = "a", .sql = "x", .rows = 1},
+                                            {.rm = "a", .sql = "x", .rows = TXC_ROWS (-1)}};
     for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++)
         s_assert_refused (2, (txc_statement_t[]){s_good, wrong[i]}, TXC_EINVAL, 1);
     s_assert_refused (0, &s_good, TXC_EINVAL, -1);

@@ -19,6 +19,7 @@
 
 #include <cmocka.h>
 
+#include <txcoord/txc_async.h>
 #include <txcoord/txcoord.h>
 
 #include "fake_peer.h"
@@ -76,7 +77,7 @@ static void *s_transfers (void *arg)
 static int s_child (txc_tx_t *parents)
 {
     if (txc_tx_exec (parents, "a", "x", 0, NULL, NULL) != TXC_EFORKED ||
-        txc_tx_commit (parents) != TXC_EFORKED || txc_tx_commit_poll (parents) != TXC_EFORKED ||
+        txc_tx_commit (parents) != TXC_EFORKED || txc_tx_poll (parents) != TXC_EFORKED ||
         txc_tx_rollback (parents) != TXC_EFORKED)
         return 1;
     txc_tx_t *tx = s_begin_two();

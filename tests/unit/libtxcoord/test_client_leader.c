@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include <txcoord/txcoord.h>
+#include <txcoord/txc_steps.h>
 
 #include "net/calls.h"
 #include "fake_peer.h"
@@ -149,9 +149,9 @@ static void s_fail_over (int next)
 {
     fake_peer_set_outcome (s_peers[0], TXC_PENDING, "");
     txc_tx_t *tx = s_begin_two();
-    assert_int_equal (txc_tx_commit_async (tx), TXC_OK);
+    assert_int_equal (txc_tx_commit_start (tx, TXC_DEFAULT_WAIT), TXC_OK);
     while (s_counts (0).commits == 0)
-        assert_int_equal (txc_tx_commit_poll (tx), TXC_PENDING);
+        assert_int_equal (txc_tx_poll (tx), TXC_PENDING);
     s_lead ((uint32_t) next + 1, REPLICAS);
     fake_peer_set_silent (s_peers[0], true);
     assert_int_equal (txc_tx_commit (tx), TXC_OK);

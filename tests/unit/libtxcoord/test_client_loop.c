@@ -285,12 +285,33 @@ static void s_stop (void)
 static int s_run (op_t op)
 {
     call_t call;
-    call_init (&call);
     session_event_t event = {.op = (uint8_t) op};
     loop_run (&s_loop, &event, &call, NULL);
     int rc = call.done ? call.code : TXC_PENDING;
-    call_fini (&call);
     return rc;
+}
+
+/* Runs a call for which no thread waits.  beside: another call takes the polling from the keeper meanwhile.
+ */
+static void s_run_armed (op_t op, bool beside)
+{
+    waiter_t waiter;
+    loop_lock (&s_loop);
+    assert_true (loop_attach (&s_loop, &waiter));
+    loop_unlock (&s_loop);
+    call_t call = {.waiter = &waiter};
+    loop_begin (&s_loop, &(session_event_t){.op = (uint8_t) op}, &call);
+    loop_arm (&s_loop, &waiter, NEVER_MS, NULL, 0);
+    if (beside)
+        assert_int_equal (s_run (OP_EXEC), TXC_OK);
+    struct pollfd item = {.fd = s_loop.epoll_fd, .events = POLLIN};
+    assert_int_equal (poll (&item, 1, 60000), 1);
+    assert_ptr_equal (loop_next_ready (&s_loop), &waiter);
+    assert_true (call.done);
+    assert_int_equal (poll (&item, 1, 0), 0);
+    loop_lock (&s_loop);
+    loop_detach (&s_loop, &waiter);
+    loop_unlock (&s_loop);
 }
 
 static void test_one_thread (void **state)
@@ -324,8 +345,8 @@ static void s_check_many_threads (uint64_t tick_ms)
         pthread_join (threads[i], NULL);
         assert_int_equal (done[i], CALLS);
     }
-    assert_null (s_loop.polling_call);
-    assert_int_equal (s_loop.background, 0);
+    assert_null (s_loop.polling);
+    assert_int_equal (s_loop.n_armed, 0);
     s_stop();
 }
 
@@ -366,50 +387,15 @@ static void test_earlier_timer (void **state)
     pthread_create (&thread, NULL, s_one, &rc);
     for (bool polls = false; !polls;) {
         loop_lock (&s_loop);
-        polls = s_loop.polling_call && s_loop.call_poller.polls;
+        polls = s_loop.polling && s_loop.call_poller.polls;
         loop_unlock (&s_loop);
     }
     assert_int_equal (s_run (OP_COMMIT), TXC_OK); /* its thread sleeps */
     s_link_set_silent (s_link, false);
     pthread_join (thread, NULL);
     assert_int_equal (rc, TXC_OK);
-    call_t call; /* no call's thread polls: the keeper has to look */
-    call_init (&call);
-    int fd = eventfd (0, EFD_NONBLOCK);
-    call.notify_fd = fd;
-    session_event_t event = {.op = OP_COMMIT};
-    loop_begin (&s_loop, &event, &call, NULL);
-    struct pollfd item = {.fd = fd, .events = POLLIN};
-    assert_int_equal (poll (&item, 1, 10000), 1);
-    loop_wait (&s_loop, &call);
-    call_fini (&call);
-    close (fd);
+    s_run_armed (OP_COMMIT, false); /* no call's thread polls: the keeper has to look */
     s_stop();
-}
-
-/* Calls begun together and waited for in another order. */
-static void test_begin_then_wait (void **state)
-{
-    (void) state;
-    s_start (0);
-    call_t calls[8];
-    for (int i = 0; i < 8; i++) {
-        call_init (&calls[i]);
-        session_event_t event = {.op = OP_EXEC};
-        loop_begin (&s_loop, &event, &calls[i], NULL);
-    }
-    for (int i = 7; i >= 0; i--) {
-        loop_wait (&s_loop, &calls[i]);
-        assert_true (calls[i].done);
-        call_fini (&calls[i]);
-    }
-    s_stop();
-}
-
-static void s_wait_readable (int fd)
-{
-    struct pollfd item = {.fd = fd, .events = POLLIN};
-    assert_int_equal (poll (&item, 1, 10000), 1);
 }
 
 /* Nobody waits: the keeper completes the call and says so. */
@@ -417,38 +403,8 @@ static void test_background (void **state)
 {
     (void) state;
     s_start (0);
-    for (int i = 0; i < 50; i++) {
-        int fd = eventfd (0, EFD_NONBLOCK);
-        call_t *call = call_new();
-        call->background = true;
-        call->notify_fd = fd;
-        session_event_t event = {.op = OP_EXEC};
-        loop_begin (&s_loop, &event, call, NULL);
-        if (i % 2)
-            assert_int_equal (s_run (OP_EXEC), TXC_OK); /* takes the role from the keeper and gives it back */
-        s_wait_readable (fd);
-        assert_true (loop_is_done (&s_loop, call));
-        call_destroy (&call);
-        close (fd);
-    }
-    s_stop();
-}
-
-/* A call that was given up while under way is freed, done or not. */
-static void test_orphans (void **state)
-{
-    (void) state;
-    s_start (0);
-    for (int i = 0; i < 20; i++) {
-        s_link_set_silent (s_link, i == 19);
-        call_t *call = call_new();
-        session_event_t event = {.op = OP_EXEC};
-        loop_begin (&s_loop, &event, call, NULL);
-        loop_orphan (&s_loop, &call);
-        assert_null (call);
-        if (i < 19)
-            assert_int_equal (s_run (OP_EXEC), TXC_OK);
-    }
+    for (int i = 0; i < 50; i++)
+        s_run_armed (OP_EXEC, i % 2);
     s_stop();
 }
 
@@ -516,10 +472,9 @@ static void test_signals (void **state)
 int main (void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test (test_one_thread),      cmocka_unit_test (test_many_threads),
-        cmocka_unit_test (test_begin_then_wait), cmocka_unit_test (test_background),
-        cmocka_unit_test (test_orphans),         cmocka_unit_test (test_signal_taken_away),
-        cmocka_unit_test (test_earlier_timer),   cmocka_unit_test (test_timers),
+        cmocka_unit_test (test_one_thread),    cmocka_unit_test (test_many_threads),
+        cmocka_unit_test (test_background),    cmocka_unit_test (test_signal_taken_away),
+        cmocka_unit_test (test_earlier_timer), cmocka_unit_test (test_timers),
         cmocka_unit_test (test_signals),
     };
     return cmocka_run_group_tests (tests, NULL, NULL);

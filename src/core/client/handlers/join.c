@@ -136,7 +136,7 @@ void join_export (client_parts_t *self, const session_event_t *event)
     }
     blob_t *ticket = s_write (self, tx, false);
     if (!ticket) {
-        s_refuse (self, event, TXC_ELIMIT, "the ticket would be too long");
+        s_refuse (self, event, TXC_ELIMIT, "the ticket would be too long, or there is no memory for it");
         return;
     }
     tx->exported = true;
@@ -144,14 +144,20 @@ void join_export (client_parts_t *self, const session_event_t *event)
     s_give (self, event, ticket);
 }
 
-static void s_join_branch (client_parts_t *self, client_tx_t *tx, const ticket_t *ticket, uint32_t i)
+/* Adds a branch of the ticket.  False: there is no memory, and the transaction can only be rolled back. */
+static bool s_join_branch (client_parts_t *self, client_tx_t *tx, const ticket_t *ticket, uint32_t i)
 {
     client_branch_t *branch = client_tx_branch_add (tx, ticket->branches[i].rm);
+    if (!branch) {
+        client_tx_set_reason (tx, TXC_ENOMEM, NULL, NULL);
+        return false;
+    }
     branch->ref.token = ticket->branches[i].token;
     branch->incarnation = ticket->branches[i].incarnation;
     branch->last = ticket->branches[i].last != 0;
     if (strcmp (ticket->branches[i].endpoint, "-") != 0)
         branch->route = client_directory_route (self->directory, ticket->branches[i].endpoint);
+    return true;
 }
 
 static bool s_has_twins (const ticket_t *ticket)
@@ -168,6 +174,7 @@ uint64_t join_attach (client_parts_t *self, const session_event_t *event)
     ASSERT (event->op == OP_JOIN);
     ticket_t *ticket = s_read (event->body);
     uint64_t handle = 0;
+    client_tx_t *tx;
     if (!lease_has_session (self->lease))
         s_refuse (self, event, TXC_ESESSION, "no session is open");
     else if (!ticket || s_has_twins (ticket))
@@ -176,8 +183,9 @@ uint64_t join_attach (client_parts_t *self, const session_event_t *event)
         s_refuse (self, event, TXC_EFOREIGN, "the ticket belongs to another cluster");
     else if (tx_table_by_gtrid (self->table, &ticket->gtrid))
         s_refuse (self, event, TXC_EPROTO, "this process takes part in the transaction already");
+    else if (!(tx = tx_table_add (self->table, &ticket->gtrid)))
+        s_refuse (self, event, TXC_ENOMEM, txc_strerror (TXC_ENOMEM));
     else {
-        client_tx_t *tx = tx_table_add (self->table, &ticket->gtrid);
         tx->joined = true;
         tx->deadline_ms = self->context->now_ms + ticket->left_ms;
         for (uint32_t i = 0; i < ticket->n_branches; i++)
@@ -203,7 +211,7 @@ void join_detach (client_parts_t *self, const session_event_t *event)
     }
     blob_t *ticket = s_write (self, tx, true);
     if (!ticket) {
-        s_refuse (self, event, TXC_ELIMIT, "the ticket would be too long");
+        s_refuse (self, event, TXC_ELIMIT, "the ticket would be too long, or there is no memory for it");
         return;
     }
     client_tx_move (tx, CLIENT_TX_DETACHED);
@@ -220,7 +228,8 @@ static void s_merge (client_parts_t *self, client_tx_t *tx, const ticket_t *tick
             client_tx_set_reason (tx, TXC_ELIMIT, NULL, "too many branches came back with the ticket");
             return;
         }
-        s_join_branch (self, tx, ticket, i);
+        if (!s_join_branch (self, tx, ticket, i))
+            return;
         branch = &tx->branches[tx->n_branches - 1];
     } else if (branch->ref.token == 0) {
         branch->ref.token = ticket->branches[i].token;

@@ -10,8 +10,6 @@
 #include "core/client/tables/transaction.h"
 #include "core/client/tables/tx_table.h"
 
-enum { GRACE_MS = 10000 /* how long commit waits after the transaction's time-out */ };
-
 uint64_t operations_begin (client_parts_t *self, const session_event_t *event)
 {
     ASSERT (event->op == OP_BEGIN);
@@ -32,6 +30,10 @@ uint64_t operations_begin (client_parts_t *self, const session_event_t *event)
     gtrid_t gtrid = {lease_cluster (self->lease), lease_session (self->lease), n,
                      event->mode ? event->mode : MODE_2PC, event->flags & FLAG_RECORDED};
     client_tx_t *tx = tx_table_add (self->table, &gtrid);
+    if (!tx) {
+        context_complete (self->context, event->operation, error_no_memory (&error), &error);
+        return 0;
+    }
     tx->isolation = event->isolation;
     copy_text (tx->label, sizeof tx->label, event->label);
     tx->decision_logged = (event->flags & FLAG_DECISION_LOGGED) != 0;
@@ -62,6 +64,8 @@ void operations_add_item (client_parts_t *self, const session_event_t *event)
                    KV_ITEMS_MAX);
     else if (tx->snapshot)
         error_set (&error, TXC_EPROTO, "a snapshot commits nothing, so it cannot have guards and nodes");
+    else if (!buffer_reserve (&tx->items, kv_item_size (item->name, item->size)))
+        error_no_memory (&error);
     else
         kv_items_add (&tx->items, item->kind, item->name, item->number, item->data, item->size);
     if (error.code != TXC_OK) /* otherwise the transaction could commit without the guard */
@@ -121,7 +125,7 @@ void operations_commit (client_parts_t *self, const session_event_t *event)
     }
     tx->operation = event->operation;
     tx->decision_logged |= (event->flags & FLAG_DECISION_LOGGED) != 0;
-    tx->wait_ms = self->context->now_ms + (event->timeout_ms ? event->timeout_ms : GRACE_MS);
+    tx->wait_ms = self->context->now_ms + (event->timeout_ms ? event->timeout_ms : SESSION_GRACE_MS);
     if (!event->timeout_ms && tx->deadline_ms > self->context->now_ms)
         tx->wait_ms += tx->deadline_ms - self->context->now_ms;
     client_commit_follow_enlisted (self, tx); /* the time-out may have passed without a tick */
@@ -179,10 +183,10 @@ void operations_cancel (client_parts_t *self, const session_event_t *event)
     context_complete (self->context, event->operation, active || rolls_back ? TXC_OK : TXC_EPROTO, NULL);
     if (!active)
         return;
-    errinfo_t error; /* TXC_EPROTO is not retryable, so the application does not run the transaction again */
-    error_set (&error, TXC_EPROTO, "the transaction was canceled");
-    client_tx_set_reason (tx, TXC_EPROTO, &error, NULL);
-    exec_fail_all (self, tx, TXC_EPROTO, &error);
+    errinfo_t error;
+    error_set (&error, TXC_ECANCELED, "the transaction was canceled");
+    client_tx_set_reason (tx, TXC_ECANCELED, &error, NULL);
+    exec_fail_all (self, tx, TXC_ECANCELED, &error);
     client_commit_begin_rollback (self, tx);
 }
 
@@ -205,6 +209,9 @@ void operations_forget (client_parts_t *self, const session_event_t *event)
     if (!tx)
         return;
     tx->released = true;
+    context_complete (self->context, tx->operation, TXC_UNKNOWN, NULL);
+    tx->operation = 0;
+    tx->wait_ms = self->context->now_ms + ROLLBACK_WAIT_MS;
     if (tx->joined && tx->state == CLIENT_TX_ACTIVE) {
         /* The ticket does not go back, so the process that began the transaction can only roll it back. */
         exec_fail_all (self, tx, TXC_EBRANCH, NULL);

@@ -176,10 +176,6 @@ static void s_fill_commit (client_parts_t *self, const client_tx_t *tx, msg_t *m
     memcpy (message->commit.label, tx->label, sizeof message->commit.label);
     message->commit.branches = s_refs (self, tx);
     message->commit.n_branches = tx->n_branches;
-    if (!tx->items.size)
-        return;
-    message->body = blob_new (tx->items.bytes, tx->items.size);
-    ASSERT (message->body != NULL); /* the transaction must not commit without its guards */
 }
 
 static void s_ask_leader (client_parts_t *self, client_tx_t *tx)
@@ -188,7 +184,11 @@ static void s_ask_leader (client_parts_t *self, client_tx_t *tx)
     if (tx->retry.tries > 0)
         context_doubt_leader (self->context);
     tx->retry.due_ms = self->context->now_ms + context_backoff (self->context, tx->retry.tries++);
+    blob_t *items = NULL;
+    if (commit && tx->items.size && !(items = blob_new (tx->items.bytes, tx->items.size)))
+        return; /* the transaction must not commit without its guards, so the request counts as lost */
     msg_t *message = update_message (self->context->update, commit ? MSG_COMMIT : MSG_ROLLBACK, ROUTE_LEADER);
+    message->body = items;
     message->gtrid = tx->gtrid;
     if (commit) {
         s_fill_commit (self, tx, message);
@@ -415,7 +415,8 @@ void client_commit_limit_wait (const client_parts_t *self, client_tx_t *tx)
  * transaction, or else TXC_PENDING: the requests continue. */
 static int s_expire (client_parts_t *self, client_tx_t *tx)
 {
-    if (!tx->operation || tx->wait_ms > self->context->now_ms)
+    /* A released transaction would otherwise hold the low-water mark for as long as its agent is silent. */
+    if (!(tx->operation || tx->released) || tx->wait_ms > self->context->now_ms)
         return TXC_PENDING;
     if (s_is_rollback_certain (tx))
         return TXC_ROLLED_BACK;
@@ -444,7 +445,7 @@ void client_commit_advance (client_parts_t *self, client_tx_t *tx)
     next = s_min (next, s_one_phase_deadline (tx));
     if (s_watches_deadline (tx))
         next = s_min (next, tx->deadline_ms);
-    if (tx->operation)
+    if (tx->operation || (tx->released && tx->wait_ms > self->context->now_ms))
         next = s_min (next, tx->wait_ms);
     tx_table_set_timer (self->table, tx, next);
 }

@@ -14,8 +14,6 @@
 #include "core/client/parts.h"
 #include "core/client/tables/transaction.h"
 
-enum { ROLLBACK_WAIT_MS = 5000 /* how long the caller waits for the branches of a rollback */ };
-
 /* True if the transaction's outcome comes from the leader. */
 bool client_commit_asks_leader (const client_tx_t *tx);
 

@@ -1,5 +1,6 @@
 #include "core/client/protocols/exec.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
@@ -32,6 +33,10 @@ static int s_check_work (const client_parts_t *self, const client_tx_t *tx, cons
 {
     if (!tx)
         return error_set (error, TXC_EPROTO, "there is no such transaction");
+    if (tx->error.code == TXC_ECANCELED) {
+        *error = tx->error;
+        return TXC_ECANCELED;
+    }
     bool is_late = tx->deadline_ms <= self->context->now_ms;
     /* The library itself begins the rollback at the time-out, which is no mistake of the caller. */
     if (tx->state != CLIENT_TX_ACTIVE && !(is_late && tx->rollback_only && !client_tx_is_over (tx)))
@@ -92,8 +97,10 @@ static client_branch_t *s_admit (client_parts_t *self, client_tx_t *tx, const se
                                       : s_check_statement (tx, branch, &error);
     if (code == TXC_OK && !branch && tx->n_branches == BRANCHES_MAX)
         code = error_set (&error, TXC_ELIMIT, "a transaction has at most %d branches", BRANCHES_MAX);
+    if (code == TXC_OK && !branch && !(branch = client_tx_branch_add (tx, event->rm)))
+        code = error_no_memory (&error);
     if (code == TXC_OK)
-        return branch ? branch : client_tx_branch_add (tx, event->rm);
+        return branch;
     /* A part of the work is missing now, so the transaction can only be rolled back. */
     if (tx && tx->state == CLIENT_TX_ACTIVE)
         client_tx_set_reason (tx, code, &error, NULL);
@@ -108,7 +115,14 @@ client_tx_t *exec_statement (client_parts_t *self, const session_event_t *event)
     client_branch_t *branch = s_admit (self, tx, event);
     if (!branch)
         return NULL;
-    client_statement_t *statement = client_tx_queue (tx, branch);
+    client_statement_t *statement = calloc (1, sizeof *statement);
+    if (!statement) {
+        errinfo_t error;
+        client_tx_set_reason (tx, error_no_memory (&error), &error, NULL);
+        context_complete (self->context, event->operation, error.code, &error);
+        return NULL;
+    }
+    client_tx_queue (tx, branch, statement);
     statement->operation = event->operation;
     /* In 3pc the prepare request names the participants, so a branch cannot be prepared with its statement. A
      * snapshot is never prepared. */
@@ -319,7 +333,7 @@ void exec_directory_changed (client_parts_t *self, client_tx_t *tx, client_branc
         errinfo_t error;
         if (enlisted_directory (self, branch, &error) != TXC_OK)
             s_fail (self, tx, &error);
-    } else if (entry && branch->route)
+    } else if (entry && (branch->route || branch->enlisted.state != ENLISTED_NONE))
         s_follow (self, tx, branch, entry);
     else if (entry && entry->endpoint[0])
         branch->retry.due_ms = 0;

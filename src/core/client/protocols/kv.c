@@ -102,7 +102,9 @@ static void s_remove (client_kv_t *self, request_t *request)
 
 client_kv_t *client_kv_new (client_context_t *context, lease_t *lease)
 {
-    client_kv_t *self = mem_calloc (1, sizeof *self);
+    client_kv_t *self = calloc (1, sizeof *self);
+    if (!self)
+        return NULL;
     self->context = context;
     self->lease = lease;
     self->reads = FIRST_READ;
@@ -302,16 +304,35 @@ static request_t *s_add (client_kv_t *self, request_state_t state, uint64_t oper
     return request;
 }
 
-static request_t *s_change (client_kv_t *self, const kv_item_t *item, uint64_t operation, uint32_t wait_ms)
+/* Sends a change.  Takes `items`, which is the encoded item. */
+static request_t *s_change (client_kv_t *self, const kv_item_t *item, blob_t *items, uint64_t operation,
+                            uint32_t wait_ms)
 {
     request_t *request = s_add (self, REQUEST_CHANGING, operation, wait_ms);
-    buffer_t items = {0};
-    kv_items_add (&items, item->kind, item->name, item->number, item->data, item->size);
-    request->items = kv_items_finish (&items);
+    request->items = items;
     request->kind = item->kind;
     memcpy (request->name, item->name, sizeof request->name);
     s_send (self, request, false);
     return request;
+}
+
+/* Sends a change of the library's own, which has no data and must not be left out. */
+static void s_own_change (client_kv_t *self, const kv_item_t *item, uint64_t operation, uint32_t wait_ms)
+{
+    buffer_t items = {0};
+    kv_items_add (&items, item->kind, item->name, item->number, NULL, 0);
+    s_change (self, item, kv_items_finish (&items), operation, wait_ms);
+}
+
+/* Encodes a caller's item.  NULL: there is no memory. */
+static blob_t *s_encode (const kv_item_t *item)
+{
+    blob_t *items = blob_new (NULL, kv_item_size (item->name, item->size));
+    if (!items)
+        return NULL;
+    buffer_t room = {.bytes = blob_edit (items), .room = blob_size (items)};
+    kv_items_add (&room, item->kind, item->name, item->number, item->data, item->size);
+    return items;
 }
 
 /* Gives up a lock, or the request for it.  The unlock is repeated until the leader knows. */
@@ -322,7 +343,7 @@ static void s_unlock (client_kv_t *self, request_t *lock, uint64_t operation, ui
     memcpy (item.name, lock->name, sizeof item.name);
     s_remove (self, lock);
     s_look_all (self);
-    s_change (self, &item, operation, wait_ms);
+    s_own_change (self, &item, operation, wait_ms);
 }
 
 /* --- operations ------------------------------------------------------------------------------ */
@@ -353,8 +374,13 @@ static void s_begin_change (client_kv_t *self, const session_event_t *event)
     bool locks = name_kind_is_lock (item->kind);
     ASSERT (locks || kv_item_changes_node (item));
     bool waits = locks && item->number;
+    blob_t *items = s_encode (item);
+    if (!items) {
+        context_complete (self->context, event->operation, TXC_ENOMEM, NULL);
+        return;
+    }
     request_t *request =
-        s_change (self, item, event->operation, waits ? event->timeout_ms : s_wait_ms (self));
+        s_change (self, item, items, event->operation, waits ? event->timeout_ms : s_wait_ms (self));
     request->tries_only = locks && !waits;
     request->caller = locks ? event->caller : 0;
     self->n_locks += locks;
@@ -391,7 +417,7 @@ static void s_begin_read (client_kv_t *self, const session_event_t *event)
     if (keep && self->caching == CACHE_UNUSED) {
         self->caching = CACHE_ASKED;
         s_introduce (self);
-        s_change (self, &(kv_item_t){.kind = NAME_CACHE, .name = "/"}, 0, UINT32_MAX);
+        s_own_change (self, &(kv_item_t){.kind = NAME_CACHE, .name = "/"}, 0, UINT32_MAX);
     }
     /* A watch that cannot wait long is answered at once, so that its caller learns whether there is a leader.
      */

@@ -40,7 +40,9 @@ struct queries {
 
 queries_t *queries_new (client_context_t *context, const tx_table_t *table)
 {
-    queries_t *self = mem_calloc (1, sizeof *self);
+    queries_t *self = calloc (1, sizeof *self);
+    if (!self)
+        return NULL;
     self->context = context;
     self->table = table;
     list_init (&self->queries);
@@ -151,7 +153,11 @@ void queries_begin (queries_t *self, const session_event_t *event)
             context_complete (self->context, event->operation, self->remembered[i].code, NULL);
             return;
         }
-    query_t *query = mem_calloc (1, sizeof *query);
+    query_t *query = calloc (1, sizeof *query);
+    if (!query) {
+        context_complete (self->context, event->operation, TXC_ENOMEM, NULL);
+        return;
+    }
     query->gtrid = event->gtrid;
     query->operation = event->operation;
     query->question = ++self->asked;

@@ -211,8 +211,11 @@ void client_snapshot_expire (client_parts_t *self, client_tx_t *tx)
 
 static void s_queue_step (client_tx_t *tx, snapshot_step_t step)
 {
-    for (uint32_t i = 0; i < tx->n_branches; i++)
-        client_tx_queue (tx, &tx->branches[i])->snapshot = (uint8_t) step;
+    for (uint32_t i = 0; i < tx->n_branches; i++) {
+        client_statement_t *statement = mem_calloc (1, sizeof *statement);
+        statement->snapshot = (uint8_t) step;
+        client_tx_queue (tx, &tx->branches[i], statement);
+    }
 }
 
 static void s_reserve (client_tx_t *tx)
@@ -304,8 +307,10 @@ client_tx_t *client_snapshot_reply (client_parts_t *self, const msg_t *message)
 
 static int s_add_rm (client_tx_t *tx, const char *rm, errinfo_t *error)
 {
-    if (client_tx_branch (tx, rm) || client_tx_branch_add (tx, rm))
+    if (client_tx_branch (tx, rm))
         return TXC_OK;
+    if (tx->n_branches < BRANCHES_MAX)
+        return client_tx_branch_add (tx, rm) ? TXC_OK : error_no_memory (error);
     return error_set (error, TXC_ELIMIT, "a snapshot has at most %d databases: name fewer", BRANCHES_MAX);
 }
 

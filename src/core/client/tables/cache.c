@@ -80,7 +80,9 @@ void client_cache_fill (client_cache_t *self, const char *name, const msg_t *rep
         reply->kv_reply.invalidated < self->invalidated)
         return;
     s_drop (self, s_find (self, name));
-    cached_t *entry = mem_calloc (1, sizeof *entry + strlen (name) + 1);
+    cached_t *entry = calloc (1, sizeof *entry + strlen (name) + 1);
+    if (!entry)
+        return;
     memcpy (entry->name, name, strlen (name));
     entry->body = blob_ref (reply->body);
     entry->position = reply->kv_reply.position;

@@ -29,7 +29,9 @@ struct client_directory {
 
 client_directory_t *client_directory_new (client_context_t *context)
 {
-    client_directory_t *self = mem_calloc (1, sizeof *self);
+    client_directory_t *self = calloc (1, sizeof *self);
+    if (!self)
+        return NULL;
     self->context = context;
     self->due_ms = NEVER_MS;
     return self;
@@ -87,7 +89,10 @@ uint64_t client_directory_route (client_directory_t *self, const char *endpoint)
             return i + 1;
     if (self->n_endpoints == AGENTS_MAX * 4)
         return 0;
-    self->endpoints = mem_realloc (self->endpoints, (self->n_endpoints + 1) * sizeof *self->endpoints);
+    void *grown = realloc (self->endpoints, (self->n_endpoints + 1) * sizeof *self->endpoints);
+    if (!grown)
+        return 0;
+    self->endpoints = grown;
     copy_text (self->endpoints[self->n_endpoints], sizeof *self->endpoints, endpoint);
     return ++self->n_endpoints;
 }
@@ -98,12 +103,14 @@ const char *client_directory_endpoint (const client_directory_t *self, uint64_t 
 }
 
 /* Keeps the entries of resource managers without an agent, because a new leader does not know every agent
- * yet. */
-static void s_take_entries (client_directory_t *self, const msg_t *message)
+ * yet.  False: there is no memory. */
+static bool s_take_entries (client_directory_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_DIRECTORY_REPLY);
     rm_entry_t *entries =
-        mem_alloc ((message->directory_reply.n_entries + self->n_entries + 1) * sizeof *entries);
+        malloc ((message->directory_reply.n_entries + self->n_entries + 1) * sizeof *entries);
+    if (!entries)
+        return false;
     uint32_t n = message->directory_reply.n_entries;
     if (n)
         memcpy (entries, message->directory_reply.entries, n * sizeof *entries);
@@ -121,6 +128,7 @@ static void s_take_entries (client_directory_t *self, const msg_t *message)
     self->entries = entries;
     self->n_entries = n;
     self->n_listed = message->directory_reply.n_entries;
+    return true;
 }
 
 /* Directories can overtake each other.  An answer that was asked for may have a lower epoch, because the log
@@ -136,14 +144,13 @@ static bool s_is_outdated (const client_directory_t *self, const msg_t *message)
 bool client_directory_receive (client_directory_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_DIRECTORY_REPLY);
-    if (s_is_outdated (self, message))
+    if (s_is_outdated (self, message) || !s_take_entries (self, message))
         return false;
     self->epoch = message->epoch;
     self->known = true;
     self->due_ms = NEVER_MS;
     self->heard_ms = self->context->now_ms;
     self->version = message->directory_reply.version;
-    s_take_entries (self, message);
     return true;
 }
 

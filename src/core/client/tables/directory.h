@@ -25,13 +25,14 @@ const rm_entry_t *client_directory_entry (const client_directory_t *self, const 
 /* Sets the error for a resource manager that the directory lacks.  Returns TXC_ENORM. */
 int client_directory_unknown_rm (const char *rm, errinfo_t *error);
 
-/* Returns the route to an agent.  0: the endpoint is empty, because the leader has not heard this agent. */
+/* Returns the route to an agent.  0: the endpoint is empty, because the leader has not heard this agent; or
+ * there is no room. */
 uint64_t client_directory_route (client_directory_t *self, const char *endpoint);
 
 /* Returns the endpoint of a route, or NULL. */
 const char *client_directory_endpoint (const client_directory_t *self, uint64_t route);
 
-/* Takes DIRECTORY_REPLY.  False: the message is outdated, and was ignored. */
+/* Takes DIRECTORY_REPLY.  False: it was ignored, because it is outdated or there is no memory. */
 bool client_directory_receive (client_directory_t *self, const msg_t *message);
 
 /* True if any directory has arrived. */

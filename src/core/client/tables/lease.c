@@ -44,7 +44,9 @@ struct lease {
 
 lease_t *lease_new (client_context_t *context, const tx_table_t *table, client_directory_t *directory)
 {
-    lease_t *self = mem_calloc (1, sizeof *self);
+    lease_t *self = calloc (1, sizeof *self);
+    if (!self)
+        return NULL;
     self->context = context;
     self->table = table;
     self->directory = directory;
@@ -315,7 +317,11 @@ void lease_hurry (lease_t *self, uint64_t after_ms)
 /* Returns TXC_OK if the caller should try BEGIN again, TXC_PENDING if it must wait, or an error. */
 static int s_check_window (const lease_t *self, const waiter_t *waiter, errinfo_t *error)
 {
-    if (!lease_is_open (self) || self->next_n < self->low_water + WINDOW)
+    if (self->state == LEASE_OPENING && self->context->now_ms < waiter->wait_ms)
+        return TXC_PENDING;
+    if (!lease_is_open (self))
+        return error_set (error, TXC_ESESSION, "no session is open");
+    if (self->next_n < self->low_water + WINDOW)
         return TXC_OK;
     /* The waiting thread may be the one that has to end the old transaction. */
     if (self->next_n >= lease_low_water (self) + WINDOW)
@@ -351,7 +357,11 @@ static void s_poll_window (lease_t *self)
 void lease_await_window (lease_t *self, const session_event_t *event)
 {
     ASSERT (event->op == OP_AWAIT_WINDOW);
-    waiter_t *waiter = mem_calloc (1, sizeof *waiter);
+    waiter_t *waiter = calloc (1, sizeof *waiter);
+    if (!waiter) {
+        context_complete (self->context, event->operation, TXC_ENOMEM, NULL);
+        return;
+    }
     waiter->operation = event->operation;
     waiter->wait_ms =
         self->context->now_ms + (event->timeout_ms ? event->timeout_ms : self->context->config.timeout_ms);

@@ -147,9 +147,10 @@ static void s_move_list (list_t *to, list_t *from)
 client_branch_t *client_tx_branch_add (client_tx_t *tx, const char *rm)
 {
     ASSERT (!client_tx_branch (tx, rm));
-    if (tx->n_branches == BRANCHES_MAX)
+    ASSERT (tx->n_branches < BRANCHES_MAX);
+    client_branch_t *grown = calloc (tx->n_branches + 1, sizeof *grown);
+    if (!grown)
         return NULL;
-    client_branch_t *grown = mem_calloc (tx->n_branches + 1, sizeof *grown);
     for (uint32_t i = 0; i < tx->n_branches; i++) {
         grown[i] = tx->branches[i];
         s_move_list (&grown[i].statements, &tx->branches[i].statements);
@@ -162,13 +163,11 @@ client_branch_t *client_tx_branch_add (client_tx_t *tx, const char *rm)
     return branch;
 }
 
-client_statement_t *client_tx_queue (const client_tx_t *tx, client_branch_t *branch)
+void client_tx_queue (const client_tx_t *tx, client_branch_t *branch, client_statement_t *statement)
 {
-    client_statement_t *statement = mem_calloc (1, sizeof *statement);
     statement->seq = ++branch->seq;
     statement->isolation = tx->isolation;
     list_append (&branch->statements, &statement->link);
-    return statement;
 }
 
 void client_tx_set_reason (client_tx_t *tx, int code, const errinfo_t *error, const char *text)

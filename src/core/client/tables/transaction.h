@@ -166,11 +166,11 @@ void client_tx_drop_statement (client_statement_t *statement);
 /* Returns the branch at this resource manager, or NULL. */
 client_branch_t *client_tx_branch (client_tx_t *tx, const char *rm);
 
-/* Adds a branch, which moves all others in memory.  NULL: the transaction has BRANCHES_MAX already. */
+/* Adds a branch, which moves all others in memory.  NULL: there is no memory. */
 client_branch_t *client_tx_branch_add (client_tx_t *tx, const char *rm);
 
-/* Appends an empty statement to the branch's queue. */
-client_statement_t *client_tx_queue (const client_tx_t *tx, client_branch_t *branch);
+/* Appends a statement from calloc to the branch's queue, which then owns it. */
+void client_tx_queue (const client_tx_t *tx, client_branch_t *branch, client_statement_t *statement);
 
 /* Makes the transaction rollback-only.  Keeps the first reason: error, or else code and text. */
 void client_tx_set_reason (client_tx_t *tx, int code, const errinfo_t *error, const char *text);

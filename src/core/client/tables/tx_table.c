@@ -17,7 +17,9 @@ struct tx_table {
 
 tx_table_t *tx_table_new (client_context_t *context)
 {
-    tx_table_t *self = mem_calloc (1, sizeof *self);
+    tx_table_t *self = calloc (1, sizeof *self);
+    if (!self)
+        return NULL;
     self->context = context;
     hash_init (&self->by_handle);
     hash_init (&self->by_gtrid);
@@ -43,7 +45,11 @@ void tx_table_destroy (tx_table_t **self_p)
 
 client_tx_t *tx_table_add (tx_table_t *self, const gtrid_t *gtrid)
 {
-    client_tx_t *tx = mem_calloc (1, sizeof *tx);
+    if (!heap_reserve (&self->timers, self->by_handle.count + 1))
+        return NULL;
+    client_tx_t *tx = calloc (1, sizeof *tx);
+    if (!tx)
+        return NULL;
     tx->handle = ++self->handles;
     tx->gtrid = *gtrid;
     tx->origin = random_next (&self->context->random);

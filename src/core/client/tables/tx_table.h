@@ -17,7 +17,7 @@ typedef struct tx_table tx_table_t;
 tx_table_t *tx_table_new (client_context_t *context);
 void tx_table_destroy (tx_table_t **self_p);
 
-/* Returns a new, active transaction with a new handle. */
+/* Returns a new, active transaction with a new handle.  NULL: there is no memory. */
 client_tx_t *tx_table_add (tx_table_t *self, const gtrid_t *gtrid);
 
 /* Returns the transaction, or NULL. */

@@ -226,7 +226,7 @@ static void a_cancel_ends_an_enlist_that_waits (void **state)
     app_send_directory (app);
     unsigned enlist = s_start_enlist (app, PG, 0);
     assert_int_equal (app_do (app, (session_event_t){.op = OP_CANCEL}), TXC_OK);
-    assert_int_equal (app->codes[enlist], TXC_EPROTO);
+    assert_int_equal (app->codes[enlist], TXC_ECANCELED);
     assert_int_equal (session_outcome (app->session, app->tx), TXC_ROLLED_BACK);
 }
 
@@ -1200,7 +1200,7 @@ static void a_burst_waits_at_most_until_its_time_out_or_the_close (void **state)
     assert_int_equal (app->codes[second], TXC_PENDING);
     app_start (app, (session_event_t){.op = OP_CLOSE});
     app_pass (app, 50);
-    assert_int_equal (app->codes[second], TXC_OK);
+    assert_int_equal (app->codes[second], TXC_ESESSION);
     assert_int_equal (app_do (app, (session_event_t){.op = OP_BEGIN}), TXC_ESESSION);
 }
 

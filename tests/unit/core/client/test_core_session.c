@@ -140,7 +140,7 @@ static void a_transaction_is_canceled_until_commit_is_called (void **state)
     assert_int_equal (world_exec (w, tx, "bank_pg", 0), TXC_PENDING);
     uint64_t statement = w->operation;
     assert_int_equal (s_op (w, OP_CANCEL, tx), TXC_OK);
-    assert_int_equal (w->codes[statement], TXC_EPROTO);
+    assert_int_equal (w->codes[statement], TXC_ECANCELED);
     assert_int_equal (s_op (w, OP_CANCEL, tx), TXC_OK);
     assert_int_equal (s_op (w, OP_ROLLBACK, tx), TXC_ROLLED_BACK);
     assert_int_equal (s_op (w, OP_CANCEL, tx), TXC_OK);

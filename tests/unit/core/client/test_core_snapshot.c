@@ -326,7 +326,7 @@ static void a_reader_that_gives_up_ends_the_pause (void **state)
             s_reach (app, stage, 0);
             app_forget_sent (app);
             app_do (app, (session_event_t){.op = (uint8_t) ways[i]});
-            assert_int_equal (app_told (app), TXC_EPROTO);
+            assert_int_equal (app_told (app), ways[i] == OP_CANCEL ? TXC_ECANCELED : TXC_EPROTO);
             assert_int_equal (app_count (app, MSG_BRANCH_ROLLBACK), RMS);
             app_pass (app, 2 * REPEAT_MS);
             assert_int_equal (app_count (app, MSG_CUT_OPEN), 0);

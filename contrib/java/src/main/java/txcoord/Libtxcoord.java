@@ -32,6 +32,8 @@ import javax.transaction.xa.Xid;
 final class Libtxcoord {
     /** Some values of txc_codes.h. */
     static final int OK = 0, ROLLED_BACK = 1, MIXED = 2, HAZARD = 3, UNKNOWN = 4, PENDING = 5, EINVAL = -1, ERM = -9;
+    /** TXC_DEFAULT_WAIT, as a signed number. */
+    private static final int DEFAULT_WAIT = -2;
 
     /** Platform threads for the work that runs beside the caller's. They end when they are idle. */
     static final Executor WORKERS = Executors.newCachedThreadPool(work -> {
@@ -46,55 +48,59 @@ final class Libtxcoord {
 
     static {
         if (Native.POINTER_SIZE != Long.BYTES) throw new UnsatisfiedLinkError("txcoord needs a JVM with 64 bits");
-        String file = System.getenv().getOrDefault("TXCOORD_LIBRARY", "libtxcoord.so.0");
+        String file = System.getenv().getOrDefault("TXCOORD_LIBRARY", "libtxcoord.so.1");
         Native.register(Libtxcoord.class,
                 NativeLibrary.getInstance(file, Map.of(Library.OPTION_STRING_ENCODING, "UTF-8")));
     }
 
     private Libtxcoord() {}
 
-    private static native Pointer txc_client_new(String endpoints, Pointer options);
+    private static native Pointer txc_client_new_sized(String endpoints, Pointer options, long size);
     private static native void txc_client_destroy(long[] client);
     private static native int txc_client_outcome(Pointer client, String gtrid, int timeoutMs);
     private static native ErrorInfo txc_last_error();
     private static native int txc_error_is_retryable(Pointer error);
-    private static native Pointer txc_tx_begin(Pointer client, int[] options);
+    private static native Pointer txc_tx_begin_sized(Pointer client, int[] options, long size);
     private static native void txc_tx_destroy(long[] tx);
     private static native String txc_tx_gtrid(Pointer tx);
     private static native ErrorInfo txc_tx_error(Pointer tx);
     private static native int txc_tx_set_rollback_only(Pointer tx, String reason);
-    private static native int txc_tx_enlist_start(Pointer tx, String rm, byte[] connection);
+    private static native int txc_tx_enlist_start_sized(Pointer tx, String rm, byte[] connection, long size);
     private static native int txc_tx_commit_start(Pointer tx, int waitMs);
     private static native int txc_tx_rollback_start(Pointer tx);
     private static native int txc_tx_step(Pointer tx, long[] steps);
     private static native int txc_tx_step_wait(Pointer tx, long[] steps);
-    private static native int txc_tx_fd(Pointer tx);
+    private static native int txc_client_fd(Pointer client);
+    private static native Pointer txc_client_ready(Pointer client);
     private static native int txc_tx_must_discard(Pointer tx, String rm);
 
     /** A txc_client_t. No thread may use it during or after {@link #destroy}. */
     static final class Client {
         private final Pointer client;
+        private final Poller poller;
 
         Client(String endpoints) throws SQLException {
-            client = txc_client_new(endpoints, null);
+            client = txc_client_new_sized(endpoints, null, 0);
             if (client == null) throw txc_last_error().toException();
+            poller = new Poller(txc_client_fd(client), () -> txc_client_ready(client));
         }
 
         Tx begin(int timeoutMs, boolean recorded) throws SQLException {
-            int[] options = new int[16]; // txc_tx_options_t begins with five integers, and 0 is each field's default.
+            int[] options = new int[5]; // txc_tx_options_t begins with five integers, and 0 is each field's default.
             options[0] = timeoutMs;
             options[4] = recorded ? 1 : 0;
-            Pointer tx = txc_tx_begin(client, options);
+            Pointer tx = txc_tx_begin_sized(client, options, Integer.BYTES * options.length);
             if (tx == null) throw txc_last_error().toException();
-            return new Tx(tx);
+            return new Tx(tx, poller);
         }
 
         int outcome(String gtrid) {
-            if (!isVirtual()) return txc_client_outcome(client, gtrid, 0);
-            return CompletableFuture.supplyAsync(() -> txc_client_outcome(client, gtrid, 0), WORKERS).join();
+            if (!isVirtual()) return txc_client_outcome(client, gtrid, DEFAULT_WAIT);
+            return CompletableFuture.supplyAsync(() -> txc_client_outcome(client, gtrid, DEFAULT_WAIT), WORKERS).join();
         }
 
         void destroy() {
+            poller.close();
             txc_client_destroy(new long[] {Pointer.nativeValue(client)});
         }
     }
@@ -108,9 +114,11 @@ final class Libtxcoord {
         private final Map<String, Branch> branches = new HashMap<>();
         /** After the end: the branches whose connections the library has left as they were. */
         final Set<Branch> reusable = new HashSet<>();
+        private final Poller poller;
         private Pointer tx;
 
-        private Tx(Pointer tx) {
+        private Tx(Pointer tx, Poller poller) {
+            this.poller = poller;
             this.tx = tx;
             gtrid = txc_tx_gtrid(tx);
         }
@@ -120,13 +128,13 @@ final class Libtxcoord {
             ByteBuffer connection = ByteBuffer.allocate(32).order(ByteOrder.nativeOrder()); // txc_connection_t
             connection.putInt(0, facts.dialect()).putInt(12, facts.readOnly() ? 1 : 0).putLong(24, facts.session());
             branches.putIfAbsent(rm, branch); // The library refuses a second branch, and keeps the first.
-            if (operate(txc_tx_enlist_start(tx, rm, connection.array())) == OK) return;
+            if (operate(txc_tx_enlist_start_sized(tx, rm, connection.array(), connection.capacity())) == OK) return;
             branches.remove(rm, branch);
             throw txc_tx_error(tx).toException();
         }
 
         Outcome commit() {
-            return end(txc_tx_commit_start(tx, 0));
+            return end(txc_tx_commit_start(tx, DEFAULT_WAIT));
         }
 
         /** The reason, which can be null, appears in txcoord's web console. */
@@ -159,9 +167,14 @@ final class Libtxcoord {
 
         private int nextSteps(long[] first) {
             while (isVirtual()) {
+                CompletableFuture<Void> ready = poller.expect(tx);
+                if (ready == null) break;
                 int code = txc_tx_step(tx, first);
-                if (code != PENDING || first[0] != 0) return code;
-                if (!Poller.await(txc_tx_fd(tx))) break;
+                if (code != PENDING || first[0] != 0) {
+                    poller.forget(tx);
+                    return code;
+                }
+                ready.join();
             }
             return txc_tx_step_wait(tx, first);
         }
@@ -232,10 +245,10 @@ final class Libtxcoord {
     }
 
     /** txc_error_info_t. */
-    @Structure.FieldOrder({"code", "number", "sqlstate", "rm", "text"})
+    @Structure.FieldOrder({"code", "number", "sqlstate", "rm", "text", "gtrid"})
     public static final class ErrorInfo extends Structure implements Structure.ByValue {
         public int code, number;
-        public Pointer sqlstate, rm, text;
+        public Pointer sqlstate, rm, text, gtrid;
 
         SQLException toException() {
             String message = (string(rm).isEmpty() ? "" : string(rm) + ": ") + string(text);

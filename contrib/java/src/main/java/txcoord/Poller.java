@@ -1,98 +1,82 @@
 package txcoord;
 
-import com.sun.jna.LastErrorException;
 import com.sun.jna.Memory;
 import com.sun.jna.Native;
 import com.sun.jna.NativeLong;
 import com.sun.jna.Platform;
 import com.sun.jna.Pointer;
-import java.util.ArrayList;
-import java.util.List;
+import java.util.HashMap;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Supplier;
 
 /**
- * Lets virtual threads wait for file descriptors. A wait in native code would pin a virtual thread to its carrier, and
- * NIO's selectors take only Java's own channels. So one platform thread polls for all, and the others park.
+ * Lets virtual threads wait for the transactions of a client. A wait in native code would pin a virtual thread to its
+ * carrier, and NIO's selectors take only Java's own channels. So one platform thread polls, and the others park.
  */
 final class Poller {
     private static final short POLLIN = 1;
-    private static final int EFD_CLOEXEC = 0x80000;
-    /** The size of struct pollfd, and the offsets of two of its fields. */
-    private static final int SIZE = 8, EVENTS = 4, REVENTS = 6;
+    /** The size of struct pollfd, and the offset of one of its fields. */
+    private static final int SIZE = 8, EVENTS = 4;
     /** The thread ends after this time without a waiter, so that it does not outlive the application. */
-    private static final int IDLE_MS = 10_000;
-
-    private static final Map<Integer, CompletableFuture<Void>> WAITERS = new ConcurrentHashMap<>();
-    /** An eventfd that tells the thread of a new waiter; -1 while there is no thread. The class's monitor guards it. */
-    private static int wake = -1;
+    private static final int IDLE_MS = 1_000;
 
     static {
         Native.register(Poller.class, Platform.C_LIBRARY_NAME);
     }
 
-    private Poller() {}
+    private final int fd;
+    private final Supplier<Pointer> nextReady;
+    /** The monitor guards these three. */
+    private final Map<Pointer, CompletableFuture<Void>> waiters = new HashMap<>();
+    private boolean hasThread, isClosed;
 
-    private static native int eventfd(int value, int flags) throws LastErrorException;
-    private static native int eventfd_read(int fd, long[] value);
-    private static native int eventfd_write(int fd, long value);
+    /** The arguments are txc_client_fd and txc_client_ready. */
+    Poller(int fd, Supplier<Pointer> nextReady) {
+        this.fd = fd;
+        this.nextReady = nextReady;
+    }
+
     private static native int poll(Pointer fds, NativeLong count, int timeoutMs);
-    private static native int close(int fd);
 
-    /** Waits until the descriptor is readable, and ignores interrupts. Returns false if it cannot wait. */
-    static boolean await(int fd) {
-        CompletableFuture<Void> readable = new CompletableFuture<>();
-        if (fd < 0 || !add(fd, readable)) return false;
-        readable.join();
-        return true;
-    }
-
-    private static synchronized boolean add(int fd, CompletableFuture<Void> readable) {
+    /** Call this before txc_tx_step. The future completes when the transaction can go on. Null: nobody can poll. */
+    synchronized CompletableFuture<Void> expect(Pointer tx) {
+        if (isClosed) return null;
         try {
-            if (wake < 0) {
-                int created = wake = eventfd(0, EFD_CLOEXEC);
-                Libtxcoord.WORKERS.execute(() -> serve(created));
-            }
-        } catch (LastErrorException | OutOfMemoryError e) { // The system has no descriptor or no thread left.
-            stopIfIdle();
-            return false;
+            if (!hasThread) Libtxcoord.WORKERS.execute(this::serve);
+        } catch (OutOfMemoryError e) { // The system has no thread left.
+            return null;
         }
-        WAITERS.put(fd, readable);
-        eventfd_write(wake, 1);
-        return true;
+        hasThread = true;
+        return waiters.computeIfAbsent(tx, key -> new CompletableFuture<>());
     }
 
-    private static synchronized boolean stopIfIdle() {
-        if (!WAITERS.isEmpty()) return false;
-        if (wake >= 0) close(wake);
-        wake = -1;
-        return true;
+    synchronized void forget(Pointer tx) {
+        waiters.remove(tx);
     }
 
-    private static void serve(int wakeFd) {
-        while (pollOnce(wakeFd) || !stopIfIdle()) continue;
+    /** Wakes all waiters. The client is not used afterwards. */
+    synchronized void close() {
+        isClosed = true;
+        waiters.values().forEach(waiter -> waiter.complete(null));
+        waiters.clear();
     }
 
-    /** Returns false if nothing has happened. */
-    private static boolean pollOnce(int wakeFd) {
-        List<Integer> fds = new ArrayList<>(WAITERS.keySet());
-        fds.add(wakeFd);
-        try (Memory list = new Memory((long) fds.size() * SIZE)) {
-            for (int i = 0; i < fds.size(); i++) {
-                list.setInt(i * SIZE, fds.get(i));
-                list.setShort(i * SIZE + EVENTS, POLLIN);
-            }
-            if (poll(list, new NativeLong(fds.size()), IDLE_MS) <= 0) return false;
-            for (int i = 0; i < fds.size(); i++) {
-                if (list.getShort(i * SIZE + REVENTS) == 0) continue;
-                if (fds.get(i) == wakeFd) {
-                    eventfd_read(wakeFd, new long[1]);
-                } else {
-                    WAITERS.remove(fds.get(i)).complete(null);
-                }
-            }
-            return true;
+    private void serve() {
+        try (Memory item = new Memory(SIZE)) {
+            item.setInt(0, fd);
+            item.setShort(EVENTS, POLLIN);
+            while (wakeReady(poll(item, new NativeLong(1), IDLE_MS) == 0)) continue;
         }
+    }
+
+    /** Returns false if the thread must end. */
+    private synchronized boolean wakeReady(boolean wasIdle) {
+        for (Pointer tx; !isClosed && (tx = nextReady.get()) != null; ) {
+            CompletableFuture<Void> waiter = waiters.remove(tx);
+            if (waiter != null) waiter.complete(null);
+        }
+        hasThread = !isClosed && !(wasIdle && waiters.isEmpty());
+        return hasThread;
     }
 }

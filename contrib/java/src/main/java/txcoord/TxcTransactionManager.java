@@ -34,7 +34,7 @@ import javax.transaction.xa.XAResource;
  * The thread stays in the transaction until it calls {@link #commit} or {@link #rollback}. The synchronizations run
  * in that call. If an XA resource is still enlisted at the time-out, its rollback also waits for that call.
  *
- * <p>The manager loads libtxcoord.so.0, or the file that the environment variable {@code TXCOORD_LIBRARY} names. A
+ * <p>The manager loads libtxcoord.so.1, or the file that the environment variable {@code TXCOORD_LIBRARY} names. A
  * commit does not pin a virtual thread to its carrier, and an interrupt does not end it.
  */
 public final class TxcTransactionManager

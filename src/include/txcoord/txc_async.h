@@ -1,0 +1,69 @@
+/*
+ * txc_async.h - transactions in an event loop, and statements that run at the same
+ * time.
+ *
+ * Begin a transaction with the option `nonblocking`, and use the ordinary functions.
+ * A call that would wait returns TXC_PENDING.  When txc_client_fd is readable, run:
+ *
+ *     while ((tx = txc_client_ready (client)) != NULL)
+ *         if ((rc = txc_tx_poll (tx)) != TXC_PENDING)
+ *             go_on (txc_tx_data (tx), rc);
+ *
+ * rc is what the call would have returned.  The library copies statements and
+ * parameters at once.  But it writes results only when the call ends, so the variables
+ * for them must stay valid until then, or until txc_tx_destroy.
+ *
+ * doc/examples/order_server.c is a whole program.  txc_tx_poll(3) lists the calls
+ * that can still block.
+ */
+#ifndef TXC_ASYNC_H
+#define TXC_ASYNC_H
+
+#include <txcoord/txcoord.h>
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+#if defined __GNUC__
+#pragma GCC visibility push(default)
+#endif
+
+/* Returns a descriptor that is readable while a transaction of the client can go on, or an error.  It belongs
+ * to the client: do not read or close it.  A forked child must ask for its own.  Any thread. */
+int txc_client_fd (txc_client_t *client);
+
+/* Returns the next transaction that can go on, or NULL.  Call txc_tx_poll for it: otherwise it is not
+ * returned again.  Any thread. */
+txc_tx_t *txc_client_ready (txc_client_t *client);
+
+/* Continues the call that has returned TXC_PENDING, or the statements of txc_tx_exec_async, and never waits.
+ * Returns TXC_PENDING, or once the result of that call.  TXC_EPROTO: nothing is pending. */
+int txc_tx_poll (txc_tx_t *tx);
+
+/* Keeps a pointer of the program with the transaction.  The library does not use it. */
+void txc_tx_set_data (txc_tx_t *tx, void *data);
+/* Returns the pointer of txc_tx_set_data, or NULL. */
+void *txc_tx_data (const txc_tx_t *tx);
+
+#define TXC_LAST_STATEMENT 1u /* a flag of txc_tx_exec_async: as txc_tx_exec_last */
+
+/* Starts a statement, and lets the program start more.  Statements at the same resource manager run in order,
+ * and at different ones at the same time.  flags: 0 or TXC_LAST_STATEMENT.  result can be NULL.  Otherwise a
+ * later txc_tx_wait, txc_tx_poll or txc_tx_commit stores the result there, which the caller must destroy.
+ * Returns TXC_OK, when the statement has started, or an error. */
+int txc_tx_exec_async (txc_tx_t *tx, const char *rm, const char *sql, int n_params, const txc_param_t *params,
+                       unsigned flags, txc_result_t **result);
+
+/* Waits for all statements that txc_tx_exec_async has started.  Returns TXC_OK, or the first error. */
+int txc_tx_wait (txc_tx_t *tx);
+
+#if defined __GNUC__
+#pragma GCC visibility pop
+#endif
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif

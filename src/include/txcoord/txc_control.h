@@ -1,0 +1,75 @@
+/*
+ * txc_control.h - savepoints, calls that save round trips, and the state of a
+ * transaction.  The rules of txcoord.h apply.
+ */
+#ifndef TXC_CONTROL_H
+#define TXC_CONTROL_H
+
+#include <txcoord/txcoord.h>
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+#if defined __GNUC__
+#pragma GCC visibility push(default)
+#endif
+
+/* Sets a savepoint at one resource manager.  name: 1 to 63 characters of A-Z a-z 0-9 _, not beginning with a
+ * digit.  Returns TXC_OK or an error, as txc_tx_exec. */
+int txc_tx_savepoint (txc_tx_t *tx, const char *rm, const char *name);
+/* Undoes everything since the savepoint at this resource manager.  Returns TXC_OK or an error, as
+ * txc_tx_exec. */
+int txc_tx_rollback_to_savepoint (txc_tx_t *tx, const char *rm, const char *name);
+/* Removes a savepoint.  Returns TXC_OK or an error, as txc_tx_exec. */
+int txc_tx_release_savepoint (txc_tx_t *tx, const char *rm, const char *name);
+
+/* Does the same as txc_tx_exec, and says that this is the last statement at this resource manager.  The
+ * branch is then prepared together with the statement, which saves a round trip. */
+int txc_tx_exec_last (txc_tx_t *tx, const char *rm, const char *sql, int n_params, const txc_param_t *params,
+                      txc_result_t **result);
+
+/* Runs n statements (1 to 1,000) of one resource manager in order, with one round trip to its agent.  They
+ * count together for the agent's statement_size.  Returns the same as txc_tx_exec.  *affected, unless NULL,
+ * receives the number of rows that they have changed in all. */
+static inline int txc_tx_exec_many (txc_tx_t *tx, int n, const txc_statement_t *statements,
+                                    int64_t *affected);
+
+/* Returns 1 if the transaction can only be rolled back: a statement has failed, a call has found that the
+ * time-out had passed, or txc_tx_set_rollback_only was called.  Otherwise 0, also in a forked child. */
+int txc_tx_is_rollback_only (const txc_tx_t *tx);
+
+/* Returns 1 if a call has returned the final outcome.  Use it after TXC_UNKNOWN.  0: txc_tx_commit can be
+ * called again.  1: another call would not tell more, for example because the connection was lost while the
+ * only branch was being committed. */
+int txc_tx_has_ended (const txc_tx_t *tx);
+
+/* Changes the option commit_return.  Call it before the commit.  Returns TXC_OK or an error. */
+int txc_tx_set_commit_return (txc_tx_t *tx, txc_commit_return_t commit_return);
+
+/* Says how far the commit has come at one resource manager, for example after txc_tx_commit_within has
+ * returned TXC_UNKNOWN.  TXC_OK: the branch is committed.  TXC_PENDING: the commit is decided, and the branch
+ * may not have ended yet.  TXC_UNKNOWN: no commit is known to be decided, or there is no such branch.  Does
+ * not wait. */
+int txc_tx_progress (txc_tx_t *tx, const char *rm);
+
+/* --- the binary interface: these functions pass the size of a struct, which can grow (libtxcoord(3)) --- */
+
+/* Implements txc_tx_exec_many.  size: of the caller's *statements, in bytes. */
+int txc_tx_exec_many_sized (txc_tx_t *tx, int n, const txc_statement_t *statements, int64_t *affected,
+                            size_t size);
+
+static inline int txc_tx_exec_many (txc_tx_t *tx, int n, const txc_statement_t *statements, int64_t *affected)
+{
+    return txc_tx_exec_many_sized (tx, n, statements, affected, sizeof *statements);
+}
+
+#if defined __GNUC__
+#pragma GCC visibility pop
+#endif
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif

@@ -1,0 +1,73 @@
+#include "config.h"
+
+#include "libtxcoord/options.h"
+
+#include "base/sized.h"
+#include "libtxcoord/runner.h"
+
+enum { TX_NAME_MAX = 32, DEFAULT_TRIES = 5 };
+
+static bool s_is_name (const char *text)
+{
+    size_t size = 0;
+    while (text[size] >= ' ' && text[size] <= '~')
+        size++;
+    return !text[size] && size <= TX_NAME_MAX;
+}
+
+static bool s_options_are_valid (const txc_tx_options_t *options, errinfo_t *error)
+{
+    if ((unsigned) options->mode == MODE_REMOVED - MODE_2PC) /* from a program that was built for 0.3 */
+        error_set (error, TXC_EINVAL, MODE_REMOVED_TEXT);
+    else if ((unsigned) options->mode > TXC_MODE_3PC)
+        error_set (error, TXC_EINVAL, "mode %d is not one of txc_mode_t", (int) options->mode);
+    else if ((unsigned) options->isolation > TXC_ISOLATION_SERIALIZABLE)
+        error_set (error, TXC_EINVAL, "isolation %d is not one of txc_isolation_t", (int) options->isolation);
+    else if (options->name && !s_is_name (options->name))
+        error_set (error, TXC_EINVAL, "name must have at most %d characters, all of them printable ASCII",
+                   TX_NAME_MAX);
+    else if (options->traceparent && !traceparent_is_valid (options->traceparent))
+        error_set (
+            error, TXC_EINVAL,
+            "traceparent must have the form 00-TRACE-PARENT-FLAGS of W3C Trace Context, in lower case");
+    else if ((unsigned) options->commit_return > TXC_DECISION_LOGGED)
+        error_set (error, TXC_EINVAL, "commit_return %d is not one of txc_commit_return_t",
+                   (int) options->commit_return);
+    else if (options->batch && options->recorded)
+        error_set (error, TXC_EINVAL,
+                   "recorded and batch exclude each other, because a batch has no id before it runs");
+    else if (options->reserved)
+        error_set (error, TXC_EVERSION, "the option reserved must be 0 in this version of libtxcoord");
+    else
+        return true;
+    return false;
+}
+
+int options_read (txc_tx_options_t *self, const txc_tx_options_t *given, size_t size, errinfo_t *error)
+{
+    if (sized_copy (self, sizeof *self, given, size, error) != TXC_OK || !s_options_are_valid (self, error))
+        return error->code;
+    self->timeout_ms = self->timeout_ms ? self->timeout_ms : SESSION_TIMEOUT_MS;
+    self->grace_ms = self->grace_ms ? self->grace_ms : SESSION_GRACE_MS;
+    self->tries = self->tries ? self->tries : DEFAULT_TRIES;
+    return TXC_OK;
+}
+
+session_event_t options_begin_event (const txc_tx_options_t *options)
+{
+    return (session_event_t){.op = OP_BEGIN,
+                             .label = options->name,
+                             .isolation = (uint8_t) options->isolation,
+                             .mode = (uint8_t) (MODE_2PC + options->mode),
+                             .flags = options->recorded ? FLAG_RECORDED : 0,
+                             .timeout_ms = options->timeout_ms};
+}
+
+session_event_t options_commit_event (const txc_tx_options_t *options, uint64_t tx, uint64_t limit_ms)
+{
+    return (session_event_t){.op = OP_COMMIT,
+                             .tx = tx,
+                             .flags =
+                                 options->commit_return == TXC_DECISION_LOGGED ? FLAG_DECISION_LOGGED : 0,
+                             .timeout_ms = runner_left_ms (limit_ms)};
+}

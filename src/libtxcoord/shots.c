@@ -1,0 +1,393 @@
+#include "config.h"
+
+#include "libtxcoord/shots.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "libtxcoord/options.h"
+#include "wire/statement.h"
+
+_Static_assert((int) BATCH_STATEMENTS <= (int) STATEMENT_LIST_MAX && (int) BATCH_BYTES <= (int) STATEMENT_MAX,
+               "a batch fits into one EXEC");
+
+enum { DEFAULT_BRANCHES = 64 }; /* the default number of an agent's connections */
+
+/* The transaction of one shot, or of a batch.  All its shots have the same resource managers. */
+typedef struct run {
+    list_t link;
+    shots_t *all;
+    int n;
+    shot_t *shots[BATCH_CALLS]; /* the leader comes first */
+    uint64_t tx;                /* the session's handle; 0: the batch has not begun */
+    uint64_t deadline_ms;
+    int n_sent, n_answered; /* resource managers */
+    call_t call;            /* begins or commits the transaction */
+    call_t execs[];         /* one for each resource manager */
+} run_t;
+
+void shots_init (shots_t *self, loop_t *loop, uint32_t max_branches)
+{
+    self->loop = loop;
+    batches_init (&self->batches);
+    admission_init (&self->admission, max_branches ? max_branches : DEFAULT_BRANCHES);
+    list_init (&self->runs);
+}
+
+/* --- shots ------------------------------------------------------------------------- */
+
+static void s_drop_results (shot_t *shot)
+{
+    for (int i = 0; shot->results && i < shot->set.n; i++)
+        txc_result_destroy (&shot->results[i]);
+}
+
+void shot_destroy (shot_t **self_p)
+{
+    shot_t *self = *self_p;
+    *self_p = NULL;
+    s_drop_results (self);
+    statement_set_fini (&self->set);
+    free (self->results);
+    free (self);
+}
+
+void shots_blame (int n, shot_t *const *shots, const errinfo_t *error)
+{
+    uint32_t number = 0;
+    for (int i = 0; i < n; i++) {
+        statement_set_t *set = &shots[i]->set;
+        for (int index = 0; index < set->n; index++)
+            if (strcmp (set->rms[set->rm_of[index]], error->rm) == 0 && ++number == error->statement)
+                set->failed = index;
+    }
+}
+
+static void s_pass_turn (shots_t *self, shot_t *leader)
+{
+    batch_call_t *next = batches_pass (&self->batches, &leader->batch, runner_now_ms());
+    if (next)
+        loop_wake (self->loop, CONTAINER (next, shot_t, batch)->owner->waiter);
+}
+
+/* Gives up the shot's turn and its place, or its wait for them, and wakes the shots that get these. */
+static void s_leave_queues (shots_t *self, shot_t *shot)
+{
+    if (shot->batch.state == BATCH_LEADS)
+        s_pass_turn (self, shot);
+    else if (shot->batch.lane)
+        batches_leave (&self->batches, &shot->batch);
+    if (!shot->place.queue)
+        return;
+    admission_leave (&shot->place);
+    for (place_t *place; (place = admission_grant (&self->admission)) != NULL;)
+        loop_wake (self->loop, CONTAINER (place, shot_t, place)->owner->waiter);
+}
+
+/* --- the end of a run ---------------------------------------------------------------- */
+
+static void s_call (run_t *run, session_event_t event, call_t *call, void (*on_done) (void *))
+{
+    if (call)
+        *call = (call_t){.on_done = on_done, .arg = run};
+    runner_begin (&run->all->loop->runner, &event, call, event.op == OP_BEGIN ? &run->tx : NULL);
+}
+
+static void s_run_free (run_t *run)
+{
+    s_leave_queues (run->all, run->shots[0]);
+    for (int rm = 0; rm < run->n_sent; rm++)
+        blob_destroy (&run->execs[rm].body);
+    for (int i = 0; i < run->n; i++)
+        if (!run->shots[i]->owner)
+            shot_destroy (&run->shots[i]);
+    list_remove (&run->link);
+    free (run);
+}
+
+/* Gives a shot the answer of its run, or lets it run again alone. */
+static void s_answer (const run_t *run, shot_t *shot)
+{
+    int code = run->call.code;
+    txc_error_info_t error = {.native = run->call.error.native};
+    if (batch_runs_again (run->n, code, shot->set.failed >= 0 ? &error : NULL)) {
+        s_drop_results (shot);
+        shot->set.failed = -1;
+        shot->batch.is_alone = true;
+        shot->state = SHOT_NEW;
+        return;
+    }
+    shot->state = SHOT_DONE;
+    shot->code = code;
+    shot->error = run->call.error;
+    if (!shot->options.batch || !run->tx)
+        return;
+    gtrid_t gtrid = session_gtrid (run->all->loop->runner.session, run->tx);
+    gtrid_format (&gtrid, shot->gtrid);
+    /* The text could be about the statement of another call. */
+    if (run->n > 1 && code != TXC_OK && code != TXC_ROLLED_BACK)
+        error_set (&shot->error, code, "%s; %d callers share the transaction %s", txc_strerror (code), run->n,
+                   shot->gtrid);
+}
+
+static void s_finish (void *arg)
+{
+    run_t *run = arg;
+    if (run->call.code == TXC_ROLLED_BACK)
+        shots_blame (run->n, run->shots, &run->call.error);
+    for (int i = 0; i < run->n; i++) {
+        s_answer (run, run->shots[i]);
+        if (run->shots[i]->owner)
+            loop_wake (run->all->loop, run->shots[i]->owner->waiter);
+    }
+    if (run->shots[0]->options.batch)
+        s_call (run, (session_event_t){.op = OP_FORGET, .tx = run->tx}, NULL, NULL);
+    s_run_free (run);
+}
+
+/* --- the statements and the commit of a run -------------------------------------------- */
+
+/* The session keeps the first reason, so an error that another one has caused never replaces that one. */
+static void s_set_rollback_only (run_t *run, const errinfo_t *reason)
+{
+    s_call (run, (session_event_t){.op = OP_SET_ROLLBACK_ONLY, .tx = run->tx, .error = reason}, NULL, NULL);
+}
+
+/* Hands the results of one resource manager to the shots that want theirs. */
+static int s_take_results (run_t *run, int rm)
+{
+    bool is_wanted = false;
+    int count = 0;
+    for (int i = 0; i < run->n; i++) {
+        is_wanted |= run->shots[i]->results != NULL;
+        count += run->shots[i]->set.counts[rm];
+    }
+    if (!is_wanted)
+        return TXC_OK;
+    txc_result_t **results = malloc ((size_t) count * sizeof *results), **next = results;
+    int rc = results ? results_new (run->execs[rm].body, count, results) : TXC_ENOMEM;
+    for (int i = 0; i < run->n && rc == TXC_OK; i++) {
+        shot_t *shot = run->shots[i];
+        for (int index = 0; index < shot->set.n; index++) {
+            if (shot->set.rm_of[index] != rm)
+                continue;
+            if (shot->results)
+                shot->results[index] = *next++;
+            else
+                txc_result_destroy (next++);
+        }
+    }
+    free (results);
+    return rc;
+}
+
+/* Reads the results first, because the transaction must roll back if that fails. */
+static void s_commit (run_t *run)
+{
+    shot_t *leader = run->shots[0];
+    for (int rm = 0; rm < run->n_sent; rm++) {
+        call_t *exec = &run->execs[rm];
+        if (exec->code == TXC_OK && (exec->code = s_take_results (run, rm)) != TXC_OK)
+            error_set (&exec->error, exec->code, "the statements ran, but their results cannot be read: %s",
+                       txc_strerror (exec->code));
+        if (exec->code != TXC_OK)
+            s_set_rollback_only (run, &exec->error);
+    }
+    if (batch_may_overlap (&leader->batch, runner_now_ms()))
+        s_pass_turn (run->all, leader);
+    if (leader->owner)
+        loop_forbid_cancel (run->all->loop, leader->owner);
+    uint64_t limit_ms = run->deadline_ms + leader->options.grace_ms;
+    s_call (run, options_commit_event (&leader->options, run->tx, limit_ms), &run->call, s_finish);
+}
+
+static void s_on_exec (void *arg);
+
+/* Sends the statements of the next resource manager.  False: there is no memory for them. */
+static bool s_send_next (run_t *run)
+{
+    const statement_set_t *set = &run->shots[0]->set;
+    int rm = run->n_sent;
+    blob_t *bodies[BATCH_CALLS];
+    for (int i = 0; i < run->n; i++)
+        bodies[i] = run->shots[i]->set.bodies[rm];
+    blob_t *body = statement_list_join (run->n, bodies);
+    if (!body) {
+        s_set_rollback_only (run, &(errinfo_t){.code = TXC_ENOMEM});
+        return false;
+    }
+    /* The only branch is not prepared, so that it can commit in one phase. */
+    session_event_t event = {.op = OP_EXEC,
+                             .tx = run->tx,
+                             .rm = set->rms[rm],
+                             .flags = set->n_rms > 1 ? FLAG_LAST : 0,
+                             .body = body};
+    s_call (run, event, &run->execs[run->n_sent++], s_on_exec);
+    blob_destroy (&body);
+    return true;
+}
+
+/* Sends more statements, or commits.  After a failed statement, the session refuses the later ones. */
+static void s_execute (run_t *run)
+{
+    const shot_t *leader = run->shots[0];
+    /* The calls of a failed batch often need the same rows. */
+    bool is_ordered = leader->options.ordered || leader->batch.is_alone;
+    while (run->n_sent < leader->set.n_rms && s_send_next (run))
+        if (is_ordered)
+            break;
+    if (run->n_answered == run->n_sent)
+        s_commit (run);
+}
+
+static void s_on_exec (void *arg)
+{
+    run_t *run = arg;
+    if (++run->n_answered < run->n_sent)
+        return;
+    const shot_t *leader = run->shots[0];
+    if (leader->owner || leader->options.batch)
+        s_execute (run);
+    else
+        s_run_free (run); /* the owner has destroyed the transaction */
+}
+
+/* --- the beginning of a run ------------------------------------------------------------ */
+
+static void s_begin_batch (void *arg);
+
+static void s_on_begin (void *arg)
+{
+    run_t *run = arg;
+    session_event_t wait = {.op = OP_AWAIT_WINDOW, .timeout_ms = runner_left_ms (run->deadline_ms)};
+    if (run->call.code == TXC_OK)
+        s_execute (run);
+    else if (run->call.code == TXC_EOVERLOAD || run->call.code == TXC_ESESSION)
+        s_call (run, wait, &run->call, s_begin_batch);
+    else
+        s_finish (run);
+}
+
+static void s_begin_batch (void *arg)
+{
+    run_t *run = arg;
+    if (run->call.code != TXC_OK) { /* the wait for the session has failed */
+        s_finish (run);
+        return;
+    }
+    session_event_t event = options_begin_event (&run->shots[0]->options);
+    event.timeout_ms = runner_left_ms (run->deadline_ms);
+    /* One call may wait for a lock until the batch's time-out.  The others then need time to run alone. */
+    if (run->n > 1)
+        event.timeout_ms -= event.timeout_ms / 2;
+    s_call (run, event, &run->call, s_on_begin);
+}
+
+/* Starts the run of a shot, and of the shots that wait for the same batch. */
+static int s_launch (shots_t *self, shot_t *leader)
+{
+    run_t *run = calloc (1, sizeof *run + (size_t) leader->set.n_rms * sizeof *run->execs);
+    if (!run)
+        return error_no_memory (&leader->error);
+    batch_call_t *batch[BATCH_CALLS];
+    run->all = self;
+    run->n = batches_gather (&self->batches, &leader->batch, runner_now_ms(), batch);
+    run->tx = leader->owner->tx;
+    run->deadline_ms = leader->deadline_ms;
+    for (int i = 0; i < run->n; i++) {
+        shot_t *shot = run->shots[i] = CONTAINER (batch[i], shot_t, batch);
+        shot->state = SHOT_RUNS;
+        if (shot->deadline_ms < run->deadline_ms)
+            run->deadline_ms = shot->deadline_ms;
+    }
+    list_append (&self->runs, &run->link);
+    if (leader->options.batch)
+        s_begin_batch (run);
+    else
+        s_execute (run);
+    return TXC_OK;
+}
+
+/* --- waiting ------------------------------------------------------------------------ */
+
+static void s_arrive (shots_t *self, shot_t *shot, uint64_t now_ms)
+{
+    shot->batch = (batch_call_t){.options = &shot->options,
+                                 .n_rms = shot->set.n_rms,
+                                 .rms = shot->set.rms,
+                                 .n_statements = shot->set.n,
+                                 .size = shot->set.size,
+                                 .deadline_ms = shot->deadline_ms,
+                                 .is_alone = shot->batch.is_alone,
+                                 .state = BATCH_LEADS};
+    if (shot->options.batch && shot->set.may_share)
+        batches_arrive (&self->batches, &shot->batch, now_ms);
+    /* Under overload, each shot would otherwise begin just before its time-out, and none would commit. */
+    shot->place_until_ms = now_ms + runner_left_ms (shot->deadline_ms) / 2;
+    shot->state = SHOT_AWAITS_BATCH;
+}
+
+static int s_await_batch (shots_t *self, shot_t *shot, uint64_t now_ms, uint64_t *until_ms)
+{
+    if (shot->batch.state == BATCH_WAITS)
+        *until_ms = batches_review (&self->batches, &shot->batch, now_ms);
+    if (shot->batch.state == BATCH_WAITS)
+        return TXC_OK;
+    if (shot->options.batch && now_ms >= shot->deadline_ms)
+        return error_set (&shot->error, TXC_ETIMEDOUT,
+                          "the transaction's time-out passed while it waited for a batch, or in one");
+    if (!shot->options.nonblocking) /* the number of the program's threads is the limit */
+        return s_launch (self, shot);
+    if (!admission_arrive (&self->admission, &shot->place, shot->set.n_rms, shot->set.rms))
+        return error_no_memory (&shot->error);
+    shot->state = SHOT_AWAITS_PLACE;
+    return TXC_OK;
+}
+
+static int s_await_place (shots_t *self, shot_t *shot, uint64_t now_ms, uint64_t *until_ms)
+{
+    if (shot->owner->state == CANCEL_REQUESTED)
+        return error_set (&shot->error, TXC_ECANCELED, "the transaction was canceled");
+    if (shot->place.is_granted)
+        return s_launch (self, shot);
+    if (now_ms >= shot->place_until_ms)
+        return error_set (&shot->error, TXC_EOVERLOAD,
+                          "the transaction has waited for its turn for half of its time-out: earlier ones at "
+                          "its databases are slow, or too many (max_branches)");
+    *until_ms = shot->place_until_ms;
+    return TXC_OK;
+}
+
+uint64_t shots_advance (shots_t *self, shot_t *shot)
+{
+    uint64_t now_ms = runner_now_ms(), until_ms = NEVER_MS;
+    int rc = TXC_OK;
+    if (shot->state == SHOT_NEW)
+        s_arrive (self, shot, now_ms);
+    if (shot->state == SHOT_AWAITS_BATCH)
+        rc = s_await_batch (self, shot, now_ms, &until_ms);
+    if (shot->state == SHOT_AWAITS_PLACE)
+        rc = s_await_place (self, shot, now_ms, &until_ms);
+    if (rc != TXC_OK) {
+        s_leave_queues (self, shot);
+        shot->state = SHOT_DONE;
+        shot->code = SHOT_NOT_RUN;
+    }
+    return shot->state == SHOT_RUNS ? NEVER_MS : until_ms;
+}
+
+void shots_release (shots_t *self, shot_t *shot)
+{
+    shot->owner = NULL;
+    if (shot->state == SHOT_RUNS)
+        return;
+    s_leave_queues (self, shot);
+    shot_destroy (&shot);
+}
+
+void shots_fini (shots_t *self)
+{
+    LIST_EACH (&self->runs, link)
+        s_run_free (CONTAINER (link, run_t, link));
+}

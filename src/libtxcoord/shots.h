@@ -1,0 +1,76 @@
+/*
+ * shots.h - runs one-shot transactions, alone or in batches.
+ *
+ * A shot is one call of txc_tx_oneshot.  Its states:
+ *
+ *   NEW           It has not joined a queue yet, or must run again after its batch has failed.
+ *   AWAITS_BATCH  It waits until it leads a batch, or is taken into one (batch.h).
+ *   AWAITS_PLACE  It waits for room at the agents (admission.h).
+ *   RUNS          It is in a run, which is one transaction of the session.
+ *   DONE          It has the session's answer to the commit, or the reason why it could not run.
+ *
+ * Until RUNS, a shot has no branch, and only its owner moves it on (shots_advance).  A run needs no owner:
+ * the thread that receives the last reply also requests the commit.  This saves a wake-up, and commits whose
+ * replies arrive together share one fsync.
+ *
+ * The functions shots_advance and shots_release need the loop's lock.
+ */
+#ifndef LIBTXCOORD_SHOTS_H
+#define LIBTXCOORD_SHOTS_H
+
+#include "libtxcoord/admission.h"
+#include "libtxcoord/batch.h"
+#include "libtxcoord/loop.h"
+#include "libtxcoord/statements.h"
+
+typedef enum shot_state { SHOT_NEW, SHOT_AWAITS_BATCH, SHOT_AWAITS_PLACE, SHOT_RUNS, SHOT_DONE } shot_state_t;
+
+enum { SHOT_NOT_RUN = 201 }; /* as the answer's code: no statement of the shot has taken effect */
+
+typedef struct shot {
+    /* The owner allocates a shot with calloc, and sets these. */
+    statement_set_t set;
+    txc_result_t **results;   /* from calloc, one for each statement; NULL: they are not wanted */
+    txc_tx_options_t options; /* its name is `label` */
+    char label[LABEL_MAX + 1];
+    uint64_t deadline_ms;
+    cancel_t
+        *owner; /* has the owner's waiter, and without the option batch its transaction; NULL: released */
+
+    shot_state_t state;
+    batch_call_t batch;
+    place_t place;
+    uint64_t place_until_ms;
+
+    /* The answer.  Only with the option batch is it final; otherwise the owner continues the commit. */
+    int code;
+    errinfo_t error;
+    char gtrid[GTRID_MAX + 1];
+} shot_t;
+
+typedef struct shots {
+    loop_t *loop;
+    batches_t batches;
+    admission_t admission;
+    list_t runs;
+} shots_t;
+
+/* max_branches: as in txc_client_options_t. */
+void shots_init (shots_t *self, loop_t *loop, uint32_t max_branches);
+
+/* Frees the runs of released shots.  The loop must have stopped. */
+void shots_fini (shots_t *self);
+
+/* Moves a shot on.  Unless it is DONE, call again when its owner is woken, or at the returned time. */
+uint64_t shots_advance (shots_t *self, shot_t *shot);
+
+/* Frees a shot, at once or when its run has ended. */
+void shots_release (shots_t *self, shot_t *shot);
+
+/* Frees a shot that is NEW or DONE, with the results that it still has. */
+void shot_destroy (shot_t **self_p);
+
+/* Sets `failed` of the shot whose statement an agent's error names.  These shots have run together. */
+void shots_blame (int n, shot_t *const *shots, const errinfo_t *error);
+
+#endif

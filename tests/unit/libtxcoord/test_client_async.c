@@ -1,0 +1,284 @@
+/* Non-blocking transactions and txc_run, against a peer that answers as it is told. */
+#include "config.h"
+
+#include "../test.h"
+
+#include <poll.h>
+#include <unistd.h>
+
+#include <txcoord/txc_async.h>
+#include <txcoord/txc_control.h>
+
+#include "fake_peer.h"
+#include "libtxcoord/admission.h"
+#include "patience.h"
+
+enum { LATE_MS = 600000, MANY = 200 };
+
+static const txc_tx_options_t s_options = {.timeout_ms = LATE_MS, .nonblocking = 1};
+static const txc_statement_t s_both[] = {{.rm = "b", .sql = "SELECT 1"}, {.rm = "a", .sql = "SELECT 2"}};
+static const txc_statement_t s_hanging[] = {{.rm = "a", .sql = "SELECT 1"}, {.rm = "b", .sql = "SILENT"}};
+static char s_folder[] = "/tmp/txc-async-XXXXXX", s_endpoint[64];
+static fake_peer_t *s_peer;
+static txc_client_t *s_client;
+
+static int s_setup (void **state)
+{
+    (void) state;
+    s_peer = fake_peer_new (s_endpoint);
+    s_client = txc_client_new (s_endpoint, &(txc_client_options_t){.connect_timeout_ms = LATE_MS});
+    return s_client ? 0 : -1;
+}
+
+static int s_teardown (void **state)
+{
+    (void) state;
+    txc_client_destroy (&s_client);
+    fake_peer_destroy (&s_peer);
+    return 0;
+}
+
+static fake_counts_t s_counts (void)
+{
+    fake_counts_t counts;
+    fake_peer_counts (s_peer, &counts);
+    return counts;
+}
+
+static bool s_is_readable (int wait_ms)
+{
+    return poll (&(struct pollfd){.fd = txc_client_fd (s_client), .events = POLLIN}, 1, wait_ms) == 1;
+}
+
+/* Runs the event loop until *rc is known.  The data of each transaction is the variable for its code. */
+static void s_loop_until (const int *rc)
+{
+    while (*rc == TXC_PENDING) {
+        assert_true (s_is_readable (LATE_MS));
+        txc_tx_t *tx = txc_client_ready (s_client);
+        *(int *) txc_tx_data (tx) = txc_tx_poll (tx);
+    }
+}
+
+static int s_await (txc_tx_t *tx, int rc)
+{
+    txc_tx_set_data (tx, &rc);
+    s_loop_until (&rc);
+    return rc;
+}
+
+static void s_assert_result (txc_result_t **result, const char *text)
+{
+    assert_non_null (*result);
+    assert_string_equal (txc_result_value (*result, 0, 0, NULL), text);
+    txc_result_destroy (result);
+}
+
+static void test_statements_make_the_descriptor_readable (void **state)
+{
+    (void) state;
+    txc_result_t *results[3];
+    txc_tx_t *tx = txc_tx_begin (s_client, &s_options);
+    assert_int_equal (txc_tx_poll (tx), TXC_EPROTO);
+    assert_int_equal (s_await (tx, txc_tx_exec (tx, "a", "x", 0, NULL, &results[0])), TXC_OK);
+    assert_int_equal (txc_tx_exec_async (tx, "b", "y", 0, NULL, 0, &results[1]), TXC_OK);
+    assert_int_equal (s_await (tx, TXC_PENDING), TXC_OK);
+    assert_int_equal (txc_tx_exec_async (tx, "b", "z", 0, NULL, TXC_LAST_STATEMENT, &results[2]), TXC_OK);
+    assert_int_equal (s_await (tx, txc_tx_commit (tx)), TXC_OK);
+    s_assert_result (&results[0], "x");
+    s_assert_result (&results[1], "y");
+    s_assert_result (&results[2], "z");
+    assert_false (s_is_readable (0));
+    txc_tx_destroy (&tx);
+}
+
+static void test_a_pending_statement_can_be_given_up (void **state)
+{
+    (void) state;
+    for (int way = 0; way < 3; way++) {
+        txc_tx_t *tx = txc_tx_begin (s_client, &s_options);
+        assert_int_equal (txc_tx_exec (tx, "a", "SILENT", 0, NULL, NULL), TXC_PENDING);
+        if (way == 0)
+            assert_int_equal (s_await (tx, txc_tx_rollback (tx)), TXC_OK);
+        if (way == 1) {
+            assert_int_equal (txc_tx_cancel (tx), TXC_OK);
+            assert_int_equal (s_await (tx, TXC_PENDING), TXC_ECANCELED);
+        }
+        txc_tx_destroy (&tx);
+        assert_null (txc_client_ready (s_client));
+    }
+}
+
+static void test_only_a_commit_follows_an_unknown_outcome (void **state)
+{
+    (void) state;
+    txc_tx_t *tx = txc_tx_begin (s_client, &s_options);
+    assert_int_equal (txc_tx_exec_async (tx, "a", "SILENT", 0, NULL, 0, NULL), TXC_OK);
+    assert_int_equal (txc_tx_commit_within (tx, 0), TXC_UNKNOWN);
+    assert_int_equal (txc_tx_exec (tx, "b", "x", 0, NULL, NULL), TXC_EPROTO);
+    assert_int_equal (txc_tx_rollback (tx), TXC_EPROTO);
+    assert_int_equal (s_await (tx, txc_tx_commit_within (tx, 20)), TXC_UNKNOWN);
+    assert_int_equal (txc_tx_cancel (tx), TXC_OK);
+    assert_int_equal (s_await (tx, txc_tx_commit (tx)), TXC_ROLLED_BACK);
+    txc_tx_destroy (&tx);
+}
+
+/* Every third transaction is destroyed while it waits, leads or runs. */
+static void s_run_many (txc_tx_options_t options)
+{
+    txc_tx_t *txs[MANY];
+    txc_result_t *results[MANY][2];
+    int codes[MANY];
+    char sql[32];
+    for (int i = 0; i < MANY; i++) {
+        sprintf (sql, "SELECT %d", i);
+        txs[i] = txc_tx_begin (s_client, &options);
+        txc_tx_set_data (txs[i], &codes[i]);
+        codes[i] =
+            txc_tx_oneshot (txs[i], 2, (txc_statement_t[]){{.rm = "b", .sql = sql}, s_both[1]}, results[i]);
+    }
+    for (int i = 0; i < MANY; i++) {
+        txc_tx_destroy (&txs[(i * 3) % (MANY - MANY % 3)]);
+        sprintf (sql, "SELECT %d", i);
+        if (txs[i]) {
+            s_loop_until (&codes[i]);
+            assert_int_equal (codes[i], TXC_OK);
+            s_assert_result (&results[i][0], sql);
+        }
+        txc_result_destroy (&results[i][0]);
+        txc_result_destroy (&results[i][1]);
+        txc_tx_destroy (&txs[i]);
+    }
+}
+
+static void test_many_shots_get_their_own_results (void **state)
+{
+    (void) state;
+    s_run_many (s_options);
+    s_run_many ((txc_tx_options_t){.timeout_ms = LATE_MS, .nonblocking = 1, .ordered = 1});
+    s_run_many ((txc_tx_options_t){.timeout_ms = LATE_MS, .nonblocking = 1, .batch = 1});
+}
+
+static void test_waiting_shots_send_nothing_and_stop_no_others (void **state)
+{
+    (void) state;
+    txc_tx_t *txs[MANY];
+    int codes[MANY];
+    for (int i = 0; i < MANY; i++) {
+        txs[i] = txc_tx_begin (s_client, &s_options);
+        txc_tx_set_data (txs[i], &codes[i]);
+        assert_int_equal (txc_tx_oneshot (txs[i], 2, s_hanging, NULL), TXC_PENDING);
+    }
+    txc_tx_t *other = txc_tx_begin (s_client, &s_options);
+    assert_int_equal (s_await (other, txc_tx_oneshot (other, 1, s_hanging, NULL)), TXC_OK);
+    txc_tx_destroy (&other);
+
+    int reason = TXC_ETIMEDOUT; /* on a busy machine, the whole time-out can pass at once */
+    for (int i = 0; i < 100 && reason == TXC_ETIMEDOUT; i++) {
+        other = txc_tx_begin (s_client, &(txc_tx_options_t){.timeout_ms = 40, .nonblocking = 1});
+        assert_int_equal (s_await (other, txc_tx_oneshot (other, 2, s_both, NULL)), TXC_ROLLED_BACK);
+        reason = txc_tx_error (other).code;
+        txc_tx_destroy (&other);
+    }
+    assert_int_equal (reason, TXC_EOVERLOAD);
+
+    assert_int_equal (txc_tx_cancel (txs[MANY - 1]), TXC_OK);
+    assert_int_equal (s_await (txs[MANY - 1], TXC_PENDING), TXC_ROLLED_BACK);
+    assert_int_equal (s_counts().statements, 2 * 32 + 1);
+    for (int i = 0; i < MANY; i++)
+        txc_tx_destroy (&txs[i]);
+    assert_int_equal (s_counts().commits, 0);
+}
+
+static void test_each_queue_takes_half_of_the_free_places (void **state)
+{
+    (void) state;
+    static const char *const rms[][2] = {{"a", "b"}, {"a", "c"}, {"a", "d"}, {"e", "f"}};
+    static const int shares[] = {8, 4, 2, 8};
+    place_t places[4][10];
+    admission_t admission;
+    admission_init (&admission, 16);
+    for (int queue = 0; queue < 4; queue++)
+        for (int i = 0; i < 10; i++) {
+            assert_true (admission_arrive (&admission, &places[queue][i], 2, rms[queue]));
+            assert_int_equal (places[queue][i].is_granted, i < shares[queue]);
+        }
+    for (int queue = 0; queue < 4; queue++)
+        for (int i = 0; i < 10; i++) {
+            admission_leave (&places[queue][i]);
+            place_t *next = admission_grant (&admission);
+            if (queue == 0 && i == 0) /* the queue with the fewest places gets the free one */
+                assert_ptr_equal (next, &places[2][2]);
+        }
+    assert_true (list_is_empty (&admission.queues) && list_is_empty (&admission.rms));
+}
+
+/* --- txc_run -------------------------------------------------------------------------- */
+
+typedef struct job {
+    const char *sql;
+    int returns, outcome, tries; /* the last two are expected */
+    bool commits, cancels;
+} job_t;
+
+static int s_work (txc_tx_t *tx, void *arg)
+{
+    job_t *job = arg;
+    job->tries--;
+    txc_tx_exec (tx, "a", "x", 0, NULL, NULL);
+    txc_tx_exec (tx, "b", job->sql, 0, NULL, NULL);
+    if (job->cancels)
+        txc_tx_cancel (tx);
+    if (job->commits)
+        txc_tx_commit (tx);
+    return job->returns;
+}
+
+static void test_run_repeats_only_a_retryable_rollback (void **state)
+{
+    (void) state;
+    static const char deadlock[] = "FAIL -9 40001 0";
+    job_t jobs[] = {{"y", .outcome = TXC_OK, .tries = 1},
+                    {"y", .returns = TXC_ETIMEDOUT, .commits = true, .outcome = TXC_OK, .tries = 1},
+                    {"y", .returns = TXC_ETIMEDOUT, .outcome = TXC_ROLLED_BACK, .tries = 1},
+                    {"y", .outcome = TXC_UNKNOWN, .tries = 1},
+                    {"y", .outcome = TXC_MIXED, .tries = 1},
+                    {"y", .commits = true, .outcome = TXC_HAZARD, .tries = 1},
+                    {"FAIL -9 23505 0", .outcome = TXC_ROLLED_BACK, .tries = 1},
+                    {deadlock, .outcome = TXC_ROLLED_BACK, .tries = 3},
+                    {deadlock, .returns = TXC_ERM, .outcome = TXC_ROLLED_BACK, .tries = 3},
+                    {deadlock, .commits = true, .outcome = TXC_ROLLED_BACK, .tries = 3},
+                    {deadlock, .cancels = true, .outcome = TXC_ROLLED_BACK, .tries = 1}};
+    for (size_t i = 0; i < sizeof jobs / sizeof *jobs; i++) {
+        fake_peer_set_outcome (s_peer, jobs[i].outcome, "");
+        assert_int_equal (txc_run (s_client, &(txc_tx_options_t){.tries = 3}, s_work, &jobs[i]),
+                          jobs[i].outcome);
+        assert_int_equal (jobs[i].tries, 0);
+        assert_memory_equal (txc_last_error().gtrid, "txc-", 4);
+    }
+    assert_int_equal (txc_run (s_client, &s_options, s_work, NULL), TXC_EINVAL);
+    assert_int_equal (txc_run (s_client, NULL, NULL, NULL), TXC_EINVAL);
+    assert_int_equal (txc_run (NULL, NULL, s_work, NULL), TXC_EINVAL);
+}
+
+#define WITH_PEER(test) cmocka_unit_test_setup_teardown (test, s_setup, s_teardown)
+
+int main (void)
+{
+    const struct CMUnitTest tests[] = {WITH_PEER (test_statements_make_the_descriptor_readable),
+                                       WITH_PEER (test_a_pending_statement_can_be_given_up),
+                                       WITH_PEER (test_only_a_commit_follows_an_unknown_outcome),
+                                       WITH_PEER (test_many_shots_get_their_own_results),
+                                       WITH_PEER (test_waiting_shots_send_nothing_and_stop_no_others),
+                                       cmocka_unit_test (test_each_queue_takes_half_of_the_free_places),
+                                       WITH_PEER (test_run_repeats_only_a_retryable_rollback)};
+    if (!mkdtemp (s_folder))
+        return 1;
+    snprintf (s_endpoint, sizeof s_endpoint, "ipc://%s/peer", s_folder);
+    patience_ms = LATE_MS; /* no request is repeated, so the peer's counts equal the test's calls */
+    alarm (300);           /* a failure can be an endless wait */
+    int failed = cmocka_run_group_tests (tests, NULL, NULL);
+    unlink (s_endpoint + strlen ("ipc://"));
+    rmdir (s_folder);
+    return failed;
+}
