@@ -179,7 +179,7 @@ async def test_a_cancelled_task_has_rolled_back(cluster, client):
         with pytest.raises(asyncio.CancelledError) as caught:
             await task
         error = caught.value
-        assert getattr(error.__context__, "code", None) == Code.EPROTO, f"no time-out ended it: {repr(error.__context__)}"
+        assert getattr(error.__context__, "code", None) == Code.ECANCELED, f"no time-out ended it: {repr(error.__context__)}"
         assert transactions[0].outcome == Code.ROLLED_BACK, "before it ended"
         assert cluster.mariadb.locked_rows("acct") == 0, "without locks"
     assert balances(cluster, 5) == (BALANCE, BALANCE), "nothing moved"
