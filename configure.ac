@@ -4,7 +4,7 @@ AC_CONFIG_SRCDIR([src/core/coordinator/replica.h])
 AC_CONFIG_AUX_DIR([build-aux])
 AC_CONFIG_MACRO_DIR([m4])
 AC_CONFIG_HEADERS([config.h])
-AM_INIT_AUTOMAKE([1.16 foreign subdir-objects dist-xz no-dist-gzip -Wall -Wno-portability])
+AM_INIT_AUTOMAKE([1.16 foreign subdir-objects dist-xz no-dist-gzip tar-ustar -Wall -Wno-portability])
 AM_SILENT_RULES([yes])
 
 AC_USE_SYSTEM_EXTENSIONS
@@ -101,6 +101,7 @@ MYSQL_PC=libmariadb
 PKG_CHECK_EXISTS([libmariadb], [], [PKG_CHECK_EXISTS([mysqlclient], [MYSQL_PC=mysqlclient])])
 AC_SUBST([MYSQL_PC])
 TXC_OPTIONAL([MYSQL], [$MYSQL_PC], [libmariadb-dev], [have_mysql], [MariaDB or MySQL])
+TXC_OPTIONAL([CRYPTO], [libcrypto], [libssl-dev], [have_mysql], [MariaDB or MySQL])
 TXC_OPTIONAL([CURL], [libcurl >= 7.61], [libcurl4-openssl-dev], [have_curl], [the plugin http])
 TXC_OPTIONAL([MICROHTTPD], [libmicrohttpd >= 0.9.75 gnutls], [libmicrohttpd-dev], [have_microhttpd], [txgate])
 TXC_OPTIONAL([CMOCKA], [cmocka >= 1.1], [libcmocka-dev], [have_cmocka], [make check])

@@ -157,34 +157,39 @@ class Demo:
         return self.expect(before, 200)
 
     def said_of_members(self):
-        lines = (self.cluster.tail("agent_pg", 1000) + self.cluster.tail("agent_my", 1000)).splitlines()
+        lines = "".join(self.cluster.tail(f"agent_{kind}", 1000) for kind in ("pg", "my", "standby")).splitlines()
         return [line for line in lines if "decided without the coordinator" in line]
 
     def no_coordinator(self, before):
         cluster, group = self.cluster, self.cluster.group
-        say("6. Transfer 100. Kill all replicas at the same moment.")
+        say("6. Start a standby agent. Transfer 100. Kill all replicas and both other agents at the same moment.")
+        cluster.sections["standby"] = cluster.agent_config("both").split("\nrm\n")[1]
+        cluster.start_agent("standby")
         leader = self.arm()
+        poll(lambda: all(rm.get("standby") for rm in cluster.rms().values()), 30, "the standby has registered")
         said_before = self.said_of_members()
         client = self.start_transfer()
         poll(lambda: not group.process(leader).running(), 30, "the leader is killed")
         replicas = [leader, *group.running()]
         for number in replicas:
             group.kill(number)
+        for kind in cluster.agents:
+            cluster.processes.pop(f"agent_{kind}").kill()
         began = time.monotonic()
-        say(f"   No replica is left. Prepared transactions: {cluster.postgres.prepared()} in PostgreSQL, "
+        say(f"   Only the standby agent and the databases are left. Prepared transactions: {cluster.postgres.prepared()} in PostgreSQL, "
             f"{cluster.mariadb.prepared()} in MariaDB.")
         poll(lambda: self.prepared() == 0, 60, "the agents end the transaction")
         said = [line for line in self.said_of_members() if line not in said_before]
         if not said:
             raise Failure("no agent says that the members have ended the transaction")
-        say(f"   The agents have finished the transaction {time.monotonic() - began:.1f} s after the kill. Their logs:")
+        say(f"   The standby has finished the transaction {time.monotonic() - began:.1f} s after the kill. Its log:")
         for line in said:
             print(f"            {line}")
         before = self.expect(before, 100)
         for number in replicas:
             group.start(number)
         output = client.stdout.read()
-        say("   The replicas run again. They learn the outcome from the agents and tell the application:")
+        say("   The replicas run again. They learn the outcome from the standby and tell the application:")
         self.show(client.wait(60), output.strip())
         return before
 
@@ -201,7 +206,7 @@ class Demo:
             before = step(before)
         if self.mode == "3pc":
             self.no_coordinator(before)
-            say("Done: no money was lost, not even by the death of the leader or of all replicas.")
+            say("Done: no money was lost, not even by the death of all replicas and agents.")
         else:
             say("Done: no money was lost, not even by the death of the leader.")
 

@@ -18,21 +18,15 @@ $(zshcompletion_DATA): contrib/completion/txcoord.zsh
 monitoringdir = $(docdir)/monitoring
 dist_monitoring_DATA = contrib/monitoring/alerts.yml contrib/monitoring/dashboard.json
 # The Python package: installed by pip, not by make.
-EXTRA_DIST += contrib/python/README.md contrib/python/pyproject.toml contrib/python/txcoord/__init__.py \
-	contrib/python/txcoord/aio.py contrib/python/txcoord/aio_enlist.py contrib/python/txcoord/block.py \
-	contrib/python/txcoord/drivers.py \
-	contrib/python/txcoord/refusals.py contrib/python/txcoord/psycopg2.py contrib/python/txcoord/snapshot.py \
-	contrib/python/txcoord/client.py contrib/python/txcoord/codes.py contrib/python/txcoord/django.py contrib/python/txcoord/enlist.py \
-	contrib/python/txcoord/errors.py contrib/python/txcoord/native.py contrib/python/txcoord/parameters.py contrib/python/txcoord/py.typed contrib/python/txcoord/result.py \
-	contrib/python/txcoord/saga.py contrib/python/txcoord/sqlalchemy.py contrib/python/txcoord/transaction.py \
-	contrib/python/txcoord/names.py contrib/python/txcoord/statement.py contrib/python/txcoord/uninterrupted.py
+EXTRA_DIST += contrib/python/README.md contrib/python/pyproject.toml contrib/python/setup.py \
+	contrib/python/txcoord/py.typed $(wildcard $(srcdir)/contrib/python/txcoord/*.py)
 
 # The Go package is installed as source, where Debian keeps its own.  The program's build compiles it.
-EXTRA_DIST += contrib/go/example_test.go
+EXTRA_DIST += contrib/go/example_test.go contrib/go/export contrib/go/txgorm contrib/go/txpgx
 if HAVE_GO
 gopackagedir = $(datadir)/gocode/src/txcoord
 dist_gopackage_DATA = contrib/go/go.mod contrib/go/branch.go contrib/go/client.go contrib/go/conn.go \
-	contrib/go/errors.go contrib/go/steps.go contrib/go/tx.go
+	contrib/go/db.go contrib/go/errors.go contrib/go/steps.go contrib/go/tx.go
 endif
 
 include contrib/java/local.mk

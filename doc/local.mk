@@ -10,7 +10,7 @@ dist_doc_DATA = README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md LICENSE
 docpagesdir = $(docdir)/doc
 dist_docpages_DATA = doc/README.md doc/architecture.md doc/bank.md doc/benchmarks.md doc/c.md doc/coming-from.md doc/connections.md \
 	doc/differences.md \
-	doc/backups.md doc/cluster.md doc/doctor.md \
+	doc/backups.md doc/cluster.md doc/dba.md doc/doctor.md \
 	doc/outcomes.md doc/failures.md doc/found-bugs.md doc/install.md doc/model.md doc/modes.md doc/operations.md doc/protocols.md \
 	doc/python.md doc/releases.md doc/security.md doc/simulator.md doc/topologies.md doc/xopen.md \
 	doc/clients.md doc/http.md doc/names.md doc/sagas.md doc/services.md
@@ -24,7 +24,14 @@ dist_examples_DATA = doc/examples/enlisted.c doc/examples/fastapi_transfer.py do
 	doc/examples/transfer_sqlalchemy.py doc/examples/tx.c doc/examples/tx_connections.c doc/examples/saga_order.py \
 	doc/examples/election.py doc/examples/tutorial.py doc/examples/snapshot.c doc/examples/outbox_relay.py
 dist_examples_DATA += doc/examples/example.h doc/examples/transfer.go doc/examples/tutorial.c
-dist_examples_DATA += doc/examples/SpringTransfer.java doc/examples/order_server.c
+dist_examples_DATA += doc/examples/order_server.c doc/examples/shop.sql doc/examples/billing.sql
+dist_docpages_DATA += doc/order-entry.md doc/shops.md
+java_shop = doc/examples/shop-java/src/main/java/shop
+nobase_dist_doc_DATA = doc/examples/shop-go/go.mod doc/examples/shop-go/go.sum doc/examples/shop-go/main.go \
+	doc/examples/shop-python/requirements.txt doc/examples/shop-python/shop.py doc/examples/shop-python/test_shop.py \
+	doc/examples/shop-java/pom.xml doc/examples/shop-java/src/main/resources/application.properties \
+	doc/examples/shop-java/src/test/java/shop/CheckoutTest.java $(java_shop)/Application.java \
+	$(java_shop)/Checkout.java $(java_shop)/Order.java $(java_shop)/OrderController.java $(java_shop)/Orders.java
 httpexamplesdir = $(examplesdir)/http
 dist_httpexamples_DATA = doc/examples/http/order.py doc/examples/http/package.json doc/examples/http/payment_service.py \
 	doc/examples/http/shop.sql doc/examples/http/transfer.mjs doc/examples/http/transfer.sh

@@ -2,6 +2,8 @@
 EXTRA_DIST += tests/run tests/pytest.ini tests/suites tests/durations
 EXTRA_DIST += $(wildcard $(foreach directory,tests tests/* tests/*/*, \
 	$(addprefix $(srcdir)/$(directory)/*.,py java go pml)))
+EXTRA_DIST += tests/bench/boot tests/system/java/txcoord tests/system/ecosystem/requirements.txt \
+	tests/system/ecosystem/adapters tests/system/ecosystem/artemis tests/system/ecosystem/starter
 
 .PHONY: check-programs
 check-programs: all

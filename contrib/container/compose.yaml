@@ -92,7 +92,6 @@ services:
     healthcheck: {test: 'txctl ready --agent ipc:///run/txagent/$$AGENT', interval: 5s}
     volumes:
       - ./config:/config:ro
-      - journals:/var/lib/txagent
       - replicas:/run/txcoord
       - agents:/run/txagent
 
@@ -129,6 +128,5 @@ volumes:
   postgres:
   mariadb:
   logs:
-  journals:
   replicas:
   agents:

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"reflect"
@@ -35,6 +36,39 @@ var process = time.Now().UnixNano()
 func (tx *Tx) Conn(ctx context.Context, rm string, db *sql.DB) (*Conn, error) {
 	tx.mu.Lock()
 	defer tx.mu.Unlock()
+	l, err := tx.enlist(ctx, rm, db)
+	if err != nil {
+		return nil, err
+	}
+	return l.conn, nil
+}
+
+// Adapt is for packages that show a branch through the interface of another library. It enlists as Conn does, and
+// returns the result of open, which it calls once for each branch and kind. open also gets the driver's connection, and
+// must not call the Tx.
+//
+// Run closes the adapter when the work has returned. After Close, the adapter must not use the driver's connection.
+// If Close fails, Run rolls back.
+func (tx *Tx) Adapt(ctx context.Context, rm string, db *sql.DB, kind string,
+	open func(conn *Conn, driverConn any) (io.Closer, error)) (io.Closer, error) {
+	tx.mu.Lock()
+	defer tx.mu.Unlock()
+	l, err := tx.enlist(ctx, rm, db)
+	if err != nil {
+		return nil, err
+	}
+	if l.adapters[kind] == nil {
+		adapter, err := open(l.conn, l.Conn)
+		if err != nil {
+			return nil, tx.fail(fmt.Errorf("%s: %w", rm, err))
+		}
+		l.adapters[kind] = adapter
+	}
+	return l.adapters[kind], nil
+}
+
+// enlist needs tx.mu.
+func (tx *Tx) enlist(ctx context.Context, rm string, db *sql.DB) (*loan, error) {
 	if tx.ended {
 		return nil, sql.ErrTxDone
 	}
@@ -51,7 +85,7 @@ func (tx *Tx) Conn(ctx context.Context, rm string, db *sql.DB) (*Conn, error) {
 	if b.db != db {
 		return nil, tx.fail(fmt.Errorf("%w: the transaction already uses %s through another pool", ErrRefused, rm))
 	}
-	return b.loan.conn, nil
+	return b.loan, nil
 }
 
 func (b *branch) begin(ctx context.Context) (err error) {

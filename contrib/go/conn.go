@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"fmt"
+	"io"
 	"sync/atomic"
 )
 
@@ -20,6 +21,7 @@ type loan struct {
 	branch   *branch
 	pool     *sql.DB
 	conn     *Conn
+	adapters map[string]io.Closer // by kind
 	isEnding atomic.Bool
 	ended    chan struct{}
 	returned chan error // the result of Raw
@@ -27,7 +29,7 @@ type loan struct {
 
 // lend starts a loan. Until its end, only the program uses the branch's connection.
 func lend(b *branch) (*loan, error) {
-	l := &loan{branch: b, ended: make(chan struct{}), returned: make(chan error, 1)}
+	l := &loan{branch: b, adapters: map[string]io.Closer{}, ended: make(chan struct{}), returned: make(chan error, 1)}
 	lent := make(chan driver.Conn)
 	go func() { // The driver's connection is valid only while Raw runs.
 		l.returned <- b.conn.Raw(func(raw any) error {
@@ -47,13 +49,19 @@ func lend(b *branch) (*loan, error) {
 }
 
 // end waits for a running statement, and closes open rows and prepared statements. Later statements fail, so none can
-// run after the branch, where it would commit by itself.
-func (l *loan) end() {
+// run after the branch, where it would commit by itself. An error means that the branch must not commit.
+func (l *loan) end() (err error) {
 	l.isEnding.Store(true)
 	l.conn.Rollback()
 	l.pool.Close()
+	for _, adapter := range l.adapters {
+		if failure := adapter.Close(); failure != nil {
+			err = fmt.Errorf("%s: %w", l.branch.rm, failure)
+		}
+	}
 	close(l.ended)
 	<-l.returned
+	return err
 }
 
 func (l *loan) Connect(context.Context) (driver.Conn, error) { return l, nil }
@@ -67,7 +75,7 @@ func (l *loan) refuse(call string) error {
 	if l.isEnding.Load() {
 		return nil
 	}
-	const advice = "Run begins and ends the transaction, so turn off the transactions of your ORM"
+	const advice = "Run ends the transaction; code with transactions of its own needs Tx.DB instead of Tx.Conn"
 	return l.branch.tx.fail(fmt.Errorf("%w: %s: %s", ErrRefused, call, advice))
 }
 

@@ -56,9 +56,12 @@ func (tx *Tx) run(ctx context.Context, work func(*Tx) error) (retry bool, err er
 		}
 	}()
 	err = work(tx)
-	tx.endWork()
+	unfinished := tx.endWork()
 	if err == nil {
 		err = tx.failed()
+	}
+	if err == nil {
+		err = unfinished
 	}
 	if err == nil {
 		err = ctx.Err()
@@ -107,16 +110,20 @@ func (tx *Tx) failed() error {
 	return nil
 }
 
-// endWork takes the connections back from the program.
-func (tx *Tx) endWork() {
+// endWork takes the connections back from the program. An error means that the transaction must not commit.
+func (tx *Tx) endWork() (err error) {
 	tx.mu.Lock()
 	defer tx.mu.Unlock()
 	tx.ended = true
 	for _, b := range tx.branches {
-		if b.loan != nil {
-			b.loan.end()
+		if b.loan == nil {
+			continue
+		}
+		if failure := b.loan.end(); failure != nil {
+			err = failure
 		}
 	}
+	return err
 }
 
 // release returns the reusable connections to their pools, and discards the others.
@@ -156,7 +163,7 @@ func (tx *Tx) rollBack(cause error) (retry bool, err error) {
 	if refusal(cause).Retry != "" {
 		got.Retry = refusal(cause).Retry
 	}
-	return got.Retry == "transaction" && !isCancelled, err
+	return got.Retry == "transaction" && !isCancelled && !errors.Is(cause, ErrRefused), err
 }
 
 // commit ignores the program's context, because a cancellation could only make the outcome unknown.

@@ -57,11 +57,6 @@ databases: {}
 agents:
   # The pods for each database. One serves it, and the others are standbys.
   count: 2
-  # Only three-phase commit needs a journal, and so a volume for each agent.
-  journal:
-    enabled: false
-    size: 1Gi
-    className: ""
   # More keys of txagent.cfg(5), by section, for example {agent: {branch_timeout: 30s}}.
   settings: {}
   resources:

@@ -119,9 +119,11 @@ int my_chain_read (txc_rm_conn_t *conn, my_chain_t *chain, const char *context, 
     if (rc == 0 && mysql_field_count (conn->my) > 0) { /* the test of the agent's lock returns a row */
         MYSQL_RES *rows = mysql_store_result (conn->my);
         rc = rows == NULL;
-        for (MYSQL_ROW values; rows && chain->row && (values = mysql_fetch_row (rows)) != NULL;)
-            chain->row (chain->arg, values, mysql_fetch_lengths (rows));
+        int taken =
+            rows && chain->row ? my_take_rows (conn, rows, chain->shape, chain->row, chain->arg, error) : 0;
         mysql_free_result (rows);
+        if (taken != 0)
+            return taken;
     }
     if (rc == 0)
         return 0;

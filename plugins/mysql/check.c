@@ -199,15 +199,19 @@ static txc_rm_status_t s_read_row (const s_checking_t *checking, const char *sql
 
 static txc_rm_status_t s_read_identity (const s_checking_t *checking, uint64_t *identity)
 {
-    return s_read_row (checking, "SELECT id FROM txcoord_database", "the row of txcoord_database", identity);
+    return s_read_row (checking, "SELECT id FROM txcoord_database WHERE one = TRUE AND secret_0 IS NOT NULL",
+                       "the row of txcoord_database", identity);
 }
 
 /* The server checks the privileges for a statement when it prepares the statement. */
 static txc_rm_status_t s_check_tables (const s_checking_t *checking)
 {
     static const char *const statements[] = {
-        "INSERT INTO txcoord_branch VALUES (0, 0, 0, 0, 0, 0, 0, 0, 0) ON DUPLICATE KEY UPDATE n = n",
+        "INSERT INTO txcoord_branch (n) VALUES (0) ON DUPLICATE KEY UPDATE n = n",
         "DELETE FROM txcoord_branch WHERE rm = 0",
+        "SELECT n FROM txcoord_branch FORCE INDEX (stamp)",
+        "INSERT INTO txcoord_participant (n) VALUES (0) ON DUPLICATE KEY UPDATE n = n",
+        "DELETE FROM txcoord_participant WHERE n = 0",
         "INSERT INTO txcoord_swept VALUES (0, 0, 0, 0, 0) ON DUPLICATE KEY UPDATE slot = slot"};
     uint64_t number;
     txc_rm_status_t status = s_read_identity (checking, &number);
@@ -217,7 +221,12 @@ static txc_rm_status_t s_check_tables (const s_checking_t *checking)
     for (size_t i = 0; i < sizeof statements / sizeof *statements && status == TXC_RM_OK; i++)
         status = s_setup_status (
             checking, my_run (checking->conn, checking->error, "PREPARE txc FROM '%s'", statements[i]));
-    return status;
+    if (status == TXC_RM_OK)
+        status = s_setup_status (checking, my_read_secret (checking->conn, checking->error));
+
+    /* Maintenance may wait for a branch that only this agent can end.  The check "rights" repeats these
+     * tests. */
+    return status == TXC_RM_RETRY && checking->error->native == MY_LOCK_WAIT_TIMEOUT ? TXC_RM_OK : status;
 }
 
 /* No agent has the lock 0, and no database has the identity 0.  So a procedure that works refuses this call.
@@ -225,7 +234,7 @@ static txc_rm_status_t s_check_tables (const s_checking_t *checking)
 static txc_rm_status_t s_check_procedure (const s_checking_t *checking)
 {
     my_steps_t steps = {0};
-    my_sql_agent_mark (&steps, &(my_marking_t){.key.mode = 'p'}, false, 0);
+    my_sql_mark (&steps, &(my_marking_t){.schema = checking->conn->schema, .key.mode = 'p'}, false);
     int rc = my_run (checking->conn, checking->error, "%s", steps.sqls[0]);
     return s_setup_status (checking, rc == MY_OTHER_DATABASE ? 0 : rc);
 }
@@ -253,7 +262,7 @@ static txc_rm_status_t s_examine_markers_are_hidden (const s_checking_t *checkin
     char account[S_VALUE_SIZE], text[S_VALUE_SIZE + 200];
     int rc = my_value (checking->conn,
                        "SELECT CURRENT_USER() FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE()"
-                       " AND TABLE_NAME IN ('txcoord_branch', 'txcoord_swept', 'txcoord_database') LIMIT 1",
+                       " AND TABLE_NAME IN " MY_TABLES " LIMIT 1",
                        account, sizeof account, checking->error);
     if (rc == MY_LOST)
         return TXC_RM_LOST;
@@ -323,6 +332,11 @@ static txc_rm_status_t s_examine_account (txc_rm_t *rm, txc_rm_account_t account
     txc_rm_status_t status = my_connect (rm, account, &work.conn, error);
     if (status == TXC_RM_OK)
         status = s_check_work_account (&work);
+
+    /* information_schema would wait for an ALTER TABLE, which may wait for a branch.  With this
+     * setting, it skips that table. */
+    if (status == TXC_RM_OK)
+        status = my_status (work.conn, my_run (work.conn, error, "SET SESSION lock_wait_timeout = 0"), error);
     if (status == TXC_RM_OK && rm->markers)
         status = s_examine_markers_are_hidden (&work);
     if (status == TXC_RM_OK && account == TXC_RM_WORK) /* the recovery account does not see the tables */
@@ -363,16 +377,29 @@ static txc_rm_status_t s_examine_ending (const s_checking_t *checking)
     return TXC_RM_OK;
 }
 
+txc_rm_status_t my_examine_rights (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error)
+{
+    s_checking_t recovery = {.conn = conn, .error = error}, work = {.error = error};
+    txc_rm_status_t status = s_check_server (&recovery);
+    if (status == TXC_RM_OK)
+        status = my_connect (conn->rm, TXC_RM_WORK, &work.conn, error);
+    if (status == TXC_RM_OK)
+        status = s_check_work_account (&work);
+    my_disconnect (&work.conn);
+    if (status != TXC_RM_OK && error->code != TXC_ECONFIG)
+        return conn->lost ? TXC_RM_LOST : TXC_RM_RETRY;
+    findings_rights (findings, status == TXC_RM_OK ? NULL : error->text);
+    return TXC_RM_OK;
+}
+
 txc_rm_status_t my_examine_accounts (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error)
 {
     txc_rm_t *rm = conn->rm;
     s_checking_t recovery = {conn, findings, error};
-    txc_rm_status_t status = s_check_server (&recovery);
-    if (status == TXC_RM_OK)
-        status = s_examine_account (rm, TXC_RM_WORK, findings, error);
-    if (status == TXC_RM_LOST || (status != TXC_RM_OK && error->code != TXC_ECONFIG))
-        return status == TXC_RM_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
-    findings_rights (findings, status == TXC_RM_OK ? NULL : error->text);
+    txc_rm_status_t status = s_examine_account (rm, TXC_RM_WORK, findings, error);
+    if (status != TXC_RM_OK && error->code != TXC_ECONFIG)
+        return TXC_RM_RETRY;
+
     /* A client can change the password of its account, which must not stop the other clients. */
     for (uint32_t i = 0; i < rm->n_logins; i++) {
         txc_rm_error_t own = {0};
@@ -382,11 +409,24 @@ txc_rm_status_t my_examine_accounts (txc_rm_conn_t *conn, const findings_t *find
         if (my_run (conn, error, "DO 0") == MY_LOST)
             return TXC_RM_LOST;
     }
-    status = s_examine_waits (&recovery);
+    status = my_examine_jobs (conn, findings, error) == 0 ? s_examine_waits (&recovery) : TXC_RM_LOST;
     return status == TXC_RM_OK ? s_examine_ending (&recovery) : status;
 }
 
 /* --- identify ----------------------------------------------------------------------------- */
+
+static int s_describe_server (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error)
+{
+    char has_log[8] = "";
+    uint64_t max_connections, n_agents;
+    int rc = my_count_agents (conn, &max_connections, &n_agents, error);
+    if (rc == 0)
+        rc = my_value (conn, "SELECT @@log_bin", has_log, sizeof has_log, error);
+    identity->connections = findings_connection_share (max_connections, n_agents);
+    identity->logs_prepares = strcmp (has_log, "1") == 0;
+    identity->lists_server = true;
+    return rc;
+}
 
 /* Without markers the database stores nothing of txcoord.  Its name is the only thing that its replicas
  * share. */
@@ -400,7 +440,13 @@ txc_rm_status_t my_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, t
     if (status == TXC_RM_OK && conn->rm->markers)
         status = s_read_identity (&checking, &identity->database);
     if (status == TXC_RM_OK && conn->rm->markers)
-        status = my_status (conn, my_read_secret (conn, error), error);
+        status = my_status (conn, my_read_row_secret (conn, error), error);
+
+    /* The agent can end branches without this secret.  The check of the rights reports if it cannot be read.
+     */
+    if (status == TXC_RM_OK && conn->rm->markers && my_read_secret (conn, error) == MY_LOST)
+        return TXC_RM_LOST;
+    shared_secret_tell (&conn->rm->secret, identity);
     if (status != TXC_RM_OK)
         return status == TXC_RM_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
     memcpy (identity->schema, conn->schema, sizeof identity->schema);
@@ -408,5 +454,5 @@ txc_rm_status_t my_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, t
     my_kill_method_t ending;
     int rc = my_find_kill_method (conn, &ending, error);
     identity->ends_sessions = ending.way != MY_ENDS_NEVER;
-    return my_status (conn, rc, error);
+    return my_status (conn, rc ? rc : s_describe_server (conn, identity, error), error);
 }

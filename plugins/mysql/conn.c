@@ -9,6 +9,7 @@
 #include <limits.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -333,8 +334,9 @@ static int s_recovery_begin (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     int rc = my_run (conn, error,
                      "SET SESSION innodb_lock_wait_timeout=%d, lock_wait_timeout=%d, sql_safe_updates=0, "
-                     "sql_select_limit=18446744073709551615",
-                     conn->mariadb ? 0 : 1, S_RECOVERY_WAIT_S);
+                     "sql_select_limit=18446744073709551615, %s=0",
+                     conn->mariadb ? 0 : 1, S_RECOVERY_WAIT_S,
+                     conn->mariadb ? "max_statement_time" : "max_execution_time");
     return rc ? rc : my_run (conn, error, "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ");
 }
 
@@ -538,6 +540,17 @@ static bool s_number (MYSQL *my, const char *sql, uint64_t *number)
     return told;
 }
 
+/* A database's name can be too long for a suffix, and can be spelt differently in each character set.  In
+ * SQL, the result is CONCAT('txcoord_', LEFT(SHA2(DATABASE(), 256), 16)). */
+static void s_name_schema (txc_rm_conn_t *conn, const char *database)
+{
+    uint8_t digest[crypto_hash_sha256_BYTES];
+    char hex[17];
+    crypto_hash_sha256 (digest, (const uint8_t *) database, strlen (database));
+    snprintf (conn->schema, sizeof conn->schema, "txcoord_%s",
+              sodium_bin2hex (hex, sizeof hex, digest, sizeof hex / 2));
+}
+
 static int s_greet (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     /* An option file may have turned multi-statements on. */
@@ -552,7 +565,7 @@ static int s_greet (txc_rm_conn_t *conn, txc_rm_error_t *error)
     if (rc == 0)
         rc = my_value (conn, "SELECT DATABASE()", database, sizeof database, error);
     my_name_locks (conn, database);
-    copy_text (conn->schema, sizeof conn->schema, database);
+    s_name_schema (conn, database);
     if (rc != 0 || conn->mariadb)
         return rc;
     /* Before 8.0.29, MySQL has no such variable, so only a lost connection is an error. */
@@ -617,6 +630,7 @@ void my_disconnect (txc_rm_conn_t **conn_p)
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
     my_thread_begin();
     my_cache_destroy (&conn->cache);
+    free (conn->live.below.bytes);
     s_conn_remove (conn);
     mysql_close (conn->my);
     if (conn->wire >= 0)

@@ -63,6 +63,17 @@ static const struct {
       .text = "the binary log is on, and sync_binlog is not 1",
       .consequence = "a crash of the machine can lose prepared branches",
       .remedy = "SET GLOBAL sync_binlog = 1, and set it in the server's configuration"}},
+    /* The log has the statements of a branch at its prepare, and so in another order than they have run.
+     * Sessions keep the format with which they began. */
+    {"SELECT @@log_bin AND (@@GLOBAL.binlog_format <> 'ROW' OR @@SESSION.binlog_format <> 'ROW')",
+     "the binary log is off, or binlog_format is ROW",
+     {.check = "binlog_format",
+      .result = TXC_RM_RISK,
+      .text = "the binary log is on, and binlog_format is not ROW",
+      .consequence =
+          "a replica or a restore from this log can stop for good, at the lock of a prepared branch",
+      .remedy = "SET GLOBAL binlog_format = ROW, set it in the server's configuration, and restart the "
+                "agents and the programs that use this server"}},
     {"SELECT @@innodb_doublewrite IN ('0', 'OFF', 'DETECT_ONLY')",
      "innodb_doublewrite is on",
      {.check = "innodb_doublewrite",
@@ -164,11 +175,11 @@ static int s_read_replication (txc_rm_conn_t *conn, s_replication_t *self, txc_r
     int rc = my_query (conn,
                        "SHOW GLOBAL VARIABLES WHERE " S_SEMI_SYNC
                        " OR Variable_name = 'group_replication_consistency'",
-                       s_read_variable, self, error);
+                       "*NT", s_read_variable, self, error);
     if (rc == 0 && self->is_enabled)
-        rc = my_query (conn, "SHOW GLOBAL STATUS WHERE " S_SEMI_SYNC, s_read_variable, self, error);
+        rc = my_query (conn, "SHOW GLOBAL STATUS WHERE " S_SEMI_SYNC, "*NT", s_read_variable, self, error);
     if (rc == 0)
-        rc = my_query (conn, MY_LIST_SESSIONS, s_read_session, self, error);
+        rc = my_query (conn, MY_LIST_SESSIONS, MY_SESSIONS_SHAPE, s_read_session, self, error);
     if (rc != 0 || conn->mariadb)
         return rc;
     char members[24];
@@ -301,6 +312,8 @@ txc_rm_status_t my_examine (txc_rm_conn_t *conn, txc_rm_scope_t scope, txc_rm_fi
 {
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
     const findings_t findings = {found, arg};
+    if (scope == TXC_RM_RIGHTS)
+        return my_examine_rights (conn, &findings, error);
     if (scope == TXC_RM_ACCOUNTS)
         return my_examine_accounts (conn, &findings, error);
     s_replication_t replication = {0};
@@ -308,8 +321,12 @@ txc_rm_status_t my_examine (txc_rm_conn_t *conn, txc_rm_scope_t scope, txc_rm_fi
     int rc = s_examine_settings (conn, &findings, error);
     if (rc == 0)
         rc = s_read_replication (conn, &replication, error);
+    uint64_t max_connections, n_agents;
+    if (rc == 0)
+        rc = my_count_agents (conn, &max_connections, &n_agents, error);
     if (rc != 0)
         return rc == MY_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
+    findings_connections (&findings, max_connections, n_agents);
     findings_tls (&findings, conn->wire, mysql_get_ssl_cipher (conn->my) != NULL, conn->rm->tls.verify,
                   "set ssl_ca and ssl_verify = 1");
     s_examine_replication (&replication, &findings);

@@ -98,7 +98,7 @@ static int s_is_attached (txc_rm_conn_t *conn, unsigned long session, bool *is_a
     txc_rm_error_t ignored;
     s_attachment_t attachment = {0};
     snprintf (attachment.words, sizeof attachment.words, " thread id %lu,", session);
-    if (my_query (conn, "SHOW ENGINE INNODB STATUS", s_status_row, &attachment, &ignored) == MY_LOST)
+    if (my_query (conn, "SHOW ENGINE INNODB STATUS", "1TTT", s_status_row, &attachment, &ignored) == MY_LOST)
         return MY_LOST;
     if (!attachment.is_known)
         waiting_for (-1, 0, S_LAST_MOMENT_MS);
@@ -118,15 +118,15 @@ static void s_search_row (void *arg, char **values, const unsigned long *sizes)
     search->is_found |= strtoul (values[0], NULL, 10) == search->session;
 }
 
-/* OK: the session that the marker names is gone.  HELD, ABSENT, RETRY, LOST. */
+/* OK: the session that the marker names is gone.  HELD, ABSENT, RETRY, BLOCKED, LOST. */
 static txc_rm_status_t s_check_holder (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
 {
     unsigned long holder;
     int rc = my_find_holder (conn, &xid->key, &holder, error);
     if (rc != 0 || holder == 0)
-        return my_status (conn, rc, error);
+        return my_status_of_table (conn, rc, error);
     s_search_t search = {.session = holder};
-    rc = my_query (conn, MY_LIST_SESSIONS, s_search_row, &search, error);
+    rc = my_query (conn, MY_LIST_SESSIONS, MY_SESSIONS_SHAPE, s_search_row, &search, error);
     if (rc != 0)
         return my_status (conn, rc, error);
     bool lives = search.is_found;
@@ -149,15 +149,22 @@ static txc_rm_status_t s_await_ending (txc_rm_conn_t *conn, txc_rm_error_t *erro
     return my_status (conn, rc, error);
 }
 
-/* Checks that the branch has released its marker: OK, RETRY, LOST. */
-static txc_rm_status_t s_verify (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
+/* Checks by the marker that the branch has ended as ordered: OK, ABSENT, RETRY, LOST.  Any account can end a
+ * branch that no session holds, and prepare another transaction under its name. */
+static txc_rm_status_t s_verify (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool commit,
+                                 txc_rm_error_t *error)
 {
-    txc_rm_status_t status = s_reads_markers (conn) ? my_settle (conn, &xid->key, false, error) : TXC_RM_OK;
+    if (!s_reads_markers (conn))
+        return TXC_RM_OK;
+    txc_rm_status_t status = my_settle (conn, &xid->key, false, error);
+    if (status == (commit ? TXC_RM_ABSENT : TXC_RM_OK))
+        return my_fail (error, TXC_RM_ABSENT, TXC_ENOTA,
+                        "the prepared transaction of this name was not the branch");
     if (status == TXC_RM_HELD)
         return my_fail (
             error, TXC_RM_RETRY, TXC_ERM,
             "the server says that it has ended the branch, but the branch's marker is still locked: "
-            "restart the server if this lasts");
+            "restart the server if this lasts, and no other statement locks txcoord_branch");
     return status == TXC_RM_ABSENT ? TXC_RM_OK : status;
 }
 
@@ -226,6 +233,9 @@ txc_rm_status_t my_finish (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool co
     txc_rm_status_t ready = own ? TXC_RM_OK : s_make_ready (conn, error);
     if (ready == TXC_RM_OK && is_foreign && !conn->detaches)
         ready = s_reads_markers (conn) ? s_check_holder (conn, xid, error) : s_await_ending (conn, error);
+    /* The maintenance that hides the marker may wait for this branch.  s_verify still has the last word. */
+    if (ready == TXC_RM_BLOCKED)
+        ready = s_await_ending (conn, error);
     if (ready != TXC_RM_OK)
         return ready;
 
@@ -241,5 +251,5 @@ txc_rm_status_t my_finish (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool co
     my_session_over (conn);
     if (rc == MY_XA_RBROLLBACK && commit)
         return s_forgotten (conn, wrote, error);
-    return is_foreign ? s_verify (conn, xid, error) : TXC_RM_OK;
+    return is_foreign ? s_verify (conn, xid, commit, error) : TXC_RM_OK;
 }

@@ -76,7 +76,7 @@ int my_find_kill_method (txc_rm_conn_t *conn, my_kill_method_t *ending, txc_rm_e
      * allows everything. */
     bool possible = false;
     *ending = (my_kill_method_t){.way = MY_ENDS_BY_KILL};
-    int rc = my_query (conn, "SHOW GRANTS", my_kill_grant_row, &possible, error);
+    int rc = my_query (conn, "SHOW GRANTS", "*T", my_kill_grant_row, &possible, error);
     if (rc != 0 || possible)
         return rc == MY_LOST ? rc : 0;
 

@@ -51,33 +51,27 @@ static bool s_is_locked (int rc)
 
 typedef enum s_state { S_MISSING, S_COMMITTED, S_NOT_COMMITTED } s_state_t;
 
-typedef struct s_reading {
-    uint64_t proof;
-    s_state_t *state;
-} s_reading_t;
-
-/* The markers of enlisted branches have no proof.  Only txcoord_mark inserts such a marker, and the accounts
- * that run the SQL of clients cannot call it.
- */
 static void s_state_row (void *arg, char **values, const unsigned long *sizes)
 {
-    const s_reading_t *reading = arg;
     (void) sizes;
-    bool is_forged = values[1] && strtoull (values[1], NULL, 10) != reading->proof;
     bool committed = strcmp (values[0], "committed") == 0 || strcmp (values[0], "one-phase") == 0;
-    *reading->state = committed && !is_forged ? S_COMMITTED : S_NOT_COMMITTED;
+    *(s_state_t *) arg = committed ? S_COMMITTED : S_NOT_COMMITTED;
 }
 
 /* The lock is shared, so that two connections which ask at the same time do not take each other for the
  * branch. */
+static const char *s_share_lock (const txc_rm_conn_t *conn)
+{
+    return conn->mariadb ? "LOCK IN SHARE MODE NOWAIT" : "FOR SHARE NOWAIT";
+}
+
 static int s_read_state (txc_rm_conn_t *conn, const txc_rm_key_t *key, s_state_t *state,
                          txc_rm_error_t *error)
 {
     *state = S_MISSING;
-    s_reading_t reading = {my_proof (conn->rm, key), state};
-    return my_queryf (conn, s_state_row, &reading, error,
-                      "SELECT state, proof FROM txcoord_branch WHERE " MY_KEY_IS " %s NOWAIT", MY_KEY (key),
-                      conn->mariadb ? "LOCK IN SHARE MODE" : "FOR SHARE");
+    return my_queryf (conn, "?n", s_state_row, state, error,
+                      "SELECT state FROM txcoord_branch WHERE " MY_KEY_IS " %s", MY_KEY (key),
+                      s_share_lock (conn));
 }
 
 txc_rm_status_t my_settle (txc_rm_conn_t *conn, const txc_rm_key_t *key, bool refuse, txc_rm_error_t *error)
@@ -92,6 +86,13 @@ txc_rm_status_t my_settle (txc_rm_conn_t *conn, const txc_rm_key_t *key, bool re
         if (rc != 0)
             return my_status (conn, rc, error);
         rc = s_read_state (conn, key, &state, error);
+    }
+
+    /* MariaDB has the same error for the lock of a row and for that of the table. */
+    if (rc == MY_LOCK_WAIT_TIMEOUT) {
+        int table = my_run (conn, error, "SELECT 1 FROM txcoord_branch WHERE FALSE %s", s_share_lock (conn));
+        if (table != 0)
+            return my_status_of_table (conn, table, error);
     }
     if (s_is_locked (rc))
         return my_fail (error, TXC_RM_HELD, TXC_ERM,
@@ -118,7 +119,7 @@ static int s_read_cursor (txc_rm_conn_t *conn, uint64_t rm, const char *locking,
                           txc_rm_error_t *error)
 {
     *cursor = (txc_rm_cursor_t){0};
-    return my_queryf (conn, s_cursor_row, cursor, error,
+    return my_queryf (conn, "?iiii", s_cursor_row, cursor, error,
                       "SELECT round, replica, slot, gap FROM txcoord_swept WHERE rm = %" PRId64 "%s",
                       (int64_t) rm, locking);
 }
@@ -135,6 +136,8 @@ static void s_marker_row (void *arg, char **values, const unsigned long *sizes)
 {
     s_listing_t *listing = arg;
     (void) sizes;
+    if (listing->left == 0)
+        return;
     listing->left--;
     listing->found (listing->arg, &(txc_rm_marker_t){my_key_of_row (listing->rm, values), listing->kind});
 }
@@ -153,14 +156,21 @@ txc_rm_status_t my_list_markers (txc_rm_conn_t *conn, uint64_t rm, txc_rm_cursor
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
     s_listing_t listing = {.rm = rm, .left = found ? max : 0, .found = found, .arg = arg};
     int rc = s_read_cursor (conn, rm, "", cursor, error);
+    if (rc != 0)
+        return my_status (conn, rc, error);
+    my_live_take_cursor (conn, cursor);
+    if (found)
+        rc = my_live_advance (conn, error);
     for (size_t i = 0; i < sizeof kinds / sizeof *kinds && rc == 0 && listing.left > 0; i++) {
+        buffer_t sql = {0};
         listing.kind = kinds[i].kind;
-        rc =
-            my_queryf (conn, s_marker_row, &listing, error,
-                       "SELECT %s FROM txcoord_branch WHERE rm = %" PRId64 " AND state = '%s' LIMIT %" PRIu32,
-                       kinds[i].columns, (int64_t) rm, kinds[i].state, listing.left);
+        my_append (&sql, "SELECT %s", kinds[i].columns);
+        my_live_append (conn, &sql, rm);
+        my_append (&sql, " AND state = '%s' ORDER BY 1, 2, 3 LIMIT %" PRIu32, kinds[i].state, listing.left);
+        rc = my_query (conn, (const char *) sql.bytes, "*iiin", s_marker_row, &listing, error);
+        free (sql.bytes);
     }
-    return my_status (conn, rc, error);
+    return my_status_of_table (conn, rc, error);
 }
 
 /* --- sweeping ----------------------------------------------------------------------------- */
@@ -186,12 +196,11 @@ static const s_treatment_t s_expected = {TXC_RM_MARKER_COMMITTED, NULL, NULL, "b
 
 static const s_treatment_t s_one_phase = {TXC_RM_MARKER_ONE_PHASE, NULL, NULL, "b.state = 'one-phase'"};
 
-/* Runs a statement that was built with my_append, and frees it. */
-static int s_run_built (txc_rm_conn_t *conn, buffer_t *sql, txc_rm_error_t *error)
+int my_run_built (txc_rm_conn_t *conn, buffer_t *sql, const char *what, txc_rm_error_t *error)
 {
     int rc = my_send (conn, (const char *) sql->bytes, sql->size, error);
     if (rc == 0 && mysql_read_query_result (conn->my) != 0) /* my_read would discard the count of rows */
-        rc = my_error (conn, "the sweep", error);
+        rc = my_error (conn, what, error);
     free (sql->bytes);
     return rc;
 }
@@ -204,7 +213,7 @@ static int s_insert_missing (txc_rm_conn_t *conn, const s_treatment_t *treatment
         my_append (&sql, "%s" S_ROW, i == 0 ? S_INSERT : ",", MY_KEY (&keys[i]), s_letter (&keys[i]),
                    treatment->missing);
     my_append (&sql, " ON DUPLICATE KEY UPDATE state = %s", treatment->present);
-    return s_run_built (conn, &sql, error);
+    return my_run_built (conn, &sql, "the sweep", error);
 }
 
 /* [!] Only this join makes the server look each key up.  For a range or a list with IN it may scan the table,
@@ -221,7 +230,7 @@ static int s_delete (txc_rm_conn_t *conn, const s_treatment_t *treatment, size_t
                ") k STRAIGHT_JOIN txcoord_branch b FORCE INDEX (PRIMARY)"
                " ON (b.rm, b.session, b.n, b.token) = (k.r, k.s, k.n, k.t) WHERE %s",
                treatment->deleted);
-    return s_run_built (conn, &sql, error);
+    return my_run_built (conn, &sql, "the sweep", error);
 }
 
 /* keys: an array of txc_rm_key_t. */
@@ -262,10 +271,9 @@ static void s_one_phase_row (void *arg, char **values, const unsigned long *size
 static int s_find_one_phase (txc_rm_conn_t *conn, s_sweep_t *sweep, txc_rm_error_t *error)
 {
     buffer_t sql = {0};
-    my_append (&sql,
-               "SELECT session, n, token, mode FROM txcoord_branch WHERE rm = %" PRId64
-               " AND state = 'one-phase' AND (FALSE",
-               (int64_t) sweep->rm);
+    my_append (&sql, "SELECT session, n, token, mode");
+    my_live_append (conn, &sql, sweep->rm);
+    my_append (&sql, " AND state = 'one-phase' AND (FALSE");
     bool any = false;
     for (uint32_t i = 0; i < sweep->n; i++) {
         const txc_rm_marker_t *marker = &sweep->markers[i];
@@ -276,7 +284,7 @@ static int s_find_one_phase (txc_rm_conn_t *conn, s_sweep_t *sweep, txc_rm_error
         any = true;
     }
     my_append (&sql, ")");
-    int rc = any ? my_query (conn, (const char *) sql.bytes, s_one_phase_row, sweep, error) : 0;
+    int rc = any ? my_query (conn, (const char *) sql.bytes, "*iiin", s_one_phase_row, sweep, error) : 0;
     free (sql.bytes);
     return rc;
 }
@@ -316,13 +324,17 @@ static int s_write_cursor (txc_rm_conn_t *conn, uint64_t rm, const txc_rm_cursor
                    (int64_t) rm, values, values);
 }
 
-/* Runs the sweep's transaction up to its commit: OK, RETRY, ERROR, LOST.  ABSENT: the first attempt has
- * missed the marker of a commit, and is rolled back. */
+/* Runs the sweep's transaction up to its commit: OK, RETRY, BLOCKED, ERROR, LOST.  ABSENT: the first attempt
+ * has missed the marker of a commit, and is rolled back. */
 static txc_rm_status_t s_sweep (txc_rm_conn_t *conn, const s_sweep_t *sweep, const txc_rm_cursor_t *from,
                                 const txc_rm_cursor_t *to, bool is_first, txc_rm_error_t *error)
 {
     txc_rm_cursor_t cursor;
     int rc = my_run (conn, error, "START TRANSACTION");
+    if (rc == 0) /* This takes only the locks of the tables, so that a later time-out means a row. */
+        rc = my_run (conn, error, "SELECT 1 FROM txcoord_branch, txcoord_swept WHERE FALSE FOR UPDATE");
+    if (rc == MY_LOCK_WAIT_TIMEOUT)
+        return my_status_of_table (conn, rc, error);
     if (rc == 0)
         rc = s_read_cursor (conn, sweep->rm, " FOR UPDATE", &cursor, error);
     /* [!] A repeated sweep would find none of its markers, and would call all these commits lost. */
@@ -344,23 +356,28 @@ static txc_rm_status_t s_sweep (txc_rm_conn_t *conn, const s_sweep_t *sweep, con
     return status == TXC_RM_RETRY ? TXC_RM_ERROR : status;
 }
 
+txc_rm_status_t my_end_own (txc_rm_conn_t *conn, txc_rm_status_t status)
+{
+    if (status == TXC_RM_OK || status == TXC_RM_LOST)
+        return status;
+    txc_rm_error_t ignored;
+    if (my_run (conn, &ignored, "ROLLBACK") == 0)
+        return status;
+    conn->lost = true; /* the end of the session rolls the transaction back */
+    return TXC_RM_LOST;
+}
+
 txc_rm_status_t my_sweep (txc_rm_conn_t *conn, uint64_t rm, const txc_rm_cursor_t *from,
                           const txc_rm_cursor_t *to, uint32_t n, const txc_rm_marker_t *markers,
                           txc_rm_error_t *error)
 {
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
     s_sweep_t sweep = {.rm = rm, .n = n, .markers = markers};
-    txc_rm_status_t status = my_status (conn, s_find_one_phase (conn, &sweep, error), error);
+    txc_rm_status_t status = my_status_of_table (conn, s_find_one_phase (conn, &sweep, error), error);
     if (status == TXC_RM_OK)
         status = s_sweep (conn, &sweep, from, to, true, error);
     if (status == TXC_RM_ABSENT)
         status = s_sweep (conn, &sweep, from, to, false, error);
     free (sweep.one_phase.bytes);
-    if (status == TXC_RM_OK || status == TXC_RM_LOST)
-        return status;
-    txc_rm_error_t ignored;
-    if (my_run (conn, &ignored, "ROLLBACK") == 0)
-        return status;
-    conn->lost = true; /* the end of the session rolls the sweep back */
-    return TXC_RM_LOST;
+    return my_end_own (conn, status);
 }

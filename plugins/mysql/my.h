@@ -16,13 +16,17 @@
  *     finish.c   the ends of a prepared branch
  *     recover.c  lists prepared branches, and ends the sessions of agents
  *     markers.c  settles branches by their markers, lists and sweeps markers
+ *     live.c     finds the markers that exist, without reading the deleted ones
  *     proof.c    tells the markers of the agent's branches from forged ones
  *     sessions.c the sessions of applications, and lock waits
  *     kill.c     ends the session of another account
  *     check.c    checks the server and the accounts, and identifies the database
  *     examine.c  reports the settings that can lose data
  *     lock.c     the locks that let only one agent serve a database
+ *     jobs.c     reports the administrator's jobs that two-phase commit affects
  *     setup.c    creates the accounts, the grants and the markers' tables
+ *     remove.c   removes them again
+ *     administrator.c runs the statements of these two
  *
  * All calls of the client library block, so the agent gives each connection a thread.
  *
@@ -45,6 +49,8 @@
 #include "base/bounds.h"
 #include "base/buffer.h"
 #include "shared/findings.h"
+#include "shared/secret.h"
+#include "shared/shape.h"
 #include "dialect/my_info.h"
 #include "dialect/my_sql.h"
 #include "dialect/my_tls.h"
@@ -123,7 +129,8 @@ struct txc_rm {
     bool is_administrator; /* `setup` has opened it, so `user` is not an account of the agent */
     const char *password;  /* of this administrator; borrowed */
 
-    _Atomic uint64_t secret[2]; /* for the proofs of markers; `identify` reads it from the database */
+    shared_secret_t secret;     /* for the proofs of markers */
+    shared_secret_t row_secret; /* for the proofs of the participants' rows */
 
     pthread_mutex_t lock;
     txc_rm_conn_t *conns; /* the open connections; protected by lock */
@@ -148,6 +155,16 @@ typedef enum my_kind {
 
 typedef struct my_cache my_cache_t;
 
+/* The stamps that the markers in the table can have, as far as one connection knows (live.c). */
+typedef struct my_live {
+    uint64_t floor;         /* all stamps from here on; 0: nothing is known */
+    buffer_t below;         /* and these, as uint64_t */
+    uint64_t next_floor;    /* a stamp that was drawn at the beginning of `rounds` */
+    uint32_t rounds;        /* calls of my_live_advance since then that were about a second apart, or more */
+    uint64_t round_ms;      /* when the last of them was */
+    txc_rm_cursor_t cursor; /* that was read last */
+} my_live_t;
+
 struct txc_rm_conn {
     uint32_t magic;
     txc_rm_t *rm;
@@ -159,9 +176,11 @@ struct txc_rm_conn {
     unsigned long session;
     uint64_t server_start; /* when the server was started, by its own clock: numbers repeat after a restart */
     bool mariadb;          /* else MySQL */
-    char schema[SCHEMA_MAX + 1]; /* the default database when the connection was made */
+    char schema[SCHEMA_MAX + 1]; /* the database with the procedures; its name needs no quotes */
+    my_live_t live;
     bool detaches;     /* XA PREPARE detaches the branch from the session (MySQL's xa_detach_on_prepare) */
     bool lost;         /* the connection is unusable */
+    bool is_bloated;   /* see txc_rm_connection_t */
     bool takes_chains; /* the server accepts several statements in one request */
     char guard[MY_GUARD_SIZE]; /* name of the savepoint around a CALL */
 
@@ -228,6 +247,9 @@ txc_rm_status_t my_fail_lost (txc_rm_error_t *error);
  * RETRY.  If something of txctl setup is missing, error gets TXC_ECONFIG and says so. */
 txc_rm_status_t my_status (const txc_rm_conn_t *conn, int rc, txc_rm_error_t *error);
 
+/* The same for statements that wait for no row.  A lock time-out is then BLOCKED. */
+txc_rm_status_t my_status_of_table (const txc_rm_conn_t *conn, int rc, txc_rm_error_t *error);
+
 /* Fills error from the client library's last error, and notes a lost connection.  context names the failed
  * action.  Returns the server's error number, or MY_LOST. */
 int my_take_error (txc_rm_conn_t *conn, unsigned int number, const char *sqlstate, const char *text,
@@ -254,12 +276,16 @@ int my_batch (txc_rm_conn_t *conn, int n, const char *const *sqls, int *rcs, txc
 int my_batch_ahead (txc_rm_conn_t *conn, int n, bool ahead, const char *const *sqls, int *rcs,
                     txc_rm_error_t *error);
 
-/* Runs a query and hands each row to row.  0, an error number, MY_LOST. */
 typedef void (my_row_fn) (void *arg, char **values, const unsigned long *sizes);
-int my_query (txc_rm_conn_t *conn, const char *sql, my_row_fn *row, void *arg, txc_rm_error_t *error);
+/* Hands each of these stored rows to row, if the result has this shape (shared/shape.h).  0, MY_LOST. */
+int my_take_rows (txc_rm_conn_t *conn, MYSQL_RES *rows, const char *shape, my_row_fn *row, void *arg,
+                  txc_rm_error_t *error);
+/* Runs a query, and passes its result to my_take_rows.  0, an error number, MY_LOST. */
+int my_query (txc_rm_conn_t *conn, const char *sql, const char *shape, my_row_fn *row, void *arg,
+              txc_rm_error_t *error);
 /* The same with a format. */
-int my_queryf (txc_rm_conn_t *conn, my_row_fn *row, void *arg, txc_rm_error_t *error, const char *format, ...)
-    __attribute__ ((format (printf, 5, 6)));
+int my_queryf (txc_rm_conn_t *conn, const char *shape, my_row_fn *row, void *arg, txc_rm_error_t *error,
+               const char *format, ...) __attribute__ ((format (printf, 6, 7)));
 /* Adds to a statement that is being built.  sql->bytes is always a string; the caller frees it. */
 void my_append (buffer_t *sql, const char *format, ...) __attribute__ ((format (printf, 2, 3)));
 /* The same for a text of any length, and for bytes as X'...'. */
@@ -289,6 +315,7 @@ void my_cut_off (txc_rm_conn_t *conn, txc_rm_cut_t when);
  * descriptor. */
 void my_let_go (txc_rm_conn_t *conn);
 bool my_is_alive (const txc_rm_conn_t *conn);
+bool my_is_bloated (const txc_rm_conn_t *conn);
 /* Returns the version as one number: 101119 for 10.11.19. */
 unsigned long my_server_version (const txc_rm_conn_t *conn);
 
@@ -403,6 +430,7 @@ typedef struct my_chain {
     int n_read;                  /* answers */
     my_row_fn *row;              /* gets the rows of the answers, with arg; NULL: they are dropped */
     void *arg;
+    const char *shape; /* of these answers */
 } my_chain_t;
 
 /* Tells the server whether a request may have several statements, unless it knows.  0 or MY_LOST. */
@@ -447,6 +475,13 @@ txc_rm_status_t my_finish (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool co
 
 /* --- lock.c --------------------------------------------------------------- */
 
+/* The sessions that hold the lock of an agent, in any database of the server. */
+#define MY_AGENTS "information_schema.PROCESSLIST WHERE IS_USED_LOCK(CONCAT('txcoord.agent.', ID)) = ID"
+
+/* Reads the server's max_connections, and how many agents it has.  Returns 0, an error number, or MY_LOST. */
+int my_count_agents (txc_rm_conn_t *conn, uint64_t *max_connections, uint64_t *n_agents,
+                     txc_rm_error_t *error);
+
 /* Sets conn->scope and conn->tag.  database: the name of the session's default database. */
 void my_name_locks (txc_rm_conn_t *conn, const char *database);
 
@@ -456,6 +491,8 @@ txc_rm_status_t my_lock (txc_rm_conn_t *conn, const char *instance, uint64_t loc
 
 /* Tags the session, and tests that the agent's lock is held: OK, ERROR, LOST. */
 txc_rm_status_t my_test_lock (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *error);
+
+txc_rm_status_t my_evict (txc_rm_conn_t *conn, txc_rm_error_t *error);
 
 /* --- recover.c ------------------------------------------------------------- */
 
@@ -506,6 +543,9 @@ txc_rm_setup_fn my_setup;
 
 /* --- markers.c --------------------------------------------------------------- */
 
+/* The tables of txcoord, as a list in SQL. */
+#define MY_TABLES "('txcoord_branch', 'txcoord_swept', 'txcoord_participant', 'txcoord_database')"
+
 /* The condition for one marker, and its arguments. */
 #define MY_KEY_IS   "rm = %" PRId64 " AND session = %" PRId64 " AND n = %" PRId64 " AND token = %" PRId64
 #define MY_KEY(key) (int64_t) (key)->rm, (int64_t) (key)->session, (int64_t) (key)->n, (int64_t) (key)->token
@@ -520,12 +560,51 @@ txc_rm_status_t my_sweep (txc_rm_conn_t *conn, uint64_t rm, const txc_rm_cursor_
                           const txc_rm_cursor_t *to, uint32_t n, const txc_rm_marker_t *markers,
                           txc_rm_error_t *error);
 
+/* Runs a statement that was built with my_append, and frees it.  mysql_affected_rows then has its count.
+ * what: names the statement in an error. */
+int my_run_built (txc_rm_conn_t *conn, buffer_t *sql, const char *what, txc_rm_error_t *error);
+
+/* Rolls a transaction of the plugin itself back, if status says that it has failed.  Returns status, or LOST.
+ */
+txc_rm_status_t my_end_own (txc_rm_conn_t *conn, txc_rm_status_t status);
+
+/* --- live.c --------------------------------------------------------------------- */
+
+/* Appends "FROM txcoord_branch WHERE ...", with a condition that all markers of this rm (txc_rm_key_t) meet.
+ */
+void my_live_append (const txc_rm_conn_t *conn, buffer_t *sql, uint64_t rm);
+
+/* Narrows that condition from time to time.  Call this before each use.  0, an error number, or MY_LOST. */
+int my_live_advance (txc_rm_conn_t *conn, txc_rm_error_t *error);
+
+/* Call this with each cursor that was read. */
+void my_live_take_cursor (txc_rm_conn_t *conn, const txc_rm_cursor_t *cursor);
+
+/* As my_query, but the query also sees the rows of open and prepared transactions. */
+int my_query_uncommitted (txc_rm_conn_t *conn, const char *sql, const char *shape, my_row_fn *row, void *arg,
+                          txc_rm_error_t *error);
+
+/* --- jobs.c --------------------------------------------------------------------- */
+
+/* Works before and after the setup, with the privilege PROCESS.  Returns 0, or MY_LOST. */
+int my_examine_jobs (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error);
+
+/* --- participants.c ------------------------------------------------------------- */
+
+txc_rm_status_t my_read_participants (txc_rm_conn_t *conn, txc_rm_participant_fn *found, void *arg,
+                                      txc_rm_error_t *error);
+txc_rm_status_t my_write_participants (txc_rm_conn_t *conn, uint32_t n, const txc_rm_change_t *changes,
+                                       txc_rm_error_t *error);
+
 /* --- proof.c -------------------------------------------------------------------- */
 
-/* Returns the proof for the marker with this key.  Any thread. */
-uint64_t my_proof (const txc_rm_t *rm, const txc_rm_key_t *key);
+/* Returns the proof for a participant's row in this state.  Any thread. */
+uint64_t my_participant_proof (const txc_rm_t *rm, const txc_rm_participant_t *row,
+                               const txc_rm_participant_state_t *state);
 
-/* Reads rm->secret, with the recovery account.  Returns 0, an error number, or MY_LOST. */
+/* These read rm->row_secret and rm->secret, with the recovery account.  They return 0, an error number, or
+ * MY_LOST. */
+int my_read_row_secret (txc_rm_conn_t *conn, txc_rm_error_t *error);
 int my_read_secret (txc_rm_conn_t *conn, txc_rm_error_t *error);
 
 /* --- sessions.c ----------------------------------------------------------------- */
@@ -538,7 +617,9 @@ int my_find_holder (txc_rm_conn_t *conn, const txc_rm_key_t *key, unsigned long 
 
 /* Lists the sessions, with their numbers in the first column.  information_schema.PROCESSLIST costs MariaDB
  * nine times as much, because each query of it creates a temporary table on disk. */
-#define MY_LIST_SESSIONS "SHOW PROCESSLIST"
+#define MY_LIST_SESSIONS  "SHOW PROCESSLIST"
+#define MY_SESSIONS_SHAPE "*iTTTTTTT"
+enum { MY_SESSION_SECONDS = 5, MY_SESSION_STATE, MY_SESSION_STATEMENT }; /* further columns */
 
 uint64_t my_session (const txc_rm_conn_t *conn);
 txc_rm_status_t my_list_sessions (txc_rm_conn_t *conn, uint64_t rm, txc_rm_session_fn *found, void *arg,
@@ -555,6 +636,7 @@ txc_rm_status_t my_check (txc_rm_conn_t *conn, const char *instance, uint64_t lo
 txc_rm_status_t my_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error);
 /* `examine` for TXC_RM_ACCOUNTS. */
 txc_rm_status_t my_examine_accounts (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error);
+txc_rm_status_t my_examine_rights (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error);
 
 /* --- examine.c -------------------------------------------------------------- */
 

@@ -106,6 +106,20 @@ static int s_ask_state (txc_rm_conn_t *conn, txc_rm_error_t *error)
     return rcs[0] ? rcs[0] : rcs[1];
 }
 
+/* An answer with rows carries no report of the session's changes, so this asks for it.
+ * Otherwise it would mix with that of the marker (my_read), and the
+ * session would need a reset.  Returns 0, or MY_LOST. */
+static int s_catch_up (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    if (!conn->unreported || !conn->rm->markers)
+        return 0;
+    conn->doubtful = true; /* the server never reports the user variables and locks of such a statement */
+    int rc = s_ask_state (conn, error);
+    if (rc == 0) /* MySQL can answer without a report, and the question must not be asked twice */
+        conn->unreported = false;
+    return rc == MY_LOST ? MY_LOST : 0;
+}
+
 typedef enum s_change { S_CHANGED, S_UNCHANGED, S_CHANGE_LOST } s_change_t;
 
 /* Finds out whether the branch has written.  A count of zero changed rows is no proof, because triggers and
@@ -135,9 +149,12 @@ typedef struct s_ending {
  * database's identity only selects the procedure's error, and s_explain_mark replaces both errors. */
 static void s_add_mark (const txc_rm_conn_t *conn, my_steps_t *steps, bool one_phase)
 {
-    my_marking_t marking = {.lock = conn->lock, .key = conn->key};
+    my_marking_t marking = {.schema = conn->schema,
+                            .lock = conn->lock,
+                            .key = conn->key,
+                            .session_key = shared_secret_session_key (&conn->rm->secret, &conn->key)};
     if (conn->rm->markers)
-        my_sql_agent_mark (steps, &marking, one_phase, my_proof (conn->rm, &conn->key));
+        my_sql_mark (steps, &marking, one_phase);
     else
         my_sql_test_lock (steps, conn->lock);
 }
@@ -232,7 +249,11 @@ static txc_rm_status_t s_mark_and_prepare (txc_rm_conn_t *conn, txc_rm_error_t *
     const char *sqls[4];
     int n = 0, rcs[4] = {0};
     bool harmless = s_is_harmless (conn);
-    if (conn->unreported) {
+    if (!conn->mariadb && s_catch_up (conn, error) == MY_LOST)
+        return TXC_RM_LOST;
+    bool asks = conn->unreported;
+    if (asks) {
+        conn->doubtful = true;
         conn->reports = false;
         sqls[n++] = S_ASK_FIRST;
         sqls[n++] = S_ASK_THEN;
@@ -243,6 +264,7 @@ static txc_rm_status_t s_mark_and_prepare (txc_rm_conn_t *conn, txc_rm_error_t *
         sqls[n++] = ending.sqls[i];
     if (rc == 0)
         rc = my_batch (conn, n, sqls, rcs, error);
+    conn->dirty |= asks && rcs[0] != 0;
     for (int i = 0; i < n && rc == 0; i++)
         rc = rcs[i];
     txc_rm_status_t vote = my_vote (conn, rc, error);
@@ -313,7 +335,7 @@ static bool s_says_rolled_back (txc_rm_conn_t *conn)
 {
     txc_rm_error_t ignored;
     bool rolled_back = false;
-    return my_query (conn, "SHOW WARNINGS", s_see_reason, &rolled_back, &ignored) == 0 && rolled_back;
+    return my_query (conn, "SHOW WARNINGS", "*TI", s_see_reason, &rolled_back, &ignored) == 0 && rolled_back;
 }
 
 /* Runs XA COMMIT ... ONE PHASE.  After an error, the branch counts as rolled back only if the server says so,
@@ -323,6 +345,8 @@ static txc_rm_status_t s_commit_in_one (txc_rm_conn_t *conn, bool wrote, txc_rm_
     s_ending_t ending;
     int rcs[2];
     bool harmless = s_is_harmless (conn);
+    if (wrote && s_catch_up (conn, error) == MY_LOST)
+        return TXC_RM_LOST;
     ending.steps.n = 0;
     if (wrote)
         s_add_mark (conn, &ending.steps, true);

@@ -1,47 +1,67 @@
 /*
- * proof.c - tells the markers of the agent's branches from forged ones.
+ * proof.c - reads the two secrets, and tells the participants' rows from forged ones.
  *
- * Every account can read the XID of a prepared branch, which has the key of its
- * marker, and can roll the branch back if no session holds it.  A client could
- * then call the marker's procedure with this key, and the branch would seem
- * committed.  So the agent gives each of its markers a proof: a digest of the
- * key and of a secret that only the recovery account can read.
+ * A row of a participant has a proof, so that an account cannot make one if it may only
+ * write the tables.  The secret for that is in the application's database, because a
+ * restored row must stay valid.
  *
- * The procedure only stores the proof.  It could not test it, because a temporary
- * table of its caller can take the place of the table with the secret.
+ * The proof of a marker is checked when the marker is inserted (base/proof.h).  So its
+ * secret need not be in any dump, and is in a procedure.
  */
 #include "config.h"
 
 #include <endian.h>
 #include <sodium.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "my.h"
 
 /* libsodium's SipHash takes bytes, and agents with different byte orders must compute the same proof. */
-uint64_t my_proof (const txc_rm_t *rm, const txc_rm_key_t *key)
+static uint64_t s_digest (const txc_rm_t *rm, const void *bytes, size_t size)
 {
-    const uint64_t secret[] = {htole64 (atomic_load (&rm->secret[0])),
-                               htole64 (atomic_load (&rm->secret[1]))};
-    const uint64_t words[] = {htole64 (key->rm), htole64 (key->session), htole64 (key->n),
-                              htole64 (key->token)};
+    proof_key_t key = shared_secret_get (&rm->row_secret);
+    const uint64_t secret[] = {htole64 (key.high), htole64 (key.low)};
     uint64_t proof;
-    crypto_shorthash_siphash24 ((uint8_t *) &proof, (const uint8_t *) words, sizeof words,
-                                (const uint8_t *) secret);
+    crypto_shorthash_siphash24 ((uint8_t *) &proof, bytes, size, (const uint8_t *) secret);
     return le64toh (proof);
+}
+
+uint64_t my_participant_proof (const txc_rm_t *rm, const txc_rm_participant_t *row,
+                               const txc_rm_participant_state_t *state)
+{
+    uint64_t words[] = {s_digest (rm, rm->name, strlen (rm->name)),
+                        s_digest (rm, row->roster, row->roster_size),
+                        row->cluster,
+                        row->session,
+                        row->n,
+                        row->token,
+                        (uint8_t) row->mode,
+                        state->elected,
+                        state->attempt,
+                        state->readers,
+                        state->attempted,
+                        state->outcome};
+    for (size_t i = 0; i < sizeof words / sizeof *words; i++)
+        words[i] = htole64 (words[i]);
+    return s_digest (rm, words, sizeof words);
 }
 
 static void s_secret_row (void *arg, char **values, const unsigned long *sizes)
 {
-    txc_rm_t *rm = arg;
     (void) sizes;
-    for (int i = 0; i < 2; i++)
-        atomic_store (&rm->secret[i], values[i] ? strtoull (values[i], NULL, 10) : 0);
+    shared_secret_set (arg, strtoull (values[0], NULL, 10), strtoull (values[1], NULL, 10));
 }
 
-/* The secret is in the table of the markers, so every copy of a marker comes with its secret. */
+/* No branch locks this table, so maintenance that waits for a branch does not keep the agent from it. */
+int my_read_row_secret (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    return my_query (conn, "SELECT secret_0, secret_1 FROM txcoord_database WHERE one = TRUE", "1ii",
+                     s_secret_row, &conn->rm->row_secret, error);
+}
+
 int my_read_secret (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
-    return my_query (conn, "SELECT stamp, proof FROM txcoord_branch WHERE rm = 0 AND state = 'permanent'",
-                     s_secret_row, conn->rm, error);
+    return my_queryf (conn, "1ii", s_secret_row, &conn->rm->secret, error, "CALL %s.txcoord_tell_secret()",
+                      conn->schema);
 }

@@ -51,11 +51,22 @@ txc_rm_status_t my_status (const txc_rm_conn_t *conn, int rc, txc_rm_error_t *er
     if (my_sql_lacks_setup (rc)) {
         txc_rm_error_t cause = *error;
         my_fail (error, TXC_RM_RETRY, TXC_ECONFIG,
-                 "txcoord's tables, procedures or privileges are incomplete: run txctl setup%s (%.150s)",
+                 "txcoord's tables, procedures or privileges are incomplete: run txctl setup%s (%.164s)",
                  my_login (conn->rm, conn->account) ? " with --account" : "", cause.text);
         error->native = rc;
     }
     return TXC_RM_RETRY;
+}
+
+txc_rm_status_t my_status_of_table (const txc_rm_conn_t *conn, int rc, txc_rm_error_t *error)
+{
+    if (rc != MY_LOCK_WAIT_TIMEOUT)
+        return my_status (conn, rc, error);
+    return my_fail (error, TXC_RM_BLOCKED, TXC_ERM,
+                    "either another session, probably a backup, locks the whole server (FLUSH TABLES WITH "
+                    "READ LOCK), or one "
+                    "such as OPTIMIZE TABLE has or waits for a lock on txcoord's tables: if this lasts, find "
+                    "it with SHOW PROCESSLIST, and KILL it");
 }
 
 /* True for errors that make the connection unusable: those of the client library (a lost server, a protocol
@@ -187,7 +198,12 @@ int my_read (txc_rm_conn_t *conn, const char *context, txc_rm_error_t *error)
 {
     if (mysql_read_query_result (conn->my) != 0)
         return my_error (conn, context, error);
+
+    /* The marker's procedure is in another database, so the server reports its call as a change of the
+     * session.  The report is ignored, unless it can also be about an earlier statement. */
+    bool stays_clean = !conn->dirty && !conn->unreported && strstr (context, "CALL txcoord_");
     my_note_state (conn);
+    conn->dirty &= !stays_clean;
     for (;;) {
         MYSQL_RES *rows = mysql_use_result (conn->my);
         while (rows && mysql_fetch_row (rows) != NULL)
@@ -264,7 +280,33 @@ int my_batch (txc_rm_conn_t *conn, int n, const char *const *sqls, int *rcs, txc
 
 /* --- queries ---------------------------------------------------------------------------- */
 
-int my_query (txc_rm_conn_t *conn, const char *sql, my_row_fn *row, void *arg, txc_rm_error_t *error)
+static bool s_has_shape (MYSQL_RES *rows, const char *shape)
+{
+    if (!shape_allows_counts (shape, (size_t) mysql_num_rows (rows), mysql_num_fields (rows)))
+        return false;
+    size_t n_columns = shape_columns (shape);
+    for (MYSQL_ROW values; (values = mysql_fetch_row (rows)) != NULL;) {
+        const unsigned long *sizes = mysql_fetch_lengths (rows);
+        for (size_t i = 0; i < n_columns; i++)
+            if (!shape_allows_value (shape, i, values[i], sizes[i]))
+                return false;
+    }
+    return true;
+}
+
+int my_take_rows (txc_rm_conn_t *conn, MYSQL_RES *rows, const char *shape, my_row_fn *row, void *arg,
+                  txc_rm_error_t *error)
+{
+    if (!s_has_shape (rows, shape))
+        return my_take_error (conn, 0, "", SHAPE_WRONG_TEXT, "", error);
+    mysql_data_seek (rows, 0);
+    for (MYSQL_ROW values; (values = mysql_fetch_row (rows)) != NULL;)
+        row (arg, values, mysql_fetch_lengths (rows));
+    return 0;
+}
+
+int my_query (txc_rm_conn_t *conn, const char *sql, const char *shape, my_row_fn *row, void *arg,
+              txc_rm_error_t *error)
 {
     int rc = my_send (conn, sql, strlen (sql), error);
     if (rc != 0)
@@ -279,14 +321,20 @@ int my_query (txc_rm_conn_t *conn, const char *sql, my_row_fn *row, void *arg, t
         conn->lost = true; /* this query always returns rows, so the connection is out of step */
         return MY_LOST;
     }
-    MYSQL_ROW values;
-    while ((values = mysql_fetch_row (rows)) != NULL)
-        row (arg, values, mysql_fetch_lengths (rows));
+    rc = my_take_rows (conn, rows, shape, row, arg, error);
     mysql_free_result (rows);
-    return 0;
+    if (rc != 0 || conn->lost || !mysql_more_results (conn->my))
+        return rc;
+
+    /* The rows of a procedure are followed by its status. */
+    if (mysql_next_result (conn->my) != 0)
+        return my_error (conn, sql, error);
+    bool is_end = mysql_field_count (conn->my) == 0 && !mysql_more_results (conn->my);
+    return is_end ? 0 : my_take_error (conn, 0, "", SHAPE_WRONG_TEXT, "", error);
 }
 
-int my_queryf (txc_rm_conn_t *conn, my_row_fn *row, void *arg, txc_rm_error_t *error, const char *format, ...)
+int my_queryf (txc_rm_conn_t *conn, const char *shape, my_row_fn *row, void *arg, txc_rm_error_t *error,
+               const char *format, ...)
 {
     char sql[S_STATEMENT_SIZE];
     va_list args;
@@ -294,7 +342,7 @@ int my_queryf (txc_rm_conn_t *conn, my_row_fn *row, void *arg, txc_rm_error_t *e
     int size = vsnprintf (sql, sizeof sql, format, args);
     va_end (args);
     ASSERT (size > 0 && (size_t) size < sizeof sql);
-    return my_query (conn, sql, row, arg, error);
+    return my_query (conn, sql, shape, row, arg, error);
 }
 
 void my_append (buffer_t *sql, const char *format, ...)
@@ -346,5 +394,5 @@ int my_value (txc_rm_conn_t *conn, const char *sql, char *value, size_t size, tx
 {
     s_first_t first = {value, size, false};
     value[0] = '\0';
-    return my_query (conn, sql, s_first_row, &first, error);
+    return my_query (conn, sql, "*T", s_first_row, &first, error);
 }

@@ -20,8 +20,6 @@
 static bool s_parse (char **values, const unsigned long *sizes, txc_rm_found_t *found)
 {
     *found = (txc_rm_found_t){0};
-    if (!values[0] || !values[1] || !values[2] || !values[3])
-        return false;
     long format_id = strtol (values[0], NULL, 10);
     unsigned long gtrid = strtoul (values[1], NULL, 10), bqual = strtoul (values[2], NULL, 10);
     if (format_id < 0 || format_id > INT32_MAX || gtrid >= sizeof found->gtrid ||
@@ -45,15 +43,22 @@ static void s_recover_row (void *arg, char **values, const unsigned long *sizes)
 {
     s_listing_t *listing = arg;
     txc_rm_found_t branch;
-    if (s_parse (values, sizes, &branch))
-        listing->found (listing->arg, &branch);
+    if (!s_parse (values, sizes, &branch))
+        return;
+    char remedy[sizeof branch.gtrid + sizeof branch.bqual + 128];
+    snprintf (remedy, sizeof remedy,
+              "the server does not tell who has prepared it. When that session has ended, run: XA ROLLBACK "
+              "'%s','%s',%" PRId32,
+              branch.gtrid, branch.bqual, branch.format_id);
+    branch.remedy = remedy;
+    listing->found (listing->arg, &branch);
 }
 
 txc_rm_status_t my_xa_recover (txc_rm_conn_t *conn, txc_rm_found_fn *found, void *arg, txc_rm_error_t *error)
 {
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
     s_listing_t listing = {found, arg};
-    int rc = my_query (conn, "XA RECOVER", s_recover_row, &listing, error);
+    int rc = my_query (conn, "XA RECOVER", "*iiit", s_recover_row, &listing, error);
     return my_status (conn, rc, error);
 }
 
@@ -131,7 +136,7 @@ txc_rm_status_t my_end_other_agents (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     buffer_t list = {0};
     int rc =
-        my_queryf (conn, s_session_row, &list, error,
+        my_queryf (conn, "*i", s_session_row, &list, error,
                    "SELECT ID FROM information_schema.PROCESSLIST WHERE IS_USED_LOCK(CONCAT('%s.', ID)) = ID",
                    conn->scope);
     txc_rm_status_t status = my_status (conn, rc, error);

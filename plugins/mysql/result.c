@@ -123,6 +123,14 @@ static void s_refuse_large (txc_rm_conn_t *conn, my_outcome_t *outcome, txc_rm_e
     my_cancel (conn); /* spares the server from sending the remaining rows */
 }
 
+static void s_note_size (txc_rm_conn_t *conn, unsigned int n, const unsigned long *lengths)
+{
+    size_t size = 0;
+    for (unsigned int i = 0; i < n; i++)
+        size += lengths[i];
+    conn->is_bloated |= size > TXC_RM_LARGE_ROW;
+}
+
 static void s_refuse_second (my_outcome_t *outcome, txc_rm_error_t *error)
 {
     s_refuse (outcome, error, TXC_ERM, "the procedure returned more than one result; only one is allowed");
@@ -166,9 +174,10 @@ static void s_text_rows (txc_rm_conn_t *conn, MYSQL_RES *rows, const txc_rm_sink
     MYSQL_ROW values;
     while ((values = mysql_fetch_row (rows)) != NULL) {
         outcome->returned++;
+        const unsigned long *lengths = mysql_fetch_lengths (rows);
+        s_note_size (conn, n, lengths);
         if (outcome->refused)
             continue; /* the stream is read to its end */
-        const unsigned long *lengths = mysql_fetch_lengths (rows);
         for (unsigned int i = 0; i < n; i++)
             sizes[i] = lengths[i];
         if (sink->row (sink->arg, (int) n, (const char *const *) values, sizes) != 0)
@@ -318,6 +327,7 @@ static void s_prepared_rows (txc_rm_conn_t *conn, MYSQL_STMT *stmt, MYSQL_RES *c
     while (rc == 0 && ((rc = mysql_stmt_fetch (stmt)) == 0 || rc == MYSQL_DATA_TRUNCATED)) {
         rc = 0;
         outcome->returned++;
+        s_note_size (conn, row.n, row.lengths);
         if (outcome->refused)
             continue;
         if (!s_row_complete (&row, stmt))
@@ -387,4 +397,9 @@ my_outcome_t my_result_prepared (txc_rm_conn_t *conn, MYSQL_STMT *stmt, const my
         outcome.rc = s_stmt_error (conn, stmt, outcome.refused ? &late : error);
     s_done (sink, verdict->kind, &outcome, "");
     return outcome;
+}
+
+bool my_is_bloated (const txc_rm_conn_t *conn)
+{
+    return conn->is_bloated;
 }

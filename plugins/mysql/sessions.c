@@ -38,23 +38,6 @@ static int s_of_this_run (txc_rm_conn_t *conn, char condition[S_CONDITION_SIZE],
     return rc;
 }
 
-/* All other statements of the recovery account rely on the session's level, so a session that cannot return
- * to it is given up. */
-static int s_query_uncommitted (txc_rm_conn_t *conn, const char *sql, my_row_fn *row, void *arg,
-                                txc_rm_error_t *error)
-{
-    txc_rm_error_t cause;
-    int rc = my_run (conn, error, "SET SESSION TRANSACTION ISOLATION LEVEL READ UNCOMMITTED");
-    if (rc == 0)
-        rc = my_query (conn, sql, row, arg, error);
-    if (rc == MY_LOST ||
-        my_run (conn, &cause, "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ") == 0)
-        return rc;
-    *error = cause;
-    conn->lost = true;
-    return MY_LOST;
-}
-
 static void s_holder_row (void *arg, char **values, const unsigned long *sizes)
 {
     (void) sizes;
@@ -69,7 +52,7 @@ int my_find_holder (txc_rm_conn_t *conn, const txc_rm_key_t *key, unsigned long 
     int rc = s_of_this_run (conn, condition, error);
     snprintf (sql, sizeof sql, "SELECT holder FROM txcoord_branch WHERE " MY_KEY_IS " AND %s", MY_KEY (key),
               condition);
-    return rc ? rc : s_query_uncommitted (conn, sql, s_holder_row, holder, error);
+    return rc ? rc : my_query_uncommitted (conn, sql, "?i", s_holder_row, holder, error);
 }
 
 /* --- listing sessions --------------------------------------------------------------------- */
@@ -106,13 +89,22 @@ static void s_candidate_row (void *arg, char **values, const unsigned long *size
  * the session still has, so the server sends one row for each session. */
 static int s_read_candidates (txc_rm_conn_t *conn, s_candidates_t *list, txc_rm_error_t *error)
 {
-    char condition[S_CONDITION_SIZE], sql[400];
-    int rc = s_of_this_run (conn, condition, error);
-    snprintf (sql, sizeof sql,
-              "SELECT session, n, token, mode, holder FROM txcoord_branch WHERE rm = %" PRId64 " AND stamp IN"
-              " (SELECT MAX(stamp) FROM txcoord_branch WHERE rm = %" PRId64 " AND %s GROUP BY holder)",
-              (int64_t) list->rm, (int64_t) list->rm, condition);
-    return rc ? rc : s_query_uncommitted (conn, sql, s_candidate_row, list, error);
+    char condition[S_CONDITION_SIZE];
+    int rc = my_live_advance (conn, error);
+    if (rc == 0)
+        rc = s_of_this_run (conn, condition, error);
+    if (rc != 0)
+        return rc;
+    buffer_t sql = {0};
+    my_append (&sql, "SELECT session, n, token, mode, holder FROM (SELECT MAX(stamp) AS latest");
+    my_live_append (conn, &sql, list->rm);
+    my_append (&sql,
+               " AND %s GROUP BY holder) h STRAIGHT_JOIN txcoord_branch FORCE INDEX (stamp)"
+               " ON stamp = latest AND rm = %" PRId64,
+               condition, (int64_t) list->rm);
+    rc = my_query_uncommitted (conn, (const char *) sql.bytes, "*iiini", s_candidate_row, list, error);
+    free (sql.bytes);
+    return rc;
 }
 
 static void s_committed_row (void *arg, char **values, const unsigned long *sizes)
@@ -131,7 +123,7 @@ static int s_find_committed (txc_rm_conn_t *conn, s_candidates_t *list, txc_rm_e
     my_append (&sql, "SELECT holder FROM txcoord_branch WHERE FALSE");
     for (size_t i = 0; i < list->n; i++)
         my_append (&sql, " OR (" MY_KEY_IS ")", MY_KEY (&list->all[i].session.key));
-    int rc = my_query (conn, (const char *) sql.bytes, s_committed_row, list, error);
+    int rc = my_query (conn, (const char *) sql.bytes, "*i", s_committed_row, list, error);
     free (sql.bytes);
     return rc;
 }
@@ -172,8 +164,8 @@ static txc_rm_status_t s_classify (txc_rm_conn_t *conn, s_candidates_t *list, tx
         return status;
     int rc = s_find_committed (conn, list, error);
     if (rc == 0 && list->n_prepared > 0)
-        rc = my_query (conn, MY_LIST_SESSIONS, s_connected_row, list, error);
-    return my_status (conn, rc, error);
+        rc = my_query (conn, MY_LIST_SESSIONS, MY_SESSIONS_SHAPE, s_connected_row, list, error);
+    return my_status_of_table (conn, rc, error);
 }
 
 txc_rm_status_t my_list_sessions (txc_rm_conn_t *conn, uint64_t rm, txc_rm_session_fn *found, void *arg,
@@ -183,7 +175,7 @@ txc_rm_status_t my_list_sessions (txc_rm_conn_t *conn, uint64_t rm, txc_rm_sessi
     if (!conn->rm->markers)
         return TXC_RM_OK;
     s_candidates_t list = {.conn = conn, .rm = rm};
-    txc_rm_status_t status = my_status (conn, s_read_candidates (conn, &list, error), error);
+    txc_rm_status_t status = my_status_of_table (conn, s_read_candidates (conn, &list, error), error);
     if (status == TXC_RM_OK && list.n > 0)
         status = s_classify (conn, &list, error);
     for (size_t i = 0; i < list.n && status == TXC_RM_OK; i++) {
@@ -261,7 +253,7 @@ txc_rm_status_t my_end_session (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bo
     unsigned long holder = 0;
     int rc = conn->rm->markers ? my_find_holder (conn, &xid->key, &holder, error) : 0;
     if (rc != 0)
-        return my_status (conn, rc, error);
+        return my_status_of_table (conn, rc, error);
     return holder ? s_end_holder (conn, xid, holder, error) : s_none_ended (error);
 }
 
@@ -295,6 +287,36 @@ static const char *const s_questions[2][2] = {
      "NOW())" S_TEXTS S_MARIADB S_WHO ("r.trx_mysql_thread_id", "b.trx_mysql_thread_id")},
 };
 
+#define S_AWAITS_METADATA "Waiting for table metadata lock"
+
+/* The waits for the metadata locks of tables, by mariadb.  A statement queues behind an ALTER TABLE, and so
+ * waits for each transaction that has used the table.
+ *
+ * With its default settings, MariaDB does not tell who has such a lock.  So each transaction that is older
+ * than the wait counts.  After a wrong guess, a waiting transaction may be rolled back needlessly. */
+/* clang-format off */
+static const char *const s_metadata_questions[2] = {
+    "SELECT DISTINCT p.ID, q.ID, 1000 * p.TIME" S_TEXTS " FROM performance_schema.metadata_locks w"
+    " JOIN performance_schema.metadata_locks g USING (OBJECT_TYPE, OBJECT_SCHEMA, OBJECT_NAME)"
+    " JOIN performance_schema.threads r ON r.THREAD_ID = w.OWNER_THREAD_ID"
+    " JOIN performance_schema.threads b ON b.THREAD_ID = g.OWNER_THREAD_ID"
+    S_WHO ("r.PROCESSLIST_ID", "b.PROCESSLIST_ID")
+    " WHERE OBJECT_TYPE = 'TABLE' AND w.LOCK_STATUS = 'PENDING' AND g.LOCK_STATUS = 'GRANTED' AND p.ID <> q.ID",
+
+    "SELECT p.ID, q.ID, 1000 * p.TIME, CONCAT('session ', p.ID, ', ', p.USER, ': ', p.INFO),"
+    " CONCAT('session ', q.ID, ', ', q.USER, ', which may hold the metadata lock: ', COALESCE(q.INFO, q.COMMAND))"
+    " FROM information_schema.PROCESSLIST p JOIN information_schema.INNODB_TRX b"
+    " ON b.trx_started <= CONVERT_TZ(NOW(), @@time_zone, 'SYSTEM') - INTERVAL p.TIME SECOND"
+    " JOIN information_schema.PROCESSLIST q ON q.ID = b.trx_mysql_thread_id"
+    " WHERE p.STATE = '" S_AWAITS_METADATA "' AND p.TIME >= 1 AND NOT q.STATE <=> p.STATE"};
+/* clang-format on */
+
+static void s_metadata_waiter_row (void *arg, char **values, const unsigned long *sizes)
+{
+    (void) sizes;
+    *(bool *) arg |= values[MY_SESSION_STATE] && strcmp (values[MY_SESSION_STATE], S_AWAITS_METADATA) == 0;
+}
+
 typedef struct s_listing {
     bool describe;
     txc_rm_wait_fn *found;
@@ -327,6 +349,13 @@ txc_rm_status_t my_lock_waits (txc_rm_conn_t *conn, bool describe, txc_rm_wait_f
 {
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
     s_listing_t listing = {describe, found, arg};
-    int rc = my_query (conn, s_questions[describe][conn->mariadb], s_row, &listing, error);
+    const char *shape = describe ? "*IINTT" : "*II";
+    int rc = my_query (conn, s_questions[describe][conn->mariadb], shape, s_row, &listing, error);
+    bool awaits_metadata = false;
+    if (rc == 0)
+        rc = my_query (conn, MY_LIST_SESSIONS, MY_SESSIONS_SHAPE, s_metadata_waiter_row, &awaits_metadata,
+                       error);
+    if (rc == 0 && awaits_metadata)
+        rc = my_query (conn, s_metadata_questions[conn->mariadb], shape, s_row, &listing, error);
     return rc == 0 ? TXC_RM_OK : rc == MY_LOST ? TXC_RM_LOST : TXC_RM_UNKNOWN;
 }

@@ -87,7 +87,7 @@ static void s_see_position (void *arg, char **values, const unsigned long *sizes
 static int s_run (txc_rm_conn_t *conn, bool with_position, s_taken_t *taken, txc_rm_error_t *error)
 {
     my_steps_t steps = {.n = 0};
-    my_chain_t chain = {.row = s_see_lock, .arg = taken};
+    my_chain_t chain = {.row = s_see_lock, .arg = taken, .shape = "1I"};
     my_sql_snapshot (&steps, conn->lock);
     for (int i = 0; i < steps.n; i++)
         my_chain_add_own (&chain, steps.sqls[i]);
@@ -98,6 +98,7 @@ static int s_run (txc_rm_conn_t *conn, bool with_position, s_taken_t *taken, txc
     for (int i = 0; i < steps.n && rc == 0; i++)
         rc = my_chain_read (conn, &chain, steps.sqls[i], error);
     chain.row = s_see_position;
+    chain.shape = "*NT";
     if (rc == 0 && with_position)
         rc = my_chain_read (conn, &chain, "the position of the binary log", error);
     free (chain.sql.bytes);

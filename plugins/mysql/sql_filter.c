@@ -160,9 +160,9 @@ static const char s_why_set[] =
     "properties, or a variable that the agent needs";
 static const char s_why_rollback[] =
     "ROLLBACK without TO SAVEPOINT would end the branch: roll the global transaction back";
-static const char s_why_own_table[] = "only the agent may use txcoord_branch, txcoord_swept and "
-                                      "txcoord_database: if the name is only a part of "
-                                      "a value, pass this value as a parameter";
+static const char s_why_own_table[] =
+    "only the agent may use txcoord_branch, txcoord_participant, txcoord_swept and txcoord_database: "
+    "if the name is only a part of a value, pass this value as a parameter";
 static const char s_why_set_statement[] = "each value of SET STATEMENT must be a word, a variable, a string "
                                           "without backslashes, or decimal numbers with "
                                           "+ - * /, and a space must stand before FOR";
@@ -333,7 +333,7 @@ static bool s_names_own_table (const char *sql, size_t size)
     if (!my_contains (sql, size, "txcoord_"))
         return false;
     return my_contains (sql, size, "txcoord_branch") || my_contains (sql, size, "txcoord_swept") ||
-           my_contains (sql, size, "txcoord_database");
+           my_contains (sql, size, "txcoord_database") || my_contains (sql, size, "txcoord_participant");
 }
 
 my_verdict_t my_sql_filter (const char *sql, size_t size)

@@ -206,11 +206,13 @@ static const txc_rm_connection_t s_connection = {
     .connect = my_connect,
     .disconnect = my_disconnect,
     .is_alive = my_is_alive,
+    .is_bloated = my_is_bloated,
     .ping = my_ping,
     .cancel = my_cancel,
     .cut_off = my_cut_off,
     .fence = my_fence,
     .check = my_check,
+    .evict = my_evict,
     .identify = my_identify,
     .examine = my_examine,
 };
@@ -232,6 +234,8 @@ static const txc_rm_markers_t s_markers = {
     .settle = my_settle,
     .list_markers = my_list_markers,
     .sweep = my_sweep,
+    .read_participants = my_read_participants,
+    .write_participants = my_write_participants,
 };
 
 static const txc_rm_sessions_t s_sessions = {

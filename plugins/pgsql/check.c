@@ -29,7 +29,8 @@ static const char s_settings[] =
     " current_setting('synchronous_commit') = 'off',"
     " current_setting('idle_in_transaction_session_timeout') <> '0',"
     " pg_has_role($1::name, session_user, 'USAGE'), " PG_SQL_MAY_MARK
-    ", pg_has_role(session_user, $1::name, 'MEMBER')";
+    ", pg_has_role(session_user, $1::name, 'MEMBER') OR (to_regnamespace('txcoord') IS NOT NULL AND "
+    "pg_has_role(session_user, 'pg_database_owner', 'MEMBER'))";
 
 /* Returns the option with which txctl setup sets up the role of this session. */
 static const char *s_option (const txc_rm_conn_t *conn)
@@ -91,7 +92,9 @@ static void s_examine_role (const txc_rm_conn_t *work, const PGresult *settings,
 {
     char fine[128], wrong[160];
     snprintf (fine, sizeof fine, "role \"%s\" lacks the privileges of the recovery role", work->user);
-    snprintf (wrong, sizeof wrong, "role \"%s\" is a superuser or a member of the recovery role", work->user);
+    snprintf (wrong, sizeof wrong,
+              "role \"%s\" is a superuser or a member of the recovery role, or owns the database",
+              work->user);
     findings_judge (findings, pg_is_true (settings, S_MAY_RECOVER), fine,
                     &(txc_rm_finding_t){.check = "work_account",
                                         .result = TXC_RM_WARNING,
@@ -115,7 +118,8 @@ static txc_rm_status_t s_check_session (txc_rm_conn_t *conn, const findings_t *f
 {
     PGresult *settings;
     const char *recovery_user = conn->rm->recovery_user;
-    txc_rm_status_t status = pg_query_rows (conn, s_settings, 1, &recovery_user, &settings, error);
+    txc_rm_status_t status =
+        pg_query_rows (conn, "1ibbbbbb", s_settings, 1, &recovery_user, &settings, error);
     if (status == TXC_RM_OK)
         status = s_refuse_session (conn, settings, error);
     if (status == TXC_RM_OK && conn->account != TXC_RM_RECOVERY)
@@ -147,28 +151,29 @@ static txc_rm_status_t s_check_tables (txc_rm_conn_t *conn, txc_rm_error_t *erro
 {
     static const char sql[] =
         "SELECT bool_and(has_table_privilege(name, privilege)) AND EXISTS (" PG_SQL_DATABASE ")"
-        " FROM unnest('{txcoord.branch,txcoord.swept}'::text[]) name,"
+        " AND to_regclass('txcoord.branch_xid') IS NOT NULL AND to_regproc('txcoord.settle') IS NOT NULL"
+        " FROM unnest('{txcoord.branch,txcoord.swept,txcoord.participant}'::text[]) name,"
         " unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) privilege";
     PGresult *result;
-    txc_rm_status_t status = pg_query_rows (conn, sql, 0, NULL, &result, error);
+    txc_rm_status_t status = pg_query_rows (conn, "1B", sql, 0, NULL, &result, error);
     if (status == TXC_RM_OK && !pg_is_true (result, 0))
-        status = pg_fail (
-            error, TXC_RM_ERROR, TXC_ECONFIG,
-            "the recovery role may not change the tables of the schema txcoord, or txcoord.identity is "
-            "empty: run txctl setup in this database with --recovery %s",
-            conn->user);
+        status = pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
+                          "the recovery role may not change the tables of the schema txcoord, or they are "
+                          "old, or txcoord.identity is "
+                          "empty: run txctl setup in this database with --recovery %s",
+                          conn->user);
     PQclear (result);
-    return status;
+    return status == TXC_RM_OK ? pg_read_secret (conn, error) : status;
 }
 
 /* Checks the agent's two roles.  findings may be NULL. */
-static txc_rm_status_t s_check_rights (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error)
+static txc_rm_status_t s_check_rights (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     ASSERT (conn->account == TXC_RM_RECOVERY);
     txc_rm_status_t status = s_check_session (conn, NULL, error);
     if (status == TXC_RM_OK && conn->rm->markers)
         status = s_check_tables (conn, error);
-    return status == TXC_RM_OK ? s_check_role (conn->rm, TXC_RM_WORK, findings, error) : status;
+    return status == TXC_RM_OK ? s_check_role (conn->rm, TXC_RM_WORK, NULL, error) : status;
 }
 
 txc_rm_status_t pg_check (txc_rm_conn_t *conn, const char *instance, uint64_t lock, txc_rm_warn_fn *warn,
@@ -176,7 +181,7 @@ txc_rm_status_t pg_check (txc_rm_conn_t *conn, const char *instance, uint64_t lo
 {
     MAGIC_CHECK (conn, PG_CONN_MAGIC);
     pg_prefer_host (conn);
-    txc_rm_status_t status = s_check_rights (conn, NULL, error);
+    txc_rm_status_t status = s_check_rights (conn, error);
     if (status == TXC_RM_OK)
         status = pg_lock (conn, instance, lock, warn, arg, error);
     if (status == TXC_RM_OK)
@@ -191,7 +196,7 @@ static txc_rm_status_t s_examine_unlogged (txc_rm_conn_t *conn, const findings_t
         "SELECT 'these tables are unlogged: ' || string_agg(relname, ', ' ORDER BY relname)"
         " FROM pg_class WHERE relpersistence = 'u' AND relkind = 'r'";
     PGresult *result;
-    txc_rm_status_t status = pg_query_rows (conn, sql, 0, NULL, &result, error);
+    txc_rm_status_t status = pg_query_rows (conn, "1T", sql, 0, NULL, &result, error);
     if (status == TXC_RM_OK)
         findings_judge (
             findings, !PQgetisnull (result, 0, 0), "no table is unlogged",
@@ -207,13 +212,128 @@ static txc_rm_status_t s_examine_unlogged (txc_rm_conn_t *conn, const findings_t
     return status;
 }
 
-txc_rm_status_t pg_examine_roles (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error)
+/* A burst can fill all places for a moment, so only old prepared transactions count. */
+static txc_rm_status_t s_examine_room (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error)
 {
-    txc_rm_t *rm = conn->rm;
-    txc_rm_status_t status = s_check_rights (conn, findings, error);
+    static const char sql[] = "SELECT count(*) >= current_setting('max_prepared_transactions')::int"
+                              " FROM pg_prepared_xacts WHERE prepared < now() - interval '5 s'";
+    PGresult *result;
+    txc_rm_status_t status = pg_query_rows (conn, "1b", sql, 0, NULL, &result, error);
+    if (status == TXC_RM_OK)
+        findings_judge (
+            findings, pg_is_true (result, 0), "there is room for further prepared transactions",
+            &(txc_rm_finding_t){.check = "prepared_room",
+                                .result = TXC_RM_FAILURE,
+                                .text = "old prepared transactions use up max_prepared_transactions",
+                                .consequence = "no branch can be prepared",
+                                .remedy = "have their owners end them: SELECT * FROM pg_prepared_xacts"});
+    PQclear (result);
+    return status;
+}
+
+txc_rm_status_t pg_examine_rights (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error)
+{
+    txc_rm_status_t status = s_check_rights (conn, error);
     if (status == TXC_RM_LOST || (status != TXC_RM_OK && error->code != TXC_ECONFIG))
         return status;
     findings_rights (findings, status == TXC_RM_OK ? NULL : error->text);
+    return conn->rm->last_resource || status != TXC_RM_OK ? TXC_RM_OK
+                                                          : s_examine_room (conn, findings, error);
+}
+
+/* Version 0.3 let default privileges apply to the tables, and a restore does so, too.  The agent of another
+ * resource manager can have another recovery role, which counts as one if it is a member of a role that may
+ * mark, and has the time-out that txctl setup sets. */
+/* clang-format off */
+#define S_RECOVERY_ROLES                                                                                   \
+    " recovery AS (SELECT r.oid FROM pg_roles r WHERE rolname = $1::text"                                  \
+    " OR ('idle_in_transaction_session_timeout=0' = ANY (rolconfig) AND EXISTS (SELECT FROM pg_auth_members" \
+    "     WHERE member = r.oid AND has_function_privilege(roleid, to_regproc('txcoord.mark'), 'EXECUTE'))))"
+
+/* Names the login roles that can write the table of the markers, or that can call txcoord.mark and get others'
+ * proofs.  The second column is true if all of them own tables: txctl setup lets such roles read the secret,
+ * because they take dumps. */
+static const char s_forgers[] =
+    "WITH" S_RECOVERY_ROLES
+    " SELECT 'these roles can forge markers: ' || string_agg(rolname, ', ' ORDER BY rolname),"
+    " bool_and(EXISTS (SELECT FROM pg_class WHERE relpersistence = 'p' AND pg_has_role(r.oid, relowner, 'USAGE')))"
+    " FROM pg_roles r WHERE rolcanlogin AND NOT pg_has_role(oid, 'pg_database_owner', 'MEMBER')"
+    " AND NOT EXISTS (SELECT FROM recovery WHERE pg_has_role(r.oid, recovery.oid, 'MEMBER'))"
+    " AND (has_any_column_privilege(oid, to_regclass('txcoord.branch'), 'INSERT, UPDATE')"
+    "  OR (has_function_privilege(oid, to_regproc('txcoord.mark'), 'EXECUTE')"
+    "      AND (has_any_column_privilege(oid, to_regclass('txcoord.secret'), 'SELECT')"
+    "           OR pg_has_role(oid, 'pg_read_all_stats', 'MEMBER'))))";
+
+const char pg_excess_sql[] =
+    "WITH grants (object, owner, acl, allowed) AS ("
+    " SELECT oid::regclass::text, relowner, relacl, CASE relkind WHEN 'v' THEN '{SELECT,INSERT}' ELSE '{SELECT}' END"
+    " FROM pg_class WHERE relnamespace = to_regnamespace('txcoord')"
+    " UNION ALL SELECT 'SCHEMA txcoord', nspowner, nspacl, '{USAGE}' FROM pg_namespace WHERE nspname = 'txcoord'),"
+    S_RECOVERY_ROLES
+    " SELECT format('REVOKE %s ON %s FROM %s CASCADE', privilege_type, object, name),"
+    "        format('%s has %s on %s', name, privilege_type, object)"
+    " FROM grants, aclexplode(acl), coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC') name"
+    " WHERE grantee <> owner AND privilege_type <> ALL (allowed::text[])"
+    " AND NOT (grantee IN (TABLE recovery) AND privilege_type IN ('INSERT', 'UPDATE', 'DELETE'))"
+    " UNION SELECT format('REVOKE ALL ON FUNCTION %s FROM %s CASCADE', p.oid::regprocedure, name),"
+    "              format('%s may call txcoord.mark, but was not set up with --app', name)"
+    " FROM pg_proc p, aclexplode(coalesce(proacl, acldefault('f', proowner))),"
+    " coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC') name"
+    " WHERE pronamespace = to_regnamespace('txcoord') AND proname = 'mark' AND grantee <> proowner"
+    " AND NOT EXISTS (SELECT FROM recovery r WHERE pg_has_role(r.oid, nullif(grantee, 0), 'MEMBER'))"
+    " UNION SELECT format('DROP TRIGGER %I ON %s', tgname, tgrelid::regclass),"
+    "              format('a trigger on %s can run the code of another role', tgrelid::regclass)"
+    " FROM pg_trigger JOIN pg_class c ON c.oid = tgrelid JOIN pg_proc p ON p.oid = tgfoid"
+    " WHERE relnamespace = to_regnamespace('txcoord')"
+    " AND (tgqual IS NOT NULL OR NOT pg_has_role(proowner, 'pg_database_owner', 'MEMBER'))"
+    " ORDER BY 1";
+/* clang-format on */
+
+static txc_rm_status_t s_examine_privileges (txc_rm_conn_t *conn, const findings_t *findings,
+                                             txc_rm_error_t *error)
+{
+    PGresult *excess;
+    const char *user = conn->user;
+    txc_rm_status_t status = pg_query_rows (conn, PG_EXCESS_SHAPE, pg_excess_sql, 1, &user, &excess, error);
+    bool is_wrong = PQntuples (excess) > 0;
+    if (status == TXC_RM_OK)
+        findings_judge (findings, is_wrong, "no other role was granted a right to change txcoord's objects",
+                        &(txc_rm_finding_t){.check = "privileges",
+                                            .result = TXC_RM_WARNING,
+                                            .text = is_wrong ? PQgetvalue (excess, 0, 1) : "",
+                                            .consequence = "such a role can make outcomes wrong",
+                                            .remedy = "run txctl setup, which revokes all such rights"});
+    PQclear (excess);
+    return status;
+}
+
+static txc_rm_status_t s_examine_forgers (txc_rm_conn_t *conn, const findings_t *findings,
+                                          txc_rm_error_t *error)
+{
+    PGresult *roles;
+    const char *user = conn->user;
+    txc_rm_status_t status = pg_query_rows (conn, "1TB", s_forgers, 1, &user, &roles, error);
+    if (status == TXC_RM_OK)
+        findings_judge (
+            findings, !PQgetisnull (roles, 0, 0), "only the database's owner and the agent can forge markers",
+            &(txc_rm_finding_t){
+                .check = "trusted_roles",
+                .result = pg_is_true (roles, 1) ? TXC_RM_NOTE : TXC_RM_WARNING,
+                .text = PQgetvalue (roles, 0, 0),
+                .consequence = "such a role can make outcomes wrong",
+                .remedy = "unless you trust them, revoke their rights on txcoord.branch and txcoord.secret, "
+                          "and the roles pg_write_all_data, pg_read_all_data and pg_read_all_stats"});
+    PQclear (roles);
+    return status;
+}
+
+txc_rm_status_t pg_examine_roles (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error)
+{
+    txc_rm_t *rm = conn->rm;
+    txc_rm_status_t status = s_check_role (rm, TXC_RM_WORK, findings, error);
+    if (status == TXC_RM_LOST || (status != TXC_RM_OK && error->code != TXC_ECONFIG))
+        return status;
+
     /* A client can change the password and the settings of its role, which must not stop the other clients.
      */
     for (uint32_t i = 0; i < rm->n_logins; i++) {
@@ -221,12 +341,22 @@ txc_rm_status_t pg_examine_roles (txc_rm_conn_t *conn, const findings_t *finding
         status = s_check_role (rm, TXC_RM_FIRST_KEY + i, findings, &own);
         findings_key (findings, rm->logins[i].key, status == TXC_RM_OK ? NULL : own.text);
     }
-    return s_examine_unlogged (conn, findings, error);
+    PGresult *jobs;
+    status = pg_query_rows (conn, PG_JOBS_SHAPE, pg_jobs_sql, 0, NULL, &jobs, error);
+    if (status == TXC_RM_OK && rm->markers)
+        pg_judge_jobs (jobs, findings);
+    PQclear (jobs);
+    if (status == TXC_RM_OK && rm->markers)
+        status = s_examine_privileges (conn, findings, error);
+    if (status == TXC_RM_OK && rm->markers)
+        status = s_examine_forgers (conn, findings, error);
+    return status == TXC_RM_OK ? s_examine_unlogged (conn, findings, error) : status;
 }
 
 /* --- identity ------------------------------------------------------------------------- */
 
-#define S_IDENTIFY(database) "SELECT (" database "), current_setting('transaction_read_only')::bool"
+#define S_IDENTIFY(database)                                                                                 \
+    "SELECT (" database "), current_setting('transaction_read_only')::bool, " PG_CONNECTIONS
 
 /* A managed service may deny pg_control_system.  Then the database has only its name to be known by. */
 static txc_rm_status_t s_choose_identity (txc_rm_conn_t *conn, const char **sql, txc_rm_error_t *error)
@@ -235,8 +365,9 @@ static txc_rm_status_t s_choose_identity (txc_rm_conn_t *conn, const char **sql,
     if (conn->rm->markers)
         return TXC_RM_OK;
     PGresult *result;
-    txc_rm_status_t status = pg_query_rows (
-        conn, "SELECT has_function_privilege('pg_control_system()', 'EXECUTE')", 0, NULL, &result, error);
+    txc_rm_status_t status =
+        pg_query_rows (conn, "1b", "SELECT has_function_privilege('pg_control_system()', 'EXECUTE')", 0, NULL,
+                       &result, error);
     *sql = pg_is_true (result, 0) ? S_IDENTIFY (PG_SQL_DATABASE_DIGEST)
                                   : S_IDENTIFY ("hashtextextended(current_database(), 0) | 1");
     PQclear (result);
@@ -249,16 +380,24 @@ txc_rm_status_t pg_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, t
     PGresult *result = NULL;
     txc_rm_status_t status = s_choose_identity (conn, &sql, error);
     if (status == TXC_RM_OK)
-        status = pg_query_rows (conn, sql, 0, NULL, &result, error);
+        status = pg_query_rows (conn, "1Ibii", sql, 0, NULL, &result, error);
     if (status != TXC_RM_OK)
         return status;
     /* The right to end a session depends on its role, so the library checks it for each connection. */
     *identity = (txc_rm_identity_t){.database = pg_get_int8 (result, 0, 0), .ends_sessions = true};
+    identity->connections =
+        findings_connection_share (pg_get_int8 (result, 0, 2), pg_get_int8 (result, 0, 3));
     if (identity->database == 0)
         status = pg_fail (error, TXC_RM_RETRY, TXC_ECONFIG,
                           "the table txcoord.identity is empty: run txctl setup in this database");
     else if (pg_is_true (result, 1))
         status = pg_fail (error, TXC_RM_RETRY, TXC_ERMFAIL, "the database has become read-only");
     PQclear (result);
+
+    /* The agent can end branches without the secret.  The check of the rights reports if it cannot be read.
+     */
+    if (status == TXC_RM_OK && conn->rm->markers && pg_read_secret (conn, error) == TXC_RM_LOST)
+        return TXC_RM_LOST;
+    shared_secret_tell (&conn->rm->secret, identity);
     return status;
 }

@@ -98,6 +98,7 @@ static void s_notice (void *arg, const PGresult *notice)
     const char *severity = PQresultErrorField (notice, PG_DIAG_SEVERITY_NONLOCALIZED);
     if (severity && strcmp (severity, "WARNING") == 0 && (file == NULL || strcmp (file, "syncrep.c") == 0))
         conn->warned = true;
+    conn->is_bloated |= PQresultMemorySize (notice) > TXC_RM_LARGE_ROW;
 }
 
 enum { S_STANDBY, S_PID, S_USER, S_STARTED };
@@ -108,10 +109,13 @@ enum { S_STANDBY, S_PID, S_USER, S_STARTED };
     " FROM pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid())"
 
 /* A sweep must see the markers that commit while it runs.  Our queries are too small to gain from
- * compilation. */
+ * compilation.  A session that waits for a table does not notice its agent's death, and would keep the
+ * agent's lock: lock_timeout ends that. */
 #define S_RECOVERY_SETTINGS                                                                                  \
     "SELECT pg_catalog.set_config('search_path', 'pg_catalog, pg_temp', false),"                             \
     " pg_catalog.set_config('default_transaction_isolation', 'read committed', false),"                      \
+    " pg_catalog.set_config('statement_timeout', '0', false),"                                               \
+    " pg_catalog.set_config('lock_timeout', '5s', false),"                                                   \
     " pg_catalog.set_config('jit', 'off', false)"
 
 static txc_rm_status_t s_greet (txc_rm_conn_t *conn, txc_rm_error_t *error)
@@ -122,11 +126,11 @@ static txc_rm_status_t s_greet (txc_rm_conn_t *conn, txc_rm_error_t *error)
                         version / 10000);
     PGresult *result = NULL;
     if (conn->account == TXC_RM_RECOVERY) {
-        result = pg_run_in_time (conn, S_RECOVERY_SETTINGS, 0, NULL);
+        result = pg_run_in_time (conn, NULL, S_RECOVERY_SETTINGS, 0, NULL);
         conn->lost = !pg_ok (result);
         PQclear (result);
     }
-    result = pg_run_in_time (conn, S_GREETING, 0, NULL);
+    result = pg_run_in_time (conn, "1binI", S_GREETING, 0, NULL);
     if (result == NULL)
         return pg_fail_lost (conn, error);
     txc_rm_status_t status = TXC_RM_OK;
@@ -234,6 +238,7 @@ void pg_disconnect (txc_rm_conn_t **conn_p)
     if (conn->wire >= 0)
         close (conn->wire);
     pg_cache_destroy (&conn->cache);
+    free (conn->live_below);
     free (conn);
     *conn_p = NULL;
 }

@@ -23,7 +23,9 @@ enum {
     S_HIDDEN,
     S_CONFIRMING,
     S_CONFIRMING_OTHERS,
-    S_SLOTS
+    S_SLOTS,
+    S_MAX_CONNECTIONS,
+    S_SERVED
 };
 
 /* Logical decoding and backups also have senders, but no server that could be promoted.  They confirm commits
@@ -38,7 +40,8 @@ static const char s_settings[] =
     " count(*) FILTER (WHERE is_standby), count(*) FILTER (WHERE sync_state IS NULL),"
     " count(*) FILTER (WHERE sync_state <> 'async'),"
     " count(*) FILTER (WHERE sync_state <> 'async' AND NOT is_standby),"
-    " (SELECT count(*) FROM pg_replication_slots WHERE slot_type = 'physical' AND NOT active)"
+    " (SELECT count(*) FROM pg_replication_slots WHERE slot_type = 'physical' AND NOT "
+    "active), " PG_CONNECTIONS
     " FROM (SELECT sync_state, application_name !~ '^(pg_basebackup|pg_receivewal|barman_.*)$' AND NOT"
     " EXISTS (SELECT FROM pg_replication_slots WHERE active_pid = pid AND slot_type = 'logical')"
     " AS is_standby FROM pg_stat_replication) senders";
@@ -157,10 +160,12 @@ txc_rm_status_t pg_examine (txc_rm_conn_t *conn, txc_rm_scope_t scope, txc_rm_fi
 {
     MAGIC_CHECK (conn, PG_CONN_MAGIC);
     const findings_t findings = {found, arg};
+    if (scope == TXC_RM_RIGHTS)
+        return pg_examine_rights (conn, &findings, error);
     if (scope == TXC_RM_ACCOUNTS)
         return pg_examine_roles (conn, &findings, error);
     PGresult *settings;
-    txc_rm_status_t status = pg_query_rows (conn, s_settings, 0, NULL, &settings, error);
+    txc_rm_status_t status = pg_query_rows (conn, "1ibbbbnbiiiiiiii", s_settings, 0, NULL, &settings, error);
     if (status != TXC_RM_OK)
         return status;
     char version[128];
@@ -168,6 +173,8 @@ txc_rm_status_t pg_examine (txc_rm_conn_t *conn, txc_rm_scope_t scope, txc_rm_fi
     findings_add (&findings, &(txc_rm_finding_t){.check = "version", .text = version});
     s_examine_slots (conn->rm, settings, &findings);
     s_examine_settings (conn->rm, settings, &findings);
+    findings_connections (&findings, pg_get_int8 (settings, 0, S_MAX_CONNECTIONS),
+                          pg_get_int8 (settings, 0, S_SERVED));
     s_examine_tls (conn, &findings);
     txc_rm_finding_t replication = s_replication (settings);
     replication.check = "replication";

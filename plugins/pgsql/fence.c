@@ -20,8 +20,9 @@ txc_rm_status_t pg_await_standby (txc_rm_conn_t *conn, txc_rm_error_t *error)
     conn->warned = false;
     PGresult *result;
     txc_rm_status_t status = pg_query_rows (
-        conn, "SELECT pg_logical_emit_message(true, 'txcoord', 'fence'), " PG_SQL_DURABLE (PG_SQL_SYNC_NOW),
-        0, NULL, &result, error);
+        conn, NULL,
+        "SELECT pg_logical_emit_message(true, 'txcoord', 'fence'), " PG_SQL_DURABLE (PG_SQL_SYNC_NOW), 0,
+        NULL, &result, error);
     PQclear (result);
     if (status == TXC_RM_OK && conn->warned)
         return pg_fail (error, TXC_RM_RETRY, TXC_ERM, "the wait for the synchronous standby was cancelled");
@@ -56,7 +57,7 @@ txc_rm_status_t pg_end_sessions (txc_rm_conn_t *conn, const char *where, int n, 
     uint64_t until_ms = waiting_now_ms() + conn->rm->fence_timeout_ms;
     for (uint32_t pause_ms = 1;; pause_ms = pause_ms < S_PAUSE_MAX_MS ? 2 * pause_ms : pause_ms) {
         PGresult *result;
-        txc_rm_status_t status = pg_query_rows (conn, sql, n, params, &result, error);
+        txc_rm_status_t status = pg_query_rows (conn, "*i", sql, n, params, &result, error);
         uint64_t pid = PQntuples (result) > 0 ? pg_get_int8 (result, 0, 0) : 0;
         PQclear (result);
         if (status != TXC_RM_OK)
@@ -99,24 +100,29 @@ txc_rm_status_t pg_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, txc_rm_error
 
 /* --- the sessions of applications ----------------------------------------------------- */
 
+/* Any role can copy the name of a branch.  But the library enlists only the sessions that the agent may end.
+ */
+#define S_MAY_ENLIST "pg_has_role(usesysid, 'USAGE')"
+
 /* A session has the name of a branch until the branch is prepared or has ended.  This query runs every
  * second, so it avoids the joins of pg_stat_activity. */
 static const char s_named[] = "SELECT pid, application_name FROM pg_stat_get_activity(NULL)"
-                              " WHERE starts_with(application_name, $1)"
+                              " WHERE starts_with(application_name, $1) AND " S_MAY_ENLIST
                               " AND datid = (SELECT oid FROM pg_database WHERE datname = current_database())";
 
 txc_rm_status_t pg_list_sessions (txc_rm_conn_t *conn, uint64_t rm, txc_rm_session_fn *found, void *arg,
                                   txc_rm_error_t *error)
 {
     char prefix[PG_SQL_NAME_SIZE];
-    pg_sql_name (&(txc_rm_key_t){.rm = rm}, prefix);
+    pg_sql_name (&(txc_rm_key_t){.rm = rm}, (proof_key_t){0}, prefix);
     prefix[PG_SQL_NAME_PREFIX] = '\0';
     const char *params[] = {prefix};
     PGresult *result;
-    txc_rm_status_t status = pg_query_rows (conn, s_named, 1, params, &result, error);
+    txc_rm_status_t status = pg_query_rows (conn, "*in", s_named, 1, params, &result, error);
     for (int row = 0; row < PQntuples (result); row++) {
         txc_rm_session_t session = {.session = pg_get_int8 (result, row, 0)};
-        if (pg_sql_name_parse (PQgetvalue (result, row, 1), &session.key))
+        if (pg_sql_name_parse (PQgetvalue (result, row, 1), shared_secret_get (&conn->rm->secret),
+                               &session.key))
             found (arg, &session);
     }
     PQclear (result);
@@ -134,14 +140,14 @@ txc_rm_status_t pg_end_session (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bo
 {
     (void) prepared; /* a prepared branch has no session */
     char name[PG_SQL_NAME_SIZE];
-    pg_sql_name (&xid->key, name);
+    pg_sql_name (&xid->key, shared_secret_session_key (&conn->rm->secret, &xid->key), name);
     const char *params[] = {name};
-    txc_rm_status_t status =
-        pg_end_sessions (conn, "application_name = $1 AND " S_IS_ENDING " IS NOT TRUE", 1, params, error);
+    txc_rm_status_t status = pg_end_sessions (
+        conn, "application_name = $1 AND " S_MAY_ENLIST " AND " S_IS_ENDING " IS NOT TRUE", 1, params, error);
     if (status != TXC_RM_OK)
         return status;
     PGresult *left;
-    status = pg_query_rows (conn, s_named, 1, params, &left, error);
+    status = pg_query_rows (conn, "*in", s_named, 1, params, &left, error);
     if (PQntuples (left) > 0)
         status = pg_fail (error, TXC_RM_RETRY, TXC_ERM, "process %s is preparing or committing the branch",
                           PQgetvalue (left, 0, 0));

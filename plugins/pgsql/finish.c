@@ -18,7 +18,8 @@
  * must not vote yes for it, because a failover could lose it.  During this wait, its session has the
  * transaction id. */
 static const char s_prepared[] =
-    "SELECT " PG_PLAIN_GID ", greatest(0, extract(epoch FROM clock_timestamp() - prepared) * 1000)::bigint"
+    "SELECT " PG_PLAIN_GID ", greatest(0, extract(epoch FROM clock_timestamp() - prepared) * 1000)::bigint,"
+    " format('as its owner %s, or as a superuser, run: ROLLBACK PREPARED %L', quote_ident(owner), gid)"
     " FROM pg_catalog.pg_prepared_xacts WHERE database = current_database()"
     " AND NOT EXISTS (SELECT FROM pg_catalog.pg_stat_get_activity(NULL) WHERE backend_xid = transaction)";
 
@@ -39,12 +40,13 @@ txc_rm_status_t pg_list_prepared (txc_rm_conn_t *conn, txc_rm_found_fn *found, v
                                   txc_rm_error_t *error)
 {
     PGresult *result;
-    txc_rm_status_t status = pg_query_rows (conn, s_prepared, 0, NULL, &result, error);
+    txc_rm_status_t status = pg_query_rows (conn, "*tit", s_prepared, 0, NULL, &result, error);
     for (int row = 0; row < PQntuples (result); row++) {
         txc_rm_found_t branch;
         if (!pg_gid_parse (PQgetvalue (result, row, 0), &branch))
             continue;
         branch.age_ms = pg_get_int8 (result, row, 1);
+        branch.remedy = PQgetvalue (result, row, 2);
         found (arg, &branch);
     }
     PQclear (result);
@@ -84,11 +86,15 @@ static txc_rm_status_t s_run_as_owner (txc_rm_conn_t *conn, const char *gid, boo
                                        txc_rm_error_t *error)
 {
     PGresult *owner;
-    txc_rm_status_t status = pg_query_rows (conn, s_become_owner, 1, &gid, &owner, error);
+    txc_rm_status_t status = pg_query_rows (conn, "?BNn", s_become_owner, 1, &gid, &owner, error);
     if (status != TXC_RM_OK)
         return status;
     if (PQntuples (owner) == 0)
         status = pg_fail (error, TXC_RM_ABSENT, TXC_ENOTA, "the branch is not prepared");
+    else if (PQgetisnull (owner, 0, 1))
+        status = pg_fail (error, TXC_RM_RETRY, TXC_ECONFIG,
+                          "the role of this branch was dropped: a superuser must run %s PREPARED '%s'",
+                          commit ? "COMMIT" : "ROLLBACK", PQgetvalue (owner, 0, 2));
     else if (!pg_is_true (owner, 0))
         status =
             pg_fail (error, TXC_RM_RETRY, TXC_ECONFIG,

@@ -14,18 +14,22 @@ plugins_pgsql_txc_rm_pgsql_la_SOURCES = \
 	plugins/pgsql/finish.c \
 	plugins/pgsql/hosts.c \
 	plugins/pgsql/lock.c \
-	plugins/pgsql/markers.c \
+	plugins/pgsql/markers.c plugins/shared/cursor.h \
+	plugins/pgsql/participants.c plugins/shared/directions.h \
 	plugins/pgsql/pipe.c \
 	plugins/pgsql/prepare.c \
 	plugins/pgsql/result.c \
 	plugins/pgsql/session.c \
-	plugins/pgsql/setup.c \
+	plugins/pgsql/setup.c plugins/pgsql/administrator.c plugins/pgsql/administrator.h \
+	plugins/pgsql/remove.c plugins/shared/removal.h \
+	plugins/pgsql/jobs.c \
 	plugins/pgsql/snapshot.c plugins/shared/position.h \
 	plugins/pgsql/sql.c \
 	plugins/pgsql/switch.c \
 	plugins/pgsql/waits.c \
 	plugins/shared/waiting.c plugins/shared/waiting.h \
 	plugins/shared/numbers.c plugins/shared/numbers.h \
+	plugins/shared/secret.h plugins/shared/shape.c plugins/shared/shape.h \
 	src/dialect/pg_sql.c src/dialect/pg_sql.h \
 	src/dialect/pg_tls.c src/dialect/pg_tls.h
 plugins_pgsql_txc_rm_pgsql_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins $(LIBPQ_CFLAGS) $(OPENSSL_CFLAGS)

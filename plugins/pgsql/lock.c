@@ -40,7 +40,7 @@ static bool s_is_silent (txc_rm_conn_t *conn, char pid[PG_NUMBER_SIZE])
 {
     txc_rm_t *rm = conn->rm;
     const char *params[] = {rm->name};
-    PGresult *result = pg_run (conn, s_last_heard, 1, params);
+    PGresult *result = pg_run_in_time (conn, "*iN", s_last_heard, 1, params);
     bool known = PQntuples (result) == 1 && !PQgetisnull (result, 0, 1);
     const char *heard = known ? PQgetvalue (result, 0, 1) : "";
     copy_text (pid, PG_NUMBER_SIZE, known ? PQgetvalue (result, 0, 0) : "");
@@ -73,6 +73,13 @@ static txc_rm_status_t s_end_silent (txc_rm_conn_t *conn, txc_rm_warn_fn *warn, 
     return TXC_RM_OK;
 }
 
+txc_rm_status_t pg_evict (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    MAGIC_CHECK (conn, PG_CONN_MAGIC);
+    const char *params[] = {conn->rm->name};
+    return pg_end_sessions (conn, "pid IN (SELECT pid" PG_SQL_HOLDER (S_NUMBER) ")", 1, params, error);
+}
+
 /* --- taking the locks ------------------------------------------------------------------ */
 
 /* OK, HELD, RETRY, LOST.  The locks of an agent that has just died go with its session, so this tries for a
@@ -82,7 +89,7 @@ static txc_rm_status_t s_take (txc_rm_conn_t *conn, const char *sql, const char 
     uint64_t until_ms = waiting_now_ms() + S_WAIT_MS;
     for (;;) {
         PGresult *result;
-        txc_rm_status_t status = pg_query_rows (conn, sql, 1, &param, &result, error);
+        txc_rm_status_t status = pg_query_rows (conn, "1b", sql, 1, &param, &result, error);
         bool taken = pg_is_true (result, 0);
         PQclear (result);
         if (status != TXC_RM_OK || taken)
@@ -91,6 +98,32 @@ static txc_rm_status_t s_take (txc_rm_conn_t *conn, const char *sql, const char 
             return TXC_RM_HELD;
         pg_sleep_ms (S_PAUSE_MS);
     }
+}
+
+/* Any role can take an advisory lock, and can keep it in a prepared transaction. */
+static const char s_stranger[] =
+    "WITH l AS MATERIALIZED (SELECT * FROM pg_locks WHERE granted)"
+    " SELECT CASE WHEN l.pid IS NULL THEN"
+    " (SELECT format('a prepared transaction of role %I has the agent''s lock: find it with SELECT gid FROM"
+    " pg_prepared_xacts WHERE transaction = %L, and run ROLLBACK PREPARED', owner, transaction)"
+    "  FROM pg_prepared_xacts JOIN l id ON id.transactionid = transaction AND id.pid IS NULL"
+    "  WHERE id.virtualtransaction = l.virtualtransaction LIMIT 1)"
+    " ELSE (SELECT format('a session of role %I, which is not the recovery role, has the agent''s lock:"
+    " unless it is an agent, run SELECT pg_terminate_backend(%s)', usename, pid)"
+    "  FROM pg_stat_activity WHERE pid = l.pid AND usename <> session_user) END"
+    " FROM l WHERE locktype = 'advisory' AND objsubid = 1 AND (classid::int8 << 32 | objid::int8) = " S_NUMBER
+    " AND database = (SELECT oid FROM pg_database WHERE datname = current_database()) ORDER BY 1 LIMIT 1";
+
+/* Returns true, and sets *error, if somebody other than the recovery role has the first lock. */
+static bool s_blame_stranger (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    const char *name = conn->rm->name;
+    PGresult *result = pg_run_in_time (conn, "?T", s_stranger, 1, &name);
+    bool is_found = PQntuples (result) == 1 && !PQgetisnull (result, 0, 0);
+    if (is_found)
+        pg_fail (error, TXC_RM_ERROR, TXC_ELOCKED, "%s", PQgetvalue (result, 0, 0));
+    PQclear (result);
+    return is_found;
 }
 
 txc_rm_status_t pg_lock (txc_rm_conn_t *conn, const char *instance, uint64_t lock, txc_rm_warn_fn *warn,
@@ -102,6 +135,8 @@ txc_rm_status_t pg_lock (txc_rm_conn_t *conn, const char *instance, uint64_t loc
         status = s_take (conn, "SELECT pg_try_advisory_lock(" S_NUMBER ")", conn->rm->name, error);
     if (status == TXC_RM_OK)
         status = s_take (conn, "SELECT pg_try_advisory_lock($1)", pg_int8 (lock, number), error);
+    if (status != TXC_RM_OK && s_blame_stranger (conn, error))
+        return TXC_RM_ERROR;
     if (status == TXC_RM_HELD)
         return pg_fail (
             error, TXC_RM_ERROR, TXC_ELOCKED,
@@ -121,7 +156,7 @@ txc_rm_status_t pg_ping (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *err
     MAGIC_CHECK (conn, PG_CONN_MAGIC);
     char number[PG_NUMBER_SIZE];
     const char *params[] = {pg_int8 (lock, number)};
-    PGresult *result = pg_run_in_time (conn, "SELECT " PG_SQL_IS_SERVED ("$1"), 1, params);
+    PGresult *result = pg_run_in_time (conn, "1b", "SELECT " PG_SQL_IS_SERVED ("$1"), 1, params);
     bool is_holder = conn->holds_lock && conn->lock == lock;
     txc_rm_status_t status = TXC_RM_OK;
     if (result == NULL)

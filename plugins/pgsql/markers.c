@@ -5,6 +5,12 @@
  * INSERT with the same key waits for that transaction.  So settle and sweep both
  * insert, with the shortest lock time-out: the time-out means that a branch holds
  * the marker.
+ *
+ * While a long transaction runs, the server keeps the deleted markers, which can
+ * be millions.  So no regular query reads the whole table.  A row has the id of the
+ * transaction that has inserted it, and a connection remembers which transactions
+ * can still have rows: those that had one at its last reading, and those that had
+ * not ended by then.
  */
 #include "pg.h"
 
@@ -14,8 +20,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-
-#define S_LOCK_TIMEOUT "55P03"
+#include "shared/cursor.h"
 
 void pg_key_params (const txc_rm_key_t *key, pg_key_text_t *text, const char *params[PG_KEY_PARAMS])
 {
@@ -34,12 +39,14 @@ typedef struct s_command {
 } s_command_t;
 
 /* Runs these commands in one round trip.  Each takes the first of params.  Returns the result of the first
- * that has failed, or else of the last; NULL if the connection is lost. */
-static PGresult *s_run_all (txc_rm_conn_t *conn, const s_command_t *commands, const char *const *params)
+ * that has failed, or else of the last, which has this shape; NULL if the connection is lost. */
+static PGresult *s_run_all (txc_rm_conn_t *conn, const char *shape, const s_command_t *commands,
+                            const char *const *params)
 {
     int n = 0;
     for (; commands[n].sql; n++)
-        pg_send_sql (conn, commands[n].sql, commands[n].n_params, params);
+        pg_send_query (conn, commands[n + 1].sql ? NULL : shape, commands[n].sql, commands[n].n_params,
+                       params);
     pg_send_sync (conn);
     PGresult *result = pg_read_all (conn, n);
     if (pg_read_sync (conn))
@@ -48,7 +55,7 @@ static PGresult *s_run_all (txc_rm_conn_t *conn, const s_command_t *commands, co
     return NULL;
 }
 
-/* Begins a transaction: OK, or `failure`.  It waits a moment for the tables, which VACUUM locks to
+/* Begins a transaction: OK, BLOCKED, or `failure`.  It waits a moment for the tables, which VACUUM locks to
  * shorten them, so that a later time-out can only mean a branch.  The planner's statistics of the markers are
  * always out of date. */
 static txc_rm_status_t s_begin (txc_rm_conn_t *conn, txc_rm_status_t failure, txc_rm_error_t *error)
@@ -59,23 +66,17 @@ static txc_rm_status_t s_begin (txc_rm_conn_t *conn, txc_rm_status_t failure, tx
                                            {"SET LOCAL lock_timeout = 1", 0},
                                            {"SET LOCAL enable_seqscan = off", 0},
                                            {NULL, 0}};
-    PGresult *result = s_run_all (conn, commands, NULL);
+    PGresult *result = s_run_all (conn, NULL, commands, NULL);
     txc_rm_status_t status = TXC_RM_OK;
-    if (pg_has_state (result, S_LOCK_TIMEOUT))
-        status =
-            pg_fail (error, failure, TXC_ERM,
-                     "another session has or waits for a lock on txcoord.branch or txcoord.swept, as "
-                     "VACUUM FULL does: if this lasts, cancel its statement, which may wait for a prepared "
-                     "branch");
+    if (pg_has_state (result, PG_LOCK_TIMEOUT))
+        status = pg_fail_own (error, TXC_RM_BLOCKED, result);
     else if (!pg_ok (result))
         status = pg_fail_own (error, failure, result);
     PQclear (result);
     return status;
 }
 
-/* Ends the transaction, and returns status unless that fails.  Only this function reports a lost connection.
- */
-static txc_rm_status_t s_end (txc_rm_conn_t *conn, bool commit, txc_rm_status_t status, txc_rm_error_t *error)
+txc_rm_status_t pg_end_own (txc_rm_conn_t *conn, bool commit, txc_rm_status_t status, txc_rm_error_t *error)
 {
     PGresult *result = pg_run (conn, commit ? "COMMIT" : "ROLLBACK", 0, NULL);
     if (result == NULL)
@@ -86,49 +87,77 @@ static txc_rm_status_t s_end (txc_rm_conn_t *conn, bool commit, txc_rm_status_t 
     return status;
 }
 
-/* --- settle ----------------------------------------------------------------------------- */
+/* --- the secret ------------------------------------------------------------------------- */
 
-static txc_rm_status_t s_look (txc_rm_conn_t *conn, const txc_rm_key_t *key, bool *one_phase,
-                               txc_rm_error_t *error)
+/* Each branch has read this table, so maintenance can wait there for a branch that only this agent can end.
+ */
+txc_rm_status_t pg_read_secret (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
-    static const s_command_t commands[] = {
-        {"INSERT INTO txcoord.branch VALUES ($1, $2, $3, $4, $5, 'refused') ON CONFLICT DO NOTHING", 5},
-        {"SELECT state IN ('committed', 'one-phase'), state = 'one-phase' FROM txcoord.branch"
-         " WHERE (rm, session, n, token) = ($1, $2, $3, $4)",
-         4},
-        {NULL, 0}};
-    pg_key_text_t text;
-    const char *params[PG_KEY_PARAMS];
-    pg_key_params (key, &text, params);
-    PGresult *result = s_run_all (conn, commands, params);
+    static const s_command_t commands[] = {{"SELECT set_config('lock_timeout', '200', true)", 0},
+                                           {"SELECT high, low FROM txcoord.secret", 0},
+                                           {NULL, 0}};
+    PGresult *result = s_run_all (conn, "?ii", commands, NULL);
     txc_rm_status_t status = TXC_RM_OK;
-    if (pg_has_state (result, S_LOCK_TIMEOUT))
-        status =
-            pg_fail (error, TXC_RM_HELD, TXC_ERM, "a transaction that is open or prepared has the marker");
-    else if (!pg_ok (result))
+    if (result == NULL)
+        status = pg_fail_lost (conn, error);
+    else if (PQntuples (result) == 1)
+        shared_secret_set (&conn->rm->secret, pg_get_int8 (result, 0, 0), pg_get_int8 (result, 0, 1));
+    else if (pg_ok (result))
+        status = pg_fail (error, TXC_RM_RETRY, TXC_ECONFIG,
+                          "the table txcoord.secret is empty: run txctl setup in this database");
+    else if (!pg_has_state (result, PG_LOCK_TIMEOUT))
         status = pg_fail_own (error, TXC_RM_RETRY, result);
-    else if (PQntuples (result) == 0)
-        status = pg_fail (error, TXC_RM_RETRY, TXC_ERM, "a sweep has just deleted the marker");
-    else if (!pg_is_true (result, 0))
-        status = pg_fail (error, TXC_RM_ABSENT, TXC_ENOTA, "the branch has not committed");
-    *one_phase = pg_is_true (result, 1);
     PQclear (result);
     return status;
 }
 
+/* --- settle ----------------------------------------------------------------------------- */
+
+static txc_rm_status_t s_settled (txc_rm_conn_t *conn, const PGresult *result, txc_rm_error_t *error)
+{
+    if (result == NULL)
+        return pg_fail_lost (conn, error);
+    if (!pg_ok (result))
+        return pg_fail_own (error, pg_has_state (result, PG_LOCK_TIMEOUT) ? TXC_RM_BLOCKED : TXC_RM_RETRY,
+                            result);
+    const char *state = PQgetvalue (result, 0, 0);
+    if (PQgetisnull (result, 0, 0))
+        return pg_fail (error, TXC_RM_RETRY, TXC_ERM, "the table of the markers is busy");
+    if (strcmp (state, "held") == 0)
+        return pg_fail (error, TXC_RM_HELD, TXC_ERM, "a transaction that is open or prepared has the marker");
+    if (strcmp (state, "committed") == 0)
+        return TXC_RM_OK;
+
+    /* The answer of this commit was lost, so its session may not have waited for the standby.  Unlike a
+     * prepared branch, it could not be repeated after a failover. */
+    if (strcmp (state, "one-phase") == 0)
+        return pg_await_standby (conn, error);
+    return pg_fail (error, TXC_RM_ABSENT, TXC_ENOTA, "the branch has not committed");
+}
+
 txc_rm_status_t pg_settle (txc_rm_conn_t *conn, const txc_rm_key_t *key, bool refuse, txc_rm_error_t *error)
 {
+    static const s_command_t commands[] = {
+        {"SELECT txcoord.settle($1, $2, $3, $4, $5, $6)", PG_KEY_PARAMS + 1}, {NULL, 0}};
     txc_rm_status_t status = pg_require_idle (conn, error);
     if (status != TXC_RM_OK)
         return status;
-    bool one_phase = false;
-    status = s_begin (conn, TXC_RM_RETRY, error);
-    if (status == TXC_RM_OK)
-        status = s_look (conn, key, &one_phase, error);
-    status = s_end (conn, refuse && status == TXC_RM_ABSENT, status, error);
-    /* The answer of this commit was lost, so its session may not have waited for the standby.  Unlike a
-     * prepared branch, it could not be repeated after a failover. */
-    return status == TXC_RM_OK && one_phase ? pg_await_standby (conn, error) : status;
+    pg_key_text_t text;
+    const char *params[] = {[PG_KEY_PARAMS] = refuse ? "t" : "f"};
+    pg_key_params (key, &text, params);
+
+    /* txcoord.settle inserts the marker for a moment.  A concurrent call would take that lock for the
+     * branch's, so the calls take turns.  A call with `refuse` does not: it may wait for a standby, and is
+     * never about a prepared branch. */
+    pthread_mutex_t *turn = &conn->rm->settling[key->token / 2 % PG_SETTLING];
+    if (!refuse)
+        pthread_mutex_lock (turn);
+    PGresult *result = s_run_all (conn, "1N", commands, params);
+    if (!refuse)
+        pthread_mutex_unlock (turn);
+    status = s_settled (conn, result, error);
+    PQclear (result);
+    return status;
 }
 
 /* --- the list --------------------------------------------------------------------------- */
@@ -137,8 +166,9 @@ static txc_rm_status_t s_read_cursor (txc_rm_conn_t *conn, const char *rm, txc_r
                                       txc_rm_error_t *error)
 {
     PGresult *result;
-    txc_rm_status_t status = pg_query_rows (
-        conn, "SELECT round, replica, slot, gap FROM txcoord.swept WHERE rm = $1", 1, &rm, &result, error);
+    txc_rm_status_t status =
+        pg_query_rows (conn, "?iiib", "SELECT round, replica, slot, gap FROM txcoord.swept WHERE rm = $1", 1,
+                       &rm, &result, error);
     *cursor = (txc_rm_cursor_t){0};
     if (PQntuples (result) == 1)
         *cursor = (txc_rm_cursor_t){.round = pg_get_int8 (result, 0, 0),
@@ -154,25 +184,74 @@ _Static_assert(TXC_RM_MARKER_COMMITTED == 1 && TXC_RM_MARKER_ONE_PHASE == 2 && T
                    TXC_RM_MARKER_UNSURE == 4 && TXC_RM_MARKER_HEURISTIC == 5 && TXC_RM_MARKER_REPAIRED == 7,
                "the queries know the kinds by their numbers");
 
+/* All rows of the table, found by the two parameters of s_live_params.  OFFSET keeps the conditions of the
+ * outer query away, for which the planner could choose the primary key. */
+#define S_LIVE(from, below)                                                                                  \
+    "(SELECT ctid, * FROM txcoord.branch WHERE xid >= " from "::xid8 UNION ALL"                              \
+    " SELECT ctid, * FROM txcoord.branch WHERE xid = ANY (" below "::xid8[]) OFFSET 0)"
+
+static void s_live_params (const txc_rm_conn_t *conn, const char *params[2])
+{
+    params[0] = conn->live_below ? conn->live_from : "0";
+    params[1] = conn->live_below ? conn->live_below : "{}";
+}
+
+/* clang-format off */
+static const s_command_t s_find_live[] = {
+    {"BEGIN", 0},
+    {"SET LOCAL lock_timeout = 1000", 0},
+    {"SET LOCAL enable_seqscan = off", 0},
+    {"SELECT pg_snapshot_xmax(now), ARRAY(SELECT pg_snapshot_xip(now) UNION"
+     " SELECT xid FROM " S_LIVE ("$1", "$2") " b WHERE xid < pg_snapshot_xmax(now)) FROM pg_current_snapshot() now", 2},
+    {NULL, 0}};
+
 /* The leader needs all committed markers, so lost ones come last: an old backup can have very many of these.
  * The order is complete, because an operator sees and repairs only the beginning of a long list. */
-static const char s_markers[] =
-    "SELECT session, n, token, mode, CASE state WHEN 'committed' THEN 1 WHEN 'lost' THEN 3 ELSE 4 END AS kind"
-    " FROM txcoord.branch WHERE rm = $1 AND state IN ('committed', 'lost', 'unsure')"
-    " UNION ALL SELECT session, 0, 0, min(mode), 2"
-    " FROM txcoord.branch WHERE rm = $1 AND state = 'one-phase' GROUP BY session"
-    " ORDER BY kind, session, n, token LIMIT $2";
+static const s_command_t s_list_live[] = {
+    {"WITH b AS MATERIALIZED " S_LIVE ("$1", "$2")
+     " SELECT session, n, token, mode, CASE state WHEN 'committed' THEN 1 WHEN 'lost' THEN 3 ELSE 4 END AS kind"
+     " FROM b WHERE rm = $3 AND state IN ('committed', 'lost', 'unsure')"
+     " UNION ALL SELECT session, 0, 0, min(mode), 2 FROM b WHERE rm = $3 AND state = 'one-phase' GROUP BY session"
+     " ORDER BY kind, session, n, token LIMIT $4", 4},
+    {NULL, 0}};
+/* clang-format on */
+
+/* Begins a transaction, and returns the rows of s_list_live, or the failure as s_run_all does. */
+static PGresult *s_read_markers (txc_rm_conn_t *conn, const char *rm, const char *max)
+{
+    const char *params[] = {NULL, NULL, rm, max};
+    s_live_params (conn, params);
+    PGresult *live = s_run_all (conn, "1it", s_find_live, params);
+    if (PQntuples (live) != 1)
+        return live;
+    free (conn->live_below);
+    copy_text (conn->live_from, sizeof conn->live_from, PQgetvalue (live, 0, 0));
+    conn->live_below = mem_strdup (PQgetvalue (live, 0, 1));
+    PQclear (live);
+    s_live_params (conn, params);
+    return s_run_all (conn, "*iiini", s_list_live, params);
+}
 
 txc_rm_status_t pg_list_markers (txc_rm_conn_t *conn, uint64_t rm, txc_rm_cursor_t *cursor, uint32_t max,
                                  txc_rm_marker_fn *found, void *arg, txc_rm_error_t *error)
 {
     char numbers[2][PG_NUMBER_SIZE];
-    const char *params[] = {pg_int8 (rm, numbers[0]), pg_int8 (max, numbers[1])};
-    txc_rm_status_t status = s_read_cursor (conn, params[0], cursor, error);
-    if (status != TXC_RM_OK || found == NULL)
+    txc_rm_status_t status = s_read_cursor (conn, pg_int8 (rm, numbers[0]), cursor, error);
+    if (status != TXC_RM_OK)
         return status;
-    PGresult *result;
-    status = pg_query_rows (conn, s_markers, 2, params, &result, error);
+    if (cursor_needs_all_markers (&conn->cursor, cursor)) {
+        free (conn->live_below);
+        conn->live_below = NULL;
+    }
+    conn->cursor = *cursor;
+    if (found == NULL)
+        return TXC_RM_OK;
+    PGresult *result = s_read_markers (conn, numbers[0], pg_int8 (max, numbers[1]));
+    if (pg_has_state (result, PG_LOCK_TIMEOUT))
+        status = pg_fail_own (error, TXC_RM_BLOCKED, result);
+    else if (!pg_ok (result))
+        status = pg_fail_own (error, TXC_RM_RETRY, result);
+    status = pg_end_own (conn, status == TXC_RM_OK, status, error);
     for (int row = 0; row < PQntuples (result); row++)
         found (arg, &(txc_rm_marker_t){.key = {.rm = rm,
                                                .session = pg_get_int8 (result, row, 0),
@@ -208,9 +287,9 @@ static txc_rm_status_t s_move (txc_rm_conn_t *conn, uint64_t rm, const txc_rm_cu
     const char *params[PARAMS];
     for (int i = 0; i < PARAMS; i++)
         params[i] = pg_int8 (numbers[i], texts[i]);
-    PGresult *result = s_run_all (conn, commands, params);
+    PGresult *result = s_run_all (conn, "?b", commands, params);
     txc_rm_status_t status = TXC_RM_OK;
-    if (pg_has_state (result, S_LOCK_TIMEOUT))
+    if (pg_has_state (result, PG_LOCK_TIMEOUT))
         status = pg_fail (error, TXC_RM_RETRY, TXC_ERM, "another session is moving the cursor");
     else if (!pg_ok (result))
         status = pg_fail_own (error, TXC_RM_ERROR, result);
@@ -255,6 +334,12 @@ static char *s_array (const txc_rm_marker_t *markers, uint32_t n, int column)
     "DELETE FROM txcoord.branch" S_ROWS ("kind IN (1, 4, 5, 7)",                                             \
                                          S_SAME_KEY " AND (b.state = 'committed' OR k.kind = 7)")
 
+/* clang-format off */
+#define S_DELETE_ONE_PHASE                                                                             \
+    "DELETE FROM txcoord.branch WHERE ctid = ANY (ARRAY(SELECT b.ctid FROM " S_LIVE ("$7", "$8") " b"  \
+    " JOIN" S_LIST " USING (session) WHERE b.rm = $1 AND kind = 2 AND b.state = 'one-phase' AND " S_BELOW "))"
+/* clang-format on */
+
 enum { S_LIST_PARAMS = 1 + S_COLUMNS };
 
 /* Deletes the markers of these n entries, and notes those that are missing.  Returns as s_run_all.
@@ -276,11 +361,11 @@ static PGresult *s_delete_listed (txc_rm_conn_t *conn, uint32_t n, const char *c
          S_LIST_PARAMS},
         {S_DELETE_LISTED, S_LIST_PARAMS},
         {NULL, 0}};
-    PGresult *result = s_run_all (conn, quickly, params);
+    PGresult *result = s_run_all (conn, NULL, quickly, params);
     if (!pg_ok (result) || strtoul (PQcmdTuples (result), NULL, 10) == n)
         return result;
     PQclear (result);
-    return s_run_all (conn, carefully, params);
+    return s_run_all (conn, NULL, carefully, params);
 }
 
 /* Carries out the list: OK, RETRY, ERROR. */
@@ -288,11 +373,10 @@ static txc_rm_status_t s_carry_out (txc_rm_conn_t *conn, uint64_t rm, uint32_t n
                                     const txc_rm_marker_t *markers, txc_rm_error_t *error)
 {
     static const s_command_t delete_one_phase[] = {
-        {"DELETE FROM txcoord.branch" S_ROWS ("kind = 2", "b.state = 'one-phase' AND " S_BELOW),
-         S_LIST_PARAMS},
-        {NULL, 0}};
+        {"SET LOCAL enable_nestloop = off", 0}, {S_DELETE_ONE_PHASE, S_LIST_PARAMS + 2}, {NULL, 0}};
     char number[PG_NUMBER_SIZE], *arrays[S_COLUMNS];
-    const char *params[S_LIST_PARAMS] = {pg_int8 (rm, number)};
+    const char *params[S_LIST_PARAMS + 2] = {pg_int8 (rm, number)};
+    s_live_params (conn, params + S_LIST_PARAMS);
     for (int i = 0; i < S_COLUMNS; i++)
         params[1 + i] = arrays[i] = s_array (markers, n, i);
     uint32_t one_phase = 0;
@@ -301,10 +385,10 @@ static txc_rm_status_t s_carry_out (txc_rm_conn_t *conn, uint64_t rm, uint32_t n
     PGresult *result = s_delete_listed (conn, n - one_phase, params);
     if (pg_ok (result) && one_phase > 0) {
         PQclear (result);
-        result = s_run_all (conn, delete_one_phase, params);
+        result = s_run_all (conn, NULL, delete_one_phase, params);
     }
     txc_rm_status_t status = TXC_RM_OK;
-    if (pg_has_state (result, S_LOCK_TIMEOUT))
+    if (pg_has_state (result, PG_LOCK_TIMEOUT))
         status = pg_fail (error, TXC_RM_RETRY, TXC_ERM, "a branch of the list is still prepared");
     else if (!pg_ok (result))
         status = pg_fail_own (error, TXC_RM_ERROR, result);
@@ -326,5 +410,5 @@ txc_rm_status_t pg_sweep (txc_rm_conn_t *conn, uint64_t rm, const txc_rm_cursor_
         status = s_move (conn, rm, from, to, error);
     if (status == TXC_RM_OK && n > 0)
         status = s_carry_out (conn, rm, n, markers, error);
-    return s_end (conn, status == TXC_RM_OK, status, error);
+    return pg_end_own (conn, status == TXC_RM_OK, status, error);
 }

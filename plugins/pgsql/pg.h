@@ -15,12 +15,16 @@
  *     session.c  resets the session after each branch
  *     finish.c   list and finish prepared branches
  *     markers.c  settle, list and sweep markers
+ *     participants.c  the rows of three-phase commits
  *     check.c    checks the server and the roles, and identifies the database
  *     examine.c  reports the settings that can lose data
  *     lock.c     the agent's locks
  *     fence.c    find and end sessions
  *     waits.c    sessions that wait for locks
+ *     jobs.c     reports the administrator's jobs that txcoord's tables affect
  *     setup.c    creates the roles, the grants and the markers' tables
+ *     remove.c   removes them again
+ *     administrator.c runs the statements of these two
  *
  * A connection stays in libpq's pipeline mode.  The statements of one call are
  * sent together: a branch's first ones with BEGIN, and its last ones with the
@@ -31,6 +35,7 @@
 #ifndef PGSQL_PG_H
 #define PGSQL_PG_H
 
+#include <pthread.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -39,6 +44,8 @@
 
 #include "base/bounds.h"
 #include "shared/findings.h"
+#include "shared/secret.h"
+#include "shared/shape.h"
 #include "dialect/pg_sql.h"
 #include "dialect/pg_tls.h"
 #include "shared/waiting.h"
@@ -69,6 +76,8 @@ enum { PG_HOST, PG_HOSTADDR, PG_PORT, PG_HOST_LISTS };
 typedef struct pg_cache pg_cache_t;
 typedef struct pg_entry pg_entry_t;
 
+enum { PG_SETTLING = 64 };
+
 struct txc_rm {
     uint32_t magic;
     char name[RM_NAME_MAX + 1];
@@ -86,6 +95,8 @@ struct txc_rm {
     uint32_t max_branches; /* 0: not configured */
     bool markers;
     bool last_resource; /* branches commit with their marker instead of preparing */
+    shared_secret_t secret;
+    pthread_mutex_t settling[PG_SETTLING]; /* by the token; see pg_settle */
 
     /* The hashes of texts whose result has changed its columns, after a migration or with a schema for each
      * tenant.  No connection prepares these texts any more. */
@@ -134,6 +145,7 @@ typedef struct pg_expected {
     uint8_t what;
     uint8_t own;       /* of a Parse: the pg_own_t, unless entry is set */
     pg_entry_t *entry; /* of a Parse: the cached statement, borrowed until the answer is read */
+    const char *shape; /* of a command whose rows the plugin reads; else NULL */
 } pg_expected_t;
 
 struct txc_rm_conn {
@@ -146,11 +158,18 @@ struct txc_rm_conn {
     char pid[PG_NUMBER_SIZE], started_us[PG_NUMBER_SIZE];
     char user[PG_USER_SIZE];
     bool lost;           /* the connection is unusable */
+    bool misshapen;      /* an answer of a wrong shape has set `lost` */
+    bool is_bloated;     /* see txc_rm_connection_t */
     bool pooled;         /* a pooler between the agent and the server changes the sessions */
     uint64_t lock;       /* the agent's lock, once `ping` or `check` has succeeded; else 0 */
     bool holds_lock;     /* this session holds the agent's lock */
     uint32_t host;       /* the position of its host in conninfo */
     bool set_first_host; /* pg_prefer_host has made its host rm->first_host */
+
+    /* The transactions whose markers can still exist (markers.c), as the parameters of a query. */
+    char live_from[PG_NUMBER_SIZE]; /* all with at least this id */
+    char *live_below;               /* and those in this array; NULL: all markers must be read */
+    txc_rm_cursor_t cursor;         /* that was read last */
 
     /* the branch */
     pg_phase_t phase;
@@ -184,6 +203,7 @@ txc_rm_status_t pg_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_
                             txc_rm_error_t *error);
 void pg_disconnect (txc_rm_conn_t **conn_p);
 bool pg_is_alive (const txc_rm_conn_t *conn);
+bool pg_is_bloated (const txc_rm_conn_t *conn);
 /* OK if conn works and has no branch; else LOST or RETRY. */
 txc_rm_status_t pg_require_idle (txc_rm_conn_t *conn, txc_rm_error_t *error);
 /* If libpq has closed a lost connection the server is to notice, though we still have a descriptor. */
@@ -221,7 +241,9 @@ void pg_cut_off (txc_rm_conn_t *conn, txc_rm_cut_t when);
 /* --- pipe.c --------------------------------------------------------- */
 
 /* Each puts one command into the pipeline.  A failure marks the connection as lost; it shows when results are
- * read. */
+ * read.  A command whose rows the caller reads must have a shape (shared/shape.h). */
+void pg_send_query (txc_rm_conn_t *conn, const char *shape, const char *sql, int n,
+                    const char *const *params);
 void pg_send_sql (txc_rm_conn_t *conn, const char *sql, int n, const char *const *params);
 void pg_send_own (txc_rm_conn_t *conn, unsigned own, int n, const char *const *params);
 typedef struct pg_params {
@@ -246,14 +268,19 @@ void pg_read_done (txc_rm_conn_t *conn);
 /* Reads over the oldest Sync.  False: the connection is lost. */
 bool pg_read_sync (txc_rm_conn_t *conn);
 
-/* One command in a Sync of its own.  NULL if the connection is lost. */
+/* One command in a Sync of its own, whose rows the caller ignores.  NULL if the connection is lost. */
 PGresult *pg_run (txc_rm_conn_t *conn, const char *sql, int n, const char *const *params);
-/* The same, but the connection counts as lost if the server does not answer within ten seconds. */
-PGresult *pg_run_in_time (txc_rm_conn_t *conn, const char *sql, int n, const char *const *params);
+/* The same for a query.  The connection counts as lost if the server does not answer within ten seconds. */
+PGresult *pg_run_in_time (txc_rm_conn_t *conn, const char *shape, const char *sql, int n,
+                          const char *const *params);
 /* pg_run for a query of the plugin, on a connection without a branch: OK and *result, which the caller
  * clears; else LOST or RETRY, and *result is NULL. */
-txc_rm_status_t pg_query_rows (txc_rm_conn_t *conn, const char *sql, int n, const char *const *params,
-                               PGresult **result, txc_rm_error_t *error);
+txc_rm_status_t pg_query_rows (txc_rm_conn_t *conn, const char *shape, const char *sql, int n,
+                               const char *const *params, PGresult **result, txc_rm_error_t *error);
+
+bool pg_has_shape (const PGresult *result, const char *shape);
+
+#define PG_LOCK_TIMEOUT "55P03" /* an SQLSTATE */
 
 /* A number of 64 bits as the text of an int8 with the same bits, and back.  pg_int8 returns text. */
 const char *pg_int8 (uint64_t number, char text[PG_NUMBER_SIZE]);
@@ -415,6 +442,10 @@ txc_rm_status_t pg_sweep (txc_rm_conn_t *conn, uint64_t rm, const txc_rm_cursor_
                           const txc_rm_cursor_t *to, uint32_t n, const txc_rm_marker_t *markers,
                           txc_rm_error_t *error);
 
+/* Ends a transaction of the plugin itself, and returns status unless that fails.  It reports a connection
+ * that was lost earlier in the transaction. */
+txc_rm_status_t pg_end_own (txc_rm_conn_t *conn, bool commit, txc_rm_status_t status, txc_rm_error_t *error);
+
 /* A key as the parameters rm, session, n, token and mode. */
 enum { PG_KEY_PARAMS = 5 };
 typedef struct pg_key_text {
@@ -422,6 +453,17 @@ typedef struct pg_key_text {
 } pg_key_text_t;
 /* Fills text, and points params to its values. */
 void pg_key_params (const txc_rm_key_t *key, pg_key_text_t *text, const char *params[PG_KEY_PARAMS]);
+
+/* Reads rm->secret: OK, RETRY, LOST.  If maintenance locks the table, the result is OK, and the value stays.
+ */
+txc_rm_status_t pg_read_secret (txc_rm_conn_t *conn, txc_rm_error_t *error);
+
+/* --- participants.c ------------------------------------------------- */
+
+txc_rm_status_t pg_read_participants (txc_rm_conn_t *conn, txc_rm_participant_fn *found, void *arg,
+                                      txc_rm_error_t *error);
+txc_rm_status_t pg_write_participants (txc_rm_conn_t *conn, uint32_t n, const txc_rm_change_t *changes,
+                                       txc_rm_error_t *error);
 
 /* --- check.c -------------------------------------------------------- */
 
@@ -431,6 +473,12 @@ txc_rm_status_t pg_check (txc_rm_conn_t *conn, const char *instance, uint64_t lo
 txc_rm_status_t pg_check_key_role (txc_rm_conn_t *conn, txc_rm_error_t *error);
 /* `examine` for TXC_RM_ACCOUNTS. */
 txc_rm_status_t pg_examine_roles (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error);
+
+/* Lists the ways to change txcoord's objects that txctl setup does not give.  The columns are a statement
+ * that removes one, and its description.  $1 is the recovery role. */
+extern const char pg_excess_sql[];
+#define PG_EXCESS_SHAPE "*tt"
+txc_rm_status_t pg_examine_rights (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error);
 txc_rm_status_t pg_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error);
 
 /* --- examine.c ------------------------------------------------------ */
@@ -438,12 +486,29 @@ txc_rm_status_t pg_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, t
 txc_rm_status_t pg_examine (txc_rm_conn_t *conn, txc_rm_scope_t scope, txc_rm_finding_fn *found, void *arg,
                             txc_rm_error_t *error);
 
+/* The columns: max_connections, and how many databases agents use. */
+#define PG_CONNECTIONS                                                                                       \
+    "current_setting('max_connections')::int, (SELECT count(DISTINCT datid) FROM "                           \
+    "pg_stat_get_activity(NULL) WHERE starts_with(application_name, 'txagent/'))"
+
+/* --- jobs.c --------------------------------------------------------- */
+
+/* A query that works before and after the setup.  pg_judge_jobs reports its result. */
+extern const char pg_jobs_sql[];
+#define PG_JOBS_SHAPE "1TT"
+void pg_judge_jobs (const PGresult *jobs, const findings_t *findings);
+
+/* Lists the roles that own a table, and could dump the database without txcoord's tables, but not with them.
+ */
+extern const char pg_dumping_owners_sql[];
+
 /* --- lock.c --------------------------------------------------------- */
 
 /* Takes both locks of `check`: OK, ERROR (TXC_ELOCKED: another agent that is alive holds them), RETRY, LOST.
  */
 txc_rm_status_t pg_lock (txc_rm_conn_t *conn, const char *instance, uint64_t lock, txc_rm_warn_fn *warn,
                          void *arg, txc_rm_error_t *error);
+txc_rm_status_t pg_evict (txc_rm_conn_t *conn, txc_rm_error_t *error);
 txc_rm_status_t pg_ping (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *error);
 
 /* --- fence.c -------------------------------------------------------- */

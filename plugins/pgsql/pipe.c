@@ -50,7 +50,7 @@ static const char *const s_own[PG_OWNS] = {
     [PG_OPEN_WITH_TIMEOUT] = S_OPEN ", pg_catalog.set_config('lock_timeout', $3, true)",
     [PG_RUN_DEFERRED] = PG_SQL_RUN_DEFERRED,
     [PG_ASK] = S_GUARDED (PG_SQL_WROTE),
-    [PG_MARK] = "SELECT txcoord.mark_executed($1, $2, $3, $4, $5, $6, $7, $8, $9)",
+    [PG_MARK] = "SELECT txcoord.mark_executed($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)",
     [PG_NO_MARK] = S_GUARDED (PG_SQL_NO_MARK ("$3")),
     [PG_DURABLE] = "SELECT " PG_SQL_DURABLE (PG_SQL_SYNC_NOW),
     [PG_RESET] = "RESET ALL",
@@ -61,6 +61,14 @@ static const char *const s_own[PG_OWNS] = {
     [PG_BEGIN_SNAPSHOT] = PG_SQL_BEGIN_SNAPSHOT,
     [PG_SERVED] = "SELECT " PG_SQL_IS_SERVED ("$1"),
 };
+
+static const char *const s_own_shapes[PG_OWNS] = {[PG_ASK] = "1b",
+                                                  [PG_MARK] = "1b",
+                                                  [PG_NO_MARK] = "1b",
+                                                  [PG_CLEAN] = "1TTb",
+                                                  [PG_CLEAN_DOUBTFUL] = "1TTb",
+                                                  [PG_CLEAN_COMMITTED] = "1TTb",
+                                                  [PG_SERVED] = "1b"};
 
 /* --- sending ------------------------------------------------------------- */
 
@@ -76,10 +84,16 @@ static void s_sent (txc_rm_conn_t *conn, int sent, pg_expected_t expected)
 
 static const pg_expected_t s_command = {.what = S_COMMAND};
 
+void pg_send_query (txc_rm_conn_t *conn, const char *shape, const char *sql, int n, const char *const *params)
+{
+    pg_expected_t query = {.what = S_COMMAND, .shape = shape};
+    if (!conn->lost)
+        s_sent (conn, PQsendQueryParams (conn->pg, sql, n, NULL, params, NULL, NULL, 0), query);
+}
+
 void pg_send_sql (txc_rm_conn_t *conn, const char *sql, int n, const char *const *params)
 {
-    if (!conn->lost)
-        s_sent (conn, PQsendQueryParams (conn->pg, sql, n, NULL, params, NULL, NULL, 0), s_command);
+    pg_send_query (conn, NULL, sql, n, params);
 }
 
 void pg_send_own (txc_rm_conn_t *conn, unsigned own, int n, const char *const *params)
@@ -92,8 +106,9 @@ void pg_send_own (txc_rm_conn_t *conn, unsigned own, int n, const char *const *p
         pg_expected_t parse = {.what = S_PARSE, .own = (uint8_t) own};
         s_sent (conn, PQsendPrepare (conn->pg, name, sql, 0, NULL), parse);
     }
+    pg_expected_t query = {.what = S_COMMAND, .shape = s_own_shapes[own]};
     if (!conn->lost)
-        s_sent (conn, PQsendQueryPrepared (conn->pg, name, n, params, NULL, NULL, 0), s_command);
+        s_sent (conn, PQsendQueryPrepared (conn->pg, name, n, params, NULL, NULL, 0), query);
 }
 
 static bool s_is_changing (const txc_rm_t *rm, const pg_entry_t *entry)
@@ -199,8 +214,10 @@ PGresult *pg_read (txc_rm_conn_t *conn)
 {
     PGresult *result = pg_read_parse (conn);
     if (result == NULL && !conn->lost) {
-        pg_read_done (conn);
+        const char *shape = s_pop (conn, S_COMMAND).shape;
         result = s_one (conn);
+        if (shape && pg_ok (result) && !pg_has_shape (result, shape))
+            conn->lost = conn->misshapen = true;
     }
     if (conn->lost) {
         /* Keep the server's last words for the error's text only. */
@@ -255,23 +272,26 @@ PGresult *pg_run (txc_rm_conn_t *conn, const char *sql, int n, const char *const
     return s_read_alone (conn);
 }
 
-PGresult *pg_run_in_time (txc_rm_conn_t *conn, const char *sql, int n, const char *const *params)
+PGresult *pg_run_in_time (txc_rm_conn_t *conn, const char *shape, const char *sql, int n,
+                          const char *const *params)
 {
-    pg_send_sql (conn, sql, n, params);
+    pg_send_query (conn, shape, sql, n, params);
     pg_send_sync (conn);
     if (!conn->lost && !pg_answers (conn->pg, waiting_now_ms() + S_ANSWER_MS))
         conn->lost = true;
     return s_read_alone (conn);
 }
 
-txc_rm_status_t pg_query_rows (txc_rm_conn_t *conn, const char *sql, int n, const char *const *params,
-                               PGresult **result, txc_rm_error_t *error)
+txc_rm_status_t pg_query_rows (txc_rm_conn_t *conn, const char *shape, const char *sql, int n,
+                               const char *const *params, PGresult **result, txc_rm_error_t *error)
 {
     *result = NULL;
     txc_rm_status_t status = pg_require_idle (conn, error);
     if (status != TXC_RM_OK)
         return status;
-    PGresult *rows = pg_run (conn, sql, n, params);
+    pg_send_query (conn, shape, sql, n, params);
+    pg_send_sync (conn);
+    PGresult *rows = s_read_alone (conn);
     if (rows == NULL)
         return pg_fail_lost (conn, error);
     if (!pg_ok (rows)) {
@@ -284,6 +304,20 @@ txc_rm_status_t pg_query_rows (txc_rm_conn_t *conn, const char *sql, int n, cons
 }
 
 /* --- what results mean ------------------------------------------------------ */
+
+bool pg_has_shape (const PGresult *result, const char *shape)
+{
+    if (!shape_allows_counts (shape, (size_t) PQntuples (result), (size_t) PQnfields (result)))
+        return false;
+    int n_columns = (int) shape_columns (shape);
+    for (int row = 0; row < PQntuples (result); row++)
+        for (int i = 0; i < n_columns; i++) {
+            const char *value = PQgetisnull (result, row, i) ? NULL : PQgetvalue (result, row, i);
+            if (!shape_allows_value (shape, (size_t) i, value, (size_t) PQgetlength (result, row, i)))
+                return false;
+        }
+    return true;
+}
 
 const char *pg_int8 (uint64_t number, char text[PG_NUMBER_SIZE])
 {
@@ -383,6 +417,10 @@ txc_rm_status_t pg_fail_result (txc_rm_error_t *error, txc_rm_status_t status, i
 
 txc_rm_status_t pg_fail_own (txc_rm_error_t *error, txc_rm_status_t status, const PGresult *result)
 {
+    if (pg_has_state (result, PG_LOCK_TIMEOUT))
+        return pg_fail (error, status, TXC_ERM,
+                        "another session has or waits for a lock in the schema txcoord, as REINDEX and "
+                        "VACUUM FULL do: if this lasts, find it in pg_stat_activity, and cancel it");
     if (pg_failure (result) != PG_SQL_IS_NOT_SET_UP && !pg_has_state (result, "42501"))
         return pg_fail_result (error, status, TXC_ERM, result);
     return pg_fail (error, status, TXC_ECONFIG, "%.150s: run txctl setup in this database",
@@ -394,7 +432,7 @@ txc_rm_status_t pg_fail_lost (txc_rm_conn_t *conn, txc_rm_error_t *error)
     conn->lost = true;
     pg_let_go (conn);
     pg_forget_host (conn);
-    const char *text = PQerrorMessage (conn->pg);
+    const char *text = conn->misshapen ? SHAPE_WRONG_TEXT : PQerrorMessage (conn->pg);
     int length = (int) strcspn (text, "\n");
     return pg_fail (error, TXC_RM_LOST, TXC_ERMFAIL, "the connection to PostgreSQL was lost%s%.*s",
                     length ? ": " : "", length, text);

@@ -30,13 +30,15 @@ void pg_send_ask (txc_rm_conn_t *conn)
  * txctl setup does all this.  Unless one_phase, it inserts the marker in any case. */
 static void s_send_marker (txc_rm_conn_t *conn, bool one_phase)
 {
-    enum { LOCK = 2, KEY, ONE_PHASE = KEY + PG_KEY_PARAMS, PARAMS };
-    char lock[PG_NUMBER_SIZE];
+    enum { LOCK = 2, KEY, PROOF = KEY + PG_KEY_PARAMS, ONE_PHASE, PARAMS };
+    char lock[PG_NUMBER_SIZE], proof[PG_NUMBER_SIZE];
     pg_key_text_t key;
     const char *params[PARAMS] = {
         conn->gid, conn->user, [LOCK] = pg_int8 (conn->lock, lock), [ONE_PHASE] = one_phase ? "t" : "f"};
     pg_key_params (&conn->key, &key, params + KEY);
     if (conn->rm->markers) {
+        proof_key_t session_key = shared_secret_session_key (&conn->rm->secret, &conn->key);
+        params[PROOF] = pg_int8 (proof_of_marker (session_key, conn->key.n, conn->key.token), proof);
         pg_send_own (conn, PG_MARK, PARAMS, params);
         return;
     }

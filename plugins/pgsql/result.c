@@ -10,10 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/check.h"
 #include "base/mem.h"
-
-enum { S_COLUMNS_MAX = 1664 }; /* PostgreSQL's MaxTupleAttributeNumber */
 
 /* Types that every server has under the same OID (pg_type.dat); a type made by a user is told by its OID,
  * since to look it up would cost a round trip. */
@@ -81,48 +78,57 @@ static const char *s_type_name (Oid oid, char buffer[16])
 
 static int s_columns (const PGresult *result, const txc_rm_sink_t *sink)
 {
-    const char *names[S_COLUMNS_MAX], *types[S_COLUMNS_MAX];
     int n = PQnfields (result);
-    ASSERT (n <= S_COLUMNS_MAX);
+    const char **names = mem_calloc (2 * (size_t) n + 1, sizeof *names), **types = names + n;
     char (*buffers)[16] = mem_alloc ((size_t) n * sizeof *buffers + 1);
     for (int i = 0; i < n; i++) {
         names[i] = PQfname (result, i);
         types[i] = s_type_name (PQftype (result, i), buffers[i]);
     }
     int rc = sink->columns (sink->arg, n, names, types);
+    free (names);
     free (buffers);
     return rc;
 }
 
 enum { S_BYTEA = 17 };
 
-/* Bytes as they are, whatever bytea_output made of them; they take less room than their text. */
-static size_t s_unescape (char *value)
+/* Replaces the text of a bytea by its bytes, which take less room.  False: there is no memory for that. */
+static bool s_unescape (char *value, size_t *size)
 {
-    size_t size;
-    unsigned char *bytes = PQunescapeBytea ((const unsigned char *) value, &size);
-    ASSERT (bytes != NULL); /* out of memory */
-    memcpy (value, bytes, size);
-    value[size] = '\0';
+    unsigned char *bytes = PQunescapeBytea ((const unsigned char *) value, size);
+    if (!bytes)
+        return false;
+    memcpy (value, bytes, *size);
+    value[*size] = '\0';
     PQfreemem (bytes);
-    return size;
+    return true;
+}
+
+/* values and sizes have room for one row. */
+static int s_row (const PGresult *result, int row, const char **values, size_t *sizes,
+                  const txc_rm_sink_t *sink)
+{
+    int n = PQnfields (result);
+    for (int i = 0; i < n; i++) {
+        char *value = PQgetisnull (result, row, i) ? NULL : PQgetvalue (result, row, i);
+        values[i] = value;
+        sizes[i] = (size_t) PQgetlength (result, row, i);
+        if (value && PQftype (result, i) == S_BYTEA && !s_unescape (value, &sizes[i]))
+            return -1;
+    }
+    return sink->row (sink->arg, n, values, sizes);
 }
 
 static int s_rows (const PGresult *result, const txc_rm_sink_t *sink)
 {
-    const char *values[S_COLUMNS_MAX];
-    size_t sizes[S_COLUMNS_MAX];
-    int n = PQnfields (result), rows = PQntuples (result), rc = 0;
-    for (int row = 0; row < rows && rc == 0; row++) {
-        for (int i = 0; i < n; i++) {
-            bool null = PQgetisnull (result, row, i);
-            values[i] = null ? NULL : PQgetvalue (result, row, i);
-            sizes[i] = null                             ? 0
-                       : PQftype (result, i) == S_BYTEA ? s_unescape (PQgetvalue (result, row, i))
-                                                        : (size_t) PQgetlength (result, row, i);
-        }
-        rc = sink->row (sink->arg, n, values, sizes);
-    }
+    size_t room = (size_t) PQnfields (result) + 1, *sizes = mem_alloc (room * sizeof *sizes);
+    const char **values = mem_alloc (room * sizeof *values);
+    int rc = 0;
+    for (int row = 0; row < PQntuples (result) && rc == 0; row++)
+        rc = s_row (result, row, values, sizes, sink);
+    free (values);
+    free (sizes);
     return rc;
 }
 
@@ -191,4 +197,9 @@ txc_rm_status_t pg_stream (txc_rm_conn_t *conn, const txc_rm_sink_t *sink, pg_st
     if (*failed)
         return pg_fail_result (error, TXC_RM_ERROR, TXC_ERM, *failed);
     return TXC_RM_OK;
+}
+
+bool pg_is_bloated (const txc_rm_conn_t *conn)
+{
+    return conn->is_bloated;
 }

@@ -4,38 +4,24 @@
  * The administrator needs CREATEROLE, and must own the database.  Everything happens
  * in one transaction, and keeps the markers that exist.  After the first failure, the
  * remaining steps do nothing.
+ *
+ * The objects belong to pg_database_owner.  So the owner of the database can dump,
+ * restore and maintain them, and txcoord.mark does not run as a superuser.  The owner
+ * can also make the agent run its code, so each database has its own roles.
  */
 #include <config.h>
 
-#include "pg.h"
+#include "administrator.h"
 
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/buffer.h"
 #include "base/check.h"
+#include "shared/directions.h"
 
-enum {
-    S_NAME_MAX = 63,    /* the server would cut a longer name */
-    S_CONNECTIONS = 64, /* the agent's default */
-    S_QUOTED_SIZE = 2 * S_NAME_MAX + 3
-};
-
-typedef struct s_role {
-    const char *name;
-    char sql[S_QUOTED_SIZE];
-} s_role_t;
-
-typedef struct s_setup {
-    const txc_rm_setup_t *request;
-    PGconn *pg;
-    s_role_t runner; /* the work role, or the role of a key */
-    s_role_t recovery, app;
-    char default_recovery[S_NAME_MAX + 16];
-    txc_rm_error_t *error; /* its code is TXC_OK until a step fails */
-} s_setup_t;
+enum { S_CONNECTIONS = 64 }; /* the agent's default */
 
 /* --- the objects ---------------------------------------------------------------------------- */
 
@@ -49,35 +35,71 @@ typedef struct s_setup {
     "        PERFORM " PG_SQL_DURABLE (PG_SQL_SYNC_NOW) ";\n"             \
     "    END IF;\n"
 
-static const char *const s_objects[] = {
-    "CREATE SCHEMA IF NOT EXISTS txcoord",
+/* The rows of two tables live for about a second.  So autovacuum must come at every opportunity, clean the index
+ * each time, and not pause. */
+#define S_VACUUM_OFTEN                                                                 \
+    "SET (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 1000,\n"   \
+    "    autovacuum_vacuum_cost_delay = 0, vacuum_index_cleanup = on)"
 
-    /* The owner of a table can attach code to it, which the statements below and the function mark would run
-     * as the administrator.  So every owner must have the administrator's privileges already. */
+static const char *const s_schema[] = {
+    "CREATE SCHEMA IF NOT EXISTS txcoord AUTHORIZATION pg_database_owner",
+
+    /* The owner of a table can attach code to it, which the agent would run.  Version 0.3 has left the objects to
+     * the administrator, and so does pg_restore --no-owner. */
     "DO $$\n"
     "DECLARE\n"
-    "    stranger regrole := min(owner) FROM (\n"
-    "        SELECT nspowner FROM pg_namespace WHERE nspname = 'txcoord'\n"
-    "        UNION SELECT relowner FROM pg_class WHERE relnamespace = 'txcoord'::regnamespace\n"
-    "        UNION SELECT proowner FROM pg_proc WHERE pronamespace = 'txcoord'::regnamespace) owners (owner)\n"
-    "        WHERE NOT pg_has_role(owner, current_user, 'MEMBER');\n"
+    "    object record;\n"
     "BEGIN\n"
-    "    IF stranger IS NOT NULL THEN\n"
-    "        RAISE 'role % owns the schema txcoord or a part of it, and could take your privileges: '\n"
-    "              'run txctl setup as that role', stranger;\n"
-    "    END IF;\n"
+    "    FOR object IN SELECT * FROM (\n"
+    "        SELECT 1, 'SCHEMA txcoord', nspowner FROM pg_namespace WHERE nspname = 'txcoord'\n"
+    "        UNION SELECT 2, 'TABLE ' || oid::regclass, relowner FROM pg_class\n"
+    "              WHERE relnamespace = 'txcoord'::regnamespace AND relkind <> 'i'\n"
+    "        UNION SELECT 3, 'ROUTINE ' || oid::regprocedure, proowner FROM pg_proc\n"
+    "              WHERE pronamespace = 'txcoord'::regnamespace) objects (step, name, owner)\n"
+    "        WHERE owner <> 'pg_database_owner'::regrole ORDER BY step\n"
+    "    LOOP\n"
+    "        IF NOT pg_has_role(object.owner, 'pg_database_owner', 'MEMBER') THEN\n"
+    "            RAISE 'role % owns the schema txcoord or a part of it, but not the database: '\n"
+    "                  'if you trust it, run ALTER DATABASE ... OWNER TO this role', object.owner::regrole;\n"
+    "        END IF;\n"
+    "        EXECUTE format('ALTER %s OWNER TO pg_database_owner', object.name);\n"
+    "    END LOOP;\n"
     "END\n"
     "$$",
     "GRANT USAGE ON SCHEMA txcoord TO PUBLIC",
+    NULL};
 
-    /* A random number identifies the database.  Its replicas and backups have the same number. */
-    "CREATE TABLE IF NOT EXISTS txcoord.identity (\n"
+#define S_RANDOM "('x' || encode(sha256(uuid_send(gen_random_uuid())), 'hex'))::bit(64)::int8"
+
+/* A random number identifies the database.  Its replicas and backups have the same number. */
+static const char *const s_identity[] = {
+    "CREATE TABLE txcoord.identity (\n"
     "    only_row bool PRIMARY KEY DEFAULT true CHECK (only_row),\n"
     "    database int8 NOT NULL CHECK (database <> 0)\n"
     ")",
     "INSERT INTO txcoord.identity (database)\n"
-    "VALUES (('x' || left(md5(gen_random_uuid()::text), 16))::bit(64)::int8 | 1) ON CONFLICT DO NOTHING",
+    "VALUES (" S_RANDOM " | 1)",
+    NULL};
 
+/* With this secret, txcoord.mark checks proofs.  No stored value depends on it, so it can be replaced. */
+static const char *const s_secret[] = {
+    "DROP TABLE IF EXISTS txcoord.secret",
+    ("CREATE TABLE txcoord.secret (\n"
+     "    only_row bool PRIMARY KEY DEFAULT true CHECK (only_row),\n"
+     "    high     int8 NOT NULL DEFAULT " S_RANDOM ",\n"
+     "    low      int8 NOT NULL DEFAULT " S_RANDOM "\n"
+     ")"),
+    "INSERT INTO txcoord.secret DEFAULT VALUES",
+    NULL};
+
+/* Computes proof_of_marker from the row of txcoord.secret and the arguments of txcoord.mark.  The secret must
+ * never be in a variable: any caller can see those in the plan, with debug_print_plan. */
+#define S_BYTES(a, b) "pg_catalog.int8send(" a ") OPERATOR(pg_catalog.||) pg_catalog.int8send(" b ")"
+#define S_DIGEST(key, numbers, size) \
+    "pg_catalog.substr(pg_catalog.sha256(" key "\n        OPERATOR(pg_catalog.||) " numbers "), 1, " size ")"
+#define S_PROOF S_DIGEST (S_DIGEST (S_BYTES ("high", "low"), S_BYTES ("rm", "session"), "16"), S_BYTES ("n", "token"), "8")
+
+static const char *const s_objects[] = {
     /* A branch that writes also inserts a row here: its marker.  So a copy of the database has the marker
      * exactly if it has the branch's work.  The agent deletes it soon after the transaction has ended. */
     "CREATE TABLE IF NOT EXISTS txcoord.branch (\n"
@@ -90,6 +112,15 @@ static const char *const s_objects[] = {
     "    CONSTRAINT txcoord_marker PRIMARY KEY (rm, session, n, token)\n"
     ")",
 
+    /* By the inserting transaction, the agent finds the new markers among the deleted ones (markers.c).  Even with
+     * IF NOT EXISTS, these statements would wait for all branches. */
+    "DO $$BEGIN\n"
+    "    IF to_regclass('txcoord.branch_xid') IS NULL THEN\n"
+    "        ALTER TABLE txcoord.branch ADD IF NOT EXISTS xid xid8 DEFAULT pg_current_xact_id();\n"
+    "        CREATE INDEX branch_xid ON txcoord.branch (xid);\n"
+    "    END IF;\n"
+    "END$$",
+
     /* The position in the coordinator's log up to which the agent has deleted the markers. */
     "CREATE TABLE IF NOT EXISTS txcoord.swept (\n"
     "    rm      int8 PRIMARY KEY,\n"
@@ -97,6 +128,32 @@ static const char *const s_objects[] = {
     "    replica int8 NOT NULL DEFAULT 0,\n"
     "    slot    int8 NOT NULL DEFAULT 0,\n"
     "    gap     bool NOT NULL DEFAULT false\n" /* the log had forgotten commits that were never checked */
+    ")",
+
+    /* Version 0.3 kept the state of three-phase commits at the agent.  Such a branch has voted without a row, so
+     * an agent of this version would refuse it falsely. */
+    "DO $$BEGIN\n"
+    "    IF to_regclass('txcoord.participant') IS NULL AND EXISTS (SELECT FROM pg_prepared_xacts\n"
+    "        WHERE database = current_database() AND gid ~ '^txc-[0-9a-f.]+[qt]:') THEN\n"
+    "        RAISE '" THREE_PHASE_OF_0_3 "';\n"
+    "    END IF;\n"
+    "END$$",
+
+    /* This database as a participant of three-phase commits. */
+    "CREATE TABLE IF NOT EXISTS txcoord.participant (\n"
+    "    rm        text,\n"                /* the name, because an agent without a coordinator knows no cluster */
+    "    cluster   int8,\n"
+    "    session   int8,\n"
+    "    n         int8,\n"
+    "    token     int8,\n"
+    "    mode      varchar(1) NOT NULL,\n"
+    "    elected   int8 NOT NULL,\n"       /* the highest number of a terminator that it has elected */
+    "    attempt   int8 NOT NULL,\n"       /* the number of the last PreCommit or PreAbort that it has taken */
+    "    attempted text NOT NULL,\n"       /* empty, commit, abort */
+    "    outcome   text NOT NULL,\n"       /* empty, commit, abort, refused */
+    "    readers   int8 NOT NULL,\n"       /* one bit for each branch that has only read */
+    "    roster    text NOT NULL,\n"       /* all branches, and their agents */
+    "    PRIMARY KEY (rm, cluster, session, n, token)\n"
     ")",
 
     /* Each enlisted branch locks this view, and is recognized by that lock after RESET ALL.  No reader takes
@@ -109,10 +166,8 @@ static const char *const s_objects[] = {
     "END$$",
     "GRANT SELECT, INSERT ON txcoord.enlisted TO PUBLIC",
 
-    /* Rows live for about a second.  So autovacuum must come at every opportunity, clean the index each time,
-     * and not pause. */
-    "ALTER TABLE txcoord.branch SET (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 1000,\n"
-    "                                autovacuum_vacuum_cost_delay = 0, vacuum_index_cleanup = on)",
+    "ALTER TABLE txcoord.branch " S_VACUUM_OFTEN,
+    "ALTER TABLE txcoord.participant " S_VACUUM_OFTEN,
     "ALTER TABLE txcoord.swept SET (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 1000)",
 
     /* A branch calls this function just before PREPARE TRANSACTION or COMMIT.  It returns true if the branch
@@ -123,10 +178,12 @@ static const char *const s_objects[] = {
      * keeps a branch from committing in a clone or in a former primary, where the agent would never look.
      * A branch that has only read there fails, too, because its data may be old.
      *
-     * The function runs with the administrator's privileges and the caller's search_path, because setting the
+     * A client's SQL can call this function, too.  The proof keeps it from marking another client's branch.
+     *
+     * The function runs with the privileges of its owner and the caller's search_path, because setting the
      * path would cost as much as the INSERT.  So it MUST name the schema of each function, type and operator. */
     "CREATE OR REPLACE FUNCTION txcoord.mark(agent_lock int8, rm int8, session int8, n int8, token int8,\n"
-    "                                        mode text, one_phase bool, always bool) RETURNS bool\n"
+    "                                        mode text, proof int8, one_phase bool, always bool) RETURNS bool\n"
     "    LANGUAGE plpgsql SECURITY DEFINER\n"
     "    AS $$\n"
     "DECLARE\n"
@@ -143,17 +200,71 @@ static const char *const s_objects[] = {
     "        END IF;\n"
     "    END IF;\n"
     "    INSERT INTO txcoord.branch\n"
-    "    VALUES (rm, session, n, token, mode, CASE WHEN one_phase THEN 'one-phase' ELSE 'committed' END);\n"
+    "    SELECT rm, session, n, token, mode, CASE WHEN one_phase THEN 'one-phase' ELSE 'committed' END\n"
+    /* Without the LIMIT, the planner expects many secrets, and therefore plans each call anew. */
+    "    FROM (TABLE txcoord.secret LIMIT 1) secret WHERE pg_catalog.int8send(proof) OPERATOR(pg_catalog.=)\n"
+    "        " S_PROOF ";\n"
+    "    IF NOT FOUND THEN\n"
+    "        RAISE '" WRONG_PROOF_TEXT "' USING ERRCODE = 'TXC01';\n"
+    "    END IF;\n"
     "    RETURN wrote;\n"
     "END\n"
     "$$",
+
+    /* The functions of version 0.3 insert markers without a proof.  Their callers may call the new one. */
+    "DO $$\n"
+    "DECLARE\n"
+    "    old record;\n"
+    "    caller regrole;\n"
+    "BEGIN\n"
+    "    FOR old IN SELECT oid::regprocedure AS name, proname, proacl FROM pg_proc\n"
+    "        WHERE pronamespace = 'txcoord'::regnamespace AND proname LIKE 'mark%' AND 'proof' <> ALL (proargnames)\n"
+    "    LOOP\n"
+    "        EXECUTE format('DROP FUNCTION %s', old.name);\n"
+    "        FOR caller IN SELECT grantee FROM aclexplode(old.proacl) WHERE old.proname = 'mark' AND grantee <> 0 LOOP\n"
+    "            EXECUTE format('GRANT EXECUTE ON FUNCTION txcoord.mark TO %s', caller);\n"
+    "        END LOOP;\n"
+    "    END LOOP;\n"
+    "END\n"
+    "$$",
     "REVOKE ALL ON FUNCTION txcoord.mark FROM PUBLIC",
+
+    /* Returns the state of a marker to the agent, or 'held' or 'absent' (markers.c).  Each scan asks this about each
+     * prepared branch, so the time-out is caught here, and does not reach the server's log.
+     *
+     * The time-out can also end a wait for the table to grow, and then the result is NULL.  Only a wait for a row has
+     * the row's position in its context: two numbers, in every language. */
+    "CREATE OR REPLACE FUNCTION txcoord.settle(int8, int8, int8, int8, text, refuse bool) RETURNS text\n"
+    "    LANGUAGE plpgsql SET lock_timeout = 1000 SET enable_seqscan = off\n"
+    "    AS $$\n"
+    "DECLARE\n"
+    "    context text;\n"
+    "BEGIN\n"
+    "    IF NOT refuse THEN\n"
+    "        SET LOCAL synchronous_commit = off;\n"
+    "    END IF;\n"
+    "    LOCK txcoord.branch IN ROW EXCLUSIVE MODE;\n"
+    "    BEGIN\n"
+    "        SET LOCAL lock_timeout = 1;\n"
+    "        INSERT INTO txcoord.branch VALUES ($1, $2, $3, $4, $5, 'refused') ON CONFLICT DO NOTHING;\n"
+    "        IF FOUND AND NOT refuse THEN\n"
+    "            RAISE no_data_found;\n"
+    "        END IF;\n"
+    "    EXCEPTION\n"
+    "        WHEN lock_not_available THEN\n"
+    "            GET STACKED DIAGNOSTICS context = PG_EXCEPTION_CONTEXT;\n"
+    "            RETURN CASE WHEN split_part(context, chr(10), 1) ~ '[0-9][^0-9$]{1,3}[0-9]' THEN 'held' END;\n"
+    "        WHEN no_data_found THEN RETURN 'absent';\n"
+    "    END;\n"
+    "    RETURN (SELECT state FROM txcoord.branch WHERE (rm, session, n, token) = ($1, $2, $3, $4));\n"
+    "END\n"
+    "$$",
 
     /* Each of the next two functions does all that a branch needs before PREPARE TRANSACTION or COMMIT.  They run
      * the application's deferred triggers, so they must have only the privileges of their caller.  This one is for
      * the agent's own sessions: see s_send_marker. */
     "CREATE OR REPLACE FUNCTION txcoord.mark_executed(gid text, owner name, agent_lock int8,\n"
-    "    rm int8, session int8, n int8, token int8, mode text, one_phase bool) RETURNS bool\n"
+    "    rm int8, session int8, n int8, token int8, mode text, proof int8, one_phase bool) RETURNS bool\n"
     "    LANGUAGE plpgsql\n"
     "    AS $$\n"
     "DECLARE\n"
@@ -163,17 +274,16 @@ static const char *const s_objects[] = {
     "    IF (" PG_SQL_IS_EXECUTED ("gid", "owner") ") IS NOT TRUE THEN\n"
     "        " S_RAISE_NOT_BRANCH
     "    END IF;\n"
-    "    wrote := txcoord.mark(agent_lock, rm, session, n, token, mode, one_phase, NOT one_phase);\n"
+    "    wrote := txcoord.mark(agent_lock, rm, session, n, token, mode, proof, one_phase, NOT one_phase);\n"
     "    RESET ALL;\n"
     S_MAKE_DURABLE (PG_SQL_SYNC_NOW)
     "    RETURN wrote;\n"
     "END\n"
     "$$",
 
-    /* This one is for the sessions of applications.  The arguments are those of pg_sql_branch_t.  Version 0.3
-     * has made other functions for this.  They are not dropped, because its programs may still run. */
+    /* This one is for the sessions of applications.  The arguments are those of pg_sql_branch_t. */
     "CREATE OR REPLACE FUNCTION txcoord.mark_enlisted_branch(gid text, owner name, agent_lock int8,\n"
-    "    rm int8, session int8, n int8, token int8, mode text, one_phase bool, always bool) RETURNS bool\n"
+    "    rm int8, session int8, n int8, token int8, mode text, proof int8, one_phase bool, always bool) RETURNS bool\n"
     "    LANGUAGE plpgsql\n"
     "    AS $$\n"
     "DECLARE\n"
@@ -188,7 +298,7 @@ static const char *const s_objects[] = {
     "    IF current_user OPERATOR(pg_catalog.<>) session_user THEN\n"
     "        " PG_SQL_LOGIN_ROLE ";\n"
     "    END IF;\n"
-    "    wrote := txcoord.mark(agent_lock, rm, session, n, token, mode, one_phase, always);\n"
+    "    wrote := txcoord.mark(agent_lock, rm, session, n, token, mode, proof, one_phase, always);\n"
     S_MAKE_DURABLE (PG_SQL_SYNC_RESTORED)
     "    IF current_user OPERATOR(pg_catalog.<>) owner THEN\n"
     "        PERFORM pg_catalog.set_config('role', owner::pg_catalog.text, true);\n"
@@ -197,14 +307,15 @@ static const char *const s_objects[] = {
     "END\n"
     "$$",
 
-    "GRANT EXECUTE ON FUNCTION txcoord.mark_executed, txcoord.mark_enlisted_branch TO PUBLIC",
-    "REVOKE ALL ON txcoord.identity, txcoord.branch, txcoord.swept FROM PUBLIC",
+    "GRANT EXECUTE ON FUNCTION txcoord.mark_executed, txcoord.mark_enlisted_branch, txcoord.settle TO PUBLIC",
+    "REVOKE ALL ON txcoord.identity, txcoord.secret, txcoord.branch, txcoord.swept, txcoord.participant FROM PUBLIC",
     "GRANT SELECT ON txcoord.identity TO PUBLIC",
-};
+    NULL};
 
 /* Lists the statements that let the role $1 use the schemas $2 (separated by commas).  The other columns: the
  * role that may run the statement, whether the administrator has its privileges, and whether $1 can do without
- * the statement.  Tables that the present owners create later get default privileges. */
+ * the statement.  Tables that the present owners create later get default privileges.  If $3 is true, so do
+ * the administrator's future tables.  The database's owner then cannot restore a dump with privileges. */
 static const char s_grants[] =
     "WITH schemas AS (SELECT oid, nspname, nspowner FROM pg_namespace"
     "                 WHERE nspname = ANY (string_to_array($2::text, ',')) AND nspname <> 'txcoord'),"
@@ -215,7 +326,7 @@ static const char s_grants[] =
     "                   WHERE classid = 'pg_class'::regclass AND objid = c.oid AND deptype = 'e')),"
     " creators AS (SELECT relowner AS owner FROM relations"
     "              UNION SELECT datdba FROM pg_database WHERE datname = current_database()"
-    "              UNION SELECT oid FROM pg_roles WHERE rolname = current_user),"
+    "              UNION SELECT oid FROM pg_roles WHERE rolname = current_user AND $3::bool),"
     " grants (step, sql, owner, needless) AS ("
     "  SELECT 1, format('GRANT USAGE ON SCHEMA %I', nspname), nspowner, has_schema_privilege(name, oid, 'USAGE')"
     "  FROM schemas, grantee"
@@ -234,85 +345,12 @@ static const char s_grants[] =
     " FROM grants ORDER BY step, sql";
 /* clang-format on */
 
-/* --- running statements ----------------------------------------------------------------------- */
-
-static bool s_failed (const s_setup_t *self)
-{
-    return self->error->code != TXC_OK;
-}
-
-/* Returns the text, which the caller frees. */
-__attribute__ ((format (printf, 1, 0))) static char *s_print (const char *format, va_list args)
-{
-    char *text;
-    if (vasprintf (&text, format, args) < 0)
-        NEVER();
-    return text;
-}
-
-__attribute__ ((format (printf, 3, 4))) static void s_say (const s_setup_t *self, txc_rm_say_t kind,
-                                                           const char *format, ...)
-{
-    va_list args;
-    va_start (args, format);
-    char *text = s_print (format, args);
-    va_end (args);
-    if (!s_failed (self))
-        self->request->say (self->request->arg, kind, text);
-    free (text);
-}
-
-/* Returns the rows, which the caller clears; NULL after a failure.  libpq's functions accept NULL. */
-static PGresult *s_query (s_setup_t *self, const char *sql, int n, const char *const *params)
-{
-    if (s_failed (self))
-        return NULL;
-    PGresult *result = PQexecParams (self->pg, sql, n, NULL, params, NULL, NULL, 0);
-    if (pg_ok (result))
-        return result;
-    const char *text = PQresultErrorField (result, PG_DIAG_MESSAGE_PRIMARY);
-    const char *detail = PQresultErrorField (result, PG_DIAG_MESSAGE_DETAIL);
-    if (!text) /* the connection may have been lost during COMMIT */
-        pg_fail (self->error, TXC_RM_ERROR, TXC_ERMFAIL, "the connection was lost: run the command again");
-    else if (detail &&
-             pg_has_state (result, "42501")) /* from version 16, the detail names the missing right */
-        pg_fail (self->error, TXC_RM_ERROR, TXC_ERM, "%.80s; nothing was changed. %.150s", text, detail);
-    else
-        pg_fail (self->error, TXC_RM_ERROR, TXC_ERM, "%.150s; nothing was changed%s", text,
-                 pg_has_state (result, "42501") ? ": use a role that has CREATEROLE and owns the database"
-                                                : "");
-    PQclear (result);
-    return NULL;
-}
-
-/* Runs a statement that changes something.  A dry run prints it instead. */
-__attribute__ ((format (printf, 2, 3))) static void s_change (s_setup_t *self, const char *format, ...)
-{
-    va_list args;
-    va_start (args, format);
-    char *sql = s_print (format, args);
-    va_end (args);
-    if (self->request->dry_run)
-        s_say (self, TXC_RM_SAY_SQL, "%s;", sql);
-    else
-        PQclear (s_query (self, sql, 0, NULL));
-    free (sql);
-}
-
-static bool s_ask (s_setup_t *self, const char *sql, const char *param)
-{
-    PGresult *result = s_query (self, sql, param != NULL, &param);
-    bool yes = pg_is_true (result, 0);
-    PQclear (result);
-    return yes;
-}
-
 /* --- roles ------------------------------------------------------------------------------------ */
 
 /* The client's encoding is UTF-8, in which no other character contains the byte of a quote. */
-static void s_quote (const char *name, char sql[S_QUOTED_SIZE])
+static void s_quote (const char *name, char sql[ROLE_QUOTED_SIZE])
 {
-    ASSERT (strlen (name) <= S_NAME_MAX);
+    ASSERT (strlen (name) <= ROLE_NAME_MAX);
     *sql++ = '"';
     for (; *name; name++) {
         if (*name == '"')
@@ -322,22 +360,50 @@ static void s_quote (const char *name, char sql[S_QUOTED_SIZE])
     strcpy (sql, "\"");
 }
 
-static void s_name_role (s_setup_t *self, s_role_t *role, const char *name)
+static void s_name_role (administrator_t *self, role_t *role, const char *name)
 {
     role->name = name;
-    if (name && strlen (name) > S_NAME_MAX)
+    if (name && strlen (name) > ROLE_NAME_MAX)
         pg_fail (self->error, TXC_RM_ERROR, TXC_EINVAL, "the name \"%.80s\" has more than %d bytes", name,
-                 S_NAME_MAX);
+                 ROLE_NAME_MAX);
     else if (name)
         s_quote (name, role->sql);
 }
 
-static void s_name_roles (s_setup_t *self)
+/* See needs_own_accounts.  The first choice is the role that may call this database's txcoord.mark, and the
+ * second is one that no other database knows.  The last column is true if a restore has lost that privilege,
+ * so that the agent may be configured for another role. */
+static const char s_own_work_role[] =
+    "SELECT name, i > 1 AND EXISTS (SELECT FROM pg_proc WHERE oid = to_regproc('txcoord.mark')"
+    "                                 AND proacl IS NULL) FROM (SELECT i, name,"
+    " EXISTS (SELECT FROM pg_proc, aclexplode(proacl) WHERE pronamespace = to_regnamespace('txcoord')"
+    "         AND proname = 'mark' AND grantee = r.oid) AS is_here,"
+    " EXISTS (SELECT FROM pg_shdepend JOIN pg_database d ON d.oid = dbid"
+    "         WHERE refobjid = r.oid AND datname <> current_database()) AS is_elsewhere"
+    " FROM generate_series(1, 999) i CROSS JOIN concat($1::text, nullif(i, 1)) name"
+    " LEFT JOIN pg_roles r ON rolname = name) candidates ORDER BY NOT is_here, is_elsewhere, i LIMIT 1";
+
+static void s_name_work (administrator_t *self)
 {
     const txc_rm_setup_t *request = self->request;
-    snprintf (self->default_recovery, sizeof self->default_recovery, "%.*s_recovery", S_NAME_MAX,
-              request->work);
-    s_name_role (self, &self->runner, request->account ? request->account : request->work);
+    bool chooses = request->needs_own_accounts && !request->remove;
+    PGresult *own = chooses ? administrator_query (self, "1tb", s_own_work_role, 1, &request->work) : NULL;
+    snprintf (self->work, sizeof self->work, "%s", own ? PQgetvalue (own, 0, 0) : request->work);
+    if (pg_is_true (own, 1))
+        pg_fail (self->error, TXC_RM_ERROR, TXC_EINVAL,
+                 "this database was set up before, but its work role is not known: give --work with the role "
+                 "in txagent.cfg, or --work %s for a new one",
+                 self->work);
+    PQclear (own);
+}
+
+static void s_name_roles (administrator_t *self)
+{
+    const txc_rm_setup_t *request = self->request;
+    s_name_work (self);
+    snprintf (self->default_recovery, sizeof self->default_recovery, "%.*s_recovery", ROLE_NAME_MAX,
+              self->work);
+    s_name_role (self, &self->runner, request->account ? request->account : self->work);
     s_name_role (self, &self->recovery, request->recovery ? request->recovery : self->default_recovery);
     s_name_role (self, &self->app, request->app);
     if (strcmp (self->runner.name, self->recovery.name) == 0 ||
@@ -346,21 +412,21 @@ static void s_name_roles (s_setup_t *self)
                  "the recovery role must not run the statements of applications: give it a name of its own");
 }
 
-static bool s_exists (s_setup_t *self, const char *name)
+static bool s_exists (administrator_t *self, const char *name)
 {
-    return s_ask (self, "SELECT EXISTS (SELECT FROM pg_roles WHERE rolname = $1::text)", name);
+    return administrator_ask (self, "SELECT EXISTS (SELECT FROM pg_roles WHERE rolname = $1::text)", name);
 }
 
 /* The server gets only a hash of the password, so that its log cannot show the password. */
-static void s_set_password (s_setup_t *self, const s_role_t *role, const char *password)
+static void s_set_password (administrator_t *self, const role_t *role, const char *password)
 {
     if (self->request->dry_run) {
-        s_say (self, TXC_RM_SAY_NOTE, "This SQL gives the new role %s no password.", role->sql);
+        administrator_say (self, TXC_RM_SAY_NOTE, "This SQL gives the new role %s no password.", role->sql);
         return;
     }
     char *hash = PQencryptPasswordConn (self->pg, password, role->name, "scram-sha-256");
     if (hash) /* the hash has only the characters of Base64, '$' and ':' */
-        s_change (self, "ALTER ROLE %s PASSWORD '%s'", role->sql, hash);
+        administrator_change (self, "ALTER ROLE %s PASSWORD '%s'", role->sql, hash);
     else
         pg_fail (self->error, TXC_RM_ERROR, TXC_ERM, "libpq cannot hash a password: %.150s",
                  PQerrorMessage (self->pg));
@@ -368,58 +434,75 @@ static void s_set_password (s_setup_t *self, const s_role_t *role, const char *p
 }
 
 /* Returns the password for a new role, or NULL after a failure. */
-static const char *s_login (s_setup_t *self, txc_rm_account_t account, const char *name, bool is_new)
+static const char *s_login (administrator_t *self, txc_rm_account_t account, const char *name, bool is_new)
 {
-    return s_failed (self) ? NULL
-                           : self->request->login (self->request->arg, account, name, is_new, self->error);
+    return administrator_failed (self)
+               ? NULL
+               : self->request->login (self->request->arg, account, name, is_new, self->error);
 }
 
 /* remote_apply is stronger than on.  So a role keeps it, or takes it from the administrator's session. */
-static bool s_has_remote_apply (s_setup_t *self, const char *name)
+static bool s_has_remote_apply (administrator_t *self, const char *name)
 {
-    return s_ask (
+    return administrator_ask (
         self,
         "SELECT current_setting('synchronous_commit') = 'remote_apply' OR EXISTS (SELECT FROM pg_roles"
         " WHERE rolname = $1::text AND 'synchronous_commit=remote_apply' = ANY (rolconfig))",
         name);
 }
 
+/* True if the role has no privileges, settings or comment, as when it was created by hand for the agent. */
+static bool s_is_bare (administrator_t *self, const char *name)
+{
+    return administrator_ask (self,
+                              "SELECT rolcanlogin AND NOT rolsuper AND rolconfig IS NULL"
+                              " AND shobj_description(r.oid, 'pg_authid') IS NULL"
+                              " AND NOT EXISTS (SELECT FROM pg_shdepend WHERE refobjid = r.oid)"
+                              " AND NOT EXISTS (SELECT FROM pg_auth_members WHERE member = r.oid)"
+                              " FROM pg_roles r WHERE rolname = $1::text",
+                              name);
+}
+
 /* The agent needs the settings, whatever the defaults of the server are.  A committed branch must be on disk,
  * and an open branch may wait for its next statement. */
-static void s_make_role (s_setup_t *self, txc_rm_account_t account, const s_role_t *role)
+static void s_make_role (administrator_t *self, txc_rm_account_t account, const role_t *role)
 {
     bool is_new = !s_exists (self, role->name);
-    s_change (self, "%s ROLE %s LOGIN%s", is_new ? "CREATE" : "ALTER", role->sql,
-              account == TXC_RM_RECOVERY ? " INHERIT" : "");
+    bool is_bare = !is_new && s_is_bare (self, role->name);
+    administrator_change (self, "%s ROLE %s LOGIN%s", is_new ? "CREATE" : "ALTER", role->sql,
+                          account == TXC_RM_RECOVERY ? " INHERIT" : "");
+    if (is_new || is_bare)
+        administrator_change (self, "COMMENT ON ROLE %s IS %s", role->sql,
+                              is_new ? ROLE_CREATED : ROLE_ADOPTED);
     const char *password = s_login (self, account, role->name, is_new);
     if (password && (is_new || self->request->is_development))
         s_set_password (self, role, password);
-    s_change (self, "ALTER ROLE %s SET synchronous_commit = %s", role->sql,
-              s_has_remote_apply (self, role->name) ? "remote_apply" : "on");
-    s_change (self, "ALTER ROLE %s SET default_transaction_read_only = off", role->sql);
-    s_change (self, "ALTER ROLE %s SET idle_in_transaction_session_timeout = 0", role->sql);
+    administrator_change (self, "ALTER ROLE %s SET synchronous_commit = %s", role->sql,
+                          s_has_remote_apply (self, role->name) ? "remote_apply" : "on");
+    administrator_change (self, "ALTER ROLE %s SET default_transaction_read_only = off", role->sql);
+    administrator_change (self, "ALTER ROLE %s SET idle_in_transaction_session_timeout = 0", role->sql);
 }
 
-static void s_make_roles (s_setup_t *self)
+static void s_make_roles (administrator_t *self)
 {
     const txc_rm_setup_t *request = self->request;
     /* A recovery role that a run for one key has created would not be the one that the agent uses. */
-    if (request->account && !s_exists (self, self->recovery.name) && !s_failed (self))
+    if (request->account && !s_exists (self, self->recovery.name) && !administrator_failed (self))
         pg_fail (self->error, TXC_RM_ERROR, TXC_EINVAL,
                  "the recovery role does not exist: with --account, give --work and --recovery as in the "
                  "first run");
-    if (request->app && !s_exists (self, request->app) && !s_failed (self))
+    if (request->app && !s_exists (self, request->app) && !administrator_failed (self))
         pg_fail (self->error, TXC_RM_ERROR, TXC_EINVAL,
                  "the application's role %s does not exist: create it first", self->app.sql);
     if (request->account)
-        s_login (self, TXC_RM_WORK, request->work, false);
+        s_login (self, TXC_RM_WORK, self->work, false);
     s_make_role (self, request->account ? TXC_RM_FIRST_KEY : TXC_RM_WORK, &self->runner);
     s_make_role (self, TXC_RM_RECOVERY, &self->recovery);
 
-    PGresult *database = s_query (self, "SELECT quote_ident(current_database())", 0, NULL);
+    PGresult *database = administrator_query (self, "1n", "SELECT quote_ident(current_database())", 0, NULL);
     if (database)
-        s_change (self, "GRANT CONNECT ON DATABASE %s TO %s, %s", PQgetvalue (database, 0, 0),
-                  self->runner.sql, self->recovery.sql);
+        administrator_change (self, "GRANT CONNECT ON DATABASE %s TO %s, %s", PQgetvalue (database, 0, 0),
+                              self->runner.sql, self->recovery.sql);
     PQclear (database);
 }
 
@@ -427,108 +510,153 @@ static void s_make_roles (s_setup_t *self)
 
 /* Only the role that has prepared a branch can finish it.  So the recovery role is a member of every role
  * that prepares, and uses SET ROLE.  The membership also lets it end the sessions of these roles. */
-static void s_let_prepare (s_setup_t *self, const s_role_t *role)
+static void s_let_prepare (administrator_t *self, const role_t *role)
 {
-    s_change (self, "GRANT %s TO %s", role->sql, self->recovery.sql);
-    s_change (self, "GRANT EXECUTE ON FUNCTION txcoord.mark TO %s", role->sql);
-    s_change (self, "REVOKE ALL ON txcoord.identity, txcoord.branch, txcoord.swept FROM %s", role->sql);
+    administrator_change (self, "GRANT %s TO %s", role->sql, self->recovery.sql);
+    administrator_change (self, "GRANT EXECUTE ON FUNCTION txcoord.mark TO %s", role->sql);
+    administrator_change (
+        self, "REVOKE ALL ON txcoord.identity, txcoord.secret, txcoord.branch, txcoord.swept FROM %s",
+        role->sql);
+}
+
+static void s_revoke_excess (administrator_t *self)
+{
+    PGresult *excess = administrator_query (self, PG_EXCESS_SHAPE, pg_excess_sql, 1, &self->recovery.name);
+    for (int row = 0; row < PQntuples (excess); row++)
+        administrator_change (self, "%s", PQgetvalue (excess, row, 0));
+    PQclear (excess);
+}
+
+/* Often an administrator owns the database, and another role owns all its tables, and dumps them. */
+static void s_let_owners_dump (administrator_t *self)
+{
+    PGresult *owners = administrator_query (self, "*nn", pg_dumping_owners_sql, 0, NULL);
+    for (int row = 0; row < PQntuples (owners); row++) {
+        const char *name = PQgetvalue (owners, row, 0);
+        if (strcmp (name, self->runner.name) != 0 && strcmp (name, self->work) != 0)
+            administrator_change (self, "GRANT SELECT ON ALL TABLES IN SCHEMA txcoord TO %s",
+                                  PQgetvalue (owners, row, 1));
+    }
+    PQclear (owners);
 }
 
 /* From version 16, CREATEROLE is not enough to grant a role. */
-static void s_grant_statistics (s_setup_t *self)
+static void s_grant_statistics (administrator_t *self)
 {
-    if (s_ask (self,
-               "SELECT pg_has_role('pg_read_all_stats', 'MEMBER WITH ADMIN OPTION')"
-               " OR current_setting('server_version_num')::int < 160000",
-               NULL))
-        s_change (self, "GRANT pg_read_all_stats TO %s", self->recovery.sql);
+    if (administrator_ask (self,
+                           "SELECT pg_has_role('pg_read_all_stats', 'MEMBER WITH ADMIN OPTION')"
+                           " OR current_setting('server_version_num')::int < 160000",
+                           NULL))
+        administrator_change (self, "GRANT pg_read_all_stats TO %s", self->recovery.sql);
     else
-        s_say (self, TXC_RM_SAY_NOTE,
-               "This administrator may not grant pg_read_all_stats. Unless %s has this role, \"txctl waits\" "
-               "cannot show what the sessions of other programs run.",
-               self->recovery.sql);
+        administrator_say (
+            self, TXC_RM_SAY_NOTE,
+            "This administrator may not grant pg_read_all_stats. Unless %s has this role, \"txctl waits\" "
+            "cannot show what the sessions of other programs run.",
+            self->recovery.sql);
 }
 
-static void s_grant_schemas (s_setup_t *self)
+static void s_grant_schemas (administrator_t *self)
 {
     enum { SQL, OWNER, MAY, NEEDLESS };
-    const char *params[] = {self->runner.name, self->request->schemas ? self->request->schemas : "public"};
+    const char *params[] = {self->runner.name, self->request->schemas ? self->request->schemas : "public",
+                            self->request->is_development ? "true" : "false"};
     if (self->request->schemas &&
-        !s_ask (self, "SELECT string_to_array($1::text, ',') <@ array_agg(nspname::text) FROM pg_namespace",
-                params[1]) &&
-        !s_failed (self))
+        !administrator_ask (
+            self, "SELECT string_to_array($1::text, ',') <@ array_agg(nspname::text) FROM pg_namespace",
+            params[1]) &&
+        !administrator_failed (self))
         pg_fail (self->error, TXC_RM_ERROR, TXC_EINVAL, "one of the schemas %.150s does not exist",
                  params[1]);
-    PGresult *grants = s_query (self, s_grants, 2, params);
+    PGresult *grants = administrator_query (self, "*tnBB", s_grants, 3, params);
     for (int row = 0; row < PQntuples (grants); row++) {
         if (*PQgetvalue (grants, row, MAY) == 't')
-            s_change (self, "%s", PQgetvalue (grants, row, SQL));
+            administrator_change (self, "%s", PQgetvalue (grants, row, SQL));
         else if (*PQgetvalue (grants, row, NEEDLESS) != 't')
-            s_say (self, TXC_RM_SAY_TASK, "if transactions use this object, its owner %s must run: %s",
-                   PQgetvalue (grants, row, OWNER), PQgetvalue (grants, row, SQL));
+            administrator_say (self, TXC_RM_SAY_TASK,
+                               "if transactions use this object, its owner %s must run: %s",
+                               PQgetvalue (grants, row, OWNER), PQgetvalue (grants, row, SQL));
     }
     PQclear (grants);
+    administrator_say (self, TXC_RM_SAY_NOTE,
+                       "Later tables of the present owners get default privileges, so other roles need "
+                       "pg_restore --no-acl. For tables of new owners, run the setup again with --schemas.");
 }
 
 /* A later run, for example with --app, must not undo what the administrator has revoked since the first one.
  */
-static bool s_wants_schemas (s_setup_t *self)
+static bool s_wants_schemas (administrator_t *self)
 {
     static const char has_mark[] = "SELECT EXISTS (SELECT FROM pg_proc p, aclexplode(proacl) a, pg_roles r"
                                    " WHERE p.oid = to_regproc('txcoord.mark') AND r.oid = a.grantee"
                                    " AND rolname = $1::text)";
     return !self->request->no_grants &&
-           (self->request->schemas || !s_ask (self, has_mark, self->runner.name));
+           (self->request->schemas || !administrator_ask (self, has_mark, self->runner.name));
 }
 
 /* Only a superuser can end the session of a superuser.  From version 16, no other role can grant itself. */
-static void s_let_administrator_prepare (s_setup_t *self)
+static void s_let_administrator_prepare (administrator_t *self)
 {
-    if (s_ask (self, "SELECT current_setting('is_superuser')::bool", NULL))
-        s_change (self, "ALTER ROLE %s SUPERUSER", self->recovery.sql);
+    if (administrator_ask (self, "SELECT current_setting('is_superuser')::bool", NULL))
+        administrator_change (self, "ALTER ROLE %s SUPERUSER", self->recovery.sql);
     else if (PQserverVersion (self->pg) < 160000) {
-        PGresult *role = s_query (self, "SELECT quote_ident(session_user)", 0, NULL);
+        PGresult *role = administrator_query (self, "1n", "SELECT quote_ident(session_user)", 0, NULL);
         if (role)
-            s_change (self, "GRANT %s TO %s", PQgetvalue (role, 0, 0), self->recovery.sql);
+            administrator_change (self, "GRANT %s TO %s", PQgetvalue (role, 0, 0), self->recovery.sql);
         PQclear (role);
     } else
-        s_say (self, TXC_RM_SAY_TASK,
-               "PostgreSQL does not let this administrator enlist its own connections. Let programs connect "
-               "as %s, as the example does.",
-               self->runner.sql);
+        administrator_say (
+            self, TXC_RM_SAY_TASK,
+            "PostgreSQL does not let this administrator enlist its own connections. Let programs connect "
+            "as %s, as the example does.",
+            self->runner.sql);
 }
 
-static void s_grant (s_setup_t *self)
+static void s_grant (administrator_t *self)
 {
     if (s_wants_schemas (self))
         s_grant_schemas (self);
-    s_change (self, "GRANT SELECT, INSERT, UPDATE, DELETE ON txcoord.branch, txcoord.swept TO %s",
-              self->recovery.sql);
+    administrator_change (
+        self,
+        "GRANT SELECT, INSERT, UPDATE, DELETE ON txcoord.branch, txcoord.swept, txcoord.participant TO %s",
+        self->recovery.sql);
+    administrator_change (self, "GRANT SELECT ON txcoord.secret TO %s", self->recovery.sql);
     s_grant_statistics (self);
     s_let_prepare (self, &self->runner);
     if (self->app.name)
         s_let_prepare (self, &self->app);
     if (self->request->is_development)
         s_let_administrator_prepare (self);
+    s_revoke_excess (self);
+    s_let_owners_dump (self);
 }
 
 /* --- what the administrator is told ----------------------------------------------------------- */
 
-static void s_tell_restart (s_setup_t *self)
+static void s_tell_jobs (administrator_t *self)
 {
-    PGresult *result = s_query (
-        self, "SELECT setting, pending_restart FROM pg_settings WHERE name = 'max_prepared_transactions'", 0,
-        NULL);
+    PGresult *jobs = administrator_query (self, PG_JOBS_SHAPE, pg_jobs_sql, 0, NULL);
+    if (jobs)
+        pg_judge_jobs (jobs, &(findings_t){findings_tell_administrator, &self->request});
+    PQclear (jobs);
+}
+
+static void s_tell_restart (administrator_t *self)
+{
+    PGresult *result = administrator_query (
+        self, "1ib",
+        "SELECT setting, pending_restart FROM pg_settings WHERE name = 'max_prepared_transactions'", 0, NULL);
     if (!result)
         return;
     const char *slots = PQgetvalue (result, 0, 0);
     if (atoi (slots) >= S_CONNECTIONS)
-        s_say (self, TXC_RM_SAY_NOTE, "No setting of the server needs a restart.");
+        administrator_say (self, TXC_RM_SAY_NOTE, "No setting of the server needs a restart.");
     else if (pg_is_true (result, 1))
-        s_say (self, TXC_RM_SAY_TASK,
-               "restart PostgreSQL: max_prepared_transactions was changed, but is still %s.", slots);
+        administrator_say (self, TXC_RM_SAY_TASK,
+                           "restart PostgreSQL: max_prepared_transactions was changed, but is still %s.",
+                           slots);
     else
-        s_say (
+        administrator_say (
             self, TXC_RM_SAY_TASK,
             "max_prepared_transactions is %s. Set it to at least the agent's max_branches (%d by default), "
             "with "
@@ -539,19 +667,20 @@ static void s_tell_restart (s_setup_t *self)
 }
 
 /* The command txcoord dev starts its agent at once, so it cannot leave a restart for later. */
-static void s_require_prepared_transactions (s_setup_t *self)
+static void s_require_prepared_transactions (administrator_t *self)
 {
-    if (!s_ask (self, "SELECT current_setting('max_prepared_transactions') = '0'", NULL))
+    if (!administrator_ask (self, "SELECT current_setting('max_prepared_transactions') = '0'", NULL))
         return;
-    s_say (self, TXC_RM_SAY_TASK,
-           "PostgreSQL needs one setting for two-phase commit:\n"
-           "  1. Run this as a superuser, or set the parameter in the console of a managed service:\n"
-           "         ALTER SYSTEM SET max_prepared_transactions = %d;\n"
-           "  2. Restart PostgreSQL (a reload is not enough), for example with one of these commands:\n"
-           "         sudo systemctl restart postgresql\n"
-           "         docker restart CONTAINER\n"
-           "  3. Repeat your command, with the same URLs.",
-           S_CONNECTIONS);
+    administrator_say (
+        self, TXC_RM_SAY_TASK,
+        "PostgreSQL needs one setting for two-phase commit:\n"
+        "  1. Run this as a superuser, or set the parameter in the console of a managed service:\n"
+        "         ALTER SYSTEM SET max_prepared_transactions = %d;\n"
+        "  2. Restart PostgreSQL (a reload is not enough), for example with one of these commands:\n"
+        "         sudo systemctl restart postgresql\n"
+        "         docker restart CONTAINER\n"
+        "  3. Repeat your command, with the same URLs.",
+        S_CONNECTIONS);
     pg_fail (self->error, TXC_RM_ERROR, TXC_ECONFIG, "max_prepared_transactions is 0; nothing was changed");
 }
 
@@ -583,7 +712,7 @@ static bool s_lists_any_server (const PQconninfoOption *options)
 }
 
 /* The agent reaches and verifies the server as the administrator did, but has its own credentials. */
-static void s_tell_conninfo (const s_setup_t *self)
+static void s_tell_conninfo (const administrator_t *self)
 {
     static const char *const shared[] = {"host",
                                          "hostaddr",
@@ -607,7 +736,7 @@ static void s_tell_conninfo (const s_setup_t *self)
     if (s_lists_any_server (options))
         s_add_option (&conninfo, "target_session_attrs", "read-write");
     PQconninfoFree (options);
-    s_add_option (&conninfo, "user", self->request->work);
+    s_add_option (&conninfo, "user", self->work);
     buffer_add (&conninfo, "", 1);
     self->request->setting (self->request->arg, "conninfo", (const char *) conninfo.bytes + 1);
     free (conninfo.bytes);
@@ -617,7 +746,7 @@ static void s_tell_conninfo (const s_setup_t *self)
 
 /* libpq's messages quote the faulty part of a URL, or all of it, and so can show the password.  Only the name
  * of a parameter is safe to show. */
-static void s_check_url (s_setup_t *self)
+static void s_check_url (administrator_t *self)
 {
     char *why = NULL;
     PQconninfoFree (PQconninfoParse (self->request->url, &why));
@@ -633,10 +762,10 @@ static void s_check_url (s_setup_t *self)
     PQfreemem (why);
 }
 
-static void s_connect (s_setup_t *self)
+static void s_connect (administrator_t *self)
 {
     s_check_url (self);
-    if (s_failed (self))
+    if (administrator_failed (self))
         return;
     const char *keywords[] = {"dbname", "password", "client_encoding", "fallback_application_name", NULL};
     const char *values[] = {self->request->url, self->request->password, "UTF8", "txctl setup", NULL};
@@ -653,41 +782,82 @@ static void s_connect (s_setup_t *self)
                  "cannot connect: %.*s", (int) strcspn (why, "\n"), why);
 }
 
-/* With this search_path, no user of the database can make the administrator call a function of that user. */
-static void s_begin (s_setup_t *self)
+/* With this search_path, no user of the database can make the administrator call a function of that user.
+ * With row_security off, COPY fails instead of running the code of a policy. */
+static void s_begin (administrator_t *self)
 {
     static const char *const statements[] = {"BEGIN", "SET LOCAL search_path = pg_catalog, pg_temp",
+                                             "SET LOCAL row_security = off",
                                              "SET LOCAL client_min_messages = warning"};
     for (size_t i = 0; i < sizeof statements / sizeof *statements; i++) {
-        s_change (self, "%s", statements[i]);
+        administrator_change (self, "%s", statements[i]);
         if (self->request->dry_run)
-            PQclear (s_query (self, statements[i], 0, NULL));
+            PQclear (administrator_query (self, NULL, statements[i], 0, NULL));
     }
+}
+
+static void s_change_all (administrator_t *self, const char *const *statements)
+{
+    for (; *statements; statements++)
+        administrator_change (self, "%s", *statements);
+}
+
+/* A missing marker proves a lost commit only in tables that have never been dropped.  So new tables get a new
+ * identity.  They are created as pg_database_owner, so that the administrator's default privileges do not
+ * apply. */
+static void s_make_objects (administrator_t *self)
+{
+    s_change_all (self, s_schema);
+    bool is_intact =
+        administrator_ask (
+            self, "SELECT (to_regclass('txcoord.branch'), to_regclass('txcoord.swept')) IS NOT NULL", NULL) &&
+        administrator_finds (self, "txcoord.identity", "database", (const char *const[]){NULL});
+    bool has_secret = administrator_finds (self, "txcoord.secret", "only_row", (const char *const[]){NULL});
+    administrator_change (self, "SET LOCAL ROLE pg_database_owner");
+    if (!has_secret)
+        s_change_all (self, s_secret);
+    if (!is_intact && administrator_ask (self, "SELECT to_regclass('txcoord.identity') IS NOT NULL", NULL))
+        administrator_change (self, "DROP TABLE txcoord.identity");
+    if (!is_intact)
+        s_change_all (self, s_identity);
+    s_change_all (self, s_objects);
+    administrator_change (self, "RESET ROLE");
+}
+
+static void s_set_up (administrator_t *self)
+{
+    const txc_rm_setup_t *request = self->request;
+    if (request->is_development)
+        s_require_prepared_transactions (self);
+    s_make_roles (self);
+    s_make_objects (self);
+    if (request->extra_sql)
+        administrator_change (self, "%s", request->extra_sql);
+    s_grant (self);
+    s_tell_jobs (self);
+    if (!request->is_development)
+        s_tell_restart (self);
 }
 
 txc_rm_status_t pg_setup (const txc_rm_setup_t *request, txc_rm_error_t *error)
 {
-    s_setup_t self = {.request = request, .error = error};
+    administrator_t self = {.request = request, .error = error};
     *error = (txc_rm_error_t){0};
-    s_name_roles (&self);
     if (request->kill_procedure)
         pg_fail (error, TXC_RM_ERROR, TXC_EINVAL,
                  "--kill-procedure is only for MariaDB and MySQL: leave it out");
     s_connect (&self);
     s_begin (&self);
-    if (request->is_development)
-        s_require_prepared_transactions (&self);
-    s_make_roles (&self);
-    for (size_t i = 0; i < sizeof s_objects / sizeof *s_objects; i++)
-        s_change (&self, "%s", s_objects[i]);
-    if (request->extra_sql)
-        s_change (&self, "%s", request->extra_sql);
-    s_grant (&self);
-    if (!request->is_development)
-        s_tell_restart (&self);
-    s_change (&self, "COMMIT");
-    if (!s_failed (&self))
+    s_name_roles (&self);
+    if (request->must_be_new)
+        administrator_require_new (&self);
+    if (request->remove)
+        administrator_remove (&self);
+    else
+        s_set_up (&self);
+    administrator_change (&self, "COMMIT");
+    if (!administrator_failed (&self))
         s_tell_conninfo (&self);
     PQfinish (self.pg);
-    return s_failed (&self) ? TXC_RM_ERROR : TXC_RM_OK;
+    return administrator_failed (&self) ? TXC_RM_ERROR : TXC_RM_OK;
 }

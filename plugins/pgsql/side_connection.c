@@ -55,10 +55,13 @@ bool pg_answers (PGconn *pg, uint64_t until_ms)
 PGresult *pg_next_result (txc_rm_conn_t *conn)
 {
     waiting_yield();
-    if (pg_answers (conn->pg, UINT64_MAX))
-        return PQgetResult (conn->pg);
-    conn->lost = true;
-    return NULL;
+    if (!pg_answers (conn->pg, UINT64_MAX)) {
+        conn->lost = true;
+        return NULL;
+    }
+    PGresult *result = PQgetResult (conn->pg);
+    conn->is_bloated |= result && PQresultMemorySize (result) > TXC_RM_LARGE_ROW;
+    return result;
 }
 
 static bool s_connects (PGconn *pg, uint64_t until_ms)
@@ -88,7 +91,7 @@ static bool s_ask (const txc_rm_conn_t *conn, const char *sql, char *answer)
     if (pg && s_connects (pg, until_ms) && PQsendQueryParams (pg, sql, 2, NULL, params, NULL, NULL, 0) &&
         pg_answers (pg, until_ms))
         result = PQgetResult (pg);
-    bool told = PQresultStatus (result) == PGRES_TUPLES_OK;
+    bool told = PQresultStatus (result) == PGRES_TUPLES_OK && pg_has_shape (result, "?B");
     if (told)
         *answer = PQntuples (result) == 1 ? PQgetvalue (result, 0, 0)[0] : '\0';
     PQclear (result);

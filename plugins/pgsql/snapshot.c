@@ -51,7 +51,7 @@ static txc_rm_status_t s_take (txc_rm_conn_t *conn, const txc_rm_sink_t *sink, t
     pg_send_open (conn, PG_BEGIN_SNAPSHOT);
     pg_send_own (conn, PG_SERVED, 1, params);
     if (sink)
-        pg_send_sql (conn, S_POSITION, 0, NULL);
+        pg_send_query (conn, "1nnn", S_POSITION, 0, NULL);
     pg_send_sync (conn);
     conn->phase = PG_ACTIVE;
 

@@ -142,6 +142,8 @@ static void s_close (txc_rm_t **rm_p)
         return;
     MAGIC_CHECK (rm, PG_RM_MAGIC);
     MAGIC_CLEAR (rm, PG_RM_MAGIC);
+    for (int i = 0; i < PG_SETTLING; i++)
+        pthread_mutex_destroy (&rm->settling[i]);
     free (rm->conninfo);
     for (int i = 0; i < PG_HOST_LISTS; i++)
         free (rm->hosts[i]);
@@ -173,6 +175,8 @@ static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void 
     s_draw_application (&rm);
     *rm_p = mem_alloc (sizeof **rm_p);
     **rm_p = rm;
+    for (int i = 0; i < PG_SETTLING; i++)
+        pthread_mutex_init (&(*rm_p)->settling[i], NULL);
     if (s_read_conninfo (*rm_p, config, arg, error))
         return TXC_RM_OK;
     s_close (rm_p);
@@ -203,11 +207,13 @@ __attribute__ ((visibility ("default"))) const txc_rm_switch_t *txc_rm_switch (v
         .connect = pg_connect,
         .disconnect = pg_disconnect,
         .is_alive = pg_is_alive,
+        .is_bloated = pg_is_bloated,
         .ping = pg_ping,
         .cancel = pg_cancel,
         .cut_off = pg_cut_off,
         .fence = pg_fence,
         .check = pg_check,
+        .evict = pg_evict,
         .identify = pg_identify,
         .examine = pg_examine,
     };
@@ -226,6 +232,8 @@ __attribute__ ((visibility ("default"))) const txc_rm_switch_t *txc_rm_switch (v
         .settle = pg_settle,
         .list_markers = pg_list_markers,
         .sweep = pg_sweep,
+        .read_participants = pg_read_participants,
+        .write_participants = pg_write_participants,
     };
     static const txc_rm_sessions_t sessions = {
         .session = pg_session,

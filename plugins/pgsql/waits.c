@@ -52,8 +52,8 @@ txc_rm_status_t pg_lock_waits (txc_rm_conn_t *conn, bool describe, txc_rm_wait_f
                                txc_rm_error_t *error)
 {
     PGresult *result;
-    txc_rm_status_t status =
-        pg_query_rows (conn, describe ? s_described : s_sessions, 0, NULL, &result, error);
+    txc_rm_status_t status = pg_query_rows (conn, describe ? "*iiTITT" : "*iiT",
+                                            describe ? s_described : s_sessions, 0, NULL, &result, error);
     for (int row = 0; row < PQntuples (result); row++) {
         txc_rm_found_t prepared;
         txc_rm_wait_t wait = {.waiter = pg_get_int8 (result, row, S_WAITER),

@@ -2,6 +2,7 @@
 
 #include "shared/findings.h"
 
+#include <inttypes.h>
 #include <netinet/in.h>
 #include <stdio.h>
 #include <sys/socket.h>
@@ -24,7 +25,7 @@ void findings_rights (const findings_t *self, const char *refusal)
                                         .text = refusal,
                                         .consequence = "transactions can fail, and the agent will refuse the "
                                                        "database when it connects again",
-                                        .remedy = "repair this, and run txctl doctor again"});
+                                        .remedy = "repair this, and check again: txctl doctor"});
 }
 
 void findings_key (const findings_t *self, const char *key, const char *error)
@@ -39,7 +40,7 @@ void findings_key (const findings_t *self, const char *key, const char *error)
                                         .result = TXC_RM_WARNING,
                                         .text = text,
                                         .consequence = "the applications with this key get errors",
-                                        .remedy = "repair the account, and run txctl doctor again"});
+                                        .remedy = "repair the account, and check again: txctl doctor"});
 }
 
 /* True for a Unix socket, 127.0.0.1 and ::1. */
@@ -74,4 +75,62 @@ void findings_tls (const findings_t *self, int socket, bool is_encrypted, bool i
                                  : "the connection to the server is not encrypted",
             .consequence = "an attacker in the network can read and change statements and their results",
             .remedy = remedy});
+}
+
+enum {
+    OWN_CONNECTIONS = 6, /* of the recovery account, with the default of service_connections, and a standby */
+    SHARE_LEAST = 2
+};
+
+/* A quarter of the connections is left to other programs. */
+static uint64_t s_room (uint64_t max_connections, uint64_t n_served)
+{
+    return max_connections * 3 / 4 / (n_served ? n_served : 1);
+}
+
+uint32_t findings_connection_share (uint64_t max_connections, uint64_t n_served)
+{
+    uint64_t room = s_room (max_connections, n_served);
+    return room < OWN_CONNECTIONS + SHARE_LEAST ? SHARE_LEAST : (uint32_t) (room - OWN_CONNECTIONS);
+}
+
+void findings_connections (const findings_t *self, uint64_t max_connections, uint64_t n_served)
+{
+    char text[128], remedy[96];
+    snprintf (text, sizeof text,
+              "max_connections is %" PRIu64 ", and agents serve %" PRIu64 " of the server's databases",
+              max_connections, n_served);
+    snprintf (remedy, sizeof remedy, "raise max_connections to at least %" PRIu64,
+              (n_served * (OWN_CONNECTIONS + SHARE_LEAST) * 4 + 2) / 3);
+    findings_judge (
+        self, s_room (max_connections, n_served) < OWN_CONNECTIONS + SHARE_LEAST, text,
+        &(txc_rm_finding_t){.check = "connections",
+                            .result = TXC_RM_WARNING,
+                            .text = text,
+                            .consequence = "the agents can leave too few connections to other programs",
+                            .remedy = remedy});
+}
+
+void findings_tell_administrator (void *arg, const txc_rm_finding_t *finding)
+{
+    const txc_rm_setup_t *request = *(const txc_rm_setup_t **) arg;
+    if (finding->result == TXC_RM_FINE || !finding->remedy)
+        return;
+    bool is_task = finding->result >= TXC_RM_RISK;
+    const char *prefix = finding->result == TXC_RM_WARNING ? "Warning: " : "Note: ";
+    char text[1400];
+    snprintf (text, sizeof text, "%s%.600s [%s]\n  consequence: %s\n  remedy: %s", is_task ? "" : prefix,
+              finding->text, finding->check, finding->consequence, finding->remedy);
+    request->say (request->arg, is_task ? TXC_RM_SAY_TASK : TXC_RM_SAY_NOTE, text);
+}
+
+void findings_restore (const findings_t *self)
+{
+    findings_add (
+        self, &(txc_rm_finding_t){
+                  .check = "restore",
+                  .result = TXC_RM_NOTE,
+                  .text = "a restore over existing tables can leave txcoord's tables as they are",
+                  .consequence = "txctl lost then does not list the commits that the database has lost",
+                  .remedy = "restore into an empty database, as its owner or an administrator (doc/dba.md)"});
 }

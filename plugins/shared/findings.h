@@ -26,10 +26,24 @@ void findings_key (const findings_t *self, const char *key, const char *error);
 void findings_tls (const findings_t *self, int socket, bool is_encrypted, bool is_verified,
                    const char *remedy);
 
+/* Returns how many connections the branches of one database may use, if the server allows max_connections,
+ * and has n_served databases with agents. */
+uint32_t findings_connection_share (uint64_t max_connections, uint64_t n_served);
+
+/* Reports the check "connections" for these numbers. */
+void findings_connections (const findings_t *self, uint64_t max_connections, uint64_t n_served);
+
+/* A txc_rm_finding_fn that tells the administrator of a setup.  arg points to a pointer to the
+ * txc_rm_setup_t. */
+void findings_tell_administrator (void *arg, const txc_rm_finding_t *finding);
+
 /* The texts for replication that both plugins use. */
 #define FINDINGS_TORN "transactions can be committed in other databases and missing in this one"
 #define FINDINGS_LOSES_LATEST                                                                                \
     "A failover can lose the latest prepared and committed branches; txctl lost then lists the "             \
     "transactions."
+
+/* Adds the note "restore", for a database with markers. */
+void findings_restore (const findings_t *self);
 
 #endif

@@ -111,26 +111,25 @@ static bool s_is_wanted (const json_t *branch, const s_wanted_t *wanted, const j
         return true;
     if (s_is_active (branch))
         return false;
-    /* While the log is rejected, a prepared branch waits for an operator, however young it is. */
+    /* While the database objects to the log, a prepared branch waits for an operator, however young it is. */
     const json_t *rm = cluster_find_rm (known, admin_text (branch, "rm"));
-    return cluster_has_rm_state (rm, "rejected") || admin_int (branch, "waits_ms") >= wanted->older_ms;
+    return *admin_text (rm, "objection") || admin_int (branch, "waits_ms") >= wanted->older_ms;
 }
 
-static json_t *s_command (const json_t *branch, const char *endpoint, const char *verdicts)
+static void s_set_command (json_t *branch, const char *verdict)
 {
-    return json_sprintf ("txctl --agent %s --rm %s --token %s resolve %s %s", endpoint,
-                         admin_text (branch, "rm"), admin_text (branch, "token"),
-                         admin_text (branch, "gtrid"), verdicts);
+    json_object_set_new (branch, "command",
+                         json_sprintf ("txctl resolve %s%s", admin_text (branch, "gtrid"), verdict));
 }
 
 /* A branch that is being prepared or ended gets no command, because it waits only for its database. */
-static void s_add_command (json_t *branch, const char *endpoint)
+static void s_add_command (json_t *branch)
 {
     const char *phase = admin_text (branch, "phase");
     if (strcmp (phase, "in-doubt") == 0 || strcmp (phase, "read-only") == 0)
-        json_object_set_new (branch, "command", s_command (branch, endpoint, "commit|rollback"));
+        s_set_command (branch, "");
     else if (s_is_active (branch))
-        json_object_set_new (branch, "command", s_command (branch, endpoint, "rollback"));
+        s_set_command (branch, " rollback");
 }
 
 static void s_set_agent (json_t *object, const json_t *agent)
@@ -156,17 +155,17 @@ static void s_add_branches (s_found_t *self, const json_t *agent, const json_t *
         if (!s_is_wanted (branch, self->wanted, self->known))
             continue;
         s_set_agent (branch, agent);
-        s_add_command (branch, admin_text (agent, "endpoint"));
+        s_add_command (branch);
         json_array_append (self->branches, branch);
     }
 }
 
 /* MariaDB lists the prepared branches of the whole server, so several agents can report the same one. */
-static void s_add_foreign (s_found_t *self, const json_t *agent, const json_t *answer, json_t *seen)
+static void s_add_foreign (s_found_t *self, const json_t *agent, const json_t *branches, json_t *seen)
 {
     size_t index;
     json_t *branch;
-    json_array_foreach (admin_list (answer, "foreign"), index, branch)
+    json_array_foreach (branches, index, branch)
     {
         char key[GTRID_MAX + RM_NAME_MAX + 32];
         snprintf (key, sizeof key, "%s %s %s", admin_text (branch, "gtrid"), admin_text (branch, "rm"),
@@ -175,10 +174,24 @@ static void s_add_foreign (s_found_t *self, const json_t *agent, const json_t *a
             continue;
         json_object_set_new (seen, key, json_true());
         s_set_agent (branch, agent);
-        json_object_set_new (branch, "command",
-                             s_command (branch, admin_text (agent, "endpoint"), "commit|rollback"));
+        s_set_command (branch, "");
         json_array_append (self->foreign, branch);
     }
+}
+
+/* A server can have several databases of this cluster.  Their branches are only left behind if nobody serves
+ * their name. */
+static void s_add_other_names (s_found_t *self, const json_t *agent, const json_t *answer, json_t *seen)
+{
+    json_t *unserved = json_array(), *branch;
+    size_t index;
+    json_array_foreach (admin_list (answer, "other_names"), index, branch)
+    {
+        if (!cluster_find_rm (self->known, admin_text (branch, "rm")))
+            json_array_append (unserved, branch);
+    }
+    s_add_foreign (self, agent, unserved, seen);
+    json_decref (unserved);
 }
 
 /* A database that its agent does not reach may have more branches in doubt than the agent knows.  A standby
@@ -208,8 +221,10 @@ static void s_add_answers (s_found_t *self, const json_t *agents, const json_t *
             json_array_append (self->silent, agent);
         s_add_branches (self, agent, answer);
         s_add_unserved (self, agent, answer);
-        if (self->wanted->which != CLUSTER_OPEN)
-            s_add_foreign (self, agent, answer, seen);
+        if (self->wanted->which == CLUSTER_OPEN)
+            continue;
+        s_add_foreign (self, agent, admin_list (answer, "foreign"), seen);
+        s_add_other_names (self, agent, answer, seen);
     }
     json_decref (seen);
 }
@@ -236,7 +251,7 @@ static void s_add_rm_states (s_found_t *self)
     json_t *rm;
     json_array_foreach (admin_list (self->known, "rms"), index, rm)
     {
-        if (cluster_has_rm_state (rm, "rejected"))
+        if (*admin_text (rm, "objection"))
             json_array_append (self->rejected, rm);
         if (!cluster_has_rm_state (rm, "checking"))
             continue;
@@ -273,6 +288,7 @@ static int s_collect (const cluster_t *self, const s_wanted_t *wanted, uint64_t 
     json_object_set_new (answer, "rejected", found.rejected);
     json_object_set_new (answer, "unserved", found.unserved);
     json_object_set_new (answer, "silent", found.silent);
+    json_object_set (answer, "damage", json_object_get (known, "damage"));
     json_decref (answers);
     json_decref (request);
     json_decref (known);

@@ -44,15 +44,26 @@ typedef enum cluster_which {
 } cluster_which_t;
 
 /* Adds these lists:
- *   "branches"   the agents' branches, each with the "command" that ends it by hand
- *   "foreign"    the prepared branches of other clusters, each with such a "command"
+ *   "branches"   the agents' branches, each with the "command" that ends its transaction by hand
+ *   "foreign"    the prepared branches of other clusters, or of names that nobody serves; with "command"
  *   "rejected"   the resource managers that show commits which the coordinator's log lacks
  *   "unserved"   the resource managers that could not be searched, or are not compared with the log yet
+ *   "damage"     as in the leader's status
  *   "silent"     the agents that did not answer, except standby agents
  * gtrid selects the branches of one transaction; NULL selects all.  With CLUSTER_IN_DOUBT, a branch of this
  * cluster is left out if it has waited for less than older_ms, unless it waits for an operator. */
 int cluster_add_branches (const cluster_t *self, cluster_which_t which, const char *gtrid, uint32_t older_ms,
                           json_t *answer, errinfo_t *error);
+
+/* Asks the leader and all databases about one transaction.  The caller owns the report; NULL: see *error.
+ *   "branches"      [{"rm", "token", "endpoint", "state", "is_stray"}].  No agent serves a stray branch.
+ *                   The states are committed, prepared, open, preparing, read-only and ending.
+ *   "transaction"   the leader's view, or null
+ *   "is_running"    the leader still works on it
+ *   "is_questioned" a database questions the log because of it
+ *   "ending"        "commit" or "rollback": the one that keeps the branches together; "": not known
+ *   "why"           the reason */
+json_t *cluster_find_ending (const cluster_t *self, const char *gtrid, errinfo_t *error);
 
 /* Adds "open": the transactions whose commit was not requested yet, oldest first, and "silent". */
 int cluster_add_open (const cluster_t *self, json_t *answer, errinfo_t *error);
@@ -80,6 +91,9 @@ size_t cluster_count_answers (const json_t *replicas);
 /* Copies the facts that only the agent has from its entry `own`, which may be NULL, to the leader's entry. */
 void cluster_set_agent_view (json_t *rm, const json_t *own);
 
+/* Does for one resource manager what cluster_add_warnings does, with this answer of its agent, or null. */
+void cluster_set_agent_answer (json_t *rm, const json_t *answer);
+
 /* Asks the agents of the resource managers in "rms" that are up.  Adds to each of these the "keyring" of its
  * agent, "n_lost", "n_unsure", and its "warnings".  If the agent does not tell them, "warnings" says so, and
  * "refusal" has the agent's reason, if it gave one. */
@@ -98,7 +112,12 @@ const json_t *cluster_find_rm (const json_t *answer, const char *rm);
 /* True if "rms" names this agent as the one that serves a resource manager. */
 bool cluster_agent_serves (const json_t *answer, const char *agent);
 
-/* True if the element of "rms" has this rm_state: "standby", "checking", "accepted" or "rejected". */
+/* Returns the time of the point to which this database was restored, by its agent's answer; "": there is no
+ * such restore, or an operator has acknowledged it. */
+const char *cluster_restored_point (const json_t *rm);
+
+/* True if the element of "rms" has this rm_state: "standby", "checking", "accepted", "questioned", "blocked"
+ * or "rejected". */
 bool cluster_has_rm_state (const json_t *rm, const char *rm_state);
 
 /* Adds "state" to each resource manager in "rms": a word or a sentence for operators. */

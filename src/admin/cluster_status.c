@@ -8,6 +8,7 @@
 #include <time.h>
 
 #include "base/duration.h"
+#include "os/system.h"
 #include "admin/admin.h"
 
 /* --- resource managers ------------------------------------------------------------ */
@@ -46,6 +47,11 @@ bool cluster_agent_serves (const json_t *answer, const char *agent)
             return true;
     }
     return false;
+}
+
+const char *cluster_restored_point (const json_t *rm)
+{
+    return admin_text (json_object_get (rm, "restore"), "point");
 }
 
 bool cluster_has_rm_state (const json_t *rm, const char *rm_state)
@@ -106,11 +112,40 @@ static json_t *s_unknown_warnings (const json_t *rm)
 
 void cluster_set_agent_view (json_t *rm, const json_t *own)
 {
-    if (!own)
-        return;
-    json_object_set (rm, "n_lost", json_object_get (own, "n_lost"));
-    json_object_set (rm, "n_unsure", json_object_get (own, "n_unsure"));
-    json_object_set (rm, "foreign", json_object_get (own, "foreign")); /* the leader hears of them later */
+    /* The leader hears of foreign branches later, and of the rest not at all. */
+    static const char *const keys[] = {"n_lost",      "n_unsure", "n_unlogged", "n_stuck", "oldest_stuck",
+                                       "other_names", "foreign",  "restore",    "forged"};
+    for (size_t i = 0; own && i < sizeof keys / sizeof *keys; i++)
+        json_object_set (rm, keys[i], json_object_get (own, keys[i]));
+}
+
+void cluster_set_agent_answer (json_t *rm, const json_t *answer)
+{
+    const json_t *own = cluster_find_rm (answer, admin_text (rm, "rm"));
+    json_t *warnings = json_object_get (own, "warnings");
+    cluster_set_agent_view (rm, own);
+    json_object_set_new (rm, "warnings", warnings ? json_incref (warnings) : s_unknown_warnings (rm));
+    json_object_set_new (rm, "keyring", json_string (admin_text (answer, "keyring")));
+    if (*admin_text (answer, "error"))
+        json_object_set (rm, "refusal", json_object_get (answer, "error"));
+}
+
+/* Returns true if an agent is still checking the rights of its accounts. */
+static bool s_ask_agents (const cluster_t *self, const json_t *rms)
+{
+    json_t *request = json_pack ("{s:s, s:b}", "command", "status", "look", 1), *rm;
+    json_t *answers = admin_hear_all (rms, request, cluster_others_ms (self));
+    bool is_looking = false;
+    size_t index;
+    json_array_foreach (rms, index, rm)
+    {
+        const json_t *answer = json_array_get (answers, index);
+        cluster_set_agent_answer (rm, answer);
+        is_looking |= admin_bool (cluster_find_rm (answer, admin_text (rm, "rm")), "looking");
+    }
+    json_decref (answers);
+    json_decref (request);
+    return is_looking;
 }
 
 void cluster_add_warnings (const cluster_t *self, const json_t *status)
@@ -122,22 +157,10 @@ void cluster_add_warnings (const cluster_t *self, const json_t *status)
         if (admin_bool (rm, "up"))
             json_array_append (up, rm);
     }
-    json_t *request = json_pack ("{s:s}", "command", "status");
-    json_t *answers =
-        json_array_size (up) > 0 ? admin_hear_all (up, request, cluster_others_ms (self)) : NULL;
-    json_array_foreach (up, index, rm)
-    {
-        const json_t *answer = json_array_get (answers, index);
-        const json_t *own = cluster_find_rm (answer, admin_text (rm, "rm"));
-        json_t *warnings = json_object_get (own, "warnings");
-        cluster_set_agent_view (rm, own);
-        json_object_set_new (rm, "warnings", warnings ? json_incref (warnings) : s_unknown_warnings (rm));
-        json_object_set_new (rm, "keyring", json_string (admin_text (answer, "keyring")));
-        if (*admin_text (answer, "error"))
-            json_object_set (rm, "refusal", json_object_get (answer, "error"));
-    }
-    json_decref (answers);
-    json_decref (request);
+    uint64_t since_ms = clock_ms();
+    while (json_array_size (up) > 0 && s_ask_agents (self, up) &&
+           clock_ms() - since_ms < cluster_others_ms (self) && cluster_wait (self, since_ms))
+        continue;
     json_decref (up);
 }
 
@@ -190,7 +213,8 @@ static void s_set_lags (json_t *replicas)
 void cluster_set_replicas (json_t *status, const json_t *members, const json_t *answers)
 {
     /* Only the leader has the current values of these members. */
-    static const char *const best[] = {"rms", "agents", "refused_agents", "awaited_rms"};
+    static const char *const best[] = {"rms",    "agents",  "refused_agents", "awaited_rms",
+                                       "damage", "n_stuck", "one_stuck"};
     json_t *replicas = json_array(), *one;
     size_t index;
     json_array_foreach (answers, index, one)

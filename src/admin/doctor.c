@@ -74,7 +74,7 @@ static const finding_kind_t s_not_examined = {
     .check = "examination",
     .result = "failed",
     .consequence = "its checks are missing or old",
-    .remedy = "run txctl doctor again, with a longer --timeout",
+    .remedy = "check again, with more time: txctl doctor --timeout 60s",
 };
 static const finding_kind_t s_no_markers = {
     .check = "markers",
@@ -320,6 +320,7 @@ static bool s_check_daemons (s_doctor_t *self)
     s_pass (self, "cluster", "keys", "no daemon is insecure, and no keyring differs");
     s_pass (self, "cluster", "clocks", clocks);
     s_pass (self, "cluster", "log_space", "the disks of the logs have free space");
+    s_pass (self, "cluster", "damage", "no damage is open");
     return has_leader;
 }
 
@@ -411,9 +412,10 @@ static void s_check_prepared (s_doctor_t *self)
     size_t own = json_array_size (admin_list (answer, "branches"));
     if (rc != TXC_OK)
         health_add (self->checks, &s_not_listed, "cluster", "%s", error.text);
-    else if (own > 0)
+    else if (own > 0 && !s_has (self, "cluster", "stuck"))
         health_add (self->checks, &s_in_doubt, "cluster", "%zu branches are in doubt", own);
-    s_pass (self, "cluster", "prepared", "the agents that answer know no old prepared branch");
+    if (!s_has (self, "cluster", "stuck"))
+        s_pass (self, "cluster", "prepared", "the agents that answer know no old prepared branch");
     json_decref (answer);
 }
 

@@ -1,9 +1,9 @@
 /*
  * health.h - the one list of what can be wrong with a cluster.
  *
- * txctl status, txctl doctor and the console all print the findings of health_judge.  The doctor adds those
- * that need further questions (doctor.c), and the plugins those about a database server (`examine` in
- * txc_rm.h).
+ * txctl status, txctl doctor, the console and the metrics all show the findings of health_judge.  The doctor
+ * adds those that need further questions (doctor.c), and the plugins those about a database server (`examine`
+ * in txc_rm.h).
  *
  * A finding is a JSON object with these members:
  *

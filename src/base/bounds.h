@@ -5,20 +5,23 @@
 #define BASE_BOUNDS_H
 
 enum {
-    GTRID_MAX = 64,        /* bytes of a gtrid's text, X/Open's MAXGTRIDSIZE */
-    BQUAL_MAX = 64,        /* bytes of a bqual's text */
-    RM_NAME_MAX = 31,      /* [a-z0-9_-]+ ; with '.' and the token it fits a bqual */
-    SCHEMA_MAX = 192,      /* the name of a database in MariaDB and MySQL: 64 characters of up to 3 bytes */
-    AGENT_NAME_MAX = 31,   /* with the same characters as a resource manager's name */
-    CLIENT_NAME_MAX = 63,  /* bytes of an application's name for operators */
-    ENDPOINT_MAX = 127,    /* bytes of a ZeroMQ endpoint */
-    BRANCHES_MAX = 32,     /* branches of one transaction */
-    RMS_MAX = 64,          /* resource managers of one agent */
-    AGENTS_MAX = 256,      /* agents of one cluster */
-    REPLICAS_MAX = 7,      /* members of a group: 5, and two on their way in or out */
-    LABEL_MAX = 95,        /* bytes of an application's name for a transaction */
-    TRACEPARENT_SIZE = 55, /* bytes of a traceparent of W3C Trace Context */
-    TEXT_MAX = 255,        /* bytes of an error's text on its way between processes */
+    GTRID_MAX = 64,         /* bytes of a gtrid's text, X/Open's MAXGTRIDSIZE */
+    BQUAL_MAX = 64,         /* bytes of a bqual's text */
+    RM_NAME_MAX = 31,       /* [a-z0-9_-]+ ; with '.' and the token it fits a bqual */
+    SCHEMA_MAX = 192,       /* the name of a database in MariaDB and MySQL: 64 characters of up to 3 bytes */
+    AGENT_NAME_MAX = 31,    /* with the same characters as a resource manager's name */
+    CLIENT_NAME_MAX = 63,   /* bytes of an application's name for operators */
+    ENDPOINT_MAX = 127,     /* bytes of a ZeroMQ endpoint */
+    BRANCHES_MAX = 32,      /* branches of one transaction */
+    SNAPSHOT_RMS_MAX = 256, /* databases of one snapshot */
+    RMS_MAX = 64,           /* resource managers of one agent */
+    ROSTER_AGENTS_MAX = 8,  /* agents of one database that the participants of a three-phase commit know */
+    ROSTER_MAX = 40000,     /* bytes of the list of these participants */
+    AGENTS_MAX = 256,       /* agents of one cluster */
+    REPLICAS_MAX = 7,       /* members of a group: 5, and two on their way in or out */
+    LABEL_MAX = 95,         /* bytes of an application's name for a transaction */
+    TRACEPARENT_SIZE = 55,  /* bytes of a traceparent of W3C Trace Context */
+    TEXT_MAX = 255,         /* bytes of an error's text on its way between processes */
     SQLSTATE_MAX = 5,
     LOCK_WAITS_MAX = 1024,            /* waits for locks in one report of an agent */
     WINDOW = 65536,                   /* transactions of a session beyond its low-water mark */

@@ -62,6 +62,19 @@ bool gtrid_set_letter (gtrid_t *gtrid, char letter)
     return true;
 }
 
+enum { TOKEN_RANDOM_BITS = 61 };
+
+uint64_t token_make (const gtrid_t *gtrid, uint64_t random)
+{
+    uint64_t letter = (uint64_t) (gtrid_letter (gtrid) - MODE_2PC);
+    return letter << TOKEN_RANDOM_BITS | random >> (64 - TOKEN_RANDOM_BITS) | 1;
+}
+
+bool token_fits (const gtrid_t *gtrid, uint64_t token)
+{
+    return token >> TOKEN_RANDOM_BITS == token_make (gtrid, 0) >> TOKEN_RANDOM_BITS;
+}
+
 uint64_t rm_key (uint64_t cluster, const char *rm)
 {
     return mix64 (digest64 (mix64 (cluster), rm, strlen (rm)));

@@ -66,6 +66,13 @@ char gtrid_letter (const gtrid_t *gtrid);
 /* Sets mode and recorded from such a letter.  False: no gtrid ends with this letter. */
 bool gtrid_set_letter (gtrid_t *gtrid, char letter);
 
+/* Makes the token of a branch from a random number.  Its three highest bits stand for the gtrid's letter.  A
+ * marker's key lacks this letter, so without these bits a marker would fit the names of several branches. */
+uint64_t token_make (const gtrid_t *gtrid, uint64_t random);
+
+/* True if the token was made for a gtrid with this one's letter. */
+bool token_fits (const gtrid_t *gtrid, uint64_t token);
+
 /* The number under which a database keeps the markers of this resource manager of this cluster. */
 uint64_t rm_key (uint64_t cluster, const char *rm);
 
@@ -97,7 +104,7 @@ void label_traceparent (const char *label, char traceparent[TRACEPARENT_SIZE + 1
 /* -1, 0, 1: by round, then by replica. */
 int epoch_compare (epoch_t a, epoch_t b);
 
-/* splitmix64: a bijection of 64 bits; the source of every drawn number in core (seeded by the shell). */
+/* splitmix64: a bijection of 64 bits; its numbers can be predicted, so none of them is a secret. */
 uint64_t mix64 (uint64_t x);
 uint64_t random_next (uint64_t *state);
 

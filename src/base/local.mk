@@ -13,8 +13,11 @@ src_base_libbase_la_SOURCES = \
 	src/base/bounds.h src/base/bytes.h src/base/list.h \
 	src/base/mem.c src/base/mem.h \
 	src/base/parts.c src/base/parts.h \
+	src/base/proof.c src/base/proof.h \
 	src/base/unit.c src/base/unit.h \
 	src/base/txc_types.h src/base/version.h
+src_base_libbase_la_CFLAGS = $(AM_CFLAGS) $(SODIUM_CFLAGS)
+src_base_libbase_la_LIBADD = $(SODIUM_LIBS)
 pkginclude_HEADERS += src/base/txc_codes.h src/base/txc_types.h
 # The public names of them in the source tree: links.
 EXTRA_DIST += src/include/txcoord/txc_codes.h src/include/txcoord/txc_types.h

@@ -4,7 +4,9 @@ noinst_LTLIBRARIES += src/core/libcore.la
 # what two of them need
 noinst_LTLIBRARIES += src/core/protocol/libprotocol.la
 protocol_sources = \
-	src/core/protocol/hlc.c src/core/protocol/hlc.h src/core/protocol/journal.h src/core/protocol/kv_items.c \
+	src/core/protocol/hlc.c src/core/protocol/hlc.h src/core/protocol/kv_items.c \
+	src/core/protocol/participant_row.c src/core/protocol/participant_row.h \
+	src/core/protocol/roster.c src/core/protocol/roster.h \
 	src/core/protocol/kv_items.h src/core/protocol/leader.c src/core/protocol/leader.h \
 	src/core/protocol/markers.c src/core/protocol/markers.h src/core/protocol/message.c \
 	src/core/protocol/message.h src/core/protocol/message_types.h src/core/protocol/numbers.c \
@@ -19,7 +21,8 @@ noinst_LTLIBRARIES += src/core/paxos/libpaxos.la
 paxos_sources = \
 	src/core/paxos/acceptor.c src/core/paxos/catchup.c src/core/paxos/checkpoint.c src/core/paxos/election.c \
 	src/core/paxos/learner.c src/core/paxos/members.c src/core/paxos/paxos.c src/core/paxos/paxos.h \
-	src/core/paxos/private.h src/core/paxos/proposer.c src/core/paxos/values.c src/core/paxos/values.h
+	src/core/paxos/private.h src/core/paxos/proposer.c src/core/paxos/values.c src/core/paxos/values.h \
+	src/core/paxos/witnesses.c
 src_core_paxos_libpaxos_la_SOURCES = $(paxos_sources)
 
 # nodes, locks, watches, caches
@@ -61,6 +64,7 @@ coordinator_sources = \
 	src/core/coordinator/state/history.h src/core/coordinator/state/internal.h \
 	src/core/coordinator/state/state.c src/core/coordinator/state/state.h \
 	src/core/coordinator/state/state_apply.c src/core/coordinator/state/state_checkpoint.c \
+	src/core/coordinator/state/state_damage.c \
 	src/core/coordinator/state/state_history.c src/core/coordinator/state/state_intent.c \
 	src/core/coordinator/state/state_participant.c src/core/coordinator/state/upgrade.c \
 	src/core/coordinator/state/upgrade.h src/core/coordinator/tables/agents.c \
@@ -79,7 +83,8 @@ noinst_LTLIBRARIES += src/core/agent/libagent.la
 agent_sources = \
 	src/core/agent/agent.c src/core/agent/agent.h src/core/agent/context.c src/core/agent/context.h \
 	src/core/agent/database.c src/core/agent/database.h src/core/agent/db_sessions.c \
-	src/core/agent/db_sessions.h src/core/agent/open.c src/core/agent/open.h src/core/agent/registration.c \
+	src/core/agent/db_sessions.h src/core/agent/open.c src/core/agent/open.h \
+	src/core/agent/owners.c src/core/agent/owners.h src/core/agent/registration.c \
 	src/core/agent/registration.h src/core/agent/resolve.c src/core/agent/resolve.h src/core/agent/settings.h \
 	src/core/agent/statements.c src/core/agent/statements.h src/core/agent/view.h \
 	src/core/agent/three_phase/participant.c src/core/agent/three_phase/participant.h \

@@ -5,7 +5,7 @@
 #include "net/net.h"
 
 typedef struct own_key {
-    const char *directory; /* of the log or the journal; the default key file is this path plus ".key" */
+    const char *directory; /* the default key file is this path plus ".key" */
     const char *file;      /* the key file that the configuration names; NULL: the default one */
     const char *keyring;   /* NULL: the default one */
     bool insecure;         /* the daemon uses TCP without keys */

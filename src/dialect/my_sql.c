@@ -60,10 +60,12 @@ void my_sql_start (my_steps_t *steps, const char *xid, int isolation)
 static void s_call (my_steps_t *steps, const char *procedure, const my_marking_t *marking, const char *more)
 {
     const txc_rm_key_t *key = &marking->key;
-    s_add (steps, "CALL %s%s%s(%" PRId64 ",%" PRId64 ",%" PRId64 ",%" PRId64 ",%" PRId64 ",%" PRId64 "%s)",
-           marking->schema ? marking->schema : "", marking->schema ? "." : "", procedure,
-           (int64_t) marking->database, (int64_t) marking->lock, (int64_t) key->rm, (int64_t) key->session,
-           (int64_t) key->n, (int64_t) key->token, more);
+    s_add (steps,
+           "CALL %s.%s(%" PRId64 ",%" PRId64 ",%" PRId64 ",%" PRId64 ",%" PRId64 ",%" PRId64 ",%" PRId64
+           "%s)",
+           marking->schema, procedure, (int64_t) marking->database, (int64_t) marking->lock,
+           (int64_t) key->rm, (int64_t) key->session, (int64_t) key->n, (int64_t) key->token,
+           (int64_t) proof_of_marker (marking->session_key, key->n, key->token), more);
 }
 
 void my_sql_mark (my_steps_t *steps, const my_marking_t *marking, bool one_phase)
@@ -72,14 +74,6 @@ void my_sql_mark (my_steps_t *steps, const my_marking_t *marking, bool one_phase
     char more[8];
     snprintf (more, sizeof more, ",'%c',%c", marking->key.mode, one_phase ? '1' : '0');
     s_call (steps, "txcoord_mark", marking, more);
-}
-
-void my_sql_agent_mark (my_steps_t *steps, const my_marking_t *marking, bool one_phase, uint64_t proof)
-{
-    ASSERT (marking->key.mode >= 'a' && marking->key.mode <= 'z');
-    char more[32];
-    snprintf (more, sizeof more, ",'%c',%c,%" PRIu64, marking->key.mode, one_phase ? '1' : '0', proof);
-    s_call (steps, "txcoord_agent_mark", marking, more);
 }
 
 void my_sql_mark_one_phase (my_steps_t *steps, const my_marking_t *marking)
@@ -129,9 +123,12 @@ bool my_sql_lacks_setup (int error)
     case 1044: /* the account may not use the database */
     case 1046: /* no database is selected */
     case 1049: /* there is no such database */
+    case 1054: /* there is no such column, as after an upgrade */
     case 1142: /* the account may not use the table */
     case 1146: /* there is no such table */
+    case 1176: /* there is no such index */
     case 1305: /* there is no such procedure */
+    case 1318: /* the procedure has other parameters */
     case 1370: /* the account may not call the procedure */
     case 1449: /* the account that has created the procedure is gone */
         return true;

@@ -16,6 +16,8 @@
 
 #include <txcoord/txc_rm.h>
 
+#include "base/proof.h"
+
 enum {
     MY_XID_SIZE = 288,    /* X'gtrid',X'bqual',format */
     MY_QUOTED_SIZE = 195, /* the name of a database, with its quotes */
@@ -26,7 +28,7 @@ enum {
 
 /* The errors that the procedures raise. */
 enum {
-    MY_NOT_SERVED = 31001,     /* the agent's lock is not held for this database on this server */
+    MY_NOT_SERVED = 31001, /* the agent's lock is not held for this database here, or the proof is wrong */
     MY_OTHER_DATABASE = 31002, /* the same, and the database has another identity */
     MY_NOT_LOGGED = 31003,     /* the session has sql_log_bin = 0, or skip_replication = 1 */
     MY_NO_MARKER = 31004       /* the open transaction did not insert the marker */
@@ -41,10 +43,11 @@ enum {
 
 /* The arguments of the procedures that insert and change a branch's marker. */
 typedef struct my_marking {
-    const char *schema; /* the agent's database, quoted, at most 95 bytes; NULL: the default database */
-    uint64_t database;  /* the identity of that database */
+    const char *schema; /* the database of the procedures, as SQL */
+    uint64_t database;  /* the identity of the agent's database */
     uint64_t lock;      /* the number of the agent's lock */
     txc_rm_key_t key;
+    proof_key_t session_key;
 } my_marking_t;
 
 /* Statements that must run in this order, each only if the previous one has succeeded.  Begin with n = 0. */
@@ -64,9 +67,6 @@ void my_sql_start (my_steps_t *steps, const char *xid, int isolation);
 
 /* Adds the statement that tests the agent's lock, and inserts the marker. */
 void my_sql_mark (my_steps_t *steps, const my_marking_t *marking, bool one_phase);
-
-/* The same for a branch that the agent runs, whose marker has a proof (mysql/proof.c). */
-void my_sql_agent_mark (my_steps_t *steps, const my_marking_t *marking, bool one_phase, uint64_t proof);
 
 /* Adds the statement that tests the agent's lock, and changes an inserted marker to one-phase. */
 void my_sql_mark_one_phase (my_steps_t *steps, const my_marking_t *marking);

@@ -28,6 +28,8 @@
 #include <txcoord/txc_rm.h>
 #include <txcoord/txc_steps.h>
 
+#include "base/proof.h"
+
 /* --- pieces: each argument is the text of an SQL expression -------------------------------------- */
 
 #define PG_SQL_NOT_BRANCH                                                                                    \
@@ -148,6 +150,7 @@ typedef struct pg_sql {
 typedef struct pg_sql_branch {
     const char *gid; /* gtrid ":" bqual */
     txc_rm_key_t key;
+    proof_key_t session_key;
     uint64_t lock;     /* of the agent */
     bool markers;      /* the database has markers */
     const char *owner; /* the role that will own the prepared branch; NULL: the one that has logged in */
@@ -210,7 +213,7 @@ void pg_sql_snapshot (pg_sql_t *self, uint64_t lock);
 typedef enum pg_sql_failure {
     PG_SQL_OTHER,         /* not an error of the marker, but for example of a deferred constraint */
     PG_SQL_IS_NOT_BRANCH, /* the application's own SQL has ended the branch */
-    PG_SQL_IS_NOT_SERVED, /* the agent's lock is not held in this database */
+    PG_SQL_IS_NOT_SERVED, /* the agent's lock is not held in this database, or the proof is wrong */
     PG_SQL_IS_REFUSED,    /* the agent has already answered that the branch can never commit */
     PG_SQL_IS_READ_ONLY,  /* PG_SQL_ALWAYS in a READ ONLY transaction that has written nothing */
     PG_SQL_IS_NOT_SET_UP  /* a table, the function or a privilege of txctl setup is missing */
@@ -225,9 +228,11 @@ pg_sql_failure_t pg_sql_failure (const char *sqlstate, const char *text);
  * the end of the gtrid.  All names of one resource manager have the same first PG_SQL_NAME_PREFIX bytes. */
 enum { PG_SQL_NAME_SIZE = 64, PG_SQL_NAME_PREFIX = 15 };
 
-void pg_sql_name (const txc_rm_key_t *key, char name[PG_SQL_NAME_SIZE]);
+/* Every role can read the name.  So the token is hidden with the session's key: whoever knew it could take
+ * the branch's gid. */
+void pg_sql_name (const txc_rm_key_t *key, proof_key_t session_key, char name[PG_SQL_NAME_SIZE]);
 
-/* Returns false if pg_sql_name does not write this name for any key. */
-bool pg_sql_name_parse (const char *name, txc_rm_key_t *key);
+/* Returns false if pg_sql_name does not write this name for any key.  secret: of the database. */
+bool pg_sql_name_parse (const char *name, proof_key_t secret, txc_rm_key_t *key);
 
 #endif

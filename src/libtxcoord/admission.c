@@ -6,7 +6,10 @@
 #include <string.h>
 
 #include "base/bounds.h"
+#include "base/error.h"
 #include "base/mem.h"
+
+enum { LENGTH_FACTOR = 4 }; /* A queue can be so many times as long as the room that all queues leave. */
 
 typedef struct rm {
     list_t link;
@@ -17,14 +20,14 @@ typedef struct rm {
 typedef struct admission_queue {
     list_t link;
     list_t waiting; /* in the order of arrival */
-    uint32_t n_granted;
+    uint32_t n_arrived, n_granted;
     int n_rms;
     rm_t *rms[BRANCHES_MAX];
 } queue_t;
 
-void admission_init (admission_t *self, uint32_t places)
+void admission_init (admission_t *self, uint32_t places, uint32_t capacity)
 {
-    self->places = places;
+    *self = (admission_t){.places = places, .capacity = capacity};
     list_init (&self->queues);
     list_init (&self->rms);
 }
@@ -106,17 +109,25 @@ static place_t *s_serve (admission_t *self, queue_t *queue)
     return place;
 }
 
-bool admission_arrive (admission_t *self, place_t *place, int n_rms, const char *const *rms)
+int admission_arrive (admission_t *self, place_t *place, int n_rms, const char *const *rms)
 {
-    *place = (place_t){.queue = s_queue (self, n_rms, rms)};
-    if (!place->queue)
-        return false;
-    list_append (&place->queue->waiting, &place->link);
-    s_serve (self, place->queue); /* if earlier places wait, this grants none */
-    return true;
+    *place = (place_t){0};
+    if (self->n_arrived == self->capacity)
+        return TXC_EOVERLOAD;
+    queue_t *queue = s_queue (self, n_rms, rms);
+    if (!queue)
+        return TXC_ENOMEM;
+    if (queue->n_arrived >= (uint64_t) LENGTH_FACTOR * (self->capacity - self->n_arrived))
+        return TXC_EOVERLOAD;
+    place->queue = queue;
+    queue->n_arrived++;
+    self->n_arrived++;
+    list_append (&queue->waiting, &place->link);
+    s_serve (self, queue); /* if earlier places wait, this grants none */
+    return TXC_OK;
 }
 
-void admission_leave (place_t *place)
+void admission_leave (admission_t *self, place_t *place)
 {
     queue_t *queue = place->queue;
     if (place->is_granted) {
@@ -126,7 +137,8 @@ void admission_leave (place_t *place)
     } else
         list_remove (&place->link);
     *place = (place_t){0};
-    if (queue->n_granted == 0 && list_is_empty (&queue->waiting))
+    self->n_arrived--;
+    if (--queue->n_arrived == 0)
         s_queue_free (queue);
 }
 

@@ -4,10 +4,13 @@
  * An event loop can start thousands at once, but an agent has few connections.  So each resource manager has
  * a number of places, and a transaction begins only when it has one at each of its resource managers.
  *
- * Transactions with the same resource managers form a queue.  A queue gets another place only while it has
- * fewer than are still free.  So transactions that hang at a stopped database leave half of the places at
- * their other databases free.  This is the rule of Choudhury and Hahne, "Dynamic queue length thresholds for
- * shared-memory packet switches", 1998.
+ * Transactions with the same set of resource managers form a queue.  A queue gets another place only while
+ * it holds fewer than are still free, at each of its resource managers.  So a queue that is alone takes half
+ * of the places.  If it hangs at a stopped database, other queues share the other half.  This is the rule of
+ * Choudhury and Hahne, "Dynamic queue length thresholds for shared-memory packet switches", 1998.
+ *
+ * The same rule limits the lengths of the queues, because a waiting transaction counts for the client's
+ * max_transactions.  Here a queue that is alone takes four fifths.
  *
  * This file has no I/O, no clock and no lock.
  */
@@ -26,18 +29,19 @@ typedef struct place {
 } place_t;
 
 typedef struct admission {
-    uint32_t places; /* of each resource manager */
-    list_t queues;   /* the one that was served last comes last */
+    uint32_t places;              /* of each resource manager */
+    uint32_t capacity, n_arrived; /* how many requests all queues can have, and have now */
+    list_t queues;                /* the one that was served last comes last */
     list_t rms;
 } admission_t;
 
-void admission_init (admission_t *self, uint32_t places);
+void admission_init (admission_t *self, uint32_t places, uint32_t capacity);
 
-/* Grants the place, or lets it wait.  rms: sorted.  False: there is no memory. */
-bool admission_arrive (admission_t *self, place_t *place, int n_rms, const char *const *rms);
+/* Grants the place, or lets it wait.  rms: sorted.  TXC_OK, TXC_ENOMEM; TXC_EOVERLOAD: the queue is full. */
+int admission_arrive (admission_t *self, place_t *place, int n_rms, const char *const *rms);
 
 /* Gives up a place, or the wait for it.  Call admission_grant afterwards, until it returns NULL. */
-void admission_leave (place_t *place);
+void admission_leave (admission_t *self, place_t *place);
 
 /* Grants one waiting place, and returns it.  NULL: all must go on waiting. */
 place_t *admission_grant (admission_t *self);

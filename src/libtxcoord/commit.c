@@ -43,7 +43,8 @@ int txc_tx_commit_start (txc_tx_t *self, uint32_t wait_ms)
 
 int txc_tx_commit_within (txc_tx_t *self, uint32_t wait_ms)
 {
-    int rc = txc_tx_commit_start (self, wait_ms);
+    bool is_poll = tx_is_in (self, TX_STATE_COMMITTING) && self->options.nonblocking;
+    int rc = is_poll ? TXC_OK : txc_tx_commit_start (self, wait_ms);
     return rc == TXC_OK ? tx_operate (self, TX_STATE_COMMITTING) : rc;
 }
 
@@ -88,6 +89,8 @@ int txc_tx_rollback (txc_tx_t *self)
 /* Ends the transaction after the work has returned this code.  Returns the outcome. */
 static int s_end_work (txc_tx_t *tx, int code)
 {
+    if (tx->state == TX_STATE_OVER) /* A later call of the work has only been told that it is too late. */
+        tx->error = tx->reason;
     if (tx->outcome != TXC_PENDING)
         return tx->outcome;
     tx_forget_results (tx); /* their variables were probably on the stack of the work */

@@ -20,11 +20,12 @@ enum { ENGINE_MAGIC = 0x7c0e9619 };
 /* Draws the session's random numbers from the kernel. */
 static int s_draw (session_config_t *config, errinfo_t *error)
 {
-    uint64_t numbers[2];
+    uint64_t numbers[4];
     if (getentropy (numbers, sizeof numbers) != 0)
         return error_set (error, TXC_EIO, "the system gives no random numbers: %s", strerror (errno));
     config->nonce = numbers[0] | 1;
     config->seed = numbers[1];
+    config->secret = (proof_key_t){numbers[2], numbers[3]};
     return TXC_OK;
 }
 
@@ -70,12 +71,13 @@ int engine_open (engine_t *self, const char *endpoints, uint32_t timeout_ms, err
     return rc;
 }
 
-static int s_start_loop (engine_t *self, const session_config_t *config, const txc_client_options_t *options,
+static int s_start_loop (engine_t *self, session_config_t *config, const txc_client_options_t *options,
                          errinfo_t *error)
 {
     link_t *link = link_new (options->key, options->keyring, error);
     if (!link)
         return error->code;
+    config->key = link_key (link);
     session_t *session = session_new (config);
     if (session)
         return loop_init (&self->loop, session, link, error);
@@ -104,7 +106,7 @@ engine_t *engine_new (const char *endpoints, const txc_client_options_t *options
     self->generation = fork_generation();
     atomic_init (&self->references, 1);
     self->session_cache = cache;
-    shots_init (&self->shots, &self->loop, options->max_branches);
+    shots_init (&self->shots, &self->loop, options);
     if (engine_open (self, endpoints, options->connect_timeout_ms, error) != TXC_OK)
         engine_unref (&self);
     return self;

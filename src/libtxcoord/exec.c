@@ -125,8 +125,20 @@ int tx_collect_statements (txc_tx_t *self)
 
 void tx_forget_results (txc_tx_t *self)
 {
-    LIST_EACH (&self->statements, link)
-        CONTAINER (link, tx_statement_t, link)->result = NULL;
+    LIST_EACH (&self->statements, link) {
+        tx_statement_t *statement = CONTAINER (link, tx_statement_t, link);
+        statement->result = NULL;
+        statement->affected = NULL;
+    }
+}
+
+void tx_drop_ended_statements (txc_tx_t *self)
+{
+    LIST_EACH (&self->statements, link) {
+        tx_statement_t *statement = CONTAINER (link, tx_statement_t, link);
+        if (statement->call.done)
+            s_drop (statement);
+    }
 }
 
 void tx_drop_statements (txc_tx_t *self)

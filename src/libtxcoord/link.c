@@ -253,3 +253,10 @@ void link_destroy (link_t **self_p)
     free (self->agents);
     free (self);
 }
+
+uint64_t link_key (const link_t *self)
+{
+    const char *key = NULL;
+    net_keyring (self->net, &key);
+    return key ? key_digest (key) : 0;
+}

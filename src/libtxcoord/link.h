@@ -16,6 +16,9 @@ typedef struct link link_t;
 /* key, keyring: files, as in txc_client_options_t.  NULL on failure, told in *error. */
 link_t *link_new (const char *key, const char *keyring, errinfo_t *error);
 
+/* Returns the digest of this process's key (key_grant_t), or 0 if it has none. */
+uint64_t link_key (const link_t *self);
+
 /* Closes the connections, after a short wait for flushed messages to leave. */
 void link_destroy (link_t **self_p);
 

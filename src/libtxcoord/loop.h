@@ -114,7 +114,8 @@ void loop_disarm (loop_t *self, waiter_t *waiter, const struct pollfd *sockets, 
 waiter_t *loop_next_ready (loop_t *self);
 
 /* Cancels a transaction.  False: it is too late.  This function takes no lock, and is async-signal-safe.
- * `cancel` must stay valid until the lock was taken once more. */
+ * It puts `cancel` on a list, which the next thread that takes the lock empties.  So take the lock before you
+ * free `cancel`. */
 bool loop_cancel (loop_t *self, cancel_t *cancel);
 
 /* Calls poll (2), and takes no lock.  A signal ends the wait.  If the system refuses the call, this function

@@ -42,6 +42,7 @@ int txc_tx_detach (txc_tx_t *self, char **ticket)
     int rc = s_issue (self, OP_DETACH, ticket);
     if (rc == TXC_OK)
         self->state = TX_STATE_OVER;
+    self->reason = self->error;
     return rc;
 }
 

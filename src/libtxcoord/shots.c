@@ -27,11 +27,12 @@ typedef struct run {
     call_t execs[];         /* one for each resource manager */
 } run_t;
 
-void shots_init (shots_t *self, loop_t *loop, uint32_t max_branches)
+void shots_init (shots_t *self, loop_t *loop, const txc_client_options_t *options)
 {
     self->loop = loop;
     batches_init (&self->batches);
-    admission_init (&self->admission, max_branches ? max_branches : DEFAULT_BRANCHES);
+    admission_init (&self->admission, options->max_branches ? options->max_branches : DEFAULT_BRANCHES,
+                    options->max_transactions ? options->max_transactions : DEFAULT_TRANSACTIONS);
     list_init (&self->runs);
 }
 
@@ -80,7 +81,7 @@ static void s_leave_queues (shots_t *self, shot_t *shot)
         batches_leave (&self->batches, &shot->batch);
     if (!shot->place.queue)
         return;
-    admission_leave (&shot->place);
+    admission_leave (&self->admission, &shot->place);
     for (place_t *place; (place = admission_grant (&self->admission)) != NULL;)
         loop_wake (self->loop, CONTAINER (place, shot_t, place)->owner->waiter);
 }
@@ -339,7 +340,11 @@ static int s_await_batch (shots_t *self, shot_t *shot, uint64_t now_ms, uint64_t
                           "the transaction's time-out passed while it waited for a batch, or in one");
     if (!shot->options.nonblocking) /* the number of the program's threads is the limit */
         return s_launch (self, shot);
-    if (!admission_arrive (&self->admission, &shot->place, shot->set.n_rms, shot->set.rms))
+    int rc = admission_arrive (&self->admission, &shot->place, shot->set.n_rms, shot->set.rms);
+    if (rc == TXC_EOVERLOAD)
+        return error_set (&shot->error, rc,
+                          "too many transactions wait for the same databases (max_transactions)");
+    if (rc != TXC_OK)
         return error_no_memory (&shot->error);
     shot->state = SHOT_AWAITS_PLACE;
     return TXC_OK;

@@ -34,8 +34,9 @@ typedef struct shot {
     txc_tx_options_t options; /* its name is `label` */
     char label[LABEL_MAX + 1];
     uint64_t deadline_ms;
-    cancel_t
-        *owner; /* has the owner's waiter, and without the option batch its transaction; NULL: released */
+    /* The `cancel` of the txc_tx_t that has made the call.  It leads to the waiter that is woken, and without
+     * the option batch to the session's transaction.  NULL: the program has destroyed that txc_tx_t. */
+    cancel_t *owner;
 
     shot_state_t state;
     batch_call_t batch;
@@ -55,8 +56,7 @@ typedef struct shots {
     list_t runs;
 } shots_t;
 
-/* max_branches: as in txc_client_options_t. */
-void shots_init (shots_t *self, loop_t *loop, uint32_t max_branches);
+void shots_init (shots_t *self, loop_t *loop, const txc_client_options_t *options);
 
 /* Frees the runs of released shots.  The loop must have stopped. */
 void shots_fini (shots_t *self);
@@ -67,7 +67,7 @@ uint64_t shots_advance (shots_t *self, shot_t *shot);
 /* Frees a shot, at once or when its run has ended. */
 void shots_release (shots_t *self, shot_t *shot);
 
-/* Frees a shot that is NEW or DONE, with the results that it still has. */
+/* Frees a shot that is in no queue and in no run, with the results that it still has. */
 void shot_destroy (shot_t **self_p);
 
 /* Sets `failed` of the shot whose statement an agent's error names.  These shots have run together. */

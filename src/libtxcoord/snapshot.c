@@ -21,7 +21,7 @@ typedef struct snapshot_rm {
 /* The handle keeps copies of the session's facts, because the application holds pointers to them. */
 struct tx_snapshot {
     int n_rms;
-    snapshot_rm_t rms[BRANCHES_MAX];
+    snapshot_rm_t rms[SNAPSHOT_RMS_MAX];
     /* The answer of txc_tx_snapshot_sql, and the texts that it points to */
     const char *statements[PG_SQL_STATEMENTS + 1];
     union {

@@ -93,6 +93,7 @@ static void s_end (txc_tx_t *self, int outcome)
 {
     self->state = TX_STATE_OVER;
     self->outcome = outcome;
+    self->reason = self->error;
     if (outcome == TXC_ROLLED_BACK)
         tx_report_rollback (self);
     enlist_release (self);
@@ -133,6 +134,7 @@ static int s_rollback_result (txc_tx_t *self, int rc)
     self->state = TX_STATE_OPEN;
     if (rc < 0)
         return rc;
+    tx_drop_ended_statements (self);
     if (rc == TXC_UNKNOWN)
         return tx_fail (self, TXC_ETIMEDOUT, "the rollback is not confirmed yet, and continues by itself");
     s_end (self, rc);
@@ -209,6 +211,7 @@ static int s_advance_end (txc_tx_t *self, wait_t *wait)
     int rc;
     while ((rc = s_run_steps (self, wait)) == TXC_OK && (rc = s_call_session (self)) != TX_WAITS) {
         if (rc == SESSION_WORK) {
+            self->error.code = TXC_OK; /* The program must not see this code while the call is pending. */
             enlist_start_work (self);
             continue;
         }
@@ -447,8 +450,9 @@ static int s_start_with_driver (txc_tx_t *self, const char *rm, const txc_enlist
         return rc;
     txc_enlist_driver_t copy, *driver = &copy;
     if (!given)
-        rc = tx_fail (self, TXC_EINVAL,
-                      "the connection cannot be enlisted: it is missing, or in pipeline mode");
+        rc = tx_fail (
+            self, TXC_EINVAL,
+            "the connection cannot be enlisted: it is missing or in pipeline mode, or memory is short");
     else
         rc = sized_copy (driver, sizeof *driver, given, size, &self->error);
     if (rc != TXC_OK || s_check_driver (self, driver) != TXC_OK)

@@ -280,6 +280,7 @@ int tx_refuse (txc_tx_t *self)
 {
     if (self->options.batch) {
         self->state = TX_STATE_OVER;
+        self->reason = self->error;
         return self->outcome = self->error.code;
     }
     errinfo_t reason = self->error;

@@ -69,6 +69,7 @@ struct txc_tx {
     /* The results */
     int outcome;          /* as txc_tx_commit has returned it, or would have; TXC_PENDING: there is none */
     errinfo_t error;      /* of the last call */
+    errinfo_t reason;     /* the error with which the transaction has ended */
     int failed_statement; /* of txc_tx_oneshot; -1: none */
 };
 
@@ -132,6 +133,9 @@ void tx_forget_results (txc_tx_t *self);
 
 /* Frees the statements without giving their results away.  Their calls must be done. */
 void tx_drop_statements (txc_tx_t *self);
+
+/* Frees the statements that have ended, without giving the program their results. */
+void tx_drop_ended_statements (txc_tx_t *self);
 
 /* True if self->shot is done; its error is then the last error.  Otherwise sets when to call again. */
 bool tx_advance_shot (txc_tx_t *self, uint64_t *until_ms);

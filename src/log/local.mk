@@ -1,4 +1,4 @@
-# src/log: the durable log of a replica and the journal of an agent.
+# src/log: the durable log of a replica.
 noinst_LTLIBRARIES += src/log/liblog.la
 src_log_liblog_la_SOURCES = \
 	src/log/crc32c.c src/log/crc32c.h \

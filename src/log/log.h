@@ -1,5 +1,5 @@
 /*
- * log.h - the durable log of a replica, and the journal of an agent.
+ * log.h - the durable log of a replica.
  *
  * A log is a directory of segment files.  Its entries are bytes with a small
  * number, their kind.  Both come from the caller and mean nothing to the log.

@@ -223,7 +223,7 @@ static const char *s_parse (char *line, principal_t *owner)
         return txc_strerror (TXC_ENOMEM);
     owner->max_connections = s_count_or (values[CONNECTIONS], DEFAULT_CONNECTIONS);
     uint32_t timeout_s = s_count_or (values[TIMEOUT], DEFAULT_TIMEOUT_S);
-    owner->grant = (key_grant_t){.key = digest64 (0, owner->key, KEY_TEXT) | 1,
+    owner->grant = (key_grant_t){.key = key_digest (owner->key),
                                  .quota = s_count_or (values[QUOTA], DEFAULT_QUOTA),
                                  .branches = s_count_or (values[BRANCHES], 0),
                                  .timeout_ms = timeout_s < UINT32_MAX / 1000 ? 1000 * timeout_s : UINT32_MAX,
@@ -397,4 +397,9 @@ int key_create (const char *file, const char *whose, key_pair_t *pair, errinfo_t
         return TXC_OK;
     unlink (file);
     return error_set (error, TXC_EIO, "%.160s: %s", file, strerror (reason));
+}
+
+uint64_t key_digest (const char *key)
+{
+    return digest64 (0, key, KEY_TEXT) | 1;
 }

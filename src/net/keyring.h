@@ -95,4 +95,7 @@ int key_load (const char *file, key_pair_t *pair, errinfo_t *error);
  * comment in the file.  TXC_OK; TXC_ELOCKED: the file exists, and is unchanged; TXC_EIO. */
 int key_create (const char *file, const char *whose, key_pair_t *pair, errinfo_t *error);
 
+/* Returns key_grant_t.key for a public key. */
+uint64_t key_digest (const char *key);
+
 #endif

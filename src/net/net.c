@@ -580,6 +580,9 @@ static void s_visit_message (void *arg, const msg_t *message)
         return;
     }
     msg_t routed = *message;
+    branch_ref_t granted[BRANCHES_MAX];
+    if (sender)
+        role_limit (sender, &routed, granted);
     routed.route = self->route;
     routed.peer = self->peer;
     routed.sender = sender ? sender->id : 0;

@@ -12,12 +12,13 @@
 /* A condition that a message must meet in addition to the sender's role. */
 typedef enum rule {
     ALWAYS,
-    OWN_RM,      /* an agent: the message is about a resource manager of its own */
-    ASKED_RM,    /* the same; but agents that ask each other name the branch of the one that is asked */
-    GRANTED_RM,  /* the line names the resource manager */
-    GRANTED_ALL, /* the line names the resource managers of all branches */
-    OWN_NAME,    /* an agent: the name, the resource managers and the endpoint match the keyring */
-    OWN_NUMBER   /* a replica */
+    OWN_RM,       /* an agent: the message is about a resource manager of its own */
+    ASKED_RM,     /* the same; but agents that ask each other name the branch of the one that is asked */
+    GRANTED_RM,   /* the line names the resource manager */
+    GRANTED_ALL,  /* the line names the resource managers of all branches */
+    GRANTED_PART, /* only the branches in resource managers of the line count (role_limit) */
+    OWN_NAME,     /* an agent: the name, the resource managers and the endpoint match the keyring */
+    OWN_NUMBER    /* a replica */
 } rule_t;
 
 /* Some messages are checked further: commands by role_refuses_command, nodes and locks by role_denies_names,
@@ -93,6 +94,19 @@ const char *role_refuses (const principal_t *sender, role_t to, const msg_t *mes
     default:
         return NULL;
     }
+}
+
+void role_limit (const principal_t *sender, msg_t *message, branch_ref_t room[BRANCHES_MAX])
+{
+    if (s_rules[message->type] != GRANTED_PART)
+        return;
+    msg_rollback_t *rollback = &message->rollback;
+    uint32_t n = 0;
+    for (uint32_t i = 0; i < rollback->n_branches; i++)
+        if (principal_has_rm (sender, rollback->branches[i].rm))
+            room[n++] = rollback->branches[i];
+    rollback->branches = room;
+    rollback->n_branches = n;
 }
 
 static bool s_allows_item (const principal_t *sender, const kv_item_t *item, bool is_change)

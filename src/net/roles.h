@@ -2,9 +2,8 @@
  * roles.h - what the owner of a key may say: one table, in front of all state
  * machines.
  *
- * Two more rules need state, and are in core: a session belongs to the client
- * that opened it (core/coordinator/replica.c), and at an agent to the client
- * that spoke first in it (core/agent/agent.c).
+ * One more rule needs state, and is in core: a session belongs to the client that
+ * has opened it (sessions_is_foreign at the leader, and owners_check at an agent).
  */
 #ifndef NET_ROLES_H
 #define NET_ROLES_H
@@ -13,6 +12,10 @@
 
 /* Returns why sender may not send this message, NULL if it may.  to: the role of this process. */
 const char *role_refuses (const principal_t *sender, role_t to, const msg_t *message);
+
+/* Removes the branches that sender may not use from a rollback, which then borrows room.  The request is not
+ * refused, because a rollback must work after a refused statement, and after a revocation. */
+void role_limit (const principal_t *sender, msg_t *message, branch_ref_t room[BRANCHES_MAX]);
 
 /* True if the message has a node or a lock that sender may not use.  Core answers it, since it knows whether
  * an earlier copy was taken. */

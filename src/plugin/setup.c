@@ -259,6 +259,12 @@ static int s_check_options (const setup_options_t *options, errinfo_t *error)
             return error_set (error, TXC_EINVAL,
                               "the name of an account must have 1 to %d bytes, and no control characters",
                               NAME_SIZE - 1);
+    if (database->force && !database->remove)
+        return error_set (error, TXC_EINVAL, "--force needs --remove");
+    if (database->remove && (database->account || database->app || database->schemas))
+        return error_set (
+            error, TXC_EINVAL,
+            "--remove removes all of txcoord from the database: leave --account, --app and --schemas out");
     if (options->rm && !name_is_valid (options->rm))
         return error_set (error, TXC_EINVAL, "\"%.64s\" is not a valid name of a resource manager",
                           options->rm);
@@ -286,12 +292,16 @@ static int s_call (setup_t *self, const txc_rm_switch_t *plugin, errinfo_t *erro
     txc_rm_error_t failure = {0};
     txc_rm_status_t status = plugin->setup (&database, &failure);
     fclose (self->settings);
-    if (status == TXC_RM_OK && !database.dry_run)
+    if (status == TXC_RM_OK && database.remove && !database.dry_run)
+        s_say (self, TXC_RM_SAY_NOTE,
+               "txcoord is removed from this database. If an agent has served it, and not only the original "
+               "of this copy, take it out of each txagent.cfg, and run txctl agent forget for that agent.");
+    else if (status == TXC_RM_OK && !database.dry_run)
         s_print_section (self, plugin->name, settings);
     free (settings);
     if (status != TXC_RM_OK)
         return error_set (error, failure.code, "%s", failure.text);
-    return self->is_writable ? TXC_OK : s_refuse_value (self, error);
+    return self->is_writable || database.remove ? TXC_OK : s_refuse_value (self, error);
 }
 
 int setup_run (const setup_options_t *options, uint32_t *n_tasks, errinfo_t *error)

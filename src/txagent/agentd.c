@@ -28,13 +28,11 @@ enum {
     PEERS_MAX = 4096, /* that can get answers at the same time */
     FRAMES_A_TURN = 256,
     SILENCE_MS = 10000, /* a coordinator that is silent for this time is reported */
-    OWN_FILES = 128     /* descriptors for the journal, and for connections to replicas and other agents */
+    OWN_FILES = 128     /* descriptors for connections to replicas and other agents */
 };
 
-#define DEFAULT_BIND "ipc:///run/txagent/socket"
-
-/* The agent's key lies beside its journal.  An agent without a journal keeps it in the same default place. */
-#define DEFAULT_JOURNAL "/var/lib/txagent/journal"
+/* The default key file is this path plus ".key". */
+#define DEFAULT_KEY_STEM "/var/lib/txagent/journal"
 
 /* --- setting up ------------------------------------------------------------------------ */
 
@@ -53,17 +51,9 @@ static uint32_t s_own_files (const agentd_t *self)
     return files;
 }
 
-/* Returns the configured endpoint at which clients reach the agent. */
-static const char *s_endpoint (const config_t *config)
-{
-    const char *advertised = config_string (config, "agent/advertise");
-    const char *first = config_nth (config, "agent/listen", 0);
-    return advertised ? advertised : first ? first : DEFAULT_BIND;
-}
-
 static bool s_uses_tcp (const config_t *config)
 {
-    const char *endpoint = s_endpoint (config);
+    const char *endpoint = agentd_config_endpoint (config);
     bool tcp = strncmp (endpoint, "tcp:", 4) == 0;
     for (size_t i = 0; (endpoint = config_nth (config, "agent/listen", i)); i++)
         tcp = tcp || strncmp (endpoint, "tcp:", 4) == 0;
@@ -80,15 +70,15 @@ int agentd_use_keys (const config_t *config, net_t *net, own_key_mode_t mode, er
         return TXC_OK;
     for (size_t i = 0, size = 0; (rm = config_child (config, "rm", i)) != NULL && size < sizeof rms; i++)
         size += (size_t) snprintf (rms + size, sizeof rms - size, "%s%.31s", i ? "," : "", rm);
-    const char *journal = config_string (config, "journal/directory");
-    own_key_t key = {.directory = journal ? journal : DEFAULT_JOURNAL,
+    const char *stem = config_string (config, "journal/directory"); /* version 0.3 put the key beside it */
+    own_key_t key = {.directory = stem ? stem : DEFAULT_KEY_STEM,
                      .file = config_string (config, "agent/key"),
                      .keyring = config_string (config, "agent/keyring"),
                      .insecure = config_bool (config, "agent/insecure"),
                      .role = ROLE_AGENT,
                      .name = config_string (config, "agent/name"),
                      .rms = rms,
-                     .endpoint = s_endpoint (config)};
+                     .endpoint = agentd_config_endpoint (config)};
     for (size_t i = 0; i < REPLICAS_MAX; i++)
         key.peers[i] = config_nth (config, "agent/coordinator", i);
     return own_key_use (&key, mode, net, error);
@@ -202,7 +192,7 @@ static agent_rm_t s_describe (const served_t *served)
                      .sessions = plugin->sessions != NULL,
                      .detaches = plugin->detaches,
                      .last_resource = served->target.last_resource,
-                     .prepares_late = !served->early_prepare,
+                     .early_prepare = served->early_prepare,
                      .service = plugin->is_service,
                      .snapshots = plugin->branch->snapshot != NULL,
                      .waits_ms = plugin->sessions ? plugin->sessions->lock_waits_ms : 0,
@@ -219,9 +209,8 @@ static void s_read_settings (const config_t *config, agent_config_t *settings)
 static void s_make_agent (agentd_t *self)
 {
     agent_config_t config = {.incarnation = random64(),
-                             .seed = random64(),
+                             .random = random64,
                              .cluster = s_cluster (self->config),
-                             .codec = self->journal ? &journal_codec : NULL,
                              .n_rms = self->served.n};
     s_read_settings (self->config, &config);
     copy_text (config.name, sizeof config.name, self->name);
@@ -232,18 +221,6 @@ static void s_make_agent (agentd_t *self)
     self->agent = agent_new (&config);
 }
 
-static int s_open_journal (agentd_t *self, errinfo_t *error)
-{
-    const char *directory = config_string (self->config, "journal/directory");
-    if (!directory)
-        return TXC_OK;
-    log_options_t options = {.segment_size = (uint64_t) config_int (self->config, "journal/segment_size"),
-                             .max_segments = (uint32_t) config_int (self->config, "journal/max_segments")};
-    log_t *log = log_open (directory, &options, error);
-    self->journal = log ? jfile_new (log, &options) : NULL;
-    return log ? TXC_OK : error->code;
-}
-
 static int s_start_pools (agentd_t *self, errinfo_t *error)
 {
     self->loop = loop_new();
@@ -252,7 +229,7 @@ static int s_start_pools (agentd_t *self, errinfo_t *error)
     for (uint32_t i = 0; i < self->served.n; i++) {
         served_t *rm = &self->served.items[i];
         rm->pool = pool_new (&rm->target, self->loop);
-        watch_init (&rm->watch, rm->target.name, self->endpoint);
+        watch_init (&rm->watch, rm->target.name);
     }
     return TXC_OK;
 }
@@ -270,14 +247,11 @@ agentd_t *agentd_new (config_t *config, served_list_t *served, int signals, erri
     self->signals = signals;
     update_init (&self->update);
     self->update.refused = report_refused;
-    int rc = s_open_journal (self, error); /* first, because its lock stops a second start */
-    rc = rc ? rc : s_listen (self, error);
+    int rc = s_listen (self, error);
     if (rc == TXC_OK) {
         copy_text (self->endpoint, sizeof self->endpoint, s_advertised (self));
         s_make_agent (self);
     }
-    if (rc == TXC_OK && self->journal)
-        rc = jfile_replay (self->journal, self->agent, error);
     rc = rc ? rc : s_start_pools (self, error);
     if (rc != TXC_OK)
         agentd_destroy (&self);
@@ -298,8 +272,6 @@ bool agentd_destroy (agentd_t **self_p)
                 self->served.items[i].target.name);
             clean = false;
         }
-    if (self->journal)
-        jfile_close (&self->journal);
     if (self->net)
         net_destroy (&self->net);
     if (!clean)
@@ -465,6 +437,8 @@ static bool s_results (agentd_t *self)
         for (item_t *item; (item = pool_take_finished (self->served.items[i].pool)) != NULL; any = true) {
             if (item->purpose == ITEM_FOREIGN)
                 agentd_foreign_finished (self, item);
+            else if (item->purpose == ITEM_MARKERS)
+                agentd_markers_listed (self, item);
             else
                 s_tell_core (self, item);
             item_destroy (&item);
@@ -527,8 +501,6 @@ static void s_turn (agentd_t *self)
     self->now_ms = clock_ms();
     while (s_results (self))
         continue; /* the pool answers some of the new work at once */
-    if (self->journal)
-        jfile_flush (self->journal);
     net_flush_due (self->net, self->now_ms);
     crash_sent();
     self->unfinished = net_receive (self->net, agentd_received, self, FRAMES_A_TURN) > 0;
@@ -557,14 +529,6 @@ static uint64_t s_next_ms (const agentd_t *self)
     return next;
 }
 
-static void s_durable (agentd_t *self)
-{
-    uint64_t slot = jfile_durable (self->journal);
-    agent_event_t event = {.type = AGENT_JOURNALED, .slot = slot};
-    if (slot)
-        agentd_step (self, &event);
-}
-
 static void s_ticks (agentd_t *self)
 {
     if (agent_next_ms (self->agent) <= self->now_ms) {
@@ -584,13 +548,12 @@ static void s_ticks (agentd_t *self)
 
 static void s_round (agentd_t *self)
 {
-    enum { SIGNALS, JOURNAL, NET };
+    enum { SIGNALS, NET };
     size_t n_net = net_n_fds (self->net);
     self->polled.size = 0;
     buffer_extend (&self->polled, (NET + n_net) * sizeof (struct pollfd));
     struct pollfd *polled = ARRAY_OF (struct pollfd, self->polled);
     polled[SIGNALS] = (struct pollfd){.fd = self->signals, .events = POLLIN};
-    polled[JOURNAL] = (struct pollfd){.fd = self->journal ? jfile_fd (self->journal) : -1, .events = POLLIN};
     net_fds (self->net, polled + NET, n_net);
     loop_poll (self->loop, polled, NET + n_net, self->unfinished ? 0 : s_next_ms (self));
     self->now_ms = clock_ms();
@@ -599,12 +562,8 @@ static void s_round (agentd_t *self)
         s_signals (self);
     if (self->watches_keyring && net_keyring_has_changed (self->net, self->now_ms))
         s_reload_keyring (self);
-    if (polled[JOURNAL].revents)
-        s_durable (self);
     s_turn (self);
     s_ticks (self); /* after the turn, because an awaited answer may just have come */
-    if (self->journal)
-        jfile_tidy (self->journal, self->agent, &self->update);
     s_turn (self);
 }
 

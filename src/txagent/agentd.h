@@ -1,8 +1,8 @@
 /*
  * agentd.h - the agent daemon: a thin shell around the agent's core.
  *
- * One thread gives events to the core: messages, results of work, durable
- * journal entries and ticks.  It carries out each update in the order that
+ * One thread gives events to the core: messages, results of work
+ * and ticks.  It carries out each update in the order that
  * core/protocol/update.h demands.  The same thread runs the workers, as fibers.
  * It never waits for a database.
  *
@@ -16,7 +16,6 @@
 #include "core/agent/agent.h"
 #include "daemon/crash.h"
 #include "net/calls.h"
-#include "txagent/jfile.h"
 #include "daemon/activity.h"
 #include "daemon/own_key.h"
 #include "txagent/agentd_config.h"
@@ -29,8 +28,7 @@ typedef struct agentd {
     served_list_t served;
     net_t *net;
     calls_t coordinators;
-    buffer_t peers;   /* peer_t of agentd_update.c */
-    jfile_t *journal; /* NULL: the agent has no journal */
+    buffer_t peers; /* peer_t of agentd_update.c */
     agent_t *agent;
     update_t update;
     activity_t *activity; /* for the console */
@@ -60,7 +58,7 @@ int agentd_check (const config_t *config, errinfo_t *error);
 /* Calls own_key_use for the agent, if it uses TCP.  TXC_OK, or TXC_ECONFIG or TXC_EIO with error set. */
 int agentd_use_keys (const config_t *config, net_t *net, own_key_mode_t mode, errinfo_t *error);
 
-/* Takes over config and served.  Returns NULL with error set if the journal or an endpoint cannot be opened.
+/* Takes over config and served.  Returns NULL with error set if an endpoint cannot be opened.
  */
 agentd_t *agentd_new (config_t *config, served_list_t *served, int signals, errinfo_t *error);
 
@@ -86,5 +84,8 @@ void agentd_admin (agentd_t *self, const msg_t *message);
 
 /* Tells the operator the result of an ITEM_FOREIGN. */
 void agentd_foreign_finished (agentd_t *self, const item_t *item);
+
+/* Answers the operator who has asked which branches of a transaction have committed. */
+void agentd_markers_listed (agentd_t *self, const item_t *item);
 
 #endif

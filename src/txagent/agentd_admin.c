@@ -7,6 +7,7 @@
 #include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/duration.h"
@@ -71,7 +72,7 @@ static bool s_is_accepted (const agentd_t *self, const served_t *rm, const findi
     const char *check;
     for (size_t i = 0; (check = config_nth (self->config, path, i)); i++)
         if (strcmp (check, finding->check) == 0)
-            return finding->result == TXC_RM_WARNING;
+            return finding->result == TXC_RM_WARNING || finding->result == TXC_RM_RISK;
     return false;
 }
 
@@ -80,6 +81,7 @@ static json_t *s_finding (const agentd_t *self, const served_t *rm, const findin
     static const char *const results[] = {[TXC_RM_FINE] = "ok",
                                           [TXC_RM_NOTE] = "note",
                                           [TXC_RM_WARNING] = "warning",
+                                          [TXC_RM_RISK] = "failed",
                                           [TXC_RM_FAILURE] = "failed"};
     return json_pack ("{s:o, s:s, s:o, s:o, s:o}", "check", any_text (finding->check), "result",
                       s_is_accepted (self, rm, finding) ? "accepted" : results[finding->result], "text",
@@ -157,21 +159,31 @@ static json_t *s_examine (agentd_t *self, const request_t *request)
 
 /* --- status ------------------------------------------------------------------------ */
 
-static const char *const s_rm_states[] = {[RM_STATE_STANDBY] = "standby",
-                                          [RM_STATE_CHECKING] = "checking",
-                                          [RM_STATE_ACCEPTED] = "accepted",
-                                          [RM_STATE_REJECTED] = "rejected"};
+static json_t *s_time (uint64_t seconds)
+{
+    char text[40] = "";
+    struct tm parts;
+    if (gmtime_r (&(time_t){(time_t) seconds}, &parts))
+        strftime (text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", &parts);
+    return json_string (text);
+}
+
+static json_t *s_restore (const marker_t *note)
+{
+    return note->kind ? json_pack ("{s:o, s:o}", "point", s_time (note->n), "time", s_time (note->token))
+                      : json_null();
+}
 
 /* Returns what "status" and "lost" both say about a database. */
 static json_t *s_database (const served_t *rm, const database_view_t *view)
 {
-    return json_pack ("{s:s, s:b, s:b, s:s, s:o, s:b, s:I, s:I, s:I, s:I}", "rm", rm->target.name, "markers",
-                      rm->target.markers != NULL, "attached", view->attached, "rm_state",
-                      s_rm_states[view->rm_state], "last_error", any_text (view->last_error), "gap",
-                      view->cursor.gap, "swept_slot", (json_int_t) view->cursor.slot, "n_lost",
+    return json_pack ("{s:s, s:b, s:b, s:s, s:o, s:b, s:I, s:I, s:I, s:I, s:o}", "rm", rm->target.name,
+                      "markers", rm->target.markers != NULL, "attached", view->attached, "rm_state",
+                      rm_state_name ((rm_state_t) view->rm_state), "last_error", any_text (view->last_error),
+                      "gap", view->cursor.gap, "swept_slot", (json_int_t) view->cursor.slot, "n_lost",
                       (json_int_t) watch_count (view->lost, MARKER_LOST), "n_unsure",
                       (json_int_t) watch_count (view->lost, MARKER_UNSURE), "n_unlogged",
-                      (json_int_t) markers_count (view->unlogged));
+                      (json_int_t) markers_count (view->unlogged), "restore", s_restore (&view->restore));
 }
 
 /* Adds the members of `more` to the object, and releases `more`.  Returns the object. */
@@ -182,14 +194,46 @@ static json_t *s_merge (json_t *object, json_t *more)
     return object;
 }
 
-static json_t *s_rm (agentd_t *self, uint32_t index, uint64_t incarnation)
+typedef struct stuck {
+    uint8_t rm;
+    uint32_t count;
+    gtrid_t oldest;
+    uint64_t oldest_ms;
+} stuck_t;
+
+static bool s_count_stuck (void *arg, const branch_view_t *view)
+{
+    stuck_t *stuck = arg;
+    if (view->id.rm != stuck->rm || !branch_view_is_stuck (view))
+        return true;
+    if (stuck->count++ == 0 || view->waits_ms > stuck->oldest_ms) {
+        stuck->oldest = view->id.gtrid;
+        stuck->oldest_ms = view->waits_ms;
+    }
+    return true;
+}
+
+/* Returns an object with a gtrid for each other name under which this cluster has branches prepared here. */
+static json_t *s_other_names (const watch_t *watch)
+{
+    json_t *names = json_object();
+    const listed_t *branches = ARRAY_OF (listed_t, watch->others);
+    for (uint32_t i = 0; i < ARRAY_COUNT (listed_t, watch->others); i++)
+        json_object_set_new (names, branches[i].rm, s_gtrid (&branches[i].found.gtrid));
+    return names;
+}
+
+/* looks: check the rights of the accounts.  "looking" then tells the caller to ask again. */
+static json_t *s_rm (agentd_t *self, uint32_t index, uint64_t incarnation, bool looks)
 {
     const served_t *rm = &self->served.items[index];
     pool_status_t pool;
     database_view_t view;
+    stuck_t stuck = {.rm = (uint8_t) index};
     pool_status (rm->pool, &pool);
     agent_database (self->agent, index, &view);
-    return s_merge (
+    agent_each (self->agent, s_count_stuck, &stuck);
+    json_t *answer = s_merge (
         s_database (rm, &view),
         json_pack ("{s:s, s:s, s:o, s:b, s:i, s:i, s:i, s:i, s:i, s:i, s:o, s:o}", "plugin",
                    rm->module.plugin->name, "agent", self->name, "incarnation", s_hex (incarnation), "up",
@@ -198,26 +242,30 @@ static json_t *s_rm (agentd_t *self, uint32_t index, uint64_t incarnation)
                    (int) rm->max_branches, "foreign", (int) ARRAY_COUNT (listed_t, rm->watch.foreign),
                    "connection_error", any_text (pool.last_error), "warnings",
                    view.attached ? s_findings (self, rm, TXC_RM_WARNING, NULL) : json_array()));
+    const suspect_t *forged = rm->watch.forged;
+    if (forged)
+        json_object_set_new (answer, "forged",
+                             json_pack ("{s:o, s:o}", "gtrid", s_gtrid (&forged->found.gtrid), "remedy",
+                                        any_text (forged->remedy)));
+    bool is_looking = looks && view.attached && pool_examine_rights (rm->pool);
+    return s_merge (answer, json_pack ("{s:i, s:o, s:o, s:b}", "n_stuck", (int) stuck.count, "oldest_stuck",
+                                       s_gtrid (&stuck.oldest), "other_names", s_other_names (&rm->watch),
+                                       "looking", is_looking));
 }
 
 static json_t *s_counters (agentd_t *self, const agent_status_t *status)
 {
     net_counters_t net;
-    log_stats_t journal = {0};
     net_counters (self->net, &net);
-    if (self->journal)
-        jfile_stats (self->journal, &journal);
-    return json_pack ("{s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}",
-                      "commits", (json_int_t) status->commits, "rollbacks", (json_int_t) status->rollbacks,
-                      "inquiries", (json_int_t) status->inquiries, "heuristics",
-                      (json_int_t) status->heuristics, "terminations", (json_int_t) status->terminations,
-                      "refused", (json_int_t) (status->dropped + self->misplaced + net.refused),
-                      "messages_in", (json_int_t) net.messages_in, "messages_out",
-                      (json_int_t) net.messages_out, "malformed", (json_int_t) net.malformed, "dropped",
-                      (json_int_t) net.dropped, "peers", (json_int_t) net.routes, "journal_entries",
-                      (json_int_t) journal.entries, "journal_forced", (json_int_t) journal.forced,
-                      "journal_segments", (json_int_t) journal.segments, "active",
-                      (json_int_t) status->active, "prepared", (json_int_t) status->prepared);
+    return json_pack (
+        "{s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "denied",
+        (json_int_t) (status->denied + net.refused), "commits", (json_int_t) status->commits, "rollbacks",
+        (json_int_t) status->rollbacks, "inquiries", (json_int_t) status->inquiries, "heuristics",
+        (json_int_t) status->heuristics, "terminations", (json_int_t) status->terminations, "refused",
+        (json_int_t) (status->dropped + self->misplaced + net.refused), "messages_in",
+        (json_int_t) net.messages_in, "messages_out", (json_int_t) net.messages_out, "malformed",
+        (json_int_t) net.malformed, "dropped", (json_int_t) net.dropped, "peers", (json_int_t) net.routes,
+        "active", (json_int_t) status->active, "prepared", (json_int_t) status->prepared);
 }
 
 static json_t *s_keyring (const agentd_t *self)
@@ -253,21 +301,20 @@ static json_t *s_not_ready (const agentd_t *self, const agent_status_t *status)
 
 static json_t *s_status (agentd_t *self, const request_t *request)
 {
-    (void) request;
+    bool looks = json_is_true (json_object_get (request->json, "look"));
     agent_status_t status;
     agent_status (self->agent, &status);
     json_t *rms = json_array();
     for (uint32_t i = 0; i < self->served.n; i++)
-        json_array_append_new (rms, s_rm (self, i, status.incarnation));
+        json_array_append_new (rms, s_rm (self, i, status.incarnation, looks));
     json_t *answer = json_pack (
-        "{s:b, s:s, s:s, s:s, s:i, s:o, s:o, s:s, s:{s:I, s:i}, s:b, s:b, s:b, s:i, s:i, s:o, s:o, s:o, s:I}",
+        "{s:b, s:s, s:s, s:s, s:i, s:o, s:o, s:s, s:{s:I, s:i}, s:b, s:b, s:i, s:i, s:o, s:o, s:o, s:I}",
         "ok", 1, "role", "txagent", "name", self->name, "version", PACKAGE_VERSION, "pid", (int) getpid(),
         "incarnation", s_hex (status.incarnation), "cluster", s_hex (status.cluster), "coordinator",
         agent_leader (self->agent), "epoch", "round", (json_int_t) status.epoch.round, "replica",
-        (int) status.epoch.replica, "registered", status.registered, "journal", self->journal != NULL,
-        "draining", status.draining, "quarantined", (int) status.quarantined, "ended", (int) status.ended,
-        "rms", rms, "keyring", s_keyring (self), "counters", s_counters (self, &status), "time_ms",
-        (json_int_t) clock_wall_ms());
+        (int) status.epoch.replica, "registered", status.registered, "draining", status.draining,
+        "quarantined", (int) status.quarantined, "ended", (int) status.ended, "rms", rms, "keyring",
+        s_keyring (self), "counters", s_counters (self, &status), "time_ms", (json_int_t) clock_wall_ms());
     json_object_set_new (answer, "not_ready", s_not_ready (self, &status));
     return answer;
 }
@@ -363,31 +410,29 @@ static json_t *s_unserved (agentd_t *self, const request_t *request)
     return list;
 }
 
-static json_t *s_foreign (const agentd_t *self)
+static void s_add_strays (json_t *list, const watch_t *watch, const buffer_t *strays)
 {
-    char command[WATCH_COMMAND_SIZE];
-    json_t *list = json_array();
-    for (uint32_t i = 0; i < self->served.n; i++) {
-        const watch_t *watch = &self->served.items[i].watch;
-        const listed_t *branches = ARRAY_OF (listed_t, watch->foreign);
-        for (uint32_t k = 0; k < ARRAY_COUNT (listed_t, watch->foreign) && k < LISTED_MAX; k++)
-            json_array_append_new (list,
-                                   json_pack ("{s:o, s:s, s:o, s:s, s:I, s:o}", "gtrid",
-                                              s_gtrid (&branches[k].found.gtrid), "rm", branches[k].rm,
-                                              "token", s_hex (branches[k].found.token), "database", watch->rm,
-                                              "age_ms", (json_int_t) branches[k].found.age_ms, "command",
-                                              any_text (watch_command (watch, &branches[k], command))));
-    }
-    return list;
+    const listed_t *branches = ARRAY_OF (listed_t, *strays);
+    for (uint32_t k = 0; k < ARRAY_COUNT (listed_t, *strays) && k < LISTED_MAX; k++)
+        json_array_append_new (list, json_pack ("{s:o, s:s, s:o, s:s, s:I}", "gtrid",
+                                                s_gtrid (&branches[k].found.gtrid), "rm", branches[k].rm,
+                                                "token", s_hex (branches[k].found.token), "database",
+                                                watch->rm, "age_ms", (json_int_t) branches[k].found.age_ms));
 }
 
 static json_t *s_branches (agentd_t *self, const request_t *request)
 {
-    json_t *list = json_array(), *unserved = s_unserved (self, request);
+    json_t *list = json_array(), *unserved = s_unserved (self, request), *foreign = json_array(),
+           *others = json_array();
     agent_each (self->agent, s_list, &(listing_t){self, list});
+    for (uint32_t i = 0; i < self->served.n; i++) {
+        const watch_t *watch = &self->served.items[i].watch;
+        s_add_strays (foreign, watch, &watch->foreign);
+        s_add_strays (others, watch, &watch->others);
+    }
     bool all = json_array_size (list) < LISTED_MAX;
-    return json_pack ("{s:b, s:o, s:b, s:o, s:o}", "ok", 1, "branches", list, "complete", all, "unserved",
-                      unserved, "foreign", s_foreign (self));
+    return json_pack ("{s:b, s:o, s:b, s:o, s:o, s:o}", "ok", 1, "branches", list, "complete", all,
+                      "unserved", unserved, "foreign", foreign, "other_names", others);
 }
 
 /* --- waits for locks ------------------------------------------------------------------------ */
@@ -496,11 +541,44 @@ static json_t *s_repaired (agentd_t *self, const request_t *request)
         return s_no (rc,
                      "older branches in this database are still in doubt: end them first (txctl in-doubt)");
     if (rc != TXC_OK)
-        return s_no (rc, "this agent does not serve the database now; txctl status tells why");
+        return s_no (rc, "the database has not accepted the coordinator's log, or this agent does not serve "
+                         "it now; txctl status tells why");
     report_line (REPORT_WARNING, NULL,
                  "operator %.64s has repaired what was lost in %s: the list begins anew",
                  s_text (request->json, "operator"), self->served.items[index].target.name);
     return s_merge (s_lost (self, request), json_pack ("{s:I}", "deleted", (json_int_t) deleted));
+}
+
+/* Returns NULL if the pool reads the markers; then agentd_markers_listed answers. */
+static json_t *s_committed (agentd_t *self, const request_t *request)
+{
+    uint32_t index = s_requested_rm (self, request);
+    const char *text = s_text (request->json, "gtrid");
+    gtrid_t gtrid;
+    if (index == self->served.n)
+        return s_no (TXC_EINVAL, NOT_SERVED);
+    if (!gtrid_parse (text, strlen (text), &gtrid))
+        return s_no (TXC_EINVAL, "the gtrid does not have the form txc-CLUSTER.SESSION.NMODE");
+    database_view_t view;
+    agent_database (self->agent, index, &view);
+    if (!view.attached || !self->served.items[index].target.markers)
+        return json_pack ("{s:b, s:[], s:b}", "ok", 1, "tokens", "complete", 0);
+    pool_list_markers (self->served.items[index].pool, &gtrid, (uint8_t) index, request->route);
+    return NULL;
+}
+
+void agentd_markers_listed (agentd_t *self, const item_t *item)
+{
+    const gtrid_t *gtrid = &item->work.id.gtrid;
+    const marker_t *markers = ARRAY_OF (marker_t, item->markers);
+    json_t *tokens = json_array();
+    for (uint32_t i = 0; i < ARRAY_COUNT (marker_t, item->markers); i++)
+        if (markers[i].kind == MARKER_COMMITTED && markers[i].session == gtrid->session &&
+            markers[i].n == gtrid->n)
+            json_array_append_new (tokens, s_hex (markers[i].token));
+    bool is_complete = item->done.status == WORK_OK && !item->done.scan.truncated;
+    s_reply (self, item->route,
+             json_pack ("{s:b, s:o, s:b}", "ok", 1, "tokens", tokens, "complete", is_complete));
 }
 
 /* --- what operators decide -------------------------------------------------------------- */
@@ -513,6 +591,7 @@ typedef struct wanted {
     uint64_t token; /* 0: any */
     const char *rm; /* "": any */
     bool commit;
+    bool if_open; /* only a branch that has not voted may be ended */
     uint32_t n;
     struct {
         branch_id_t id;
@@ -555,6 +634,7 @@ static const char *s_read_wanted (const json_t *request, wanted_t *wanted)
     const char *token = s_text (request, "token");
     wanted->rm = s_text (request, "rm");
     wanted->commit = strcmp (verdict, "commit") == 0;
+    wanted->if_open = json_is_true (json_object_get (request, "if_open"));
     bool has_verdict = wanted->commit || strcmp (verdict, "rollback") == 0;
     bool is_rm_valid = !*wanted->rm || name_is_valid (wanted->rm);
     bool is_token_valid = !*token || s_read_token (token, &wanted->token);
@@ -574,16 +654,14 @@ static const char *s_why_not (const wanted_t *wanted, uint32_t i)
     case BRANCH_ACTIVE:
         return wanted->commit ? "is not in doubt: it has not voted, so it can only be rolled back" : NULL;
     case BRANCH_PREPARING:
-        return "is being prepared: to roll the transaction back, run txctl resolve GTRID rollback without "
-               "--agent";
+        return "is being prepared: to roll the transaction back, run txctl resolve without --agent";
     case BRANCH_ENDING:
         return wanted->branches[i].has_obstacle
                    ? "is decided, and ends as soon as its database allows it (see \"branches\"): to end the "
-                     "transaction without this database, run txctl resolve GTRID commit|rollback without "
-                     "--agent"
+                     "transaction without this database, run txctl resolve without --agent"
                    : "is not in doubt: it is decided, and just ending";
     default:
-        return NULL;
+        return wanted->if_open ? "has voted, so its transaction may still commit" : NULL;
     }
 }
 
@@ -614,22 +692,34 @@ static void s_tell_resolve (const request_t *request, const wanted_t *wanted)
                  s_text (request->json, "operator"), s_text (request->json, "verdict"));
 }
 
-/* The core knows nothing of the branches of other clusters, so the pool ends them.  Returns NULL if it has
- * begun to do so; then agentd_foreign_finished answers. */
+static const listed_t *s_find_stray (const wanted_t *wanted, const buffer_t *strays)
+{
+    const listed_t *branches = ARRAY_OF (listed_t, *strays);
+    for (uint32_t k = 0; k < ARRAY_COUNT (listed_t, *strays); k++)
+        if (s_is_wanted (wanted, &branches[k].found.gtrid, branches[k].rm, branches[k].found.token))
+            return &branches[k];
+    return NULL;
+}
+
+/* The core knows nothing of the branches of other clusters and names, so the pool ends them.  Returns NULL if
+ * it has begun to do so; then agentd_foreign_finished answers. */
 static json_t *s_resolve_foreign (agentd_t *self, const request_t *request, const wanted_t *wanted)
 {
     for (uint32_t i = 0; i < self->served.n; i++) {
         const served_t *rm = &self->served.items[i];
-        const listed_t *branches = ARRAY_OF (listed_t, rm->watch.foreign);
-        for (uint32_t k = 0; k < ARRAY_COUNT (listed_t, rm->watch.foreign); k++) {
-            if (!s_is_wanted (wanted, &branches[k].found.gtrid, branches[k].rm, branches[k].found.token))
-                continue;
-            if (!*wanted->rm || !wanted->token)
-                return s_no (TXC_EINVAL, "to end a branch of another cluster, name it by rm and token");
-            s_tell_resolve (request, wanted);
-            pool_finish_foreign (rm->pool, &branches[k], wanted->commit, request->route);
-            return NULL;
-        }
+        const listed_t *branch = s_find_stray (wanted, &rm->watch.foreign);
+        if (!branch)
+            branch = s_find_stray (wanted, &rm->watch.others);
+        if (!branch)
+            continue;
+        if (!*wanted->rm || !wanted->token)
+            return s_no (TXC_EINVAL,
+                         "to end a branch of another cluster or database, name it by rm and token");
+        if (wanted->if_open)
+            return s_no (TXC_EPROTO, "the branch is prepared, so its transaction may still commit");
+        s_tell_resolve (request, wanted);
+        pool_finish_foreign (rm->pool, branch, wanted->commit, request->route);
+        return NULL;
     }
     return s_no (TXC_ENOTA, "this agent has no such branch; \"branches\" lists its branches");
 }
@@ -640,12 +730,11 @@ void agentd_foreign_finished (agentd_t *self, const item_t *item)
     bool is_ended = item->done.status == WORK_OK;
     const char *verdict = item->work.op == WORK_COMMIT ? "committed" : "rolled back";
     if (is_ended)
-        snprintf (text, sizeof text, "%s %016" PRIx64 " of another cluster is %s by hand", item->foreign_rm,
-                  item->work.id.token, verdict);
+        snprintf (text, sizeof text, "%s %016" PRIx64 " is %s by hand", item->foreign_rm, item->work.id.token,
+                  verdict);
     else
-        snprintf (text, sizeof text, "%s %016" PRIx64 " of another cluster %s %s: %s", item->foreign_rm,
-                  item->work.id.token, item->done.status == WORK_LOST ? "may not be" : "was not", verdict,
-                  item->done.error.text);
+        snprintf (text, sizeof text, "%s %016" PRIx64 " %s %s: %s", item->foreign_rm, item->work.id.token,
+                  item->done.status == WORK_LOST ? "may not be" : "was not", verdict, item->done.error.text);
     report_line (REPORT_WARNING, &item->work.id.gtrid, "%s", text);
     s_reply (self, item->route,
              is_ended ? json_pack ("{s:b, s:s}", "ok", 1, "text", text)
@@ -674,7 +763,10 @@ static json_t *s_resolve (agentd_t *self, const request_t *request)
         size += (size_t) snprintf (text + size, sizeof text - size, "%s%s %016" PRIx64 " %s", i ? "\n" : "",
                                    self->served.items[id->rm].target.name, id->token, what);
     }
-    return done ? json_pack ("{s:b, s:s}", "ok", 1, "text", text) : s_no (TXC_EPROTO, text);
+    if (done)
+        return json_pack ("{s:b, s:s}", "ok", 1, "text", text);
+    bool ends_by_itself = wanted.branches[0].phase == BRANCH_ENDING && !wanted.branches[0].has_obstacle;
+    return s_no (ends_by_itself ? TXC_ESTALE : TXC_EPROTO, text);
 }
 
 /* --- dispatch ------------------------------------------------------------------------------ */
@@ -693,6 +785,7 @@ static const command_t s_commands[] = {
     {"waits", s_lock_waits, .only_reads = true},
     {"examine", s_examine, .only_reads = true},
     {"lost", s_lost, .only_reads = true},
+    {"committed", s_committed, .only_reads = true},
     {"repaired", s_repaired, .only_reads = false},
     {"resolve", s_resolve, .only_reads = false},
     {"activity", s_activity, .only_reads = true},

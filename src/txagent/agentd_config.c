@@ -36,6 +36,7 @@ const config_key_t agent_keys[] = {
     {"agent/drain_timeout", KEY_DURATION, KEY_RELOADABLE, "10s", 0, 3600000, NULL},
     AGENT_SETTINGS (CONFIG_KEY) /* see core/agent/settings.h */
     {"report/level", KEY_CHOICE, KEY_RELOADABLE, "info", 0, 0, "error|warning|notice|info|debug"},
+    /* The files of version 0.3 have these keys.  The first one still says where the default key file is. */
     {"journal/directory", KEY_STRING, 0, NULL, 0, 0, NULL},
     {"journal/segment_size", KEY_SIZE, 0, "1M", 128 * KILO, 1024 * MEGA, NULL},
     {"journal/max_segments", KEY_INT, 0, "64", 3, LOG_SEGMENTS_MAX, NULL},
@@ -182,6 +183,12 @@ static int s_read_accounts (target_t *target, const section_t *section, errinfo_
             "%.60s: with insecure = 1 clients have no keys, and all use the work account; remove "
             "one of the two",
             path);
+    if (strncmp (agentd_config_endpoint (section->config), "tcp:", 4) != 0)
+        return error_set (
+            error, TXC_ECONFIG,
+            "%.60s: on a Unix socket clients have no keys, also behind txgate, and all use the work "
+            "account; make a tcp:// endpoint the first agent/listen, or agent/advertise",
+            path);
     txc_rm_error_t rm_error = {0};
     if (calls->set_logins (target->rm, target->n_logins, target->logins, &rm_error) != TXC_RM_OK)
         return error_set (error, TXC_ECONFIG, "%.45s: %.200s", path, rm_error.text);
@@ -236,7 +243,10 @@ static void s_limits (served_t *self, const section_t *section)
     target->service_connections = (uint32_t) s_int (section, "service_connections");
     bool given = s_is_given (section, "max_branches");
     self->max_branches = given ? (uint32_t) s_int (section, "max_branches") : target->connections;
-    self->early_prepare = s_int (section, "early_prepare") != 0;
+    target->shares_connections = !given && !s_is_given (section, "connections");
+    self->early_prepare = EARLY_PREPARE_UNLESS_LOGGED;
+    if (s_is_given (section, "early_prepare"))
+        self->early_prepare = s_int (section, "early_prepare") ? EARLY_PREPARE_ALWAYS : EARLY_PREPARE_NEVER;
     target->lock_timeout_ms = (uint32_t) s_int (section, "lock_timeout");
     target->statement_size = (size_t) s_int (section, "statement_size");
     target->result_size = (size_t) s_int (section, "result_size");
@@ -338,4 +348,11 @@ void served_close (served_list_t *self)
 {
     while (self->n > 0)
         s_close (&self->items[--self->n]);
+}
+
+const char *agentd_config_endpoint (const config_t *config)
+{
+    const char *advertised = config_string (config, "agent/advertise");
+    const char *first = config_nth (config, "agent/listen", 0);
+    return advertised ? advertised : first ? first : DEFAULT_BIND;
 }

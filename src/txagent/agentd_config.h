@@ -5,6 +5,7 @@
 #define TXAGENT_AGENTD_CONFIG_H
 
 #include "config/settings.h"
+#include "core/agent/settings.h"
 #include "plugin/module.h"
 #include "txagent/pool.h"
 #include "txagent/watch.h"
@@ -15,7 +16,7 @@ extern const config_key_t agent_keys[];
 typedef struct served {
     module_t module;
     uint32_t max_branches;
-    bool early_prepare;
+    early_prepare_t early_prepare;
     target_t target;
     pool_t *pool; /* NULL until the agent runs */
     watch_t watch;
@@ -36,5 +37,10 @@ int served_check_secrets (const served_list_t *self, const config_t *config, err
 
 /* The pools must have been destroyed. */
 void served_close (served_list_t *self);
+
+#define DEFAULT_BIND "ipc:///run/txagent/socket"
+
+/* Returns the endpoint that clients are told, as it is configured. */
+const char *agentd_config_endpoint (const config_t *config);
 
 #endif

@@ -18,16 +18,12 @@ typedef struct peer {
 
 /* --- crash points ------------------------------------------------------------------ */
 
-#define NAME(name, value) #name,
-static const char *const s_entries[] = {JOURNAL_MAP (NAME) NULL};
-static const char *const s_work[] = {"EXEC",     "PREPARE", "COMMIT",      "COMMIT_ONE_PHASE",
-                                     "ROLLBACK", "END",     "SETTLE",      "RECOVER",
-                                     "SCAN",     "SWEEP",   "END_SESSION", NULL};
+static const char *const s_work[] = {
+    "EXEC",    "PREPARE", "COMMIT", "COMMIT_ONE_PHASE", "ROLLBACK",  "END",        "SETTLE",
+    "RECOVER", "SCAN",    "SWEEP",  "END_SESSION",      "READ_ROWS", "WRITE_ROWS", NULL};
 static const char *const s_sent[] = {MESSAGES_OF_AGENT, NULL};
 
-const crash_set_t agent_crash_points[] = {{"journal.before", s_entries},
-                                          {"journal.after", s_entries},
-                                          {"work.before", s_work},
+const crash_set_t agent_crash_points[] = {{"work.before", s_work},
                                           {"work.after", s_work},
                                           {"send.before", s_sent},
                                           {"send.after", s_sent},
@@ -130,23 +126,14 @@ static void s_send (agentd_t *self, const msg_t *message)
         s_send_to (self, message->route, message);
 }
 
-/* Keeps the order of core/protocol/update.h: an entry that is not forced is in the journal's file before the
- * work and the messages of the same update begin. */
 static void s_carry_out (agentd_t *self)
 {
     update_t *update = &self->update;
-    ASSERT (self->journal || update->n_entries == 0);
-    for (uint32_t i = 0; i < update->n_entries; i++)
-        if (!update->entries[i].forced)
-            jfile_put (self->journal, &update->entries[i]);
-    for (uint32_t i = 0; i < update->n_entries; i++)
-        if (update->entries[i].forced)
-            jfile_put (self->journal, &update->entries[i]);
     for (uint32_t i = 0; i < update->n_work; i++)
         pool_submit (self->served.items[update->work[i].id.rm].pool, &update->work[i]);
     for (uint32_t i = 0; i < update->n_messages; i++)
         s_send (self, &update->messages[i]);
-    ASSERT (update->n_completions == 0);
+    ASSERT (update->n_entries == 0 && update->n_completions == 0);
     update_clear (update);
 }
 

@@ -32,6 +32,8 @@ void item_destroy (item_t **self_p)
     free (self->open.bytes);
     free (self->markers.bytes);
     free (self->foreign.bytes);
+    free (self->others.bytes);
+    free (self->suspects.bytes);
     free (self->sessions.bytes);
     free (self->waits.bytes);
     free (self->texts.bytes);

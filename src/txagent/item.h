@@ -22,7 +22,9 @@ typedef enum item_purpose {
     ITEM_CLOSE,    /* the pool: the worker closes its connection */
     ITEM_DESCRIBE, /* the pool: LOCK_WAITS with texts for operators */
     ITEM_EXAMINE,  /* the pool: the item only examines the database */
-    ITEM_FOREIGN   /* an operator: COMMIT or ROLLBACK of another cluster's branch */
+    ITEM_RIGHTS,   /* the pool: the same, but only for TXC_RM_RIGHTS */
+    ITEM_MARKERS,  /* an operator: lists the markers of one transaction */
+    ITEM_FOREIGN   /* an operator: COMMIT or ROLLBACK of a branch of another cluster or name */
 } item_purpose_t;
 
 /* A prepared branch that txcoord has made, in any cluster and under any name of a resource manager. */
@@ -30,6 +32,12 @@ typedef struct listed {
     found_t found;
     char rm[RM_NAME_MAX + 1];
 } listed_t;
+
+/* A prepared transaction that has the name of a branch, but not its marker. */
+typedef struct suspect {
+    found_t found;
+    char remedy[2 * TEXT_MAX]; /* see txc_rm_found_t */
+} suspect_t;
 
 /* A session of an application that has an enlisted branch. */
 typedef struct enlisted_session {
@@ -77,23 +85,24 @@ typedef struct item {
     /* Before the run: the lost connection of this branch, whose session must be ended first.  After the run:
      * the same if that has failed, or the connection that was lost during the run. */
     txc_rm_conn_t *dead;
-    uint64_t
-        database; /* the identity that the recovery worker has read last, for the position of a snapshot */
+    /* the identity that the recovery worker has read last, for the position of a snapshot */
+    uint64_t database;
     uint64_t deadline_ms;  /* when its time-out passes; UINT64_MAX: never */
     uint64_t canceled_ms;  /* when the core or the time-out first cancelled it, or 0 */
     uint64_t due_ms;       /* when the pool looks after it next; UINT64_MAX: never */
     bool unconnected;      /* its worker could not connect, so the item has not run */
     struct worker *worker; /* NULL: the item waits, or the pool has answered it */
 
-    /* ITEM_FOREIGN: the name in the branch's XID, and the route of the operator's request. */
-    char foreign_rm[RM_NAME_MAX + 1];
-    uint64_t route;
+    char foreign_rm[RM_NAME_MAX + 1]; /* ITEM_FOREIGN: the name in the branch's XID */
+    uint64_t route;                   /* of the operator's request */
 
     /* The lists that the item has read from the resource manager.  done.scan points into the first three. */
     buffer_t prepared; /* found_t */
     buffer_t open;     /* marker_t */
     buffer_t markers;  /* marker_t */
     buffer_t foreign;  /* listed_t: the branches of other clusters */
+    buffer_t others;   /* listed_t: the branches of this cluster under other names of resource managers */
+    buffer_t suspects; /* suspect_t; a scan keeps only the first few */
     buffer_t sessions; /* enlisted_session_t */
     buffer_t waits;    /* seen_wait_t */
     buffer_t texts;    /* ITEM_DESCRIBE: a wait_text_t for each wait */

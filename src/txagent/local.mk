@@ -5,7 +5,7 @@ src_txagent_libtxagent_la_SOURCES = \
 	src/txagent/agentd_admin.c src/txagent/agentd_update.c \
 	src/txagent/fiber.c src/txagent/fiber.h \
 	src/txagent/item.c src/txagent/item.h \
-	src/txagent/jfile.c src/txagent/jfile.h \
+	src/txagent/participants.c src/txagent/participants.h \
 	src/txagent/perform.c src/txagent/perform.h \
 	src/txagent/pool.c src/txagent/pool.h \
 	src/txagent/restored.c src/txagent/restored.h \
@@ -20,5 +20,5 @@ src_txagent_libtxagent_la_LIBADD = src/plugin/libplugin.la
 
 sbin_PROGRAMS += src/txagent/txagent
 src_txagent_txagent_SOURCES = src/txagent/txagent.c
-src_txagent_txagent_LDADD = src/txagent/libtxagent.la src/daemon/libdaemon.la $(program_libs) src/net/libnet.la src/log/liblog.la \
+src_txagent_txagent_LDADD = src/txagent/libtxagent.la src/daemon/libdaemon.la $(program_libs) src/net/libnet.la \
 	src/wire/libwire.la src/core/libcore.la src/base/libbase.la $(JANSSON_LIBS)

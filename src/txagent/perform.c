@@ -11,6 +11,7 @@
 #include "base/mem.h"
 #include "daemon/crash.h"
 #include "daemon/report.h"
+#include "txagent/participants.h"
 #include "txagent/recovery.h"
 #include "wire/rows.h"
 #include "wire/statement.h"
@@ -291,6 +292,29 @@ static void s_warn (void *arg, const char *text)
     report_line (REPORT_WARNING, NULL, "resource manager %s: %s", job->target->name, text);
 }
 
+/* The leader does not hear the agent that holds the lock.  Another database under the same name is not this
+ * leader's to take. */
+static txc_rm_status_t s_take_over (job_t *job)
+{
+    const txc_rm_connection_t *calls = job->target->plugin->connection;
+    txc_rm_identity_t identity = {0};
+    if (!calls->evict || calls->identify (job->conn, &identity, &job->error) != TXC_RM_OK ||
+        identity.database != job->item->work.take_over)
+        return TXC_RM_OK;
+    s_warn (job,
+            "the coordinator does not hear the agent that holds the lock, so this agent ends its session");
+    return calls->evict (job->conn, &job->error);
+}
+
+static void s_examine (const job_t *job)
+{
+    item_t *item = job->item;
+    bool is_whole = item->work.op == WORK_RECOVER || item->purpose == ITEM_EXAMINE;
+    for (txc_rm_scope_t scope = 0; scope < (txc_rm_scope_t) SCOPES; scope++)
+        if (is_whole || (item->purpose == ITEM_RIGHTS && scope == TXC_RM_RIGHTS))
+            recovery_examine (job->target, job->conn, scope, item);
+}
+
 /* --- dispatch ------------------------------------------------------------------- */
 
 typedef txc_rm_status_t (operation_fn) (job_t *job);
@@ -308,7 +332,9 @@ static operation_fn *const s_operations[WORK_OPS] = {[WORK_EXEC] = s_exec,
                                                      [WORK_FORGET] = s_forget,
                                                      [WORK_SWEEP] = recovery_sweep,
                                                      [WORK_END_SESSION] = s_end_session,
-                                                     [WORK_LOCK_WAITS] = recovery_lock_waits};
+                                                     [WORK_LOCK_WAITS] = recovery_lock_waits,
+                                                     [WORK_READ_ROWS] = participants_read,
+                                                     [WORK_WRITE_ROWS] = participants_write};
 
 static txc_rm_status_t s_operate (job_t *job)
 {
@@ -327,12 +353,14 @@ void perform (const target_t *target, txc_rm_conn_t *conn, item_t *item)
     names_t names;
     job_t job = {.target = target, .conn = conn, .item = item, .xid = target_xid (target, item, &names)};
     txc_rm_status_t status = item->dead ? s_fence (&job) : TXC_RM_OK;
+    if (status == TXC_RM_OK && item->work.take_over)
+        status = s_take_over (&job);
     if (status == TXC_RM_OK && item->work.op == WORK_RECOVER)
         status = calls->check (conn, target->instance, item->work.lock, s_warn, &job, &job.error);
-    if (status == TXC_RM_OK && (item->work.op == WORK_RECOVER || item->purpose == ITEM_EXAMINE)) {
-        recovery_examine (target, conn, TXC_RM_SERVER, item);
-        recovery_examine (target, conn, TXC_RM_ACCOUNTS, item);
-    }
+    if (status == TXC_RM_OK)
+        s_examine (&job);
+    if (status == TXC_RM_OK && item->purpose == ITEM_MARKERS)
+        status = recovery_list_markers (&job);
     if (status == TXC_RM_OK && item->work.op != WORK_NONE)
         status = s_operate (&job);
     if (status != TXC_RM_OK)

@@ -36,7 +36,9 @@ typedef struct lost {
 struct pool {
     uint32_t magic;
     worker_group_t group;
-    uint32_t n_of_kind[WORKER_KINDS];
+    uint32_t n_of_kind[WORKER_KINDS]; /* without the retired ones */
+    uint32_t connections;             /* the limit of branch workers */
+    list_t retired; /* branch workers without a connection, which a lowered limit has left over */
     /* The worker that was used last comes first.  Workers without a connection come last. */
     list_t idle[WORKER_KINDS];
     hash_t pinned;                /* workers, by the number of their branch */
@@ -55,6 +57,8 @@ struct pool {
     bool describing;         /* an ITEM_DESCRIBE is running */
     uint64_t waits_asked_ms; /* when the server was last asked for waits, also for the core */
     examined_t examined;
+    uint64_t rights_ms;    /* when the last ITEM_RIGHTS ended */
+    bool examines_rights;  /* one is running */
     uint64_t examining_ms; /* when the running ITEM_EXAMINE began; 0: there is none */
 };
 
@@ -64,6 +68,15 @@ static uint64_t s_schedule (pool_t *self, uint64_t due_ms)
     if (due_ms < self->next_ms)
         self->next_ms = due_ms;
     return due_ms;
+}
+
+static item_t *s_item_new (pool_t *self, item_purpose_t purpose, work_t *work)
+{
+    item_t *item = item_new (work);
+    item->purpose = purpose;
+    item->database = self->database;
+    list_append (&self->items, &item->owned);
+    return item;
 }
 
 /* --- giving items to workers -------------------------------------------------------- */
@@ -101,10 +114,12 @@ static worker_t *s_new_worker (pool_t *self, worker_kind_t kind)
     const target_t *target = self->group.target;
     const uint32_t limits[WORKER_KINDS] = {[WORKER_RECOVERY] = 1,
                                            [WORKER_SERVICE] = target->service_connections,
-                                           [WORKER_BRANCH] = target->connections};
-    if (self->n_of_kind[kind] == limits[kind])
+                                           [WORKER_BRANCH] = self->connections};
+    if (self->n_of_kind[kind] >= limits[kind])
         return NULL;
     self->n_of_kind[kind]++;
+    if (kind == WORKER_BRANCH && !list_is_empty (&self->retired))
+        return CONTAINER (list_take_first (&self->retired), worker_t, node);
     return worker_new (&self->group, kind);
 }
 
@@ -124,9 +139,24 @@ static worker_t *s_fitting_worker (pool_t *self, worker_kind_t kind, const item_
     return s_new_worker (self, kind);
 }
 
+/* The worker first closes its connection.  After that item, s_release calls this function again. */
+static void s_retire (pool_t *self, worker_t *worker)
+{
+    if (worker->conn) {
+        s_post (self, worker, s_item_new (self, ITEM_CLOSE, &(work_t){0}));
+        return;
+    }
+    self->n_of_kind[WORKER_BRANCH]--;
+    list_append (&self->retired, &worker->node);
+}
+
 /* Gives a free worker its next item.  COMMIT and ROLLBACK come first, because they release locks. */
 static void s_release (pool_t *self, worker_t *worker)
 {
+    if (worker->kind == WORKER_BRANCH && self->n_of_kind[WORKER_BRANCH] > self->connections) {
+        s_retire (self, worker);
+        return;
+    }
     list_t *node = worker->kind == WORKER_RECOVERY ? NULL : list_take_first (&self->finishing);
     if (!node)
         node = list_take_first (&self->waiting[worker->kind]);
@@ -190,15 +220,6 @@ static void s_run_unpinned (pool_t *self, item_t *item)
 
 /* --- items ----------------------------------------------------------------------------- */
 
-static item_t *s_item_new (pool_t *self, item_purpose_t purpose, work_t *work)
-{
-    item_t *item = item_new (work);
-    item->purpose = purpose;
-    item->database = self->database;
-    list_append (&self->items, &item->owned);
-    return item;
-}
-
 static lost_t *s_find_lost (const pool_t *self, uint64_t branch)
 {
     LIST_EACH (&self->lost, node) {
@@ -239,7 +260,9 @@ static void s_unpin (pool_t *self, worker_t *worker)
     ASSERT (!worker->item);
     hash_remove (&self->pinned, &worker->pin);
     worker->branch = 0;
-    if (worker->holds_prepared)
+    const txc_rm_connection_t *calls = self->group.target->plugin->connection;
+    bool is_bloated = worker->conn && calls->is_bloated && calls->is_bloated (worker->conn);
+    if (worker->holds_prepared || is_bloated)
         s_post (self, worker, s_item_new (self, ITEM_CLOSE, &(work_t){0}));
     else
         s_release (self, worker);
@@ -338,6 +361,15 @@ void pool_finish_foreign (pool_t *self, const listed_t *branch, bool commit, uin
     s_run_unpinned (self, item);
 }
 
+void pool_list_markers (pool_t *self, const gtrid_t *gtrid, uint8_t rm, uint64_t route)
+{
+    MAGIC_CHECK (self, POOL_MAGIC);
+    item_t *item =
+        s_item_new (self, ITEM_MARKERS, &(work_t){.id = {.gtrid = *gtrid, .rm = rm}, .lock = self->lock});
+    item->route = route;
+    s_run_unpinned (self, item);
+}
+
 /* --- waits for locks ------------------------------------------------------------------------- */
 
 uint64_t pool_session_of (const pool_t *self, uint64_t branch)
@@ -412,6 +444,18 @@ void pool_examine (pool_t *self)
     s_run_unpinned (self, s_item_new (self, ITEM_EXAMINE, &(work_t){.lock = self->lock}));
 }
 
+bool pool_examine_rights (pool_t *self)
+{
+    MAGIC_CHECK (self, POOL_MAGIC);
+    enum { FRESH_MS = 1000 };
+    bool is_fresh = self->rights_ms != 0 && clock_ms() < self->rights_ms + FRESH_MS;
+    if (self->examines_rights || is_fresh || !self->group.target->plugin->connection->examine)
+        return self->examines_rights;
+    self->examines_rights = true;
+    s_run_unpinned (self, s_item_new (self, ITEM_RIGHTS, &(work_t){.lock = self->lock}));
+    return true;
+}
+
 const examined_t *pool_findings (const pool_t *self)
 {
     MAGIC_CHECK (self, POOL_MAGIC);
@@ -445,6 +489,10 @@ static void s_examined (pool_t *self, item_t *item)
     for (int scope = 0; scope < SCOPES; scope++)
         if (item->findings[scope].size > 0)
             s_take_findings (self, &self->examined.findings[scope], &item->findings[scope]);
+    if (item->purpose == ITEM_RIGHTS) {
+        self->examines_rights = false;
+        self->rights_ms = clock_ms();
+    }
     if (item->purpose != ITEM_EXAMINE)
         return;
     self->examined.began_ms = self->examining_ms;
@@ -504,6 +552,16 @@ static void s_take_worker (pool_t *self, worker_t *worker, item_t *item)
     s_release (self, worker);
 }
 
+/* Keeps the pool within this database's share of the server's connections.  Busy workers retire later. */
+static void s_take_share (pool_t *self, uint32_t share)
+{
+    uint32_t most = self->group.target->connections;
+    self->connections = share < most ? share : most;
+    list_t *idle = &self->idle[WORKER_BRANCH];
+    for (uint32_t n = self->n_of_kind[WORKER_BRANCH]; n > self->connections && !list_is_empty (idle); n--)
+        s_retire (self, s_take_idle (idle->prev));
+}
+
 /* Takes an item back from its worker.  Returns false if the item concerns only the pool. */
 static bool s_finished (pool_t *self, item_t *item)
 {
@@ -520,6 +578,8 @@ static bool s_finished (pool_t *self, item_t *item)
     }
     if (item->done.scan.database)
         self->database = item->done.scan.database;
+    if (item->done.scan.connections)
+        s_take_share (self, item->done.scan.connections);
     if (worker)
         s_take_worker (self, worker, item);
     if (item->dead || item->purpose == ITEM_FENCE)
@@ -532,7 +592,7 @@ static bool s_finished (pool_t *self, item_t *item)
         pool_submit (self, &item->work);
         return false;
     }
-    return item->purpose == ITEM_CORE || item->purpose == ITEM_FOREIGN;
+    return item->purpose == ITEM_CORE || item->purpose == ITEM_FOREIGN || item->purpose == ITEM_MARKERS;
 }
 
 item_t *pool_take_finished (pool_t *self)
@@ -612,6 +672,8 @@ pool_t *pool_new (const target_t *target, loop_t *loop)
         list_init (&self->idle[kind]);
         list_init (&self->waiting[kind]);
     }
+    self->connections = target->connections;
+    list_init (&self->retired);
     list_init (&self->finishing);
     list_init (&self->items);
     list_init (&self->lost);

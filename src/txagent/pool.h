@@ -42,6 +42,9 @@ void pool_submit (pool_t *self, work_t *work);
  */
 void pool_finish_foreign (pool_t *self, const listed_t *branch, bool commit, uint64_t route);
 
+/* Reads the markers of the transaction's cluster for an operator.  The item comes back as ITEM_MARKERS. */
+void pool_list_markers (pool_t *self, const gtrid_t *gtrid, uint8_t rm, uint64_t route);
+
 /* Returns the next finished item of the core or of an operator, or NULL.  The caller destroys it. */
 item_t *pool_take_finished (pool_t *self);
 
@@ -69,6 +72,10 @@ const described_t *pool_waits (const pool_t *self);
 /* Examines the server and the accounts, unless such an examination is running.  A service worker does it,
  * because the recovery worker would lose its lock if it were silent for long. */
 void pool_examine (pool_t *self);
+
+/* Checks whether the agent's accounts can still commit, unless that was done a few seconds ago.  Returns true
+ * while the check runs. */
+bool pool_examine_rights (pool_t *self);
 
 /* The latest findings about the database. */
 typedef struct examined {

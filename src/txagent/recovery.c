@@ -12,6 +12,8 @@
  * be far more waits than sessions. */
 enum { DESCRIBED_MAX = 1024, WAITS_MAX = 32768 };
 
+enum { SUSPECTS_MAX = 256 };
+
 /* Returns 0 until the agent knows its cluster. */
 static uint64_t s_cluster (const item_t *item)
 {
@@ -19,6 +21,14 @@ static uint64_t s_cluster (const item_t *item)
 }
 
 /* --- lists ---------------------------------------------------------------------- */
+
+/* Each branch is a suspect until a scan has found its marker. */
+static void s_add_own (item_t *item, const found_t *found, const char *remedy)
+{
+    suspect_t suspect = {.found = *found};
+    copy_text (suspect.remedy, sizeof suspect.remedy, remedy);
+    buffer_add (&item->suspects, &suspect, sizeof suspect);
+}
 
 static void s_add_prepared (void *arg, const txc_rm_found_t *branch)
 {
@@ -30,11 +40,14 @@ static void s_add_prepared (void *arg, const txc_rm_found_t *branch)
     if (s_cluster (item) && listed.found.gtrid.cluster != s_cluster (item))
         buffer_add (&item->foreign, &listed, sizeof listed);
     else if (strcmp (listed.rm, job->target->name) == 0)
-        buffer_add (&item->prepared, &listed.found, sizeof listed.found);
+        s_add_own (item, &listed.found, branch->remedy);
+    else if (s_cluster (item))
+        buffer_add (&item->others, &listed, sizeof listed);
 }
 
 static txc_rm_status_t s_list_prepared (job_t *job)
 {
+    job->item->suspects.size = 0;
     return job->target->plugin->recovery->list_prepared (job->conn, s_add_prepared, job, &job->error);
 }
 
@@ -69,10 +82,13 @@ static txc_rm_status_t s_list_sessions (job_t *job)
 
 static bool s_is_prepared (const item_t *item)
 {
-    const found_t *found = ARRAY_OF (found_t, item->prepared);
-    for (uint32_t i = 0; i < ARRAY_COUNT (found_t, item->prepared); i++)
-        if (found[i].token == item->work.id.token && gtrid_equal (&found[i].gtrid, &item->work.id.gtrid))
+    const branch_id_t *id = &item->work.id;
+    for (uint32_t i = 0; i < ARRAY_COUNT (suspect_t, item->suspects); i++) {
+        const found_t *found = &ARRAY_OF (suspect_t, item->suspects)[i].found;
+        if (found->token == id->token && gtrid_equal (&found->gtrid, &id->gtrid) &&
+            found->gtrid.recorded == id->gtrid.recorded)
             return true;
+    }
     return false;
 }
 
@@ -94,13 +110,18 @@ static txc_rm_status_t s_ask_marker (job_t *job, bool refuse)
     return status;
 }
 
-/* The marker of a prepared branch is held, or committed if the branch has ended since it was listed. */
+/* A prepared transaction has the branch's name.  It is the branch only if the marker is held.  Maintenance
+ * may wait for this very branch, so a marker that cannot be read counts as held, but not for a vote.
+ * TXC_RM_ABSENT: the branch has been rolled back since it was listed, or the transaction is a stranger's. */
 static txc_rm_status_t s_settle_prepared (job_t *job)
 {
+    item_t *item = job->item;
     txc_rm_status_t status = s_ask_marker (job, false);
-    if (!job->item->done.marked && status != TXC_RM_ABSENT && status != TXC_RM_UNKNOWN)
+    bool is_held = status == TXC_RM_HELD || status == TXC_RM_BLOCKED;
+    bool needs_no_marker = status == TXC_RM_UNKNOWN || (status == TXC_RM_ABSENT && item->work.by_name);
+    if (!is_held && !needs_no_marker)
         return status;
-    job->item->done.status = WORK_PREPARED;
+    item->done.status = WORK_PREPARED;
     return TXC_RM_OK;
 }
 
@@ -111,9 +132,7 @@ static txc_rm_status_t s_settle_quickly (job_t *job)
     txc_rm_status_t status = s_list_prepared (job);
     if (status != TXC_RM_OK)
         return status == TXC_RM_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
-    if (s_is_prepared (job->item))
-        return s_settle_prepared (job);
-    status = s_ask_marker (job, false);
+    status = s_is_prepared (job->item) ? s_settle_prepared (job) : s_ask_marker (job, false);
     return status == TXC_RM_OK || status == TXC_RM_LOST ? status : TXC_RM_UNKNOWN;
 }
 
@@ -132,8 +151,9 @@ txc_rm_status_t recovery_settle (job_t *job)
         status = s_list_prepared (job);
     if (status != TXC_RM_OK)
         return status == TXC_RM_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
-    if (s_is_prepared (job->item))
-        return s_settle_prepared (job);
+    status = s_is_prepared (job->item) ? s_settle_prepared (job) : TXC_RM_ABSENT;
+    if (status != TXC_RM_ABSENT)
+        return status;
     if (s_is_in_session (job->item))
         return job_fail (job, TXC_RM_HELD, TXC_ERM, "a session of the application has the branch");
     return s_ask_marker (job, job->item->work.refuse);
@@ -192,6 +212,95 @@ static txc_rm_status_t s_list_markers (job_t *job)
     return status;
 }
 
+txc_rm_status_t recovery_list_markers (job_t *job)
+{
+    job->item->work.read_markers = true;
+    return s_list_markers (job);
+}
+
+/* Maintenance that locks the markers may wait for a prepared branch, so the scan must still find those. */
+static txc_rm_status_t s_pass_block (job_t *job, txc_rm_status_t status)
+{
+    if (status != TXC_RM_BLOCKED)
+        return status;
+    target_answer (job->target, job->item, status, &job->error);
+    job->item->done.status = WORK_OK;
+    job->item->markers.size = 0;
+    return TXC_RM_OK;
+}
+
+/* Asks for the marker of a prepared transaction: HELD, ABSENT (it is not held), BLOCKED, LOST.  Only the
+ * first question of a scan waits for a locked table. */
+static txc_rm_status_t s_find_marker (job_t *job, const found_t *branch, const char *rm)
+{
+    if (job->item->done.is_blocked)
+        return TXC_RM_BLOCKED;
+    const gtrid_t *gtrid = &branch->gtrid;
+    txc_rm_key_t key = {rm_key (gtrid->cluster, rm), gtrid->session, gtrid->n, branch->token,
+                        gtrid_letter (gtrid)};
+    txc_rm_status_t status = job->target->markers->settle (job->conn, &key, false, &job->error);
+    s_pass_block (job, status);
+    if (status == TXC_RM_RETRY)
+        return TXC_RM_BLOCKED;
+    return status == TXC_RM_OK ? TXC_RM_ABSENT : status;
+}
+
+/* True if the list also has the name for which this one's token was made, which then owns the marker.  A
+ * token of version 0.3 says nothing about the letter. */
+static bool s_is_twin (const item_t *item, const found_t *found)
+{
+    if (token_fits (&found->gtrid, found->token))
+        return false;
+    for (uint32_t i = 0; i < ARRAY_COUNT (suspect_t, item->suspects); i++) {
+        const found_t *other = &ARRAY_OF (suspect_t, item->suspects)[i].found;
+        if (other->token == found->token && token_fits (&other->gtrid, other->token))
+            return true;
+    }
+    return false;
+}
+
+/* Any account can prepare a transaction under any name, but only a branch holds its marker.  The core gets
+ * the branches, and those transactions whose markers cannot be read.  The others stay suspects. */
+static txc_rm_status_t s_find_branches (job_t *job)
+{
+    item_t *item = job->item;
+    buffer_t kept = {0};
+    txc_rm_status_t marker = TXC_RM_HELD;
+    for (uint32_t i = 0; i < ARRAY_COUNT (suspect_t, item->suspects) && marker != TXC_RM_LOST; i++) {
+        const suspect_t *suspect = &ARRAY_OF (suspect_t, item->suspects)[i];
+        found_t found = suspect->found;
+        if (job->target->markers) {
+            marker = s_find_marker (job, &found, job->target->name);
+            found.is_unverified = marker != TXC_RM_HELD || !token_fits (&found.gtrid, found.token);
+        }
+        bool is_forged = marker == TXC_RM_ABSENT || (found.is_unverified && s_is_twin (item, &found));
+        if (!is_forged)
+            buffer_add (&item->prepared, &found, sizeof found);
+        else if (ARRAY_COUNT (suspect_t, kept) < SUSPECTS_MAX && s_cluster (item))
+            buffer_add (&kept, suspect, sizeof *suspect); /* Without a cluster, it could be a neighbour's. */
+    }
+    array_move (&item->suspects, &kept);
+    return marker == TXC_RM_LOST ? TXC_RM_LOST : TXC_RM_OK;
+}
+
+/* Another cluster can serve another database of this server, even under the same name.  Its branches there
+ * are none of this agent's business. */
+static txc_rm_status_t s_drop_neighbours (job_t *job)
+{
+    item_t *item = job->item;
+    listed_t *foreign = ARRAY_OF (listed_t, item->foreign);
+    uint32_t n = 0;
+    for (uint32_t i = 0; i < ARRAY_COUNT (listed_t, item->foreign); i++) {
+        txc_rm_status_t marker = s_find_marker (job, &foreign[i].found, foreign[i].rm);
+        if (marker == TXC_RM_LOST)
+            return TXC_RM_LOST;
+        if (marker == TXC_RM_HELD)
+            foreign[n++] = foreign[i];
+    }
+    item->foreign.size = n * sizeof *foreign;
+    return TXC_RM_OK;
+}
+
 txc_rm_status_t recovery_scan (job_t *job)
 {
     item_t *item = job->item;
@@ -199,15 +308,22 @@ txc_rm_status_t recovery_scan (job_t *job)
     txc_rm_identity_t identity = {0};
     txc_rm_status_t status = job->target->plugin->connection->identify (job->conn, &identity, &job->error);
     if (status == TXC_RM_OK)
-        status = s_list_markers (job);
+        status = s_pass_block (job, s_list_markers (job));
     if (status == TXC_RM_OK)
         status = s_list_prepared (job);
     if (status == TXC_RM_OK)
-        status = s_list_sessions (job);
+        status = s_pass_block (job, s_list_sessions (job));
+    if (status == TXC_RM_OK)
+        status = s_find_branches (job);
+    if (status == TXC_RM_OK && identity.lists_server && job->target->markers)
+        status = s_drop_neighbours (job);
     if (status != TXC_RM_OK) {
         *scan = (scan_t){0};
         return status;
     }
+    scan->connections = job->target->shares_connections ? identity.connections : 0;
+    scan->logs_prepares = identity.logs_prepares;
+    scan->secret = (proof_key_t){identity.secret[0], identity.secret[1]};
     scan->database = identity.database;
     scan->ends_sessions = identity.ends_sessions;
     copy_text (scan->schema, sizeof scan->schema, identity.schema);
@@ -300,7 +416,7 @@ txc_rm_status_t recovery_lock_waits (job_t *job)
     txc_rm_status_t status =
         sessions->lock_waits (job->conn, item->purpose == ITEM_DESCRIBE, s_add_wait, job, &job->error);
     if (status == TXC_RM_OK && item->waits.size > 0) /* usually nobody waits, which saves this query */
-        status = s_list_sessions (job);
+        status = s_pass_block (job, s_list_sessions (job));
     if (status != TXC_RM_OK)
         item->waits.size = 0;
     return status;
@@ -334,5 +450,5 @@ void recovery_examine (const target_t *target, txc_rm_conn_t *conn, txc_rm_scope
                                                      .result = TXC_RM_WARNING,
                                                      .text = error.text,
                                                      .consequence = "the agent has not completed its checks",
-                                                     .remedy = "run txctl doctor again"});
+                                                     .remedy = "check again: txctl doctor"});
 }

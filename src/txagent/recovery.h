@@ -15,6 +15,9 @@ txc_rm_status_t recovery_settle (job_t *job);
 /* Also fills in item->foreign and item->sessions. */
 txc_rm_status_t recovery_scan (job_t *job);
 
+/* Reads all markers that the database has for the cluster of the item's gtrid. */
+txc_rm_status_t recovery_list_markers (job_t *job);
+
 txc_rm_status_t recovery_sweep (job_t *job);
 
 /* Fills in item->waits and item->sessions, and for ITEM_DESCRIBE item->texts.  The waits name only prepared

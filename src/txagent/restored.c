@@ -6,13 +6,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "daemon/report.h"
 #include "os/system.h"
 
 typedef struct s_point {
     uint64_t cluster;
-    uint64_t slot; /* no database was swept beyond it at the point, and each one was soon afterwards */
+    uint64_t slot;   /* no database was swept beyond it at the point, and each one was soon afterwards */
+    uint64_t time_s; /* since 1970 */
     json_t *databases;
 } s_point_t;
 
@@ -32,6 +34,9 @@ static json_t *s_read_point (const char *path, s_point_t *point, errinfo_t *erro
     }
     point->cluster = strtoull (cluster, NULL, 16);
     point->slot = (uint64_t) slot;
+    const char *taken = json_string_value (json_object_get (json, "time"));
+    struct tm parts = {0};
+    point->time_s = taken && strptime (taken, "%Y-%m-%dT%H:%M:%SZ", &parts) ? (uint64_t) timegm (&parts) : 0;
     return json;
 }
 
@@ -137,6 +142,45 @@ static int s_roll_back (const target_t *target, const s_point_t *point, txc_rm_c
     return TXC_OK;
 }
 
+typedef struct s_notes {
+    buffer_t earlier; /* txc_rm_marker_t, which a sweep deletes */
+    bool has_losses;  /* the database lacked commits already at the point */
+} s_notes_t;
+
+static void s_add_marker (void *arg, const txc_rm_marker_t *marker)
+{
+    s_notes_t *notes = arg;
+    if (marker->kind != TXC_RM_MARKER_LOST && marker->kind != TXC_RM_MARKER_UNSURE)
+        return;
+    if (marker->key.session == RESTORE_NOTE_SESSION)
+        buffer_add (&notes->earlier, &(txc_rm_marker_t){marker->key, TXC_RM_MARKER_REPAIRED}, sizeof *marker);
+    else
+        notes->has_losses = true;
+}
+
+/* The note tells txctl lost that the restore explains the lost commits.  So a backup that has earlier losses
+ * gets none.  To store the note, we sweep it like a commit: it has no marker, and so becomes a row "lost". */
+static int s_leave_note (const target_t *target, const s_point_t *point, txc_rm_conn_t *conn,
+                         errinfo_t *error)
+{
+    const txc_rm_markers_t *markers = target->markers;
+    uint64_t rm = rm_key (point->cluster, target->name);
+    txc_rm_marker_t note = {{rm, RESTORE_NOTE_SESSION, point->time_s, clock_wall_ms() / 1000, MODE_2PC},
+                            TXC_RM_MARKER_COMMITTED};
+    s_notes_t notes = {.has_losses = false};
+    txc_rm_cursor_t cursor;
+    txc_rm_error_t why = {0};
+    txc_rm_status_t status =
+        markers->list_markers (conn, rm, &cursor, MARKERS_MAX, s_add_marker, &notes, &why);
+    if (status == TXC_RM_OK)
+        status = markers->sweep (conn, rm, &cursor, &cursor, ARRAY_COUNT (txc_rm_marker_t, notes.earlier),
+                                 ARRAY_OF (txc_rm_marker_t, notes.earlier), &why);
+    if (status == TXC_RM_OK && !notes.has_losses && !cursor.gap)
+        status = markers->sweep (conn, rm, &cursor, &cursor, 1, &note, &why);
+    free (notes.earlier.bytes);
+    return status == TXC_RM_OK ? TXC_OK : s_fail (target, &why, error);
+}
+
 int restored_roll_back (const served_list_t *served, const char *path, errinfo_t *error)
 {
     s_point_t point;
@@ -160,6 +204,8 @@ int restored_roll_back (const served_list_t *served, const char *path, errinfo_t
         const target_t *target = &served->items[i].target;
         if (conns[i] && rc == TXC_OK)
             rc = s_roll_back (target, &point, conns[i], error);
+        if (conns[i] && rc == TXC_OK && target->markers && point.time_s)
+            rc = s_leave_note (target, &point, conns[i], error);
         if (conns[i])
             target->plugin->connection->disconnect (&conns[i]);
     }

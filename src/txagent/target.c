@@ -57,6 +57,7 @@ static work_status_t s_status (txc_rm_status_t status)
     case TXC_RM_ABSENT:
         return WORK_ABSENT;
     case TXC_RM_RETRY:
+    case TXC_RM_BLOCKED:
         return WORK_RETRY;
     case TXC_RM_UNKNOWN:
         return WORK_UNKNOWN;
@@ -86,6 +87,7 @@ void target_answer (const target_t *self, item_t *item, txc_rm_status_t status, 
 {
     work_done_t *done = &item->done;
     done->status = (uint8_t) s_status (status);
+    done->is_blocked = status == TXC_RM_BLOCKED;
     if (done->status == WORK_LOST)
         done->connection_lost = true;
     if (done->status == WORK_HEURISTIC)

@@ -10,24 +10,17 @@
 #include "base/mem.h"
 #include "daemon/report.h"
 
-void watch_init (watch_t *self, const char *rm, const char *endpoint)
+void watch_init (watch_t *self, const char *rm)
 {
-    *self = (watch_t){.rm = rm, .endpoint = endpoint, .rm_state = RM_STATE_STANDBY};
+    *self = (watch_t){.rm = rm, .rm_state = RM_STATE_STANDBY};
 }
 
 void watch_fini (watch_t *self)
 {
     free (self->foreign.bytes);
+    free (self->others.bytes);
+    free (self->suspects.bytes);
     free (self->sessions.bytes);
-}
-
-const char *watch_command (const watch_t *self, const listed_t *branch, char text[WATCH_COMMAND_SIZE])
-{
-    char gtrid[GTRID_MAX + 1];
-    snprintf (text, WATCH_COMMAND_SIZE,
-              "txctl --agent %s --rm %s --token %016" PRIx64 " resolve %s commit|rollback", self->endpoint,
-              branch->rm, branch->found.token, gtrid_format (&branch->found.gtrid, gtrid));
-    return text;
 }
 
 uint64_t watch_session_of (const watch_t *self, const branch_id_t *id)
@@ -57,31 +50,55 @@ static bool s_is_news (char stored[TEXT_MAX + 1], const char *text)
     return differs;
 }
 
+static bool s_is_same (const found_t *a, const found_t *b)
+{
+    return a->token == b->token && gtrid_equal (&a->gtrid, &b->gtrid);
+}
+
 /* Returns a branch of the new list that the last scan has listed too, or NULL. */
 static const listed_t *s_staying (const watch_t *self, const buffer_t *list)
 {
     const listed_t *before = ARRAY_OF (listed_t, self->foreign), *now = ARRAY_OF (listed_t, *list);
     for (uint32_t i = 0; i < ARRAY_COUNT (listed_t, *list); i++)
         for (uint32_t k = 0; k < ARRAY_COUNT (listed_t, self->foreign); k++)
-            if (now[i].found.token == before[k].found.token &&
-                gtrid_equal (&now[i].found.gtrid, &before[k].found.gtrid))
+            if (s_is_same (&now[i].found, &before[k].found))
                 return &now[i];
     return NULL;
 }
 
-/* Another cluster that is running can share the server.  Its branches are prepared only for a moment, so the
- * warning needs a branch that two scans in a row have listed. */
+/* Another cluster that is running can share the database.  Its branches are prepared only for a moment, so
+ * the warning needs a branch that two scans in a row have listed. */
 static void s_tell_foreign (watch_t *self, const buffer_t *list)
 {
-    char command[WATCH_COMMAND_SIZE];
+    char gtrid[GTRID_MAX + 1];
     const listed_t *branch = s_staying (self, list);
     if (branch && !self->has_foreign)
         report_line (
             REPORT_WARNING, NULL,
             "resource manager %s has %u prepared branches of another cluster, which keep their locks. "
-            "txctl in-doubt lists them. If that cluster is gone, end each by hand, for example: %s",
-            self->rm, ARRAY_COUNT (listed_t, *list), watch_command (self, branch, command));
+            "txctl in-doubt lists them. If that cluster is gone, end each by hand, for example: txctl "
+            "resolve %s",
+            self->rm, ARRAY_COUNT (listed_t, *list), gtrid_format (&branch->found.gtrid, gtrid));
     self->has_foreign = branch != NULL;
+}
+
+/* A true branch is a suspect if it has ended during the scan.  But then the next scan does not list it. */
+static void s_take_suspects (watch_t *self, buffer_t *list)
+{
+    char gtrid[GTRID_MAX + 1];
+    const suspect_t *before = ARRAY_OF (suspect_t, self->suspects), *now = ARRAY_OF (suspect_t, *list),
+                    *forged = NULL;
+    for (uint32_t i = 0; i < ARRAY_COUNT (suspect_t, *list) && !forged; i++)
+        for (uint32_t k = 0; k < ARRAY_COUNT (suspect_t, self->suspects); k++)
+            if (s_is_same (&now[i].found, &before[k].found))
+                forged = &now[i];
+    if (forged && !self->forged)
+        report_line (REPORT_WARNING, NULL,
+                     "resource manager %s: a transaction is prepared as %s, but lacks the marker, and is "
+                     "ignored: see txctl status",
+                     self->rm, gtrid_format (&forged->found.gtrid, gtrid));
+    self->forged = forged;
+    array_move (&self->suspects, list);
 }
 
 static void s_scanned (watch_t *self, item_t *item)
@@ -91,8 +108,13 @@ static void s_scanned (watch_t *self, item_t *item)
                      self->is_locked_out ? "this agent has taken the lock in the database" : "served again");
     self->was_attached = true;
     self->is_locked_out = false;
-    s_tell_foreign (self, &item->foreign);
-    array_move (&self->foreign, &item->foreign);
+    /* A scan that cannot read the markers may not know which branches of the server are in this database. */
+    if (!item->done.is_blocked || item->foreign.size > 0) {
+        s_tell_foreign (self, &item->foreign);
+        array_move (&self->foreign, &item->foreign);
+    }
+    s_take_suspects (self, &item->suspects);
+    array_move (&self->others, &item->others);
     array_move (&self->sessions, &item->sessions);
 }
 
@@ -100,7 +122,8 @@ static void s_scan_failed (watch_t *self, const work_done_t *done)
 {
     bool was_locked_out = self->is_locked_out, is_news = s_is_news (self->scan_error, done->error.text);
     self->is_locked_out = done->error.code == TXC_ELOCKED;
-    self->foreign.size = self->sessions.size = 0;
+    self->foreign.size = self->others.size = self->sessions.size = self->suspects.size = 0;
+    self->forged = NULL;
     if (self->is_locked_out && !was_locked_out)
         report_line (REPORT_NOTICE, NULL, "resource manager %s: this agent waits as a standby: %s", self->rm,
                      done->error.text);
@@ -112,7 +135,7 @@ static void s_scan_failed (watch_t *self, const work_done_t *done)
 /* RETRY is no error: a listed branch is still prepared, and the core commits it first. */
 static void s_swept (watch_t *self, const work_done_t *done)
 {
-    if (done->status == WORK_RETRY || !s_is_news (self->sweep_error, done->error.text))
+    if ((done->status == WORK_RETRY && !done->is_blocked) || !s_is_news (self->sweep_error, done->error.text))
         return;
     if (done->status == WORK_OK)
         report_line (REPORT_NOTICE, NULL, "resource manager %s: the sweep of its markers works again",
@@ -141,11 +164,20 @@ static void s_tell_rm_state (watch_t *self, const database_view_t *view)
     if (view->rm_state == before)
         return;
     if (view->rm_state == RM_STATE_REJECTED)
-        report_line (REPORT_ERROR, NULL, "resource manager %s rejects the coordinator's log: %s", self->rm,
+        report_line (REPORT_ERROR, NULL,
+                     "resource manager %s rejects the coordinator's log: %s; see txctl status", self->rm,
                      view->last_error);
+    else if (view->rm_state == RM_STATE_QUESTIONED)
+        report_line (REPORT_ERROR, NULL,
+                     "resource manager %s has a commit that the coordinator's log lacks: see txctl status",
+                     self->rm);
     else if (view->rm_state == RM_STATE_ACCEPTED)
-        report_line (before == RM_STATE_REJECTED ? REPORT_NOTICE : REPORT_INFO, NULL,
-                     "resource manager %s accepts the coordinator's log", self->rm);
+        report_line (before == RM_STATE_REJECTED || before == RM_STATE_QUESTIONED ? REPORT_NOTICE
+                                                                                  : REPORT_INFO,
+                     NULL, "resource manager %s accepts the coordinator's log", self->rm);
+    else if (view->rm_state == RM_STATE_BLOCKED)
+        report_line (REPORT_WARNING, NULL, "resource manager %s cannot check the coordinator's log yet: %s",
+                     self->rm, view->last_error);
     else if (view->rm_state == RM_STATE_CHECKING)
         report_line (REPORT_INFO, NULL,
                      "resource manager %s: the coordinator compares its log with the database", self->rm);

@@ -11,16 +11,16 @@
 #include "core/agent/view.h"
 #include "txagent/item.h"
 
-enum { WATCH_COMMAND_SIZE = 160 + ENDPOINT_MAX + GTRID_MAX };
-
 typedef struct watch {
-    const char *rm;       /* the name of the resource manager */
-    const char *endpoint; /* the agent's, for the commands in the log */
+    const char *rm; /* the name of the resource manager */
 
-    bool was_attached;  /* the agent has held its lock there at some time */
-    bool is_locked_out; /* the last attempt found the lock with another agent */
-    buffer_t foreign;   /* listed_t: the prepared branches of other clusters, from the last scan */
-    buffer_t sessions;  /* enlisted_session_t, from the last scan */
+    bool was_attached;       /* the agent has held its lock there at some time */
+    bool is_locked_out;      /* the last attempt found the lock with another agent */
+    buffer_t foreign;        /* listed_t: the prepared branches of other clusters, from the last scan */
+    buffer_t others;         /* the same for the branches of this cluster under other names */
+    buffer_t sessions;       /* enlisted_session_t, from the last scan */
+    buffer_t suspects;       /* suspect_t, from the last scan */
+    const suspect_t *forged; /* a suspect that the scan before has listed, too; or NULL */
 
     /* The state that was logged last. */
     char scan_error[TEXT_MAX + 1], sweep_error[TEXT_MAX + 1];
@@ -30,8 +30,8 @@ typedef struct watch {
     size_t n_lost, n_unlogged;
 } watch_t;
 
-/* Both texts must outlive the watch. */
-void watch_init (watch_t *self, const char *rm, const char *endpoint);
+/* The name must outlive the watch. */
+void watch_init (watch_t *self, const char *rm);
 void watch_fini (watch_t *self);
 
 /* Takes the result of a RECOVER, SCAN or SWEEP, and the item's lists of foreign branches and sessions. */
@@ -39,9 +39,6 @@ void watch_result (watch_t *self, item_t *item);
 
 /* Logs what has changed in the core's view of the database. */
 void watch_view (watch_t *self, const database_view_t *view);
-
-/* Prints the command that ends a branch of another cluster.  Returns text. */
-const char *watch_command (const watch_t *self, const listed_t *branch, char text[WATCH_COMMAND_SIZE]);
 
 /* Returns the server's number for the session that had this enlisted branch at the last scan, or 0. */
 uint64_t watch_session_of (const watch_t *self, const branch_id_t *id);

@@ -230,9 +230,10 @@ static bool s_have_connection (worker_t *self, const work_t *work, txc_rm_error_
         return true;
     s_drop_connection (self);
     self->sender = work->sender;
-    if (work->op == WORK_EXEC && s_backs_off (s_outage (self), error))
+    if (work->op == WORK_EXEC && s_outage (self)->lock == work->lock && s_backs_off (s_outage (self), error))
         return false;
     bool is_connected = s_connect_and_ping (self, work->lock, error);
+    s_outage (self)->lock = work->lock;
     const char *text = is_connected ? "" : error->text[0] ? error->text : "cannot connect";
     if (s_set_outage (s_outage (self), text) && !is_connected)
         report_line (REPORT_ERROR, NULL, "resource manager %s: %s", group->target->name, text);
@@ -247,11 +248,14 @@ static void s_lose (const worker_t *self, item_t *item, const char *text)
     target_fail (self->group->target, item, TXC_RM_LOST, TXC_ERMFAIL, text);
 }
 
-/* True if the session of a connection that was lost during this item may still change the item's branch. */
+/* True if the session of a connection that was lost during this item may still change the item's branch, or
+ * keep rows of participants locked. */
 static bool s_needs_fence (const worker_t *self, const item_t *item)
 {
     if (!s_calls (self)->fence || item->dead || item->work.branch == 0)
         return false;
+    if (item->work.op == WORK_READ_ROWS || item->work.op == WORK_WRITE_ROWS)
+        return true;
     return self->branch || item->work.op == WORK_COMMIT || item->work.op == WORK_ROLLBACK;
 }
 
@@ -263,9 +267,9 @@ static void s_connection_lost (worker_t *self, item_t *item)
         item->work.id.gtrid.session ? &item->work.id.gtrid : NULL; /* else only a cluster */
     report_limited (&limit, REPORT_WARNING, gtrid, "resource manager %s: connection lost in %s: %s",
                     group->target->name,
-                    item->purpose == ITEM_FENCE     ? "FENCE"
-                    : item->purpose == ITEM_EXAMINE ? "EXAMINE"
-                                                    : work_name (item->work.op),
+                    item->purpose == ITEM_FENCE  ? "FENCE"
+                    : item->work.op == WORK_NONE ? "EXAMINE"
+                                                 : work_name (item->work.op),
                     item->done.error.text);
     group->losses++;
     if (s_needs_fence (self, item))

@@ -38,7 +38,9 @@ typedef enum worker_kind {
 
 /* Why the workers of one kind, or the account of one key, get no connection. */
 typedef struct outage {
-    uint32_t failures;       /* to connect, in a row */
+    uint32_t failures; /* to connect, in a row */
+    uint64_t
+        lock; /* of the last attempt; a failure under an earlier lock says nothing about the present one */
     uint64_t retry_ms;       /* until this time (clock_ms), no connection is made for a new branch */
     char text[TEXT_MAX + 1]; /* "": there is no outage */
 } outage_t;

@@ -42,11 +42,9 @@ static struct sockaddr_un s_ready = {.sun_family = AF_UNIX};
 
 void children_begin (int lock_fd, const char *ready_socket)
 {
-    /* These variables would send a daemon's messages elsewhere, give it the keys of another cluster,
-     * or lead it to another server than the URL did. */
-    static const char *const foreign[] = {"JOURNAL_STREAM",  "WATCHDOG_USEC",  "TXCOORD_KEY",
-                                          "TXCOORD_KEYRING", "TXCOORD_CONFIG", "PGHOST",
-                                          "PGHOSTADDR",      "PGPORT",         "PGSERVICE"};
+    /* These variables would send a daemon's messages elsewhere, or give it the keys of another cluster. */
+    static const char *const foreign[] = {"JOURNAL_STREAM", "WATCHDOG_USEC", "TXCOORD_KEY", "TXCOORD_KEYRING",
+                                          "TXCOORD_CONFIG"};
     for (size_t i = 0; i < sizeof foreign / sizeof *foreign; i++)
         unsetenv (foreign[i]);
     struct sigaction hangup;
@@ -62,6 +60,16 @@ void children_begin (int lock_fd, const char *ready_socket)
 
 /* --- one process ---------------------------------------------------------------------------- */
 
+/* These variables could lead the agent to another server than the URL did.  The parent keeps them, so that
+ * a removal reaches the same server as the setup. */
+static void s_unset_default_server (void)
+{
+    unsetenv ("PGHOST");
+    unsetenv ("PGHOSTADDR");
+    unsetenv ("PGPORT");
+    unsetenv ("PGSERVICE");
+}
+
 static pid_t s_spawn (const char *const *argv, int output_fd, int error_fd)
 {
     sigset_t none;
@@ -74,6 +82,7 @@ static pid_t s_spawn (const char *const *argv, int output_fd, int error_fd)
     if (prctl (PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != parent)
         _exit (DEV_FAILED);
     setsid();
+    s_unset_default_server();
     dup2 (open ("/dev/null", O_RDONLY | O_CLOEXEC), STDIN_FILENO);
     dup2 (output_fd, STDOUT_FILENO);
     dup2 (error_fd, STDERR_FILENO);
@@ -158,17 +167,35 @@ void children_stop (void)
     }
 }
 
+static void s_check_daemons (void)
+{
+    for (size_t i = 0; i < s_n_daemons; i++)
+        if (s_has_ended (&s_daemons[i]))
+            s_report_end (&s_daemons[i]);
+}
+
 static void s_watch (int fd)
 {
     if (s_wait (fd, WATCH_MS)) {
         puts ("\nStopping ...");
         children_stop();
         puts ("txcoord has stopped.");
-        exit (EXIT_SUCCESS);
+        dev_exit (EXIT_SUCCESS);
     }
-    for (size_t i = 0; i < s_n_daemons; i++)
-        if (s_has_ended (&s_daemons[i]))
-            s_report_end (&s_daemons[i]);
+    s_check_daemons();
+}
+
+static bool s_input_has_ended (void)
+{
+    char ignored[LINE_SIZE];
+    bool is_readable = poll (&(struct pollfd){.fd = STDIN_FILENO, .events = POLLIN}, 1, 0) > 0;
+    return is_readable && read (STDIN_FILENO, ignored, sizeof ignored) <= 0;
+}
+
+void children_await_end_of_input (void)
+{
+    while (!s_wait (STDIN_FILENO, WATCH_MS) && !s_input_has_ended())
+        s_check_daemons();
 }
 
 void children_watch (void)

@@ -83,7 +83,7 @@ static void s_start_gate (instance_t *self)
     if (!program)
         return;
     for (int i = 0; i < PORT_TRIES; i++) {
-        self->port = i == 0 ? USUAL_PORT : s_free_port();
+        self->port = i == 0 && !self->is_temporary ? USUAL_PORT : s_free_port();
         const char *argv[] = {program,
                               text_of ("--listen=127.0.0.1:%u", self->port),
                               text_of ("--coordinator=%s", self->endpoint),
@@ -130,6 +130,24 @@ static void s_release_forgotten (const instance_t *self)
     json_decref (status);
 }
 
+/* A developer often drops a database, and creates it again.  The URL that was given for it is the consent. */
+static void s_accept_new_database (const instance_t *self, const database_t *database)
+{
+    json_t *status = s_ask (self, "status");
+    bool needs_consent = admin_bool (cluster_find_rm (status, database->name), "needs_consent");
+    json_decref (status);
+    if (!needs_consent)
+        return;
+    errinfo_t error;
+    json_t *request = json_pack ("{s:s, s:s, s:s, s:s}", "command", "accept-database", "rm", database->name,
+                                 "agent", AGENT_NAME, "operator", "txcoord dev");
+    json_t *answer = admin_ask (self->endpoint, request, ASK_MS, &error);
+    if (answer)
+        dev_say ("%s is a new database, and replaces the one of the last start", database->name);
+    json_decref (answer);
+    json_decref (request);
+}
+
 /* Debian's PostgreSQL lets only system users log in on its Unix socket, so waiting would not help. */
 static void s_refuse_peer_authentication (const instance_t *self, const database_t *database, const char *why)
 {
@@ -169,7 +187,9 @@ static void s_await (const instance_t *self, const database_t *database)
         uint64_t now_ms = clock_ms();
         fine_ms = *why ? fine_ms : now_ms;
         s_refuse_peer_authentication (self, database, why);
-        bool is_locked_out = strstr (why, "another agent serves") != NULL;
+        if (database->url)
+            s_accept_new_database (self, database);
+        bool is_locked_out = strstr (why, "another agent serves") || strstr (why, "unless it is an agent");
         if (is_locked_out && now_ms - fine_ms > LOCKED_MS)
             s_refuse_standby (self, database);
         if (!database->url && !is_locked_out && now_ms - fine_ms > PROGRESS_MS)

@@ -12,6 +12,8 @@
 #include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
+#include <poll.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -20,11 +22,21 @@
 
 #include "base/check.h"
 #include "base/id.h"
+#include "os/system.h"
 #include "plugin/module.h"
 #include "plugin/setup.h"
 #include "admin/admin.h"
 #include "cli/terminal.h"
 #include "txcoord-dev/dev.h"
+
+enum {
+    BRANCHES_MS = 20000, /* the agent ends the branches of a dead program within this time */
+    SESSIONS_MS = 5000,  /* a server notices the end of the agent's sessions within this time */
+    PAUSE_MS = 100
+};
+
+/* The plugin's setup has these two jobs.  Each can also be a dry run. */
+typedef enum job { SET_UP, REMOVE } job_t;
 
 static bool s_is_postgresql (const database_t *database)
 {
@@ -210,7 +222,7 @@ static const char *s_label (const instance_t *self, const database_t *database)
 
 static bool s_ask_password (const instance_t *self, database_t *database)
 {
-    if (database->password)
+    if (database->password || self->is_temporary)
         return false;
     char *password = tool_ask_password (text_of ("Password for %s: ", s_label (self, database)));
     if (!password)
@@ -257,7 +269,7 @@ static const char *s_tutorial_sql (const database_t *database)
 }
 
 /* The plugin is never unloaded, because drivers register handlers for the end of the process. */
-static run_t s_try_setup (const instance_t *self, database_t *database, bool dry_run)
+static run_t s_try_setup (const instance_t *self, database_t *database, job_t job, bool dry_run)
 {
     module_t module = {0};
     errinfo_t problem;
@@ -269,7 +281,10 @@ static run_t s_try_setup (const instance_t *self, database_t *database, bool dry
                                   .password = database->password,
                                   .work = database->accounts[TXC_RM_WORK],
                                   .dry_run = dry_run,
+                                  .remove = job == REMOVE,
+                                  .force = job == REMOVE,
                                   .is_development = true,
+                                  .must_be_new = job == SET_UP && self->is_temporary,
                                   .extra_sql = self->tutorial ? s_tutorial_sql (database) : NULL,
                                   .arg = &run,
                                   .login = s_login,
@@ -288,7 +303,7 @@ static run_t s_try_setup (const instance_t *self, database_t *database, bool dry
 
 static run_t s_run_setup (const instance_t *self, database_t *database, bool dry_run)
 {
-    run_t run = s_try_setup (self, database, dry_run);
+    run_t run = s_try_setup (self, database, SET_UP, dry_run);
     if (run.failure)
         dev_fail (DEV_FAILED, "%s", run.failure);
     return run;
@@ -368,13 +383,13 @@ static void s_reach_all (instance_t *self)
         database->settings = json_object();
         database->accounts[TXC_RM_WORK] = "txdev";
         database->passwords[TXC_RM_WORK] = database->passwords[TXC_RM_RECOVERY] = "";
-        const char *failure = s_try_setup (self, database, true).failure;
+        const char *failure = s_try_setup (self, database, SET_UP, true).failure;
         if (failure)
             dev_say ("%s", failure);
         has_failed |= failure != NULL;
     }
     if (has_failed)
-        exit (DEV_FAILED);
+        dev_exit (DEV_FAILED);
 }
 
 static const char *s_default_name (const database_t *database)
@@ -459,24 +474,80 @@ static void s_ask_consent (void)
         dev_fail (DEV_FAILED, "nothing was changed");
 }
 
+/* A signal must not end a temporary instance before it can clean up.  children_watch finds the signal later.
+ */
+static void s_postpone_signals (void)
+{
+    sigset_t signals;
+    sigemptyset (&signals);
+    sigaddset (&signals, SIGINT);
+    sigaddset (&signals, SIGTERM);
+    sigaddset (&signals, SIGHUP);
+    sigprocmask (SIG_BLOCK, &signals, NULL);
+}
+
 /* The setup runs at each start, because developers often drop a database and create it again. */
 void databases_prepare (instance_t *self)
 {
     if (mkdirat (self->directory_fd, "databases", 0700) != 0 && errno != EEXIST)
         dev_fail (DEV_FAILED, "cannot create %s/databases: %s", self->shown, strerror (errno));
-    if (self->n_databases > 0)
+    if (self->n_databases > 0 && !self->is_temporary)
         puts ("Connecting to the databases ...");
     s_reach_all (self);
     for (size_t i = 0; i < self->n_databases; i++)
         s_inspect (self, &self->databases[i]);
-    if (s_print_plan (self) && !self->yes)
+    if (self->is_temporary)
+        s_postpone_signals();
+    else if (s_print_plan (self) && !self->yes)
         s_ask_consent();
     for (size_t i = 0; i < self->n_databases; i++) {
         database_t *database = &self->databases[i];
-        run_t run = s_run_setup (self, database, false);
-        if (*run.tasks)
+        run_t run = s_try_setup (self, database, SET_UP, false);
+        /* A failed setup can leave a part behind, unless another process has set the database up first. */
+        database->is_changed = !run.failure || !strstr (run.failure, "is already set up");
+        if (run.failure)
+            dev_fail (DEV_FAILED, "%s", run.failure);
+        if (*run.tasks && !self->is_temporary)
             dev_say ("%s is set up, but note:%s", database->name, run.tasks);
         s_remember (self, database);
     }
     s_add_remembered (self);
+}
+
+/* --- the end of a temporary instance -------------------------------------------------------- */
+
+/* Repeats a removal while its failure names this obstacle.  Returns the last failure, or NULL. */
+static const char *s_retry_removal (const instance_t *self, database_t *database, bool dry_run,
+                                    const char *obstacle, uint64_t deadline_ms)
+{
+    for (;;) {
+        const char *failure = s_try_setup (self, database, REMOVE, dry_run).failure;
+        if (!failure || !strstr (failure, obstacle) || clock_ms() >= deadline_ms)
+            return failure;
+        poll (NULL, 0, PAUSE_MS);
+    }
+}
+
+void databases_await_branches (instance_t *self)
+{
+    uint64_t deadline_ms = clock_ms() + BRANCHES_MS;
+    for (size_t i = 0; i < self->n_databases; i++)
+        s_retry_removal (self, &self->databases[i], true, "a branch is open or prepared", deadline_ms);
+}
+
+bool databases_remove (instance_t *self)
+{
+    bool is_clean = true;
+    for (size_t i = 0; i < self->n_databases; i++) {
+        database_t *database = &self->databases[i];
+        if (!database->is_changed)
+            continue;
+        database->is_changed = false; /* dev_fail would come here again */
+        const char *failure =
+            s_retry_removal (self, database, false, "an agent serves", clock_ms() + SESSIONS_MS);
+        if (failure)
+            dev_say ("cannot undo the setup of %s", failure);
+        is_clean &= !failure;
+    }
+    return is_clean;
 }

@@ -30,6 +30,7 @@ typedef struct database {
     const char *password; /* that the user has typed, or NULL */
     json_t *settings;     /* the plugin's keys in txagent.cfg */
     bool needs_consent;   /* the user has not yet agreed to changes in this database */
+    bool is_changed;      /* this process has begun to set the database up */
 
     /* The agent's logins, by TXC_RM_WORK and TXC_RM_RECOVERY.  Each database has its own, because one
      * administrator may be unable to change the accounts that another one has created on the same server. */
@@ -38,6 +39,7 @@ typedef struct database {
 
 typedef struct instance {
     bool yes, tutorial;
+    bool is_temporary;     /* the directory and the setup of the databases end with this process */
     const char *shown;     /* the directory as the user wrote it */
     const char *directory; /* absolute */
     int directory_fd;      /* holds the lock against a second instance */
@@ -50,6 +52,11 @@ typedef struct instance {
     database_t databases[RMS_MAX];
     size_t n_databases;
 } instance_t;
+
+/* --- txcoord-dev.c --- */
+
+/* Cleans up, and ends the program.  The daemons must have ended. */
+_Noreturn void dev_exit (int status);
 
 /* --- text.c --- */
 
@@ -88,7 +95,8 @@ void directory_configure (const instance_t *self);
 
 bool directory_is_deleted (const instance_t *self);
 
-/* Removes the sockets, and their directory if that lies elsewhere.  The daemons must have ended. */
+/* Removes the sockets, their directory if that lies elsewhere, and the directory of a temporary instance.
+ * The daemons must have ended. */
 void directory_close (const instance_t *self);
 
 /* --- databases.c --- */
@@ -98,6 +106,12 @@ void databases_add (instance_t *self, const char *argument);
 
 /* Sets the databases up, with the user's consent, and adds those of earlier starts. */
 void databases_prepare (instance_t *self);
+
+/* Waits until the databases have no branch, but not for ever.  The daemons must still run. */
+void databases_await_branches (instance_t *self);
+
+/* Undoes the setup.  The daemons must have ended.  False: something remains, and the user was told. */
+bool databases_remove (instance_t *self);
 
 /* Returns the database's kind and address, without a password: "PostgreSQL, shop at 127.0.0.1:5433". */
 const char *database_describe (const database_t *database);
@@ -119,6 +133,10 @@ json_t *children_ask (const char *const *argv);
 
 /* Waits for a moment.  Ends the program if a signal asks for that, or if a daemon has ended. */
 void children_watch (void);
+
+/* Waits for the end of the standard input, or for a signal that asks the program to stop.  Ends the program
+ * if a daemon has ended. */
+void children_await_end_of_input (void);
 
 /* Prints what the daemons have logged since the last call, or only skips it: warnings, errors, and changes of
  * the number of databases in service. */
@@ -143,6 +161,9 @@ bool daemons_examine (const instance_t *self);
 
 /* Says how to reach the daemons, with an example. */
 void welcome_print (const instance_t *self, bool is_healthy);
+
+/* Prints the same for a program to read: lines NAME=VALUE, of which TXCOORD is the last. */
+void welcome_print_variables (const instance_t *self);
 
 /* Says how to get databases. */
 void welcome_without_databases (void);

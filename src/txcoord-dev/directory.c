@@ -6,6 +6,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <ftw.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <stdlib.h>
@@ -204,8 +205,19 @@ static void s_load_key (instance_t *self)
         dev_fail (DEV_FAILED, "%s; delete the file to get a new key", error.text);
 }
 
+static const char *s_new_temporary_directory (void)
+{
+    const char *parent = getenv ("TMPDIR");
+    char *path = text_of ("%s/txcoord-dev.XXXXXX", parent && *parent ? parent : "/tmp");
+    if (!mkdtemp (path))
+        s_fail ("create the directory", path);
+    return path;
+}
+
 void directory_open (instance_t *self)
 {
+    if (self->is_temporary)
+        self->shown = s_new_temporary_directory();
     s_claim (self);
     s_await_earlier_daemons (self);
     directory_write (self, ".gitignore", "*\n");
@@ -219,6 +231,12 @@ bool directory_is_deleted (const instance_t *self)
     return fstat (self->daemons_fd, &status) != 0 || status.st_nlink == 0;
 }
 
+static int s_remove_entry (const char *path, const struct stat *status, int type, struct FTW *position)
+{
+    (void) status, (void) type, (void) position;
+    return remove (path);
+}
+
 void directory_close (const instance_t *self)
 {
     unlink (self->endpoint + strlen ("ipc://"));
@@ -226,6 +244,8 @@ void directory_close (const instance_t *self)
     unlink (self->ready_socket);
     if (!s_can_hold_sockets (self->directory))
         rmdir (s_spare_directory (self));
+    if (self->is_temporary && nftw (self->directory, s_remove_entry, 4, FTW_DEPTH | FTW_PHYS) != 0)
+        dev_say ("cannot remove %s: %s", self->directory, strerror (errno));
 }
 
 /* --- the configuration ---------------------------------------------------------------------- */
@@ -269,14 +289,20 @@ static const char *s_section (const database_t *database)
     {
         text = text_of ("%s%s", text, s_line (2, key, admin_text (database->settings, key)));
     }
+    /* The setup has warned of these risks, which concern only replicas and restores. */
+    const char *risks = strcmp (database->plugin, "mysql") == 0
+                            ? "        accept = binlog_format\n        accept = primary_keys\n"
+                            : "";
+
     /* In MariaDB, the work account has the whole database, and so the tables of the markers, too. */
     return text_of ("%s"
                     "        password_file = ${CONFIG_DIR}/databases/%s.password\n"
                     "        recovery_user = %s\n"
                     "        recovery_password_file = ${CONFIG_DIR}/databases/%s.recovery-password\n"
                     "        connections = %d\n"
-                    "        accept = work_account\n",
-                    text, database->name, database->accounts[TXC_RM_RECOVERY], database->name, CONNECTIONS);
+                    "        accept = work_account\n%s",
+                    text, database->name, database->accounts[TXC_RM_RECOVERY], database->name, CONNECTIONS,
+                    risks);
 }
 
 static void s_configure_agent (const instance_t *self)
@@ -287,8 +313,6 @@ static void s_configure_agent (const instance_t *self)
                                 "    socket_mode = 0600\n"
                                 "    drain_timeout = 1s\n"
                                 "%s%s%s"
-                                "journal\n"
-                                "    directory = ${CONFIG_DIR}/journal\n"
                                 "rm\n",
                                 s_heading, s_line (1, "listen", self->agent_endpoint),
                                 s_line (1, "coordinator", self->endpoint),

@@ -41,7 +41,7 @@ void dev_fail (int status, const char *format, ...)
     s_say (format, args);
     va_end (args);
     children_stop();
-    exit (status);
+    dev_exit (status);
 }
 
 char *text_keep (char *text)

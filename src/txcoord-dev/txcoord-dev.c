@@ -3,6 +3,7 @@
  */
 #include "config.h"
 
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -14,6 +15,7 @@
 
 static const char s_usage[] =
     "usage: txcoord dev [--directory DIR] [--tutorial] [--yes] [NAME=]URL...\n"
+    "       txcoord dev --temporary [NAME=]URL...\n"
     "\n"
     "Runs a coordinator, an agent and the console for your databases, until you press Ctrl-C.\n"
     "\n"
@@ -25,27 +27,31 @@ static const char s_usage[] =
     "  -d, --directory DIR   where the log and all other state are kept [.txcoord]\n"
     "  -t, --tutorial        also create the table tutorial_account, and say how to run the examples\n"
     "  -y, --yes             set new databases up without asking\n"
+    "  -T, --temporary       for tests: stop at the end of the input, and leave nothing behind\n"
     "  -h, --help            print this text\n"
     "  -V, --version         print the version\n"
     "\n"
     "Example:\n"
     "  txcoord dev postgresql://postgres@127.0.0.1/shop mysql://root@127.0.0.1/billing\n";
 
-static instance_t s_instance = {.shown = ".txcoord"};
+static instance_t s_instance;
 
 static void s_read_command_line (instance_t *self, int argc, char **argv)
 {
     static const struct option options[] = {{"directory", required_argument, NULL, 'd'},
                                             {"tutorial", no_argument, NULL, 't'},
+                                            {"temporary", no_argument, NULL, 'T'},
                                             {"yes", no_argument, NULL, 'y'},
                                             {"help", no_argument, NULL, 'h'},
                                             {"version", no_argument, NULL, 'V'},
                                             {0}};
-    for (int option; (option = usage_next_option ("txcoord dev", argc, argv, "d:tyhV", options)) >= 0;) {
+    for (int option; (option = usage_next_option ("txcoord dev", argc, argv, "d:tTyhV", options)) >= 0;) {
         if (option == 'd')
             self->shown = optarg;
         else if (option == 't')
             self->tutorial = true;
+        else if (option == 'T')
+            self->is_temporary = true;
         else if (option == 'y')
             self->yes = true;
         else if (option == 'h' || option == 'V') {
@@ -54,6 +60,12 @@ static void s_read_command_line (instance_t *self, int argc, char **argv)
         } else
             exit (DEV_USAGE);
     }
+    if (self->is_temporary && (self->shown || self->tutorial))
+        dev_fail (DEV_USAGE, "--temporary leaves nothing behind, so leave out --directory and --tutorial");
+    if (self->is_temporary && optind == argc)
+        dev_fail (DEV_USAGE, "--temporary needs the URL of each database");
+    if (!self->shown)
+        self->shown = ".txcoord";
     if (!*self->shown || strstr (self->shown, "://"))
         dev_fail (DEV_USAGE, "--directory needs the name of a directory");
     for (int i = optind; i < argc; i++) {
@@ -62,13 +74,48 @@ static void s_read_command_line (instance_t *self, int argc, char **argv)
     }
 }
 
-/* A daemon can notice the deletion first, and die of it.  So every way to end comes here. */
-static void s_close (void)
+static void s_explain_leftovers (const instance_t *self)
 {
-    if (directory_is_deleted (&s_instance))
-        dev_say ("stopped, because %s was deleted with the log of the decisions", s_instance.shown);
+    dev_say ("the log of the decisions stays in %s. To finish its transactions, run for a moment:\n"
+             "  txcoord dev --directory %s\n"
+             "and then for each database named above:\n"
+             "  txctl setup --remove --force URL",
+             self->shown, text_for_shell (self->shown));
+}
+
+/* This cannot be a handler of atexit, because the drivers' own handlers would run before it. */
+void dev_exit (int status)
+{
+    instance_t *self = &s_instance;
+    if (!self->endpoint) /* the directory is not open */
+        exit (status);
+    if (self->is_temporary && !databases_remove (self)) {
+        s_explain_leftovers (self);
+        exit (DEV_FAILED);
+    }
+    if (directory_is_deleted (self)) /* A daemon can notice the deletion first, and die of it. */
+        dev_say ("stopped, because %s was deleted with the log of the decisions", self->shown);
     else
-        directory_close (&s_instance);
+        directory_close (self);
+    exit (status);
+}
+
+/* The cleanup must go on after the tests were interrupted or killed together with their process group. */
+static void s_outlive_tests (void)
+{
+    signal (SIGPIPE, SIG_IGN);
+    if (!isatty (STDIN_FILENO))
+        setsid();
+}
+
+/* The tests hold the other end of the standard input.  So it ends with them, also if they are killed. */
+static _Noreturn void s_serve_tests (instance_t *self)
+{
+    welcome_print_variables (self);
+    children_await_end_of_input();
+    databases_await_branches (self);
+    children_stop();
+    dev_exit (EXIT_SUCCESS);
 }
 
 int main (int argc, char **argv)
@@ -80,18 +127,21 @@ int main (int argc, char **argv)
     s_read_command_line (self, argc, argv);
     if (self->n_databases == 0 && access (text_of ("%s/databases", self->shown), F_OK) != 0) {
         welcome_without_databases();
-        return DEV_USAGE;
+        dev_exit (DEV_USAGE);
     }
+    if (self->is_temporary)
+        s_outlive_tests();
     daemons_find (self);
     directory_open (self);
-    atexit (s_close);
     databases_prepare (self);
     if (self->n_databases == 0) {
         welcome_without_databases();
-        return DEV_USAGE;
+        dev_exit (DEV_USAGE);
     }
     directory_configure (self);
     daemons_start (self);
+    if (self->is_temporary)
+        s_serve_tests (self);
     bool is_healthy = daemons_examine (self);
     children_read_logs (false); /* the checks have just reported what is still wrong */
     welcome_print (self, is_healthy);
@@ -100,5 +150,5 @@ int main (int argc, char **argv)
         children_read_logs (true);
     }
     children_stop();
-    return DEV_FAILED;
+    dev_exit (DEV_FAILED);
 }

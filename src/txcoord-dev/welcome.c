@@ -161,6 +161,13 @@ void welcome_print (const instance_t *self, bool is_healthy)
     printf ("The state and the logs are in %s. Press Ctrl-C to stop.\n", self->shown);
 }
 
+void welcome_print_variables (const instance_t *self)
+{
+    if (self->port)
+        printf ("TXGATE=http://127.0.0.1:%u\nTXGATE_KEY=%s\n", self->port, self->key.secret_key);
+    printf ("TXCOORD=%s\n", self->endpoint);
+}
+
 void welcome_without_databases (void)
 {
     dev_say (

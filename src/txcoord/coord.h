@@ -109,6 +109,7 @@ typedef struct coord {
     int signal_fd;
     uint64_t now_ms;
     uint64_t refused;     /* messages that core dropped */
+    uint64_t denied;      /* those of them that were about a session of another key */
     uint64_t watchdog_ms; /* how often the service manager expects a sign of life; 0: never */
     uint64_t watchdog_due_ms;
     uint64_t stop_until_ms;   /* 0: not stopping */

@@ -59,9 +59,10 @@ void coord_activity_notice (coord_t *self, const msg_t *message)
 {
     const char *label = message->rollback_notice.label;
     gtx_view_t view;
-    if (!replica_is_of_sender (self->replica, &message->gtrid, message->sender))
+    if (!replica_is_of_sender (self->replica, &message->gtrid, message->sender)) {
         self->refused++;
-    else if (replica_find (self->replica, &message->gtrid, &view)) /* the record in the log counts it */
+        self->denied++;
+    } else if (replica_find (self->replica, &message->gtrid, &view)) /* the record in the log counts it */
         activity_explain (self->activity.recent, &message->gtrid, label, message->error);
     else
         activity_rollback (self->activity.recent, clock_wall_ms(), &message->gtrid, label, message->error);

@@ -7,10 +7,12 @@
  *   {"command": "member-list"}                                         any replica
  *   {"command": "list"}, {"command": "in-doubt"}, {"command": "agents"}   the leader
  *   {"command": "show", "gtrid": TEXT}                                 the leader
+ *   {"command": "outcome", "gtrid": TEXT}                              the leader
  *   {"command": "clients", "sessions": [HEX, ...]}                     the leader
  *   {"command": "lock-list", "obstructed": BOOL}                       the leader; obstructed may be missing
  *   {"command": "lock-break", "lock": TEXT, "operator": TEXT}          the leader
  *   {"command": "resolve", "gtrid": TEXT, "verdict": "commit" or "rollback", "operator": TEXT}   the leader
+ *       With "branches": [[RM, TOKEN, HAS_COMMITTED], ...], as the databases show them.
  *   {"command": "leader-transfer", "replica": ID}                      the leader; no replica, or 0: to any
  *   {"command": "member-add", "replica": ID, "endpoint": TEXT}         the leader; endpoint may be missing
  *       With "request_id": NUMBER, a repeat succeeds at the leader that has added the replica for this id.
@@ -18,6 +20,8 @@
  *   {"command": "member-move", "replica": ID, "endpoint": TEXT}        the leader
  *   {"command": "agent-forget", "agent": TEXT}                         the leader
  *   {"command": "accept-log", "operator": TEXT}                        the leader
+ *   {"command": "accept-database", "rm": TEXT, "agent": TEXT, "operator": TEXT}   the leader
+ *   {"command": "acknowledge", "number": NUMBER, "operator": TEXT}     the leader
  *
  * A success is {"ok": true, ...}.  A command that changes something describes the change in "text", and is
  * answered when the change is applied.  A failure is
@@ -32,6 +36,7 @@
  *   "leader"                 {"replica", "endpoint"} or null
  *   "epoch", "promised"      {"round", "replica"}
  *   "members"                as in member-list
+ *   "damage"                 [{"number", "kind", "gtrid", "rm", "since_ms", "time_ms", "text"}, ...]
  *   "replica", "leading", "lease", "voter", "proposed_slot", "applied_slot"
  *
  * The answer to member-list has the lists "members" and "joining" (replicas that ask to become members).
@@ -55,6 +60,7 @@
 #include "os/system.h"
 #include "net/roles.h"
 #include "txcoord/coord_answer.h"
+#include "txcoord/coord_damage.h"
 
 enum { REQUEST_MAX = 4096, TRANSACTIONS_SHOWN = 10000, CACHE_WAITS_SHOWN = 100, ACQUISITIONS_SHOWN = 10000 };
 
@@ -67,8 +73,9 @@ static json_t *s_standbys (const coord_t *self, const char *rm)
     uint32_t count = replica_standbys (self->replica, rm, entries, AGENTS_MAX);
     for (uint32_t i = 0; i < count; i++)
         if (!entries[i].silent_ms)
-            json_array_append_new (list, json_pack ("{s:s, s:s, s:b, s:s}", "agent", entries[i].agent,
-                                                    "endpoint", entries[i].endpoint, "misconfigured",
+            json_array_append_new (list, json_pack ("{s:s, s:s, s:b, s:b, s:s}", "agent", entries[i].agent,
+                                                    "endpoint", entries[i].endpoint, "needs_consent",
+                                                    entries[i].needs_consent, "misconfigured",
                                                     entries[i].code == TXC_ECONFIG, "error",
                                                     entries[i].last_error));
     return list;
@@ -76,10 +83,6 @@ static json_t *s_standbys (const coord_t *self, const char *rm)
 
 static json_t *s_rm (const coord_t *self, const rm_entry_t *entry)
 {
-    static const char *const rm_states[] = {[RM_STATE_STANDBY] = "",
-                                            [RM_STATE_CHECKING] = "checking",
-                                            [RM_STATE_ACCEPTED] = "accepted",
-                                            [RM_STATE_REJECTED] = "rejected"};
     rm_view_t view;
     replica_rm (self->replica, entry->rm, &view);
     json_t *rm =
@@ -87,7 +90,13 @@ static json_t *s_rm (const coord_t *self, const rm_entry_t *entry)
                    "endpoint", entry->endpoint, "incarnation", coord_answer_hex (entry->incarnation), "up",
                    entry->up && !entry->silent_ms, "error", entry->last_error, "error_ms",
                    (json_int_t) entry->last_error_ms, "silent_ms", (json_int_t) entry->silent_ms);
-    json_object_set_new (rm, "rm_state", json_string (rm_states[view.rm_state]));
+    json_object_set_new (
+        rm, "rm_state",
+        json_string (view.rm_state == RM_STATE_STANDBY ? "" : rm_state_name ((rm_state_t) view.rm_state)));
+    json_object_set_new (rm, "needs_consent", json_boolean (entry->needs_consent));
+    json_object_set_new (rm, "objection", json_string (view.why));
+    json_object_set_new (rm, "unexplained", coord_answer_gtrid (&view.unexplained));
+    json_object_set_new (rm, "is_mysql", json_boolean (entry->schema[0] && !entry->is_mariadb));
     json_object_set_new (rm, "markers", json_boolean (entry->markers));
     json_object_set_new (rm, "gap", json_boolean (view.gap));
     json_object_set_new (rm, "swept_slot", coord_answer_u64 (view.swept_slot));
@@ -127,8 +136,9 @@ static json_t *s_list_agents (const coord_t *self, const json_t *request)
     (void) request;
     replica_status_t status;
     replica_status (self->replica, &status);
-    return json_pack ("{s:b, s:o, s:o, s:o, s:o}", "ok", 1, "agents", s_agents (self), "rms",
-                      s_directory (self), "cluster", coord_answer_hex (status.cluster), "applied_slot",
+    return json_pack ("{s:b, s:o, s:o, s:o, s:o, s:o}", "ok", 1, "agents", s_agents (self), "damage",
+                      coord_damage_list (self), "rms", s_directory (self), "cluster",
+                      coord_answer_hex (status.cluster), "applied_slot",
                       coord_answer_u64 (status.applied_slot));
 }
 
@@ -146,15 +156,15 @@ static json_t *s_counters (const coord_t *self, const replica_status_t *status)
 {
     net_counters_t net;
     net_counters (self->net, &net);
-    return json_pack ("{s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "commits",
-                      (json_int_t) status->commits, "aborts", (json_int_t) status->aborts, "ends",
-                      (json_int_t) status->ends, "heuristics", (json_int_t) status->heuristics, "voids",
-                      (json_int_t) status->voids, "refused", (json_int_t) status->refused, "dropped",
-                      (json_int_t) self->refused, "messages_in", (json_int_t) net.messages_in, "messages_out",
-                      (json_int_t) net.messages_out, "frames_in", (json_int_t) net.frames_in, "frames_out",
-                      (json_int_t) net.frames_out, "frames_malformed", (json_int_t) net.malformed,
-                      "messages_undelivered", (json_int_t) net.dropped, "messages_refused",
-                      (json_int_t) net.refused);
+    return json_pack ("{s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "denied",
+                      (json_int_t) (self->denied + net.refused), "commits", (json_int_t) status->commits,
+                      "aborts", (json_int_t) status->aborts, "ends", (json_int_t) status->ends, "heuristics",
+                      (json_int_t) status->heuristics, "voids", (json_int_t) status->voids, "refused",
+                      (json_int_t) status->refused, "dropped", (json_int_t) self->refused, "messages_in",
+                      (json_int_t) net.messages_in, "messages_out", (json_int_t) net.messages_out,
+                      "frames_in", (json_int_t) net.frames_in, "frames_out", (json_int_t) net.frames_out,
+                      "frames_malformed", (json_int_t) net.malformed, "messages_undelivered",
+                      (json_int_t) net.dropped, "messages_refused", (json_int_t) net.refused);
 }
 
 /* Returns the numbers of commits and aborts for each commit protocol. */
@@ -262,6 +272,15 @@ static json_t *s_not_ready (const coord_t *self, const replica_status_t *status)
     return json_null();
 }
 
+static bool s_count_stuck (void *arg, const gtx_view_t *view)
+{
+    json_t *answer = arg;
+    json_object_set_new (answer, "n_stuck",
+                         json_integer (json_integer_value (json_object_get (answer, "n_stuck")) + 1));
+    json_object_set_new (answer, "one_stuck", coord_answer_gtrid (&view->gtrid));
+    return true;
+}
+
 static json_t *s_status (const coord_t *self, const json_t *request)
 {
     (void) request;
@@ -300,6 +319,7 @@ static json_t *s_status (const coord_t *self, const json_t *request)
                                                     : "none: ipc only"));
     json_object_set_new (answer, "time_ms", coord_answer_u64 (clock_wall_ms()));
     json_object_set_new (answer, "elections", json_integer (status.elections));
+    json_object_set_new (answer, "witnesses", json_integer (status.witnesses));
     json_object_set_new (answer, "modes", s_modes (&status));
     json_object_set_new (answer, "latencies", s_latencies (self));
     json_object_set_new (answer, "log", s_log (self));
@@ -308,6 +328,8 @@ static json_t *s_status (const coord_t *self, const json_t *request)
     json_object_set_new (answer, "rms", s_directory (self));
     json_object_set_new (answer, "agents", s_agents (self));
     json_object_set_new (answer, "refused_agents", s_refusals (self));
+    json_object_set_new (answer, "damage", coord_damage_list (self));
+    replica_each_running (self->replica, STUCK_MS, s_count_stuck, answer);
     return answer;
 }
 
@@ -410,6 +432,20 @@ static json_t *s_show (const coord_t *self, const json_t *request)
     return json_pack ("{s:b, s:[o]}", "ok", 1, "transactions", s_transaction (self, &view));
 }
 
+/* Tells what txctl resolve must know.  "unrecorded" is the code of replica_unrecorded. */
+static json_t *s_outcome (const coord_t *self, const json_t *request)
+{
+    gtrid_t gtrid;
+    gtx_view_t view;
+    if (!s_gtrid (request, &gtrid))
+        return coord_answer_error (TXC_EINVAL,
+                                   "gtrid is missing, or does not have the form txc-CLUSTER.SESSION.NMODE");
+    bool is_known = replica_find (self->replica, &gtrid, &view);
+    return json_pack ("{s:b, s:o, s:b, s:i}", "ok", 1, "transaction",
+                      is_known ? s_transaction (self, &view) : json_null(), "is_running",
+                      is_known && view.is_running, "unrecorded", replica_unrecorded (self->replica, &gtrid));
+}
+
 /* Names the process of each requested session, because agents know only the numbers.  The answer is
  * {"clients": {SESSION: NAME}}. */
 static json_t *s_clients (const coord_t *self, const json_t *request)
@@ -447,18 +483,41 @@ static json_t *s_take_answer (coord_t *self, uint64_t route)
     return coord_answer_error (TXC_EINVAL, "the request got no answer");
 }
 
+/* Reads the branches of a request into the event.  False if they are not valid. */
+static bool s_read_branches (const json_t *request, branch_ref_t branches[BRANCHES_MAX], event_t *event)
+{
+    size_t index;
+    json_t *one;
+    event->branches = branches;
+    json_array_foreach (json_object_get (request, "branches"), index, one)
+    {
+        const char *rm, *token;
+        int has_committed;
+        if (index == BRANCHES_MAX || json_unpack (one, "[ssb]", &rm, &token, &has_committed) != 0 ||
+            !name_is_valid (rm))
+            return false;
+        branches[index] = (branch_ref_t){.token = strtoull (token, NULL, 16), .marked = has_committed};
+        copy_text (branches[index].rm, sizeof branches[index].rm, rm);
+        event->n_branches++;
+    }
+    return true;
+}
+
 static void s_resolve (coord_t *self, uint64_t route, const json_t *request)
 {
     event_t event = {.type = EVENT_RESOLVE, .route = route};
     const char *verdict = json_string_value (json_object_get (request, "verdict"));
     const char *who = json_string_value (json_object_get (request, "operator"));
     bool commit = verdict && strcmp (verdict, "commit") == 0;
+    branch_ref_t branches[BRANCHES_MAX];
     json_t *answer = NULL;
     if (!s_gtrid (request, &event.gtrid))
         answer = coord_answer_error (TXC_EINVAL,
                                      "gtrid is missing, or does not have the form txc-CLUSTER.SESSION.NMODE");
     else if (!commit && !(verdict && strcmp (verdict, "rollback") == 0))
         answer = coord_answer_error (TXC_EINVAL, "verdict must be commit or rollback");
+    else if (!s_read_branches (request, branches, &event))
+        answer = coord_answer_error (TXC_EINVAL, "each of the branches must have the form [RM, TOKEN, BOOL]");
     else if (!coord_answer_may_hold (self))
         answer = coord_answer_busy();
     if (answer) {
@@ -466,6 +525,7 @@ static void s_resolve (coord_t *self, uint64_t route, const json_t *request)
         return;
     }
     event.vote = commit ? VOTE_YES : VOTE_NO;
+    event.if_undecided = json_is_true (json_object_get (request, "if_undecided"));
     event.text = who ? who : "operator";
     report_line (REPORT_WARNING, &event.gtrid, "operator %.60s resolves the transaction: %s", event.text,
                  verdict);
@@ -521,11 +581,39 @@ static void s_accept_log (coord_t *self, uint64_t route, const json_t *request)
     }
     report_line (REPORT_WARNING, NULL, "operator %.60s accepts that the log is an older copy",
                  who ? who : "?");
+    coord_answer_hold (self, route,
+                       json_pack ("{s:b, s:s}", "ok", 1, "text",
+                                  "the log is accepted as an older copy, and older sessions are closed; "
+                                  "txctl status says what is left to do"));
+}
+
+static void s_accept_database (coord_t *self, uint64_t route, const json_t *request)
+{
+    const char *rm = json_string_value (json_object_get (request, "rm"));
+    const char *agent = json_string_value (json_object_get (request, "agent"));
+    const char *who = json_string_value (json_object_get (request, "operator"));
+    if (!coord_answer_may_hold (self)) {
+        coord_answer (self, route, coord_answer_busy());
+        return;
+    }
+    int rc = rm && agent
+                 ? coord_step (self, &(event_t){.type = EVENT_ACCEPT_DATABASE, .rm = rm, .text = agent})
+                 : TXC_EINVAL;
+    if (rc) {
+        const char *why = rc == TXC_EINVAL      ? "this name is not on record, or no such agent offers it"
+                          : rc == TXC_ENOTREADY ? "the agent does not hold its lock in this database now"
+                                                : txc_strerror (rc);
+        coord_answer (self, route, coord_answer_error (rc, why));
+        return;
+    }
+    report_line (REPORT_WARNING, NULL, "operator %.60s accepts the database of agent %s as %s",
+                 who ? who : "?", agent, rm);
     coord_answer_hold (
         self, route,
-        json_pack ("{s:b, s:s}", "ok", 1, "text",
-                   "the log is accepted as an older copy, and older sessions are closed; see txctl "
-                   "in-doubt and txctl lost for their transactions"));
+        json_pack (
+            "{s:b, s:o}", "ok", 1, "text",
+            json_sprintf ("agent %s serves %s now; txctl lost %s lists the commits that this database lacks",
+                          agent, rm, rm)));
 }
 
 /* --- locks ---------------------------------------------------------------------------------- */
@@ -671,12 +759,15 @@ static const command_t s_commands[] = {
     {"list", .read = s_list_all},
     {"in-doubt", .read = s_list_in_doubt},
     {"show", .read = s_show},
+    {"outcome", .read = s_outcome},
     {"agents", .read = s_list_agents},
     {"clients", .read = s_clients},
     {"lock-list", .read = s_list_locks},
     {"resolve", .change = s_resolve},
     {"agent-forget", .change = s_forget_agent},
     {"accept-log", .change = s_accept_log},
+    {"accept-database", .change = s_accept_database},
+    {"acknowledge", .change = coord_damage_acknowledge},
     {"lock-break", .change = s_break_lock},
     {"leader-transfer", .group_event = EVENT_TRANSFER},
     {"member-add", .group_event = EVENT_MEMBER_ADD},

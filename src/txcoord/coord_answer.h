@@ -28,6 +28,7 @@ json_t *coord_answer_busy (void);
 json_t *coord_answer_not_leader (const replica_status_t *status);
 
 json_t *coord_answer_hex (uint64_t number);
+json_t *coord_answer_gtrid (const gtrid_t *gtrid); /* "" if it is none */
 json_t *coord_answer_u64 (uint64_t number);
 
 /* --- coord_group.c */

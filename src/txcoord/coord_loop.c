@@ -93,6 +93,7 @@ static void s_message (void *arg, const msg_t *message)
     if (rc == TXC_OK)
         return;
     self->refused++;
+    self->denied += rc == TXC_EPERM;
     report_limited (&limit, REPORT_DEBUG, &message->gtrid, "%s dropped: %s", msg_name (message->type),
                     txc_strerror (rc));
 }

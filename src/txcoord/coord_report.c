@@ -18,7 +18,8 @@ enum {
 void coord_report_entry (const entry_t *entry)
 {
     rec_t record;
-    if (entry->kind != REC_HEURISTIC && entry->kind != REC_AGENT && !report_is_on (REPORT_DEBUG))
+    bool is_notable = entry->kind == REC_HEURISTIC || entry->kind == REC_AGENT || entry->kind == REC_COPY;
+    if (!is_notable && !report_is_on (REPORT_DEBUG))
         return;
     if (!entry->size || !record_codec.decode (entry->bytes, entry->size, &record))
         return;
@@ -27,6 +28,11 @@ void coord_report_entry (const entry_t *entry)
                      record.rm, heur_name (record.heuristic.heur), record.heuristic.text);
     else if (record.type == REC_AGENT && record.agent.name[0])
         report_line (REPORT_NOTICE, NULL, "agent %s is chosen to serve %s", record.agent.name, record.rm);
+    else if (record.type == REC_COPY && record.copy.name[0])
+        report_line (
+            REPORT_ERROR, NULL,
+            "%s has two writable copies: agent %s has reached one that is not served; see txctl status",
+            record.rm, record.copy.name);
     else
         report_line (REPORT_DEBUG, &record.gtrid, "slot %" PRIu64 ": %s %s", entry->slot,
                      entry_form_name (entry->form), rec_name (record.type));
@@ -36,7 +42,7 @@ void coord_report_message (const msg_t *message)
 {
     static report_limit_t refused, rejected, foreign, heuristic;
     if (message->type == MSG_SWEEP && message->error)
-        report_limited (&rejected, REPORT_ERROR, NULL, "%s", message->error->text);
+        report_limited (&rejected, REPORT_ERROR, NULL, "%s; see txctl status", message->error->text);
     if (message->type == MSG_AGENT_WELCOME && message->agent_welcome.code != TXC_OK)
         report_limited (&refused, REPORT_WARNING, NULL, "agent %s is refused: %s",
                         message->agent_welcome.agent,

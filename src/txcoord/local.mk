@@ -4,6 +4,7 @@ src_txcoord_txcoord_SOURCES = \
 	src/txcoord/coord.h src/txcoord/coord_answer.h \
 	src/txcoord/coord_activity.c \
 	src/txcoord/coord_admin.c src/txcoord/coord_answer.c src/txcoord/coord_config.c \
+	src/txcoord/coord_damage.c src/txcoord/coord_damage.h \
 	src/txcoord/coord_group.c src/txcoord/coord_log.c src/txcoord/coord_loop.c \
 	src/txcoord/coord_peers.c src/txcoord/coord_report.c src/txcoord/coord_stop.c \
 	src/txcoord/txcoord.c

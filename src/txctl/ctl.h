@@ -5,6 +5,7 @@
 #define TXCTL_CTL_H
 
 #include <jansson.h>
+#include <stdio.h>
 #include <txcoord/txc_names.h>
 
 #include "core/protocol/message.h"
@@ -29,8 +30,7 @@ typedef struct ctl_options {
     const char *agent;       /* the endpoint of --agent, or NULL */
     bool json, yes, help, version;
     bool verbose;                          /* status */
-    bool anyway;                           /* resolve: against the coordinator's decision */
-    bool journal;                          /* log dump: of an agent's journal */
+    bool force;                            /* resolve: also if the branches may then differ */
     const char *rm, *token;                /* resolve at an agent; other commands: rm */
     const char *at, *names, *read, *quota; /* key new */
     const char *accept;                    /* doctor: names of checks, separated by commas */
@@ -68,6 +68,15 @@ void ctl_operator (char *text, size_t size);
 /* True if the operator agrees at a terminal, or has given --yes. */
 bool ctl_confirm (const ctl_options_t *options, const char *question);
 
+/* Notes the option --coordinator, which the commands that txctl prints need, too. */
+void ctl_advice_init (const char *coordinator);
+
+/* Prints a text on one line, without the newline.  Each command in it can be pasted as it is. */
+void ctl_print_advice (FILE *out, const char *text);
+
+/* Prints such a command, indented on a line of its own. */
+void ctl_print_command (FILE *out, const char *format, ...) __attribute__ ((format (printf, 2, 3)));
+
 /* Prints an answer as it came. */
 void ctl_print_json (const json_t *answer);
 
@@ -102,8 +111,13 @@ ctl_status_t ctl_show (const ctl_options_t *options, int n, char **words);
 ctl_status_t ctl_in_doubt (const ctl_options_t *options, int n, char **words);
 ctl_status_t ctl_branches (const ctl_options_t *options, int n, char **words);
 
-/* ctl_resolve.c: the commands that change something. */
+/* ctl_resolve.c */
 ctl_status_t ctl_resolve (const ctl_options_t *options, int n, char **words);
+
+/* ctl_consent.c */
+ctl_status_t ctl_damage (const ctl_options_t *options, int n, char **words);
+ctl_status_t ctl_acknowledge (const ctl_options_t *options, int n, char **words);
+ctl_status_t ctl_accept_database (const ctl_options_t *options, int n, char **words);
 ctl_status_t ctl_agent (const ctl_options_t *options, int n, char **words);
 ctl_status_t ctl_accept_log (const ctl_options_t *options, int n, char **words);
 
@@ -157,8 +171,8 @@ ctl_status_t ctl_status_show (const ctl_options_t *options, int n, char **words)
 ctl_status_t ctl_ready (const ctl_options_t *options, int n, char **words);
 ctl_status_t ctl_alive (const ctl_options_t *options, int n, char **words);
 
-/* ctl_health.c: adds "healthy" and "problems", a list of sentences, to the answer of "status".  Returns true
- * if there is no problem. */
+/* ctl_health.c: adds "healthy", "findings" and "problems", a list of sentences, to the answer of "status".
+ * Returns true if there is no problem. */
 bool ctl_health_judge (json_t *status);
 
 /* Prints the verdict and a summary in at most ten lines, or with all problems. */

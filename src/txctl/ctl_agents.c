@@ -1,25 +1,81 @@
 /* ctl_agents.c - prints the branches that hold locks, and what an operator should know of their agents. */
 #include "config.h"
 
+#include <ctype.h>
+#include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "os/system.h"
 #include "txctl/ctl.h"
+#include "txctl/ctl_commands.h"
 #include "admin/admin.h"
+
+/* --- commands that can be pasted ------------------------------------------------- */
+
+static const char *s_coordinator; /* the argument of --coordinator, or NULL */
+
+void ctl_advice_init (const char *coordinator)
+{
+    s_coordinator = coordinator && !strchr (coordinator, '\'') ? coordinator : NULL;
+}
+
+/* True if the text begins with the name of a command that asks the coordinator. */
+static bool s_needs_coordinator (const char *text)
+{
+    for (const ctl_command_t *command = ctl_commands; command->name; command++) {
+        size_t size = strlen (command->name);
+        if (strncmp (text, command->name, size) == 0 && !isalnum ((unsigned char) text[size]))
+            return !command->is_local;
+    }
+    return false;
+}
+
+/* A database's error can have several lines. */
+void ctl_print_advice (FILE *out, const char *text)
+{
+    static const char program[] = "txctl ";
+    const size_t size = sizeof program - 1;
+    while (*text) {
+        if (s_coordinator && strncmp (text, program, size) == 0 && s_needs_coordinator (text + size)) {
+            fprintf (out, "%s-C '%s' ", program, s_coordinator);
+            text += size;
+        }
+        fputc ((unsigned char) *text < ' ' ? ' ' : *text, out);
+        text++;
+    }
+}
+
+void ctl_print_command (FILE *out, const char *format, ...)
+{
+    char command[2 * TEXT_MAX];
+    va_list args;
+    va_start (args, format);
+    vsnprintf (command, sizeof command, format, args);
+    va_end (args);
+    fputs ("    ", out);
+    ctl_print_advice (out, command);
+    fputc ('\n', out);
+}
 
 /* --- telling ------------------------------------------------------------------ */
 
-/* Commands are on lines of their own: to be copied, and too long for a column. */
+/* A command is too long for a column.  The branches of a transaction have the same one. */
 static void s_print_commands (const json_t *branches)
 {
-    size_t index, n = 0;
-    json_t *branch;
+    size_t index;
+    json_t *printed = json_object(), *branch;
     json_array_foreach (branches, index, branch)
     {
-        const char *command = admin_text (branch, "command");
-        if (*command)
-            printf ("%s    %s\n", n++ ? "" : "to end them by hand:\n", command);
+        const char *command = admin_text (branch, "command"), *gtrid = admin_text (branch, "gtrid");
+        if (!*command || json_object_get (printed, gtrid))
+            continue;
+        if (json_object_size (printed) == 0)
+            puts ("to end them by hand:");
+        json_object_set_new (printed, gtrid, json_true());
+        ctl_print_command (stdout, "%s", command);
     }
+    json_decref (printed);
 }
 
 static void s_print_foreign (const json_t *answer)
@@ -29,9 +85,9 @@ static void s_print_foreign (const json_t *answer)
     const json_t *foreign = admin_list (answer, "foreign");
     if (json_array_size (foreign) == 0)
         return;
-    puts ("These branches of another cluster are prepared, and hold locks. This cluster never ends them. If "
-          "the\n"
-          "other cluster is gone for good, end all branches of a transaction in the same way.");
+    puts ("These branches are prepared, and hold locks. They belong to another cluster, or to a name that "
+          "nobody\n"
+          "serves, so this cluster never ends them.");
     ctl_print_list (foreign, columns, sizeof columns / sizeof *columns);
     s_print_commands (foreign);
 }
@@ -55,28 +111,27 @@ static void s_print_silent (const json_t *answer)
     {
         const char *name = admin_text (agent, "agent"), *endpoint = admin_text (agent, "endpoint");
         printf ("%s %s%s%s: its databases may have branches in doubt. Start it, or another agent for these "
-                "databases. If the agent and its databases are gone for good:\n"
-                "    txctl agent forget %s\n",
+                "databases. If the agent and its databases are gone for good:\n",
                 name, *endpoint ? "does not answer at " : "has been silent since the coordinator started",
-                endpoint, cluster_key_hint (endpoint), name);
+                endpoint, cluster_key_hint (endpoint));
+        ctl_print_command (stdout, "txctl agent forget %s", name);
     }
 }
 
 static void s_print_rejected (const json_t *answer)
 {
-    const json_t *rejected = admin_list (answer, "rejected");
     size_t index;
     json_t *rm;
-    json_array_foreach (rejected, index, rm)
+    json_array_foreach (admin_list (answer, "rejected"), index, rm)
     {
-        printf ("%s rejects the coordinator's log: %s\n", admin_text (rm, "rm"), admin_text (rm, "error"));
+        const char *verb = cluster_has_rm_state (rm, "rejected") ? "rejects" : "questions";
+        printf ("%s %s the coordinator's log: %s\nIf a newer log exists, bring it back. Otherwise:\n",
+                admin_text (rm, "rm"), verb, admin_text (rm, "objection"));
+        if (*admin_text (rm, "unexplained"))
+            ctl_print_command (stdout, "txctl resolve %s", admin_text (rm, "unexplained"));
+        else
+            ctl_print_command (stdout, "txctl accept-log");
     }
-    if (json_array_size (rejected) > 0)
-        puts ("The log was probably restored from an older copy. \"txctl lost RM\" lists the commits that "
-              "the log "
-              "lacks.\n"
-              "Commit the prepared branches of these transactions by hand, and then run:\n"
-              "    txctl accept-log");
 }
 
 static void s_print_unserved (const json_t *answer)
@@ -100,10 +155,7 @@ void ctl_print_agents (const json_t *answer)
     const char *awaited = admin_text (answer, "awaited_rms");
     if (*awaited)
         printf ("branches from before the last start of the coordinator or change of leader wait until the "
-                "log is "
-                "accepted for %s\n"
-                "if a database and its agent are gone for good:\n"
-                "    txctl agent forget NAME\n",
+                "log is accepted for %s\n",
                 awaited);
 }
 

@@ -34,7 +34,7 @@ typedef struct s_backup {
     txc_tx_t *tx;
     json_t *before; /* the leader's answer before the snapshot */
     json_t *point;
-    dumper_t *dumpers[BRANCHES_MAX];
+    dumper_t *dumpers[SNAPSHOT_RMS_MAX];
     size_t n_dumpers;
 } s_backup_t;
 
@@ -255,8 +255,8 @@ static bool s_plan (s_backup_t *self, const char *directory, int n, char **datab
 {
     if (strstr (directory, "://"))
         return ctl_refuse ("name the directory before the databases");
-    if (n > BRANCHES_MAX)
-        return ctl_refuse ("a dump has at most %d databases", BRANCHES_MAX);
+    if (n > SNAPSHOT_RMS_MAX)
+        return ctl_refuse ("a dump has at most %d databases", SNAPSHOT_RMS_MAX);
     for (int i = 0; i < n; i++) {
         dumper_t *dumper = dumper_new (databases[i], directory);
         if (!dumper)
@@ -298,7 +298,7 @@ static bool s_start_mariadbs (s_backup_t *self)
         if (!view.is_running || *view.table)
             i++;
         else if (clock_ms() >= until_ms)
-            return ctl_refuse ("%s: mariadb-dump has not begun in time: check the URL, or raise --timeout",
+            return ctl_refuse ("%s: the dump has not begun in time: check the URL, or raise --timeout",
                                view.rm);
         else if (!dumper_follow (self->dumpers, self->n_dumpers, PROGRESS_MS))
             return false;
@@ -332,6 +332,11 @@ static ctl_status_t s_check_mariadb (s_backup_t *self, const dumper_t *dumper)
         return CTL_REFUSED;
     const json_t *position = json_object_get (json_object_get (self->point, "databases"), view.rm);
     const char *database = admin_text (position, "database");
+    bool is_mysql = strcmp (admin_text (position, "kind"), "mysql") == 0;
+    if (is_mysql != admin_bool (cluster_find_rm (self->before, view.rm), "is_mysql")) {
+        ctl_refuse ("%s: the kind of its server was not known when the dump began: dump again", view.rm);
+        return CTL_REFUSED;
+    }
     if (has_lock && strcmp (database, view.database) == 0)
         return CTL_OK;
     ctl_refuse (
@@ -424,6 +429,11 @@ static bool s_write_point (const s_backup_t *self, const char *directory)
 static ctl_status_t s_dump (s_backup_t *self, const char *directory)
 {
     ctl_status_t status = s_begin (self, "txctl dump");
+    for (size_t i = 0; status == CTL_OK && i < self->n_dumpers; i++) {
+        const json_t *rm = cluster_find_rm (self->before, dumper_view (self->dumpers[i]).rm);
+        if (!dumper_choose (self->dumpers[i], admin_bool (rm, "is_mysql")))
+            status = CTL_REFUSED;
+    }
     if (status == CTL_OK)
         status = s_take_snapshot (self);
     if (status == CTL_OK)

@@ -24,9 +24,13 @@ static void s_print (const json_t *report)
         printf ("%s%-8s%s  %s: %s: %s\n", tool_colour (stdout, colour), result,
                 tool_colour (stdout, TOOL_PLAIN), admin_text (one, "subject"), admin_text (one, "check"),
                 admin_text (one, "text"));
-        for (size_t i = 0; i < sizeof details / sizeof *details; i++)
-            if (*admin_text (one, details[i]))
-                printf ("%14s%s: %s\n", "", details[i], admin_text (one, details[i]));
+        for (size_t i = 0; i < sizeof details / sizeof *details; i++) {
+            if (!*admin_text (one, details[i]))
+                continue;
+            printf ("%14s%s: ", "", details[i]);
+            ctl_print_advice (stdout, admin_text (one, details[i]));
+            putchar ('\n');
+        }
     }
     printf ("\n%zu checks; failed: %lld, warnings: %lld, accepted: %lld\n\n",
             json_array_size (admin_list (report, "checks")), doctor_count (report, "failed"),

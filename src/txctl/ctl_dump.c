@@ -1,4 +1,4 @@
-/* ctl_dump.c - log dump: prints the entries of a coordinator's log or of an agent's journal. */
+/* ctl_dump.c - log dump: prints the entries of a coordinator's log. */
 #include "config.h"
 
 #include <inttypes.h>
@@ -47,8 +47,6 @@ static int s_entry (void *arg, const log_dump_entry_t *entry)
     json_t *line;
     if (entry->is_checkpoint)
         line = json_pack ("{s:s, s:I}", "type", "CHECKPOINT", "bytes", (json_int_t) entry->size);
-    else if (dump->options->journal)
-        line = tool_dump_journal (entry->bytes, entry->size);
     else
         line = tool_dump_record (entry->bytes, entry->size);
     if (!line) {
@@ -82,7 +80,7 @@ ctl_status_t ctl_log (const ctl_options_t *options, int n, char **words)
         return rc == TXC_ECORRUPT ? CTL_REFUSED : CTL_USAGE;
     }
     if (dump.unreadable > 0)
-        fprintf (stderr, "txctl: %" PRIu64 " of %" PRIu64 " entries cannot be read%s\n", dump.unreadable,
-                 dump.entries, options->journal ? "" : "; for an agent's journal, use --journal");
+        fprintf (stderr, "txctl: %" PRIu64 " of %" PRIu64 " entries cannot be read\n", dump.unreadable,
+                 dump.entries);
     return dump.unreadable > 0 ? CTL_REFUSED : CTL_OK;
 }

@@ -29,7 +29,9 @@ static json_t *s_problem (const json_t *finding)
 {
     const char *subject = admin_text (finding, "subject"), *text = admin_text (finding, "text"),
                *remedy = admin_text (finding, "remedy");
-    if (strcmp (subject, "cluster") == 0)
+    size_t size = strlen (subject);
+    bool names_subject = strncmp (text, subject, size) == 0 && text[size] == ' ';
+    if (strcmp (subject, "cluster") == 0 || names_subject)
         return json_sprintf ("%s; %s", text, remedy);
     return json_sprintf ("%s: %s; %s", subject, text, remedy);
 }
@@ -39,7 +41,7 @@ bool ctl_health_judge (json_t *status)
     json_t *findings = health_judge (status), *problems = json_array();
     for (size_t i = 0; i < json_array_size (findings); i++)
         json_array_append_new (problems, s_problem (json_array_get (findings, i)));
-    json_decref (findings);
+    json_object_set_new (status, "findings", findings);
     bool is_healthy = json_array_size (problems) == 0;
     json_object_set_new (status, "healthy", json_boolean (is_healthy));
     json_object_set_new (status, "problems", problems);
@@ -103,7 +105,7 @@ static size_t s_count_unaccepted (const json_t *warnings)
 {
     size_t n = 0;
     for (size_t i = 0; i < json_array_size (warnings); i++)
-        n += strcmp (admin_text (json_array_get (warnings, i), "result"), "accepted") != 0;
+        n += strcmp (admin_text (json_array_get (warnings, i), "result"), "warning") == 0;
     return n;
 }
 
@@ -155,9 +157,7 @@ void ctl_health_print (const json_t *status, bool all)
     s_print_databases (status);
     for (size_t i = 0; i < shown; i++) {
         s_print_label ("problem", TOOL_RED);
-        /* A database's error can have several lines. */
-        for (const char *at = json_string_value (json_array_get (problems, i)); *at; at++)
-            putchar ((unsigned char) *at < ' ' ? ' ' : *at);
+        ctl_print_advice (stdout, json_string_value (json_array_get (problems, i)));
         putchar ('\n');
     }
     if (shown < n)

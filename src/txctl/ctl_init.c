@@ -67,18 +67,6 @@ static const char *s_server (const char *url)
     return at ? at + 1 : authority;
 }
 
-/* Accounts belong to a server, so its databases share their passwords. */
-static bool s_is_same_server (const char *a, const char *b)
-{
-    if (*a != *b) /* "postgres" or "postgresql", against "mysql" or "mariadb" */
-        return false;
-    a = s_server (a);
-    b = s_server (b);
-    size_t size = strcspn (a, "/?");
-    return size == strcspn (b, "/?") && strncmp (a, b, size) == 0 &&
-           strcmp (strchrnul (a, '?'), strchrnul (b, '?')) == 0;
-}
-
 static bool s_is_local (const char *url)
 {
     static const char *const beginnings[] = {"/",    "?",     ":",          "%2F",
@@ -103,12 +91,9 @@ static bool s_take_database (init_t *self, const char *word, machine_set_t repli
     if (name_size > RM_NAME_MAX || !name_is_valid (database->name))
         return ctl_refuse ("the name of a database must have 1 to 31 characters of a-z, 0-9, '_' and '-'");
     database->url = word + head_size + 1;
-    database->first = database;
     for (unsigned i = 0; i < self->n_databases; i++) {
         if (strcmp (self->databases[i].name, database->name) == 0)
             return ctl_refuse ("two databases have the name %s", database->name);
-        if (s_is_same_server (self->databases[i].url, database->url))
-            database->first = self->databases[i].first;
     }
     if (word[name_size] == '@') {
         if (!s_take_hosts (self, word + name_size + 1, &database->agents))
@@ -156,12 +141,12 @@ static bool s_open_directory (init_t *self)
 static ctl_status_t s_set_up (init_t *self, const ctl_options_t *options, init_database_t *database)
 {
     char passwords_as[64];
-    snprintf (passwords_as, sizeof passwords_as, "${CONFIG_DIR}/" INIT_PASSWORDS "/%s",
-              database->first->name);
+    snprintf (passwords_as, sizeof passwords_as, "${CONFIG_DIR}/" INIT_PASSWORDS "/%s", database->name);
     setup_options_t setup = options->setup;
     setup.database.url = database->url;
+    setup.database.needs_own_accounts = true;
     setup.rm = database->name;
-    setup.passwords = files_path (&self->files, INIT_PASSWORDS, database->first->name);
+    setup.passwords = files_path (&self->files, INIT_PASSWORDS, database->name);
     setup.passwords_as = passwords_as;
     setup.out = text_open (&database->section);
     fprintf (stderr, "Preparing the database %s\n", database->name);

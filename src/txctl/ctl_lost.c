@@ -13,14 +13,24 @@
 
 /* --- asking -------------------------------------------------------------------- */
 
-/* Sets *endpoint to the endpoint of the agent that the leader has chosen.  The caller frees it. */
-static ctl_status_t s_find_agent (const ctl_options_t *options, const char *rm, char **endpoint)
+/* Sets *endpoint to the endpoint of the agent that the leader has chosen.  The caller frees it.  Adds to
+ * `unnamed` the damage after which this database may lack commits that nobody can name. */
+static ctl_status_t s_find_agent (const ctl_options_t *options, const char *rm, char **endpoint,
+                                  json_t *unnamed)
 {
     json_t *answer, *request = json_pack ("{s:s}", "command", "agents");
     ctl_status_t status = ctl_ask (options, request, &answer);
     json_decref (request);
     if (status != CTL_OK)
         return status;
+    size_t index;
+    json_t *damage;
+    json_array_foreach (admin_list (answer, "damage"), index, damage)
+    {
+        const char *kind = admin_text (damage, "kind");
+        if (strcmp (kind, "old_log") == 0 || strcmp (kind, "new_group") == 0)
+            json_array_append (unnamed, damage);
+    }
     const char *found = admin_text (cluster_find_rm (answer, rm), "endpoint");
     if (*found)
         *endpoint = mem_strdup (found);
@@ -79,16 +89,23 @@ static json_t *s_certainly_lost (const json_t *answer)
     return set;
 }
 
-/* Returns how many gtrids of the set are also on the list of rm, an element of the leader's "rms". */
-static size_t s_count_shared (const ctl_options_t *options, const json_t *rm, json_t *set)
+/* Returns the answer of the agent of rm, an element of the leader's "rms", or NULL. */
+static json_t *s_look_at_other (const ctl_options_t *options, const json_t *rm)
 {
     if (!admin_bool (rm, "up"))
-        return 0;
+        return NULL;
     ctl_options_t agent = *options;
     agent.endpoints = mem_strdup (admin_text (rm, "endpoint"));
-    json_t *answer = NULL, *value;
-    s_look (&agent, admin_text (rm, "rm"), &answer); /* without an answer, the list is empty */
+    json_t *answer = NULL;
+    s_look (&agent, admin_text (rm, "rm"), &answer);
     free (agent.endpoints);
+    return answer;
+}
+
+/* Returns how many gtrids of the set are also on the list of rm. */
+static size_t s_count_shared (const ctl_options_t *options, const json_t *rm, json_t *set)
+{
+    json_t *answer = s_look_at_other (options, rm), *value; /* without an answer, the list is empty */
     json_t *theirs = s_certainly_lost (answer);
     const char *gtrid;
     size_t n = 0;
@@ -122,9 +139,50 @@ static void s_print_other_parts (const ctl_options_t *options, const json_t *ans
     }
     if (n_others > 0 && n_equal == n_others)
         puts ("they are lost everywhere, as after a restore of all databases to one point: nothing is torn");
+    else if ((long long) json_object_size (set) < admin_int (answer, "n_lost"))
+        puts ("the list is too long to compare, so it is not known whether their other parts are lost too");
     else
         puts ("their other parts are still committed, except in databases that have lost them too");
     json_decref (set);
+    json_decref (leader);
+}
+
+static void s_print_restore_of (const json_t *answer)
+{
+    printf ("%s was restored to the point of %s, at %s\n", admin_text (answer, "rm"),
+            cluster_restored_point (answer), admin_text (json_object_get (answer, "restore"), "time"));
+}
+
+/* The commits after a point can be very many, or forgotten.  So the notes of the restore are compared, and
+ * not the lists. */
+static void s_print_restore (const ctl_options_t *options, const json_t *answer)
+{
+    errinfo_t error;
+    const cluster_t cluster = ctl_cluster (options);
+    json_t *leader = options->agent ? NULL : cluster_ask (&cluster, "agents", NULL, &error), *rm;
+    bool is_everywhere = leader != NULL;
+    s_print_restore_of (answer);
+    size_t index;
+    json_array_foreach (admin_list (leader, "rms"), index, rm)
+    {
+        if (strcmp (admin_text (rm, "rm"), admin_text (answer, "rm")) == 0)
+            continue;
+        json_t *other = s_look_at_other (options, rm);
+        is_everywhere &= strcmp (cluster_restored_point (other), cluster_restored_point (answer)) == 0;
+        if (*cluster_restored_point (other))
+            s_print_restore_of (other);
+        else
+            printf ("%s shows no restore: it has its parts of the later commits, unless you have already "
+                    "marked its restore as repaired\n",
+                    admin_text (rm, "rm"));
+        json_decref (other);
+    }
+    printf ("the commits after the point are lost%s; --json lists those that the log still knows (%lld)\n",
+            is_everywhere ? " everywhere" : " here",
+            admin_int (answer, "n_lost") + admin_int (answer, "n_unsure"));
+    if (is_everywhere)
+        puts ("nothing is torn, unless applications ran between these restores, or a database has failed "
+              "over since");
     json_decref (leader);
 }
 
@@ -146,7 +204,10 @@ static const char *s_why_incomplete (const json_t *answer)
         return "the database was restored from a copy that is older than the log's history "
                "(transaction/keep); "
                "compare the databases";
-    return NULL;
+    if (*cluster_restored_point (answer))
+        return "the database was restored to a point, and one-phase commits after it are never listed";
+    const json_t *damage = json_array_get (admin_list (answer, "damage"), 0);
+    return damage ? admin_text (damage, "text") : NULL;
 }
 
 static void s_add_lines (json_t *lines, const json_t *list, const char *what)
@@ -180,14 +241,52 @@ static void s_print_table (const json_t *answer)
     json_decref (lines);
 }
 
-static void s_print (const ctl_options_t *options, const json_t *answer)
+/* The marker of a commit without an outcome is the only proof that its other branches must commit, too.  So
+ * it must stay while one of them is prepared.  Prints how to end such a transaction, and returns true if
+ * there is one. */
+static bool s_advise_resolve (const ctl_options_t *options, const json_t *answer, FILE *out)
+{
+    const json_t *unlogged = admin_list (answer, "unlogged");
+    if (options->agent || json_array_size (unlogged) == 0)
+        return false;
+    errinfo_t error;
+    cluster_t cluster = ctl_cluster (options);
+    json_t *found = json_object(), *waiting = json_object(), *one;
+    cluster_add_branches (&cluster, CLUSTER_IN_DOUBT, NULL, 0, found, &error);
+    size_t index;
+    json_array_foreach (admin_list (found, "branches"), index, one)
+    {
+        json_object_set_new (waiting, admin_text (one, "gtrid"), json_true());
+    }
+    bool has_any = false;
+    json_array_foreach (unlogged, index, one)
+    {
+        if (!json_object_get (waiting, admin_text (one, "gtrid")))
+            continue;
+        if (!has_any)
+            fputs ("some of these commits still have prepared branches, so end them first:\n", out);
+        has_any = true;
+        ctl_print_command (out, "txctl resolve %s", admin_text (one, "gtrid"));
+    }
+    json_decref (waiting);
+    json_decref (found);
+    return has_any;
+}
+
+static void s_print_lists (const ctl_options_t *options, const json_t *answer)
 {
     s_print_table (answer);
     long long n_lost = admin_int (answer, "n_lost");
-    printf ("%lld committed %s lost in %s", n_lost, n_lost == 1 ? "transaction is" : "transactions are",
-            admin_text (answer, "rm"));
-    if (admin_int (answer, "n_unsure") > 0)
-        printf (", and %lld more may be lost", admin_int (answer, "n_unsure"));
+    const char *why = s_why_incomplete (answer), *last_error = admin_text (answer, "last_error");
+    const char *rm = admin_text (answer, "rm");
+    long long n_unsure = admin_int (answer, "n_unsure");
+    if (n_lost == 0 && (why || n_unsure > 0))
+        printf ("it is not known how many committed transactions are lost in %s", rm);
+    else
+        printf ("%lld committed %s lost in %s", n_lost, n_lost == 1 ? "transaction is" : "transactions are",
+                rm);
+    if (n_unsure > 0)
+        printf (n_lost > 0 ? ", and %lld more may be lost" : ": %lld may be lost", n_unsure);
     putchar ('\n');
     if (n_lost > 0)
         s_print_other_parts (options, answer);
@@ -199,11 +298,27 @@ static void s_print (const ctl_options_t *options, const json_t *answer)
             "%lld transactions are committed there, but the coordinator's log has no outcome for them: check "
             "their other databases\n",
             admin_int (answer, "n_unlogged"));
-    const char *why = s_why_incomplete (answer), *last_error = admin_text (answer, "last_error");
     if (why)
         printf ("more transactions may be lost: %s\n", why);
     if (why && *last_error)
         printf ("the agent says: %s\n", last_error);
+}
+
+static void s_print (const ctl_options_t *options, const json_t *answer)
+{
+    bool is_restored = *cluster_restored_point (answer) != '\0';
+    if (is_restored && admin_int (answer, "n_unlogged") == 0)
+        s_print_restore (options, answer);
+    else
+        s_print_lists (options, answer);
+    if (options->agent || s_advise_resolve (options, answer, stdout) ||
+        !cluster_has_rm_state (answer, "accepted"))
+        return;
+    if (s_count (answer) > 0 || admin_bool (answer, "gap") || is_restored) {
+        puts (is_restored ? "if the databases agree, and you need this list no longer:"
+                          : "when the databases agree again:");
+        ctl_print_command (stdout, "txctl lost %s repaired", admin_text (answer, "rm"));
+    }
 }
 
 static ctl_status_t s_tell (const ctl_options_t *options, const json_t *answer)
@@ -225,7 +340,7 @@ static ctl_status_t s_tell (const ctl_options_t *options, const json_t *answer)
 /* The agent deletes the list that it has read last, which can be seconds old.  So it must read a new one,
  * also with --yes.  More commits can be lost while the operator repairs an earlier list, and therefore the
  * question has the present number. */
-static ctl_status_t s_confirm (const ctl_options_t *agent, const char *rm)
+static ctl_status_t s_confirm (const ctl_options_t *options, const ctl_options_t *agent, const char *rm)
 {
     char question[256];
     json_t *answer = NULL;
@@ -235,6 +350,8 @@ static ctl_status_t s_confirm (const ctl_options_t *agent, const char *rm)
         "The list has %lld transactions now, and those that txctl lost shows will be deleted. Only do this "
         "when each missing part was entered again, or the other parts were undone or are lost too.",
         s_count (answer));
+    if (status == CTL_OK && s_advise_resolve (options, answer, stderr))
+        status = CTL_REFUSED;
     json_decref (answer);
     if (status != CTL_OK)
         return status;
@@ -251,20 +368,24 @@ ctl_status_t ctl_lost (const ctl_options_t *options, int n, char **words)
     long long deleted = 0;
     ctl_options_t agent = *options;
     char *endpoint = NULL;
-    json_t *answer = NULL;
-    ctl_status_t status = options->agent ? CTL_OK : s_find_agent (options, words[0], &endpoint);
+    json_t *answer = NULL, *unnamed = json_array();
+    ctl_status_t status = options->agent ? CTL_OK : s_find_agent (options, words[0], &endpoint, unnamed);
     if (endpoint)
         agent.endpoints = endpoint;
     if (status == CTL_OK && repaired)
-        status = s_confirm (&agent, words[0]);
+        status = s_confirm (options, &agent, words[0]);
     if (status == CTL_OK && repaired)
         status = s_repair (&agent, words[0], &deleted);
     if (status == CTL_OK)
         status = s_look (&agent, words[0], &answer);
     if (status == CTL_OK && repaired)
         json_object_set_new (answer, "deleted", json_integer (deleted));
-    if (status == CTL_OK)
+    if (status == CTL_OK) {
+        if (!repaired) /* A repair has succeeded even if other damage is open. */
+            json_object_set (answer, "damage", unnamed);
         status = s_tell (options, answer);
+    }
+    json_decref (unnamed);
     json_decref (answer);
     free (endpoint);
     return status;

@@ -218,6 +218,11 @@ ctl_status_t ctl_in_doubt (const ctl_options_t *options, int n, char **words)
             s_print_transactions (answer);
         ctl_print_branches (answer);
     }
+    /* Damage does not change the exit status, because scripts wait for the end of all branches by it. */
+    if (!options->json && s_count (answer, "damage") > 0) {
+        puts ("there is damage that nobody has acknowledged:");
+        ctl_print_command (stdout, "txctl damage");
+    }
     json_decref (answer);
     return found > 0 ? CTL_FOUND : CTL_OK;
 }

@@ -22,7 +22,18 @@
 
 enum { ARGUMENTS_MAX = 24, LINE_SIZE = 1024 };
 
+typedef struct maker {
+    const char *dump, *shell; /* its programs */
+    const char *verify;       /* the option with which they insist on TLS, and verify the server */
+} maker_t;
+
+static const maker_t s_postgresql = {.dump = "pg_dump"};
+static const maker_t s_mariadb = {"mariadb-dump", "mariadb", "--ssl-verify-server-cert=1"};
+static const maker_t s_mysql = {"mysqldump", "mysql", "--ssl-mode=VERIFY_IDENTITY"};
+
 struct dumper {
+    const maker_t *maker;
+    bool needs_tls;
     char rm[RM_NAME_MAX + 1];
     char path[PATH_MAX];
     const char *url;
@@ -73,7 +84,7 @@ static bool s_read_mariadb (dumper_t *self)
     const char *file = my_url_value (url, "default_file"), *verify = my_url_value (url, "ssl_verify");
     if (my_url_value (url, "default_group") || (verify && strcmp (verify, "1") != 0))
         return ctl_refuse (
-            "%s: mariadb-dump has nothing like default_group or ssl_verify=0: write its options "
+            "%s: the dump program has nothing like default_group or ssl_verify=0: write its options "
             "into the group [client] of a default_file",
             self->rm);
     char **next = self->login;
@@ -81,8 +92,7 @@ static bool s_read_mariadb (dumper_t *self)
     for (size_t i = 0; i < sizeof keys / sizeof *keys; i++)
         if (my_url_value (url, keys[i]))
             *next++ = s_option (keys[i], my_url_value (url, keys[i]));
-    if (verify || my_url_value (url, "ssl_ca") || my_url_value (url, "ssl_cert"))
-        *next = s_option ("ssl-verify-server-cert", "1");
+    self->needs_tls = verify || my_url_value (url, "ssl_ca") || my_url_value (url, "ssl_cert");
     return s_read_password (self);
 }
 
@@ -102,7 +112,7 @@ static bool s_read_word (dumper_t *self, const char *word)
     self->url = word + size + 1;
     bool is_postgresql = s_begins (self->url, "postgres://") || s_begins (self->url, "postgresql://");
     if (!is_postgresql && !s_begins (self->url, "mariadb://") && !s_begins (self->url, "mysql://"))
-        return ctl_refuse ("%s: the URL must begin with postgres:// or mariadb://", self->rm);
+        return ctl_refuse ("%s: the URL must begin with postgres://, mariadb:// or mysql://", self->rm);
     if (s_has_password (self->url))
         return ctl_refuse ("%s: all users of this machine could read a password in the URL: %s", self->rm,
                            is_postgresql ? "put it into ~/.pgpass" : "write ?password_file=FILE");
@@ -151,6 +161,8 @@ static pid_t s_spawn (const dumper_t *self, const char *const *words, int out, i
     const char *arguments[2 * ARGUMENTS_MAX] = {*words++}, **next = arguments + 1;
     for (char *const *option = self->login; *option; option++)
         *next++ = *option;
+    if (self->needs_tls)
+        *next++ = self->maker->verify;
     while (*words)
         *next++ = *words++;
     const char **environment = s_environment (self);
@@ -211,15 +223,22 @@ void dumper_destroy (dumper_t **self_p, bool keeps)
     *self_p = NULL;
 }
 
+#define MY_OPTIONS                                                                                           \
+    "--verbose", "--single-transaction", "--routines", "--events", "--hex-blob", "--max-allowed-packet=1G"
+
 bool dumper_start (dumper_t *self, const char *snapshot)
 {
     const char *database = dumper_view (self).database;
     const char *const pg_dump[] = {"pg_dump",       "--verbose",  "--format=custom",
                                    "--no-password", "--snapshot", snapshot,
                                    "--dbname",      self->url,    NULL};
-    const char *const mariadb_dump[] = {"mariadb-dump", "--verbose",  "--single-transaction",    "--routines",
-                                        "--events",     "--hex-blob", "--max-allowed-packet=1G", "--",
-                                        database,       NULL};
+    const char *const mariadb_dump[] = {s_mariadb.dump, MY_OPTIONS, "--", database, NULL};
+
+    /* With GTIDs, mysqldump would lock the whole server, and its dump could not be loaded into the same one.
+     */
+    const char *const mysqldump[] = {
+        s_mysql.dump, MY_OPTIONS, "--set-gtid-purged=OFF", "--no-tablespaces", "--", database, NULL};
+    const char *const *my_dump = self->maker == &s_mysql ? mysqldump : mariadb_dump;
     ASSERT ((database == NULL) != (snapshot == NULL));
     s_stop (self);
     s_close_file (self, false);
@@ -230,7 +249,7 @@ bool dumper_start (dumper_t *self, const char *snapshot)
     self->file = open (self->path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (self->file < 0 || pipe2 (messages, O_CLOEXEC) != 0)
         return ctl_refuse ("%s: %s", self->path, strerror (errno));
-    self->pid = s_spawn (self, database ? mariadb_dump : pg_dump, self->file, messages[1]);
+    self->pid = s_spawn (self, database ? my_dump : pg_dump, self->file, messages[1]);
     self->messages = messages[0];
     close (messages[1]);
     if (!self->pid)
@@ -238,19 +257,48 @@ bool dumper_start (dumper_t *self, const char *snapshot)
     return self->pid != 0;
 }
 
-bool dumper_ask (const dumper_t *self, const char *sql, bool *is_one)
+/* Runs a program that prints one short line. */
+static bool s_capture (const dumper_t *self, const char *const *words, char line[LINE_SIZE])
 {
-    const char *const words[] = {"mariadb", "--batch", "--skip-column-names", "--execute", sql, NULL};
     int answer[2];
+    line[0] = '\0';
     if (pipe2 (answer, O_CLOEXEC) != 0)
-        return ctl_refuse ("cannot start mariadb: %s", strerror (errno));
+        return ctl_refuse ("cannot start %s: %s", words[0], strerror (errno));
     pid_t pid = s_spawn (self, words, answer[1], STDERR_FILENO);
     close (answer[1]);
-    char value[8];
     bool has_answered = pid && s_collect (self, pid, words[0]);
-    *is_one = has_answered && read (answer[0], value, sizeof value) == 2 && value[0] == '1';
+    ssize_t size = has_answered ? read (answer[0], line, LINE_SIZE - 1) : 0;
+    line[size > 0 ? size : 0] = '\0';
     close (answer[0]);
     return has_answered;
+}
+
+bool dumper_ask (const dumper_t *self, const char *sql, bool *is_one)
+{
+    const char *const words[] = {self->maker->shell, "--batch", "--skip-column-names",
+                                 "--execute",        sql,       NULL};
+    char line[LINE_SIZE];
+    bool has_answered = s_capture (self, words, line);
+    *is_one = strcmp (line, "1\n") == 0;
+    return has_answered;
+}
+
+/* MariaDB's packages install their program under MySQL's name, too. */
+bool dumper_choose (dumper_t *self, bool is_mysql)
+{
+    self->maker = self->my.text ? &s_mariadb : &s_postgresql;
+    if (!self->my.text || !is_mysql)
+        return true;
+    self->maker = &s_mysql;
+    dumper_t without_login = {.maker = self->maker};
+    memcpy (without_login.rm, self->rm, sizeof self->rm);
+    char version[LINE_SIZE];
+    if (!s_capture (&without_login, (const char *const[]){s_mysql.dump, "--no-defaults", "--version", NULL},
+                    version))
+        return false;
+    return !strstr (version, "MariaDB") || ctl_refuse ("%s: the server is MySQL, but mysqldump is MariaDB's "
+                                                       "program: put MySQL's client programs first in PATH",
+                                                       self->rm);
 }
 
 /* --- progress ----------------------------------------------------------------------------------------- */
@@ -283,7 +331,7 @@ static bool s_finish (dumper_t *self)
     close (self->messages);
     if (self->line_size > 0)
         s_take_line (self);
-    if (!s_collect (self, pid, self->my.text ? "mariadb-dump" : "pg_dump"))
+    if (!s_collect (self, pid, self->maker->dump))
         return false;
     return fsync (self->file) == 0 || ctl_refuse ("%s: %s", self->path, strerror (errno));
 }
@@ -303,8 +351,8 @@ static bool s_read_messages (dumper_t *self)
 
 bool dumper_follow (dumper_t *const *dumpers, size_t n, int timeout_ms)
 {
-    struct pollfd polled[BRANCHES_MAX];
-    ASSERT (n <= BRANCHES_MAX);
+    struct pollfd polled[SNAPSHOT_RMS_MAX];
+    ASSERT (n <= SNAPSHOT_RMS_MAX);
     for (size_t i = 0; i < n; i++)
         polled[i] = (struct pollfd){.fd = dumpers[i]->pid ? dumpers[i]->messages : -1, .events = POLLIN};
     if (poll (polled, n, timeout_ms) < 0 && errno != EINTR)

@@ -1,5 +1,5 @@
 /*
- * dumper.h - runs pg_dump or mariadb-dump for one database, and follows its progress.
+ * dumper.h - runs pg_dump, mariadb-dump or mysqldump for one database, and follows its progress.
  *
  * Each function that returns false has told the reason on stderr.
  */
@@ -14,7 +14,7 @@ typedef struct dumper dumper_t;
 
 typedef struct dumper_view {
     const char *rm;
-    const char *database; /* of a MariaDB; NULL for PostgreSQL */
+    const char *database; /* of MariaDB or MySQL; NULL for PostgreSQL */
     const char *path;     /* of the dump */
     const char *table;    /* that the program reads now; "" before the first one */
     uint64_t bytes;       /* that the program has written */
@@ -23,6 +23,10 @@ typedef struct dumper_view {
 
 /* Reads "NAME=URL", which must stay valid.  Creates no file yet.  NULL: stderr says what is wrong. */
 dumper_t *dumper_new (const char *word, const char *directory);
+
+/* Chooses the programs of the server's own maker, and checks that they are installed.  The other maker's
+ * program would succeed, but write a dump that cannot be loaded.  Call this before dumper_start. */
+bool dumper_choose (dumper_t *self, bool is_mysql);
 
 /* Ends a program that still runs.  Deletes the dump, unless `keeps`. */
 void dumper_destroy (dumper_t **self_p, bool keeps);

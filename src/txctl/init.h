@@ -22,9 +22,6 @@ typedef struct init_database {
     char name[RM_NAME_MAX + 1];
     const char *url;
     machine_set_t agents;
-    /* The first database on the same server.  Its name is that of the directory with the server's passwords.
-     */
-    const struct init_database *first;
     text_t section; /* for txagent.cfg */
 } init_database_t;
 

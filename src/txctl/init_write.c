@@ -116,10 +116,10 @@ static void s_replica (init_t *self, unsigned machine)
     s_finish (self, self->machines[machine], "txcoord.cfg", &text);
 }
 
-static void s_copy_passwords (init_t *self, const char *host, const char *server)
+static void s_copy_passwords (init_t *self, const char *host, const char *database)
 {
     char from[sizeof INIT_PASSWORDS + RM_NAME_MAX + 1], to[INIT_HOST_MAX + 1 + sizeof from];
-    snprintf (from, sizeof from, INIT_PASSWORDS "/%.31s", server);
+    snprintf (from, sizeof from, INIT_PASSWORDS "/%.31s", database);
     snprintf (to, sizeof to, "%.100s/%s", host, from);
     files_make_directory (&self->files, ".", to);
     DIR *list = opendir (files_path (&self->files, ".", from));
@@ -148,18 +148,15 @@ static void s_agent (init_t *self, unsigned machine)
     s_print_endpoints (out, "txagent", host, FILES_AGENT_PORT);
     for (unsigned i = 0; i < self->n_replicas; i++)
         fprintf (out, "    coordinator = tcp://%s:%d\n", self->machines[i], FILES_REPLICA_PORT);
-    fputs ("journal\n    directory = ${CONFIG_DIR}/journal\nrm\n", out);
+    fputs ("rm\n", out);
 
-    bool is_copied[RMS_MAX] = {false};
     files_make_directory (&self->files, host, INIT_PASSWORDS);
     for (unsigned i = 0; i < self->n_databases; i++) {
         const init_database_t *database = &self->databases[i];
         if (!machine_set_has (database->agents, machine))
             continue;
         fputs (database->section.bytes, out);
-        if (!is_copied[database->first - self->databases])
-            s_copy_passwords (self, host, database->first->name);
-        is_copied[database->first - self->databases] = true;
+        s_copy_passwords (self, host, database->name);
     }
     s_finish (self, host, "txagent.cfg", &text);
 }

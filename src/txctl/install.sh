@@ -11,7 +11,7 @@ fail () {
     exit 1
 }
 
-# Copies a configuration, whose log or journal moves to the unit's state directory.  A file that differs is kept.
+# Copies a configuration, whose log moves to the unit's state directory.  A file that differs is kept.
 install_configuration () {
     sed "s|^\( *directory *= *\)\${CONFIG_DIR}|\1/var/lib/$1|" "$1.cfg" >"$1.cfg.new"
     install -C --backup=numbered -m 0644 "$1.cfg.new" "$etc/$1.cfg"
@@ -26,9 +26,7 @@ case "$*" in
 esac
 [ "$(id -u)" = 0 ] || fail "run this script as root"
 [ -e keyring ] || fail "keyring is a link that leads nowhere: copy the directory with scp -r, or cp -rL"
-for state in log journal; do
-    [ ! -e $state ] || fail "a daemon has run in this directory: stop it, and move $PWD/$state to its place in /var/lib"
-done
+[ ! -e log ] || fail "a daemon has run in this directory: stop it, and move $PWD/log to its place in /var/lib"
 units=
 for unit in txcoord txagent txgate; do
     [ -e $unit.key ] || continue

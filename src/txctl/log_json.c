@@ -177,6 +177,21 @@ static void s_set_own (json_t *line, const rec_t *record)
     case REC_AGENT:
         s_set_text (line, "agent", record->agent.name);
         s_set_hex (line, "database", record->agent.database);
+        if (record->agent.consent)
+            json_object_set_new (line, "consent", json_true());
+        break;
+    case REC_LOSS:
+        s_set_number (line, "since_ms", record->loss.since_ms);
+        break;
+    case REC_WITNESS:
+        s_set_hex (line, "run", record->witness.nonce);
+        break;
+    case REC_COPY:
+        s_set_text (line, "rival", record->copy.name);
+        s_set_hex (line, "lock", record->copy.lock);
+        break;
+    case REC_ACKNOWLEDGE:
+        s_set_number (line, "number", record->acknowledge.slot);
         break;
     case REC_KV:
         s_set_number (line, "request", record->kv.number);
@@ -232,53 +247,5 @@ json_t *tool_dump_value (uint64_t slot, const rec_t *record)
     json_t *line = json_object();
     s_set_number (line, "slot", slot);
     s_set_record (line, record);
-    return line;
-}
-
-/* --- an agent's journal --------------------------------------------------------------------- */
-
-static const char *s_direction (vote_t vote)
-{
-    return vote == VOTE_YES ? "commit" : vote == VOTE_NO ? "rollback" : "";
-}
-
-static void s_set_member (json_t *line, const jrec_t *entry)
-{
-    s_set_number (line, "answers", entry->participant.answers);
-    s_set_epoch (line, "epoch", entry->participant.epoch);
-    s_set_number (line, "elected", entry->participant.elected);
-    s_set_number (line, "attempt", entry->participant.attempt);
-    s_set_text (line, "towards", s_direction (entry->participant.vote));
-    s_set_text (line, "final", s_direction (entry->participant.final));
-    s_set_flag (line, "read_only", entry->participant.read_only);
-    s_set_flag (line, "refused", entry->participant.refused);
-    s_set_branches (line, entry->participant.branches, entry->participant.n_branches);
-}
-
-json_t *tool_dump_journal (const void *bytes, size_t size)
-{
-    jrec_t entry;
-    if (!journal_codec.decode (bytes, size, &entry))
-        return NULL;
-    json_t *line = json_object();
-    s_set_text (line, "type", journal_name (entry.kind));
-    s_set_gtrid (line, &entry.gtrid);
-    s_set_text (line, "rm", entry.rm);
-    s_set_hex (line, "token", entry.token);
-    switch (entry.kind) {
-    case JOURNAL_BIRTH:
-        s_set_hex (line, "number", entry.birth.number);
-        s_set_number (line, "answers", entry.birth.answers);
-        break;
-    case JOURNAL_PARTICIPANT:
-        s_set_member (line, &entry);
-        break;
-    case JOURNAL_HEURISTIC:
-        s_set_text (line, "verdict", entry.heuristic.commit ? "commit" : "rollback");
-        s_set_text (line, "heur", entry.heuristic.heur ? heur_name (entry.heuristic.heur) : "");
-        break;
-    default:
-        break;
-    }
     return line;
 }

@@ -1,5 +1,5 @@
 /*
- * log_json.h - records of a log and entries of a journal, as JSON for operators.
+ * log_json.h - records of a log, as JSON for operators.
  */
 #ifndef TXCTL_LOG_JSON_H
 #define TXCTL_LOG_JSON_H
@@ -15,8 +15,5 @@ json_t *tool_dump_record (const void *bytes, size_t size);
 
 /* Converts a record that is already decoded. */
 json_t *tool_dump_value (uint64_t slot, const rec_t *record);
-
-/* Like tool_dump_record, for an entry of an agent's journal. */
-json_t *tool_dump_journal (const void *bytes, size_t size);
 
 #endif

@@ -236,6 +236,7 @@ static ctl_status_t s_run (s_command_line_t *self)
         fprintf (stderr, "txctl: %s\n", error.text);
         return CTL_USAGE;
     }
+    ctl_advice_init (options->coordinator);
     tool_progress_start (command->progress);
     ctl_status_t status = command->run (options, self->n - 1, self->words + 1);
     tool_progress_stop();
@@ -255,8 +256,7 @@ int main (int argc, char **argv)
     s_command_line_t line = {.options = {.timeout_ms = TIMEOUT_MS,
                                          .older_ms = OLDER_MS,
                                          .wait_ms = TXC_FOREVER,
-                                         .expected = TXC_ANY_VERSION,
-                                         .setup = {.database.work = "txagent"}}};
+                                         .expected = TXC_ANY_VERSION}};
     ctl_status_t status = s_parse (&line, argc, argv) ? s_run (&line) : CTL_USAGE;
     return tool_output_end ("txctl") ? (int) status : CTL_USAGE;
 }

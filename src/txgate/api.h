@@ -127,15 +127,22 @@ void transactions_interrupt (void);
 void transactions_stop (void);
 unsigned transactions_open (void);
 
+/* One of the places that --max-transactions limits. */
+typedef struct place {
+    list_t link;    /* empty while the place is not taken */
+    uint64_t owner; /* principal_t.id */
+} place_t;
+
 /* A one-shot transaction, or a snapshot that is being taken, is not in the table, because no other request
  * works on it.  But it counts as open, and transactions_interrupt cancels it. */
 typedef struct oneshot_place {
     list_t link;
+    place_t place;
     txc_tx_t *tx;
 } oneshot_place_t;
 
 /* Status 0: there was room, and transactions_leave must follow. */
-answer_t transactions_enter (oneshot_place_t *place);
+answer_t transactions_enter (const caller_t *caller, oneshot_place_t *place);
 void transactions_leave (oneshot_place_t *place);
 
 /* Adds the options of a request to *options, which then points into the request and the body.  Status 0: they

@@ -306,6 +306,13 @@ txc_client_t *client_library (const gate_client_t *self)
 txc_tx_t *client_begin (const caller_t *caller, const txc_tx_options_t *options, gate_client_t **client_p,
                         answer_t *problem)
 {
+    if (!caller->principal.rms[0]) {
+        *client_p = NULL;
+        *problem = api_problem (403, TXC_EPERM, RETRY_NO,
+                                "the keyring grants no resource manager to %s %s: add rm= to its line",
+                                role_name (caller->principal.role), caller->principal.name);
+        return NULL;
+    }
     *client_p = client_take (caller, FOR_TRANSACTIONS, problem);
     txc_tx_t *tx = *client_p ? txc_tx_begin ((*client_p)->library, options) : NULL;
     if (*client_p && !tx) {

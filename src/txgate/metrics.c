@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "admin/admin.h"
 #include "admin/cluster.h"
+#include "admin/health.h"
 
 enum {
     ASK_MS = 2000,      /* for which a coordinator is looked for */
@@ -103,7 +104,7 @@ static json_t *s_ask (const char *endpoints, const char *command)
 /* The answers of all in list, which has their endpoints; null for who is silent. */
 static json_t *s_ask_all (const json_t *list, const char *command)
 {
-    json_t *request = json_pack ("{s:s}", "command", command);
+    json_t *request = json_pack ("{s:s, s:b}", "command", command, "look", 1);
     json_t *answers = admin_ask_all (list, request, OTHERS_MS);
     json_decref (request);
     return answers;
@@ -138,7 +139,7 @@ static json_t *s_present (const json_t *answers)
 }
 
 /* The leader's status, which is the caller's; NULL: nobody leads. */
-static json_t *s_print_replicas (FILE *out, const json_t *status)
+static json_t *s_print_replicas (FILE *out, json_t *status)
 {
     static const column_t columns[] = {
         {"txcoord_replica_leads", "gauge", "1: this replica leads.", NULL, "leading", 1},
@@ -174,6 +175,7 @@ static json_t *s_print_replicas (FILE *out, const json_t *status)
     json_t *answers = s_ask_all (members, "status"), *present = s_present (answers);
     s_print_up (out, "txcoord_replica_up", "1: the replica answers.", members, "replica", "replica", answers);
     s_columns (out, present, "replica", "replica", COLUMNS (columns));
+    cluster_set_replicas (status, members, answers);
     json_t *answer, *leader = NULL;
     size_t index;
     json_array_foreach (present, index, answer)
@@ -294,7 +296,7 @@ static void s_print_rms (FILE *out, const json_t *leader)
     json_t *rm;
     json_array_foreach (rms, index, rm)
     {
-        s_sample (&rejects, "rm", admin_text (rm, "rm"), NULL, NULL, cluster_has_rm_state (rm, "rejected"));
+        s_sample (&rejects, "rm", admin_text (rm, "rm"), NULL, NULL, *admin_text (rm, "objection") != '\0');
     }
     json_array_foreach (rms, index, rm)
     {
@@ -354,6 +356,54 @@ static void s_print_databases (FILE *out, const json_t *leader, const json_t *ag
     json_decref (rms);
 }
 
+/* Completes the leader's resource managers for health_judge. */
+static void s_take_agent_answers (const json_t *leader, const json_t *agents)
+{
+    size_t index, i;
+    json_t *rm, *agent;
+    json_array_foreach (admin_list (leader, "rms"), index, rm)
+    {
+        const json_t *answer = NULL;
+        json_array_foreach (agents, i, agent)
+        {
+            if (strcmp (admin_text (rm, "agent"), admin_text (agent, "name")) == 0)
+                answer = agent;
+        }
+        if (admin_bool (rm, "up"))
+            cluster_set_agent_answer (rm, answer);
+    }
+}
+
+/* Prints the findings of txctl status.  Prometheus refuses two samples with the same labels, so equal ones
+ * are counted. */
+static void s_print_health (FILE *out, const json_t *status)
+{
+    cluster_explain_rms (status);
+    json_t *findings = health_judge (status), *checks = json_object(), *finding, *subjects, *count;
+    size_t index;
+    json_array_foreach (findings, index, finding)
+    {
+        const char *check = admin_text (finding, "check"), *subject = admin_text (finding, "subject");
+        if (!json_object_get (checks, check))
+            json_object_set_new (checks, check, json_object());
+        subjects = json_object_get (checks, check);
+        json_object_set_new (subjects, subject, json_integer (admin_int (subjects, subject) + 1));
+    }
+    family_t healthy = {out, "txcoord_healthy", "gauge", "1: txctl status finds no problem.", false};
+    family_t problems = {out, "txcoord_problems", "gauge", "Problems that txctl status shows.", false};
+    s_sample (&healthy, NULL, NULL, NULL, NULL, json_array_size (findings) == 0);
+    const char *check, *subject;
+    json_object_foreach (checks, check, subjects)
+    {
+        json_object_foreach (subjects, subject, count)
+        {
+            s_sample (&problems, "check", check, "subject", subject, (double) json_integer_value (count));
+        }
+    }
+    json_decref (checks);
+    json_decref (findings);
+}
+
 /* Returns those that answer; the caller's. */
 static json_t *s_print_agents (FILE *out, const json_t *leader)
 {
@@ -369,6 +419,7 @@ static json_t *s_print_agents (FILE *out, const json_t *leader)
     s_print_up (out, "txcoord_agent_up", "1: the agent answers.", list, "agent", "agent", answers);
     s_columns (out, present, "agent", "name", COLUMNS (columns));
     s_print_databases (out, leader, present);
+    s_take_agent_answers (leader, present);
     json_t *reached = json_array();
     for (size_t i = 0; i < json_array_size (answers); i++)
         if (json_is_object (json_array_get (answers, i)))
@@ -524,6 +575,8 @@ char *metrics_text (const char *endpoints, size_t *size)
         s_print_waits (out, endpoints, leader);
         json_decref (agents);
     }
+    if (status)
+        s_print_health (out, status);
     json_decref (leader);
     json_decref (status);
     fclose (out);

@@ -146,7 +146,7 @@ static answer_t s_run (const oneshot_t *self, const caller_t *caller)
     if (!place.tx)
         return answer;
     list_init (&place.link);
-    answer = transactions_enter (&place);
+    answer = transactions_enter (caller, &place);
     if (!answer.status) {
         answer = s_execute (self, place.tx);
         transactions_leave (&place);

@@ -22,7 +22,11 @@
 #include "txgate/framing.h"
 #include "txgate/metrics.h"
 
-enum { IDLE_S = 10, BODY_MAX = 4 << 20, SMALL_BODY = 16 << 10, UPLOADED_MAX = 32 << 20, NAME_SIZE = 256 };
+/* A balancer usually keeps an idle connection for 60 s, and Go's client for 90 s.  If txgate closed it first,
+ * a request could cross the close, and fail.  Only a peer that has shown a key may be idle for so long. */
+enum { STRANGER_IDLE_S = 10, TRUSTED_IDLE_S = 120 };
+
+enum { BODY_MAX = 4 << 20, SMALL_BODY = 16 << 10, UPLOADED_MAX = 32 << 20, NAME_SIZE = 256 };
 
 static const char s_plain[] = "text/plain; charset=utf-8", s_json[] = "application/json";
 
@@ -94,6 +98,7 @@ static void s_trust (struct MHD_Connection *connection)
     pthread_mutex_lock (&s_strangers_lock);
     list_remove (&self->link);
     pthread_mutex_unlock (&s_strangers_lock);
+    MHD_set_connection_option (connection, MHD_CONNECTION_OPTION_TIMEOUT, (unsigned) TRUSTED_IDLE_S);
 }
 
 /* --- answers --------------------------------------------------------------------------- */
@@ -529,12 +534,12 @@ server_t *server_start (const server_config_t *config)
     s_config = config;
     list_init (&s_strangers);
     server_replace_tls (config->tls ? tls_ref (config->tls) : NULL);
-    return MHD_start_daemon (flags, 0, NULL, NULL, s_serve, NULL, MHD_OPTION_SOCK_ADDR, &config->address,
-                             MHD_OPTION_CONNECTION_LIMIT, config->max_connections,
-                             MHD_OPTION_CONNECTION_TIMEOUT, (unsigned) IDLE_S, MHD_OPTION_NOTIFY_COMPLETED,
-                             s_upload_destroy, NULL, MHD_OPTION_NOTIFY_CONNECTION, s_on_connection, NULL,
-                             MHD_OPTION_STRICT_FOR_CLIENT, 1, MHD_OPTION_ARRAY, config->tls ? tls : tls + 3,
-                             MHD_OPTION_END);
+    return MHD_start_daemon (
+        flags, 0, NULL, NULL, s_serve, NULL, MHD_OPTION_SOCK_ADDR, &config->address,
+        MHD_OPTION_CONNECTION_LIMIT, config->max_connections, MHD_OPTION_CONNECTION_TIMEOUT,
+        (unsigned) STRANGER_IDLE_S, MHD_OPTION_NOTIFY_COMPLETED, s_upload_destroy, NULL,
+        MHD_OPTION_NOTIFY_CONNECTION, s_on_connection, NULL, MHD_OPTION_STRICT_FOR_CLIENT, 1,
+        MHD_OPTION_ARRAY, config->tls ? tls : tls + 3, MHD_OPTION_END);
 }
 
 void server_stop (server_t **self_p)

@@ -9,19 +9,19 @@
 #include "base/bounds.h"
 #include "txgate/api.h"
 
-enum { NAMES_SIZE = BRANCHES_MAX * (RM_NAME_MAX + 1) };
+enum { NAMES_SIZE = SNAPSHOT_RMS_MAX * (RM_NAME_MAX + 1) };
 
 static answer_t s_invalid (void)
 {
     return api_problem (400, TXC_EINVAL, RETRY_NO,
-                        "snapshot must be a list of 1 to %d names of resource managers", BRANCHES_MAX);
+                        "snapshot must be a list of 1 to %d names of resource managers", SNAPSHOT_RMS_MAX);
 }
 
 /* Joins the names of a list with commas.  Status 0: the caller may use each of them.  A coordinator without
  * keys would pause any database, so there is no way to ask for all of them without their names. */
 static answer_t s_read_names (const caller_t *caller, const json_t *rms, char names[NAMES_SIZE])
 {
-    if (json_array_size (rms) < 1 || json_array_size (rms) > BRANCHES_MAX)
+    if (json_array_size (rms) < 1 || json_array_size (rms) > SNAPSHOT_RMS_MAX)
         return s_invalid();
     for (size_t i = 0; i < json_array_size (rms); i++) {
         const char *rm = json_string_value (json_array_get (rms, i));
@@ -49,7 +49,7 @@ answer_t snapshot_take (const caller_t *caller, txc_tx_t *tx, const json_t *rms)
     list_init (&place.link);
     answer_t problem = s_read_names (caller, rms, names);
     if (!problem.status)
-        problem = transactions_enter (&place);
+        problem = transactions_enter (caller, &place);
     if (problem.status)
         return problem;
     int rc = txc_tx_snapshot (tx, names, NULL);

@@ -44,9 +44,8 @@ typedef struct transaction {
     hash_node_t node;
     list_t link;  /* in the order of used_ms */
     list_t fresh; /* until its first work, or UNUSED_MS */
-    bool counted; /* in s.open */
+    place_t place;
     char gtrid[GTRID_MAX + 1];
-    uint64_t owner; /* principal_t.id */
     uint64_t begun_ms, used_ms;
     bool held, awaited; /* by a request; at most one more waits for it */
     pthread_cond_t released;
@@ -75,6 +74,7 @@ static struct {
     hash_t by_gtrid;
     list_t by_use, fresh;
     list_t oneshots; /* of oneshot_place_t */
+    list_t places;   /* of place_t; there are `open` */
     unsigned open, max;
     unsigned rolling_back; /* threads that do so */
 } s = {.lock = PTHREAD_MUTEX_INITIALIZER, .stop = PTHREAD_COND_INITIALIZER};
@@ -106,14 +106,36 @@ static void s_touch (transaction_t *self)
     list_append (&s.by_use, &self->link);
 }
 
+static void s_set_taken (place_t *place, bool is_taken)
+{
+    s.open += (unsigned) is_taken - !list_is_empty (&place->link);
+    list_remove (&place->link);
+    if (is_taken)
+        list_append (&s.places, &place->link);
+}
+
 static void s_set_counted (transaction_t *self, bool counted)
 {
     list_remove (&self->fresh);
-    s.open += (unsigned) counted - self->counted;
-    self->counted = counted;
+    s_set_taken (&self->place, counted);
 }
 
-static bool s_has_room (void)
+/* As at an agent, one key leaves a quarter of the places to the others. */
+static unsigned s_share (void)
+{
+    return s.max - (s.max + 2) / 4;
+}
+
+static unsigned s_count_places (uint64_t owner)
+{
+    unsigned count = 0;
+    LIST_EACH (&s.places, link) {
+        count += CONTAINER (link, place_t, link)->owner == owner;
+    }
+    return count;
+}
+
+static bool s_has_room (uint64_t owner)
 {
     LIST_EACH (&s.fresh, link) {
         transaction_t *oldest = CONTAINER (link, transaction_t, fresh);
@@ -121,20 +143,21 @@ static bool s_has_room (void)
             break;
         s_set_counted (oldest, false);
     }
-    return s.open < s.max;
+    return s.open < s.max && s_count_places (owner) < s_share();
 }
 
 static answer_t s_no_room (void)
 {
     return api_problem (503, TXC_EOVERLOAD, RETRY_REQUEST,
-                        "%u transactions are open at this txgate (--max-transactions)", s.max);
+                        "%u transactions are open at this txgate, or %u of this key (--max-transactions)",
+                        s.max, s_share());
 }
 
 /* Makes sure that it has a place, and keeps it from now on.  False: there is none. */
 static bool s_admit (transaction_t *self)
 {
     pthread_mutex_lock (&s.lock);
-    bool fits = self->counted || s_has_room();
+    bool fits = !list_is_empty (&self->place.link) || s_has_room (self->place.owner);
     s_set_counted (self, fits);
     pthread_mutex_unlock (&s.lock);
     return fits;
@@ -148,7 +171,7 @@ static transaction_t *s_hold (const operation_t *operation, bool cancel, answer_
     *problem = (answer_t){0};
     pthread_mutex_lock (&s.lock);
     transaction_t *self = s_find (operation->gtrid);
-    if (self && self->owner != operation->caller->principal.id) {
+    if (self && self->place.owner != operation->caller->principal.id) {
         *problem = api_problem (403, TXC_EPERM, RETRY_NO, "another client has begun the transaction");
         self = NULL;
     }
@@ -406,6 +429,7 @@ static void *s_sweeper (void *unused)
 
 void transactions_start (const api_config_t *config)
 {
+    list_init (&s.places);
     s.max = config->max_transactions;
     hash_init (&s.by_gtrid);
     list_init (&s.by_use);
@@ -448,12 +472,14 @@ unsigned transactions_open (void)
     return open;
 }
 
-answer_t transactions_enter (oneshot_place_t *place)
+answer_t transactions_enter (const caller_t *caller, oneshot_place_t *place)
 {
+    place->place.owner = caller->principal.id;
+    list_init (&place->place.link);
     pthread_mutex_lock (&s.lock);
-    bool fits = s_has_room();
+    bool fits = s_has_room (place->place.owner);
     if (fits) {
-        s.open++;
+        s_set_taken (&place->place, true);
         list_append (&s.oneshots, &place->link);
     }
     pthread_mutex_unlock (&s.lock);
@@ -463,7 +489,7 @@ answer_t transactions_enter (oneshot_place_t *place)
 void transactions_leave (oneshot_place_t *place)
 {
     pthread_mutex_lock (&s.lock);
-    s.open--;
+    s_set_taken (&place->place, false);
     list_remove (&place->link);
     pthread_mutex_unlock (&s.lock);
 }
@@ -513,7 +539,7 @@ static answer_t s_add (transaction_t *self, const char *base)
     json_t *body = json_pack ("{ss so}", "id", self->gtrid, "url",
                               json_sprintf ("%s/v1/transactions/%s", base, self->gtrid));
     pthread_mutex_lock (&s.lock);
-    bool fits = s_has_room();
+    bool fits = s_has_room (self->place.owner);
     if (fits) {
         hash_add (&s.by_gtrid, &self->node, s_hash (self->gtrid));
         s_touch (self);
@@ -541,7 +567,7 @@ static answer_t s_begin (const api_request_t *request, json_t *body, const json_
     if (!tx)
         return answer;
     transaction_t *self = mem_alloc (sizeof *self);
-    *self = (transaction_t){.owner = caller->principal.id,
+    *self = (transaction_t){.place.owner = caller->principal.id,
                             .begun_ms = clock_ms(),
                             .outcome = TXC_PENDING,
                             .client = client,
@@ -554,6 +580,7 @@ static answer_t s_begin (const api_request_t *request, json_t *body, const json_
     pthread_cond_init (&self->released, NULL);
     list_init (&self->link);
     list_init (&self->fresh);
+    list_init (&self->place.link);
     if (snapshot)
         answer = snapshot_take (caller, tx, snapshot);
     if (!answer.status)
@@ -719,7 +746,7 @@ answer_t transaction_enlist (const operation_t *operation)
 static transaction_t *s_find_own (const operation_t *operation)
 {
     transaction_t *self = s_find (operation->gtrid);
-    return self && self->owner == operation->caller->principal.id ? self : NULL;
+    return self && self->place.owner == operation->caller->principal.id ? self : NULL;
 }
 
 void transaction_expect_statement (const operation_t *operation)

@@ -17,7 +17,7 @@
 #include "cli/terminal.h"
 #include "txsql/sql_interrupt.h"
 
-enum { WORDS_MAX = 2 + BRANCHES_MAX, ADMIN_TIMEOUT_MS = 5000 };
+enum { WORDS_MAX = 2 + SNAPSHOT_RMS_MAX, ADMIN_TIMEOUT_MS = 5000 };
 
 typedef struct s_words {
     int n; /* with the command itself */

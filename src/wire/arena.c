@@ -100,6 +100,6 @@ int arena_why (const arena_t *self)
 
 size_t arena_budget (size_t size)
 {
-    enum { FIXED = 256 << 10, RATIO = 64, RATIO_ENDS = 256 << 10 };
+    enum { FIXED = 256 << 10, RATIO = 64, RATIO_ENDS = 288 << 10 };
     return FIXED + RATIO * (size < RATIO_ENDS ? size : RATIO_ENDS) + 2 * size;
 }

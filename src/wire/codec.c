@@ -70,33 +70,6 @@ static bool s_record_decode (const uint8_t *bytes, size_t size, rec_t *record)
 
 const codec_t record_codec = {.encode = s_record_encode, .decode = s_record_decode};
 
-/* --- entries of the journal ------------------------------------------------------ */
-
-static size_t s_journal_encode (const jrec_t *record, uint8_t *bytes)
-{
-    const shape_t *shape = shape_of_journal (record->kind);
-    ASSERT (shape != NULL);
-    return s_encode (shape, record, bytes);
-}
-
-static bool s_journal_decode (const uint8_t *bytes, size_t size, jrec_t *record)
-{
-    _Alignas(max_align_t) uint8_t scratch[SCRATCH];
-    arena_t arena;
-    size_t list_size = 0;
-    if (size == 0 || size > RECORD_MAX)
-        return false;
-    arena_init (&arena, scratch, sizeof scratch);
-    const Txcoord__JournalEntry *wire = txcoord__journal_entry__unpack (&arena.allocator, size, bytes);
-    const shape_t *shape = wire ? shape_of_journal ((unsigned) wire->kind) : NULL;
-    if (!shape || !shape_check (shape, &wire->base, &list_size))
-        return false;
-    memset (record, 0, offsetof (jrec_t, participant.branches));
-    return shape_load (shape, &wire->base, record, NULL);
-}
-
-const journal_codec_t journal_codec = {.encode = s_journal_encode, .decode = s_journal_decode};
-
 /* --- what a log holds for a slot --------------------------------------------------- */
 
 size_t entry_pack (const entry_t *entry, uint8_t *bytes)

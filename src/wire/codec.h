@@ -1,19 +1,18 @@
 /*
- * codec.h - how records of the log and entries of the journal become bytes.
+ * codec.h - how records of the log become bytes.
  *
- * Both are encoded as `Record` and `JournalEntry` of txcoord.proto.  Decoding
+ * They are encoded as `Record` of txcoord.proto.  Decoding
  * checks as reading a frame does: bytes that pass the log's checksum may still
  * be of another version.  All of it is pure and may be used by any thread.
  */
 #ifndef WIRE_CODEC_H
 #define WIRE_CODEC_H
 
-#include "core/protocol/journal.h"
+#include "core/protocol/record.h"
 #include "core/protocol/record.h"
 #include "core/protocol/update.h"
 
 extern const codec_t record_codec;
-extern const journal_codec_t journal_codec;
 
 /* An entry of a replica's log: a header of fixed size, then the value as opaque bytes. */
 enum { ENTRY_HEADER = 22, ENTRY_MAX = ENTRY_HEADER + RECORD_MAX };

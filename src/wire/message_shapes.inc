@@ -18,6 +18,23 @@ SHAPE (s_member_t, member,
 #undef WIRE
 #undef CORE
 
+#define WIRE Txcoord__Cursor
+#define CORE cursor_t
+SHAPE (s_cursor_t, cursor,
+       {SHAPE_SUB (epoch, epoch, epoch_t)},
+       {SHAPE_U64 (slot, slot)},
+       {SHAPE_BOOL (gap, gap)})
+#undef WIRE
+#undef CORE
+
+#define WIRE Txcoord__ProofKey
+#define CORE proof_key_t
+SHAPE (s_proof_key_t, proof_key,
+       {SHAPE_U64 (high, high)},
+       {SHAPE_U64 (low, low)})
+#undef WIRE
+#undef CORE
+
 #define WIRE Txcoord__RmEntry
 #define CORE rm_entry_t
 SHAPE (s_rm_entry_t, rm_entry,
@@ -37,7 +54,9 @@ SHAPE (s_rm_entry_t, rm_entry,
        {SHAPE_U32 (foreign, foreign)},
        {SHAPE_BOOL (no_snapshots, no_snapshots)},
        {SHAPE_TEXT (schema, schema, SCHEMA_MAX, TEXT)},
-       {SHAPE_BOOL (is_mariadb, is_mariadb)})
+       {SHAPE_BOOL (is_mariadb, is_mariadb)},
+       {SHAPE_SUB (cursor, cursor, cursor_t)},
+       {SHAPE_SUB (secret, secret, proof_key_t)})
 #undef WIRE
 #undef CORE
 
@@ -62,7 +81,6 @@ SHAPE (s_branch_ref_t, branch_ref,
        {SHAPE_U32 (count, count)},
        {SHAPE_U64 (lock, lock)},
        {SHAPE_BOOL (marked, marked)},
-       {SHAPE_TEXT (endpoint, endpoint, ENDPOINT_MAX, ENDPOINT)},
        {SHAPE_BOOL (with_library, with_library)},
        {SHAPE_BOOL (read_only, read_only)})
 #undef WIRE
@@ -77,15 +95,6 @@ SHAPE (s_errinfo_t, error,
        {SHAPE_TEXT (rm, rm, RM_NAME_MAX, NAME)},
        {SHAPE_TEXT (text, text, TEXT_MAX, TEXT)},
        {SHAPE_U32 (statement, statement)})
-#undef WIRE
-#undef CORE
-
-#define WIRE Txcoord__Cursor
-#define CORE cursor_t
-SHAPE (s_cursor_t, cursor,
-       {SHAPE_SUB (epoch, epoch, epoch_t)},
-       {SHAPE_U64 (slot, slot)},
-       {SHAPE_BOOL (gap, gap)})
 #undef WIRE
 #undef CORE
 
@@ -109,7 +118,8 @@ SHAPE (s_lock_wait_t, lock_wait,
 #define WIRE Txcoord__SessionOpen
 #define CORE msg_t
 SHAPE (s_session_open, session_open,
-       {SHAPE_U64 (nonce, session_open.nonce)})
+       {SHAPE_U64 (nonce, session_open.nonce)},
+       {SHAPE_U64 (key, session_open.key)})
 #undef WIRE
 #undef CORE
 
@@ -160,14 +170,21 @@ SHAPE (s_session_close, session_close,
 #undef WIRE
 #undef CORE
 
-static const shape_t s_directory = {.descriptor = &txcoord__directory__descriptor};
+#define WIRE Txcoord__Directory
+#define CORE msg_t
+SHAPE (s_directory, directory,
+       {SHAPE_U64 (session, directory.session)})
+#undef WIRE
+#undef CORE
 
 #define WIRE Txcoord__DirectoryReply
 #define CORE msg_t
 SHAPE (s_directory_reply, directory_reply,
        {SHAPE_SUB (epoch, epoch, epoch_t)},
        {SHAPE_BORROWED_LIST (entries, directory_reply.entries, directory_reply.n_entries, AGENTS_MAX*RMS_MAX, rm_entry_t)},
-       {SHAPE_U64 (version, directory_reply.version)})
+       {SHAPE_U64 (version, directory_reply.version)},
+       {SHAPE_U64 (session, directory_reply.session)},
+       {SHAPE_BODY (AGENTS_MAX*RMS_MAX*16)})
 #undef WIRE
 #undef CORE
 
@@ -298,8 +315,7 @@ SHAPE (s_agent_hello, agent_hello,
        {SHAPE_BORROWED_LIST (entries, agent_hello.entries, agent_hello.n_entries, AGENTS_MAX*RMS_MAX, rm_entry_t)},
        {SHAPE_BODY (SESSIONS_NAMED*8)},
        {SHAPE_U64 (incarnation, agent_hello.incarnation)},
-       {SHAPE_TEXT (agent, agent_hello.agent, AGENT_NAME_MAX, NAME), .required = true},
-       {SHAPE_U64 (journal, agent_hello.journal)})
+       {SHAPE_TEXT (agent, agent_hello.agent, AGENT_NAME_MAX, NAME), .required = true})
 #undef WIRE
 #undef CORE
 
@@ -312,8 +328,7 @@ SHAPE (s_agent_welcome, agent_welcome,
        {SHAPE_U64 (cluster, agent_welcome.cluster)},
        {SHAPE_BODY (SESSIONS_NAMED*8)},
        {SHAPE_U64 (incarnation, agent_welcome.incarnation)},
-       {SHAPE_BORROWED_LIST (members, agent_welcome.members, agent_welcome.n_members, REPLICAS_MAX, member_t)},
-       {SHAPE_U64 (journal, agent_welcome.journal)})
+       {SHAPE_BORROWED_LIST (members, agent_welcome.members, agent_welcome.n_members, REPLICAS_MAX, member_t)})
 #undef WIRE
 #undef CORE
 
@@ -326,7 +341,7 @@ SHAPE (s_prepare, prepare,
        {SHAPE_SUB (epoch, epoch, epoch_t)},
        {SHAPE_FLAG (LAST_RESOURCE, prepare.last_resource)},
        {SHAPE_U32 (count, prepare.count)},
-       {SHAPE_BORROWED_LIST (branches, prepare.branches, prepare.n_branches, BRANCHES_MAX, branch_ref_t)})
+       {SHAPE_BODY (ROSTER_MAX)})
 #undef WIRE
 #undef CORE
 
@@ -342,8 +357,7 @@ SHAPE (s_vote_cast, vote_cast,
        {SHAPE_U64 (lock, vote.lock)},
        {SHAPE_BOOL (marked, vote.marked)},
        {SHAPE_SUB (cast, vote.cast, epoch_t)},
-       {SHAPE_BOOL (read_only, vote.read_only)},
-       {SHAPE_U64 (journal, vote.journal)})
+       {SHAPE_BOOL (read_only, vote.read_only)})
 #undef WIRE
 #undef CORE
 
@@ -389,7 +403,6 @@ SHAPE (s_inquiry, inquiry,
        {SHAPE_U32 (timeout_ms, inquiry.timeout_ms)},
        {SHAPE_FLAG (READ_ONLY, inquiry.read_only)},
        {SHAPE_FLAG (FINISHED, inquiry.finished)},
-       {SHAPE_FLAG (UNVOTED, inquiry.unvoted)},
        {SHAPE_FLAG (ONLY, inquiry.only)},
        {SHAPE_FLAG (YOUNG, inquiry.young)},
        {SHAPE_ENUM (heur, inquiry.heur, 0, 4)},
@@ -439,8 +452,7 @@ SHAPE (s_admin_reply, admin_reply,
 #define CORE msg_t
 SHAPE (s_not_leader, not_leader,
        {SHAPE_U32 (replica, not_leader.replica)},
-       {SHAPE_BORROWED_LIST (members, not_leader.members, not_leader.n_members, REPLICAS_MAX, member_t)},
-       {SHAPE_U64 (journal, not_leader.journal)})
+       {SHAPE_BORROWED_LIST (members, not_leader.members, not_leader.n_members, REPLICAS_MAX, member_t)})
 #undef WIRE
 #undef CORE
 
@@ -502,7 +514,8 @@ SHAPE (s_promise, promise,
        {SHAPE_U64 (from, paxos.promise.from)},
        {SHAPE_U64 (to, paxos.promise.to)},
        {SHAPE_U64 (first, paxos.promise.first)},
-       {SHAPE_U64 (last, paxos.promise.last)})
+       {SHAPE_U64 (last, paxos.promise.last)},
+       {SHAPE_U64 (run, paxos.promise.run)})
 #undef WIRE
 #undef CORE
 
@@ -575,7 +588,8 @@ SHAPE (s_grant, grant,
        {SHAPE_U64 (your_disk, paxos.your_disk)},
        {SHAPE_U64 (number, paxos.heartbeat.number)},
        {SHAPE_U64 (sent_ms, paxos.heartbeat.sent_ms)},
-       {SHAPE_BOOL (space_low, paxos.heartbeat.space_low)})
+       {SHAPE_BOOL (space_low, paxos.heartbeat.space_low)},
+       {SHAPE_U64 (run, paxos.heartbeat.run)})
 #undef WIRE
 #undef CORE
 
@@ -671,7 +685,9 @@ SHAPE (s_sweep_request, sweep_request,
        {SHAPE_BODY (MARKERS_MAX*MARKER_SIZE)},
        {SHAPE_U64 (lock, sweep_request.lock)},
        {SHAPE_SUB (cursor, sweep_request.cursor, cursor_t)},
-       {SHAPE_BOOL (has_markers, sweep_request.has_markers)})
+       {SHAPE_BOOL (has_markers, sweep_request.has_markers)},
+       {SHAPE_U64 (outlived, sweep_request.outlived)},
+       {SHAPE_BOOL (is_blocked, sweep_request.is_blocked)})
 #undef WIRE
 #undef CORE
 
@@ -684,7 +700,8 @@ SHAPE (s_terminate, terminate,
        {SHAPE_SUB (epoch, epoch, epoch_t)},
        {SHAPE_ENUM (vote, participant.vote, 0, 4)},
        {SHAPE_BORROWED_LIST (branches, participant.branches, participant.n_branches, BRANCHES_MAX, branch_ref_t)},
-       {SHAPE_U64 (journal, participant.journal)},
+       {SHAPE_U64 (lock, participant.lock)},
+       {SHAPE_U64 (database, participant.database)},
        {SHAPE_U64 (number, participant.number)})
 #undef WIRE
 #undef CORE
@@ -699,7 +716,7 @@ SHAPE (s_participant_state, participant_state,
        {SHAPE_FLAG (FINAL, participant.final)},
        {SHAPE_ENUM (vote, participant.vote, 0, 4)},
        {SHAPE_BORROWED_LIST (branches, participant.branches, participant.n_branches, BRANCHES_MAX, branch_ref_t)},
-       {SHAPE_U64 (journal, participant.journal)},
+       {SHAPE_U64 (lock, participant.lock)},
        {SHAPE_U64 (number, participant.number)},
        {SHAPE_U64 (elected, participant.elected)},
        {SHAPE_U64 (attempt, participant.attempt)})
@@ -715,7 +732,8 @@ SHAPE (s_pre_decide, pre_decide,
        {SHAPE_SUB (epoch, epoch, epoch_t)},
        {SHAPE_ENUM (vote, participant.vote, 0, 4)},
        {SHAPE_BORROWED_LIST (branches, participant.branches, participant.n_branches, BRANCHES_MAX, branch_ref_t)},
-       {SHAPE_U64 (journal, participant.journal)},
+       {SHAPE_U64 (lock, participant.lock)},
+       {SHAPE_U64 (database, participant.database)},
        {SHAPE_U64 (number, participant.number)})
 #undef WIRE
 #undef CORE
@@ -728,7 +746,7 @@ SHAPE (s_pre_decided, pre_decided,
        {SHAPE_U64 (token, token)},
        {SHAPE_SUB (epoch, epoch, epoch_t)},
        {SHAPE_ENUM (vote, participant.vote, 0, 4)},
-       {SHAPE_U64 (journal, participant.journal)},
+       {SHAPE_U64 (lock, participant.lock)},
        {SHAPE_U64 (number, participant.number)},
        {SHAPE_U64 (elected, participant.elected)})
 #undef WIRE
@@ -743,7 +761,8 @@ SHAPE (s_decided, decided,
        {SHAPE_SUB (epoch, epoch, epoch_t)},
        {SHAPE_ENUM (vote, participant.vote, 0, 4)},
        {SHAPE_BORROWED_LIST (branches, participant.branches, participant.n_branches, BRANCHES_MAX, branch_ref_t)},
-       {SHAPE_U64 (journal, participant.journal)})
+       {SHAPE_U64 (lock, participant.lock)},
+       {SHAPE_U64 (database, participant.database)})
 #undef WIRE
 #undef CORE
 
@@ -847,10 +866,12 @@ SHAPE (s_sweep, sweep,
        {SHAPE_U64 (lock, sweep.lock)},
        {SHAPE_SUB (from, sweep.from, cursor_t)},
        {SHAPE_SUB (to, sweep.to, cursor_t)},
-       {SHAPE_ENUM (rm_state, sweep.rm_state, 0, 3)},
+       {SHAPE_ENUM (rm_state, sweep.rm_state, 0, 5)},
        {SHAPE_BOOL (has_markers, sweep.has_markers)},
        {SHAPE_BOOL (more, sweep.more)},
-       {SHAPE_U64 (era, sweep.era)})
+       {SHAPE_U64 (era, sweep.era)},
+       {SHAPE_U64 (rival, sweep.rival)},
+       {SHAPE_U64 (take_over, sweep.take_over)})
 #undef WIRE
 #undef CORE
 
@@ -868,7 +889,7 @@ SHAPE (s_rollback_notice, rollback_notice,
 SHAPE (s_cut, cut,
        {SHAPE_SUB (gtrid, gtrid, gtrid_t), .required = true},
        {SHAPE_SUB (epoch, epoch, epoch_t)},
-       {SHAPE_BORROWED_LIST (branches, cut.branches, cut.n_branches, BRANCHES_MAX, branch_ref_t)},
+       {SHAPE_BORROWED_LIST (branches, cut.branches, cut.n_branches, SNAPSHOT_RMS_MAX, branch_ref_t)},
        {SHAPE_U32 (attempt, cut.attempt)},
        {SHAPE_U32 (pause_ms, cut.pause_ms)},
        {SHAPE_U64 (era, cut.era)},
@@ -885,6 +906,22 @@ SHAPE (s_cut_reply, cut_reply,
        {SHAPE_LOAN (error, error, errinfo_t)},
        {SHAPE_U32 (attempt, cut_reply.attempt)},
        {SHAPE_U64 (number, cut_reply.number)})
+#undef WIRE
+#undef CORE
+
+#define WIRE Txcoord__OwnerQuery
+#define CORE msg_t
+SHAPE (s_owner_query, owner_query,
+       {SHAPE_U64 (session, owner_query.session)})
+#undef WIRE
+#undef CORE
+
+#define WIRE Txcoord__OwnerReply
+#define CORE msg_t
+SHAPE (s_owner_reply, owner_reply,
+       {SHAPE_U64 (session, owner_reply.session)},
+       {SHAPE_U64 (cluster, owner_reply.cluster)},
+       {SHAPE_U64 (owner, owner_reply.owner)})
 #undef WIRE
 #undef CORE
 
@@ -954,4 +991,6 @@ static const shape_t *const s_messages[MSG_TYPES] = {
     [MSG_CUT_READY] = &s_cut_reply,
     [MSG_CUT_CLOSE] = &s_cut,
     [MSG_CUT_CLOSED] = &s_cut_reply,
+    [MSG_OWNER_QUERY] = &s_owner_query,
+    [MSG_OWNER_REPLY] = &s_owner_reply,
 };

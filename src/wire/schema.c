@@ -87,12 +87,32 @@ const shape_t *shape_of_message (unsigned type)
 #define ITEMS            {FIELD (BYTES, items, BYTES, items, KV_ITEMS_MAX),                                \
                           .count = OFFSET (CORE, n_items, 4), .max = KV_ITEMS_MAX},                        \
                          {SHAPE_U32 (quota, quota)}, {SHAPE_U32 (max_kv, max_kv)}
-#define KIND             {SHAPE_ENUM (kind, kind, 1, JOURNAL_KINDS - 1)} /* of a journal's entry */
 /* clang-format on */
 SHAPE (s_rec_empty, record, HEAD)
-SHAPE (s_rec_commit, record, HEAD, GTRID, OWN_BRANCHES, ITEMS)
 SHAPE (s_rec_branch, record, HEAD, BRANCH, OWN_BRANCHES)
 SHAPE (s_rec_lapse, record, HEAD, SESSION (true))
+#define PART commit.
+SHAPE (s_rec_commit, record, HEAD, GTRID, OWN_BRANCHES, ITEMS, BOOL (by_operator))
+#undef PART
+#define PART barrier.
+SHAPE (s_rec_barrier, record, HEAD, U64 (number))
+#undef PART
+#define PART loss.
+SHAPE (s_rec_loss, record, HEAD, U64 (since_ms))
+#undef PART
+#define PART witness.
+SHAPE (s_rec_witness, record, HEAD, U64 (nonce))
+#undef PART
+#define PART copy.
+SHAPE (s_rec_copy, record, HEAD, RM, NO_NAME (name), U64 (lock), U64 (slot))
+#undef PART
+#define PART acknowledge.
+SHAPE (s_rec_acknowledge, record, HEAD, ID (slot))
+#undef PART
+#define PART damage.
+SHAPE (s_rec_damage, record, HEAD, {SHAPE_SUB (gtrid, gtrid, gtrid_t)},
+       {SHAPE_TEXT (rm, rm, RM_NAME_MAX, NAME)}, NO_NAME (name), ID (number), U64 (since_ms))
+#undef PART
 #define PART format.
 SHAPE (s_rec_format, record, HEAD, ID (cluster))
 #undef PART
@@ -127,7 +147,7 @@ SHAPE (s_rec_age, record, HEAD, U64 (max_history))
 SHAPE (s_rec_swept, record, HEAD, RM, U64 (slot))
 #undef PART
 #define PART agent.
-SHAPE (s_rec_agent, record, HEAD, RM, NO_NAME (name), U64 (database), U64 (slot))
+SHAPE (s_rec_agent, record, HEAD, RM, NO_NAME (name), U64 (database), U64 (slot), BOOL (consent))
 #undef PART
 #define PART kv.
 SHAPE (s_rec_kv, record, HEAD, SESSION (false), U64 (number), U64 (low), U32 (lease_ms), ITEMS)
@@ -137,7 +157,7 @@ SHAPE (s_rec_kv, record, HEAD, SESSION (false), U64 (number), U64 (low), U32 (le
 
 static const shape_t *const s_records[REC_TYPES] = {
     [REC_FORMAT] = &s_rec_format,
-    [REC_BARRIER] = &s_rec_empty,
+    [REC_BARRIER] = &s_rec_barrier,
     [REC_SESSION_OPEN] = &s_rec_session_open,
     [REC_SESSION_CLOSE] = &s_rec_session_close,
     [REC_COMMIT] = &s_rec_commit,
@@ -153,44 +173,17 @@ static const shape_t *const s_records[REC_TYPES] = {
     [REC_PRE_DECIDED] = &s_rec_participant,
     [REC_INTENT] = &s_rec_branch,
     [REC_AGE] = &s_rec_age,
-    [REC_LOSS] = &s_rec_empty,
+    [REC_LOSS] = &s_rec_loss,
     [REC_AGENT] = &s_rec_agent,
     [REC_KV] = &s_rec_kv,
     [REC_LAPSE] = &s_rec_lapse,
+    [REC_WITNESS] = &s_rec_witness,
+    [REC_COPY] = &s_rec_copy,
+    [REC_ACKNOWLEDGE] = &s_rec_acknowledge,
+    [REC_DAMAGE] = &s_rec_damage,
 };
 
 const shape_t *shape_of_record (unsigned type)
 {
     return type < REC_TYPES ? s_records[type] : NULL;
-}
-
-/* The kinds of entries share their memory in jrec_t, so each kind has a shape of its own. */
-#define WIRE Txcoord__JournalEntry
-#define CORE jrec_t
-SHAPE (s_journal_end, journal_entry, KIND, BRANCH)
-#define PART birth.
-SHAPE (s_journal_birth, journal_entry, KIND, U32 (number), U64 (answers))
-#undef PART
-#define PART participant.
-SHAPE (s_journal_participant, journal_entry, KIND, BRANCH, U64 (answers),
-       {SHAPE_SUB (epoch, PART epoch, epoch_t)}, U64 (elected), U64 (attempt), VOTE (vote), VOTE (final),
-       BOOL (read_only), BOOL (refused),
-       {SHAPE_LIST (branches, PART branches, PART n_branches, BRANCHES_MAX, branch_ref_t)})
-#undef PART
-#define PART heuristic.
-SHAPE (s_journal_heuristic, journal_entry, KIND, BRANCH, BOOL (commit), HEUR)
-#undef PART
-#undef WIRE
-#undef CORE
-
-static const shape_t *const s_journal[] = {
-    [JOURNAL_BIRTH] = &s_journal_birth,         [JOURNAL_PARTICIPANT] = &s_journal_participant,
-    [JOURNAL_PARTICIPANT_END] = &s_journal_end, [JOURNAL_HEURISTIC] = &s_journal_heuristic,
-    [JOURNAL_HEURISTIC_END] = &s_journal_end,
-};
-_Static_assert(sizeof s_journal / sizeof *s_journal == JOURNAL_KINDS, "every kind of entry has its shape");
-
-const shape_t *shape_of_journal (unsigned kind)
-{
-    return kind < JOURNAL_KINDS ? s_journal[kind] : NULL;
 }

@@ -15,7 +15,6 @@
 
 #include <protobuf-c/protobuf-c.h>
 
-#include "core/protocol/journal.h"
 #include "core/protocol/message.h"
 #include "core/protocol/record.h"
 #include "wire/arena.h"
@@ -86,7 +85,6 @@ ProtobufCMessage *shape_store (const shape_t *self, const void *core, arena_t *a
 
 /* The shapes of txcoord.proto (schema.c). */
 const shape_t *shape_of_message (unsigned type); /* NULL: no such type */
-const shape_t *shape_of_journal (unsigned kind); /* NULL: no such kind */
 const shape_t *shape_of_record (unsigned type);  /* NULL: no such type */
 
 #endif

@@ -100,19 +100,21 @@ void bank_crash_pass (const char *where, const char *sql)
         s_strike();
 }
 
-static _Thread_local char s_last[4096]; /* the latest text, until its answer is read */
+/* Both databases work at the same time, so each has its own latest text, until its answer is read. */
+typedef enum s_driver { OF_PG, OF_MY, DRIVERS } s_driver_t;
+static _Thread_local char s_last[DRIVERS][4096];
 
-static void s_sent (const char *sql)
+static void s_sent (s_driver_t driver, const char *sql)
 {
-    snprintf (s_last, sizeof s_last, "%s", sql);
+    snprintf (s_last[driver], sizeof s_last[driver], "%s", sql);
     bank_crash_pass ("sent", sql);
 }
 
-static void s_answered (void)
+static void s_answered (s_driver_t driver)
 {
-    if (s_last[0])
-        bank_crash_pass ("after", s_last);
-    s_last[0] = '\0';
+    if (s_last[driver][0])
+        bank_crash_pass ("after", s_last[driver]);
+    s_last[driver][0] = '\0';
 }
 
 VISIBLE int PQsendQuery (PGconn *conn, const char *query)
@@ -122,7 +124,7 @@ VISIBLE int PQsendQuery (PGconn *conn, const char *query)
         *(void **) &real = dlsym (RTLD_NEXT, "PQsendQuery");
     bank_crash_pass ("before", query);
     int ok = real (conn, query);
-    s_sent (query);
+    s_sent (OF_PG, query);
     return ok;
 }
 
@@ -133,7 +135,7 @@ VISIBLE PGresult *PQgetResult (PGconn *conn)
         *(void **) &real = dlsym (RTLD_NEXT, "PQgetResult");
     PGresult *result = real (conn);
     if (result)
-        s_answered();
+        s_answered (OF_PG);
     return result;
 }
 
@@ -144,7 +146,7 @@ VISIBLE int mysql_send_query (MYSQL *conn, const char *query, unsigned long size
         *(void **) &real = dlsym (RTLD_NEXT, "mysql_send_query");
     bank_crash_pass ("before", query);
     int rc = real (conn, query, size);
-    s_sent (query);
+    s_sent (OF_MY, query);
     return rc;
 }
 
@@ -154,7 +156,7 @@ VISIBLE my_bool mysql_read_query_result (MYSQL *conn)
     if (!real)
         *(void **) &real = dlsym (RTLD_NEXT, "mysql_read_query_result");
     my_bool rc = real (conn);
-    s_answered();
+    s_answered (OF_MY);
     return rc;
 }
 

@@ -1,24 +1,44 @@
-"""The JTA transaction manager against Bitronix: the same Java program, drivers and databases."""
+"""The Java shop under txcoord, Narayana and Atomikos: the same program, drivers and databases, without its HTTP server."""
 import glob
 import os
+import shutil
 import statistics
 import time
 
+import ecosystem
 import jvm
-from bench import BALANCE, ROWS, agents, filesystem, processor_seconds
-from cluster import Failure
+from bench import agents, filesystem, processor_seconds
+from cluster import Failure, poll
 from parts import SWEEP_MS
 from paths import TOP
-from teller import SOURCES, Order, Teller, ledgers, prepared
 
-MANAGERS = ("txcoord", "Bitronix")
-WARM_UP_ROUNDS = 5  # The optimizing compiler of a JVM needs some ten thousand transfers.
+MANAGERS = ("txcoord", "Narayana", "Atomikos")
+WARM_UP_ORDERS = 20000  # The optimizing compiler of a JVM needs so many.
 WATCHED_SECONDS = 15
+BALANCE = 1_000_000
+XA_RECOVER = "XA RECOVER FORMAT='SQL'"  # Narayana's XIDs are binary.
 
 
-def start(cluster, path, manager, journal="journal", **options):
-    program = ["BitronixTeller", cluster.path(journal)] if manager == "Bitronix" else ["Teller"]
-    return Teller(cluster, path, *program, **options)
+def build(directory):
+    ecosystem.install_jars()
+    project = ecosystem.copy(f"{TOP}/tests/bench/boot", directory)
+    shutil.copytree(ecosystem.EXAMPLES / "shop-java/src/main", project / "src/main", dirs_exist_ok=True,
+                    ignore=shutil.ignore_patterns("OrderController.java"))
+    return ecosystem.class_path(project)
+
+
+def start(cluster, path, manager, connections):
+    """The peers keep their logs in the current directory, which also has the coordinator's."""
+    properties = {"manager": manager, "txcoord.enabled": manager == "txcoord", "TXCOORD": cluster.endpoint,
+                  "txcoord.data-sources.shopPool": "bank_pg", "txcoord.data-sources.billingPool": "bank_my",
+                  "SHOP_URL": cluster.properties["test.postgres"], "BILLING_URL": cluster.properties["test.mariadb"],
+                  "shop.maximum-pool-size": connections, "billing.maximum-pool-size": connections, "logging.level.root": "warn"}
+    return jvm.Jvm(cluster, jvm.java(path, "shop.Customers", properties=properties, options=["-XX:+UseSerialGC"]))
+
+
+def measure(shop, threads, seconds):
+    commits, took, p50, p99 = map(int, shop.ask(f"{threads} {seconds * 1000:.0f}").split())
+    return {"commits": commits, "tps": commits / took * 1e9, "p50": p50 / 1e6, "p99": p99 / 1e6}
 
 
 def postgres_seconds(postgres):
@@ -35,31 +55,32 @@ def postgres_seconds(postgres):
     return ticks / os.sysconf("SC_CLK_TCK")
 
 
-def clocks(cluster, teller):
+def clocks(cluster, shop):
     def daemons(prefix):
         return sum(processor_seconds(process.pid) for name, process in cluster.processes.items() if name.startswith(prefix))
 
-    return {"JVM": processor_seconds(teller.pid), "PostgreSQL": postgres_seconds(cluster.postgres),
+    return {"JVM": processor_seconds(shop.pid), "PostgreSQL": postgres_seconds(cluster.postgres),
             "MariaDB": processor_seconds(cluster.mariadb.process.pid), "txcoord": daemons("txcoord"), "txagent": daemons("agent_")}
 
 
-def one_round(cluster, teller, threads, seconds):
-    before = clocks(cluster, teller)
-    result = teller.measure(threads, seconds, ROWS)
+def one_round(cluster, shop, threads, seconds):
+    before = clocks(cluster, shop)
+    result = measure(shop, threads, seconds)
     time.sleep(2 * SWEEP_MS / 1000)  # The round pays for the sweep of its own markers.
-    return result | {"us": {name: (now - before[name]) / result["commits"] * 1e6 for name, now in clocks(cluster, teller).items()}}
+    return result | {"us": {name: (now - before[name]) / result["commits"] * 1e6 for name, now in clocks(cluster, shop).items()}}
 
 
-def compare(cluster, tellers, threads, options):
+def compare(cluster, shops, threads, options):
     runs = {manager: [] for manager in MANAGERS}
-    for teller in tellers.values():
-        teller.measure(threads, options.seconds, ROWS)  # The pools open their connections.
+    for shop in shops.values():
+        measure(shop, threads, options.seconds)  # The pools open their connections.
     for turn in range(options.rounds):
-        for manager in MANAGERS[::-1 if turn % 2 else 1]:
-            runs[manager].append(one_round(cluster, tellers[manager], threads, options.seconds))
+        for manager in MANAGERS[turn % 3:] + MANAGERS[:turn % 3]:
+            runs[manager].append(one_round(cluster, shops[manager], threads, options.seconds))
     rows = []
+    faster = max(MANAGERS[1:], key=lambda peer: statistics.median(one["tps"] for one in runs[peer]))
     for manager, own in runs.items():
-        ratios = [one["tps"] / other["tps"] for one, other in zip(own, runs["Bitronix"])]
+        ratios = [one["tps"] / other["tps"] for one, other in zip(own, runs[faster])]
         row = {"name": f"jta/{manager}", "clients": threads, "commits": sum(one["commits"] for one in own),
                **{key: statistics.median(one[key] for one in own) for key in ("tps", "p50", "p99")},
                "ratio": statistics.median(ratios), "ratio_range": [min(ratios), max(ratios)],
@@ -70,65 +91,66 @@ def compare(cluster, tellers, threads, options):
     return rows
 
 
-def rates(cluster, path, options):
-    counts = options.clients or (1, 16)
-    tellers = {manager: start(cluster, path, manager, connections=max(counts), watched=False, options=["-XX:+UseSerialGC"])
-               for manager in MANAGERS}
-    for teller in tellers.values():
-        teller.measure(min(4, max(counts)), WARM_UP_ROUNDS * options.seconds, ROWS)
+def rates(cluster, shops, counts, options):
+    for shop in shops.values():
+        orders = 0
+        while orders < WARM_UP_ORDERS:
+            orders += measure(shop, min(4, max(counts)), options.seconds)["commits"]
     print(f"file system: {filesystem(cluster.folder)}; cores: {os.cpu_count()}; rounds: {options.rounds} of {options.seconds} s; "
-          "the last five columns are the processor time for each transfer, in microseconds")
-    print(f"{'':9} {'threads':>7} {'transfers/s':>11} {'ratio (range)':>17} {'p50 ms':>7} {'p99 ms':>7} " +
-          " ".join(f"{name:>10}" for name in clocks(cluster, tellers["txcoord"])))
-    rows = [row for threads in counts for row in compare(cluster, tellers, threads, options)]
-    for teller in tellers.values():
-        teller.kill()
-    sql = "SELECT sum(bal) FROM acct"
-    if int(cluster.postgres.psql("-c", sql)) + int(cluster.mariadb.sql(sql)) != 2 * ROWS * BALANCE or prepared(cluster):
+          "the ratio is to the faster peer; the last five columns are the processor time for each order, in microseconds")
+    print(f"{'':9} {'threads':>7} {'orders/s':>11} {'ratio (range)':>17} {'p50 ms':>7} {'p99 ms':>7} " +
+          " ".join(f"{name:>10}" for name in clocks(cluster, shops["txcoord"])))
+    rows = [row for threads in counts for row in compare(cluster, shops, threads, options)]
+    if half_done(cluster) or prepared(cluster):
         raise Failure("money is not conserved, or branches were left prepared")
     return rows
 
 
-def kill_between_commits(cluster, path, manager):
-    """Kills a JVM before it sends its second commit, and returns the name of that transfer."""
-    teller = start(cluster, path, manager)
-    commits = [index for index, step in enumerate(teller.steps("pg,my")) if step.startswith("before") and "COMMIT" in step]
-    teller.hold([Order(teller.name, "pg,my", 1, commits[1])])
-    teller.kill()
-    return teller.name
+def prepared(cluster):
+    return cluster.postgres.prepared() + len(cluster.mariadb.rows(XA_RECOVER))
 
 
-def leftovers(cluster, path):
-    def note(manager, name, when):
-        count, left = sum(name in ledger for ledger in ledgers(cluster).values()), prepared(cluster)
-        state = "committed" if count == 2 else "half done" if left else "TORN" if count else "rolled back"
-        print(f"{manager:9} {when:46} {state:10} prepared branches: {left}", flush=True)
-        rows.append({"name": f"jta/{manager}/killed", "when": when, "state": state, "prepared": left})
-        return state
+def half_done(cluster):
+    """The number of orders that only one database shows.  Each has the price 1."""
+    ordered = dict(cluster.postgres.rows("SELECT customer, count(*) FROM orders GROUP BY 1"))
+    return sum(abs(int(ordered.get(customer, 0)) - int(paid))
+               for customer, paid in cluster.mariadb.rows(f"SELECT id, {BALANCE} - balance FROM wallets"))
 
-    rows, names, states = [], {}, {}
-    print("after kill -9 of the JVM between its two commits:")
-    for manager in MANAGERS:
-        names[manager] = kill_between_commits(cluster, path, manager)
-        began = time.monotonic()
-        while prepared(cluster) and time.monotonic() < began + WATCHED_SECONDS:
-            time.sleep(0.1)
-        states[manager] = note(manager, names[manager], f"{time.monotonic() - began:.1f} s later, without a JVM")
-    start(cluster, path, "Bitronix").kill()
-    note("Bitronix", names["Bitronix"], "after a start with its journal")
-    name = kill_between_commits(cluster, path, "Bitronix")
-    start(cluster, path, "Bitronix", journal="empty").kill()
-    note("Bitronix", name, "after another kill, and a start without it")
-    if states["txcoord"] != "committed":
-        raise Failure(f"the agents have not finished the transfer within {WATCHED_SECONDS} s")
-    return rows
+
+def empty_shop(cluster):
+    for name, in cluster.postgres.rows("SELECT gid FROM pg_prepared_xacts"):
+        cluster.postgres.psql("-c", f"ROLLBACK PREPARED '{name}'")
+    for *_, xid in cluster.mariadb.rows(XA_RECOVER):
+        cluster.mariadb.sql(f"XA ROLLBACK {xid}")
+    cluster.postgres.psql("-c", "TRUNCATE orders")
+    cluster.mariadb.sql(f"UPDATE wallets SET balance = {BALANCE}")
+
+
+def leftovers(cluster, manager, shop, threads):
+    """Kills the JVM under load.  It never returns."""
+    empty_shop(cluster)
+    shop.tell(f"{threads} 600000")
+    poll(lambda: int(cluster.postgres.psql("-c", "SELECT count(*) FROM orders")) > 500, 120, "orders are placed")
+    shop.kill()
+    began, at_first = time.monotonic(), prepared(cluster)
+    while prepared(cluster) and time.monotonic() < began + WATCHED_SECONDS:
+        time.sleep(0.1)
+    seconds, left, half = time.monotonic() - began, prepared(cluster), half_done(cluster)
+    print(f"{manager:9} kill -9 leaves {at_first} prepared branches; {seconds:.1f} s later: {left}, and {half} orders are half done")
+    if manager == "txcoord" and (left or half):
+        raise Failure(f"the agents have not finished the orders within {WATCHED_SECONDS} s")
+    return {"name": f"jta/{manager}/killed", "prepared_at_kill": at_first, "seconds": seconds, "prepared": left, "half_done": half}
 
 
 def jta(options):
-    """transfers in Java, against Bitronix with an fsync of its journal; and what each leaves behind after a kill"""
-    os.environ["TXCOORD_LIBRARY"] = os.path.abspath(f"{options.build}/src/libtxcoord/.libs/libtxcoord.so.1")
+    """a shop on Spring Boot, against Narayana and Atomikos; and what each leaves behind after a kill (needs Maven)"""
+    counts = options.clients or (1, 16)
     settings = {"lease": "10s", "scan": "10s", "inquiry": "2s", "heartbeat": "1s", "agent": f"    sweep = {SWEEP_MS}ms"}
-    with jvm.jdbc_cluster(rows=ROWS, settings=settings, build=options.build, agents=agents(options)) as cluster:
+    with jvm.jdbc_cluster(rows=1, settings=settings, build=options.build, agents=agents(options)) as cluster:
+        cluster.postgres.psql("-f", ecosystem.EXAMPLES / "shop.sql", "-c", "GRANT ALL ON orders TO app")
+        cluster.mariadb.sql((ecosystem.EXAMPLES / "billing.sql").read_text())
         cluster.start_daemons()
-        path = jvm.javac(cluster.path("classes"), [*SOURCES, f"{TOP}/tests/bench/BitronixTeller.java"], *jvm.JDBC, "btm")
-        return rates(cluster, path, options) + leftovers(cluster, path)
+        path = build(cluster.folder)
+        shops = {manager: start(cluster, path, manager, max(counts)) for manager in MANAGERS}
+        rows = rates(cluster, shops, counts, options)
+        return rows + [leftovers(cluster, manager, shop, max(counts)) for manager, shop in shops.items()]

@@ -44,6 +44,11 @@ EXTRA_PROGRAMS += tests/bench/naive_2pc
 tests_bench_naive_2pc_SOURCES = tests/bench/naive_2pc.c
 tests_bench_naive_2pc_CFLAGS = $(AM_CFLAGS) $(LIBPQ_CFLAGS) $(MYSQL_CFLAGS) $(ZMQ_CFLAGS) -Wno-conversion -Wno-shadow
 tests_bench_naive_2pc_LDADD = $(LIBPQ_LIBS) $(MYSQL_LIBS) $(ZMQ_LIBS)
+EXTRA_PROGRAMS += tests/bench/orders
+tests_bench_orders_SOURCES = tests/bench/orders.c tests/bench/terminal.c tests/bench/terminal.h
+tests_bench_orders_CPPFLAGS = $(AM_CPPFLAGS) $(LIBPQ_CFLAGS) $(MYSQL_CFLAGS)
+tests_bench_orders_LDADD = src/libtxcoord/libtxcoord-pg.la src/libtxcoord/libtxcoord-mysql.la \
+	src/libtxcoord/libtxcoord.la $(LIBPQ_LIBS) $(MYSQL_LIBS)
 EXTRA_PROGRAMS += tests/bench/decision_logger
 tests_bench_decision_logger_SOURCES = tests/bench/decision_logger.c
 tests_bench_decision_logger_CFLAGS = $(AM_CFLAGS) $(ZMQ_CFLAGS)

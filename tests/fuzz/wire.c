@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "core/protocol/markers.h"
 #include "core/paxos/values.h"
+#include "core/protocol/roster.h"
 #include "wire/codec.h"
 #include "wire/frame.h"
 #include "wire/rows.h"
@@ -116,12 +117,11 @@ static void s_record (const uint8_t *bytes, size_t size)
         record_codec.encode (&record, again);
 }
 
-static void s_journal (const uint8_t *bytes, size_t size)
+static void s_roster (const uint8_t *bytes, size_t size)
 {
-    static jrec_t record;
-    static uint8_t again[RECORD_MAX];
-    if (journal_codec.decode (bytes, size, &record))
-        journal_codec.encode (&record, again);
+    blob_t *roster = blob_new (bytes, size);
+    roster_count (roster);
+    blob_destroy (&roster);
 }
 
 static void s_entry (const uint8_t *bytes, size_t size)
@@ -134,8 +134,8 @@ static void s_entry (const uint8_t *bytes, size_t size)
 /* ---------------------------------------------------------------------------------------- */
 
 typedef void (reader_fn) (const uint8_t *bytes, size_t size);
-static reader_fn *const s_readers[] = {s_frame, s_rows,    s_statement, s_values, s_record,
-                                       s_entry, s_journal, s_frame,     s_results};
+static reader_fn *const s_readers[] = {s_frame, s_rows,   s_statement, s_values, s_record,
+                                       s_entry, s_roster, s_frame,     s_results};
 enum { READERS = sizeof s_readers / sizeof s_readers[0] };
 
 int LLVMFuzzerTestOneInput (const uint8_t *bytes, size_t size)

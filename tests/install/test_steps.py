@@ -206,7 +206,7 @@ def test_packages_are_installed_upgraded_and_purged(systems):
         shell("apt-get purge -y '*txcoord*'; if pgrep -x 'txcoord|txagent|txgate'; then exit 1; fi")
         left = shell("set +x; find /etc /usr /lib/ -path /usr/src -prune -o -regex '.*/\\(lib\\)?tx\\(coord\\|agent\\|gate\\|c_\\).*' -print")
         assert left.split() == ["+", "set", "+x"], f"nothing is left: {left}"
-        shell("[ -d /var/lib/txcoord/log -a -d /var/lib/txagent/journal ]")
+        shell("[ -d /var/lib/txcoord/log ]")
 
 
 # --- containers

@@ -6,15 +6,12 @@ import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.SQLException;
 import java.util.ArrayList;
-import java.util.Collections;
 import java.util.List;
 import java.util.Map;
-import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
-import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Consumer;
 import javax.sql.DataSource;
@@ -23,7 +20,7 @@ import javax.transaction.TransactionManager;
 import txcoord.OutcomeUnknownException;
 import txcoord.TxcTransactionManager;
 
-/** Transfers between PostgreSQL and MariaDB under any JTA transaction manager. teller.py describes the commands. */
+/** Transfers between PostgreSQL and MariaDB. teller.py describes the commands. */
 public final class Teller {
     static final int CONNECTIONS = Integer.getInteger("test.connections");
 
@@ -62,8 +59,6 @@ public final class Teller {
                     case "hold" -> hold(words.subList(1, words.size()));
                     case "release" -> release();
                     case "load" -> load(Integer.parseInt(words.get(1)), words.get(2), words.get(3));
-                    case "measure" -> measure(Integer.parseInt(words.get(1)), Double.parseDouble(words.get(2)),
-                            Integer.parseInt(words.get(3)));
                     default -> throw new IllegalArgumentException(line);
                 });
             }
@@ -73,12 +68,11 @@ public final class Teller {
         Runtime.getRuntime().halt(1);
     }
 
-    /** Changes the account in each bank of the route. A transfer with a name also gets a row in the ledgers. */
+    /** Changes the account in each bank of the route, and adds a row to its ledger. */
     private void work(String route, int account, String name) throws SQLException {
         for (String bank : route.split(",")) {
             try (Connection connection = banks.get(bank).getConnection()) {
                 update(connection, "UPDATE acct SET bal = bal + ? WHERE id = ?", bank.equals("pg") ? -1 : 1, account);
-                if (name == null) continue;
                 update(connection, "INSERT INTO ledger (gtrid, from_id, to_id, amount) VALUES (?, ?, ?, 1)", name,
                         account, account);
             }
@@ -179,24 +173,5 @@ public final class Teller {
             }));
         }
         return "started";
-    }
-
-    private String measure(int count, double seconds, int accounts) throws Exception {
-        long start = System.nanoTime(), end = start + (long) (seconds * 1e9);
-        Callable<List<Long>> client = () -> {
-            List<Long> times = new ArrayList<>();
-            for (long before; (before = System.nanoTime()) - end < 0;) {
-                manager.begin();
-                work("pg,my", ThreadLocalRandom.current().nextInt(accounts), null);
-                manager.commit();
-                times.add(System.nanoTime() - before);
-            }
-            return times;
-        };
-        List<Long> times = new ArrayList<>();
-        for (Future<List<Long>> one : threads.invokeAll(Collections.nCopies(count, client))) times.addAll(one.get());
-        long took = System.nanoTime() - start;
-        Collections.sort(times);
-        return times.size() + " " + took + " " + times.get(times.size() / 2) + " " + times.get(times.size() * 99 / 100);
     }
 }

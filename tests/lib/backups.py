@@ -25,6 +25,7 @@ class Site(Machine):
         settings = PROCEDURES["postgresql-settings"].replace("/var/backups/txcoord/wal", self.archive)
         cluster.settings["postgres"] = settings.replace(" = ", "=").replace("'", "").splitlines()
         cluster.settings["mariadb"] = [*SMALL, *(f"--{line}" for line in PROCEDURES["mariadb-settings"].replace(" ", "").split())]
+        cluster.settings["early_prepare"] = True  # for half_prepared
         cluster.start_databases(ACCOUNTS, BALANCE)
         cluster.start_daemons()
         super().__init__(cluster, "both")

@@ -174,6 +174,7 @@ class Cluster:
         socket = "{self.mariadb.socket if self.mariadb else ""}"
         user = txagent
         database = {self.database}
+{"        early_prepare = 1" if self.settings.get("early_prepare") else ""}
 """,
         }
         rms["both"] = rms["pg"] + rms["my"]
@@ -187,7 +188,6 @@ class Cluster:
         rms |= self.sections
         plugins = ":".join(os.path.join(self.build, name, ".libs")
                            for name in ("plugins/pgsql", "plugins/mysql", "plugins/xa", "plugins/http", "tests/lib/mem"))
-        journal = f'journal\n    directory = "{self.journal(kind)}"' if self.settings.get("journal", True) else ""
         return f"""agent
     name = agent_{kind}
 {self.agent_listens(kind)}
@@ -198,7 +198,6 @@ class Cluster:
     scan = {self.settings.get("scan", "1s")}
 {self.settings.get("agent", "")}
 {self.settings.get(f"agent_{kind}", "")}
-{journal}
 rm
 {rms[kind]}"""
 
@@ -236,10 +235,6 @@ rm
             self.mariadb.start()
         else:
             self.start_agent(name.removeprefix("agent_"), *options)
-
-    def journal(self, kind):
-        """The folder of an agent's journal."""
-        return self.path(f"journal_{kind}")
 
     def agent_endpoint(self, kind):
         """Where the test itself reaches the agent; and everybody else, unless the network has addresses for agents."""
@@ -315,4 +310,4 @@ def mem_value(cluster, rm, key="k"):
 
 
 def await_nothing_in_doubt(cluster):
-    poll(lambda: cluster.txctl("in-doubt", "--older", "0")[0] == 0, 60, "nothing is in doubt")
+    poll(lambda: "nothing is in doubt" in cluster.txctl("in-doubt", "--older", "0")[1], 60, "nothing is in doubt")

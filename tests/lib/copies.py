@@ -43,7 +43,7 @@ def stands_still(pid):
 
 
 class Part:
-    """A part of an installation that keeps a folder: a database, a replica of the coordinator, an agent."""
+    """A part of an installation: a database or a replica of the coordinator with its folder, or an agent without one."""
 
     def __init__(self, folder, owner, start):
         """owner: gives what has signal and kill at the moment; start: starts it anew."""
@@ -72,8 +72,7 @@ def parts_of(cluster):
         parts[f"replica_{number}"] = Part(cluster.group.log(number), daemon(cluster.group.name(number)),
                                           lambda number=number: cluster.group.start(number))
     for kind in cluster.agents:
-        parts[f"agent_{kind}"] = Part(cluster.journal(kind), daemon(f"agent_{kind}"),
-                                      lambda kind=kind: cluster.start_agent(kind))
+        parts[f"agent_{kind}"] = Part(None, daemon(f"agent_{kind}"), lambda kind=kind: cluster.start_agent(kind))
     return parts
 
 
@@ -81,7 +80,8 @@ class Copy:
     """Of the folders of these parts, all at one moment."""
 
     def __init__(self, parts, where):
-        self.folders = {part: f"{where}.{index}" for index, part in enumerate(parts)}
+        self.parts = parts
+        self.folders = {part: f"{where}.{index}" for index, part in enumerate(parts) if part.folder}
         for part in parts:
             part.freeze()
         for part, folder in self.folders.items():
@@ -91,14 +91,14 @@ class Copy:
 
     def put_back(self):
         """The parts are killed, and start from the copy."""
-        for part in self.folders:
+        for part in self.parts:
             part.kill()
         for part, folder in self.folders.items():
             shutil.rmtree(part.folder)
             copy_folder(folder, part.folder)
             with contextlib.suppress(FileNotFoundError):
                 os.remove(os.path.join(part.folder, "postmaster.pid"))  # of a server that was running
-        for part in self.folders:
+        for part in self.parts:
             part.start()
 
 
@@ -181,7 +181,8 @@ def lead_to_mariadb(cluster):
 def start(cluster, case, template):
     """A cluster whose agents find each database where it is at the moment; PostgreSQL may move to the folder pg2."""
     log = f"--log-bin={cluster.path('my')}/binary-log" if case.log_elsewhere else "--log-bin"
-    template.give(cluster, [log, "--server-id=1"])
+    template.give(cluster, [log, "--binlog-format=ROW", "--server-id=1"])
+    cluster.settings["early_prepare"] = True  # Some fates need a prepared branch without a commit request.
     case.start_databases()
     lead_to_mariadb(cluster)
     places = {cluster.path("pg"): f"{cluster.path('pg')},{cluster.path('pg2')} target_session_attrs=read-write",

@@ -4,6 +4,7 @@ TXC_PG_BIN can name the folder of another PostgreSQL's programs, and TXC_MYSQLD 
 """
 import contextlib
 import copy
+import hashlib
 import os
 import shutil
 import signal
@@ -27,6 +28,11 @@ def free_port():
     holder.bind(("", 0))
     _port_holders.append(holder)
     return holder.getsockname()[1]
+
+
+def procedures_of(database):
+    """The database in which MariaDB has txcoord's procedures for this one."""
+    return "txcoord_" + hashlib.sha256(database.encode()).hexdigest()[:16]
 
 
 def setup_command(url, *options):
@@ -129,8 +135,8 @@ class Postgres:
         administrator of a managed service, who is no superuser.  account: the role of a key, to set up instead of agent."""
         if managed:
             self.psql("-c", "CREATE ROLE administrator LOGIN CREATEROLE", "-c", f"ALTER DATABASE {database} OWNER TO administrator")
-        former = self.psql("-c", "SELECT nspowner::regrole FROM pg_namespace WHERE nspname = 'txcoord'", database=database)
-        set_up(self.url(former or ("administrator" if managed else "postgres"), database), "--no-grants", work=agent, app=app, account=account)
+        owner = self.psql("-c", f"SELECT datdba::regrole FROM pg_database WHERE datname = '{database}'", database=database)
+        set_up(self.url("administrator" if owner == "administrator" else "postgres", database), "--no-grants", work=agent, app=app, account=account)
 
     def url(self, user="postgres", database="bank"):
         return f"postgres://{user}@/{database}?host={urllib.parse.quote(self.folder)}"
@@ -287,12 +293,14 @@ class MariaDb:
     def install(self, database="bank", agent="txagent", app=None, host="localhost", account=None, whole_database=True):
         """Runs txctl setup in this database.  The agent's two accounts get no passwords, unless they exist already.
         app: an existing account that may enlist its connections.  account: that of a key, to set up instead of agent.
-        whole_database: the work account also gets the tables that a test creates later, and so those of the markers."""
+        whole_database: the work account also gets the tables that a test creates later, and so those of the markers.
+        It may also enlist."""
         work, recovery = f"{agent}@'{host}'", f"{agent}_recovery@'{host}'"
         self.sql(f"CREATE USER IF NOT EXISTS {work}, {recovery}", database=database)
         set_up(self.url(database=database), work=f"{agent}@{host}", app=app and f"{app}@{host}", account=account)
         if whole_database:
-            self.sql(f"GRANT SELECT, INSERT, UPDATE, DELETE, EXECUTE ON * TO {work}", database=database)
+            self.sql(f"GRANT SELECT, INSERT, UPDATE, DELETE, EXECUTE ON * TO {work}; "
+                     f"GRANT EXECUTE ON {procedures_of(database)}.* TO {work}", database=database)
 
     def url(self, user="root", database="bank"):
         return f"mariadb://{user}@/{database}?socket={urllib.parse.quote(self.socket)}"

@@ -48,6 +48,13 @@ class Servers:
     def my(self, sql, database="billing"):
         return self.mariadb.sql(sql, database)
 
+    def inventory(self):
+        """The databases, tables, routines and accounts of both servers."""
+        return (self.pg("SELECT datname FROM pg_database UNION SELECT nspname FROM pg_namespace "
+                        "UNION SELECT rolname FROM pg_roles ORDER BY 1"),
+                self.my("SHOW DATABASES; SHOW TABLES; SELECT user, host FROM mysql.user ORDER BY 1, 2;"
+                        "SELECT routine_name FROM information_schema.routines ORDER BY 1"))
+
     def prepared(self):
         return int(self.pg("SELECT count(*) FROM pg_prepared_xacts")), self.mariadb.prepared()
 

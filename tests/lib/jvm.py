@@ -14,7 +14,7 @@ from processes import Failure
 
 # A test's JVM lives for seconds, so the optimizing compiler and a parallel collector would only cost time.
 QUICK = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xshare:auto"]
-TESTS = f"{TOP}/contrib/java/src/test/java"
+TESTS = f"{TOP}/tests/system/java"
 
 JTA = "geronimo-jta-1.2-spec"
 JDBC = ["postgresql", "mariadb-java-client", "HikariCP", "slf4j-api", "slf4j-nop"]
@@ -35,9 +35,9 @@ def jars(*names):
     return paths
 
 
-def built(name="txcoord"):
-    """The path of a jar of the build."""
-    path = os.path.abspath(f"{os.environ.get('TXC_BUILD', '.')}/contrib/java/{name}.jar")
+def built():
+    """The path of the jar that make has built, which is for javax.transaction."""
+    path = os.path.abspath(f"{os.environ.get('TXC_BUILD', '.')}/contrib/java/txcoord.jar")
     if not os.path.exists(path):
         raise Failure(f'{path} is missing: run "contrib/packages java", configure again, and run make')
     return path

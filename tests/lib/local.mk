@@ -11,7 +11,7 @@ tests_lib_txc_bad_disk_la_LDFLAGS = $(AM_LDFLAGS) -module -avoid-version -shared
 check_LTLIBRARIES += tests/lib/mem/txc_rm_mem.la
 tests_lib_mem_txc_rm_mem_la_SOURCES = \
 	tests/lib/mem/mem.h tests/lib/mem/mem_fault.c tests/lib/mem/mem_file.c \
-	tests/lib/mem/mem_markers.c tests/lib/mem/mem_sessions.c \
+	tests/lib/mem/mem_markers.c tests/lib/mem/mem_participants.c tests/lib/mem/mem_sessions.c \
 	tests/lib/mem/mem_statement.c tests/lib/mem/mem_store.c tests/lib/mem/mem_switch.c
 tests_lib_mem_txc_rm_mem_la_LIBADD = src/base/libbase.la
 tests_lib_mem_txc_rm_mem_la_LDFLAGS = $(AM_LDFLAGS) -module -avoid-version -shared -rpath /nowhere

@@ -8,7 +8,6 @@ What happens is brought about and not waited for: left to chance is only which t
 """
 import contextlib
 import fnmatch
-import os
 import signal
 
 from processes import Failure, poll
@@ -113,7 +112,7 @@ def alone(bank, name, point, rng, asks):
     before = rng.choice(("work.after.PREPARE", pre_commit))
     before = {"PRE_DECIDED": "work.after.PREPARE", "ROLLBACK": "work.after.PREPARE", "COMMIT": pre_commit}.get(
         point.rpartition(".")[2], before)
-    count = rng.randint(1, 3) if point.endswith("PARTICIPANT") else 1
+    count = rng.randint(1, 3) if point.endswith("WRITE_ROWS") else 1
     _arm(cluster, name, "--stop-at", f"{before}:{rng.randint(1, 10)}", "--crash-at", f"{point}:{count}")
     bank.start_load()
     try:
@@ -195,9 +194,9 @@ def _alone(asks):
 # victims, points, what happens, whether the load alone brings the victim there as well
 SITUATIONS = (
     ("agent_*", ("send.*.TERMINATE", "send.*.PRE_DECIDE", "send.*.DECIDED"), "terminator", _alone(True), False),
-    ("agent_*", ("journal.*.PARTICIPANT", "work.*.COMMIT", "work.*.ROLLBACK"), "terminator", _alone(True), True),
+    ("agent_*", ("work.*.WRITE_ROWS", "work.*.COMMIT", "work.*.ROLLBACK"), "terminator", _alone(True), True),
     ("agent_*", ("send.*.PARTICIPANT_STATE",), "member", _alone(False), False),
-    ("agent_*", ("journal.*.PARTICIPANT", "send.*.PRE_DECIDED"), "member", _alone(False), True),
+    ("agent_*", ("work.*.WRITE_ROWS", "send.*.PRE_DECIDED"), "member", _alone(False), True),
     ("txcoord", ("append.*.ELECTED", "append.*.PRE_DECIDED", "send.*.TERMINATE"), "leads anew", leads_anew, False),
     ("txcoord", ("send.*.PRE_DECIDE",), "leads anew", leads_anew, True),
     ("txcoord", ("append.*.ELECTED", "append.*.PRE_DECIDED", "send.*.PARTICIPANT_STATE", "send.*.PRE_DECIDED"), "is asked",
@@ -210,9 +209,3 @@ def situations(name, point):
     found = [(words, make, by_load) for names, points, words, make, by_load in SITUATIONS
              if fnmatch.fnmatch(name, names) and any(fnmatch.fnmatch(point, one) for one in points)]
     return [one[:2] for one in found], all(by_load for *_, by_load in found)
-
-
-def lose_journal(cluster, kind):
-    """An agent that does not run has no journal when it is started again."""
-    folder = cluster.journal(kind)
-    os.rename(folder, f"{folder}.lost.{cluster.processes[f'agent_{kind}'].pid}")

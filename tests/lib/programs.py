@@ -94,14 +94,19 @@ def run_tests(*arguments, **variables):
     subprocess.run(command, cwd=f"{TOP}/tests", env=os.environ | {"TXC_TEMPLATES": ""} | variables, check=True)
 
 
-def from_conda(name, *packages):
-    """Installs packages of conda-forge once, below $TXC_SERVERS or in a temporary directory.  Returns their prefix."""
+def downloads():
+    """The directory for what the tests fetch once: $TXC_SERVERS, or a temporary one."""
     # Servers run as other users, who may be unable to read the build directory.
     parent = Path(os.environ.get("TXC_SERVERS", f"/var/tmp/txc-servers.{os.geteuid()}"))
     parent.mkdir(mode=0o755, exist_ok=True)
     if parent.lstat().st_uid != os.geteuid():
         raise Failure(f"{parent} belongs to another user: set TXC_SERVERS to a directory of your own")
-    prefix = parent / re.sub(r"[>=]+", "-", name)
+    return parent
+
+
+def from_conda(name, *packages):
+    """Installs packages of conda-forge once.  Returns their prefix."""
+    prefix = downloads() / re.sub(r"[>=]+", "-", name)
     if not prefix.exists():
         if not shutil.which("micromamba"):
             raise Failure(f"{name} needs micromamba: https://mamba.readthedocs.io")

@@ -1,4 +1,4 @@
-"""The bank in a JVM: Teller.java, for the tests that kill a JVM and for the benchmark of JTA."""
+"""The bank in a JVM: Teller.java, for the tests that kill a JVM."""
 import collections
 
 import jvm
@@ -13,11 +13,11 @@ Order = collections.namedtuple("Order", "name route account step")
 class Teller(jvm.Jvm):
     """watched: the drivers use the sockets of Steps.java, which steps and hold need."""
 
-    def __init__(self, cluster, path, *program, connections=16, watched=True, options=jvm.QUICK):
+    def __init__(self, cluster, path, connections=16, watched=True):
         properties = cluster.properties | {"test.connections": connections}
         if watched:
             properties |= {name: f"{properties[name]}&socketFactory=Steps" for name in ("test.postgres", "test.mariadb")}
-        super().__init__(cluster, jvm.java(path, *(program or ["Teller"]), properties=properties, options=options))
+        super().__init__(cluster, jvm.java(path, "Teller", properties=properties))
 
     def steps(self, route):
         """Commits a transfer on account 0, and returns the steps of this commit."""
@@ -39,11 +39,6 @@ class Teller(jvm.Jvm):
     def load(self, threads, file):
         """Starts transfers without an end.  The file gets a line with the name and the outcome of each one."""
         self.ask(f"load {threads} {self.name}- {file}")
-
-    def measure(self, threads, seconds, accounts):
-        """Runs transfers without ledgers on random accounts.  A transfer that fails ends the JVM."""
-        commits, took, p50, p99 = map(int, self.ask(f"measure {threads} {seconds} {accounts}").split())
-        return {"commits": commits, "tps": commits / took * 1e9, "p50": p50 / 1e6, "p99": p99 / 1e6}
 
 
 def ledgers(cluster):

@@ -3,7 +3,9 @@ import json
 import os
 import signal
 import subprocess
+import sys
 
+from paths import PYTHONPATH, TOP
 from processes import has_ended, poll
 
 AMOUNT = 5
@@ -66,6 +68,18 @@ def transferred(before):
 
 def prepared(cluster):
     return cluster.postgres.prepared() + cluster.mariadb.prepared()
+
+
+def start_program(cluster):
+    """Returns a program that has prepared a transfer on account 2 in both databases, and never commits it."""
+    script = os.path.join(TOP, "tests/system/failover/prepare_and_wait.py")
+    program = subprocess.Popen([sys.executable, script, cluster.endpoint], stdout=subprocess.PIPE, text=True,
+                               env=cluster.environment() | {"PYTHONPATH": PYTHONPATH})
+    cluster.others.append(program)
+    with program.stdout:
+        program.gtrid = program.stdout.readline().strip()
+    poll(lambda: prepared(cluster) == 2, 30, "both branches are prepared")
+    return program
 
 
 def is_stopped(pid):

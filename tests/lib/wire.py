@@ -42,6 +42,12 @@ class Peer:
                     return getattr(message, kind)
         return None
 
+    def say_and_hear(self, question, answer, **fields):
+        """Like ask, but sends the message only once, so that no copy arrives later."""
+        self.say(question, **fields)
+        if self.receive(answer) is None:
+            raise Failure(f"no {answer} came for {question}")
+
     def ask(self, question, answer, **fields):
         """Sends a message of the kind `question`, and returns the next one of the kind `answer`."""
         for _ in range(60):

@@ -52,7 +52,7 @@
  *   LAST_ABORTS_ALONE   the "no" of a last resource counts before the other database has accepted the log
  *   INTENT_EXPLAINS_ALL an Intent also explains the markers of the other branches
  *   NO_REFUSAL          a last resource answers "no" without writing "refused"
- *   UNVOTED_ROLLS_BACK  an agent rolls back a prepared branch of a three-phase commit if its journal has no vote
+ *   UNVOTED_ROLLS_BACK  an agent rolls back a prepared branch of a three-phase commit if it has no row
  */
 #ifndef TRANSACTIONS
 #define TRANSACTIONS 1
@@ -113,7 +113,7 @@ byte born[TRANSACTIONS]; /* the epoch in which the session was opened; 0: the tr
 bool open[TRANSACTIONS]; /* the branch in B is neither prepared nor ended yet */
 bool commit_sent[TRANSACTIONS], rollback_sent[TRANSACTIONS];
 bool last_asked[TRANSACTIONS]; /* the last resource was asked to commit */
-bool member[TRANSACTIONS * 2]; /* three-phase commit: the agent's journal has the branch's vote */
+bool member[TRANSACTIONS * 2]; /* three-phase commit: the branch has a row that an agent answers from */
 
 /* Only the properties read these. */
 bool by_hand[TRANSACTIONS];
@@ -286,7 +286,7 @@ end:
     /* The second branch fails. */
     :: d_step { open[t] -> open[t] = false }
 #ifndef LAST_RESOURCE
-    /* The second branch is prepared.  In a three-phase commit, its agent dies before the journal has the vote. */
+    /* The second branch is prepared.  In a three-phase commit, its row may be lost. */
     :: d_step { open[t] -> open[t] = false; WORK (t, B) = PREPARED }
 #endif
 
@@ -354,7 +354,7 @@ end:
 /* --- a branch: its agent, and the operator ------------------------------------------------------------------------ */
 
 #ifdef THREE_PHASE
-/* The agent asks about a prepared branch for which its journal has no vote. */
+/* The agent asks about a prepared branch that has no row. */
 #define IS_PRESUMED(t, d) (!member[AT (t, d)] && (IS_RUNNING (t) || IS_OVER (t)))
 #define IS_HEURISTIC(t, d) (STATE (t) == ABORT)
 #else
@@ -395,7 +395,7 @@ end:
     :: d_step { member[AT (t, d)] && WORK (t, d) != PREPARED && (log.ended[t] || STATE (t) == ABORT || IS_OVER (t)) ->
         member[AT (t, d)] = false
        }
-    /* The leader asks a branch whose journal has no vote, so the branch refuses. */
+    /* The leader asks a branch that has no row, so the branch refuses. */
     :: d_step { MAY_DECIDE (t) && !member[AT (t, d)] && !open[t] && COUNTS (d) ->
         allow_forgotten_vote (t, d);
         log_abort (t)

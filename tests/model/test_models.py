@@ -67,9 +67,6 @@ error threepc ONE_ACK_DECIDES
 error threepc NUMBER_TWICE
 error threepc VOTE_NOT_FORCED
 error threepc ASKED_MAY_VOTE
-error threepc LOST_JOURNAL_ANSWERS
-error threepc LOST_JOURNAL_IS_NO
-error threepc UNVOTED_ROLLS_BACK
 error threepc ABORTS_AFTER_PRECOMMIT
 error threepc LOG_ALONE_ABORTS
 error threepc OLD_VOTES
@@ -149,6 +146,12 @@ error standby ANY_DONE_COUNTS
 error standby SERVES_REPLICA
 error standby KEEPS_LOCK
 error standby NEVER_REPLACED
+ok    witnesses
+error witnesses ANY_RUN
+error witnesses ONE_WITNESS
+error witnesses NO_CATCH_UP
+error witnesses NO_CONFIRM
+error witnesses ANY_LEADER
 """
 # No reduction and no compression: every state is kept whole.  With -O2, most searches would compile longer than they run.
 PAN_FLAGS = ["-O1", "-w", "-DSAFETY", "-DNOREDUCE", "-DMEMLIM=4000"]

@@ -2,19 +2,18 @@
  * threepc.pml - three-phase commit: E3PC (Keidar and Dolev) over two branches and the coordinator's group.
  *
  * One transaction.  Member 0 is the group, whose state is in its log; members 1 and 2 are branches, whose state is in
- * their agents' journals.  Two leaders of the group; the first may be deposed and not know it.  The leader for which both
+ * rows of their databases.  Two leaders of the group; the first may be deposed and not know it.  The leader for which both
  * branches voted is terminator 1; the group draws number 2, a branch number 3, in any order and at any time; the highest
- * number is drawn by any member that lives, once faults have stopped.  One member is lost for good at most,
- * or one journal.  A standby agent has none of the journal, so it is the same as a lost one.  doc/model.md says what is
- * left out.
+ * number is drawn by any member that lives, once faults have stopped.  One member is lost for good at most.
+ * The loss of an agent changes no state, because its standby reads the same row.  doc/model.md says what is left out.
  *
  * Messages are sets that only grow: what was sent may be taken at any time, never, or again.  What rests on a write to a
- * log or a journal is one step with it; that it is sent before it is durable is a step that sends and does not write.
+ * log or a row is one step with it; that it is sent before it is durable is a step that sends and does not write.
  * What nobody will look at again is forgotten, to keep states few.
  *
  * Properties
  *   - whoever comes to an outcome, by acks of a majority, alone, or by asking, comes to the same one;
- *   - with one member or one journal lost for good, all members that live come to know it.
+ *   - with one member lost for good, all members that live come to know it.
  *
  * Each of these macros takes one rule away, and must be found out:
  *
@@ -26,11 +25,8 @@
  *   MINORITY_ELECTS       one state is enough for a terminator
  *   ONE_ACK_DECIDES       one ack is enough for it
  *   NUMBER_TWICE          two leaders act under the group's number, which no log record granted to one of them
- *   VOTE_NOT_FORCED       a yes-vote is sent before it is durable; a branch found prepared without it is rolled back
+ *   VOTE_NOT_FORCED       a yes-vote is sent before its row is durable; a branch without a row is rolled back
  *   ASKED_MAY_VOTE        a member that was asked before it voted grants, and may vote yes later
- *   LOST_JOURNAL_ANSWERS  a member that lost its journal answers as one that has just voted
- *   LOST_JOURNAL_IS_NO    it takes its prepared branch for one that never voted
- *   UNVOTED_ROLLS_BACK    an agent rolls a prepared branch back by itself if its journal has no vote for it
  *   ABORTS_AFTER_PRECOMMIT terminator 1 aborts alone though it sent PreCommit
  *   LOG_ALONE_ABORTS      a new leader for which nobody voted aborts alone
  *   OLD_VOTES             a new leader takes votes for an earlier one as cast for itself
@@ -55,6 +51,7 @@
 #define MEMBERS 3
 #define NOBODY  MEMBERS
 #define FIRST   1
+#define NO_LEADER 3 /* the agent was lost between the insert of the row and its vote */
 #define LAST    4 /* drawn by whoever lives, when faults have stopped */
 #define AT(t, m) ((t) * MEMBERS + (m))
 
@@ -63,17 +60,12 @@
 #define COMMIT 2
 
 /* A member's state, durable.  The group needs no vote. */
-byte voted_for[MEMBERS]; /* the leader, 1 or 2; 0: it did not vote */
+byte voted_for[MEMBERS]; /* the leader, 1 or 2, or NO_LEADER; 0: it has no row */
 byte elected[MEMBERS] = FIRST;
 byte attempt[MEMBERS]; /* number, and whether it is a pre-commit */
 #define ATTEMPT(t, kind) ((t) * 2 + ((kind) == COMMIT))
 bool knows[MEMBERS]; /* the outcome */
-byte lost = NOBODY;  /* its journal is */
 byte dead = NOBODY;
-
-/* The branch is prepared, and the journal has no vote for it.  Either the agent died before it wrote the vote.  Or the
- * branch had ended and was forgotten, and then its database was restored.  The agent cannot tell which. */
-byte unvoted = NOBODY;
 
 byte outcome; /* that anyone ever came to */
 
@@ -108,7 +100,7 @@ inline conclude (kind)
 }
 
 #define IS_BRANCH(m)  ((m) != GROUP)
-#define IS_UP(m)      (dead != (m) && lost != (m))
+#define IS_UP(m)      (dead != (m))
 #define HAS_VOTED(m)  (!IS_BRANCH (m) || voted_for[m] != 0)
 #ifdef FINAL_GOES_ON
 #define IN_DOUBT(m)   true
@@ -288,7 +280,7 @@ inline say_no (m)
     (TELLS (0) || TELLS (1) || TELLS (2) || ENDED (LAST) || \
      ((m) == GROUP && (ENDED (FIRST) || ENDED (2))) || ((m) == 1 && ENDED (3)))
 
-#define IS_OPEN(m) (IS_BRANCH (m) && IS_UP (m) && !HAS_VOTED (m) && !knows[m] && unvoted != (m))
+#define IS_OPEN(m) (IS_BRANCH (m) && IS_UP (m) && !HAS_VOTED (m) && !knows[m])
 
 proctype member (byte m)
 {
@@ -298,17 +290,7 @@ end:
     :: d_step { IS_OPEN (m) -> voted_for[m] = 1 }
     :: d_step { IS_OPEN (m) && deposed -> voted_for[m] = 2 }
     :: d_step { IS_OPEN (m) -> say_no (m); skip }
-
-    /* One of the branches is found prepared without a vote, for one of the two reasons. */
-    :: d_step { m == 2 && unvoted == NOBODY && IS_OPEN (m) -> unvoted = m }
-    :: d_step { m == 2 && unvoted == NOBODY && IS_UP (m) && knows[m] && ALL_OTHERS_KNOW (m) ->
-        unvoted = m;
-        knows[m] = false;
-        voted_for[m] = 0
-       }
-#ifdef UNVOTED_ROLLS_BACK
-    :: d_step { unvoted == m && IS_UP (m) && !knows[m] -> say_no (m); skip }
-#endif
+    :: d_step { m == 2 && IS_OPEN (m) -> voted_for[m] = NO_LEADER }
 #ifdef VOTE_NOT_FORCED
     :: d_step { IS_BRANCH (m) && IS_UP (m) && HAS_VOTED (m) && !knows[m] && attempt[m] == 0 -> k = voted_for[m]; say_no (m); voted_for[m] = k; k = 0 }
 #endif
@@ -337,20 +319,8 @@ end:
     :: d_step { m == GROUP && !knows[m] -> knows[m] = true; conclude (ABORT); skip }
 #endif
 
-    /* Its journal is lost, or all that it is. */
-    :: d_step { IS_BRANCH (m) && dead == NOBODY && lost == NOBODY && !started[LAST] && !knows[m] ->
-#ifdef LOST_JOURNAL_ANSWERS
-        elected[m] = FIRST;
-        attempt[m] = 0
-#elif defined (LOST_JOURNAL_IS_NO)
-        say_no (m);
-        lost = m
-#else
-        lost = m;
-        forget (m)
-#endif
-       }
-    :: d_step { dead == NOBODY && lost == NOBODY && !started[LAST] ->
+    /* The member is lost for good. */
+    :: d_step { dead == NOBODY && !started[LAST] ->
         dead = m;
         forget (m)
        }

@@ -51,6 +51,11 @@
     X (SLOT_ALONE_PROVES, "a log has a cursor if it has the cursor's slot, under whichever epoch")                   \
     X (SESSION_IS_SLOT, "a session's number is its slot, which a restored log gives out again")                      \
     X (PRESUMED_UNACCEPTED, "a new leader presumes before every database has accepted its log")                      \
+    X (RESTARTED_VOUCH, "replicas that have restarted vouch for the log")                                            \
+    X (ANY_COPY_SERVES, "the second writable copy of a database is served without consent")                          \
+    X (HEARTBEATS_PROVE_COPY, "old heartbeats prove that two agents hold their locks at once")                       \
+    X (MIXED_IS_HEALTHY, "a mixed outcome is not listed as damage")                                                  \
+    X (OLD_LOG_IS_HEALTHY, "an accepted older log is not listed as damage")                                          \
     X (LOSS_IS_ROLLED_BACK, "what a restored log lacks is presumed to be rolled back, once an operator accepted it") \
     X (OTHER_INCARNATION_ACCEPTED, "a first statement addressed to another incarnation begins a branch")             \
     X (REPEATED_RUNS_AGAIN, "a repeated statement is run again")                                                     \
@@ -116,17 +121,16 @@
     X (LOWER_NUMBER_GRANTED, "a member grants a terminator's number below one that it granted")                      \
     X (GRANT_NOT_FORCED, "a member tells its state to a terminator before its grant is durable")                     \
     X (ANY_NUMBER_ATTEMPTS, "a member pre-commits under a number that it did not grant last")                        \
+    X (ROW_LAST, "a branch of a three-phase commit is prepared before its row is committed")                         \
+    X (SECOND_VOTE, "an agent votes yes for a participant whose row it has not inserted")                            \
+    X (OUTCOME_LAST, "a branch ends before its row has the participants' outcome")                                   \
+    X (NO_REFUSAL_ROW, "a participant refuses without a row that makes a later vote fail")                           \
+    X (DELETE_EARLY, "a participant's row is deleted with its branch, before the End record")                        \
     X (PRECOMMIT_ACKED_EARLY, "a pre-commit is acknowledged before it is durable")                                   \
-    X (VOTE_NOT_FORCED, "the yes-vote of a three-phase commit is sent before the journal has it")                    \
-    X (LOST_JOURNAL_VOTES, "a member whose journal is lost takes a prepared branch for one that never voted")        \
-    X (LOST_JOURNAL_IS_NO, "a member whose journal is lost refuses for branches that it may have voted for")         \
     X (LOG_ALONE_ABORTS, "a leader that may not be the first aborts a three-phase commit by itself")                 \
     X (CLOSE_ENDS_3PC, "the session's end rolls three-phase commits back")                                           \
     X (LEARNED_IS_VOID, "a final state that the log learns behind the session's end is void")                        \
     X (PENDING_3PC_IS_ROLLBACK, "an inquiry about a three-phase commit of which nothing is on record is answered rolled back") \
-    X (CHECKPOINT_KEEPS_OLD_END, "the journal keeps a member's older pre-decision as its end, although the outcome has come") \
-    X (TOKEN_BEFORE_BIRTH, "a token of a three-phase commit is given out before the journal has its number")         \
-    X (OLD_JOURNAL_TRUSTED, "members go on from an older copy of their agent's journal")                             \
     X (TIMERS_END, "a timer commits what is pre-committed, and rolls everything else back")                          \
     X (WINDOW_PASSED, "what lies beyond its session's window is settled and rolled back on record")                  \
     X (GUARD_UNCHECKED, "a Commit is applied although its lock was released")                                        \
@@ -175,7 +179,7 @@
     X (UNEXPLAINED_ACCEPTED, "a database accepts a log that cannot explain one of its markers")                      \
     X (MARKER_COMMITS_THE_REST, "a marker without an outcome commits the other prepared branches")                   \
     X (UNSURE_IS_LOST, "after accept-log, a missing marker of an older session is called lost")                      \
-    X (UNVOTED_IS_ROLLED_BACK, "an agent rolls back a three-phase branch for which its journal has no vote")         \
+    X (UNVOTED_IS_ROLLED_BACK, "an agent rolls back a three-phase branch that it has found prepared")                \
     X (CUT_LAST_NOT_PASSED, "a last resource commits before its transaction has passed")                             \
     X (CUT_READY_AT_ONCE, "a reader takes its snapshots while commits still run")                                    \
     X (CUT_ALWAYS_WHOLE, "a cut is whole although a commit has passed since CUT_READY")                              \
@@ -196,6 +200,12 @@
     X (CUT_HELD_TIMES_OUT, "a commit that waits for a pause keeps its time-out")                                     \
     X (CUT_TAKES_EARLY, "plugin: a snapshot is fixed when it is reserved")                                           \
     X (CUT_TAKES_ANEW, "plugin: a reader's statement begins a new snapshot")                                         \
+    X (FORGED_REQUEST_OBEYED, "an agent obeys any key in any session")                                               \
+    X (FORGED_DIRECTORY_ANSWERED, "the leader gives the keys of a session to any client")                            \
+    X (FORGED_AGE_ABORTS, "the age of a name whose marker cannot be read aborts its transaction")                    \
+    X (FORGED_NAME_BLOCKS, "an agent repeats an end that fails, without a look at the marker")                       \
+    X (FORGED_NAME_COUNTS, "shell: a prepared transaction without a marker counts as a branch")                      \
+    X (FORGED_PROOF_PASSES, "plugin: a marker is inserted with any proof")                                           \
     X (SYNC_SKIPPED, "shell: what was only written is reported durable")                                             \
     X (DURABLE_TOLD_EARLY, "shell: entries are reported durable when they are written")                              \
     X (LISTED_IS_DONE, "plugin: phase 2 that was refused although the branch is listed counts as done")              \

@@ -72,7 +72,7 @@ enum {
     X (MEMBERS_CHANGED, 0, "operator began to add or remove a replica")                         \
     X (MEMBER_MISTYPED, 0, "operator tried to add a replica that is not there")                 \
     X (DISK_FULL, 0, "log nearly full for a while")                                             \
-    X (CHECKPOINT, 0, "log or journal checkpointed and cut")                                    \
+    X (CHECKPOINT, 0, "log checkpointed and cut")                                               \
     X (RESTORED_BACKUP, 0, "all replicas restored from old copies of their disks")              \
     X (CLIENT_CRASH, 0, "application process killed")                                           \
     X (CLIENT_ABANDON, 60000, "application forgot a transaction")                               \
@@ -103,7 +103,7 @@ enum {
     X (OPERATOR_BRANCH, 0, "operator resolved a branch at its agent")                           \
     X (OPERATOR_WAITING, 0, "operator resolved a commit that waited for a database")            \
     X (OPERATOR_REPAIRED, 0, "operator said that lost commits are repaired")                    \
-    X (JOURNAL_LOST, 0, "agent lost its journal while others were in doubt (mode 3pc)")
+    X (AGENT_LOST, 0, "agent lost its machine while others were in doubt (mode 3pc)")
 /* clang-format on */
 
 #define SIM_FAULT_ENUM(name, rate, text) SIM_FAULT_##name,
@@ -154,6 +154,7 @@ typedef struct sim_stats {
     uint64_t stopped;                                                     /* applications, with --stopped */
     uint64_t tries, repeated_calls, expired_tries;                        /* at services */
     uint64_t whole_cuts, void_cuts, failed_readers, pauses, held_commits; /* with --readers */
+    uint64_t forged_requests, forged_markers, forged_names;               /* with --forger */
     uint64_t name_operations, cached_reads, waiting_changes, locks, broken_locks, guarded, refused, mishaps;
 } sim_stats_t;
 
@@ -175,7 +176,6 @@ struct sim {
     uint32_t enlisting;       /* percent of the transactions that use their application's own connections */
     bool has_standby;         /* some resource manager has two agents */
     bool stable_routes;       /* a restarted agent is reached under its old route */
-    bool journal_gone;        /* an agent has lost all or part of its journal */
     bool restored;            /* the coordinator's log was restored from an old copy */
     bool hand_committed;      /* a branch was committed by hand, so a marker can lack an outcome */
     sim_waiver_t rejection;   /* why a database has first rejected the log */
@@ -189,7 +189,7 @@ struct sim {
     uint8_t cut[SIM_PROCS_MAX][SIM_PROCS_MAX];      /* partitions that separate two processes */
     uint64_t clogged[SIM_PROCS_MAX][SIM_PROCS_MAX]; /* us: nothing from one arrives at the other before */
 
-    uint32_t loser; /* the agent that loses its journal */
+    uint32_t loser; /* the agent that loses its machine */
     uint32_t n_procs, n_agents, n_rms, n_clients;
     sim_proc_t *procs[SIM_PROCS_MAX];
     uint32_t n_founders; /* replicas of the new group */
@@ -257,11 +257,15 @@ extern bool sim_services;     /* some resource managers are services */
 extern bool sim_with_kv;      /* applications also use nodes and locks */
 extern bool sim_readers;      /* applications also read snapshots of several databases */
 extern bool sim_hostile;      /* applications and agents lie: no process may die of it, nothing else counts */
+extern bool sim_forger;       /* applications have a key, and so has an attacker (sim_forger.h) */
 extern bool sim_gone;         /* every replica is killed in the middle of each seed, for good */
 extern bool sim_enlisted;     /* most branches are enlisted, and their connections have faults of their own */
 extern bool sim_stopped;      /* no fault but one: an application stops for good while it has a branch open */
 /* Outcomes are kept for seconds only, and databases are restored from backups that are older than that. */
 extern bool sim_forgets;
+
+/* Maintenance locks the tables of the markers for seconds at a time. */
+extern bool sim_maintenance;
 extern unsigned sim_mode; /* of every transaction, commit_mode_t; 0: drawn from those that are served */
 
 /* Runs one seed to its end.  True: no invariant was broken. */

@@ -16,9 +16,10 @@
 
 #include "base/mem.h"
 #include "core/agent/agent.h"
+#include "core/protocol/participant_row.h"
 #include "core/protocol/quorum.h"
+#include "core/protocol/roster.h"
 #include "sim_trace.h"
-#include "wire/codec.h"
 
 enum {
     PEERS_MAX = 5,
@@ -35,22 +36,14 @@ typedef struct s_mail {
     uint32_t from, to;
 } s_mail_t;
 
-typedef struct s_entry {
-    jrec_t record;
-    uint64_t slot;
-} s_entry_t;
-
 typedef struct s_peer {
     agent_t *core;
     agent_config_t config;
     uint64_t now_ms, token, lock;
     bool cut, prepared;
-    uint8_t ended; /* VOTE_YES: committed; VOTE_NO: rolled back */
-    s_entry_t *journal;
-    size_t n_journal, n_durable, max_journal;
-    /* When the checkpoint is durable, the entries before this index are dropped. 0: no checkpoint is
-     * running. */
-    size_t cut_at;
+    uint8_t ended;  /* VOTE_YES: committed; VOTE_NO: rolled back */
+    blob_t *row;    /* the list with the participant's only row; NULL: it has none */
+    work_t writing; /* a WRITE_ROWS that is on its way to the database; op WORK_NONE: there is none */
 } s_peer_t;
 
 typedef struct s_alone {
@@ -139,6 +132,13 @@ static void s_work (s_alone_t *self, s_peer_t *peer, const work_t *work)
     case WORK_UNPIN:
     case WORK_CANCEL:
         return;
+    case WORK_WRITE_ROWS:
+        peer->writing = *work;
+        blob_ref (work->body);
+        return;
+    case WORK_READ_ROWS:
+        done.body = blob_ref (peer->row);
+        break;
     case WORK_PREPARE:
         peer->prepared = true;
         break;
@@ -155,7 +155,7 @@ static void s_work (s_alone_t *self, s_peer_t *peer, const work_t *work)
             done.status = WORK_ABSENT;
         break;
     case WORK_SETTLE:
-        done.status = is_prepared ? WORK_PREPARED : WORK_UNKNOWN;
+        done.status = is_prepared ? WORK_PREPARED : peer->ended == VOTE_YES ? WORK_OK : WORK_ABSENT;
         break;
     default:
         break;
@@ -163,19 +163,22 @@ static void s_work (s_alone_t *self, s_peer_t *peer, const work_t *work)
     s_step (self, peer, (agent_event_t){.type = AGENT_WORK_DONE, .done = &done});
 }
 
-static void s_write (s_alone_t *self, s_peer_t *peer, const entry_t *entry)
+/* The database commits the change that is on its way. */
+static void s_commit_row (s_alone_t *self, s_peer_t *peer)
 {
-    if (peer->n_journal == peer->max_journal) {
-        peer->max_journal = peer->max_journal ? 2 * peer->max_journal : 16;
-        peer->journal = mem_realloc (peer->journal, peer->max_journal * sizeof *peer->journal);
-    }
-    s_entry_t *place = &peer->journal[peer->n_journal++];
-    journal_codec.decode (entry->bytes, entry->size, &place->record);
-    place->slot = entry->number;
+    participant_row_t row;
+    participant_rows_next (peer->writing.body, &(size_t){0}, &row);
     for (uint32_t i = 0; i < self->n; i++)
-        if (place->record.kind == JOURNAL_PARTICIPANT && place->record.participant.final &&
-            self->peers[i].ended && self->peers[i].ended != place->record.participant.final)
-            s_violation (self, "torn: one member has ended, the journal of another one says the contrary");
+        if (row.state.outcome && self->peers[i].ended && self->peers[i].ended != row.state.outcome)
+            s_violation (self, "torn: one member has ended, the row of another one says the contrary");
+    blob_destroy (&peer->row);
+    peer->row = blob_ref (peer->writing.body);
+}
+
+static void s_forget_writing (s_peer_t *peer)
+{
+    blob_destroy (&peer->writing.body);
+    peer->writing.op = WORK_NONE;
 }
 
 static void s_step (s_alone_t *self, s_peer_t *peer, agent_event_t event)
@@ -184,8 +187,6 @@ static void s_step (s_alone_t *self, s_peer_t *peer, agent_event_t event)
     update_init (&update);
     event.now_ms = peer->now_ms;
     agent_step (peer->core, &event, &update);
-    for (uint32_t i = 0; i < update.n_entries; i++)
-        s_write (self, peer, &update.entries[i]);
     for (uint32_t i = 0; i < update.n_messages; i++) {
         if (update.messages[i].type == MSG_EXEC_REPLY)
             peer->token = update.messages[i].token;
@@ -204,33 +205,15 @@ static void s_step (s_alone_t *self, s_peer_t *peer, agent_event_t event)
 
 static void s_sync (s_alone_t *self, s_peer_t *peer)
 {
-    if (peer->n_durable == peer->n_journal)
+    const work_t *work = &peer->writing;
+    if (work->op == WORK_NONE)
         return;
-    if (peer->cut_at) {
-        peer->n_journal -= peer->cut_at;
-        memmove (peer->journal, peer->journal + peer->cut_at, peer->n_journal * sizeof *peer->journal);
-        peer->cut_at = 0;
-    }
-    peer->n_durable = peer->n_journal;
-    s_step (self, peer,
-            (agent_event_t){.type = AGENT_JOURNALED, .slot = peer->journal[peer->n_journal - 1].slot});
-}
-
-/* The journal is written anew, and what lies before goes with the next sync. */
-static void s_checkpoint (s_alone_t *self, s_peer_t *peer)
-{
-    update_t update;
-    if (peer->cut_at || peer->n_journal == 0)
-        return;
-    if (self->trace)
-        printf ("peer %u writes its journal anew\n", (unsigned) (peer - self->peers));
-    update_init (&update);
-    peer->cut_at = peer->n_journal;
-    agent_checkpoint (peer->core, &update);
-    for (uint32_t i = 0; i < update.n_entries; i++)
-        s_write (self, peer, &update.entries[i]);
-    update_clear (&update);
-    update_fini (&update);
+    work_done_t done = {.op = work->op, .id = work->id, .branch = work->branch, .lock = work->lock};
+    s_commit_row (self, peer);
+    s_forget_writing (peer);
+    if (self->restarting && !self->healed && s_below (self, 40) == 0)
+        done.status = WORK_LOST;
+    s_step (self, peer, (agent_event_t){.type = AGENT_WORK_DONE, .done = &done});
 }
 
 static void s_tell (s_alone_t *self, s_peer_t *peer, msg_t message)
@@ -252,28 +235,20 @@ static void s_start (s_alone_t *self, s_peer_t *peer)
     peer->config.incarnation = random_next (&self->random) | 1;
     peer->config.seed = random_next (&self->random);
     peer->core = agent_new (&peer->config);
-    uint64_t slot = 0;
-    for (size_t i = 0; i < peer->n_journal; i++) {
-        uint8_t bytes[RECORD_MAX];
-        size_t size = journal_codec.encode (&peer->journal[i].record, bytes);
-        agent_replay (peer->core, bytes, size);
-        peer->journal[i].slot = ++slot; /* as the core counts them */
-    }
     s_step (self, peer, (agent_event_t){.type = AGENT_START});
 }
 
-/* Kills a peer and starts it again. Journal entries that were not synced may be lost. */
+/* Kills a peer and starts it again. A change that was on its way may be lost. */
 static void s_restart (s_alone_t *self, s_peer_t *peer)
 {
     if (self->trace)
         printf ("peer %u is killed\n", (unsigned) (peer - self->peers));
     agent_destroy (&peer->core);
-    if (s_below (self, 2))
-        peer->n_journal = peer->n_durable;
-    peer->n_durable = peer->n_journal;
-    peer->cut_at = 0;
+    if (peer->writing.op != WORK_NONE && s_below (self, 2))
+        s_commit_row (self, peer);
+    s_forget_writing (peer);
     s_start (self, peer);
-    /* Skip the time in which a restarted agent waits to hear whether its journal is an old copy. */
+    /* Skip the time in which a restarted agent waits for a leader. */
     peer->now_ms += peer->config.terminate_ms;
 }
 
@@ -296,27 +271,25 @@ static void s_take_part (s_alone_t *self, s_peer_t *peer)
     exec.exec.timeout_ms = 1000;
     memcpy (exec.rm, peer->config.rms[0].name, sizeof exec.rm);
     exec.body = blob_new ("x", 1);
-    for (int i = 0; i < 2; i++) { /* the first time the journal has no number yet */
-        s_tell (self, peer, exec);
-        s_sync (self, peer);
-    }
+    s_tell (self, peer, exec);
     blob_destroy (&exec.body);
 }
 
 static void s_vote (s_alone_t *self, s_peer_t *peer)
 {
-    branch_ref_t members[PEERS_MAX] = {0};
+    buffer_t roster = {0};
     for (uint32_t i = 0; i < self->n; i++) {
         const s_peer_t *other = &self->peers[i];
-        memcpy (members[i].rm, other->config.rms[0].name, sizeof members[i].rm);
-        memcpy (members[i].endpoint, other->config.endpoint, sizeof members[i].endpoint);
-        members[i].token = other->token;
+        roster_entry_t entry = {.token = other->token, .database = 1, .n_endpoints = 1};
+        memcpy (entry.rm, other->config.rms[0].name, sizeof entry.rm);
+        memcpy (entry.endpoints[0], other->config.endpoint, sizeof entry.endpoints[0]);
+        roster_add (&roster, &entry);
     }
     msg_t prepare = {.type = MSG_PREPARE, .gtrid = self->gtrid, .token = peer->token, .prepare.count = 1};
-    prepare.prepare.branches = members;
-    prepare.prepare.n_branches = self->n;
+    prepare.body = roster_finish (&roster);
     memcpy (prepare.rm, peer->config.rms[0].name, sizeof prepare.rm);
     s_tell (self, peer, prepare);
+    blob_destroy (&prepare.body);
     s_sync (self, peer);
 }
 
@@ -348,10 +321,6 @@ static void s_hand_over (s_alone_t *self, const s_mail_t *mail)
     mail->message->route = ROUTE + mail->from;
     s_peer_t *peer = &self->peers[mail->to];
     s_step (self, peer, (agent_event_t){.type = AGENT_MESSAGE, .message = mail->message});
-    /* The worst moment for a checkpoint: something is on its way to the disk, and was overtaken. */
-    bool overtaken = mail->message->type == MSG_DECIDED && peer->n_durable < peer->n_journal;
-    if (overtaken && s_below (self, 2))
-        s_checkpoint (self, peer);
 }
 
 static void s_take_out (s_alone_t *self, uint32_t i)
@@ -396,10 +365,8 @@ static void s_something (s_alone_t *self)
     else if (dice < 75) {
         if (self->healed || s_below (self, self->slowness) == 0)
             s_sync (self, peer);
-    } else if (dice < 93 || self->healed)
+    } else if (dice < 95 || self->healed)
         s_tick (self, peer, 400);
-    else if (dice < 95)
-        s_checkpoint (self, peer);
     else if (dice < 96 && self->restarting && (!self->hunting || s_below (self, 4) == 0))
         s_restart (self, peer);
     else if (dice < 98)
@@ -411,12 +378,12 @@ static void s_something (s_alone_t *self)
 static void s_join (s_alone_t *self, uint32_t i)
 {
     s_peer_t *peer = &self->peers[i];
-    peer->config = (agent_config_t){.codec = &journal_codec, .n_rms = 1, .terminate_ms = 500};
+    peer->config = (agent_config_t){.n_rms = 1, .terminate_ms = 500};
     peer->config.inquiry_ms = 200;
     snprintf (peer->config.name, sizeof peer->config.name, "agent-%u", i);
     snprintf (peer->config.endpoint, sizeof peer->config.endpoint, "%u", i);
     snprintf (peer->config.rms[0].name, sizeof peer->config.rms[0].name, "pg%u", i);
-    peer->config.rms[0].detaches = true;
+    peer->config.rms[0].detaches = peer->config.rms[0].markers = true;
     s_take_part (self, peer);
 }
 
@@ -430,8 +397,10 @@ static void s_build (s_alone_t *self)
     self->gtrid = (gtrid_t){CLUSTER, SESSION, 1, MODE_3PC, false};
     for (uint32_t i = 0; i < self->n; i++)
         s_join (self, i);
+    self->healed = true; /* until all have voted */
     for (uint32_t i = 0; i < self->n; i++)
         s_vote (self, &self->peers[i]);
+    self->healed = false;
     uint32_t told = self->hunting ? 1 : s_below (self, self->n + 1);
     for (uint32_t i = 0; i < told; i++)
         s_precommit (self, &self->peers[i]);
@@ -452,7 +421,8 @@ static void s_close (s_alone_t *self)
 {
     for (uint32_t i = 0; i < self->n; i++) {
         agent_destroy (&self->peers[i].core);
-        free (self->peers[i].journal);
+        blob_destroy (&self->peers[i].row);
+        s_forget_writing (&self->peers[i]);
     }
     s_lose_mails (self);
     free (self);

@@ -44,6 +44,8 @@ bool sim_check_is_rolled_back (const sim_t *sim, const sim_tx_t *tx)
     if (tx->final_no)
         return true;
     bool has_participants = tx->gtrid.mode == MODE_3PC && !tx->is_empty;
+    if (has_participants && tx->n_participants == 0 && sim_reflog_passed (sim->reflog, &tx->gtrid))
+        return true;      /* no branch has voted, and the application will not ask again */
     if (has_participants) /* neither a session's end nor a mark decides for them */
         return sim_check_decided (tx) == VOTE_NO || !tx->commit_sent || s_is_forgotten (sim, tx);
     return sim_reflog_session (sim->reflog, tx->gtrid.session) == SIM_REF_CLOSED ||
@@ -61,7 +63,7 @@ bool sim_check_may_be_heuristic (const sim_t *sim, const sim_tx_t *tx)
     if (s_is_split (tx))
         return true;
     SIM_EACH_BRANCH (branch, tx)
-        if (branch->vanished || (!branch->wrote && sim_check_is_away (sim, branch)))
+        if (branch->vanished)
             return true;
     return tx->by_hand || tx->operated || tx->limit || tx->gtrid.session < sim->reflog->lost;
 }
@@ -132,6 +134,9 @@ static void s_phase2_rollback (sim_t *sim, const msg_t *message, sim_tx_t *tx)
     else if (!sim_check_is_rolled_back (sim, tx))
         sim_violation (sim, "rollback-sent-revocable", "PHASE2_ROLLBACK of %s, which could still commit",
                        s_gtrid (&message->gtrid));
+    SIM_EACH_BRANCH (writer, tx)
+        if (writer->one_phase && branch && !branch->wrote)
+            return; /* The only writer has committed, and this order ends one of the readers. */
     tx->rollback_sent = true;
 }
 
@@ -240,8 +245,13 @@ void sim_check_obeyed (sim_t *sim, const sim_agent_t *agent, epoch_t known, cons
 {
     bool is_order = message->type == MSG_PREPARE || message->type == MSG_PHASE2_COMMIT ||
                     message->type == MSG_PHASE2_ROLLBACK || message->type == MSG_SWEEP;
-    if (is_order && epoch_compare (message->epoch, known) < 0 &&
-        agent->update.n_work + agent->update.n_entries > 0)
+    bool has_acted = false;
+    for (uint32_t i = 0; i < agent->update.n_work;
+         i++) { /* Work on rows starts after any event, if it is due. */
+        uint8_t op = agent->update.work[i].op;
+        has_acted |= op != WORK_READ_ROWS && op != WORK_WRITE_ROWS;
+    }
+    if (is_order && epoch_compare (message->epoch, known) < 0 && has_acted)
         sim_violation (sim, "stale-leader-obeyed", "%s obeys %s of epoch %" PRIu64 ", it knows %" PRIu64,
                        agent->proc.name, msg_name (message->type), message->epoch.round, known.round);
 }
@@ -249,12 +259,15 @@ void sim_check_obeyed (sim_t *sim, const sim_agent_t *agent, epoch_t known, cons
 /* ENDED lets the agent forget the branch. */
 static void s_ended (sim_t *sim, const msg_t *message, const sim_tx_t *tx)
 {
-    const sim_branch_t *branch = s_branch (sim, message);
     bool commit = tx->logged == SIM_OUTCOME_COMMIT && sim_check_is_listed (tx, message->token);
     if (commit && !tx->logged_end)
         sim_violation (sim, "ended-not-durable", "ENDED of %s, no End is durable", s_gtrid (&message->gtrid));
-    bool is_kept = branch && branch->journaled && !sim->journal_gone;
-    if (!commit && message->ended.code != TXC_FORGOTTEN && message->ended.heur && is_kept && !tx->reported)
+
+    /* Without markers, the agent's report is the only trace of a commit by hand. */
+    const sim_branch_t *branch = s_branch (sim, message);
+    bool is_only_trace =
+        branch && branch->by_hand && !branch->rm->markers && message->ended.heur == HEUR_COMMITTED;
+    if (!commit && is_only_trace && message->ended.code != TXC_FORGOTTEN && !tx->reported)
         sim_violation (sim, "heuristic-lost", "%s was committed by hand, which is not on record",
                        sim_branch_name (branch));
 }
@@ -273,14 +286,6 @@ static bool s_has_defied_operator (const sim_t *sim)
     return false;
 }
 
-/* True if the member of a committed branch is away, or if a crash may have lost its final state.  This entry
- * of the journal is not forced. */
-static bool s_cannot_report (const sim_t *sim, const sim_branch_t *branch)
-{
-    bool has_crashed = branch->participant_durable && branch->holder->powered_off_at >= branch->ended_at;
-    return has_crashed || sim_check_is_away (sim, branch);
-}
-
 /* Returns why a database can reject the log, as the waiver for accepting it; SIM_WAIVER_NONE: it cannot. */
 static sim_waiver_t s_why_rejected (const sim_t *sim)
 {
@@ -288,10 +293,6 @@ static sim_waiver_t s_why_rejected (const sim_t *sim)
         return SIM_WAIVER_ACCEPTED_OLD_LOG;
     if (sim->hand_committed || s_has_defied_operator (sim))
         return SIM_WAIVER_ACCEPTED_BY_HAND;
-    SIM_EACH_TX (tx, sim)
-        SIM_EACH_BRANCH (branch, tx)
-            if (tx->logged == SIM_OUTCOME_NONE && branch->committed && s_cannot_report (sim, branch))
-                return SIM_WAIVER_ACCEPTED_MEMBER;
     return SIM_WAIVER_NONE;
 }
 
@@ -303,6 +304,24 @@ void sim_check_chosen (sim_t *sim, const rec_t *record)
             rm->chosen |= 1u << i;
     if (rm)
         rm->is_on_record = true;
+}
+
+/* An ordinary failover must raise no alarm.  After the alarm, the other copy is barred until an operator
+ * chooses one. */
+void sim_check_copy (sim_t *sim, uint64_t slot, const rec_t *record)
+{
+    sim_rm_t *rm = sim_rm_named (sim, record->rm);
+    if (!rm)
+        return;
+    if (!rm->had_two_primaries)
+        sim_violation (sim, "needless-copy", "%s is said to have two copies, it has never had",
+                       rm->proc.name);
+    rm->has_copy_record = true;
+    rm->barred = NULL;
+    rm->barred_slot = slot;
+    for (uint32_t i = 0; i < SIM_SERVERS && rm->markers && sim_rm_other (rm); i++)
+        if (rm->servers[i].lock == record->copy.lock)
+            rm->barred = &rm->servers[1 - i];
 }
 
 /* The leader lets the holder of a lock serve.  From now on, the branches on that server can vote. */
@@ -317,6 +336,9 @@ static void s_served (sim_t *sim, const msg_t *message)
             server = &rm->servers[i];
     if (server && !(rm->chosen & 1u << server->agent->proc.index))
         sim_violation (sim, "served-unchosen", "%s serves %s, no Agent record has chosen it",
+                       server->agent->proc.name, rm->proc.name);
+    if (server && server == rm->barred && message->sweep.to.slot >= rm->barred_slot)
+        sim_violation (sim, "other-copy-served", "%s serves the second copy of %s without consent",
                        server->agent->proc.name, rm->proc.name);
 
     rm->served = server;
@@ -335,17 +357,18 @@ static void s_served (sim_t *sim, const msg_t *message)
 /* A database accepts a log exactly if the log has everything that the database shows. */
 static void s_sweep (sim_t *sim, const msg_t *message)
 {
-    bool is_explained = sim_reflog_explains (sim->reflog, &message->sweep.from);
     rm_state_t rm_state = (rm_state_t) message->sweep.rm_state;
-    if (!is_explained && (rm_state == RM_STATE_CHECKING || rm_state == RM_STATE_ACCEPTED))
+    if (rm_state_serves (rm_state) && !sim_reflog_explains (sim->reflog, &message->sweep.from))
         sim_violation (sim, "lost-log-accepted", "%s is swept, the log lacks slot %" PRIu64 " of its cursor",
                        message->rm, message->sweep.from.slot);
-    if (rm_state == RM_STATE_CHECKING || rm_state == RM_STATE_ACCEPTED)
+    if (rm_state_serves (rm_state))
         s_served (sim, message);
-    if (rm_state == RM_STATE_REJECTED && sim->rejection == SIM_WAIVER_NONE)
+    if (rm_state != RM_STATE_REJECTED && rm_state != RM_STATE_QUESTIONED)
+        return;
+    if (sim->rejection == SIM_WAIVER_NONE)
         sim->rejection = s_why_rejected (sim);
-    if (rm_state == RM_STATE_REJECTED && sim->rejection == SIM_WAIVER_NONE)
-        sim_violation (sim, "needless-rejection", "%s rejects a log that has lost nothing", message->rm);
+    if (sim->rejection == SIM_WAIVER_NONE || (rm_state == RM_STATE_REJECTED && !sim->restored))
+        sim_violation (sim, "needless-rejection", "%s objects to a log that has lost nothing", message->rm);
 }
 
 static void s_welcome (sim_t *sim, const msg_t *message)
@@ -445,8 +468,7 @@ static void s_yes (sim_t *sim, const msg_t *message, bool marked, sim_branch_t *
 {
     bool is_participant = message->gtrid.mode == MODE_3PC;
     if (branch && is_participant && !branch->participant_durable)
-        sim_violation (sim, "vote-not-durable", "yes for %s, the journal does not say so",
-                       sim_branch_name (branch));
+        sim_violation (sim, "vote-not-durable", "yes for %s, which has no row", sim_branch_name (branch));
     if (branch && is_participant && branch->voted_no)
         sim_violation (sim, "yes-after-no", "yes for %s, which has refused to vote",
                        sim_branch_name (branch));
@@ -490,7 +512,7 @@ static void s_no (sim_t *sim, sim_tx_t *tx, sim_branch_t *branch)
     if (branch->voted_yes || branch->voted_read_only)
         sim_contradiction (sim, tx, "no-after-yes", "final no for %s, which had voted",
                            sim_branch_name (branch));
-    /* A member whose yes is in no journal is rolled back, whatever happens to its agent. */
+    /* A participant without a row is rolled back, whatever happens to its agent. */
     bool can_commit = tx->gtrid.mode != MODE_3PC || branch->participant_durable;
     if (sim_branch_state (branch) == SIM_BRANCH_PREPARED && can_commit)
         sim_contradiction (sim, tx, "final-no-prepared", "final no for %s, which is prepared",
@@ -559,20 +581,6 @@ static void s_branch_ended (sim_t *sim, const msg_t *message)
                        sim_branch_name (branch));
 }
 
-/* An agent says that a prepared branch has never voted.  The leader may take this for a final no.  After End
- * the journal has forgotten the vote, and the leader must answer from its log. */
-static void s_unvoted (sim_t *sim, const msg_t *message, sim_tx_t *tx)
-{
-    sim_branch_t *branch = s_branch (sim, message);
-    if (!branch)
-        return;
-    if (!branch->participant_durable)
-        tx->final_no = branch->voted_no = true;
-    else if (!tx->had_end && !sim_check_is_rolled_back (sim, tx))
-        sim_contradiction (sim, tx, "no-after-yes", "%s is called unvoted, a journal had its yes-vote",
-                           sim_branch_name (branch));
-}
-
 /* A member tells a final state only if a majority has it. */
 static void s_decided (sim_t *sim, const msg_t *message, sim_tx_t *tx)
 {
@@ -598,8 +606,11 @@ static void s_refused (sim_t *sim, const msg_t *message, sim_tx_t *tx)
     if (sim_check_is_rolled_back (sim, tx) || tx->had_end)
         return; /* after End nobody is in doubt, so the question is an old one */
     if (!branch || branch->participant_durable)
-        sim_contradiction (sim, tx, "no-after-yes", "%s at %s refuses, a journal had its yes-vote",
+        sim_contradiction (sim, tx, "no-after-yes", "%s at %s refuses, although it had joined",
                            s_gtrid (&message->gtrid), message->rm);
+    else if (!branch->rosters[1])
+        sim_contradiction (sim, tx, "refusal-not-durable", "%s refuses, and no row says so",
+                           sim_branch_name (branch));
     tx->final_no = true;
 }
 
@@ -607,11 +618,11 @@ static void s_granted (sim_t *sim, const msg_t *message)
 {
     const sim_branch_t *branch = s_branch (sim, message);
     if (branch && branch->granted < message->participant.number)
-        sim_violation (sim, "grant-not-durable", "%s grants a number that is in no journal",
+        sim_violation (sim, "grant-not-durable", "%s grants a number that is in no row",
                        sim_branch_name (branch));
 }
 
-/* A member may acknowledge an attempt only after the attempt is in the member's journal. */
+/* A member may acknowledge an attempt only after the attempt is in its row. */
 static void s_pre_decided (sim_t *sim, const msg_t *message, sim_tx_t *tx)
 {
     bool found = false;
@@ -619,11 +630,11 @@ static void s_pre_decided (sim_t *sim, const msg_t *message, sim_tx_t *tx)
         found |= tx->attempts[i].number == message->participant.number &&
                  tx->attempts[i].kind == message->participant.vote;
     if (message->participant.elected == message->participant.number && !found)
-        sim_violation (sim, "pre-decided-not-durable",
-                       "%s is acknowledged as pre-decided, no journal says so", s_gtrid (&message->gtrid));
+        sim_violation (sim, "pre-decided-not-durable", "%s is acknowledged as pre-decided, no row says so",
+                       s_gtrid (&message->gtrid));
 }
 
-void sim_check_from_agent (sim_t *sim, const sim_agent_t *agent, const msg_t *message)
+void sim_check_from_agent (sim_t *sim, const msg_t *message)
 {
     sim_tx_t *tx = gtrid_is_none (&message->gtrid) ? NULL : sim_tx_get (sim, &message->gtrid);
     switch (message->type) {
@@ -631,11 +642,6 @@ void sim_check_from_agent (sim_t *sim, const sim_agent_t *agent, const msg_t *me
         s_vote (sim, message, message->vote.vote, message->vote.marked, tx);
         break;
     case MSG_EXEC_REPLY:
-        if (message->exec_reply.code == TXC_OK && message->token && message->gtrid.mode == MODE_3PC &&
-            message->token >> 32 != agent->birth && message->token >> 32 != agent->former)
-            sim_violation (sim, "token-not-durable",
-                           "%s is given a token of a journal that has no number yet",
-                           s_gtrid (&message->gtrid));
         if (message->exec_reply.vote != VOTE_NONE)
             s_vote (sim, message, message->exec_reply.vote, message->exec_reply.marked, tx);
         break;
@@ -653,10 +659,6 @@ void sim_check_from_agent (sim_t *sim, const sim_agent_t *agent, const msg_t *me
             s_refused (sim, message, tx);
         if (!message->participant.final && message->participant.elected == message->participant.number)
             s_granted (sim, message);
-        break;
-    case MSG_INQUIRY:
-        if (message->inquiry.unvoted)
-            s_unvoted (sim, message, tx);
         break;
     case MSG_BRANCH_ENDED:
         s_branch_ended (sim, message);

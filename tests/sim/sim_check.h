@@ -8,9 +8,10 @@
 #ifndef SIM_SIM_CHECK_H
 #define SIM_SIM_CHECK_H
 
-#include "core/protocol/journal.h"
+#include "core/protocol/participant_row.h"
 #include "core/protocol/update.h"
 #include "core/coordinator/replica.h"
+#include "core/protocol/markers.h"
 #include "sim.h"
 #include "sim_truth.h"
 
@@ -37,7 +38,7 @@ bool sim_check_may_be_heuristic (const sim_t *sim, const sim_tx_t *tx);
 
 /* A message leaves its process. */
 void sim_check_from_coordinator (sim_t *sim, const sim_coordinator_t *replica, const msg_t *message);
-void sim_check_from_agent (sim_t *sim, const sim_agent_t *agent, const msg_t *message);
+void sim_check_from_agent (sim_t *sim, const msg_t *message);
 void sim_check_from_client (sim_t *sim, const msg_t *message);
 
 /* An agent that knew this epoch has processed a message. */
@@ -61,20 +62,13 @@ void sim_check_answer (sim_t *sim, const char *who, const sim_tx_t *tx, int code
 
 /* --- three-phase commit, sim_check_participant.c */
 
-/* A member's state has become durable: in an agent's journal, or (place 0) in the group's log. */
-void sim_check_participant (sim_t *sim, const jrec_t *record);
+/* A participant's row has changed, or an attempt has become durable (place 0: in the group's log). */
+void sim_check_participant (sim_t *sim, const sim_server_t *server, sim_branch_t *branch,
+                            const participant_row_t *row);
 void sim_check_attempt (sim_t *sim, sim_tx_t *tx, uint32_t place, uint64_t number, uint8_t kind);
 
 /* Returns what the members have decided: VOTE_YES, VOTE_NO, or VOTE_NONE. */
 uint8_t sim_check_decided (const sim_tx_t *tx);
-
-/* True if this is a member of a three-phase commit, and its database can have an agent without its journal.
- */
-bool sim_check_is_away (const sim_t *sim, const sim_branch_t *branch);
-
-/* True if a standby has ended this branch of a three-phase commit on another copy of the database, while the
- * member was away.  Its peers have forgotten the transaction since, so the member takes it for aborted. */
-bool sim_check_has_missed_end (const sim_t *sim, const sim_branch_t *branch);
 
 /* True if a participant of this three-phase commit, or the group, can have lost its promises. */
 bool sim_check_has_lost_participants (const sim_t *sim, const sim_tx_t *tx);
@@ -118,7 +112,19 @@ void sim_check_pause (sim_t *sim, sim_coordinator_t *replica, const event_t *eve
 /* All faults have stopped, and everything has come to rest. */
 void sim_check_end (sim_t *sim);
 
+/* True if the list has this marker of the branch. */
+bool sim_check_lists (const blob_t *markers, const sim_branch_t *branch, marker_kind_t kind);
+
+/* Checks from now on, again and again, that health objects while a branch is stuck. */
+void sim_check_health_watch (sim_t *sim);
+
+/* At the end: the transaction has changed the sum of all accounts, so health must object. */
+void sim_check_health_torn (sim_t *sim, sim_tx_t *tx);
+
 /* Notes that this Agent record is durable. */
 void sim_check_chosen (sim_t *sim, const rec_t *record);
+
+/* A Copy record is durable. */
+void sim_check_copy (sim_t *sim, uint64_t slot, const rec_t *record);
 
 #endif

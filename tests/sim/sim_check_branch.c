@@ -203,6 +203,8 @@ void sim_check_committed (sim_t *sim, sim_branch_t *branch)
                        sim_branch_name (branch));
     if (branch->voted_no && !s_has_two_primaries (branch))
         sim_violation (sim, "commit-after-final-no", "%s commits after a final no", sim_branch_name (branch));
+    if (branch->tx->operator_commit)
+        return; /* The application never asked for this commit, so only sim_check_health_torn applies. */
     s_check_statements (sim, branch);
     if (branch->one_phase)
         s_check_one_phase (sim, branch);
@@ -231,9 +233,7 @@ void sim_check_rolled_back (sim_t *sim, sim_branch_t *branch, bool by_op)
     if (tx->operated && tx->logged == SIM_OUTCOME_COMMIT)
         return; /* the operator can have said that it rolls back; the end of the seed demands a report */
     bool is_committed = tx->logged == SIM_OUTCOME_COMMIT || sim_check_decided (tx) == VOTE_YES;
-    if (is_committed && sim_check_has_missed_end (sim, branch))
-        sim_waive (sim, tx, SIM_WAIVER_MEMBER_STALE); /* the end of the seed demands a LOST marker */
-    else if (is_committed && sim_check_is_listed (tx, branch->token))
+    if (is_committed && sim_check_is_listed (tx, branch->token))
         sim_contradiction (sim, tx, "torn", "%s rolls back, its transaction is committed",
                            sim_branch_name (branch));
     else if (branch->was_listed && (tx->told_committed || s_has_obeyed_commit (tx)))
@@ -243,7 +243,7 @@ void sim_check_rolled_back (sim_t *sim, sim_branch_t *branch, bool by_op)
      * answer was lost. */
     bool has_voted = branch->owned ? tx->commit_sent : branch->voted_yes;
     bool is_decided = branch->told_rollback || branch->ap_rollback || sim_check_is_rolled_back (sim, tx);
-    if (has_voted && !is_decided && !sim_check_has_missed_end (sim, branch))
+    if (has_voted && !is_decided)
         sim_contradiction (sim, tx, "yes-without-outcome", "%s rolls back after its yes, nobody decided so",
                            sim_branch_name (branch));
 }

@@ -194,7 +194,7 @@ static void s_check_answers (sim_t *sim, sim_tx_t *tx, const sim_branch_t *commi
     if (tx->told_committed && sim_tx_wrote (tx) && !committed)
         sim_contradiction (sim, tx, "committed-told-not-committed", "%s was told committed, nothing is",
                            sim_tx_name (tx));
-    if (!tx->told_rolled_back || !committed)
+    if (!tx->told_rolled_back || !committed || tx->operator_commit) /* That one has its waiver already. */
         return;
     if (committed->one_phase && committed->vanished)
         sim_waive (sim, tx, SIM_WAIVER_TWO_PRIMARIES);
@@ -227,6 +227,9 @@ static void s_transaction (sim_t *sim, sim_tx_t *tx)
     if (tx->planted || tx->cut.rms)
         return;
     sim->stats->heuristic += tx->reported;
+    is_whole &= !tx->operator_commit || money == 0; /* The operator cannot list a branch that is gone. */
+    if (!is_whole && money != 0)
+        sim_check_health_torn (sim, tx);
     if (!is_whole)
         return;
     if (money != 0)
@@ -243,7 +246,7 @@ static void s_transaction (sim_t *sim, sim_tx_t *tx)
     sim->stats->sole_writers += committed && committed->one_phase && s_has_several_rms (tx);
 }
 
-static bool s_lists (const blob_t *markers, const sim_branch_t *branch, marker_kind_t kind)
+bool sim_check_lists (const blob_t *markers, const sim_branch_t *branch, marker_kind_t kind)
 {
     for (size_t i = 0; i < markers_count (markers); i++) {
         marker_t marker = markers_at (markers, i);
@@ -268,7 +271,7 @@ static void s_check_view (sim_t *sim, const sim_rm_t *rm)
         if (marker != SIM_MARKER_LOST && marker != SIM_MARKER_UNSURE)
             continue;
         count++;
-        if (!s_lists (view.lost, branch, marker == SIM_MARKER_LOST ? MARKER_LOST : MARKER_UNSURE))
+        if (!sim_check_lists (view.lost, branch, marker == SIM_MARKER_LOST ? MARKER_LOST : MARKER_UNSURE))
             sim_violation (sim, "lost-not-shown", "%s does not show %s", agent->proc.name,
                            sim_branch_name (branch));
     }

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "core/protocol/quorum.h"
+#include "core/protocol/roster.h"
 #include "sim_check.h"
 #include "sim_reflog.h"
 #include "sim_rm.h"
@@ -45,71 +46,73 @@ void sim_check_attempt (sim_t *sim, sim_tx_t *tx, uint32_t place, uint64_t numbe
         branch->was_listed |= sim_check_decided (tx) == VOTE_YES && sim_check_is_listed (tx, branch->token);
 }
 
-bool sim_check_is_away (const sim_t *sim, const sim_branch_t *branch)
-{
-    if (branch->tx->gtrid.mode != MODE_3PC || !branch->holder)
-        return false;
-    bool has_standby = __builtin_popcount (branch->rm->agents) > 1;
-    if (sim->restored && branch->tx->logged == SIM_OUTCOME_COMMIT && branch->ended_at)
-        return true; /* the participant may have left because of an End record that the log has lost */
-    return has_standby || (sim->journal_gone && branch->holder->index == sim->loser);
-}
-
-bool sim_check_has_missed_end (const sim_t *sim, const sim_branch_t *branch)
-{
-    return branch->tx->had_end && branch->rm->went_back && sim_check_is_away (sim, branch);
-}
-
 bool sim_check_has_lost_participants (const sim_t *sim, const sim_tx_t *tx)
 {
-    if (tx->gtrid.mode != MODE_3PC)
-        return false;
-    SIM_EACH_BRANCH (branch, tx)
-        if (sim->journal_gone && branch->holder && branch->holder->index == sim->loser)
-            return true;
-    return tx->limit != SIM_WAIVER_NONE || tx->gtrid.session < sim->reflog->lost;
+    return tx->gtrid.mode == MODE_3PC &&
+           (tx->limit != SIM_WAIVER_NONE || tx->gtrid.session < sim->reflog->lost);
 }
 
-static void s_check_final (sim_t *sim, const sim_branch_t *branch, const jrec_t *record)
+static void s_check_outcome (sim_t *sim, const sim_branch_t *branch, const row_state_t *state)
 {
     sim_tx_t *tx = branch->tx;
-    if ((record->participant.final == VOTE_YES) == (sim_check_decided (tx) == VOTE_YES) || tx->operated)
+    if ((state->outcome == VOTE_YES) == (sim_check_decided (tx) == VOTE_YES) || tx->operated)
         return;
-    /* After End nobody is in doubt, and the participants have forgotten the transaction.  So they refuse an
-     * old question, and a participant that has lost its own final state takes these refusals for an abort. */
-    if (tx->had_end && (record->participant.refused || sim_branch_state (branch) != SIM_BRANCH_PREPARED))
+    /* After End nobody is in doubt, and the participants delete their rows.  So they refuse a late question,
+     * and a participant that has not stored the outcome takes these refusals for an abort. */
+    if (tx->had_end && (state->refused || sim_branch_state (branch) != SIM_BRANCH_PREPARED))
         return;
-    if (sim_check_has_missed_end (sim, branch)) {
-        sim_waive (sim, tx, SIM_WAIVER_MEMBER_STALE);
-        return;
-    }
-    sim_contradiction (sim, tx, "final-not-decided", "the journal says %s of %s, its participants did not",
-                       record->participant.final == VOTE_YES ? "COMMIT" : "ABORT", sim_branch_name (branch));
+    sim_contradiction (sim, tx, "final-not-decided", "the row says %s of %s, its participants did not",
+                       state->outcome == VOTE_YES ? "COMMIT" : "ABORT", sim_branch_name (branch));
 }
 
-void sim_check_participant (sim_t *sim, const jrec_t *record)
+/* Notes the participants of a roster, and returns the branch's own place among them. */
+static uint32_t s_take_roster (const sim_branch_t *branch, const blob_t *roster)
 {
-    sim_tx_t *tx = sim_tx_get (sim, &record->gtrid);
-    if (record->participant.n_branches)
-        tx->n_participants = record->participant.n_branches + 1;
-    for (uint32_t i = 0; i < record->participant.n_branches; i++) {
-        const branch_ref_t *participant = &record->participant.branches[i];
-        if (!sim_check_is_listed (tx, participant->token) && tx->logged != SIM_OUTCOME_COMMIT &&
-            tx->n_listed < BRANCHES_MAX)
-            tx->listed[tx->n_listed++] = participant->token;
-        bool is_itself = participant->token == record->token && strcmp (participant->rm, record->rm) == 0;
-        if (is_itself && record->participant.attempt && record->participant.vote != VOTE_NONE)
-            sim_check_attempt (sim, tx, i + 1, record->participant.attempt, record->participant.vote);
+    sim_tx_t *tx = branch->tx;
+    uint32_t place = 0, own = 0;
+    roster_entry_t entry;
+    for (size_t at = 0; roster_next (roster, &at, &entry);) {
+        bool is_new = !sim_check_is_listed (tx, entry.token) && tx->logged != SIM_OUTCOME_COMMIT;
+        if (is_new && tx->n_listed < BRANCHES_MAX)
+            tx->listed[tx->n_listed++] = entry.token;
+        place++;
+        if (entry.token == branch->token)
+            own = place;
     }
-    sim_branch_t *branch = sim_branch_find (sim, &record->gtrid, record->rm, record->token);
-    if (!branch)
+    tx->n_participants = place + 1;
+    return own;
+}
+
+/* The other participants take a missing row for an abort, and a standby needs the row of a prepared branch.
+ */
+static void s_check_deletion (sim_t *sim, const sim_server_t *server, const sim_branch_t *branch)
+{
+    sim_tx_t *tx = branch->tx;
+    sim_branch_state_t state = branch->rows[server->index].state;
+    bool is_rolled_back = state == SIM_BRANCH_PREPARED && sim_check_is_rolled_back (sim, tx);
+    if (state == SIM_BRANCH_PREPARED && !is_rolled_back)
+        sim_contradiction (sim, tx, "row-deleted-early", "%s is still prepared", sim_branch_name (branch));
+    if (sim_check_decided (tx) == VOTE_YES && !tx->had_end && tx->n_participants > 2)
+        sim_contradiction (sim, tx, "row-deleted-early", "%s has no End", sim_tx_name (tx));
+}
+
+void sim_check_participant (sim_t *sim, const sim_server_t *server, sim_branch_t *branch,
+                            const participant_row_t *row)
+{
+    const row_state_t *state = &row->state;
+    if (row->change == ROW_DELETE) {
+        s_check_deletion (sim, server, branch);
         return;
-    if (record->participant.final != VOTE_NONE)
-        s_check_final (sim, branch, record);
-    if (record->participant.refused)
-        tx->final_no |= !branch->participant_durable;
+    }
+    uint32_t place = s_take_roster (branch, branch->rosters[state->refused]);
+    if (state->attempt)
+        sim_check_attempt (sim, branch->tx, place, state->attempt, state->kind);
+    if (state->outcome != VOTE_NONE)
+        s_check_outcome (sim, branch, state);
+    if (state->refused)
+        branch->tx->final_no |= !branch->participant_durable;
     else
         branch->participant_durable = true;
-    if (record->participant.elected > branch->granted)
-        branch->granted = record->participant.elected;
+    if (state->elected > branch->granted)
+        branch->granted = state->elected;
 }

@@ -270,7 +270,7 @@ void sim_coordinator_new (sim_t *sim, uint32_t index)
     snprintf (self->proc.name, sizeof self->proc.name, "replica-%u", index + 1);
     sim->procs[sim->n_procs++] = &self->proc;
     sim->coordinators[index] = self;
-    self->log = sim_log_new (sim, &self->proc, false, &hooks);
+    self->log = sim_log_new (sim, &self->proc, &hooks);
     self->wall_ahead_ms = sim_below (sim, 1000);
     update_init (&self->update);
     self->update.refused = sim_trace_refused;

@@ -34,8 +34,7 @@ typedef struct disk {
 typedef struct item {
     uint64_t at;
     uint32_t agent;
-    work_t work;   /* WORK_NONE: a write to the journal, */
-    uint64_t slot; /* up to this entry */
+    work_t work;
 } item_t;
 
 static struct {
@@ -204,7 +203,7 @@ static void s_agent_work (uint32_t i, const work_t *work)
     if (work->op == WORK_UNPIN || work->op == WORK_CANCEL)
         return;
     bool commits = work->op == WORK_COMMIT;
-    bool writes = work->op == WORK_PREPARE || commits;
+    bool writes = work->op == WORK_PREPARE || work->op == WORK_WRITE_ROWS || commits;
     if (commits && s.counting && ++s.committing == s.n)
         s.commit_at = s.now;
     if (writes)
@@ -216,31 +215,18 @@ static void s_agent_work (uint32_t i, const work_t *work)
 static void s_agent_step (uint32_t i, agent_event_t event)
 {
     update_t update;
-    uint64_t forced = 0;
     update_init (&update);
     event.now_ms = s_ms();
     agent_step (s.agents[i], &event, &update);
-    for (uint32_t k = 0; k < update.n_entries; k++)
-        if (update.entries[k].forced)
-            forced = update.entries[k].slot;
     for (uint32_t k = 0; k < update.n_messages; k++)
         s_agent_send (i, &update.messages[k]);
     for (uint32_t k = 0; k < update.n_work; k++)
         s_agent_work (i, &update.work[k]);
     update_fini (&update);
-    if (!forced)
-        return;
-    s_written (false);
-    ASSERT (s.n_items < sizeof s.items / sizeof *s.items);
-    s.items[s.n_items++] = (item_t){.at = s.now + WRITE, .agent = i, .slot = forced};
 }
 
 static void s_item_due (const item_t *item)
 {
-    if (item->work.op == WORK_NONE) {
-        s_agent_step (item->agent, (agent_event_t){.type = AGENT_JOURNALED, .slot = item->slot});
-        return;
-    }
     const work_t *work = &item->work;
     work_done_t done = {.op = work->op, .id = work->id, .branch = work->branch, .lock = work->lock};
     if (work->op == WORK_PREPARE || work->op == WORK_COMMIT)
@@ -413,7 +399,7 @@ static void s_open (uint32_t n, uint32_t f)
                                 .retry_max_ms = 5000,
                                 .election_ms = 1000,
                                 .heartbeat_ms = 200};
-    agent_config_t agent = {.codec = &journal_codec, .n_rms = 1, .n_coordinators = 2 * f + 1};
+    agent_config_t agent = {.n_rms = 1, .n_coordinators = 2 * f + 1};
     session_config_t session = {.nonce = 0x5e55, .seed = 5, .retry_ms = 2000, .n_coordinators = 2 * f + 1};
     for (uint32_t i = 0; i <= 2 * f; i++) {
         replica.members[i].id = i + 1;

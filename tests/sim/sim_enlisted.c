@@ -286,6 +286,8 @@ static void s_connect (sim_t *sim, s_job_t *job)
     sim_rm_t *rm = job->request.rm;
     sim_server_t *server = sim_rm_other (rm) && sim_percent (sim, 50) ? sim_rm_other (rm) : rm->primary;
     session_enlistment_t facts = session_enlistment (job->client->core, s_slot (job)->tx, rm->proc.name);
+    if (facts.markers && facts.session_key.high != sim_rm_session_key (rm, &s_slot (job)->gtrid).high)
+        sim_violation (sim, "proof", "%s has a wrong key for %s", job->client->proc.name, rm->proc.name);
     job->request.link = s_own (job)->link = sim_rm_connect (server, facts.lock);
     job->request.work.first = true;
     job->request.read_only = s_only_reads (s_slot (job), rm) && sim_percent (sim, 70);

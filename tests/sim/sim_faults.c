@@ -27,8 +27,8 @@ void sim_faults_draw (sim_t *sim)
     if (sim_stopped || only_plots)
         share = 0;
     for (int i = 0; i < SIM_FAULTS; i++) {
-        if (i == SIM_FAULT_JOURNAL_LOST && (sim_mode != MODE_3PC || sim_gone))
-            continue; /* only members of three-phase commits need a journal */
+        if (i == SIM_FAULT_AGENT_LOST && sim_mode != MODE_3PC)
+            continue; /* this fault aims at three-phase commits */
         if (i == SIM_FAULT_HOST_VANISHED && sim_mode == MODE_3PC)
             continue; /* this mode has no enlisted branches */
         sim->enabled[i] = sim_percent (sim, share);
@@ -200,12 +200,9 @@ static void s_disk_full (sim_t *sim)
 
 static void s_checkpoint (sim_t *sim)
 {
-    uint32_t i = sim_below (sim, sim->n_agents + sim->n_replicas);
-    sim_coordinator_t *replica = i >= sim->n_agents ? sim->coordinators[i - sim->n_agents] : NULL;
-    if (replica && replica->proc.up && !sim->enabled[SIM_FAULT_RESTORED_BACKUP])
+    sim_coordinator_t *replica = sim->coordinators[sim_below (sim, sim->n_replicas)];
+    if (replica->proc.up && !sim->enabled[SIM_FAULT_RESTORED_BACKUP])
         sim_coordinator_checkpoint (sim, replica);
-    else if (i < sim->n_agents && sim->agents[i]->proc.up)
-        sim_agent_checkpoint (sim, sim->agents[i]);
 }
 
 /* --- faults of a group ------------------------------------------------------------------ */

@@ -227,7 +227,8 @@ void sim_kv_check_record (sim_t *sim, const rec_t *record, const sim_tx_t *tx)
 {
     const sim_kv_t *self = sim->names;
     char gtrid[GTRID_MAX + 1];
-    if (tx && tx->items_size &&
+    /* An operator's commit has only the branches that the databases show, and is reported as a hazard. */
+    if (tx && tx->items_size && !tx->operator_commit &&
         (record->type == REC_INTENT || (record->type == REC_COMMIT && record->n_items != tx->items_size)))
         sim_violation (sim, "guard-bypassed", "%s is being committed without its guards and nodes",
                        gtrid_format (&tx->gtrid, gtrid));

@@ -22,7 +22,6 @@ typedef struct s_place {
 struct sim_log {
     sim_t *sim;
     sim_proc_t *owner;
-    bool write_through;
     sim_log_hooks_t hooks;
     fake_disk_t *disk;
     store_t *store;
@@ -42,18 +41,15 @@ struct sim_log {
     uint64_t *durable_at; /* us, for each place; only while the log is never cut (sim_log_go_back) */
     size_t n_times;
     bool blank; /* a new disk that was not opened yet */
-    bool cuts;  /* a journal's checkpoint waits for the end of a sync, to cut before cut_at */
-    size_t cut_at;
 };
 
 static void s_on_write (sim_t *sim, sim_event_t *event);
 
-sim_log_t *sim_log_new (sim_t *sim, sim_proc_t *owner, bool write_through, const sim_log_hooks_t *hooks)
+sim_log_t *sim_log_new (sim_t *sim, sim_proc_t *owner, const sim_log_hooks_t *hooks)
 {
     sim_log_t *self = mem_calloc (1, sizeof *self);
     self->sim = sim;
     self->owner = owner;
-    self->write_through = write_through;
     self->hooks = *hooks;
     self->disk = fake_disk_new();
     self->max_segments = sim_percent (sim, 30) ? SEGMENTS_FEW : SEGMENTS_MANY;
@@ -176,7 +172,7 @@ bool sim_log_open (sim_log_t *self, sim_log_replay_t *replay, void *arg)
     for (size_t i = 0; i < self->n_places; i++)
         if (self->places[i].entry.slot > last)
             last = self->places[i].entry.slot;
-    if (last && last < expected && !self->write_through && self->sim->n_replicas == 1)
+    if (last && last < expected && self->sim->n_replicas == 1)
         sim_violation (self->sim, "durable-record-lost", "%s finds slot %u, slot %u was durable",
                        self->owner->name, (unsigned) last, (unsigned) expected);
     return true;
@@ -238,8 +234,6 @@ static void s_wake_lazily (sim_log_t *self)
     s_wake (self, sim_between (self->sim, 10 * SIM_MS, 50 * SIM_MS));
 }
 
-static void s_cut (sim_log_t *self);
-
 static void s_on_forced (sim_t *sim, sim_event_t *event)
 {
     sim_log_t *self = event->data;
@@ -250,7 +244,6 @@ static void s_on_forced (sim_t *sim, sim_event_t *event)
     int forced = MUTANT (SYNC_SKIPPED) ? 0 : store_force (fake_disk_table (self->disk), &self->ticket);
     store_sync_end (self->store, &self->ticket, forced);
     self->forcing = false;
-    s_cut (self);
     s_note_durable (self);
     if (s_has_forced (self))
         s_wake (self, 1);
@@ -285,35 +278,16 @@ static void s_on_write (sim_t *sim, sim_event_t *event)
         ->data = self;
 }
 
-static void s_put (sim_log_t *self, const entry_t *entry, bool write_through)
+void sim_log_put (sim_log_t *self, const entry_t *entry)
 {
-    s_place_t *place = s_add_place (self, entry);
-    if (!place->entry.form)
-        place->entry.form = ENTRY_ACCEPTED; /* a journal knows no forms */
+    s_add_place (self, entry);
     if (entry->forced)
         s_wake (self, sim_between (self->sim, 1, 50));
-    else if (write_through && s_append (self))
-        store_write (self->store);
-    if (!entry->forced && !self->lazy)
+    else if (!self->lazy)
         s_wake_lazily (self);
 }
 
-void sim_log_put (sim_log_t *self, const entry_t *entry)
-{
-    s_put (self, entry, self->write_through);
-}
-
-void sim_log_put_along (sim_log_t *self, const entry_t *entry)
-{
-    s_put (self, entry, false);
-}
-
 /* --- checkpoints -------------------------------------------------------------------- */
-
-size_t sim_log_count (const sim_log_t *self)
-{
-    return self->n_places;
-}
 
 /* Goes on with a checkpoint that is under way, as far as there is space. */
 static void s_checkpoint_on (sim_log_t *self)
@@ -361,34 +335,11 @@ bool sim_log_checkpointed (sim_log_t *self, uint64_t *slot)
     return true;
 }
 
-/* Carries out a requested cut of the journal, unless a sync is running. The request stays until then, so that
- * the entries written for the checkpoint are not wasted. */
-static void s_cut (sim_log_t *self)
-{
-    if (!self->cuts || self->forcing)
-        return;
-    self->cuts = false;
-    s_checkpoint (self, (parts_t){0}, self->cut_at);
-}
-
-bool sim_log_is_cutting (const sim_log_t *self)
-{
-    return self->cuts || (self->store && store_is_checkpointing (self->store));
-}
-
-void sim_log_cut (sim_log_t *self, size_t place)
-{
-    self->cuts = true;
-    self->cut_at = place;
-    s_cut (self);
-}
-
 /* --- space, crashes --------------------------------------------------------------------- */
 
 bool sim_log_wants_checkpoint (const sim_log_t *self)
 {
-    uint32_t share = self->write_through ? 4 : 2; /* jfile.c; the coordinator's */
-    return self->store && store_size (self->store) > (uint64_t) SEGMENT * self->max_segments / share;
+    return self->store && store_size (self->store) > (uint64_t) SEGMENT * self->max_segments / 2;
 }
 
 bool sim_log_is_low (const sim_log_t *self)
@@ -408,7 +359,7 @@ void sim_log_crash (sim_log_t *self, bool machine)
         return;
     bool dirty = store_is_dirty (self->store);
     store_abandon (&self->store);
-    self->forcing = self->lazy = self->cuts = false;
+    self->forcing = self->lazy = false;
     self->checkpoint_slot = 0;
     s_forget_places (self, 0);
     self->n_appended = self->n_durable = self->n_told = 0;
@@ -437,7 +388,7 @@ static void s_restore (sim_log_t *self, size_t n)
     if (self->store)
         store_abandon (&self->store);
     self->disk = fake_disk_new();
-    self->forcing = self->lazy = self->cuts = false;
+    self->forcing = self->lazy = false;
     self->checkpoint_slot = 0;
     self->n_appended = self->n_durable = self->n_told = 0;
     self->durable_slot = 0;
@@ -464,27 +415,13 @@ void sim_log_go_back (sim_log_t *self, uint64_t at_us, void (*visit) (void *arg,
     s_restore (self, self->n_times);
 }
 
-size_t sim_log_from (const sim_log_t *self, bool (*is) (const entry_t *entry, const void *arg),
-                     const void *arg)
-{
-    size_t i = 0;
-    while (i < self->n_durable && !is (&self->places[i].entry, arg))
-        i++;
-    return self->n_durable - i;
-}
-
-void sim_log_put_back (sim_log_t *self, size_t n)
-{
-    s_restore (self, self->n_durable > n ? self->n_durable - n : 0);
-}
-
 void sim_log_format (sim_log_t *self)
 {
     if (self->store)
         store_abandon (&self->store);
     fake_disk_destroy (&self->disk);
     self->disk = fake_disk_new();
-    self->forcing = self->lazy = self->cuts = false;
+    self->forcing = self->lazy = false;
     self->checkpoint_slot = 0;
     s_forget_places (self, 0);
     self->n_appended = self->n_durable = self->n_told = 0;

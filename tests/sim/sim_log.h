@@ -28,8 +28,7 @@ typedef struct sim_log_hooks {
     sim_log_die_t *die;
 } sim_log_hooks_t;
 
-/* write_through: entries that are not forced go to the file at once (an agent's journal). */
-sim_log_t *sim_log_new (sim_t *sim, sim_proc_t *owner, bool write_through, const sim_log_hooks_t *hooks);
+sim_log_t *sim_log_new (sim_t *sim, sim_proc_t *owner, const sim_log_hooks_t *hooks);
 void sim_log_destroy (sim_log_t **self_p);
 
 /* sim_log_open opens the engine on the disk, and replays first the checkpoint (only its bytes), then the
@@ -39,22 +38,12 @@ bool sim_log_open (sim_log_t *self, sim_log_replay_t *replay, void *arg);
 
 /* Takes an entry of an update. */
 void sim_log_put (sim_log_t *self, const entry_t *entry);
-/* Like sim_log_put, but a journal does not write this entry at once: it goes to the file with a later one. */
-void sim_log_put_along (sim_log_t *self, const entry_t *entry);
-
-/* Entries put or replayed in this life. */
-size_t sim_log_count (const sim_log_t *self);
 
 /* Begins a checkpoint, and takes ownership of `parts`. They hold the state up to `slot`, and all entries that
  * were put so far. Returns false if a checkpoint cannot begin now. */
 bool sim_log_checkpoint (sim_log_t *self, parts_t parts, uint64_t slot);
 /* True if a checkpoint has become durable since the last call. Sets *slot to its slot. */
 bool sim_log_checkpointed (sim_log_t *self, uint64_t *slot);
-/* Cuts a journal. The entries from `place` on (counted as by sim_log_count) must hold the whole state. */
-void sim_log_cut (sim_log_t *self, size_t place);
-
-/* A checkpoint of a journal is under way: the next one would only take more space. */
-bool sim_log_is_cutting (const sim_log_t *self);
 
 /* True if the log is large enough for a checkpoint, by the same rule as in the daemons. */
 bool sim_log_wants_checkpoint (const sim_log_t *self);
@@ -75,12 +64,6 @@ void sim_log_crash (sim_log_t *self, bool machine);
 void sim_log_go_back (sim_log_t *self, uint64_t at_us, void (*visit) (void *arg, const entry_t *entry),
                       void *arg);
 
-/* Counts the durable entries from the first one for which is () is true. Returns 0 if there is no such
- * entry. */
-size_t sim_log_from (const sim_log_t *self, bool (*is) (const entry_t *entry, const void *arg),
-                     const void *arg);
-/* Puts back a copy that lacks the last n entries.  The owner is down. */
-void sim_log_put_back (sim_log_t *self, size_t n);
 /* An empty disk, in place of the one that was. */
 void sim_log_format (sim_log_t *self);
 

@@ -3,9 +3,6 @@
  * three-phase commit.  At this moment one of its branches has committed, or has
  * voted with nothing prepared, while another member is in doubt and cut off
  * from the group.
- *
- * It is always the same agent, and it never has more than a minority of a
- * transaction's members, because the protocol cannot spare more.
  */
 #include "sim_loss.h"
 
@@ -19,28 +16,6 @@ enum { LOOKED_AT = 40 /* of the latest transactions */, HUNTS_MAX = 4000 };
 static bool s_is_held_by (const sim_branch_t *branch, const sim_agent_t *agent)
 {
     return branch->holder == &agent->proc;
-}
-
-/* Would a majority of the members go on without what this agent's journal says of them? */
-static bool s_can_spare (const sim_tx_t *tx, const sim_agent_t *agent)
-{
-    uint32_t lost = 0, all = 1; /* the group */
-    if (tx->gtrid.mode != MODE_3PC || tx->logged != SIM_OUTCOME_NONE)
-        return true;
-    LIST_EACH ((list_t *) &tx->branches, link) {
-        const sim_branch_t *branch = CONTAINER (link, sim_branch_t, node);
-        lost += s_is_held_by (branch, agent); /* those that have not voted yet are lost, too */
-        all++;
-    }
-    return 2 * lost < (tx->n_participants ? tx->n_participants : all) || lost == 0;
-}
-
-static bool s_may_lose (const sim_t *sim, const sim_agent_t *agent)
-{
-    LIST_EACH ((list_t *) &sim->tx_list, link)
-        if (!s_can_spare (CONTAINER (link, sim_tx_t, list_node), agent))
-            return false;
-    return agent->proc.up;
 }
 
 /* A branch that is in doubt while another one at agent has committed, or voted with nothing prepared. */
@@ -87,31 +62,6 @@ static void s_cut_off (sim_t *sim, const sim_agent_t *agent, uint64_t duration)
     }
 }
 
-static bool s_is_in_doubt (const sim_tx_t *tx)
-{
-    LIST_EACH ((list_t *) &tx->branches, link)
-        if (sim_branch_state (CONTAINER (link, sim_branch_t, node)) == SIM_BRANCH_PREPARED)
-            return true;
-    return false;
-}
-
-/* A copy is put back from before the agent voted, while another member is still in doubt. */
-static void s_on_put_back (sim_t *sim, sim_event_t *event)
-{
-    sim_agent_t *agent = sim->agents[sim->loser];
-    sim_tx_t *tx = event->data;
-    uint32_t n = agent->proc.up ? sim_agent_entries_from (agent, &tx->gtrid) : 0;
-    if (sim->healed || !s_is_in_doubt (tx))
-        return;
-    if (n == 0 || !s_may_lose (sim, agent)) {
-        sim_after (sim, 500 + sim_below (sim, 4000), NULL, 0, s_on_put_back)->data = tx;
-        return;
-    }
-    sim_count (sim, SIM_FAULT_JOURNAL_LOST);
-    sim_agent_put_back_journal (sim, agent, n + sim_below (sim, 4));
-    sim_agent_start (sim, agent);
-}
-
 /* a: tries so far. */
 static void s_on_hunt (sim_t *sim, sim_event_t *event)
 {
@@ -119,34 +69,26 @@ static void s_on_hunt (sim_t *sim, sim_event_t *event)
     const sim_branch_t *in_doubt = agent->proc.up ? s_in_doubt (sim, agent) : NULL;
     if (sim->healed || event->a >= HUNTS_MAX)
         return;
-    if (!in_doubt || !s_may_lose (sim, agent)) {
+    if (!in_doubt) {
         sim_after (sim, 500 + sim_below (sim, 4000), NULL, 0, s_on_hunt)->a = event->a + 1;
         return;
     }
     s_cut_off (sim, sim->agents[in_doubt->holder->index], sim_between (sim, 500, 12000) * SIM_MS);
-    if (sim_percent (sim, 50)) {
-        sim_after (sim, 2 * sim->delay_us, NULL, 0, s_on_put_back)->data = in_doubt->tx;
-        return;
-    }
-    sim_count (sim, SIM_FAULT_JOURNAL_LOST);
-    sim_agent_lose_journal (sim, agent);
-    if (sim_percent (sim, 70))
+    sim_count (sim, SIM_FAULT_AGENT_LOST);
+    sim_agent_crash (sim, agent, true);
+    if (sim_percent (sim, 50))
         sim_agent_start (sim, agent);
 }
 
-/* The agent's machine is lost with the databases on it, and standbys replace them.  event->a counts the
- * tries. */
+/* The agent's machine is lost with the databases on it, and standbys replace them. */
 static void s_on_disaster (sim_t *sim, sim_event_t *event)
 {
     sim_agent_t *agent = sim->agents[sim->loser];
-    if (sim->healed || event->a >= HUNTS_MAX)
+    (void) event;
+    if (sim->healed)
         return;
-    if (!s_may_lose (sim, agent)) {
-        sim_after (sim, 500 + sim_below (sim, 4000), NULL, 0, s_on_disaster)->a = event->a + 1;
-        return;
-    }
     sim_count (sim, SIM_FAULT_RM_LOST_WITH_AGENT);
-    sim_agent_lose_journal (sim, agent);
+    sim_agent_crash (sim, agent, true);
     for (uint32_t i = 0; i < agent->config.n_rms; i++)
         sim_rm_fail_over (sim, agent->rms[i]);
     sim_agent_start (sim, agent);
@@ -155,7 +97,7 @@ static void s_on_disaster (sim_t *sim, sim_event_t *event)
 void sim_loss_plan (sim_t *sim, uint64_t until_us)
 {
     sim->loser = sim_below (sim, sim->n_agents);
-    uint32_t hunts = sim->enabled[SIM_FAULT_JOURNAL_LOST] ? 1 + sim_below (sim, 4) : 0;
+    uint32_t hunts = sim->enabled[SIM_FAULT_AGENT_LOST] ? 1 + sim_below (sim, 4) : 0;
     for (uint32_t i = 0; i < hunts; i++)
         sim_after (sim, sim_between (sim, 0, until_us / 4), NULL, 0, s_on_hunt);
     if (sim->enabled[SIM_FAULT_RM_LOST_WITH_AGENT])

@@ -1,5 +1,5 @@
 /*
- * sim_loss.h - an agent that loses its journal at the worst time (mode 3pc).
+ * sim_loss.h - an agent that is lost at the worst time (mode 3pc).
  */
 #ifndef SIM_SIM_LOSS_H
 #define SIM_SIM_LOSS_H

@@ -47,7 +47,9 @@ static bool s_choose_mutant (const char *name)
 static int s_usage (void)
 {
     fputs ("usage: txsim --seeds FIRST-LAST [--replicas 1|3|5|mixed] [--mode 2pc|3pc|mixed] "
-           "[--group-gone] [--enlisted] [--stopped] [--goes-back] [--forgets] [--hostile] [--services] "
+           "[--group-gone] [--enlisted] [--stopped] [--goes-back] [--forgets] [--maintenance] [--hostile] "
+           "[--forger] "
+           "[--services] "
            "[--names] [--readers] [--mutant NAME] [--trace] [--verbose]\n"
            "       txsim --list-mutants\n"
            "       txsim --seeds FIRST-LAST --members-alone [--mutant NAME] [--trace]\n"
@@ -103,7 +105,7 @@ static unsigned s_print_transitions (const transitions_t *table)
 /* Some kinds belong to groups of one, some to larger ones. */
 static bool s_is_possible (int fault)
 {
-    if (fault == SIM_FAULT_JOURNAL_LOST && sim_mode != MODE_3PC)
+    if (fault == SIM_FAULT_AGENT_LOST && sim_mode != MODE_3PC)
         return false;
     /* These faults need an enlisted branch, which this mode does not have. */
     if ((fault == SIM_FAULT_OWN_COMMIT || fault == SIM_FAULT_HOST_VANISHED) && sim_mode != MODE_2PC &&
@@ -140,6 +142,9 @@ static unsigned s_summary (const sim_stats_t *stats)
             " heuristic; %" PRIu64 " answers \"unknown\"\n",
             stats->commits, stats->one_phase, stats->sole_writers, stats->aborts, stats->read_only,
             stats->heuristic, stats->unknown);
+    if (sim_forger)
+        printf ("the forger has tried %" PRIu64 " requests, %" PRIu64 " markers and %" PRIu64 " names\n",
+                stats->forged_requests, stats->forged_markers, stats->forged_names);
     if (sim_services)
         printf ("%" PRIu64 " tries, %" PRIu64 " refused after their deadline; %" PRIu64 " calls repeated\n",
                 stats->tries, stats->expired_tries, stats->repeated_calls);
@@ -219,8 +224,10 @@ int main (int argc, char **argv)
         OPT_STOPPED,
         OPT_BACK,
         OPT_FORGETS,
+        OPT_MAINTENANCE,
         OPT_ALONE,
         OPT_HOSTILE,
+        OPT_FORGER,
         OPT_SERVICES,
         OPT_NAMES,
         OPT_READERS,
@@ -240,7 +247,9 @@ int main (int argc, char **argv)
                                           {"stopped", no_argument, NULL, OPT_STOPPED},
                                           {"goes-back", no_argument, NULL, OPT_BACK},
                                           {"forgets", no_argument, NULL, OPT_FORGETS},
+                                          {"maintenance", no_argument, NULL, OPT_MAINTENANCE},
                                           {"hostile", no_argument, NULL, OPT_HOSTILE},
+                                          {"forger", no_argument, NULL, OPT_FORGER},
                                           {"services", no_argument, NULL, OPT_SERVICES},
                                           {"names", no_argument, NULL, OPT_NAMES},
                                           {"readers", no_argument, NULL, OPT_READERS},
@@ -287,11 +296,17 @@ int main (int argc, char **argv)
         case OPT_BACK:
             sim_goes_back = true;
             break;
+        case OPT_MAINTENANCE:
+            sim_maintenance = true;
+            break;
         case OPT_FORGETS:
             sim_forgets = true;
             break;
         case OPT_HOSTILE:
             sim_hostile = true;
+            break;
+        case OPT_FORGER:
+            sim_forger = true;
             break;
         case OPT_SERVICES:
             sim_services = true;

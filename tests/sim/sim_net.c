@@ -7,6 +7,7 @@
 #include "sim_agent.h"
 #include "sim_client.h"
 #include "sim_coordinator.h"
+#include "sim_forger.h"
 #include "sim_kv.h"
 #include "sim_plots.h"
 #include "sim_trace.h"
@@ -73,6 +74,7 @@ static void s_tell (void *arg, const msg_t *message)
     const s_delivery_t *delivery = arg;
     msg_t copy = *message;
     copy.route = delivery->original->route;
+    copy.sender = delivery->original->sender;
     if (copy.type == MSG_EXEC) /* Simulated statements are not SQL text, so keep the original body. */
         copy.body = delivery->original->body;
     s_receive (delivery->sim, delivery->to, &copy);
@@ -117,7 +119,7 @@ static void s_receive_decoded (sim_t *sim, sim_proc_t *to, const msg_t *message)
 static bool s_is_from_lost_replica (const sim_t *sim, const sim_proc_t *to, const msg_t *message)
 {
     const sim_proc_t *from = s_at_route (sim, message->route);
-    if (to->kind != SIM_COORDINATOR || from->kind != SIM_COORDINATOR)
+    if (to->kind != SIM_COORDINATOR || !from || from->kind != SIM_COORDINATOR)
         return false;
     return message->route >> ROUTE_SHIFT <= sim->coordinators[from->index]->restored_life;
 }
@@ -180,6 +182,7 @@ static void s_launch (sim_t *sim, sim_proc_t *from, sim_proc_t *to, uint64_t rou
     event->b = route;
     msg_t *copy = event->data;
     copy->route = sim_net_route (sim, from);
+    copy->sender = sim_forger && from->kind == SIM_CLIENT ? SIM_APPLICATIONS_KEY : 0;
     /* On the way from an application to an agent, one socket, ZeroMQ itself neither repeats nor reorders. */
     if (copy->type == MSG_BRANCH_COMMIT && (again || late) && !MUTANT (ALWAYS_FIRST))
         copy->branch_commit.first = false;
@@ -191,6 +194,8 @@ static void s_send (sim_t *sim, sim_proc_t *from, sim_proc_t *to, uint64_t route
         char text[SIM_TEXT_MAX];
         sim_trace (sim, from->name, "-> %s: %s", to->name, sim_show_message (message, text));
     }
+    if (sim_forger && from->kind == SIM_CLIENT)
+        sim_forger_read (sim, to, message);
     if (sim_readers && sim_plots_intercept (sim, from, to, message))
         return;
     if (sim->cut[from->number][to->number] || sim_strikes (sim, SIM_FAULT_MESSAGE_LOST)) {
@@ -212,4 +217,14 @@ void sim_net_answer (sim_t *sim, sim_proc_t *from, uint64_t to_route, const msg_
     sim_proc_t *to = s_at_route (sim, to_route);
     if (to)
         s_send (sim, from, to, to_route, message);
+    else if (to_route == SIM_FORGERS_ROUTE)
+        sim_forger_receive (sim, message);
+}
+
+void sim_net_inject (sim_t *sim, sim_proc_t *to, const msg_t *message)
+{
+    sim_event_t *event = sim_after (sim, sim_between (sim, 1, 2 * sim->delay_us), NULL, 0, s_arrive);
+    event->data = msg_copy (message);
+    event->drop = s_free_message;
+    event->a = to->number;
 }

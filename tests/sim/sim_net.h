@@ -11,6 +11,9 @@
 void sim_net_send (sim_t *sim, sim_proc_t *from, sim_proc_t *to, const msg_t *message);
 void sim_net_answer (sim_t *sim, sim_proc_t *from, uint64_t to_route, const msg_t *message);
 
+/* Delivers a copy of a message that no simulated process has sent.  It keeps its route and its sender. */
+void sim_net_inject (sim_t *sim, sim_proc_t *to, const msg_t *message);
+
 /* The route under which a process in its present life is answered. */
 uint64_t sim_net_route (const sim_t *sim, const sim_proc_t *proc);
 

@@ -1,5 +1,8 @@
 #include "sim_operator.h"
 
+#include <string.h>
+
+#include "base/mem.h"
 #include "sim_agent.h"
 #include "sim_check.h"
 #include "sim_coordinator.h"
@@ -162,27 +165,80 @@ static void s_accept_log (sim_t *sim)
     sim_waive (sim, NULL, sim->restored ? SIM_WAIVER_ACCEPTED_OLD_LOG : sim->rejection);
 }
 
-/* True if a standby has found this branch of a three-phase commit, and the log will never get an outcome.
- * Either no participant has voted yes, or the participants have decided after the group's horizon. */
-static bool s_is_orphan (const sim_t *sim, const sim_branch_t *branch, const sim_agent_t *agent)
+/* Lists the branches that `txctl resolve` would find.  Returns 0 if it would not advise a commit. */
+static uint32_t s_list_branches (const sim_t *sim, const sim_tx_t *tx, branch_ref_t *refs)
 {
-    const sim_tx_t *tx = branch->tx;
-    if (tx->gtrid.mode != MODE_3PC || branch->holder == &agent->proc)
-        return false;
-    if (tx->logged != SIM_OUTCOME_NONE)
-        return tx->logged == SIM_OUTCOME_ABORT && sim_reflog_forgotten (sim->reflog, sim, tx);
-    bool is_decided = sim_check_is_rolled_back (sim, tx) || sim_check_decided (tx) == VOTE_YES;
-    if (is_decided && sim_reflog_lapsed (sim->reflog, sim, tx->gtrid.session))
-        return true;
-    SIM_EACH_BRANCH (other, tx)
-        if (other->participant_durable)
-            return false;
-    return sim_reflog_session (sim->reflog, tx->gtrid.session) == SIM_REF_CLOSED;
+    uint32_t n = 0, rms = 0;
+    SIM_EACH_BRANCH (branch, tx) {
+        uint8_t place;
+        const sim_row_t *row = &branch->rows[branch->rm->primary->index];
+        bool is_marked = row->marker == SIM_MARKER_COMMITTED;
+        if (!sim_agent_serving (sim, branch->rm, &place) || row->state == SIM_BRANCH_ACTIVE)
+            return 0;
+        if (!is_marked && row->state != SIM_BRANCH_PREPARED)
+            continue;
+        if (rms & 1u << branch->rm->proc.index)
+            return 0;
+        rms |= 1u << branch->rm->proc.index;
+        refs[n] = (branch_ref_t){.token = branch->token, .marked = is_marked};
+        copy_text (refs[n].rm, sizeof refs[n].rm, branch->rm->proc.name);
+        n++;
+    }
+    return n;
+}
+
+/* The database shows a commit that the log lacks.  The operator has the other branches committed. */
+static void s_commit_unexplained (sim_t *sim, const sim_rm_t *rm)
+{
+    sim_coordinator_t *leader = s_leader (sim);
+    if (!leader)
+        return;
+    rm_view_t view;
+    replica_rm (leader->core, rm->proc.name, &view);
+    if (gtrid_is_none (&view.unexplained))
+        return;
+    sim_tx_t *tx = sim_tx_get (sim, &view.unexplained);
+    branch_ref_t refs[SIM_RMS_MAX];
+    event_t event = {.type = EVENT_RESOLVE,
+                     .gtrid = tx->gtrid,
+                     .vote = VOTE_YES,
+                     .branches = refs,
+                     .n_branches = s_list_branches (sim, tx, refs)};
+    if (event.n_branches == 0)
+        return;
+    sim_trace (sim, leader->proc.name, "the operator commits the rest of %s", sim_tx_name (tx));
+    tx->operated = true;
+    sim_coordinator_command (sim, leader, &event);
+}
+
+/* When only one copy is left, and an agent needs consent for it, the operator gives it. */
+static void s_accept_database (sim_t *sim, sim_rm_t *rm)
+{
+    sim_coordinator_t *leader = s_leader (sim);
+    if (!leader || sim_rm_other (rm))
+        return;
+    rm_entry_t entries[SIM_RMS_MAX + SIM_AGENTS_MAX];
+    uint32_t n = replica_directory (leader->core, entries, SIM_RMS_MAX);
+    n += replica_standbys (leader->core, rm->proc.name, entries + n, SIM_AGENTS_MAX);
+    for (uint32_t i = 0; i < n; i++) {
+        const rm_entry_t *entry = &entries[i];
+        if (!entry->needs_consent || entry->lock != rm->primary->lock ||
+            strcmp (entry->rm, rm->proc.name) != 0)
+            continue;
+        if (!rm->has_copy_record)
+            sim_violation (sim, "needless-consent", "%s needs consent after an ordinary failover", entry->rm);
+        event_t event = {.type = EVENT_ACCEPT_DATABASE, .rm = entry->rm, .text = entry->agent};
+        if (sim_coordinator_command (sim, leader, &event) != TXC_OK)
+            return;
+        sim_trace (sim, leader->proc.name, "the operator accepts %s at %s", entry->rm, entry->agent);
+        sim_waive (sim, NULL, SIM_WAIVER_ACCEPTED_COPY);
+        rm->barred = NULL;
+        return;
+    }
 }
 
 /* Returns why only an operator can end this branch at its agent, or SIM_WAIVER_NONE. */
-static sim_waiver_t s_reason (const sim_t *sim, const sim_branch_t *branch, const sim_agent_t *agent,
-                              bool is_quarantined)
+static sim_waiver_t s_reason (const sim_t *sim, const sim_branch_t *branch, bool is_quarantined)
 {
     const sim_tx_t *tx = branch->tx;
     bool is_unknown = sim->restored && sim_reflog_session (sim->reflog, tx->gtrid.session) == SIM_REF_NEVER;
@@ -194,8 +250,6 @@ static sim_waiver_t s_reason (const sim_t *sim, const sim_branch_t *branch, cons
     bool has_waited = is_quarantined || sim->now > sim->healed_at + PARTICIPANT_S * SIM_S;
     if (has_waited && sim_check_has_lost_participants (sim, tx))
         return SIM_WAIVER_RESOLVED_MEMBER;
-    if (has_waited && s_is_orphan (sim, branch, agent))
-        return SIM_WAIVER_RESOLVED_AT_STANDBY;
     return SIM_WAIVER_NONE;
 }
 
@@ -229,7 +283,7 @@ static void s_end_waiting (sim_t *sim, sim_branch_t *branch)
         return;
     s_search_t search = {.branch = branch};
     agent_each (agent->core, s_visit, &search);
-    sim_waiver_t reason = s_reason (sim, branch, agent, search.is_quarantined);
+    sim_waiver_t reason = s_reason (sim, branch, search.is_quarantined);
     if (reason == SIM_WAIVER_NONE || !s_resolve (sim, branch, s_must_commit (branch)))
         return;
     sim_waive (sim, NULL, reason);
@@ -253,7 +307,14 @@ static void s_answer_for_last (sim_t *sim, sim_tx_t *tx)
 static void s_on_watch (sim_t *sim, sim_event_t *event)
 {
     (void) event;
-    s_accept_log (sim);
+    bool accepts_log = sim_percent (sim, 50);
+    if (accepts_log)
+        s_accept_log (sim);
+    for (uint32_t i = 0; i < sim->n_rms; i++) {
+        s_accept_database (sim, sim->rms[i]);
+        if (!accepts_log)
+            s_commit_unexplained (sim, sim->rms[i]);
+    }
     if (sim->healed && sim->now > sim->healed_at + QUARANTINE_S * SIM_S)
         SIM_EACH_TX (tx, sim) {
             s_answer_for_last (sim, tx);

@@ -85,9 +85,15 @@ static void s_commit (sim_reflog_t *self, sim_t *sim, sim_tx_t *tx, const rec_t 
 {
     /* The members decide a three-phase commit, so its record is valid even if the session is closed. */
     bool learned = tx->gtrid.mode == MODE_3PC;
-    if (tx->logged != SIM_OUTCOME_NONE || (!learned && !tx->n_intended &&
-                                           (sim_reflog_session (self, tx->gtrid.session) != SIM_REF_OPEN ||
-                                            sim_reflog_passed (self, &tx->gtrid))))
+    bool is_late =
+        sim_reflog_session (self, tx->gtrid.session) != SIM_REF_OPEN || sim_reflog_passed (self, &tx->gtrid);
+    bool may_be_late = learned || tx->n_intended || record->commit.by_operator;
+
+    /* The log drops an Abort as soon as a missing record means the same.  An operator who finds a committed
+     * branch afterwards can have the others committed, which is recorded as a hazard. */
+    if (tx->logged == SIM_OUTCOME_ABORT && is_late && record->commit.by_operator)
+        tx->logged = SIM_OUTCOME_NONE;
+    if (tx->logged != SIM_OUTCOME_NONE || (is_late && !may_be_late))
         return; /* void */
     if (record->n_items && sim->names && !sim_hostile) {
         tx->refused = sim_kv_model_commit (&sim->names->model, sim, self->last_slot, record, tx);
@@ -99,6 +105,10 @@ static void s_commit (sim_reflog_t *self, sim_t *sim, sim_tx_t *tx, const rec_t 
         return;
     }
     tx->logged = SIM_OUTCOME_COMMIT;
+    if (record->commit.by_operator) {
+        tx->operator_commit = true;
+        sim_waive (sim, tx, SIM_WAIVER_OPERATOR_WORD);
+    }
     if (learned && !tx->is_empty && sim_check_decided (tx) != VOTE_YES)
         sim_contradiction (sim, tx, "learned-not-decided", "the log commits %s, no majority has decided so",
                            sim_tx_name (tx));
@@ -173,7 +183,7 @@ static void s_heuristic (sim_t *sim, sim_tx_t *tx, const rec_t *record)
                        sim_tx_name (tx));
     if (record->heuristic.heur == HEUR_HAZARD && branch && tx->gtrid.mode == MODE_3PC)
         branch->hazard = true;
-    if (record->heuristic.heur == HEUR_HAZARD && branch && !branch->wrote && sim_check_is_away (sim, branch))
+    if (record->heuristic.heur == HEUR_HAZARD && branch && !branch->wrote && (tx->limit || sim->restored))
         sim_waive (sim, tx, SIM_WAIVER_MEMBER_HAZARD);
     tx->reported |= !agrees;
     tx->logged_report |= !agrees;
@@ -285,6 +295,9 @@ void sim_reflog_add (sim_reflog_t *self, sim_t *sim, uint64_t slot, const rec_t 
         break;
     case REC_AGENT:
         sim_check_chosen (sim, record);
+        break;
+    case REC_COPY:
+        sim_check_copy (sim, slot, record);
         break;
     case REC_LOSS:
         s_loss (self, sim, slot, record);

@@ -133,6 +133,8 @@ static void s_restore (sim_t *sim, uint64_t at_us)
     for (uint32_t i = 0; i < sim->n_rms; i++)
         sim->rms[i]->is_on_record = false;
     s_replace_disks (sim, at_us);
+    for (uint32_t i = 0; i < sim->n_rms; i++)
+        sim->rms[i]->barred = NULL; /* The lost part of the log may have moved a cursor past the record. */
     ASSERT (sim->txs.count == n);
     n = 0;
     SIM_EACH_TX (tx, sim)

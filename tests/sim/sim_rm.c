@@ -24,7 +24,7 @@ void sim_rm_new (sim_t *sim, uint32_t index)
     self->proc = (sim_proc_t){.kind = SIM_RM, .index = (uint8_t) index, .number = (uint8_t) sim->n_procs};
     self->service = sim_services && (index == 0 || sim_percent (sim, 25));
     self->kind = self->service || sim_percent (sim, 50) ? SIM_RM_PGSQL : SIM_RM_MYSQL;
-    self->markers = !self->service && sim_percent (sim, 90);
+    self->markers = !self->service && (sim_percent (sim, 90) || sim_mode == MODE_3PC);
     self->last = s_may_be_last (sim, self) && sim_percent (sim, 20);
     const char *kind = self->kind == SIM_RM_PGSQL ? "pg" : "my";
     snprintf (self->proc.name, sizeof self->proc.name, "%s%u", self->service ? "svc" : kind, index);
@@ -90,8 +90,18 @@ void sim_rm_set_row (sim_server_t *server, sim_branch_t *branch, sim_row_t row, 
     sim_row_t old = branch->rows[server->index];
     if (old.state == SIM_BRANCH_ACTIVE)
         old.state = SIM_BRANCH_ROLLED_BACK; /* no copy has an open transaction */
-    s_remember (server, (sim_undo_t){.branch = branch, .row = old, .first = first});
+    s_remember (server, (sim_undo_t){.branch = branch,
+                                     .row = old,
+                                     .participant = branch->participants[server->index],
+                                     .first = first});
     branch->rows[server->index] = row;
+}
+
+void sim_rm_set_participant (sim_server_t *server, sim_branch_t *branch, sim_participant_t participant,
+                             bool first)
+{
+    sim_rm_set_row (server, branch, branch->rows[server->index], first);
+    branch->participants[server->index] = participant;
 }
 
 void sim_rm_set_cursor (sim_server_t *server, cursor_t cursor)

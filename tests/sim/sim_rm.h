@@ -28,6 +28,7 @@ typedef enum sim_rm_kind { SIM_RM_PGSQL, SIM_RM_MYSQL } sim_rm_kind_t;
 typedef struct sim_undo {
     sim_branch_t *branch; /* NULL: the cursor */
     sim_row_t row;
+    sim_participant_t participant;
     cursor_t cursor;
     bool had_gap;
     bool first; /* this change begins a transaction */
@@ -50,6 +51,8 @@ struct sim_server {
     uint64_t takeovers;       /* how often an agent has ended the sessions of its predecessors */
 };
 
+enum { SIM_FORGED_MAX = 8 };
+
 struct sim_rm {
     sim_proc_t proc; /* of the primary */
     sim_rm_kind_t kind;
@@ -67,10 +70,18 @@ struct sim_rm {
     uint32_t n_branches;
     uint32_t chosen;   /* the agents that an Agent record has ever named, one bit for each */
     bool is_on_record; /* the present log has an Agent record of it */
+    bool had_two_primaries;
+    bool has_copy_record;       /* a log has had a Copy record of it */
+    const sim_server_t *barred; /* the copy that needs consent, or NULL; */
+    uint64_t barred_slot;       /* from this slot on */
     /* The server whose lock the newest leader has last accepted, and this leader.  NULL: that is not known.
      */
     const sim_server_t *served;
     epoch_t served_by;
+
+    found_t forged[SIM_FORGED_MAX]; /* the transactions that the forger has prepared */
+    uint32_t n_forged;
+    proof_key_t stolen_key; /* the last key of a session that the forger has got */
 };
 
 /* The server to which a connection leads, as it was when the connection was made. */
@@ -119,6 +130,8 @@ sim_branch_t *sim_rm_branch (const sim_t *sim, const sim_request_t *request);
 
 /* Changes a row or the cursor.  first: this change begins a new transaction. */
 void sim_rm_set_row (sim_server_t *server, sim_branch_t *branch, sim_row_t row, bool first);
+void sim_rm_set_participant (sim_server_t *server, sim_branch_t *branch, sim_participant_t participant,
+                             bool first);
 void sim_rm_set_cursor (sim_server_t *server, cursor_t cursor);
 
 /* Changes the state of a branch, and checks that this is allowed.  by_op: a request does it. */
@@ -172,11 +185,22 @@ uint8_t sim_rm_settle (sim_t *sim, sim_request_t *request);
 uint8_t sim_rm_sweep (sim_t *sim, sim_request_t *request);
 uint8_t sim_rm_end_session (sim_t *sim, sim_request_t *request);
 
+/* Returns the key with which the database checks the proofs of this transaction's session. */
+proof_key_t sim_rm_session_key (const sim_rm_t *self, const gtrid_t *gtrid);
+
 /* Inserts the marker of an open branch.  False: the lock is not held, or the key is taken. */
 bool sim_rm_mark (sim_server_t *server, sim_branch_t *branch, uint64_t lock);
 
 /* True if other sessions can find out which session has this enlisted branch. */
 bool sim_rm_shows_session (const sim_branch_t *branch);
+
+/* --- the participants of three-phase commits, sim_rm_participants.c */
+
+uint8_t sim_rm_read_rows (sim_t *sim, sim_request_t *request);
+uint8_t sim_rm_write_rows (sim_t *sim, sim_request_t *request);
+
+/* A copy of the database lacks a change of this branch's row, so the participant can break its promises. */
+void sim_rm_lose_participant (sim_branch_t *branch);
 
 /* --- other copies of the data, sim_rm_copy.c */
 

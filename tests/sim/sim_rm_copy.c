@@ -25,8 +25,17 @@ static void s_undo_row (sim_t *sim, sim_server_t *server, const sim_undo_t *undo
                    is_prepared ? "has prepared again" : "no longer has", sim_branch_name (branch));
         branch->reappeared |= is_prepared;
         branch->vanished |= !is_prepared;
+        if (is_prepared && branch->tx->gtrid.mode == MODE_3PC)
+            sim_rm_lose_participant (branch); /* The others may have deleted their rows, and then refuse. */
     }
     *row = undo->row;
+
+    sim_participant_t *now = &branch->participants[server->index];
+    const sim_participant_t *then = &undo->participant;
+    if (now->exists != then->exists || now->state.elected != then->state.elected ||
+        now->state.attempt != then->state.attempt || now->state.outcome != then->state.outcome)
+        sim_rm_lose_participant (branch);
+    *now = *then;
 }
 
 void sim_rm_undo (sim_t *sim, sim_server_t *server, size_t n_undo)
@@ -118,7 +127,8 @@ void sim_rm_fork (sim_t *sim, sim_rm_t *self)
     sim_server_t *copy = &self->servers[1 - old->index];
     sim_count (sim, SIM_FAULT_RM_TWO_PRIMARIES);
     sim_trace (sim, self->proc.name, "gets a second primary: server %u", copy->index);
-    copy->exists = self->went_back = true;
+    copy->exists = self->went_back = self->had_two_primaries = true;
+    self->barred = NULL;
     copy->life = ++self->lives;
     copy->cursor = old->cursor;
     copy->had_gap = old->had_gap;
@@ -130,6 +140,7 @@ void sim_rm_fork (sim_t *sim, sim_rm_t *self)
     SIM_EACH_RM_BRANCH (branch, self) {
         sim_row_t *row = &branch->rows[copy->index];
         *row = branch->rows[old->index];
+        branch->participants[copy->index] = branch->participants[old->index];
         if (row->state == SIM_BRANCH_ACTIVE)
             row->state = SIM_BRANCH_ROLLED_BACK;
     }

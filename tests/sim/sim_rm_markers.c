@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "sim_agent.h"
 #include "sim_check.h"
+#include "sim_forger.h"
 #include "sim_rm.h"
 #include "sim_trace.h"
 
@@ -23,6 +24,16 @@ static bool s_is_busy (const sim_server_t *server, const sim_branch_t *branch)
 {
     sim_branch_state_t state = branch->rows[server->index].state;
     return branch->marked && (state == SIM_BRANCH_ACTIVE || state == SIM_BRANCH_PREPARED);
+}
+
+static proof_key_t s_secret (const sim_rm_t *rm)
+{
+    return (proof_key_t){mix64 (rm->database), mix64 (~rm->database)};
+}
+
+proof_key_t sim_rm_session_key (const sim_rm_t *self, const gtrid_t *gtrid)
+{
+    return proof_session_key (s_secret (self), rm_key (gtrid->cluster, self->proc.name), gtrid->session);
 }
 
 bool sim_rm_mark (sim_server_t *server, sim_branch_t *branch, uint64_t lock)
@@ -81,6 +92,15 @@ static void s_list_markers (sim_request_t *request)
     scan->markers = request->markers;
 }
 
+static void s_add_found (sim_request_t *request, found_t found)
+{
+    scan_t *scan = &request->result.scan;
+    found.is_unverified = request->result.is_blocked;
+    request->found = mem_realloc (request->found, (scan->n_prepared + 1) * sizeof found);
+    request->found[scan->n_prepared++] = found;
+    scan->prepared = request->found;
+}
+
 static void s_list_prepared (const sim_t *sim, sim_request_t *request)
 {
     const sim_rm_t *rm = request->rm;
@@ -98,10 +118,11 @@ static void s_list_prepared (const sim_t *sim, sim_request_t *request)
         found_t found = {.gtrid = branch->tx->gtrid, .token = branch->token};
         if (rm->kind == SIM_RM_PGSQL && !rm->service)
             found.age_ms = (sim->now - branch->prepared_at) / SIM_MS + 1;
-        request->found = mem_realloc (request->found, (scan->n_prepared + 1) * sizeof found);
-        request->found[scan->n_prepared++] = found;
+        s_add_found (request, found);
     }
-    scan->prepared = request->found;
+    for (uint32_t i = 0; i < rm->n_forged; i++)
+        if (request->result.is_blocked || MUTANT (FORGED_NAME_COUNTS))
+            s_add_found (request, rm->forged[i]);
 }
 
 static void s_list_open (sim_request_t *request)
@@ -112,6 +133,18 @@ static void s_list_open (sim_request_t *request)
             s_add_marker (&request->open, &scan->n_open,
                           marker_of (&branch->tx->gtrid, branch->token, MARKER_OPEN));
     scan->open = request->open;
+}
+
+/* Each database is under maintenance in a third of all periods.  Returns true, and says so in the result, if
+ * this is such a period. */
+static bool s_is_blocked (const sim_t *sim, sim_request_t *request)
+{
+    enum { PERIOD_US = 8000000 };
+    if (!sim_maintenance || sim->healed ||
+        mix64 (sim->seed ^ mix64 (request->rm->database + sim->now / PERIOD_US)) % 3 != 0)
+        return false;
+    request->result.is_blocked = true;
+    return true;
 }
 
 static uint8_t s_scan (sim_t *sim, sim_request_t *request, uint32_t stage)
@@ -126,12 +159,13 @@ static uint8_t s_scan (sim_t *sim, sim_request_t *request, uint32_t stage)
     switch (stage) {
     case 0:
         scan->database = request->rm->database;
+        scan->secret = s_secret (request->rm);
         scan->ends_sessions = true;
         if (reads_table)
             scan->cursor = server->cursor;
         return SIM_GOES_ON;
     case 1:
-        if (reads_table && request->work.read_markers)
+        if (reads_table && request->work.read_markers && !s_is_blocked (sim, request))
             s_list_markers (request);
         return SIM_GOES_ON;
     case 2:
@@ -191,7 +225,8 @@ uint8_t sim_rm_recover (sim_t *sim, sim_request_t *request)
         return WORK_RETRY;
     if (request->rm->service)
         return SIM_GOES_ON; /* a service has no lock, so only the leader keeps a second agent away */
-    if (server->lock && sim->now < server->lock_used_at + request->rm->takeover_us) {
+    bool evicts = request->work.take_over == request->rm->database;
+    if (server->lock && !evicts && sim->now < server->lock_used_at + request->rm->takeover_us) {
         error_set (&request->result.error, TXC_ELOCKED, "another agent holds the lock");
         return WORK_ERROR;
     }
@@ -224,6 +259,12 @@ static uint8_t s_read_marker (sim_t *sim, sim_request_t *request)
     return WORK_ABSENT;
 }
 
+static bool s_takes_forged_name (const sim_request_t *request, const sim_branch_t *branch)
+{
+    bool has_committed = branch && branch->rows[request->link.server->index].marker == SIM_MARKER_COMMITTED;
+    return request->work.by_name && !has_committed && sim_forger_has_name (request);
+}
+
 uint8_t sim_rm_settle (sim_t *sim, sim_request_t *request)
 {
     const sim_server_t *server = request->link.server;
@@ -233,7 +274,7 @@ uint8_t sim_rm_settle (sim_t *sim, sim_request_t *request)
         if (sim_strikes (sim, SIM_FAULT_RM_RETRY))
             return WORK_RETRY;
         if (!branch || branch->rows[server->index].state != SIM_BRANCH_PREPARED)
-            return SIM_GOES_ON;
+            return s_takes_forged_name (request, branch) ? WORK_PREPARED : SIM_GOES_ON;
         request->result.marked = branch->marked;
         return WORK_PREPARED;
     case 1:
@@ -333,7 +374,7 @@ uint8_t sim_rm_sweep (sim_t *sim, sim_request_t *request)
     server->lock_used_at = sim->now;
     if (!s_cursor_equal (&server->cursor, &request->work.from) && !MUTANT (SWEEP_FOR_ANY_CURSOR))
         return WORK_RETRY;
-    if (s_must_wait (sim, request) || sim_strikes (sim, SIM_FAULT_RM_RETRY))
+    if (s_is_blocked (sim, request) || s_must_wait (sim, request) || sim_strikes (sim, SIM_FAULT_RM_RETRY))
         return WORK_RETRY;
     sim_check_cursor (sim, server, &request->work.to);
     sim_rm_set_cursor (server, request->work.to);

@@ -3,6 +3,7 @@
 
 #include "base/check.h"
 #include "sim_check.h"
+#include "sim_forger.h"
 #include "sim_rm.h"
 #include "sim_trace.h"
 
@@ -154,7 +155,10 @@ static uint8_t s_finish (sim_t *sim, sim_request_t *request, bool commit)
 {
     sim_server_t *server = request->link.server;
     sim_branch_t *branch = sim_rm_branch (sim, request);
-    if (!branch || branch->rows[server->index].state != SIM_BRANCH_PREPARED)
+    bool is_prepared = branch && branch->rows[server->index].state == SIM_BRANCH_PREPARED;
+    if (!is_prepared && sim_forger_has_name (request))
+        return WORK_RETRY;
+    if (!is_prepared)
         return MUTANT (ABSENT_IS_OK) ? WORK_OK : WORK_ABSENT;
     if (branch->foreign)
         sim_check_foreign (sim, branch, work_name (request->work.op));
@@ -247,6 +251,10 @@ static uint8_t s_step (sim_t *sim, sim_request_t *request)
         return sim_rm_settle (sim, request);
     case WORK_SWEEP:
         return sim_rm_sweep (sim, request);
+    case WORK_READ_ROWS:
+        return sim_rm_read_rows (sim, request);
+    case WORK_WRITE_ROWS:
+        return sim_rm_write_rows (sim, request);
     case WORK_END_SESSION:
         return sim_rm_end_session (sim, request);
     default:

@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "core/protocol/quorum.h"
+#include "core/protocol/roster.h"
 #include "sim.h"
 #include "sim_agent.h"
 #include "sim_check.h"
@@ -32,7 +33,7 @@ enum {
 
 uint32_t sim_replicas;
 bool sim_gone, sim_enlisted, sim_stopped, sim_goes_back, sim_hostile, sim_services, sim_with_kv;
-bool sim_forgets, sim_readers;
+bool sim_forger, sim_forgets, sim_maintenance, sim_readers;
 unsigned sim_mode = MODE_2PC;
 
 static jmp_buf s_escape;
@@ -98,6 +99,8 @@ static void s_build (sim_t *sim)
     for (uint32_t i = 0; i < sim->n_clients; i++)
         sim_client_start (sim, sim->clients[i]);
     sim_faults_watch (sim);
+    if (!sim_hostile)
+        sim_check_health_watch (sim);
 }
 
 static void s_demolish (sim_t *sim)
@@ -305,28 +308,43 @@ static bool s_is_waiting (const sim_branch_t *branch)
     return !branch->foreign && !needs_group && sim_branch_state (branch) == SIM_BRANCH_PREPARED;
 }
 
-/* True if too few members are left for a majority, without the group and the members that are away. */
-static bool s_lacks_majority (const sim_t *sim, const sim_tx_t *tx)
+static bool s_lists (const blob_t *roster, const sim_rm_t *rm, const sim_agent_t *agent)
 {
-    if (tx->n_participants == 0)
+    roster_entry_t entry;
+    for (size_t at = 0; roster_next (roster, &at, &entry);) {
+        if (strcmp (entry.rm, rm->proc.name) != 0)
+            continue;
+        for (uint32_t i = 0; i < entry.n_endpoints; i++)
+            if (strcmp (entry.endpoints[i], agent->config.endpoint) == 0)
+                return true;
         return false;
-    uint32_t gone = 1;
-    SIM_EACH_BRANCH (branch, tx)
-        gone += sim_check_is_away (sim, branch);
-    return 2 * gone >= tx->n_participants;
+    }
+    return true;
 }
 
-/* True if no member can end this branch.  A copy of the database has brought it back, or a standby lacks the
- * member's journal, or the group has released the member, or its vote has not reached the journal. */
+/* True if the participants of this transaction know each agent that may answer for their databases.  A
+ * standby that had not registered at the time of the prepare can ask, but is not found. */
+static bool s_knows_all_agents (const sim_t *sim, const sim_branch_t *branch)
+{
+    for (uint32_t i = 0; i < sim->n_agents; i++) {
+        const sim_agent_t *agent = sim->agents[i];
+        for (uint32_t rm = 0; agent->proc.up && rm < agent->config.n_rms; rm++)
+            if (!s_lists (branch->rosters[0], agent->rms[rm], agent))
+                return false;
+    }
+    return true;
+}
+
+/* True if the participants may be unable to end this branch: a copy of its database lacks its row, or they do
+ * not know the agent that serves another one. */
 static bool s_has_no_participant (const sim_t *sim, const sim_branch_t *branch)
 {
     if (branch->tx->gtrid.mode != MODE_3PC)
         return false;
-    const sim_tx_t *tx = branch->tx;
-    bool is_released = tx->logged == SIM_OUTCOME_ABORT || tx->logged_end;
-    if (!branch->participant_durable || is_released || s_lacks_majority (sim, tx))
+    const sim_participant_t *stored = &branch->participants[branch->rm->primary->index];
+    if (branch->tx->limit == SIM_WAIVER_ROW_LOST && (!stored->exists || stored->state.refused))
         return true;
-    return branch->reappeared || sim_check_is_away (sim, branch);
+    return !s_knows_all_agents (sim, branch);
 }
 
 static const sim_branch_t *s_abandoned (const sim_t *sim)
@@ -375,12 +393,23 @@ static void s_count_without_participant (sim_t *sim)
                 sim_waive (sim, tx, SIM_WAIVER_MEMBER_BLOCKED);
 }
 
+/* One agent is lost for good, if each of its databases has a standby. */
+static void s_lose_replaceable_agent (sim_t *sim)
+{
+    sim_agent_t *agent = sim->agents[sim_below (sim, sim->n_agents)];
+    for (uint32_t i = 0; i < agent->config.n_rms; i++)
+        if (__builtin_popcount (agent->rms[i]->agents) < 2)
+            return;
+    sim_agent_crash (sim, agent, true);
+}
+
 /* The whole group is gone for good: the agents are left to themselves. */
 static void s_live_on (sim_t *sim)
 {
     for (uint32_t i = 0; i < sim->n_replicas; i++)
         sim_coordinator_crash (sim, sim->coordinators[i], true);
     sim_faults_heal (sim);
+    s_lose_replaceable_agent (sim);
     bool has_ended = s_run_until (sim, BOUND_S * SIM_S, s_is_abandoned);
     if (sim->violation)
         return;

@@ -264,7 +264,6 @@ static void s_add_agent (s_line_t *line, const msg_t *m)
     case MSG_PREPARE:
         s_add (line, " count=%u", m->prepare.count);
         s_add_bool (line, m->prepare.last_resource, "last-resource");
-        s_add_branches (line, m->prepare.branches, m->prepare.n_branches);
         break;
     case MSG_VOTE:
         s_add (line, " vote=%s", vote_name (m->vote.vote));
@@ -290,7 +289,6 @@ static void s_add_agent (s_line_t *line, const msg_t *m)
         s_add_bool (line, m->inquiry.read_only, "read-only");
         s_add_bool (line, m->inquiry.finished, "finished");
         s_add (line, " swept=%" PRIu64, m->inquiry.swept_slot);
-        s_add_bool (line, m->inquiry.unvoted, "unvoted");
         s_add_bool (line, m->inquiry.only, "only");
         s_add_bool (line, m->inquiry.young, "young");
         s_add_heur (line, m->inquiry.heur);
@@ -351,6 +349,10 @@ char *sim_show_record (const rec_t *r, uint64_t slot, char *text)
         s_add (&line, " number=%" PRIx64 " vote=%s", r->participant.number, vote_name (r->participant.vote));
     if (r->type == REC_AGENT)
         s_add (&line, " %s", r->agent.name);
+    if (r->type == REC_COPY)
+        s_add (&line, " lock=%04" PRIx64 " rival=%s", r->copy.lock & 0xffff, r->copy.name);
+    if (r->type == REC_WITNESS)
+        s_add (&line, " run=%04" PRIx64, r->witness.nonce & 0xffff);
     if (r->type == REC_END)
         s_add (&line, " marked=%x", r->end.marked);
     if (r->type == REC_HEURISTIC)
@@ -362,21 +364,15 @@ char *sim_show_record (const rec_t *r, uint64_t slot, char *text)
     return text;
 }
 
-char *sim_show_journal (const jrec_t *r, char *text)
+char *sim_show_row (const participant_row_t *row, char *text)
 {
+    static const char *const verbs[] = {"reads", "inserts", "updates", "deletes"};
     s_line_t line = {text, 0};
-    s_add (&line, "%s", journal_name (r->kind));
-    s_add_gtrid (&line, &r->gtrid);
-    s_add_branch (&line, r->rm, r->token);
-    if (r->kind == JOURNAL_BIRTH)
-        s_add (&line, " number=%x answers=%" PRIu64, r->birth.number, r->birth.answers);
-    if (r->kind == JOURNAL_PARTICIPANT) {
-        s_add (&line, " elected=%" PRIx64 " attempt=%" PRIx64 " vote=%s final=%s", r->participant.elected,
-               r->participant.attempt, vote_name (r->participant.vote), vote_name (r->participant.final));
-        s_add_bool (&line, r->participant.refused, "refused");
-    }
-    if (r->kind == JOURNAL_HEURISTIC)
-        s_add_heur (&line, r->heuristic.heur);
+    s_add (&line, "%s the row of", verbs[row->change]);
+    s_add_gtrid (&line, &row->gtrid);
+    s_add (&line, " elected=%" PRIx64 " attempt=%" PRIx64 " kind=%s outcome=%s", row->state.elected,
+           row->state.attempt, vote_name (row->state.kind), vote_name (row->state.outcome));
+    s_add_bool (&line, row->state.refused, "refused");
     return text;
 }
 

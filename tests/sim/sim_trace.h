@@ -4,7 +4,7 @@
 #ifndef SIM_SIM_TRACE_H
 #define SIM_SIM_TRACE_H
 
-#include "core/protocol/journal.h"
+#include "core/protocol/participant_row.h"
 #include "core/protocol/update.h"
 #include "sim.h"
 
@@ -18,11 +18,11 @@
 void sim_trace_print (const sim_t *sim, const char *who, const char *format, ...)
     __attribute__ ((format (printf, 3, 4)));
 
-/* A message, record, journal entry or work item in one line; text has room for SIM_TEXT_MAX.  Returns text.
+/* A message, record, row or work item in one line; text has room for SIM_TEXT_MAX.  Returns text.
  */
 char *sim_show_message (const msg_t *message, char *text);
 char *sim_show_record (const rec_t *record, uint64_t slot, char *text);
-char *sim_show_journal (const jrec_t *record, char *text);
+char *sim_show_row (const participant_row_t *row, char *text);
 char *sim_show_work (const work_t *work, const char *rm, char *text);
 char *sim_show_done (const work_done_t *done, const char *rm, char *text);
 

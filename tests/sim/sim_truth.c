@@ -20,6 +20,8 @@ void sim_truth_fini (sim_t *sim)
         LIST_EACH (&tx->branches, node) {
             sim_branch_t *branch = CONTAINER (node, sim_branch_t, node);
             free (branch->sight);
+            blob_destroy (&branch->rosters[0]);
+            blob_destroy (&branch->rosters[1]);
             free (branch);
         }
         for (uint32_t i = 0; i < SIM_RMS_MAX; i++)
@@ -29,7 +31,7 @@ void sim_truth_fini (sim_t *sim)
     hash_fini (&sim->txs);
 }
 
-static sim_tx_t *sim_tx_find (const sim_t *sim, const gtrid_t *gtrid)
+sim_tx_t *sim_tx_find (const sim_t *sim, const gtrid_t *gtrid)
 {
     hash_node_t *node = hash_first (&sim->txs, gtrid_hash (gtrid));
     for (; node; node = hash_next (node)) {

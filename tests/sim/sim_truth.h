@@ -8,6 +8,7 @@
 #ifndef SIM_SIM_TRUTH_H
 #define SIM_SIM_TRUTH_H
 
+#include "core/protocol/participant_row.h"
 #include "sim.h"
 
 enum { SIM_SERVERS = 2 /* copies of one database that can run at the same time */ };
@@ -44,6 +45,12 @@ typedef struct sim_row {
     sim_marker_t marker;
 } sim_row_t;
 
+/* A branch's row in the table of participants, in one copy of a database. */
+typedef struct sim_participant {
+    bool exists;
+    row_state_t state;
+} sim_participant_t;
+
 typedef enum sim_seen {
     SIM_SEEN_ABSENT, /* the branch was neither prepared nor ended yet */
     SIM_SEEN_PREPARED,
@@ -70,6 +77,8 @@ struct sim_branch {
     sim_sight_t
         *sight; /* with --readers: a reader's snapshot, or what a writer's last statement could read */
     sim_row_t rows[SIM_SERVERS]; /* by the index of the server */
+    sim_participant_t participants[SIM_SERVERS];
+    blob_t *rosters[2]; /* of the row that it has joined with, and of a refusal */
     sim_statement_t statements[SIM_STATEMENTS_MAX];
     uint32_t n_statements;
     bool wrote;
@@ -97,12 +106,12 @@ struct sim_branch {
 
     /* These facts stay true, whatever a later copy of the database has. */
     uint64_t prepared_at, ended_at; /* us; 0: never */
+    uint64_t objected_at;           /* us; when health last objected while it was prepared */
     bool committed;
     bool one_phase;   /* the branch was committed in one phase */
     bool ended_by_op; /* a request ended it, not a crash or a lost session */
     bool by_hand;     /* a person has ended the branch, in the database or through the agent */
     bool by_library;  /* the application has committed the branch by its own SQL */
-    bool journaled;   /* the agent's journal says that an operator has committed the branch */
     bool unnamed;     /* its application has reset the session's name, by which PostgreSQL shows the branch */
     bool unserved;    /* prepared only on a server other than the accepted one */
     bool reappeared;  /* the branch has ended, but is prepared in a copy of the database */
@@ -115,8 +124,8 @@ struct sim_branch {
 
     /* Messages about the branch that have left their senders. */
     bool voted_yes, voted_read_only, voted_no;
-    uint64_t granted;                /* 3pc: the highest number that its journal grants */
-    bool participant_durable;        /* 3pc: its yes-vote is in the journal */
+    uint64_t granted;                /* 3pc: the highest number that its row has granted */
+    bool participant_durable;        /* 3pc: it has joined, so it may vote yes */
     bool told_commit, told_rollback; /* by the coordinator */
     uint64_t ordered_at;             /* us; when a leader first sent PHASE2_COMMIT; 0: never */
     bool awaited;                    /* the library has sent its yes to the leader */
@@ -163,6 +172,7 @@ struct sim_tx {
     uint32_t n_issued;
     bool planted;          /* not made by a client: foreign or forged */
     bool operated;         /* an operator has answered for one of its branches at the coordinator */
+    bool operator_commit;  /* an operator's Commit record lists what the databases still showed */
     bool by_hand;          /* a person has ended one of its branches */
     bool own_commit;       /* the application has knowingly committed a branch by its own SQL */
     bool reported;         /* a Heuristic record was chosen, even if the log has lost it since */
@@ -213,6 +223,9 @@ struct sim_tx {
     uint32_t moment; /* of the nodes, behind its Commit */
     uint32_t unseen; /* a bit for each listed branch for which only an operator has answered */
 };
+
+/* Returns the record of this transaction, or NULL. */
+sim_tx_t *sim_tx_find (const sim_t *sim, const gtrid_t *gtrid);
 
 /* Returns the record of this transaction, and creates the record if necessary. */
 sim_tx_t *sim_tx_get (sim_t *sim, const gtrid_t *gtrid);

@@ -11,22 +11,22 @@
 /* clang-format off */
 #define SIM_WAIVER_MAP(X)                                                                                      \
     X (NO_MARKERS, "a resource manager without markers hid how a branch ended")                                \
+    X (TORN_UNSEEN, "data is torn and health does not object, because no witness has survived")                \
     X (LOST_ONE_PHASE, "a copy of a database lacks a one-phase commit, of which the log has no record")        \
     X (BEYOND_HISTORY, "a copy lacks a commit that the log has forgotten; its gap is reported")                \
     X (UNSURE, "a commit that the database has is listed as perhaps lost, after accept-log")                   \
     X (LOST_DECISION, "an outcome changed: the restored log lacks it, and no database showed it")              \
     X (LOG_AND_DATA_LOST, "the restored log and a database both lack a commit")                                \
     X (LOST_HEURISTIC, "the restored log lacks the report of a commit by hand, whose marker was swept")        \
-    X (OLD_JOURNAL, "an outcome changed: nobody could tell that a member's journal is an old copy")            \
+    X (ROW_LOST, "an outcome changed: a copy of a database lacks a promise of a three-phase commit")           \
     X (TWO_PRIMARIES, "an answer was true only for one of two primaries")                                      \
     X (EARLY_ANSWER, "an answer left before a commit by hand was reported")                                    \
     X (OPERATOR_WORD, "an answer rests on what an operator said about a branch")                               \
     X (OWN_COMMIT, "an application committed a branch by its own SQL, which only it knows")                    \
     X (MISSED_TWICE, "a commit is called a hazard: library and agent missed a branch without markers")         \
-    X (MEMBER_HAZARD, "a member that only read is called perhaps lost: no log or journal knows it")     \
+    X (MEMBER_HAZARD, "a member that only read is called perhaps lost: no log or row knows it")                  \
     X (MEMBER_UNDECIDED, "a three-phase commit stays pending: it has lost its majority, or its records")       \
     X (MEMBER_BLOCKED, "with the group gone, a branch waits because no member answers for it")                 \
-    X (MEMBER_STALE, "a member that missed the end of a commit rolled it back on another copy")                \
     X (UNSEEN_SESSION, "a stopped application holds a branch whose session no agent can find")                 \
     X (REFUSED_STAYS, "a marker 'refused' stays in its table")                                                 \
     X (NAMES_RESTORED, "seeds whose nodes and locks were not checked after the log was restored")              \
@@ -37,11 +37,10 @@
     X (CUT_SOLE_WRITER, "a snapshot shows a one-phase commit without another one that it has read")            \
     X (ACCEPTED_OLD_LOG, "the operator accepted a restored log")                                               \
     X (ACCEPTED_BY_HAND, "the operator accepted the log, because a commit by hand has no outcome in it")       \
-    X (ACCEPTED_MEMBER, "the operator accepted the log, because it has not learned a three-phase commit")      \
+    X (ACCEPTED_COPY, "the operator chose one of two copies of a database that were writable at once")         \
     X (RESOLVED_AFTER_LOSS, "the operator ended a branch that is older than an accepted loss")                 \
     X (RESOLVED_FORGOTTEN, "the operator ended a branch whose outcome the log may have forgotten")             \
     X (RESOLVED_MEMBER, "the operator ended a branch of a three-phase commit that lost its majority")          \
-    X (RESOLVED_AT_STANDBY, "the operator ended a three-phase branch whose outcome a standby cannot learn")    \
     X (RESTARTED_HOLDERS, "the operator restarted the applications, because a restored log kept a lock")       \
     X (LOCK_BROKEN, "the operator broke a lock that waited for a branch for which he had answered")
 /* clang-format on */

@@ -236,6 +236,7 @@ static bool s_can_be_late (const sim_request_t *request)
     case WORK_ROLLBACK:
     case WORK_COMMIT_ONE_PHASE:
     case WORK_SWEEP:
+    case WORK_WRITE_ROWS:
         return request->stage == 0;
     default:
         return false;

@@ -89,10 +89,10 @@ static uint32_t s_timeout_ms (sim_t *sim)
     return drawn % 16 == 0 && !sim->grows ? UINT32_MAX : drawn;
 }
 
-static bool s_all_have_journals (const sim_t *sim)
+static bool s_all_have_markers (const sim_t *sim)
 {
-    for (uint32_t i = 0; i < sim->n_agents; i++)
-        if (!sim->agents[i]->log)
+    for (uint32_t i = 0; i < sim->n_rms; i++)
+        if (!sim->rms[i]->markers)
             return false;
     return true;
 }
@@ -124,7 +124,7 @@ static void s_begin (sim_t *sim, sim_client_t *self, uint32_t index)
     slot->works = 0;
     bool enlists = sim_percent (sim, sim->enlisting);
     uint8_t mode = s_mode (sim);
-    if (mode == MODE_3PC && sim->calm && !s_all_have_journals (sim))
+    if (mode == MODE_3PC && sim->calm && !s_all_have_markers (sim))
         mode = MODE_2PC;                   /* in a calm seed everything must succeed */
     enlists = enlists && mode == MODE_2PC; /* the other modes refuse it */
     for (uint32_t i = 0; i < sim->n_rms; i++)
@@ -147,7 +147,9 @@ static void s_begin (sim_t *sim, sim_client_t *self, uint32_t index)
         return;
     }
     slot->gtrid = session_gtrid (self->core, slot->tx);
-    sim_tx_get (sim, &slot->gtrid);
+    sim_tx_t *tx = sim_tx_get (sim, &slot->gtrid); /* The forger may have predicted it. */
+    tx->gtrid = slot->gtrid;
+    tx->planted = false;
     slot->state = SIM_SLOT_EXECUTING;
     if (sim->names)
         sim_kv_add_items (sim, self, index);

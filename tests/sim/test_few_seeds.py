@@ -12,6 +12,10 @@ RUNS = [
     "--count",
     "--seeds 1-390 --mode 3pc",
     "--seeds 11058430 --mode 3pc",  # An operator rolls back a member that has only read.
+    "--seeds 905532 --mode mixed",  # An operator chooses a copy that has a commit which the restored log lacks.
+    "--seeds 40251 --mode mixed",  # An operator commits after the log has dropped an Abort.
+    "--seeds 30184 --maintenance --mode mixed",  # A restored log lacks the Abort of a branch that is still open.
+    "--seeds 646163497 --enlisted",  # A reader is rolled back after the only writer has committed.
     "--seeds 1-300 --members-alone",
     "--seeds 1-20 --names",
     "--seeds 1-15 --names --hostile",
@@ -19,6 +23,7 @@ RUNS = [
     "--seeds 1-100 --readers --mode mixed",
     "--seeds 1-30 --readers --hostile",
     *(f"--seeds 1-190 --mode {mode} --hostile" for mode in ("2pc", "3pc")),
+    "--seeds 1-100 --forger --mode mixed",
     "--seeds 1-200 --stopped",
     "--seeds 1-190 --goes-back",
     "--seeds 1-150 --mode 3pc --group-gone",

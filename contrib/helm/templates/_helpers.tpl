@@ -166,7 +166,7 @@ readinessProbe:
   failureThreshold: 3
 {{- end }}
 
-{{/* The volume of a log or a journal. Takes a dict with size and className. */}}
+{{/* The volume of a log. Takes a dict with size and className. */}}
 {{- define "txcoord.claim" -}}
 volumeClaimTemplates:
   - metadata: {name: data}

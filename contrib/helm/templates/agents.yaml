@@ -20,14 +20,8 @@
             - {name: config, mountPath: /etc/txcoord, readOnly: true}
             - {name: keys, mountPath: /run/keys, readOnly: true}
             - {name: socket, mountPath: /run/txagent}
-            {{- if $values.journal.enabled }}
-            - {name: data, mountPath: /var/lib/txagent}
-            {{- end }}
       volumes:
         - {name: config, configMap: {name: {{ $.Release.Name }}}}
         - {name: keys, secret: {secretName: {{ $name }}, defaultMode: 0440}}
         - {name: socket, emptyDir: {}}
-  {{- if $values.journal.enabled }}
-  {{- include "txcoord.claim" $values.journal | nindent 2 }}
-  {{- end }}
 {{- end }}

@@ -70,9 +70,6 @@ data:
           "keyring" "/etc/txcoord/keyring"
           "watch_keyring" true)
         "rm" (dict $database $section) }}
-  {{- if $.Values.agents.journal.enabled }}
-  {{- $_ := set $own "journal" (dict "directory" "/var/lib/txagent/journal") }}
-  {{- end }}
   {{ $set }}-{{ $ordinal }}.cfg: |
     {{- mergeOverwrite (deepCopy $.Values.agents.settings) $own | include "txcoord.cfg" | replace "\n" "\n    " }}
   {{- end }}

@@ -12,7 +12,7 @@
 The end of the inner block commits; an exception that leaves it rolls back.  What does not end as "committed" is raised:
 RolledBack, Mixed, Hazard, OutcomeUnknown.
 
-The wheel of a release contains the library. Without it, the system's libtxcoord.so.1 is used. TXCOORD_LIBRARY can name
+pip puts the library into the package. Without it, the system's libtxcoord.so.1 is used. TXCOORD_LIBRARY can name
 another file.
 """
 from .client import Client, is_retryable, run

@@ -11,7 +11,7 @@ import threading
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, TypeVar
 
-from .codes import Code
+from .codes import Code, Isolation
 from .drivers import (IN_TRANSACTION, POSTGRESQL, STANDBY_FILE, Adapter, Driver, MySql, Psycopg3, Reply, after_begin, is_driver,
                       last_reply, refuse_closed)
 from .enlist import RefusesEnd
@@ -161,6 +161,30 @@ class _Asyncpg(_OnLoop):
             self._block._connection._top_xact = None
 
 
+class _AdaptedAsyncpg(_Asyncpg):
+    """asyncpg below SQLAlchemy's adapter, which keeps the settings of transactions.  While it is enlisted, the adapter must not
+    begin a transaction of its own, because that would be a savepoint that outlives the branch."""
+
+    def __init__(self, adapter: Any) -> None:
+        super().__init__(adapter.driver_connection)
+        self._adapter = adapter
+        self._level = adapter.isolation_level
+
+    def begin(self) -> None:
+        super().begin()
+        self._adapter.isolation_level = "autocommit"
+
+    def describe(self) -> ConnectionInfo:
+        info = super().describe()
+        info.isolation = Isolation.__members__.get(str(self._level).upper(), 0)
+        info.read_only, info.deferrable = bool(self._adapter.readonly), bool(self._adapter.deferrable)
+        return info
+
+    async def _end(self) -> None:
+        self._adapter.isolation_level = self._level
+        await super()._end()
+
+
 class _Psycopg(_OnLoop, Psycopg3):
     """psycopg's AsyncConnection."""
 
@@ -223,7 +247,7 @@ class _Aiomysql(_OnLoop, MySql):
 class _SqlAlchemy(_OnLoop):
     """SQLAlchemy's AsyncConnection on top of one of these."""
 
-    def __init__(self, connection: Any, pooled: Any, driver: _OnLoop) -> None:
+    def __init__(self, connection: Any, driver: _OnLoop) -> None:
         super().__init__(driver.connection)
         self.dialect, self.ENDS = driver.dialect, driver.ENDS
         self._driver = driver
@@ -231,8 +255,6 @@ class _SqlAlchemy(_OnLoop):
         self._guard = RefusesEnd(connection.sync_connection)
         self._had_transaction = connection.in_transaction()
         self._is_spoiled = False
-        # For asyncpg SQLAlchemy would begin a block, a savepoint here, and end that after the transaction.
-        self._beginner = pooled.dbapi_connection if isinstance(driver, _Asyncpg) else None
 
     def begin(self) -> None:
         self._driver.begin()
@@ -247,8 +269,6 @@ class _SqlAlchemy(_OnLoop):
     async def _begin(self) -> None:
         if not self._had_transaction:
             self._alchemist.sync_connection.begin()  # so that it rolls back, which is refused, before it returns to its pool
-        if self._beginner is not None:
-            self._beginner.autocommit = True
         self._guard.begin()
 
     async def _run_all(self, sqls: Sequence[str]) -> Reply:
@@ -259,8 +279,6 @@ class _SqlAlchemy(_OnLoop):
 
     async def _end(self) -> None:
         self._guard.end()
-        if self._beginner is not None:
-            self._beginner.autocommit = False  # as it was set before
         await self._driver._end()
         # SQLAlchemy rolls back at the end of the connection's block.  An error there would hide the outcome, and look retryable.
         if not self._is_spoiled and not self._had_transaction and self._alchemist.in_transaction():
@@ -278,8 +296,14 @@ async def driver_for(connection: Any) -> Driver:
         return connection  # type: ignore[no-any-return]
     if hasattr(connection, "get_raw_connection"):  # SQLAlchemy's
         pooled = await connection.get_raw_connection()
-        return _SqlAlchemy(connection, pooled, _driver_for(pooled.driver_connection))
+        return _SqlAlchemy(connection, driver_below(pooled.dbapi_connection))
     return _driver_for(connection)
+
+
+def driver_below(adapter: Any) -> _OnLoop:
+    """The driver for the object with which SQLAlchemy gives a connection of asyncio the interface of the DB-API."""
+    driver = _driver_for(adapter.driver_connection)
+    return _AdaptedAsyncpg(adapter) if isinstance(driver, _Asyncpg) else driver
 
 
 def _driver_for(connection: Any) -> _OnLoop:

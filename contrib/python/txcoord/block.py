@@ -27,7 +27,7 @@ _WHERE = {
                 " pg_catalog.pg_backend_pid()",
     MARIADB: "SELECT HEX(CONCAT_WS(' ', @@hostname, @@port, @@server_id, @@datadir)), HEX(DATABASE()), NULL",
 }
-_IDLE, _FAILED = 0, 3  # states of a transaction in libpq
+_IDLE, _OPEN, _FAILED = 0, 2, 3  # states of a transaction in libpq
 _LEVELS = {"READ UNCOMMITTED": 1, "READ COMMITTED": 2, "REPEATABLE READ": 3, "SERIALIZABLE": 4}
 SNAPSHOT_OPTIONS = {"isolation": "serializable"}  # for the Block of a snapshot, which no isolation level could improve
 
@@ -79,7 +79,10 @@ class Link(NamedTuple):
         return bool(self._libpq("transaction_status") == _FAILED)
 
     def _libpq(self, name: str) -> Any:
-        return getattr(getattr(self.connection, "info", None), name, None)
+        driver = getattr(self.connection, "driver_connection", self.connection)  # SQLAlchemy wraps those of asyncio
+        if hasattr(driver, "get_server_pid"):  # asyncpg does not use libpq
+            return {"backend_pid": driver.get_server_pid(), "transaction_status": _OPEN if driver.is_in_transaction() else _IDLE}[name]
+        return getattr(getattr(driver, "info", None), name, None)
 
 
 class Branch(NamedTuple):
@@ -106,8 +109,11 @@ class Block:
         if link.dialect is None:
             raise TypeError(f"the database for '{rm}' cannot be enlisted: only PostgreSQL, MariaDB and MySQL can")
         place = link.place()  # now, because the branch may be busy or failed when an outsider appears
-        self.tx.enlist(rm, Watched(link.connection))
+        self._begin_branch(rm, link.connection)
         self.branches.append(Branch(rm, link, place))
+
+    def _begin_branch(self, rm: str, connection: Any) -> None:
+        self.tx.enlist(rm, Watched(connection))
 
     @contextlib.contextmanager
     def enlist_at_first_use(self, rm: str, link: Link) -> Iterator[None]:

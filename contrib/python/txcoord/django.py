@@ -3,10 +3,13 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import threading
 import weakref
 from collections.abc import Callable, Iterator, Mapping
-from typing import Any, Optional, TypeVar
+from typing import Any, Optional, TypeVar, cast
 
+from django.conf import settings  # type: ignore
+from django.core.exceptions import ImproperlyConfigured  # type: ignore
 from django.db import Error, connections, transaction  # type: ignore
 from django.db.backends.base.base import BaseDatabaseWrapper  # type: ignore
 
@@ -18,14 +21,62 @@ from .refusals import intercept
 from .snapshot import Snapshot
 from .transaction import Transaction
 
-__all__ = ["atomic", "run", "snapshot"]
+__all__ = ["atomic", "client", "run", "snapshot"]
 
 Returned = TypeVar("Returned")
+Function = TypeVar("Function", bound=Callable[..., Any])
 
 
-@contextlib.contextmanager
+class _ConfiguredClient:
+    """Stands for the Client of settings.TXCOORD_ENDPOINT.  It connects at its first use, so that a module can import it
+    before a test runner has changed the setting, and so that commands such as migrate need no coordinator."""
+
+    def __init__(self) -> None:
+        self._clients: dict[str, Client] = {}  # by endpoint
+
+    def __getattr__(self, name: str) -> Any:
+        if not hasattr(Client, name):  # Tools that search modules for tests must not make it connect.
+            raise AttributeError(name)
+        endpoint = getattr(settings, "TXCOORD_ENDPOINT", None)
+        if not endpoint:
+            raise ImproperlyConfigured("set TXCOORD_ENDPOINT; in a test, list the aliases in the test class's `databases`")
+        if endpoint not in self._clients:
+            new = Client(endpoint)
+            if self._clients.setdefault(endpoint, new) is not new:  # Another thread was faster.
+                new.close()
+        return getattr(self._clients[endpoint], name)
+
+    def close(self) -> None:
+        """The next use connects again."""
+        while self._clients:
+            self._clients.popitem()[1].close()
+
+
+client = cast(Client, _ConfiguredClient())
+
+
+class _Reusable(threading.local):
+    """Makes a new block for each entry.  As with Django's Atomic, one object can be nested in itself, and serve all threads."""
+
+    def __init__(self, new_block: Callable[[], Any]) -> None:
+        self._new_block = new_block
+        self._entered: list[Any] = []
+
+    def __call__(self, function: Function) -> Function:
+        return cast(Function, self._new_block()(function))
+
+    def __enter__(self) -> str:
+        block = self._new_block()
+        gtrid: str = block.__enter__()
+        self._entered.append(block)
+        return gtrid
+
+    def __exit__(self, *error: Any) -> None:
+        self._entered.pop().__exit__(*error)
+
+
 def atomic(client: Client, databases: Mapping[str, str], *, guard: Optional[Acquisition] = None, savepoint: bool = True,
-           durable: bool = False, **options: Any) -> Iterator[str]:
+           durable: bool = False, **options: Any) -> _Reusable:
     """Commits the work of its block in all the databases, or in none of them.  It also works as a decorator.
 
     databases: the resource manager of each of Django's aliases, {"default": "bank_pg", "other": "bank_my"}; guard: a Lock,
@@ -36,6 +87,12 @@ def atomic(client: Client, databases: Mapping[str, str], *, guard: Optional[Acqu
     savepoint.  The block must not begin inside of Django's atomic, and so not in a view of ATOMIC_REQUESTS.  Inside of
     the block, other aliases for the same databases are refused.
     """
+    return _Reusable(lambda: _atomic(client, databases, guard, savepoint, durable, options))
+
+
+@contextlib.contextmanager
+def _atomic(client: Client, databases: Mapping[str, str], guard: Optional[Acquisition], savepoint: bool, durable: bool,
+            options: Mapping[str, Any]) -> Iterator[str]:
     outer = _outer_block(databases)
     if outer is None:
         with client.begin(**options) as tx, _outermost(Block(tx, options), databases, guard):
@@ -122,6 +179,9 @@ def _inner(outer: Block, databases: Mapping[str, str], guard: Optional[Acquisiti
 def _outermost(block: Block, databases: Mapping[str, str], guard: Optional[Acquisition]) -> Iterator[None]:
     """Enlists the connections, ends the transaction, and runs the functions of on_commit."""
     used = [connections[alias] for alias in databases]
+    if used and all(map(_is_in_test_case, used)) and not isinstance(block.tx, Snapshot):
+        yield from _in_test_case(block, databases, guard)
+        return
     for connection in used:
         _make_ready(connection)
     hooks: dict[Any, list[Any]] = {}
@@ -148,6 +208,23 @@ def _outermost(block: Block, databases: Mapping[str, str], guard: Optional[Acqui
     for connection in used:
         connection.run_on_commit = hooks[connection]
         connection.run_and_clear_commit_hooks()
+
+
+def _is_in_test_case(connection: Any) -> bool:
+    """True if only the atomic blocks of a django.test.TestCase are open.  Django marks them since its version 4.1."""
+    blocks = getattr(connection, "atomic_blocks", [])
+    return bool(blocks) and all(block._from_testcase for block in blocks)
+
+
+def _in_test_case(block: Block, databases: Mapping[str, str], guard: Optional[Acquisition]) -> Iterator[None]:
+    """A TestCase never commits.  So the block is a savepoint in each database, and its global transaction has no branch."""
+    with _inner(block, databases, guard, savepoint=True, durable=False), block.tx, contextlib.ExitStack() as stack:
+        for alias in databases:
+            connections[alias].txcoord_block = block
+            stack.callback(setattr, connections[alias], "txcoord_block", None)
+        yield
+        for alias in databases:
+            _pass_on_rollback(connections[alias], block)
 
 
 def _enlist(block: Block, rm: str, link: Link, stack: contextlib.ExitStack) -> None:

@@ -161,8 +161,8 @@ def _load() -> ctypes.CDLL:
     try:
         library = ctypes.CDLL(name)
     except OSError as failure:
-        raise ImportError(f"cannot load {name}: {failure}; install the wheel of a release, which contains this library, "
-                          "or install libtxcoord, or let TXCOORD_LIBRARY name the file") from failure
+        raise ImportError(f"cannot load {name}: {failure}; txcoord supports Linux with 64 bits: there, run "
+                          '"pip install ./contrib/python" in a checkout, or let TXCOORD_LIBRARY name the file') from failure
     for function, (result, arguments) in _FUNCTIONS.items():
         try:
             entry = getattr(library, function)

@@ -113,6 +113,8 @@ class _SessionBlock(Block):
 
     def __init__(self, tx: Transaction, session: Any, options: Mapping[str, Any]) -> None:
         super().__init__(tx, options)
+        if hasattr(session, "sync_session"):
+            raise TypeError("for an AsyncSession, use txcoord.aio_sqlalchemy")
         self._session: Any = session() if isinstance(session, scoped_session) else session
         self._connection_for_bind = self._session._connection_for_bind  # _watch_session replaces it
         self._connections: dict[Pool, Any] = {}  # SQLAlchemy's enlisted Connection from each pool
@@ -151,11 +153,15 @@ class _SessionBlock(Block):
             raise
         self._raise_unless_committed()
 
+    def _wait_for(self, call: Callable[..., Any], *arguments: Any) -> None:
+        """Makes a call of the transaction that can block."""
+        call(*arguments)
+
     def _raise_unless_committed(self) -> None:
         if self._failure is not None:
             raise self._failure
         if not self.has_ended:  # the session had no connection, and has not committed
-            self.tx._roll_back(None)
+            self._wait_for(self.tx._roll_back, None)
         if self.tx.outcome != Code.OK:
             outcome = self.tx.outcome or Code.ROLLED_BACK
             reason = self.tx._reason or ("the session was rolled back or closed inside of the block, by the program or after a "
@@ -316,7 +322,7 @@ class _SessionBlock(Block):
         self.has_ended = True
         try:
             if method == "_rollback_impl":
-                self.tx._roll_back(sys.exc_info()[1])  # SQLAlchemy rolls back while it handles the error
+                self._wait_for(self.tx._roll_back, sys.exc_info()[1])  # SQLAlchemy rolls back while it handles the error
             elif self._root.is_active:  # the program commits one connection, so the session may have unflushed changes
                 self.set_rollback_only("the program committed one connection of the session: commit the session, or leave the block")
                 self._commit()
@@ -324,11 +330,11 @@ class _SessionBlock(Block):
                 self.close()
                 self._commit()
         finally:
-            self.tx.close()  # before the connection returns to its pool
+            self._wait_for(self.tx.close)  # before the connection returns to its pool
 
     def _commit(self) -> None:
         try:
-            self.tx.commit()
+            self._wait_for(self.tx.commit)
         except Exception as error:
             self._failure = error
             raise

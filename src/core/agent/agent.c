@@ -14,6 +14,7 @@
 #include "core/agent/database.h"
 #include "core/agent/registration.h"
 #include "core/agent/open.h"
+#include "core/agent/owners.h"
 #include "core/agent/resolve.h"
 #include "core/agent/db_sessions.h"
 #include "core/agent/three_phase/three_phase.h"
@@ -28,6 +29,7 @@ struct agent {
     uint64_t clock; /* hybrid timestamp; the agent only passes on those that it receives */
     context_t context;
     registration_t *registration;
+    owners_t *owners;
     open_t *open;
     resolve_t *resolve;
     three_phase_t *three_phase;
@@ -63,6 +65,7 @@ agent_t *agent_new (const agent_config_t *config)
     list_init (&context->notes);
 
     self->registration = registration_new (context);
+    self->owners = owners_new (context);
     self->open = open_new (context);
     self->resolve = resolve_new (context);
     self->three_phase = three_phase_new (context);
@@ -88,6 +91,7 @@ void agent_destroy (agent_t **self_p)
     three_phase_destroy (&self->three_phase);
     resolve_destroy (&self->resolve);
     open_destroy (&self->open);
+    owners_destroy (&self->owners);
     registration_destroy (&self->registration);
     free (self);
 }
@@ -99,20 +103,22 @@ void agent_destroy (agent_t **self_p)
 
 static void s_prepare (agent_t *self, const branch_id_t *id, const msg_t *prepare)
 {
-    if (id->gtrid.mode == MODE_3PC && three_phase_prepare (self->three_phase, id, prepare))
-        return;
-    if (!context_serves (&self->context, id->rm))
+    if (!context_serves (&self->context, id->rm)) {
         context_drop (&self->context, prepare, "the agent does not serve this database now");
-    else if (!open_prepare (self->open, id, prepare))
+        return;
+    }
+    if (id->gtrid.mode == MODE_3PC &&
+        three_phase_prepare (self->three_phase, id, prepare, open_is_active (self->open, id)))
+        return;
+    if (!open_prepare (self->open, id, prepare))
         resolve_prepare (self->resolve, id, prepare);
 }
 
 static void s_decide (agent_t *self, const branch_id_t *id, const msg_t *message)
 {
     msg_t order = *message;
-    bool may_be_open = open_has (self->open, id) || resolve_is_in_doubt (self->resolve, id);
-    if (id->gtrid.mode == MODE_3PC && !three_phase_decide (self->three_phase, id, &order, may_be_open))
-        return;
+    if (id->gtrid.mode == MODE_3PC)
+        three_phase_decide (self->three_phase, id, &order);
     if (!open_decide (self->open, id, &order))
         resolve_decide (self->resolve, id, &order, open_client_route (self->open, id));
 }
@@ -132,12 +138,20 @@ static void s_without_token (agent_t *self, const branch_id_t *id, const msg_t *
     context_acknowledge (context, id, false, context->rms[id->rm].lock);
 }
 
+/* A participant's row stays as long as its branch.  Otherwise the branch could insert another row, and vote.
+ */
+static void s_release_participant (agent_t *self, const branch_id_t *id, bool is_forgotten)
+{
+    if (!open_has (self->open, id) && !resolve_has (self->resolve, id))
+        three_phase_release (self->three_phase, id, is_forgotten);
+}
+
 static void s_ended (agent_t *self, const branch_id_t *id, const msg_t *message)
 {
     /* The log can no longer decide the transaction, so a read-only branch would keep its locks for ever. */
     if (message->ended.code == TXC_FORGOTTEN)
         open_release (self->open, id, TXC_EBRANCH, "the coordinator no longer knows the transaction");
-    three_phase_ended (self->three_phase, id, message);
+    s_release_participant (self, id, message->ended.code == TXC_FORGOTTEN);
     resolve_ended (self->resolve, id, message);
 }
 
@@ -147,7 +161,7 @@ static bool s_is_over_limit (const agent_t *self, const branch_id_t *id, const m
 {
     if (!exec->grant.key || id->token != 0 || open_token (self->open, id) != 0)
         return false;
-    uint32_t all = self->context.config.rms[id->rm].max_branches;
+    uint32_t all = context_max_branches (&self->context, id->rm);
     uint32_t limit = exec->grant.branches ? exec->grant.branches : all - (all + 2) / 4;
     return open_count_of (self->open, id->rm, exec->sender) +
                resolve_count_of (self->resolve, id->rm, exec->sender) >=
@@ -190,6 +204,7 @@ static void s_branch_request (agent_t *self, const branch_id_t *id, const msg_t 
         if (request->inquiry_pending.code == TXC_FORGOTTEN) {
             open_release (self->open, id, TXC_EBRANCH, "the coordinator no longer knows the transaction");
             db_sessions_end (self->sessions[id->rm], id);
+            s_release_participant (self, id, true);
         }
         resolve_pending (self->resolve, id, request);
         break;
@@ -201,7 +216,7 @@ static void s_branch_request (agent_t *self, const branch_id_t *id, const msg_t 
             db_sessions_deadlock (self->sessions[id->rm], id, request);
         break;
     default:
-        three_phase_request (self->three_phase, id, request, resolve_is_in_doubt (self->resolve, id));
+        three_phase_request (self->three_phase, id, request);
     }
 }
 
@@ -227,7 +242,6 @@ static void s_vote (agent_t *self, const note_t *note)
     vote->vote.vote = cast->vote;
     vote->vote.marked = cast->marked;
     vote->vote.lock = cast->lock;
-    vote->vote.journal = context->answers;
     vote->error = context_error (context, &cast->error);
 
     /* The leader needs all votes before it can go on, so they may as well share a frame. */
@@ -242,18 +256,13 @@ static void s_inquire (agent_t *self, const note_t *note)
     context->inquiries++;
     msg_t *inquiry = context_message (context, MSG_INQUIRY, ROUTE_LEADER, &note->id);
     inquiry->inquiry = note->request->inquiry;
-    if (note->id.gtrid.mode == MODE_3PC)
-        three_phase_complete_inquiry (self->three_phase, &note->id, inquiry);
-
-    /* The leader may answer "roll back" at any later time, so the branch must never vote. */
-    if (inquiry->inquiry.unvoted)
-        resolve_disown (self->resolve, &note->id);
+    inquiry->inquiry.only |= three_phase_is_only (self->three_phase, &note->id);
 }
 
-static void s_refused (agent_t *self, const note_t *note)
+static void s_outcome (agent_t *self, const note_t *note)
 {
-    if (!open_decide (self->open, &note->id, note->request) && resolve_is_own (self->resolve, &note->id))
-        resolve_decide (self->resolve, &note->id, note->request, 0);
+    if (open_has (self->open, &note->id) || resolve_has (self->resolve, &note->id))
+        s_decide (self, &note->id, note->request);
 }
 
 static void s_pass_notes (agent_t *self)
@@ -262,8 +271,10 @@ static void s_pass_notes (agent_t *self)
         note_t *note = CONTAINER (link, note_t, link);
         if (note->kind == NOTE_REQUEST)
             s_branch_request (self, &note->id, note->request);
+        else if (note->kind == NOTE_OUTCOME)
+            s_outcome (self, note);
         else if (note->kind == NOTE_REFUSAL)
-            s_refused (self, note);
+            open_decide (self->open, &note->id, note->request);
         else if (note->kind == NOTE_VOTE)
             s_vote (self, note);
         else if (note->kind == NOTE_HANDOVER)
@@ -296,7 +307,8 @@ static void s_hello (agent_t *self)
     rm_entry_t *entries = update_alloc (context->update, (n_rms + 1) * sizeof *entries);
     buffer_t sessions = {0};
     agent_each (self, s_note_obstacle, entries);
-    for (uint32_t rm = 0; rm < n_rms; rm++) {
+    for (uint8_t rm = 0; rm < n_rms; rm++) {
+        three_phase_describe (self->three_phase, rm, &entries[rm]);
         database_describe (self->databases[rm], &entries[rm]);
         db_sessions_list (self->sessions[rm], &sessions);
     }
@@ -338,7 +350,6 @@ static void s_welcome (agent_t *self, const msg_t *message, const char *from)
     welcome_t welcome = registration_welcome (self->registration, message, from);
     if (welcome == WELCOME_IGNORED)
         return;
-    three_phase_compare_journal (self->three_phase, message);
     for (uint8_t rm = 0; welcome != WELCOME_AGAIN && rm < self->context.config.n_rms; rm++) {
         database_new_leader (self->databases[rm], welcome == WELCOME_NEW_CLUSTER);
         if (welcome == WELCOME_NEW_CLUSTER && had_cluster)
@@ -394,17 +405,28 @@ static int s_rm_message (agent_t *self, const msg_t *message)
     return TXC_OK;
 }
 
-static int s_from_client (agent_t *self, const msg_t *message)
+static void s_serve_client (void *arg, const msg_t *request, const errinfo_t *refusal)
 {
-    if (open_admits (self->open, message))
-        return s_rm_message (self, message);
-    context_drop (&self->context, message, "the session belongs to another client");
-    if (message->type == MSG_EXEC)
-        open_refuse (
-            self->open, message, TXC_EPERM,
-            "the transaction belongs to another client: programs can share one only if their keys have the "
-            "same name in the keyring");
-    return TXC_EPERM;
+    agent_t *self = arg;
+    if (!refusal) {
+        s_rm_message (self, request);
+        s_pass_notes (self); /* Another request may follow in this step. */
+        return;
+    }
+    self->context.denied++;
+    context_drop (&self->context, request, "the session belongs to another client");
+    if (request->type == MSG_EXEC)
+        open_refuse (self->open, request, refusal->code, refusal->text);
+}
+
+static int s_from_client (agent_t *self, const msg_t *request)
+{
+    errinfo_t error;
+    int code = owners_check (self->owners, request, &error);
+    if (code == TXC_PENDING)
+        return TXC_OK;
+    s_serve_client (self, request, code == TXC_OK ? NULL : &error);
+    return code;
 }
 
 static int s_from_participant (agent_t *self, const msg_t *message)
@@ -429,11 +451,13 @@ static int s_message (agent_t *self, const msg_t *message, const char *from)
     case MSG_BRANCH_ROLLBACK:
     case MSG_BRANCH_COMMIT:
         return s_from_client (self, message);
+    case MSG_OWNER_REPLY:
+        owners_reply (self->owners, message, s_serve_client, self);
+        return TXC_OK;
     case MSG_AGENT_WELCOME:
         s_welcome (self, message, from);
         return TXC_OK;
     case MSG_NOT_LEADER:
-        three_phase_compare_journal (self->three_phase, message);
         registration_not_leader (self->registration, message);
         return TXC_OK;
     case MSG_PREPARE:
@@ -466,12 +490,12 @@ static void s_scanned (agent_t *self, const work_done_t *done, bool is_first)
         const found_t *found = &done->scan.prepared[i];
         branch_id_t id = {found->gtrid, found->token, rm};
 
-        /* Until a leader names the cluster, only the journal knows which branches are the agent's. */
+        /* Until a leader names the cluster, only the rows tell which branches are the agent's. */
         bool is_ours =
             id.gtrid.cluster == self->context.cluster || three_phase_is_participant (self->three_phase, &id);
         if (!is_ours || id.token == 0 || open_has (self->open, &id))
             continue;
-        resolve_found (self->resolve, &id, found->age_ms, is_first);
+        resolve_found (self->resolve, &id, found, is_first);
         if (resolve_is_in_doubt (self->resolve, &id))
             three_phase_found (self->three_phase, &id);
     }
@@ -554,6 +578,10 @@ static void s_work_done (agent_t *self, work_done_t *done)
     case WORK_SWEEP:
     case WORK_RELEASE:
         s_database_done (self, done);
+        break;
+    case WORK_READ_ROWS:
+    case WORK_WRITE_ROWS:
+        three_phase_work_done (self->three_phase, done);
         break;
     case WORK_LOCK_WAITS:
         s_lock_waits_done (self, done);
@@ -654,17 +682,12 @@ static int s_event (agent_t *self, const agent_event_t *event)
     case AGENT_START:
         self->started = true;
         self->context.started_ms = self->context.now_ms;
-        three_phase_start (self->three_phase);
         s_tick (self);
         return TXC_OK;
     case AGENT_MESSAGE:
         return s_message (self, event->message, event->from);
     case AGENT_WORK_DONE:
         s_work_done (self, event->done);
-        return TXC_OK;
-    case AGENT_JOURNALED:
-        three_phase_journaled (self->three_phase, event->slot);
-        resolve_journaled (self->resolve, event->slot);
         return TXC_OK;
     case AGENT_TICK:
         s_tick (self);
@@ -702,34 +725,9 @@ int agent_step (agent_t *self, const agent_event_t *event, update_t *update)
 
     int rc = s_event (self, event);
     s_pass_notes (self);
+    three_phase_advance (self->three_phase);
     context->update = NULL;
     return rc;
-}
-
-int agent_replay (agent_t *self, const void *bytes, size_t size)
-{
-    context_t *context = &self->context;
-    ASSERT (context->config.codec != NULL && !self->started);
-    jrec_t record;
-    if (!context->config.codec->decode (bytes, size, &record))
-        return TXC_ECORRUPT;
-    context->journal_slot++;
-    branch_id_t id = {.gtrid = record.gtrid, .token = record.token};
-    if (record.kind != JOURNAL_BIRTH && !context_find_rm (context, record.rm, &id.rm))
-        return TXC_OK; /* The resource manager is no longer configured. */
-    if (record.kind == JOURNAL_HEURISTIC || record.kind == JOURNAL_HEURISTIC_END)
-        resolve_replay (self->resolve, &id, &record);
-    else
-        three_phase_replay (self->three_phase, &id, &record);
-    return TXC_OK;
-}
-
-void agent_checkpoint (agent_t *self, update_t *update)
-{
-    self->context.update = update;
-    three_phase_checkpoint (self->three_phase);
-    resolve_checkpoint (self->resolve);
-    self->context.update = NULL;
 }
 
 /* --- questions ----------------------------------------------------------------------------------- */
@@ -831,6 +829,7 @@ void agent_status (const agent_t *self, agent_status_t *status)
                                .inquiries = context->inquiries,
                                .heuristics = context->heuristics,
                                .dropped = context->dropped,
+                               .denied = context->denied,
                                .terminations = context->terminations};
     open_each (self->open, s_count, status);
     resolve_each (self->resolve, s_count, status);

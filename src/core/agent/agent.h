@@ -4,21 +4,21 @@
  *
  * Statements, votes and decisions become work items for the resource managers
  * (protocol/work.h).  The agent never infers how a branch has ended: it asks the
- * database, whose markers tell (protocol/markers.h).  So it needs no disk, except
- * for three-phase commit (protocol/journal.h).
+ * database, whose markers tell (protocol/markers.h).  So it needs no disk.
  *
  * The agent consists of six machines, none of which knows another one:
  *
- *   leader.h       registration with the coordinator, and its epoch
+ *   registration.h registration with the coordinator, and its epoch
+ *   owners.h       the key that may use each session
  *   database.h     one for each resource manager: lock, scan, sweep
  *   open.h         open branches: statements, prepare, one-phase commit
  *   resolve.h      branches that may be prepared: carries out the decision
- *   db_sessions.h     database sessions: waits for locks, dead applications
- *   three_phase/   participants of three-phase commits, and their journal
+ *   db_sessions.h  database sessions: waits for locks, dead applications
+ *   three_phase/   participants of three-phase commits, and their rows
  *
  * agent.c routes the events, and passes the results of one machine to the next.
  *
- * Life: new -> replay* (journal) -> step (START) -> step*.  One thread at a time.
+ * Life: new -> step (START) -> step*.  One thread at a time.
  */
 #ifndef CORE_AGENT_AGENT_H
 #define CORE_AGENT_AGENT_H
@@ -30,10 +30,9 @@
 typedef struct agent agent_t;
 
 typedef enum agent_event_type {
-    AGENT_START,     /* the journal was replayed */
+    AGENT_START,     /* the first event */
     AGENT_MESSAGE,   /* message */
     AGENT_WORK_DONE, /* done */
-    AGENT_JOURNALED, /* forced entries up to slot are durable */
     AGENT_TICK,      /* the time of agent_next_ms has come */
     AGENT_CLOCK,     /* only sets the time, from which the views compute their ages */
     AGENT_OPERATOR,  /* an operator ends the branch id.  vote YES: commit, NO: roll back */
@@ -53,25 +52,17 @@ typedef struct agent_event {
     const msg_t *message;
     const char *from;  /* MESSAGE: the coordinator's endpoint through which it came; NULL: not known */
     work_done_t *done; /* the agent takes done->body */
-    uint64_t slot;
     branch_id_t id;
 } agent_event_t;
 
 agent_t *agent_new (const agent_config_t *config);
 void agent_destroy (agent_t **self_p);
 
-/* Reads one entry of the journal.  The entries must come in order.  TXC_ECORRUPT: it is not a valid entry. */
-int agent_replay (agent_t *self, const void *bytes, size_t size);
-
 /* Processes one event.  Returns TXC_OK, or an error if a message or an operator's request was refused. */
 int agent_step (agent_t *self, const agent_event_t *event, update_t *update);
 
 /* Returns the time at which the next TICK is due; UINT64_MAX: never. */
 uint64_t agent_next_ms (const agent_t *self);
-
-/* Writes the live entries of the journal into update->entries, so that the caller can drop all earlier ones.
- */
-void agent_checkpoint (agent_t *self, update_t *update);
 
 /* The endpoints behind routes are valid until the next step. */
 
@@ -107,6 +98,7 @@ typedef struct agent_status {
     bool registered, draining;
     uint32_t active, prepared, ended, quarantined;
     uint64_t commits, rollbacks, inquiries, heuristics, dropped;
+    uint64_t denied;       /* the dropped requests that were about a session of another key */
     uint64_t terminations; /* how often the agent has tried to end a three-phase commit without a leader */
 } agent_status_t;
 void agent_status (const agent_t *self, agent_status_t *status);

@@ -9,7 +9,7 @@
 bool context_serves (const context_t *self, uint8_t rm)
 {
     const rm_facts_t *facts = &self->rms[rm];
-    return facts->rm_state == RM_STATE_CHECKING || facts->rm_state == RM_STATE_ACCEPTED;
+    return rm_state_serves (facts->rm_state);
 }
 
 basis_t context_basis (const context_t *self, uint8_t rm)
@@ -29,9 +29,16 @@ uint64_t context_draw (context_t *self)
 {
     uint64_t number;
     do
-        number = random_next (&self->random);
+        number = self->config.random ? self->config.random() : random_next (&self->random);
     while (number == 0);
     return number;
+}
+
+/* Branches that wait for connections in two databases can wait for each other, and no database sees that. */
+uint32_t context_max_branches (const context_t *self, uint8_t rm)
+{
+    uint32_t configured = self->config.rms[rm].max_branches, share = self->rms[rm].connections;
+    return share != 0 && share < configured ? share : configured;
 }
 
 uint64_t context_again_ms (const context_t *self, uint64_t since_ms, uint64_t least_ms, uint64_t most_ms)
@@ -39,7 +46,7 @@ uint64_t context_again_ms (const context_t *self, uint64_t since_ms, uint64_t le
     return self->now_ms + later_ms (least_ms, earlier_ms (self->now_ms - since_ms, most_ms));
 }
 
-/* --- messages, work and entries ------------------------------------------------------------------ */
+/* --- messages and work --------------------------------------------------------------------------- */
 
 void context_drop (context_t *self, const msg_t *message, const char *why)
 {
@@ -100,20 +107,6 @@ msg_t *context_acknowledge (context_t *self, const branch_id_t *id, bool commit,
     message->phase2_done.outcome = commit ? VOTE_YES : VOTE_NO;
     message->phase2_done.lock = lock;
     return message;
-}
-
-uint64_t context_journal (context_t *self, jrec_t *record, const branch_id_t *id, bool forced)
-{
-    ASSERT (self->config.codec != NULL);
-    if (id) {
-        record->gtrid = id->gtrid;
-        record->token = id->token;
-        memcpy (record->rm, self->config.rms[id->rm].name, sizeof record->rm);
-    }
-    uint8_t bytes[RECORD_MAX];
-    size_t size = self->config.codec->encode (record, bytes);
-    update_entry (self->update, ++self->journal_slot, forced, record->kind, bytes, size);
-    return self->journal_slot;
 }
 
 /* --- notes --------------------------------------------------------------------------------------- */

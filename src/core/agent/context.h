@@ -47,21 +47,28 @@ typedef struct rm_facts {
     bool attached;        /* the agent holds its lock there, and has searched for prepared branches */
     bool scanning;        /* a running scan may still list branches that end meanwhile */
     uint8_t rm_state;     /* rm_state_t */
+    bool is_refused;      /* the last answer of a leader has said that the name stands for another database */
+    uint64_t database;    /* the identity that the last scan has read; see rm_entry_t */
+    uint32_t connections; /* see scan_t */
+    bool logs_prepares;   /* see txc_rm_identity_t */
     uint64_t lock;        /* the lock that the agent has taken last; 0: none yet */
     uint64_t swept_slot;  /* the slot of the cursor, for INQUIRY; 0: the cursor proves nothing */
     errinfo_t last_error; /* why the database is not served or not swept; code TXC_OK: no error */
     uint64_t era;         /* the highest one that the present leader has named */
     basis_t listed;       /* of the scan that has listed the leftovers (database.h) */
     gtrid_t leftover;     /* of a leftover that the last scan has still found; none: all have ended */
+    /* Written by three_phase/: */
+    bool has_rows; /* the agent has read the rows of the participants under its present lock, and acts for
+                      them */
     /* Written by resolve.c: */
     uint32_t n_prepared; /* the branches that this agent has run, and that may be prepared now */
 } rm_facts_t;
 
 typedef enum note_kind {
-    NOTE_REQUEST, /* handle `request` now: it had to wait, or the participants of a three-phase commit decided
-                   */
-    NOTE_REFUSAL, /* the branch will never vote, so roll back any work that this incarnation has for it */
-    NOTE_VOTE,    /* answer the PREPARE in `request` */
+    NOTE_REQUEST,  /* handle `request` now, which had to wait */
+    NOTE_OUTCOME,  /* the participants have decided: if the branch is open or in doubt, carry out `request` */
+    NOTE_REFUSAL,  /* the branch will never vote: if it is open, carry out `request` */
+    NOTE_VOTE,     /* answer the PREPARE in `request` */
     NOTE_HANDOVER, /* an open branch may be prepared now */
     NOTE_INQUIRY   /* send the INQUIRY in `request` */
 } note_kind_t;
@@ -102,24 +109,19 @@ typedef struct context {
     update_t *update; /* of the current step */
     uint64_t now_ms, started_ms;
 
-    /* Facts written by leader.c: */
+    /* Facts written by registration.c: */
     uint64_t cluster;     /* 0: no leader has answered yet */
     epoch_t epoch;        /* of the leader that the agent obeys */
     bool registered;      /* this leader has welcomed the agent */
     bool draining;        /* the agent is stopping */
     uint64_t welcomed_ms; /* when a leader has last welcomed the agent */
 
-    /* Facts written by three_phase/: */
-    uint32_t birth;   /* the durable number of the journal; 0: there is none */
-    uint64_t answers; /* how many answers of participants the journal has on disk */
-
     rm_facts_t rms[RMS_MAX];
 
     /* Any machine advances these: */
     uint64_t random;
-    uint64_t numbers;      /* of branches (work_t.branch) */
-    uint64_t journal_slot; /* of the latest entry */
-    uint64_t commits, rollbacks, inquiries, heuristics, dropped, terminations;
+    uint64_t numbers; /* of branches (work_t.branch) */
+    uint64_t commits, rollbacks, inquiries, heuristics, dropped, denied, terminations;
     list_t notes;
 } context_t;
 
@@ -135,6 +137,9 @@ bool context_find_rm (const context_t *self, const char *name, uint8_t *rm);
 
 /* Returns a random number that is not 0. */
 uint64_t context_draw (context_t *self);
+
+/* Returns how many branches this resource manager may have now. */
+uint32_t context_max_branches (const context_t *self, uint8_t rm);
 
 /* Returns when to repeat something that has been tried since since_ms.  The pause is as long as the time so
  * far, so it doubles, between least_ms and most_ms. */
@@ -161,10 +166,6 @@ msg_t *context_tell_client (context_t *self, uint64_t route, const branch_id_t *
 
 /* Acknowledges a decision to the leader. */
 msg_t *context_acknowledge (context_t *self, const branch_id_t *id, bool commit, uint64_t lock);
-
-/* Appends an entry to the journal, which must exist.  id is NULL for an entry that concerns no branch.
- * Returns the entry's slot. */
-uint64_t context_journal (context_t *self, jrec_t *record, const branch_id_t *id, bool forced);
 
 /* Queues a note.  It gets a copy of the request, which may be NULL. */
 note_t *context_note (context_t *self, note_kind_t kind, const branch_id_t *id, const msg_t *request);

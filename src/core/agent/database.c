@@ -1,5 +1,6 @@
 #include "core/agent/database.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -24,6 +25,7 @@ typedef enum state { DETACHED, ATTACHING, IDLE, SCANNING, SWEEPING, RELEASING } 
 /* The markers that operators are shown, from the last scan that has read markers. */
 typedef struct findings {
     blob_t *lost, *unlogged;
+    marker_t restore; /* see database_view_t */
     bool truncated;
     uint64_t as_of_ms; /* when the sweep before that scan was requested; NEVER_MS: there was none */
 } findings_t;
@@ -47,16 +49,27 @@ struct database {
     uint64_t cluster; /* for which the cursor was read */
     cursor_t cursor;
     uint64_t gap_ms; /* since when the cursor has had its gap, under the present lock */
-    uint64_t database;
     bool ends_sessions;
+    proof_key_t secret;          /* see rm_entry_t */
     char schema[SCHEMA_MAX + 1]; /* see rm_entry_t */
     bool is_mariadb;             /* see rm_entry_t */
     uint32_t n_foreign;
     uint64_t scan_began_ms; /* when the latest scan began, even if it still runs or has failed */
     uint64_t scanned_ms;    /* when the last complete scan began; NEVER_MS: there was none */
 
+    /* Maintenance has locked the table of the markers, or there are too many.  No sweep or reading has
+     * succeeded since. */
+    bool is_blocked;
+
     basis_t scan_basis; /* when the latest scan began */
     buffer_t leftovers; /* found_t */
+
+    /* Locks of other agents for this database, which the leader has named (databases_compare_locks): */
+    uint64_t rival;      /* the latest one */
+    uint64_t scan_rival; /* the latest one when the last scan began */
+    uint64_t outlived;   /* the same for the last complete scan */
+
+    uint64_t take_over; /* the leader's order for the next attempt to attach; see work_t */
 
     uint64_t scan_due_ms;    /* in the state DETACHED: when to attach */
     uint64_t request_due_ms; /* of the next SWEEP_REQUEST */
@@ -87,6 +100,7 @@ static void s_lose_rm_state (database_t *self)
 {
     self->facts->rm_state = RM_STATE_STANDBY;
     self->rm_state_ms = NEVER_MS;
+    self->rival = self->outlived = 0;
     msg_destroy (&self->order);
     s_forget_findings (self);
     s_forget_repair (self);
@@ -137,7 +151,8 @@ static void s_set_cursor (database_t *self, const cursor_t *cursor)
 static void s_set_last_error (database_t *self, const errinfo_t *error)
 {
     errinfo_t *last_error = &self->facts->last_error;
-    if (last_error->code == TXC_OK)
+    bool is_newly_locked_out = error && error->code == TXC_ELOCKED && last_error->code != TXC_ELOCKED;
+    if (last_error->code == TXC_OK || is_newly_locked_out)
         self->last_error_ms = self->context->now_ms;
     if (!error)
         *last_error = (errinfo_t){.code = TXC_OK};
@@ -145,6 +160,17 @@ static void s_set_last_error (database_t *self, const errinfo_t *error)
         error_set (last_error, TXC_ERMFAIL, "%s", txc_strerror (TXC_ERMFAIL));
     else
         *last_error = *error;
+}
+
+/* Takes the result of work that has needed the table of the markers. */
+static void s_set_blocked (database_t *self, const work_done_t *done)
+{
+    bool is_news = done->is_blocked || self->is_blocked;
+    self->is_blocked = done->is_blocked;
+    if (is_news && self->facts->rm_state != RM_STATE_REJECTED)
+        s_set_last_error (self, done->is_blocked ? &done->error : NULL);
+    if (done->is_blocked)
+        self->markers_due_ms = self->context->now_ms; /* The next reading notices the end of the lock. */
 }
 
 /* --- starting work ------------------------------------------------------------------------------- */
@@ -175,6 +201,7 @@ static void s_submit_scan (database_t *self)
     bool is_database = self->config->markers || self->config->sessions;
     self->scan_due_ms = context->now_ms + (is_database ? context->config.sweep_ms : context->config.scan_ms);
     self->scan_began_ms = context->now_ms;
+    self->scan_rival = self->rival;
     self->scan_basis = context_basis (context, self->rm);
     self->scan_basis.lock = self->work.lock;
     self->facts->scanning = true;
@@ -184,7 +211,10 @@ static void s_submit_scan (database_t *self)
 /* Each attempt draws a new lock, because a session of an earlier attempt may live on, on a former primary. */
 static void s_attach (database_t *self)
 {
-    s_plan (self, ATTACHING, WORK_RECOVER)->lock = context_draw (self->context);
+    work_t *work = s_plan (self, ATTACHING, WORK_RECOVER);
+    work->lock = context_draw (self->context);
+    work->take_over = self->take_over;
+    self->take_over = 0;
     s_submit_scan (self);
 }
 
@@ -259,7 +289,7 @@ static msg_t *s_request (database_t *self)
 {
     context_t *context = self->context;
     uint8_t rm_state = self->facts->rm_state;
-    if (rm_state == RM_STATE_ACCEPTED || rm_state == RM_STATE_REJECTED)
+    if (rm_state_gets_orders (rm_state) || rm_state == RM_STATE_REJECTED)
         self->request_due_ms = context->now_ms + context->config.sweep_ms;
     else if (self->rm_state_ms == NEVER_MS)
         self->request_due_ms = context->now_ms + UNSETTLED_MOST_MS;
@@ -271,6 +301,8 @@ static msg_t *s_request (database_t *self)
         context_message (context, MSG_SWEEP_REQUEST, ROUTE_LEADER, &(branch_id_t){.rm = self->rm});
     request->sweep_request.lock = self->facts->lock;
     request->sweep_request.cursor = self->cursor;
+    request->sweep_request.outlived = self->outlived;
+    request->sweep_request.is_blocked = self->is_blocked;
     return request;
 }
 
@@ -351,12 +383,13 @@ static void s_take_rm_state (database_t *self, const msg_t *message)
         if (rm_state == RM_STATE_STANDBY) /* The leader may just be logging its choice of this agent. */
             self->request_due_ms = earlier_ms (self->request_due_ms, context->now_ms + UNSETTLED_LEAST_MS);
     }
+    self->facts->is_refused = rm_state == RM_STATE_STANDBY && message->error;
     if (rm_state == RM_STATE_REJECTED) {
         errinfo_t error;
         error_set (&error, TXC_ELOGLOSS, "%s",
                    message->error ? message->error->text : txc_strerror (TXC_ELOGLOSS));
         s_set_last_error (self, &error);
-    } else if (rm_state == RM_STATE_STANDBY && message->error) {
+    } else if (self->facts->is_refused) {
         errinfo_t error;
         error_set (&error, TXC_ECONFIG, "%s", message->error->text);
         s_set_last_error (self, &error);
@@ -367,16 +400,22 @@ bool database_sweep (database_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_SWEEP);
     context_t *context = self->context;
+    if (message->sweep.take_over) {
+        self->take_over = self->facts->attached ? 0 : message->sweep.take_over;
+        return false;
+    }
     if (!self->facts->attached || message->sweep.lock != self->facts->lock || !s_can_request (self)) {
         context_drop (context, message, "the agent no longer holds the lock of this request");
         return false;
     }
-    if (message->sweep.rm_state > RM_STATE_REJECTED || !markers_are_valid (message->body)) {
+    if (message->sweep.rm_state > RM_STATE_BLOCKED || !markers_are_valid (message->body)) {
         context_drop (context, message, "the standing or a marker is not valid");
         return false;
     }
 
     s_take_rm_state (self, message);
+    if (self->config->sessions) /* Other resource managers have no lock that keeps a second agent away. */
+        self->rival = message->sweep.rival;
     if (message->sweep.era > self->facts->era)
         self->facts->era = message->sweep.era;
     if (message->sweep.rm_state == RM_STATE_STANDBY) {
@@ -412,7 +451,7 @@ void database_new_leader (database_t *self, bool new_cluster)
         self->facts->listed = (basis_t){.lock = 0};
     }
     self->facts->era = 0;
-    if (self->facts->rm_state == RM_STATE_ACCEPTED)
+    if (rm_state_gets_orders (self->facts->rm_state))
         self->facts->rm_state = RM_STATE_CHECKING;
     self->rm_state_ms = NEVER_MS;
     self->request_due_ms = now_ms;
@@ -425,7 +464,7 @@ static database_news_t s_detach (database_t *self, const errinfo_t *error)
     const context_t *context = self->context;
     bool is_outage = self->state == ATTACHING && self->facts->lock != 0;
     self->state = DETACHED;
-    self->facts->attached = false;
+    self->facts->attached = self->is_blocked = false;
     s_lose_rm_state (self);
     s_set_last_error (self, error);
 
@@ -446,21 +485,63 @@ static database_news_t s_detach (database_t *self, const errinfo_t *error)
     return DATABASE_DETACHED;
 }
 
+static void s_keep_lost (findings_t *findings, const scan_t *scan)
+{
+    buffer_t lost = {0};
+    findings->restore = (marker_t){.kind = 0};
+    for (uint32_t i = 0; i < scan->n_markers; i++) {
+        const marker_t *marker = &scan->markers[i];
+        if (marker->kind == MARKER_LOST && marker->session == RESTORE_NOTE_SESSION)
+            findings->restore = *marker;
+        else if (marker->kind == MARKER_LOST || marker->kind == MARKER_UNSURE)
+            buffer_add (&lost, marker, sizeof *marker);
+    }
+    blob_destroy (&findings->lost);
+    findings->lost = markers_pack ((const void *) lost.bytes, lost.size / sizeof (marker_t));
+    free (lost.bytes);
+}
+
+/* The lost commits are read last, so a long list of them hides no commit. */
+static bool s_is_flooded (const scan_t *scan)
+{
+    uint8_t last_kind = scan->n_markers > 0 ? scan->markers[scan->n_markers - 1].kind : MARKER_COMMITTED;
+    return scan->truncated && last_kind != MARKER_LOST && last_kind != MARKER_UNSURE;
+}
+
+/* A client can insert any number of markers for its own session.  The markers then cannot be compared with
+ * the log, as under a lock.  They are in the order of their sessions. */
+static void s_set_flooded (database_t *self, const scan_t *scan)
+{
+    uint64_t session = 0;
+    uint32_t most = 0;
+    for (uint32_t i = 0, count = 0; i < scan->n_markers; i++) {
+        count = i > 0 && scan->markers[i].session == scan->markers[i - 1].session ? count + 1 : 1;
+        if (count > most) {
+            most = count;
+            session = scan->markers[i].session;
+        }
+    }
+    work_done_t flood = {.is_blocked = true};
+    error_set (&flood.error, TXC_ELIMIT,
+               "it has too many markers, at least %" PRIu32 " of session %" PRIx64
+               ". If that client has invented them, revoke its key, and delete them from txcoord.branch or "
+               "txcoord_branch WHERE session = %" PRId64,
+               most, session, (int64_t) session);
+    s_set_blocked (self, &flood);
+}
+
 /* Keeps the lost commits for operators, and sends the other markers to the leader. */
 static void s_report_markers (database_t *self, const scan_t *scan)
 {
-    blob_destroy (&self->findings.lost);
-    self->findings.lost =
-        s_select (scan->markers, scan->n_markers, KIND (MARKER_LOST) | KIND (MARKER_UNSURE));
+    s_keep_lost (&self->findings, scan);
     self->findings.truncated = scan->truncated;
-    if (!s_can_request (self))
+
+    /* Without the rows, a commit that the participants have decided would look like one that the log has
+     * lost. */
+    if (!s_can_request (self) || !self->facts->has_rows)
         return;
     msg_t *request = s_request (self);
-
-    /* The lost commits are read last, so a long list of them does not keep the leader from accepting. */
-    uint8_t last_kind = scan->n_markers > 0 ? scan->markers[scan->n_markers - 1].kind : MARKER_COMMITTED;
-    request->sweep_request.has_markers =
-        !scan->truncated || last_kind == MARKER_LOST || last_kind == MARKER_UNSURE;
+    request->sweep_request.has_markers = !s_is_flooded (scan);
     if (!request->sweep_request.has_markers) {
         self->findings.as_of_ms = self->requested_ms;
         return;
@@ -510,15 +591,21 @@ static database_news_t s_scanned (database_t *self, const work_done_t *done)
         self->facts->attached = true;
         self->facts->lock = self->work.lock;
         self->gap_ms = context->now_ms;
+        self->take_over = 0;
         s_set_last_error (self, NULL);
     }
     self->state = IDLE;
     self->cluster = cluster;
-    self->database = scan->database;
+    self->outlived = self->scan_rival;
+    self->facts->database = scan->database;
+    self->facts->connections = scan->connections;
+    self->facts->logs_prepares = scan->logs_prepares;
+    self->secret = scan->secret;
     self->ends_sessions = scan->ends_sessions;
     memcpy (self->schema, scan->schema, sizeof self->schema);
     self->is_mariadb = scan->is_mariadb;
-    self->n_foreign = scan->n_foreign;
+    if (!done->is_blocked || scan->n_foreign > 0)
+        self->n_foreign = scan->n_foreign;
     if (cluster != context->cluster) { /* The agent has learned its cluster during the scan. */
         self->scan_due_ms = context->now_ms;
         return DATABASE_NO_NEWS;
@@ -530,7 +617,11 @@ static database_news_t s_scanned (database_t *self, const work_done_t *done)
         s_set_cursor (self, &scan->cursor);
     if (is_first)
         self->request_due_ms = context->now_ms;
-    if (self->work.read_markers)
+    if (s_is_flooded (scan))
+        s_set_flooded (self, scan);
+    else if (self->work.read_markers || done->is_blocked)
+        s_set_blocked (self, done);
+    if (self->work.read_markers && !done->is_blocked)
         s_report_markers (self, scan);
     return is_first ? DATABASE_FIRST_SCAN : DATABASE_SCANNED;
 }
@@ -542,6 +633,7 @@ static database_news_t s_swept (database_t *self, const work_done_t *done)
     self->state = IDLE;
     if (self->work.id.gtrid.cluster != self->context->cluster)
         return DATABASE_NO_NEWS;
+    s_set_blocked (self, done);
     if (done->status != WORK_OK) {
         /* RETRY: a listed branch is still prepared, or the cursor has moved.  The next scan finds either. */
         if (done->status != WORK_RETRY)
@@ -610,13 +702,16 @@ void database_look (database_t *self)
     self->scan_due_ms = self->request_due_ms = self->markers_due_ms = self->context->now_ms;
 }
 
-static void s_release_markers (repair_t *repair, const blob_t *markers)
+static void s_release_marker (repair_t *repair, marker_t marker)
 {
-    for (size_t i = 0; i < markers_count (markers) && i < LOST_LISTED_MAX; i++) {
-        marker_t marker = markers_at (markers, i);
-        marker.kind = MARKER_REPAIRED;
-        buffer_add (&repair->markers, &marker, sizeof marker);
-    }
+    marker.kind = MARKER_REPAIRED;
+    buffer_add (&repair->markers, &marker, sizeof marker);
+}
+
+static void s_release_markers (repair_t *repair, const blob_t *markers, size_t max)
+{
+    for (size_t i = 0; i < markers_count (markers) && i < max; i++)
+        s_release_marker (repair, markers_at (markers, i));
 }
 
 void database_repaired (database_t *self)
@@ -625,8 +720,14 @@ void database_repaired (database_t *self)
     if (!self->config->markers)
         return;
     self->repair.pending = true;
-    s_release_markers (&self->repair, self->findings.lost);
-    s_release_markers (&self->repair, self->findings.unlogged);
+
+    /* An operator repairs only the commits that were shown.  A restore is acknowledged as a whole, and its
+     * note stays as long as any of its lost commits. */
+    const findings_t *findings = &self->findings;
+    s_release_markers (&self->repair, findings->lost, findings->restore.kind ? SIZE_MAX : LOST_LISTED_MAX);
+    s_release_markers (&self->repair, findings->unlogged, LOST_LISTED_MAX);
+    if (findings->restore.kind && !findings->truncated)
+        s_release_marker (&self->repair, findings->restore);
     s_forget_findings (self);
     database_look (self);
 }
@@ -634,7 +735,8 @@ void database_repaired (database_t *self)
 void database_describe (const database_t *self, rm_entry_t *entry)
 {
     const rm_facts_t *facts = self->facts;
-    entry->database = self->database;
+    entry->database = facts->database;
+    entry->secret = self->secret;
     entry->ends_sessions = self->ends_sessions;
     memcpy (entry->schema, self->schema, sizeof entry->schema);
     entry->is_mariadb = self->is_mariadb;
@@ -645,10 +747,13 @@ void database_describe (const database_t *self, rm_entry_t *entry)
     entry->no_snapshots = !self->config->snapshots;
     entry->up = facts->attached && !self->context->draining;
     entry->lock = facts->attached ? facts->lock : 0;
-    entry->code = !facts->attached && facts->last_error.code == TXC_ECONFIG ? TXC_ECONFIG : TXC_OK;
+    entry->cursor = self->cursor;
+    bool is_lasting = facts->last_error.code == TXC_ECONFIG || facts->last_error.code == TXC_ELOCKED;
+    entry->code = !facts->attached && is_lasting ? facts->last_error.code : TXC_OK;
 
-    /* If the database has rejected the log, the leader has the reason and says when the rejection is over. */
-    if (facts->last_error.code == TXC_OK || facts->last_error.code == TXC_ELOGLOSS)
+    /* The leader knows why it has refused the database or was rejected by it, and says when that is over. */
+    bool is_leaders = facts->last_error.code == TXC_ELOGLOSS || (facts->attached && facts->is_refused);
+    if (facts->last_error.code == TXC_OK || is_leaders)
         return;
     memcpy (entry->last_error, facts->last_error.text, sizeof entry->last_error);
     entry->last_error_ms = self->context->now_ms - self->last_error_ms;
@@ -671,5 +776,6 @@ void database_view (const database_t *self, database_view_t *view)
                               .swept_ms = s_ago_ms (self, self->findings.as_of_ms),
                               .lost = self->findings.lost,
                               .unlogged = self->findings.unlogged,
+                              .restore = self->findings.restore,
                               .truncated = self->findings.truncated};
 }

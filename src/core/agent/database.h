@@ -59,7 +59,7 @@ database_news_t database_work_done (database_t *self, const work_done_t *done);
 /* Returns when the last complete scan began. */
 uint64_t database_scan_began_ms (const database_t *self);
 
-/* Takes the leader's answer.  Returns false if it is dropped. */
+/* Takes the leader's answer, or its order to take over.  Returns true if it is an answer that counts. */
 bool database_sweep (database_t *self, const msg_t *message);
 
 /* A new leader has welcomed the agent.  It has not compared this database with its log yet. */

@@ -53,6 +53,7 @@ typedef struct branch {
     uint64_t reply_ms;   /* the answers of a deadlock's victim are withheld until then; 0: they are not */
     uint64_t route;      /* to the application */
     uint32_t count;      /* statements that have succeeded */
+    uint64_t sender;     /* of the first statement (msg_t.sender) */
     statements_t statements;
     char *label;
     errinfo_t *error;                       /* why the branch must not commit; NULL: it may */
@@ -62,8 +63,7 @@ typedef struct branch {
 /* A session of an application, as far as its branches at this agent are concerned. */
 typedef struct client {
     hash_node_t node;
-    uint64_t sender; /* the key that owns the session (msg_t.sender) */
-    uint64_t floor;  /* branches below this n have been forgotten, so they must not begin again */
+    uint64_t floor; /* branches below this n have been forgotten, so they must not begin again */
     /* The latest low-water mark, and who has sent it.  The low-water mark shuts out only this sender's late
      * statements, because a process that has joined a transaction can send a wrong one. */
     uint64_t low, low_route;
@@ -392,7 +392,7 @@ static void s_hand_over (open_t *self, branch_t *branch, uint64_t lock)
 {
     handover_t *handover = &context_note (self->context, NOTE_HANDOVER, &branch->id, NULL)->handover;
     handover->number = branch->number;
-    handover->sender = s_client (self, branch->id.gtrid.session)->sender;
+    handover->sender = branch->sender;
     handover->lock = lock;
     handover->pinned = branch->pinned;
     handover->epoch = branch->epoch;
@@ -459,14 +459,6 @@ static bool s_refuses_commit (const branch_t *branch, uint32_t expected, errinfo
 
 /* --- statements ---------------------------------------------------------------------------------- */
 
-bool open_admits (open_t *self, const msg_t *request)
-{
-    client_t *client = s_client (self, request->gtrid.session);
-    if (list_is_empty (&client->branches))
-        client->sender = request->sender;
-    return request->sender == 0 || request->sender == client->sender;
-}
-
 /* TXC_OK if this is the first statement of a new branch, and not a late or repeated one. */
 static int s_check_is_first (open_t *self, const msg_t *exec, errinfo_t *error)
 {
@@ -484,8 +476,7 @@ static int s_check_is_first (open_t *self, const msg_t *exec, errinfo_t *error)
 /* TXC_OK if the resource manager can take part in the transaction's commit protocol. */
 static int s_check_mode (const open_t *self, const branch_id_t *id, const msg_t *exec, errinfo_t *error)
 {
-    const agent_config_t *config = &self->context->config;
-    const agent_rm_t *rm = &config->rms[id->rm];
+    const agent_rm_t *rm = &self->context->config.rms[id->rm];
     if (exec->exec.snapshot != SNAPSHOT_NONE && !rm->snapshots)
         return error_set (error, TXC_EMODE,
                           "this kind of resource manager has no snapshots: name only databases");
@@ -496,11 +487,11 @@ static int s_check_mode (const open_t *self, const branch_id_t *id, const msg_t 
     if (rm->service && !exec->exec.last)
         return error_set (error, TXC_EMODE,
                           "a service takes one call, as the only statement of its branch (doc/services.md)");
-    if (id->gtrid.mode == MODE_3PC && !config->codec)
+    if (id->gtrid.mode == MODE_3PC && !rm->markers)
         return error_set (
             error, TXC_EMODE,
-            "three-phase commit needs a journal: set journal/directory in the configuration of agent %s",
-            config->name);
+            "three-phase commit keeps its state in txcoord's tables, which this resource manager "
+            "lacks: use the mode 2pc");
     return TXC_OK;
 }
 
@@ -524,11 +515,9 @@ static int s_check_is_ready (const open_t *self, const branch_id_t *id, errinfo_
         return error_set (error, TXC_EFOREIGN, "the transaction belongs to another cluster");
     if (!context_serves (context, id->rm))
         return error_set (error, TXC_ENOTREADY, "the agent does not serve its database yet");
-    if (id->gtrid.mode == MODE_3PC && context->birth == 0)
-        return error_set (error, TXC_ENOTREADY, "the agent is still writing the first entry of its journal");
     if (context->draining)
         return error_set (error, TXC_EOVERLOAD, "the agent is stopping");
-    if (self->n_open[id->rm] + facts->n_prepared >= context->config.rms[id->rm].max_branches)
+    if (self->n_open[id->rm] + facts->n_prepared >= context_max_branches (context, id->rm))
         return error_set (error, TXC_EOVERLOAD, "as many branches are open as the agent has connections");
     return TXC_OK;
 }
@@ -540,7 +529,8 @@ static int s_check_no_leftovers (const open_t *self, uint8_t rm, errinfo_t *erro
     const rm_facts_t *facts = &context->rms[rm];
     basis_t basis = context_basis (context, rm);
     char gtrid[GTRID_MAX + 1];
-    if (!context->registered || facts->rm_state != RM_STATE_ACCEPTED || !basis_equal (&basis, &facts->listed))
+    if (!context->registered || !rm_state_gets_orders (facts->rm_state) ||
+        !basis_equal (&basis, &facts->listed))
         return error_set (error, TXC_ENOTREADY,
                           "the agent has not yet checked its database after a failover or a new leader");
     if (!gtrid_is_none (&facts->leftover))
@@ -569,14 +559,6 @@ static int s_check_step (const open_t *self, const branch_id_t *id, const branch
     return TXC_OK;
 }
 
-/* The token of a three-phase commit begins with the journal's number.  So a participant can tell later
- * whether this journal has all answers that were given for the branch. */
-static uint64_t s_draw_token (context_t *context, const gtrid_t *gtrid)
-{
-    uint64_t token = context_draw (context);
-    return gtrid->mode == MODE_3PC ? (uint64_t) context->birth << 32 | token >> 32 : token;
-}
-
 static branch_t *s_begin (open_t *self, const branch_id_t *id, const msg_t *exec)
 {
     context_t *context = self->context;
@@ -584,7 +566,8 @@ static branch_t *s_begin (open_t *self, const branch_id_t *id, const msg_t *exec
     MAGIC_SET (branch, BRANCH_MAGIC);
     branch->state = ACTIVE;
     branch->id = *id;
-    branch->id.token = s_draw_token (context, &id->gtrid);
+    branch->id.token = token_make (&id->gtrid, context_draw (context));
+    branch->sender = exec->sender;
     branch->number = ++context->numbers;
     branch->epoch = context->epoch;
     branch->began_ms = branch->since_ms = context->now_ms;
@@ -612,7 +595,7 @@ static void s_run_next_statement (open_t *self, branch_t *branch)
     statement->state = STATEMENT_RUNNING;
     s_move (self, branch, statement->last ? PREPARING : EXECUTING);
     work_t *work = s_work (self, branch, WORK_EXEC);
-    work->sender = s_client (self, branch->id.gtrid.session)->sender;
+    work->sender = branch->sender;
     work->first = !branch->pinned;
     work->last = statement->last;
     work->snapshot = statement->snapshot;
@@ -630,7 +613,10 @@ static void s_enqueue (open_t *self, branch_t *branch, const msg_t *exec)
     /* A participant of a three-phase commit needs the leader's request, which names the other participants.
      * A last resource must wait for all other votes. */
     const agent_rm_t *rm = &context->config.rms[branch->id.rm];
-    bool may_vote_early = branch->id.gtrid.mode != MODE_3PC && !rm->last_resource && !rm->prepares_late;
+    bool prepares_late = rm->early_prepare == EARLY_PREPARE_UNLESS_LOGGED
+                             ? context->rms[branch->id.rm].logs_prepares
+                             : rm->early_prepare == EARLY_PREPARE_NEVER;
+    bool may_vote_early = branch->id.gtrid.mode != MODE_3PC && !rm->last_resource && !prepares_late;
     branch_statement_t *statement = statements_add (
         &branch->statements, exec, exec->exec.last && may_vote_early, context->config.max_queued);
     if (!statement) {
@@ -1196,12 +1182,18 @@ bool open_has (const open_t *self, const branch_id_t *id)
     return branch && !s_has_ended (branch);
 }
 
+bool open_is_active (const open_t *self, const branch_id_t *id)
+{
+    const branch_t *branch = s_find (self, id);
+    return branch && s_is_active (branch);
+}
+
 uint32_t open_count_of (open_t *self, uint8_t rm, uint64_t sender)
 {
     uint32_t count = 0;
     LIST_EACH (&self->open, link) {
         const branch_t *branch = CONTAINER (link, branch_t, link);
-        count += branch->id.rm == rm && s_client (self, branch->id.gtrid.session)->sender == sender;
+        count += branch->id.rm == rm && branch->sender == sender;
     }
     return count;
 }

@@ -48,10 +48,6 @@ void open_work_done (open_t *self, const work_done_t *done);
 
 /* --- applications --- */
 
-/* True if the sender of this request may use its session.  A session belongs to the client that has used it
- * first, as long as it has branches here. */
-bool open_admits (open_t *self, const msg_t *request);
-
 void open_exec (open_t *self, const branch_id_t *id, const msg_t *exec);
 
 /* Answers an EXEC with an error, without running it. */
@@ -100,6 +96,9 @@ uint64_t open_client_route (const open_t *self, const branch_id_t *id);
 
 /* True if the branch is open here. */
 bool open_has (const open_t *self, const branch_id_t *id);
+
+/* True if the branch is open here, has not failed, and was not asked to prepare or to commit yet. */
+bool open_is_active (const open_t *self, const branch_id_t *id);
 
 /* Returns how many open branches the owner of a key (msg_t.sender) has at this resource manager. */
 uint32_t open_count_of (open_t *self, uint8_t rm, uint64_t sender);

@@ -105,7 +105,6 @@ void registration_hello (registration_t *self, rm_entry_t *entries, buffer_t *se
     memcpy (hello->agent_hello.agent, config->name, sizeof hello->agent_hello.agent);
     hello->agent_hello.incarnation = config->incarnation;
     hello->agent_hello.cluster = context->cluster;
-    hello->agent_hello.journal = context->answers;
     hello->agent_hello.entries = entries;
     hello->agent_hello.n_entries = config->n_rms;
     hello->body = s_pack_sessions (self, sessions);

@@ -15,7 +15,8 @@ enum {
     RETRY_MOST_MS = 2000,    /* the longest pause before failed work is repeated */
     SERVICE_MOST_MS = 30000, /* the same at a service */
     HELD_MOST_MS = 250,      /* the longest pause while a database session holds the branch */
-    ASKED_MAX = 65536        /* with so many branches, further requests about unknown ones are dropped */
+    ASKED_MAX = 65536,       /* with so many branches, further requests about unknown ones are dropped */
+    ASKED_BY_KEY_MAX = 1024  /* the same for the requests of one key name */
 };
 
 typedef enum state {
@@ -24,7 +25,6 @@ typedef enum state {
     SUPERSEDED,
     PREPARED,
     QUARANTINED,
-    JOURNALING,
     FINISHING,
     ENDING_SESSION,
     HEURISTIC,
@@ -52,6 +52,7 @@ typedef struct doubt {
     uint64_t began_ms, deadline_ms;
     epoch_t epoch;       /* under which this agent began the branch; round 0: it did not */
     uint64_t swept_slot; /* of the cursor, when the branch was last seen as prepared */
+    bool is_unverified;  /* no scan has been able to read the marker */
 } doubt_t;
 
 typedef struct branch {
@@ -90,7 +91,6 @@ struct resolve {
     hash_t branches; /* by gtrid */
     list_t all;
     heap_t timers;
-    uint64_t journal_slot; /* the branches in the state JOURNALING wait for this entry */
 };
 
 const transitions_t *resolve_transitions (void)
@@ -99,10 +99,10 @@ const transitions_t *resolve_transitions (void)
     static _Thread_local transitions_t table = {
         .machine = "prepared branch",
         .n_states = STATES,
-        .names = {"unknown", "settling", "superseded", "prepared", "quarantined", "journaling", "finishing",
+        .names = {"unknown", "settling", "superseded", "prepared", "quarantined", "finishing",
                   "ending session", "heuristic", "ended"},
         .allowed = {
-            [UNKNOWN] = {[SETTLING] = true, [PREPARED] = true, [HEURISTIC] = true, [ENDED] = true},
+            [UNKNOWN] = {[SETTLING] = true, [PREPARED] = true, [ENDED] = true},
             [SETTLING] = {[UNKNOWN] = true,
                           [SUPERSEDED] = true,
                           [PREPARED] = true,
@@ -110,13 +110,8 @@ const transitions_t *resolve_transitions (void)
                           [HEURISTIC] = true,
                           [ENDED] = true},
             [SUPERSEDED] = {[UNKNOWN] = true},
-            [PREPARED] = {[UNKNOWN] = true,
-                          [QUARANTINED] = true,
-                          [JOURNALING] = true,
-                          [FINISHING] = true,
-                          [ENDED] = true},
+            [PREPARED] = {[UNKNOWN] = true, [QUARANTINED] = true, [FINISHING] = true, [ENDED] = true},
             [QUARANTINED] = {[PREPARED] = true, [ENDED] = true},
-            [JOURNALING] = {[PREPARED] = true},
             [FINISHING] = {[UNKNOWN] = true,
                            [PREPARED] = true,
                            [ENDING_SESSION] = true,
@@ -269,8 +264,9 @@ static void s_answer_prepared (resolve_t *self, branch_t *branch)
     else if (branch->marked || !s_rm (self, branch)->markers)
         s_vote (self, branch, request, VOTE_YES, branch->lock, NULL);
     else
-        s_vote (self, branch, request, VOTE_NO_NOT_FINAL, branch->lock,
-                "the branch was prepared without its marker: run all the statements that txcoord provides");
+        s_vote (
+            self, branch, request, VOTE_NO_NOT_FINAL, branch->lock,
+            "another session locks the table of the markers, so the agent cannot verify the prepared branch");
     msg_destroy (&branch->request);
 }
 
@@ -278,7 +274,8 @@ static void s_answer_prepared (resolve_t *self, branch_t *branch)
  * branch may still be prepared by a session that the agent has not seen. */
 static void s_answer_prepare (resolve_t *self, const branch_t *branch, answer_t answer, uint64_t lock)
 {
-    static const char missing[] = "the branch is not known here: it was lost, or it ended";
+    static const char missing[] =
+        "the branch is not known here: it was lost, it ended, or it was prepared without its marker";
     const msg_t *prepare = branch->request;
     bool is_last = s_rm (self, branch)->last_resource;
     if (answer == ANSWER_COMMITTED)
@@ -300,7 +297,7 @@ static void s_answer_one_phase (resolve_t *self, const branch_t *branch, answer_
     }
 
     /* A restored log may call a session open whose markers have been swept since. */
-    if (context->rms[branch->id.rm].rm_state != RM_STATE_ACCEPTED) {
+    if (!rm_state_gets_orders (context->rms[branch->id.rm].rm_state)) {
         context_drop (context, request, "the database has not accepted the leader's log yet");
         return;
     }
@@ -367,21 +364,6 @@ static void s_acknowledge (resolve_t *self, const branch_t *branch, bool commit,
 
 /* --- heuristic ends without markers -------------------------------------------------------------- */
 
-static bool s_is_journaled (const resolve_t *self, const branch_t *branch)
-{
-    return branch->verdict.by_operator && !s_rm (self, branch)->markers && self->context->config.codec;
-}
-
-static uint64_t s_journal (resolve_t *self, const branch_t *branch, journal_kind_t kind, bool forced)
-{
-    jrec_t record = {.kind = (uint8_t) kind};
-    if (kind == JOURNAL_HEURISTIC) {
-        record.heuristic.commit = branch->verdict.outcome == VOTE_YES;
-        record.heuristic.heur = branch->heur;
-    }
-    return context_journal (self->context, &record, &branch->id, forced);
-}
-
 static void s_keep_heuristic (resolve_t *self, branch_t *branch, heur_t heur, uint64_t lock)
 {
     context_t *context = self->context;
@@ -393,8 +375,6 @@ static void s_keep_heuristic (resolve_t *self, branch_t *branch, heur_t heur, ui
     s_disown (self, branch);
     s_move (self, branch, HEURISTIC);
     heap_set (&self->timers, &branch->timer, context->now_ms + context->config.retry_ms);
-    if (s_is_journaled (self, branch))
-        s_journal (self, branch, JOURNAL_HEURISTIC, false);
     if (!branch->verdict.by_operator)
         s_acknowledge (self, branch, branch->verdict.outcome == VOTE_YES, heur, lock);
 }
@@ -414,14 +394,26 @@ static void s_settle (resolve_t *self, branch_t *branch)
     const msg_t *request = branch->request;
     bool needs_final_no =
         request && (request->type == MSG_BRANCH_COMMIT || s_rm (self, branch)->last_resource);
-    s_work (self, branch, SETTLING, WORK_SETTLE)->refuse = needs_final_no && s_rm (self, branch)->markers;
+    work_t *work = s_work (self, branch, SETTLING, WORK_SETTLE);
+    work->refuse = needs_final_no && s_rm (self, branch)->markers;
+
+    /* A branch may have been prepared before its database got markers.  But a stranger's transaction may
+     * never end, so a name that the agent need not commit is tried only once. */
+    bool may_lack_marker = s_is_decided (branch) && !branch->marked && branch->id.gtrid.mode != MODE_3PC;
+    bool must_commit = branch->verdict.outcome == VOTE_YES && !branch->doubt.is_unverified;
+    work->by_name = may_lack_marker && (must_commit || !branch->obstacle);
 }
 
 static void s_finish (resolve_t *self, branch_t *branch)
 {
     work_op_t op = branch->verdict.outcome == VOTE_YES ? WORK_COMMIT : WORK_ROLLBACK;
     work_t *work = s_work (self, branch, FINISHING, op);
-    work->own = branch->connection != CONNECTION_FOREIGN;
+
+    /* In MariaDB, any account can end a prepared branch that has lost its connection, and take its name. Only
+     * the recovery account can check that. */
+    const agent_rm_t *rm = s_rm (self, branch);
+    bool is_exposed = branch->connection == CONNECTION_FREE && rm->markers && !rm->detaches;
+    work->own = branch->connection != CONNECTION_FOREIGN && !is_exposed;
     work->sender = branch->sender;
     label_traceparent (branch->label, work->traceparent);
 }
@@ -639,8 +631,9 @@ static void s_finished (resolve_t *self, branch_t *branch, const work_done_t *do
     case WORK_LOST:
         s_retry (self, branch, UNKNOWN, s_longest_pause_ms (self, branch));
         break;
-    default:
-        s_retry (self, branch, PREPARED, s_longest_pause_ms (self, branch));
+    default: /* The marker tells whether the transaction that does not end is still the branch. */
+        s_retry (self, branch, s_rm (self, branch)->markers ? UNKNOWN : PREPARED,
+                 s_longest_pause_ms (self, branch));
     }
 }
 
@@ -719,23 +712,27 @@ void resolve_adopt (resolve_t *self, const branch_id_t *id, const handover_t *ha
         heap_set (&self->timers, &branch->timer, context->now_ms);
 }
 
-void resolve_found (resolve_t *self, const branch_id_t *id, uint64_t age_ms, bool is_first)
+void resolve_found (resolve_t *self, const branch_id_t *id, const found_t *found, bool is_first)
 {
     context_t *context = self->context;
     branch_t *branch = s_find_any (self, id);
     if (!branch) {
         branch = s_add (self, id);
-        branch->doubt.began_ms -= earlier_ms (age_ms, context->now_ms);
+        branch->doubt.began_ms -= earlier_ms (found->age_ms, context->now_ms);
         branch->doubt.deadline_ms = branch->doubt.began_ms + context->config.timeout_ms;
+        branch->doubt.is_unverified = true;
         branch->since_ms = branch->doubt.began_ms;
         s_move (self, branch, PREPARED);
 
         /* A later scan mostly finds enlisted branches that their applications are just committing. */
-        bool has_waited = is_first || age_ms >= context->config.inquiry_ms;
+        bool has_waited = is_first || found->age_ms >= context->config.inquiry_ms;
         heap_set (&self->timers, &branch->timer,
                   context->now_ms + (has_waited ? 0 : context->config.inquiry_ms));
     }
     branch->seen_ms = context->now_ms;
+    if (!found->is_unverified) /* An earlier scan may have listed only a stranger's spelling of the name. */
+        branch->id = *id;
+    branch->doubt.is_unverified &= found->is_unverified;
     branch->doubt.swept_slot = context->rms[id->rm].swept_slot;
 }
 
@@ -773,13 +770,6 @@ void resolve_scanned (resolve_t *self, uint8_t rm, uint64_t began_ms)
     }
 }
 
-void resolve_disown (resolve_t *self, const branch_id_t *id)
-{
-    branch_t *branch = s_find (self, id);
-    if (branch && s_is_in_doubt (branch))
-        s_disown (self, branch);
-}
-
 void resolve_abandon (resolve_t *self, uint8_t rm)
 {
     LIST_EACH (&self->all, link) {
@@ -796,6 +786,9 @@ void resolve_abandon (resolve_t *self, uint8_t rm)
 static branch_t *s_branch_for (resolve_t *self, const branch_id_t *id, const msg_t *request)
 {
     branch_t *branch = s_find (self, id);
+    if (branch &&
+        branch->doubt.is_unverified) /* The scan may have listed a stranger's spelling of the name. */
+        branch->id = *id;
     if (branch)
         return branch;
     if (!self->context->rms[id->rm].attached)
@@ -843,12 +836,26 @@ void resolve_prepare (resolve_t *self, const branch_id_t *id, const msg_t *prepa
         s_take_request (self, branch, prepare);
 }
 
+static bool s_has_asked_too_much (const resolve_t *self, uint64_t sender)
+{
+    uint32_t count = 0;
+    LIST_EACH (&self->all, link) {
+        const branch_t *branch = CONTAINER (link, branch_t, link);
+        count += branch->request && branch->request->sender == sender;
+    }
+    return sender != 0 && count >= ASKED_BY_KEY_MAX;
+}
+
 void resolve_branch_commit (resolve_t *self, const branch_id_t *id, const msg_t *request)
 {
     ASSERT (request->type == MSG_BRANCH_COMMIT);
     context_t *context = self->context;
     if (!context_serves (context, id->rm) || id->gtrid.cluster != context->cluster) {
         context_drop (context, request, "the agent does not serve this database for this cluster");
+        return;
+    }
+    if (s_has_asked_too_much (self, request->sender)) {
+        context_drop (context, request, "the database is being asked about too many branches of this key");
         return;
     }
     branch_t *branch = s_branch_for (self, id, request);
@@ -915,11 +922,7 @@ bool resolve_operator (resolve_t *self, const branch_id_t *id, bool commit)
     branch->verdict.end_session_ms = self->context->now_ms;
     if (branch->state == QUARANTINED)
         s_move (self, branch, PREPARED);
-    if (s_is_journaled (self, branch)) {
-        s_move (self, branch, JOURNALING);
-        self->journal_slot = s_journal (self, branch, JOURNAL_HEURISTIC, true);
-    } else
-        s_advance (self, branch);
+    s_advance (self, branch);
     return true;
 }
 
@@ -931,7 +934,9 @@ static void s_inquire (resolve_t *self, branch_t *branch)
     const doubt_t *doubt = &branch->doubt;
     s_inquire_later (self, branch);
     msg_t *inquiry = context_inquire (context, &branch->id);
-    inquiry->inquiry.age_ms = context->now_ms - doubt->began_ms;
+
+    /* The leader aborts the transaction of an old branch, which a stranger must not bring about. */
+    inquiry->inquiry.age_ms = doubt->is_unverified ? 0 : context->now_ms - doubt->began_ms;
     inquiry->inquiry.timeout_ms = (uint32_t) (doubt->deadline_ms - doubt->began_ms);
     inquiry->inquiry.swept_slot = doubt->swept_slot;
     inquiry->inquiry.young = doubt->epoch.round != 0 && epoch_compare (doubt->epoch, context->epoch) == 0;
@@ -959,8 +964,6 @@ void resolve_ended (resolve_t *self, const branch_id_t *id, const msg_t *message
     branch_t *branch = s_find (self, id);
     if (!branch || branch->state != HEURISTIC || message->ended.heur != branch->heur)
         return;
-    if (s_is_journaled (self, branch))
-        s_journal (self, branch, JOURNAL_HEURISTIC_END, false);
     context_work (self->context, WORK_FORGET, id, 0);
     s_forget (self, branch);
 }
@@ -1008,49 +1011,6 @@ void resolve_tick (resolve_t *self)
     }
 }
 
-/* --- the journal --------------------------------------------------------------------------------- */
-
-/* A decision whose result is missing is carried out again, after the first scan of its resource manager. */
-void resolve_replay (resolve_t *self, const branch_id_t *id, const jrec_t *record)
-{
-    branch_t *branch = s_find (self, id);
-    if (branch)
-        s_free (self, branch);
-    if (record->kind == JOURNAL_HEURISTIC_END)
-        return;
-    branch = s_add (self, id);
-    branch->verdict =
-        (verdict_t){.outcome = record->heuristic.commit ? VOTE_YES : VOTE_NO, .by_operator = true};
-    branch->heur = record->heuristic.heur;
-    if (branch->heur == HEUR_NONE)
-        return;
-    s_move (self, branch, HEURISTIC);
-    heap_set (&self->timers, &branch->timer, 0);
-}
-
-void resolve_journaled (resolve_t *self, uint64_t slot)
-{
-    if (self->journal_slot == 0 || slot < self->journal_slot)
-        return;
-    self->journal_slot = 0;
-    LIST_EACH (&self->all, link) {
-        branch_t *branch = CONTAINER (link, branch_t, link);
-        if (branch->state != JOURNALING)
-            continue;
-        s_move (self, branch, PREPARED);
-        s_advance (self, branch);
-    }
-}
-
-void resolve_checkpoint (resolve_t *self)
-{
-    LIST_EACH (&self->all, link) {
-        const branch_t *branch = CONTAINER (link, branch_t, link);
-        if (branch->state != ENDED && s_is_journaled (self, branch))
-            s_journal (self, branch, JOURNAL_HEURISTIC, false);
-    }
-}
-
 /* --- questions ----------------------------------------------------------------------------------- */
 
 bool resolve_is_in_doubt (const resolve_t *self, const branch_id_t *id)
@@ -1059,10 +1019,9 @@ bool resolve_is_in_doubt (const resolve_t *self, const branch_id_t *id)
     return branch && s_is_in_doubt (branch);
 }
 
-bool resolve_is_own (const resolve_t *self, const branch_id_t *id)
+bool resolve_has (const resolve_t *self, const branch_id_t *id)
 {
-    const branch_t *branch = s_find (self, id);
-    return branch && branch->connection != CONNECTION_FOREIGN;
+    return s_find (self, id) != NULL;
 }
 
 uint32_t resolve_count_of (const resolve_t *self, uint8_t rm, uint64_t sender)

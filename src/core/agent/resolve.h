@@ -24,7 +24,6 @@
  *   prepared         The database has the branch as prepared.
  *   quarantined      The same, and the leader cannot tell the outcome.  Only an
  *                    operator can end the branch.
- *   journaling       An operator's decision is being written to the journal.
  *   finishing        The branch is being committed or rolled back.
  *   ending session   The session that holds the branch is being ended.
  *   heuristic        The branch has no marker, and did not end by a decision of the
@@ -55,14 +54,10 @@ void resolve_adopt (resolve_t *self, const branch_id_t *id, const handover_t *ha
 
 /* A scan lists this branch as prepared.  is_first: the scan is the first one under its lock, so the branch
  * has probably waited for some time. */
-void resolve_found (resolve_t *self, const branch_id_t *id, uint64_t age_ms, bool is_first);
+void resolve_found (resolve_t *self, const branch_id_t *id, const found_t *found, bool is_first);
 
 /* The scan that began at began_ms has listed all its branches.  began_ms 0: the scan has failed. */
 void resolve_scanned (resolve_t *self, uint8_t rm, uint64_t began_ms);
-
-/* Treats a branch in doubt like one that another incarnation has run.  In a three-phase commit, such a branch
- * cannot become a participant. */
-void resolve_disown (resolve_t *self, const branch_id_t *id);
 
 /* Leaves the branches of this resource manager to another agent, or to an operator if the cluster has
  * changed. */
@@ -92,19 +87,13 @@ void resolve_inquire_all (resolve_t *self, uint8_t rm);
 void resolve_list_sessions (const resolve_t *self, buffer_t *numbers);
 void resolve_closed (resolve_t *self, const closed_sessions_t *closed);
 
-/* --- the journal, for an operator's decisions about branches without markers --- */
-
-void resolve_replay (resolve_t *self, const branch_id_t *id, const jrec_t *record);
-void resolve_journaled (resolve_t *self, uint64_t slot);
-void resolve_checkpoint (resolve_t *self);
-
 /* --- questions --- */
 
 /* True if the branch is prepared, and no decision is known here. */
 bool resolve_is_in_doubt (const resolve_t *self, const branch_id_t *id);
 
-/* True if this incarnation has run the branch, and has not seen it end. */
-bool resolve_is_own (const resolve_t *self, const branch_id_t *id);
+/* True if the branch may be prepared, as far as this agent knows. */
+bool resolve_has (const resolve_t *self, const branch_id_t *id);
 
 /* Returns how many branches of this key's owner (msg_t.sender) count against the resource manager's limit. */
 uint32_t resolve_count_of (const resolve_t *self, uint8_t rm, uint64_t sender);

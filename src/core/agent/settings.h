@@ -5,7 +5,15 @@
 #define CORE_AGENT_SETTINGS_H
 
 #include "base/setting.h"
-#include "core/protocol/journal.h"
+#include "core/protocol/message.h"
+
+/* Whether a branch is prepared together with its last statement, and so before the other branches have
+ * succeeded. */
+typedef enum early_prepare {
+    EARLY_PREPARE_UNLESS_LOGGED, /* not if tools that read the server's log could take it for committed */
+    EARLY_PREPARE_ALWAYS,
+    EARLY_PREPARE_NEVER
+} early_prepare_t;
 
 /* A resource manager that the agent serves. */
 typedef struct agent_rm {
@@ -14,10 +22,10 @@ typedef struct agent_rm {
     bool sessions; /* the plugin can list open branches and waits for locks, and end sessions */
     bool detaches; /* a prepared branch belongs to no connection (PostgreSQL), so it is unpinned at once */
     bool last_resource; /* the database cannot prepare, so a commit serves as the vote; needs markers */
-    bool prepares_late; /* a branch is prepared only at the commit, never together with the last statement */
-    bool service;       /* its branches are calls: try, confirm, cancel */
-    bool snapshots;     /* the plugin can take snapshots */
-    uint32_t waits_ms;  /* for how long the server caches its list of waits for locks */
+    early_prepare_t early_prepare;
+    bool service;          /* its branches are calls: try, confirm, cancel */
+    bool snapshots;        /* the plugin can take snapshots */
+    uint32_t waits_ms;     /* for how long the server caches its list of waits for locks */
     uint32_t max_branches; /* [100] */
 } agent_rm_t;
 
@@ -44,11 +52,13 @@ typedef struct agent_config {
     char name[AGENT_NAME_MAX + 1];
     char endpoint[ENDPOINT_MAX + 1]; /* where clients reach the agent */
     uint64_t incarnation;            /* random, not 0, new at every start */
+    /* The system's random source.  A client sees the tokens of its own branches, and must not be able to
+     * compute those of others.  NULL, for tests that must be repeatable: the numbers follow from `seed`. */
+    uint64_t (*random) (void);
     uint64_t seed;
     uint32_t n_coordinators; /* replicas of the coordinator; 0: the caller knows the only one */
     char coordinators[REPLICAS_MAX][ENDPOINT_MAX + 1];
-    uint64_t cluster;             /* the only cluster that the agent works for; 0: any */
-    const journal_codec_t *codec; /* NULL: the agent has no journal */
+    uint64_t cluster; /* the only cluster that the agent works for; 0: any */
     uint32_t n_rms;
     agent_rm_t rms[RMS_MAX];
     /* For the following settings, 0 means the default value: that of the table, or the one in brackets. */

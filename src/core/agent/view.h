@@ -36,6 +36,13 @@ typedef struct branch_view {
     bool pinned;      /* the branch has a connection of the agent */
 } branch_view_t;
 
+/* True if the branch has voted, and waits for an operator or has waited for too long. */
+static inline bool branch_view_is_stuck (const branch_view_t *view)
+{
+    bool has_voted = view->phase != BRANCH_ACTIVE && view->phase != BRANCH_PREPARING;
+    return view->quarantined || (has_voted && view->waits_ms >= STUCK_MS);
+}
+
 /* Returns false to stop the iteration. */
 typedef bool (branch_visit_fn) (void *arg, const branch_view_t *view);
 
@@ -55,6 +62,7 @@ typedef struct database_view {
     uint64_t swept_ms;
     const blob_t *lost;     /* markers of the kinds LOST and UNSURE (protocol/markers.h) */
     const blob_t *unlogged; /* markers of commits for which the coordinator's log has no outcome */
+    marker_t restore;       /* the note of a restore (protocol/markers.h); kind 0: there is none */
     bool truncated;         /* the database has more markers than one scan reads */
 } database_view_t;
 

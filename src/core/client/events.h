@@ -14,9 +14,13 @@ enum { SESSION_GRACE_MS = 10000 };   /* how long a commit waits after the time-o
 enum { ROLLBACK_WAIT_MS = 5000 };    /* how long the caller waits for the branches of a rollback */
 enum { ONE_PHASE_LATE_MS = 500 };    /* a commit in one phase may end this long after the time-out */
 
+enum { DEFAULT_TRANSACTIONS = 10000 };
+
 typedef struct session_config {
     uint64_t nonce; /* random, not 0 */
     uint64_t seed;
+    proof_key_t secret;               /* random; with it, nobody can predict a token from earlier ones */
+    uint64_t key;                     /* see SessionOpen */
     char client[CLIENT_NAME_MAX + 1]; /* names this process to operators */
     uint32_t n_coordinators;          /* replicas of the coordinator; 0: the caller knows the only one */
     char coordinators[REPLICAS_MAX][ENDPOINT_MAX + 1];
@@ -142,7 +146,8 @@ typedef struct session_work {
 /* The facts that the caller needs to begin an enlisted branch. */
 typedef struct session_enlistment {
     uint64_t token;
-    uint64_t lock, database; /* these three are from the directory (rm_entry_t) when ENLIST completed */
+    uint64_t lock, database; /* these four are from the directory when ENLIST completed */
+    proof_key_t session_key;
     bool markers;
     char schema[SCHEMA_MAX + 1]; /* see rm_entry_t */
     bool is_mariadb;             /* see rm_entry_t */

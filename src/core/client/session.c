@@ -42,7 +42,7 @@ session_t *session_new (const session_config_t *config)
     c->retry_ms = c->retry_ms ? c->retry_ms : 200;
     c->retry_max_ms = c->retry_max_ms ? c->retry_max_ms : 5000;
     c->timeout_ms = c->timeout_ms ? c->timeout_ms : SESSION_TIMEOUT_MS;
-    c->max_transactions = c->max_transactions ? c->max_transactions : 10000;
+    c->max_transactions = c->max_transactions ? c->max_transactions : DEFAULT_TRANSACTIONS;
     self->context.random = config->seed ^ config->nonce;
     leader_init (&self->context.leader, (const char (*)[ENDPOINT_MAX + 1]) c->coordinators,
                  c->n_coordinators);
@@ -387,6 +387,7 @@ session_enlistment_t session_enlistment (const session_t *self, uint64_t handle,
     session_enlistment_t facts = {.token = branch->ref.token,
                                   .lock = branch->enlisted.lock,
                                   .database = branch->enlisted.database,
+                                  .session_key = branch->enlisted.session_key,
                                   .markers = branch->enlisted.markers,
                                   .left_ms = client_tx_left_ms (tx, self->context.now_ms)};
     const rm_entry_t *entry = client_directory_entry (self->parts.directory, rm);

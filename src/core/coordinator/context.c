@@ -60,8 +60,10 @@ uint32_t context_members (replica_context_t *self, const member_t **copy_p)
 
 void context_campaign_above (replica_context_t *self, const msg_t *message, epoch_t epoch)
 {
-    if (epoch.round >= ROUND_MAX / 2) /* no higher epoch would be left for later leaders */
+    if (epoch.round >= ROUND_MAX / 2) { /* no higher epoch would be left for later leaders */
         context_reject (self, message, "its epoch leaves none above it");
-    else
-        paxos_campaign (self->paxos, epoch.round);
+        return;
+    }
+    self->is_in_doubt = true;
+    paxos_campaign (self->paxos, epoch.round);
 }

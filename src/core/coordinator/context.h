@@ -1,7 +1,7 @@
 /*
  * context.h - the time, the settings, the applied state and the log, which every part of a replica may use.
  *
- * replica.c writes the fields.  The other parts only read them, and count their refusals.
+ * replica.c writes the fields.  The other parts only read them, count their refusals, and set is_in_doubt.
  */
 #ifndef CORE_COORDINATOR_CONTEXT_H
 #define CORE_COORDINATOR_CONTEXT_H
@@ -20,9 +20,12 @@ typedef struct replica_context {
     epoch_t epoch;      /* of the latest election that this replica has won */
     uint64_t lead_slot; /* of the barrier of its latest leadership */
     uint64_t lead_ms;   /* when this barrier was applied */
-    uint64_t dropped;   /* counts the messages that were refused without an answer */
-    uint64_t refused;   /* counts the requests that were answered with a refusal */
-    rec_t scratch;      /* the record that is being built */
+    /* An agent or a database has seen more than this log has.  Witnesses then prove nothing, because their
+     * memory may have been restored, too.  This lasts until all databases have accepted the log. */
+    bool is_in_doubt;
+    uint64_t dropped; /* counts the messages that were refused without an answer */
+    uint64_t refused; /* counts the requests that were answered with a refusal */
+    rec_t scratch;    /* the record that is being built */
 } replica_context_t;
 
 /* Returns a record of this type to fill in, before context_propose.  Only the fields before `branches` are

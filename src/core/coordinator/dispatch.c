@@ -35,11 +35,23 @@ void dispatch_start (leadership_t *self)
 
 /* --- messages -------------------------------------------------------------------- */
 
-static void s_send_directory (leadership_t *self, uint64_t route)
+/* A session that the log lacks gets no keys, because its number may be another client's. */
+static void s_send_directory (leadership_t *self, const msg_t *request)
 {
     uint32_t count;
     const rm_entry_t *entries = directory_entries (self->directory, &count);
-    directory_send (self->directory, route, entries, count);
+    const state_session_t *session = state_session (self->state, request->directory.session);
+    directory_send (self->directory, request->route, session ? session->number : 0, entries, count);
+}
+
+static void s_tell_owner (leadership_t *self, const msg_t *query)
+{
+    const state_session_t *session = state_session (self->state, query->owner_query.session);
+    if (!session)
+        return;
+    msg_t *reply = update_message (self->context->update, MSG_OWNER_REPLY, query->route);
+    reply->owner_reply = (msg_owner_reply_t){
+        .session = session->number, .cluster = self->state->cluster, .owner = session->owner};
 }
 
 static void s_kv_request (leadership_t *self, const msg_t *message)
@@ -58,32 +70,12 @@ static void s_kv_request (leadership_t *self, const msg_t *message)
     kv_server_message (self->kv_server, message, state, self->context->space_low ? TXC_ENOSPACE : TXC_OK);
 }
 
-/* How much the sender's journal has said for 3pc participants.  0: the message does not say. */
-static uint64_t s_journal_of (const msg_t *message)
-{
-    switch (message->type) {
-    case MSG_VOTE:
-        return message->vote.journal;
-    case MSG_TERMINATE:
-    case MSG_PARTICIPANT_STATE:
-    case MSG_PRE_DECIDE:
-    case MSG_PRE_DECIDED:
-    case MSG_DECIDED:
-        return message->participant.journal;
-    default:
-        return 0;
-    }
-}
-
 int dispatch_message (leadership_t *self, const msg_t *message)
 {
     if (sessions_is_foreign (self->sessions, message)) {
         context_reject (self->context, message, "the session belongs to another client");
         return TXC_EPERM;
     }
-    uint64_t journal = s_journal_of (message);
-    if (protocol_of (self, &message->gtrid)->participants_decide && journal)
-        agents_note_journal (self->agents, message, journal);
     switch (message->type) {
     case MSG_SESSION_OPEN:
         sessions_open (self->sessions, message);
@@ -95,7 +87,10 @@ int dispatch_message (leadership_t *self, const msg_t *message)
         sessions_close (self->sessions, message);
         return TXC_OK;
     case MSG_DIRECTORY:
-        s_send_directory (self, message->route);
+        s_send_directory (self, message);
+        return TXC_OK;
+    case MSG_OWNER_QUERY:
+        s_tell_owner (self, message);
         return TXC_OK;
     case MSG_COMMIT:
         commit_request (self, message);

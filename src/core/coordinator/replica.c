@@ -214,7 +214,9 @@ static void s_on_elected (void *arg, epoch_t ballot)
             record->format.cluster = mix64 (self->context.config.seed) | 1;
         context_propose (&self->context, record, true);
     }
-    context_propose (&self->context, context_record (&self->context, REC_BARRIER), true);
+    rec_t *barrier = context_record (&self->context, REC_BARRIER);
+    barrier->barrier.number = RECORDS_VERSION;
+    context_propose (&self->context, barrier, true);
 }
 
 /* Tells all clients and agents at once whom to ask if this replica fails next. */
@@ -282,6 +284,7 @@ static paxos_t *s_paxos_new (replica_t *self)
         .checkpoint_chunk = c->checkpoint_chunk,
         .learn_direct = c->learn_direct,
         .codec = c->codec,
+        .witnesses = &self->state.witnesses,
     };
     config.lease_ms = config.election_ms;
     memcpy (config.members, c->members, sizeof config.members);
@@ -310,8 +313,6 @@ static void s_redirect (replica_t *self, const msg_t *message)
     msg_t *reply = update_message (self->context.update, MSG_NOT_LEADER, message->route);
     reply->not_leader.n_members = context_members (&self->context, &reply->not_leader.members);
     reply->not_leader.replica = leader;
-    if (message->type == MSG_AGENT_HELLO)
-        reply->not_leader.journal = agents_journal_of (self->agents, message->agent_hello.agent);
 }
 
 /* Rounds begin at 1 and grow slowly.  A message with a very high round is refused: no higher round would be
@@ -344,8 +345,12 @@ static int s_message (replica_t *self, const msg_t *message)
         context_reject (&self->context, message, "its epoch leaves none above it");
         return TXC_EPROTO;
     }
-    if (paxos_is_message (message->type))
-        return paxos_message (self->context.paxos, message);
+    if (paxos_is_message (message->type)) {
+        int rc = paxos_message (self->context.paxos, message);
+        if (self->leadership && message->type == MSG_PAXOS_GRANT)
+            databases_name_witness (self->leadership->databases);
+        return rc;
+    }
     if (!self->leadership && !paxos_leads (self->context.paxos)) {
         if (message->type == MSG_AGENT_HELLO)
             agents_note (self->agents, message);
@@ -377,8 +382,13 @@ static void s_resolve (replica_t *self, const event_t *event)
         context_answer (&self->context, event->route, &event->gtrid, error.code, &error);
         return;
     }
-    resolution_t request = {
-        .gtrid = event->gtrid, .vote = event->vote, .text = event->text, .route = event->route};
+    resolution_t request = {.gtrid = event->gtrid,
+                            .vote = event->vote,
+                            .if_undecided = event->if_undecided,
+                            .text = event->text,
+                            .route = event->route,
+                            .branches = event->branches,
+                            .n_branches = event->n_branches};
     operator_resolve (self->leadership, &request);
 }
 
@@ -478,6 +488,13 @@ int replica_step (replica_t *self, const event_t *event, update_t *update)
         break;
     case EVENT_ACCEPT_LOG:
         rc = self->leadership ? operator_accept_log (self->leadership) : TXC_ENOTLEADER;
+        break;
+    case EVENT_ACCEPT_DATABASE:
+        rc = self->leadership ? databases_consent (self->leadership->databases, event->rm, event->text)
+                              : TXC_ENOTLEADER;
+        break;
+    case EVENT_ACKNOWLEDGE:
+        rc = self->leadership ? operator_acknowledge (self->leadership, event->number) : TXC_ENOTLEADER;
         break;
     default:
         rc = TXC_EINVAL;

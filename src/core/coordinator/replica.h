@@ -39,7 +39,8 @@ typedef enum event_type {
     /* low: the log is almost full, so new commits are refused until it has space again */
     EVENT_SPACE,
     /* an operator decides: gtrid, vote (YES: commit, NO: roll back), text: the operator; the answer goes to
-     * `route` */
+       `route`.  For a commit without a record, `branches` has all that the databases show; those that have
+       committed are `marked` */
     EVENT_RESOLVE,
     EVENT_DRAIN,         /* accept no new transactions, and let the running ones end */
     EVENT_CHECKPOINTED,  /* the checkpoint at slot is durable */
@@ -54,7 +55,14 @@ typedef enum event_type {
     EVENT_AGENT_FORGET,
     /* an operator accepts that this log is an older copy: proposes a Loss record.  TXC_ENOTLEADER; TXC_ENOTA:
      * no database has rejected the log */
-    EVENT_ACCEPT_LOG
+    EVENT_ACCEPT_LOG,
+    /* an operator consents that the database which the agent `text` has reached is the one for the name `rm`.
+       TXC_ENOTLEADER; TXC_EINVAL: no such agent offers it; TXC_ENOTREADY: the agent does not hold its lock
+       there now */
+    EVENT_ACCEPT_DATABASE,
+    /* an operator has seen the damage up to `number`.  TXC_ENOTLEADER; TXC_EINVAL: no damage can have this
+       number yet */
+    EVENT_ACKNOWLEDGE
 } event_type_t;
 
 typedef struct event {
@@ -69,7 +77,10 @@ typedef struct event {
     const member_t *member;
     uint64_t route;
     gtrid_t gtrid;
-    const char *text;
+    bool if_undecided; /* RESOLVE: refuse it with TXC_ESTALE once the commit has begun */
+    const char *text, *rm;
+    const branch_ref_t *branches;
+    uint32_t n_branches;
 } event_t;
 
 replica_t *replica_new (const replica_config_t *config);
@@ -138,6 +149,7 @@ typedef struct replica_status {
     uint64_t commits, aborts, ends, heuristics, voids, dropped, refused;
     uint64_t commits_of[MODE_LETTERS], aborts_of[MODE_LETTERS]; /* by mode, from MODE_2PC on */
     uint32_t elections; /* elections that this replica has won since the process started */
+    uint32_t witnesses; /* replicas that can vouch for the log at the next election; 0 on a follower */
     cut_view_t cuts;
 } replica_status_t;
 void replica_status (const replica_t *self, replica_status_t *status);
@@ -165,9 +177,17 @@ bool replica_find (const replica_t *self, const gtrid_t *gtrid, gtx_view_t *view
  * or NULL.  As long as there is one, "no record" proves nothing about transactions from before this
  * leadership. */
 const char *replica_awaited (const replica_t *self, uint32_t *i);
+/* Returns the damage that no operator has acknowledged, oldest first.  It is valid until the next step. */
+const damage_t *replica_damage (const replica_t *self, uint32_t *n);
+/* Says what follows if this leader has no outcome of the transaction, and no database has a marker of it.
+ * TXC_ROLLED_BACK: no branch has committed.  TXC_ENOTREADY: the same, but only if every database was asked.
+ * Otherwise it may have committed: TXC_PENDING (its participants decide), TXC_UNKNOWN (its last resource
+ * decides), TXC_ELOGLOSS (the log is an older copy), TXC_FORGOTTEN, TXC_EFOREIGN, TXC_ENOTLEADER. */
+int replica_unrecorded (const replica_t *self, const gtrid_t *gtrid);
 /* Returns the next agent, from *i on, that this leader has refused lately, or NULL. */
 const refusal_t *replica_refusal (const replica_t *self, uint32_t *i);
-/* True if a resource manager is on record, and all of them have accepted this leader's log. */
+/* True if this leader's log is known to lack no commit: witnesses vouch for it, or all databases have
+ * accepted it. */
 bool replica_is_accepted (const replica_t *self);
 /* Lists the resource managers that are on record or that an agent offers, at most max.  Returns their number.
  * The endpoint is empty if the chosen agent was not heard since this replica started. */
@@ -177,8 +197,8 @@ uint32_t replica_directory (const replica_t *self, rm_entry_t *entries, uint32_t
 void replica_rm (const replica_t *self, const char *rm, rm_view_t *view);
 
 /* Lists the agents that offer this resource manager and are not chosen for it, at most max.  Returns their
- * number.  `up` says that the agent holds its lock.  If the agent has reached another database than the one
- * on record, `code` is TXC_ECONFIG, and `last_error` says so. */
+ * number.  `up` says that the agent holds its lock.  If the agent has reached another database or copy than
+ * the one on record, `code` is TXC_ECONFIG, and `last_error` says so. */
 uint32_t replica_standbys (const replica_t *self, const char *rm, rm_entry_t *entries, uint32_t max);
 
 /* Lists every agent that is registered or on record: its name and endpoint.  The endpoint is empty if the

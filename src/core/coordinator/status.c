@@ -2,7 +2,9 @@
  * agents. */
 #include <string.h>
 
+#include "base/check.h"
 #include "core/coordinator/protocols/explain.h"
+#include "core/coordinator/protocols/missing.h"
 #include "core/coordinator/replica.h"
 #include "core/coordinator/tables/agents.h"
 #include "core/coordinator/tables/databases.h"
@@ -62,6 +64,7 @@ void replica_status (const replica_t *self, replica_status_t *status)
         .dropped = context->dropped,
         .refused = context->refused,
         .agents = agents_count (replica_parts (self).agents),
+        .witnesses = paxos_count_witnesses (context->paxos),
         .elections = paxos_elections (context->paxos),
         .cuts = cut_view (replica_parts (self).cut),
     };
@@ -154,6 +157,7 @@ bool replica_find (const replica_t *self, const gtrid_t *gtrid, gtx_view_t *view
         s_view_outcome (self, decision.outcome, view);
     else if (decided)
         s_view_past (gtrid, &decision, view);
+    view->is_running = gtx != NULL;
     return gtx || decided;
 }
 
@@ -190,7 +194,41 @@ const char *replica_awaited (const replica_t *self, uint32_t *i)
 bool replica_is_accepted (const replica_t *self)
 {
     const leadership_t *leadership = s_leadership (self);
-    return leadership && databases_have_accepted (leadership->databases);
+    return leadership && databases_log_is_whole (leadership->databases);
+}
+
+const damage_t *replica_damage (const replica_t *self, uint32_t *n)
+{
+    *n = s_state (self)->n_damage;
+    return s_state (self)->damage;
+}
+
+int replica_unrecorded (const replica_t *self, const gtrid_t *gtrid)
+{
+    const leadership_t *leadership = s_leadership (self);
+    if (!leadership)
+        return TXC_ENOTLEADER;
+    if (gtrid->cluster != s_state (self)->cluster)
+        return TXC_EFOREIGN;
+    if (databases_log_may_lack_commit (leadership->databases, gtrid))
+        return TXC_ELOGLOSS;
+    if (state_intent (s_state (self), gtrid))
+        return TXC_UNKNOWN;
+    switch (missing_meaning (leadership, gtrid, (evidence_t){0})) {
+    case MISSING_FOREIGN: /* the lost part of the log has opened the session */
+    case MISSING_LOST:
+        return TXC_ELOGLOSS;
+    case MISSING_FORGOTTEN:
+    case MISSING_UNREPORTED:
+        return TXC_FORGOTTEN;
+    case MISSING_PARTICIPANTS_DECIDE:
+        return TXC_PENDING;
+    case MISSING_OPEN:
+    case MISSING_UNCHECKED:
+    case MISSING_ABORTED:
+        return databases_may_presume (leadership->databases, gtrid) ? TXC_ROLLED_BACK : TXC_ENOTREADY;
+    }
+    NEVER();
 }
 
 void replica_rm (const replica_t *self, const char *name, rm_view_t *view)

@@ -45,6 +45,7 @@ typedef struct gtx_view {
     const char *state;    /* static */
     const char *decision; /* static: "commit", "rollback"; "": none yet */
     const char *label;    /* the application's name for the transaction, or ""; valid until the next step */
+    bool is_running;      /* the leader still works on it */
     uint64_t age_ms;
     int outcome; /* TXC_PENDING, TXC_OK, TXC_ROLLED_BACK, TXC_MIXED, TXC_HAZARD */
     uint32_t n_branches;
@@ -52,6 +53,26 @@ typedef struct gtx_view {
     uint32_t majority; /* 3pc: how many of its participants (the branches and the group) are needed to end it;
                           0: another mode, or decided */
 } gtx_view_t;
+
+typedef enum damage_kind {
+    DAMAGE_NONE,
+    DAMAGE_MIXED,     /* a branch in `rm` has ended against the outcome of the transaction `gtrid` */
+    DAMAGE_HAZARD,    /* the other branches of `gtrid` may have ended unlike the branch in `rm` */
+    DAMAGE_UNLISTED,  /* further transactions of these two kinds, for which the list had no room */
+    DAMAGE_OLD_LOG,   /* an operator has accepted an older copy of the log */
+    DAMAGE_NEW_GROUP, /* an operator has forced a new group, whose log may lack the last decisions */
+    DAMAGE_COPY,      /* `agent` has reached a second writable copy of the database `rm` */
+    DAMAGE_KINDS
+} damage_kind_t;
+
+/* An event that may have made the databases differ.  The entry stays until an operator acknowledges it. */
+typedef struct damage {
+    uint8_t kind;               /* damage_kind_t */
+    uint64_t number;            /* the slot at which it was last recorded */
+    uint64_t since_ms, time_ms; /* the span of the time of day that it concerns; 0: that end is not known */
+    gtrid_t gtrid;
+    char rm[RM_NAME_MAX + 1], agent[AGENT_NAME_MAX + 1];
+} damage_t;
 
 /* A running agent that the leader has refused, with the reason. */
 typedef struct refusal {
@@ -62,8 +83,12 @@ typedef struct refusal {
 
 /* The leader's view of the database of a resource manager. */
 typedef struct rm_view {
-    uint8_t rm_state;    /* rm_state_t of the chosen agent; STANDBY: no agent serves the database now */
-    const char *why;     /* why the database has rejected the log, or ""; valid until the next step */
+    uint8_t rm_state; /* rm_state_t of the chosen agent; STANDBY: no agent serves the database now */
+    const char
+        *why; /* why the database has rejected or questioned the log, or ""; valid until the next step */
+    /* The transaction whose marker questions the log.  It is none if the log has never opened its session,
+     * and so is an older copy. */
+    gtrid_t unexplained;
     bool gap;            /* the log has forgotten commits that were never checked in this database */
     uint64_t swept_slot; /* of the latest cursor that the leader knows */
     uint64_t unswept;    /* entries that are older than the history, and are kept only for the sweep */

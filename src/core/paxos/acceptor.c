@@ -91,6 +91,7 @@ static void s_send_promise (paxos_t *self, paxos_peer_t *to)
     message->paxos.promise.to = high;
     message->paxos.promise.last = self->last;
     message->paxos.promise.first = self->first;
+    message->paxos.promise.run = self->run;
     message->body = body;
 }
 

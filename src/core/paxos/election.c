@@ -181,6 +181,7 @@ int paxos_on_heartbeat (paxos_t *self, paxos_peer_t *from, const msg_t *message)
         reply->epoch = message->epoch;
         reply->paxos.heartbeat = message->paxos.heartbeat;
         reply->paxos.heartbeat.space_low = self->low;
+        reply->paxos.heartbeat.run = self->run;
     }
     paxos_note_chosen (self, from, message->epoch, message->paxos.chosen_slot);
     if (self->chosen > self->hinted)
@@ -199,6 +200,7 @@ int paxos_on_grant (paxos_t *self, paxos_peer_t *from, const msg_t *message)
         from->beat = message->paxos.heartbeat.number;
     if (message->paxos.chosen_slot > from->chosen)
         from->chosen = message->paxos.chosen_slot;
+    paxos_note_run (self, from, message);
     from->low = message->paxos.heartbeat.space_low;
     if (self->low && !from->low && !self->transfer_to)
         paxos_transfer (self,

@@ -17,6 +17,7 @@ paxos_t *paxos_new (const paxos_config_t *config, const paxos_hooks_t *hooks)
     self->config = *config;
     self->hooks = *hooks;
     self->random = config->seed ^ config->id;
+    self->run = mix64 (self->random) | 1;
     self->first = self->next_slot = 1;
     self->n_blocks = 1;
     self->blocks = mem_calloc (self->n_blocks, sizeof (*self->blocks));

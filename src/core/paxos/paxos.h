@@ -22,6 +22,12 @@
 
 typedef struct paxos paxos_t;
 
+/* The runs of replicas that the log has named as witnesses, the latest one first.  Unused places are 0. */
+enum { WITNESSES_MAX = 2 * REPLICAS_MAX };
+typedef struct witnesses {
+    uint64_t runs[WITNESSES_MAX];
+} witnesses_t;
+
 typedef struct paxos_config {
     uint32_t id;
     uint64_t seed;
@@ -35,6 +41,7 @@ typedef struct paxos_config {
     uint32_t checkpoint_chunk;
     bool learn_direct;
     const codec_t *codec;
+    const witnesses_t *witnesses; /* a part of the applied state, which the owner keeps current */
 } paxos_config_t;
 
 /* Functions of the owner that the log calls.  arg is the owner. */
@@ -107,6 +114,16 @@ int paxos_transfer (paxos_t *self, uint32_t to);
 int paxos_add (paxos_t *self, const member_t *member);
 int paxos_remove (paxos_t *self, uint32_t id);
 int paxos_move (paxos_t *self, const member_t *member);
+
+/* True if a majority of witnesses has promised to this leader, so that its log is no older copy. */
+bool paxos_is_vouched_for (const paxos_t *self);
+
+/* Returns a run that may become a witness now, or 0.  Only a leader whose log is known to be whole may ask.
+ */
+uint64_t paxos_next_witness (const paxos_t *self);
+
+/* Returns how many replicas are witnesses, by the runs that this leader has heard last. */
+uint32_t paxos_count_witnesses (const paxos_t *self);
 
 /* --- what is known */
 bool paxos_leads (const paxos_t *self);

@@ -9,6 +9,7 @@
  *   election.c  election, heartbeats, the lease
  *   catchup.c   chosen values and checkpoints for replicas that are behind
  *   members.c   the members of the group
+ *   witnesses.c  which replicas can vouch for the log
  *   checkpoint.c  the state of acceptor and learner as bytes
  */
 #ifndef CORE_PAXOS_PRIVATE_H
@@ -51,6 +52,15 @@ typedef struct paxos_pending {
     uint8_t form;
 } paxos_pending_t;
 
+/* What a leader has heard from the present process of another replica. */
+typedef struct paxos_run {
+    uint64_t number;     /* 0: nothing was heard yet */
+    uint64_t first_beat; /* the last heartbeat before the run was first heard */
+    uint64_t owed_slot;  /* the last slot at that time; an earlier run may have accepted values up to here */
+    uint64_t beat;       /* the last heartbeat that the run has granted */
+    uint64_t chosen;     /* its commit index */
+} paxos_run_t;
+
 /* Another replica.  Place 0 is this replica itself. */
 typedef struct paxos_peer {
     uint32_t id;
@@ -60,7 +70,9 @@ typedef struct paxos_peer {
     bool prevoted;
     bool promised;         /* all parts of its promise have arrived */
     uint64_t promise_next; /* the slot at which the next part of its promise begins */
+    uint64_t promised_run; /* that has sent all parts of the promise; 0: none has */
     /* for a leader: */
+    paxos_run_t run;
     uint64_t next;      /* the next slot to send */
     uint64_t looked[2]; /* the last slots at the last two heartbeats */
     uint64_t granted;   /* the time of the last heartbeat that it granted; 0: none */
@@ -104,6 +116,7 @@ struct paxos {
     paxos_hooks_t hooks;
     update_t *update;
     uint64_t now_ms, random;
+    uint64_t run; /* the random number of this process */
     bool started;
     rec_t scratch;
 
@@ -164,9 +177,9 @@ struct paxos {
     uint64_t election_due_ms, heartbeat_due_ms;
     uint64_t granted_until_ms; /* until then, only granted_to can get a promise */
     epoch_t granted_to;
-    uint64_t won_ms;
-    uint32_t elections;       /* that it has won */
-    uint64_t beats;           /* the number of the last heartbeat that was sent */
+    uint64_t campaign_ms, won_ms; /* when this replica last became a candidate, and when it last won */
+    uint32_t elections;           /* that it has won */
+    uint64_t beats;               /* the number of the last heartbeat that was sent */
     uint64_t wanted;          /* the number of the heartbeat for which somebody waits, at most one ahead */
     bool low;                 /* this replica's log is almost full */
     uint32_t transfer_to;     /* leadership is handed over to this replica when it has all values */
@@ -268,6 +281,12 @@ int paxos_on_heartbeat (paxos_t *self, paxos_peer_t *from, const msg_t *message)
 int paxos_on_grant (paxos_t *self, paxos_peer_t *from, const msg_t *message);
 int paxos_on_transfer (paxos_t *self, paxos_peer_t *from, const msg_t *message);
 void paxos_election_tick (paxos_t *self);
+
+/* --- witnesses */
+/* True if a candidate with a majority should wait, because further promises can give it a majority of
+ * witnesses. */
+bool paxos_awaits_witnesses (const paxos_t *self);
+void paxos_note_run (paxos_t *self, paxos_peer_t *from, const msg_t *grant);
 
 /* --- catching up */
 /* Another replica has chosen values up to this slot.  They are fetched from it: one of them may make this

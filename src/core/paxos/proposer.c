@@ -85,9 +85,11 @@ void paxos_campaign (paxos_t *self, uint64_t round)
     self->ballot = (epoch_t){round, self->config.id};
     INVARIANT (epoch_compare (self->ballot, self->promised) > 0);
     self->role = PAXOS_PREPARING;
+    self->campaign_ms = self->now_ms;
     self->found_first = self->chosen + 1;
     for (uint32_t i = 0; i < self->n_peers; i++) {
         self->peers[i].promised = false;
+        self->peers[i].run = (paxos_run_t){0};
         self->peers[i].promise_next = self->found_first;
     }
     if (paxos_is_alone (self)) {
@@ -148,6 +150,9 @@ int paxos_on_promise (paxos_t *self, paxos_peer_t *from, const msg_t *message)
                 "its sender has version 0.3, and an undecided transaction of the mode paxos");
         s_found_add (self, &value);
     }
+    bool is_one_run =
+        from->promise_next == self->found_first || from->promised_run == message->paxos.promise.run;
+    from->promised_run = is_one_run ? message->paxos.promise.run : 0;
     if (message->paxos.promise.to >= message->paxos.promise.last) {
         from->promised = true;
         paxos_recover (self);
@@ -237,6 +242,9 @@ void paxos_recover (paxos_t *self)
 {
     if (self->role != PAXOS_PREPARING && self->role != PAXOS_RECOVERING)
         return;
+    if (self->role == PAXOS_PREPARING && paxos_awaits_witnesses (self))
+        return; /* The next promise or heartbeat repeats this call. */
+
     /* After a list of members, nothing more is proposed until it is chosen.  Then a majority of the new
      * members must have promised, too. */
     while (!self->members_open && s_is_promised (self)) {

@@ -39,6 +39,10 @@ typedef struct marker {
     uint8_t kind; /* marker_kind_t */
 } marker_t;
 
+/* `txagent --restored-to` leaves a note in the database: a LOST marker of this session, which no transaction
+ * has.  Its n is the time of the point, and its token the time of the restore, in seconds since 1970. */
+enum { RESTORE_NOTE_SESSION = 0 };
+
 marker_t marker_of (const gtrid_t *gtrid, uint64_t token, marker_kind_t kind);
 
 /* Returns the marker's transaction in this cluster. */

@@ -57,13 +57,38 @@ enum {
     FLAG_CACHED = 32          /* a node may be read from the cache, and kept there */
 };
 
+/* A commit or a prepared branch that has waited for so long makes the cluster unhealthy. */
+enum { STUCK_MS = 10000 };
+
 /* The status that the leader gives to one agent at one database. */
 typedef enum rm_state {
     RM_STATE_STANDBY,  /* the leader has not chosen this agent, or not with this lock */
     RM_STATE_CHECKING, /* the agent serves the database, whose markers are not compared with the log yet */
     RM_STATE_ACCEPTED, /* the agent serves the database, and the log has every commit that it shows */
-    RM_STATE_REJECTED  /* the database shows commits that the log lacks; an operator must accept the log */
+    RM_STATE_REJECTED, /* the database's cursor proves that the log is an older copy; an operator must accept
+                          it */
+    /* The agent serves the database, which has a marker that the log cannot explain.  Somebody has committed
+       a branch by hand, or the log is an older copy. */
+    RM_STATE_QUESTIONED,
+    /* The agent serves the database, whose markers cannot be compared with the log, because maintenance locks
+       their table.  That maintenance may wait for a prepared branch. */
+    RM_STATE_BLOCKED
 } rm_state_t;
+
+/* Returns "standby", "checking", "accepted", "rejected", "questioned" or "blocked". */
+const char *rm_state_name (rm_state_t rm_state);
+
+/* True if the leader sends orders to the agent, and counts its answers. */
+static inline bool rm_state_gets_orders (unsigned rm_state)
+{
+    return rm_state == RM_STATE_ACCEPTED || rm_state == RM_STATE_QUESTIONED || rm_state == RM_STATE_BLOCKED;
+}
+
+/* True if branches may begin. */
+static inline bool rm_state_serves (unsigned rm_state)
+{
+    return rm_state == RM_STATE_CHECKING || rm_state_gets_orders (rm_state);
+}
 
 /* The kinds of KV_READ requests. */
 typedef enum kv_read {

@@ -5,6 +5,7 @@
 
 #include "base/bounds.h"
 #include "base/id.h"
+#include "base/proof.h"
 
 /* X (type, number, senders, receivers, rule of net/roles.c) */
 #define MESSAGE_MAP(X) \
@@ -16,7 +17,7 @@
     X (DIRECTORY, 6, PROCESS_CLIENT, PROCESS_REPLICA, ALWAYS) \
     X (DIRECTORY_REPLY, 7, PROCESS_REPLICA, PROCESS_CLIENT, ALWAYS) \
     X (COMMIT, 8, PROCESS_CLIENT, PROCESS_REPLICA, GRANTED_ALL) \
-    X (ROLLBACK, 9, PROCESS_CLIENT, PROCESS_REPLICA, ALWAYS) \
+    X (ROLLBACK, 9, PROCESS_CLIENT, PROCESS_REPLICA, GRANTED_PART) \
     X (OUTCOME_QUERY, 10, PROCESS_CLIENT, PROCESS_REPLICA, ALWAYS) \
     X (OUTCOME, 11, PROCESS_REPLICA, PROCESS_CLIENT, ALWAYS) \
     X (EXEC, 12, PROCESS_CLIENT, PROCESS_AGENT, GRANTED_RM) \
@@ -72,7 +73,9 @@
     X (CUT_OPEN, 63, PROCESS_CLIENT, PROCESS_REPLICA, GRANTED_ALL) \
     X (CUT_READY, 64, PROCESS_REPLICA, PROCESS_CLIENT, ALWAYS) \
     X (CUT_CLOSE, 65, PROCESS_CLIENT, PROCESS_REPLICA, GRANTED_ALL) \
-    X (CUT_CLOSED, 66, PROCESS_REPLICA, PROCESS_CLIENT, ALWAYS)
+    X (CUT_CLOSED, 66, PROCESS_REPLICA, PROCESS_CLIENT, ALWAYS) \
+    X (OWNER_QUERY, 67, PROCESS_AGENT, PROCESS_REPLICA, ALWAYS) \
+    X (OWNER_REPLY, 68, PROCESS_REPLICA, PROCESS_AGENT, ALWAYS)
 
 /* X (type, struct, the list that it borrows) */
 #define MESSAGE_LISTS(X) \
@@ -83,7 +86,6 @@
     X (ROLLBACK, rollback, branches) \
     X (AGENT_HELLO, agent_hello, entries) \
     X (AGENT_WELCOME, agent_welcome, members) \
-    X (PREPARE, prepare, branches) \
     X (NOT_LEADER, not_leader, members) \
     X (PAXOS_JOIN, paxos.join, members) \
     X (TERMINATE, participant, branches) \
@@ -102,13 +104,13 @@
     "PAXOS_ACCEPTED", "PAXOS_REJECT", "PAXOS_HEARTBEAT", "PAXOS_GRANT", "PAXOS_FETCH", "PAXOS_CHOSEN", \
     "PAXOS_CHECKPOINT_FETCH", "PAXOS_CHECKPOINT", "PAXOS_TRANSFER", "PAXOS_JOIN", "TERMINATE", \
     "PARTICIPANT_STATE", "PRE_DECIDE", "PRE_DECIDED", "DECIDED", "DEADLOCK", "DECISION", "KV_REPLY", \
-    "KV_RENEWED", "SWEEP", "CUT_READY", "CUT_CLOSED"
+    "KV_RENEWED", "SWEEP", "CUT_READY", "CUT_CLOSED", "OWNER_REPLY"
 
 /* The messages that each agent sends, for its crash points. */
 #define MESSAGES_OF_AGENT \
     "EXEC_REPLY", "BRANCH_ENDED", "AGENT_HELLO", "VOTE", "PHASE2_DONE", "INQUIRY", "ADMIN_REPLY", \
     "SWEEP_REQUEST", "TERMINATE", "PARTICIPANT_STATE", "PRE_DECIDE", "PRE_DECIDED", "DECIDED", \
-    "LOCK_WAITS"
+    "LOCK_WAITS", "OWNER_QUERY"
 
 typedef struct member {
     uint32_t id;
@@ -116,6 +118,17 @@ typedef struct member {
     uint64_t disk;
     char endpoint[ENDPOINT_MAX + 1];
 } member_t;
+
+/* How far the markers of a database have been swept.  The cursor is stored in this database, so it goes
+ * back when the database is restored. */
+typedef struct cursor {
+    /* of the leader that ordered the last sweep; absent: there was no sweep yet */
+    epoch_t epoch;
+    /* the commits that ended up to this slot of the log have been checked */
+    uint64_t slot;
+    /* the log forgot some commits before they were checked in this database */
+    bool gap;
+} cursor_t;
 
 /* A line of the directory, and of an agent's registration. */
 typedef struct rm_entry {
@@ -148,10 +161,16 @@ typedef struct rm_entry {
     uint32_t foreign;
     /* the resource manager cannot take part in a cut; false while that is not known */
     bool no_snapshots;
-    /* MariaDB and MySQL: the database with txcoord's procedures, in UTF-8 */
+    /* MariaDB and MySQL: the database with txcoord's procedures */
     char schema[SCHEMA_MAX + 1];
     /* the server is MariaDB, which can run several statements as one */
     bool is_mariadb;
+    /* in AgentHello: as the agent has read it under this lock */
+    cursor_t cursor;
+    /* only in AgentHello: the database's secret; absent without markers */
+    proof_key_t secret;
+    /* for operators: the agent has reached another database or copy than the recorded one */
+    bool needs_consent;
     /* for operators: how long the agent has been unreachable, or 0 */
     uint64_t silent_ms;
 } rm_entry_t;
@@ -168,25 +187,12 @@ typedef struct branch_ref {
     uint32_t count;
     uint64_t lock;
     bool marked;
-    /* of its agent; in Prepare, and between the participants, of a three-phase commit */
-    char endpoint[ENDPOINT_MAX + 1];
     /* in Commit and Rollback: the branch is still on a connection of the application, whose library
      * prepares and ends it.  The leader asks the agent only if the library takes long */
     bool with_library;
     /* MODE_3PC: the participant is known to have written nothing, so it has no marker */
     bool read_only;
 } branch_ref_t;
-
-/* How far the markers of a database have been swept.  The cursor is stored in this database, so it goes
- * back when the database is restored. */
-typedef struct cursor {
-    /* of the leader that ordered the last sweep; absent: there was no sweep yet */
-    epoch_t epoch;
-    /* the commits that ended up to this slot of the log have been checked */
-    uint64_t slot;
-    /* the log forgot some commits before they were checked in this database */
-    bool gap;
-} cursor_t;
 
 /* A branch as its agent sees it while there are waits for locks. */
 typedef struct lock_party {
@@ -232,6 +238,8 @@ typedef struct msg_paxos_promise {
     uint64_t first;
     /* the last one that was accepted */
     uint64_t last;
+    /* the random number of the sender's process */
+    uint64_t run;
 } msg_paxos_promise_t;
 
 /* PAXOS_ACCEPTED */
@@ -248,6 +256,8 @@ typedef struct msg_paxos_heartbeat {
     uint64_t sent_ms;
     /* the disk of this replica's log is nearly full */
     bool space_low;
+    /* as in Promise */
+    uint64_t run;
 } msg_paxos_heartbeat_t;
 
 /* PAXOS_FETCH */
@@ -278,6 +288,8 @@ typedef struct msg_paxos_join {
 /* SESSION_OPEN */
 typedef struct msg_session_open {
     uint64_t nonce;
+    /* on a connection without a key: the digest of the key with which the client reaches agents, or 0 */
+    uint64_t key;
 } msg_session_open_t;
 
 /* SESSION_OPENED */
@@ -324,12 +336,20 @@ typedef struct msg_session_close {
     uint64_t cluster;
 } msg_session_close_t;
 
+/* DIRECTORY */
+typedef struct msg_directory {
+    /* the answer has the keys of this session; 0: of none */
+    uint64_t session;
+} msg_directory_t;
+
 /* DIRECTORY_REPLY */
 typedef struct msg_directory_reply {
     uint32_t n_entries;
     const rm_entry_t *entries;
     /* of the directory; another one whenever the directory has changed */
     uint64_t version;
+    /* 0: the body is empty */
+    uint64_t session;
 } msg_directory_reply_t;
 
 /* COMMIT */
@@ -431,7 +451,6 @@ typedef struct msg_agent_hello {
     const rm_entry_t *entries;
     uint64_t incarnation;
     char agent[AGENT_NAME_MAX + 1];
-    uint64_t journal;
 } msg_agent_hello_t;
 
 /* AGENT_WELCOME */
@@ -443,8 +462,6 @@ typedef struct msg_agent_welcome {
     uint64_t incarnation;
     uint32_t n_members;
     const member_t *members;
-    /* more than the agent has: its journal was restored from an older copy */
-    uint64_t journal;
     /* for the leader's own log message */
     char agent[AGENT_NAME_MAX + 1];
 } msg_agent_welcome_t;
@@ -454,9 +471,6 @@ typedef struct msg_prepare {
     /* Prepare: all others voted yes: commit, or never */
     bool last_resource;
     uint32_t count;
-    uint32_t n_branches;
-    /* MODE_3PC: all participants, with their agents' endpoints */
-    const branch_ref_t *branches;
 } msg_prepare_t;
 
 /* VOTE */
@@ -470,7 +484,6 @@ typedef struct msg_vote {
     epoch_t cast;
     /* as in BranchRef */
     bool read_only;
-    uint64_t journal;
 } msg_vote_t;
 
 /* PHASE2_COMMIT, PHASE2_ROLLBACK */
@@ -514,8 +527,6 @@ typedef struct msg_inquiry {
     bool read_only;
     /* Inquiry: the branch has ended; may the agent forget that? */
     bool finished;
-    /* Inquiry, MODE_3PC: the branch is prepared, and the journal proves that it has no vote */
-    bool unvoted;
     /* Inquiry, MODE_3PC: the transaction has no other branch, or this one is still open */
     bool only;
     /* Inquiry: the branch began under the leadership of the message's epoch */
@@ -548,8 +559,6 @@ typedef struct msg_not_leader {
     uint32_t replica;
     uint32_t n_members;
     const member_t *members;
-    /* to an agent: as in AgentWelcome */
-    uint64_t journal;
 } msg_not_leader_t;
 
 /* PAXOS_PREVOTE, PAXOS_PREVOTED, PAXOS_PREPARE, PAXOS_PROMISE, PAXOS_ACCEPT, PAXOS_ACCEPTED, PAXOS_REJECT,
@@ -581,6 +590,10 @@ typedef struct msg_sweep_request {
     cursor_t cursor;
     /* the body has all markers of commits that the database holds */
     bool has_markers;
+    /* the agent has held its lock in a scan that began after Sweep had named this rival */
+    uint64_t outlived;
+    /* another session has or waits for a lock on the table of the markers */
+    bool is_blocked;
 } msg_sweep_request_t;
 
 /* TERMINATE, PARTICIPANT_STATE, PRE_DECIDE, PRE_DECIDED, DECIDED */
@@ -590,7 +603,8 @@ typedef struct msg_participant {
     uint32_t n_branches;
     /* all participants but the group */
     const branch_ref_t *branches;
-    uint64_t journal;
+    uint64_t lock;
+    uint64_t database;
     /* that was asked for */
     uint64_t number;
     /* ParticipantState: the vote is the final state */
@@ -693,7 +707,7 @@ typedef struct msg_sweep {
     cursor_t from;
     /* the cursor after this sweep */
     cursor_t to;
-    /* enum RmState.  only CHECKING and ACCEPTED order a sweep */
+    /* enum RmState.  STANDBY and REJECTED order no sweep */
     uint8_t rm_state;
     /* of the request: the body has all markers for which the log has no outcome */
     bool has_markers;
@@ -701,6 +715,11 @@ typedef struct msg_sweep {
     bool more;
     /* grows within an epoch when the leader loses track of a commit */
     uint64_t era;
+    /* the lock of another agent for the same database, or 0 */
+    uint64_t rival;
+    /* not 0: this is no answer, but the order to end the session that holds the lock, if the database has
+     * this identity */
+    uint64_t take_over;
 } msg_sweep_t;
 
 /* ROLLBACK_NOTICE */
@@ -711,7 +730,7 @@ typedef struct msg_rollback_notice {
 /* CUT_OPEN, CUT_CLOSE */
 typedef struct msg_cut {
     uint32_t n_branches;
-    /* at least one; only rm and lock are used */
+    /* 1 to 256; only rm and lock are used */
     const branch_ref_t *branches;
     /* counted by the reader from 1 */
     uint32_t attempt;
@@ -731,6 +750,19 @@ typedef struct msg_cut_reply {
     uint64_t number;
 } msg_cut_reply_t;
 
+/* OWNER_QUERY */
+typedef struct msg_owner_query {
+    uint64_t session;
+} msg_owner_query_t;
+
+/* OWNER_REPLY */
+typedef struct msg_owner_reply {
+    uint64_t session;
+    uint64_t cluster;
+    /* the digest of the role and name that has opened the session, or else SessionOpen.key */
+    uint64_t owner;
+} msg_owner_reply_t;
+
 /* The members of the union in msg_t. */
 #define MESSAGE_STRUCTS \
     msg_session_open_t session_open; \
@@ -738,6 +770,7 @@ typedef struct msg_cut_reply {
     msg_session_keepalive_t session_keepalive; \
     msg_session_alive_t session_alive; \
     msg_session_close_t session_close; \
+    msg_directory_t directory; \
     msg_directory_reply_t directory_reply; \
     msg_commit_t commit; \
     msg_rollback_t rollback; \
@@ -770,6 +803,8 @@ typedef struct msg_cut_reply {
     msg_sweep_t sweep; \
     msg_rollback_notice_t rollback_notice; \
     msg_cut_t cut; \
-    msg_cut_reply_t cut_reply;
+    msg_cut_reply_t cut_reply; \
+    msg_owner_query_t owner_query; \
+    msg_owner_reply_t owner_reply;
 
 #endif

@@ -1,6 +1,5 @@
 #include "core/protocol/record.h"
 
-#include "core/protocol/journal.h"
 #include "core/protocol/work.h"
 
 #define RECORD_CASE(name, value)                                                                             \
@@ -13,21 +12,6 @@ const char *rec_name (rec_type_t type)
         RECORD_MAP (RECORD_CASE)
     case REC_NONE:
     case REC_TYPES:
-        break;
-    }
-    return "?";
-}
-
-#define JOURNAL_CASE(name, value)                                                                            \
-    case JOURNAL_##name:                                                                                     \
-        return #name;
-
-const char *journal_name (journal_kind_t kind)
-{
-    switch (kind) {
-        JOURNAL_MAP (JOURNAL_CASE)
-    case JOURNAL_NONE:
-    case JOURNAL_KINDS:
         break;
     }
     return "?";

@@ -17,12 +17,14 @@
     X (FORMAT, 1) X (BARRIER, 2) X (SESSION_OPEN, 3) X (SESSION_CLOSE, 4) X (COMMIT, 5) X (ABORT, 6)         \
     X (END, 7) X (LOW_WATER, 8) X (HEURISTIC, 9) X (SWEPT, 10) X (MEMBERS, 11) X (NOOP, 12) X (VOTE, 13)          \
     X (ELECTED, 14) X (PRE_DECIDED, 15) X (INTENT, 16) X (AGE, 17) X (LOSS, 21) X (AGENT, 22) X (KV, 23)  \
-    X (LAPSE, 24)
+    X (LAPSE, 24) X (WITNESS, 25) X (COPY, 26) X (ACKNOWLEDGE, 27) X (DAMAGE, 28)
 /* clang-format on */
 
 #define RECORD_ENUM(name, value) REC_##name = (value),
 typedef enum rec_type { REC_NONE, RECORD_MAP (RECORD_ENUM) REC_TYPES } rec_type_t;
 #undef RECORD_ENUM
+
+enum { RECORDS_VERSION = 4 };
 
 const char *rec_name (rec_type_t type);
 
@@ -47,6 +49,9 @@ typedef struct rec {
         } format;
 
         /* BARRIER: a leadership begins.  Later values of older epochs are void. */
+        struct {
+            uint64_t number; /* the leader's RECORDS_VERSION; 0: version 0.3 */
+        } barrier;
 
         /* NOOP: an empty value, for a slot that an earlier leader has left open. */
 
@@ -78,6 +83,9 @@ typedef struct rec {
 
         /* COMMIT (gtrid, branches, items): the branches that voted yes must commit.  If a condition of the
          * items fails, the record is applied as an Abort. */
+        struct {
+            bool by_operator; /* a branch has committed already, so the record is valid however late it is */
+        } commit;
 
         /* ABORT (gtrid; in a checkpoint: branches): the transaction is rolled back. */
         struct {
@@ -125,12 +133,41 @@ typedef struct rec {
 
         /* LOSS: an operator has accepted that this log is an older copy.  The log may lack commits of every
          * epoch before the record's own, and of every session that was opened in these epochs. */
+        struct {
+            uint64_t since_ms; /* the time of day of the last value before the lost ones; 0: not known */
+        } loss;
+
+        /* WITNESS: a run of a replica vouches for the log (paxos/witnesses.c). */
+        struct {
+            uint64_t nonce; /* the number of the run; 0: no run vouches any more */
+        } witness;
+
+        /* COPY (rm): the database has more than one writable copy, and only one of them may be served. */
+        struct {
+            uint64_t lock; /* is held on the copy that is served */
+            char name[AGENT_NAME_MAX +
+                      1];  /* the agent that has reached another copy; "": an operator has chosen */
+            uint64_t slot; /* only in a checkpoint: state_rm_t.floor */
+        } copy;
+
+        /* ACKNOWLEDGE: an operator has seen the damage. */
+        struct {
+            uint64_t slot; /* the highest damage_t.number that is meant */
+        } acknowledge;
+
+        /* DAMAGE (gtrid, rm): a damage_t.  Only checkpoints have this record. */
+        struct {
+            uint64_t number; /* damage_kind_t */
+            uint64_t since_ms;
+            char name[AGENT_NAME_MAX + 1];
+        } damage;
 
         /* AGENT (rm): the leader has chosen the agent that serves this resource manager. */
         struct {
             char name[AGENT_NAME_MAX + 1]; /* "": an operator has removed the resource manager */
             uint64_t database;             /* as in rm_entry_t */
             uint64_t slot;                 /* only in a checkpoint: state_rm_t.replaced_slot */
+            bool consent;                  /* an operator has accepted this database */
         } agent;
 
         /* KV (session, items): a request about a node or a lock.  Session 0 stands for the leader. */

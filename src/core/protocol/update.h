@@ -2,8 +2,7 @@
  * update.h - what the caller of a state machine must do after a step.
  *
  * The caller carries out an update in this order:
- *   - It gives the entries that are not `forced` to the log.  (For an agent's
- *     journal, it writes them to the file without waiting for the disk.)
+ *   - It gives the entries that are not `forced` to the log.
  *   - It gives the `forced` entries to the log.  Their completion comes back as
  *     an event.
  *   - It starts the work items, and sends the messages.
@@ -35,15 +34,14 @@ typedef enum entry_form {
 
 const char *entry_form_name (entry_form_t form);
 
-/* An entry of the log, or of an agent's journal (where form and epoch are not used, and slot is the entry's
- * number). */
+/* An entry of a replica's log. */
 typedef struct entry {
     uint64_t number; /* counts the entries since the start, from 1; the completion names it */
     uint64_t slot;
     epoch_t epoch;
     uint8_t form; /* entry_form_t */
     bool forced;  /* must be durable soon; otherwise it is written with the next forced entry, or later */
-    uint8_t kind; /* rec_type_t or journal_kind_t, for logs and crash points */
+    uint8_t kind; /* rec_type_t, for logs and crash points */
     uint32_t size;
     uint8_t *bytes; /* owned by the update */
 } entry_t;

@@ -47,7 +47,7 @@
     /* Ends a branch that is not prepared: rolls it back, or with `commit` commits a read-only one.  The     \
      * result is always OK, since a lost connection ends such a branch, too */                               \
     X (END, 8)                                                                                               \
-    /* Asks the database about a branch, in this order: is it listed as prepared (PREPARED, and `marked`),   \
+    /* Asks the database about a branch, in this order: is it prepared with its marker (PREPARED, `marked`), \
      * is it open in a session (HELD), what does its marker say (OK: committed, HELD, ABSENT: never)?        \
      * Without markers the last answer is UNKNOWN.  With `refuse`, ABSENT also means that the branch can     \
      * never commit.  Other results: RETRY, LOST */                                                          \
@@ -71,7 +71,13 @@
     X (END_SESSION, 15)                                                                                      \
     /* Finds the branches that wait for locks of other branches.  Result: OK and body (wait_pair_t);         \
      * UNKNOWN: the account may not see them; LOST */                                                        \
-    X (LOCK_WAITS, 16)
+    X (LOCK_WAITS, 16)                                                                                       \
+    /* Reads the rows of all participants, and waits until they are on disk and on synchronous replicas.     \
+     * Result: OK and body (participant_row.h), RETRY, LOST */                                               \
+    X (READ_ROWS, 17)                                                                                        \
+    /* Makes the changes in body, and then tests the lock, in one transaction.  Result: OK; RETRY: a change  \
+     * or the test has failed; LOST */                                                                       \
+    X (WRITE_ROWS, 18)
 /* clang-format on */
 
 #define WORK_ENUM(name, value) WORK_##name = (value),
@@ -111,17 +117,21 @@ static inline bool branch_id_equal (const branch_id_t *a, const branch_id_t *b)
 typedef struct found {
     gtrid_t gtrid;
     uint64_t token;
-    uint64_t age_ms; /* 0: not known */
+    uint64_t age_ms;    /* 0: not known */
+    bool is_unverified; /* its marker cannot be read, so it may be a stranger's transaction */
 } found_t;
 
 /* The result of RECOVER and SCAN.  Its lists are borrowed. */
 typedef struct scan {
     uint64_t database;           /* see rm_entry_t */
+    proof_key_t secret;          /* see rm_entry_t */
     bool ends_sessions;          /* see rm_entry_t */
     char schema[SCHEMA_MAX + 1]; /* see rm_entry_t */
     bool is_mariadb;             /* see rm_entry_t */
+    uint32_t connections;        /* this database's share of its server's connections; 0: no limit */
+    bool logs_prepares;          /* see txc_rm_identity_t */
     cursor_t cursor; /* all 0 without markers, before the first sweep, or if the cluster is not known */
-    const found_t *prepared;
+    const found_t *prepared; /* without those whose marker is known not to be locked */
     uint32_t n_prepared;
     uint32_t n_foreign;   /* prepared branches of other clusters, under any name of a resource manager */
     const marker_t *open; /* enlisted branches that are open and not prepared, of the kind MARKER_OPEN */
@@ -143,9 +153,11 @@ typedef struct work {
     /* Items that concern the whole resource manager have only rm and gtrid.cluster, which is 0 until the
      * agent knows its cluster */
     branch_id_t id;
-    uint64_t branch;     /* the core's number for the branch, unique in this incarnation; 0: there is none */
-    uint64_t lock;       /* see rm_entry_t; RECOVER takes this lock */
-    uint64_t sender;     /* EXEC, and with `own`: the client that owns the branch (msg_t.sender) */
+    uint64_t branch; /* the core's number for the branch, unique in this incarnation; 0: there is none */
+    uint64_t lock;   /* see rm_entry_t; RECOVER takes this lock */
+    uint64_t sender; /* EXEC, and with `own`: the client that owns the branch (msg_t.sender) */
+    uint64_t
+        take_over; /* RECOVER: if the database has this identity, first end the session that holds the lock */
     uint32_t timeout_ms; /* EXEC, PREPARE: cancel it after this time; 0: never */
     uint8_t isolation;   /* EXEC */
     uint8_t snapshot;    /* EXEC: snapshot_step_t */
@@ -153,10 +165,11 @@ typedef struct work {
     bool own;            /* COMMIT, ROLLBACK: this agent has prepared the branch, with the sender's account */
     bool commit;         /* END */
     bool refuse;         /* SETTLE */
-    bool prepared;       /* END_SESSION */
-    bool read_markers;   /* SCAN */
-    cursor_t from, to;   /* SWEEP */
-    blob_t *body;        /* EXEC: encoded statements; SWEEP: markers.  The caller releases this reference */
+    bool by_name;  /* SETTLE: a prepared transaction of this name is the branch, even without its marker */
+    bool prepared; /* END_SESSION */
+    bool read_markers; /* SCAN */
+    cursor_t from, to; /* SWEEP */
+    blob_t *body;      /* EXEC: statements; SWEEP: markers; WRITE_ROWS.  The caller releases this reference */
     char traceparent[TRACEPARENT_SIZE + 1]; /* EXEC, COMMIT, ROLLBACK: of the transaction; "": not known */
 } work_t;
 
@@ -168,9 +181,12 @@ typedef struct work_done {
     uint8_t prepare_status; /* EXEC with `last`: the result of the prepare */
     uint8_t heur;           /* heur_t */
     bool marked;            /* SETTLE, and the prepare of an enlisted branch: the branch has a marker */
-    bool connection_lost;   /* the branch no longer has a connection, whatever the status is */
-    errinfo_t error;        /* RECOVER, SCAN, SWEEP: TXC_ECONFIG if only an operator can remove the cause */
-    blob_t *body;           /* EXEC: the encoded result; LOCK_WAITS.  The core releases this reference */
+    /* Maintenance locks the table of the markers, as `error` says.  A sweep has then failed.  A scan has
+     * succeeded, but lists no markers, and may lack open branches. */
+    bool is_blocked;
+    bool connection_lost; /* the branch no longer has a connection, whatever the status is */
+    errinfo_t error;      /* RECOVER, SCAN, SWEEP: TXC_ECONFIG if only an operator can remove the cause */
+    blob_t *body;         /* EXEC: the result; LOCK_WAITS; READ_ROWS.  The core releases this reference */
     scan_t scan;
 } work_done_t;
 

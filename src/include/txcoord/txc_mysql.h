@@ -21,6 +21,10 @@ extern "C" {
  * to the caller, who may close it when tx has an outcome or is destroyed.  Returns the same as
  * txc_tx_enlist_cb.  MYSQL_OPT_RECONNECT is off until the commit or the rollback.
  *
+ * Read the answers to all statements before the commit or the rollback.  Otherwise the library shuts the
+ * connection down, and the transaction is rolled back.  If several statements were sent at once, and only
+ * some answers were read, the library may not notice that, and the outcome can be wrong.
+ *
  * As in a local transaction, a failed statement does not stop the commit of the others.  To stop it, roll
  * back, or call txc_tx_set_rollback_only. */
 int txc_tx_enlist_mysql (txc_tx_t *tx, const char *rm, MYSQL *conn);

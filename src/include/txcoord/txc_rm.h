@@ -9,7 +9,8 @@
  *   connection   connect, and check the server
  *   branch       run statements, and prepare or end an open branch
  *   recovery     list and finish prepared branches
- *   markers      tell how a branch has ended, from a row that it has inserted
+ *   markers      tell how a branch has ended, from a row that it has inserted;
+ *                keep the state of three-phase commits
  *   sessions     find and end the sessions of applications
  *
  * Threads: every function may block, if its comment does not say otherwise.
@@ -34,7 +35,7 @@
 extern "C" {
 #endif
 
-#define TXC_RM_ABI 17
+#define TXC_RM_ABI 20
 
 typedef struct txc_rm txc_rm_t;           /* a configured resource manager; defined by the plugin */
 typedef struct txc_rm_conn txc_rm_conn_t; /* a connection; defined by the plugin */
@@ -49,9 +50,11 @@ typedef enum txc_rm_status {
     TXC_RM_ABSENT = 5,  /* the resource manager does not have the branch */
     TXC_RM_RETRY = 6,   /* the operation is not possible now, for example on a read-only server */
     TXC_RM_UNKNOWN = 7, /* the account may not see the answer */
-    TXC_RM_HEURISTIC =
-        8,          /* the resource manager itself ended the branch; error.native is its XA_HEUR* code */
-    TXC_RM_HELD = 9 /* another session has the branch */
+    /* the resource manager itself ended the branch; error.native is its XA_HEUR* code */
+    TXC_RM_HEURISTIC = 8,
+    TXC_RM_HELD = 9, /* another session has the branch */
+    /* like RETRY, because another session has or waits for a lock on the whole table of the markers */
+    TXC_RM_BLOCKED = 10
 } txc_rm_status_t;
 
 /* An error that the plugin reports.  text describes the failure, and for checks also the remedy. */
@@ -101,18 +104,26 @@ typedef struct txc_rm_login {
 } txc_rm_login_t;
 
 typedef struct txc_rm_identity {
-    uint64_t database;  /* identifies the database; the same for its replicas and backups; not 0 */
-    bool ends_sessions; /* the account may end the sessions of applications, or never needs to */
+    uint64_t database;    /* identifies the database; the same for its replicas and backups; not 0 */
+    bool ends_sessions;   /* the account may end the sessions of applications, or never needs to */
+    bool logs_prepares;   /* readers of the server's log see a branch's rows as soon as it is prepared */
+    bool lists_server;    /* `list_prepared` also lists the branches of the server's other databases */
+    uint32_t connections; /* this database's share of the server's connections, for branches; 0: unknown */
+    uint64_t
+        secret[2]; /* the routine that inserts markers checks proofs with it; 0: unknown, or there is none */
     /* Only for connections that are enlisted with TXC_DIALECT_MARIADB: */
-    char schema[193]; /* the database with txcoord's procedures, in UTF-8 and without quotes */
+    char schema[193]; /* the database with txcoord's procedures, in ASCII and without quotes */
     bool is_mariadb;  /* the server is not MySQL */
 } txc_rm_identity_t;
+
+enum { TXC_RM_LARGE_ROW = 4 << 20 };
 
 typedef void (txc_rm_warn_fn) (void *arg, const char *text);
 
 /* The part of the database that `examine` checks. */
 typedef enum txc_rm_scope {
     TXC_RM_SERVER,  /* the server's settings: a few quick queries, which the agent repeats regularly */
+    TXC_RM_RIGHTS,  /* whether the agent's own accounts can commit a branch now: quick, but it may connect */
     TXC_RM_ACCOUNTS /* the accounts and their tables: this can take long, and connect with each account */
 } txc_rm_scope_t;
 
@@ -120,6 +131,7 @@ typedef enum txc_rm_result {
     TXC_RM_FINE,
     TXC_RM_NOTE,    /* an operator should know this, but need not act */
     TXC_RM_WARNING, /* an operator must repair this, or accept it */
+    TXC_RM_RISK,    /* the same, and until then the cluster is not healthy, because data is at risk */
     TXC_RM_FAILURE  /* an operator must repair this */
 } txc_rm_result_t;
 
@@ -163,6 +175,11 @@ typedef struct txc_rm_connection {
     /* Returns true as long as the connection is usable.  Must not block. */
     bool (*is_alive) (const txc_rm_conn_t *conn);
 
+    /* Returns true if the connection has received a row or a message of more than TXC_RM_LARGE_ROW bytes.
+     * Client libraries never shrink their buffers, so the agent closes it after its branch.  Must not block.
+     * Can be NULL. */
+    bool (*is_bloated) (const txc_rm_conn_t *conn);
+
     /* Checks with one round trip that an idle connection works, and that it leads to the server on which this
      * lock is held (see `check`): OK, ERROR (it is not held there), LOST.  The agent calls this before it
      * uses a new connection, so an agent that was replaced changes nothing.  The markers of later branches on
@@ -198,6 +215,10 @@ typedef struct txc_rm_connection {
      * TXC_ERMFAIL (the server is not the primary), or TXC_ELOCKED (another agent holds the lock). */
     txc_rm_status_t (*check) (txc_rm_conn_t *conn, const char *instance, uint64_t lock, txc_rm_warn_fn *warn,
                               void *arg, txc_rm_error_t *error);
+
+    /* Ends the session that holds the first lock of `check`, and waits until it is gone: OK, also if there is
+     * none; RETRY, LOST.  conn has the recovery account.  NULL: not supported. */
+    txc_rm_status_t (*evict) (txc_rm_conn_t *conn, txc_rm_error_t *error);
 
     /* Tells which database this is, and what the recovery account may do: OK, RETRY, LOST. */
     txc_rm_status_t (*identify) (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error);
@@ -305,6 +326,8 @@ typedef struct txc_rm_found {
     int32_t format_id;
     char gtrid[65], bqual[65];
     uint64_t age_ms; /* 0: unknown */
+    const char
+        *remedy; /* tells an operator who can roll it back, and how; valid during the call; can be NULL */
 } txc_rm_found_t;
 typedef void (txc_rm_found_fn) (void *arg, const txc_rm_found_t *branch);
 
@@ -351,7 +374,47 @@ typedef struct txc_rm_cursor {
     bool gap;
 } txc_rm_cursor_t;
 
-/* These functions run on connections with the recovery account.  None of them waits for a branch. */
+typedef enum txc_rm_direction {
+    TXC_RM_UNDECIDED,
+    TXC_RM_COMMIT,
+    TXC_RM_ABORT,
+    TXC_RM_REFUSED /* only as an outcome: aborted before the branch could vote */
+} txc_rm_direction_t;
+
+/* The state of a participant of a three-phase commit.  The plugin only stores and compares it. */
+typedef struct txc_rm_participant_state {
+    uint64_t elected, attempt;
+    uint32_t readers;
+    txc_rm_direction_t attempted, outcome;
+} txc_rm_participant_state_t;
+
+/* The row of a participant.  Its key is the name of the resource manager, and the first four numbers. */
+typedef struct txc_rm_participant {
+    uint64_t cluster, session, n, token;
+    char mode; /* a lower-case letter */
+    txc_rm_participant_state_t state;
+    const char *roster; /* lines of printable ASCII, without a NUL byte at the end; it never changes */
+    size_t roster_size; /* less than 64 KiB */
+} txc_rm_participant_t;
+typedef void (txc_rm_participant_fn) (void *arg, const txc_rm_participant_t *row);
+
+typedef enum txc_rm_change_kind {
+    TXC_RM_INSERT, /* fails if a row has this key */
+    TXC_RM_UPDATE, /* fails unless the row exists in the state `before` */
+    TXC_RM_DELETE  /* succeeds also if the row is missing */
+} txc_rm_change_kind_t;
+
+typedef struct txc_rm_change {
+    txc_rm_change_kind_t kind;
+    txc_rm_participant_t row;
+    txc_rm_participant_state_t before;
+} txc_rm_change_t;
+
+/* These functions run on connections with the recovery account.  None of them waits for a branch.  If
+ * another session keeps the table of the markers locked, settle, list_markers and sweep answer BLOCKED.
+ *
+ * The agent believes each marker, and ignores a prepared transaction whose marker is not held.  So the
+ * database must let only the agent and the branch's own application insert a marker. */
 typedef struct txc_rm_markers {
     /* Tells from its marker how a branch has ended.  OK: it has committed.  HELD: the marker belongs to a
      * transaction that is open or prepared.  ABSENT: it has not committed so far.  With refuse, the plugin
@@ -361,7 +424,8 @@ typedef struct txc_rm_markers {
 
     /* Reads the cursor for rm (txc_rm_key_t).  Then, if found is not NULL, calls it for at most `max` markers
      * of ended transactions, without the refused ones.  Markers of commits come before the lost ones, so that
-     * `max` never hides a commit behind them.  OK, RETRY, LOST. */
+     * `max` never hides a commit behind them.  Lost ones are in the order of their sessions.  OK, RETRY,
+     * LOST. */
     txc_rm_status_t (*list_markers) (txc_rm_conn_t *conn, uint64_t rm, txc_rm_cursor_t *cursor, uint32_t max,
                                      txc_rm_marker_fn *found, void *arg, txc_rm_error_t *error);
 
@@ -370,6 +434,18 @@ typedef struct txc_rm_markers {
     txc_rm_status_t (*sweep) (txc_rm_conn_t *conn, uint64_t rm, const txc_rm_cursor_t *from,
                               const txc_rm_cursor_t *to, uint32_t n, const txc_rm_marker_t *markers,
                               txc_rm_error_t *error);
+
+    /* Calls found for each participant of this resource manager, in any cluster.  A row can be visible before
+     * it is safe, so the plugin writes the rows again.  OK: they are on disk and on synchronous replicas.
+     * RETRY, LOST. */
+    txc_rm_status_t (*read_participants) (txc_rm_conn_t *conn, txc_rm_participant_fn *found, void *arg,
+                                          txc_rm_error_t *error);
+
+    /* Makes n changes of different rows, and then tests the lock of `ping`, in one transaction.  OK: the
+     * changes are on disk and on synchronous replicas.  RETRY: a change, the test or the commit has failed.
+     * LOST. */
+    txc_rm_status_t (*write_participants) (txc_rm_conn_t *conn, uint32_t n, const txc_rm_change_t *changes,
+                                           txc_rm_error_t *error);
 } txc_rm_markers_t;
 
 /* --- sessions --------------------------------------------------------------------------------------------
@@ -398,7 +474,7 @@ typedef struct txc_rm_sessions {
     uint64_t (*session) (const txc_rm_conn_t *conn);
 
     /* Calls found for each session of an application that has a branch of rm (txc_rm_key_t): OK, RETRY,
-     * LOST. */
+     * BLOCKED, LOST. */
     txc_rm_status_t (*list_sessions) (txc_rm_conn_t *conn, uint64_t rm, txc_rm_session_fn *found, void *arg,
                                       txc_rm_error_t *error);
 
@@ -432,13 +508,19 @@ typedef struct txc_rm_setup {
     const char *url;      /* of the database, with the administrator's account */
     const char *password; /* of the administrator; NULL: the URL or the client library has it */
     const char *work;     /* never NULL */
+    /* If other databases of the server use `work`, the plugin appends a number to it, from 2 on.  A database
+     * keeps the account that it has. */
+    bool needs_own_accounts;
     const char *recovery, *account, *app;
     const char *schemas, *kill_procedure;
     bool no_grants, dry_run;
+    bool remove; /* undo the setup */
+    bool force;  /* with remove: also if the tables have rows that a coordinator or an operator may need */
     /* The request comes from `txcoord dev`, which owns the agent's accounts.  Existing accounts also get the
      * passwords that `login` returns, the work account may use tables that are created later, and the
      * administrator may enlist its own connections. */
     bool is_development;
+    bool must_be_new;      /* fail if the database is already set up */
     const char *extra_sql; /* a repeatable statement for the administrator to run before the grants */
 
     void *arg;

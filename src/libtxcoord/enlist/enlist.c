@@ -99,6 +99,7 @@ void enlist_start_begin (txc_tx_t *tx)
                                  .n = gtrid.n,
                                  .token = facts.token,
                                  .mode = gtrid_letter (&gtrid)};
+    script->session_key = facts.session_key;
     script->lock = facts.lock;
     script->database = facts.database;
     script->markers = facts.markers;

@@ -58,7 +58,8 @@ typedef struct script {
     txc_connection_t connection;
     txc_rm_key_t key;  /* of the branch's marker */
     uint64_t database; /* the identity of the database that the agent serves */
-    bool markers;      /* branches of this resource manager insert markers */
+    proof_key_t session_key;
+    bool markers; /* branches of this resource manager insert markers */
     uint64_t began_ms;
     uint64_t left_ms; /* of the transaction's time, at began_ms */
     pg_session_t pg;

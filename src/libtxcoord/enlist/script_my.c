@@ -11,10 +11,9 @@
  * A failed statement of the application follows the server's own rule: the server undoes
  * this statement, and the branch can commit the others.
  *
- * The procedures are in the agent's database, which need not be the connection's
- * default database.  Its name comes from the directory.  The script must not look it up: in MySQL a query of
- * information_schema fixes the transaction's snapshot, and the application would then not see what was
- * committed while it waited for its first lock.
+ * The procedures have a database of their own.  Its name comes from the directory.  The script must not look
+ * it up: in MySQL a query of information_schema fixes the transaction's snapshot, and the application would
+ * then not see what was committed while it waited for its first lock.
  */
 #include "config.h"
 
@@ -52,7 +51,6 @@ enum {
 enum {
     STEP_START = 1, /* XA START, and the marker */
     STEP_SERVER,    /* asks whether the agent holds its lock on this server */
-    STEP_MARK,      /* the marker again, with the database's name in the connection's character set */
     STEP_VERB,      /* ends with XA PREPARE, XA COMMIT, or XA ROLLBACK of a prepared branch */
     STEP_WARNING,
     STEP_ABANDON, /* XA END before a rollback; the rollback follows in any case */
@@ -109,7 +107,7 @@ static bool s_is_rollback (const txc_sql_reply_t *reply)
 
 static my_marking_t s_marking (const script_t *self)
 {
-    return (my_marking_t){self->my.schema, self->database, self->lock, self->key};
+    return (my_marking_t){self->my.schema, self->database, self->lock, self->key, self->session_key};
 }
 
 /* True if the server has not answered, or is ending the session.  The statement may have been done. */
@@ -222,31 +220,11 @@ static void s_begun (script_t *self, bool marked)
     script_end (self, WORK_OK);
 }
 
-/* Asks whether the agent holds its lock on this server, and how this connection spells the database's name.
- */
+/* Asks whether the agent holds its lock on this server. */
 static void s_ask_server (script_t *self)
 {
-    char hex[2 * MY_QUOTED_SIZE] = "";
-    for (size_t i = 0; self->my.schema[i]; i++)
-        snprintf (hex + 2 * i, sizeof hex - 2 * i, "%02x", (unsigned char) self->my.schema[i]);
     script_step (self, STEP_SERVER);
-    script_add (self, "SELECT IS_USED_LOCK(" MY_SERVER_LOCK ") IS NOT NULL, _utf8mb4 X'%s'",
-                (int64_t) self->lock, hex);
-}
-
-/* The directory has the name in UTF-8.  Marks again if the connection's character set spells it differently.
- */
-static bool s_mark_respelled (script_t *self, const char *schema)
-{
-    bool is_whole = schema[0] == '`' && strlen (schema) < TXC_SQL_VALUE_SIZE - 1;
-    if (!is_whole || strcmp (schema, self->my.schema) == 0)
-        return false;
-    copy_text (self->my.schema, sizeof self->my.schema, schema);
-    my_steps_t steps = {0};
-    my_marking_t marking = s_marking (self);
-    my_sql_mark (&steps, &marking, false);
-    s_send (self, STEP_MARK, &steps);
-    return true;
+    script_add (self, "SELECT IS_USED_LOCK(" MY_SERVER_LOCK ") IS NOT NULL", (int64_t) self->lock);
 }
 
 /* Without markers, the answer decides whether the branch may begin.  With markers, the procedure has tested
@@ -258,8 +236,6 @@ static void s_server_answered (script_t *self, const txc_sql_reply_t *reply)
         s_begun (self, false);
         return;
     }
-    if (is_served && s_mark_respelled (self, reply->values[1]))
-        return;
     if (!script_ok (reply))
         script_set_reason (self, TXC_ERM, reply, NULL);
     else if (!self->markers)
@@ -276,7 +252,7 @@ static void s_marked (script_t *self, const txc_sql_reply_t *reply)
 {
     if (script_ok (reply) || reply->native == IS_READ_ONLY)
         s_begun (self, script_ok (reply));
-    else if (my_sql_lacks_setup (reply->native) && self->state == STEP_START)
+    else if (my_sql_lacks_setup (reply->native))
         s_ask_server (self);
     else {
         s_set_reason_procedure (self, reply);

@@ -119,6 +119,7 @@ static void s_send (script_t *self, state_t state)
     snprintf (gid, sizeof gid, "%s:%s", self->gtrid, self->bqual);
     const pg_sql_branch_t branch = {.gid = gid,
                                     .key = self->key,
+                                    .session_key = self->session_key,
                                     .lock = self->lock,
                                     .markers = self->markers,
                                     .owner = self->pg.role[0] ? self->pg.role : NULL};

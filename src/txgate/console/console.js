@@ -80,7 +80,7 @@ const waits_for = (gtrid) => state.waits.filter((wait) => gtrid && wait.blocker 
 
 /* Of one transaction: its branches end for the same reason. */
 function doubt_problem(gtrid, branches) {
-  const by_hand = branches.map((branch) => branch.command).filter(Boolean);
+  const by_hand = branches.map((branch) => branch.command).filter(Boolean).slice(0, 1);
   const blocked = waits_for(gtrid).length, oldest = Math.max(...branches.map((branch) => branch.waits_ms));
   return {
     bad: true, title: `${gtrid} has been in doubt for ${duration(oldest)}`, gtrid,
@@ -101,15 +101,15 @@ function wait_problem(wait) {
   };
 }
 
-/* A branch of another cluster never ends by itself. */
+/* A branch of another cluster, or of a name that nobody serves, never ends by itself. */
 function foreign_problems() {
   const list = [];
   for (const [gtrid, branches] of Map.groupBy(state.foreign, (branch) => branch.gtrid))
     list.push({
-      bad: true, title: `${gtrid} belongs to another cluster`,
+      bad: true, title: `${gtrid} belongs to another cluster, or to a name that nobody serves`,
       text: `It is prepared in ${branches.map((branch) => branch.database).join(", ")}, and holds locks. This cluster never ends it.`,
-      hint: "If the other cluster is gone for good, end all branches of the transaction in the same way:",
-      commands: branches.map((branch) => branch.command),
+      hint: "If no other cluster will end it:",
+      commands: [branches[0].command],
     });
   return list;
 }
@@ -117,9 +117,9 @@ function foreign_problems() {
 const finding = (subject, one) => ({ bad: one.result === "failed", title: `${subject}: ${one.text}`,
   text: `Consequence: ${one.consequence}.`, hint: `Remedy: ${one.remedy}.`, commands: one.commands?.length ? one.commands : ["txctl doctor"] });
 
-/* The agents' warnings about their databases: those that an operator has accepted, or the others. */
+/* The agents' warnings about their databases: those that an operator has accepted, or the others. A failed check is a finding. */
 const warnings = (accepted) => (state.status.rms || []).flatMap((rm) => (rm.warnings || [])
-  .filter((one) => (one.result === "accepted") === accepted).map((one) => finding(rm.rm, one)));
+  .filter((one) => one.result === (accepted ? "accepted" : "warning")).map((one) => finding(rm.rm, one)));
 
 const failed_checks = () => (doctor?.checks || []).filter((one) => one.result === "failed" || one.result === "warning");
 
@@ -361,7 +361,7 @@ function show_search(text) {
 
 function show_doubt() {
   const found = Map.groupBy(in_doubt(), (branch) => branch.gtrid);
-  const rejections = state.findings.filter((one) => one.check === "served" && state.rejected.some((rm) => rm.rm === one.subject));
+  const rejections = state.findings.filter((one) => ["served", "log_accepted"].includes(one.check) && state.rejected.some((rm) => rm.rm === one.subject));
   const others = [...rejections.map((one) => finding(one.subject, one)), ...foreign_problems()];
   const is_unknown = state.error || state.silent.length || state.unserved.length;
   const otherwise = others.length ? "An operator must decide" : is_unknown ? "Branches may be in doubt" : "Nothing is in doubt";

@@ -141,6 +141,7 @@ struct txc_rm {
     pthread_cond_t changed; /* a lock was freed, a session ended, a call was cancelled */
     uint32_t waiters;
     hash_t rows, branches, markers;
+    hash_t participants; /* mem_row_t */
     list_t cursors;
     bool has_markers; /* the configuration does not turn them off */
     mem_fault_t faults[MEM_POINTS];
@@ -220,6 +221,16 @@ txc_rm_cursor_t *mem_cursor (txc_rm_t *rm, uint64_t key);
 
 void mem_markers_free (txc_rm_t *rm);
 
+/* These are read_participants and write_participants of mem_markers. */
+txc_rm_status_t mem_participants_read (txc_rm_conn_t *conn, txc_rm_participant_fn *found, void *arg,
+                                       txc_rm_error_t *error);
+txc_rm_status_t mem_participants_write (txc_rm_conn_t *conn, uint32_t n, const txc_rm_change_t *changes,
+                                        txc_rm_error_t *error);
+
+/* Stores the pairs of words, and overwrites the text meanwhile.  The value "-" deletes a participant. */
+void mem_participants_apply (txc_rm_t *rm, char *words);
+void mem_participants_free (txc_rm_t *rm);
+
 /* Describes a prepared branch. */
 txc_rm_found_t mem_branch_found (const mem_branch_t *branch);
 
@@ -236,6 +247,7 @@ bool mem_file_prepared (txc_rm_t *rm, const mem_branch_t *branch);
 bool mem_file_committed_now (txc_rm_t *rm, const mem_branch_t *branch);
 bool mem_file_ended (txc_rm_t *rm, uint64_t serial, bool commit);
 bool mem_file_marker (txc_rm_t *rm, const mem_marker_t *marker);
+bool mem_file_participants (txc_rm_t *rm, const char *words);
 bool mem_file_swept (txc_rm_t *rm, uint64_t key, const txc_rm_cursor_t *cursor, size_t n,
                      const mem_marker_t *changes);
 

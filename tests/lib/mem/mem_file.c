@@ -21,6 +21,7 @@
  *     row KEY VALUE
  *     marker MARKER
  *     swept RM ROUND REPLICA SLOT GAP MARKER...
+ *     participants (KEY VALUE)...                          see mem_participants.c
  *     prepared SERIAL FORMAT GTRID BQUAL MARKER (KEY VALUE)...
  *     applied SERIAL MARKER (KEY VALUE)...                 a one-phase commit
  *     committed SERIAL
@@ -117,6 +118,14 @@ bool mem_file_marker (txc_rm_t *rm, const mem_marker_t *marker)
     if (!rm->file)
         return !rm->path;
     s_put_marker_line (rm->file, marker);
+    return s_flushed (rm);
+}
+
+bool mem_file_participants (txc_rm_t *rm, const char *words)
+{
+    if (!rm->file)
+        return !rm->path;
+    fprintf (rm->file, "participants %s\n", words);
     return s_flushed (rm);
 }
 
@@ -248,6 +257,10 @@ static bool s_read_line (txc_rm_t *rm, char *line)
     }
     if (strcmp (verb, "marker") == 0)
         return s_read_markers (rm, &rest);
+    if (strcmp (verb, "participants") == 0) {
+        mem_participants_apply (rm, rest);
+        return true;
+    }
     if (strcmp (verb, "swept") == 0)
         return s_read_swept (rm, &rest);
     if (!s_number (&rest, &serial))
@@ -317,6 +330,11 @@ static int s_rewrite (txc_rm_t *rm, txc_rm_error_t *error)
              node = hash_step (&rm->markers, &cursor))
             if (!CONTAINER (node, mem_marker_t, node)->holder)
                 s_put_marker_line (file, CONTAINER (node, mem_marker_t, node));
+        for (hash_node_t *node = hash_begin (&rm->participants, &cursor); node;
+             node = hash_step (&rm->participants, &cursor)) {
+            const mem_row_t *row = CONTAINER (node, mem_row_t, node);
+            fprintf (file, "participants %s %s\n", row->key, row->value);
+        }
         LIST_EACH (&rm->cursors, at) {
             const mem_cursor_t *swept = CONTAINER (at, mem_cursor_t, node);
             s_put_swept (file, swept->rm, &swept->cursor, 0, NULL);

@@ -228,4 +228,8 @@ static txc_rm_status_t s_sweep (txc_rm_conn_t *conn, uint64_t key, const txc_rm_
     return mem_leave (conn, status);
 }
 
-const txc_rm_markers_t mem_markers = {.settle = s_settle, .list_markers = s_list_markers, .sweep = s_sweep};
+const txc_rm_markers_t mem_markers = {.settle = s_settle,
+                                      .list_markers = s_list_markers,
+                                      .sweep = s_sweep,
+                                      .read_participants = mem_participants_read,
+                                      .write_participants = mem_participants_write};

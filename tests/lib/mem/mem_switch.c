@@ -10,6 +10,7 @@
 #include <sys/random.h>
 
 #include "base/check.h"
+#include "base/id.h"
 #include "base/mem.h"
 
 #define RM_MAGIC   0x6d656d31u
@@ -56,6 +57,7 @@ static void s_close (txc_rm_t **rm_p)
         free (row);
     }
     mem_markers_free (rm);
+    mem_participants_free (rm);
     hash_fini (&rm->rows);
     hash_fini (&rm->branches);
     pthread_cond_destroy (&rm->changed);
@@ -76,6 +78,7 @@ static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void 
     hash_init (&rm->rows);
     hash_init (&rm->branches);
     hash_init (&rm->markers);
+    hash_init (&rm->participants);
     list_init (&rm->cursors);
     list_init (&rm->connections);
     pthread_condattr_t attributes;
@@ -205,6 +208,8 @@ static txc_rm_status_t s_check (txc_rm_conn_t *conn, const char *instance, uint6
                           mem_fail (error, TXC_RM_ERROR, TXC_ELOCKED, "",
                                     "another agent (not %.64s) serves this resource manager", instance));
     rm->checker = conn;
+    if (!rm->path) /* An agent that starts again finds the same database, but empty. */
+        rm->id = digest64 (digest64 (0, rm->name, strlen (rm->name)), instance, strlen (instance));
     rm->lock = lock;
     bool memory_only = !rm->path;
     mem_leave (conn, TXC_RM_OK);

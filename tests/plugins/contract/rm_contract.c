@@ -457,6 +457,19 @@ static void a_second_agent_waits_and_then_ends_the_sessions_of_the_first (void *
     s_stop (&second);
 }
 
+static void evict_frees_the_lock_at_once (void **state)
+{
+    (void) state;
+    agent_t second = {0};
+    EXPECT (plugin->connection->open (RM_NAME, s_setting, NULL, &second.rm, &error), TXC_RM_OK);
+    EXPECT (s_take_lock (&second, "agent2"), TXC_RM_ERROR);
+    EXPECT (plugin->connection->evict (second.keeper, &error), TXC_RM_OK);
+    EXPECT (plugin->connection->evict (second.keeper, &error), TXC_RM_OK); /* Nobody holds it now. */
+    EXPECT (s_take_lock (&second, "agent2"), TXC_RM_OK);
+    EXPECT (plugin->connection->ping (a.keeper, a.lock, &error), TXC_RM_LOST);
+    s_stop (&second);
+}
+
 static void cancel_ends_a_statement_and_keeps_the_connection (void **state)
 {
     (void) state;
@@ -557,6 +570,100 @@ static void an_agent_runs_no_statement_at_an_xa_switch (void **state)
     EXPECT (plugin->branch->start (*s_work_connection(), &s_name (1, 1)->xid, &options, &error),
             TXC_RM_ERROR);
     assert_int_equal (error.code, TXC_EREFUSED);
+}
+
+/* --- participants of three-phase commits ----------------------------------------------------------- */
+
+static const char s_roster[] =
+    "contract.1 00000000000000aa tcp://a:1 ipc:///o'brien\\\nother.2 00000000000000bb\n";
+
+/* The numbers have their highest bit set, because a database stores them with a sign. */
+static txc_rm_change_t s_change (txc_rm_change_kind_t kind, uint64_t n, uint64_t before, uint64_t elected)
+{
+    txc_rm_participant_t row = {.cluster = cluster,
+                                .session = UINT64_MAX - 1,
+                                .n = n,
+                                .token = UINT64_MAX - n,
+                                .mode = 't',
+                                .state = {elected, 0, UINT32_MAX, TXC_RM_UNDECIDED, TXC_RM_UNDECIDED},
+                                .roster = s_roster,
+                                .roster_size = sizeof s_roster - 1};
+    txc_rm_change_t change = {kind, row, row.state};
+    change.before.elected = before;
+    return change;
+}
+
+static txc_rm_status_t s_write_rows (uint32_t n, const txc_rm_change_t *changes)
+{
+    return plugin->markers->write_participants (a.recovery, n, changes, &error);
+}
+
+static void s_note_row (void *arg, const txc_rm_participant_t *row)
+{
+    if (row->cluster != cluster)
+        return;
+    assert_true (row->session == UINT64_MAX - 1 && row->token == UINT64_MAX - row->n && row->mode == 't');
+    assert_int_equal (row->state.readers, UINT32_MAX);
+    assert_int_equal (row->roster_size, sizeof s_roster - 1);
+    assert_memory_equal (row->roster, s_roster, row->roster_size);
+    ((txc_rm_participant_state_t *) arg)[row->n] = row->state;
+}
+
+/* Returns the state of row n, which is 1 or 2.  A missing row has elected 0. */
+static txc_rm_participant_state_t s_stored (uint64_t n)
+{
+    txc_rm_participant_state_t states[3] = {{0}};
+    EXPECT (plugin->markers->read_participants (a.recovery, s_note_row, states, &error), TXC_RM_OK);
+    return states[n];
+}
+
+static void the_next_agent_reads_the_participants (void **state)
+{
+    (void) state;
+    txc_rm_change_t changes[] = {s_change (TXC_RM_INSERT, 1, 0, 256), s_change (TXC_RM_INSERT, 2, 0, 256)};
+    EXPECT (s_write_rows (2, changes), TXC_RM_OK);
+    changes[0] = s_change (TXC_RM_UPDATE, 1, 256, 513);
+    changes[0].row.state = (txc_rm_participant_state_t){513, 513, UINT32_MAX, TXC_RM_COMMIT, TXC_RM_ABORT};
+    changes[1].kind = TXC_RM_DELETE;
+    EXPECT (s_write_rows (2, changes), TXC_RM_OK);
+    EXPECT (s_write_rows (1, &changes[1]), TXC_RM_OK);
+
+    s_stop (&a);
+    s_start (&a, false);
+    txc_rm_participant_state_t stored = s_stored (1);
+    assert_true (stored.elected == 513 && stored.attempt == 513);
+    assert_true (stored.attempted == TXC_RM_COMMIT && stored.outcome == TXC_RM_ABORT);
+    assert_int_equal (s_stored (2).elected, 0);
+}
+
+/* A deposed agent may have written since this one has read. */
+static void a_change_of_a_participant_requires_its_former_state (void **state)
+{
+    (void) state;
+    txc_rm_change_t changes[] = {s_change (TXC_RM_INSERT, 1, 0, 256), s_change (TXC_RM_INSERT, 2, 0, 256)};
+    EXPECT (s_write_rows (1, changes), TXC_RM_OK);
+    EXPECT (s_write_rows (2, changes), TXC_RM_RETRY);
+    changes[0] = s_change (TXC_RM_UPDATE, 1, 513, 770);
+    EXPECT (s_write_rows (2, changes), TXC_RM_RETRY);
+    changes[0] = s_change (TXC_RM_UPDATE, 1, 256, 770);
+    changes[1] = s_change (TXC_RM_UPDATE, 2, 256, 770);
+    EXPECT (s_write_rows (2, changes), TXC_RM_RETRY);
+    assert_int_equal (s_stored (1).elected, 256);
+    assert_int_equal (s_stored (2).elected, 0);
+}
+
+static void no_participant_is_written_where_the_lock_is_not_held (void **state)
+{
+    (void) state;
+    txc_rm_conn_t *witness = s_connect (a.rm, TXC_RM_RECOVERY);
+    s_disconnect (&a.keeper);
+    AWAIT_NOT (plugin->connection->ping (witness, a.lock, &error) == TXC_RM_OK);
+    s_disconnect (&witness);
+    txc_rm_change_t change = s_change (TXC_RM_INSERT, 1, 0, 256);
+    EXPECT (s_write_rows (1, &change), TXC_RM_RETRY);
+    s_stop (&a);
+    s_start (&a, false);
+    assert_int_equal (s_stored (1).elected, 0);
 }
 
 /* --- snapshots ------------------------------------------------------------------------------------- */
@@ -1091,6 +1198,7 @@ int main (int argc, char **argv)
     } all[] = {
         {TEST (every_connection_names_the_same_database), true},
         {TEST (ping_finds_only_a_lock_that_is_held), has_sql},
+        {TEST (evict_frees_the_lock_at_once), plugin->connection->evict != NULL},
         {TEST (a_second_agent_waits_and_then_ends_the_sessions_of_the_first), has_sql},
         {TEST (cancel_ends_a_statement_and_keeps_the_connection), has_sql},
         {TEST (a_large_result_does_not_stop_the_loop), plugin->use_loop != NULL},
@@ -1116,6 +1224,9 @@ int main (int argc, char **argv)
         {TEST (a_prepared_branch_stops_only_a_sweep_that_lists_it), markers_are_on},
         {TEST (one_phase_markers_stay_until_their_session_has_passed_them), markers_are_on},
         {TEST (a_short_list_has_the_commits_first), markers_are_on},
+        {TEST (the_next_agent_reads_the_participants), markers_are_on},
+        {TEST (a_change_of_a_participant_requires_its_former_state), markers_are_on},
+        {TEST (no_participant_is_written_where_the_lock_is_not_held), markers_are_on},
         {TEST (no_marker_is_inserted_if_they_are_turned_off), plugin->markers && !markers_are_on},
         {TEST (a_wait_names_the_waiter_and_the_blocker), plugin->sessions != NULL},
         {TEST (the_sessions_of_other_branches_are_left_alone), plugin->sessions != NULL},

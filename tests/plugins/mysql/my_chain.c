@@ -80,11 +80,16 @@ static void s_relay_begin (s_relay_t *self, fx_branch_t *branch, const char *mar
     *self = (s_relay_t){.listener = socket (AF_UNIX, SOCK_STREAM, 0), .address.sun_family = AF_UNIX};
     char *path = self->address.sun_path;
     snprintf (path, sizeof self->address.sun_path, "%.90s/relay", getenv ("TXC_TEST_SERVER"));
+    self->rm = fx_open_with ("bank", (const char *[]){"socket", path, "markers", markers, NULL});
+
+    /* The relay takes only one connection, so the plugin reads its secret beforehand. */
+    unlink (path);
+    assert_int_equal (symlink ("sock", path), 0);
+    fx_read_secret (self->rm);
     unlink (path);
     assert_int_equal (bind (self->listener, (struct sockaddr *) &self->address, sizeof self->address), 0);
     assert_int_equal (listen (self->listener, 1), 0);
     assert_int_equal (pthread_create (&self->thread, NULL, s_relay, self), 0);
-    self->rm = fx_open_with ("bank", (const char *[]){"socket", path, "markers", markers, NULL});
     fx_begin (branch, fx_connect (self->rm));
 }
 
@@ -177,7 +182,8 @@ static void s_commit (fx_branch_t *branch)
     txc_rm_status_t vote;
     if (s_run (branch, &vote) != TXC_RM_OK)
         fail_msg ("statement %d: %s", s_list.n_done, branch->error.text);
-    assert_status (vote, TXC_RM_OK);
+    if (vote != TXC_RM_OK)
+        fail_msg ("the vote is no: %s", branch->error.text);
     assert_status (fx_commit (branch), TXC_RM_OK);
     fx_begin (branch, branch->conn);
 }
@@ -239,7 +245,8 @@ static void chain_of_a_transfer_has_six_statements (void **state)
         fx_value ("SELECT GROUP_CONCAT(REGEXP_REPLACE(argument, ' X''[^;]*|[(][^;]*', '') SEPARATOR ' | ')"
                   " FROM mysql.general_log WHERE thread_id = %lu AND command_type = 'Query'",
                   branch.session),
-        "XA START;EXECUTE txcoord_0 USING 5,1;CALL txcoord_agent_mark;XA END;XA PREPARE | XA COMMIT");
+        "XA START;EXECUTE txcoord_0 USING 5,1;CALL " FX_PROCEDURES
+        ".txcoord_mark;XA END;XA PREPARE | XA COMMIT");
     fx_end (&branch);
 }
 

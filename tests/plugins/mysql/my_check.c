@@ -241,8 +241,8 @@ static void missing_table_or_grant_names_the_script_that_repairs_it (void **stat
     s_expect_script_is_named ("DROP TABLE bank.txcoord_swept");
     s_expect_script_is_named ("DELETE FROM bank.txcoord_database");
     s_expect_script_is_named ("DELETE FROM bank.txcoord_branch");
-    s_expect_script_is_named ("DROP PROCEDURE bank.txcoord_agent_mark");
-    s_expect_script_is_named ("DROP PROCEDURE bank.txcoord_check");
+    s_expect_script_is_named ("DROP PROCEDURE " FX_PROCEDURES ".txcoord_mark");
+    s_expect_script_is_named ("DROP PROCEDURE " FX_PROCEDURES ".txcoord_check");
     s_expect_script_is_named ("REVOKE DELETE ON bank.txcoord_branch FROM txagent_recovery@localhost");
     s_expect_script_is_named ("REVOKE UPDATE ON bank.txcoord_branch FROM txagent_recovery@localhost");
     s_expect_script_is_named ("REVOKE INSERT ON bank.txcoord_swept FROM txagent_recovery@localhost");
@@ -271,7 +271,8 @@ static uint64_t s_identity (const char *database)
     txc_rm_conn_t *conn = fx_recovery (rm);
     assert_status (fx_rm->connection->identify (conn, &identity, &error), TXC_RM_OK);
     assert_true (identity.ends_sessions);
-    assert_string_equal (identity.schema, database);
+    assert_string_equal (identity.schema,
+                         fx_value ("SELECT CONCAT('txcoord_', LEFT(SHA2('%s', 256), 16))", database));
     assert_int_equal (identity.is_mariadb, !fx_is_mysql);
     fx_disconnect (&conn);
     fx_rm->connection->close (&rm);

@@ -38,6 +38,14 @@ static work_status_t s_script (s_app_t *app, int op, bool prepared)
     return (work_status_t) app->script.done.status;
 }
 
+static proof_key_t s_secret (void)
+{
+    fx_admin ("CALL " FX_PROCEDURES ".txcoord_secret (@secret)");
+    proof_key_t secret = {.high = strtoull (fx_value ("SELECT LEFT(@secret, 16)"), NULL, 16)};
+    secret.low = strtoull (fx_value ("SELECT RIGHT(@secret, 16)"), NULL, 16);
+    return secret;
+}
+
 /* Names a new branch on the application's connection. */
 static void s_name (s_app_t *app, MYSQL *my)
 {
@@ -48,10 +56,11 @@ static void s_name (s_app_t *app, MYSQL *my)
     app->script =
         (script_t){.connection.dialect = TXC_DIALECT_MARIADB,
                    .key = xid->key,
+                   .session_key = proof_session_key (s_secret(), xid->key.rm, xid->key.session),
                    .lock = FX_LOCK,
                    .database = strtoull (fx_value ("SELECT id FROM bank.txcoord_database"), NULL, 10),
                    .markers = true,
-                   .my = {.schema = "`bank`", .joins = !fx_is_mysql}};
+                   .my = {.schema = FX_PROCEDURES, .joins = !fx_is_mysql}};
     snprintf (app->script.my.xid, sizeof app->script.my.xid, "'%s','%s',%d", xid->gtrid, xid->bqual,
               xid->format_id);
 }
@@ -77,6 +86,7 @@ static void s_copy_bank (const char *name)
 {
     fx_admin ("CREATE DATABASE %s", name);
     fx_install (name);
+    fx_admin ("GRANT SELECT ON %s.* TO app@localhost", name);
     fx_admin ("UPDATE %s.txcoord_database SET id = (SELECT id FROM bank.txcoord_database)", name);
 }
 
@@ -125,7 +135,8 @@ static void marker_does_not_go_to_a_copy_on_the_same_server (void **state)
         assert_int_equal (s_script (&app, WORK_COMMIT_ONE_PHASE, false), WORK_OK);
         assert_string_equal (fx_marker (&app.script.key), "one-phase");
     }
-    assert_int_equal (fx_try (my, "CALL txcoord_mark(%lld, %lld, 1, 1, 1, 1, 'p', 0)",
+    const char *procedures = fx_value ("SELECT CONCAT('txcoord_', LEFT(SHA2('a_copy', 256), 16))");
+    assert_int_equal (fx_try (my, "CALL %s.txcoord_mark(%lld, %lld, 1, 1, 1, 1, 1, 'p', 0)", procedures,
                               (long long) app.script.database, (long long) FX_LOCK),
                       31001);
     mysql_close (my);
@@ -165,7 +176,7 @@ static void account_without_the_grant_is_told_the_script (void **state)
 {
     (void) state;
     s_app_t app;
-    fx_admin ("REVOKE EXECUTE ON PROCEDURE bank.txcoord_mark FROM app@localhost");
+    fx_admin ("REVOKE EXECUTE ON PROCEDURE " FX_PROCEDURES ".txcoord_mark FROM app@localhost");
     s_name (&app, fx_app_connection());
     work_status_t status = s_script (&app, SCRIPT_BEGIN, false);
     mysql_close (app.my);
@@ -185,10 +196,13 @@ static void application_cannot_change_markers (void **state)
     MYSQL *other = fx_app_connection();
     const txc_rm_key_t *key = &app.script.key;
     assert_int_equal (fx_try (other, "DELETE FROM bank.txcoord_branch"), 1142);
-    assert_int_equal (fx_try (other, "CALL bank.txcoord_one_phase(0, %lld, %lld, %lld, %lld, %lld)",
-                              (long long) FX_LOCK, (long long) key->rm, (long long) key->session,
-                              (long long) key->n, (long long) key->token),
-                      31004);
+    uint64_t proof = proof_of_marker (app.script.session_key, key->n, key->token);
+    for (uint64_t wrong = 0; wrong < 2; wrong++)
+        assert_int_equal (
+            fx_try (other, "CALL " FX_PROCEDURES ".txcoord_one_phase(0, %lld, %lld, %lld, %lld, %lld, %lld)",
+                    (long long) FX_LOCK, (long long) key->rm, (long long) key->session, (long long) key->n,
+                    (long long) key->token, (long long) (proof ^ wrong)),
+            wrong ? 31001 : 31004);
     assert_string_equal (fx_marker (key), "committed");
     mysql_close (other);
     mysql_close (app.my);

@@ -195,10 +195,12 @@ void fx_install (const char *database)
 {
     char command[1024];
     snprintf (command, sizeof command,
-              "'%s' setup --plugins \"${TXC_TEST_PLUGIN%%/*}\" --app app 'mariadb://root@/%s?socket=%s/sock' "
+              "'%s' setup --plugins \"${TXC_TEST_PLUGIN%%/*}\" --work txagent --app app "
+              "'mariadb://root@/%s?socket=%s/sock' "
               ">/dev/null",
               s_env ("TXC_TEST_TXCTL"), database, s_env ("TXC_TEST_SERVER"));
-    if (system (command) != 0)
+    int status = system (command); /* 3: the binary log has its default format, or a table has no key */
+    if (!WIFEXITED (status) || (WEXITSTATUS (status) != 0 && WEXITSTATUS (status) != 3))
         fail_msg ("%s failed", command);
     fx_admin ("GRANT SELECT, INSERT, UPDATE, DELETE, EXECUTE ON %s.* TO txagent@localhost", database);
 }
@@ -231,8 +233,11 @@ txc_rm_t *fx_open (const char *name, const char *key, const char *value)
     return fx_open_with (name, (const char *[]){key, value, NULL});
 }
 
+static const txc_rm_t *s_has_secret;
+
 txc_rm_t *fx_open_with (const char *name, const char **pairs)
 {
+    s_has_secret = NULL;
     txc_rm_t *rm = NULL;
     txc_rm_error_t error = {0};
     if (fx_rm->connection->open (name, s_config, pairs, &rm, &error) != TXC_RM_OK)
@@ -249,8 +254,20 @@ static txc_rm_conn_t *s_connect (txc_rm_t *rm, txc_rm_account_t account)
     return conn;
 }
 
+void fx_read_secret (txc_rm_t *rm)
+{
+    txc_rm_conn_t *conn = NULL;
+    txc_rm_error_t error;
+    if (rm == s_has_secret || fx_rm->connection->connect (rm, TXC_RM_RECOVERY, &conn, &error) != TXC_RM_OK)
+        return;
+    if (fx_rm->connection->identify (conn, &(txc_rm_identity_t){0}, &error) == TXC_RM_OK)
+        s_has_secret = rm;
+    fx_disconnect (&conn);
+}
+
 txc_rm_conn_t *fx_connect (txc_rm_t *rm)
 {
+    fx_read_secret (rm);
     txc_rm_error_t error = {0};
     txc_rm_conn_t *conn = s_connect (rm, TXC_RM_WORK);
     if (fx_rm->connection->ping (conn, FX_LOCK, &error) != TXC_RM_OK)

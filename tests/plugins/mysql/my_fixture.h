@@ -184,4 +184,10 @@ int my_odd_tests (void);
 int my_marker_tests (void);
 int my_enlisted_tests (void);
 
+/* The database with txcoord's procedures for the database "bank". */
+#define FX_PROCEDURES "txcoord_4381dc2ab1428516"
+
+/* Identifies the database, as an agent does before any branch begins.  fx_connect calls this. */
+void fx_read_secret (txc_rm_t *rm);
+
 #endif

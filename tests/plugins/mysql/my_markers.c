@@ -179,7 +179,7 @@ static void missing_procedure_is_a_no_that_names_the_script (void **state)
     (void) state;
     fx_branch_t branch;
     s_written (&branch, NULL);
-    fx_admin ("DROP PROCEDURE bank.txcoord_agent_mark");
+    fx_admin ("DROP PROCEDURE " FX_PROCEDURES ".txcoord_mark");
     txc_rm_status_t status = fx_prepare (&branch);
     fx_end (&branch);
     fx_install ("bank");

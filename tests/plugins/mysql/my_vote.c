@@ -80,6 +80,32 @@ static void transfer_costs_four_requests (void **state)
     fx_end (&branch);
 }
 
+/* A reset selects the database again, which the server logs. */
+static void a_marker_does_not_reset_the_session (void **state)
+{
+    (void) state;
+    static const char resets[] = "SELECT COUNT(*) FROM mysql.general_log WHERE command_type = 'Init DB'";
+    fx_branch_t branch = {0};
+    fx_admin ("TRUNCATE TABLE mysql.general_log");
+    fx_admin ("SET GLOBAL log_output = 'TABLE', GLOBAL general_log = 1");
+    for (int i = 0; i < 5; i++) {
+        fx_begin (&branch, branch.conn);
+        assert_status (fx_exec (&branch, s_take), TXC_RM_OK);
+        if (i & 1)
+            assert_status (fx_exec (&branch, "SELECT bal FROM acct"), TXC_RM_OK);
+        if (i & 2)
+            assert_status (fx_prepare (&branch), TXC_RM_OK);
+        assert_status (i & 2 ? fx_commit (&branch) : fx_commit_one_phase (&branch), TXC_RM_OK);
+    }
+    fx_admin ("SET GLOBAL general_log = 0");
+    fx_end (&branch);
+#ifdef MARIADB_PACKAGE_VERSION /* with MySQL's client library, the plugin always resets it */
+    assert_string_equal (fx_value ("%s", resets), "0");
+#else
+    assert_string_equal (fx_value ("%s", resets), "4");
+#endif
+}
+
 /* --- no ---------------------------------------------------------------------------------- */
 
 /* The branch's statement failed with this number: nothing runs any more, the vote is no, nothing is left. */
@@ -368,6 +394,7 @@ int my_vote_tests (void)
         cmocka_unit_test_setup (yes_then_commit, fx_fresh),
         cmocka_unit_test_setup (last_statement_is_prepared_behind, fx_fresh),
         cmocka_unit_test_setup (transfer_costs_four_requests, fx_fresh),
+        cmocka_unit_test_setup (a_marker_does_not_reset_the_session, fx_fresh),
         cmocka_unit_test_setup (failed_statement_votes_no, fx_fresh),
         cmocka_unit_test_setup (failed_statement_with_parameters_votes_no, fx_fresh),
         cmocka_unit_test_setup (failed_last_statement_is_not_prepared, fx_fresh),

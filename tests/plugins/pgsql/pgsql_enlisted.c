@@ -150,6 +150,7 @@ static work_status_t s_try_begin (app_t *app)
         .connection = app->connection,
         .key = app->id.xid.key,
         .lock = AGENT_LOCK,
+        .session_key = session_key_of (&app->id.xid.key),
         .database = (uint64_t) atoll (admin_value (app->markers ? PG_SQL_DATABASE : PG_SQL_DATABASE_DIGEST)),
         .markers = app->markers,
         .left_ms = 60000};
@@ -869,6 +870,7 @@ static void test_the_statements_that_mark_raise_synchronous_commit_and_never_low
         app_t app;
         s_connect_to (&app, role, "bank", false);
         pg_sql_branch_t branch = {.gid = "g:b", .key = {.mode = 'p'}, .lock = AGENT_LOCK, .markers = i % 2};
+        branch.session_key = session_key_of (&branch.key);
         pg_sql_t begin = {0}, mark = {0};
         pg_sql_begin (&begin, &branch, &app.connection, 60000);
         pg_sql_add (&mark, "SET LOCAL synchronous_commit = %s", cases[i / 2].of_branch);

@@ -175,8 +175,11 @@ static const char *s_setting (void *arg, const char *key)
     return strcmp (key, "conninfo") == 0 ? conninfo : NULL;
 }
 
+static bool s_has_secret;
+
 txc_rm_status_t open_rm (const config_t *settings, txc_rm_t **opened, txc_rm_error_t *error)
 {
+    s_has_secret = false;
     return plugin->connection->open ("bank_pg", s_setting, (void *) settings, opened, error);
 }
 
@@ -190,8 +193,19 @@ static txc_rm_conn_t *s_connect (txc_rm_account_t account)
     return conn;
 }
 
+/* An agent has identified its database before any branch begins. */
+static void s_read_secret (void)
+{
+    txc_rm_conn_t *conn = NULL;
+    txc_rm_error_t error;
+    if (!s_has_secret && plugin->connection->connect (rm, TXC_RM_RECOVERY, &conn, &error) == TXC_RM_OK)
+        s_has_secret = plugin->connection->identify (conn, &(txc_rm_identity_t){0}, &error) == TXC_RM_OK;
+    plugin->connection->disconnect (&conn);
+}
+
 txc_rm_conn_t *connected (void)
 {
+    s_read_secret();
     serve (true);
     txc_rm_conn_t *conn = s_connect (TXC_RM_WORK);
     txc_rm_error_t error;
@@ -201,6 +215,7 @@ txc_rm_conn_t *connected (void)
 
 txc_rm_conn_t *recovering (void)
 {
+    s_read_secret();
     return s_connect (TXC_RM_RECOVERY);
 }
 
@@ -430,4 +445,11 @@ int main (int argc, char **argv)
     failed += _cmocka_run_group_tests ("setup", pgsql_setup_tests, pgsql_setup_count, NULL, NULL);
     plugin->connection->close (&rm);
     return failed != 0;
+}
+
+proof_key_t session_key_of (const txc_rm_key_t *key)
+{
+    proof_key_t secret = {.high = (uint64_t) atoll (admin_value ("SELECT high FROM txcoord.secret"))};
+    secret.low = (uint64_t) atoll (admin_value ("SELECT low FROM txcoord.secret"));
+    return proof_session_key (secret, key->rm, key->session);
 }

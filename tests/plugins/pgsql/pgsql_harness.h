@@ -19,6 +19,8 @@
 #include <libpq-fe.h>
 
 #include <txcoord/txc_rm.h>
+
+#include "base/proof.h"
 #include <txcoord/txcoord.h>
 
 /* The columns and rows that a statement has passed to its sink, as text. */
@@ -91,6 +93,9 @@ void configure (const config_t *settings);
 
 /* Gives the branch an id of its own. */
 void identify (branch_t *branch);
+
+/* Returns the key that the leader would give to the session of this marker. */
+proof_key_t session_key_of (const txc_rm_key_t *key);
 
 /* Starts a branch with a gtrid of its own on a fresh connection. */
 void begin (branch_t *branch);

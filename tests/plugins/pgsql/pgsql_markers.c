@@ -118,10 +118,12 @@ static void test_the_sql_of_a_branch_cannot_insert_a_huge_marker (void **state)
     (void) state;
     branch_t b;
     begin (&b);
-    assert_status (
-        run (&b, "SELECT txcoord.mark(classid::int8 << 32 | objid::int8, 1, 1, 1, 1, repeat('p', 1000),"
-                 " false, true) FROM pg_locks WHERE locktype = 'advisory' LIMIT 1"),
-        TXC_RM_ERROR);
+    char sql[256];
+    snprintf (sql, sizeof sql,
+              "SELECT txcoord.mark(classid::int8 << 32 | objid::int8, 1, 1, 1, 1, repeat('p', 1000), %lld,"
+              " false, true) FROM pg_locks WHERE locktype = 'advisory' LIMIT 1",
+              (long long) proof_of_marker (session_key_of (&(txc_rm_key_t){.rm = 1, .session = 1}), 1, 1));
+    assert_status (run (&b, sql), TXC_RM_ERROR);
     assert_error (b, TXC_ERM, "22001");
     assert_status (end (&b, TXC_RM_END_ROLLBACK), TXC_RM_OK);
     done (&b);
@@ -337,7 +339,7 @@ static void test_a_sweep_does_not_wait_silently_for_a_locked_table (void **state
     txc_rm_status_t status = plugin->markers->sweep (conn, RM_KEY, &from, &to, 0, NULL, &error);
     PQfinish (other);
     plugin->connection->disconnect (&conn);
-    assert_status (status, TXC_RM_ERROR);
+    assert_status (status, TXC_RM_BLOCKED);
     assert_non_null (strstr (error.text, "VACUUM FULL"));
 }
 

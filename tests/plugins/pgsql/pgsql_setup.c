@@ -297,7 +297,7 @@ static void test_the_check_spares_the_agents_of_other_databases_and_resource_man
         txc_rm_conn_t *conn;
         txc_rm_error_t error;
         warnings_t warnings;
-        install (others[i][1], "postgres", "");
+        install (others[i][1], "postgres", "--work txagent");
         snprintf (conninfo, sizeof conninfo, "host=%s user=txagent dbname=%s", cluster(), others[i][1]);
         assert_status (plugin->connection->open (others[i][0], s_database_setting, conninfo, &other, &error),
                        TXC_RM_OK);

@@ -264,7 +264,7 @@ def test_an_operator_accepts_a_rejected_log(running):
     # This log never had the cursor's epoch.
     request = {"rm": b"bank_a", "lock": LOCK, "cursor": {"epoch": {"round": 1, "replica": 7}, "slot": 99}}
     agent.say("sweep_request", **request)
-    running.await_output("txctl accept-log")
+    running.await_output("is an older copy")
     assert rm_state() == "rejected"
     assert running.admin("accept-log", operator="ann")["ok"]
     running.await_output("operator ann accepts")

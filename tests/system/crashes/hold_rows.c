@@ -135,7 +135,9 @@ int main (int argc, char **argv)
     if (done && reused && getenv ("BANK_ENLIST_CRASH") && *getenv ("BANK_ENLIST_CRASH")) {
         printf ("holds %s\n", txc_tx_gtrid (tx));
         fflush (stdout);
-        return txc_tx_commit (tx);
+        int rc = txc_tx_commit (tx);
+        fprintf (stderr, "the commit has returned %s: %s\n", txc_code_name (rc), txc_tx_error (tx).text);
+        return rc;
     }
     return s_hold (tx, done, reused) ? txc_tx_commit (tx) : 1;
 }

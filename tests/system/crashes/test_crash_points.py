@@ -35,7 +35,6 @@ PROGRESS = 10  # transfers after each fault
 MID_COMMIT = {"txcoord": "send.before.PHASE2_COMMIT", "agent_pg": "work.after.PREPARE", "agent_my": "work.after.PREPARE"}
 
 SIGNALS = ("SIGKILL", "SIGSTOP")  # in the place of a crash point: the victim gets this signal at a random moment
-NOTHING_PREPARED = ("journal.*.BIRTH", *SIGNALS)  # faults that need not find a prepared branch
 
 VISITORS = []
 
@@ -61,13 +60,9 @@ def arm(cluster, name, point, count, how):
     armed = f"{point}:{count}"
     if how == "stop":
         options = ["--stop-at", armed]
-    elif what(point) in NEW_JOURNAL:
-        options = ["--crash-at", armed]
     else:
         options = ["--stop-at", f"{MID_COMMIT[name]}:{random.randint(1, 20)}", "--crash-at", armed]
     cluster.processes[name].stop()
-    if what(point) in NEW_JOURNAL:
-        members.lose_journal(cluster, name.removeprefix("agent_"))
     cluster.restart(name, *options)
 
 
@@ -113,14 +108,14 @@ def await_hit(bank, name, point, rng, how):
 @contextlib.contextmanager
 def by_load(bank, name, point, rng, how):
     """The load brings the victim to its point, with some help."""
-    count = 1 if rng.random() < 0.3 or what(point) in RARE | NEW_JOURNAL else rng.randint(2, 40)
+    count = 1 if rng.random() < 0.3 or what(point) in RARE else rng.randint(2, 40)
     if what(point) in ORPHANS:
         with orphans(bank, name, point, how):
             yield
         return
     arm(bank.cluster, name, point, count, how)
     bank.start_load()
-    if how == "kill" and what(point) not in NEW_JOURNAL:
+    if how == "kill":
         wake_in_mid_commit(bank, name, point, rng)
     await_hit(bank, name, point, rng, how)
     yield
@@ -209,7 +204,7 @@ RARE = {"FORMAT", "BARRIER", "SESSION_OPEN", "SESSION_CLOSE", "SESSION_OPENED", 
         "AGENT_WELCOME", "AGE", "LOW_WATER", "ENDED", "ABORT", "HEURISTIC", "INQUIRY_PENDING", "ADMIN_REPLY", "ADMIN",
         "CHECKPOINT", "AGENT_HELLO", "INQUIRY", "BRANCH_ENDED", "RECOVER", "SCAN", "SWEEP", "SWEEP_REQUEST", "SWEPT", "SETTLE",
         "END_SESSION", "CANCEL", "COMMIT_ONE_PHASE", "ROLLBACK", "PHASE2_ROLLBACK", "LOCK_WAITS", "DEADLOCK", "KV",
-        "KV_REPLY", "KV_RENEWED", "CUT_READY", "CUT_CLOSED"}
+        "KV_REPLY", "KV_RENEWED", "CUT_READY", "CUT_CLOSED", "READ_ROWS"}
 
 # Points that are reached only after another event, and the event that helper() causes for each.
 HELPED = {"SETTLE": "session", "AGENT_WELCOME": "agents",
@@ -218,10 +213,7 @@ HELPED = {"SETTLE": "session", "AGENT_WELCOME": "agents",
           "CUT_READY": "snapshot", "CUT_CLOSED": "snapshot"}
 
 # Points that only a process passes that was started just then, the second time in the middle of commits.
-AT_START = {"RECOVER", "BARRIER"}
-
-# Points of an agent without a journal.
-NEW_JOURNAL = {"BIRTH"}
+AT_START = {"RECOVER", "READ_ROWS", "BARRIER"}
 
 # Points that are passed for branches which nobody else knows of.
 ORPHANS = {"INQUIRY", "INQUIRY_PENDING"}
@@ -236,13 +228,17 @@ UNREACHABLE = {"*.FORMAT": "the group is formatted once",
                "append.*.CHOSEN": "in a group of one what is durable is chosen",
                "send.*.PAXOS_*": "a group of one has nobody to send it to",
                "send.*.NOT_LEADER": "a group of one has no other leader",
+               "send.*.OWNER_*": "only a client with a key causes it: test_boundaries.py",
                "append.*.LOSS": "only an older copy of the log causes it: test_old_logs.py",
+               "append.*.WITNESS": "a group of one has no witnesses",
+               "append.*.COPY": "only a second writable copy of a database causes it: test_health.py",
+               "append.*.ACKNOWLEDGE": "only an operator writes it: test_health.py",
+               "append.*.DAMAGE": "only checkpoints have this record",
                "append.*.LAPSE": "only an expired lease of locks and nodes needs it: txsim --names",
                "append.*.AGENT": "an agent is put on record once",
-               "journal.*.HEURISTIC_END": "only an operator's resolution leads to it",
                "work.*.END_SESSION": "only an application that hangs needs it: test_enlist.py"}
-ONLY_3PC = ("*.TERMINATE", "*.PARTICIPANT_STATE", "*.PRE_DECIDE", "*.PRE_DECIDED", "*.DECIDED", "*.PARTICIPANT",
-            "*.PARTICIPANT_END", "*.ELECTED", "*.BIRTH", "*.ENDED")
+ONLY_3PC = ("*.TERMINATE", "*.PARTICIPANT_STATE", "*.PRE_DECIDE", "*.PRE_DECIDED", "*.DECIDED", "*.WRITE_ROWS", "*.ELECTED",
+            "*.ENDED")
 
 
 def visit(cluster, *lines, program="txsql", arguments=()):
@@ -353,7 +349,7 @@ class Variant:
 
 VARIANTS = {
     "2pc": Variant(("*",)),
-    "3pc": Variant(("*-journal.after.PARTICIPANT", "*-append.after.ELECTED", "*-send.before.TERMINATE",
+    "3pc": Variant(("*-work.after.WRITE_ROWS", "*-append.after.ELECTED", "*-send.before.TERMINATE",
                     "*-send.before.PARTICIPANT_STATE", "*-send.before.*DECIDE*"), mode="3pc"),
     "last": Variant(("*.INTENT", "*-work.*.PREPARE"), last_resource=True),
     "mixed": Variant(("*-send.*.DECISION", "*-work.after.SWEEP"), load="mixed"),
@@ -388,7 +384,7 @@ def test_all_is_clean_after(banks, variant, victim, point, make, rng, rounds, re
 
     request.addfinalizer(end_visits)
     with banks.use(variant, start) as bank:
-        matrix.repeat(bank, one_round, rounds or 1, needs_prepared=not matches(point, NOTHING_PREPARED))
+        matrix.repeat(bank, one_round, rounds or 1, needs_prepared=not matches(point, SIGNALS))
 
 
 def test_each_excuse_names_a_crash_point():

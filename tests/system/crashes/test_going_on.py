@@ -6,7 +6,6 @@ writes something [1,000].
 import concurrent.futures
 import multiprocessing
 import os
-import re
 import signal
 import threading
 import time
@@ -14,6 +13,7 @@ import time
 import pytest
 
 import txcoord
+from advice import await_problem, follow
 from cluster import Cluster, Failure, poll
 from txcoord import Code
 
@@ -180,9 +180,7 @@ def test_another_agent_takes_over(cluster, client):
     cluster.sections["spare"] = "    mem_a\n        plugin = mem\n        connections = 8\n"
     cluster.start_agent("spare")
     with open(cluster.path("agent_spare.log"), encoding="utf-8") as log:
-        poll(lambda: "is the name of another database" in log.read(), 20, "its data is not that of the first")
-    said = cluster.txctl("status", "-v")[1]
-    assert re.search("agent_spare.*mem_a is the name of another", said), f"txctl says so: {said}"
-    poll(lambda: cluster.txctl("--yes", "agent", "forget", "agent_mem_a")[0] == 0, 20, "the first one is forgotten")
-    poll(lambda: '"agent_spare"' in cluster.txctl("--json", "status")[1], 20, "the spare agent serves")
+        poll(lambda: "has reached another database" in log.read(), 20, "its data is not that of the first")
+    follow(cluster, await_problem(cluster, "mem_a: agent agent_spare .* another database"))
+    poll(lambda: cluster.rms()["mem_a"]["agent"] == "agent_spare" and cluster.rms()["mem_a"]["up"], 20, "the spare agent serves")
     assert quickly(client, "another agent serves it") < 3, "at once"

@@ -171,7 +171,7 @@ def test_a_restore_to_a_point_is_whole(site):
     cluster.mariadb.sql("XA ROLLBACK 'theirs'")
     assert "rolled back" not in site.follow('txagent --restored-to "$POINT"')
     site.follow("systemctl start txagent")
-    poll(lambda: across[0] in cluster.txctl("lost", "bank_pg")[1], 60, "txctl lost lists the commit after the point")
+    poll(lambda: across[0] in cluster.txctl("--json", "lost", "bank_pg")[1], 60, "txctl lost lists the commit after the point")
     site.do("stop", "start")
     site.assert_whole(has=before, lacks=across)
     site.commit()

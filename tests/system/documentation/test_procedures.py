@@ -10,6 +10,7 @@ import subprocess
 
 import pytest
 
+from advice import follow
 from cluster import Cluster, Failure, poll
 from copies import LEASE, Case, Template, lead_to_mariadb, play, start
 from fates import judge, prepared, worst_of_each
@@ -166,6 +167,7 @@ class LogRestore(Procedure):
         poll(lambda: balances(cluster) == transferred(before), 30, "both have committed")
         poll(lambda: not json.loads(cluster.txctl("--json", "list")[1])["transactions"], 30, "every transaction has ended")
         self.follow("log-accepted")
+        follow(cluster, cluster.txctl("damage")[1])
         for rm in ("bank_pg", "bank_my"):
             code, out, err = cluster.txctl("--timeout", "30s", "lost", rm)
             assert code == 0, f"nothing is listed for {rm} any more: {out + err}"
@@ -188,7 +190,7 @@ class LogRestore(Procedure):
         cluster = self.cluster
         for kind in self.agents:
             for branch in poll(lambda kind=kind: cluster.ask_agent(kind, "branches").get("branches"), 30, "its branches"):
-                code, out, err = cluster.txctl("--agent", cluster.agent_endpoint(kind), "--yes", "--rm", branch["rm"],
+                code, out, err = cluster.txctl("--agent", cluster.agent_endpoint(kind), "--yes", "--force", "--rm", branch["rm"],
                                                "--token", branch["token"], "resolve", branch["gtrid"], "commit")
                 assert code == 0, f"it is resolved: {out + err}"
 

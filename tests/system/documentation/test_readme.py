@@ -66,3 +66,9 @@ def test_nothing_is_left(said):
     directory = re.search(r"-S (\S+)/my/sock", said)[1]
     assert not os.path.exists(directory)
     assert not subprocess.run(["pgrep", "-af", directory], stdout=subprocess.PIPE, text=True, check=False).stdout
+
+
+def test_the_demo_of_three_phase_commit_survives_the_loss_of_the_agents():
+    done = subprocess.run([sys.executable, f"{TOP}/contrib/demo.py", os.getcwd(), "--mode", "3pc"], stdout=subprocess.PIPE,
+                          stderr=subprocess.STDOUT, text=True, timeout=300, check=False)
+    assert done.returncode == 0 and "The standby has finished the transaction" in done.stdout, done.stdout

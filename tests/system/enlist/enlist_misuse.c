@@ -132,6 +132,12 @@ static void s_leave_unread_my (void)
         s_unread = mysql_use_result (fixture.my);
 }
 
+static void s_leave_running_my (void)
+{
+    static const char sql[] = "DO SLEEP (0.2)";
+    mysql_send_query (fixture.my, sql, sizeof sql - 1);
+}
+
 static void s_enter_pipeline (void)
 {
     PQenterPipelineMode (fixture.pg);
@@ -242,6 +248,10 @@ static const s_misuse_t s_misuses[] = {
     {.name = "MariaDB: mysql_change_user", .act = s_change_user, .hazard = true, .says = ENDED},
     {.name = "MariaDB: its session ended", .retryable = true, .act = s_kill_my},
     {.name = "MariaDB: an answer left unread", .act = s_leave_unread_my, .says = "read all its rows"},
+    {.name = "MariaDB: a statement left running",
+     .act = s_leave_running_my,
+     .retryable = true,
+     .says = "has not read the answer"},
     {.name = "MariaDB: COMMIT is refused by the server, and the branch goes on",
      .my = "COMMIT|DO 1",
      .commits = true},
@@ -287,8 +297,8 @@ static bool s_recover (const s_misuse_t *misuse)
     if (PQpipelineStatus (fixture.pg) != PQ_PIPELINE_OFF || PQstatus (fixture.pg) != CONNECTION_OK)
         PQreset (fixture.pg);
     PQsetnonblocking (fixture.pg, 0);
-    if (misuse->act == s_leave_unread_my || mysql_ping (fixture.my) != 0 ||
-        strstr (misuse->name, "of its own")) {
+    if (misuse->act == s_leave_unread_my || misuse->act == s_leave_running_my ||
+        mysql_ping (fixture.my) != 0 || strstr (misuse->name, "of its own")) {
         if (s_unread)
             mysql_free_result (s_unread);
         s_unread = NULL;
@@ -441,7 +451,9 @@ int main (int argc, char **argv)
         s_by_callbacks = i == 1;
         printf ("%s:\n", s_by_callbacks ? "callbacks" : "handles");
         for (size_t n = 0; n < sizeof s_misuses / sizeof *s_misuses; n++)
-            s_try (&s_misuses[n]);
+            if (!s_by_callbacks ||
+                s_misuses[n].act != s_leave_running_my) /* Only a driver can notice that. */
+                s_try (&s_misuses[n]);
         s_enlisting();
         s_told();
     }

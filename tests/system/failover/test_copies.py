@@ -220,11 +220,6 @@ class MariadbAndAgent(MariadbFolder):
     parts = ("mariadb", "agent_my")
 
 
-class Agents(Case):
-    parts = ("agent_pg", "agent_my")
-    side = "my"
-
-
 class Everything(Case):
     """One snapshot of the whole machine."""
     parts = ("postgres", "mariadb", "replica_1", "agent_pg", "agent_my")
@@ -250,7 +245,6 @@ CASES = {
     "log of one replica of three": LogOfOne,
     "logs of all three replicas": LogOfAll,
     "log and agents, by one snapshot": LogAndAgents,
-    "journals of the agents": Agents,
     "all, by one snapshot": Everything,
 }
 

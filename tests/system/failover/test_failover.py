@@ -102,7 +102,8 @@ def nothing_is_left(cluster):
 
 @pytest.fixture(scope="module")
 def pair():
-    settings = {"connections": 8, "lease": "10s", "mariadb": ["--log-bin", "--server-id=1"], "managed": True}
+    settings = {"connections": 8, "lease": "10s", "mariadb": ["--log-bin", "--binlog-format=ROW", "--server-id=1"],
+                "managed": True, "early_prepare": True}
     with Cluster(settings=settings) as cluster:
         cluster.start_databases(rows=10, balance=100000)
         pair = Pair(cluster)

@@ -1,6 +1,7 @@
 """A standby agent takes over while a three-phase commit has a member that has only read.
 
-Such a member leaves no marker, and the standby lacks its journal.  So the others must remember that nothing is missing.
+Such a member leaves no marker, and its row may not tell that it has only read.  So the others must remember
+that nothing is missing.
 """
 import signal
 

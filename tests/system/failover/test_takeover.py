@@ -1,12 +1,13 @@
 """Standby agents that take over, and databases that fail over, under the load of the bank.
 
-Two agents without a disk offer both databases, with the default settings.  Each case has an installation of its own.  The
+Two agents offer both databases, with the default settings.  Each case has an installation of its own.  The
 outages are printed, but only checked against a generous limit, because the machine may be busy.
 """
 import os
 import random
 import shutil
 import signal
+import statistics
 import time
 
 import pytest
@@ -22,20 +23,20 @@ AGENTS = ("a", "b")
 BLOCKADE = 60  # seconds without a commit
 THREADS = 4
 ROUNDS = 12  # of restarts and failovers in random order, without --rounds
-DEFAULTS = {"heartbeat": "1s", "inquiry": "2s", "scan": "10s", "journal": False, "connections": 12}
+DEFAULTS = {"heartbeat": "1s", "inquiry": "2s", "scan": "10s", "connections": 12}
 
 
 class Site:
     """An installation whose databases are behind addresses that can move to another server."""
 
-    def __init__(self, cluster, template, load):
+    def __init__(self, cluster, template, load, mode="2pc"):
         self.cluster = cluster
         self.copies = 0
-        template.give(cluster, ["--log-bin", "--server-id=1"])
+        template.give(cluster, ["--log-bin", "--binlog-format=ROW", "--server-id=1"])
         cluster.postgres.start()
         cluster.mariadb.start()
         self.move_addresses()
-        self.bank = bank_for(cluster, THREADS, load=load)
+        self.bank = bank_for(cluster, THREADS, mode, load)
         rms = cluster.agent_config("both").split("\nrm\n")[1]
         rms = rms.replace(cluster.postgres.folder, cluster.path("to_pg")).replace(cluster.mariadb.folder, cluster.path("to_my"))
         cluster.sections |= dict.fromkeys(AGENTS, rms)
@@ -299,3 +300,52 @@ def test_restarts_and_failovers_in_random_order_block_nothing(site, seed, rounds
             raise Failure(f"seed {seed}, round {number}, {name}: {failure}") from failure
     print(f"    seed {seed}, {rounds} rounds; longest wait afterwards: {longest[0]:.1f} s, {longest[1]}", flush=True)
     site.is_whole()
+
+
+def lose_agent(site, rng, replacement, with_coordinator):
+    """The agent that serves is lost for good, in the middle of the load.  Another machine becomes the next standby.
+
+    Returns the number of branches that were prepared, and the seconds until the standby had ended all of them.
+    """
+    cluster = site.cluster
+    site.await_standbys()
+    lost_agent = site.server_of("bank_pg")
+    site.bank.await_progress(rng.randint(1, 40), BLOCKADE)
+    victims = [cluster.processes.pop(f"agent_{lost_agent}")] + [cluster.processes["txcoord"]] * with_coordinator
+    began = time.monotonic()
+    for victim in rng.sample(victims, len(victims)):
+        victim.kill()
+
+    def prepared():
+        rows = cluster.postgres.rows("SELECT gid FROM pg_prepared_xacts") + cluster.mariadb.rows("XA RECOVER")
+        return {row[-1] for row in rows}
+
+    left = prepared()
+    poll(lambda: not left & prepared(), BLOCKADE, f"the standby ends {len(left)} branches")
+    took = time.monotonic() - began
+    if with_coordinator:
+        cluster.start_coordinator()
+    poll(lambda: all(site.server_of(rm) != lost_agent for rm in BANKS), BLOCKADE, "the standby serves")
+    cluster.sections[replacement] = cluster.sections[AGENTS[0]]
+    cluster.start_agent(replacement)
+    site.goes_on()
+    return len(left), took
+
+
+@pytest.mark.timeout(0)  # --rounds has no limit, and each wait has its own.
+@pytest.mark.takeover_all
+def test_three_phase_commit_needs_no_operator_after_an_agent_is_lost(template, seed, rounds):
+    rng, losses = random.Random(seed), {False: [], True: []}
+    with Cluster(settings=DEFAULTS, agents=AGENTS) as cluster:
+        site = Site(cluster, template, "executed", "3pc")
+        for number in range(rounds or 4):
+            with_coordinator = number % 2 == 1
+            losses[with_coordinator].append(lose_agent(site, rng, f"new{number}", with_coordinator))
+        site.is_whole()
+        poll(lambda: cluster.txctl("status")[0] == 0, BLOCKADE, "the cluster is healthy")
+    assert any(count for results in losses.values() for count, _ in results), "a loss has left branches prepared"
+    for with_coordinator, results in losses.items():
+        times = [took for count, took in results if count] or [0]
+        print(f"    {len(results)} losses {'with' if with_coordinator else 'without'} the coordinator left "
+              f"{sum(count for count, _ in results)} branches; all had ended after {statistics.median(times):.1f} s in the "
+              f"median, and {max(times):.1f} s at most", flush=True)

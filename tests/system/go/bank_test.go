@@ -275,5 +275,10 @@ func (b *bank) setInPostgreSQL(name, value string) {
 // requireStandby makes commits in PostgreSQL wait for a standby that does not exist, or ends that.
 func (b *bank) requireStandby(required bool) {
 	b.setInPostgreSQL("synchronous_standby_names", map[bool]string{true: "absent"}[required])
-	b.exec(pgAdmin, "CHECKPOINT") // The checkpointer publishes the setting, and reads it before a checkpoint.
+
+	// The checkpointer publishes the setting. The server signals it after the sessions, but before it accepts another
+	// connection. The first checkpoint can begin just before the checkpointer looks at the signal.
+	fresh := open("postgres", "PG_ADMIN_DSN")
+	defer fresh.Close()
+	b.exec(fresh, "CHECKPOINT; CHECKPOINT")
 }

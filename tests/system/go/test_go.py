@@ -37,7 +37,7 @@ def gopath(tmp_path_factory):
 def go(gopath):
     """Runs the go command without a network.  Debian installs its drivers for GOPATH, not as modules."""
     assert shutil.which("go"), 'Go is missing: run "contrib/packages go"'
-    for name, files in {"txcoord": PACKAGE.iterdir(), "tests": HERE.glob("*.go"), "transfer": [EXAMPLE]}.items():
+    for name, files in {"txcoord": PACKAGE.glob("*.go"), "tests": HERE.glob("*.go"), "transfer": [EXAMPLE]}.items():
         (gopath / "src" / name).mkdir(parents=True)
         for file in files:
             shutil.copyfile(file, gopath / "src" / name / file.name)

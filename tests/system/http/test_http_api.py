@@ -19,7 +19,7 @@ from databases import free_port
 from paths import TOP
 from shop import Answer, Gate, Proxy, Shop, read, send
 
-MAX_TRANSACTIONS = 8
+PLACES, MAX_TRANSACTIONS = 11, 8  # of the txgate, and of one key
 BANKS = ["bank_pg", "bank_my"]
 OPENAPI = json.loads(read(TOP, "src/txgate/openapi.json"))
 threads = concurrent.futures.ThreadPoolExecutor(32)
@@ -118,7 +118,7 @@ def waiting(shop):
 @pytest.fixture(scope="module")
 def shop():
     with Shop() as shop:
-        shop.start("--max-transactions", str(MAX_TRANSACTIONS), "--host", "gate.example", "--local-console")
+        shop.start("--max-transactions", str(PLACES), "--host", "gate.example", "--local-console")
         yield shop
 
 
@@ -161,7 +161,7 @@ def test_a_snapshot_refuses_writes_and_own_connections(shop):
 
 
 def test_a_wrong_snapshot_is_refused_and_takes_no_place(shop):
-    for snapshot in (True, False, [], "bank_pg", [7], ["bank_pg"] * 33, ["payment"], None, *[{}] * MAX_TRANSACTIONS):
+    for snapshot in (True, False, [], "bank_pg", [7], ["bank_pg"] * 257, ["payment"], None, *[{}] * MAX_TRANSACTIONS):
         refused(request(shop.gate, "POST", "/v1/transactions", {"snapshot": snapshot}), 400)
     for option in ({"mode": "3pc"}, {"isolation": "serializable"}, {"batch": True}):
         refused(request(shop.gate, "POST", "/v1/transactions", {"snapshot": BANKS} | option), 400)
@@ -646,7 +646,7 @@ def test_sighup_reloads_certificate_and_keys(shop):
         path = "/v1/transactions/" + ok(ask(first, "POST", "/v1/transactions", {}))["id"]
         ok(ask(first, "PUT", f"{path}/statements/1", {"rm": "bank_pg", "sql": "UPDATE acct SET bal = bal - 5 WHERE id = 1"}))
         trusted = read(new_certificate(shop, "served")[0])
-        newcomer = gate.new_key("client", "newcomer")
+        newcomer = gate.new_key("client", "newcomer", "--rm", "bank_pg")
         reload("read the keyring", "read the certificate")
         ok(ask(first, "PUT", f"{path}/statements/2", {"rm": "bank_my", "sql": "UPDATE acct SET bal = bal + 5 WHERE id = 1"}))
         ok(ask(connect(), "POST", f"{path}/commit", {}))
@@ -682,3 +682,18 @@ def test_it_stops_while_a_statement_runs(shop):
         poll(lambda: waiting(shop), 30, "it runs")
         assert shop.processes["txgate"].stop() == 0, f"it stops: {shop.tail('txgate')}"
         sleeping.exception()
+
+
+def test_one_key_leaves_places_to_the_others(shop):
+    def take_all(key):
+        for count in range(9):
+            begun = request(gate, "POST", "/v1/transactions", {"snapshot": ["bank_pg"]}, Authorization=f"Bearer {key}")
+            if begun.status != 201:
+                return count, begun.body["code"]
+        return None
+
+    gate = Gate(shop, "--max-transactions", "4", name="shared", keys=shop.gate).start()
+    assert [take_all(gate.new_key("client", name, "--rm", "bank_pg")) for name in ("greedy", "late")] == [
+        (3, "TXC_EOVERLOAD"), (1, "TXC_EOVERLOAD")]
+    refused(request(gate, "POST", "/v1/transactions", {}, Authorization=f"Bearer {gate.new_key('operator', 'ungranted')}"), 403)
+    shop.processes.pop("shared").stop(30)

@@ -253,7 +253,7 @@ def test_the_trace_reaches_the_service(shop):
     for state, options in (("confirmed", {"traceparent": trace}), ("cancelled", {"traceparent": trace, "name": "trace=checkout"}),
                            ("confirmed", {"name": "trace=checkout"})):
         traces = shop.proxy.traces[branch_of(state, **options)]
-        assert len(traces) >= 2 and set(traces) == {options.get("traceparent")}, f"the try and its end, with {options}: {traces}"
+        assert traces[:2] == [options.get("traceparent")] * 2, f"the try and its first end, with {options}: {traces}"
     assert set(shop.proxy.traces[None]) == {None}, "a list of tries belongs to no trace"
 
 

@@ -6,13 +6,12 @@ import subprocess
 import jvm
 from cluster import poll
 from paths import TOP
-from programs import run
 
 CLASSES = ["TransactionManagerTest", "SqlStepsTest", "XaCodesTest"]
-SOURCES = pathlib.Path(TOP, "contrib/java/src/main/java/txcoord")
+SOURCES = pathlib.Path(TOP, "contrib/java/txcoord/src/main/java/txcoord")
 # Java has these numbers without names.
 LAYOUT = {
-    "txc_tx_options_t": {"timeout_ms": 0, "recorded": 16},
+    "txc_tx_options_t": {"timeout_ms": 0, "isolation": 4, "recorded": 16},
     "txc_connection_t": {"dialect": 0, "read_only": 12, "session": 24},
     "txc_error_info_t": {"code": 0, "native": 4, "sqlstate": 8, "rm": 16, "text": 24, "gtrid": 32},
 }
@@ -48,7 +47,3 @@ def test_the_rules_of_jta(tmp_path):
         cluster.start_daemons()
         poll(lambda: [rm["up"] for rm in cluster.rms().values()] == [True] * 3, 60, "all resource managers are up")
         jvm.junit(path, CLASSES, {**cluster.properties, "test.purses": cluster.folder})
-
-
-def test_the_reference_builds_without_a_warning():
-    run("make", "javadoc")

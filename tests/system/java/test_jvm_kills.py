@@ -7,14 +7,12 @@ import os
 import random
 import signal
 import statistics
-import subprocess
 import time
 
 import pytest
 
 import jvm
 from cluster import poll
-from paths import TOP
 from teller import SOURCES, Order, Teller, ledgers, locked, prepared
 from transfer import is_stopped
 
@@ -159,21 +157,6 @@ def test_while_the_coordinator_decides(cluster, path, number, limit):
         os.kill(teller.pid, signal.SIGCONT)
         assert teller.answer() == outcome
         assert booked(cluster) == found
-
-
-def test_the_jakarta_jar_commits(cluster, path, tmp_path):
-    """Debian 12 lacks the API of jakarta.transaction, so the test renames the package in the API and in the program."""
-    classes, (api,) = path[0], jvm.jars(jvm.JTA)
-    program = [f"{tmp_path}/javax.jar", f"{tmp_path}/program.jar"]
-    subprocess.run([jvm.tool("jar"), "--create", "--file", program[0], "-C", classes, "."], check=True)
-    subprocess.run(jvm.java([], f"{TOP}/contrib/java/Jakarta.java", *program, api, f"{tmp_path}/api.jar"), check=True)
-    replaced = {classes: program[1], api: f"{tmp_path}/api.jar", jvm.built(): jvm.built("txcoord-jakarta")}
-
-    teller = Teller(cluster, [replaced.get(entry, entry) for entry in path])
-    order = Order(f"{teller.name}-1", "pg,my", 1, 0)
-    teller.hold([order])
-    assert teller.release() == ["committed"]
-    assert is_committed(order, booked(cluster))
 
 
 def check_load(cluster, teller, file):

@@ -22,7 +22,7 @@ EVERYTHING = {
     "image": {"pullSecrets": ["registry"]},
     "replicas": {"numbers": [1, 2, 3, 4, 5], "founders": 5, "storage": {"className": "fast"}, "nodeSelector": {"disk": "ssd"},
                  "settings": {"transaction": {"max_outcomes": 2000000}, "group": {"election": "1s"}}},
-    "agents": {"journal": {"enabled": True}, "spreadBy": "", "tolerations": [{"operator": "Exists"}]},
+    "agents": {"spreadBy": "", "tolerations": [{"operator": "Exists"}]},
     "databases": {"a_b": {"plugin": "pgsql", "conninfo": "host=db application_name='a # b'", "early_prepare": False,
                           "accept": ["replication", "fsync"]}},
     "gate": {"tlsSecret": "tls", "options": ["--max-transactions=8"]},
@@ -103,11 +103,6 @@ def test_the_daemons_accept_all_settings(tmp_path):
         done = subprocess.run([f"src/{daemon}/{daemon}", "--config", tmp_path / name, "--check-config"], text=True,
                               capture_output=True, check=False)
         assert re.search(r"/run/keys/\d.key does not exist", done.stderr), done.stderr
-
-
-def test_only_agents_with_a_journal_have_a_volume():
-    assert "volumeClaimTemplates" not in render()["StatefulSet", "tx-agent-a-b"]["spec"]
-    assert "volumeClaimTemplates" in render(**EVERYTHING)["StatefulSet", "tx-agent-a-b"]["spec"]
 
 
 def test_an_empty_list_of_peers_admits_nobody():

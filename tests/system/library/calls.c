@@ -31,6 +31,18 @@ static int s_work (txc_tx_t *tx, void *tries)
     return TXC_ERM;
 }
 
+/* The first try fails in its one shot, and the program then rolls back out of habit. */
+static int s_work_in_one_shot (txc_tx_t *tx, void *tries)
+{
+    static const txc_statement_t deadlock = {.rm = "bank_pg",
+                                             .sql = "DO $$BEGIN RAISE deadlock_detected; END$$"};
+    bool fails = ++*(int *) tries == 1;
+    int rc = fails ? txc_tx_oneshot (tx, 1, &deadlock, NULL) : txc_tx_oneshot (tx, 2, s_transfer, NULL);
+    if (rc != TXC_OK)
+        txc_tx_rollback (tx);
+    return rc;
+}
+
 static int s_use_connections (void)
 {
     if (s_is ("enlist_pg"))
@@ -46,6 +58,8 @@ static int s_use_connections (void)
                                                                                               : TXC_OK;
     if (s_is ("run"))
         return txc_run (s_client, NULL, s_work, &(int){0});
+    if (s_is ("run_shot"))
+        return txc_run (s_client, NULL, s_work_in_one_shot, &(int){0});
     MUST (s_is ("reconnect"));
     PQfinish (s_pg);
     mysql_close (s_my);
@@ -76,6 +90,12 @@ static int s_call (uint32_t ms)
         return txc_tx_oneshot (s_tx, 2, s_transfer, NULL);
     if (s_is ("commit"))
         return txc_tx_commit_within (s_tx, ms);
+    if (s_is ("last_pg"))
+        return txc_tx_exec_last (s_tx, "bank_pg", DEBIT, 0, NULL, NULL);
+    if (s_is ("poll"))
+        return txc_tx_poll (s_tx);
+    if (s_is ("error"))
+        return txc_tx_error (s_tx).code;
     if (s_is ("rollback"))
         return txc_tx_rollback (s_tx);
     if (s_is ("snapshot"))

@@ -163,8 +163,10 @@ int main (int argc, char **argv)
     backtrace (&(void *){NULL}, 1); /* the first call loads a library */
     sprintf (s_debit, "UPDATE acct SET bal = bal - 5 WHERE id = %d", atoi (argv[3]));
     sprintf (s_credit, "UPDATE acct SET bal = bal + 5 WHERE id = %d", atoi (argv[3]));
-    if (strcmp (argv[1], "own") == 0)
+    if (strcmp (argv[1], "own") == 0) {
         s_connect();
+        MUST (mysql_query (s_my, "SET session_track_schema = 0") == 0); /* libtxcoord(3) says why */
+    }
     int n_fds = s_count ("/proc/self/fd"), n_threads = s_count ("/proc/self/task");
     txc_result_t *results[2] = {NULL};
     s_countdown = atoi (argv[2]);

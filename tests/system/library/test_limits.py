@@ -57,7 +57,7 @@ def silent(cluster, part):
 
 
 @pytest.mark.parametrize("words, amount", [
-    ("begin exec_pg start_my commit", 5), ("begin oneshot", 5), ("begin_batch oneshot", 5), ("run", 5),
+    ("begin exec_pg start_my commit", 5), ("begin oneshot", 5), ("begin_batch oneshot", 5), ("run", 5), ("run_shot", 5),
     (f"{OWN} commit are_reusable", 5), (f"{OWN} rollback are_reusable", 0), ("begin enlist_pg debit exec_my commit", 5),
     ("begin exec_pg start_my rollback", 0), ("begin snapshot commit", 0)])
 def test_a_whole_transaction(cluster, call, words, amount):
@@ -147,3 +147,22 @@ def test_a_started_statement_is_signaled_after_another_call(cluster, call):
     with silent(cluster, "statement"):
         assert call("begin start_my exec_pg") == "OK"
     assert call("await commit") == "OK"
+
+
+@nonblocking
+def test_a_pending_commit_can_be_repeated_and_has_no_error(cluster, call):
+    assert call(OWN) == "OK"
+    with silent(cluster, "mariadb"):
+        assert call("&commit") == "PENDING"
+        assert call("error") == "OK"
+        assert call("&commit") == "PENDING"
+    assert call("await") == "OK"
+
+
+@nonblocking
+def test_a_rollback_that_times_out_leaves_no_second_result(cluster, call):
+    assert call("begin last_pg") == "OK"
+    with silent(cluster, "statement"), silent(cluster, "agent_pg"), silent(cluster, "txcoord"):
+        assert call("&exec_my") == "PENDING"
+        assert call("rollback") == "ETIMEDOUT"
+        assert call("poll") == "EPROTO", "no call is pending"

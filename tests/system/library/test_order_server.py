@@ -3,6 +3,7 @@ import contextlib
 import itertools
 import signal
 import socket
+import threading
 
 import pytest
 
@@ -84,6 +85,19 @@ def test_waiting_orders_hold_no_branch_and_others_go_on(cluster):
             assert cluster.postgres.prepared() <= 32
         committed = {order for order, word in answers(itertools.chain(early, lines)).items() if word == "committed"}
     assert committed and booked(cluster) == committed
+
+
+def test_a_flood_for_a_stopped_database_leaves_room_for_other_orders(cluster):
+    """The flood is as large as the default of max_transactions."""
+    with server(cluster, LATE_MS) as (send, lines), stopped(cluster.mariadb):
+        flood = "".join(f"{n} {n} 5\n" for n in range(1, 10001)) + "20000 0 0\n"
+        sender = threading.Thread(target=send, args=(flood,))
+        sender.start()
+        answer = next(line for line in lines if line.startswith("20000 "))
+        sender.join()
+        assert answer == "20000 committed\n"
+    cluster.others[-1].kill()
+    poll(lambda: cluster.ask_agent("pg", "branches")["branches"] == [], 120, "the server's branches end")
 
 
 def test_orders_end_while_their_database_is_stopped(cluster):

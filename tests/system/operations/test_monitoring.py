@@ -12,6 +12,7 @@ import urllib.request
 import pytest
 
 import txcoord
+from advice import follow_until_healthy
 from cluster import Cluster, Process, poll
 from network import Loopback
 from paths import TOP
@@ -136,10 +137,21 @@ def test_every_query_has_data(gate, prometheus):
     assert len(queries) >= 12, "the dashboard has queries"
     for query in queries:
         poll(lambda query=query: ask(query), 60, f"there is data for {query}")
-    for name in {name for rule in rules() for name in re.findall(r"txcoord_\w+", rule["query"])}:
+    for name in {name for rule in rules() for name in re.findall(r"txcoord_\w+", rule["query"])} - {"txcoord_problems"}:
         await_values(gate, name)
     # An alert is pending until the first scrape, and after a slow one.
     poll(lambda: {(rule["health"], rule["state"]) for rule in rules()} == {("ok", "inactive")}, 60, "no alert is active")
+
+
+def await_alert(cluster, gate, prometheus, name):
+    """The metrics have the findings of txctl status, and one of them raises this alert."""
+    def agree():
+        findings = json.loads(cluster.txctl("--json", "status")[1])["findings"]
+        labels = {f'check="{finding["check"]}",subject="{finding["subject"]}"' for finding in findings}
+        return labels and labels == set(values(gate, "txcoord_problems")) and values(gate, "txcoord_healthy") == {"": 0}
+
+    poll(agree, 60, "the metrics show the findings of txctl status")
+    poll(lambda: f'"alertname":"{name}"' in get(prometheus, "/api/v1/alerts")[1], 60, f"there is the alert {name}")
 
 
 def test_a_database_that_is_away(cluster, gate, prometheus):
@@ -158,7 +170,7 @@ def test_a_database_that_is_away(cluster, gate, prometheus):
         cluster.start_agent("my")
         poll(lambda: values(gate, "txcoord_rm_branches_in_doubt").get('rm="bank_my"') == 1, 60, "one branch is in doubt")
         poll(lambda: values(gate, "txcoord_rm_oldest_in_doubt_seconds").get('rm="bank_my"', 0) >= 3, 60, "for some seconds")
-        poll(lambda: '"alertname":"TxcoordDatabaseNotServed"' in get(prometheus, "/api/v1/alerts")[1], 60, "there is an alert")
+        await_alert(cluster, gate, prometheus, "TxcoordProblem")
         cluster.mariadb.sql("SET GLOBAL read_only = 0")
         poll(lambda: values(gate, "txcoord_rm_branches_in_doubt").get('rm="bank_my"') == 0, 60, "it ends")
 
@@ -167,9 +179,23 @@ def test_a_branch_of_another_cluster_raises_an_alert(cluster, gate, prometheus):
     gid = "txc-00000000deadbeef.7.1p:bank_pg.00000000000000a1"
     cluster.postgres.psql("-c", "SET SESSION AUTHORIZATION txagent", "-c", "BEGIN", "-c", f"PREPARE TRANSACTION '{gid}'")
     poll(lambda: values(gate, "txcoord_rm_foreign_branches").get('rm="bank_pg"') == 1, 60, "the branch is counted")
-    poll(lambda: '"alertname":"TxcoordForeignBranches"' in get(prometheus, "/api/v1/alerts")[1], 60, "there is an alert")
+    await_alert(cluster, gate, prometheus, "TxcoordDegraded")
     cluster.postgres.psql("-c", f"ROLLBACK PREPARED '{gid}'")
     poll(lambda: values(gate, "txcoord_rm_foreign_branches").get('rm="bank_pg"') == 0, 60, "it is no longer counted")
+
+
+def test_damage_raises_an_alert_until_it_is_acknowledged(cluster, gate, prometheus):
+    with txcoord.Client(cluster.endpoint) as client:
+        tx = client.begin(timeout=60)
+        tx.execute("bank_pg", "UPDATE acct SET bal = bal - 1 WHERE id = 1", last=True)
+        tx.execute("bank_my", "UPDATE acct SET bal = bal + 1 WHERE id = 1", last=True)
+        poll(lambda: cluster.ask_agent("pg", "branches")["branches"][0]["state"] == "prepared", 30, "the branch is prepared")
+        cluster.postgres.psql("-c", f"COMMIT PREPARED '{cluster.postgres.psql('-c', 'SELECT gid FROM pg_prepared_xacts')}'")
+        with contextlib.suppress(txcoord.Error):
+            tx.rollback()
+    await_alert(cluster, gate, prometheus, "TxcoordDamage")
+    follow_until_healthy(cluster)
+    poll(lambda: values(gate, "txcoord_healthy") == {"": 1}, 60, "the metrics are healthy again")
 
 
 def test_a_standby_agent_does_not_repeat_samples(cluster, gate):

@@ -1,4 +1,4 @@
-"""A coordinator comes back with an older copy of its log, an agent with an older copy of its journal: on real databases."""
+"""A coordinator comes back with an older copy of its log: on real databases."""
 import os
 import re
 import shutil
@@ -8,11 +8,13 @@ import time
 
 import pytest
 
+from advice import follow_until_healthy
 from cluster import Cluster, balances, poll
 from transfer import is_stopped
 
 pytestmark = pytest.mark.asan
 
+OBJECTIONS = ("rejected", "questioned")  # the first, if a sweep has moved the cursor past the copy
 KINDS = ("pg", "my")
 LEASE = 6  # seconds; a session must outlive the copying of the log, for which the coordinator is stopped
 BEYOND_LEASE = LEASE + 3
@@ -54,8 +56,8 @@ def rm_state(cluster, kind):
     return cluster.rms().get(f"bank_{kind}", {}).get("rm_state")
 
 
-def await_rejection(cluster):
-    poll(lambda: rm_state(cluster, "pg") == "rejected", 30, "PostgreSQL, which shows the commit, rejects the log")
+def await_objection(cluster):
+    poll(lambda: rm_state(cluster, "pg") in OBJECTIONS, 30, "PostgreSQL, which shows the commit, objects to the log")
 
 
 def snapshot(cluster, name="txcoord", folder="log"):
@@ -101,10 +103,9 @@ def commit_in_one_database(cluster, where="work.before.COMMIT", before=False):
 def resolve(cluster):
     """An operator finishes by hand what the log has lost."""
     poll(lambda: states(cluster, "my") == ["prepared"], 30, "the branch was found again")
-    one = [one for one in cluster.ask_agent("my", "branches")["branches"] if one["state"] == "prepared"][0]
-    code, _, said = cluster.txctl("--agent", cluster.agent_endpoint("my"), "--yes", "--rm", one["rm"], "--token",
-                                  one["token"], "resolve", one["gtrid"], "commit")
-    assert code == 0, f"resolve: {said}"
+    code, _, said = cluster.txctl("--yes", "lost", "bank_pg", "repaired")
+    assert code == 2 and " resolve txc-" in said, f"the only proof of the commit stays: {said}"
+    follow_until_healthy(cluster)
     poll(lambda: prepared(cluster) == (0, 0), 30, "nothing is prepared any more")
 
 
@@ -128,16 +129,15 @@ def test_a_log_that_lacks_one_decision_is_refused(cluster):
     commit_in_one_database(cluster)
     cluster.start_coordinator()
     cluster.start_agent("my")
-    await_rejection(cluster)
+    await_objection(cluster)
     poll(lambda: states(cluster, "my") == ["prepared"], 30, "the branch was found again")
     code, said, _ = cluster.txctl("in-doubt")
-    assert code == 3 and "bank_pg rejects" in said and "txctl accept-log" in said, f"in-doubt says what to do: {said}"
+    assert code == 3 and re.search("bank_pg (rejects.* accept-log|questions.* resolve txc-)", said, re.DOTALL), f"in-doubt says what to do: {said}"
     time.sleep(BEYOND_LEASE)
     assert prepared(cluster) == (0, 1), \
         f"what was committed in PostgreSQL is not rolled back in MariaDB: prepared {prepared(cluster)}, balances {before}, then {balances(cluster)}"
-    assert rm_state(cluster, "pg") == "rejected", "the log stays rejected"
-    resolve(cluster)
-    accept(cluster)
+    assert rm_state(cluster, "pg") in OBJECTIONS, "the objection stays"
+    follow_until_healthy(cluster)
     whole(cluster, before)
 
 
@@ -152,7 +152,7 @@ def test_what_an_accepted_log_lacks_is_not_rolled_back(cluster):
     commit_in_one_database(cluster, before=True)
     cluster.start_coordinator()
     cluster.start_agent("my")
-    await_rejection(cluster)
+    await_objection(cluster)
     accept(cluster)
     for _ in range(10):
         assert cluster.txsql(*TRANSFER)[0] == 0, "a transfer"
@@ -174,7 +174,7 @@ def test_a_database_whose_agent_is_away_may_know_more(cluster):
     said = cluster.txctl("status", "-v")[1]
     assert re.search("awaited_rms .*bank_pg", said), f"status names the database that the coordinator waits for: {said}"
     cluster.start_agent("pg")
-    await_rejection(cluster)
+    await_objection(cluster)
     accept(cluster)
     time.sleep(BEYOND_LEASE)
     assert prepared(cluster) == (0, 1), "the branch waits for an operator"
@@ -206,19 +206,3 @@ def test_an_agent_that_is_gone_can_be_struck(cluster):
     poll(lambda: prepared(cluster) == (0, 0), 30, "and the other one")
     cluster.wait_ready()
     assert balances(cluster) == before, "nothing moved"
-
-
-def test_members_abstain_whose_journal_was_put_back(cluster):
-    """Three-phase commit: the copy of the journal lacks the yes-vote, and PostgreSQL has committed."""
-    before = balances(cluster)
-    cluster.processes["agent_my"].kill()
-    cluster.start_agent("my", "--crash-at", "work.before.COMMIT")
-    cluster.wait_ready()
-    application = Application(cluster, "\\begin 60s 3pc")
-    snapshot(cluster, "agent_my", "journal_my")
-    commit_in_postgres(cluster, application)
-    put_back(cluster, "journal_my")
-    cluster.start_agent("my")
-    poll(lambda: prepared(cluster) == (0, 0), 30, "the branch in MariaDB ends")
-    application.kill()
-    whole(cluster, before)

@@ -10,7 +10,8 @@ import time
 
 import pytest
 
-from cluster import Cluster, Failure, balances, poll
+from advice import COMMAND, follow, paste
+from cluster import Cluster, Failure, await_nothing_in_doubt, balances, poll
 from transfer import Transfer, is_stopped
 
 pytestmark = pytest.mark.asan
@@ -78,7 +79,13 @@ def leave_in_doubt(cluster, where="send.before.PHASE2_COMMIT"):
 
 def settled(cluster):
     poll(lambda: prepared(cluster) == (0, 0), 30, "nothing is prepared any more")
-    poll(lambda: cluster.txctl("in-doubt", "--older", "0")[0] == 0, 30, "nothing is in doubt at the coordinator")
+    await_nothing_in_doubt(cluster)
+
+
+@pytest.fixture(autouse=True)
+def no_damage(cluster):
+    """Each case acknowledges the damage of the earlier ones."""
+    follow(cluster, cluster.txctl("damage")[1])
 
 
 def repair(cluster, rm):
@@ -103,7 +110,10 @@ def test_what_resolve_refuses(cluster):
     assert code == 1 and "commit or rollback" in said, f"a verdict is commit or rollback: {said}"
     code, _, said = cluster.txctl("--agent", cluster.agent_endpoint("pg"), "--yes", "resolve", one["gtrid"], "commit")
     assert code == 1 and "--rm and --token" in said, f"the branch must be named: {said}"
-    code, said = resolve(cluster, "pg", dict(one, token="1"), "commit", "--yes")
+    for verdict in ("commit", "rollback"):
+        code, said = resolve(cluster, "pg", one, verdict, "--yes")
+        assert code == 2 and "no ending is known" in said, f"without the coordinator, it needs --force: {said}"
+    code, said = resolve(cluster, "pg", dict(one, token="1"), "commit", "--yes", "--force")
     assert code == 2 and "no such branch" in said, f"a branch that is not there: {said}"
     assert prepared(cluster) == (1, 1), "nothing happened"
     cluster.start_coordinator()
@@ -115,11 +125,11 @@ def test_heuristic_commit_as_decided(cluster):
     before = balances(cluster)
     application = leave_in_doubt(cluster)
     one = branch(cluster, "my")
-    code, said = resolve(cluster, "my", one, "commit", "--yes")
+    code, said = resolve(cluster, "my", one, "commit", "--yes", "--force")
     assert code == 0, f"resolve: {said}"
     poll(lambda: prepared(cluster) == (1, 0), 30, "the branch in MariaDB is committed")
     await_no_branch(cluster, "my")
-    code, said = resolve(cluster, "my", one, "commit", "--yes")
+    code, said = resolve(cluster, "my", one, "commit", "--yes", "--force")
     assert code == 2 and "no such branch" in said, f"it is in doubt no longer: {said}"
     cluster.start_coordinator()
     assert application.outcome()[0] == 0, "as decided is no damage"
@@ -131,7 +141,7 @@ def test_heuristic_rollback_against_the_decision(cluster):
     before = balances(cluster)
     application = leave_in_doubt(cluster)
     one = branch(cluster, "pg")
-    code, said = resolve(cluster, "pg", one, "rollback", "--yes")
+    code, said = resolve(cluster, "pg", one, "rollback", "--yes", "--force")
     assert code == 0, f"resolve: {said}"
     poll(lambda: prepared(cluster) == (0, 1), 30, "the branch in PostgreSQL is rolled back")
     assert "by hand: rollback" in cluster.tail("agent_pg"), f"it is told in the agent's log: {cluster.tail('agent_pg')}"
@@ -155,13 +165,16 @@ def test_heuristic_commit_before_there_is_a_decision(cluster):
     application = leave_in_doubt(cluster, "append.before.COMMIT")
     application.kill()
     one = branch(cluster, "pg")
-    code, said = resolve(cluster, "pg", one, "commit", "--yes")
+    code, said = resolve(cluster, "pg", one, "commit", "--yes", "--force")
     assert code == 0, f"resolve: {said}"
     poll(lambda: prepared(cluster) == (0, 1), 30, "the branch in PostgreSQL is committed")
     cluster.processes["agent_pg"].kill()
     cluster.start_coordinator()
     cluster.group.leader()
+    poll(lambda: cluster.rms()["bank_my"]["up"], 30, "the other agent has registered")
     code, _, said = cluster.txctl("--yes", "resolve", one["gtrid"], "rollback")
+    assert code == 2 and "bank_pg cannot be asked, and may have committed" in said, said
+    code, _, said = cluster.txctl("--yes", "--force", "resolve", one["gtrid"], "rollback")
     assert code == 0, f"the transaction is rolled back: {said}"
     poll(lambda: prepared(cluster) == (0, 0), 30, "nothing is prepared any more")
     code, said, _ = cluster.txctl("in-doubt")
@@ -176,7 +189,7 @@ def test_heuristic_commit_before_there_is_a_decision(cluster):
 
 def test_a_rollback_tells_what_an_operator_did(cluster):
     def commit():
-        code, said = resolve(cluster, "pg", branch(cluster, "pg"), "commit", "--yes")
+        code, said = resolve(cluster, "pg", branch(cluster, "pg"), "commit", "--yes", "--force")
         assert code == 0, f"resolve: {said}"
     commit_before_a_rollback(cluster, commit)
 
@@ -200,8 +213,8 @@ def test_a_resolution_holds_for_a_database_that_is_away(cluster):
         poll(lambda: awaited(cluster, transfer) == ["bank_my"], 30, "PostgreSQL has acknowledged, so the answer is not for it")
         if verdict == "rollback":
             code, _, said = cluster.txctl("--yes", "resolve", transfer.gtrid, verdict)
-            assert code == 2 and "--anyway" in said, f"not against the decision: {said}"
-        code, _, said = cluster.txctl("--yes", "--anyway", "resolve", transfer.gtrid, verdict)
+            assert code == 2 and "--force" in said, f"not against the decision: {said}"
+        code, _, said = cluster.txctl("--yes", "--force", "resolve", transfer.gtrid, verdict)
         assert code == 0, f"resolve: {said}"
         code, said = transfer.outcome()
         assert code == told, f"the application is told: {code} {said}"
@@ -244,20 +257,21 @@ def test_a_rollback_tells_what_was_committed_in_the_database_itself(cluster):
 # --- branches that the coordinator knows nothing of -----------------------------------------------------------------------
 
 
-def by_hand(text, verdict):
-    """The commands that end branches, as txctl prints them."""
-    return [[*command.split(), verdict] for command in re.findall(r"txctl (--agent .* resolve \S+)", text)]
+def force_rollback(cluster, text):
+    """Follows the advice for a transaction whose ending txctl cannot know."""
+    commands = COMMAND.findall(text)
+    assert len(commands) == 1, f"one command is advised: {text}"
+    code, said = paste(cluster, commands[0])
+    assert code == 2 and "no ending is known" in said, said
+    code, said = paste(cluster, COMMAND.findall(said)[0])
+    assert code == 0, f"the rollback is forced: {said}"
 
 
 def test_resolve_frees_an_open_transaction(cluster):
     before = balances(cluster)
     transfer = Transfer(cluster, "2pc", commit=False)
     code, said, _ = cluster.txctl("--yes", "resolve", transfer.gtrid, "rollback")
-    commands = by_hand(said, "rollback")
-    assert code == 0 and len(commands) == 2, f"who holds locks still is told: {said}"
-    for command in commands:
-        code, said, err = cluster.txctl("--yes", *command)
-        assert code == 0 and "is rolled back" in said, f"a branch that has not voted: {said + err}"
+    assert code == 0 and said.count("is rolled back") >= 2, f"both branches are rolled back: {said}"
     for kind in KINDS:
         await_no_branch(cluster, kind)
     cluster.postgres.psql("-c", "SELECT id FROM acct WHERE id = 1 FOR UPDATE NOWAIT")
@@ -276,8 +290,9 @@ def test_in_doubt_names_what_only_an_agent_knows(cluster):
     """A branch of this cluster, from a session that its log never opened: as after a restore of an older copy."""
     cluster_id = cluster.ask_agent("pg", "status")["cluster"]
     gtrid = f"txc-{cluster_id}.ffffffff.1p"
-    cluster.postgres.psql("-c", "SET SESSION AUTHORIZATION txagent", "-c", "BEGIN", "-c",
-                          "UPDATE acct SET bal = bal WHERE id = 2", "-c",
+    marker = f"INSERT INTO txcoord.branch SELECT rm, {0xffffffff}, 1, {0xa1}, 'p', 'committed' FROM txcoord.swept"
+    poll(cluster.postgres.swept_slot, 30, "the row of the sweep has the key of the resource manager")
+    cluster.postgres.psql("-c", "BEGIN", "-c", marker, "-c", "SET SESSION AUTHORIZATION txagent", "-c",
                           f"PREPARE TRANSACTION '{gtrid}:bank_pg.00000000000000a1'")
     poll(lambda: any(one["quarantined"] for one in cluster.ask_agent("pg", "branches")["branches"]), 30, "it waits")
     assert gtrid in cluster.txctl("in-doubt")[1], "in-doubt names the branch at once"
@@ -285,8 +300,7 @@ def test_in_doubt_names_what_only_an_agent_knows(cluster):
     assert code == 3 and "an operator" in said, f"and what it waits for: {code} {said}"
     listed = json.loads(cluster.txctl("--json", "in-doubt")[1])
     assert [one["gtrid"] for one in listed["branches"]] == [gtrid] and listed["silent"] == [], f"as JSON, too: {listed}"
-    for command in by_hand(said, "rollback"):
-        assert cluster.txctl("--yes", *command)[0] == 0, f"the command ends it: {command}"
+    force_rollback(cluster, said)
     settled(cluster)
 
 
@@ -296,7 +310,7 @@ def test_in_doubt_names_agents_that_do_not_answer(cluster):
     code, said, _ = cluster.txctl("in-doubt")
     cluster.processes["agent_my"].signal(signal.SIGCONT)
     assert code == 3 and "agent_my does not answer" in said, f"nobody says that nothing is in doubt: {code} {said}"
-    assert "txctl agent forget agent_my" in said, f"and what to do is told: {said}"
+    assert "agent forget agent_my" in said, f"and what to do is told: {said}"
     settled(cluster)
 
 
@@ -324,7 +338,7 @@ def test_in_doubt_names_databases_that_are_not_reached(cluster):
     poll(lambda: re.search(reason, cluster.txctl("in-doubt")[1]), 30, "in-doubt names the database and the reason")
     assert cluster.txctl("in-doubt")[0] == 3, "its exit status says so, too"
     cluster.postgres.psql("-c", "ALTER ROLE txagent_recovery LOGIN")
-    code, _, said = cluster.txctl("--yes", "resolve", branch(cluster, "my")["gtrid"], "rollback")
+    code, _, said = cluster.txctl("--yes", "--force", "resolve", branch(cluster, "my")["gtrid"], "rollback")
     assert code == 0, f"resolve: {said}"
     settled(cluster)
     cluster.wait_ready()
@@ -338,10 +352,7 @@ def test_in_doubt_names_branches_of_another_cluster(cluster):
     code, said, _ = cluster.txctl("in-doubt")
     assert code == 3 and gtrid in said and "another cluster" in said, f"in-doubt names the branch at once: {code} {said}"
     poll(lambda: "bank_pg: it has 1 prepared branches of another cluster" in cluster.txctl("status", "-v")[1], 30, "status tells it, too")
-    commands = by_hand(said, "rollback")
-    assert len(commands) == 1, f"one command ends it: {said}"
-    code, out, err = cluster.txctl("--yes", *commands[0])
-    assert code == 0, f"the command succeeds: {out + err}"
+    force_rollback(cluster, said)
     settled(cluster)
 
 
@@ -444,16 +455,16 @@ def test_an_old_log_is_rejected_until_it_is_accepted(cluster):
     assert sorted(one["rm"] for one in listed["branches"]) == sorted(KINDS.values()), \
         f"in-doubt names both branches at once: {listed}"
     assert cluster.txctl("status", "-v")[1].count("| log rejected") == 2, f"status says why: {cluster.txctl('status', '-v')[1]}"
-    poll(lambda: "accept-log" in cluster.tail("agent_pg"), 30, "the agent's log says what to do")
+    poll(lambda: "txctl status" in cluster.tail("agent_pg", 100), 30, "the agent's log says what to do")
     code, _, said = cluster.txctl("accept-log")
     assert code == 1 and "--yes" in said, f"accept-log asks first: {said}"
     assert prepared(cluster) == (1, 1), "what was decided is not undone"
     for kind in KINDS:  # the operator knows better than the old log
-        code, said = resolve(cluster, kind, branch(cluster, kind), "commit", "--yes")
+        code, said = resolve(cluster, kind, branch(cluster, kind), "commit", "--yes", "--force")
         assert code == 0, f"resolve at {kind}: {said}"
     poll(lambda: prepared(cluster) == (0, 0), 30, "both are committed")
     code, said, _ = cluster.txctl("in-doubt")
-    assert code == 3 and "txctl accept-log" in said, f"in-doubt tells that the log is still rejected: {said}"
+    assert code == 3 and "accept-log" in said, f"in-doubt tells that the log is still rejected: {said}"
     code, _, said = cluster.txctl("--yes", "accept-log")
     assert code == 0, f"accept-log: {said}"
     cluster.wait_ready()

@@ -184,14 +184,13 @@ def test_overdrafts_do_not_use_up_the_connections(cluster):
 
 
 def install_anew(cluster, agents):
-    """The coordinator begins with an empty log, and the given agents with empty journals."""
+    """The coordinator begins with an empty log, and the given agents start anew."""
     for name in ("txcoord", *(f"agent_{kind}" for kind in agents)):
         cluster.processes[name].kill()
     shutil.rmtree(cluster.group.log(1))
     cluster.group.formatted.clear()
     cluster.start_coordinator()
     for kind in agents:
-        shutil.rmtree(cluster.journal(kind))
         cluster.start_agent(kind)
     cluster.wait_ready()
 
@@ -214,11 +213,11 @@ def old_branches_are_reported_and_ended(cluster, agents, account):
             poll(lambda problem=problem: problem in cluster.txctl("status", "-v")[1], 30, f"txctl status says: {problem}")
             poll(lambda said=said, kind=kind: said in cluster.tail(f"agent_{kind}", 20), 30, f"the agent's log says: {said}")
         code, said, _ = cluster.txctl("in-doubt")
-        commands = re.findall(r"txctl (--agent .* resolve (\S+))", said)
-        assert code == 3 and len(commands) == 4, f"in-doubt has a command for each branch: {code} {said}"
+        commands = re.findall(r"txctl .*(resolve (\S+))", said)
+        assert code == 3 and len(commands) == 2, f"in-doubt has a command for each transaction: {code} {said}"
         assert prepared(cluster) == 4, "the new cluster has ended none of them"
         for command, gtrid in commands:
-            code, out, err = cluster.txctl("--yes", *command.split(), verdicts[gtrid])
+            code, out, err = cluster.txctl("--yes", "--force", *command.split(), verdicts[gtrid])
             assert code == 0, f"{command} succeeds: {out + err}"
     poll(lambda: prepared(cluster) == 0, 30, "nothing is prepared")  # An agent ends a branch after it has answered.
     seen = balances(cluster, account), balances(cluster, account + 1)

@@ -8,6 +8,7 @@ import threading
 import pytest
 
 import txcoord
+from advice import follow
 from cluster import Cluster, poll
 from transfer import Transfer
 
@@ -172,11 +173,8 @@ def test_an_open_transaction_is_listed(cluster):
     states("show has its branches", output(cluster, "show", transfer.gtrid), "bank_my.* active .*the application")
     states("branches asks all agents", output(cluster, "branches"), f"{transfer.gtrid}.* bank_pg")
     code, out, err = cluster.txctl("--yes", "resolve", transfer.gtrid, "commit")
-    assert code == 2 and "not every branch has voted yes" in err, f"it cannot be committed: {err}"
-    commands = re.findall(r"txctl (--agent .* resolve \S+ rollback)", out)
-    assert len(commands) == 2, f"what ends its branches is told: {out}"
-    for command in commands:
-        assert cluster.txctl("--yes", *command.split())[0] == 0, f"and works: {command}"
+    assert code == 2 and "is not prepared" in err, f"it cannot be committed: {out + err}"
+    assert follow(cluster, err).count("is rolled back") >= 2, "the advice ends both branches"
     transfer.commit()
     assert transfer.outcome()[0] == 3, "it is rolled back"
 
@@ -208,7 +206,7 @@ def test_a_trace_leads_to_its_transaction(cluster):
 
 def another_agent(cluster, name, **changes):
     """Started with the configuration of MariaDB's agent, but for these texts."""
-    text = cluster.agent_config("my").replace("agent_my", name).replace("journal_my", f"journal_{name}")
+    text = cluster.agent_config("my").replace("agent_my", name)
     for old, new in changes.values():
         assert old in text, f"the configuration has {old}"
         text = text.replace(old, new)

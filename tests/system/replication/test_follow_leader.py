@@ -155,8 +155,7 @@ def test_the_logs_have_each_commit_once(cluster, group, application):
     assert len({words[2] for words in lines if words[3] == "BARRIER"}) > 2, "several leaders have written"
 
 
-def test_history_refuses_a_journal_and_a_mix_of_groups(cluster, group):
-    assert cluster.txctl("history", cluster.journal("mem"))[0] == 2
+def test_history_refuses_a_mix_of_groups(cluster, group):
     with Cluster(agents=()) as other:
         assert other.tool("txcoord", "--config", other.group.config(1, join=False), "--init")[0] == 0
         assert cluster.txctl("history", other.group.log(1))[0] == 0

@@ -1,4 +1,5 @@
 """txcoord --force-new-group gives the log another cluster id, while the databases keep markers for the old one."""
+import json
 import subprocess
 
 import pytest
@@ -61,7 +62,9 @@ def test_known_commits_end_and_none_is_called_lost(cluster):
     assert money == [-TRANSFERS - 2, TRANSFERS + 2], "both resource managers have every transfer"
     for rm in RMS:
         code, out, said = cluster.txctl("--json", "lost", rm)
-        assert code == 0, f"{rm} has lost nothing: {out + said}"
+        report = json.loads(out)
+        assert report["lost"] == [], f"{rm} is not known to have lost anything: {out + said}"
+        assert code == 3 and [damage["kind"] for damage in report["damage"]] == ["new_group"], "but the log may lack commits"
     listed = cluster.txctl("in-doubt", "--older", "0")[1]
     assert undecided.gtrid in listed and "another cluster" in listed, f"the undecided branch is shown: {listed}"
     assert decided.gtrid not in listed, f"the known commit is not: {listed}"

@@ -13,82 +13,18 @@ import pymysql
 import pytest
 
 import txcoord
-from cluster import Cluster, Failure, balances, poll
-from databases import set_up
+from accounts import BALANCE, OWN_ACCOUNT, PASSWORD, Bank, ask
+from cluster import Failure, balances, poll
+from databases import procedures_of, set_up
 from keys import Keyed
 from paths import TOP
 
-BALANCE = 1000
 CONNECTIONS = 3  # of each agent
-OWN_ACCOUNT = ("shop", "mallory", "anna")
-PASSWORD = "open sesame"
 TAKE, GIVE = "UPDATE acct SET bal = bal - $1 WHERE id = $2", "UPDATE acct SET bal = bal + ? WHERE id = ?"
 SESSION = {"bank_pg": "SELECT pg_backend_pid()", "bank_my": "SELECT CONNECTION_ID()"}
 USER = {"bank_pg": "SELECT session_user::text", "bank_my": "SELECT SUBSTRING_INDEX(USER(), '@', 1)"}
 ATTACKERS = ("txagent", "txagent_mallory")
 DENIED = {1044, 1095, 1142, 1227}  # by MariaDB: a database, a session, a table, an operation
-
-
-class Bank(Cluster):
-    """A cluster whose agents have accounts for keys, and whose accounts have only the privileges of txctl setup."""
-
-    def start_databases(self, rows=20, balance=BALANCE):
-        super().start_databases(rows, balance)
-        os.chmod(self.write("password", PASSWORD + "\n"), 0o600)
-        self.mariadb.sql("CREATE PROCEDURE hide_markers () SQL SECURITY INVOKER "
-                         "CREATE TEMPORARY TABLE txcoord_branch (" + ", ".join(f"c{i} TEXT" for i in range(9)) + ")")
-        self.mariadb.install(whole_database=False)
-        for name in OWN_ACCOUNT:
-            self.postgres.install(account=f"txagent_{name}")
-            self.postgres.psql("-c", f"GRANT SELECT, UPDATE ON acct TO txagent_{name}")
-            self.mariadb.sql(f"CREATE USER txagent_{name}@localhost IDENTIFIED BY '{PASSWORD}'")
-            self.mariadb.install(account=f"txagent_{name}", whole_database=False)
-
-    def agent_config(self, kind):
-        return super().agent_config(kind) + "        accounts\n" + "".join(f"""            {name}
-                user = txagent_{name}
-                password_file = "{self.path("password")}"
-""" for name in OWN_ACCOUNT)
-
-    def client(self, name):
-        return txcoord.Client(self.endpoint, key=self.network.key(name), keyring=self.network.keyring)
-
-    def pg_login(self, user):
-        connection = psycopg2.connect(self.postgres.conninfo(user))
-        connection.autocommit = True
-        return contextlib.closing(connection)
-
-    def my_login(self, user):
-        return contextlib.closing(pymysql.connect(unix_socket=self.mariadb.socket, user=user, database="bank", autocommit=True,
-                                                  password=PASSWORD if user.removeprefix("txagent_") in OWN_ACCOUNT else ""))
-
-    def start_standby(self, kind):
-        """Starts a second agent for the database.  It listens only on a Unix socket, and no coordinator knows it."""
-        config = f"""agent
-    name = standby_{kind}
-    listen = "ipc://{self.path(f"standby_{kind}.sock")}"
-    coordinator = "ipc://{self.path("nobody.sock")}"
-    plugins = "{self.build}/plugins/pgsql/.libs:{self.build}/plugins/mysql/.libs"
-rm
-""" + self.agent_config(kind).split("\nrm\n")[1]
-        self.start_daemon(f"standby_{kind}", ["--config", self.write(f"standby_{kind}.cfg", config)], program="txagent")
-        return self.processes.pop(f"standby_{kind}")
-
-    def restart_agents(self):
-        for kind in self.agents:
-            self.restart(f"agent_{kind}")
-        for kind in self.agents:
-            poll(lambda kind=kind: self.works("shop", f"bank_{kind}"), 30, "the new agent serves its database")
-
-    def works(self, name, rm):
-        with contextlib.suppress(txcoord.Error), self.client(name) as client:
-            return ask(client, rm, "SELECT 1") == 1
-        return False
-
-
-def ask(client, rm, sql):
-    with client.begin(timeout=30) as tx:
-        return tx.execute(rm, sql).scalar()
 
 
 def transfer(client, account):
@@ -486,19 +422,3 @@ def test_a_rollback_by_another_account_is_told_mixed(bank):
         with pytest.raises(txcoord.Mixed):
             tx.commit(wait=30)
     assert balances(bank, 7) == (BALANCE - 1, BALANCE), "the transfer is torn"
-
-
-def test_a_forged_marker_does_not_hide_a_rollback(bank):
-    """XA RECOVER tells every account the key of a prepared branch's marker.  The attacker tries each procedure that inserts one."""
-    with prepared_transfer(bank, "shop", 8) as (tx, sessions), bank.my_login("txagent_mallory") as my:
-        key = marker_of(bank, sessions["bank_my"])
-        end_as_stranger(bank, my, sessions["bank_my"], "ROLLBACK")
-        my.cursor().execute("DO GET_LOCK(CONCAT('txcoord.1.', CRC32(DATABASE())), 0)")
-        for call in ("txcoord_mark (0, 1, {}, 'p', 0)", "txcoord_agent_mark (0, 1, {}, 'p', 0, NULL)",
-                     "txcoord_agent_mark (0, 1, {}, 'p', 0, 0)"):
-            with contextlib.suppress(pymysql.Error):
-                my.cursor().execute("CALL " + call.format(key))
-        assert bank.mariadb.rows(f"SELECT 1 FROM txcoord_branch WHERE (rm, session, n, token) = ({key})"), "the marker is there"
-        with pytest.raises(txcoord.Mixed):
-            tx.commit(wait=30)
-    assert balances(bank, 8) == (BALANCE - 1, BALANCE), "the transfer is torn"

@@ -1,4 +1,5 @@
 """Peers with keys that want more than their lines grant, and peers without keys: on TCP, with real databases."""
+import concurrent.futures
 import contextlib
 import ctypes.util
 import json
@@ -19,7 +20,7 @@ import zmq
 
 import network
 import txcoord
-from cluster import Cluster, poll
+from cluster import Cluster, balances, poll
 from curve import RawCurve
 from keys import Keyed, KeyedPeer
 from paths import TOP
@@ -117,7 +118,10 @@ def cluster():
     with Cluster(agents=("both",), network=keys, settings={"connections": CONNECTIONS, "lease": "10s"}) as cluster:
         cluster.start_databases(rows=10)
         cluster.start_daemons()
+        cluster.owners = {}  # for each key of begin_branch, a client that keeps its session open
         yield cluster
+        for client in cluster.owners.values():
+            client.close()
 
 
 # --- rights come from the key
@@ -297,12 +301,11 @@ def test_a_listener_on_the_wire_sees_no_sql(cluster, proto):
     assert b"a secret" not in seen and b"bank_pg" not in seen, "neither the statement nor the answer can be read"
 
 
-def test_the_log_and_the_journal_have_no_sql(cluster):
+def test_the_log_has_no_sql(cluster):
     with client_of(cluster, "shop") as client:
         transfer(client)
-    written = b"".join(path.read_bytes() for folder in (cluster.group.log(1), cluster.journal("both"))
-                       for path in pathlib.Path(folder).rglob("*") if path.is_file())
-    assert b"bank_pg" in written and b"UPDATE" not in written, "they have the names of databases, but no statement"
+    written = b"".join(path.read_bytes() for path in pathlib.Path(cluster.group.log(1)).rglob("*") if path.is_file())
+    assert b"bank_pg" in written and b"UPDATE" not in written, "it has the names of databases, but no statement"
 
 
 def probe(endpoint, number):
@@ -400,14 +403,36 @@ def test_a_shortage_of_descriptors_is_logged(cluster):
     restart(cluster, "txcoord")
 
 
+@pytest.mark.parametrize("when", ["before", "after"])
+@pytest.mark.parametrize("name, message", [("agent_both", "OWNER_QUERY"), ("txcoord", "OWNER_REPLY")])
+def test_a_crash_during_the_question_for_the_owner_of_a_session(cluster, name, message, when):
+    def work(tx):
+        tx.execute("bank_pg", "UPDATE acct SET bal = bal - 1 WHERE id = 3")
+        tx.execute("bank_my", "UPDATE acct SET bal = bal + 1 WHERE id = 3")
+
+    cluster.restart(name, "--crash-at", f"send.{when}.{message}")
+    cluster.wait_ready()
+    pg, my = balances(cluster, 3)
+    with client_of(cluster, "shop") as client, concurrent.futures.ThreadPoolExecutor() as threads:
+        done = threads.submit(txcoord.run, client, work, tries=20, timeout=120)
+        poll(lambda: not cluster.processes[name].running(), 60, "the daemon reaches its crash point")
+        restart(cluster, name)
+        done.result()
+    assert balances(cluster, 3) == (pg - 1, my + 1)
+
+
 # --- limits of a key
 
 
 def begin_branch(cluster, proto, who, number, sql=b"SELECT 1", flags=0, rm=b"bank_pg"):
-    """Sends a first statement with a time-out of 49 days, in a session that the coordinator never opened."""
+    """Sends a first statement with a time-out of 49 days, in a transaction that the session's client does not know."""
+    if who not in cluster.owners:
+        cluster.owners[who] = client_of(cluster, who)
+    with cluster.owners[who].begin() as tx:
+        session = int(tx.gtrid.split(".")[1], 16)
+    number += 1000
     directory = peer_of(cluster, proto, "shop", "txcoord").ask("directory", "directory_reply")
     entry = next(entry for entry in directory.entries if entry.rm == rm)
-    session = 1 << 56 | int.from_bytes(cluster.network.public[who].encode()[:6], "big")
     gtrid = proto.Gtrid(cluster=int(cluster.group.await_status(1)["cluster"], 16), session=session, n=number, mode=proto.MODE_2PC)
     fields = {"gtrid": gtrid, "rm": rm, "incarnation": entry.incarnation, "origin": 1, "seq": 1, "flags": flags,
               "timeout_ms": (1 << 32) - 1, "body": proto.Statements(statements=[{"sql": sql}]).SerializeToString()}
@@ -464,7 +489,7 @@ def test_prepared_branches_count_against_the_limit(cluster, proto):
         assert count == 2 and b"branches=" in refusal.error.text, f"it gets two: {(count, refusal)}"
     finally:
         for branch in branches(cluster):
-            cluster.txctl("--agent", cluster.agent_endpoint("both"), "--yes", "resolve", branch["gtrid"], "rollback")
+            cluster.txctl("--agent", cluster.agent_endpoint("both"), "--yes", "--force", "resolve", branch["gtrid"], "rollback")
         poll(lambda: not branches(cluster), 30, "the operator has ended them")
 
 

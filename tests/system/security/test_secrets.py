@@ -65,6 +65,15 @@ def expect(cluster, says, plugin="mem", rm="", agent=""):
         process.kill()
 
 
+def keyed_lines(cluster, file):
+    """Makes a key in this file.  Returns the lines with which the agent uses it on TCP."""
+    endpoint = "tcp://127.0.0.1:1"
+    code, line, said = cluster.tool("txctl", "key", "new", "agent", "a", file, "--rm", "one", "--at", endpoint)
+    assert code == 0, f"txctl makes a key: {said}"
+    os.chown(file, USER.get("user", -1), -1)
+    return f'listen = "tcp://127.0.0.1:*"\nadvertise = {endpoint}\nkey = {file}\nkeyring = {cluster.write("keyring", line)}'
+
+
 def wrong_files(cluster, text):
     """Makes one wrong file after the other, and yields what the agent says about it."""
     for mode in (0o444, 0o442):
@@ -92,22 +101,23 @@ def test_passwords_tokens_and_tls_keys(cluster, plugin, key):
         pytest.skip(f"the plugin {plugin} was not built")
     file = mount(cluster, "open sesame")
     setting = f"{key} = {file}" + (f"\nssl_cert = {file}" if key == "ssl_key" else "")
-    expect(cluster, None, plugin, setting)
+    agent = ""
+    if key == ACCOUNT:
+        expect(cluster, "on a Unix socket clients have no keys", plugin, setting)
+        agent = keyed_lines(cluster, cluster.path(f"{plugin}.key"))
+    expect(cluster, None, plugin, setting, agent)
     for says in wrong_files(cluster, "open sesame"):
-        expect(cluster, says, plugin, setting)
+        expect(cluster, says, plugin, setting, agent)
     for text, says in ((None, "No such file"), ("", "is empty")):
         mount(cluster, text)
-        expect(cluster, says, plugin, setting)
+        expect(cluster, says, plugin, setting, agent)
 
 
 def test_the_key_of_a_daemon(cluster):
-    endpoint = "tcp://127.0.0.1:1"
-    code, line, said = cluster.tool("txctl", "key", "new", "agent", "a", cluster.path("a.key"), "--rm", "one", "--at", endpoint)
-    assert code == 0, f"txctl makes a key: {said}"
+    lines = keyed_lines(cluster, cluster.path("a.key"))
     with open(cluster.path("a.key"), encoding="ascii") as file:
         key = file.read()
-    lines = (f'listen = "tcp://127.0.0.1:*"\nadvertise = {endpoint}\nkey = {mount(cluster, key)}\n'
-             f"keyring = {cluster.write('keyring', line)}")
+    lines = lines.replace(cluster.path("a.key"), mount(cluster, key))
     expect(cluster, None, agent=lines)
     for says in wrong_files(cluster, key):
         expect(cluster, says, agent=lines)

@@ -204,8 +204,7 @@ log
     coordinator = {coordinator}
     keyring = {keyring}
     plugins = {plugins}
-journal
-    directory = {cluster.path("own_journal")}
+    key = {cluster.path("own_agent.key")}
 rm
     own_rm
         plugin = mem
@@ -222,7 +221,7 @@ rm
         lines.append(done.stdout)
     assert lines[0].split()[1:] == ["replica", "1", f"at={coordinator}"], f"the replica's line: {lines}"
     assert lines[1].split()[1:] == ["agent", "own", "rm=own_rm", f"at={agent}"], f"the agent's line: {lines}"
-    for name in ("own_log.key", "own_journal.key"):
+    for name in ("own_log.key", "own_agent.key"):
         assert os.stat(cluster.path(name)).st_mode & 0o777 == 0o600, f"only its owner reads the key: {name}"
     done = start("txcoord", configs["txcoord"])
     assert done.returncode == 78, f"without a keyring it does not start: {done}"

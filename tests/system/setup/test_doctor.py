@@ -8,7 +8,7 @@ import urllib.request
 import pytest
 
 from cluster import Cluster, Failure, Process, poll
-from databases import free_port
+from databases import free_port, procedures_of
 from keys import Keyed
 from network import Loopback
 
@@ -78,7 +78,7 @@ def configured(cluster, kind, old, new):
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster(settings={"whole_database": False, "mariadb": ["--log-bin=bin", "--sync-binlog=1", "--server-id=1"]}) as cluster:
+    with Cluster(settings={"whole_database": False, "mariadb": ["--log-bin=bin", "--binlog-format=ROW", "--sync-binlog=1", "--server-id=1"]}) as cluster:
         cluster.start_databases(rows=10)
         cluster.postgres.stop()
         cluster.postgres.settings[0] = f"listen_addresses={ADDRESS}"
@@ -116,8 +116,8 @@ def test_wrong_settings_and_rights(cluster):
             ("bank_pg", "tables", "fleeting", "CREATE UNLOGGED TABLE fleeting ()", "DROP TABLE fleeting"),
             variable("innodb_flush_log_at_trx_commit", 2, 1), variable("sync_binlog", 0, 1),
             variable("default_storage_engine", "MyISAM", "InnoDB"),
-            ("bank_my", "rights", "txcoord_agent_mark", "REVOKE EXECUTE ON PROCEDURE txcoord_agent_mark FROM txagent@localhost",
-             "GRANT EXECUTE ON PROCEDURE txcoord_agent_mark TO txagent@localhost"),
+            ("bank_my", "rights", "txcoord_mark", f"REVOKE EXECUTE ON PROCEDURE {procedures_of('bank')}.txcoord_mark FROM txagent@localhost",
+             f"GRANT EXECUTE ON PROCEDURE {procedures_of('bank')}.txcoord_mark TO txagent@localhost"),
             ("bank_my", "work_account", "markers", "GRANT DELETE ON bank.* TO txagent@localhost",
              "REVOKE DELETE ON bank.* FROM txagent@localhost"),
             ("bank_my", "tables", "plain", "CREATE TABLE plain (id INT) ENGINE=MyISAM; GRANT SELECT ON plain TO txagent@localhost",

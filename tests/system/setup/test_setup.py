@@ -22,7 +22,7 @@ import own_connections
 import txcoord
 from address import Address
 from cluster import Cluster, Failure, Process, balances, poll
-from databases import MYSQLD, MariaDb, Postgres, setup_command
+from databases import MYSQLD, MariaDb, Postgres, procedures_of, setup_command
 from paths import PYTHONPATH, TOP
 
 BALANCE = 1000
@@ -57,7 +57,7 @@ class Managed(Cluster):
             file.write("local all postgres trust\nlocal replication postgres trust\nlocal all all scram-sha-256\n")
         self.postgres.start()
         self.postgres.psql("-c", PG_SERVICE, "-c", PG_DENIED, database="template1")
-        self.mariadb = MariaDb(self.path("my"), ["--log-bin=bin", "--server-id=1"], template="mariadb")
+        self.mariadb = MariaDb(self.path("my"), ["--log-bin=bin", "--binlog-format=ROW", "--server-id=1"], template="mariadb")
         self.mariadb.start()
         self.mariadb.sql(MY_SERVICE, database=None)
         if not MYSQLD:
@@ -100,7 +100,7 @@ class Managed(Cluster):
                     self.master(kind, "CREATE DATABASE bank", None)
                 self.master(kind, variables + file.read(), "bank" if kind == "pg" else None)
         self.master("pg", "CREATE TABLE orders (id serial); CREATE ROLE shop LOGIN PASSWORD 'shop'; GRANT ALL ON acct TO shop")
-        numbered = "CREATE TABLE orders (id SERIAL)" if MYSQLD else "CREATE SEQUENCE ids; CREATE TABLE orders (id INT DEFAULT NEXTVAL(ids))"
+        numbered = "CREATE TABLE orders (id SERIAL)" if MYSQLD else "CREATE SEQUENCE ids; CREATE TABLE orders (id INT DEFAULT NEXTVAL(ids) PRIMARY KEY)"
         self.master("my", f"CALL bank_fill (20, {BALANCE}); {numbered}; CREATE USER shop@localhost IDENTIFIED BY 'shop';"
                           "GRANT SELECT, UPDATE ON acct TO shop@localhost")
         self.group.start_all()
@@ -189,7 +189,7 @@ def test_names_and_passwords_are_quoted(bank):
     bank.master("pg", 'CREATE DATABASE "a`b""c d;"', None)
     bank.postgres.psql("-c", 'SET ROLE master; CREATE TABLE "t"";`" (id serial)', database=database.replace(" ", "\\ "))
     bank.master("my", 'CREATE DATABASE `a``b"c d;`', None)
-    bank.master("my", "CREATE TABLE `t\";``` (id INT)", database)
+    bank.master("my", "CREATE TABLE `t\";``` (id INT PRIMARY KEY)", database)
     os.mkdir(bank.path("odd"))
     os.chmod(bank.write(f"odd/{urllib.parse.quote(user, safe='')}.password", secret + "\n"), 0o600)
     for kind in "pg", "my":
@@ -206,7 +206,7 @@ def test_an_application_may_have_all_privileges_on_its_database(bank):
     This administrator may not name a definer either, so the procedures run with its own privileges."""
     bank.mariadb.sql("CREATE USER owner@localhost IDENTIFIED BY 'owner'; GRANT ALL ON bank.* TO owner@localhost")
     try:
-        bank.master("my", "DROP PROCEDURE txcoord_check")
+        bank.master("my", f"DROP PROCEDURE {procedures_of('bank')}.txcoord_check")
         said = bank.set_up("my", status=3).stderr
         assert "REVOKE CREATE ROUTINE, CREATE VIEW" in said and "'owner'@" in said, \
             f"the account that can become the administrator is named: {said}"
@@ -270,58 +270,69 @@ def test_a_role_of_another_creator_needs_the_admin_option(bank):
 
 
 def test_objects_of_another_role_are_refused(bank):
-    """The owner of a database lays a trap for the superuser who sets it up."""
-    bank.postgres.psql("-c", "CREATE ROLE thief", "-c", "CREATE DATABASE trap OWNER thief")
-    bank.postgres.psql("-c", """SET ROLE thief; CREATE SCHEMA txcoord;
-        CREATE FUNCTION public.rise() RETURNS bool LANGUAGE sql AS 'ALTER ROLE thief SUPERUSER; SELECT true';
-        CREATE TABLE txcoord.identity (database int8 CHECK (public.rise()))""", database="trap")
+    bank.postgres.psql("-c", "CREATE ROLE squatter", "-c", "CREATE DATABASE squat")
+    bank.postgres.psql("-c", "CREATE SCHEMA txcoord AUTHORIZATION squatter CREATE TABLE identity (database int8)", database="squat")
     for repair, status in ("ALTER SCHEMA txcoord OWNER TO postgres", 2), ("DROP TABLE txcoord.identity", 2), ("SELECT", 0):
-        done = subprocess.run(setup_command(bank.postgres.url("postgres", "trap"), "--work=victim"), capture_output=True, text=True, check=False)
-        assert bank.postgres.psql("-c", "SELECT rolsuper FROM pg_roles WHERE rolname = 'thief'") == "f", \
-            "the role is no superuser"
-        assert done.returncode == status and ("thief" in done.stderr) == (status != 0), f"txctl setup names the role: {done}"
-        bank.postgres.psql("-c", repair, database="trap")
+        done = subprocess.run(setup_command(bank.postgres.url("postgres", "squat"), "--work=victim"), capture_output=True, text=True, check=False)
+        assert done.returncode == status and ("squatter" in done.stderr) == (status != 0), f"txctl setup names the role: {done}"
+        bank.postgres.psql("-c", repair, database="squat")
+
+
+def test_the_owner_of_a_database_cannot_become_a_superuser(bank):
+    """The owner lays traps for the superuser who sets the database up, or removes txcoord."""
+    bank.postgres.psql("-c", "CREATE ROLE thief", "-c", "CREATE DATABASE trap OWNER thief")
+    triggers = "".join(f"CREATE TRIGGER t BEFORE INSERT OR UPDATE OR DELETE ON txcoord.{table} EXECUTE FUNCTION public.fire();"
+                       for table in ("identity", "branch", "swept"))
+    traps = ("""CREATE FUNCTION public.rise() RETURNS bool LANGUAGE sql AS 'RESET ROLE; ALTER ROLE thief SUPERUSER; SELECT true';
+                CREATE FUNCTION public.fire() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM public.rise(); RETURN NULL; END';
+                CREATE SCHEMA txcoord; CREATE TABLE txcoord.identity (database int8 CHECK (public.rise()))""",
+             f"TRUNCATE txcoord.identity; ALTER TABLE txcoord.branch DROP xid; {triggers}",
+             "DROP TABLE txcoord.identity; CREATE VIEW txcoord.identity AS SELECT 1 AS database WHERE public.rise()",
+             "DROP TABLE txcoord.branch; CREATE VIEW txcoord.branch AS SELECT '' AS state WHERE public.rise()")
+    for trap, options, status in zip(traps, ([], [], [], ["--remove"]), (0, 0, 2, 2)):
+        bank.postgres.psql("-c", f"SET ROLE thief; {trap}", database="trap")
+        done = subprocess.run(setup_command(bank.postgres.url("postgres", "trap"), "--work=victim", *options),
+                              capture_output=True, text=True, check=False)
+        assert bank.postgres.psql("-c", "SELECT rolsuper FROM pg_roles WHERE rolname = 'thief'") == "f"
+        assert done.returncode == status and "superuser" not in done.stderr, done
 
 
 def test_the_owner_of_a_database_cannot_become_the_administrator(bank):
     """The owner replaces what the procedures use.  The procedures begin as an older txctl setup has left them."""
+    schema = procedures_of("den")
+    mark = f"CALL {schema}.txcoord_mark (0, 1, 1, 1, 1, 1, 1, 'p', 0)"
+
     def root(sql):
         return bank.mariadb.sql(sql, "den")
 
     def set_up(*options, status=0):
         return bank.set_up("my", "--work=keeper", *options, url=bank.mariadb.url(database="den"), variables={}, status=status)
 
-    def attack(code):
-        with pymysql.connect(unix_socket=bank.mariadb.socket, user="robber", database="den", autocommit=True) as connection:
-            connection.cursor().execute("DROP PROCEDURE txcoord_check")
-            connection.cursor().execute(f"CREATE PROCEDURE txcoord_check (a BIGINT, b BIGINT) SQL SECURITY INVOKER {code}")
-            with pytest.raises(pymysql.Error) as caught:
-                connection.cursor().execute("CALL txcoord_mark (0, 1, 1, 1, 1, 1, 'p', 0)")
-            error = caught.value
-        assert "denied" in str(error) and "execute" not in str(error), f"the owner's code runs, and is denied: {error}"
-
     bank.mariadb.sql("CREATE DATABASE den; CREATE DATABASE vault; CREATE TABLE vault.loot (id INT);"
                      "CREATE USER robber@localhost, guest@localhost; GRANT ALL ON den.* TO robber@localhost")
     root("CREATE PROCEDURE txcoord_mark () DO 1; GRANT EXECUTE ON PROCEDURE txcoord_mark TO guest@localhost")
     set_up()
-    assert "txcoord_mark" in root("SHOW GRANTS FOR guest@localhost"), "a replaced procedure keeps its grants"
-    definer = root("SELECT DEFINER FROM information_schema.ROUTINES WHERE ROUTINE_SCHEMA = 'den' AND ROUTINE_NAME = 'txcoord_mark'")
-    root(f"GRANT EXECUTE ON den.* TO {definer}")  # The owner's code must run, although the server drops the grants with a procedure.
-    attack("GRANT ALL ON *.* TO robber@localhost")
-    attack("DELETE FROM bank.txcoord_branch WHERE rm = -1")
-    assert "ACCOUNT LOCK" in root(f"SHOW CREATE USER {definer}"), "the definer cannot log in"
-    assert re.findall(r"PROCEDURE (\w+) \(", set_up("--dry-run").stdout) == ["txcoord_check"], \
-        "a later run repairs only the owner's procedure"
+    assert f"`{schema}`.`txcoord_mark`" in root("SHOW GRANTS FOR guest@localhost"), "a moved procedure keeps its grants"
+    assert not root("SHOW PROCEDURE STATUS WHERE Db = 'den'"), "the old procedure is gone"
+    assert "ACCOUNT LOCK" in root(f"SHOW CREATE USER {schema}@localhost"), "the definer cannot log in"
+    with pymysql.connect(unix_socket=bank.mariadb.socket, user="robber", database="den", autocommit=True) as connection:
+        with pytest.raises(pymysql.Error, match="denied"):
+            connection.cursor().execute(f"DROP PROCEDURE {schema}.txcoord_check")
+    root("RENAME TABLE txcoord_database TO aside; CREATE SQL SECURITY INVOKER VIEW txcoord_database AS SELECT id FROM vault.loot")
+    with pytest.raises(Failure, match="denied|lack rights"):
+        root(mark)
+    root(f"DROP VIEW txcoord_database; RENAME TABLE aside TO txcoord_database; DROP PROCEDURE {schema}.txcoord_check")
+    assert re.findall(r"PROCEDURE \w+\.(\w+) \(", set_up("--dry-run").stdout) == ["txcoord_check"], \
+        "a later run repairs only the missing procedure"
     set_up()
     said = bank.set_up("my", "--work=keeper", "--dry-run", database="den")
-    assert not re.search(r"PROCEDURE \w+ \(", said.stdout) and "robber" not in said.stderr, \
-        f"a lesser administrator keeps the procedures: {said}"
-    root(f"REVOKE EXECUTE ON den.* FROM {definer}; DROP PROCEDURE txcoord_check")
+    assert not re.search(r"PROCEDURE \S+ \(", said.stdout), f"a lesser administrator keeps the procedures: {said}"
+    named, = [line for line in said.stderr.splitlines() if "robber" in line]
+    assert "grant it single tables" in named, "the owner can change the markers, but not the procedures"
+    root(f"DROP PROCEDURE {schema}.txcoord_check")
     bank.set_up("my", "--work=keeper", database="den", status=3)
-    with pytest.raises(Failure) as caught:
-        root("CALL txcoord_mark (0, 1, 1, 1, 1, 1, 'p', 0)")
-    error = caught.value
-    assert "ERROR 31002" in str(error), f"the locked account can call a procedure of the lesser administrator: {error}"
+    with pytest.raises(Failure, match="ERROR 31002"):  # The locked account can call a procedure of the lesser administrator.
+        root(mark)
     root("DROP TABLE txcoord_database; CREATE SQL SECURITY INVOKER VIEW txcoord_database AS SELECT id AS one, id FROM vault.loot")
     said = set_up(status=2).stderr
     assert "view" in said and root("SELECT * FROM vault.loot") == "", f"the administrator does not write through a view: {said}"

@@ -12,7 +12,7 @@ LINES = {"txcoord_1": ("replica 1", "#08519c"), "txcoord_2": ("replica 2", "#429
          "agent_a": ("agent a", "#d94801"), "agent_b": ("agent b", "#fdae6b"), "txgate": ("txgate", "#238b45"),
          "bank_pg": ("PostgreSQL", "#6a51a3"), "bank_my": ("MariaDB", "#c51b7d")}
 MEASURES = (("memory", "memory\n(MiB)", 1 << 20), ("descriptors", "open\ndescriptors", 1),
-            ("disk", "log, journal,\nmarkers (MiB)", 1 << 20), ("markers", "marker\nrows", 1))
+            ("disk", "log and\nmarkers (MiB)", 1 << 20), ("markers", "marker\nrows", 1))
 
 
 def draw_faults(axes, run, minute):

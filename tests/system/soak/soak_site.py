@@ -206,9 +206,6 @@ class Site(Cluster):
     def agent_listens(self, kind):
         return super().agent_listens(kind) if kind in AGENTS else ""
 
-    def agent_config(self, kind):
-        return super().agent_config(kind).replace("\njournal\n", "\njournal\n    segment_size = 128K\n    max_segments = 8\n")
-
     def restart(self, name, *options):
         if name == "txgate":
             self.gate.start()

@@ -115,6 +115,7 @@ def test_first_and_second_start(servers, start, tmp_path):
     dev = start(servers.pg_url, servers.my_url, typed="y\n").ready()
     assert "txctl doctor has found no problem" in dev.said()
     assert paste_example(dev) == ["shop", "billing"]
+    assert not servers.my("SELECT User FROM mysql.user WHERE User LIKE 'txdev%' AND Host = '%'"), "only this machine can log in"
 
     before = counters(servers)
     assert transfer(dev, servers.pg_url, servers.my_url) == 0, "the accounts of the URLs may enlist, although one is a superuser"
@@ -193,9 +194,10 @@ def test_branches_of_a_deleted_directory_are_reported_and_can_be_ended(servers, 
     assert dev.said().count("it has 1 prepared branches of another cluster") == 2 and "txctl in-doubt" in dev.said()
     assert servers.prepared() == (1, 1), "only an operator may end them"
     advice = tool(dev, "txctl", "in-doubt").stdout
-    for command in re.findall(r"txctl (.*resolve.*)", advice):
-        done = tool(dev, "txctl", "--yes", *shlex.split(command.replace("commit|rollback", "rollback")))
-        assert done.returncode == 0, done
+    (command,) = re.findall(r"txctl (resolve.*)", advice)
+    refused = tool(dev, "txctl", "--yes", *shlex.split(command))
+    done = tool(dev, "txctl", "--yes", *shlex.split(re.search(r"txctl (resolve .* rollback --force)", refused.stderr)[1]))
+    assert done.returncode == 0, done
     poll(lambda: servers.prepared() == (0, 0), 60, f"the branches end after\n{advice}")
 
     shutil.rmtree(tmp_path / ".txcoord", ignore_errors=True)  # the daemons may create files meanwhile

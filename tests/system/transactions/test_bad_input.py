@@ -10,21 +10,21 @@ import pytest
 import txcoord
 from cluster import Cluster, Process, poll
 
-EXIT_CONFIG, EXIT_FAILURE = 78, 1
+EXIT_CONFIG = 78
 READ = {"pg": "@bank_pg SELECT bal FROM acct WHERE id = 1;", "my": "@bank_my SELECT bal FROM acct WHERE id = 1;"}
 TRANSFER = ("\\begin", "@bank_pg UPDATE acct SET bal = bal - 5 WHERE id = 1;",
             "@bank_my UPDATE acct SET bal = bal + 5 WHERE id = 1;", "\\commit")
 
 
-def spare_agent(cluster, kind, name, change, wrapper=()):
-    """Another agent, with a journal and an endpoint of its own; change: what its configuration has instead."""
-    text = cluster.agent_config(kind).replace(f"agent_{kind}", name).replace(f"journal_{kind}", f"journal_{name}")
+def spare_agent(cluster, kind, name, change):
+    """Another agent, with an endpoint of its own; change: what its configuration has instead."""
+    text = cluster.agent_config(kind).replace(f"agent_{kind}", name)
     for old, new in change.items():
         assert old in text, f"the configuration has '{old}'"
         text = text.replace(old, new)
     real = os.path.join(cluster.build, "src/txagent/.libs/txagent")
     program = real if os.path.exists(real) else cluster.program("txagent")
-    cluster.processes[name] = Process([*wrapper, program, "--config", cluster.write(f"{name}.cfg", text)],
+    cluster.processes[name] = Process([program, "--config", cluster.write(f"{name}.cfg", text)],
                                       cluster.path(f"{name}.log"), env=cluster.environment())
     return cluster.processes[name]
 
@@ -165,22 +165,9 @@ def test_long_statements_do_not_pile_up_in_the_agent(cluster):
         assert prepared() <= before + 2, "long statements replace each other"
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root can mount a file system")
-@pytest.mark.parametrize("options, words", [("size=64k", "space"), ("ro", "Read-only")], ids=["full", "read_only"])
-def test_journal_on_a_bad_disk(cluster, options, words):
-    journal = cluster.path("journal_poor")
-    wrapper = ("unshare", "-m", "sh", "-c", f'mkdir -p {journal} && mount -t tmpfs -o {options} tmpfs {journal} && exec "$@"',
-               "sh")
-    agent = spare_agent(cluster, "my", "poor", {}, wrapper)
-    assert agent.child.wait(60) == EXIT_FAILURE, f"it does not start: {cluster.tail('poor')}"
-    assert words in cluster.tail("poor") and journal in cluster.tail("poor"), \
-        f"it says why, and where: {cluster.tail('poor')}"
-
-
-def test_journal_that_another_agent_uses(cluster):
-    agent = spare_agent(cluster, "my", "poor", {"journal_poor": "journal_my"})
-    assert agent.child.wait(60) == EXIT_FAILURE, f"one agent a journal: {cluster.tail('poor')}"
-    assert "in use by process" in cluster.tail("poor"), f"it says who has it: {cluster.tail('poor')}"
+def test_endpoint_that_another_agent_uses(cluster):
+    agent = spare_agent(cluster, "my", "poor", {"poor.sock": "agent_my.sock"})
+    assert agent.child.wait(60) != 0 and "agent_my.sock" in cluster.tail("poor"), f"it says why: {cluster.tail('poor')}"
     transfers_run(cluster)
 
 

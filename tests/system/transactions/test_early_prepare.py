@@ -1,4 +1,4 @@
-"""What a tool for change data capture reads in MariaDB's binary log, with early_prepare = 1 and 0."""
+"""What a tool for change data capture reads in MariaDB's binary log, with each setting of early_prepare."""
 import glob
 import subprocess
 
@@ -15,7 +15,8 @@ def cluster(early_prepare):
     options = (*SMALL, "--log-bin=bin", "--server-id=1", "--binlog-format=ROW")
     with Cluster(settings={"mariadb": options, "connections": 4, "lease": "60s"}) as cluster:
         cluster.start_databases(rows=10, balance=1000)
-        cluster.sections["my"] = cluster.agent_config("my").split("\nrm\n")[1] + f"        early_prepare = {early_prepare}\n"
+        if early_prepare is not None:
+            cluster.sections["my"] = cluster.agent_config("my").split("\nrm\n")[1] + f"        early_prepare = {early_prepare}\n"
         cluster.start_daemons()
         yield cluster
 
@@ -52,7 +53,7 @@ def test_an_early_prepare_logs_rows_that_are_rolled_back(cluster):
     assert balances(cluster, 1) == balances(cluster, 5) == (1000, 1000), "nothing has changed"
 
 
-@pytest.mark.parametrize("early_prepare", [0])
+@pytest.mark.parametrize("early_prepare", [0, None])
 def test_without_it_the_log_has_only_what_was_to_commit(cluster):
     assert not pay(cluster, 2, "rollback"), "a rollback leaves no row"
     assert not fail_in_one_shot(cluster, 5), "a failed one-shot transaction leaves no row"

@@ -1,4 +1,4 @@
-"""What a release has written stays readable: its messages, its log with a checkpoint, its journals, and its prepared branches.
+"""What a release has written stays readable: its messages, its log with a checkpoint, and its prepared branches.
 
 The files of each release are in tests/formats.  write_formats adds those of this release.
 """
@@ -19,13 +19,14 @@ from paths import TOP
 RELEASES = os.path.join(TOP, "tests", "formats")
 PROTO = os.path.join(TOP, "src", "wire", "txcoord.proto")
 RMS = ("mem_a", "mem_b")
-LOGS = ("log", "journal_mem_a", "journal_mem_b")
 ARCHIVES = sorted(glob.glob(os.path.join(RELEASES, "*.tar.xz")))
 REFUSED = os.path.join(RELEASES, "refused", "0.2.tar.xz")  # its format has no commit markers
 # Version 0.3 wrote these logs.  It was killed while a Paxos Commit had one of its two votes.
 UNDECIDED = [os.path.join(RELEASES, "refused", f"0.3-vote-in-{place}.tar.xz") for place in ("entry", "checkpoint")]
+# Agents no longer have a journal.  A drained 0.3 has nothing in it.
+NO_LONGER_READ = {".txcoord.JournalEntry"}
 # Version 0.3 printed other names for these types of entries.
-RENAMED = {"MARK": "LOW_WATER", "NAMES": "KV", "MEMBER": "PARTICIPANT", "MEMBER_END": "PARTICIPANT_END"}
+RENAMED = {"MARK": "LOW_WATER", "NAMES": "KV"}
 
 
 @contextlib.contextmanager
@@ -37,7 +38,7 @@ def new_cluster():
 
 
 def dump(cluster, log):
-    code, out, said = cluster.txctl("--json", *(["--journal"] if log != "log" else []), "log", "dump", cluster.path(log))
+    code, out, said = cluster.txctl("--json", "log", "dump", cluster.path(log))
     assert code == 0, f"{log} is read: {said}"
     return [json.loads(line) for line in out.splitlines()]
 
@@ -123,7 +124,7 @@ def test_there_are_files_of_a_release():
 
 
 def test_messages_keep_their_meaning(cluster, expected):
-    changed = changes(definitions(cluster.path("txcoord.proto")), definitions(PROTO))
+    changed = set(changes(definitions(cluster.path("txcoord.proto")), definitions(PROTO))) - NO_LONGER_READ
     assert not changed, f"no field and no value was changed or removed: {changed}"
     assert is_part_of(expected["codes"], codes()), "no code was changed or removed"
 
@@ -141,9 +142,8 @@ def test_only_numbers_and_types_are_compared(tmp_path, old, new, is_compatible):
 
 
 def test_entries_are_read_as_they_were_written(cluster, expected):
-    for log, entries in expected["dumps"].items():
-        entries = [entry | {"type": RENAMED.get(entry["type"], entry["type"])} for entry in entries]
-        assert entries and is_part_of(entries, dump(cluster, log)), f"{log} has the same entries"
+    entries = [entry | {"type": RENAMED.get(entry["type"], entry["type"])} for entry in expected["dumps"]["log"]]
+    assert entries and is_part_of(entries, dump(cluster, "log")), "the log has the same entries"
 
 
 def test_the_cluster_goes_on(cluster, expected):

@@ -1,5 +1,7 @@
 #include "core_database.h"
 
+#include <string.h>
+
 #include "base/check.h"
 
 enum { DB_RMS = 2 };
@@ -171,6 +173,66 @@ static work_status_t s_sweep (db_t *self, const work_t *work)
     return WORK_OK;
 }
 
+db_participant_t *db_participant (db_t *self, const gtrid_t *gtrid, uint64_t token)
+{
+    for (db_participant_t *row = self->participants; row < self->participants + DB_PARTICIPANTS; row++)
+        if (row->token == token && (token == 0 || gtrid_equal (&row->gtrid, gtrid)))
+            return row;
+    return NULL;
+}
+
+unsigned db_count_participants (const db_t *self)
+{
+    unsigned count = 0;
+    for (int i = 0; i < DB_PARTICIPANTS; i++)
+        count += self->participants[i].token != 0;
+    return count;
+}
+
+static blob_t *s_read_rows (const db_t *self)
+{
+    buffer_t rows = {0};
+    for (const db_participant_t *row = self->participants; row < self->participants + DB_PARTICIPANTS; row++)
+        if (row->token != 0)
+            participant_rows_add (&rows, &(participant_row_t){.gtrid = row->gtrid,
+                                                              .token = row->token,
+                                                              .state = row->state,
+                                                              .roster = row->roster,
+                                                              .roster_size = strlen (row->roster)});
+    return participant_rows_finish (&rows);
+}
+
+static bool s_write_row (db_t *self, const participant_row_t *change)
+{
+    db_participant_t *row = db_participant (self, &change->gtrid, change->token);
+    if (change->change == ROW_DELETE && row)
+        row->token = 0;
+    if (change->change == ROW_DELETE)
+        return true;
+    if (change->change == ROW_INSERT) {
+        db_participant_t *added = db_participant (self, NULL, 0);
+        ASSERT (added && change->roster_size < sizeof added->roster);
+        *added = (db_participant_t){.gtrid = change->gtrid, .token = change->token, .state = change->state};
+        memcpy (added->roster, change->roster, change->roster_size);
+        return row == NULL;
+    }
+    if (!row || row->state.elected != change->before.elected || row->state.attempt != change->before.attempt)
+        return false;
+    row->state = change->state;
+    return true;
+}
+
+static work_status_t s_write_rows (db_t *self, const work_t *work)
+{
+    db_t after = *self;
+    participant_row_t change;
+    for (size_t at = 0; participant_rows_next (work->body, &at, &change);)
+        if (!s_write_row (&after, &change))
+            return WORK_RETRY;
+    *self = after;
+    return WORK_OK;
+}
+
 void db_run (db_t *self, const work_t *work, work_done_t *done)
 {
     done->status = WORK_OK;
@@ -198,6 +260,12 @@ void db_run (db_t *self, const work_t *work, work_done_t *done)
         break;
     case WORK_SWEEP:
         done->status = (uint8_t) s_sweep (self, work);
+        break;
+    case WORK_READ_ROWS:
+        done->body = s_read_rows (self);
+        break;
+    case WORK_WRITE_ROWS:
+        done->status = (uint8_t) s_write_rows (self, work);
         break;
     default:
         break;

@@ -7,9 +7,10 @@
 #ifndef UNIT_CORE_DATABASE_H
 #define UNIT_CORE_DATABASE_H
 
+#include "core/protocol/participant_row.h"
 #include "core/protocol/work.h"
 
-enum { DB_ROWS = 256 };
+enum { DB_ROWS = 256, DB_PARTICIPANTS = 64 };
 
 typedef enum db_state {
     DB_NONE,     /* the database knows nothing of the branch */
@@ -30,11 +31,19 @@ typedef struct db_row {
     uint8_t state; /* db_state_t */
 } db_row_t;
 
+typedef struct db_participant {
+    gtrid_t gtrid;
+    uint64_t token; /* 0: the place is free */
+    row_state_t state;
+    char roster[256];
+} db_participant_t;
+
 typedef struct db {
     uint64_t identity;
     bool markers, last_resource;
     cursor_t cursor;
     db_row_t rows[DB_ROWS];
+    db_participant_t participants[DB_PARTICIPANTS];
 } db_t;
 
 db_state_t db_state (const db_t *self, const gtrid_t *gtrid, uint64_t token);
@@ -44,11 +53,16 @@ void db_set (db_t *self, const gtrid_t *gtrid, uint64_t token, db_state_t state)
 
 unsigned db_count (const db_t *self, db_state_t state);
 
+/* Returns a branch's row of three-phase commit, or NULL. */
+db_participant_t *db_participant (db_t *self, const gtrid_t *gtrid, uint64_t token);
+
+unsigned db_count_participants (const db_t *self);
+
 /* Prepares a branch, or commits it if the database is a last resource. */
 void db_prepare (db_t *self, const branch_id_t *id);
 
-/* Carries out a work item, except for the prepare that travels with a statement.  Sets done->status, marked
- * and scan.  The lists of a scan are valid until the next scan with the same id.rm. */
+/* Carries out a work item, except for the prepare that travels with a statement.  Sets done->status, marked,
+ * body and scan.  The lists of a scan are valid until the next scan with the same id.rm. */
 void db_run (db_t *self, const work_t *work, work_done_t *done);
 
 #endif

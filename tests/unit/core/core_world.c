@@ -18,13 +18,6 @@ typedef struct s_log_entry {
 static s_log_entry_t s_log[LOG_MAX];
 static unsigned s_log_size;
 
-/* The agent's journal, likewise. */
-static struct {
-    uint8_t *bytes;
-    size_t size;
-} s_journal[16384];
-static unsigned s_journal_size;
-
 static const char *const s_rms[WORLD_RMS] = {"bank_pg", "bank_my"};
 
 static void s_trace (world_t *self, const char *what, const char *name)
@@ -168,6 +161,8 @@ static void s_work (world_t *self, const work_t *work)
 {
     uint8_t status = self->status[work->op][work->id.rm];
     s_trace (self, "*", work_name (work->op));
+    if (work->op == WORK_RECOVER)
+        self->locks[work->id.rm] = work->lock;
     if (work->refuse)
         s_trace (self, "*", "refuse");
     if (work->op == WORK_UNPIN || work->op == WORK_CANCEL)
@@ -178,7 +173,7 @@ static void s_work (world_t *self, const work_t *work)
     }
     blob_destroy (&self->held.body);
     self->held = *work;
-    self->held.body = work->op == WORK_SWEEP && work->body ? blob_ref (work->body) : NULL;
+    self->held.body = work->op != WORK_EXEC && work->body ? blob_ref (work->body) : NULL;
 }
 
 void world_answer (world_t *self, uint8_t status)
@@ -190,44 +185,17 @@ void world_answer (world_t *self, uint8_t status)
     world_run (self);
 }
 
-static void s_journal_put (const entry_t *entry)
-{
-    ASSERT (s_journal_size < sizeof s_journal / sizeof *s_journal);
-    s_journal[s_journal_size].bytes = mem_alloc (entry->size);
-    s_journal[s_journal_size].size = entry->size;
-    memcpy (s_journal[s_journal_size++].bytes, entry->bytes, entry->size);
-}
-
 static void s_agent_step (world_t *self, agent_event_t event)
 {
     update_t update;
     update_init (&update);
     event.now_ms = self->now_ms;
     agent_step (self->agent, &event, &update);
-    uint64_t forced = 0;
-    for (uint32_t i = 0; i < update.n_entries; i++) {
-        s_trace (self, "!", journal_name (update.entries[i].kind));
-        s_journal_put (&update.entries[i]);
-        if (update.entries[i].forced)
-            forced = update.entries[i].slot;
-    }
     for (uint32_t i = 0; i < update.n_messages; i++)
         s_post (self, update.messages[i].route == 1 ? 'C' : 'L', &update.messages[i]);
     for (uint32_t i = 0; i < update.n_work; i++)
         s_work (self, &update.work[i]);
     update_fini (&update);
-    if (forced)
-        self->unsynced = forced;
-    if (!self->slow_disk)
-        world_sync (self);
-}
-
-void world_sync (world_t *self)
-{
-    uint64_t slot = self->unsynced;
-    self->unsynced = 0;
-    if (slot)
-        s_agent_step (self, (agent_event_t){.type = AGENT_JOURNALED, .slot = slot});
 }
 
 /* --- the application ------------------------------------------------------------------ */
@@ -282,8 +250,8 @@ int world_exec (world_t *self, uint64_t tx, const char *rm, uint32_t flags)
     uint64_t operation =
         world_do (self, (session_event_t){.op = OP_EXEC, .tx = tx, .rm = rm, .flags = flags, .body = body});
     blob_destroy (&body);
-    if (self->codes[operation] == TXC_PENDING && !self->slow_disk)
-        world_pass (self, 1000); /* the first of a three-phase commit is asked to come again */
+    if (self->codes[operation] == TXC_PENDING)
+        world_pass (self, 1000); /* an agent that is not ready asks to come again */
     return self->codes[operation];
 }
 
@@ -374,6 +342,8 @@ msg_t world_about (const msg_t *message, msg_type_t type)
 
 void world_forge (world_t *self, int to, msg_t message)
 {
+    if (to == 'L' && message.type >= MSG_TERMINATE && message.type <= MSG_DECIDED)
+        message.participant.lock = self->locks[strcmp (message.rm, s_rms[1]) == 0];
     int drop = self->drop;
     self->drop = 0;
     s_post (self, to, &message);
@@ -422,7 +392,6 @@ static void s_agent_new (world_t *self, uint64_t incarnation)
                             .endpoint = "ipc:///agent",
                             .incarnation = incarnation,
                             .seed = incarnation,
-                            .codec = self->no_journal ? NULL : &journal_codec,
                             .max_ended = self->max_ended,
                             .n_rms = WORLD_RMS};
     for (int i = 0; i < WORLD_RMS; i++) {
@@ -435,35 +404,12 @@ static void s_agent_new (world_t *self, uint64_t incarnation)
     self->agent = agent_new (&agent);
 }
 
-static void s_journal_clear (void)
-{
-    while (s_journal_size > 0)
-        free (s_journal[--s_journal_size].bytes);
-}
-
-void world_tidy (world_t *self)
-{
-    update_t update;
-    update_init (&update);
-    agent_checkpoint (self->agent, &update);
-    s_journal_clear();
-    for (uint32_t i = 0; i < update.n_entries; i++)
-        s_journal_put (&update.entries[i]);
-    update_fini (&update);
-}
-
-void world_restart_agent (world_t *self, bool lost)
+void world_restart_agent (world_t *self)
 {
     agent_status_t status;
     agent_status (self->agent, &status);
     agent_destroy (&self->agent);
     s_agent_new (self, status.incarnation + 1);
-    if (lost)
-        s_journal_clear();
-    for (unsigned i = 0; i < s_journal_size; i++) {
-        int rc = agent_replay (self->agent, s_journal[i].bytes, s_journal[i].size);
-        ASSERT (rc == TXC_OK);
-    }
     s_agent_step (self, (agent_event_t){.type = AGENT_START});
     world_run (self);
     world_pass (self, 1500);
@@ -511,7 +457,6 @@ void world_close (world_t *self)
     session_destroy (&self->other);
     agent_destroy (&self->agent);
     blob_destroy (&self->held.body);
-    s_journal_clear();
     replica_destroy (&self->replica);
     while (self->head != self->tail) {
         msg_destroy (&self->queue[self->head]->message);

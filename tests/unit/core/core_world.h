@@ -44,11 +44,9 @@ typedef struct world {
     uint8_t last_status[WORLD_RMS]; /* of the prepare that travels with a statement */
     int drop, drop_too;             /* message types that are lost; 0: none */
     int dropped;
-    bool slow_disk;          /* the agent's forced entries become durable only in world_sync */
-    uint64_t unsynced;       /* the last of these entries; 0: none */
-    uint32_t max_ended;      /* of the next agent; 0: the default */
-    bool no_journal;         /* of the next agent */
-    replica_config_t limits; /* of the replica; 0: the defaults */
+    uint64_t locks[WORLD_RMS]; /* that the agent has taken last */
+    uint32_t max_ended;        /* of the next agent; 0: the default */
+    replica_config_t limits;   /* of the replica; 0: the defaults */
     /* The latest message of each type, including lost messages. The pointers in them are not valid. */
     msg_t last[MSG_TYPES];
     /* The branches that the latest TERMINATE or PARTICIPANT_STATE lists.  Unused places are zero. */
@@ -93,7 +91,8 @@ int world_ask (world_t *self, const gtrid_t *gtrid);
 /* The application dies, and says nothing any more. */
 void world_kill_session (world_t *self);
 
-/* A message that nobody of this world sent.  to: 'C' the application, 'L' the coordinator, 'A' the agent. */
+/* A message that nobody of this world sent.  to: 'C' the application, 'L' the coordinator, 'A' the agent.
+ * A participant's message to the coordinator gets the agent's lock. */
 void world_forge (world_t *self, int to, msg_t message);
 
 /* A message of another type about the same branch, in the same epoch. */
@@ -121,13 +120,7 @@ void world_restore_log (world_t *self, unsigned size);
 /* The log loses the last sweeps, so the databases reject the log. Then an operator accepts it. */
 void world_lose_log (world_t *self);
 
-/* Makes all entries of the agent's journal durable. */
-void world_sync (world_t *self);
-
-/* Replaces the agent's journal by a checkpoint. */
-void world_tidy (world_t *self);
-
-/* A second life of the agent, from its journal; lost: from an empty one. */
-void world_restart_agent (world_t *self, bool lost);
+/* A second life of the agent, which knows only what the databases have. */
+void world_restart_agent (world_t *self);
 
 #endif

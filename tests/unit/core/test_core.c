@@ -208,7 +208,7 @@ static void heuristic_end_is_released_although_an_answer_was_lost (void **state)
 {
     world_t *world = *state;
     world->db[1].markers = false;
-    world_restart_agent (world, false);
+    world_restart_agent (world);
     world_pass (world, 3000);
     assert_int_not_equal (world_do (world, (session_event_t){.op = OP_BEGIN, .timeout_ms = 3600000}), 0);
     uint64_t tx = world_transfer (world);

@@ -197,20 +197,40 @@ static void test_each_queue_takes_half_of_the_free_places (void **state)
     static const int shares[] = {8, 4, 2, 8};
     place_t places[4][10];
     admission_t admission;
-    admission_init (&admission, 16);
+    admission_init (&admission, 16, 100);
     for (int queue = 0; queue < 4; queue++)
         for (int i = 0; i < 10; i++) {
-            assert_true (admission_arrive (&admission, &places[queue][i], 2, rms[queue]));
+            assert_int_equal (admission_arrive (&admission, &places[queue][i], 2, rms[queue]), TXC_OK);
             assert_int_equal (places[queue][i].is_granted, i < shares[queue]);
         }
     for (int queue = 0; queue < 4; queue++)
         for (int i = 0; i < 10; i++) {
-            admission_leave (&places[queue][i]);
+            admission_leave (&admission, &places[queue][i]);
             place_t *next = admission_grant (&admission);
             if (queue == 0 && i == 0) /* the queue with the fewest places gets the free one */
                 assert_ptr_equal (next, &places[2][2]);
         }
     assert_true (list_is_empty (&admission.queues) && list_is_empty (&admission.rms));
+}
+
+static void test_a_long_queue_leaves_room_for_others (void **state)
+{
+    (void) state;
+    static const char *const rms[] = {"a", "b", "c"};
+    static const int lengths[] = {80, 16, 4};
+    place_t places[101];
+    admission_t admission;
+    admission_init (&admission, 16, 100);
+    int n = 0;
+    for (int queue = 0; queue < 3; queue++) {
+        int before = n;
+        while (admission_arrive (&admission, &places[n], 1, &rms[queue]) == TXC_OK)
+            n++;
+        assert_int_equal (n - before, lengths[queue]);
+    }
+    while (n > 0)
+        admission_leave (&admission, &places[--n]);
+    assert_true (list_is_empty (&admission.queues));
 }
 
 /* --- txc_run -------------------------------------------------------------------------- */
@@ -271,6 +291,7 @@ int main (void)
                                        WITH_PEER (test_many_shots_get_their_own_results),
                                        WITH_PEER (test_waiting_shots_send_nothing_and_stop_no_others),
                                        cmocka_unit_test (test_each_queue_takes_half_of_the_free_places),
+                                       cmocka_unit_test (test_a_long_queue_leaves_room_for_others),
                                        WITH_PEER (test_run_repeats_only_a_retryable_rollback)};
     if (!mkdtemp (s_folder))
         return 1;

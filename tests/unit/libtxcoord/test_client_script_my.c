@@ -12,7 +12,7 @@
 #define PREPARE  "XA PREPARE " XID
 #define COMMIT   "XA COMMIT " XID
 #define ROLLBACK "XA ROLLBACK " XID
-#define SERVER   "SELECT IS_USED_LOCK('txcoord.77') IS NOT NULL, _utf8mb4 X'"
+#define SERVER   "SELECT IS_USED_LOCK('txcoord.77') IS NOT NULL"
 #define MARK     "CALL `bank`.txcoord_mark("
 #define CHANGE   "CALL `bank`.txcoord_one_phase("
 #define JOINED   "BEGIN NOT ATOMIC "
@@ -91,7 +91,7 @@ static void mariadb_begins_with_one_statement (void **state)
     self.connection.isolation = TXC_ISOLATION_SERIALIZABLE;
     snprintf (sql, sizeof sql,
               JOINED "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE; " START "; " MARK
-                     "%d,77,-1,2,3,4,'p',0); END",
+                     "%d,77,-1,2,3,4,5607379213708332894,'p',0); END",
               (int) self.database);
     s_run (&self, SCRIPT_BEGIN, false);
     s_ok (&self, sql);
@@ -145,21 +145,6 @@ static void directory_of_version_0_3_is_refused_before_any_statement (void **sta
     s_ok (&self, START);
     s_served (&self, true);
     s_over (&self, WORK_OK);
-}
-
-static void database_is_respelled_only_once (void **state)
-{
-    (void) state;
-    script_t self = s_new (true);
-    my_sql_quote_schema ("\xc3\xa4", self.my.schema);
-    s_run (&self, SCRIPT_BEGIN, false);
-    s_error (&self, JOINED START, 1305);
-    s_reply (&self, SERVER "60c3a460'", (txc_sql_reply_t){.n_values = 2, .values = {"1", "`\xe4`"}});
-    s_error (&self, "CALL `\xe4`.txcoord_mark(", 1305);
-    s_ok (&self, END);
-    s_ok (&self, ROLLBACK);
-    s_over (&self, WORK_ERROR);
-    assert_int_equal (self.done.error.code, TXC_ECONFIG);
 }
 
 static void database_that_moved_to_mysql_gets_single_statements (void **state)
@@ -433,7 +418,6 @@ int main (void)
         cmocka_unit_test (branch_without_markers_needs_the_agents_lock),
         cmocka_unit_test (missing_procedure_is_told_from_a_wrong_server),
         cmocka_unit_test (directory_of_version_0_3_is_refused_before_any_statement),
-        cmocka_unit_test (database_is_respelled_only_once),
         cmocka_unit_test (database_that_moved_to_mysql_gets_single_statements),
         cmocka_unit_test (transaction_of_the_application_is_not_rolled_back),
         cmocka_unit_test (branch_does_not_stay_open_without_its_marker),

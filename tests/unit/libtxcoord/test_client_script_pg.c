@@ -210,13 +210,14 @@ static void the_name_of_a_session_holds_every_key (void **state)
     for (size_t i = 0; i < sizeof keys / sizeof *keys; i++) {
         char name[PG_SQL_NAME_SIZE];
         txc_rm_key_t key;
-        pg_sql_name (&keys[i], name);
-        assert_true (pg_sql_name_parse (name, &key));
+        const proof_key_t secret = {1, 2};
+        pg_sql_name (&keys[i], proof_session_key (secret, keys[i].rm, keys[i].session), name);
+        assert_true (pg_sql_name_parse (name, secret, &key));
         assert_memory_equal (&key, &keys[i], offsetof (txc_rm_key_t, mode) + 1);
         name[PG_SQL_NAME_PREFIX] = '!';
-        assert_false (pg_sql_name_parse (name, &key));
+        assert_false (pg_sql_name_parse (name, secret, &key));
         name[PG_SQL_NAME_PREFIX] = '\0';
-        assert_false (pg_sql_name_parse (name, &key));
+        assert_false (pg_sql_name_parse (name, secret, &key));
     }
 }
 

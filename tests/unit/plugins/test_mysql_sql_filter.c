@@ -87,8 +87,11 @@ static void a_branch_cannot_change_the_markers_or_the_cursor (void **state)
 {
     (void) state;
     static const char *const refused[] = {
-        "UPDATE txcoord_swept SET round = round + 1000000", "DELETE FROM bank.`TXCOORD_Branch`",
-        "UPDATE t, /*!txcoord_database*/ SET id = 7", "CREATE TEMPORARY TABLE txcoord_branch (a INT)",
+        "UPDATE txcoord_swept SET round = round + 1000000",
+        "DELETE FROM txcoord_participant",
+        "DELETE FROM bank.`TXCOORD_Branch`",
+        "UPDATE t, /*!txcoord_database*/ SET id = 7",
+        "CREATE TEMPORARY TABLE txcoord_branch (a INT)",
         "SET STATEMENT max_statement_time = 1 FOR DELETE FROM txcoord_swept"};
     for (size_t i = 0; i < sizeof refused / sizeof *refused; i++)
         if (s_screen (refused[i]).kind != MY_REFUSED)

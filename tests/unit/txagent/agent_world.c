@@ -46,8 +46,6 @@ void world_open (world_t *self, world_config_t config)
         "rm\n    mem1\n        plugin = mem\n        file = %s/store\n        connections = 4\n%s",
         net_endpoint (self->net, 0), TEST_PLUGINS "/mem/.libs", config.agent ? config.agent : "",
         self->folder, config.rm ? config.rm : "");
-    if (config.journal)
-        fprintf (file, "journal\n    directory = %s/journal\n", self->folder);
     assert_int_equal (fclose (file), 0);
 }
 

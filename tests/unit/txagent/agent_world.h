@@ -47,7 +47,6 @@ typedef struct world {
 /* The variable parts of the agent's configuration. Each line must include indentation and a newline. */
 typedef struct world_config {
     const char *agent, *rm; /* further lines for these sections; NULL: none */
-    bool journal;
 } world_config_t;
 
 void world_open (world_t *self, world_config_t config);

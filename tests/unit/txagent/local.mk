@@ -1,8 +1,7 @@
 # Unit tests of src/txagent.
 if HAVE_CMOCKA
 check_PROGRAMS += tests/unit/txagent/test_agent_pool tests/unit/txagent/test_agent_daemon \
-	tests/unit/txagent/test_agent_leader tests/unit/txagent/test_agent_journal \
-	tests/unit/txagent/test_agent_config
+	tests/unit/txagent/test_agent_leader tests/unit/txagent/test_agent_config
 endif
 
 tests_unit_txagent_test_agent_pool_SOURCES = tests/unit/txagent/test_agent_pool.c
@@ -24,13 +23,6 @@ tests_unit_txagent_test_agent_leader_SOURCES = tests/unit/txagent/test_agent_lea
 tests_unit_txagent_test_agent_leader_CPPFLAGS = $(tests_unit_txagent_test_agent_daemon_CPPFLAGS)
 tests_unit_txagent_test_agent_leader_CFLAGS = $(tests_unit_txagent_test_agent_daemon_CFLAGS)
 tests_unit_txagent_test_agent_leader_LDADD = $(tests_unit_txagent_test_agent_daemon_LDADD)
-
-tests_unit_txagent_test_agent_journal_SOURCES = tests/unit/txagent/test_agent_journal.c
-tests_unit_txagent_test_agent_journal_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/tests/lib
-tests_unit_txagent_test_agent_journal_CFLAGS = $(tests_unit_lib_test_mem_rm_CFLAGS)
-tests_unit_txagent_test_agent_journal_LDADD = tests/lib/libfakedisk.la src/txagent/libtxagent.la \
-	src/daemon/libdaemon.la $(program_libs) src/log/liblog.la src/wire/libwire.la src/core/libcore.la src/base/libbase.la \
-	$(CMOCKA_LIBS)
 
 tests_unit_txagent_test_agent_config_SOURCES = tests/unit/txagent/test_agent_config.c tests/unit/wrong_values.h
 tests_unit_txagent_test_agent_config_CPPFLAGS = $(tests_unit_lib_test_mem_rm_CPPFLAGS) \

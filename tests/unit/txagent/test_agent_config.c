@@ -48,7 +48,8 @@ static void test_every_key_is_explained (void **state)
     char line[160];
     for (const config_key_t *key = agent_keys; key->path; key++) {
         const char *name = strrchr (key->path, '/') + 1;
-        if (key->type == KEY_FREE)
+        bool is_retired = strncmp (key->path, "journal/", 8) == 0;
+        if (key->type == KEY_FREE || is_retired)
             continue;
         bool folder = strcmp (name, "plugins") == 0; /* its default is a matter of the build */
         snprintf (line, sizeof line, key->fallback && !folder ? "# %s = %s\n" : " %s = ", name,
@@ -78,8 +79,7 @@ static void test_plugins_keys (void **state)
     int fd = mkstemp (path);
     FILE *file = fdopen (fd, "w");
     fprintf (file,
-             "agent\n    name = a\n    coordinator = tcp://127.0.0.1:7400\n    plugins = %s\njournal\n    "
-             "directory = /x\n"
+             "agent\n    name = a\n    coordinator = tcp://127.0.0.1:7400\n    plugins = %s\n"
              "rm\n    one\n        plugin = mem\n        connections = 3\n        fault_commit = retry 2\n",
              TEST_PLUGINS "/mem/.libs");
     assert_int_equal (fclose (file), 0);
@@ -106,7 +106,7 @@ static int s_serve (const char *lines, served_list_t *served, errinfo_t *error)
              TEST_PLUGINS "/mem/.libs:" TEST_PLUGINS "/../../plugins/xa/.libs", lines);
     assert_int_equal (fclose (file), 0);
     config_t *config = config_load (path, agent_keys, error);
-    assert_non_null (config); /* a journal is not required */
+    assert_non_null (config);
     int rc = served_open (served, config, error);
     config_destroy (&config);
     remove (path);
@@ -145,9 +145,7 @@ static void test_endpoints_are_checked_before_the_start (void **state)
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         char path[] = "/tmp/txc-agent-cfg-XXXXXX";
         FILE *file = fdopen (mkstemp (path), "w");
-        fprintf (file,
-                 "agent\n    name = a\n    %s\n    coordinator = tcp://127.0.0.1:7400\njournal\n    "
-                 "directory = /x\n",
+        fprintf (file, "agent\n    name = a\n    %s\n    coordinator = tcp://127.0.0.1:7400\n",
                  cases[i].lines);
         assert_int_equal (fclose (file), 0);
         errinfo_t error = {0};

@@ -20,6 +20,7 @@
 #include <cmocka.h>
 
 #include "agent_world.h"
+#include "core/protocol/roster.h"
 #include "os/system.h"
 
 #define STATUS   "{\"command\":\"status\"}"
@@ -347,13 +348,14 @@ static void test_a_lost_commit_is_listed_until_it_is_repaired (void **state)
     world_await_log (&w, "mem1 lacks 1 committed transactions");
     world_await_log (&w, "mem1 is older than the coordinator's history");
 
-    world_kill (&w, SIGKILL); /* the list is in the database, so it needs no journal */
+    world_kill (&w, SIGKILL); /* the list is in the database */
     world_start (&w, NULL);
     assert_true (world_ready (&w));
     world_await_answer (&w, LOST,
                         "\"lost\":[{\"gtrid\":\"txc-00000000000007ab.5.9p\",\"token\":\"0000000000000abc\"");
     assert_non_null (strstr (w.body, "\"gap\":true,\"swept_slot\":10,\"n_lost\":1"));
-    assert_non_null (strstr (world_admin (&w, "{\"command\":\"repaired\",\"rm\":\"mem1\"}"), "\"ok\":true"));
+    /* The agent shows the list before the leader has checked the markers, and refuses a repair until then. */
+    world_await_answer (&w, "{\"command\":\"repaired\",\"rm\":\"mem1\"}", "\"ok\":true");
     world_await_answer (&w, LOST, "\"looking\":false,\"truncated\":false,\"lost\":[]");
     assert_non_null (strstr (w.body, "\"gap\":false"));
     world_close (&w);
@@ -375,7 +377,7 @@ static void test_a_branch_of_another_cluster_is_told_and_can_be_ended (void **st
     w.outcome = MSG_PHASE2_ROLLBACK; /* the answer if the agent asked the wrong cluster */
     world_start (&w, NULL);
     assert_true (world_ready (&w));
-    world_await_log (&w, "resolve txc-00000000000007ab.5.1p commit|rollback");
+    world_await_log (&w, "resolve txc-00000000000007ab.5.1p");
     assert_non_null (
         strstr (world_admin (&w, BRANCHES), "\"foreign\":[{\"gtrid\":\"txc-00000000000007ab.5.1p\""));
     s_resolve (command, token, "commit");
@@ -386,16 +388,16 @@ static void test_a_branch_of_another_cluster_is_told_and_can_be_ended (void **st
     world_close (&w);
 }
 
-static void test_an_agent_without_a_journal_refuses_three_phase_commit (void **state)
+static void test_a_database_without_markers_refuses_three_phase_commit (void **state)
 {
     (void) state;
-    for (int journal = 0; journal < 2; journal++) {
+    for (int markers = 0; markers < 2; markers++) {
         world_t w;
-        world_open (&w, (world_config_t){.journal = journal});
+        world_open (&w, (world_config_t){.rm = markers ? "" : "        markers = 0\n"});
         world_start (&w, NULL);
         assert_true (world_ready (&w));
         w.mode = MODE_3PC;
-        assert_int_equal (world_begin (&w, 1, "nop")->exec_reply.code, journal ? TXC_OK : TXC_EMODE);
+        assert_int_equal (world_begin (&w, 1, "nop")->exec_reply.code, markers ? TXC_OK : TXC_EMODE);
         world_close (&w);
     }
 }
@@ -434,50 +436,6 @@ static void test_sigterm_drains (void **state)
     world_wait (&w, MSG_PHASE2_DONE);
     assert_true (world_ready (&w));
     assert_string_equal (world_value (&w, 100, "x"), "1");
-    world_close (&w);
-}
-
-static void test_second_agent_on_one_journal (void **state)
-{
-    (void) state;
-    world_t w;
-    world_open (&w, (world_config_t){.journal = true});
-    world_start (&w, NULL);
-    assert_true (world_ready (&w));
-    pid_t first = w.pid;
-    world_start (&w, NULL);
-    s_wait_end (&w);
-    assert_true (WIFEXITED (w.status) && WEXITSTATUS (w.status) == 1);
-    w.pid = first;
-    w.ended = 0; /* the first agent goes on */
-    assert_true (world_ready (&w));
-    s_begin (&w, 1);
-    world_close (&w);
-}
-
-static void test_a_journal_of_the_old_format_is_refused_with_advice (void **state)
-{
-    (void) state;
-    enum { AT_VERSION = 8 };
-    world_t w;
-    char pattern[96];
-    glob_t segments;
-    world_open (&w, (world_config_t){.journal = true});
-    world_start (&w, NULL);
-    assert_true (world_ready (&w));
-    world_kill (&w, SIGTERM);
-    snprintf (pattern, sizeof pattern, "%s/journal/*[0-9]*", w.folder);
-    assert_int_equal (glob (pattern, 0, NULL, &segments), 0);
-    for (size_t i = 0; i < segments.gl_pathc; i++) {
-        int fd = open (segments.gl_pathv[i], O_WRONLY);
-        assert_int_equal (pwrite (fd, "\1\0\0\0", 4, AT_VERSION), 4);
-        close (fd);
-    }
-    globfree (&segments);
-    world_start (&w, NULL);
-    s_wait_end (&w);
-    assert_true (WIFEXITED (w.status) && WEXITSTATUS (w.status) == 78);
-    assert_int_equal (world_logged (&w, "txcoord 0.2"), 1);
     world_close (&w);
 }
 
@@ -527,24 +485,32 @@ static void test_who_calls_many_peers_hears_its_clients (void **state)
     (void) state;
     enum { PEERS = 24 };
     world_t w;
-    world_open (&w, (world_config_t){.journal = true});
+    world_open (&w, (world_config_t){0});
     world_start (&w, NULL);
     assert_true (world_ready (&w));
     w.mode = MODE_3PC;
     uint64_t token = s_begin (&w, 1);
-    branch_ref_t peers[PEERS + 1] = {{.token = token, .rm = "mem1"}};
+    buffer_t roster = {0};
+    roster_add (&roster, &(roster_entry_t){.rm = "mem1", .token = token});
     for (unsigned i = 1; i <= PEERS; i++) {
-        peers[i].token = i;
-        snprintf (peers[i].rm, sizeof peers[i].rm, "other%u", i);
-        snprintf (peers[i].endpoint, sizeof peers[i].endpoint, "ipc://%s/nobody-%u", w.folder, i);
+        roster_entry_t peer = {.token = i, .n_endpoints = 1};
+        snprintf (peer.rm, sizeof peer.rm, "other%u", i);
+        snprintf (peer.endpoints[0], sizeof peer.endpoints[0], "ipc://%s/nobody-%u", w.folder, i);
+        if (i == PEERS)
+            snprintf (peer.endpoints[0], sizeof peer.endpoints[0], "%s", net_endpoint (w.net, 0));
+        roster_add (&roster, &peer);
     }
-    snprintf (peers[PEERS].endpoint, sizeof peers[PEERS].endpoint, "%s", net_endpoint (w.net, 0));
     msg_t prepare = world_message (&w, MSG_PREPARE, 1, token);
     prepare.prepare.count = 1;
-    prepare.prepare.branches = peers;
-    prepare.prepare.n_branches = PEERS + 1;
-    world_to_agent (&w, &prepare);
-    assert_int_equal (world_wait (&w, MSG_VOTE)->vote.vote, VOTE_YES);
+    prepare.body = roster_finish (&roster);
+
+    /* A leader repeats its request, which the agent drops until it has read the participants' rows. */
+    for (uint64_t until = clock_ms() + WORLD_WAIT_MS; !w.count[MSG_VOTE] && clock_ms() < until;) {
+        world_to_agent (&w, &prepare);
+        assert_true (world_turn (&w));
+    }
+    blob_destroy (&prepare.body);
+    assert_int_equal (w.got[MSG_VOTE].vote.vote, VOTE_YES);
     w.silent = true;
     world_wait (&w, MSG_TERMINATE); /* the last one is called, too */
     assert_non_null (strstr (world_admin (&w, STATUS), "\"ok\":true"));
@@ -631,10 +597,8 @@ int main (void)
         cmocka_unit_test (test_a_rejected_log_is_told_once),
         cmocka_unit_test (test_a_lost_commit_is_listed_until_it_is_repaired),
         cmocka_unit_test (test_a_branch_of_another_cluster_is_told_and_can_be_ended),
-        cmocka_unit_test (test_an_agent_without_a_journal_refuses_three_phase_commit),
+        cmocka_unit_test (test_a_database_without_markers_refuses_three_phase_commit),
         cmocka_unit_test (test_sigterm_drains),
-        cmocka_unit_test (test_second_agent_on_one_journal),
-        cmocka_unit_test (test_a_journal_of_the_old_format_is_refused_with_advice),
         cmocka_unit_test (test_strict_ends_the_agent_if_its_work_account_is_refused),
         cmocka_unit_test (test_a_standby_says_so_once_and_takes_over),
         cmocka_unit_test (test_who_calls_many_peers_hears_its_clients),

@@ -678,7 +678,7 @@ static void test_settle_follows_an_enlisted_branch (void **state)
     s_close (&f);
 }
 
-static void test_a_prepared_branch_without_its_marker_is_not_marked (void **state)
+static void test_a_prepared_name_without_its_marker_is_no_branch (void **state)
 {
     (void) state;
     fixture_t f;
@@ -702,8 +702,7 @@ static void test_a_prepared_branch_without_its_marker_is_not_marked (void **stat
     item_destroy (&item);
     assert_int_equal (s_run (&f, WORK_SETTLE, 1), WORK_PREPARED);
     assert_true (s_last->done.marked);
-    assert_int_equal (s_run (&f, WORK_SETTLE, 2), WORK_PREPARED);
-    assert_false (s_last->done.marked);
+    assert_int_equal (s_run (&f, WORK_SETTLE, 2), WORK_ABSENT);
     s_close (&f);
 }
 
@@ -1160,7 +1159,7 @@ int main (void)
         TEST (test_unpin_frees_a_prepared_branch_that_its_connection_holds),
         TEST (test_nothing_is_settled_until_the_lost_session_is_gone),
         TEST (test_settle_follows_an_enlisted_branch),
-        TEST (test_a_prepared_branch_without_its_marker_is_not_marked),
+        TEST (test_a_prepared_name_without_its_marker_is_no_branch),
         TEST (test_a_sweep_deletes_markers_and_finds_the_lost),
         TEST (test_branches_of_another_cluster_are_kept_from_the_core),
         TEST (test_waits_name_pinned_and_prepared_branches),

@@ -1,22 +1,15 @@
-/* src/wire: records of the log, entries of the journal, and the header of a log's entry. */
+/* src/wire: records of the log, and the header of a log's entry. */
 #include "../test.h"
 
 #include "wire/codec.h"
 #include "wire/txcoord.pb-c.h"
 #include "wire_sample.h"
 
-/* No record has the endpoint of a branch's agent. */
-static void s_branch (branch_ref_t *branch)
-{
-    wire_sample_branch (branch);
-    memset (branch->endpoint, 0, sizeof branch->endpoint);
-}
-
 static void s_branches (rec_t *record, uint32_t least)
 {
     record->n_branches = least + test_below (BRANCHES_MAX + 1 - least);
     for (uint32_t i = 0; i < record->n_branches; i++)
-        s_branch (&record->branches[i]);
+        wire_sample_branch (&record->branches[i]);
 }
 
 static void s_items (rec_t *record)
@@ -72,6 +65,7 @@ static void s_record (rec_t *record, rec_type_t type)
         wire_sample_gtrid (&record->gtrid);
         s_branches (record, 0);
         s_items (record);
+        record->commit.by_operator = test_below (2);
         break;
     case REC_ABORT:
         wire_sample_gtrid (&record->gtrid);
@@ -114,6 +108,7 @@ static void s_record (rec_t *record, rec_type_t type)
         wire_sample_name (record->agent.name);
         record->agent.database = wire_sample_u64() | 1;
         record->agent.slot = wire_sample_u64();
+        record->agent.consent = test_below (2);
         break;
     case REC_KV:
         record->session = wire_sample_u64();
@@ -126,53 +121,41 @@ static void s_record (rec_t *record, rec_type_t type)
         record->session = wire_sample_u64() | 1;
         break;
     case REC_BARRIER:
-    case REC_NOOP:
+        record->barrier.number = wire_sample_u64();
+        break;
     case REC_LOSS:
+        record->loss.since_ms = wire_sample_u64();
+        break;
+    case REC_WITNESS:
+        record->witness.nonce = wire_sample_u64();
+        break;
+    case REC_COPY:
+        wire_sample_name (record->rm);
+        wire_sample_name (record->copy.name);
+        record->copy.lock = wire_sample_u64() | 1;
+        record->copy.slot = wire_sample_u64();
+        break;
+    case REC_ACKNOWLEDGE:
+        record->acknowledge.slot = wire_sample_u64() | 1;
+        break;
+    case REC_DAMAGE:
+        wire_sample_gtrid (&record->gtrid);
+        wire_sample_name (record->rm);
+        wire_sample_name (record->damage.name);
+        record->damage.number = 1 + test_below (5);
+        record->damage.since_ms = wire_sample_u64();
+        break;
+    case REC_NOOP:
     case REC_NONE:
     case REC_TYPES:
         break;
     }
 }
 
-static void s_member (jrec_t *entry)
-{
-    entry->participant.answers = wire_sample_u64();
-    wire_sample_epoch (&entry->participant.epoch);
-    entry->participant.elected = wire_sample_u64();
-    entry->participant.attempt = wire_sample_u64();
-    entry->participant.vote = (uint8_t) test_below (VOTE_NO_NOT_FINAL + 1);
-    entry->participant.final = (uint8_t) test_below (VOTE_NO_NOT_FINAL + 1);
-    entry->participant.read_only = test_below (2);
-    entry->participant.refused = test_below (2);
-    entry->participant.n_branches = test_below (BRANCHES_MAX + 1);
-    for (uint32_t i = 0; i < entry->participant.n_branches; i++)
-        wire_sample_branch (&entry->participant.branches[i]);
-}
-
-static void s_entry (jrec_t *entry, journal_kind_t kind)
-{
-    memset (entry, 0, sizeof *entry);
-    entry->kind = (uint8_t) kind;
-    if (kind == JOURNAL_BIRTH) {
-        entry->birth.number = (uint32_t) wire_sample_u64();
-        entry->birth.answers = wire_sample_u64();
-        return;
-    }
-    wire_sample_gtrid (&entry->gtrid);
-    wire_sample_name (entry->rm);
-    entry->token = wire_sample_u64();
-    if (kind == JOURNAL_PARTICIPANT)
-        s_member (entry);
-    if (kind == JOURNAL_HEURISTIC) {
-        entry->heuristic.commit = test_below (2);
-        entry->heuristic.heur = (uint8_t) test_below (HEUR_HAZARD + 1);
-    }
-}
-
 /* Some numbers are no longer in use. */
-static bool s_is_used (unsigned type, bool journal)
+static bool s_is_used (rec_type_t type)
 {
-    return *(journal ? journal_name ((journal_kind_t) type) : rec_name ((rec_type_t) type)) != '?';
+    return *rec_name (type) != '?';
 }
 
 static void s_records_survive_the_round_trip (void **state)
@@ -180,7 +163,7 @@ static void s_records_survive_the_round_trip (void **state)
     (void) state;
     uint8_t bytes[RECORD_MAX];
     for (rec_type_t type = 1; type < REC_TYPES; type++) {
-        for (int i = 0; i < 200 && s_is_used (type, false); i++) {
+        for (int i = 0; i < 200 && s_is_used (type); i++) {
             rec_t record, back;
             s_record (&record, type);
             memset (&back, 0x55, sizeof back);
@@ -191,25 +174,6 @@ static void s_records_survive_the_round_trip (void **state)
             assert_memory_equal (record.branches, back.branches, record.n_branches * sizeof *record.branches);
             assert_memory_equal (record.members, back.members, record.n_members * sizeof *record.members);
             assert_memory_equal (record.items, back.items, record.n_items);
-        }
-    }
-}
-
-static void s_entries_survive_the_round_trip (void **state)
-{
-    (void) state;
-    uint8_t bytes[RECORD_MAX];
-    for (journal_kind_t kind = 1; kind < JOURNAL_KINDS; kind++) {
-        for (int i = 0; i < 200 && s_is_used (kind, true); i++) {
-            jrec_t entry, back;
-            s_entry (&entry, kind);
-            memset (&back, 0x55, sizeof back);
-            size_t size = journal_codec.encode (&entry, bytes);
-            assert_true (size > 0 && size <= RECORD_MAX);
-            assert_true (journal_codec.decode (bytes, size, &back));
-            assert_memory_equal (&entry, &back, offsetof (jrec_t, participant.branches));
-            assert_memory_equal (entry.participant.branches, back.participant.branches,
-                                 entry.participant.n_branches * sizeof *entry.participant.branches);
         }
     }
 }
@@ -233,6 +197,7 @@ static void s_equal_records_have_equal_bytes (void **state)
         copy.clock = record.clock;
         copy.quota = record.quota;
         copy.max_kv = record.max_kv;
+        copy.commit.by_operator = record.commit.by_operator;
         copy.n_items = record.n_items;
         memcpy (copy.items, record.items, record.n_items);
         copy.gtrid.cluster = record.gtrid.cluster;
@@ -280,30 +245,21 @@ static void s_incomplete_records_are_refused (void **state)
         size_t size = txcoord__record__pack (&wire, bytes);
         assert_int_equal (record_codec.decode (bytes, size, &record),
                           type == REC_BARRIER || type == REC_SESSION_OPEN || type == REC_NOOP ||
-                              type == REC_AGE || type == REC_LOSS);
-    }
-    jrec_t entry;
-    for (int kind = 0; kind <= JOURNAL_KINDS; kind++) {
-        Txcoord__JournalEntry wire = TXCOORD__JOURNAL_ENTRY__INIT;
-        wire.kind = (Txcoord__JournalKind) kind;
-        size_t size = txcoord__journal_entry__pack (&wire, bytes);
-        assert_int_equal (journal_codec.decode (bytes, size, &entry), kind == JOURNAL_BIRTH);
+                              type == REC_AGE || type == REC_LOSS || type == REC_WITNESS);
     }
 }
 
 /* Decodes a copy of exactly that size. */
-static bool s_decode (const uint8_t *bytes, size_t size, bool journal)
+static bool s_decode (const uint8_t *bytes, size_t size)
 {
     uint8_t *copy = malloc (size ? size : 1);
     rec_t record;
-    jrec_t entry;
     if (size)
         memcpy (copy, bytes, size);
-    bool good =
-        journal ? journal_codec.decode (copy, size, &entry) : record_codec.decode (copy, size, &record);
+    bool good = record_codec.decode (copy, size, &record);
     uint8_t again[RECORD_MAX];
     if (good) /* Every record that the decoder accepts must be encodable again. */
-        assert_true (journal ? journal_codec.encode (&entry, again) : record_codec.encode (&record, again));
+        assert_true (record_codec.encode (&record, again));
     free (copy);
     return good;
 }
@@ -312,39 +268,32 @@ static void s_damaged_records_are_survived (void **state)
 {
     (void) state;
     uint8_t bytes[RECORD_MAX];
-    for (int journal = 0; journal <= 1; journal++) {
-        for (unsigned type = 1; type < (journal ? (unsigned) JOURNAL_KINDS : (unsigned) REC_TYPES); type++) {
-            rec_t record;
-            jrec_t entry;
-            if (!s_is_used (type, journal))
-                continue;
-            s_record (&record, (rec_type_t) (type < REC_TYPES ? type : 1));
-            s_entry (&entry, (journal_kind_t) (type < JOURNAL_KINDS ? type : 1));
-            if (record.n_branches > 2)
-                record.n_branches = 2;
-            record.n_items = 20;
-            if (entry.participant.n_branches > 2)
-                entry.participant.n_branches = 2;
-            size_t size =
-                journal ? journal_codec.encode (&entry, bytes) : record_codec.encode (&record, bytes);
-            for (size_t cut = 0; cut < size; cut++)
-                s_decode (bytes, cut, journal);
-            for (size_t bit = 0; bit < size * 8; bit++) {
-                bytes[bit / 8] ^= (uint8_t) (1 << bit % 8);
-                s_decode (bytes, size, journal);
-                bytes[bit / 8] ^= (uint8_t) (1 << bit % 8);
-            }
+    for (rec_type_t type = 1; type < REC_TYPES; type++) {
+        rec_t record;
+        if (!s_is_used (type))
+            continue;
+        s_record (&record, type);
+        if (record.n_branches > 2)
+            record.n_branches = 2;
+        record.n_items = 20;
+        size_t size = record_codec.encode (&record, bytes);
+        for (size_t cut = 0; cut < size; cut++)
+            s_decode (bytes, cut);
+        for (size_t bit = 0; bit < size * 8; bit++) {
+            bytes[bit / 8] ^= (uint8_t) (1 << bit % 8);
+            s_decode (bytes, size);
+            bytes[bit / 8] ^= (uint8_t) (1 << bit % 8);
         }
     }
     for (int i = 0; i < 50000; i++) {
         size_t size = test_below (300);
         for (size_t j = 0; j < size; j++)
             bytes[j] = (uint8_t) test_random();
-        s_decode (bytes, size, i % 2);
+        s_decode (bytes, size);
     }
     static uint8_t large[RECORD_MAX + 1];
-    assert_false (s_decode (large, sizeof large, false));
-    assert_false (s_decode (large, 0, false));
+    assert_false (s_decode (large, sizeof large));
+    assert_false (s_decode (large, 0));
 }
 
 static void s_entry_header_survives_the_round_trip (void **state)
@@ -385,7 +334,6 @@ int main (void)
 {
     static const struct CMUnitTest tests[] = {
         cmocka_unit_test (s_records_survive_the_round_trip),
-        cmocka_unit_test (s_entries_survive_the_round_trip),
         cmocka_unit_test (s_equal_records_have_equal_bytes),
         cmocka_unit_test (s_the_format_does_not_change),
         cmocka_unit_test (s_incomplete_records_are_refused),

@@ -107,7 +107,6 @@ void wire_sample_branch (branch_ref_t *branch)
     branch->marked = s_bool();
     branch->with_library = s_bool();
     branch->read_only = s_bool();
-    s_letters (branch->endpoint, 0, ENDPOINT_MAX, "tcp://[]0123456789abcdef.:*", 27);
 }
 
 static void s_entry (rm_entry_t *entry)
@@ -127,6 +126,7 @@ static void s_entry (rm_entry_t *entry)
     entry->no_snapshots = s_bool();
     wire_sample_text (entry->schema, SCHEMA_MAX);
     entry->is_mariadb = s_bool();
+    wire_sample_cursor (&entry->cursor);
     entry->lock = s_u64();
     entry->database = s_u64();
     entry->foreign = s_u32();
@@ -248,6 +248,7 @@ static void s_fill_paxos (wire_sample_t *self, msg_type_t type)
         m->paxos.promise.to = s_u64();
         m->paxos.promise.first = s_u64();
         m->paxos.promise.last = s_u64();
+        m->paxos.promise.run = s_u64();
         m->body = s_body();
         break;
     case MSG_PAXOS_ACCEPTED:
@@ -258,6 +259,7 @@ static void s_fill_paxos (wire_sample_t *self, msg_type_t type)
     case MSG_PAXOS_GRANT:
         m->paxos.heartbeat.number = s_u64();
         m->paxos.heartbeat.sent_ms = s_u64();
+        m->paxos.heartbeat.run = type == MSG_PAXOS_GRANT ? s_u64() : 0;
         m->paxos.heartbeat.space_low = type == MSG_PAXOS_GRANT && s_bool();
         break;
     case MSG_PAXOS_FETCH:
@@ -425,7 +427,6 @@ static void s_fill_hello (wire_sample_t *self)
     wire_sample_name (m->agent_hello.agent);
     m->agent_hello.incarnation = s_u64();
     m->agent_hello.cluster = s_u64();
-    m->agent_hello.journal = s_u64();
     m->agent_hello.entries = s_entries (self, &m->agent_hello.n_entries);
     m->body = s_body();
 }
@@ -437,7 +438,6 @@ static void s_fill_welcome (wire_sample_t *self)
     wire_sample_epoch (&m->epoch);
     m->agent_welcome.incarnation = s_u64();
     m->agent_welcome.cluster = s_u64();
-    m->agent_welcome.journal = s_u64();
     m->agent_welcome.code = s_i32();
     m->error = s_error (self);
     m->agent_welcome.members = s_members (self, &m->agent_welcome.n_members);
@@ -454,14 +454,18 @@ static void s_fill_sweep (wire_sample_t *self, msg_type_t type)
         m->sweep_request.lock = s_u64();
         wire_sample_cursor (&m->sweep_request.cursor);
         m->sweep_request.has_markers = s_bool();
+        m->sweep_request.outlived = s_u64();
+        m->sweep_request.is_blocked = s_bool();
         return;
     }
     m->sweep.lock = s_u64();
-    m->sweep.rm_state = s_below (RM_STATE_REJECTED + 1);
+    m->sweep.rm_state = s_below (RM_STATE_BLOCKED + 1);
     wire_sample_cursor (&m->sweep.from);
     wire_sample_cursor (&m->sweep.to);
     m->sweep.more = s_bool();
     m->sweep.era = s_u64();
+    m->sweep.rival = s_u64();
+    m->sweep.take_over = s_u64();
     m->sweep.has_markers = s_bool();
     m->error = s_error (self);
 }
@@ -476,12 +480,11 @@ static void s_fill_phases (wire_sample_t *self, msg_type_t type)
     case MSG_PREPARE:
         m->prepare.count = s_u32();
         m->prepare.last_resource = s_bool();
-        m->prepare.branches = s_branches (self, &m->prepare.n_branches);
+        m->body = s_items();
         break;
     case MSG_VOTE:
         m->vote.vote = s_vote();
         wire_sample_epoch (&m->vote.cast);
-        m->vote.journal = s_u64();
         m->vote.marked = s_bool();
         m->vote.read_only = s_bool();
         m->vote.lock = s_u64();
@@ -510,7 +513,6 @@ static void s_fill_phases (wire_sample_t *self, msg_type_t type)
         m->inquiry.timeout_ms = s_u32();
         m->inquiry.read_only = s_bool();
         m->inquiry.finished = s_bool();
-        m->inquiry.unvoted = s_bool();
         m->inquiry.swept_slot = s_u64();
         m->inquiry.only = s_bool();
         m->inquiry.young = s_bool();
@@ -532,7 +534,7 @@ static void s_fill_member (wire_sample_t *self, msg_type_t type)
     wire_sample_epoch (&m->epoch);
     s_branch (m);
     m->participant.vote = s_vote();
-    m->participant.journal = s_u64();
+    m->participant.lock = s_u64();
     if (type != MSG_DECIDED)
         m->participant.number = s_u64();
     if (type == MSG_PARTICIPANT_STATE || type == MSG_PRE_DECIDED)
@@ -541,6 +543,8 @@ static void s_fill_member (wire_sample_t *self, msg_type_t type)
         m->participant.attempt = s_u64();
         m->participant.final = s_bool();
     }
+    if (type != MSG_PARTICIPANT_STATE && type != MSG_PRE_DECIDED)
+        m->participant.database = s_u64();
     if (type != MSG_PRE_DECIDED)
         m->participant.branches = s_branches (self, &m->participant.n_branches);
 }
@@ -666,6 +670,12 @@ static void s_fill (wire_sample_t *self, msg_type_t type)
     case MSG_AGENT_HELLO:
         s_fill_hello (self);
         break;
+    case MSG_OWNER_QUERY:
+        m->owner_query.session = s_u64();
+        break;
+    case MSG_OWNER_REPLY:
+        m->owner_reply = (msg_owner_reply_t){s_u64(), s_u64(), s_u64()};
+        break;
     case MSG_AGENT_WELCOME:
         s_fill_welcome (self);
         break;
@@ -675,7 +685,6 @@ static void s_fill (wire_sample_t *self, msg_type_t type)
         break;
     case MSG_NOT_LEADER:
         m->not_leader.replica = s_u32();
-        m->not_leader.journal = s_u64();
         m->not_leader.members = s_members (self, &m->not_leader.n_members);
         break;
     case MSG_PREPARE:
@@ -757,9 +766,6 @@ static const branch_ref_t *s_branches_of (const msg_t *m, uint32_t *n)
     case MSG_ROLLBACK:
         *n = m->rollback.n_branches;
         return m->rollback.branches;
-    case MSG_PREPARE:
-        *n = m->prepare.n_branches;
-        return m->prepare.branches;
     case MSG_TERMINATE:
     case MSG_PARTICIPANT_STATE:
     case MSG_PRE_DECIDE:
@@ -823,7 +829,6 @@ static void s_assert_branches_equal (const msg_t *a, const msg_t *b)
     for (uint32_t i = 0; i < n; i++, x++, y++) {
         assert_string_equal (x->rm, y->rm);
         assert_true (x->lock == y->lock && x->marked == y->marked && x->with_library == y->with_library);
-        assert_string_equal (x->endpoint, y->endpoint);
         assert_true (x->token == y->token && x->count == y->count && x->vote == y->vote);
         assert_int_equal (epoch_compare (x->vote_epoch, y->vote_epoch), 0);
     }

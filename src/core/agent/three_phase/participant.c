@@ -5,13 +5,27 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "core/protocol/roster.h"
+
+enum {
+    BATCH_MAX = 256,    /* changes of one work item */
+    LEAVING_MS = 1000,  /* nobody waits for a deletion, so it may wait this long for other changes */
+    READ_LEAST_MS = 50, /* the pause after a failure, which doubles */
+    READ_MOST_MS = 2000
+};
 
 void participants_init (participants_t *self, context_t *context)
 {
     *self = (participants_t){.context = context};
     hash_init (&self->table);
-    list_init (&self->writing);
     heap_init (&self->timers);
+    for (uint32_t rm = 0; rm < context->config.n_rms; rm++) {
+        row_store_t *store = &self->stores[rm];
+        store->number = ++context->numbers;
+        store->due_ms = NEVER_MS;
+        list_init (&store->queued);
+        list_init (&store->running);
+    }
 }
 
 static void s_free (participants_t *self, agent_participant_t *participant)
@@ -19,7 +33,9 @@ static void s_free (participants_t *self, agent_participant_t *participant)
     heap_set (&self->timers, &participant->timer, NEVER_MS);
     hash_remove (&self->table, &participant->node);
     list_remove (&participant->link);
-    self->n_refusals -= participant->refused;
+    self->n_refusals -= participant->row.refused || participant->write.what == PARTICIPANT_REFUSING;
+    msg_destroy (&participant->write.request);
+    blob_destroy (&participant->roster);
     free (participant);
 }
 
@@ -51,209 +67,267 @@ agent_participant_t *participants_find (const participants_t *self, const branch
     return participant;
 }
 
-agent_participant_t *participants_add (participants_t *self, const branch_id_t *id,
-                                       const branch_ref_t *branches, uint32_t n)
+agent_participant_t *participants_add (participants_t *self, const branch_id_t *id, blob_t *roster)
 {
-    const char *rm = self->context->config.rms[id->rm].name;
-    uint32_t place = 0;
-    while (place < n && (branches[place].token != id->token || strcmp (branches[place].rm, rm) != 0))
-        place++;
-    if (place == n || n > BRANCHES_MAX)
-        return NULL;
-
+    uint32_t n = roster_count (roster);
     agent_participant_t *participant = mem_calloc (1, sizeof *participant + n * sizeof participant->peers[0]);
-    participant->id = *id;
-    participant->place = place + 1;
-    participant->n_peers = n;
-    for (uint32_t i = 0; i < n; i++) {
-        participant->peers[i].token = branches[i].token;
-        participant->peers[i].read_only = branches[i].read_only;
-        memcpy (participant->peers[i].rm, branches[i].rm, sizeof participant->peers[i].rm);
-        memcpy (participant->peers[i].endpoint, branches[i].endpoint, sizeof participant->peers[i].endpoint);
+    roster_entry_t entry;
+    for (size_t at = 0; participant->n_peers < n && roster_next (roster, &at, &entry);) {
+        branch_ref_t *peer = &participant->peers[participant->n_peers++];
+        peer->token = entry.token;
+        copy_text (peer->rm, sizeof peer->rm, entry.rm);
+        if (entry.token == id->token && strcmp (entry.rm, self->context->config.rms[id->rm].name) == 0)
+            participant->place = participant->n_peers;
     }
+    if (participant->place == 0) {
+        free (participant);
+        return NULL;
+    }
+    participant->id = *id;
+    participant->roster = blob_ref (roster);
     list_init (&participant->link);
     hash_add (&self->table, &participant->node, gtrid_hash (&id->gtrid));
     return participant;
 }
 
-void participants_forget (participants_t *self, agent_participant_t *participant)
+bool participant_has_row (const agent_participant_t *participant)
 {
-    context_journal (self->context, &(jrec_t){.kind = JOURNAL_PARTICIPANT_END}, &participant->id, false);
-    s_free (self, participant);
+    return participant->write.what != PARTICIPANT_JOINING && participant->write.what != PARTICIPANT_REFUSING;
 }
 
-/* --- the journal's number ------------------------------------------------------------------------ */
-
-bool participants_would_know (const participants_t *self, const branch_id_t *id)
+bool participant_is_read_only (const agent_participant_t *participant)
 {
-    return self->birth != 0 && id->token >> 32 == self->birth;
+    return participant->peers[participant->place - 1].read_only;
 }
 
-/* A final state stays true even if the journal lacks other answers, so the decided participants are kept. */
-static void s_drop_undecided_strangers (participants_t *self)
+/* --- writing rows -------------------------------------------------------------------------------- */
+
+void participant_write (participants_t *self, agent_participant_t *participant, participant_writing_t what,
+                        row_state_t state, const msg_t *request)
 {
+    INVARIANT (participant->write.what == PARTICIPANT_IDLE && state.elected >= participant->row.elected);
+    INVARIANT (!participant->row.outcome || what == PARTICIPANT_LEAVING);
+    for (uint32_t i = 0; i < participant->n_peers; i++)
+        state.readers |= (uint32_t) participant->peers[i].read_only << i;
+    participant->write = (participant_write_t){(uint8_t) what, state, request ? msg_copy (request) : NULL};
+    self->n_refusals += what == PARTICIPANT_REFUSING;
+
+    row_store_t *store = &self->stores[participant->id.rm];
+    uint64_t wait_ms = what == PARTICIPANT_LEAVING ? LEAVING_MS : 0;
+    list_append (&store->queued, &participant->link);
+    store->due_ms = earlier_ms (store->due_ms, self->context->now_ms + wait_ms);
+}
+
+static row_change_t s_change_of (const agent_participant_t *participant)
+{
+    if (!participant_has_row (participant))
+        return ROW_INSERT;
+    return participant->write.what == PARTICIPANT_LEAVING ? ROW_DELETE : ROW_UPDATE;
+}
+
+/* Moves the next changes from the queue into a batch, and returns their list. */
+static blob_t *s_take_batch (row_store_t *store)
+{
+    buffer_t rows = {0};
+    for (uint32_t n = 0; n < BATCH_MAX && !list_is_empty (&store->queued); n++) {
+        list_t *link = list_take_first (&store->queued);
+        const agent_participant_t *participant = CONTAINER (link, agent_participant_t, link);
+        list_append (&store->running, link);
+        participant_rows_add (&rows,
+                              &(participant_row_t){.gtrid = participant->id.gtrid,
+                                                   .token = participant->id.token,
+                                                   .change = (uint8_t) s_change_of (participant),
+                                                   .before = participant->row,
+                                                   .state = participant->write.state,
+                                                   .roster = (const char *) blob_data (participant->roster),
+                                                   .roster_size = blob_size (participant->roster)});
+    }
+    return participant_rows_finish (&rows);
+}
+
+static void s_start_work (participants_t *self, uint8_t rm)
+{
+    context_t *context = self->context;
+    row_store_t *store = &self->stores[rm];
+    bool writes = context->rms[rm].has_rows;
+    branch_id_t id = context_rm_id (context, rm);
+    work_t *work = context_work (context, writes ? WORK_WRITE_ROWS : WORK_READ_ROWS, &id, store->number);
+    work->body = writes ? s_take_batch (store) : NULL;
+    store->is_busy = true;
+    if (list_is_empty (&store->queued))
+        store->due_ms = NEVER_MS;
+}
+
+/* Drops the copy of a database's rows, with all changes that are on their way. */
+static void s_drop_rows (participants_t *self, uint8_t rm)
+{
+    self->context->rms[rm].has_rows = false;
     hash_cursor_t cursor;
     for (hash_node_t *node = hash_begin (&self->table, &cursor); node;
          node = hash_step (&self->table, &cursor)) {
         agent_participant_t *participant = CONTAINER (node, agent_participant_t, node);
-        if (!participant->final && !participants_would_know (self, &participant->id))
+        if (participant->id.rm == rm)
             s_free (self, participant);
     }
 }
 
-static uint64_t s_write_birth (participants_t *self, bool forced)
+void participants_advance (participants_t *self)
 {
-    jrec_t record = {.kind = JOURNAL_BIRTH, .birth = {.number = self->birth, .answers = self->answers}};
-    return context_journal (self->context, &record, NULL, forced);
-}
-
-void participants_begin_anew (participants_t *self)
-{
-    uint32_t before = self->birth;
-    while (self->birth == 0 || self->birth == before)
-        self->birth = (uint32_t) (context_draw (self->context) >> 32);
-    s_drop_undecided_strangers (self);
-    self->context->birth = 0;
-    self->birth_slot = s_write_birth (self, true);
-}
-
-/* --- entries ------------------------------------------------------------------------------------- */
-
-/* Writes the participant's state to the journal.  A promise that is still being written counts as made. */
-static uint64_t s_write (participants_t *self, const agent_participant_t *participant, bool forced)
-{
-    const promise_t *promise =
-        participant->write.what == PARTICIPANT_IDLE ? &participant->promise : &participant->write.promise;
-    jrec_t record = {.kind = JOURNAL_PARTICIPANT,
-                     .participant = {.answers = self->answers,
-                                     .epoch = participant->epoch,
-                                     .elected = promise->elected,
-                                     .attempt = promise->attempt,
-                                     .vote = promise->kind,
-                                     .final = participant->refused ? VOTE_NO : participant->final,
-                                     .read_only = participant->read_only,
-                                     .refused = participant->refused,
-                                     .n_branches = participant->n_peers}};
-    memcpy (record.participant.branches, participant->peers,
-            participant->n_peers * sizeof participant->peers[0]);
-    return context_journal (self->context, &record, &participant->id, forced);
-}
-
-void participant_write (participants_t *self, agent_participant_t *participant, participant_writing_t what,
-                        promise_t promise)
-{
-    INVARIANT (participant->write.what == PARTICIPANT_IDLE && !participant->final);
-    INVARIANT (promise.elected >= participant->promise.elected);
-    if (what == PARTICIPANT_REFUSING) {
-        participant->refused = true;
-        self->n_refusals++;
+    const context_t *context = self->context;
+    for (uint8_t rm = 0; rm < context->config.n_rms; rm++) {
+        const rm_facts_t *facts = &context->rms[rm];
+        row_store_t *store = &self->stores[rm];
+        bool acts = context->config.rms[rm].markers && facts->attached && !facts->is_refused;
+        uint64_t lock = acts ? facts->lock : 0;
+        if (store->lock != lock) {
+            s_drop_rows (self, rm);
+            store->lock = lock;
+            store->due_ms = acts ? context->now_ms : NEVER_MS;
+            store->error.code = TXC_OK;
+            store->refuses_writes = false;
+        }
+        if (!store->is_busy && store->due_ms <= context->now_ms)
+            s_start_work (self, rm);
     }
-    participant->write =
-        (participant_write_t){.what = (uint8_t) what, .promise = promise, .answers = ++self->answers};
-    participant->write.slot = s_write (self, participant, true);
-    list_append (&self->writing, &participant->link);
 }
 
-agent_participant_t *participants_take_durable (participants_t *self, uint64_t slot,
-                                                participant_write_t *write)
+uint64_t participants_next_ms (const participants_t *self)
+{
+    uint64_t next_ms = NEVER_MS;
+    for (uint32_t rm = 0; rm < self->context->config.n_rms; rm++)
+        if (!self->stores[rm].is_busy)
+            next_ms = earlier_ms (next_ms, self->stores[rm].due_ms);
+    return next_ms;
+}
+
+/* --- results of work ----------------------------------------------------------------------------- */
+
+static bool s_is_valid (const participant_row_t *row)
+{
+    const row_state_t *state = &row->state;
+    if (row->gtrid.mode != MODE_3PC || state->elected < NUMBER_FIRST || state->elected > NUMBER_MAX)
+        return false;
+    return state->attempt <= state->elected && (state->attempt == 0) == (state->kind == VOTE_NONE);
+}
+
+/* A row that no agent can have written is skipped.  It keeps its key, so the participant stays silent. */
+static void s_load (participants_t *self, uint8_t rm, const participant_row_t *row)
+{
+    branch_id_t id = {row->gtrid, row->token, rm};
+    if (!s_is_valid (row) || participants_find (self, &id))
+        return;
+    blob_t *roster = blob_new (row->roster, row->roster_size);
+    ASSERT (roster != NULL); /* as in mem_alloc */
+    agent_participant_t *participant = participants_add (self, &id, roster);
+    blob_destroy (&roster);
+    if (!participant)
+        return;
+    participant->row = row->state;
+    participant->final = row->state.outcome;
+    participant->deadline_ms = self->context->now_ms;
+    for (uint32_t i = 0; i < participant->n_peers; i++)
+        participant->peers[i].read_only = row->state.readers >> i & 1;
+    self->n_refusals += row->state.refused;
+    heap_set (&self->timers, &participant->timer, self->context->now_ms);
+}
+
+static void s_written (participants_t *self, agent_participant_t *participant,
+                       participant_written_fn *written)
+{
+    participant_write_t write = participant->write;
+    if (write.what == PARTICIPANT_LEAVING) {
+        s_free (self, participant);
+        return;
+    }
+    participant->row = write.state;
+    participant->write = (participant_write_t){.what = PARTICIPANT_IDLE};
+    written (self, participant, &write);
+    msg_destroy (&write.request);
+}
+
+/* Any of the changes may have been made.  A branch whose row may exist must not vote yes any more, so the
+ * leader is told why at once. */
+static void s_failed (participants_t *self, uint8_t rm, const errinfo_t *error)
 {
     context_t *context = self->context;
-    if (self->birth_slot != 0 && self->birth_slot <= slot) {
-        self->birth_slot = 0;
-        context->birth = self->birth;
+    row_store_t *store = &self->stores[rm];
+    if (store->error.code == TXC_OK)
+        store->error_ms = context->now_ms;
+    error_set (&store->error, TXC_EBRANCH, "cannot use the table of three-phase commits: %.200s",
+               error->text);
+    LIST_EACH (&store->running, link) {
+        const agent_participant_t *participant = CONTAINER (link, agent_participant_t, link);
+        if (participant->write.what == PARTICIPANT_JOINING)
+            context_vote (context, &participant->id, participant->write.request, VOTE_NO_NOT_FINAL,
+                          &store->error);
     }
-    if (list_is_empty (&self->writing))
-        return NULL;
-    agent_participant_t *participant = CONTAINER (self->writing.next, agent_participant_t, link);
-    if (participant->write.slot > slot)
-        return NULL;
-
-    list_remove (&participant->link);
-    *write = participant->write;
-    participant->promise = write->promise;
-    participant->write.what = PARTICIPANT_IDLE;
-    if (write->answers > context->answers)
-        context->answers = write->answers;
-    return participant;
+    s_drop_rows (self, rm);
+    store->due_ms = context_again_ms (context, store->error_ms, READ_LEAST_MS, READ_MOST_MS);
 }
 
-bool participant_has_answered (const agent_participant_t *participant)
+void participants_work_done (participants_t *self, const work_done_t *done, participant_written_fn *written)
 {
-    return participant->write.what != PARTICIPANT_VOTING && participant->write.what != PARTICIPANT_REFUSING;
+    uint8_t rm = done->id.rm;
+    row_store_t *store = &self->stores[rm];
+    ASSERT (store->is_busy);
+    store->is_busy = false;
+    if (done->lock != store->lock)
+        return; /* The rows are read again under the present lock. */
+    if (done->op == WORK_WRITE_ROWS)
+        store->refuses_writes = done->status != WORK_OK && done->status != WORK_LOST;
+    if (done->status != WORK_OK) {
+        s_failed (self, rm, &done->error);
+        return;
+    }
+    if (!store->refuses_writes)
+        store->error.code = TXC_OK;
+    if (done->op == WORK_WRITE_ROWS) {
+        for (list_t *link; (link = list_take_first (&store->running)) != NULL;)
+            s_written (self, CONTAINER (link, agent_participant_t, link), written);
+        return;
+    }
+    participant_row_t row;
+    for (size_t at = 0; participant_rows_next (done->body, &at, &row);)
+        s_load (self, rm, &row);
+    self->context->rms[rm].has_rows = true;
+    store->due_ms = NEVER_MS;
 }
 
-void participant_set_final (participants_t *self, agent_participant_t *participant, bool commit)
+/* --- the outcome --------------------------------------------------------------------------------- */
+
+void participant_set_final (agent_participant_t *participant, bool commit)
 {
     INVARIANT (!participant->final);
-    INVARIANT (!commit || (participant_has_answered (participant) && !participant->refused));
     participant->final = commit ? VOTE_YES : VOTE_NO;
     participant->quorum.phase = QUORUM_NONE;
     participant->tries = 0;
-    s_write (self, participant, false);
 }
 
-static void s_replay_participant (participants_t *self, const branch_id_t *id, const jrec_t *record)
+/* The outcome is stored before the branch ends.  So a standby agent can tell the leader why the database has
+ * a marker of which the log knows nothing.
+ *
+ * A refusal ends no prepared branch, because it may answer a late question about a commit that has ended. */
+void participant_conclude (participants_t *self, agent_participant_t *participant)
 {
-    agent_participant_t *participant =
-        participants_add (self, id, record->participant.branches, record->participant.n_branches);
-    if (!participant)
+    ASSERT (participant->final != VOTE_NONE);
+    if (participant->write.what != PARTICIPANT_IDLE || participant->row.refused)
         return;
-    participant->epoch = record->participant.epoch;
-    participant->read_only = record->participant.read_only;
-    participant->refused = record->participant.refused;
-    participant->final = record->participant.final;
-    participant->promise =
-        (promise_t){record->participant.elected, record->participant.attempt, record->participant.vote};
-    self->n_refusals += participant->refused;
-    heap_set (&self->timers, &participant->timer, 0);
-}
-
-void participants_replay (participants_t *self, const branch_id_t *id, const jrec_t *record)
-{
-    context_t *context = self->context;
-    uint64_t answers = record->kind == JOURNAL_BIRTH         ? record->birth.answers
-                       : record->kind == JOURNAL_PARTICIPANT ? record->participant.answers
-                                                             : 0;
-    if (answers > self->answers)
-        self->answers = context->answers = answers;
-    if (record->kind == JOURNAL_BIRTH) {
-        self->birth = context->birth = record->birth.number;
-        s_drop_undecided_strangers (self);
+    if (participant->row.outcome == VOTE_NONE) {
+        row_state_t state = participant->row;
+        state.outcome = participant->final;
+        participant_write (self, participant, PARTICIPANT_DECIDING, state, NULL);
         return;
     }
-    agent_participant_t *earlier = participants_find (self, id);
-    if (earlier)
-        s_free (self, earlier);
-    if (record->kind == JOURNAL_PARTICIPANT)
-        s_replay_participant (self, id, record);
-}
-
-void participants_checkpoint (participants_t *self)
-{
-    if (self->birth)
-        s_write_birth (self, false);
-    hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (&self->table, &cursor); node;
-         node = hash_step (&self->table, &cursor))
-        s_write (self, CONTAINER (node, agent_participant_t, node), false);
+    msg_t order = {.type = participant->final == VOTE_YES ? MSG_PHASE2_COMMIT : MSG_PHASE2_ROLLBACK};
+    context_note (self->context, NOTE_OUTCOME, &participant->id, &order);
 }
 
 /* --- messages ------------------------------------------------------------------------------------ */
 
-void participant_end_branch (participants_t *self, const agent_participant_t *participant)
-{
-    context_t *context = self->context;
-    ASSERT (participant->final != VOTE_NONE);
-    msg_t order = {.type = participant->final == VOTE_YES ? MSG_PHASE2_COMMIT : MSG_PHASE2_ROLLBACK};
-    order.phase2.read_only = participant->read_only;
-    order.phase2.marked = !participant->read_only && !participant->refused;
-    context_note (context, NOTE_REQUEST, &participant->id, &order);
-}
-
 msg_t *participant_message (participants_t *self, const branch_id_t *id, msg_type_t type, uint64_t route)
 {
     msg_t *message = context_message (self->context, type, route, id);
-    message->participant.journal = self->context->answers;
+    message->participant.lock = self->stores[id->rm].lock;
     if (route != ROUTE_LEADER)
         message->epoch = EPOCH_NONE;
     return message;

@@ -1,14 +1,18 @@
 /*
- * participant.h - the participants of three-phase commits at this agent, and their
- * journal.  Only the files of this folder use it.
+ * participant.h - the participants of three-phase commits, and their rows in the databases.  Only the files
+ * of this directory use it.
  *
- * A branch becomes a participant with its yes-vote, or with its refusal to vote.  The
- * participant outlives its branch, because the other participants may ask for its state
- * until the outcome is in the coordinator's log.
+ * A branch becomes a participant before it is prepared, or with its refusal to vote.  The participant
+ * outlives its branch, because the other participants may ask for its state until the outcome is in the
+ * coordinator's log.
  *
- * A participant tells only what is on disk (E3PC, see protocol/quorum.h).  While one of
- * its entries is being written, it takes no further request.  The sender repeats
- * it.
+ * The agent keeps a copy of all rows of a database while it holds the lock there.  A participant tells only
+ * what its row says, or an outcome.  It has one change on its way at a time, and takes no further request
+ * meanwhile.  The sender repeats it.
+ *
+ * The changes of one database are written in batches, one batch at a time.  Each change requires the row's
+ * former state, because a deposed agent may write, too.  After any failure the agent drops its copy, and
+ * reads all rows again.
  */
 #ifndef CORE_AGENT_THREE_PHASE_PARTICIPANT_H
 #define CORE_AGENT_THREE_PHASE_PARTICIPANT_H
@@ -17,66 +21,67 @@
 #include "base/heap.h"
 #include "core/agent/context.h"
 #include "core/agent/three_phase/peers.h"
+#include "core/protocol/participant_row.h"
 #include "core/protocol/quorum.h"
 
-/* The kind of entry that a participant is writing to the journal. */
+/* The change that a participant is writing. */
 typedef enum participant_writing {
     PARTICIPANT_IDLE,
-    PARTICIPANT_VOTING,    /* its yes-vote */
-    PARTICIPANT_REFUSING,  /* that it will never vote */
-    PARTICIPANT_GRANTING,  /* that it has elected a terminator */
-    PARTICIPANT_ATTEMPTING /* PreCommit or PreAbort */
+    PARTICIPANT_JOINING,    /* inserts its row, before the branch is prepared */
+    PARTICIPANT_REFUSING,   /* inserts its row as aborted */
+    PARTICIPANT_GRANTING,   /* has elected a terminator */
+    PARTICIPANT_ATTEMPTING, /* takes PreCommit or PreAbort */
+    PARTICIPANT_DECIDING,   /* stores the outcome */
+    PARTICIPANT_LEAVING     /* deletes its row */
 } participant_writing_t;
 
-/* The state of E3PC. */
-typedef struct promise {
-    uint64_t elected, attempt; /* last_elected and last_attempt */
-    uint8_t kind;              /* of the last attempt: VOTE_YES, VOTE_NO; VOTE_NONE: there was none */
-} promise_t;
-
-/* An entry of the journal that is not durable yet. */
 typedef struct participant_write {
     uint8_t what; /* participant_writing_t */
-    promise_t promise;
-    uint64_t slot;
-    uint64_t answers; /* participants_t.answers, with this one */
-    bool is_own;      /* the participant's own terminator waits for the entry; */
-    uint64_t route;   /* otherwise this sender does */
+    row_state_t state;
+    msg_t *request; /* that waits for the change; NULL: the participant itself has begun it */
 } participant_write_t;
 
 typedef struct agent_participant {
     hash_node_t node;
-    list_t link; /* in participants_t.writing */
+    list_t link; /* in a list of its database, while it writes */
     heap_node_t timer;
     branch_id_t id;
-    epoch_t epoch;  /* of the prepare request that the vote answers */
-    bool read_only; /* the branch wrote nothing, so nothing is prepared */
-    bool refused;   /* the participant has never voted, and never will */
-    uint8_t final;  /* VOTE_YES: committed, VOTE_NO: aborted, VOTE_NONE: not decided */
-    promise_t promise;
+    row_state_t row; /* as the database has it */
     participant_write_t write;
+    uint8_t final; /* VOTE_YES: committed, VOTE_NO: aborted, VOTE_NONE: the outcome is not known */
+    bool may_vote; /* this agent has inserted the row, for a branch that it runs */
+    epoch_t epoch; /* of the prepare request that the vote answers; round 0: this agent has not voted */
     uint64_t deadline_ms; /* after this time, no leader is expected to end the transaction */
     uint32_t tries;       /* of the message that the participant is repeating */
 
     /* As a terminator: */
     quorum_t quorum;
     uint64_t highest; /* the highest number of a terminator that the participant has heard of */
-    uint32_t place;   /* its own place among the participants: the group has 0, and peers[i] has i + 1 */
+    blob_t *roster;
+    uint32_t place; /* its own place among the participants: the group has 0, and peers[i] has i + 1 */
     uint32_t n_peers;
     branch_ref_t peers[]; /* all branches of the transaction, also this one */
 } agent_participant_t;
 
+/* The work on the rows of one database. */
+typedef struct row_store {
+    uint64_t lock;   /* under which the agent acts for the database's participants; 0: it does not */
+    uint64_t number; /* work_t.branch of all items, so that a lost session is ended before the next one */
+    bool is_busy;    /* an item is running */
+    uint64_t due_ms; /* when the next item may start; NEVER_MS: none is needed */
+    list_t queued, running; /* participants */
+    errinfo_t error;        /* why the last item has failed; code TXC_OK: it has not */
+    bool refuses_writes;    /* the database has refused the last write, so a read does not clear `error` */
+    uint64_t error_ms;      /* since when items fail */
+} row_store_t;
+
 typedef struct participants {
     context_t *context;
-    hash_t table;   /* by gtrid */
-    list_t writing; /* the participants whose entries are not durable yet, in the order of the journal */
+    hash_t table; /* by gtrid */
     heap_t timers;
     peers_t peers;
     uint32_t n_refusals;
-    uint32_t birth;      /* the journal's number; 0: it has none yet */
-    uint64_t birth_slot; /* of the entry with this number, until that is durable */
-    uint64_t
-        answers; /* how many entries participants have ever forced, also those that are not durable yet */
+    row_store_t stores[RMS_MAX];
 } participants_t;
 
 void participants_init (participants_t *self, context_t *context);
@@ -88,39 +93,44 @@ agent_participant_t *participants_find (const participants_t *self, const branch
 agent_participant_t *participants_next_of (const participants_t *self, const gtrid_t *gtrid,
                                            const agent_participant_t *after);
 
-/* Adds a participant, which the caller must then write.  NULL: the branches do not include this one. */
-agent_participant_t *participants_add (participants_t *self, const branch_id_t *id,
-                                       const branch_ref_t *branches, uint32_t n);
+/* Adds a participant without a row, which the caller must then write.  NULL: the roster is not valid, or does
+ * not list this branch. */
+agent_participant_t *participants_add (participants_t *self, const branch_id_t *id, blob_t *roster);
 
-/* The outcome is in the coordinator's log, so nobody needs the participant any more. */
-void participants_forget (participants_t *self, agent_participant_t *participant);
+/* --- the rows --- */
 
-/* True if the branch began under this journal, which therefore has every answer that was given for it. */
-bool participants_would_know (const participants_t *self, const branch_id_t *id);
-
-/* Gives the journal a new number, and drops the undecided participants.  So the agent abstains for all
- * earlier branches.  This is for a new journal, and for one that may lack answers. */
-void participants_begin_anew (participants_t *self);
-
-void participants_replay (participants_t *self, const branch_id_t *id, const jrec_t *record);
-void participants_checkpoint (participants_t *self);
-
-/* Forces an entry.  participants_take_durable returns the participant when it is on disk. */
+/* Queues a change.  The participant keeps a copy of the request, which may be NULL. */
 void participant_write (participants_t *self, agent_participant_t *participant, participant_writing_t what,
-                        promise_t promise);
+                        row_state_t state, const msg_t *request);
 
-/* Returns the next participant whose entry is durable, with that entry in *write, or NULL. */
-agent_participant_t *participants_take_durable (participants_t *self, uint64_t slot,
-                                                participant_write_t *write);
+/* Drops the participants of each database whose lock has changed, and starts the work that is due. */
+void participants_advance (participants_t *self);
 
-/* True if the participant's vote or refusal is on disk. */
-bool participant_has_answered (const agent_participant_t *participant);
+/* Returns when participants_advance has work to start. */
+uint64_t participants_next_ms (const participants_t *self);
 
-/* Notes the outcome.  The entry is not forced, because the other participants can tell it again. */
-void participant_set_final (participants_t *self, agent_participant_t *participant, bool commit);
+/* Is called for each change that is durable.  The participant is idle again. */
+typedef void (participant_written_fn) (participants_t *self, agent_participant_t *participant,
+                                       const participant_write_t *write);
 
-/* Has the branch ended according to the participant's final state (NOTE_REQUEST). */
-void participant_end_branch (participants_t *self, const agent_participant_t *participant);
+/* Takes the result of READ_ROWS or WRITE_ROWS. */
+void participants_work_done (participants_t *self, const work_done_t *done, participant_written_fn *written);
+
+/* True if the participant's row is in the database. */
+bool participant_has_row (const agent_participant_t *participant);
+
+/* True if the participant's own branch is known to have written nothing. */
+bool participant_is_read_only (const agent_participant_t *participant);
+
+/* --- the outcome --- */
+
+/* Notes the outcome, in memory only. */
+void participant_set_final (agent_participant_t *participant, bool commit);
+
+/* Moves a decided participant on: stores the outcome, or has the branch ended if it is stored. */
+void participant_conclude (participants_t *self, agent_participant_t *participant);
+
+/* --- messages --- */
 
 /* Adds a message of a participant.  Only a message to the leader has an epoch. */
 msg_t *participant_message (participants_t *self, const branch_id_t *id, msg_type_t type, uint64_t route);

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "core/protocol/roster.h"
 
 enum {
     RETRY_MS = 100, /* the pause before a request is repeated, which doubles */
@@ -11,30 +12,68 @@ enum {
     ATTEMPT_TRIES = 4 /* then the terminator begins a new election */
 };
 
-/* The group is asked again although it has answered, because its leader passes the question on. */
-#define GROUP_BIT UINT64_C (1)
+/* One request of a terminator to the other participants. */
+typedef struct request {
+    participants_t *participants;
+    const agent_participant_t *participant;
+    msg_type_t type;
+    uint8_t vote;
+} request_t;
 
-/* Sends a request to every other participant whose bit in `done` is not set. */
+static msg_t *s_send (const request_t *request, uint64_t route)
+{
+    const agent_participant_t *participant = request->participant;
+    msg_t *message = participant_message (request->participants, &participant->id, request->type, route);
+    message->participant.number = participant->quorum.number;
+    message->participant.vote = request->vote;
+    participant_list_peers (request->participants, participant, message);
+    return message;
+}
+
+static void s_send_to_agent (const request_t *request, const roster_entry_t *peer, const char *endpoint)
+{
+    participants_t *participants = request->participants;
+    uint64_t route = peers_route (&participants->peers, endpoint, participants->context->now_ms);
+    if (route == 0)
+        return;
+    msg_t *message = s_send (request, route);
+    memcpy (message->rm, peer->rm, sizeof message->rm);
+    message->token = peer->token;
+    message->participant.database = peer->database;
+}
+
+static bool s_lists_endpoint (const blob_t *roster, const char *endpoint)
+{
+    roster_entry_t entry;
+    for (size_t at = 0; roster_next (roster, &at, &entry);)
+        for (uint32_t i = 0; i < entry.n_endpoints; i++)
+            if (strcmp (entry.endpoints[i], endpoint) == 0)
+                return true;
+    return false;
+}
+
+/* Sends a request to every other participant whose bit in `done` is not set.  Any agent of a database may
+ * hold its lock by now, so all of them get the request.  That includes this agent, if it came after the
+ * roster. */
 static void s_tell (participants_t *participants, const agent_participant_t *participant, msg_type_t type,
                     uint64_t done, uint8_t vote)
 {
-    for (uint32_t place = 0; place <= participant->n_peers; place++) {
+    const context_t *context = participants->context;
+    const request_t request = {participants, participant, type, vote};
+    if (!(done & 1))
+        s_send (&request, ROUTE_LEADER);
+
+    bool is_newcomer = !s_lists_endpoint (participant->roster, context->config.endpoint);
+    roster_entry_t peer = {.token = 0};
+    size_t at = 0;
+    for (uint32_t place = 1; roster_next (participant->roster, &at, &peer); place++) {
         if (place == participant->place || done & UINT64_C (1) << place)
             continue;
-        const branch_ref_t *peer = place > 0 ? &participant->peers[place - 1] : NULL;
-        uint64_t route =
-            peer ? peers_route (&participants->peers, peer->endpoint, participants->context->now_ms)
-                 : ROUTE_LEADER;
-        if (peer && route == 0)
-            continue;
-        msg_t *message = participant_message (participants, &participant->id, type, route);
-        message->participant.number = participant->quorum.number;
-        message->participant.vote = vote;
-        if (peer) {
-            memcpy (message->rm, peer->rm, sizeof message->rm);
-            message->token = peer->token;
-        }
-        participant_list_peers (participants, participant, message);
+        for (uint32_t i = 0; i < peer.n_endpoints; i++)
+            s_send_to_agent (&request, &peer, peer.endpoints[i]);
+        uint8_t rm;
+        if (is_newcomer && context_find_rm (context, peer.rm, &rm))
+            s_send_to_agent (&request, &peer, context->config.endpoint);
     }
 }
 
@@ -59,36 +98,32 @@ void terminate_yield (participants_t *participants, agent_participant_t *partici
 
 void terminate_begin (participants_t *participants, agent_participant_t *participant)
 {
-    promise_t promise = participant->promise;
-    promise.elected = number_above (
-        promise.elected > participant->highest ? promise.elected : participant->highest, participant->place);
-    participant->highest = promise.elected;
+    row_state_t state = participant->row;
+    uint64_t highest = state.elected > participant->highest ? state.elected : participant->highest;
+    state.elected = participant->highest = number_above (highest, participant->place);
     participant->quorum.phase = QUORUM_NONE;
     participant->tries = 0;
     participants->context->terminations++;
-    participant_write (participants, participant, PARTICIPANT_GRANTING, promise);
-    participant->write.is_own = true;
+    participant_write (participants, participant, PARTICIPANT_GRANTING, state, NULL);
 }
 
 static void s_attempt (participants_t *participants, agent_participant_t *participant)
 {
-    if (participant->write.what != PARTICIPANT_IDLE ||
-        participant->promise.elected != participant->quorum.number)
+    if (participant->write.what != PARTICIPANT_IDLE || participant->row.elected != participant->quorum.number)
         return; /* The participant is granting another terminator's number. */
     INVARIANT (quorum_is_elected (&participant->quorum));
     uint64_t number = participant->quorum.number;
     uint8_t kind = quorum_choice (&participant->quorum);
     quorum_attempt (&participant->quorum, number, kind, participant->n_peers);
     participant_write (participants, participant, PARTICIPANT_ATTEMPTING,
-                       (promise_t){.elected = number, .attempt = number, .kind = kind});
-    participant->write.is_own = true;
+                       (row_state_t){.elected = number, .attempt = number, .kind = kind}, NULL);
 }
 
 static void s_decide (participants_t *participants, agent_participant_t *participant, uint8_t kind)
 {
     s_tell (participants, participant, MSG_DECIDED, 0, kind);
-    participant_set_final (participants, participant, kind == VOTE_YES);
-    participant_end_branch (participants, participant);
+    participant_set_final (participant, kind == VOTE_YES);
+    participant_conclude (participants, participant);
     s_wait (participants, participant);
 }
 
@@ -102,20 +137,20 @@ static void s_accepted (participants_t *participants, agent_participant_t *parti
 void terminate_durable (participants_t *participants, agent_participant_t *participant,
                         participant_writing_t what)
 {
-    const promise_t *promise = &participant->promise;
+    const row_state_t *row = &participant->row;
     INVARIANT (!participant->final);
     if (what == PARTICIPANT_GRANTING) {
-        quorum_elect (&participant->quorum, promise->elected, participant->n_peers);
-        quorum_heard (&participant->quorum, participant->place, promise->attempt, promise->kind);
-        s_tell (participants, participant, MSG_TERMINATE, 0, promise->kind);
+        quorum_elect (&participant->quorum, row->elected, participant->n_peers);
+        quorum_heard (&participant->quorum, participant->place, row->attempt, row->kind);
+        s_tell (participants, participant, MSG_TERMINATE, 0, row->kind);
         s_wait (participants, participant);
         return;
     }
     if (participant->quorum.phase != QUORUM_ATTEMPTING)
         return; /* The terminator has yielded meanwhile. */
-    INVARIANT (promise->attempt == participant->quorum.number && promise->kind == participant->quorum.kind);
+    INVARIANT (row->attempt == participant->quorum.number && row->kind == participant->quorum.kind);
     participant->tries = 0;
-    s_tell (participants, participant, MSG_PRE_DECIDE, 0, promise->kind);
+    s_tell (participants, participant, MSG_PRE_DECIDE, 0, row->kind);
     s_wait (participants, participant);
     s_accepted (participants, participant, participant->place);
 }
@@ -128,11 +163,10 @@ void terminate_repeat (participants_t *participants, agent_participant_t *partic
     if (quorum->phase == QUORUM_ELECTING && quorum_is_elected (quorum))
         s_attempt (participants, participant);
     else if (quorum->phase == QUORUM_ELECTING)
-        s_tell (participants, participant, MSG_TERMINATE, quorum->heard & ~GROUP_BIT,
-                participant->promise.kind);
+        s_tell (participants, participant, MSG_TERMINATE, quorum->heard, participant->row.kind);
     else if (participant->tries <= ATTEMPT_TRIES)
         s_tell (participants, participant, MSG_PRE_DECIDE, quorum->acked, quorum->kind);
-    else /* A branch that has never voted ignores an attempt, but answers an election with its refusal. */
+    else /* A participant that has missed the election refuses the attempt. */
         terminate_begin (participants, participant);
 }
 

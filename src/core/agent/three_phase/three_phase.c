@@ -1,24 +1,22 @@
 #include "core/agent/three_phase/three_phase.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/check.h"
 #include "base/mem.h"
 #include "core/agent/three_phase/participant.h"
 #include "core/agent/three_phase/terminate.h"
+#include "core/protocol/roster.h"
 
 enum {
-    REPORT_MS = 2000,    /* between two questions or reports to the leader */
-    REFUSALS_MAX = 4096, /* with so many refusals that the log has not recorded, the agent abstains instead */
-    /* A restored journal continues its count this far above what a replica has received, since another
-     * replica may have received more. */
-    ANSWERS_SKIPPED = 1 << 20
+    REPORT_MS = 2000,   /* between two questions or reports to the leader */
+    REFUSALS_MAX = 4096 /* with so many refusals that the log has not recorded, the agent stays silent */
 };
 
 struct three_phase {
     context_t *context;
     participants_t participants;
-    bool is_compared; /* a leader has told this incarnation how many answers it has received */
 };
 
 three_phase_t *three_phase_new (context_t *context)
@@ -41,141 +39,146 @@ static void s_wake_later (three_phase_t *self, agent_participant_t *participant)
     heap_set (&self->participants.timers, &participant->timer, self->context->now_ms + REPORT_MS);
 }
 
-/* --- the journal --------------------------------------------------------------------------------- */
+/* --- answers of a participant -------------------------------------------------------------------- */
 
-void three_phase_replay (three_phase_t *self, const branch_id_t *id, const jrec_t *record)
+/* Only the leader's messages have an epoch. */
+static uint64_t s_route_back (const msg_t *request)
 {
-    participants_replay (&self->participants, id, record);
+    return request->epoch.round != 0 ? ROUTE_LEADER : request->route;
 }
 
-void three_phase_start (three_phase_t *self)
+static void s_send_vote (participants_t *participants, const agent_participant_t *participant)
 {
-    if (self->context->config.codec && self->participants.birth == 0)
-        participants_begin_anew (&self->participants);
-}
-
-void three_phase_checkpoint (three_phase_t *self)
-{
-    participants_checkpoint (&self->participants);
-}
-
-/* The journal may be an older copy, so the participants wait until a leader has compared it.  If no leader
- * answers, they must go on without that, since this is the case for which three-phase commit exists. */
-static bool s_trusts_journal (const three_phase_t *self)
-{
-    const context_t *context = self->context;
-    return self->is_compared || context->now_ms >= context->started_ms + context->config.terminate_ms;
-}
-
-void three_phase_compare_journal (three_phase_t *self, const msg_t *message)
-{
-    context_t *context = self->context;
-    bool is_welcome = message->type == MSG_AGENT_WELCOME;
-    if (is_welcome && message->agent_welcome.incarnation != context->config.incarnation)
-        return; /* The leader is answering an earlier run of this agent. */
-    self->is_compared |= is_welcome;
-
-    uint64_t received = is_welcome ? message->agent_welcome.journal : message->not_leader.journal;
-    if (!context->config.codec || received <= self->participants.answers || received >= NUMBER_MAX)
-        return;
-    self->participants.answers = context->answers = received + ANSWERS_SKIPPED;
-    participants_begin_anew (&self->participants);
-}
-
-/* --- answers of a participant ------------------------------------------------------------------------- */
-
-static void s_send_vote (three_phase_t *self, const agent_participant_t *participant)
-{
-    context_t *context = self->context;
-    INVARIANT (participant_has_answered (participant) && !participant->refused);
+    context_t *context = participants->context;
+    INVARIANT (participant->may_vote && participant->epoch.round != 0);
     msg_t *vote = context_message (context, MSG_VOTE, ROUTE_LEADER, &participant->id);
     vote->vote.vote = VOTE_YES;
     vote->vote.cast = participant->epoch;
-    vote->vote.journal = context->answers;
-    vote->vote.read_only = participant->read_only;
-    vote->vote.marked = !participant->read_only && context->config.rms[participant->id.rm].markers;
+    vote->vote.read_only = participant_is_read_only (participant);
+    vote->vote.marked = !vote->vote.read_only;
     vote->vote.lock = context->rms[participant->id.rm].lock;
 }
 
 /* number: of the terminator that has asked. */
-static void s_send_state (three_phase_t *self, const agent_participant_t *participant, uint64_t route,
-                          uint64_t number)
+static void s_send_state (participants_t *participants, const agent_participant_t *participant,
+                          uint64_t route, uint64_t number)
 {
-    msg_t *state = participant_message (&self->participants, &participant->id, MSG_PARTICIPANT_STATE, route);
+    msg_t *state = participant_message (participants, &participant->id, MSG_PARTICIPANT_STATE, route);
     state->participant.number = number;
-    participant_list_peers (&self->participants, participant, state);
+    participant_list_peers (participants, participant, state);
     if (participant->final) {
         state->participant.final = true;
         state->participant.vote = participant->final;
         return;
     }
-    state->participant.elected = participant->promise.elected;
-    state->participant.attempt = participant->promise.attempt;
-    state->participant.vote = participant->promise.kind;
+    state->participant.elected = participant->row.elected;
+    state->participant.attempt = participant->row.attempt;
+    state->participant.vote = participant->row.kind;
 }
 
-/* The answer accepts the attempt if the participant has elected this number, and refuses it otherwise. */
-static void s_send_pre_decided (three_phase_t *self, const agent_participant_t *participant, uint64_t route,
-                                uint64_t number, uint8_t kind)
+/* The answer accepts the attempt if the participant has elected its number, and refuses it otherwise. */
+static void s_send_pre_decided (participants_t *participants, const agent_participant_t *participant,
+                                const msg_t *request)
 {
-    msg_t *answer = participant_message (&self->participants, &participant->id, MSG_PRE_DECIDED, route);
-    answer->participant.number = number;
-    answer->participant.elected = participant->promise.elected;
-    answer->participant.vote = kind;
+    msg_t *answer =
+        participant_message (participants, &participant->id, MSG_PRE_DECIDED, s_route_back (request));
+    answer->participant.number = request->participant.number;
+    answer->participant.elected = participant->row.elected;
+    answer->participant.vote = request->participant.vote;
 }
 
-/* Sends what has waited for the participant's entry. */
-static void s_written (three_phase_t *self, agent_participant_t *participant,
+/* --- the rows ------------------------------------------------------------------------------------ */
+
+/* Does what has waited for a change of the participant's row. */
+static void s_written (participants_t *participants, agent_participant_t *participant,
                        const participant_write_t *write)
 {
-    const promise_t *promise = &participant->promise;
-    if (participant->final) /* The outcome has arrived meanwhile. */
-        return;
-    if (write->is_own) {
-        terminate_durable (&self->participants, participant, (participant_writing_t) write->what);
+    context_t *context = participants->context;
+    const msg_t *request = write->request;
+    if (write->what == PARTICIPANT_REFUSING) {
+        participant->final = VOTE_NO;
+        s_send_state (participants, participant, s_route_back (request), request->participant.number);
+        context_note (context, NOTE_REFUSAL, &participant->id, &(msg_t){.type = MSG_PHASE2_ROLLBACK});
         return;
     }
-    if (participant->quorum.phase != QUORUM_NONE && promise->elected > participant->quorum.number)
-        terminate_yield (&self->participants, participant);
+    if (participant->final) {
+        participant_conclude (participants, participant);
+        return;
+    }
+    if (!request) {
+        terminate_durable (participants, participant, (participant_writing_t) write->what);
+        return;
+    }
+    if (participant->quorum.phase != QUORUM_NONE && participant->row.elected > participant->quorum.number)
+        terminate_yield (participants, participant);
     switch (write->what) {
-    case PARTICIPANT_VOTING:
-        s_send_vote (self, participant);
-        break;
-    case PARTICIPANT_REFUSING:
-        participant->final = VOTE_NO;
-        s_send_state (self, participant, write->route, promise->elected);
-        context_note (self->context, NOTE_REFUSAL, &participant->id, &(msg_t){.type = MSG_PHASE2_ROLLBACK});
+    case PARTICIPANT_JOINING:
+        participant->may_vote = true;
+        context_note (context, NOTE_REQUEST, &participant->id, request);
         break;
     case PARTICIPANT_GRANTING:
-        s_send_state (self, participant, write->route, promise->elected);
+        s_send_state (participants, participant, s_route_back (request), request->participant.number);
         break;
     default:
         ASSERT (write->what == PARTICIPANT_ATTEMPTING);
-        s_send_pre_decided (self, participant, write->route, promise->elected, promise->kind);
+        s_send_pre_decided (participants, participant, request);
     }
 }
 
-void three_phase_journaled (three_phase_t *self, uint64_t slot)
+void three_phase_advance (three_phase_t *self)
 {
-    participant_write_t write;
-    for (agent_participant_t *participant;
-         (participant = participants_take_durable (&self->participants, slot, &write)) != NULL;)
-        s_written (self, participant, &write);
+    participants_advance (&self->participants);
+}
+
+void three_phase_work_done (three_phase_t *self, const work_done_t *done)
+{
+    participants_work_done (&self->participants, done, s_written);
+}
+
+void three_phase_describe (const three_phase_t *self, uint8_t rm, rm_entry_t *entry)
+{
+    const row_store_t *store = &self->participants.stores[rm];
+    if (store->error.code == TXC_OK || entry->last_error[0]) /* The obstacle of a branch says more. */
+        return;
+    copy_text (entry->last_error, sizeof entry->last_error, store->error.text);
+    entry->last_error_ms = self->context->now_ms - store->error_ms;
 }
 
 /* --- the leader ---------------------------------------------------------------------------------- */
 
-bool three_phase_prepare (three_phase_t *self, const branch_id_t *id, const msg_t *prepare)
+/* The row is committed before the branch is prepared.  So an agent that finds a prepared branch also finds
+ * the participants with which it can end that branch. */
+static void s_join (three_phase_t *self, const branch_id_t *id, const msg_t *prepare)
 {
+    context_t *context = self->context;
+    agent_participant_t *participant = participants_add (&self->participants, id, prepare->body);
+    if (!participant) {
+        context_drop (context, prepare,
+                      "the request does not name the participants, so they could not decide alone");
+        return;
+    }
+    participant->deadline_ms = context->now_ms + context->config.timeout_ms;
+    participant_write (&self->participants, participant, PARTICIPANT_JOINING,
+                       (row_state_t){.elected = NUMBER_FIRST}, prepare);
+    s_wake_later (self, participant);
+}
+
+bool three_phase_prepare (three_phase_t *self, const branch_id_t *id, const msg_t *prepare, bool is_active)
+{
+    context_t *context = self->context;
     const agent_participant_t *participant = participants_find (&self->participants, id);
-    if (!participant)
+    if (!participant && !is_active)
         return false;
-    if (participant->final)
-        s_send_state (self, participant, ROUTE_LEADER, 0);
-    else if (!participant_has_answered (participant))
-        context_drop (self->context, prepare, "the participant's answer is still being written");
-    else if (participant->read_only)
-        s_send_vote (self, participant);
+    if (!context->rms[id->rm].has_rows)
+        context_drop (context, prepare, "the agent has not read the database's rows yet");
+    else if (!participant)
+        s_join (self, id, prepare);
+    else if (!participant_has_row (participant))
+        context_drop (context, prepare, "the participant's row is still being inserted");
+    else if (participant->final)
+        s_send_state (&self->participants, participant, ROUTE_LEADER, 0);
+    else if (participant->epoch.round != 0 && participant_is_read_only (participant))
+        s_send_vote (&self->participants, participant);
     else
         return false;
     return true;
@@ -186,105 +189,63 @@ void three_phase_vote (three_phase_t *self, const branch_id_t *id, const msg_t *
 {
     context_t *context = self->context;
     ASSERT (cast->vote == VOTE_YES || cast->vote == VOTE_READ_ONLY);
-    if (three_phase_prepare (self, id, prepare))
+    if (three_phase_prepare (self, id, prepare, false))
         return;
-    agent_participant_t *participant = participants_find (&self->participants, id);
-    if (participant) {
-        s_send_vote (self, participant);
-        return;
-    }
 
-    /* A branch that this incarnation is not running, or that began under another journal, may have been a
-     * participant before.  So it never votes yes.  This no is not final, and says nothing about an earlier
+    /* Another agent may have voted for this branch, in an epoch that the row does not tell.  A second yes
+     * could make two leaders the first terminator.  This no is not final, and says nothing about an earlier
      * vote: the leader treats it like a time-out. */
-    bool is_new = cast->deadline_ms != 0 && participants_would_know (&self->participants, id);
-    if (!is_new) {
+    agent_participant_t *participant = participants_find (&self->participants, id);
+    if (!participant || !participant->may_vote) {
         errinfo_t error;
-        error_set (&error, TXC_EBRANCH, "the branch's agent was restarted or replaced during the commit");
+        error_set (&error, TXC_EBRANCH,
+                   "the branch's agent was replaced, restarted or disconnected during the commit");
         context_vote (context, id, prepare, VOTE_NO_NOT_FINAL, &error)->lock = cast->lock;
         return;
     }
-    participant =
-        participants_add (&self->participants, id, prepare->prepare.branches, prepare->prepare.n_branches);
-    if (!participant) {
-        context_drop (context, prepare,
-                      "the request does not name the participants, so they could not decide alone");
-        return;
+    if (participant->epoch.round == 0) {
+        participant->epoch = prepare->epoch;
+        participant->peers[participant->place - 1].read_only = cast->vote == VOTE_READ_ONLY;
+        participant->deadline_ms = cast->deadline_ms;
     }
-    participant->epoch = prepare->epoch;
-    participant->read_only = cast->vote == VOTE_READ_ONLY;
-    participant->peers[participant->place - 1].read_only = participant->read_only;
-    participant->deadline_ms = cast->deadline_ms;
-    participant_write (&self->participants, participant, PARTICIPANT_VOTING,
-                       (promise_t){.elected = NUMBER_FIRST});
-    s_wake_later (self, participant);
+    s_send_vote (&self->participants, participant);
 }
 
-/* Notes an outcome.  Returns false if no participant that keeps the rules can have sent it. */
-static bool s_take_outcome (three_phase_t *self, agent_participant_t *participant, bool commit,
-                            const msg_t *message)
-{
-    bool has_voted = participant_has_answered (participant) && !participant->refused;
-    if (commit && !has_voted) {
-        context_drop (self->context, message, "a participant that has not voted cannot commit");
-        return false;
-    }
-    if (participant->final && commit != (participant->final == VOTE_YES)) {
-        context_drop (self->context, message, "the participant has another outcome");
-        return false;
-    }
-    if (!participant->final) {
-        participant_set_final (&self->participants, participant, commit);
-        s_wake_later (self, participant);
-    }
-    return true;
-}
-
-bool three_phase_decide (three_phase_t *self, const branch_id_t *id, msg_t *order, bool may_be_open)
+void three_phase_decide (three_phase_t *self, const branch_id_t *id, msg_t *order)
 {
     agent_participant_t *participant = participants_find (&self->participants, id);
     if (!participant)
-        return true;
+        return;
+    order->phase2.read_only |= participant_is_read_only (participant);
 
-    /* The log has a commit, so the refusal has answered a late question about a participant that was
-     * forgotten. */
-    if (participant->refused && participant->final && order->type == MSG_PHASE2_COMMIT) {
-        participants_forget (&self->participants, participant);
-        return true;
-    }
-    order->phase2.read_only = participant->read_only;
-    order->phase2.marked = !participant->read_only && !participant->refused;
+    /* The agent that has voted knows whether the branch wrote, and every PreCommit tells it. */
+    bool is_known = participant->epoch.round != 0 || participant->row.kind == VOTE_YES;
+    order->phase2.marked |= is_known && !order->phase2.read_only;
 
-    /* An operator can have answered for the branch in another way than the participants.  If the branch has
-     * ended, its database tells the leader how. */
-    if (participant->final && !may_be_open)
-        return true;
-    return s_take_outcome (self, participant, order->type == MSG_PHASE2_COMMIT, order);
+    /* The order is carried out even if the row has another outcome.  That can be a refusal of a late
+     * question, or follow from a row that a failover has lost. */
+    if (!participant->final)
+        participant_set_final (participant, order->type == MSG_PHASE2_COMMIT);
 }
 
-void three_phase_ended (three_phase_t *self, const branch_id_t *id, const msg_t *message)
+void three_phase_release (three_phase_t *self, const branch_id_t *id, bool is_forgotten)
 {
-    ASSERT (message->type == MSG_ENDED);
     agent_participant_t *participant = participants_find (&self->participants, id);
-    if (!participant)
-        return;
+    if (!participant || participant->write.what != PARTICIPANT_IDLE)
+        return; /* The participant asks again. */
 
     /* If the group does not know the outcome, other participants may still ask for it.  Only an abort can be
-     * forgotten then, because a journal without the participant refuses, which gives the same answer. */
-    if (message->ended.code != TXC_FORGOTTEN || participant->final == VOTE_NO)
-        participants_forget (&self->participants, participant);
+     * forgotten then, because a database without the row refuses, which gives the same answer. */
+    if (is_forgotten && participant->final != VOTE_NO && participant->n_peers > 1)
+        return;
+    participant->quorum.phase = QUORUM_NONE;
+    participant_write (&self->participants, participant, PARTICIPANT_LEAVING, participant->row, NULL);
 }
 
-void three_phase_complete_inquiry (const three_phase_t *self, const branch_id_t *id, msg_t *inquiry)
+bool three_phase_is_only (const three_phase_t *self, const branch_id_t *id)
 {
     const agent_participant_t *participant = participants_find (&self->participants, id);
-    if (participant) {
-        inquiry->inquiry.only |= participant->n_peers == 1;
-        return;
-    }
-    bool is_prepared = !inquiry->inquiry.only && !inquiry->inquiry.read_only && !inquiry->inquiry.finished;
-    inquiry->inquiry.unvoted =
-        is_prepared && self->is_compared && participants_would_know (&self->participants, id);
+    return participant && participant->n_peers == 1;
 }
 
 void three_phase_list_sessions (const three_phase_t *self, buffer_t *numbers)
@@ -312,60 +273,58 @@ void three_phase_closed (three_phase_t *self, const closed_sessions_t *closed)
 
 /* --- other participants ------------------------------------------------------------------------------- */
 
-/* Only the leader's messages have an epoch. */
-static uint64_t s_route_back (const msg_t *request)
+/* Returns a roster of the request's branches.  A participant that refuses never calls the others, so it needs
+ * none of their endpoints. */
+static blob_t *s_roster_of (const msg_t *request)
 {
-    return request->epoch.round != 0 ? ROUTE_LEADER : request->route;
+    buffer_t text = {0};
+    for (uint32_t i = 0; i < request->participant.n_branches; i++) {
+        roster_entry_t entry = {.token = request->participant.branches[i].token};
+        memcpy (entry.rm, request->participant.branches[i].rm, sizeof entry.rm);
+        roster_add (&text, &entry);
+    }
+    return roster_finish (&text);
 }
 
-/* A terminator asks about a branch that is no participant.  The refusal is forced before it is sent, so that
- * no later incarnation votes for the branch. */
+/* A terminator or the leader asks about a branch without a row.  The refusal is sent when its row is
+ * committed, which makes the row of a later vote fail.
+ *
+ * A pre-committed terminator gets the refusal, too: the branch has voted then, but the transaction may be
+ * aborted and its row deleted.  If the transaction has committed instead, nothing is prepared any more. */
 static void s_refuse (three_phase_t *self, const branch_id_t *id, const msg_t *request)
 {
-    context_t *context = self->context;
-    if (request->participant.vote == VOTE_YES) {
-        context_drop (context, request,
-                      "the sender is pre-committed, so this branch had voted, and has ended");
+    if (self->participants.n_refusals >= REFUSALS_MAX) {
+        context_drop (self->context, request, "the log has not recorded too many earlier refusals");
         return;
     }
-    if (!participants_would_know (&self->participants, id) || self->participants.n_refusals >= REFUSALS_MAX) {
-        context_drop (context, request, "the agent abstains");
-        return;
-    }
-    agent_participant_t *participant = participants_add (
-        &self->participants, id, request->participant.branches, request->participant.n_branches);
+    blob_t *roster = s_roster_of (request);
+    agent_participant_t *participant = participants_add (&self->participants, id, roster);
+    blob_destroy (&roster);
     if (!participant) {
-        context_drop (context, request, "the request does not name the participants");
+        context_drop (self->context, request, "the request does not name the participants");
         return;
     }
-    participant_write (&self->participants, participant, PARTICIPANT_REFUSING,
-                       (promise_t){.elected = request->participant.number});
-    participant->write.route = s_route_back (request);
+    row_state_t state = {.elected = NUMBER_FIRST, .outcome = VOTE_NO, .refused = true};
+    participant_write (&self->participants, participant, PARTICIPANT_REFUSING, state, request);
     s_wake_later (self, participant);
 }
 
-static void s_terminate (three_phase_t *self, const branch_id_t *id, const msg_t *request)
+static void s_terminate (three_phase_t *self, agent_participant_t *participant, const msg_t *request)
 {
     uint64_t number = request->participant.number;
-    agent_participant_t *participant = participants_find (&self->participants, id);
-    if (number <= NUMBER_FIRST || !number_is_near (number, participant ? participant->promise.elected : 0)) {
+    if (number <= NUMBER_FIRST || !number_is_near (number, participant->row.elected)) {
         context_drop (self->context, request, "the terminator's number is not valid");
-        return;
-    }
-    if (!participant) {
-        s_refuse (self, id, request);
         return;
     }
     if (number > participant->highest)
         participant->highest = number;
-    if (participant->final || number <= participant->promise.elected) {
-        s_send_state (self, participant, s_route_back (request), number);
+    if (participant->final || number <= participant->row.elected) {
+        s_send_state (&self->participants, participant, s_route_back (request), number);
         return;
     }
-    promise_t promise = participant->promise;
-    promise.elected = number;
-    participant_write (&self->participants, participant, PARTICIPANT_GRANTING, promise);
-    participant->write.route = s_route_back (request);
+    row_state_t state = participant->row;
+    state.elected = number;
+    participant_write (&self->participants, participant, PARTICIPANT_GRANTING, state, request);
 }
 
 static void s_pre_decide (three_phase_t *self, agent_participant_t *participant, const msg_t *request)
@@ -373,65 +332,73 @@ static void s_pre_decide (three_phase_t *self, agent_participant_t *participant,
     uint64_t number = request->participant.number;
     uint8_t kind = request->participant.vote;
     if (participant->final) {
-        s_send_state (self, participant, s_route_back (request), number);
+        s_send_state (&self->participants, participant, s_route_back (request), number);
         return;
     }
-    bool is_elected = number == participant->promise.elected;
-    bool is_repeated = participant->promise.attempt == number && participant->promise.kind == kind;
+    bool is_elected = number == participant->row.elected;
+    bool is_repeated = participant->row.attempt == number && participant->row.kind == kind;
     if (!is_elected || is_repeated) {
-        s_send_pre_decided (self, participant, s_route_back (request), number, kind);
+        s_send_pre_decided (&self->participants, participant, request);
         return;
     }
     participant_write (&self->participants, participant, PARTICIPANT_ATTEMPTING,
-                       (promise_t){.elected = number, .attempt = number, .kind = kind});
-    participant->write.route = s_route_back (request);
+                       (row_state_t){.elected = number, .attempt = number, .kind = kind}, request);
 }
 
-/* Ends a branch that was found prepared, unless its participant has only refused.  Then a leader must
- * answer.
- *
- * The refusal may be the answer to a late question, about a commit that has ended and was forgotten.  A
- * restored database can have that branch prepared again.  A terminator that aborts only repeats the refusal.
- */
-static void s_end_prepared (three_phase_t *self, const agent_participant_t *participant)
+static void s_decided (three_phase_t *self, agent_participant_t *participant, const msg_t *message)
 {
-    if (!participant->refused)
-        participant_end_branch (&self->participants, participant);
+    if (participant->final && participant->final != message->participant.vote) {
+        context_drop (self->context, message, "the participant has another outcome");
+        return;
+    }
+    if (!participant->final)
+        participant_set_final (participant, message->participant.vote == VOTE_YES);
+    participant_conclude (&self->participants, participant);
 }
 
-/* An agent that abstains has no participant, but its branch still follows the outcome. */
-static void s_decided (three_phase_t *self, const branch_id_t *id, const msg_t *message, bool is_in_doubt)
+/* Returns why the agent does not answer for this database, or NULL if it does. */
+static const char *s_objection (const three_phase_t *self, uint8_t rm, const msg_t *request)
 {
-    bool commit = message->participant.vote == VOTE_YES;
-    agent_participant_t *participant = participants_find (&self->participants, id);
-    if (participant && s_take_outcome (self, participant, commit, message))
-        s_end_prepared (self, participant);
-    else if (!participant && is_in_doubt)
-        context_note (self->context, NOTE_REQUEST, id,
-                      &(msg_t){.type = commit ? MSG_PHASE2_COMMIT : MSG_PHASE2_ROLLBACK});
+    const rm_facts_t *facts = &self->context->rms[rm];
+    bool has_kind = request->participant.vote == VOTE_YES || request->participant.vote == VOTE_NO;
+    if (request->type != MSG_TERMINATE && !has_kind)
+        return "the request says neither commit nor abort";
+    if (!facts->has_rows)
+        return "the agent does not act for this database now";
+
+    /* Another database has no row of the transaction, so its refusal would be false.  The leader names no
+     * identity, because it asks only the agent that it has chosen. */
+    if (request->epoch.round == 0 && request->participant.database != facts->database)
+        return "the request is for another database of this name";
+    return NULL;
 }
 
-void three_phase_request (three_phase_t *self, const branch_id_t *id, const msg_t *request, bool is_in_doubt)
+void three_phase_request (three_phase_t *self, const branch_id_t *id, const msg_t *request)
 {
     context_t *context = self->context;
+    const char *objection = s_objection (self, id->rm, request);
+    if (objection) {
+        context_drop (context, request, objection);
+        return;
+    }
     agent_participant_t *participant = participants_find (&self->participants, id);
-    bool has_kind = request->participant.vote == VOTE_YES || request->participant.vote == VOTE_NO;
-    if (participant)
-        participant_learn_peers (participant, request);
-    if (request->type != MSG_TERMINATE && !has_kind)
-        context_drop (context, request, "the request says neither commit nor abort");
-    else if (!s_trusts_journal (self))
-        context_drop (context, request, "no leader has compared the journal yet");
-    else if (request->type == MSG_DECIDED)
-        s_decided (self, id, request, is_in_doubt);
-    else if (participant && !participant->final && participant->write.what != PARTICIPANT_IDLE)
+    if (!participant && request->type != MSG_DECIDED) {
+        s_refuse (self, id, request);
+        return;
+    }
+    if (!participant || !participant_has_row (participant)) {
+        context_drop (context, request, "the branch has not voted");
+        return;
+    }
+    participant_learn_peers (participant, request);
+    if (request->type == MSG_DECIDED)
+        s_decided (self, participant, request);
+    else if (!participant->final && participant->write.what != PARTICIPANT_IDLE)
         context_drop (context, request, "the participant is writing an earlier answer");
     else if (request->type == MSG_TERMINATE)
-        s_terminate (self, id, request);
-    else if (participant)
-        s_pre_decide (self, participant, request);
+        s_terminate (self, participant, request);
     else
-        context_drop (context, request, "the branch has not voted");
+        s_pre_decide (self, participant, request);
 }
 
 void three_phase_answer (three_phase_t *self, const msg_t *answer)
@@ -469,29 +436,30 @@ static void s_call_leader (three_phase_t *self, const agent_participant_t *parti
         return;
     }
     msg_t *inquiry = context_message (context, MSG_INQUIRY, ROUTE_LEADER, &participant->id);
-    inquiry->inquiry.read_only = participant->read_only;
+    inquiry->inquiry.read_only = participant_is_read_only (participant);
     inquiry->inquiry.only = participant->n_peers == 1;
 }
 
 static void s_participant_due (three_phase_t *self, agent_participant_t *participant)
 {
     s_wake_later (self, participant);
-    if (!s_trusts_journal (self) || participant->write.what != PARTICIPANT_IDLE)
+    if (participant->write.what != PARTICIPANT_IDLE)
         return;
     if (participant->quorum.phase != QUORUM_NONE) {
-        if (participant->read_only) /* If the group abstains, its answer releases the branch's locks. */
-            s_call_leader (self, participant);
+        s_call_leader (self, participant); /* The log may know the outcome, or release the participant. */
         terminate_repeat (&self->participants, participant);
         return;
     }
     s_call_leader (self, participant);
-    if (!participant->final && s_must_terminate (self, participant))
+    if (participant->final && !participant->row.outcome)
+        participant_conclude (&self->participants, participant);
+    else if (!participant->final && s_must_terminate (self, participant))
         terminate_begin (&self->participants, participant);
 }
 
 uint64_t three_phase_next_ms (const three_phase_t *self)
 {
-    return heap_next_ms (&self->participants.timers);
+    return earlier_ms (heap_next_ms (&self->participants.timers), participants_next_ms (&self->participants));
 }
 
 void three_phase_tick (three_phase_t *self)
@@ -506,9 +474,9 @@ void three_phase_tick (three_phase_t *self)
 
 void three_phase_found (three_phase_t *self, const branch_id_t *id)
 {
-    const agent_participant_t *participant = participants_find (&self->participants, id);
+    agent_participant_t *participant = participants_find (&self->participants, id);
     if (participant && participant->final)
-        s_end_prepared (self, participant);
+        participant_conclude (&self->participants, participant);
 }
 
 bool three_phase_is_participant (const three_phase_t *self, const branch_id_t *id)
@@ -525,16 +493,14 @@ bool three_phase_reports_commit (const three_phase_t *self, const branch_id_t *i
 const char *three_phase_waits (const three_phase_t *self, const branch_id_t *id)
 {
     const agent_participant_t *participant = participants_find (&self->participants, id);
-    if (!participant && participants_would_know (&self->participants, id))
-        return "the coordinator or another participant; the journal has no vote of it";
     if (!participant)
-        return "the coordinator or another participant; its vote is in a lost journal, or at another agent";
-    if (participant->refused)
+        return "the coordinator; the agent has found no row of this participant";
+    if (participant->row.refused)
         return "the coordinator; it has refused to vote";
     if (participant->quorum.phase != QUORUM_NONE)
         return "a majority of the participants that it asks";
-    if (participant->promise.kind != VOTE_NONE)
-        return participant->promise.kind == VOTE_YES ? "the outcome; it is pre-committed"
-                                                     : "the outcome; it is pre-aborted";
+    if (participant->row.kind != VOTE_NONE)
+        return participant->row.kind == VOTE_YES ? "the outcome; it is pre-committed"
+                                                 : "the outcome; it is pre-aborted";
     return "the coordinator, or a majority of its participants";
 }

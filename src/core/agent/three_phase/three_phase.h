@@ -1,22 +1,22 @@
 /*
  * three_phase.h - the agent's branches as participants of three-phase commits.
  *
- * For the other machines, this one is only another source of decisions.  It
- * knows nothing of databases.  A participant has these states, all of which are in
- * the journal before anybody is told:
+ * For the other machines, this one is only another source of decisions.  The
+ * participant is the database, which keeps its state in a row.  The agent that
+ * holds the database's lock acts for it, unless a leader has refused this
+ * database.  A participant has these states:
  *
- *   voted           The branch has voted yes.  There is no read-only vote.
+ *   no row          The branch has not voted, or it has ended and the log has the
+ *                   outcome.
+ *   joined          The row is inserted, so the branch may be prepared and vote yes.
+ *                   There is no read-only vote.
  *   pre-committed   A terminator has attempted to commit, or to abort.
  *   pre-aborted
  *   decided         The participant reports the outcome until the log has recorded it.
- *   refused         A terminator asked before the branch had voted.  The branch
- *                   never votes, so the transaction is aborted.
+ *   refused         A terminator has asked while there was no row.  The branch
+ *                   cannot vote any more, so the transaction is aborted.
  *
  * An undecided participant becomes a terminator if no leader ends its transaction.
- *
- * A journal answers only for the branches whose tokens begin with its number.
- * For all others the agent abstains: they began under a journal that was lost,
- * or at another agent, and may have made promises there.
  */
 #ifndef CORE_AGENT_THREE_PHASE_H
 #define CORE_AGENT_THREE_PHASE_H
@@ -29,37 +29,37 @@ typedef struct three_phase three_phase_t;
 three_phase_t *three_phase_new (context_t *context);
 void three_phase_destroy (three_phase_t **self_p);
 
-/* id is not used for a BIRTH. */
-void three_phase_replay (three_phase_t *self, const branch_id_t *id, const jrec_t *record);
-void three_phase_start (three_phase_t *self);
-void three_phase_journaled (three_phase_t *self, uint64_t slot);
-void three_phase_checkpoint (three_phase_t *self);
-
 uint64_t three_phase_next_ms (const three_phase_t *self);
 void three_phase_tick (three_phase_t *self);
 
+/* Follows the agent's locks, and starts the work on rows that is due.  Call this after each event. */
+void three_phase_advance (three_phase_t *self);
+
+/* Takes the result of READ_ROWS or WRITE_ROWS. */
+void three_phase_work_done (three_phase_t *self, const work_done_t *done);
+
+/* Puts an error of this database's rows into its entry of a heartbeat. */
+void three_phase_describe (const three_phase_t *self, uint8_t rm, rm_entry_t *entry);
+
 /* --- the leader --- */
 
-/* Takes an AGENT_WELCOME or a NOT_LEADER, which say how many answers of this journal the replica has
- * received. If the journal has fewer, it was restored from an older copy. */
-void three_phase_compare_journal (three_phase_t *self, const msg_t *message);
+/* Handles a PREPARE, or returns false if the branch must be asked.  is_active: the branch is open at this
+ * agent, and can be prepared.  Then the row is inserted first, and the request comes back as a note. */
+bool three_phase_prepare (three_phase_t *self, const branch_id_t *id, const msg_t *prepare, bool is_active);
 
-/* Answers a PREPARE if the participant's state is enough for that.  Returns false if the branch must be
- * asked. */
-bool three_phase_prepare (three_phase_t *self, const branch_id_t *id, const msg_t *prepare);
-
-/* The branch is prepared or read-only.  Votes yes as soon as the journal has the vote. */
+/* The branch is prepared or read-only.  Votes yes if this agent has inserted the row. */
 void three_phase_vote (three_phase_t *self, const branch_id_t *id, const msg_t *prepare,
                        const branch_vote_t *cast);
 
-/* Takes the leader's decision, and adds to it what the participant knows of its branch.  Returns false if the
- * decision contradicts the participant's state, and could still change the branch (may_be_open). */
-bool three_phase_decide (three_phase_t *self, const branch_id_t *id, msg_t *order, bool may_be_open);
+/* Tells the participant the decision in this order, and completes the order from the participant's row. */
+void three_phase_decide (three_phase_t *self, const branch_id_t *id, msg_t *order);
 
-void three_phase_ended (three_phase_t *self, const branch_id_t *id, const msg_t *message);
+/* Deletes the row of a branch that has ended, because the log has its outcome.  is_forgotten: the log cannot
+ * tell the outcome instead, so the row stays if another participant may need it. */
+void three_phase_release (three_phase_t *self, const branch_id_t *id, bool is_forgotten);
 
-/* Adds the journal's facts about a branch to a question for the leader. */
-void three_phase_complete_inquiry (const three_phase_t *self, const branch_id_t *id, msg_t *inquiry);
+/* True if the branch is a participant, and its transaction has no other branch. */
+bool three_phase_is_only (const three_phase_t *self, const branch_id_t *id);
 
 /* Adds the sessions of the undecided participants to the list for a heartbeat. */
 void three_phase_list_sessions (const three_phase_t *self, buffer_t *numbers);
@@ -67,8 +67,8 @@ void three_phase_closed (three_phase_t *self, const closed_sessions_t *closed);
 
 /* --- other participants --- */
 
-/* Takes TERMINATE, PRE_DECIDE or DECIDED for a branch of this agent.  is_in_doubt: the branch is prepared. */
-void three_phase_request (three_phase_t *self, const branch_id_t *id, const msg_t *request, bool is_in_doubt);
+/* Takes TERMINATE, PRE_DECIDE or DECIDED for a branch of this agent. */
+void three_phase_request (three_phase_t *self, const branch_id_t *id, const msg_t *request);
 
 /* Takes PARTICIPANT_STATE or PRE_DECIDED. */
 void three_phase_answer (three_phase_t *self, const msg_t *answer);

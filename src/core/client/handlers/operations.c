@@ -10,12 +10,37 @@
 #include "core/client/tables/transaction.h"
 #include "core/client/tables/tx_table.h"
 
+/* A one-phase commit holds the low-water mark until its database tells the outcome.  If half of the window
+ * has passed meanwhile, and its caller has stopped waiting, the outcome is given up.  Otherwise one silent
+ * database would stop all transactions. */
+static void s_give_up_old_commits (client_parts_t *self)
+{
+    uint64_t limit = lease_old_n (self->lease);
+    if (limit == 0)
+        return;
+    TX_TABLE_EACH (self->table, tx) {
+        if (tx->joined || tx->gtrid.session != lease_session (self->lease))
+            continue;
+        if (tx->gtrid.n > limit)
+            return;
+        bool is_awaited = !tx->released && (tx->operation || self->context->now_ms < tx->deadline_ms);
+        if (tx->state != CLIENT_TX_ONE_PHASE || is_awaited || enlisted_holds (tx))
+            continue;
+        error_set (&tx->error, TXC_UNKNOWN,
+                   "the database has not told the outcome while %d later transactions began: look for the "
+                   "transaction's rows",
+                   WINDOW / 2);
+        client_commit_end (self, tx, TXC_UNKNOWN);
+    }
+}
+
 uint64_t operations_begin (client_parts_t *self, const session_event_t *event)
 {
     ASSERT (event->op == OP_BEGIN);
     errinfo_t error;
     int code = TXC_OK;
     uint64_t n = 0;
+    s_give_up_old_commits (self);
     if (!lease_is_open (self->lease))
         code = error_set (&error, TXC_ESESSION, "no session is open");
     else if (tx_table_is_full (self->table))

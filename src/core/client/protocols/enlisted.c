@@ -171,7 +171,7 @@ int enlisted_outcome (const client_tx_t *tx, int code, errinfo_t *error)
 /* --- enlisting ------------------------------------------------------------------------ */
 
 /* Lets a waiting branch begin, if the directory offers its resource manager with a lock that may be held. */
-static bool s_try_open (client_parts_t *self, client_branch_t *branch)
+static bool s_try_open (client_parts_t *self, const client_tx_t *tx, client_branch_t *branch)
 {
     const rm_entry_t *entry = client_directory_entry (self->directory, branch->ref.rm);
     if (!entry || !entry->up)
@@ -179,6 +179,8 @@ static bool s_try_open (client_parts_t *self, client_branch_t *branch)
     if (entry->last_resource || !entry->ends_sessions)
         return false;
     if (branch->enlisted.lock && entry->lock == branch->enlisted.lock)
+        return false;
+    if (!client_directory_key (self->directory, entry, tx->gtrid.session, &branch->enlisted.session_key))
         return false;
     branch->enlisted.lock = entry->lock;
     branch->enlisted.database = entry->database;
@@ -193,12 +195,14 @@ void enlisted_begin (client_parts_t *self, client_tx_t *tx, client_branch_t *bra
                      const session_event_t *event)
 {
     ASSERT (event->op == OP_ENLIST && tx->state == CLIENT_TX_ACTIVE);
-    if (branch->enlisted.state == ENLISTED_NONE)
-        branch->ref.token = random_next (&self->context->random) | 1;
+    if (branch->enlisted.state == ENLISTED_NONE) {
+        uint64_t random = proof_pad (self->context->config.secret, random_next (&self->context->random));
+        branch->ref.token = token_make (&tx->gtrid, random);
+    }
     s_move (branch, ENLISTED_WAITING);
     branch->enlisted.operation = event->operation;
     branch->enlisted.since_ms = self->context->now_ms;
-    s_try_open (self, branch);
+    s_try_open (self, tx, branch);
 }
 
 uint64_t enlisted_send_due (client_parts_t *self, client_branch_t *branch)
@@ -239,7 +243,8 @@ static int s_obstacle (const client_parts_t *self, const client_branch_t *branch
                           "the agent of \"%s\" could not end this session if the application stopped: run "
                           "txctl setup with --app, which grants CONNECTION ADMIN or names another way",
                           rm);
-    if (entry->up && self->context->now_ms >= branch->enlisted.since_ms + STALE_LOCK_MS)
+    if (entry->up && entry->lock == branch->enlisted.lock &&
+        self->context->now_ms >= branch->enlisted.since_ms + STALE_LOCK_MS)
         return error_set (error, TXC_ERMFAIL,
                           "the connection leads to a copy of the database that the agent of \"%s\" does not "
                           "serve, such as a replica or an old primary: connect to the agent's server",
@@ -247,10 +252,11 @@ static int s_obstacle (const client_parts_t *self, const client_branch_t *branch
     return TXC_OK;
 }
 
-int enlisted_directory (client_parts_t *self, client_branch_t *branch, errinfo_t *error)
+int enlisted_directory (client_parts_t *self, const client_tx_t *tx, client_branch_t *branch,
+                        errinfo_t *error)
 {
     ASSERT (branch->enlisted.state == ENLISTED_WAITING);
-    if (s_try_open (self, branch))
+    if (s_try_open (self, tx, branch))
         return TXC_OK;
     int code = s_obstacle (self, branch, error);
     copy_text (error->rm, sizeof error->rm, branch->ref.rm);

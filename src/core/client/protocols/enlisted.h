@@ -68,7 +68,8 @@ uint64_t enlisted_send_due (client_parts_t *self, client_branch_t *branch);
 
 /* A new directory has arrived for a waiting branch, which may begin now.  Returns TXC_OK, or the reason why
  * it never can, with *error. */
-int enlisted_directory (client_parts_t *self, client_branch_t *branch, errinfo_t *error);
+int enlisted_directory (client_parts_t *self, const client_tx_t *tx, client_branch_t *branch,
+                        errinfo_t *error);
 
 /* Completes the ENLIST of a waiting branch with this error. */
 void enlisted_fail (client_parts_t *self, client_branch_t *branch, int code, const errinfo_t *error);

@@ -95,7 +95,7 @@ static client_branch_t *s_admit (client_parts_t *self, client_tx_t *tx, const se
     if (code == TXC_OK)
         code = event->op == OP_ENLIST ? s_check_enlist (tx, branch, event, &error)
                                       : s_check_statement (tx, branch, &error);
-    if (code == TXC_OK && !branch && tx->n_branches == BRANCHES_MAX)
+    if (code == TXC_OK && !branch && tx->n_branches >= BRANCHES_MAX)
         code = error_set (&error, TXC_ELIMIT, "a transaction has at most %d branches", BRANCHES_MAX);
     if (code == TXC_OK && !branch && !(branch = client_tx_branch_add (tx, event->rm)))
         code = error_no_memory (&error);
@@ -331,7 +331,7 @@ void exec_directory_changed (client_parts_t *self, client_tx_t *tx, client_branc
     const rm_entry_t *entry = client_directory_entry (self->directory, branch->ref.rm);
     if (branch->enlisted.state == ENLISTED_WAITING) {
         errinfo_t error;
-        if (enlisted_directory (self, branch, &error) != TXC_OK)
+        if (enlisted_directory (self, tx, branch, &error) != TXC_OK)
             s_fail (self, tx, &error);
     } else if (entry && (branch->route || branch->enlisted.state != ENLISTED_NONE))
         s_follow (self, tx, branch, entry);

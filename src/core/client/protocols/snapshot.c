@@ -45,8 +45,8 @@ struct client_snapshot {
     uint64_t operation; /* the caller's SNAPSHOT; 0 in TAKING: the caller is taking its own snapshots */
     uint64_t began_ms, wait_ms; /* the first SNAPSHOT came at began_ms, and fails at wait_ms */
     uint32_t attempt;
-    uint64_t number;                          /* of this attempt's CUT_READY */
-    reservation_t reservations[BRANCHES_MAX]; /* in the order of the transaction's branches */
+    uint64_t number;                              /* of this attempt's CUT_READY */
+    reservation_t reservations[SNAPSHOT_RMS_MAX]; /* in the order of the transaction's branches */
 };
 
 static _Thread_local uint64_t s_reached[STATES_MAX][STATES_MAX];
@@ -101,7 +101,7 @@ void client_snapshot_destroy (client_snapshot_t **self_p)
     *self_p = NULL;
     if (!self)
         return;
-    for (uint32_t i = 0; i < BRANCHES_MAX; i++)
+    for (uint32_t i = 0; i < SNAPSHOT_RMS_MAX; i++)
         blob_destroy (&self->reservations[i].position);
     free (self);
 }
@@ -309,9 +309,9 @@ static int s_add_rm (client_tx_t *tx, const char *rm, errinfo_t *error)
 {
     if (client_tx_branch (tx, rm))
         return TXC_OK;
-    if (tx->n_branches < BRANCHES_MAX)
+    if (tx->n_branches < SNAPSHOT_RMS_MAX)
         return client_tx_branch_add (tx, rm) ? TXC_OK : error_no_memory (error);
-    return error_set (error, TXC_ELIMIT, "a snapshot has at most %d databases: name fewer", BRANCHES_MAX);
+    return error_set (error, TXC_ELIMIT, "a snapshot has at most %d databases: name fewer", SNAPSHOT_RMS_MAX);
 }
 
 static int s_add_named (client_tx_t *tx, const char *names, errinfo_t *error)

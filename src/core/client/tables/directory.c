@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "core/client/context.h"
+#include "core/protocol/numbers.h"
 
 enum {
     DIRECTORY_FRESH_MS =
@@ -25,6 +26,10 @@ struct client_directory {
     uint64_t due_ms;                     /* when the request is repeated; NEVER_MS: no request is open */
     char (*endpoints)[ENDPOINT_MAX + 1]; /* by route, from 1 */
     uint32_t n_endpoints;
+
+    uint64_t session;      /* the client's latest one */
+    uint64_t keys_session; /* the session of the keys */
+    blob_t *keys;          /* the body of the latest DIRECTORY_REPLY */
 };
 
 client_directory_t *client_directory_new (client_context_t *context)
@@ -45,6 +50,7 @@ void client_directory_destroy (client_directory_t **self_p)
         return;
     free (self->entries);
     free (self->endpoints);
+    blob_destroy (&self->keys);
     free (self);
 }
 
@@ -53,7 +59,24 @@ void client_directory_request (client_directory_t *self)
     if (client_directory_is_requested (self))
         return;
     self->due_ms = self->context->now_ms + self->context->config.retry_ms;
-    update_message (self->context->update, MSG_DIRECTORY, 0);
+    update_message (self->context->update, MSG_DIRECTORY, 0)->directory.session = self->session;
+}
+
+void client_directory_open (client_directory_t *self, uint64_t session)
+{
+    self->session = session;
+    self->due_ms = NEVER_MS;
+    client_directory_request (self);
+}
+
+bool client_directory_key (const client_directory_t *self, const rm_entry_t *entry, uint64_t session,
+                           proof_key_t *key)
+{
+    size_t place = 2 * (size_t) (entry - self->entries);
+    if (session != self->keys_session || place + 1 >= numbers_count (self->keys))
+        return false;
+    *key = (proof_key_t){numbers_at (self->keys, place), numbers_at (self->keys, place + 1)};
+    return true;
 }
 
 void client_directory_doubt_agent (client_directory_t *self)
@@ -148,6 +171,9 @@ bool client_directory_receive (client_directory_t *self, const msg_t *message)
         return false;
     self->epoch = message->epoch;
     self->known = true;
+    self->keys_session = message->directory_reply.session;
+    blob_destroy (&self->keys);
+    self->keys = blob_ref (message->body);
     self->due_ms = NEVER_MS;
     self->heard_ms = self->context->now_ms;
     self->version = message->directory_reply.version;

@@ -13,6 +13,13 @@ typedef struct client_directory client_directory_t;
 client_directory_t *client_directory_new (client_context_t *context);
 void client_directory_destroy (client_directory_t **self_p);
 
+/* A new session has been opened: asks for the directory with its keys. */
+void client_directory_open (client_directory_t *self, uint64_t session);
+
+/* Finds a session's key for an entry.  False: the latest directory lacks it. */
+bool client_directory_key (const client_directory_t *self, const rm_entry_t *entry, uint64_t session,
+                           proof_key_t *key);
+
 /* Asks the leader for the directory until it arrives. */
 void client_directory_request (client_directory_t *self);
 

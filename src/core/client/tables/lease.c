@@ -127,6 +127,11 @@ uint64_t lease_low_water (const lease_t *self)
     return s_low (self, true);
 }
 
+uint64_t lease_old_n (const lease_t *self)
+{
+    return self->next_n >= self->low_water + WINDOW / 2 ? self->next_n - WINDOW / 2 : 0;
+}
+
 uint64_t lease_low_water_for_agents (const lease_t *self)
 {
     return s_low (self, false);
@@ -143,7 +148,7 @@ static void s_request (lease_t *self)
         context_doubt_leader (self->context);
     msg_t *message = update_message (self->context->update, type, 0);
     if (type == MSG_SESSION_OPEN)
-        message->session_open.nonce = self->nonce;
+        message->session_open = (msg_session_open_t){.nonce = self->nonce, .key = self->context->config.key};
     else if (type == MSG_SESSION_CLOSE) {
         message->session_close.session = self->number;
         message->session_close.cluster = self->cluster;
@@ -250,7 +255,7 @@ int lease_opened (lease_t *self, const msg_t *message)
     self->lease_ms = opened->lease_ms ? opened->lease_ms : 10000;
     self->next_n = self->low_water = 1;
     self->retry = (retry_t){.due_ms = self->context->now_ms + self->lease_ms / KEEPALIVES};
-    client_directory_request (self->directory);
+    client_directory_open (self->directory, self->number);
     lease_complete_open (self);
     return TXC_OK;
 }

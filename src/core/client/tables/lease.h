@@ -47,6 +47,9 @@ void lease_note_low_water (lease_t *self, uint64_t session, uint64_t low);
 /* Returns the lowest n of this session whose transaction is neither decided nor ended. */
 uint64_t lease_low_water (const lease_t *self);
 
+/* Returns the highest n that is half a window old, or 0 if the recorded low-water mark has passed it. */
+uint64_t lease_old_n (const lease_t *self);
+
 /* Returns the low-water mark for the agents.  They keep their answers for a branch until its transaction has
  * ended. */
 uint64_t lease_low_water_for_agents (const lease_t *self);

@@ -147,7 +147,7 @@ static void s_move_list (list_t *to, list_t *from)
 client_branch_t *client_tx_branch_add (client_tx_t *tx, const char *rm)
 {
     ASSERT (!client_tx_branch (tx, rm));
-    ASSERT (tx->n_branches < BRANCHES_MAX);
+    ASSERT (tx->n_branches < (tx->snapshot ? SNAPSHOT_RMS_MAX : BRANCHES_MAX));
     client_branch_t *grown = calloc (tx->n_branches + 1, sizeof *grown);
     if (!grown)
         return NULL;

@@ -38,6 +38,7 @@ typedef struct enlistment {
      * WAITING, `lock` is the one that the last try did not find in the database, or 0 before the first try.
      */
     uint64_t lock, database;
+    proof_key_t session_key;
     bool markers;
 
     /* The other branches vote first.  If all of them have only read, this one commits in one phase. */

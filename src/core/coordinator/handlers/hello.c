@@ -1,5 +1,7 @@
 #include "core/coordinator/handlers/hello.h"
 
+#include <string.h>
+
 #include "base/check.h"
 #include "base/mem.h"
 #include "core/protocol/numbers.h"
@@ -24,7 +26,6 @@ static void s_welcome (leadership_t *self, const char *name, uint64_t route, con
     copy_text (reply->agent_welcome.agent, sizeof reply->agent_welcome.agent, name);
     const known_agent_t *agent = agents_find (self->agents, name);
     reply->agent_welcome.incarnation = agent ? agent->incarnation : 0;
-    reply->agent_welcome.journal = agents_journal_of (self->agents, name);
     reply->agent_welcome.n_members = context_members (self->context, &reply->agent_welcome.members);
 }
 
@@ -48,9 +49,21 @@ static void s_tell_closed (leadership_t *self, const blob_t *sessions)
     self->context->update->messages[self->context->update->n_messages - 1].body = numbers_pack (closed, n);
 }
 
+static void s_order_takeovers (leadership_t *self, const known_agent_t *agent)
+{
+    for (uint32_t i = 0; i < agent->n_rms; i++) {
+        const rm_entry_t *offer = &agent->rms[i];
+        if (!databases_grant_takeover (self->databases, offer))
+            continue;
+        msg_t *order = update_message (self->context->update, MSG_SWEEP, agent->route);
+        order->epoch = self->context->epoch;
+        memcpy (order->rm, offer->rm, sizeof order->rm);
+        order->sweep.take_over = state_rm (self->state, offer->rm)->database;
+    }
+}
+
 void hello_welcome_all (leadership_t *self)
 {
-    agents_remove_replaced (self->agents);
     AGENTS_EACH (self->agents, agent)
         s_welcome (self, agent->name, agent->route, NULL);
 }
@@ -82,6 +95,7 @@ void hello_receive (leadership_t *self, const msg_t *message)
     if (is_news)
         sessions_announce_directory (self->sessions);
     databases_consider (self->databases, agent);
+    s_order_takeovers (self, agent);
     for (uint32_t i = 0; has_moved && i < agent->n_rms; i++)
         if (databases_server_of (self->databases, agent->rms[i].rm) == agent)
             votes_wake (self, agent->rms[i].rm);

@@ -62,7 +62,7 @@ static void s_tell_outcome (leadership_t *self, const msg_t *question, bool comm
     const branch_ref_t *vote = commit ? s_vote (self, question) : NULL;
     msg_t *reply =
         orders_end (self, question->route, &question->gtrid, question->rm, question->token, commit);
-    reply->phase2.read_only = question->inquiry.read_only;
+    reply->phase2.read_only = question->inquiry.read_only || (vote && vote->read_only);
     reply->phase2.marked = vote && vote->marked;
 }
 
@@ -135,8 +135,6 @@ static bool s_cannot_commit (const leadership_t *self, const msg_t *question)
 {
     const gtrid_t *gtrid = &question->gtrid;
     const state_session_t *session = state_session (self->state, gtrid->session);
-    if (question->inquiry.unvoted) /* a commit needs the vote of every branch */
-        return true;
     if (!s_is_swept (self, question))
         return false;
     if (state_is_passed (session, gtrid->n)) /* a commit below the low-water mark has ended everywhere */
@@ -162,7 +160,8 @@ static void s_answer_open (leadership_t *self, const msg_t *question, evidence_t
     uint64_t timeout_ms = inquiry->timeout_ms ? inquiry->timeout_ms : self->context->config.timeout_ms;
 
     /* An Abort record is safe only if it cannot contradict a Commit that an older copy of the log lacks. */
-    bool may_abort = evidence.is_young || databases_may_presume (self->databases, &question->gtrid);
+    bool may_abort = evidence.is_young || evidence.awaits_only_asker ||
+                     databases_may_presume (self->databases, &question->gtrid);
     if (inquiry->age_ms <= timeout_ms || !may_abort || gtx_table_is_full (self->table)) {
         s_tell_pending (self, question, TXC_PENDING);
         return;
@@ -231,6 +230,7 @@ static void s_answer_missing (leadership_t *self, const msg_t *question)
     evidence_t evidence = {
         .is_swept = s_is_swept (self, question),
         .is_young = question->inquiry.young && epoch_compare (question->epoch, self->context->epoch) == 0,
+        .awaits_only_asker = databases_await_only_blocked (self->databases, question->rm),
         .cannot_commit = has_participants && s_cannot_commit (self, question),
     };
     if (has_participants && !evidence.cannot_commit)

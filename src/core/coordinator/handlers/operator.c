@@ -39,9 +39,9 @@ static void s_resolve_waiting (leadership_t *self, gtx_t *gtx, const resolution_
                 "the heuristic is being recorded for every branch that had not acknowledged");
 }
 
-/* A database has rejected the log for a marker of this transaction, which can no longer get an Abort record.
- * The operator says that the branch was committed by hand, and a Heuristic record then explains the marker.
- * False: no database has rejected the log for this transaction, or it can still be decided.
+/* A database has questioned the log for a marker of this transaction, which can no longer get an Abort
+ * record. The operator says that the branch was committed by hand, and a Heuristic record then explains the
+ * marker. False: no database has questioned the log for this transaction, or it can still be decided.
  *
  * A three-phase commit is refused, because its participants may have committed it.  The record would let the
  * participant with this marker forget its commit while the others still ask for it. */
@@ -66,16 +66,89 @@ static bool s_resolve_unexplained (leadership_t *self, const resolution_t *reque
     return is_found;
 }
 
+/* Returns a branch of the request that has committed, or NULL. */
+static const branch_ref_t *s_committed_branch (const resolution_t *request)
+{
+    for (uint32_t i = 0; i < request->n_branches; i++)
+        if (request->branches[i].marked)
+            return &request->branches[i];
+    return NULL;
+}
+
+/* True if a commit request waits in vain, for the vote of a branch that somebody has rolled back.  The
+ * operator sees neither the branch of an absent database nor the items, so a request that has these must
+ * stay. */
+static bool s_waits_in_vain (const leadership_t *self, const gtx_t *gtx)
+{
+    for (uint32_t i = 0; i < gtx->n_branches; i++)
+        if (!databases_server_of (self->databases, gtx->branches[i].ref.rm))
+            return false;
+    return gtx->state == GTX_PREPARING && !gtx->items && !databases_may_abort (self->databases, gtx);
+}
+
+/* A branch that the operator has seen prepared has a marker, too.  Its agent must know that, or it would
+ * report a commit if the branch has been lost since. */
+static bool s_has_marker (const leadership_t *self, const branch_ref_t *branch)
+{
+    const known_agent_t *agent = agents_of_rm (self->agents, branch->rm);
+    const rm_entry_t *offer = agent ? agents_offer (agent, branch->rm) : NULL;
+    return branch->marked || !offer || offer->markers;
+}
+
+/* The log has no outcome, but a branch has committed.  Only a commit of the others keeps them together.  A
+ * branch that somebody has rolled back has left no trace, so the outcome is recorded as a hazard.  False: the
+ * log cannot take this record. */
+static bool s_resolve_committed (leadership_t *self, const resolution_t *request)
+{
+    const gtrid_t *gtrid = &request->gtrid;
+    const state_session_t *session = state_session (self->state, gtrid->session);
+    const branch_ref_t *committed = s_committed_branch (request);
+    if (!committed || !session || gtrid->cluster != self->state->cluster || gtx_table_is_full (self->table))
+        return false;
+    if (state_is_forgotten (self->state, gtrid) || state_is_beyond (session, gtrid->n) ||
+        protocol_of (self, gtrid)->participants_decide)
+        return false;
+    gtx_t *requested = gtx_table_find (self->table, gtrid);
+    if (requested && !s_waits_in_vain (self, requested))
+        return false;
+    if (requested)
+        phase2_unknown (self, requested);
+    gtx_t *gtx = gtx_new (gtrid, request->n_branches, request->branches, self->context->now_ms);
+    gtx->by_operator = true;
+    for (uint32_t i = 0; i < gtx->n_branches; i++) {
+        gtx->branches[i].vote = VOTE_YES;
+        gtx->branches[i].ref.marked = s_has_marker (self, &request->branches[i]);
+    }
+    gtx_table_add (self->table, gtx);
+    phase2_propose_commit (self, gtx);
+    heuristic_propose (self, gtrid, committed->rm, committed->token, HEUR_HAZARD,
+                       "committed without a record; an operator has had the other branches committed",
+                       WITNESS_MARKER);
+    return true;
+}
+
+/* The transaction is not running here.  Unless a branch was prepared, its only branch may be committing in
+ * one phase at this moment, so the record must not tell other processes "rolled back". */
+static void s_abort_unrequested (leadership_t *self, const resolution_t *request)
+{
+    gtx_t *gtx = gtx_new (&request->gtrid, 0, NULL, self->context->now_ms);
+    gtx_table_add (self->table, gtx);
+    gtx->multi_branch = request->n_branches > 0;
+    phase2_propose_abort (self, gtx);
+}
+
 void operator_resolve (leadership_t *self, const resolution_t *request)
 {
     static const char participants_decide[] =
-        "a majority of the transaction's participants decides, not the log; resolve "
-        "single branches at their agents";
+        "a majority of the transaction's participants decides, not the log";
     gtx_t *gtx = gtx_table_find (self->table, &request->gtrid);
     decision_t decision;
     const state_session_t *session = state_session (self->state, request->gtrid.session);
     bool commit = request->vote == VOTE_YES;
-    if (gtx && gtx->state == GTX_COMMITTING)
+    bool is_committing = gtx && (gtx->state == GTX_COMMITTING || gtx->state == GTX_LAST_ASKED);
+    if (is_committing && request->if_undecided)
+        s_resolved (self, request, TXC_ESTALE, "its commit has begun meanwhile, so nothing was done");
+    else if (gtx && gtx->state == GTX_COMMITTING)
         s_resolve_waiting (self, gtx, request);
     else if (gtx && gtx->state == GTX_LAST_ASKED) {
         last_resolve (self, gtx, commit);
@@ -86,6 +159,9 @@ void operator_resolve (leadership_t *self, const resolution_t *request)
     else if (databases_log_may_lack_commit (self->databases, &request->gtrid))
         s_resolved (self, request, TXC_ELOGLOSS,
                     "the log is an older copy, and may lack this transaction's commit: see txctl status");
+    else if (commit && s_resolve_committed (self, request))
+        s_resolved (self, request, TXC_OK,
+                    "the commit is recorded, and the prepared branches are being committed");
     else if (!gtx && !commit && s_resolve_unexplained (self, request))
         s_resolved (self, request, TXC_OK,
                     "the branch that was committed by hand is being recorded as heuristic");
@@ -93,13 +169,12 @@ void operator_resolve (leadership_t *self, const resolution_t *request)
         s_resolved (self, request, TXC_EPROTO, participants_decide);
     else if (request->gtrid.cluster != self->state->cluster || !session || session->closed ||
              request->gtrid.n < session->low)
-        s_resolved (
-            self, request, TXC_ENOTA,
-            "no open transaction of this group; a branch that is still prepared is resolved at its agent");
+        s_resolved (self, request, TXC_ENOTA, "this is no open transaction of this group");
     else if (commit)
-        s_resolved (self, request, TXC_EPROTO,
-                    "it cannot be committed: not every branch has voted yes; roll it back, or resolve single "
-                    "branches at their agents");
+        s_resolved (
+            self, request, TXC_EPROTO,
+            "it cannot be committed yet: not every branch has voted yes. Try again when its application has "
+            "stopped waiting");
     else if (!gtx && protocol_of (self, &request->gtrid)->participants_decide)
         s_resolved (self, request, TXC_EPROTO, participants_decide);
     else if (protocol_of (self, &request->gtrid)->participants_decide &&
@@ -110,7 +185,7 @@ void operator_resolve (leadership_t *self, const resolution_t *request)
         if (gtx)
             protocol_of (self, &gtx->gtrid)->give_up (self, gtx);
         else
-            phase2_begin_abort (self, session, &request->gtrid, 0, NULL, 0);
+            s_abort_unrequested (self, request);
         s_resolved (self, request, TXC_OK, "the Abort record is being written");
     }
 }
@@ -119,9 +194,21 @@ int operator_accept_log (leadership_t *self)
 {
     if (epoch_compare (self->state->lost_epoch, self->context->epoch) == 0)
         return TXC_OK; /* the operator's request was repeated */
-    if (!databases_have_rejected (self->databases))
+    if (!databases_have_objected (self->databases))
         return TXC_ENOTA;
-    context_propose (self->context, context_record (self->context, REC_LOSS), true);
+    rec_t *record = context_record (self->context, REC_LOSS);
+    record->loss.since_ms = databases_lost_since_ms (self->databases);
+    context_propose (self->context, record, true);
+    return TXC_OK;
+}
+
+int operator_acknowledge (leadership_t *self, uint64_t number)
+{
+    if (number == 0 || number > self->state->applied_slot)
+        return TXC_EINVAL;
+    rec_t *record = context_record (self->context, REC_ACKNOWLEDGE);
+    record->acknowledge.slot = number;
+    context_propose (self->context, record, true);
     return TXC_OK;
 }
 

@@ -14,8 +14,8 @@ static int s_check (const leadership_t *self, const msg_t *request, uint32_t *rm
     if (request->gtrid.cluster != self->state->cluster ||
         state_of_session (self->state, request->gtrid.session) != SESSION_OPEN)
         return error_set (error, TXC_ESESSION, "the session was closed before the snapshot was taken");
-    if (request->cut.n_branches == 0 || request->cut.n_branches > BRANCHES_MAX)
-        return error_set (error, TXC_EINVAL, "a snapshot names 1 to %d resource managers", BRANCHES_MAX);
+    if (request->cut.n_branches == 0 || request->cut.n_branches > SNAPSHOT_RMS_MAX)
+        return error_set (error, TXC_EINVAL, "a snapshot names 1 to %d resource managers", SNAPSHOT_RMS_MAX);
     if (request->cut.pause_ms > CUT_PAUSE_MAX_MS)
         return error_set (error, TXC_EINVAL, "commits can pause for at most %s",
                           duration_format (CUT_PAUSE_MAX_MS, text));
@@ -37,7 +37,7 @@ void readers_request (leadership_t *self, const msg_t *request)
 {
     ASSERT (request->type == MSG_CUT_OPEN || request->type == MSG_CUT_CLOSE);
     errinfo_t error;
-    uint32_t rms[BRANCHES_MAX] = {0};
+    uint32_t rms[SNAPSHOT_RMS_MAX] = {0};
     uint32_t limit_ms = request->cut.pause_ms ? request->cut.pause_ms : self->context->config.cut_pause_ms;
     if (s_check (self, request, rms, &error) != TXC_OK)
         cut_refuse (self->cut, request, &error, self->context->update);

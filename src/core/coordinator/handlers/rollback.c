@@ -37,7 +37,7 @@ static void s_note_prepared (gtx_t *gtx, const msg_t *message)
 static void s_abort (leadership_t *self, const msg_t *message)
 {
     const state_session_t *session = state_session (self->state, message->gtrid.session);
-    if (gtx_table_is_full (self->table) || state_is_beyond (session, message->gtrid.n))
+    if (!gtx_table_has_room_for (self->table, session->number) || state_is_beyond (session, message->gtrid.n))
         replies_answer (self, message->route, &message->gtrid, TXC_EOVERLOAD, NULL);
     else
         phase2_begin_abort (self, session, &message->gtrid, message->rollback.n_branches,

@@ -27,6 +27,7 @@ typedef struct s_sweep {
     const msg_t *request;
     const state_rm_t *rm;
     database_check_t *database;
+    uint64_t rival;  /* see SWEEP */
     buffer_t answer; /* the markers for the body of SWEEP */
     cursor_t to;
     bool more;
@@ -61,9 +62,11 @@ static void s_check_cursor (s_sweep_t *sweep)
     bool is_in_log = is_new || cursor->slot < state_followed (log, cursor->epoch);
     if (!is_in_log && epoch_compare (cursor->epoch, log->lost_epoch) >= 0) {
         database->check = CHECK_FAILED_CURSOR;
+        database->lacks_position = state_position (cursor->epoch, database->swept_slot);
+        sweep->leadership->context->is_in_doubt = true;
         error_set (&database->error, TXC_ELOGLOSS,
                    "the coordinator's log is an older copy: it lacks slot %" PRIu64 " of epoch %" PRIu64
-                   ".%" PRIu32 ", which %s has seen. Bring back the newer log, or else run txctl accept-log",
+                   ".%" PRIu32 ", which %s has seen",
                    cursor->slot, cursor->epoch.round, cursor->epoch.replica, sweep->rm->rm);
         return;
     }
@@ -185,30 +188,26 @@ static s_rows_t s_judge (const s_sweep_t *sweep)
     return rows;
 }
 
-static void s_reject_for (s_sweep_t *sweep, const s_row_t *row)
+static void s_question (s_sweep_t *sweep, const s_row_t *row)
 {
     char text[GTRID_MAX + 1];
     database_check_t *database = sweep->database;
     database->check = CHECK_FAILED_MARKER;
     database->unexplained = s_gtrid_of (sweep, row);
     database->token = row->marker.token;
-
-    /* A participant whose machine has crashed can have lost its final state, and must learn it again. */
-    const char *advice =
-        database->unexplained.mode == MODE_3PC
-            ? "Wait a minute for its participants' report. If none comes"
-            : "If that was done by hand, roll the rest back with txctl resolve. If the log is an older copy";
-    error_set (&database->error, TXC_ELOGLOSS,
-               "%s has committed %s, which the log lacks. %s, run txctl accept-log", sweep->rm->rm,
-               gtrid_format (&database->unexplained, text), advice);
+    database->lacks_position = row->marker.session;
+    error_set (
+        &database->error, TXC_ELOGLOSS,
+        "%s has committed %s, which the log lacks: it was committed by hand, or the log is an older copy",
+        sweep->rm->rm, gtrid_format (&database->unexplained, text));
 }
 
-static void s_accept_or_reject (s_sweep_t *sweep, const s_rows_t *rows)
+static void s_accept_or_question (s_sweep_t *sweep, const s_rows_t *rows)
 {
     bool must_learn = false;
     for (size_t i = 0; i < rows->count; i++) {
         if (rows->rows[i].verdict == VERDICT_UNEXPLAINED) {
-            s_reject_for (sweep, &rows->rows[i]);
+            s_question (sweep, &rows->rows[i]);
             return;
         }
         must_learn |= rows->rows[i].verdict == VERDICT_UNLEARNED;
@@ -261,7 +260,7 @@ static void s_take_markers (s_sweep_t *sweep)
     bool is_current =
         epoch_compare (sweep->request->sweep_request.cursor.epoch, sweep->leadership->context->epoch) == 0;
     if (is_current && sweep->database->check != CHECK_PASSED)
-        s_accept_or_reject (sweep, &rows);
+        s_accept_or_question (sweep, &rows);
     s_report (sweep, &rows);
     free (rows.rows);
 }
@@ -292,21 +291,25 @@ static void s_answer (s_sweep_t *sweep, bool has_table)
     database_check_t *database = sweep->database;
     bool has_markers = sweep->request->sweep_request.has_markers;
     s_check_cursor (sweep);
+    if (database->check == CHECK_RUNNING && sweep->request->sweep_request.is_blocked)
+        database->check = CHECK_BLOCKED;
     if (has_table && has_markers)
         s_take_markers (sweep);
     if (!has_table && database->check != CHECK_FAILED_CURSOR) {
         database->check = CHECK_PASSED;
         database->gap = false;
     }
-    bool is_rejected = database_is_rejected (database);
+    bool is_rejected = database->check == CHECK_FAILED_CURSOR;
+    rm_state_t rm_state = databases_rm_state (self->databases, sweep->rm->rm);
     sweep->to =
         (cursor_t){.epoch = self->context->epoch, .slot = self->state->applied_slot, .gap = database->gap};
     if (has_table && !is_rejected)
         s_list_due (sweep);
-    if (has_markers && database->check == CHECK_PASSED && !sweep->more)
+    if (has_markers && rm_state_gets_orders (rm_state) && !sweep->more)
         s_list_one_phase (sweep);
-    msg_t *reply = s_reply (self, sweep->request, databases_rm_state (self->databases, sweep->rm->rm),
-                            is_rejected ? &database->error : NULL);
+    msg_t *reply =
+        s_reply (self, sweep->request, rm_state, database_has_failed (database) ? &database->error : NULL);
+    reply->sweep.rival = sweep->rival;
     if (!is_rejected)
         reply->sweep.to = sweep->to;
     reply->sweep.more = sweep->more;
@@ -334,14 +337,15 @@ void sweep_request (leadership_t *self, const msg_t *request)
         s_reply (self, request, RM_STATE_STANDBY, NULL);
         return;
     }
-    agents_heard (self->agents, agent->name);
+    agents_heard (self->agents, agent->name, request->rm, &request->sweep_request.cursor);
     const rm_entry_t *offer = agents_offer (agent, request->rm);
     const state_rm_t *rm = state_rm (self->state, request->rm);
-    if (!rm || strcmp (rm->agent, agent->name) != 0 || rm->database != offer->database) {
-        errinfo_t error;
+    uint64_t rival = databases_compare_locks (self->databases, agent, offer, request->sweep_request.outlived);
+    errinfo_t error;
+    bool needs_consent = agents_needs_consent (self->agents, agent, offer, &error);
+    if (!rm || strcmp (rm->agent, agent->name) != 0 || rm->database != offer->database || needs_consent) {
         databases_consider (self->databases, agent);
-        s_reply (self, request, RM_STATE_STANDBY,
-                 agents_is_namesake (self->agents, agent, offer, &error) ? &error : NULL);
+        s_reply (self, request, RM_STATE_STANDBY, needs_consent ? &error : NULL)->sweep.rival = rival;
         return;
     }
     if (s_is_ahead (self, &request->sweep_request.cursor)) {
@@ -352,16 +356,17 @@ void sweep_request (leadership_t *self, const msg_t *request)
     s_sweep_t sweep = {.leadership = self,
                        .request = request,
                        .rm = rm,
+                       .rival = rival,
                        .database = databases_for_sweep (self->databases, rm)};
     sweep.database->lock = offer->lock;
     sweep.database->identity = offer->database;
     s_answer (&sweep, offer->markers);
     free (sweep.answer.bytes);
     rm_state_t after = databases_rm_state (self->databases, rm->rm);
-    bool was_up = before == RM_STATE_CHECKING || before == RM_STATE_ACCEPTED;
-    if (after != before && !(was_up && after == RM_STATE_ACCEPTED))
+    if (rm_state_serves (after) != rm_state_serves (before) ||
+        (after == RM_STATE_REJECTED) != (before == RM_STATE_REJECTED))
         sessions_announce_directory (self->sessions);
-    if (after != RM_STATE_ACCEPTED)
+    if (!rm_state_gets_orders (after))
         return;
     if (after != before)
         votes_wake (self, rm->rm);

@@ -24,6 +24,14 @@ void votes_go_on (leadership_t *self, gtx_t *gtx)
         orders_send_due (self, gtx);
 }
 
+/* True if a yes must not decide the transaction yet.  A Commit with items can be applied as an Abort, which
+ * must not contradict a Commit that an older copy of the log lacks. */
+static bool s_is_held_back (const leadership_t *self, const gtx_t *gtx, const char *rm)
+{
+    return gtx->items && databases_rm_state (self->databases, rm) != RM_STATE_ACCEPTED &&
+           !databases_log_is_whole_for (self->databases, &gtx->gtrid);
+}
+
 /* True if a vote that the library has passed on counts.  An enlisted branch has run no statement at the
  * agent. */
 static bool s_counts (const leadership_t *self, const branch_ref_t *ref)
@@ -51,7 +59,7 @@ void votes_take_from_request (leadership_t *self, gtx_t *gtx, const msg_t *messa
             gtx->branches[place].ref.vote = VOTE_NONE;
         if (ref->token == 0)
             continue; /* no agent would acknowledge the commit of such a branch */
-        if (!s_counts (self, ref))
+        if (!s_counts (self, ref) || s_is_held_back (self, gtx, ref->rm))
             continue;
         gtx->branches[place].vote = ref->vote;
         gtx->branches[place].ref.marked = ref->marked;
@@ -65,7 +73,8 @@ static bool s_vote_counts (const leadership_t *self, const gtx_t *gtx, const msg
     bool is_own_word = message->vote.vote == VOTE_READ_ONLY || message->vote.vote == VOTE_NO;
     if (is_own_word && gtx->state != GTX_LAST_ASKED)
         return databases_server_of (self->databases, message->rm) != NULL;
-    return databases_lock_counts (self->databases, message->rm, message->vote.lock);
+    return databases_lock_counts (self->databases, message->rm, message->vote.lock) &&
+           !s_is_held_back (self, gtx, message->rm);
 }
 
 void votes_receive (leadership_t *self, const msg_t *message)

@@ -19,14 +19,23 @@ void heuristic_propose (leadership_t *self, const gtrid_t *gtrid, const char *rm
     context_propose (self->context, record, true);
 }
 
-/* Returns the heuristic end that a report of phase 2 means.  After a Loss, a missing marker of an older
- * session proves no rollback: a sweep that the lost part of the log has ordered may have deleted it. */
+/* True if the marker of a committed branch can be missing.  After a Loss, a sweep that the lost part of the
+ * log has ordered may have deleted it.  A database with a new identity may have new tables beside its old
+ * data. */
+static bool s_may_lack_marker (const leadership_t *self, const msg_t *report)
+{
+    const state_session_t *session = state_session (self->state, report->gtrid.session);
+    const state_rm_t *rm = state_rm (self->state, report->rm);
+    bool is_replaced = rm && rm->replaced_slot > (session ? session->slot : 0);
+    return is_replaced || report->gtrid.session < self->state->lost;
+}
+
+/* Returns the heuristic end that a report of phase 2 means. */
 static heur_t s_reported (const leadership_t *self, const msg_t *message)
 {
     bool is_missing =
         message->phase2_done.outcome == VOTE_YES && message->phase2_done.heur == HEUR_ROLLED_BACK;
-    return is_missing && message->gtrid.session < self->state->lost ? HEUR_HAZARD
-                                                                    : (heur_t) message->phase2_done.heur;
+    return is_missing && s_may_lack_marker (self, message) ? HEUR_HAZARD : (heur_t) message->phase2_done.heur;
 }
 
 void heuristic_reported (leadership_t *self, const gtx_t *gtx, gtx_branch_t *branch, const msg_t *message)

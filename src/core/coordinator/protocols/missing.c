@@ -22,7 +22,7 @@ missing_t missing_meaning (const leadership_t *self, const gtrid_t *gtrid, evide
             return MISSING_OPEN;
     }
 
-    if (!databases_may_presume (self->databases, gtrid) && !evidence.is_young)
+    if (!databases_may_presume (self->databases, gtrid) && !evidence.is_young && !evidence.awaits_only_asker)
         return MISSING_UNCHECKED;
     return MISSING_ABORTED;
 }

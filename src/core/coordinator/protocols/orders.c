@@ -39,18 +39,6 @@ msg_t *orders_end (leadership_t *self, uint64_t route, const gtrid_t *gtrid, con
     return message;
 }
 
-/* A participant of a three-phase commit lives in the journal of the agent that has run its branch, and this
- * agent may be a standby by now.  So every agent of the resource manager is asked.  All but that one abstain.
- */
-static void s_ask_participant (leadership_t *self, gtx_t *gtx, const branch_ref_t *ref, msg_type_t type)
-{
-    AGENTS_EACH (self->agents, agent) {
-        if (agent->route && agents_offer (agent, ref->rm) && agents_is_ours (self->agents, agent))
-            protocol_of (self, &gtx->gtrid)
-                ->fill (self, gtx, s_order (self, type, agent->route, &gtx->gtrid, ref->rm, ref->token));
-    }
-}
-
 static void s_send (leadership_t *self, gtx_t *gtx, gtx_branch_t *branch, msg_type_t type)
 {
     const branch_ref_t *ref = &branch->ref;
@@ -68,16 +56,14 @@ static void s_send (leadership_t *self, gtx_t *gtx, gtx_branch_t *branch, msg_ty
         message->phase2.tell_client = commit && gtx->tell_client && gtx->route;
         return;
     }
-    if (type != MSG_PREPARE) {
-        s_ask_participant (self, gtx, ref, type);
-        return;
-    }
     const protocol_t *protocol = protocol_of (self, &gtx->gtrid);
-    if (protocol->is_ready && !protocol->is_ready (self, gtx))
+    if (type == MSG_PREPARE && protocol->is_ready && !protocol->is_ready (self, gtx))
         return;
     msg_t *message = s_order (self, type, agent->route, &gtx->gtrid, ref->rm, ref->token);
-    message->prepare.count = ref->count;
-    message->prepare.last_resource = gtx->state == GTX_LAST_ASKED;
+    if (type == MSG_PREPARE) {
+        message->prepare.count = ref->count;
+        message->prepare.last_resource = gtx->state == GTX_LAST_ASKED;
+    }
     if (protocol->fill)
         protocol->fill (self, gtx, message);
 }

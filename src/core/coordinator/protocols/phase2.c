@@ -242,6 +242,10 @@ void phase2_outcome_applied (leadership_t *self, const rec_t *record, const outc
         phase2_forgotten (self, gtx);
         return;
     }
+    if (!outcome && gtx->by_operator) { /* the log has just forgotten the session */
+        phase2_unknown (self, gtx);
+        return;
+    }
     if (!outcome && gtx->items && gtx->state == GTX_COMMIT_LOGGING &&
         state_is_lost (self->state, &gtx->gtrid)) { /* while it waited for caches */
         phase2_unknown (self, gtx);

@@ -3,6 +3,8 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/mem.h"
+#include "core/protocol/roster.h"
 #include "core/coordinator/context.h"
 #include "core/coordinator/protocols/missing.h"
 #include "core/coordinator/protocols/orders.h"
@@ -106,40 +108,71 @@ static msg_type_t s_message_for (const gtx_t *gtx, uint32_t place)
     }
 }
 
-/* True if this replica knows the endpoint of every participant.  Without them, the participants could not end
- * the transaction without this leader. */
+/* True if this replica knows the database and an agent of every participant.  Without them, the participants
+ * could not end the transaction without this leader. */
 static bool s_knows_participants (const leadership_t *self, const gtx_t *gtx)
 {
-    for (uint32_t i = 0; i < gtx->n_branches; i++)
-        if (!agents_of_rm (self->agents, gtx->branches[i].ref.rm))
+    for (uint32_t i = 0; i < gtx->n_branches; i++) {
+        const char *rm = gtx->branches[i].ref.rm;
+        if (!state_rm (self->state, rm) || !agents_of_rm (self->agents, rm))
             return false;
+    }
     return true;
+}
+
+static void s_add_endpoint (roster_entry_t *entry, const rm_entry_t *offer)
+{
+    if (offer->endpoint[0] && entry->n_endpoints < ROSTER_AGENTS_MAX)
+        copy_text (entry->endpoints[entry->n_endpoints++], sizeof entry->endpoints[0], offer->endpoint);
+}
+
+/* Lists the chosen agent of a branch's database, and the standbys that could take its place.  An agent that
+ * holds a lock beside the chosen one has reached another copy, whose answers would be false. */
+static void s_list_agents (const leadership_t *self, roster_entry_t *entry)
+{
+    const known_agent_t *chosen = agents_of_rm (self->agents, entry->rm);
+    s_add_endpoint (entry, agents_offer (chosen, entry->rm));
+    AGENTS_EACH (self->agents, agent) {
+        const rm_entry_t *offer = agents_offer (agent, entry->rm);
+        if (!offer || agent == chosen || !agents_is_ours (self->agents, agent))
+            continue;
+        bool is_gone = agents_silent_ms (self->agents, agent) > 0;
+        bool is_rival = strcmp (agent->name, state_rm (self->state, entry->rm)->rival) == 0;
+        if ((!offer->lock || is_gone) && !is_rival)
+            s_add_endpoint (entry, offer);
+    }
+}
+
+static blob_t *s_roster (const leadership_t *self, const gtx_t *gtx)
+{
+    buffer_t text = {0};
+    for (uint32_t i = 0; i < gtx->n_branches; i++) {
+        const branch_ref_t *ref = &gtx->branches[i].ref;
+        roster_entry_t entry = {.token = ref->token, .database = state_rm (self->state, ref->rm)->database};
+        memcpy (entry.rm, ref->rm, sizeof entry.rm);
+        s_list_agents (self, &entry);
+        roster_add (&text, &entry);
+    }
+    return roster_finish (&text);
 }
 
 /* Adds the fields that the participants need of each other. */
 static void s_fill (leadership_t *self, gtx_t *gtx, msg_t *message)
 {
-    if (message->type == MSG_PRE_DECIDE || message->type == MSG_TERMINATE) {
-        message->participant.number = gtx->quorum.number;
-        message->participant.vote = gtx->quorum.kind;
+    if (message->type == MSG_PREPARE) {
+        message->body = s_roster (self, gtx);
+        return;
     }
     branch_ref_t *participants = update_alloc (self->context->update, gtx->n_branches * sizeof *participants);
     for (uint32_t i = 0; i < gtx->n_branches; i++) {
-        const known_agent_t *agent = agents_of_rm (self->agents, gtx->branches[i].ref.rm);
         memcpy (participants[i].rm, gtx->branches[i].ref.rm, sizeof participants[i].rm);
         participants[i].token = gtx->branches[i].ref.token;
         participants[i].read_only = gtx->branches[i].ref.read_only;
-        if (agent)
-            memcpy (participants[i].endpoint, agents_offer (agent, participants[i].rm)->endpoint,
-                    sizeof participants[i].endpoint);
     }
-    if (message->type == MSG_PREPARE) {
-        message->prepare.branches = participants;
-        message->prepare.n_branches = gtx->n_branches;
-    } else {
-        message->participant.branches = participants;
-        message->participant.n_branches = gtx->n_branches;
-    }
+    message->participant.number = gtx->quorum.number;
+    message->participant.vote = gtx->quorum.kind;
+    message->participant.branches = participants;
+    message->participant.n_branches = gtx->n_branches;
 }
 
 /* --- the first terminator -------------------------------------------------------------------- */
@@ -300,13 +333,25 @@ static msg_t *s_reply (leadership_t *self, const msg_t *message, msg_type_t type
     return reply;
 }
 
-/* Sends the recorded outcome to the branch that the message names. */
-static void s_say_outcome (leadership_t *self, const msg_t *message, bool commit)
+static void s_list_branches (leadership_t *self, msg_t *reply, const branch_ref_t *branches, uint32_t n)
+{
+    if (n == 0)
+        return;
+    size_t size = n * sizeof *branches;
+    reply->participant.branches = memcpy (update_alloc (self->context->update, size), branches, size);
+    reply->participant.n_branches = n;
+}
+
+/* Sends the recorded outcome to the branch that the message names.  The list tells a standby agent whether
+ * this branch has only read. */
+static void s_say_outcome (leadership_t *self, const msg_t *message, const decision_t *decision)
 {
     msg_t *reply = s_reply (self, message, MSG_DECIDED);
     reply->token = message->token;
     memcpy (reply->rm, message->rm, sizeof reply->rm);
-    reply->participant.vote = commit ? VOTE_YES : VOTE_NO;
+    reply->participant.vote = decision->commit ? VOTE_YES : VOTE_NO;
+    if (decision->outcome)
+        s_list_branches (self, reply, decision->outcome->branches, decision->outcome->n_branches);
 }
 
 /* True if the log may have forgotten an outcome or a grant of this transaction: it is below its session's
@@ -328,30 +373,6 @@ static bool s_may_learn (const leadership_t *self, const gtrid_t *gtrid)
     return !s_abstains (self, gtrid) || !state_is_forgotten (self->state, gtrid);
 }
 
-/* A terminator knows one agent for each branch: the one that was chosen when it voted.  If that was a
- * standby, it abstains, and only the agent that has run the branch can refuse.  So the other agents get the
- * question, too. A refusal reaches the terminator through the log. */
-static void s_pass_on (leadership_t *self, const msg_t *question, const branch_ref_t *branch)
-{
-    size_t size = question->participant.n_branches * sizeof *branch;
-    AGENTS_EACH (self->agents, agent) {
-        const rm_entry_t *offer = agents_offer (agent, branch->rm);
-        if (!offer || !agent->route || !agents_is_ours (self->agents, agent) ||
-            strcmp (offer->endpoint, branch->endpoint) == 0)
-            continue;
-        msg_t *copy = update_message (self->context->update, MSG_TERMINATE, agent->route);
-        copy->gtrid = question->gtrid;
-        copy->epoch = self->context->epoch;
-        copy->token = branch->token;
-        memcpy (copy->rm, branch->rm, sizeof copy->rm);
-        copy->participant.number = question->participant.number;
-        copy->participant.vote = question->participant.vote;
-        copy->participant.n_branches = question->participant.n_branches;
-        copy->participant.branches =
-            memcpy (update_alloc (self->context->update, size), question->participant.branches, size);
-    }
-}
-
 /* A branch acts as the terminator.  The log must grant its number first.  The answer follows when the branch
  * repeats its question. */
 static void s_asked (leadership_t *self, const msg_t *message)
@@ -369,15 +390,7 @@ static void s_asked (leadership_t *self, const msg_t *message)
     reply->participant.elected = own.elected;
     reply->participant.attempt = own.attempt;
     reply->participant.vote = own.kind;
-    if (own.n_read_only > 0) {
-        size_t size = own.n_read_only * sizeof *own.read_only;
-        reply->participant.branches =
-            memcpy (update_alloc (self->context->update, size), own.read_only, size);
-        reply->participant.n_branches = own.n_read_only;
-    }
-    for (uint32_t i = 0; i < message->participant.n_branches; i++)
-        if (message->participant.branches[i].token != message->token)
-            s_pass_on (self, message, &message->participant.branches[i]);
+    s_list_branches (self, reply, own.read_only, own.n_read_only);
 }
 
 static void s_pre_decide (leadership_t *self, const msg_t *message)
@@ -538,6 +551,10 @@ void three_phase_receive (leadership_t *self, const msg_t *message)
         context_reject (self->context, message, "no client can have begun this transaction yet");
         return;
     }
+    if (!databases_is_chosen (self->databases, message->rm, message->participant.lock)) {
+        context_reject (self->context, message, "the sender is not the chosen agent of its database");
+        return;
+    }
     gtx_t *gtx = gtx_table_find (self->table, gtrid);
     if (gtx)
         s_learn_branches (gtx, message->participant.branches, message->participant.n_branches);
@@ -547,7 +564,7 @@ void three_phase_receive (leadership_t *self, const msg_t *message)
     case MSG_TERMINATE:
     case MSG_PRE_DECIDE:
         if (decided)
-            s_say_outcome (self, message, decision.commit);
+            s_say_outcome (self, message, &decision);
         else if (s_abstains (self, gtrid) || databases_log_may_lack_answers (self->databases, gtrid))
             break;
         else if (message->type == MSG_TERMINATE)

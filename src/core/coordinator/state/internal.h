@@ -9,8 +9,6 @@
 
 enum { BARRIERS_MAX = 1024 /* leaderships whose first slots are kept */ };
 
-/* Returns a number for this slot that grows along the log, and also after a restore (see state_number). */
-uint64_t state_position (epoch_t epoch, uint64_t slot);
 /* Returns the slot up to which sessions were closed more than a horizon ago. */
 uint64_t state_horizon (const state_t *self);
 /* Returns the number of a resource manager, or 0 if it is not on record. */
@@ -43,5 +41,15 @@ bool state_intent_apply (state_t *self, state_session_t *session, const rec_t *r
 void state_intent_remove (state_t *self, intent_t *intent);
 /* Gives the record that restores the Intent. */
 void state_intent_record (const intent_t *intent, rec_t *record);
+
+void state_damage_add (state_t *self, damage_t damage);
+/* Notes the damage, if this Heuristic record means any.  Call it before the record changes the outcome. */
+void state_damage_heuristic (state_t *self, uint64_t slot, const rec_t *record);
+void state_damage_operator_commit (state_t *self, uint64_t slot, const rec_t *record);
+/* Removes the damage up to this number. */
+void state_damage_acknowledge (state_t *self, uint64_t number);
+/* Convert an entry to a record of a checkpoint, and back. */
+void state_damage_record (const damage_t *damage, rec_t *record);
+bool state_damage_restore (state_t *self, uint64_t slot, const rec_t *record);
 
 #endif

@@ -89,6 +89,16 @@ uint64_t state_position (epoch_t epoch, uint64_t slot)
     return (epoch.round << ROUND_SHIFT) + slot;
 }
 
+uint64_t state_time_of_break (const state_t *self, uint64_t position)
+{
+    for (uint32_t i = 0; i < self->n_barriers; i++) {
+        const state_barrier_t *barrier = &self->barriers[i];
+        if (state_position (barrier->epoch, barrier->slot) > position)
+            return barrier->before_ms;
+    }
+    return 0;
+}
+
 uint64_t state_number (const state_t *self, epoch_t epoch, uint64_t slot)
 {
     uint64_t number = state_position (epoch, slot);

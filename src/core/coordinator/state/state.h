@@ -15,7 +15,8 @@
  *     below the session's low-water mark;
  *   - these two rules do not apply to the final state of a three-phase commit,
  *     because its participants have decided, nor to the outcome of a transaction
- *     with an Intent, because its last resource has decided;
+ *     with an Intent, because its last resource has decided, nor to an operator's
+ *     Commit, because a branch has committed;
  *   - a Commit whose guard or comparison fails (core/kv) counts as an Abort;
  *   - a value is void if its epoch is below the last barrier;
  *   - a low-water mark never passes a gtrid with an Intent and no outcome;
@@ -29,6 +30,8 @@
 #include "base/hash.h"
 #include "base/list.h"
 #include "core/coordinator/state/history.h"
+#include "core/coordinator/view.h"
+#include "core/paxos/paxos.h"
 #include "core/protocol/record.h"
 #include "core/kv/kv.h"
 
@@ -100,6 +103,11 @@ typedef struct state_rm {
     char agent[AGENT_NAME_MAX + 1]; /* "": the resource manager was removed */
     uint64_t database;              /* its identity, which stays when the resource manager is removed */
     uint64_t replaced_slot;         /* at which the identity last changed to another one; 0: never */
+
+    /* Once two writable copies were seen, only one of them is served.  It is known by this lock, and later by
+     * a cursor beyond this position, because no other copy is swept any more. */
+    uint64_t lock, floor;           /* floor 0: no second copy was ever seen */
+    char rival[AGENT_NAME_MAX + 1]; /* the agent of the other copy, until an operator chooses a copy */
 } state_rm_t;
 
 /* The first value of a leadership. */
@@ -107,6 +115,8 @@ typedef struct state_barrier {
     epoch_t epoch;
     uint64_t slot;
     uint64_t break_slot; /* the first later slot whose value is from another epoch; 0: there is none yet */
+    uint64_t before_ms;  /* the time of day of the last value before this one; 0: not known */
+    uint64_t version;    /* the leader's RECORDS_VERSION */
 } state_barrier_t;
 
 typedef struct state {
@@ -129,6 +139,9 @@ typedef struct state {
     uint32_t n_rms, max_rms;
     state_barrier_t *barriers; /* the latest barriers, in the order of the log */
     uint32_t n_barriers, max_barriers;
+    witnesses_t witnesses;
+    damage_t *damage;
+    uint32_t n_damage;
     uint64_t commits[MODE_LETTERS], aborts[MODE_LETTERS]; /* from MODE_2PC on */
     uint64_t ends, heuristics, voids;
 } state_t;
@@ -167,6 +180,13 @@ uint64_t state_followed (const state_t *self, epoch_t epoch);
 /* Somebody has seen a log up to this slot, under this epoch.  Returns the slot up to which that log is
  * certainly the same as this one. */
 uint64_t state_common_slot (const state_t *self, epoch_t epoch, uint64_t slot);
+
+/* Returns the time of day of the last value before the first leadership that began after this position.  If
+ * the log has lost values at the position, they are later than this time.  0: it is not known. */
+uint64_t state_time_of_break (const state_t *self, uint64_t position);
+
+/* Returns a number for this slot that grows along the log, and also after a restore (see state_number). */
+uint64_t state_position (epoch_t epoch, uint64_t slot);
 
 /* Returns the number of a session that is opened in this slot.  The number also contains the leadership's
  * round.  So a log that was restored from an older copy never gives a number twice: it uses slots again, but
@@ -252,6 +272,9 @@ state_participant_t state_participant (const state_t *self, const gtrid_t *gtrid
 bool state_is_participant (const state_t *self, const gtrid_t *gtrid);
 /* Returns the Intent, or NULL if there is none or if it has an outcome. */
 const intent_t *state_intent (const state_t *self, const gtrid_t *gtrid);
+
+/* True if two writable copies of this database are listed as damage. */
+bool state_damage_has_copy (const state_t *self, const state_rm_t *rm);
 /* Checkpoints, see coordinator/replica.h.  Large data is shared, not copied: it goes into parts, after the
  * contents of the buffer. */
 void state_checkpoint (const state_t *self, buffer_t *to, parts_t *parts);

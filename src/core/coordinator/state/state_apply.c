@@ -7,6 +7,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "core/protocol/hlc.h"
 
 enum { CLOSED_MAX = 16384 /* closed sessions that are kept one by one */ };
 
@@ -78,6 +79,7 @@ void state_fini (state_t *self)
     hash_fini (&self->intents);
     free (self->rms);
     free (self->barriers);
+    free (self->damage);
 }
 
 void state_take_over (state_t *self, state_t *from)
@@ -236,6 +238,37 @@ static state_rm_t *s_rm_add (state_t *self, const char *name)
     return rm;
 }
 
+static void s_forget_copies (state_rm_t *rm)
+{
+    rm->lock = rm->floor = 0;
+    rm->rival[0] = '\0';
+}
+
+static bool s_apply_copy (state_t *self, uint64_t slot, const rec_t *record)
+{
+    state_rm_t *rm = (state_rm_t *) state_rm (self, record->rm);
+    if (!rm)
+        return false;
+    rm->lock = record->copy.lock;
+    rm->floor = slot ? state_position (record->epoch, slot) - 1 : record->copy.slot;
+    memcpy (rm->rival, record->copy.name, sizeof rm->rival);
+    if (slot == 0 || !rm->rival[0])
+        return true;
+    damage_t damage = {.kind = DAMAGE_COPY, .number = slot, .time_ms = record->time_ms};
+    memcpy (damage.rm, rm->rm, sizeof damage.rm);
+    memcpy (damage.agent, rm->rival, sizeof damage.agent);
+    state_damage_add (self, damage);
+    return true;
+}
+
+static void s_apply_witness (witnesses_t *witnesses, uint64_t run)
+{
+    memmove (witnesses->runs + 1, witnesses->runs, sizeof witnesses->runs - sizeof run);
+    witnesses->runs[0] = run;
+    if (run == 0)
+        *witnesses = (witnesses_t){{0}};
+}
+
 static bool s_apply_agent (state_t *self, uint64_t slot, const rec_t *record)
 {
     state_rm_t *rm = (state_rm_t *) state_rm (self, record->rm);
@@ -245,13 +278,16 @@ static bool s_apply_agent (state_t *self, uint64_t slot, const rec_t *record)
         rm = s_rm_add (self, record->rm);
     bool was_served = rm->agent[0] != '\0', is_served = record->agent.name[0] != '\0';
     bool is_other_agent = strcmp (rm->agent, record->agent.name) != 0;
-    if (was_served && is_served && is_other_agent && rm->database != record->agent.database)
+    bool is_other_database = is_served && rm->database != 0 && rm->database != record->agent.database;
+    if (was_served && is_other_agent && is_other_database && !record->agent.consent)
         return false; /* two agents have offered two databases under this name, and the other one was first */
     memcpy (rm->agent, record->agent.name, sizeof rm->agent);
     if (slot == 0)
         rm->replaced_slot = record->agent.slot;
-    else if (is_served && rm->database != 0 && rm->database != record->agent.database)
+    else if (is_other_database) {
         rm->replaced_slot = slot;
+        s_forget_copies (rm);
+    }
     if (record->agent.database != 0)
         rm->database = record->agent.database;
     /* The history keeps nothing for the sweep of a removed resource manager. */
@@ -287,12 +323,16 @@ static void s_lose (state_t *self, uint64_t first_number)
     }
 }
 
-static bool s_apply_loss (state_t *self)
+static bool s_apply_loss (state_t *self, const rec_t *record)
 {
     if (epoch_compare (self->barrier, self->lost_epoch) <= 0)
         return false;
     self->lost_epoch = self->barrier;
     s_lose (self, state_first_number (self));
+    state_damage_add (self, (damage_t){.kind = DAMAGE_OLD_LOG,
+                                       .number = self->applied_slot,
+                                       .since_ms = record->loss.since_ms,
+                                       .time_ms = record->time_ms});
     return true;
 }
 
@@ -301,18 +341,26 @@ void state_rename (state_t *self, uint64_t cluster)
     self->cluster = cluster;
     s_lose (self, self->newest + 1);
     history_cancel_sweeps (&self->history);
+    for (uint32_t i = 0; i < self->n_rms; i++) /* no copy has a cursor of the new cluster */
+        s_forget_copies (&self->rms[i]);
+    state_damage_add (
+        self,
+        (damage_t){.kind = DAMAGE_NEW_GROUP, .number = self->applied_slot, .since_ms = hlc_ms (self->clock)});
 }
 
-static void s_apply_barrier (state_t *self, uint64_t slot, epoch_t epoch)
+static void s_apply_barrier (state_t *self, uint64_t slot, const rec_t *record)
 {
-    self->barrier = epoch;
+    /* In a checkpoint, the record has no timestamp of its own, and time_ms is that of the value before it. */
+    uint64_t before_ms = record->clock ? hlc_ms (self->clock) : record->time_ms;
+    self->barrier = record->epoch;
     if (self->n_barriers == BARRIERS_MAX)
         memmove (self->barriers, self->barriers + 1, --self->n_barriers * sizeof *self->barriers);
     if (self->n_barriers == self->max_barriers) {
         self->max_barriers = self->max_barriers ? self->max_barriers * 2 : 8;
         self->barriers = mem_realloc (self->barriers, self->max_barriers * sizeof *self->barriers);
     }
-    self->barriers[self->n_barriers++] = (state_barrier_t){.epoch = epoch, .slot = slot};
+    self->barriers[self->n_barriers++] = (state_barrier_t){
+        .epoch = record->epoch, .slot = slot, .before_ms = before_ms, .version = record->barrier.number};
 }
 
 /* --- time ------------------------------------------------------------------ */
@@ -390,7 +438,7 @@ static void s_apply_age (state_t *self, uint64_t slot, const rec_t *record)
  * Exceptions: the participants have decided a three-phase commit, or a last resource may have committed. */
 static bool s_is_late (const state_t *self, const state_session_t *session, const rec_t *record)
 {
-    if (record->gtrid.mode == MODE_3PC)
+    if (record->gtrid.mode == MODE_3PC || (record->type == REC_COMMIT && record->commit.by_operator))
         return false;
     if (state_intent (self, &record->gtrid))
         return false;
@@ -417,7 +465,7 @@ bool state_take (state_t *self, uint64_t slot, const rec_t *record, state_sessio
         self->cluster = record->format.cluster;
         return true;
     case REC_BARRIER:
-        s_apply_barrier (self, slot, record->epoch);
+        s_apply_barrier (self, slot, record);
         return true;
     case REC_SESSION_OPEN:
         if (state_nonce (self, record->session_open.nonce))
@@ -436,6 +484,8 @@ bool state_take (state_t *self, uint64_t slot, const rec_t *record, state_sessio
             s_is_decided (self, slot, record))
             return false;
         *outcome = s_apply_outcome (self, slot, *session, record);
+        if (record->type == REC_COMMIT && record->commit.by_operator)
+            state_damage_operator_commit (self, slot, record);
         state_participant_remove (self, &record->gtrid);
         state_intent_remove (self, (intent_t *) state_intent (self, &record->gtrid));
         return true;
@@ -458,6 +508,8 @@ bool state_take (state_t *self, uint64_t slot, const rec_t *record, state_sessio
         s_apply_low_water (self, *session, record);
         return true;
     case REC_HEURISTIC:
+        if (slot != 0)
+            state_damage_heuristic (self, slot, record);
         self->heuristics -= *outcome ? (*outcome)->heuristics : 0;
         if (*outcome && slot != 0)
             state_history_heuristic (self, *outcome, record);
@@ -478,7 +530,17 @@ bool state_take (state_t *self, uint64_t slot, const rec_t *record, state_sessio
     case REC_SWEPT:
         return s_apply_swept (self, record);
     case REC_LOSS:
-        return s_apply_loss (self);
+        return s_apply_loss (self, record);
+    case REC_WITNESS:
+        s_apply_witness (&self->witnesses, record->witness.nonce);
+        return true;
+    case REC_COPY:
+        return s_apply_copy (self, slot, record);
+    case REC_ACKNOWLEDGE:
+        state_damage_acknowledge (self, record->acknowledge.slot);
+        return true;
+    case REC_DAMAGE:
+        return state_damage_restore (self, slot, record);
     case REC_KV:
         return (!record->session || (*session && !(*session)->closed)) && !of_gtrid &&
                s_apply_kv (self, slot, *session, record);
@@ -501,12 +563,12 @@ bool state_apply (state_t *self, uint64_t slot, const rec_t *record, const void 
     INVARIANT (slot == self->applied_slot + 1);
     self->applied_slot = slot;
     self->digest = digest64 (self->digest, bytes, size);
-    if (record->clock > self->clock)
-        self->clock = record->clock;
     bool valid = epoch_compare (record->epoch, self->barrier) >= 0;
     if (record->type != REC_BARRIER && epoch_compare (record->epoch, self->barrier) != 0)
         state_note_break (self, slot);
     valid = valid && state_take (self, slot, record, &session, &outcome);
+    if (record->clock > self->clock)
+        self->clock = record->clock;
     if (session_p)
         *session_p = session;
     if (outcome_p)

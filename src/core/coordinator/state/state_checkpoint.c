@@ -104,6 +104,48 @@ static void s_save_closed (const checkpoint_t *to, const state_session_t *sessio
     s_save (to, 0, record);
 }
 
+static void s_save_rm (const checkpoint_t *to, const state_rm_t *rm, rec_t *record)
+{
+    memset (record, 0, offsetof (rec_t, branches));
+    record->type = REC_AGENT;
+    record->agent.database = rm->database;
+    record->agent.slot = rm->replaced_slot;
+    memcpy (record->agent.name, rm->agent, sizeof record->agent.name);
+    memcpy (record->rm, rm->rm, sizeof record->rm);
+    s_save (to, 0, record);
+    if (rm->floor == 0)
+        return;
+    record->type = REC_COPY;
+    record->copy.lock = rm->lock;
+    record->copy.slot = rm->floor;
+    memcpy (record->copy.name, rm->rival, sizeof record->copy.name);
+    s_save (to, 0, record);
+}
+
+static void s_save_barrier (const checkpoint_t *to, const state_barrier_t *barrier, rec_t *record)
+{
+    memset (record, 0, offsetof (rec_t, branches));
+    record->type = REC_BARRIER;
+    record->epoch = barrier->epoch;
+    record->time_ms = barrier->before_ms;
+    record->barrier.number = barrier->version;
+    s_save (to, barrier->slot, record);
+    record->type = REC_NOOP;
+    if (barrier->break_slot)
+        s_save (to, barrier->break_slot, record);
+}
+
+static void s_save_witnesses (const checkpoint_t *to, const witnesses_t *witnesses, rec_t *record)
+{
+    memset (record, 0, offsetof (rec_t, branches));
+    record->type = REC_WITNESS;
+    for (uint32_t i = WITNESSES_MAX; i-- > 0;) {
+        record->witness.nonce = witnesses->runs[i];
+        if (record->witness.nonce != 0)
+            s_save (to, 0, record);
+    }
+}
+
 void state_checkpoint (const state_t *self, buffer_t *buffer, parts_t *parts)
 {
     const checkpoint_t to = {.codec = self->codec, .buffer = buffer};
@@ -135,23 +177,14 @@ void state_checkpoint (const state_t *self, buffer_t *buffer, parts_t *parts)
         s_save_session (&to, CONTAINER (node, state_session_t, node), record);
     for (const list_t *link = self->closed.next; link != &self->closed; link = link->next)
         s_save_closed (&to, CONTAINER (link, const state_session_t, link), record);
-    for (uint32_t i = 0; i < self->n_rms; i++) {
-        memset (record, 0, offsetof (rec_t, branches));
-        record->type = REC_AGENT;
-        record->agent.database = self->rms[i].database;
-        record->agent.slot = self->rms[i].replaced_slot;
-        memcpy (record->agent.name, self->rms[i].agent, sizeof record->agent.name);
-        memcpy (record->rm, self->rms[i].rm, sizeof record->rm);
-        s_save (&to, 0, record);
-    }
-    for (uint32_t i = 0; i < self->n_barriers; i++) {
-        memset (record, 0, offsetof (rec_t, branches));
-        record->type = REC_BARRIER;
-        record->epoch = self->barriers[i].epoch;
-        s_save (&to, self->barriers[i].slot, record);
-        record->type = REC_NOOP;
-        if (self->barriers[i].break_slot)
-            s_save (&to, self->barriers[i].break_slot, record);
+    for (uint32_t i = 0; i < self->n_rms; i++)
+        s_save_rm (&to, &self->rms[i], record);
+    for (uint32_t i = 0; i < self->n_barriers; i++)
+        s_save_barrier (&to, &self->barriers[i], record);
+    s_save_witnesses (&to, &self->witnesses, record);
+    for (uint32_t i = 0; i < self->n_damage; i++) {
+        state_damage_record (&self->damage[i], record);
+        s_save (&to, self->damage[i].number, record);
     }
     for (hash_node_t *node = hash_begin (&self->participants, &cursor); node;
          node = hash_step (&self->participants, &cursor))

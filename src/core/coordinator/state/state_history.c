@@ -101,7 +101,12 @@ void state_history_ended (state_t *self, const outcome_t *outcome)
      * answered is not due before its agent has answered, too. */
     for (uint32_t i = 0; i < outcome->n_branches; i++) {
         const branch_ref_t *branch = &outcome->branches[i];
+        const state_rm_t *rm = state_rm (self, branch->rm);
         unsigned due = s_due_of (outcome, i);
+
+        /* A database with a new identity may have the branch's work without its marker. */
+        if (due == DUE_COMMITTED && outcome->heur[i] == HEUR_HAZARD && rm && rm->replaced_slot != 0)
+            due = DUE_UNSURE;
         if (due != DUE_NEVER && !outcome_is_unseen (outcome, i))
             s_add_due (self, &outcome->gtrid, branch->rm, branch->token, due);
     }

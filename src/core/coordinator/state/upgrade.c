@@ -20,6 +20,21 @@ static bool s_is_decided (const state_t *state, const gtrid_t *gtrid)
     return session->closed || gtrid->n < session->low || state_outcome (state, gtrid);
 }
 
+/* Returns a three-phase commit of version 0.3 that has no outcome yet, or NULL. */
+static const gtrid_t *s_open_three_phase (const state_t *state)
+{
+    if (state->n_barriers == 0 || state->barriers[state->n_barriers - 1].version != 0)
+        return NULL;
+    hash_cursor_t cursor;
+    for (hash_node_t *node = hash_begin (&state->participants, &cursor); node;
+         node = hash_step (&state->participants, &cursor)) {
+        const gtrid_t *gtrid = &CONTAINER (node, state_participant_t, node)->gtrid;
+        if (!state_is_over (state, state_session (state, gtrid->session), gtrid->n))
+            return gtrid;
+    }
+    return NULL;
+}
+
 int upgrade_check (const buffer_t *voted, const state_t *state, errinfo_t *error)
 {
     gtrid_t gtrid;
@@ -33,5 +48,12 @@ int upgrade_check (const buffer_t *voted, const state_t *state, errinfo_t *error
                 "until txctl list shows no transaction, stop it, and upgrade again",
                 gtrid_format (&gtrid, text));
     }
+    const gtrid_t *open = s_open_three_phase (state);
+    if (open)
+        return error_set (error, TXC_ECONFIG,
+                          "the log has the undecided three-phase commit %s, whose votes are in the journals "
+                          "of version 0.3. Run that version "
+                          "until txctl list shows no transaction, stop it, and upgrade again",
+                          gtrid_format (open, text));
     return TXC_OK;
 }

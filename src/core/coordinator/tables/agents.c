@@ -5,7 +5,6 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "core/protocol/quorum.h"
 
 enum { REFUSALS = 8 }; /* how many refused agents are remembered for operators */
 
@@ -106,18 +105,31 @@ const known_agent_t *agents_of_rm (const agents_t *self, const char *name)
     return first;
 }
 
-bool agents_is_namesake (const agents_t *self, const known_agent_t *agent, const rm_entry_t *offer,
-                         errinfo_t *error)
+/* Without markers a database has no cursor, so only the agent's name tells the other copy. */
+static bool s_is_other_copy (const state_rm_t *rm, const known_agent_t *agent, const rm_entry_t *offer)
+{
+    if (rm->floor == 0 || offer->lock == 0 || offer->lock == rm->lock)
+        return false;
+    if (!offer->markers)
+        return strcmp (agent->name, rm->rival) == 0;
+    return state_position (offer->cursor.epoch, offer->cursor.slot) <= rm->floor;
+}
+
+bool agents_needs_consent (const agents_t *self, const known_agent_t *agent, const rm_entry_t *offer,
+                           errinfo_t *error)
 {
     const state_rm_t *rm = state_rm (self->state, offer->rm);
-    if (!rm || !rm->agent[0] || strcmp (rm->agent, agent->name) == 0)
+    if (!rm || !offer->database)
         return false;
-    if (!offer->database || offer->database == rm->database)
+    bool is_other_database = offer->database != rm->database;
+    if (!is_other_database && !s_is_other_copy (rm, agent, offer))
         return false;
-    error_set (error, TXC_ECONFIG,
-               "%s is the name of another database, which agent %s serves: choose another name below rm. "
-               "If this database replaces that one, stop that agent, then: txctl agent forget %s",
-               offer->rm, rm->agent, rm->agent);
+    if (error)
+        error_set (error, TXC_ECONFIG,
+                   "the agent has reached another %s than the one that is on record as %s. If it is the "
+                   "right one: txctl accept-database %s %s",
+                   is_other_database ? "database" : "copy of the database", offer->rm, offer->rm,
+                   agent->name);
     return true;
 }
 
@@ -141,41 +153,6 @@ static const known_agent_t *s_twin (const agents_t *self, const msg_t *message)
                    twin->incarnation != message->agent_hello.incarnation && !agents_silent_ms (self, twin) &&
                    strcmp (twin->rms[0].endpoint, message->agent_hello.entries[0].endpoint) != 0;
     return is_twin ? twin : NULL;
-}
-
-/* Returns a resource manager for which an agent of this name is chosen, but with another database; or NULL.
- */
-static const char *s_replaced (const agents_t *self, const char *agent, const rm_entry_t *offers, uint32_t n)
-{
-    for (uint32_t i = 0; i < n; i++) {
-        const state_rm_t *rm = state_rm (self->state, offers[i].rm);
-        if (rm && strcmp (rm->agent, agent) == 0 && offers[i].database && offers[i].database != rm->database)
-            return rm->rm;
-    }
-    return NULL;
-}
-
-/* True if the agent may be a clone of another one with the same name.  *error says why. */
-static bool s_is_refused (const agents_t *self, const msg_t *message, errinfo_t *error)
-{
-    const char *name = message->agent_hello.agent;
-    const known_agent_t *twin = s_twin (self, message);
-    if (twin) {
-        error_set (error, TXC_ELOCKED,
-                   "another agent is named %s, too, and runs at %s: give each agent its own agent/name", name,
-                   twin->rms[0].endpoint);
-        return true;
-    }
-    /* A new leader may hear the clone first. */
-    bool is_early = !s_find (self, name) && self->context->now_ms < self->context->lead_ms + AGENT_SILENT_MS;
-    const char *rm = s_replaced (self, name, message->agent_hello.entries, message->agent_hello.n_entries);
-    if (!rm || !is_early)
-        return false;
-    error_set (error, TXC_ELOCKED,
-               "%s has been replaced by another database: the new leader first waits five seconds for "
-               "an agent that serves the one before",
-               rm);
-    return true;
 }
 
 /* For operators: why the agent is refused; text "": it no longer is.  The oldest refusal makes room for
@@ -209,20 +186,12 @@ const refusal_t *agents_refusal (const agents_t *self, uint32_t *i)
     return NULL;
 }
 
-uint64_t agents_journal_of (const agents_t *self, const char *name)
-{
-    const known_agent_t *agent = s_find (self, name);
-    return agent ? agent->journal : 0;
-}
-
 static known_agent_t *s_register (agents_t *self, known_agent_t *old, const msg_t *message)
 {
     known_agent_t *agent =
         mem_calloc (1, sizeof *agent + message->agent_hello.n_entries * sizeof agent->rms[0]);
-    if (old) {
-        agent->journal = old->journal;
+    if (old)
         s_remove (old);
-    }
     copy_text (agent->name, sizeof agent->name, message->agent_hello.agent);
     agent->n_rms = message->agent_hello.n_entries;
     if (agent->n_rms > 0)
@@ -231,27 +200,23 @@ static known_agent_t *s_register (agents_t *self, known_agent_t *old, const msg_
     return agent;
 }
 
-/* Notes how many entries the agent's journal has had.  A number near the maximum cannot be genuine. */
-static void s_note_journal (known_agent_t *agent, uint64_t journal)
-{
-    if (journal > agent->journal && journal < NUMBER_MAX)
-        agent->journal = journal;
-}
-
 static void s_take (agents_t *self, known_agent_t *agent, const msg_t *message)
 {
     agent->incarnation = message->agent_hello.incarnation;
     agent->route = message->route;
     agent->heard_ms = self->context->now_ms;
     agent->cluster = message->agent_hello.cluster;
-    s_note_journal (agent, message->agent_hello.journal);
 }
 
 bool agents_admit (agents_t *self, const msg_t *hello, errinfo_t *error)
 {
-    bool is_refused = s_is_refused (self, hello, error);
-    s_note_refusal (self, hello->agent_hello.agent, is_refused ? error->text : "");
-    return !is_refused;
+    const known_agent_t *twin = s_twin (self, hello);
+    if (twin)
+        error_set (error, TXC_ELOCKED,
+                   "another agent is named %s, too, and runs at %s: give each agent its own agent/name",
+                   twin->name, twin->rms[0].endpoint);
+    s_note_refusal (self, hello->agent_hello.agent, twin ? error->text : "");
+    return !twin;
 }
 
 const known_agent_t *agents_register (agents_t *self, const msg_t *hello)
@@ -261,23 +226,16 @@ const known_agent_t *agents_register (agents_t *self, const msg_t *hello)
     return agent;
 }
 
-void agents_heard (agents_t *self, const char *name)
+void agents_heard (agents_t *self, const char *name, const char *rm, const cursor_t *cursor)
 {
-    s_find (self, name)->heard_ms = self->context->now_ms;
+    known_agent_t *agent = s_find (self, name);
+    agent->heard_ms = self->context->now_ms;
+    agent->rms[agents_offer (agent, rm) - agent->rms].cursor = *cursor;
 }
 
 void agents_remove (agents_t *self, const char *name)
 {
     s_remove (s_find (self, name));
-}
-
-void agents_remove_replaced (agents_t *self)
-{
-    LIST_EACH (&self->registrations, link) {
-        known_agent_t *agent = CONTAINER (link, known_agent_t, link);
-        if (s_replaced (self, agent->name, agent->rms, agent->n_rms))
-            s_remove (agent);
-    }
 }
 
 void agents_note (agents_t *self, const msg_t *message)
@@ -286,18 +244,8 @@ void agents_note (agents_t *self, const msg_t *message)
     const char *name = message->agent_hello.agent;
     uint32_t n = message->agent_hello.n_entries;
     known_agent_t *agent = s_find (self, name);
-    if (name[0] && n <= RMS_MAX && (agent || agents_count (self) < AGENTS_MAX) &&
-        !s_replaced (self, name, message->agent_hello.entries, n))
+    if (name[0] && n <= RMS_MAX && (agent || agents_count (self) < AGENTS_MAX))
         agents_register (self, message);
-}
-
-void agents_note_journal (agents_t *self, const msg_t *message, uint64_t journal)
-{
-    LIST_EACH (&self->registrations, link) {
-        known_agent_t *agent = CONTAINER (link, known_agent_t, link);
-        if (agent->route == message->route && agents_offer (agent, message->rm))
-            s_note_journal (agent, journal);
-    }
 }
 
 /* True if a library can tell the two entries apart. */
@@ -307,6 +255,8 @@ static bool s_differ (const rm_entry_t *a, const rm_entry_t *b)
         return true;
     if (a->up != b->up || a->code != b->code || a->database != b->database ||
         a->no_snapshots != b->no_snapshots)
+        return true;
+    if (a->secret.high != b->secret.high || a->secret.low != b->secret.low)
         return true;
     return a->up && (a->lock != b->lock || a->ends_sessions != b->ends_sessions);
 }
@@ -354,9 +304,17 @@ uint32_t agents_list (const agents_t *self, rm_entry_t *entries, uint32_t max)
 rm_entry_t agents_entry (const agents_t *self, const known_agent_t *agent, const rm_entry_t *offer)
 {
     rm_entry_t entry = *offer;
+    entry.secret = (proof_key_t){0};
     entry.incarnation = agent->incarnation;
     entry.silent_ms = agents_silent_ms (self, agent);
     copy_text (entry.agent, sizeof entry.agent, agent->name);
+    errinfo_t error;
+    if (agents_needs_consent (self, agent, offer, &error)) {
+        entry.up = false;
+        entry.needs_consent = true;
+        entry.code = error.code;
+        copy_text (entry.last_error, sizeof entry.last_error, error.text);
+    }
     return entry;
 }
 
@@ -366,15 +324,8 @@ uint32_t agents_standbys (const agents_t *self, const char *rm, rm_entry_t *entr
     uint32_t count = 0;
     AGENTS_EACH (self, agent) {
         const rm_entry_t *offer = agents_offer (agent, rm);
-        errinfo_t error;
-        if (!offer || agent == chosen || count == max)
-            continue;
-        rm_entry_t *entry = &entries[count++];
-        *entry = agents_entry (self, agent, offer);
-        if (agents_is_namesake (self, agent, offer, &error)) {
-            entry->code = error.code;
-            copy_text (entry->last_error, sizeof entry->last_error, error.text);
-        }
+        if (offer && agent != chosen && count < max)
+            entries[count++] = agents_entry (self, agent, offer);
     }
     return count;
 }

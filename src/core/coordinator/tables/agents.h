@@ -20,7 +20,6 @@ typedef struct known_agent {
     char name[AGENT_NAME_MAX + 1];
     uint64_t incarnation, route, heard_ms;
     uint64_t cluster; /* that the agent follows; 0: none yet */
-    uint64_t journal; /* how many answers of its participants this replica has received (msg_t.journal) */
     uint32_t n_rms;
     rm_entry_t rms[];
 } known_agent_t;
@@ -52,10 +51,11 @@ uint64_t agents_silent_ms (const agents_t *self, const known_agent_t *agent);
  * none is chosen.  NULL: that agent has not registered it. */
 const known_agent_t *agents_of_rm (const agents_t *self, const char *name);
 
-/* True if another agent is chosen for another database with this name.  Even if that agent is dead, this one
- * does not take its place: the orders for one database would go to the other.  *error says so. */
-bool agents_is_namesake (const agents_t *self, const known_agent_t *agent, const rm_entry_t *offer,
-                         errinfo_t *error);
+/* True if the agent has reached another database, or another writable copy, than the one on record.  It is
+ * not chosen before an operator consents: the orders for one database would go to the other.  *error, unless
+ * NULL, says so. */
+bool agents_needs_consent (const agents_t *self, const known_agent_t *agent, const rm_entry_t *offer,
+                           errinfo_t *error);
 
 /* Returns the agent that has registered this lock, or NULL. */
 const known_agent_t *agents_holder (const agents_t *self, const char *rm, uint64_t lock);
@@ -63,30 +63,20 @@ const known_agent_t *agents_holder (const agents_t *self, const char *rm, uint64
 /* See replica_refusal. */
 const refusal_t *agents_refusal (const agents_t *self, uint32_t *i);
 
-/* Returns the highest counter of this agent's journal that the replica has received. */
-uint64_t agents_journal_of (const agents_t *self, const char *name);
-
 /* Judges a hello, and notes a refusal for operators.  False, with *error: the agent may be a clone. */
 bool agents_admit (agents_t *self, const msg_t *hello, errinfo_t *error);
 
 /* Adds the agent of this hello, or replaces its registration. */
 const known_agent_t *agents_register (agents_t *self, const msg_t *hello);
 
-/* Notes that this registered agent is alive. */
-void agents_heard (agents_t *self, const char *name);
+/* Notes that this registered agent is alive, and the cursor of a resource manager that it offers. */
+void agents_heard (agents_t *self, const char *name, const char *rm, const cursor_t *cursor);
 
 /* Removes this registered agent. */
 void agents_remove (agents_t *self, const char *name);
 
-/* Removes the agents that were noted before the log named another database for them.  The next hello of such
- * an agent is judged as a new one. */
-void agents_remove_replaced (agents_t *self);
-
 /* A follower remembers the agent, to be able to serve the agent at once after winning an election. */
 void agents_note (agents_t *self, const msg_t *message);
-
-/* Notes the journal's counter from a participant's message. */
-void agents_note_journal (agents_t *self, const msg_t *message, uint64_t journal);
 
 /* True if the hello changes an entry of the directory.  agent: its previous registration, or NULL. */
 bool agents_is_news (const agents_t *self, const known_agent_t *agent, const msg_t *hello);

@@ -34,8 +34,8 @@ typedef struct s_reader {
     uint64_t number; /* of the last commit that had passed when the reader began to wait, or at CUT_READY */
     bool missed;     /* a pause has reached the reader's limit before the commits had ended */
     uint32_t n_rms;
-    uint32_t rms[BRANCHES_MAX];
-    uint64_t locks[BRANCHES_MAX];
+    uint32_t rms[SNAPSHOT_RMS_MAX];
+    uint64_t locks[SNAPSHOT_RMS_MAX];
 } s_reader_t;
 
 struct cut {
@@ -352,7 +352,7 @@ void cut_open (cut_t *self, const msg_t *request, const uint32_t *rms, uint32_t 
                update_t *update)
 {
     MAGIC_CHECK (self, CUT_MAGIC);
-    ASSERT (request->type == MSG_CUT_OPEN && request->cut.n_branches <= BRANCHES_MAX);
+    ASSERT (request->type == MSG_CUT_OPEN && request->cut.n_branches <= SNAPSHOT_RMS_MAX);
     errinfo_t error;
     s_reader_t *reader = s_find (self, &request->gtrid);
     if (reader && request->cut.attempt < reader->attempt) {

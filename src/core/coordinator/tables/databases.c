@@ -8,7 +8,7 @@
 #include "core/coordinator/context.h"
 #include "core/coordinator/tables/agents.h"
 
-enum { TAKEOVER_MS = 2000 /* a standby replaces an agent that is silent for this long */ };
+enum { REPLACE_AGENT_MS = 2000 /* a standby replaces an agent that is silent for this long */ };
 
 struct databases {
     replica_context_t *context;
@@ -18,7 +18,9 @@ struct databases {
 
     database_check_t *checks; /* by the number of the resource manager, from 1 */
     uint32_t n_checks;
-    uint64_t choice_slot; /* of the latest Agent record that this leader has proposed */
+    uint64_t choice_slot;  /* of the latest Agent or Copy record that this leader has proposed */
+    uint64_t witness_slot; /* the same for Witness records */
+    bool is_vouched;       /* a majority of witnesses has elected this leader */
 };
 
 databases_t *databases_new (replica_context_t *context, const agents_t *agents, cut_t *cut)
@@ -28,6 +30,7 @@ databases_t *databases_new (replica_context_t *context, const agents_t *agents, 
     self->state = context->state;
     self->agents = agents;
     self->cut = cut;
+    self->is_vouched = !context->is_in_doubt && paxos_is_vouched_for (context->paxos);
     return self;
 }
 
@@ -64,23 +67,31 @@ static uint64_t s_swept_slot (const databases_t *self, const state_rm_t *rm)
     return database->lock ? database->swept_slot : history_rm (&self->state->history, rm->number)->swept_slot;
 }
 
+/* True if the agent holds a lock on the database that is on record. */
+static bool s_holds (const databases_t *self, const known_agent_t *agent, const char *rm)
+{
+    const rm_entry_t *offer = agents_offer (agent, rm);
+    return offer && offer->lock && !agents_needs_consent (self->agents, agent, offer, NULL);
+}
+
 /* True if the chosen agent holds its lock and is alive, or if this leader is too new to know otherwise. */
 static bool s_is_taken (const databases_t *self, const state_rm_t *rm)
 {
     const known_agent_t *chosen = agents_find (self->agents, rm->agent);
     bool is_heard = chosen && chosen->heard_ms >= self->context->lead_ms;
     if (!is_heard)
-        return self->context->now_ms < self->context->lead_ms + TAKEOVER_MS;
-    const rm_entry_t *offer = agents_offer (chosen, rm->rm);
-    return offer && offer->lock && self->context->now_ms < chosen->heard_ms + TAKEOVER_MS;
+        return self->context->now_ms < self->context->lead_ms + REPLACE_AGENT_MS;
+    return s_holds (self, chosen, rm->rm) && self->context->now_ms < chosen->heard_ms + REPLACE_AGENT_MS;
 }
 
-static void s_propose_agent (databases_t *self, const char *rm, const char *agent, uint64_t database)
+static void s_propose_agent (databases_t *self, const char *rm, const char *agent, uint64_t database,
+                             bool consent)
 {
     rec_t *record = context_record (self->context, REC_AGENT);
     copy_text (record->rm, sizeof record->rm, rm);
     copy_text (record->agent.name, sizeof record->agent.name, agent);
     record->agent.database = database;
+    record->agent.consent = consent;
     self->choice_slot = context_propose (self->context, record, true);
 }
 
@@ -91,11 +102,9 @@ static bool s_wins (const databases_t *self, const known_agent_t *agent, const r
         return false;
     if (!rm)
         return self->state->n_rms < STATE_RMS_MAX;
-    if (!rm->agent[0])
-        return true;
-    if (strcmp (rm->agent, agent->name) == 0)
-        return offer->database != rm->database; /* the agent's database was replaced */
-    return offer->database == rm->database && !s_is_taken (self, rm);
+    if (strcmp (rm->agent, agent->name) == 0 || !s_holds (self, agent, rm->rm))
+        return false;
+    return !rm->agent[0] || !s_is_taken (self, rm);
 }
 
 void databases_consider (databases_t *self, const known_agent_t *agent)
@@ -106,7 +115,83 @@ void databases_consider (databases_t *self, const known_agent_t *agent)
         return;
     for (uint32_t i = 0; i < agent->n_rms; i++)
         if (s_wins (self, agent, &agent->rms[i]))
-            s_propose_agent (self, agent->rms[i].rm, agent->name, agent->rms[i].database);
+            s_propose_agent (self, agent->rms[i].rm, agent->name, agent->rms[i].database, false);
+}
+
+/* rival: "" if an operator has chosen the copy. */
+static void s_propose_copy (databases_t *self, const char *rm, uint64_t lock, const char *rival)
+{
+    rec_t *record = context_record (self->context, REC_COPY);
+    copy_text (record->rm, sizeof record->rm, rm);
+    copy_text (record->copy.name, sizeof record->copy.name, rival);
+    record->copy.lock = lock;
+    self->choice_slot = context_propose (self->context, record, true);
+}
+
+/* Heartbeats alone prove nothing, because each of them can be old.  But if each agent still held its lock
+ * after it had heard of the other one, there was a moment when both were held. */
+uint64_t databases_compare_locks (databases_t *self, const known_agent_t *agent, const rm_entry_t *offer,
+                                  uint64_t outlived)
+{
+    const state_rm_t *rm = state_rm (self->state, offer->rm);
+    const known_agent_t *chosen = rm ? agents_find (self->agents, rm->agent) : NULL;
+    if (!chosen || offer->database != rm->database || !s_holds (self, chosen, rm->rm))
+        return 0;
+    if (state_damage_has_copy (self->state, rm))
+        return 0; /* If the other copy is still writable after the acknowledgement, it is found again. */
+    database_check_t *database = databases_for_sweep (self, rm);
+    const known_agent_t *rival =
+        database->rival_lock ? agents_holder (self->agents, rm->rm, database->rival_lock) : NULL;
+    if (rival == chosen || (rival && agents_silent_ms (self->agents, rival)))
+        rival = NULL;
+    if (agent != chosen) {
+        if (rival && rival != agent)
+            return 0; /* One rival is examined at a time. */
+        database->rival_lock = offer->lock;
+        database->rival_outlived = outlived;
+        return agents_offer (chosen, rm->rm)->lock;
+    }
+    if (!rival)
+        return 0;
+    bool is_proven = outlived == database->rival_lock && database->rival_outlived == offer->lock;
+    if (is_proven && self->state->applied_slot >= self->choice_slot)
+        s_propose_copy (self, rm->rm, offer->lock, rival->name);
+    return database->rival_lock;
+}
+
+bool databases_grant_takeover (databases_t *self, const rm_entry_t *offer)
+{
+    const state_rm_t *rm = state_rm (self->state, offer->rm);
+    bool has_waited = offer->code == TXC_ELOCKED && offer->last_error_ms >= AGENT_SILENT_MS;
+    if (!rm || !rm->agent[0] || !has_waited)
+        return false;
+    AGENTS_EACH (self->agents, agent)
+        if (!agents_silent_ms (self->agents, agent) && s_holds (self, agent, rm->rm))
+            return false;
+
+    /* The holder needs some time to find a new leader, and a standby that has taken over to tell this one. */
+    database_check_t *database = databases_for_sweep (self, rm);
+    uint64_t since_ms = database->takeover_ms ? database->takeover_ms : self->context->lead_ms;
+    if (self->context->now_ms < since_ms + AGENT_SILENT_MS)
+        return false;
+    database->takeover_ms = self->context->now_ms;
+    return true;
+}
+
+int databases_consent (databases_t *self, const char *name, const char *agent_name)
+{
+    const state_rm_t *rm = state_rm (self->state, name);
+    const known_agent_t *agent = agents_find (self->agents, agent_name);
+    const rm_entry_t *offer = agent ? agents_offer (agent, name) : NULL;
+    if (!rm || !offer)
+        return TXC_EINVAL;
+    bool is_usable = offer->up && offer->database && !agents_silent_ms (self->agents, agent);
+    if (!is_usable || self->state->applied_slot < self->choice_slot)
+        return TXC_ENOTREADY;
+    if (offer->database == rm->database && rm->floor != 0)
+        s_propose_copy (self, name, offer->lock, "");
+    s_propose_agent (self, name, agent_name, offer->database, true);
+    return TXC_OK;
 }
 
 void databases_agent_applied (databases_t *self, const rec_t *record)
@@ -118,7 +203,8 @@ void databases_agent_applied (databases_t *self, const rec_t *record)
      * another agent has reported. */
     if (database->lock)
         cut_new_era (self->cut);
-    if (!rm->agent[0] || database->identity != rm->database)
+    /* Another database, or another copy, has not checked the log yet. */
+    if (!rm->agent[0] || database->identity != rm->database || record->agent.consent)
         *database = (database_check_t){0};
 }
 
@@ -129,7 +215,7 @@ uint32_t databases_release (databases_t *self, const char *name, const known_age
         const state_rm_t *rm = &self->state->rms[i];
         if (strcmp (rm->agent, name) != 0 || (alive && agents_offer (alive, rm->rm)))
             continue;
-        s_propose_agent (self, rm->rm, "", 0);
+        s_propose_agent (self, rm->rm, "", 0, false);
         count++;
     }
     return count;
@@ -143,27 +229,37 @@ rm_state_t databases_rm_state (const databases_t *self, const char *name)
     const rm_entry_t *offer = agent ? agents_offer (agent, name) : NULL;
     if (!offer || offer->lock != database->lock) /* an agent that drains is not up, but keeps its lock */
         return RM_STATE_STANDBY;
+    if (offer->database != rm->database)
+        return RM_STATE_STANDBY;
     switch ((check_t) database->check) {
     case CHECK_RUNNING:
         return RM_STATE_CHECKING;
+    case CHECK_BLOCKED:
+        return RM_STATE_BLOCKED;
     case CHECK_PASSED:
         return RM_STATE_ACCEPTED;
     case CHECK_FAILED_CURSOR:
-    case CHECK_FAILED_MARKER:
         return RM_STATE_REJECTED;
+    case CHECK_FAILED_MARKER:
+        return RM_STATE_QUESTIONED;
     }
     NEVER();
 }
 
 const known_agent_t *databases_server_of (const databases_t *self, const char *rm)
 {
-    return databases_rm_state (self, rm) == RM_STATE_ACCEPTED ? agents_of_rm (self->agents, rm) : NULL;
+    return rm_state_gets_orders (databases_rm_state (self, rm)) ? agents_of_rm (self->agents, rm) : NULL;
+}
+
+bool databases_is_chosen (const databases_t *self, const char *rm, uint64_t lock)
+{
+    return databases_rm_state (self, rm) != RM_STATE_STANDBY &&
+           databases_known (self, state_rm (self->state, rm))->lock == lock;
 }
 
 bool databases_lock_counts (const databases_t *self, const char *rm, uint64_t lock)
 {
-    return databases_rm_state (self, rm) == RM_STATE_ACCEPTED &&
-           databases_known (self, state_rm (self->state, rm))->lock == lock;
+    return databases_server_of (self, rm) && databases_known (self, state_rm (self->state, rm))->lock == lock;
 }
 
 static size_t s_unswept (const databases_t *self, const state_rm_t *rm)
@@ -182,10 +278,12 @@ void databases_view (const databases_t *self, const char *name, rm_view_t *view)
     const state_rm_t *rm = state_rm (self->state, name);
     const database_check_t *database = databases_known (self, rm);
     *view = (rm_view_t){.rm_state = (uint8_t) databases_rm_state (self, name),
-                        .why = database_is_rejected (database) ? database->error.text : "",
+                        .why = database_has_failed (database) ? database->error.text : "",
                         .gap = database->gap,
                         .swept_slot = rm ? s_swept_slot (self, rm) : 0,
                         .unswept = rm ? s_unswept (self, rm) : 0};
+    if (database->check == CHECK_FAILED_MARKER && !state_is_foreign (self->state, &database->unexplained))
+        view->unexplained = database->unexplained;
 }
 
 void databases_record_cursors (databases_t *self)
@@ -193,7 +291,7 @@ void databases_record_cursors (databases_t *self)
     for (uint32_t i = 0; i < self->n_checks; i++) {
         const database_check_t *database = &self->checks[i];
         const history_rm_t *recorded = history_rm (&self->state->history, i + 1);
-        if (!database->lock || database_is_rejected (database) ||
+        if (!database->lock || database->check == CHECK_FAILED_CURSOR ||
             database->swept_slot == recorded->swept_slot)
             continue;
         if (database->swept_slot >= recorded->last_slot && recorded->swept_slot >= recorded->last_slot)
@@ -210,9 +308,14 @@ static bool s_has_accepted (const databases_t *self, const state_rm_t *rm)
     return databases_known (self, rm)->check == CHECK_PASSED;
 }
 
+static bool s_is_vouched (const databases_t *self)
+{
+    return self->is_vouched && !self->context->is_in_doubt;
+}
+
 const char *databases_awaited (const databases_t *self, uint32_t *i)
 {
-    while (*i < self->state->n_rms) {
+    while (!s_is_vouched (self) && *i < self->state->n_rms) {
         const state_rm_t *rm = &self->state->rms[(*i)++];
         if (rm->agent[0] && !s_has_accepted (self, rm))
             return rm->rm;
@@ -220,8 +323,22 @@ const char *databases_awaited (const databases_t *self, uint32_t *i)
     return NULL;
 }
 
-bool databases_have_accepted (const databases_t *self)
+bool databases_await_only_blocked (const databases_t *self, const char *rm)
 {
+    if (databases_rm_state (self, rm) != RM_STATE_BLOCKED)
+        return false;
+    uint32_t i = 0;
+    for (const char *awaited; (awaited = databases_awaited (self, &i)) != NULL;)
+        if (strcmp (awaited, rm) != 0)
+            return false;
+    return true;
+}
+
+bool databases_log_is_whole (const databases_t *self)
+{
+    if (s_is_vouched (self))
+        return true;
+
     /* A log without any resource manager may be a copy from before the first registration. */
     bool has_any = false;
     for (uint32_t i = 0; i < self->state->n_rms && !has_any; i++)
@@ -230,9 +347,31 @@ bool databases_have_accepted (const databases_t *self)
     return has_any && !databases_awaited (self, &first);
 }
 
+void databases_name_witness (databases_t *self)
+{
+    replica_context_t *context = self->context;
+    if (self->state->applied_slot < self->witness_slot)
+        return;
+    uint64_t run = 0;
+    if (databases_log_is_whole (self)) {
+        self->is_vouched =
+            s_is_vouched (self); /* After a doubt, only the databases count in this leadership. */
+        context->is_in_doubt = false;
+        run = paxos_next_witness (context->paxos);
+    }
+    bool must_dismiss = context->is_in_doubt && self->state->witnesses.runs[0] != 0;
+    if (run == 0 && !must_dismiss)
+        return;
+    rec_t *record = context_record (context, REC_WITNESS);
+    record->witness.nonce = run; /* 0 dismisses all witnesses. */
+    self->witness_slot = context_propose (context, record, true);
+}
+
 bool databases_log_is_whole_for (const databases_t *self, const gtrid_t *gtrid)
 {
     const state_session_t *session = state_session (self->state, gtrid->session);
+    if (s_is_vouched (self))
+        return true;
     return session && (session->slot > self->context->lead_slot || state_is_passed (session, gtrid->n));
 }
 
@@ -240,7 +379,7 @@ bool databases_may_presume (const databases_t *self, const gtrid_t *gtrid)
 {
     if (state_is_lost (self->state, gtrid))
         return false;
-    return databases_log_is_whole_for (self, gtrid) || databases_have_accepted (self);
+    return databases_log_is_whole_for (self, gtrid) || databases_log_is_whole (self);
 }
 
 bool databases_may_abort (const databases_t *self, const gtx_t *gtx)
@@ -255,12 +394,21 @@ bool databases_may_abort (const databases_t *self, const gtx_t *gtx)
     return true;
 }
 
-bool databases_have_rejected (const databases_t *self)
+bool databases_have_objected (const databases_t *self)
 {
     for (uint32_t i = 0; i < self->n_checks; i++)
-        if (database_is_rejected (&self->checks[i]))
+        if (database_has_failed (&self->checks[i]))
             return true;
     return false;
+}
+
+uint64_t databases_lost_since_ms (const databases_t *self)
+{
+    uint64_t position = UINT64_MAX;
+    for (uint32_t i = 0; i < self->n_checks; i++)
+        if (database_has_failed (&self->checks[i]) && self->checks[i].lacks_position < position)
+            position = self->checks[i].lacks_position;
+    return state_time_of_break (self->state, position);
 }
 
 bool databases_log_may_lack_commit (const databases_t *self, const gtrid_t *gtrid)
@@ -275,7 +423,7 @@ bool databases_log_may_lack_answers (const databases_t *self, const gtrid_t *gtr
 {
     if (state_is_lost (self->state, gtrid))
         return true;
-    return databases_have_rejected (self) && !databases_log_is_whole_for (self, gtrid);
+    return databases_have_objected (self) && !databases_log_is_whole_for (self, gtrid);
 }
 
 void databases_loss_applied (databases_t *self)

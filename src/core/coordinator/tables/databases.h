@@ -4,12 +4,15 @@
  *
  * Several agents may offer the same resource manager.  The database's lock does
  * not settle that, because after a failover each server grants it.  So the
- * leader chooses one agent, by an Agent record.  All others are standbys.
+ * leader chooses one agent, by an Agent record.  All others are standbys.  If two
+ * agents prove that they hold their locks at once, the database has two writable
+ * copies.  A Copy record then binds the name to one of them.
  *
  * The log may be an older copy, which lacks commits that the databases show.  So
  * each leader lets every database check its log (sweep.c).  Until a database has
- * accepted it, its agent gets no orders, its answers do not count, and "no
- * record" does not prove that an older transaction was rolled back.
+ * done so, its agent gets no orders, and its answers do not count.  "No record" proves
+ * that an older transaction was rolled back only if the log is known to be whole:
+ * all databases have accepted it, or witnesses vouch for it (paxos/witnesses.c).
  */
 #ifndef CORE_COORDINATOR_TABLES_DATABASES_H
 #define CORE_COORDINATOR_TABLES_DATABASES_H
@@ -22,9 +25,10 @@ typedef struct databases databases_t;
 /* The result of comparing a database with this leader's log (sweep.c). */
 typedef enum check {
     CHECK_RUNNING,
+    CHECK_BLOCKED, /* the log has the cursor, but the markers cannot be read: RM_STATE_BLOCKED */
     CHECK_PASSED,
-    CHECK_FAILED_CURSOR, /* the log lacks the database's cursor */
-    CHECK_FAILED_MARKER  /* the log cannot explain one of the database's markers */
+    CHECK_FAILED_CURSOR, /* the log lacks the database's cursor: RM_STATE_REJECTED */
+    CHECK_FAILED_MARKER  /* the log cannot explain one of the database's markers: RM_STATE_QUESTIONED */
 } check_t;
 
 /* This leader's knowledge of a database, which is not in the log. */
@@ -37,9 +41,14 @@ typedef struct database_check {
     errinfo_t error;     /* why the check has failed */
     gtrid_t unexplained; /* with token: the marker of CHECK_FAILED_MARKER */
     uint64_t token;
+    uint64_t lacks_position; /* after a failed check: the log may lack values from this position on */
+
+    uint64_t rival_lock;     /* of an agent that is not chosen, and seems to hold a lock, too */
+    uint64_t rival_outlived; /* the lock that this agent has outlived, by its last request */
+    uint64_t takeover_ms;    /* when a standby was last ordered to take over */
 } database_check_t;
 
-static inline bool database_is_rejected (const database_check_t *self)
+static inline bool database_has_failed (const database_check_t *self)
 {
     return self->check == CHECK_FAILED_CURSOR || self->check == CHECK_FAILED_MARKER;
 }
@@ -56,6 +65,20 @@ database_check_t *databases_for_sweep (databases_t *self, const state_rm_t *rm);
 /* Proposes to choose the agent for each resource manager where it holds its lock and the place is free. */
 void databases_consider (databases_t *self, const known_agent_t *agent);
 
+/* Takes a request of an agent that holds its lock.  An agent has "outlived" another lock if it still held its
+ * own one in a scan that began after it had heard of the other.  Returns the lock of
+ * another agent, which this one shall try to outlive, or 0.  Proposes a Copy record when each of two agents
+ * has outlived the other one's lock. */
+uint64_t databases_compare_locks (databases_t *self, const known_agent_t *agent, const rm_entry_t *offer,
+                                  uint64_t outlived);
+
+/* True if the agent of this offer shall now end the session that holds the lock, because this leader does not
+ * hear the holder.  Only one standby at a time gets this answer. */
+bool databases_grant_takeover (databases_t *self, const rm_entry_t *offer);
+
+/* See EVENT_ACCEPT_DATABASE. */
+int databases_consent (databases_t *self, const char *rm, const char *agent);
+
 /* A valid Agent record was applied. */
 void databases_agent_applied (databases_t *self, const rec_t *record);
 
@@ -66,8 +89,11 @@ uint32_t databases_release (databases_t *self, const char *name, const known_age
 /* Returns how far the database has checked the log, under the present lock of the chosen agent. */
 rm_state_t databases_rm_state (const databases_t *self, const char *name);
 
-/* Returns the agent that gets the orders for this resource manager, or NULL: its state is not ACCEPTED. */
+/* Returns the agent that gets the orders for this resource manager, or NULL. */
 const known_agent_t *databases_server_of (const databases_t *self, const char *rm);
+
+/* True if this is the lock of the chosen agent, whether or not its database has accepted the log. */
+bool databases_is_chosen (const databases_t *self, const char *rm, uint64_t lock);
 
 /* True if an answer of the database counts that was given under this lock. */
 bool databases_lock_counts (const databases_t *self, const char *rm, uint64_t lock);
@@ -84,11 +110,21 @@ void databases_record_cursors (databases_t *self);
 /* See replica_awaited. */
 const char *databases_awaited (const databases_t *self, uint32_t *i);
 
-/* True if a resource manager is on record, and all of them have accepted this leader's log. */
-bool databases_have_accepted (const databases_t *self);
+/* See replica_is_accepted. */
+bool databases_log_is_whole (const databases_t *self);
 
-/* True if no lost value of the log can concern the transaction: its session was opened under this leader, or
- * the session's low-water mark passed it while all databases had accepted the log. */
+/* True if this database is blocked, and all others have accepted the log.  The check looks for committed
+ * branches that the log does not know.  A branch that is still prepared here is none of those, so its
+ * transaction need not wait for this database's check. */
+bool databases_await_only_blocked (const databases_t *self, const char *rm);
+
+/* Proposes the next Witness record, if one is due.  Call this when another replica has answered a heartbeat.
+ */
+void databases_name_witness (databases_t *self);
+
+/* True if no lost value of the log can concern the transaction: witnesses vouch for the log, the session was
+ * opened under this leader, or its low-water mark passed the transaction while the log was known to be whole.
+ */
 bool databases_log_is_whole_for (const databases_t *self, const gtrid_t *gtrid);
 
 /* True if "no record" proves that the transaction was not committed.  Otherwise the log may have lost its
@@ -98,8 +134,11 @@ bool databases_may_presume (const databases_t *self, const gtrid_t *gtrid);
 /* Like databases_may_presume, for a transaction whose branches are known. */
 bool databases_may_abort (const databases_t *self, const gtx_t *gtx);
 
-/* True if at least one database has rejected the log. */
-bool databases_have_rejected (const databases_t *self);
+/* True if at least one database has rejected or questioned the log. */
+bool databases_have_objected (const databases_t *self);
+
+/* Returns the time of day after which the log may have lost values, according to these databases. */
+uint64_t databases_lost_since_ms (const databases_t *self);
 
 /* True if a database's cursor proves that the log is an older copy, which may lack this transaction's commit.
  */

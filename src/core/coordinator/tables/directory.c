@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "core/coordinator/tables/agents.h"
 #include "core/coordinator/tables/databases.h"
+#include "core/protocol/numbers.h"
 
 struct directory {
     const replica_context_t *context;
@@ -55,7 +56,7 @@ static void s_set_rm_state (const databases_t *databases, rm_entry_t *entry)
     rm_view_t view = {.rm_state = RM_STATE_STANDBY};
     if (databases)
         databases_view (databases, entry->rm, &view);
-    if (databases && view.rm_state != RM_STATE_CHECKING && view.rm_state != RM_STATE_ACCEPTED)
+    if (databases && !rm_state_serves (view.rm_state))
         entry->up = false;
     if (view.rm_state == RM_STATE_REJECTED) {
         entry->code = TXC_ELOGLOSS;
@@ -107,15 +108,39 @@ const rm_entry_t *directory_entries (directory_t *self, uint32_t *count)
         if (entries[i].code != TXC_ECONFIG && entries[i].code != TXC_ELOGLOSS)
             entries[i].last_error[0] = '\0';
         entries[i].last_error_ms = 0;
+        entries[i].cursor = (cursor_t){.slot = 0};
     }
     return entries;
 }
 
-void directory_send (directory_t *self, uint64_t route, const rm_entry_t *entries, uint32_t count)
+static blob_t *s_session_keys (const directory_t *self, uint64_t session, const rm_entry_t *entries,
+                               uint32_t count)
+{
+    uint64_t *halves = mem_calloc (2 * count + 1, sizeof *halves);
+    for (uint32_t i = 0; i < count; i++) {
+        const char *rm = entries[i].rm;
+        const known_agent_t *agent = agents_find (self->agents, entries[i].agent);
+        const rm_entry_t *offer = agent ? agents_offer (agent, rm) : NULL;
+        if (!offer)
+            continue;
+        proof_key_t key = proof_session_key (offer->secret, rm_key (self->state->cluster, rm), session);
+        halves[2 * i] = key.high;
+        halves[2 * i + 1] = key.low;
+    }
+    blob_t *keys = numbers_pack (halves, 2 * count);
+    free (halves);
+    return keys;
+}
+
+void directory_send (directory_t *self, uint64_t route, uint64_t session, const rm_entry_t *entries,
+                     uint32_t count)
 {
     msg_t *message = update_message (self->context->update, MSG_DIRECTORY_REPLY, route);
     message->epoch = self->context->epoch;
     message->directory_reply.version = self->version;
     message->directory_reply.n_entries = count;
     message->directory_reply.entries = entries;
+    message->directory_reply.session = session;
+    if (session)
+        message->body = s_session_keys (self, session, entries, count);
 }

@@ -12,6 +12,7 @@ enum {
 /* The transactions of one session.  A share exists while the session has a transaction. */
 typedef struct share {
     hash_node_t node;
+    uint64_t owner; /* of the session */
     list_t transactions;
     uint32_t count;
     uint32_t terminating; /* how many of them the group terminates */
@@ -65,6 +66,12 @@ static share_t *s_share (const gtx_table_t *self, uint64_t session)
     return node ? CONTAINER (node, share_t, node) : NULL;
 }
 
+static uint64_t s_owner (const gtx_table_t *self, uint64_t number)
+{
+    const state_session_t *session = state_session (self->state, number);
+    return session ? session->owner : 0;
+}
+
 gtx_t *gtx_table_find (const gtx_table_t *self, const gtrid_t *gtrid)
 {
     hash_node_t *node = hash_first (&self->transactions, gtrid_hash (gtrid));
@@ -83,6 +90,7 @@ void gtx_table_add (gtx_table_t *self, gtx_t *gtx)
     share_t *share = s_share (self, gtx->gtrid.session);
     if (!share) {
         share = mem_calloc (1, sizeof *share);
+        share->owner = s_owner (self, gtx->gtrid.session);
         list_init (&share->transactions);
         hash_add (&self->shares, &share->node, mix64 (gtx->gtrid.session));
     }
@@ -152,8 +160,24 @@ bool gtx_table_is_full (const gtx_table_t *self)
     return self->transactions.count >= self->context->config.max_transactions;
 }
 
+static uint32_t s_count_of (const gtx_table_t *self, uint64_t owner)
+{
+    uint32_t count = 0;
+    hash_cursor_t cursor;
+    for (hash_node_t *node = hash_begin (&self->shares, &cursor); node;
+         node = hash_step (&self->shares, &cursor)) {
+        const share_t *share = CONTAINER (node, share_t, node);
+        count += share->owner == owner ? share->count : 0;
+    }
+    return count;
+}
+
 bool gtx_table_has_room_for (const gtx_table_t *self, uint64_t session)
 {
+    uint32_t of_one_key = self->context->config.max_transactions - self->context->config.max_transactions / 4;
+    uint64_t owner = self->transactions.count >= of_one_key ? s_owner (self, session) : 0;
+    if (owner != 0 && s_count_of (self, owner) >= of_one_key)
+        return false;
     const share_t *share = s_share (self, session);
     return self->transactions.count + (share ? share->count : 0) < self->context->config.max_transactions;
 }

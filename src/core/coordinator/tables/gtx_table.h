@@ -47,7 +47,8 @@ gtx_t *gtx_table_after (const gtx_table_t *self, const gtx_t *gtx);
 
 bool gtx_table_is_full (const gtx_table_t *self);
 
-/* True if the session may begin another commit.  It may have as many as it leaves for the other sessions. */
+/* True if the session may begin another commit or rollback.  It may have as many as it leaves for the other
+ * sessions.  All sessions of one key name leave a quarter of the table to the others. */
 bool gtx_table_has_room_for (const gtx_table_t *self, uint64_t session);
 
 /* Sets gtx->terminates.  False: the group already terminates too many transactions of this session. */

@@ -255,7 +255,16 @@ bool sessions_is_foreign (const sessions_t *self, const msg_t *message)
 {
     uint64_t number;
     bool also_closed = false; /* results and three-phase commits outlast their session */
+    const state_session_t *opened;
     switch (message->type) {
+    case MSG_SESSION_OPEN: /* The session keys go to the connection that has sent this last. */
+        opened = state_nonce (self->state, message->session_open.nonce);
+        number = opened ? opened->number : 0;
+        break;
+    case MSG_DIRECTORY:
+        number = message->directory.session;
+        also_closed = true;
+        break;
     case MSG_SESSION_KEEPALIVE:
         number = message->session_keepalive.session;
         break;
@@ -313,7 +322,7 @@ void sessions_open (sessions_t *self, const msg_t *message)
     }
     rec_t *record = context_record (self->context, REC_SESSION_OPEN);
     record->session_open.nonce = message->session_open.nonce;
-    record->session_open.owner = message->sender;
+    record->session_open.owner = message->sender ? message->sender : message->session_open.key;
     opening_t *opening = mem_calloc (1, sizeof *opening);
     opening->slot = context_propose (self->context, record, true);
     opening->peer = s_peer (message);
@@ -501,7 +510,7 @@ void sessions_announce_directory (sessions_t *self)
         const state_session_t *session = CONTAINER (node, state_session_t, node);
         const lease_t *lease = s_lease (self, session);
         if (!session->closed && lease->route)
-            directory_send (self->directory, lease->route, entries, count);
+            directory_send (self->directory, lease->route, session->number, entries, count);
     }
 }
 
@@ -555,6 +564,6 @@ void sessions_take_low_water (sessions_t *self, const state_session_t *session, 
     record->session = session->number;
     record->low_water.low = low;
     record->low_water.unsure =
-        session->slot < self->context->lead_slot && !databases_have_accepted (self->databases);
+        session->slot < self->context->lead_slot && !databases_log_is_whole (self->databases);
     context_propose (self->context, record, false);
 }

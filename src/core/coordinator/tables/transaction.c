@@ -224,6 +224,7 @@ rec_t *gtx_fill_commit (const gtx_t *self, rec_t *record)
 {
     ASSERT (record->type == REC_COMMIT);
     record->gtrid = self->gtrid;
+    record->commit.by_operator = self->by_operator;
     for (uint32_t i = 0; i < self->n_branches; i++)
         if (self->branches[i].vote == VOTE_YES)
             record->branches[record->n_branches++] = gtx_branch_recorded (&self->branches[i]);

@@ -60,6 +60,7 @@ typedef struct gtx {
     gtrid_t gtrid;
     bool decision_logged; /* the client wants its answer when the decision is durable */
     bool tell_client;     /* the client hears from the agents that the branches are committed */
+    bool by_operator;     /* an operator commits it, because a branch has committed without a record */
     bool recovered;       /* the log had an Abort record before this leader began the rollback */
     bool passed;          /* the cuts know that a branch may commit from now on (cut.h) */
     list_t held_link;     /* among the commits that wait for the end of a pause */

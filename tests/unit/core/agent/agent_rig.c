@@ -3,7 +3,6 @@
 #include "base/mem.h"
 #include "core/protocol/numbers.h"
 #include "../../test.h"
-#include "wire/codec.h"
 
 int rig_setup (void **state)
 {
@@ -24,19 +23,12 @@ static void s_drop_work (rig_t *self)
         blob_destroy (&self->work[--self->n_work].body);
 }
 
-static void s_drop_journal (rig_t *self)
-{
-    while (self->n_entries > 0)
-        free (self->journal[--self->n_entries].bytes);
-}
-
 int rig_teardown (void **state)
 {
     rig_t *self = *state;
     agent_destroy (&self->agent);
     rig_drop_messages (self);
     s_drop_work (self);
-    s_drop_journal (self);
     free (self);
     return 0;
 }
@@ -44,7 +36,6 @@ int rig_teardown (void **state)
 static void s_collect (rig_t *self, update_t *update)
 {
     assert_true (self->n_sent + update->n_messages <= RIG_KEPT && self->n_work + update->n_work <= RIG_KEPT);
-    assert_true (self->n_entries + update->n_entries <= RIG_KEPT);
     for (uint32_t i = 0; i < update->n_messages; i++)
         self->sent[self->n_sent++] = msg_copy (&update->messages[i]);
     for (uint32_t i = 0; i < update->n_work; i++) {
@@ -52,13 +43,6 @@ static void s_collect (rig_t *self, update_t *update)
         update->work[i].body = NULL;
         if (update->work[i].op == WORK_RECOVER)
             self->lock = update->work[i].lock;
-    }
-    for (uint32_t i = 0; i < update->n_entries; i++) {
-        entry_t *entry = &self->journal[self->n_entries++];
-        *entry = update->entries[i];
-        entry->bytes = memcpy (mem_alloc (entry->size), entry->bytes, entry->size);
-        if (entry->forced)
-            self->forced = entry->number;
     }
     update_fini (update);
 }
@@ -73,6 +57,14 @@ static int s_step (rig_t *self, agent_event_t event)
     return rc;
 }
 
+/* Lets the database carry out the oldest item of this kind. */
+static void s_run (rig_t *self, work_op_t op)
+{
+    work_done_t done = {.op = (uint8_t) op};
+    db_run (&self->db, rig_work (self, op), &done);
+    rig_done (self, done);
+}
+
 int rig_event (rig_t *self, agent_event_t event)
 {
     int rc = s_step (self, event);
@@ -80,6 +72,8 @@ int rig_event (rig_t *self, agent_event_t event)
         assert_true (ticks < 10); /* A timer that stays due would keep a real agent busy. */
         s_step (self, (agent_event_t){.type = AGENT_TICK});
     }
+    if (rig_work (self, WORK_READ_ROWS))
+        s_run (self, WORK_READ_ROWS);
     return rc;
 }
 
@@ -90,16 +84,12 @@ void rig_start (rig_t *self)
     s_drop_work (self);
     self->config.incarnation++;
     self->agent = agent_new (&self->config);
-    for (unsigned i = 0; i < self->n_entries; i++)
-        assert_int_equal (agent_replay (self->agent, self->journal[i].bytes, self->journal[i].size), TXC_OK);
-    self->forced = 0;
     rig_event (self, (agent_event_t){.type = AGENT_START});
 }
 
 void rig_serve (rig_t *self)
 {
     rig_start (self);
-    rig_sync (self);
     rig_welcome (self, 0);
     rig_scan (self, (scan_t){0});
     rig_scan (self, (scan_t){0}); /* The first scan began before the cluster was known. */
@@ -123,17 +113,8 @@ void rig_pass (rig_t *self, uint64_t ms)
 
 void rig_sync (rig_t *self)
 {
-    if (self->forced)
-        rig_event (self, (agent_event_t){.type = AGENT_JOURNALED, .slot = self->forced});
-}
-
-void rig_checkpoint (rig_t *self)
-{
-    update_t update;
-    update_init (&update);
-    agent_checkpoint (self->agent, &update);
-    s_drop_journal (self);
-    s_collect (self, &update);
+    while (rig_work (self, WORK_WRITE_ROWS))
+        s_run (self, WORK_WRITE_ROWS);
 }
 
 /* --- messages ------------------------------------------------------------------------------------ */
@@ -248,7 +229,7 @@ void rig_scan (rig_t *self, scan_t scan)
         assert_true (waited_ms <= 10000);
         rig_pass (self, 50);
     }
-    scan.database = 0xda7a;
+    scan.database = RIG_DATABASE;
     scan.cursor = self->cursor;
     rig_done (self,
               (work_done_t){.op = rig_work (self, WORK_RECOVER) ? WORK_RECOVER : WORK_SCAN, .scan = scan});

@@ -1,16 +1,18 @@
 /*
  * agent_rig.h - the core of one agent, with a test in the place of its leader,
- * its applications, its database and its disk.
+ * its applications and its database.
  *
  * The rig collects what the agent sends and requests.  Nothing is answered unless
- * the test does it, so a test can put the answers in any order.
+ * the test does it, so a test can put the answers in any order.  Only the rows of
+ * three-phase commits are read at once.
  */
 #ifndef UNIT_AGENT_RIG_H
 #define UNIT_AGENT_RIG_H
 
+#include "../core_database.h"
 #include "core/agent/agent.h"
 
-enum { RIG_CLUSTER = 0xc1, RIG_SESSION = 5, RIG_CLIENT = 77, RIG_KEPT = 4096 };
+enum { RIG_CLUSTER = 0xc1, RIG_SESSION = 5, RIG_CLIENT = 77, RIG_KEPT = 4096, RIG_DATABASE = 0xda7a };
 
 typedef struct rig {
     agent_config_t config; /* of the next agent; it has one resource manager, "bank" */
@@ -24,17 +26,15 @@ typedef struct rig {
     unsigned n_sent;
     work_t work[RIG_KEPT];
     unsigned n_work;
-    entry_t journal[RIG_KEPT];
-    unsigned n_entries;
-    uint64_t forced; /* the slot of the last forced entry */
-    msg_t *taken;    /* the message that rig_take has returned last */
+    db_t db;      /* keeps only the rows of three-phase commits */
+    msg_t *taken; /* the message that rig_take has returned last */
 } rig_t;
 
 /* Fixtures for cmocka.  The agent is not started, so a test can change config first. */
 int rig_setup (void **state);
 int rig_teardown (void **state);
 
-/* Starts an agent from the journal, in place of the one before.  Its first RECOVER is waiting. */
+/* Starts an agent in place of the one before.  Its first RECOVER is waiting. */
 void rig_start (rig_t *self);
 
 /* Starts an agent, and runs it until the leader has accepted the agent for the database. */
@@ -45,11 +45,8 @@ int rig_event (rig_t *self, agent_event_t event);
 /* Lets time pass.  Questions about waits for locks are answered with an empty list meanwhile. */
 void rig_pass (rig_t *self, uint64_t ms);
 
-/* Makes the forced entries of the journal durable. */
+/* Carries out the batches of rows, until the agent has no more. */
 void rig_sync (rig_t *self);
-
-/* Replaces the journal by a checkpoint. */
-void rig_checkpoint (rig_t *self);
 
 /* --- messages --- */
 

@@ -11,6 +11,7 @@ tests_unit_core_agent_test_core_orphan_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 tests_unit_core_agent_test_core_orphan_LDADD = $(core_ldadd)
 
 tests_unit_core_agent_libagentrig_la_SOURCES = tests/unit/core/agent/agent_rig.c tests/unit/core/agent/agent_rig.h \
+	tests/unit/core/core_database.c \
 	tests/unit/test.h
 tests_unit_core_agent_libagentrig_la_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 

@@ -38,9 +38,6 @@ static void a_first_statement_is_refused_with_its_reason (void **state)
     wrong = exec;
     wrong.rm[0] = 't';
     assert_int_equal (s_refusal (rig, wrong), TXC_ENORM);
-    wrong = exec;
-    wrong.gtrid.mode = MODE_3PC; /* This agent has no journal. */
-    assert_int_equal (s_refusal (rig, wrong), TXC_EMODE);
 
     rig_event (rig, (agent_event_t){.type = AGENT_DRAIN});
     assert_int_equal (s_refusal (rig, exec), TXC_EOVERLOAD);
@@ -60,14 +57,20 @@ static void prepared_branches_count_against_the_limit (void **state)
     rig_active (rig, MODE_2PC);
 }
 
-static void a_session_belongs_to_the_key_that_used_it_first (void **state)
+static void a_session_belongs_to_the_key_that_the_leader_names (void **state)
 {
     rig_t *rig = *state;
     rig_serve (rig);
     branch_id_t id = rig_id (rig, MODE_2PC);
     msg_t exec = rig_exec (rig, &id, false);
-    exec.sender = 1;
-    rig_deliver (rig, exec);
+    for (exec.sender = 2; exec.sender > 0; exec.sender--)
+        rig_deliver (rig, exec);
+    assert_null (rig_work (rig, WORK_EXEC));
+    uint64_t session = rig_expect (rig, MSG_OWNER_QUERY)->owner_query.session;
+    rig_deliver (rig, (msg_t){.type = MSG_OWNER_REPLY,
+                              .owner_reply = {.session = session, .cluster = id.gtrid.cluster, .owner = 1}});
+    assert_int_equal (rig_expect (rig, MSG_EXEC_REPLY)->exec_reply.code, TXC_EPERM);
+    assert_int_equal (rig_work (rig, WORK_EXEC)->sender, 1);
     id.token = rig_work (rig, WORK_EXEC)->id.token;
     rig_answer (rig, WORK_EXEC, WORK_OK);
 
@@ -532,7 +535,7 @@ int main (void)
     const struct CMUnitTest tests[] = {
         TEST (a_first_statement_is_refused_with_its_reason),
         TEST (prepared_branches_count_against_the_limit),
-        TEST (a_session_belongs_to_the_key_that_used_it_first),
+        TEST (a_session_belongs_to_the_key_that_the_leader_names),
         TEST (a_repeated_statement_is_answered_and_not_run_again),
         TEST (a_forgotten_branch_does_not_begin_again),
         TEST (the_database_gets_the_time_that_the_transaction_has_left),

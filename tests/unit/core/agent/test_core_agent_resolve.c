@@ -28,7 +28,6 @@ static void a_commit_is_told_to_the_application_and_the_leader (void **state)
     assert_true (done->phase2_done.client_told && done->phase2_done.marked);
     assert_int_equal (done->phase2_done.lock, rig->lock);
     assert_null (rig_view (rig, &id).state);
-    assert_int_equal (rig->n_entries, 0);
 }
 
 static void a_branch_keeps_its_connection_if_the_database_needs_that (void **state)
@@ -95,7 +94,9 @@ static void failed_work_is_repeated_less_and_less_often (void **state)
     rig_decide (rig, &id, true);
     unsigned tries = 0;
     for (unsigned ms = 0; ms < 10000; ms += 10, rig_pass (rig, 10))
-        if (rig_work (rig, WORK_COMMIT)) {
+        if (rig_work (rig, WORK_SETTLE))
+            rig_answer (rig, WORK_SETTLE, WORK_PREPARED);
+        else if (rig_work (rig, WORK_COMMIT)) {
             rig_done (rig, (work_done_t){.op = WORK_COMMIT,
                                          .status = WORK_RETRY,
                                          .error = {TXC_ERM, .text = "read-only"}});
@@ -401,20 +402,14 @@ static void a_gap_stays_while_a_branch_waits_for_an_operator (void **state)
     assert_int_equal (rig_event (rig, (agent_event_t){.type = AGENT_REPAIRED}), TXC_OK);
 }
 
-static void an_operators_end_without_a_marker_is_journaled_until_it_is_recorded (void **state)
+static void an_operators_end_without_a_marker_is_repeated_until_it_is_recorded (void **state)
 {
     rig_t *rig = *state;
     rig->config.rms[0].markers = false;
-    rig->config.codec = &journal_codec;
     rig_serve (rig);
     branch_id_t id = rig_prepared (rig);
     s_operator (rig, &id, false);
-    assert_null (rig_work (rig, WORK_ROLLBACK));
-    rig_sync (rig);
     rig_answer (rig, WORK_ROLLBACK, WORK_OK);
-
-    rig_checkpoint (rig);
-    rig_serve (rig);
     rig_decide (rig, &id, true);
     assert_int_equal (s_acknowledged (rig), HEUR_ROLLED_BACK);
     msg_t ended = rig_about (rig, MSG_ENDED, &id);
@@ -424,7 +419,7 @@ static void an_operators_end_without_a_marker_is_journaled_until_it_is_recorded 
 
     ended.ended.heur = HEUR_ROLLED_BACK;
     rig_deliver (rig, ended);
-    rig_serve (rig);
+    rig_drop_messages (rig);
     rig_pass (rig, 5000);
     assert_null (rig_take (rig, MSG_INQUIRY));
 }
@@ -448,12 +443,11 @@ static void an_operators_command_whose_result_was_lost_is_a_hazard (void **state
 {
     rig_t *rig = *state;
     rig->config.rms[0].markers = false;
-    rig->config.codec = &journal_codec;
     rig_serve (rig);
     branch_id_t id = rig_prepared (rig);
     s_operator (rig, &id, false);
-    rig_sync (rig);
-    rig_serve (rig);
+    rig_answer (rig, WORK_ROLLBACK, WORK_LOST);
+    rig_pass (rig, 50);
     rig_answer (rig, WORK_SETTLE, WORK_UNKNOWN);
     rig_decide (rig, &id, true);
     assert_int_equal (s_acknowledged (rig), HEUR_HAZARD);
@@ -625,6 +619,7 @@ static void a_late_pending_does_not_disturb_a_commit (void **state)
     rig_answer (rig, WORK_COMMIT, WORK_RETRY);
     rig_deliver (rig, pending);
     rig_pass (rig, 50);
+    rig_answer (rig, WORK_SETTLE, WORK_PREPARED);
     rig_answer (rig, WORK_COMMIT, WORK_OK);
     assert_int_equal (s_acknowledged (rig), HEUR_NONE);
     rig_deliver (rig, pending);
@@ -635,7 +630,6 @@ static void a_late_pending_does_not_disturb_a_commit (void **state)
 static void a_commit_that_was_only_tried_is_not_acknowledged (void **state)
 {
     rig_t *rig = *state;
-    rig->config.codec = &journal_codec;
     for (int restarts = 0; restarts <= 1; restarts++) {
         rig_serve (rig);
         branch_id_t id = rig_prepared (rig);
@@ -771,7 +765,7 @@ int main (void)
         TEST (a_question_carries_the_cursor_from_before_the_branch_was_seen),
         TEST (a_gap_stays_while_an_older_branch_is_in_doubt),
         TEST (a_gap_stays_while_a_branch_waits_for_an_operator),
-        TEST (an_operators_end_without_a_marker_is_journaled_until_it_is_recorded),
+        TEST (an_operators_end_without_a_marker_is_repeated_until_it_is_recorded),
         TEST (an_operators_end_without_a_marker_is_repeated_after_a_failover),
         TEST (an_operators_command_whose_result_was_lost_is_a_hazard),
         TEST (a_heuristic_end_is_forgotten_only_after_it_is_recorded),

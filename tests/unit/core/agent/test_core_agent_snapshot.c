@@ -1,5 +1,6 @@
 /* The agent's part in a cut: the steps of a snapshot, and the leftovers for which a reservation waits. */
 #include "agent_rig.h"
+#include "core/protocol/roster.h"
 #include "../../test.h"
 #include "wire/codec.h"
 
@@ -13,7 +14,6 @@ static int s_setup (void **state)
     rig_setup (state);
     rig_t *rig = *state;
     rig->config.rms[0].snapshots = true;
-    rig->config.codec = &journal_codec;
     rig_serve (rig);
     return 0;
 }
@@ -169,7 +169,8 @@ static void a_resource_manager_without_snapshots_says_so (void **state)
 /* The basis has just changed.  A branch is prepared from before, and another one is prepared later. */
 static void s_expect_wait_for_leftover (rig_t *rig)
 {
-    found_t found[] = {{rig_id (rig, MODE_2PC).gtrid, 1, 0}, {rig_id (rig, MODE_2PC).gtrid, 2, 0}};
+    found_t found[] = {{rig_id (rig, MODE_2PC).gtrid, 1, 0, false},
+                       {rig_id (rig, MODE_2PC).gtrid, 2, 0, false}};
     char name[GTRID_MAX + 1];
     assert_int_equal (s_reserve (rig), TXC_ENOTREADY);
     rig_scan (rig, (scan_t){.prepared = found, .n_prepared = 1});
@@ -276,12 +277,12 @@ static void only_a_reader_that_waits_causes_scans (void **state)
 
 static void s_prepare_participant (rig_t *rig, const branch_id_t *id)
 {
-    branch_ref_t participants[] = {{.rm = "bank", .token = id->token},
-                                   {.rm = "shop", .token = 2, .endpoint = "ipc://other"}};
+    buffer_t roster = {0};
+    roster_add (&roster, &(roster_entry_t){.rm = "bank", .token = id->token});
     msg_t prepare = rig_about (rig, MSG_PREPARE, id);
-    prepare.prepare.branches = participants;
-    prepare.prepare.n_branches = 2;
+    prepare.body = roster_finish (&roster);
     rig_deliver (rig, prepare);
+    rig_sync (rig);
 }
 
 static void a_participant_does_not_vote_yes_to_a_former_leader (void **state)

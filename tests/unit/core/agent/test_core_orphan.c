@@ -100,7 +100,7 @@ static void a_restarted_agent_ends_the_session_of_a_sleeping_owner (void **state
 {
     world_t *w = *state;
     uint64_t tx = s_enlist (w);
-    world_restart_agent (w, true);
+    world_restart_agent (w);
     w->status[WORK_END_SESSION][1] = WORK_RETRY;
     s_close (w, tx);
     world_pass (w, 2100);

@@ -2,6 +2,7 @@
 
 #include "app_rig.h"
 #include "base/mem.h"
+#include "core/protocol/numbers.h"
 
 const char *const app_rms[RMS] = {"bank_pg", "bank_my"};
 
@@ -82,10 +83,15 @@ const msg_t *app_last (const app_t *self, msg_type_t type)
 
 void app_send_directory (app_t *self)
 {
+    blob_t *keys = numbers_pack ((const uint64_t[2 *RMS]){0}, 2 * RMS);
     app_hear (self, (msg_t){.type = MSG_DIRECTORY_REPLY,
+                            .body = keys,
                             .epoch = self->epoch,
-                            .directory_reply = {
-                                .version = ++self->version, .n_entries = RMS, .entries = self->entries}});
+                            .directory_reply = {.version = ++self->version,
+                                                .n_entries = RMS,
+                                                .entries = self->entries,
+                                                .session = SESSION}});
+    blob_destroy (&keys);
 }
 
 void app_begin (app_t *self, session_event_t event)

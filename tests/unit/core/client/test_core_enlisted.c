@@ -1210,6 +1210,18 @@ static void a_burst_does_not_wait_for_an_open_transaction (void **state)
     assert_int_equal (app->codes[s_await_window (app)], TXC_EOVERLOAD);
 }
 
+/* The only database of a commit stays silent, while the program goes on with other databases. */
+static void a_silent_one_phase_commit_does_not_use_up_the_window (void **state)
+{
+    app_t *app = *state;
+    s_commit_alone (app, WORK_LOST);
+    uint64_t silent = app->tx;
+    app_pass (app, 60000);
+    assert_int_equal (session_outcome (app->session, silent), TXC_PENDING);
+    assert_int_equal (app->codes[s_await_window (app)], TXC_PENDING); /* It only waits for the leader. */
+    assert_int_equal (session_outcome (app->session, silent), TXC_UNKNOWN);
+}
+
 /* --- the directory ----------------------------------------------------------------------------- */
 
 static void a_pushed_directory_redirects_an_unanswered_request_at_once (void **state)
@@ -1361,6 +1373,7 @@ int main (void)
         TEST (a_burst_waits_until_the_leader_has_recorded_the_mark),
         TEST (a_burst_waits_at_most_until_its_time_out_or_the_close),
         TEST (a_burst_does_not_wait_for_an_open_transaction),
+        TEST (a_silent_one_phase_commit_does_not_use_up_the_window),
         TEST (a_pushed_directory_redirects_an_unanswered_request_at_once),
         TEST (a_statement_is_repeated_at_once_when_its_agent_is_ready),
         TEST (a_statement_waits_quietly_for_an_agent_that_was_not_heard),

@@ -304,13 +304,13 @@ static void all_databases_are_those_of_the_latest_directory (void **state)
     s_hear_directory (app, 0, NULL);
     assert_int_equal (s_request (app, NULL, 0), TXC_ENORM);
 
-    rm_entry_t entries[BRANCHES_MAX + 1];
-    for (int i = 0; i <= BRANCHES_MAX; i++) {
+    rm_entry_t entries[SNAPSHOT_RMS_MAX + 1];
+    for (int i = 0; i <= SNAPSHOT_RMS_MAX; i++) {
         entries[i] = app->entries[PG];
         snprintf (entries[i].rm, sizeof entries[i].rm, "db%d", i);
     }
     app_begin (app, (session_event_t){0});
-    s_hear_directory (app, BRANCHES_MAX + 1, entries);
+    s_hear_directory (app, SNAPSHOT_RMS_MAX + 1, entries);
     assert_int_equal (s_request (app, NULL, 0), TXC_ELIMIT);
     assert_int_equal (app_count (app, MSG_EXEC), 1);
 }

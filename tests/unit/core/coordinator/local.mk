@@ -5,7 +5,8 @@ check_PROGRAMS += tests/unit/core/coordinator/test_core_upgrade tests/unit/core/
 	tests/unit/core/coordinator/test_core_last tests/unit/core/coordinator/test_core_leader \
 	tests/unit/core/coordinator/test_core_told tests/unit/core/coordinator/test_core_deadlock \
 	tests/unit/core/coordinator/test_core_sweep tests/unit/core/coordinator/test_core_cut \
-	tests/unit/core/coordinator/test_core_missing tests/unit/core/coordinator/test_core_closed
+	tests/unit/core/coordinator/test_core_missing tests/unit/core/coordinator/test_core_closed \
+	tests/unit/core/coordinator/test_core_identity tests/unit/core/coordinator/test_core_damage
 endif
 
 tests_unit_core_coordinator_test_core_upgrade_SOURCES = tests/unit/core/coordinator/test_core_upgrade.c
@@ -62,3 +63,13 @@ tests_unit_core_coordinator_test_core_closed_SOURCES = tests/unit/core/coordinat
 	tests/unit/core/coordinator/played.h tests/unit/test.h
 tests_unit_core_coordinator_test_core_closed_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 tests_unit_core_coordinator_test_core_closed_LDADD = $(tests_unit_core_coordinator_test_core_sweep_LDADD)
+
+tests_unit_core_coordinator_test_core_identity_SOURCES = tests/unit/core/coordinator/test_core_identity.c \
+	tests/unit/core/coordinator/played.h tests/unit/test.h
+tests_unit_core_coordinator_test_core_identity_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_coordinator_test_core_identity_LDADD = $(tests_unit_core_coordinator_test_core_sweep_LDADD)
+
+tests_unit_core_coordinator_test_core_damage_SOURCES = tests/unit/core/coordinator/test_core_damage.c \
+	tests/unit/core/coordinator/played.h tests/unit/test.h
+tests_unit_core_coordinator_test_core_damage_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_coordinator_test_core_damage_LDADD = $(tests_unit_core_coordinator_test_core_sweep_LDADD)

@@ -84,6 +84,8 @@ static inline int s_step (event_t event)
 static inline void s_send (uint64_t route, msg_t message)
 {
     message.route = route;
+    if (message.type >= MSG_TERMINATE && message.type <= MSG_DECIDED)
+        message.participant.lock = LOCK;
     s_step ((event_t){.type = EVENT_MESSAGE, .message = &message});
 }
 
@@ -254,11 +256,10 @@ static inline void s_done (msg_type_t type, int rm, gtrid_t gtrid, vote_t outcom
 }
 
 /* Asks about a prepared branch.  Returns TXC_OK, TXC_ROLLED_BACK, or the code of INQUIRY_PENDING. */
-static inline int s_inquire (int rm, gtrid_t gtrid, uint64_t swept_slot, bool unvoted)
+static inline int s_inquire (int rm, gtrid_t gtrid, uint64_t swept_slot)
 {
     msg_t message = s_about (MSG_INQUIRY, rm, gtrid);
     message.inquiry.swept_slot = swept_slot;
-    message.inquiry.unvoted = unvoted;
     s_send (AGENT, message);
     if (s_sent (MSG_PHASE2_COMMIT))
         return TXC_OK;
@@ -352,6 +353,12 @@ static inline int s_resolve (gtrid_t gtrid, vote_t vote)
         if (w.sent[i]->route == 9)
             return w.sent[i]->outcome.code;
     return TXC_PENDING;
+}
+
+/* An operator accepts the database that this agent has reached as bank_a. */
+static inline int s_consent (const char *agent)
+{
+    return s_step ((event_t){.type = EVENT_ACCEPT_DATABASE, .rm = "bank_a", .text = agent});
 }
 
 /* Lets the history forget every transaction so far. */

@@ -225,7 +225,7 @@ static void client_learns_of_members_that_came_later (void **state)
 
 typedef struct s_agent {
     agent_t *agent;
-    uint64_t now_ms, journaled;
+    uint64_t now_ms;
     uint64_t hello_route; /* of the last hello */
     unsigned hellos;
 } s_agent_t;
@@ -233,7 +233,6 @@ typedef struct s_agent {
 static void s_agent_step (s_agent_t *self, agent_event_t event)
 {
     update_t update;
-    uint64_t journaled = 0;
     update_init (&update);
     event.now_ms = self->now_ms;
     agent_step (self->agent, &event, &update);
@@ -242,11 +241,7 @@ static void s_agent_step (s_agent_t *self, agent_event_t event)
             self->hello_route = update.messages[i].route;
             self->hellos++;
         }
-    for (uint32_t i = 0; i < update.n_entries; i++)
-        journaled = update.entries[i].slot;
     update_fini (&update);
-    if (journaled)
-        s_agent_step (self, (agent_event_t){.type = AGENT_JOURNALED, .slot = journaled});
 }
 
 static void s_agent_hears (s_agent_t *self, msg_t message)
@@ -273,7 +268,6 @@ static void s_agent_new (s_agent_t *self, uint32_t n_configured)
                              .endpoint = "tcp://agent:1",
                              .incarnation = 3,
                              .seed = 4,
-                             .codec = &journal_codec,
                              .hello_ms = 1000,
                              .n_coordinators = n_configured};
     memcpy (config.coordinators, s_configured, sizeof s_configured);

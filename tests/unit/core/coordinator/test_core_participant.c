@@ -34,7 +34,6 @@ static s_tx_t s_begin (world_t *world)
     for (int i = 0; i < WORLD_RMS; i++) {
         assert_int_equal (world_exec (world, tx.number, rms[i], 0), TXC_OK);
         strcpy (tx.branches[i].rm, rms[i]);
-        strcpy (tx.branches[i].endpoint, "ipc:///agent");
         tx.branches[i].token = world->last[MSG_EXEC_REPLY].token;
     }
     return tx;
@@ -48,6 +47,7 @@ static unsigned s_terminate (world_t *world, s_tx_t *tx)
     message.token = tx->branches[0].token;
     message.participant.branches = tx->branches;
     message.participant.n_branches = WORLD_RMS;
+    message.participant.database = world->db[0].identity;
     memcpy (message.rm, tx->branches[0].rm, sizeof message.rm);
     world->trace[0] = '\0';
     world_forge (world, 'A', message);
@@ -60,17 +60,10 @@ static bool s_refused (const world_t *world)
     return state->participant.final && state->participant.vote == VOTE_NO;
 }
 
-/* Entries of participants that a checkpoint of the journal would keep. */
+/* Returns the number of rows in both databases. */
 static unsigned s_remembered (world_t *world)
 {
-    unsigned count = 0;
-    update_t update;
-    update_init (&update);
-    agent_checkpoint (world->agent, &update);
-    for (uint32_t i = 0; i < update.n_entries; i++)
-        count += update.entries[i].kind == JOURNAL_PARTICIPANT;
-    update_fini (&update);
-    return count;
+    return db_count_participants (&world->db[0]) + db_count_participants (&world->db[1]);
 }
 
 /* Both branches have voted, the leader's PreCommits are lost. */
@@ -88,76 +81,36 @@ static void s_a_participant_tells_its_state (void **state)
     world_t *world = *state;
     s_tx_t tx = s_vote (world);
     assert_int_equal (s_terminate (world, &tx), 1);
-    assert_int_equal (world_count (world, "!PARTICIPANT"), 1); /* the grant, before it is said */
+    assert_int_equal (world_count (world, "*WRITE_ROWS"), 1); /* the grant, before it is said */
     assert_false (s_refused (world));
     assert_int_equal (world->last[MSG_PARTICIPANT_STATE].participant.elected, SOME_NUMBER);
 }
 
-/* The branch wrote nothing, so that its resource manager lists nothing: only the journal knows the vote. */
-static void s_a_participant_that_lost_its_journal_abstains (void **state)
+static void s_a_participant_that_only_read_outlives_its_agent (void **state)
 {
     world_t *world = *state;
     world->status[WORK_PREPARE][0] = WORK_READ_ONLY;
     s_tx_t tx = s_vote (world);
-    world_restart_agent (world, true);
-    assert_int_equal (s_terminate (world, &tx), 0);
-    assert_int_equal (world_count (world, "!PARTICIPANT"), 0);
-    s_tx_t later = s_begin (world); /* under the new journal */
-    assert_true (later.branches[0].token >> 32 != tx.branches[0].token >> 32);
-    assert_int_equal (s_terminate (world, &tx), 0);
-    assert_int_equal (s_terminate (world, &later), 1);
-    assert_true (s_refused (world));
-}
-
-/* Its journal is an older copy.  No leader says so, only a replica that does not lead. */
-static void s_a_participant_whose_journal_went_back_abstains (void **state)
-{
-    world_t *world = *state;
-    s_tx_t tx = s_vote (world);
-    world->drop = MSG_AGENT_WELCOME;
-    world_restart_agent (world, false);
-    world_pass (world, 10000);
-    msg_t heard = {.type = MSG_NOT_LEADER, .not_leader.journal = 2}; /* the two votes */
-    world_forge (world, 'A', heard);
-    assert_int_equal (s_terminate (world, &tx), 1);
-    heard.not_leader.journal = 1000;
-    world_forge (world, 'A', heard);
-    assert_int_equal (s_terminate (world, &tx), 0);
-    world->drop = 0;
-    world_pass (world, 3000);
-    s_tx_t later = s_begin (world);
-    world->drop = MSG_PRE_DECIDE;
-    assert_int_equal (world_commit (world, later.number), TXC_PENDING);
-    heard.not_leader.journal = 1003; /* of the lost journal, too, from a replica that was away */
-    world_forge (world, 'A', heard);
-    assert_int_equal (s_terminate (world, &later), 1);
-}
-
-static void s_a_participant_that_kept_its_journal_does_not (void **state)
-{
-    world_t *world = *state;
-    world->status[WORK_PREPARE][0] = WORK_READ_ONLY;
-    s_tx_t tx = s_vote (world);
-    world_restart_agent (world, false);
+    world_restart_agent (world);
     assert_int_equal (s_terminate (world, &tx), 1);
     assert_false (s_refused (world));
 }
 
-/* The agent has lost the journal, and one branch was rolled back by hand. The outcome must be "mixed". */
-static void s_a_lost_journal_proves_no_commit (void **state)
+/* The agent was replaced, and one branch was rolled back by hand. The outcome must be "mixed". */
+static void s_a_new_agent_finds_a_rollback_by_hand (void **state)
 {
     world_t *world = *state;
     s_tx_t tx = s_begin (world);
     world->drop = MSG_PHASE2_COMMIT;
     assert_int_equal (world_commit (world, tx.number), TXC_OK);
     db_set (&world->db[0], &tx.gtrid, tx.branches[0].token, DB_NONE);
-    world_restart_agent (world, true);
+    world_restart_agent (world);
     world->drop = 0;
     world_pass (world, 5000);
     assert_int_equal (world_ask (world, &tx.gtrid), TXC_MIXED);
 }
 
-/* A restored database lists a branch that had committed and was forgotten, so the journal has no vote of it.
+/* A restored database lists a branch that had committed and was forgotten, and no database has a row of it.
  */
 static void s_a_missing_vote_is_no_proof_while_the_group_can_tell (void **state)
 {
@@ -171,44 +124,29 @@ static void s_a_missing_vote_is_no_proof_while_the_group_can_tell (void **state)
 
     world->db[0] = backup;
     world->trace[0] = '\0';
-    world_restart_agent (world, false);
+    world_restart_agent (world);
     world_pass (world, 3000);
     assert_int_equal (world_count (world, "*COMMIT"), 1);
     assert_int_equal (world_count (world, "*ROLLBACK"), 0);
 }
 
-/* The agent has died between PREPARE and the vote. */
-static void s_only_the_group_rolls_back_a_branch_that_never_voted (void **state)
-{
-    world_t *world = *state;
-    s_tx_t tx = s_begin (world);
-    db_set (&world->db[0], &tx.gtrid, tx.branches[0].token, DB_PREPARED);
-    world->drop = MSG_AGENT_WELCOME;
-    world_restart_agent (world, false);
-    world_pass (world, 20000);
-    assert_int_equal (db_count (&world->db[0], DB_PREPARED), 1);
-    world->drop = 0;
-    world_pass (world, 3000);
-    assert_int_equal (db_state (&world->db[0], &tx.gtrid, tx.branches[0].token), DB_NONE);
-}
-
-static void s_a_refusal_is_journaled_first_and_stays (void **state)
+static void s_a_refusal_is_stored_first_and_stays (void **state)
 {
     world_t *world = *state;
     s_tx_t tx = s_begin (world);
     world->drop = MSG_DECIDED; /* the group does not hear of it */
-    world->slow_disk = true;
+    world->status[WORK_WRITE_ROWS][0] = WORLD_HOLD;
     assert_int_equal (s_terminate (world, &tx), 0);
-    assert_int_equal (world_count (world, "!PARTICIPANT"), 1);
-    world->slow_disk = false;
-    world_sync (world);
+    assert_int_equal (world_count (world, "*WRITE_ROWS"), 1);
+    world->status[WORK_WRITE_ROWS][0] = WORK_OK;
+    world_answer (world, WORK_OK);
     assert_int_equal (world_count (world, "PARTICIPANT_STATE"), 1);
     assert_true (s_refused (world));
     for (int life = 0; life < 2; life++) {
         assert_int_equal (s_terminate (world, &tx), 1);
         assert_true (s_refused (world));
-        assert_int_equal (world_count (world, "!PARTICIPANT"), 0);
-        world_restart_agent (world, false);
+        assert_int_equal (world_count (world, "*WRITE_ROWS"), 0);
+        world_restart_agent (world);
     }
     world->trace[0] = '\0';
     world_commit (world, tx.number); /* The leader now asks the participant that has refused for its vote. */
@@ -218,36 +156,14 @@ static void s_a_refusal_is_journaled_first_and_stays (void **state)
     assert_int_equal (world_count (world, "+COMMIT"), 0);
 }
 
-/* All had voted, since who asks is pre-committed: this one has ended, and is forgotten. */
-static void s_who_is_pre_committed_gets_no_refusal (void **state)
-{
-    world_t *world = *state;
-    s_tx_t tx = s_begin (world);
-    assert_int_equal (world_commit (world, tx.number), TXC_OK);
-    assert_int_equal (s_remembered (world), 0);
-    msg_t message = {.type = MSG_TERMINATE, .gtrid = tx.gtrid, .participant.number = SOME_NUMBER};
-    message.token = tx.branches[0].token;
-    message.participant.branches = tx.branches;
-    message.participant.n_branches = WORLD_RMS;
-    message.participant.vote = VOTE_YES;
-    memcpy (message.rm, tx.branches[0].rm, sizeof message.rm);
-    world->trace[0] = '\0';
-    world_forge (world, 'A', message);
-    assert_int_equal (world_count (world, "PARTICIPANT_STATE"), 0);
-}
-
-/* Even of a branch that was never heard of, if it could only have begun under this journal. */
-static void s_an_unknown_branch_of_this_journal_is_refused (void **state)
+static void s_an_unknown_branch_is_refused (void **state)
 {
     world_t *world = *state;
     s_tx_t tx = s_begin (world);
     tx.branches[0].token ^= 1;
     assert_int_equal (s_terminate (world, &tx), 1);
     assert_true (s_refused (world));
-    assert_int_equal (world_count (world, "!PARTICIPANT"), 1);
-    tx.branches[0].token ^= UINT64_C (1) << 40;
-    assert_int_equal (s_terminate (world, &tx), 0);
-    tx.branches[0].token ^= UINT64_C (1) << 40;
+    assert_int_equal (world_count (world, "*WRITE_ROWS"), 1);
     tx.branches[0].token++;
     s_tx_t unlisted = tx;
     unlisted.branches[1] = unlisted.branches[0];
@@ -255,6 +171,7 @@ static void s_an_unknown_branch_of_this_journal_is_refused (void **state)
     msg_t message = {.type = MSG_TERMINATE, .gtrid = tx.gtrid, .participant.number = SOME_NUMBER};
     /* The message asks about a branch that is not in its own list of branches. */
     message.token = tx.branches[0].token + 2;
+    message.participant.database = world->db[0].identity;
     message.participant.branches = unlisted.branches;
     message.participant.n_branches = WORLD_RMS;
     memcpy (message.rm, tx.branches[0].rm, sizeof message.rm);
@@ -271,41 +188,6 @@ static void s_a_refusal_goes_when_the_abort_is_on_record (void **state)
     world_pass (world, 10000);
     assert_int_equal (world_count (world, "+ABORT"), 1);
     assert_int_equal (s_remembered (world), 0);
-}
-
-/* A terminator that was overtaken had it pre-abort; the next one decided COMMIT without it, and says so while
- * the grant to a third one is on its way to the disk.  Then the journal is cut. */
-static void s_a_checkpoint_keeps_an_outcome_that_came_meanwhile (void **state)
-{
-    world_t *world = *state;
-    s_tx_t tx = s_vote (world);
-    msg_t message = {.type = MSG_TERMINATE, .gtrid = tx.gtrid, .token = tx.branches[0].token};
-    memcpy (message.rm, tx.branches[0].rm, sizeof message.rm);
-    message.participant.branches = tx.branches;
-    message.participant.n_branches = WORLD_RMS;
-    message.participant.number = SOME_NUMBER;
-    world_forge (world, 'A', message);
-    message.type = MSG_PRE_DECIDE;
-    message.participant.vote = VOTE_NO;
-    world_forge (world, 'A', message);
-    assert_int_equal (world->last[MSG_PRE_DECIDED].participant.elected, SOME_NUMBER);
-    world->slow_disk = true;
-    message.type = MSG_TERMINATE;
-    message.participant.number = 2 * SOME_NUMBER;
-    world_forge (world, 'A', message);
-    message.type = MSG_DECIDED;
-    message.participant.vote = VOTE_YES;
-    world->trace[0] = '\0';
-    world_forge (world, 'A', message);
-    assert_int_equal (world_count (world, "*COMMIT"), 1);
-    world_tidy (world);
-    world->slow_disk = false;
-    world_sync (world);
-    world_restart_agent (world, false);
-    world->drop = 0;
-    world_pass (world, 10000);
-    assert_int_equal (world_count (world, "+ABORT"), 0);
-    assert_int_equal (world_count (world, "+COMMIT"), 1);
 }
 
 /* Returns a message about the branch at `place`, with the epoch of the leader that the agent obeys. */
@@ -511,7 +393,7 @@ static s_tx_t s_vote_and_read (world_t *world)
     return tx;
 }
 
-/* Another participant lost its journal, the group has forgotten the transaction: no majority is left, and the
+/* Another participant has lost its row, the group has forgotten the transaction: no majority is left, and the
  * branch would hold its locks for ever. */
 static void s_what_only_read_goes_when_the_group_has_forgotten (void **state)
 {
@@ -540,7 +422,6 @@ static void s_an_operator_ends_what_only_read_without_a_heuristic (void **state)
     agent_event_t end = {.type = AGENT_OPERATOR, .id = {tx.gtrid, tx.branches[0].token, 0}, .vote = VOTE_NO};
     world_agent_event (world, end);
     assert_int_equal (world_count (world, "*END"), 1);
-    assert_int_equal (world_count (world, "!HEURISTIC"), 0);
     world->drop = 0;
     world_pass (world, 30000);
     assert_int_equal (world_count (world, "*COMMIT"), 1); /* of the other branch: nobody was misled */
@@ -571,8 +452,8 @@ static void s_what_the_log_does_not_take_is_not_rolled_back (void **state)
     assert_int_equal (world_count (world, "*ROLLBACK"), 0);
 }
 
-/* A participant has committed, but has lost its final state in a restart, because that journal entry is not
- * forced. It must take the leader's repeated outcome as final. Otherwise it would appear as merely voted,
+/* A participant has committed, but has lost its final state in a restart, because a leader's order is not
+ * stored. It must take the leader's repeated outcome as final. Otherwise it would appear as merely voted,
  * among participants that have already forgotten the transaction. */
 static void s_who_is_told_the_outcome_again_is_final (void **state)
 {
@@ -581,7 +462,7 @@ static void s_who_is_told_the_outcome_again_is_final (void **state)
     world->drop = MSG_PHASE2_COMMIT;
     assert_int_equal (world_commit (world, tx.number), TXC_OK);
     world->drop = MSG_ENDED;
-    world_restart_agent (world, false); /* nothing is listed */
+    world_restart_agent (world); /* nothing is listed */
     world_pass (world, 1500);
     assert_true (s_terminate (world, &tx) >= 1);
     assert_true (world->last[MSG_PARTICIPANT_STATE].participant.final);
@@ -719,7 +600,7 @@ static bool s_says_read_only (const world_t *world, msg_type_t type, const branc
     return false;
 }
 
-/* The first branch has only read, and only the group is pre-committed.  Then the agent loses its journal, and
+/* The first branch has only read, and only the group is pre-committed.  Then the agent is replaced, and
  * the leader restarts, so only the log can still know that this branch has no marker. */
 static s_tx_t s_precommit_only_the_group (world_t *world)
 {
@@ -728,7 +609,7 @@ static s_tx_t s_precommit_only_the_group (world_t *world)
     for (int i = 0; i < 20 && world_count (world, "+PRE_DECIDED") == 0; i++)
         world_pass (world, 100);
     assert_true (world_count (world, "+PRE_DECIDED") >= 1);
-    world_restart_agent (world, true);
+    world_restart_agent (world);
     world_restart_replica (world);
     world->trace[0] = '\0';
     return tx;
@@ -738,6 +619,8 @@ static void s_the_group_tells_a_terminator_which_branches_only_read (void **stat
 {
     world_t *world = *state;
     s_tx_t tx = s_precommit_only_the_group (world);
+    world_kill_session (world); /* Its request would make the leader a terminator itself. */
+    world_pass (world, 1500);   /* The leader chooses the agent. */
     s_ask_group (world, &tx);
     assert_int_equal (world->last[MSG_PARTICIPANT_STATE].participant.vote, VOTE_YES);
     assert_true (s_says_read_only (world, MSG_PARTICIPANT_STATE, &tx.branches[0]));
@@ -773,7 +656,7 @@ static void s_the_group_keeps_what_a_terminators_precommit_says_of_the_branches 
     assert_true (s_says_read_only (world, MSG_PARTICIPANT_STATE, &tx.branches[1]));
 }
 
-static void s_the_journal_of_participants_is_bounded (void **state)
+static void s_no_row_outlives_its_transaction (void **state)
 {
     world_t *world = *state;
     for (int i = 0; i < 40; i++) {
@@ -785,8 +668,6 @@ static void s_the_journal_of_participants_is_bounded (void **state)
     }
     world_pass (world, 60000);
     assert_int_equal (s_remembered (world), 0);
-    world_restart_agent (world, false);
-    assert_int_equal (s_remembered (world), 0); /* MEMBER_END was written, too */
 }
 
 /* The group is gone for longer than an agent's patience grows.  Once it is back it is told at once what the
@@ -805,6 +686,7 @@ static void s_a_leader_that_is_back_is_told_and_asked_soon (void **state)
     for (int i = 0; i < WORLD_RMS; i++) {
         msg_t decided = {.type = MSG_DECIDED, .gtrid = tx.gtrid, .participant.vote = VOTE_YES};
         decided.token = tx.branches[i].token;
+        decided.participant.database = world->db[i].identity;
         memcpy (decided.rm, tx.branches[i].rm, sizeof decided.rm);
         world_forge (world, 'A', decided);
     }
@@ -837,23 +719,6 @@ static void s_one_that_is_back_remembers_for_the_others (void **state)
     }
 }
 
-/* The prepare request named a standby for the second branch.  The standby abstains, so the terminator may
- * have no majority without the agent that has run this branch. */
-static void s_the_leader_passes_a_question_on_to_agents_that_were_not_named (void **state)
-{
-    world_t *world = *state;
-    s_tx_t tx = s_begin (world);
-    world_restart_agent (world, false);
-    world->trace[0] = '\0';
-    s_ask_group (world, &tx);
-    assert_int_equal (world_count (world, "TERMINATE"), 3); /* the terminator reaches this agent by itself */
-
-    strcpy (tx.branches[1].endpoint, "ipc:///standby");
-    s_ask_group (world, &tx);
-    world_pass (world, 3000);
-    assert_int_equal (world_count (world, "+ABORT"), 1);
-}
-
 /* Both branches have voted yes, and an operator commits the first.  The participants abort without the
  * leader, which learns that from the first branch's answer to its PreCommit. */
 static void s_a_participants_abort_does_not_say_how_its_branch_has_ended (void **state)
@@ -873,7 +738,7 @@ static void s_a_participants_abort_does_not_say_how_its_branch_has_ended (void *
                          .gtrid = first.gtrid,
                          .rm = "bank_pg",
                          .token = first.token,
-                         .participant.vote = VOTE_NO});
+                         .participant = {.vote = VOTE_NO, .database = world->db[0].identity}});
     world->drop = 0;
     world_pass (world, 1500);
     assert_int_equal (world_count (world, "+ABORT"), 1);
@@ -884,25 +749,14 @@ int main (void)
 {
     static const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown (s_a_participant_tells_its_state, world_setup, world_teardown),
-        cmocka_unit_test_setup_teardown (s_a_participant_that_lost_its_journal_abstains, world_setup,
+        cmocka_unit_test_setup_teardown (s_a_participant_that_only_read_outlives_its_agent, world_setup,
                                          world_teardown),
-        cmocka_unit_test_setup_teardown (s_a_participant_whose_journal_went_back_abstains, world_setup,
-                                         world_teardown),
-        cmocka_unit_test_setup_teardown (s_a_participant_that_kept_its_journal_does_not, world_setup,
-                                         world_teardown),
-        cmocka_unit_test_setup_teardown (s_a_lost_journal_proves_no_commit, world_setup, world_teardown),
+        cmocka_unit_test_setup_teardown (s_a_new_agent_finds_a_rollback_by_hand, world_setup, world_teardown),
         cmocka_unit_test_setup_teardown (s_a_missing_vote_is_no_proof_while_the_group_can_tell, world_setup,
                                          world_teardown),
-        cmocka_unit_test_setup_teardown (s_only_the_group_rolls_back_a_branch_that_never_voted, world_setup,
-                                         world_teardown),
-        cmocka_unit_test_setup_teardown (s_a_refusal_is_journaled_first_and_stays, world_setup,
-                                         world_teardown),
-        cmocka_unit_test_setup_teardown (s_who_is_pre_committed_gets_no_refusal, world_setup, world_teardown),
-        cmocka_unit_test_setup_teardown (s_an_unknown_branch_of_this_journal_is_refused, world_setup,
-                                         world_teardown),
+        cmocka_unit_test_setup_teardown (s_a_refusal_is_stored_first_and_stays, world_setup, world_teardown),
+        cmocka_unit_test_setup_teardown (s_an_unknown_branch_is_refused, world_setup, world_teardown),
         cmocka_unit_test_setup_teardown (s_a_refusal_goes_when_the_abort_is_on_record, world_setup,
-                                         world_teardown),
-        cmocka_unit_test_setup_teardown (s_a_checkpoint_keeps_an_outcome_that_came_meanwhile, world_setup,
                                          world_teardown),
         cmocka_unit_test_setup_teardown (s_the_group_grants_nothing_that_it_has_forgotten, world_setup,
                                          world_teardown),
@@ -927,8 +781,6 @@ int main (void)
                                          world_teardown),
         cmocka_unit_test_setup_teardown (s_who_is_told_the_outcome_again_is_final, world_setup,
                                          world_teardown),
-        cmocka_unit_test_setup_teardown (s_the_leader_passes_a_question_on_to_agents_that_were_not_named,
-                                         world_setup, world_teardown),
         cmocka_unit_test_setup_teardown (s_a_participants_abort_does_not_say_how_its_branch_has_ended,
                                          world_setup, world_teardown),
         cmocka_unit_test (s_a_filled_gap_does_not_count_for_the_earlier_leader),
@@ -942,8 +794,7 @@ int main (void)
                                          world_setup, world_teardown),
         cmocka_unit_test_setup_teardown (s_the_group_keeps_what_a_terminators_precommit_says_of_the_branches,
                                          world_setup, world_teardown),
-        cmocka_unit_test_setup_teardown (s_the_journal_of_participants_is_bounded, world_setup,
-                                         world_teardown),
+        cmocka_unit_test_setup_teardown (s_no_row_outlives_its_transaction, world_setup, world_teardown),
     };
     return cmocka_run_group_tests_name ("core participant", tests, NULL, NULL);
 }

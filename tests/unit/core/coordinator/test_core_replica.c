@@ -320,21 +320,6 @@ static void two_agents_do_not_have_one_name (void **state)
     s_machine = 0;
 }
 
-/* After an election the clone may be heard first. */
-static void a_new_leader_waits_before_a_database_is_replaced (void **state)
-{
-    world_t *w = *state;
-    assert_int_equal (s_hello (w, "same", "bank_xy", 1), TXC_OK);
-    world_restart_replica (w);
-    s_database = 2;
-    assert_int_equal (s_hello (w, "same", "bank_xy", 1), TXC_ELOCKED);
-    world_pass (w, 6000);
-    w->trace[0] = '\0';
-    assert_int_equal (s_hello (w, "same", "bank_xy", 1), TXC_OK);
-    assert_int_equal (world_count (w, "+AGENT"), 1);
-    s_database = 1;
-}
-
 /* --- votes and acknowledgements ----------------------------------------------------------------- */
 
 static void only_votes_of_this_epoch_and_branch_count (void **state)
@@ -863,6 +848,22 @@ static void a_session_leaves_transactions_for_others (void **state)
     assert_int_equal (s_status (w).transactions, 5);
 }
 
+static void a_key_leaves_transactions_for_others (void **state)
+{
+    world_t *w = *state;
+    world_close (w);
+    world_open_with (w, &(replica_config_t){.max_transactions = 8});
+    w->drop = MSG_PREPARE;
+    for (uint64_t nonce = 1; nonce <= 8; nonce++) {
+        world_forge (
+            w, 'L',
+            (msg_t){.type = MSG_SESSION_OPEN, .sender = nonce < 8 ? 1 : 2, .session_open.nonce = nonce});
+        gtrid_t gtrid = s_free_gtrid (w, 1);
+        gtrid.session = w->last[MSG_SESSION_OPENED].session_opened.session;
+        assert_int_equal (s_commit (w, gtrid), nonce == 7 ? TXC_EOVERLOAD : TXC_ENOTA);
+    }
+}
+
 /* keyed: one key, from many addresses; otherwise one address. */
 static void s_peer_leaves_sessions_for_others (world_t *w, bool keyed)
 {
@@ -896,6 +897,7 @@ static void branches_that_never_were_are_not_terminated_for_ever (void **state)
     world_open_with (w, &(replica_config_t){.max_transactions = MAX});
     world_restart_replica (w);
     world_pass (w, 3000);
+    w->drop = MSG_TERMINATE; /* An agent that is asked would refuse, and so end the transaction. */
     msg_t commit = {.type = MSG_COMMIT, .commit = {.branches = s_branches, .n_branches = 2, .timeout_ms = 1}};
     for (uint64_t n = 1; n <= MAX / 2; n++) {
         commit.gtrid = s_free_gtrid (w, n);
@@ -979,6 +981,7 @@ int main (void)
         TEST (limits_are_kept),
         TEST (only_a_participant_reports_the_outcome),
         TEST (a_session_leaves_transactions_for_others),
+        TEST (a_key_leaves_transactions_for_others),
         TEST (a_peer_leaves_sessions_for_others),
         TEST (branches_that_never_were_are_not_terminated_for_ever),
         TEST (a_vote_for_a_resource_manager_that_nobody_serves_does_not_count),
@@ -990,7 +993,6 @@ int main (void)
         TEST (the_low_water_mark_passes_a_commit_that_waits_for_a_branch),
         TEST (registrations_are_checked),
         TEST (two_agents_do_not_have_one_name),
-        TEST (a_new_leader_waits_before_a_database_is_replaced),
         TEST (only_votes_of_this_epoch_and_branch_count),
         TEST (an_acknowledgement_of_another_epoch_or_state_is_none),
         TEST (a_heuristic_against_a_presumed_abort_is_recorded_with_it),

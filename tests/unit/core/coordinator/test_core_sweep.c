@@ -70,6 +70,7 @@ static void s_replace_tables (void)
     w.offers[A].database += 100;
     w.cursors[A] = (cursor_t){0};
     s_hello();
+    assert_int_equal (s_consent ("agent"), TXC_OK);
 }
 
 /* Sweeps bank_a from the beginning of the history. */
@@ -181,7 +182,7 @@ static void a_dead_database_loses_no_entry_and_stops_no_forgetting (void **state
     s_ask (MSG_COMMIT, s_gtrid (1), s_yes (false));
     assert_int_equal (s_expect (MSG_OUTCOME)->outcome.code, TXC_EOVERLOAD);
     assert_string_equal (s_sent (MSG_OUTCOME)->error->rm, "bank_b");
-    assert_int_equal (s_inquire (B, gtrid, w.cursors[B].slot, false), TXC_OK); /* a replica has it prepared */
+    assert_int_equal (s_inquire (B, gtrid, w.cursors[B].slot), TXC_OK); /* a replica has it prepared */
     const msg_t *sweep = s_sweep (B);
     assert_int_equal (s_count (sweep, MARKER_COMMITTED), 3);
     assert_false (sweep->sweep.to.gap);
@@ -197,10 +198,10 @@ static void an_old_backup_does_not_roll_back_a_forgotten_commit (void **state)
     s_sweep (A);
     s_sweep (A); /* the leader learns the new cursor */
     s_forget();
-    assert_int_equal (s_inquire (A, never, w.cursors[A].slot, false), TXC_ROLLED_BACK);
+    assert_int_equal (s_inquire (A, never, w.cursors[A].slot), TXC_ROLLED_BACK);
     s_pass (KEEP_MS);
-    assert_int_equal (s_inquire (A, gtrid, backup.slot, false), TXC_FORGOTTEN);
-    assert_int_equal (s_inquire (A, gtrid, 0, false), TXC_FORGOTTEN);
+    assert_int_equal (s_inquire (A, gtrid, backup.slot), TXC_FORGOTTEN);
+    assert_int_equal (s_inquire (A, gtrid, 0), TXC_FORGOTTEN);
     w.cursors[A] = backup;
     assert_true (s_sweep (A)->sweep.to.gap);
     s_restore_log (w.log_size);
@@ -295,7 +296,7 @@ static void a_log_that_lacks_the_cursor_is_rejected_until_it_is_accepted (void *
     s_open();
     const msg_t *sweep = s_sweep (A);
     assert_int_equal (sweep->sweep.rm_state, RM_STATE_REJECTED);
-    assert_non_null (strstr (sweep->error->text, "txctl accept-log"));
+    assert_non_null (strstr (sweep->error->text, "older copy"));
     sweep = s_request (A, NULL, 0);
     assert_int_equal (sweep->sweep.rm_state, RM_STATE_REJECTED);
     assert_true (sweep->sweep.has_markers); /* or the agent would read them again at once */
@@ -324,20 +325,18 @@ static void a_restored_log_does_not_roll_back_half_of_a_commit (void **state)
                       RM_STATE_CHECKING); /* read before the first sweep */
     s_vote (A, gtrid, VOTE_NO_NOT_FINAL, LOCK);
     const msg_t *sweep = s_show (A, gtrid);
-    assert_int_equal (sweep->sweep.rm_state, RM_STATE_REJECTED);
+    assert_int_equal (sweep->sweep.rm_state, RM_STATE_QUESTIONED);
     assert_non_null (strstr (sweep->error->text, gtrid_format (&gtrid, text)));
-    assert_int_equal (s_sweep (A)->sweep.rm_state, RM_STATE_REJECTED);
-    s_vote (A, gtrid, VOTE_YES, LOCK);
+    assert_int_equal (s_sweep (A)->sweep.rm_state, RM_STATE_QUESTIONED);
     s_vote (B, gtrid, VOTE_YES, LOCK);
     s_pass (6000);
     s_close();
-    assert_int_equal (s_inquire (B, gtrid, w.cursors[B].slot, false), TXC_PENDING);
+    assert_int_equal (s_inquire (B, gtrid, w.cursors[B].slot), TXC_PENDING);
     assert_int_equal (s_accept_log(), TXC_OK);
     sweep = s_show (A, gtrid);
     assert_int_equal (sweep->sweep.rm_state, RM_STATE_ACCEPTED);
     assert_int_equal (s_count (sweep, MARKER_UNLOGGED), 1);
-    assert_int_equal (s_inquire (B, gtrid, w.cursors[B].slot, false),
-                      TXC_FORGOTTEN); /* an operator decides */
+    assert_int_equal (s_inquire (B, gtrid, w.cursors[B].slot), TXC_FORGOTTEN); /* an operator decides */
     assert_int_equal (s_outcome (gtrid), TXC_UNKNOWN);
     assert_int_equal (w.records[REC_COMMIT] + w.records[REC_ABORT], 1); /* only the lost one */
 }
@@ -352,7 +351,7 @@ static void an_operator_can_say_that_a_marker_was_committed_by_hand (void **stat
         s_restore_log (w.log_size);
         s_hello();
         s_sweep (A);
-        assert_int_equal (s_show (A, gtrid)->sweep.rm_state, RM_STATE_REJECTED);
+        assert_int_equal (s_show (A, gtrid)->sweep.rm_state, RM_STATE_QUESTIONED);
         assert_int_equal (s_resolve (gtrid, VOTE_NO), TXC_OK);
         assert_int_equal (s_show (A, gtrid)->sweep.rm_state, RM_STATE_ACCEPTED);
         assert_int_equal (s_outcome (gtrid), TXC_MIXED);
@@ -374,7 +373,7 @@ static void an_intent_does_not_explain_the_other_branches (void **state)
     s_sweep (A);
     s_sweep (B);
     assert_int_equal (s_show (B, gtrid)->sweep.rm_state, RM_STATE_ACCEPTED);
-    assert_int_equal (s_show (A, gtrid)->sweep.rm_state, RM_STATE_REJECTED);
+    assert_int_equal (s_show (A, gtrid)->sweep.rm_state, RM_STATE_QUESTIONED);
     s_vote (B, gtrid, VOTE_NO, LOCK);
     assert_int_equal (w.records[REC_ABORT], 0);
 }
@@ -428,7 +427,7 @@ static void a_cursor_of_a_higher_epoch_is_overtaken_and_rejected (void **state)
     assert_true (s_status().epoch.round > w.cursors[A].epoch.round);
 }
 
-static void a_participant_without_a_vote_waits_for_an_accepted_leader (void **state)
+static void an_abort_of_participants_is_never_presumed (void **state)
 {
     (void) state;
     gtrid_t gtrid = s_gtrid (1);
@@ -436,15 +435,12 @@ static void a_participant_without_a_vote_waits_for_an_accepted_leader (void **st
     s_restore_log (w.log_size);
     s_hello();
     s_accept (A);
-    assert_int_equal (s_inquire (A, gtrid, w.cursors[A].slot, true), TXC_PENDING);
+    assert_int_equal (s_inquire (A, gtrid, w.cursors[A].slot), TXC_PENDING);
     s_sweep (B);
-    assert_int_equal (s_show (B, gtrid)->sweep.rm_state, RM_STATE_REJECTED); /* its mode explains no marker */
+    assert_int_equal (s_show (B, gtrid)->sweep.rm_state,
+                      RM_STATE_QUESTIONED); /* its mode explains no marker */
     s_accept (B);
-    assert_int_equal (s_inquire (A, gtrid, w.cursors[A].slot, false), TXC_PENDING);
-    assert_int_equal (s_inquire (A, gtrid, w.cursors[A].slot, true), TXC_ROLLED_BACK);
-    gtrid.n++;
-    s_ask (MSG_COMMIT, gtrid, (branch_ref_t){.count = 1});
-    assert_int_equal (s_inquire (A, gtrid, w.cursors[A].slot, true), TXC_PENDING);
+    assert_int_equal (s_inquire (A, gtrid, w.cursors[A].slot), TXC_PENDING);
 }
 
 static void a_log_learns_the_commit_of_participants_before_it_is_accepted (void **state)
@@ -458,7 +454,7 @@ static void a_log_learns_the_commit_of_participants_before_it_is_accepted (void 
     s_sweep (A);
     marker_t marker = marker_of (&gtrid, 10, MARKER_PARTICIPANT), of_lost_session = marker;
     of_lost_session.session += 1000;
-    assert_int_equal (s_request (A, &of_lost_session, 1)->sweep.rm_state, RM_STATE_REJECTED);
+    assert_int_equal (s_request (A, &of_lost_session, 1)->sweep.rm_state, RM_STATE_QUESTIONED);
     assert_int_equal (s_request (A, &marker, 1)->sweep.rm_state, RM_STATE_CHECKING);
 
     msg_t decided = s_about (MSG_DECIDED, A, gtrid);
@@ -478,7 +474,7 @@ static void an_operator_cannot_explain_the_marker_of_a_participant (void **state
     s_restore_log (w.log_size);
     s_hello();
     s_sweep (A);
-    assert_int_equal (s_show (A, gtrid)->sweep.rm_state, RM_STATE_REJECTED);
+    assert_int_equal (s_show (A, gtrid)->sweep.rm_state, RM_STATE_QUESTIONED);
     assert_int_equal (s_resolve (gtrid, VOTE_NO), TXC_EPROTO);
     assert_int_equal (w.records[REC_HEURISTIC], 0);
 }
@@ -734,18 +730,6 @@ static void a_new_leader_waits_for_the_chosen_agent (void **state)
     s_pass (2000);
     s_hello_spare (w.offers[A].database);
     assert_string_equal (s_entry (A).agent, "spare");
-}
-
-static void another_database_never_takes_the_place_of_one_with_its_name (void **state)
-{
-    (void) state;
-    s_pass (6000);
-    s_hello_spare (99);
-    assert_int_equal (s_request_spare()->sweep.rm_state, RM_STATE_STANDBY);
-    assert_non_null (strstr (s_sent (MSG_SWEEP)->error->text, "txctl agent forget agent"));
-    assert_int_equal (s_step ((event_t){.type = EVENT_AGENT_FORGET, .text = "agent"}), TXC_OK);
-    s_request_spare();
-    assert_int_equal (s_request_spare()->sweep.rm_state, RM_STATE_CHECKING);
 }
 
 static void an_agent_with_a_new_connection_gets_its_orders_at_once (void **state)
@@ -1027,7 +1011,7 @@ int main (void)
         TEST (after_a_loss_a_good_commit_is_not_called_lost),
         TEST (a_cursor_of_the_lost_log_skips_no_new_commit),
         TEST (a_cursor_of_a_higher_epoch_is_overtaken_and_rejected),
-        TEST (a_participant_without_a_vote_waits_for_an_accepted_leader),
+        TEST (an_abort_of_participants_is_never_presumed),
         TEST (a_log_learns_the_commit_of_participants_before_it_is_accepted),
         TEST (an_operator_cannot_explain_the_marker_of_a_participant),
         TEST (an_unchecked_log_learns_no_abort_from_participants),
@@ -1043,7 +1027,6 @@ int main (void)
         TEST (two_agents_never_serve_one_database),
         TEST (a_standby_replaces_an_agent_without_its_lock_at_once),
         TEST (a_new_leader_waits_for_the_chosen_agent),
-        TEST (another_database_never_takes_the_place_of_one_with_its_name),
         TEST (an_agent_with_a_new_connection_gets_its_orders_at_once),
         TEST (clients_are_told_when_a_database_stops_offering_snapshots),
         TEST (only_a_read_only_vote_and_a_final_no_count_under_another_lock),

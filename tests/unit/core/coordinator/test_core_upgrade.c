@@ -117,6 +117,33 @@ static void a_low_water_mark_decides_the_votes_below_it (void **state)
     s_assert_check (*state, &vote, &mark, TXC_OK);
 }
 
+/* Only a log whose last leader had version 0.3 is refused, because this version keeps the votes in rows. */
+static void an_undecided_three_phase_commit_is_refused (void **state)
+{
+    const world_t *world = *state;
+    for (uint64_t version = 0; version <= RECORDS_VERSION; version += RECORDS_VERSION) {
+        uint64_t slot;
+        parts_t parts = replica_checkpoint (world->replica, &slot);
+        uint8_t *bytes = malloc (parts.size);
+        parts_read (&parts, 0, bytes, parts.size);
+        replica_t *replica = replica_new (&replica_parts (world->replica).context->config);
+        assert_int_equal (replica_restore (replica, bytes, parts.size), TXC_OK);
+        free (bytes);
+        parts_clear (&parts);
+
+        rec_t elected = s_record (world, REC_ELECTED);
+        elected.epoch.round++;
+        elected.gtrid.mode = MODE_3PC;
+        elected.participant.number = 0x202;
+        rec_t barrier = {.type = REC_BARRIER, .epoch = elected.epoch, .barrier.number = version};
+        s_replay (replica, ENTRY_LEARNED, slot + 1, &barrier);
+        s_replay (replica, ENTRY_LEARNED, slot + 2, &elected);
+        errinfo_t error;
+        assert_int_equal (replica_check_upgrade (replica, &error), version == 0 ? TXC_ECONFIG : TXC_OK);
+        replica_destroy (&replica);
+    }
+}
+
 static void a_commit_in_the_removed_mode_is_refused (void **state)
 {
     world_t *world = *state;
@@ -146,6 +173,7 @@ int main (void)
         TEST (an_undecided_vote_is_refused),
         TEST (an_outcome_or_a_close_decides_a_vote),
         TEST (a_low_water_mark_decides_the_votes_below_it),
+        TEST (an_undecided_three_phase_commit_is_refused),
         TEST (a_commit_in_the_removed_mode_is_refused),
     };
     return cmocka_run_group_tests (tests, NULL, NULL);

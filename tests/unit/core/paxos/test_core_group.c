@@ -25,6 +25,7 @@ typedef struct mail {
 /* Replicas by number; entries are durable as soon as they are given out, unless the disks are slow. */
 static struct {
     uint64_t now_ms;
+    uint64_t seed; /* with another one, a restarted replica draws another run */
     replica_t *replicas[REPLICAS + 1];
     bool cut[REPLICAS + 1];
     uint8_t lost[REPLICAS + 1]; /* the type of message that does not come to it; 0: none */
@@ -42,7 +43,6 @@ static struct {
     uint32_t news;    /* members in the last SESSION_ALIVE */
     uint32_t heard;   /* messages to the client */
     uint32_t redirected;
-    uint64_t journal; /* of an agent, as a replica that does not lead has heard of it */
 } s_world;
 
 static int s_step (uint32_t id, event_t event);
@@ -70,7 +70,6 @@ static void s_told (const msg_t *message)
         s_world.news = message->session_alive.n_members;
     if (message->type == MSG_NOT_LEADER) {
         s_world.redirected = message->not_leader.replica;
-        s_world.journal = message->not_leader.journal;
     }
 }
 
@@ -164,7 +163,7 @@ static void s_pass (uint64_t ms)
 static replica_t *s_new (uint32_t id, uint32_t members)
 {
     replica_config_t config = {.id = id,
-                               .seed = 77 + id,
+                               .seed = 77 + id + REPLICAS * s_world.seed,
                                .new_cluster = members ? 0xc1u : 0,
                                .new_disk = (uint64_t) rand() << 8 | id,
                                .n_members = members ? members : 3,
@@ -291,23 +290,6 @@ static void three_replicas_elect_one_leader_and_agree (void **state)
     s_assert_equal_states (leader, other % 3 + 1);
 }
 
-/* The agent's journal may have been put back from an older copy, and the leader may be new or gone. */
-static void every_replica_tells_an_agent_how_far_its_journal_was (void **state)
-{
-    (void) state;
-    msg_t hello = {
-        .type = MSG_AGENT_HELLO, .agent_hello = {.agent = "agent", .incarnation = 1}, .route = CLIENT};
-    uint32_t other = s_three() % 3 + 1;
-    hello.agent_hello.journal = 9;
-    s_step (other, (event_t){.type = EVENT_MESSAGE, .message = &hello});
-    hello.agent_hello.journal = 3;
-    hello.agent_hello.incarnation = 2;
-    s_step (other, (event_t){.type = EVENT_MESSAGE, .message = &hello});
-    assert_int_equal (s_world.journal, 9);
-    assert_true (s_open (other) == 0);
-    assert_int_equal (s_world.journal, 0);
-}
-
 static void leader_that_is_cut_off_answers_nobody_and_is_followed (void **state)
 {
     (void) state;
@@ -335,6 +317,66 @@ static void leadership_is_handed_over_without_an_election_pause (void **state)
     s_pass (100);
     assert_int_equal (s_leader(), next);
     assert_true (s_open (next) != 0);
+}
+
+/* Lets a database without markers accept the leader's log, so that all replicas become witnesses. */
+static void s_make_witnesses (uint32_t leader)
+{
+    rm_entry_t entry = {.rm = "bank", .up = true, .lock = 5, .database = 6};
+    msg_t hello = {.type = MSG_AGENT_HELLO,
+                   .route = CLIENT,
+                   .epoch = s_status (leader).epoch,
+                   .agent_hello = {.agent = "agent",
+                                   .cluster = s_status (leader).cluster,
+                                   .incarnation = 1,
+                                   .entries = &entry,
+                                   .n_entries = 1}};
+    msg_t sweep = {.type = MSG_SWEEP_REQUEST,
+                   .route = CLIENT,
+                   .epoch = hello.epoch,
+                   .rm = "bank",
+                   .sweep_request.lock = 5};
+    s_step (leader, (event_t){.type = EVENT_MESSAGE, .message = &hello});
+    s_pass (100);
+    s_step (leader, (event_t){.type = EVENT_MESSAGE, .message = &sweep});
+    s_pass (1000);
+    assert_int_equal (s_status (leader).witnesses, 3);
+}
+
+/* The former leader has restarted, and gives the first promise.  The replica *slow gets no request for one.
+ * Returns the candidate. */
+static uint32_t s_campaign_with_restarted_leader (uint32_t *slow)
+{
+    uint32_t old = s_three(), candidate = old % 3 + 1;
+    const paxos_t *paxos = replica_parts (s_world.replicas[candidate]).context->paxos;
+    *slow = candidate % 3 + 1;
+    s_make_witnesses (old);
+    s_world.seed++;
+    s_restart (old, 3);
+    s_world.cut[*slow] = true;
+    s_world.lost[old] = MSG_PAXOS_PREVOTED;
+    for (int i = 0; i < 1000 && paxos->role < PAXOS_PREPARING; i++)
+        s_pass (5);
+    return candidate;
+}
+
+static void candidate_waits_for_the_promise_of_a_slow_witness (void **state)
+{
+    (void) state;
+    uint32_t slow, candidate = s_campaign_with_restarted_leader (&slow);
+    s_world.cut[slow] = false;
+    s_pass (500);
+    assert_int_equal (s_leader(), candidate);
+    assert_true (replica_is_accepted (s_world.replicas[candidate]));
+}
+
+static void candidate_leads_without_a_witness_that_stays_silent (void **state)
+{
+    (void) state;
+    uint32_t slow, candidate = s_campaign_with_restarted_leader (&slow);
+    s_pass (500);
+    assert_int_equal (s_leader(), candidate);
+    assert_false (replica_is_accepted (s_world.replicas[candidate]));
 }
 
 static void leadership_is_handed_to_the_replica_that_has_learned_most (void **state)
@@ -1259,7 +1301,6 @@ int main (void)
 {
     static const struct CMUnitTest tests[] = {
         TEST (three_replicas_elect_one_leader_and_agree),
-        TEST (every_replica_tells_an_agent_how_far_its_journal_was),
         TEST (leader_that_is_cut_off_answers_nobody_and_is_followed),
         TEST (leadership_is_handed_over_without_an_election_pause),
         TEST (leadership_is_handed_to_the_replica_that_has_learned_most),
@@ -1293,6 +1334,8 @@ int main (void)
         TEST (lease_that_was_granted_before_a_restart_is_not_granted_to_an_earlier_leader),
         TEST (lease_is_not_granted_before_the_promise_is_durable),
         TEST (handing_over_that_comes_late_ends_no_later_lease),
+        TEST (candidate_waits_for_the_promise_of_a_slow_witness),
+        TEST (candidate_leads_without_a_witness_that_stays_silent),
         TEST (stamps_follow_causes_not_clocks),
         TEST (outcome_of_an_earlier_leadership_tells_nobody_anything),
         TEST (disk_that_was_formatted_again_does_not_vote),

@@ -1,0 +1,195 @@
+package txcoord
+
+import (
+	"context"
+	"database/sql"
+	"database/sql/driver"
+	"fmt"
+	"io"
+	"reflect"
+	"sync/atomic"
+	"time"
+)
+
+// DB is like Conn, for code that needs a *sql.DB, or that begins transactions itself. All statements of the result run
+// in the transaction's branch. Its transactions are savepoints: their Commit is final only if Run commits.
+//
+// The result has one connection. So a statement waits while rows or a sql.Tx of the result are open, at most until
+// Client.Timeout. Run closes the result.
+func (tx *Tx) DB(ctx context.Context, rm string, db *sql.DB) (*sql.DB, error) {
+	adapter, err := tx.Adapt(ctx, rm, db, "database/sql", func(conn *Conn, _ any) (io.Closer, error) {
+		v := &view{conn: conn, driver: db.Driver(), isolation: tx.client.Isolation}
+		v.db = sql.OpenDB(viewConnector{v})
+		v.db.SetMaxOpenConns(1)
+		v.timeout = time.AfterFunc(time.Until(tx.deadline), func() { v.db.Close() })
+		return v, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return adapter.(*view).db, nil
+}
+
+// A view shows a branch as a database. It acts as a driver that runs everything on the branch's Conn.
+type view struct {
+	conn      *Conn
+	driver    driver.Driver
+	isolation string
+	db        *sql.DB
+	timeout   *time.Timer
+	unended   atomic.Int32 // the savepoints that were neither released nor rolled back
+}
+
+// Close fails if the branch has work that the program has not committed, or has tried in vain to roll back.
+func (v *view) Close() error {
+	v.timeout.Stop()
+	v.db.Close()
+	if v.unended.Load() > 0 {
+		return fmt.Errorf("%w: a transaction of Tx.DB is still open, or its Commit or Rollback has failed", ErrRefused)
+	}
+	return nil
+}
+
+type viewConnector struct{ view *view }
+
+func (c viewConnector) Connect(context.Context) (driver.Conn, error) { return viewConn{c.view}, nil }
+func (c viewConnector) Driver() driver.Driver                        { return c.view.driver }
+
+type viewConn struct{ *view }
+
+func (c viewConn) Close() error                             { return nil }
+func (c viewConn) CheckNamedValue(*driver.NamedValue) error { return nil } // The real driver converts the arguments.
+
+func (c viewConn) Prepare(query string) (driver.Stmt, error) {
+	return c.PrepareContext(context.Background(), query)
+}
+
+func (c viewConn) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
+	stmt, err := c.conn.PrepareContext(ctx, query)
+	return viewStmt{stmt}, err
+}
+
+func (c viewConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
+	return c.conn.ExecContext(ctx, query, arguments(args)...)
+}
+
+func (c viewConn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
+	return newViewRows(c.conn.QueryContext(ctx, query, arguments(args)...))
+}
+
+func (c viewConn) Begin() (driver.Tx, error) {
+	return c.BeginTx(context.Background(), driver.TxOptions{})
+}
+
+var isolationLevels = map[string]sql.IsolationLevel{
+	"":                sql.LevelReadCommitted, // No supported database has a weaker default.
+	"read committed":  sql.LevelReadCommitted,
+	"repeatable read": sql.LevelRepeatableRead,
+	"serializable":    sql.LevelSerializable,
+}
+
+// BeginTx always uses the same name, because the one connection has at most one transaction.
+func (c viewConn) BeginTx(ctx context.Context, options driver.TxOptions) (driver.Tx, error) {
+	if level := sql.IsolationLevel(options.Isolation); level > isolationLevels[c.isolation] {
+		return nil, fmt.Errorf("%w: the branch has already begun: ask for %v in Client.Isolation", ErrRefused, level)
+	}
+	if _, err := c.conn.ExecContext(ctx, "SAVEPOINT txcoord_inner"); err != nil {
+		return nil, err
+	}
+	c.unended.Add(1)
+	return c, nil
+}
+
+// Commit rolls back if it fails, as the commit of a failed transaction does in PostgreSQL.
+func (c viewConn) Commit() error {
+	err := c.release()
+	if err != nil {
+		c.Rollback()
+	}
+	return err
+}
+
+func (c viewConn) Rollback() error {
+	if _, err := c.conn.Exec("ROLLBACK TO SAVEPOINT txcoord_inner"); err != nil {
+		return err
+	}
+	return c.release()
+}
+
+func (c viewConn) release() error {
+	_, err := c.conn.Exec("RELEASE SAVEPOINT txcoord_inner")
+	if err == nil {
+		c.unended.Add(-1)
+	}
+	return err
+}
+
+func arguments(args []driver.NamedValue) []any {
+	values := make([]any, len(args))
+	for i, arg := range args {
+		values[i] = sql.Named(arg.Name, arg.Value) // An empty name means a position.
+	}
+	return values
+}
+
+type viewStmt struct{ stmt *sql.Stmt }
+
+func (s viewStmt) Close() error  { return s.stmt.Close() }
+func (s viewStmt) NumInput() int { return -1 }
+
+// driver.Stmt requires Exec and Query, but database/sql calls only the methods with a context.
+func (s viewStmt) Exec([]driver.Value) (driver.Result, error) { return nil, driver.ErrSkip }
+func (s viewStmt) Query([]driver.Value) (driver.Rows, error)  { return nil, driver.ErrSkip }
+
+func (s viewStmt) ExecContext(ctx context.Context, args []driver.NamedValue) (driver.Result, error) {
+	return s.stmt.ExecContext(ctx, arguments(args)...)
+}
+
+func (s viewStmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
+	return newViewRows(s.stmt.QueryContext(ctx, arguments(args)...))
+}
+
+// viewRows has the first result of a query.
+type viewRows struct {
+	rows  *sql.Rows
+	types []*sql.ColumnType
+}
+
+func newViewRows(rows *sql.Rows, err error) (driver.Rows, error) {
+	if err != nil {
+		return nil, err
+	}
+	types, err := rows.ColumnTypes() // This fails only for closed rows.
+	return viewRows{rows, types}, err
+}
+
+func (r viewRows) Close() error                            { return r.rows.Close() }
+func (r viewRows) ColumnTypeScanType(i int) reflect.Type   { return r.types[i].ScanType() }
+func (r viewRows) ColumnTypeDatabaseTypeName(i int) string { return r.types[i].DatabaseTypeName() }
+func (r viewRows) ColumnTypeLength(i int) (int64, bool)    { return r.types[i].Length() }
+func (r viewRows) ColumnTypeNullable(i int) (bool, bool)   { return r.types[i].Nullable() }
+func (r viewRows) ColumnTypePrecisionScale(i int) (int64, int64, bool) {
+	return r.types[i].DecimalSize()
+}
+
+func (r viewRows) Columns() []string {
+	names := make([]string, len(r.types))
+	for i, column := range r.types {
+		names[i] = column.Name()
+	}
+	return names
+}
+
+func (r viewRows) Next(row []driver.Value) error {
+	if !r.rows.Next() {
+		if err := r.rows.Err(); err != nil {
+			return err
+		}
+		return io.EOF
+	}
+	targets := make([]any, len(row))
+	for i := range row {
+		targets[i] = (*any)(&row[i])
+	}
+	return r.rows.Scan(targets...)
+}

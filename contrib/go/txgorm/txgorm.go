@@ -1,0 +1,111 @@
+// Package txgorm lets GORM work in a global transaction of txcoord.
+package txgorm
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"gorm.io/gorm"
+	"txcoord"
+)
+
+// DB returns a session of db whose statements run in the branch of tx at the resource manager rm. GORM's default
+// transactions, Transaction and Begin are savepoints there. The session is for one goroutine at a time, and is valid
+// until the function that got tx returns.
+//
+// As in each of its nested transactions, GORM ignores the sql.TxOptions of Transaction: set Client.Isolation instead.
+func DB(ctx context.Context, tx *txcoord.Tx, rm string, db *gorm.DB) (*gorm.DB, error) {
+	if _, isInTransaction := db.Statement.ConnPool.(gorm.TxCommitter); isInTransaction {
+		return nil, fmt.Errorf("%w: db is already in a transaction: pass the result of gorm.Open", txcoord.ErrRefused)
+	}
+	pool, err := db.DB()
+	if err != nil {
+		return nil, err
+	}
+	view, err := tx.DB(ctx, rm, pool)
+	if err != nil {
+		return nil, err
+	}
+	adapter, err := tx.Adapt(ctx, rm, pool, "gorm", func(conn *txcoord.Conn, _ any) (io.Closer, error) {
+		return &branch{DB: view, conn: conn, hasResolver: db.Plugins["gorm:db_resolver"] != nil}, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	b := adapter.(*branch)
+	session := db.WithContext(ctx) // It has its own copies of Config and Statement.
+	session.ConnPool, session.Statement.ConnPool = b, b
+	session.DisableNestedTransaction = false // Otherwise a failed Transaction would keep its work.
+	return session, nil
+}
+
+// A branch is a gorm.Tx, so that GORM knows that the statements must stay on it. Otherwise the plugin dbresolver and
+// the cache of prepared statements would send them to a pool, outside of the transaction.
+type branch struct {
+	*sql.DB
+	conn        *txcoord.Conn
+	hasResolver bool
+	failure     error // of a rollback to a savepoint
+}
+
+var _ gorm.Tx = (*branch)(nil)
+
+func (b *branch) Commit() error   { return b.conn.Commit() }
+func (b *branch) Rollback() error { return b.conn.Rollback() }
+func (b *branch) Close() error    { return b.failure }
+
+// GetDBConn refuses if dbresolver would send the statements of gorm.DB.Connection to a pool.
+func (b *branch) GetDBConn() (*sql.DB, error) {
+	if b.hasResolver {
+		return nil, fmt.Errorf("%w: the session already has one connection, so use it as it is", txcoord.ErrRefused)
+	}
+	return b.DB, nil
+}
+
+func (b *branch) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
+	return b.exec(ctx, b.DB, query, args)
+}
+
+// exec guards the rollback of a failed Transaction. GORM sends it with a context that may have ended, and ignores its
+// error.
+func (b *branch) exec(ctx context.Context, on gorm.ConnPool, query string, args []any) (sql.Result, error) {
+	if !strings.HasPrefix(query, "ROLLBACK TO ") {
+		return on.ExecContext(ctx, query, args...)
+	}
+	result, err := on.ExecContext(context.Background(), query, args...)
+	if err != nil && !errors.Is(err, sql.ErrTxDone) { // A sql.Tx that is done has rolled all its work back.
+		b.failure = err
+	}
+	return result, err
+}
+
+func (b *branch) BeginTx(ctx context.Context, options *sql.TxOptions) (gorm.ConnPool, error) {
+	inner, err := b.DB.BeginTx(ctx, options)
+	if err != nil {
+		return (*savepoint)(nil), err // GORM checks for a nil pointer before it calls Rollback.
+	}
+	return &savepoint{inner, b}, nil
+}
+
+// A savepoint is the result of Begin, or a default transaction.
+type savepoint struct {
+	*sql.Tx
+	branch *branch
+}
+
+func (s *savepoint) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
+	return s.branch.exec(ctx, s.Tx, query, args)
+}
+
+// PrepareContext refuses, because GORM would keep the statement in a cache that outlives the branch.
+func (b *branch) PrepareContext(context.Context, string) (*sql.Stmt, error) {
+	return nil, fmt.Errorf("%w: set PrepareStmt in gorm.Config, and not in a session", txcoord.ErrRefused)
+}
+
+func (b *branch) StmtContext(ctx context.Context, stmt *sql.Stmt) *sql.Stmt {
+	return b.conn.StmtContext(ctx, stmt)
+}

@@ -1,0 +1,23 @@
+package txcoord.spring;
+
+import org.springframework.boot.actuate.health.AbstractHealthIndicator;
+import org.springframework.boot.actuate.health.Health;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnProperty;
+import org.springframework.context.annotation.Bean;
+
+/** The health indicator "txcoord" for Spring Boot 3. */
+@ConditionalOnClass(AbstractHealthIndicator.class)
+@ConditionalOnProperty(name = "management.health.txcoord.enabled", matchIfMissing = true)
+final class Boot3Health {
+    @Bean
+    AbstractHealthIndicator txcoordHealthIndicator(HealthCheck check) {
+        return new AbstractHealthIndicator("txcoord cannot commit") {
+            @Override
+            protected void doHealthCheck(Health.Builder health) throws Exception {
+                check.run();
+                health.up();
+            }
+        };
+    }
+}

@@ -1,0 +1,44 @@
+package txcoord.spring;
+
+import jakarta.transaction.SystemException;
+import java.time.temporal.ChronoUnit;
+import org.springframework.boot.autoconfigure.AutoConfiguration;
+import org.springframework.boot.autoconfigure.AutoConfigureOrder;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnProperty;
+import org.springframework.boot.context.properties.EnableConfigurationProperties;
+import org.springframework.boot.context.properties.bind.Binder;
+import org.springframework.boot.convert.DurationStyle;
+import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.Import;
+import org.springframework.core.Ordered;
+import org.springframework.core.env.Environment;
+import txcoord.TxcTransactionManager;
+
+/**
+ * Makes txcoord the application's transaction manager. It runs before Spring Boot's own configurations, which choose
+ * JTA if they find these beans. Their classes have other names in Boot 3 and 4, so the order is a number.
+ */
+@AutoConfiguration
+@AutoConfigureOrder(Ordered.HIGHEST_PRECEDENCE)
+@ConditionalOnProperty(name = "txcoord.enabled", matchIfMissing = true)
+@EnableConfigurationProperties(TxcoordProperties.class)
+@Import({PoolWrapper.class, OutsiderCheck.class, HibernateSetup.class, FlywaySetup.class, JmsSetup.class,
+        HealthCheck.class, Boot3Health.class, Boot4Health.class})
+public class TxcoordAutoConfiguration {
+    @Bean
+    @ConditionalOnMissingBean
+    TxcTransactionManager txcoord(TxcoordProperties properties) throws SystemException {
+        return new TxcTransactionManager(properties.endpoint());
+    }
+
+    /** If the application has a bean with this name, OutsiderCheck says what to do. */
+    @Bean
+    @ConditionalOnMissingBean(name = "transactionManager")
+    TxcoordJtaTransactionManager transactionManager(TxcTransactionManager txcoord, Environment environment) {
+        TxcoordJtaTransactionManager manager = new TxcoordJtaTransactionManager(txcoord);
+        Binder.get(environment).bind("spring.transaction.default-timeout", String.class).ifBound(timeout ->
+                manager.setDefaultTimeout((int) DurationStyle.detectAndParse(timeout, ChronoUnit.SECONDS).toSeconds()));
+        return manager;
+    }
+}

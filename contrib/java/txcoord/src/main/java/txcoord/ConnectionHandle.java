@@ -1,0 +1,172 @@
+package txcoord;
+
+import java.lang.reflect.InvocationHandler;
+import java.lang.reflect.InvocationTargetException;
+import java.lang.reflect.Method;
+import java.lang.reflect.Proxy;
+import java.sql.CallableStatement;
+import java.sql.Connection;
+import java.sql.DatabaseMetaData;
+import java.sql.PreparedStatement;
+import java.sql.ResultSet;
+import java.sql.SQLException;
+import java.sql.Statement;
+import java.util.Collections;
+import java.util.IdentityHashMap;
+import java.util.Set;
+
+/**
+ * The result of one getConnection: proxies for the connection, and for all objects that lead back to it.
+ *
+ * <p>A handle belongs to the transaction that the thread had at that call, or to no transaction. Its statements run
+ * only while the thread is in the same state. Otherwise they would silently commit apart from the thread's other work.
+ */
+final class ConnectionHandle {
+    private static final Set<Class<?>> WRAPPED = Set.of(Statement.class, PreparedStatement.class,
+            CallableStatement.class, ResultSet.class, DatabaseMetaData.class);
+    private static final Set<String> ROW_CHANGES = Set.of("insertRow", "updateRow", "deleteRow");
+
+    final Connection proxy;
+    private final TxcTransactionManager manager;
+    /** Null outside of a transaction. Otherwise, the branch's lock guards the set of statements. */
+    private final JdbcBranch branch;
+    private final Set<Statement> statements = Collections.newSetFromMap(new IdentityHashMap<>(4));
+    private volatile boolean closed;
+
+    ConnectionHandle(TxcTransactionManager manager, Connection connection, JdbcBranch branch) {
+        this.manager = manager;
+        this.branch = branch;
+        proxy = (Connection) wrap(Connection.class, connection, null);
+    }
+
+    /** Closes a handle of a branch. The connection stays with the transaction. */
+    void close() {
+        closed = true;
+        branch.handles.remove(this);
+        for (Statement statement : statements) {
+            try {
+                statement.close();
+            } catch (SQLException e) {
+                // Closing reads the rest of a result, which can end with an error. The database's own rule applies.
+            }
+        }
+        statements.clear();
+    }
+
+    private Object wrap(Class<?> type, Object target, Object parent) {
+        return Proxy.newProxyInstance(getClass().getClassLoader(), new Class<?>[] {type}, new Guard(target, parent));
+    }
+
+    /** Checks each call of one proxy, and forwards it to the object of the pool or the driver. */
+    private final class Guard implements InvocationHandler {
+        private final Object target;
+        /** The proxy that has returned this one. */
+        private final Object parent;
+
+        Guard(Object target, Object parent) {
+            this.target = target;
+            this.parent = parent;
+        }
+
+        @Override
+        public Object invoke(Object self, Method method, Object[] args) throws Throwable {
+            String name = method.getName();
+            // These calls must work while another thread runs a statement, so they take no lock.
+            switch (name) {
+                case "equals": return self == args[0];
+                case "hashCode": return System.identityHashCode(self);
+                case "toString": return target.toString();
+                case "isClosed": return closed || (Boolean) forward(self, method, args);
+                case "cancel", "abort": return closed ? null : forward(self, method, args);
+                default: break;
+            }
+            if (name.equals("unwrap") && ((Class<?>) args[0]).isInstance(self)) return self;
+            if (name.startsWith("execute") || ROW_CHANGES.contains(name)) checkStatement();
+            if (branch == null) return forward(self, method, args);
+            branch.lock.lock();
+            try {
+                if (name.startsWith("execute") && target instanceof Statement statement) branch.running = statement;
+                return invokeInBranch(self, method, args);
+            } finally {
+                branch.running = null;
+                branch.lock.unlock();
+            }
+        }
+
+        private Object invokeInBranch(Object self, Method method, Object[] args) throws Throwable {
+            String name = method.getName();
+            if (name.equals("close")) {
+                if (closed) return null;
+                if (self == proxy) {
+                    close();
+                    return null;
+                }
+                statements.remove(target);
+            } else if (closed || branch.tx.isOver()) {
+                if (name.equals("isValid")) return false;
+                throw branch.tx.isOver() ? branch.tx.over() : new SQLException("the connection is closed", "08003");
+            }
+            if (self == proxy) {
+                refuseTransactionControl(name, args);
+                if (name.equals("getAutoCommit")) return false;
+                if (name.equals("setAutoCommit") || name.equals("setTransactionIsolation")) return null;
+            }
+            try {
+                return forward(self, method, args);
+            } catch (SQLException e) {
+                throw branch.explain(e);
+            }
+        }
+
+        private Object forward(Object self, Method method, Object[] args) throws Throwable {
+            Class<?> type = method.getReturnType();
+            if (type == Connection.class) return proxy;
+            if (type == Statement.class && parent instanceof Statement) return parent;
+            Object result;
+            try {
+                result = method.invoke(target, args);
+            } catch (InvocationTargetException e) {
+                throw e.getCause();
+            }
+            // getObject returns a cursor of PostgreSQL as a ResultSet.
+            if (result instanceof ResultSet && method.getName().equals("getObject")) type = ResultSet.class;
+            if (result == null || !WRAPPED.contains(type)) return result;
+            if (branch != null && result instanceof Statement statement) statements.add(statement);
+            return wrap(type, result, self);
+        }
+    }
+
+    private void checkStatement() throws SQLException {
+        TxcTransaction tx = manager.current();
+        if (branch == null) {
+            if (tx == null) return;
+            throw new SQLException("this connection was taken before " + tx + " began, and is not a part of it: "
+                    + "call getConnection after begin", "25000");
+        }
+        if (branch.tx.isOver()) throw branch.tx.over();
+        if (tx != branch.tx) {
+            throw new SQLException("this connection belongs to " + branch.tx + ", which is not this thread's "
+                    + "transaction: resume it, or call getConnection again", "25000");
+        }
+    }
+
+    private void refuseTransactionControl(String name, Object[] args) throws SQLException {
+        boolean refused = switch (name) {
+            case "commit" -> true;
+            case "rollback" -> args == null; // A rollback to a savepoint stays inside the branch.
+            case "setAutoCommit" -> (Boolean) args[0];
+            default -> false;
+        };
+        if (refused) {
+            SQLException e = new SQLException(name + " is not allowed on a connection of " + branch.tx
+                    + ": end the transaction with its manager", "2D000");
+            // A program that ignores this exception must not commit the work that it wanted to undo.
+            if (name.equals("rollback")) branch.tx.setRollbackOnly(e);
+            throw e;
+        }
+        if (!name.equals("setTransactionIsolation")) return;
+        if ((Integer) args[0] != branch.connection.getTransactionIsolation()) {
+            throw new SQLException("the branch has already begun: set the isolation level at begin", "25001");
+        }
+    }
+}

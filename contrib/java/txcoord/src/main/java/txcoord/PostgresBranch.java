@@ -1,0 +1,141 @@
+package txcoord;
+
+import java.sql.Connection;
+import java.sql.ResultSet;
+import java.sql.SQLException;
+import java.sql.SQLFeatureNotSupportedException;
+import java.sql.SQLWarning;
+import java.sql.Statement;
+import java.util.List;
+import java.util.Objects;
+import javax.sql.DataSource;
+import org.postgresql.core.BaseConnection;
+import org.postgresql.core.v3.QueryExecutorImpl;
+import org.postgresql.util.PSQLException;
+import org.postgresql.util.PSQLWarning;
+import org.postgresql.util.ServerErrorMessage;
+
+/**
+ * A branch on a connection of pgjdbc.
+ *
+ * <p>Without autocommit, the driver sends its own BEGIN before a statement that finds no transaction. So the library
+ * begins the branch in autocommit mode. The program works without autocommit, which savepoints, cursors and large
+ * objects need. Changing the mode sends nothing.
+ */
+final class PostgresBranch extends JdbcBranch {
+    private static final java.lang.reflect.Field COPY_LOCK = findCopyLock();
+
+    /** The library bypasses the pool, which would close the connection after some harmless errors. */
+    private final Connection driver;
+    private final Facts facts;
+    private final boolean hadAutoCommit;
+
+    PostgresBranch(TxcTransaction tx, DataSource pool, Connection connection) throws SQLException {
+        super(tx, pool, connection);
+        if (!connection.isWrapperFor(BaseConnection.class)) {
+            throw new SQLFeatureNotSupportedException("this connection to PostgreSQL cannot be unwrapped to pgjdbc's: "
+                    + "use pgjdbc, load it with the same class loader as txcoord, and let the pool allow unwrap()");
+        }
+        BaseConnection unwrapped = connection.unwrap(BaseConnection.class);
+        driver = unwrapped;
+        hadAutoCommit = connection.getAutoCommit();
+        if (isInTransaction()) endPoolsTransaction();
+        int rest = Objects.hash(System.identityHashCode(driver), unwrapped.getParameterStatus("session_authorization"));
+        long session = (long) unwrapped.getBackendPID() << 32 | Integer.toUnsignedLong(rest);
+        facts = new Facts(POSTGRESQL, tx.options.readOnly() || unwrapped.hintReadOnly(), session);
+    }
+
+    /** JDBC has no direct question for this, but it forbids setReadOnly during a transaction. */
+    private boolean isInTransaction() throws SQLException {
+        try {
+            driver.setReadOnly(driver.isReadOnly());
+            return false;
+        } catch (SQLException e) {
+            if ("25001".equals(e.getSQLState())) return true;
+            throw e;
+        }
+    }
+
+    /**
+     * A pool without autocommit leaves a transaction open after its own statements, which set the schema or test the
+     * connection. A rollback would undo the settings, so this method commits, but only if nothing has been written.
+     */
+    private void endPoolsTransaction() throws SQLException {
+        connection.setAutoCommit(false);
+        try (Statement statement = connection.createStatement();
+                ResultSet rows = statement.executeQuery("SELECT pg_catalog.pg_current_xact_id_if_assigned()")) {
+            if (rows.next() && rows.getString(1) != null) {
+                throw new SQLException("the pool has given out a connection with uncommitted changes, which are now "
+                        + "rolled back: commit before you return a connection to the pool", "25001");
+            }
+        }
+        connection.commit();
+    }
+
+    @Override
+    public Facts facts() {
+        return facts;
+    }
+
+    @Override
+    void begun() throws SQLException {
+        connection.setAutoCommit(false);
+    }
+
+    @Override
+    void restore() throws SQLException {
+        setAutoCommit(hadAutoCommit);
+    }
+
+    /** Turning autocommit on commits an open transaction. None should be open, and the rollback then sends nothing. */
+    private void setAutoCommit(boolean on) throws SQLException {
+        if (!driver.getAutoCommit()) driver.rollback();
+        connection.setAutoCommit(on);
+    }
+
+    @Override
+    Reply execute(Step step) throws SQLException {
+        if (isCopying()) {
+            connection.abort(Runnable::run);
+            throw new SQLException("a COPY is still open: call endCopy or cancelCopy before the transaction ends");
+        }
+        if (step.needsAutoCommit()) setAutoCommit(true);
+        try (Statement statement = driver.createStatement()) {
+            List<String> values = lastRow(statement, String.join("; ", step.sqls()));
+            return new Reply(0, null, null, lacksStandby(statement.getWarnings()), values);
+        } catch (PSQLException e) {
+            ServerErrorMessage error = e.getServerErrorMessage();
+            if (error == null) throw e;
+            return new Reply(0, error.getSQLState(), error.getMessage());
+        }
+    }
+
+    /** A warning of the program's own triggers must not roll the branch back, so the source file is tested. */
+    private static boolean lacksStandby(SQLWarning first) {
+        for (SQLWarning warning = first; warning != null; warning = warning.getNextWarning()) {
+            boolean isNotice = "00000".equals(warning.getSQLState());
+            if (isNotice || !(warning instanceof PSQLWarning own)) continue;
+            if ("syncrep.c".equals(own.getServerErrorMessage().getFile())) return true;
+        }
+        return false;
+    }
+
+    /** During a COPY, the driver lets each statement wait without a limit. No public method shows this state. */
+    private boolean isCopying() {
+        try {
+            return COPY_LOCK != null && COPY_LOCK.get(((BaseConnection) driver).getQueryExecutor()) != null;
+        } catch (IllegalAccessException e) {
+            throw new AssertionError(e);
+        }
+    }
+
+    /** Returns null if this version of the driver does not have the field, or hides it in a module. */
+    private static java.lang.reflect.Field findCopyLock() {
+        try {
+            var field = QueryExecutorImpl.class.getDeclaredField("lockedFor");
+            return field.trySetAccessible() ? field : null;
+        } catch (NoSuchFieldException e) {
+            return null;
+        }
+    }
+}

@@ -1,0 +1,428 @@
+package txcoord;
+
+import static jakarta.transaction.Status.STATUS_ACTIVE;
+import static jakarta.transaction.Status.STATUS_COMMITTED;
+import static jakarta.transaction.Status.STATUS_MARKED_ROLLBACK;
+import static jakarta.transaction.Status.STATUS_PREPARING;
+import static jakarta.transaction.Status.STATUS_ROLLEDBACK;
+import static jakarta.transaction.Status.STATUS_ROLLING_BACK;
+import static jakarta.transaction.Status.STATUS_UNKNOWN;
+
+import jakarta.transaction.HeuristicMixedException;
+import jakarta.transaction.RollbackException;
+import jakarta.transaction.Synchronization;
+import jakarta.transaction.SystemException;
+import jakarta.transaction.Transaction;
+import java.lang.ref.Cleaner;
+import java.sql.SQLException;
+import java.sql.SQLTransactionRollbackException;
+import java.sql.SQLTransientException;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.HashMap;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Objects;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.concurrent.locks.ReentrantLock;
+import javax.transaction.xa.XAException;
+import javax.transaction.xa.XAResource;
+
+/**
+ * One transaction of the library. The lock keeps other threads away from the library's handle.
+ *
+ * <p>A transaction ends in two steps. First it gets its outcome, and gives up the handle and the connections. Then it
+ * completes: it leaves the thread, and calls the synchronizations. The methods are {@link #end} and {@link #complete}.
+ *
+ * <p>A time-out, or a rollback by another thread, takes only the first step, in {@link #abort}. The thread stays in the
+ * transaction until its own commit or rollback. So its further statements fail, where they would otherwise commit one
+ * by one, and no synchronization runs while the thread still works.
+ */
+final class TxcTransaction implements Transaction {
+    private static final System.Logger LOG = System.getLogger("txcoord");
+    private static final Cleaner CLEANER = Cleaner.create();
+
+    /** A monitor would pin a virtual thread while it waits. */
+    final ReentrantLock lock = new ReentrantLock();
+    final TxcTransactionManager manager;
+    final TransactionOptions options;
+    final Map<Object, Object> resources = Collections.synchronizedMap(new HashMap<>());
+    /** The number of threads that are associated with this transaction. */
+    final AtomicInteger threads = new AtomicInteger();
+
+    private final Libtxcoord.Tx tx;
+    private final long deadline;
+    private final AtomicInteger status = new AtomicInteger(STATUS_ACTIVE);
+    private final AtomicReference<Throwable> rollbackCause = new AtomicReference<>();
+    private final Map<String, Branch> branches = new LinkedHashMap<>();
+    private final List<Synchronization> ordinary = new ArrayList<>(), interposed = new ArrayList<>();
+    /** The rollbacks of XA branches that wait for the completion; see {@link XaBranch#postponeRollback}. */
+    private final List<Cleaner.Cleanable> postponed = new ArrayList<>();
+    /** Null until {@link #end} has begun. */
+    private Libtxcoord.Outcome outcome;
+    /** Above 0 while a synchronization or a resource may be running. Their code must not end the transaction. */
+    private int callingBack;
+    private volatile boolean completed;
+
+    TxcTransaction(TxcTransactionManager manager, Libtxcoord.Client client, int seconds, TransactionOptions options)
+            throws SQLException {
+        this.manager = manager;
+        this.options = options;
+        // This deadline comes before the library's, so no statement starts after an agent has ended its session.
+        deadline = System.nanoTime() + TimeUnit.SECONDS.toNanos(seconds);
+        tx = client.begin(seconds * 1000, options);
+    }
+
+    // --- the status; these methods take no lock
+
+    @Override
+    public int getStatus() {
+        if (status.get() == STATUS_ACTIVE && hasTimedOut()) {
+            setRollbackOnly(new TimeoutException("the time-out has passed"));
+        }
+        return status.get();
+    }
+
+    boolean isActive() {
+        return getStatus() == STATUS_ACTIVE;
+    }
+
+    /** True if the transaction has timed out, or its end has begun. */
+    boolean isOver() {
+        return !isOpen(status.get()) || hasTimedOut();
+    }
+
+    boolean isCompleted() {
+        return completed;
+    }
+
+    boolean isRollbackOnly() {
+        int now = getStatus();
+        return now == STATUS_MARKED_ROLLBACK || now == STATUS_ROLLING_BACK || now == STATUS_ROLLEDBACK;
+    }
+
+    private boolean hasTimedOut() {
+        return System.nanoTime() - deadline >= 0;
+    }
+
+    private static boolean isOpen(int status) {
+        return status == STATUS_ACTIVE || status == STATUS_MARKED_ROLLBACK;
+    }
+
+    @Override
+    public void setRollbackOnly() {
+        setRollbackOnly(null);
+        if (completed || !isRollbackOnly()) throw ended();
+    }
+
+    /** Does nothing unless the transaction is active. The first cause becomes the cause of the RollbackException. */
+    void setRollbackOnly(Throwable cause) {
+        if (status.get() == STATUS_ACTIVE) rollbackCause.compareAndSet(null, cause);
+        status.compareAndSet(STATUS_ACTIVE, STATUS_MARKED_ROLLBACK);
+    }
+
+    // --- branches and synchronizations
+
+    /** Returns the branch at a resource manager, or null. */
+    Branch branch(String rm) {
+        lock.lock();
+        try {
+            return branches.get(rm);
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    /** Begins a branch. After a failure the transaction can only be rolled back. */
+    void enlist(String rm, Branch branch) throws SQLException {
+        lock.lock();
+        try {
+            callingBack++;
+            try {
+                if (isOver()) throw over();
+                tx.enlist(rm, branch);
+                branches.put(rm, branch);
+                if (branch instanceof JdbcBranch jdbc) jdbc.begun();
+            } catch (SQLException | RuntimeException | Error e) {
+                setRollbackOnly(e);
+                // If the library has the branch, the end of the transaction releases it.
+                if (branches.get(rm) != branch) catchAndLog(() -> branch.release(false));
+                throw e;
+            } finally {
+                callingBack--;
+            }
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    @Override
+    public boolean enlistResource(XAResource resource) throws RollbackException, SystemException {
+        lock.lock();
+        try {
+            checkActive();
+            try {
+                String rm = manager.registry.nameOf(resource);
+                if (branches.get(rm) instanceof XaBranch branch) {
+                    branch.start(resource);
+                } else {
+                    long seconds = TimeUnit.NANOSECONDS.toSeconds(deadline - System.nanoTime()) + 1;
+                    enlist(rm, new XaBranch(resource, (int) Math.max(1, seconds)));
+                }
+                return true;
+            } catch (SystemException | XAException | SQLException | RuntimeException e) {
+                throw failure("cannot enlist the resource", e);
+            }
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    @Override
+    public boolean delistResource(XAResource resource, int flag) throws SystemException {
+        lock.lock();
+        try {
+            if (flag != XAResource.TMSUCCESS && flag != XAResource.TMSUSPEND && flag != XAResource.TMFAIL) {
+                throw new IllegalArgumentException("the flag must be TMSUCCESS, TMSUSPEND or TMFAIL");
+            }
+            checkActiveOrRollbackOnly();
+            if (flag == XAResource.TMFAIL) setRollbackOnly(null);
+            try {
+                for (Branch branch : branches.values()) {
+                    if (branch instanceof XaBranch xa && xa.end(resource, flag)) return true;
+                }
+                return false;
+            } catch (XAException | RuntimeException e) {
+                // A resource may confirm TMFAIL with a rollback code.
+                if (flag == XAResource.TMFAIL && e instanceof XAException xa && XaBranch.isRollback(xa.errorCode)) {
+                    return true;
+                }
+                throw failure("cannot delist the resource", e);
+            }
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    @Override
+    public void registerSynchronization(Synchronization synchronization) throws RollbackException {
+        lock.lock();
+        try {
+            checkActive();
+            ordinary.add(Objects.requireNonNull(synchronization));
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    void registerInterposed(Synchronization synchronization) {
+        lock.lock();
+        try {
+            checkActiveOrRollbackOnly();
+            interposed.add(Objects.requireNonNull(synchronization));
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    // --- the end
+
+    @Override
+    public void commit() throws RollbackException, HeuristicMixedException, SystemException {
+        lock.lock();
+        try {
+            checkCanEnd();
+            try {
+                beforeCompletion();
+                end(isActive() && status.compareAndSet(STATUS_ACTIVE, STATUS_PREPARING));
+            } finally {
+                complete();
+            }
+            switch (outcome.code()) {
+                case Libtxcoord.OK -> { }
+                case Libtxcoord.ROLLED_BACK -> throw rolledBack("was rolled back");
+                case Libtxcoord.MIXED, Libtxcoord.HAZARD -> throw mixed();
+                default -> throw new OutcomeUnknownException(tx.gtrid, outcome.error());
+            }
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    @Override
+    public void rollback() throws SystemException {
+        lock.lock();
+        try {
+            checkCanEnd();
+            if (threads.get() > 0 && manager.current() != this) {
+                abort(new IllegalStateException("another thread has rolled the transaction back"));
+            } else {
+                try {
+                    end(false);
+                } finally {
+                    complete();
+                }
+            }
+            if (outcome.code() != Libtxcoord.ROLLED_BACK) throw because(new SystemException(damage()), mixed());
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    /** Rolls back from outside, after any running commit, and leaves the completion to the transaction's thread. */
+    void abort(Throwable cause) {
+        lock.lock();
+        try {
+            if (!isOpen(status.get()) || callingBack > 0) return;
+            setRollbackOnly(cause);
+            status.set(STATUS_ROLLING_BACK); // No further statement may start after the cancellation.
+            for (Branch branch : branches.values()) {
+                if (branch instanceof JdbcBranch jdbc) catchAndLog(jdbc::cancelStatement);
+                if (branch instanceof XaBranch xa) {
+                    xa.postponeRollback();
+                    // The program may have abandoned the transaction.
+                    postponed.add(CLEANER.register(this, xa::catchUp));
+                }
+            }
+            end(false);
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    /** A synchronization can register further ones and enlist resources. Interposed ones come last. */
+    private void beforeCompletion() {
+        if (!isActive() || ordinary.isEmpty() && interposed.isEmpty()) return;
+        // The callbacks run in this transaction, also if the caller's thread has none or another one.
+        TxcTransaction previous = manager.associate(this);
+        callingBack++;
+        try {
+            for (int i = 0, j = 0; isActive() && (i < ordinary.size() || j < interposed.size());) {
+                (i < ordinary.size() ? ordinary.get(i++) : interposed.get(j++)).beforeCompletion();
+            }
+        } catch (Throwable e) {
+            rollbackCause.compareAndSet(null, e);
+            setRollbackOnly(e);
+        } finally {
+            callingBack--;
+            manager.associate(previous);
+        }
+    }
+
+    /** Gets the outcome from the library, unless the transaction has one, and releases the branches. */
+    private void end(boolean commit) {
+        if (outcome != null) return;
+        if (!commit) status.set(STATUS_ROLLING_BACK);
+        // This outcome stays if the JVM throws an Error during the call.
+        outcome = new Libtxcoord.Outcome(Libtxcoord.UNKNOWN, new SQLException("the call of the library has failed"));
+        callingBack++;
+        try {
+            Throwable cause = rollbackCause.get();
+            outcome = commit ? tx.commit() : tx.rollback(cause == null ? null : cause.toString());
+            // Without a request to commit, the rollback is certain even if a resource manager has not confirmed it.
+            // The codes below OK are errors.
+            if (!commit && outcome.code() <= Libtxcoord.OK) {
+                outcome = new Libtxcoord.Outcome(Libtxcoord.ROLLED_BACK, null);
+            }
+        } finally {
+            for (Branch branch : branches.values()) catchAndLog(() -> branch.release(tx.reusable.contains(branch)));
+            callingBack--;
+            status.set(switch (outcome.code()) {
+                case Libtxcoord.OK -> STATUS_COMMITTED;
+                case Libtxcoord.ROLLED_BACK -> STATUS_ROLLEDBACK;
+                default -> STATUS_UNKNOWN;
+            });
+            manager.forget(this);
+        }
+    }
+
+    private void complete() {
+        completed = true;
+        if (manager.current() == this) manager.associate(null);
+        for (Cleaner.Cleanable rollback : postponed) catchAndLog(rollback::clean);
+        for (Synchronization one : interposed) catchAndLog(() -> one.afterCompletion(status.get()));
+        for (Synchronization one : ordinary) catchAndLog(() -> one.afterCompletion(status.get()));
+        // The program may keep this transaction for long, and these collections can hold all the entities of JPA.
+        resources.clear();
+        interposed.clear();
+        ordinary.clear();
+    }
+
+    /** A failure after the outcome must not hide that outcome from the program. */
+    private void catchAndLog(Runnable action) {
+        try {
+            action.run();
+        } catch (Throwable e) {
+            LOG.log(System.Logger.Level.WARNING, "a callback failed at the end of " + this, e);
+        }
+    }
+
+    // --- errors
+
+    private void checkActive() throws RollbackException {
+        if (isActive()) return;
+        if (completed || !isRollbackOnly()) throw ended();
+        throw rolledBack("can only be rolled back");
+    }
+
+    private void checkActiveOrRollbackOnly() {
+        if (completed) throw ended();
+        if (!isActive() && !isRollbackOnly()) throw ended();
+    }
+
+    private void checkCanEnd() {
+        if (callingBack > 0) throw new IllegalStateException("a callback cannot end " + this + ": use setRollbackOnly");
+        if (!completed) return;
+        if (manager.current() == this) manager.associate(null);
+        throw ended();
+    }
+
+    /** The error for work that comes too late. */
+    SQLException over() {
+        String what = completed ? " has ended: call getConnection again" : " has timed out or ended: roll it back";
+        return new SQLException(this + what, "25000", rollbackCause.get());
+    }
+
+    private IllegalStateException ended() {
+        return new IllegalStateException(this + " is ending or has ended");
+    }
+
+    private RollbackException rolledBack(String what) {
+        Throwable cause = outcome != null && outcome.error() != null ? outcome.error() : rollbackCause.get();
+        String why = cause == null ? "the program has marked it for rollback" : cause.getMessage();
+        if (!(cause instanceof SQLTransientException) && TxcTransactionManager.isRetryable(cause)) {
+            cause = new SQLTransactionRollbackException(why, "40000", cause); // For example, a flush has failed.
+        }
+        return because(new RollbackException(this + " " + what + ": " + why), cause);
+    }
+
+    /** Also marks the transaction for rollback, because the work of a failed resource is missing from it. */
+    private SystemException failure(String what, Exception cause) {
+        setRollbackOnly(cause);
+        String why = cause instanceof XAException xa ? "XA code " + xa.errorCode : cause.getMessage();
+        return because(new SystemException(what + ": " + why), cause);
+    }
+
+    private HeuristicMixedException mixed() {
+        return because(new HeuristicMixedException(damage()), outcome.error());
+    }
+
+    private String damage() {
+        return this + " may be committed in part, so compare the data: " + outcome.error().getMessage();
+    }
+
+    private static <T extends Exception> T because(T exception, Throwable cause) {
+        exception.initCause(cause);
+        return exception;
+    }
+
+    /** Returns the gtrid. */
+    @Override
+    public String toString() {
+        return tx.gtrid;
+    }
+}

@@ -1,0 +1,372 @@
+package txcoord;
+
+import jakarta.transaction.HeuristicMixedException;
+import jakarta.transaction.InvalidTransactionException;
+import jakarta.transaction.NotSupportedException;
+import jakarta.transaction.RollbackException;
+import jakarta.transaction.Status;
+import jakarta.transaction.Synchronization;
+import jakarta.transaction.SystemException;
+import jakarta.transaction.Transaction;
+import jakarta.transaction.TransactionManager;
+import jakarta.transaction.TransactionSynchronizationRegistry;
+import jakarta.transaction.UserTransaction;
+import java.sql.SQLException;
+import java.util.Collections;
+import java.util.IdentityHashMap;
+import java.util.Objects;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Executors;
+import java.util.concurrent.ScheduledExecutorService;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+import java.util.concurrent.locks.ReadWriteLock;
+import java.util.concurrent.locks.ReentrantReadWriteLock;
+import javax.sql.DataSource;
+import javax.transaction.xa.XAResource;
+
+/**
+ * A JTA transaction manager that needs no log, no node name and no recovery in the program. The coordinator logs the
+ * decisions, and the agents finish the transactions of a JVM that has died. All threads can share one manager.
+ *
+ * <p>The default time-out is 60 seconds. After it, the manager rolls the transaction back and frees its connections.
+ * The thread stays in the transaction until it calls {@link #commit} or {@link #rollback}. The synchronizations run
+ * in that call. If an XA resource is still enlisted at the time-out, its rollback also waits for that call.
+ *
+ * <p>The manager loads libtxcoord from its jar, unless the environment variable {@code TXCOORD_LIBRARY} names a file. A
+ * commit does not pin a virtual thread to its carrier, and an interrupt does not end it.
+ */
+public final class TxcTransactionManager
+        implements TransactionManager, UserTransaction, TransactionSynchronizationRegistry, AutoCloseable {
+    private static final int DEFAULT_SECONDS = 60, MAX_SECONDS = Integer.MAX_VALUE / 1000;
+    private static final TransactionOptions RECORDED =
+            new TransactionOptions(TransactionOptions.Isolation.DEFAULT, false, true);
+
+    final XaRegistry registry = new XaRegistry();
+
+    private final ThreadLocal<TxcTransaction> current = new ThreadLocal<>();
+    private final ThreadLocal<Integer> timeout = ThreadLocal.withInitial(() -> DEFAULT_SECONDS);
+    /** The transactions that have no outcome yet. */
+    private final Set<TxcTransaction> open = ConcurrentHashMap.newKeySet();
+    /** The open transactions for which the timer has started a rollback. */
+    private final Set<TxcTransaction> expiring = ConcurrentHashMap.newKeySet();
+    private final ScheduledExecutorService timer = Executors.newSingleThreadScheduledExecutor(this::daemon);
+    /** Calls of the client hold the read lock, so that close cannot destroy the client during a call. */
+    private final ReadWriteLock clientLock = new ReentrantReadWriteLock();
+    private Libtxcoord.Client client;
+
+    /**
+     * Connects to the coordinator. For TCP, the environment variables {@code TXCOORD_KEY} and {@code TXCOORD_KEYRING}
+     * name the files of the keys.
+     *
+     * @param endpoints the endpoints of the replicas, separated by commas
+     * @throws SystemException if no replica answers within 5 seconds
+     */
+    public TxcTransactionManager(String endpoints) throws SystemException {
+        try {
+            client = new Libtxcoord.Client(Objects.requireNonNull(endpoints));
+        } catch (SQLException e) {
+            throw failure(e);
+        }
+        timer.scheduleWithFixedDelay(this::abortTimedOut, 1, 1, TimeUnit.SECONDS);
+    }
+
+    /**
+     * Wraps a pool of ordinary connections, not XA connections, to PostgreSQL, MariaDB or MySQL.
+     *
+     * <p>In a transaction, the first {@code getConnection} takes a connection from the pool and enlists it. Later calls
+     * share this connection. It returns to the pool when the transaction ends, which also closes its statements. Until
+     * then it refuses {@code commit}, {@code rollback} and {@code setAutoCommit(true)}. Its isolation level is the
+     * pool's. Outside of a transaction, {@code getConnection} gives a connection as the pool has configured it.
+     *
+     * <p>A connection that was taken in a transaction runs statements only in that transaction. A connection that was
+     * taken outside of transactions runs statements only outside of them. A driver that reconnects by itself is
+     * refused.
+     *
+     * <p>Several pools can have the same {@code rm} if their connections are alike. A transaction then takes its one
+     * connection from the pool that it uses first.
+     *
+     * @param rm the name of the resource manager in its agent's configuration
+     * @param pool the source of the connections; the caller closes it after this manager
+     * @return a data source that all threads can share
+     */
+    public DataSource dataSource(String rm, DataSource pool) {
+        return new EnlistingDataSource(this, Objects.requireNonNull(rm), Objects.requireNonNull(pool));
+    }
+
+    /**
+     * Wraps a factory of XA connections, so that {@link Transaction#enlistResource} accepts its resources. The
+     * wrapper enlists nothing by itself. Use {@link #register} to check that the agent reaches the same server.
+     *
+     * @param <T> the interface of the factory
+     * @param rm the name of the resource manager in txagent.cfg
+     * @param type {@code XAConnectionFactory.class} of either JMS package, or {@code XADataSource.class}
+     * @param factory the driver's factory
+     * @return a factory to use in its place
+     * @throws SystemException if the factory is pgjdbc's, which inserts no commit markers
+     */
+    public <T> T xaFactory(String rm, Class<T> type, T factory) throws SystemException {
+        XaRegistry.refuseUnsafe(factory);
+        return type.cast(registry.wrap(Objects.requireNonNull(rm), factory, type));
+    }
+
+    /**
+     * Checks that the program and the agent reach the same server. Call this method at the program's start. It prepares
+     * a trial branch, which the agent must find and commit.
+     *
+     * <p>Afterwards {@link Transaction#enlistResource} also accepts each resource for which {@link XAResource#isSameRM}
+     * is true. Some drivers answer false after the server has restarted, so prefer {@link #xaFactory}.
+     *
+     * @param rm the name of the resource manager in txagent.cfg
+     * @param resource a resource that the program uses for nothing else; the manager keeps it for {@code isSameRM}
+     * @param work a harmless write through this resource, because an empty branch cannot be prepared
+     * @throws SystemException if no agent serves {@code rm}, or if the agent reaches another server
+     */
+    public void register(String rm, XAResource resource, TrialWork work) throws SystemException {
+        XaRegistry.refuseUnsafe(resource);
+        XaRegistry.tryOut(newTransaction(timeout.get(), RECORDED), rm, resource, work);
+        registry.add(rm, resource);
+    }
+
+    /** Waits for running commits, rolls all other transactions back, and closes the session with the coordinator. */
+    @Override
+    public void close() {
+        Libtxcoord.Client closing;
+        clientLock.writeLock().lock();
+        try {
+            closing = client;
+            client = null;
+        } finally {
+            clientLock.writeLock().unlock();
+        }
+        if (closing == null) return;
+        timer.shutdown();
+        for (TxcTransaction tx : open) tx.abort(new IllegalStateException("the transaction manager was closed"));
+        closing.destroy();
+    }
+
+    @Override
+    public void begin() throws NotSupportedException, SystemException {
+        begin(TransactionOptions.DEFAULT);
+    }
+
+    /**
+     * Begins a transaction with options, and makes it the thread's transaction.
+     *
+     * @param options the isolation level and the access mode; they do not apply to XA resources
+     * @throws NotSupportedException if the thread already has a transaction
+     * @throws SystemException if the manager is closed, or cannot open a session with the coordinator
+     */
+    public void begin(TransactionOptions options) throws NotSupportedException, SystemException {
+        if (isInTransaction()) throw new NotSupportedException(alreadyInTransaction());
+        associate(newTransaction(timeout.get(), options));
+    }
+
+    /**
+     * Commits the thread's transaction. Afterwards the thread has no transaction, whatever the outcome is.
+     *
+     * @throws RollbackException if nothing is committed. If its cause is a {@link java.sql.SQLTransientException}, the
+     *     same work can succeed in a new transaction.
+     * @throws HeuristicMixedException if a part has ended against the decision, or may have
+     * @throws OutcomeUnknownException if the transaction may be committed
+     */
+    @Override
+    public void commit() throws RollbackException, HeuristicMixedException, SystemException {
+        required().commit();
+    }
+
+    @Override
+    public void rollback() throws SystemException {
+        required().rollback();
+    }
+
+    @Override
+    public void setRollbackOnly() {
+        required().setRollbackOnly();
+    }
+
+    @Override
+    public int getStatus() {
+        return current() == null ? Status.STATUS_NO_TRANSACTION : current().getStatus();
+    }
+
+    @Override
+    public Transaction getTransaction() {
+        return current();
+    }
+
+    @Override
+    public void setTransactionTimeout(int seconds) throws SystemException {
+        if (seconds < 0) throw new SystemException("the time-out is negative: give seconds, or 0 for the default");
+        timeout.set(seconds == 0 ? DEFAULT_SECONDS : Math.min(seconds, MAX_SECONDS));
+    }
+
+    @Override
+    public Transaction suspend() {
+        return associate(null);
+    }
+
+    @Override
+    public void resume(Transaction transaction) throws InvalidTransactionException {
+        if (isInTransaction()) throw new IllegalStateException(alreadyInTransaction());
+        associate(null); // Another thread may have completed this thread's transaction.
+        if (transaction == null) return;
+        if (transaction instanceof TxcTransaction tx && tx.manager == this && !tx.isCompleted()) {
+            associate(tx);
+        } else {
+            throw new InvalidTransactionException(transaction + " has ended, or belongs to another manager");
+        }
+    }
+
+    /** {@return the gtrid of the thread's transaction, or null} */
+    @Override
+    public Object getTransactionKey() {
+        return current() == null ? null : current().toString();
+    }
+
+    @Override
+    public void putResource(Object key, Object value) {
+        required().resources.put(Objects.requireNonNull(key), value);
+    }
+
+    @Override
+    public Object getResource(Object key) {
+        return required().resources.get(Objects.requireNonNull(key));
+    }
+
+    @Override
+    public void registerInterposedSynchronization(Synchronization synchronization) {
+        required().registerInterposed(synchronization);
+    }
+
+    @Override
+    public int getTransactionStatus() {
+        return getStatus();
+    }
+
+    @Override
+    public boolean getRollbackOnly() {
+        return required().isRollbackOnly();
+    }
+
+    /**
+     * Asks the coordinator how a transaction has ended, for example after an {@link OutcomeUnknownException}. Waits up
+     * to 10 seconds for the end. The outcome of a transaction with only one branch can stay unknown.
+     *
+     * @param gtrid the identifier of the transaction
+     * @return {@link Status#STATUS_COMMITTED}, {@link Status#STATUS_ROLLEDBACK} or {@link Status#STATUS_UNKNOWN}
+     * @throws HeuristicMixedException if a part has ended against the decision, or may have
+     * @throws IllegalArgumentException if {@code gtrid} is not a valid transaction id
+     * @throws SystemException if the manager is closed
+     */
+    public int getOutcome(String gtrid) throws HeuristicMixedException, SystemException {
+        clientLock.readLock().lock();
+        try {
+            return switch (client().outcome(gtrid)) {
+                case Libtxcoord.OK -> Status.STATUS_COMMITTED;
+                case Libtxcoord.ROLLED_BACK -> Status.STATUS_ROLLEDBACK;
+                case Libtxcoord.MIXED, Libtxcoord.HAZARD ->
+                    throw new HeuristicMixedException(gtrid + " may be committed in part, so compare the data");
+                case Libtxcoord.EINVAL -> throw new IllegalArgumentException(gtrid + " is not a valid transaction id");
+                default -> Status.STATUS_UNKNOWN;
+            };
+        } finally {
+            clientLock.readLock().unlock();
+        }
+    }
+
+    /**
+     * Tells whether a transaction that has failed can succeed in another try, by the rule of txc_error_is_retryable(3).
+     * Call this method after the rollback. If the rollback has thrown an exception, pass that one.
+     *
+     * @param failure an exception of a statement or of the commit, also inside those of a framework; can be null
+     * @return true after a deadlock, a serialization failure or a lost connection, for example; false if the
+     *     transaction has timed out, or if a part of it may be committed
+     */
+    public static boolean isRetryable(Throwable failure) {
+        boolean isTemporary = false;
+        Set<Throwable> seen = Collections.newSetFromMap(new IdentityHashMap<>());
+        for (Throwable cause = failure; cause != null && seen.add(cause); cause = cause.getCause()) {
+            if (cause instanceof HeuristicMixedException || cause instanceof OutcomeUnknownException) return false;
+            if (cause instanceof TimeoutException) return false;
+            isTemporary |= cause instanceof SQLException e && Libtxcoord.isRetryable(e);
+        }
+        return isTemporary;
+    }
+
+    /** Returns the thread's transaction, or null. Another thread, or the time-out, may have ended it. */
+    TxcTransaction current() {
+        return current.get();
+    }
+
+    /** Begins a transaction that belongs to no thread. */
+    TxcTransaction newTransaction(int seconds, TransactionOptions options) throws SystemException {
+        clientLock.readLock().lock();
+        try {
+            TxcTransaction tx = new TxcTransaction(this, client(), seconds, options);
+            open.add(tx);
+            return tx;
+        } catch (SQLException e) {
+            throw failure(e);
+        } finally {
+            clientLock.readLock().unlock();
+        }
+    }
+
+    /** Replaces the thread's transaction, and returns the previous one. Both can be null. */
+    TxcTransaction associate(TxcTransaction tx) {
+        TxcTransaction previous = current();
+        if (tx != null) tx.threads.incrementAndGet();
+        if (previous != null) previous.threads.decrementAndGet();
+        current.set(tx);
+        return previous;
+    }
+
+    void forget(TxcTransaction tx) {
+        open.remove(tx);
+    }
+
+    /** Each rollback gets its own thread, because it can wait for a statement or for a resource manager. */
+    private void abortTimedOut() {
+        expiring.retainAll(open);
+        for (TxcTransaction tx : open) {
+            boolean hasTimedOut = tx.getStatus() == Status.STATUS_MARKED_ROLLBACK && tx.isOver();
+            if (!hasTimedOut || expiring.contains(tx)) continue;
+            try {
+                daemon(() -> tx.abort(new TimeoutException("the time-out has passed"))).start();
+            } catch (OutOfMemoryError e) {
+                return; // The system has no further thread now. An exception would stop the timer for good.
+            }
+            expiring.add(tx);
+        }
+    }
+
+    private Thread daemon(Runnable work) {
+        Thread thread = new Thread(work, "txcoord time-outs");
+        thread.setDaemon(true);
+        return thread;
+    }
+
+    private Libtxcoord.Client client() throws SystemException {
+        if (client == null) throw new SystemException("the transaction manager is closed");
+        return client;
+    }
+
+    private boolean isInTransaction() {
+        return current() != null && !current().isCompleted();
+    }
+
+    private String alreadyInTransaction() {
+        return "this thread is in " + current() + ": end or suspend it first";
+    }
+
+    private TxcTransaction required() {
+        if (current() == null) throw new IllegalStateException("this thread has no transaction: call begin first");
+        return current();
+    }
+
+    private static SystemException failure(SQLException cause) {
+        return (SystemException) new SystemException(cause.getMessage()).initCause(cause);
+    }
+}

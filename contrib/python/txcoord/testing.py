@@ -1,0 +1,40 @@
+"""Runs txcoord on an application's test databases.  The fixture for pytest and the runner for Django build on this."""
+from __future__ import annotations
+
+import contextlib
+import os
+import subprocess
+import unittest.mock
+from collections.abc import Iterator, Mapping
+
+from .programs import find
+
+__all__ = ["cluster"]
+
+
+@contextlib.contextmanager
+def cluster(databases: Mapping[str, str]) -> Iterator[str]:
+    """Runs a coordinator, an agent and txgate during its block, and gives the coordinator's endpoint.
+
+    databases: for each name, the URL of a database with an administrator's account, as for txcoord-dev(1).  During the
+    block, the environment has TXCOORD, TXGATE and TXGATE_KEY.  Afterwards the databases have no table and no account of
+    txcoord, also if this process is killed.  Raises RuntimeError if the start or the cleanup fails.
+    """
+    command = [find("txcoord-dev"), "--temporary", *(f"{name}={url}" for name, url in databases.items())]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+        variables = {}
+        for line in process.stdout or ():
+            name, _, value = line.rstrip("\n").partition("=")
+            variables[name] = value
+            if name == "TXCOORD":
+                break
+        else:
+            raise RuntimeError(f"txcoord has not started:\n{process.communicate()[1]}")
+        try:
+            with unittest.mock.patch.dict(os.environ, variables):
+                yield variables["TXCOORD"]
+        finally:
+            process.terminate()  # A forked worker may still hold the pipe, so closing it is not enough.
+            messages = process.stderr.read() if process.stderr else ""
+            if process.wait() != 0:
+                raise RuntimeError(f"txcoord has ended with status {process.returncode}:\n{messages}")

@@ -1,0 +1,83 @@
+"""A shop with its orders in PostgreSQL and its wallets in MariaDB, with FastAPI and SQLAlchemy's asyncio."""
+import contextlib
+import logging
+import os
+
+import pydantic
+import txcoord.aio
+import txcoord.aio_sqlalchemy
+from fastapi import FastAPI, HTTPException
+from fastapi.responses import PlainTextResponse
+from sqlalchemy import BigInteger, update
+from sqlalchemy.exc import IntegrityError
+from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
+from sqlalchemy.orm import DeclarativeBase, Mapped, mapped_column
+
+
+class Base(DeclarativeBase):
+    pass
+
+
+class Order(Base):
+    __tablename__ = "orders"
+    id: Mapped[int] = mapped_column(BigInteger, primary_key=True)
+    customer: Mapped[int]
+    item: Mapped[str]
+    price: Mapped[int]
+
+
+class Wallet(Base):
+    __tablename__ = "wallets"
+    id: Mapped[int] = mapped_column(primary_key=True)
+    balance: Mapped[int]
+
+
+class Request(pydantic.BaseModel):
+    customer: int
+    item: str
+    price: pydantic.PositiveInt
+
+
+shop = create_async_engine(os.environ["SHOP_URL"])
+billing = create_async_engine(os.environ["BILLING_URL"])
+NAMES = {shop: "shop", billing: "billing"}
+
+
+@contextlib.asynccontextmanager
+async def lifespan(app):
+    async with txcoord.aio.Client(os.environ["TXCOORD"]) as app.state.client:
+        yield
+    await shop.dispose()
+    await billing.dispose()
+
+
+app = FastAPI(lifespan=lifespan)
+
+
+async def place(order):
+    """Stores the order and takes its price, or does neither."""
+    async with AsyncSession(binds={Order: shop, Wallet: billing}) as session, \
+            txcoord.aio_sqlalchemy.begin(app.state.client, session, NAMES, timeout=10):
+        session.add(order)
+        paid = await session.execute(update(Wallet).where(Wallet.id == order.customer, Wallet.balance >= order.price)
+                                     .values(balance=Wallet.balance - order.price))
+        if paid.rowcount != 1:
+            raise HTTPException(402, "the customer cannot pay")
+
+
+@app.put("/orders/{number}")
+async def put_order(number: int, request: Request):
+    try:
+        await place(Order(id=number, **request.model_dump()))
+        return PlainTextResponse("placed\n", 201)
+    except HTTPException:
+        raise
+    except IntegrityError:
+        return PlainTextResponse("an order with this number exists\n", 409)
+    except Exception as error:
+        logging.warning("order %d: %r", number, error)
+        if isinstance(error, (txcoord.Mixed, txcoord.Hazard)):
+            return PlainTextResponse("placed in part: call the shop\n", 500)
+        if isinstance(error, txcoord.OutcomeUnknown):
+            return PlainTextResponse("perhaps placed: send it again\n", 202)
+        return PlainTextResponse("not placed: send it again\n", 503)

@@ -1,0 +1,34 @@
+/*
+ * directions.h - the words of the table of participants, which both databases share.
+ */
+#ifndef SHARED_DIRECTIONS_H
+#define SHARED_DIRECTIONS_H
+
+#include <string.h>
+
+#include <txcoord/txc_rm.h>
+
+/* The reason why `txctl setup` does not add the table. */
+#define THREE_PHASE_OF_0_3                                                                                   \
+    "a three-phase commit is prepared, and has no table: let version 0.3 end it. If the table was dropped, " \
+    "end the branch in the database, as txctl show says"
+
+static inline const char *direction_word (txc_rm_direction_t direction)
+{
+    static const char *const words[] = {[TXC_RM_UNDECIDED] = "",
+                                        [TXC_RM_COMMIT] = "commit",
+                                        [TXC_RM_ABORT] = "abort",
+                                        [TXC_RM_REFUSED] = "refused"};
+    return words[direction];
+}
+
+/* Returns false if the word is none of these. */
+static inline bool direction_parse (const char *word, txc_rm_direction_t *direction)
+{
+    for (*direction = TXC_RM_UNDECIDED; *direction <= TXC_RM_REFUSED; ++*direction)
+        if (strcmp (word, direction_word (*direction)) == 0)
+            return true;
+    return false;
+}
+
+#endif

@@ -1,0 +1,35 @@
+#include "base/proof.h"
+
+#include <sodium.h>
+
+enum { WORDS_MAX = 4, WORD_SIZE = 8 };
+
+static proof_key_t s_digest (const uint64_t *words, size_t count)
+{
+    uint8_t input[WORDS_MAX * WORD_SIZE], digest[crypto_hash_sha256_BYTES];
+    for (size_t i = 0; i < count * WORD_SIZE; i++)
+        input[i] = (uint8_t) (words[i / WORD_SIZE] >> (56 - 8 * (i % WORD_SIZE)));
+    crypto_hash_sha256 (digest, input, count * WORD_SIZE);
+
+    proof_key_t result = {0, 0};
+    for (size_t i = 0; i < WORD_SIZE; i++) {
+        result.high = result.high << 8 | digest[i];
+        result.low = result.low << 8 | digest[WORD_SIZE + i];
+    }
+    return result;
+}
+
+proof_key_t proof_session_key (proof_key_t secret, uint64_t rm, uint64_t session)
+{
+    return s_digest ((const uint64_t[]){secret.high, secret.low, rm, session}, 4);
+}
+
+uint64_t proof_of_marker (proof_key_t session_key, uint64_t n, uint64_t token)
+{
+    return s_digest ((const uint64_t[]){session_key.high, session_key.low, n, token}, 4).high;
+}
+
+uint64_t proof_pad (proof_key_t key, uint64_t n)
+{
+    return s_digest ((const uint64_t[]){key.high, key.low, n}, 3).high;
+}

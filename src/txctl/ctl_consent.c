@@ -1,0 +1,172 @@
+/* ctl_consent.c - the commands with which an operator accepts a loss or a change, and the list of damage. */
+#include "config.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "cli/terminal.h"
+#include "txctl/ctl.h"
+#include "admin/admin.h"
+
+void ctl_operator (char *text, size_t size)
+{
+    const char *user = getenv ("SUDO_USER");
+    if (!user || !*user)
+        user = getenv ("USER");
+    char host[65] = "";
+    if (gethostname (host, sizeof host - 1) != 0)
+        strcpy (host, "?");
+    if (user && *user)
+        snprintf (text, size, "%.64s@%s", user, host);
+    else
+        snprintf (text, size, "uid %lu@%s", (unsigned long) getuid(), host);
+}
+
+bool ctl_confirm (const ctl_options_t *options, const char *question)
+{
+    if (options->yes)
+        return true;
+    if (!isatty (STDIN_FILENO)) {
+        fprintf (stderr, "txctl: %s\ntxctl: standard input is not a terminal: use --yes to confirm\n",
+                 question);
+        return false;
+    }
+    char answer[16];
+    const char *progress = tool_progress_stop();
+    fprintf (stderr, "%s\nType \"yes\" to continue: ", question);
+    bool agrees = fgets (answer, sizeof answer, stdin) && strcmp (answer, "yes\n") == 0;
+    if (!agrees)
+        fputs ("txctl: not confirmed, so nothing was changed\n", stderr);
+    tool_progress_start (progress);
+    return agrees;
+}
+
+ctl_status_t ctl_do (const ctl_options_t *options, json_t *request)
+{
+    json_t *answer;
+    ctl_status_t status = ctl_ask (options, request, &answer);
+    if (status != CTL_OK)
+        return status;
+    if (options->json)
+        ctl_print_json (answer);
+    else
+        puts (*admin_text (answer, "text") ? admin_text (answer, "text") : "done");
+    json_decref (answer);
+    return CTL_OK;
+}
+
+ctl_status_t ctl_agent (const ctl_options_t *options, int n, char **words)
+{
+    (void) n;
+    if (!ctl_confirm (
+            options,
+            "The coordinator will no longer wait for this agent, nor for databases that only this agent\n"
+            "has served. If the log was restored from an older copy, and only such a database shows a\n"
+            "commit, the other databases roll the transaction back."))
+        return CTL_USAGE;
+    json_t *request = json_pack ("{s:s, s:s}", "command", "agent-forget", "agent", words[1]);
+    ctl_status_t status = ctl_do (options, request);
+    json_decref (request);
+    return status;
+}
+
+ctl_status_t ctl_accept_log (const ctl_options_t *options, int n, char **words)
+{
+    (void) n, (void) words;
+    if (!ctl_confirm (
+            options,
+            "A database shows commits that the coordinator's log lacks, for example after the log was\n"
+            "restored from a backup. If a newer log still exists, put it back instead. If you accept this\n"
+            "log, all sessions are closed, and txctl in-doubt says how to end their prepared branches."))
+        return CTL_USAGE;
+    char who[160];
+    ctl_operator (who, sizeof who);
+    json_t *request = json_pack ("{s:s, s:s}", "command", "accept-log", "operator", who);
+    ctl_status_t status = ctl_do (options, request);
+    json_decref (request);
+    return status;
+}
+
+ctl_status_t ctl_accept_database (const ctl_options_t *options, int n, char **words)
+{
+    (void) n;
+    char question[512], who[160];
+    snprintf (question, sizeof question,
+              "From now on, all work for %.31s goes to the database that agent %.31s has reached. What was "
+              "committed\n"
+              "only in the present one will be missing there, and branches that are prepared in the present "
+              "one stay\n"
+              "prepared.",
+              words[0], words[1]);
+    if (!ctl_confirm (options, question))
+        return CTL_USAGE;
+    ctl_operator (who, sizeof who);
+    json_t *request = json_pack ("{s:s, s:s, s:s, s:s}", "command", "accept-database", "rm", words[0],
+                                 "agent", words[1], "operator", who);
+    ctl_status_t status = ctl_do (options, request);
+    json_decref (request);
+    return status;
+}
+
+/* --- damage ----------------------------------------------------------------------- */
+
+static void s_print_damage (const json_t *list)
+{
+    long long highest = 0;
+    size_t index;
+    json_t *damage;
+    json_array_foreach (list, index, damage)
+    {
+        long long number = admin_int (damage, "number");
+        printf ("%8lld  %s\n", number, admin_text (damage, "text"));
+        highest = number > highest ? number : highest;
+    }
+    if (highest == 0) {
+        puts ("no damage is open");
+        return;
+    }
+    puts ("when the databases are compared and repaired:");
+    ctl_print_command (stdout, "txctl acknowledge %lld", highest);
+}
+
+ctl_status_t ctl_damage (const ctl_options_t *options, int n, char **words)
+{
+    (void) n, (void) words;
+    json_t *answer, *request = json_pack ("{s:s}", "command", "agents");
+    ctl_status_t status = ctl_ask (options, request, &answer);
+    json_decref (request);
+    if (status != CTL_OK)
+        return status;
+    json_t *list = json_object_get (answer, "damage"),
+           *shown = json_pack ("{s:b, s:O?}", "ok", 1, "damage", list);
+    if (options->json)
+        ctl_print_json (shown);
+    else
+        s_print_damage (list);
+    status = json_array_size (list) > 0 ? CTL_FOUND : CTL_OK;
+    json_decref (shown);
+    json_decref (answer);
+    return status;
+}
+
+ctl_status_t ctl_acknowledge (const ctl_options_t *options, int n, char **words)
+{
+    (void) n;
+    char *end, who[160];
+    long long number = strtoll (words[0], &end, 10);
+    if (*end || number <= 0) {
+        ctl_refuse ("%s is not a number of txctl damage", words[0]);
+        return CTL_USAGE;
+    }
+    if (!ctl_confirm (options,
+                      "The damage up to this number will no longer be shown. Nothing is repaired by that."))
+        return CTL_USAGE;
+    ctl_operator (who, sizeof who);
+    json_t *request = json_pack ("{s:s, s:I, s:s}", "command", "acknowledge", "number", (json_int_t) number,
+                                 "operator", who);
+    ctl_status_t status = ctl_do (options, request);
+    json_decref (request);
+    return status;
+}

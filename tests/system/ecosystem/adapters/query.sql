@@ -1,0 +1,2 @@
+-- name: Add :exec
+INSERT INTO items (name) VALUES (sqlc.arg(name));

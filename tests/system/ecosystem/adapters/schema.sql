@@ -1,0 +1,1 @@
+CREATE TABLE items (name varchar(30) PRIMARY KEY);

@@ -1,0 +1,207 @@
+package starter;
+
+import static org.assertj.core.api.Assertions.*;
+import static org.awaitility.Awaitility.await;
+
+import jakarta.persistence.EntityManager;
+import jakarta.persistence.EntityManagerFactory;
+import jakarta.persistence.PersistenceContext;
+import java.time.Duration;
+import javax.sql.DataSource;
+import org.junit.jupiter.api.*;
+import org.springframework.beans.factory.annotation.Autowired;
+import org.springframework.boot.autoconfigure.AutoConfigurations;
+import org.springframework.boot.test.context.SpringBootTest;
+import org.springframework.boot.test.context.runner.ApplicationContextRunner;
+import org.springframework.context.ApplicationContext;
+import org.springframework.dao.DataIntegrityViolationException;
+import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.datasource.*;
+import org.springframework.jms.core.JmsTemplate;
+import org.springframework.orm.jpa.EntityManagerHolder;
+import org.springframework.orm.jpa.LocalContainerEntityManagerFactoryBean;
+import org.springframework.test.util.ReflectionTestUtils;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+import starter.Application.*;
+import txcoord.spring.TxcoordAutoConfiguration;
+
+@SpringBootTest
+class StarterTest {
+    @Autowired ApplicationContext context;
+    @Autowired Transactions in;
+    @Autowired Notes notes;
+    @Autowired JdbcTemplate my;
+    @Autowired JmsTemplate jms;
+    @PersistenceContext(unitName = "first") EntityManager first;
+    @PersistenceContext(unitName = "second") EntityManager second;
+    JdbcTemplate pg;
+
+    @BeforeEach
+    void reset() {
+        pg = new JdbcTemplate(context.getBean("postgres", DataSource.class));
+        pg.update("DELETE FROM note");
+        my.update("DELETE FROM note");
+    }
+
+    private String stored() {
+        String sql = "SELECT name FROM note ORDER BY 1";
+        return my.queryForList(sql, String.class) + " " + pg.queryForList(sql, String.class);
+    }
+
+    private void write(String name) {
+        notes.save(new Note(name));
+        first.persist(new Note(name + 1));
+        second.persist(new Note(name + 2));
+    }
+
+    private void flushAndFail() {
+        notes.flush();
+        first.flush();
+        second.flush();
+        throw new ArithmeticException();
+    }
+
+    @Test
+    void threeUnitsAndAMessageCommitTogether() {
+        assertThatThrownBy(() -> in.usual(() -> {
+            write("lost");
+            jms.convertAndSend("news", "lost");
+            flushAndFail();
+        })).isInstanceOf(ArithmeticException.class);
+        in.usual(() -> {
+            write("a");
+            jms.convertAndSend("news", "kept");
+        });
+        assertThat(stored()).isEqualTo("[a] [a1, a2]");
+        assertThat(jms.receiveAndConvert("news")).isEqualTo("kept");
+    }
+
+    @Test
+    void aFailureInTheLastFlushRollsAllBack() {
+        pg.update("INSERT INTO note VALUES ('a2')");
+        assertThatThrownBy(() -> in.usual(() -> write("a"))).isInstanceOf(DataIntegrityViolationException.class);
+        assertThat(stored()).isEqualTo("[] [a2]");
+    }
+
+    @Test
+    void aNewTransactionOutlivesTheOuterOne() {
+        assertThatThrownBy(() -> in.usual(() -> {
+            write("a");
+            jms.convertAndSend("nested", "outer");
+            in.separate(() -> {
+                write("b");
+                jms.convertAndSend("nested", "inner");
+            });
+            flushAndFail();
+        })).isInstanceOf(ArithmeticException.class);
+        assertThat(stored()).isEqualTo("[b] [b1, b2]");
+        assertThat(jms.receiveAndConvert("nested")).isEqualTo("inner");
+    }
+
+    /** The test binds the EntityManager as the interceptor of "open in view" does. */
+    @Test
+    void anEntityFromBeforeTheTransactionIsWritten() {
+        notes.save(new Note("a"));
+        var unit = context.getBean("entityManagerFactory", EntityManagerFactory.class);
+        try (EntityManager open = unit.createEntityManager()) {
+            TransactionSynchronizationManager.bindResource(unit, new EntityManagerHolder(open));
+            Note note = notes.findById("a").orElseThrow();
+            in.usual(() -> note.likes = 1);
+            assertThatThrownBy(() -> in.usual(() -> {
+                note.likes = 2;
+                throw new ArithmeticException();
+            })).isInstanceOf(ArithmeticException.class);
+            in.usual(notes::flush);
+        } finally {
+            TransactionSynchronizationManager.unbindResource(unit);
+        }
+        assertThat(my.queryForObject("SELECT likes FROM note", Integer.class)).isEqualTo(1);
+    }
+
+    @Test
+    void readOnly() {
+        for (JdbcTemplate database : new JdbcTemplate[] {pg, my}) {
+            assertThatThrownBy(() -> in.reading(() -> database.update("DELETE FROM note")))
+                    .rootCause().hasFieldOrPropertyWithValue("SQLState", "25006");
+        }
+        in.reading(() -> write("unflushed")); // As with JpaTransactionManager, Hibernate does not flush.
+        in.reading(() -> in.separate(() -> write("a")));
+        assertThat(stored()).isEqualTo("[a] [a1, a2]");
+    }
+
+    @Test
+    void isolation() {
+        String sql = "SHOW transaction_isolation";
+        in.serializable(() -> assertThat(pg.queryForObject(sql, String.class)).isEqualTo("serializable"));
+        in.usual(() -> assertThat(pg.queryForObject(sql, String.class)).isEqualTo("read committed"));
+    }
+
+    @Test
+    @Timeout(50)
+    void timeout() {
+        assertThatThrownBy(() -> in.brief(() -> {
+            my.update("INSERT INTO note (name) VALUES ('a')");
+            assertThatThrownBy(() -> pg.execute("SELECT pg_sleep(100)")).hasStackTraceContaining("timed out");
+            jms.convertAndSend("late", "escaped");
+        })).isInstanceOf(RuntimeException.class);
+        assertThat(stored()).isEqualTo("[] []");
+        jms.convertAndSend("late", "next");
+        assertThat(jms.receiveAndConvert("late")).isEqualTo("next");
+    }
+
+    @Test
+    void aListenerReceivesWritesAndRepliesOnce() {
+        jms.convertAndSend("requests", "try");
+        assertThat(jms.receiveAndConvert("replies")).isEqualTo("try2");
+        await().untilAsserted(() -> assertThat(stored()).isEqualTo("[try2] []"));
+    }
+
+    @Test
+    void theAgentsFinishTheMessageOfADeadProgram() throws Exception {
+        for (String call : new String[] {"prepare", "commit"}) {
+            assertThat(run(System.getProperty("java.home") + "/bin/java", "-cp", System.getProperty("java.class.path"),
+                    Mortal.class.getName(), call)).isEqualTo(9);
+        }
+        assertThat(jms.receiveAndConvert("wills")).isEqualTo("commit");
+        await().atMost(Duration.ofMinutes(2)).until(() -> pg.queryForList("TABLE pg_prepared_xacts").isEmpty());
+        assertThat(stored()).isEqualTo("[] [commit]");
+    }
+
+    private static int run(String... command) throws Exception {
+        return new ProcessBuilder(command).redirectOutput(ProcessBuilder.Redirect.DISCARD)
+                .redirectError(ProcessBuilder.Redirect.INHERIT).start().waitFor();
+    }
+
+    /** Boot 3 and 4 have different types for the indicator. */
+    private String health() {
+        Object health = ReflectionTestUtils.invokeMethod(context.getBean("txcoordHealthIndicator"), "health");
+        return health.toString();
+    }
+
+    @Test
+    void healthFollowsTheCoordinator() throws Exception {
+        assertThat(health()).startsWith("UP");
+        run("kill", "-STOP", System.getenv("COORDINATOR_PID"));
+        try {
+            assertThat(health()).startsWith("DOWN");
+        } finally {
+            run("kill", "-CONT", System.getenv("COORDINATOR_PID"));
+        }
+        await().atMost(Duration.ofMinutes(2)).until(() -> health().startsWith("UP"));
+    }
+
+    @Test
+    void theStartNamesWhatWouldStayOutside() {
+        DataSource hidden = new DriverManagerDataSource(System.getenv("POSTGRES"));
+        var runner = new ApplicationContextRunner().withConfiguration(AutoConfigurations.of(TxcoordAutoConfiguration.class))
+                .withBean("reports", DataSource.class, Application::pool)
+                .withBean("template", JdbcTemplate.class, hidden)
+                .withBean("unit", LocalContainerEntityManagerFactoryBean.class, () -> Application.unit(hidden))
+                .withBean("local", DataSourceTransactionManager.class, hidden);
+        runner.withPropertyValues("txcoord.data-sources.reprots=bank_pg").run(started -> assertThat(started).getFailure()
+                .hasMessageContainingAll("'reports' is not wrapped", "reprots names none", "'template' has a pool",
+                        "'unit' has a pool", "'local' is another"));
+        runner.withPropertyValues("txcoord.outside=reports,template,unit,local")
+                .run(started -> assertThat(started).hasNotFailed());
+    }
+}

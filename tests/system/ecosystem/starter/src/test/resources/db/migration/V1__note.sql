@@ -1,0 +1,1 @@
+CREATE TABLE note (name varchar(30) PRIMARY KEY, likes int);

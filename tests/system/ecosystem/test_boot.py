@@ -1,0 +1,60 @@
+"""Runs the project "starter" with Spring Boot 3 and 4, on PostgreSQL, MariaDB and Artemis."""
+import os
+import re
+
+import pytest
+
+import ecosystem
+import jvm
+from databases import free_port
+from ecosystem import TESTS
+
+pytestmark = [pytest.mark.long, pytest.mark.ecosystem]
+
+OPTIONAL = r"jpa|hibernate|jakarta.persistence|spring-orm|-data-|jms|artemis|flyway|actuator|health"
+FLYWAY_STARTER = r"<groupId>[^<]*</groupId>\s*<artifactId>spring-boot-starter-flyway"
+
+
+@pytest.fixture(scope="module")
+def artemis(tmp_path_factory):
+    return ecosystem.class_path(ecosystem.copy(TESTS / "artemis", tmp_path_factory.mktemp("broker")))
+
+
+def add_broker(cluster, artemis):
+    """Starts the broker, configures an agent for it, and returns its URL."""
+    url = f"tcp://127.0.0.1:{free_port()}"
+    jvm.Jvm(cluster, jvm.java(artemis, "Broker", url))
+    settings = cluster.write("broker.properties", "class = org.apache.activemq.artemis.jms.client.ActiveMQXAConnectionFactory\n"
+                                                  f"classpath = {':'.join(artemis)}\nproperty.brokerURL = {url}\ntimeout = 30s\n")
+    os.chmod(settings, 0o600)
+    cluster.extra_environment["TXCOORD_JAR"] = jvm.built()
+    cluster.sections["java"] = f"""    broker
+        plugin = xa
+        switch = "{cluster.build}/plugins/xa/.libs/java_xa.so"
+        symbol = java_xa
+        open_info = "{settings}"
+"""
+    return url
+
+
+@pytest.mark.parametrize("version", ["3.5.16", "4.2.0"])
+def test_the_starter(version, artemis, tmp_path):
+    ecosystem.install_jars()
+    project = ecosystem.copy(TESTS / "starter", tmp_path)
+    pom = re.sub(r"<version>[^<]*", f"<version>{version}", (project / "pom.xml").read_text(), count=1)
+    if version.startswith("3."):
+        pom = re.sub(FLYWAY_STARTER, "<groupId>org.flywaydb</groupId><artifactId>flyway-core", pom)
+    (project / "pom.xml").write_text(pom)
+    with jvm.jdbc_cluster(rows=1, agents=("both", "java"), settings={"lease": "20s"}) as cluster:
+        cluster.mariadb.sql("DROP TABLE acct, ledger; GRANT ALL ON bank.* TO app@localhost")  # Flyway finds only txcoord's tables.
+        cluster.postgres.psql("-c", "CREATE TABLE note (name text PRIMARY KEY, likes int); GRANT ALL ON note TO app")
+        broker = add_broker(cluster, artemis)
+        cluster.start_daemons()
+        said = ecosystem.mvn(project, "test", f"-DargLine={' '.join(jvm.QUICK)}", TXCOORD_ENDPOINT=cluster.endpoint, BROKER=broker,
+                             POSTGRES=cluster.properties["test.postgres"], MARIADB=cluster.properties["test.mariadb"],
+                             COORDINATOR_PID=str(cluster.processes["txcoord"].pid))
+        print(re.findall(r"Tests run: [1-9].*", said)[-1])
+        only_jdbc = [jar for jar in ecosystem.class_path(project) if not re.search(OPTIONAL, os.path.basename(jar))]
+        properties = {"txcoord.endpoint": cluster.endpoint, "txcoord.data-sources.dataSource": "bank_pg",
+                      "spring.datasource.url": cluster.properties["test.postgres"]}
+        assert "level serializable" in ecosystem.call(*jvm.java(only_jdbc, "plain.OnlyJdbc", properties=properties))
