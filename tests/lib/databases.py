@@ -204,13 +204,19 @@ class Postgres:
 
     def signal(self, number):
         """To the server and to every process of it; SIGSTOP reaches the one that starts others first."""
-        self.process.signal(number)
+        if number == signal.SIGSTOP:
+            self.process.suspend()
+        else:
+            self.process.signal(number)
         for child in self._children():
             with contextlib.suppress(ProcessLookupError):
                 os.kill(int(child), number)
 
     def kill(self):
         """kill -9 of the server and of every process of it."""
+        # A running server could fork a child that the list lacks.  That child would keep the shared memory, and the next
+        # start would fail.
+        self.process.suspend()
         children = self._children()
         self.process.kill()
         for child in children:

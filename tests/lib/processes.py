@@ -27,13 +27,18 @@ def poll(condition, seconds, what):
         time.sleep(max(0.02, min(10 * (now - asked), (now - began) / 4, 0.25)))
 
 
-def has_ended(pid):
-    """Whether a process that is nobody's child here is gone, or waits only for an init that collects nothing."""
+def state_of(pid):
+    """Returns the letter that ps shows as the state of a process, or None if the process is gone."""
     try:
         with open(f"/proc/{pid}/stat", encoding="ascii", errors="replace") as file:
-            return file.read().rpartition(")")[2].split()[0] == "Z"
+            return file.read().rpartition(")")[2].split()[0]
     except (FileNotFoundError, ProcessLookupError):
-        return True
+        return None
+
+
+def has_ended(pid):
+    """Whether a process that is nobody's child here is gone, or waits only for an init that collects nothing."""
+    return state_of(pid) in ("Z", None)
 
 
 def as_user(name):
@@ -63,6 +68,12 @@ class Process:
     def signal(self, number):
         if self.running():
             os.kill(self.pid, number)
+
+    def suspend(self):
+        """Sends SIGSTOP, and waits until the process has stopped or ended."""
+        if self.running():
+            os.kill(self.pid, signal.SIGSTOP)
+            poll(lambda: state_of(self.pid) in ("T", "Z", None), 30, "the process stops")
 
     def kill(self):
         if self.running():
