@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 # What the scripts dev, demo, check and packages share.  They source this file.
 top=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 
@@ -16,7 +17,7 @@ export CONFIG_SHELL=${CONFIG_SHELL:-$(command -v dash || command -v sh)}
 
 # Prints the comment at the top of the script.
 print_usage () {
-    sed -n '2,/^set /s/^# \?//p' "$0"
+    sed -n '3,/^set /s/^# \?//p' "$0"
 }
 
 fail () {

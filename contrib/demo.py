@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The demonstration itself; contrib/demo installs, builds and calls it with the build directory."""
 import argparse
 import json
@@ -135,7 +136,8 @@ class Demo:
                 raise Failure(f"the report cannot read {rm}")
             return int(json.loads(line)[0]["total"])
 
-        with subprocess.Popen([self.cluster.program("txsql"), "-C", self.cluster.endpoint, "--json", "--quiet"], text=True,
+        with subprocess.Popen([self.cluster.program("txsql"), "-C", self.cluster.endpoint, "--json", "--quiet"],
+                              text=True,
                               env=self.cluster.environment(), stdin=subprocess.PIPE, stdout=subprocess.PIPE) as report:
             print(begin, file=report.stdin)
             pg = read_sum("bank_pg")
@@ -176,8 +178,8 @@ class Demo:
         for kind in cluster.agents:
             cluster.processes.pop(f"agent_{kind}").kill()
         began = time.monotonic()
-        say(f"   Only the standby agent and the databases are left. Prepared transactions: {cluster.postgres.prepared()} in PostgreSQL, "
-            f"{cluster.mariadb.prepared()} in MariaDB.")
+        say("   Only the standby agent and the databases are left. Prepared transactions: "
+            f"{cluster.postgres.prepared()} in PostgreSQL, {cluster.mariadb.prepared()} in MariaDB.")
         poll(lambda: self.prepared() == 0, 60, "the agents end the transaction")
         said = [line for line in self.said_of_members() if line not in said_before]
         if not said:

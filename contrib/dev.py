@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Runs "txcoord dev" on two private databases.  contrib/dev calls it with the path of txcoord."""
 import contextlib
 import ctypes

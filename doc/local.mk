@@ -7,17 +7,16 @@ include doc/man/tx.mk
 
 # Installed as in the source tree, so that links between the pages work.
 dist_doc_DATA = README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md LICENSE
-docpagesdir = $(docdir)/doc
-dist_docpages_DATA = doc/README.md doc/architecture.md doc/bank.md doc/benchmarks.md doc/c.md doc/coming-from.md doc/connections.md \
-	doc/differences.md \
-	doc/backups.md doc/cluster.md doc/dba.md doc/doctor.md \
-	doc/outcomes.md doc/failures.md doc/found-bugs.md doc/install.md doc/model.md doc/modes.md doc/operations.md doc/protocols.md \
-	doc/python.md doc/releases.md doc/security.md doc/simulator.md doc/topologies.md doc/xopen.md \
-	doc/clients.md doc/http.md doc/names.md doc/sagas.md doc/services.md
-dist_docpages_DATA += doc/glossary.md doc/oneshot.md doc/outbox.md doc/tutorial.md
-dist_docpages_DATA += doc/kubernetes.md
-dist_docpages_DATA += doc/go.md
-dist_docpages_DATA += doc/isolation.md doc/java.md doc/java-xa.md doc/snapshots.md
+nobase_dist_doc_DATA = doc/README.md doc/guide/c.md doc/guide/coming-from.md doc/guide/connections.md \
+	doc/guide/differences.md doc/guide/glossary.md doc/guide/go.md doc/guide/http.md doc/guide/isolation.md \
+	doc/guide/java.md doc/guide/java-xa.md doc/guide/limits.md doc/guide/modes.md doc/guide/names.md \
+	doc/guide/oneshot.md doc/guide/outbox.md doc/guide/outcomes.md doc/guide/python.md doc/guide/sagas.md \
+	doc/guide/services.md doc/guide/shops.md doc/guide/snapshots.md doc/guide/tutorial.md doc/guide/xopen.md \
+	doc/internals/architecture.md doc/internals/bank.md doc/internals/clients.md doc/internals/found-bugs.md \
+	doc/internals/model.md doc/internals/protocols.md doc/internals/simulator.md doc/operations/backups.md \
+	doc/operations/benchmarks.md doc/operations/cluster.md doc/operations/dba.md doc/operations/doctor.md \
+	doc/operations/failures.md doc/operations/install.md doc/operations/kubernetes.md doc/operations/releases.md \
+	doc/operations/runbook.md doc/operations/security.md doc/operations/sizing.md doc/operations/topologies.md
 examplesdir = $(docdir)/doc/examples
 dist_examples_DATA = doc/examples/enlisted.c doc/examples/fastapi_transfer.py doc/examples/join.c doc/examples/last_resource.c \
 	doc/examples/mixed.c doc/examples/transfer.c doc/examples/transfer.py doc/examples/transfer_django.py \
@@ -25,9 +24,8 @@ dist_examples_DATA = doc/examples/enlisted.c doc/examples/fastapi_transfer.py do
 	doc/examples/election.py doc/examples/tutorial.py doc/examples/snapshot.c doc/examples/outbox_relay.py
 dist_examples_DATA += doc/examples/example.h doc/examples/transfer.go doc/examples/tutorial.c
 dist_examples_DATA += doc/examples/order_server.c doc/examples/shop.sql doc/examples/billing.sql
-dist_docpages_DATA += doc/order-entry.md doc/shops.md
 java_shop = doc/examples/shop-java/src/main/java/shop
-nobase_dist_doc_DATA = doc/examples/shop-go/go.mod doc/examples/shop-go/go.sum doc/examples/shop-go/main.go \
+nobase_dist_doc_DATA += doc/examples/shop-go/go.mod doc/examples/shop-go/go.sum doc/examples/shop-go/main.go \
 	doc/examples/shop-python/requirements.txt doc/examples/shop-python/shop.py doc/examples/shop-python/test_shop.py \
 	doc/examples/shop-java/pom.xml doc/examples/shop-java/src/main/resources/application.properties \
 	doc/examples/shop-java/src/test/java/shop/CheckoutTest.java $(java_shop)/Application.java \

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """What all tests share.  Run them with tests/run, from the build directory or with --build=DIRECTORY.
 
 A module starts its daemons and databases in a fixture, with Cluster of tests/lib/cluster.py:
@@ -80,7 +81,8 @@ def pytest_collection(session):
     """Enters the build directory before the modules are imported, because importing txcoord loads its library."""
     os.chdir(session.config.getoption("build"))
     if not os.path.exists("src/txcoord/txcoord"):
-        raise pytest.UsageError(f"{os.getcwd()} has no build of txcoord: run the tests there, or give --build=DIRECTORY")
+        raise pytest.UsageError(f"{os.getcwd()} has no build of txcoord: run the tests there, "
+                                "or give --build=DIRECTORY")
     os.environ["TXC_BUILD"] = os.getcwd()
     os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.1"))
 
@@ -109,7 +111,8 @@ def pytest_collection_modifyitems(config, items):
     if not config.getoption("long"):
         config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("long")])
         items[:] = [item for item in items if not item.get_closest_marker("long")]
-    if hasattr(config, "workerinput"):  # The longest groups start first, so that all workers end at about the same time.
+    # The longest groups start first, so that all workers end at about the same time.
+    if hasattr(config, "workerinput"):
         durations = read_durations()
         items.sort(key=lambda item: -durations.get(group_of(item), 0))
 
@@ -123,7 +126,8 @@ def pytest_terminal_summary(terminalreporter, config):
             if isinstance(report, pytest.TestReport) and (group := re.search(r"@(\w+)$", report.nodeid)):
                 measured[group[1]] += report.duration  # xdist appends the group to the name
     durations = collections.Counter(read_durations() | dict(measured))
-    DURATIONS.write_text("".join(f"{seconds:.0f} {group}\n" for group, seconds in durations.most_common() if seconds > 5))
+    DURATIONS.write_text("".join(f"{seconds:.0f} {group}\n" for group, seconds in durations.most_common()
+                                 if seconds > 5))
 
 
 # --- reports

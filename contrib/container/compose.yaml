@@ -7,7 +7,7 @@
 #     docker compose run --rm shell    # txsql
 #
 # The daemons reach each other through Unix sockets on shared volumes, so they need no keys. On several machines, use
-# TCP and keys: doc/cluster.md, or doc/kubernetes.md.
+# TCP and keys: doc/operations/cluster.md, or doc/operations/kubernetes.md.
 
 x-txcoord: &txcoord
   image: txcoord
@@ -21,7 +21,7 @@ x-txcoord: &txcoord
 x-environment: &environment
   TXCOORD: ipc:///run/txcoord/1,ipc:///run/txcoord/2,ipc:///run/txcoord/3
 
-# Of the agents, and of the databases' superusers. Outside a demonstration, use files (doc/install.md).
+# Of the agents, and of the databases' superusers. Outside a demonstration, use files (doc/operations/install.md).
 x-password: &password ${BANK_PASSWORD:-demonstration}
 x-root-password: &root-password ${ROOT_PASSWORD:-administration}
 
@@ -104,7 +104,7 @@ services:
 
   agent-my2: {<<: *agent-my, environment: {AGENT: my2, MYSQL_PWD: *password}}
 
-  # For transactions over HTTP, mount a keyring at /etc/txcoord/keyring (doc/http.md).
+  # For transactions over HTTP, mount a keyring at /etc/txcoord/keyring (doc/guide/http.md).
   gate:
     <<: *txcoord
     user: txagent

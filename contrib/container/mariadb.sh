@@ -1,4 +1,5 @@
 #!/bin/sh
+# SPDX-License-Identifier: Apache-2.0
 # Creates the bank, and the agent's accounts with a known password, at the first start of MariaDB's container.
 set -e
 password=$(printf %s "$BANK_PASSWORD" | sed "s/['\\\\]/&&/g")

@@ -1,7 +1,9 @@
+// SPDX-License-Identifier: Apache-2.0
+
 // Package txcoord commits work on several database/sql pools atomically: in all databases, or in none.
 //
 // The package talks to txgate over HTTP, and keeps no log. If the program dies, txcoord's agents finish its
-// transactions. The guide is doc/go.md of txcoord.
+// transactions. The guide is doc/guide/go.md of txcoord.
 package txcoord
 
 import (

@@ -1,4 +1,4 @@
-# doc/kubernetes.md has the procedures. NAME stands for the name of the release.
+# doc/operations/kubernetes.md has the procedures. NAME stands for the name of the release.
 
 image:
   # No image is published: build contrib/container/Containerfile, and push it to your registry.

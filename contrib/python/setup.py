@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """In a checkout, builds the C library and the programs into the package.
 
 With TXCOORD_SYSTEM=1 the package gets neither, and uses those of the system.

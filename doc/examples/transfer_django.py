@@ -19,7 +19,8 @@ if __name__ == "__main__":
         "other": {"ENGINE": "django.db.backends.mysql", "HOST": sys.argv[2], "NAME": "bank", "USER": "app"},
     })
     django.setup()
-GLOBAL = {"default": "bank_pg", "other": "bank_my"}  # Django's names of the databases, and those of the resource managers
+# This maps Django's names of the databases to those of the resource managers.
+GLOBAL = {"default": "bank_pg", "other": "bank_my"}
 
 
 class Account(models.Model):
@@ -35,7 +36,8 @@ def transfer(payer, payee, amount):
     credited = Account.objects.using("other").filter(id=payee).update(bal=F("bal") + amount)
     if debited != 1 or credited != 1:
         raise Account.DoesNotExist("no such account")
-    transaction.on_commit(lambda: print(f"a transfer of {amount}: committed"))  # once, when both databases have committed
+    # The function runs once, when both databases have committed.
+    transaction.on_commit(lambda: print(f"a transfer of {amount}: committed"))
 
 
 def main():

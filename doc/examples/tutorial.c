@@ -1,4 +1,4 @@
-/* Moves 100 from an account in one database to an account in another one.  doc/tutorial.md explains it.
+/* Moves 100 from an account in one database to an account in another one.  doc/guide/tutorial.md explains it.
  * usage: tutorial ENDPOINT FROM TO */
 #include <err.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Moves money from an account in one database to an account in another one. doc/tutorial.md explains it.
+"""Moves money from an account in one database to an account in another one. doc/guide/tutorial.md explains it.
 
 Run it in the directory in which contrib/dev or "txcoord dev --tutorial" runs, with the names of two databases.
 """
@@ -97,7 +97,8 @@ def main():
     parser.add_argument("--show", action="store_true", help="only print the balances")
     options = parser.parse_args()
     # txcoord dev writes a URL for each database.  Your own program can use its usual URLs.
-    names = {create_engine(read(options.directory / f"databases/{name}.url"), future=True): name for name in options.names}
+    names = {create_engine(read(options.directory / f"databases/{name}.url"), future=True): name
+             for name in options.names}
     first, second = names
     if options.crash:
         commits = []

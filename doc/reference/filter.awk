@@ -16,7 +16,8 @@
 }
 /TXC_CODE_MAP \(TXC_CODE_ENUM\)/ { sub (/TXC_CODE_MAP \(TXC_CODE_ENUM\)/, codes) }
 
-NR == 1 && /^\/\*/ { sub (/^\/\*/, "/** @file") }
+/SPDX-License-Identifier/ { print ""; next }
+NR == 2 && /^\/\*/ { sub (/^\/\*/, "/** @file") }
 
 # An inline function is explained at its declaration.  Its definition would put it into a second group.
 /^\/\* --- the binary interface/ { in_definitions = 1 }

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * switch.c - a service behind the plugin interface: a statement is a try, commit
  * is confirm, and rollback is cancel.

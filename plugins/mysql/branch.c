@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * branch.c - start and execute.
  */
@@ -128,7 +129,7 @@ static my_outcome_t s_execute_text (txc_rm_conn_t *conn, const s_front_t *front,
                                     const txc_rm_statement_t *statement, const txc_rm_sink_t *sink,
                                     txc_rm_error_t *error)
 {
-    /* [!] After a chain, the server would run whatever follows a semicolon as another statement. */
+    /* After a chain, the server would run whatever follows a semicolon as another statement. */
     int rc = memchr (statement->sql, ';', statement->size) ? my_allow_chains (conn, false, error) : 0;
     if (rc != 0)
         return s_failed (rc);

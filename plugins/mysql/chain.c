@@ -1,11 +1,12 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * chain.c - builds a chain: one request to MariaDB with several statements, which the server runs until the
  * first one fails.  Each statement has its own answer.
  *
- * [!] Requests that are only sent one behind the other do not stop at a failure.  Each later statement would
+ * Requests that are only sent one behind the other do not stop at a failure.  Each later statement would
  * still wait for its locks, and XA PREPARE would prepare the branch.
  *
- * [!] No byte of a client is copied into a chain.  Its SQL and its strings are written as hexadecimal digits,
+ * No byte of a client is copied into a chain.  Its SQL and its strings are written as hexadecimal digits,
  * and the server prepares each text as a single statement.  The other values are checked, and printed anew.
  *
  * The server reads a request completely before it answers, so a chain cannot fill the socket in both

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * check.c - refuses a server that would lose data, examines the accounts, and
  * identifies the database.
@@ -61,7 +62,7 @@ static const s_rule_t s_rules[] = {
     /* With wsrep_on=OFF a node accepts XA, and silently differs from its cluster. */
     {S_BOTH, TXC_ECONFIG, "SELECT @@wsrep_provider <> 'none' AND LENGTH(@@wsrep_provider) > 0",
      "the server is a node of Galera (wsrep_provider is set), which cannot replicate XA transactions "
-     "(MDEV-26575): move the database to a server outside of the cluster; see doc/topologies.md"},
+     "(MDEV-26575): move the database to a server outside of the cluster; see doc/operations/topologies.md"},
     /* The agent's lock exists on one server only, so each primary could have an agent of its own. */
     {S_MYSQL, TXC_ECONFIG, "SELECT " S_IN_GROUP " AND NOT @@group_replication_single_primary_mode",
      "Group Replication runs with several primaries: run SELECT "
@@ -215,7 +216,7 @@ static txc_rm_status_t s_check_tables (const s_checking_t *checking)
         "INSERT INTO txcoord_swept VALUES (0, 0, 0, 0, 0) ON DUPLICATE KEY UPDATE slot = slot"};
     uint64_t number;
     txc_rm_status_t status = s_read_identity (checking, &number);
-    if (status == TXC_RM_OK) /* [!] In an empty table, the marker of one branch can lock out all others. */
+    if (status == TXC_RM_OK) /* In an empty table, the marker of one branch can lock out all others. */
         status = s_read_row (checking, "SELECT COUNT(*) FROM txcoord_branch WHERE rm = 0",
                              "the permanent row of txcoord_branch", &number);
     for (size_t i = 0; i < sizeof statements / sizeof *statements && status == TXC_RM_OK; i++)

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * conn.c - connections: connect, ping, cancel, cut off, the session's state.
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * deadline.c - a short time limit on a connection whose read_timeout is long.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * examine.c - reports the settings of the server that can lose data, and what a
  * failover can lose.  check.c examines the accounts.

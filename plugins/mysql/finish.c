@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * finish.c - the ends of a prepared branch, by its own connection or by
  * any other.
@@ -54,7 +55,7 @@ static txc_rm_status_t s_held_or_absent (txc_rm_conn_t *conn, const txc_rm_xid_t
 
 /* --- the session that has prepared the branch --------------------------------------------------- */
 
-/* [!] A session gives up its prepared branch in two steps.  It releases the XID when it begins to end, or
+/* A session gives up its prepared branch in two steps.  It releases the XID when it begins to end, or
  * when it is reset, as a pool does.  It releases the transaction only at its very end.  In between, XA COMMIT
  * and XA ROLLBACK of another session answer OK and do nothing.  MariaDB then does not even list the branch
  * until it restarts.  So the plugin sends these statements only after that session is gone, and checks the
@@ -149,13 +150,33 @@ static txc_rm_status_t s_await_ending (txc_rm_conn_t *conn, txc_rm_error_t *erro
     return my_status (conn, rc, error);
 }
 
+/* Does the work of s_verify for an account that may not read the markers.  After ABSENT, the agent asks the
+ * marker with its recovery account, so this answer also fits each error of the procedure. */
+static txc_rm_status_t s_verify_by_procedure (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool commit,
+                                              txc_rm_error_t *error)
+{
+    my_steps_t steps = {0};
+    my_sql_verify (&steps, conn->schema, &xid->key, commit);
+    my_session_renew (conn);
+    if (conn->lost)
+        return my_fail_lost (error);
+    int rc = my_run (conn, error, "%s", steps.sqls[0]);
+    if (rc == MY_LOST)
+        return TXC_RM_LOST;
+    if (rc != 0)
+        return my_fail (error, TXC_RM_ABSENT, TXC_ENOTA, "the marker does not confirm the end of the branch");
+    return TXC_RM_OK;
+}
+
 /* Checks by the marker that the branch has ended as ordered: OK, ABSENT, RETRY, LOST.  Any account can end a
  * branch that no session holds, and prepare another transaction under its name. */
 static txc_rm_status_t s_verify (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool commit,
                                  txc_rm_error_t *error)
 {
-    if (!s_reads_markers (conn))
+    if (!conn->rm->markers)
         return TXC_RM_OK;
+    if (!s_reads_markers (conn))
+        return s_verify_by_procedure (conn, xid, commit, error);
     txc_rm_status_t status = my_settle (conn, &xid->key, false, error);
     if (status == (commit ? TXC_RM_ABSENT : TXC_RM_OK))
         return my_fail (error, TXC_RM_ABSENT, TXC_ENOTA,
@@ -251,5 +272,5 @@ txc_rm_status_t my_finish (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool co
     my_session_over (conn);
     if (rc == MY_XA_RBROLLBACK && commit)
         return s_forgotten (conn, wrote, error);
-    return is_foreign ? s_verify (conn, xid, commit, error) : TXC_RM_OK;
+    return is_foreign || !conn->mariadb ? s_verify (conn, xid, commit, error) : TXC_RM_OK;
 }

@@ -1,6 +1,7 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
- * jobs.c - reports the administrator's jobs that two-phase commit affects (doc/dba.md).  txctl setup says the
- * same beforehand.
+ * jobs.c - reports the administrator's jobs that two-phase commit affects (doc/operations/dba.md).  txctl
+ * setup says the same beforehand.
  *
  * The tables come from InnoDB's own catalog.  It also shows those on which the account has no privilege, and
  * reading it waits for no lock.
@@ -71,14 +72,14 @@ static const txc_rm_finding_t s_schema_change = {
     .consequence =
         "the new table can lack committed rows; with gh-ost it can also get rows that were rolled back",
     .remedy = "stop the tool before it swaps the tables, unless it is pt-online-schema-change with txcoord's "
-              "--plugin (doc/dba.md)"};
+              "--plugin (doc/operations/dba.md)"};
 
 static const txc_rm_finding_t s_online_tools = {
     .check = "online_tools",
     .result = TXC_RM_NOTE,
     .text = "tools for online schema changes do not know of prepared branches",
     .consequence = "pt-online-schema-change and gh-ost can lose rows while applications commit",
-    .remedy = "use ALTER TABLE, or pt-online-schema-change with txcoord's --plugin (doc/dba.md)"};
+    .remedy = "use ALTER TABLE, or pt-online-schema-change with txcoord's --plugin (doc/operations/dba.md)"};
 
 static const txc_rm_finding_t s_own_tables = {
     .check = "own_tables",
@@ -86,8 +87,8 @@ static const txc_rm_finding_t s_own_tables = {
     .text = "txcoord keeps four tables txcoord_* in this database",
     .consequence = "Alembic's autogenerate proposes to drop them, and a cleaner that empties them stops all "
                    "transactions. For Flyway, the database is no longer empty",
-    .remedy =
-        "exclude them from these tools, and run Flyway's first migration before the setup (doc/dba.md)"};
+    .remedy = "exclude them from these tools, and run Flyway's first migration before the setup "
+              "(doc/operations/dba.md)"};
 
 static const txc_rm_finding_t s_seeding = {
     .check = "seeding",
@@ -95,7 +96,7 @@ static const txc_rm_finding_t s_seeding = {
     .text = "a dump lacks the branches that are prepared at its position in the binary log",
     .consequence = "a replica that is seeded from a dump can stop with error 1397",
     .remedy = "seed it from a physical backup (mariadb-backup; in MySQL: CLONE), or stop the applications "
-              "until the dump has begun (doc/dba.md)"};
+              "until the dump has begun (doc/operations/dba.md)"};
 
 int my_examine_jobs (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error)
 {

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * live.c - finds the markers that exist, without reading the deleted ones.
  *

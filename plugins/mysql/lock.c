@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * lock.c - the user locks (GET_LOCK) that let only one agent serve a database.
  *

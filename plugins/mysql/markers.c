@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * markers.c - settles branches by their markers, and lists and sweeps markers.
  *
@@ -216,7 +217,7 @@ static int s_insert_missing (txc_rm_conn_t *conn, const s_treatment_t *treatment
     return my_run_built (conn, &sql, "the sweep", error);
 }
 
-/* [!] Only this join makes the server look each key up.  For a range or a list with IN it may scan the table,
+/* Only this join makes the server look each key up.  For a range or a list with IN it may scan the table,
  * and then waits for the marker of a prepared neighbour. */
 static int s_delete (txc_rm_conn_t *conn, const s_treatment_t *treatment, size_t n, const txc_rm_key_t *keys,
                      txc_rm_error_t *error)
@@ -337,7 +338,7 @@ static txc_rm_status_t s_sweep (txc_rm_conn_t *conn, const s_sweep_t *sweep, con
         return my_status_of_table (conn, rc, error);
     if (rc == 0)
         rc = s_read_cursor (conn, sweep->rm, " FOR UPDATE", &cursor, error);
-    /* [!] A repeated sweep would find none of its markers, and would call all these commits lost. */
+    /* A repeated sweep would find none of its markers, and would call all these commits lost. */
     if (rc == 0 && !s_cursor_equal (&cursor, from))
         return my_fail (error, TXC_RM_RETRY, TXC_ERM, "the cursor has moved since the sweep was planned");
     if (rc == 0)

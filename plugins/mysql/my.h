@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * my.h - the internal interface of the plugin for MariaDB and MySQL.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* param.c - binds each parameter with its proper type.
  *
  * The server infers no types.  It would compute with a text parameter in floating point, and compare it as

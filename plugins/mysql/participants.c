@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * participants.c - reads and writes the rows of three-phase commits in txcoord_participant.
  *

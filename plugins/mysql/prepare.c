@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * prepare.c - the vote, and the ends of a branch that is not prepared.
  */
@@ -182,7 +183,7 @@ static bool s_is_harmless (const txc_rm_conn_t *conn)
     return !conn->doubtful && !conn->unreported;
 }
 
-/* [!] The server ends a branch as it is told, also after the marker has failed.  So in MariaDB all steps
+/* The server ends a branch as it is told, also after the marker has failed.  So in MariaDB all steps
  * become one statement.  In MySQL the marker runs now, and only the XA statements are left to send.  Returns
  * 0, the marker's error number, or MY_LOST. */
 static int s_arrange (txc_rm_conn_t *conn, s_ending_t *ending, txc_rm_error_t *error)

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * proof.c - reads the two secrets, and tells the participants' rows from forged ones.
  *

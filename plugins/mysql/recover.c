@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * recover.c - lists prepared branches, and ends the sessions of agents.
  */

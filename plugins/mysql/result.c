@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * result.c - a statement's result into the agent's sink, row by row as
  * the server sends it.

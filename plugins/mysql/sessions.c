@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * sessions.c - the sessions of applications, and which sessions wait for the locks
  * of which others.
@@ -6,7 +7,7 @@
  * inserts its marker when it begins, and the marker names its session (holder).
  * The plugin reads such markers before they are committed.
  *
- * [!] A prepared marker outlives a restart and reaches replicas, where a stranger
+ * A prepared marker outlives a restart and reaches replicas, where a stranger
  * can have the session's number.  So a marker also has a value of UUID_SHORT
  * (stamp), which consists of the server's id, the second of its start, and a
  * counter.  A holder counts only if the stamp is from this run of this server.
@@ -240,7 +241,7 @@ txc_rm_status_t my_end_session (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bo
     txc_rm_status_t status = my_is_listed (conn, xid, error);
     if (status != TXC_RM_OK && status != TXC_RM_ABSENT)
         return status;
-    /* [!] In MySQL, the session that has prepared a branch may have released it, and have another transaction
+    /* In MySQL, the session that has prepared a branch may have released it, and have another transaction
      * now.  Only the answer HELD of finish shows that it has not. */
     bool listed = status == TXC_RM_OK;
     if (listed && !prepared)

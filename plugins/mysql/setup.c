@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * setup.c - creates the accounts, the grants, and the tables and procedures of the
  * markers, for txctl setup.
@@ -92,6 +93,12 @@ static const char *const s_tables[] = {
 #define S_IS_NOT_SERVED "IS_USED_LOCK(CONCAT('txcoord.', agent, '.$C')) IS NULL"
 #define S_KEY "database_id BIGINT, agent BIGINT,\n    rm_id BIGINT, session_id BIGINT, number BIGINT, token_id BIGINT, proof BIGINT"
 
+/* A nested call costs more than the test, so txcoord_check only chooses the error. */
+#define S_REQUIRE_AGENT                                  \
+    "    IF " S_IS_NOT_SERVED " THEN\n"                  \
+    "        CALL txcoord_check (database_id, agent);\n" \
+    "    END IF;\n"
+
 /* Computes proof_of_marker in hexadecimal digits. */
 #define S_HEX(number) "LPAD(HEX(" number "), 16, '0')"
 #define S_DIGEST(key, a, b, size) "LEFT(SHA2(UNHEX(CONCAT(" key ",\n        " S_HEX (a) ", " S_HEX (b) ")), 256), " size ")"
@@ -102,6 +109,8 @@ static const char *const s_tables[] = {
     "    IF (UNHEX(" S_PROOF ") = UNHEX(" S_HEX ("proof") ")) IS NOT TRUE THEN\n"                       \
     "        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 31001, MESSAGE_TEXT = '" WRONG_PROOF_TEXT "';\n" \
     "    END IF;\n"
+
+#define S_RESTORE_SESSION "SET SESSION lock_wait_timeout = former_timeout; ROLLBACK AND NO CHAIN NO RELEASE;"
 
 /* s_make_definer grants what the procedures need.  dialect/my_sql.h has their error numbers. */
 static const char *const s_procedures[] = {
@@ -146,9 +155,7 @@ static const char *const s_procedures[] = {
     "BEGIN\n"
     "    DECLARE this_run BIGINT UNSIGNED DEFAULT UUID_SHORT();\n"
     S_DECLARE_DIGITS
-    "    IF " S_IS_NOT_SERVED " THEN\n"
-    "        CALL txcoord_check (database_id, agent);\n"
-    "    END IF;\n"
+    S_REQUIRE_AGENT
     "    IF @@log_bin AND (NOT @@sql_log_bin /*M! OR @@skip_replication */) THEN\n"
     "        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 31003,\n"
     "            MESSAGE_TEXT = 'txcoord: a branch must not run with sql_log_bin = 0 or skip_replication = 1';\n"
@@ -164,7 +171,7 @@ static const char *const s_procedures[] = {
     "MODIFIES SQL DATA SQL SECURITY DEFINER\n"
     "BEGIN\n"
     S_DECLARE_DIGITS
-    "    CALL txcoord_check (database_id, agent);\n"
+    S_REQUIRE_AGENT
     S_REQUIRE_PROOF
     "    UPDATE $D.txcoord_branch SET state = 'one-phase'\n"
     "    WHERE rm = rm_id AND session = session_id AND n = number AND token = token_id AND state = 'committed'\n"
@@ -173,6 +180,26 @@ static const char *const s_procedures[] = {
     "        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 31004,\n"
     "            MESSAGE_TEXT = 'txcoord: the open transaction does not have the marker of this branch';\n"
     "    END IF;\n"
+    "END",
+
+    /* Fails unless the marker shows that a prepared branch has ended in this way: see my_sql_verify.  In a session
+     * without autocommit, the query begins a transaction, which must not stay open.  Maintenance on the table must
+     * not hold the caller for the default lock_wait_timeout, which is a year. */
+    "txcoord_verify (rm_id BIGINT, session_id BIGINT, number BIGINT, token_id BIGINT, is_commit BOOL)\n"
+    "READS SQL DATA SQL SECURITY DEFINER\n"
+    "BEGIN\n"
+    "    DECLARE markers INT;\n"
+    "    DECLARE former_timeout INT DEFAULT @@lock_wait_timeout;\n"
+    "    DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN " S_RESTORE_SESSION " RESIGNAL; END;\n"
+    "    SET SESSION lock_wait_timeout = 1;\n"
+    "    SELECT COUNT(*) INTO markers FROM $D.txcoord_branch\n"
+    "    WHERE rm = rm_id AND session = session_id AND n = number AND token = token_id AND state = 'committed'\n"
+    "    LIMIT 1;\n"
+    "    IF markers <> is_commit THEN\n"
+    "        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 31004,\n"
+    "            MESSAGE_TEXT = 'txcoord: the prepared transaction of this name was not the branch';\n"
+    "    END IF;\n"
+    "    " S_RESTORE_SESSION "\n"
     "END",
 };
 
@@ -634,7 +661,9 @@ static void s_replace_procedure (administrator_t *self, const char *name, const 
 {
     bool mariadb = self->conn->mariadb;
     const char *begin = strstr (text, "\nBEGIN\n");
-    char *callers = s_list_callers (self, name), *body = s_fill (self, begin);
+    /* Version 0.3 had no txcoord_verify.  Each account that marks needs it. */
+    char *callers = s_list_callers (self, strcmp (name, "txcoord_verify") == 0 ? "txcoord_mark" : name);
+    char *body = s_fill (self, begin);
     if (!mariadb)
         administrator_change (self, "DROP PROCEDURE IF EXISTS %s.%s", self->conn->schema, name);
     administrator_change (self, "CREATE %sDEFINER = %s PROCEDURE %s.%.*s COMMENT 'txcoord %08x'%s",
@@ -669,9 +698,15 @@ static void s_make_procedures (administrator_t *self)
     administrator_each (self, "*T", administrator_change_row, SQL_DROP_OLD_PROCEDURES);
 }
 
+static void s_let_mark (administrator_t *self, const char *account)
+{
+    s_let_call (self, "txcoord_mark", account);
+    s_let_call (self, "txcoord_verify", account);
+}
+
 static void s_let_enlist (administrator_t *self, const account_t *account)
 {
-    s_let_call (self, "txcoord_mark", account->sql);
+    s_let_mark (self, account->sql);
     s_let_call (self, "txcoord_one_phase", account->sql);
 }
 
@@ -753,7 +788,7 @@ static void s_grant_runner (administrator_t *self)
     bool has_whole_database = self->request->is_development;
     if (!has_whole_database && !self->request->no_grants && !administrator_failed (self))
         my_query (self->conn, s_privileges, "*t", s_privilege_row, self, self->error);
-    s_let_call (self, "txcoord_mark", runner);
+    s_let_mark (self, runner);
     if (has_whole_database)
         administrator_change (
             self, "GRANT SELECT, INSERT, UPDATE, DELETE, EXECUTE, CREATE TEMPORARY TABLES ON * TO %s",

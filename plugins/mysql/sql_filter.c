@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * sql_filter.c - the screen, which refuses SQL that a branch must not run.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * stmt.c - prepared statements, cached by text, and in MySQL by the types of their parameters.
  *
@@ -111,7 +112,7 @@ static void s_push (my_cache_t *self, s_entry_t *entry)
     self->entries.next = &entry->node;
 }
 
-/* [!] MySQL keeps the widest type that a parameter has had.  After one DOUBLE, it would compute with floating
+/* MySQL keeps the widest type that a parameter has had.  After one DOUBLE, it would compute with floating
  * point for all later integers and decimals, and lose their digits. */
 static uint64_t s_hash (const txc_rm_conn_t *conn, const txc_rm_statement_t *statement)
 {

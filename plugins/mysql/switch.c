@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * switch.c - the table that the agent loads; configuration.
  */
@@ -87,9 +88,8 @@ static bool s_name_recovery_user (txc_rm_t *rm, txc_rm_error_t *error)
     const char *user = rm->user;
     struct passwd entry, *found = NULL;
     char texts[4096];
-    if (!user && !rm->default_file && !rm->default_group)
-        getpwuid_r (geteuid(), &entry, texts, sizeof texts, &found);
-    if (found)
+    bool is_system_user = !user && !rm->default_file && !rm->default_group;
+    if (is_system_user && getpwuid_r (geteuid(), &entry, texts, sizeof texts, &found) == 0 && found)
         user = found->pw_name;
     if (!user) {
         my_fail (error, TXC_RM_ERROR, TXC_ECONFIG,

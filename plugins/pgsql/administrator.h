@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * administrator.h - the session in which txctl setup changes a database.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * cache.c - verdicts and prepared statements by text, one cache a connection.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * check.c - checks what would stop everything later, examines the roles, and
  * identifies the database.

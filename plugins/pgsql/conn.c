@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * conn.c - connect and disconnect.
  */
@@ -192,7 +193,7 @@ txc_rm_status_t pg_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_
 {
     MAGIC_CHECK (rm, PG_RM_MAGIC);
     *conn_p = NULL;
-    txc_rm_error_t local;
+    txc_rm_error_t local = {0};
     error = error ? error : &local;
     PGconn *pg = pg_dial (rm, account, atomic_load (&rm->first_host), PQconnectdbParams, error);
     if (pg == NULL)

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * fence.c - find and end sessions: those of earlier agents, of lost connections,
  * and of applications with enlisted branches.

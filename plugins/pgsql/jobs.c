@@ -1,6 +1,7 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
- * jobs.c - reports the administrator's jobs that txcoord's tables affect (doc/dba.md).  txctl setup says the
- * same beforehand.
+ * jobs.c - reports the administrator's jobs that txcoord's tables affect (doc/operations/dba.md).  txctl
+ * setup says the same beforehand.
  */
 #include "pg.h"
 
@@ -58,6 +59,6 @@ void pg_judge_jobs (const PGresult *jobs, const findings_t *findings)
             .result = TXC_RM_NOTE,
             .text = "txcoord keeps its tables in the schema txcoord",
             .consequence = "a cleaner or a migration that empties or drops them stops all transactions",
-            .remedy = "exclude this schema from tools that work on all schemas (doc/dba.md)"});
+            .remedy = "exclude this schema from tools that work on all schemas (doc/operations/dba.md)"});
     findings_restore (findings);
 }

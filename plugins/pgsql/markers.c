@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * markers.c - settle, list and sweep the markers in txcoord.branch.
  *

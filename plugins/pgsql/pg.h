@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * pg.h - the PostgreSQL plugin: declarations that its files share.
  *

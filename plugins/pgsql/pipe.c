@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * pipe.c - commands through libpq's pipeline, and what their errors mean.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * prepare.c - mark and prepare a branch, or end it without preparing.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * setup.c - creates the roles, the grants and the tables of the markers, for txctl setup.
  *

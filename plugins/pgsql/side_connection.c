@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * side_connection.c - questions about a session, asked over another connection.
  *

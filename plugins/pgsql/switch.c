@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * switch.c - the plugin's table, and the configuration of a resource manager.
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * directions.h - the words of the table of participants, which both databases share.
  */

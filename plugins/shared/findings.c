@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "config.h"
 
 #include "shared/findings.h"
@@ -127,10 +128,12 @@ void findings_tell_administrator (void *arg, const txc_rm_finding_t *finding)
 void findings_restore (const findings_t *self)
 {
     findings_add (
-        self, &(txc_rm_finding_t){
-                  .check = "restore",
-                  .result = TXC_RM_NOTE,
-                  .text = "a restore over existing tables can leave txcoord's tables as they are",
-                  .consequence = "txctl lost then does not list the commits that the database has lost",
-                  .remedy = "restore into an empty database, as its owner or an administrator (doc/dba.md)"});
+        self,
+        &(txc_rm_finding_t){
+            .check = "restore",
+            .result = TXC_RM_NOTE,
+            .text = "a restore over existing tables can leave txcoord's tables as they are",
+            .consequence = "txctl lost then does not list the commits that the database has lost",
+            .remedy =
+                "restore into an empty database, as its owner or an administrator (doc/operations/dba.md)"});
 }

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * position.h - the row with which a plugin answers TXC_RM_TAKE_POSITION.
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * removal.h - the reasons for which both plugins refuse `txctl setup --remove`.
  */

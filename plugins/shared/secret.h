@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * secret.h - a database's secret for the proofs of markers, as a plugin has read it last.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * shape.h - checks a database's answer to a plugin's own query, before anything reads it.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * waiting.h - how the plugins for PostgreSQL and MariaDB wait.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * java_xa.c - an XA switch that lets the agent finish the branches of any Java XA resource.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* xa_conn.c - a connection: the thread that makes the switch's calls. */
 #include "config.h"
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * xa_rm.h - what the files of the XA plugin share.
  *

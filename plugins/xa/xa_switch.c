@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* xa_switch.c - the agent's plugin for a vendor's XA switch. */
 #include "config.h"
 

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 # Lets pt-online-schema-change copy the rows of prepared branches: pt-online-schema-change --plugin THIS-FILE ...
 #
 # A prepared branch whose session has ended holds no metadata lock, so the tool creates its triggers without waiting for

@@ -1,4 +1,4 @@
--- saga.sql - the table of the Python package's sagas (doc/sagas.md). For MariaDB 10.6 or later, and MySQL.
+-- saga.sql - the table of the Python package's sagas (doc/guide/sagas.md). For MariaDB 10.6 or later, and MySQL.
 --
 --     mariadb bank < saga.sql
 --

@@ -1,4 +1,4 @@
--- saga.sql - the table of the Python package's sagas (doc/sagas.md).
+-- saga.sql - the table of the Python package's sagas (doc/guide/sagas.md).
 --
 --     psql -v agent=txagent -d bank -f saga.sql
 --

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* admin.h - sends the requests of the tools to daemons, as ADMIN messages with JSON bodies. */
 #ifndef ADMIN_ADMIN_H
 #define ADMIN_ADMIN_H

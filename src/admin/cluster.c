@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* cluster.c - collects the branches from all agents that the leader names, and lists the silent agents. */
 #include "config.h"
 

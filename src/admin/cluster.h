@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * cluster.h - the whole cluster as operators see it, in JSON: txctl prints it,
  * txgate serves it.

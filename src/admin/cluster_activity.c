@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* cluster_activity.c - puts together the commits and rollbacks that the daemons have seen
  * (daemon/activity.h). */
 #include "config.h"

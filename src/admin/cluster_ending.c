@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * cluster_ending.c - finds the ending that keeps the branches of one transaction together.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* cluster_open.c - lists the open transactions.  Only the agents know these, and only the coordinator knows
  * their applications. */
 #include "config.h"

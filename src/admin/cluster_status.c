@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* cluster_status.c - the state of the replicas and of the resource managers. */
 #include "config.h"
 

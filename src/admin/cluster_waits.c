@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* cluster_waits.c - collects the waits for locks in all databases. */
 #include "config.h"
 

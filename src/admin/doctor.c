@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * doctor.c - adds the checks that need further questions to the findings of health.h.
  *
@@ -62,7 +63,7 @@ static const finding_kind_t s_insecure = {
     .check = "keys",
     .result = "warning",
     .consequence = "everybody who reaches its TCP ports can run SQL or end transactions",
-    .remedy = "give it a key and the keyring (doc/security.md)",
+    .remedy = "give it a key and the keyring (doc/operations/security.md)",
 };
 static const finding_kind_t s_other_keyring = {
     .check = "keys",

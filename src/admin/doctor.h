@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * doctor.h - one list of checks of the daemons and the databases: txctl doctor prints
  * it, and the console shows it.  The key of a monitor is enough.  Any thread.

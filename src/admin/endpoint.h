@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* endpoint.h - finds the coordinator's endpoints and the key files for a tool. */
 #ifndef ADMIN_ENDPOINT_H
 #define ADMIN_ENDPOINT_H

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * activity_limits.h - how much a daemon remembers of recent commits and rollbacks.  The daemons record
  * them (daemon/activity.h), and txgate puts their answers together (admin/cluster_activity.c).

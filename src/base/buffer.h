@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* buffer.h - a byte array that grows at its end.
  *
  * A zeroed struct is an empty buffer.  There is no destructor: the owner takes `bytes` and frees it. */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* bytes.h - numbers as little-endian bytes, as messages and files hold them. */
 #ifndef BASE_BYTES_H
 #define BASE_BYTES_H

@@ -1,8 +1,9 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * check.h - assertions that stay on in release builds.
  *
  * ASSERT     a condition that the code relies on; a failure is a bug here.
- * INVARIANT  a protocol invariant (doc/protocols.md); a failure means that
+ * INVARIANT  a protocol invariant (doc/internals/protocols.md); a failure means that
  *                going on could tear a transaction, so the process stops.
  * NEVER      a place that cannot be reached.
  *

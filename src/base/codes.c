@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "base/txc_codes.h"
 
 #define CODE_CASE(name, value, text)                                                                         \

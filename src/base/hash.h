@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * hash.h - an intrusive hash table with chains; keys are 64-bit hashes.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * heap.h - an intrusive binary heap of due times: the timers of a state machine.
  *

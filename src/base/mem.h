@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* mem.h - allocation that never returns NULL.
  *
  * These functions are for small bookkeeping objects.  If the system has no memory left, they stop the process

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* parts.h - one sequence of bytes that is stored in several blobs.
  *
  * A large state, such as a checkpoint, is passed on in this form to avoid a copy: the writer and the readers

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * setting.h - one row for each numeric setting, from which its field, its default and its key follow.
  *

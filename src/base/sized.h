@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * sized.h - reads a public struct of a program that was built with another version of the headers.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * txc_codes.h - the results and errors of txcoord, with their texts.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * txc_types.h - the types of a statement's parameters, for txcoord.h and
  * txc_rm.h.

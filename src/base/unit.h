@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * unit.h - whole numbers with a unit, as settings and options have them: "64", "16M", "500ms".
  */

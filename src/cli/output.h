@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* output.h - quotes words for a shell, and checks that a tool's output was written completely. */
 #ifndef CLI_OUTPUT_H
 #define CLI_OUTPUT_H

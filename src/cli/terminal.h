@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * terminal.h - colour, width and progress, if a person reads the output at a terminal.
  *

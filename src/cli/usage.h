@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * usage.h - mistakes on a command line, and what the user probably meant.
  */

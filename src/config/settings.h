@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * settings.h - a daemon's configuration file, checked against a table of keys.
  *

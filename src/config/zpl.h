@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * zpl.h - a ZPL file as a list of lines with paths.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * activity.h - the commits and rollbacks that a daemon has seen in the last ten minutes.
  *

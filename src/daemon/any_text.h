@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * any_text.h - texts of databases and applications in the answers to operators.
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * crash.h - named places at which a test can kill or stop the daemon.
  *

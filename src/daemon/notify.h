@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * notify.h - tells the service manager how the daemon is doing (sd_notify's protocol).
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "config.h"
 
 #include "daemon/own_key.h"
@@ -87,7 +88,8 @@ static int s_check (const own_key_t *self, const char *file, const char *path, e
         return error_set (
             error, TXC_ECONFIG,
             "TCP needs a key, and %.100s does not exist: for a new daemon, --init makes it%s", file,
-            self->role == ROLE_REPLICA ? ". If this replica has lost its disk, see doc/cluster.md" : "");
+            self->role == ROLE_REPLICA ? ". If this replica has lost its disk, see doc/operations/cluster.md"
+                                       : "");
     keyring_t *keyring = key_load (file, &pair, error) == TXC_OK ? keyring_load (path, error) : NULL;
     if (!keyring)
         return error->code = TXC_ECONFIG;

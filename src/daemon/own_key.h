@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* own_key.h - creates or loads a daemon's own CURVE key, and compares the keyring with the configuration. */
 #ifndef DAEMON_OWN_KEY_H
 #define DAEMON_OWN_KEY_H

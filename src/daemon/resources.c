@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "config.h"
 
 #include "daemon/resources.h"
@@ -52,7 +53,7 @@ static void s_watch_files (uint64_t now_ms)
     quiet_until_ms = now_ms + FILES_AGAIN_MS;
     report_line (REPORT_WARNING, NULL,
                  "this process has used most of its file descriptors: limit the connections of each address "
-                 "with a firewall (doc/security.md), or raise the limit of open files");
+                 "with a firewall (doc/operations/security.md), or raise the limit of open files");
 }
 
 static void s_watch_memory (net_t *net)
@@ -68,7 +69,8 @@ static void s_watch_memory (net_t *net)
     report_line (
         REPORT_WARNING, NULL,
         "this process has grown to %ld MiB. If the load does not explain that, a peer may be sending a "
-        "message without end, or a stranger large handshakes (doc/security.md). Connections by key: %s",
+        "message without end, or a stranger large handshakes (doc/operations/security.md). Connections by "
+        "key: %s",
         mib, peers[0] ? peers : "none");
 }
 

@@ -1,8 +1,9 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * resources.h - the descriptors and the memory of a daemon that others connect to.
  *
  * ZeroMQ has no limit for the connections that it accepts, nor for the parts of
- * one message.  The system must limit them (doc/security.md).  The daemon only
+ * one message.  The system must limit them (doc/operations/security.md).  The daemon only
  * notices that descriptors or memory run short, and logs the connected peers.
  *
  * Threads: only the one that uses the net.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * exact_json.h - JSON text whose numbers keep their value, and look as people wrote them.
  */

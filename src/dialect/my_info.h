@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * my_info.h - what the client library knows about a connection, without a round trip to the server.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "config.h"
 
 #include <stdarg.h>
@@ -98,6 +99,12 @@ void my_sql_commit_one_phase (my_steps_t *steps, const char *xid)
 {
     s_add (steps, "XA END %s", xid);
     s_add (steps, "XA COMMIT %s ONE PHASE", xid);
+}
+
+void my_sql_verify (my_steps_t *steps, const char *schema, const txc_rm_key_t *key, bool commit)
+{
+    s_add (steps, "CALL %s.txcoord_verify(%" PRId64 ",%" PRId64 ",%" PRId64 ",%" PRId64 ",%d)", schema,
+           (int64_t) key->rm, (int64_t) key->session, (int64_t) key->n, (int64_t) key->token, commit);
 }
 
 /* XA START fixes no snapshot, and other levels see later commits.  LIMIT overrides sql_select_limit = 0. */

@@ -1,10 +1,11 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * my_sql.h - the statements that begin, mark and prepare a branch in MariaDB and
  * MySQL.  The plugin and the library both use them.
  *
  * The procedures and their error numbers are defined in mysql/setup.c.
  *
- * [!] Both servers prepare a branch in which a statement has failed.  So a
+ * Both servers prepare a branch in which a statement has failed.  So a
  * caller must see that the marker was inserted before it sends XA PREPARE or
  * XA COMMIT, or must join the statements with my_sql_join (MariaDB only).
  */
@@ -31,7 +32,7 @@ enum {
     MY_NOT_SERVED = 31001, /* the agent's lock is not held for this database here, or the proof is wrong */
     MY_OTHER_DATABASE = 31002, /* the same, and the database has another identity */
     MY_NOT_LOGGED = 31003,     /* the session has sql_log_bin = 0, or skip_replication = 1 */
-    MY_NO_MARKER = 31004       /* the open transaction did not insert the marker */
+    MY_NO_MARKER = 31004       /* the marker shows that the transaction is not the branch */
 };
 
 /* The names of the user locks that have the number of the agent's lock, as SQL.  The first one says that the
@@ -79,6 +80,11 @@ enum { MY_LOCK_TEST_FAILED = 1690 }; /* ER_DATA_OUT_OF_RANGE */
 /* Add XA END, and then XA PREPARE or XA COMMIT ... ONE PHASE. */
 void my_sql_prepare (my_steps_t *steps, const char *xid);
 void my_sql_commit_one_phase (my_steps_t *steps, const char *xid);
+
+/* Adds the statement that follows XA COMMIT or XA ROLLBACK of a prepared branch in MySQL.  There no session
+ * holds a prepared branch, so any account can end it, and prepare another transaction under its name.  The
+ * statement fails with MY_NO_MARKER unless the marker is committed exactly if `commit` is true. */
+void my_sql_verify (my_steps_t *steps, const char *schema, const txc_rm_key_t *key, bool commit);
 
 /* Adds the statements that begin a transaction that only reads, and fix its snapshot.  The last one returns 1
  * if the agent's lock is held on this server, and otherwise 0, as on a replica. */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * my_url.h - reads the URL of a MariaDB or MySQL database, for txctl setup and txctl dump.
  *

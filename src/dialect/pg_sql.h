@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * pg_sql.h - the PostgreSQL statements that begin, mark and prepare a branch.
  *

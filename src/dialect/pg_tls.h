@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * pg_tls.h - any TLS option means TLS or no connection, for PostgreSQL.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* xa_code.h - interprets the return codes of the XA functions, without side effects.
  *
  * The table follows chapter 5 of the XA specification (C193).  A code counts as an outcome only where the

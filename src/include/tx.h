@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tx.h - the TX (Transaction Demarcation) interface of X/Open, as in the CAE
  * specification C504.

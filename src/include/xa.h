@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * xa.h - the XA interface of X/Open, as in the CAE specification C193.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* process.h - the one client that all threads of a process share, from the first tx_open to the last
  * tx_close.
  *

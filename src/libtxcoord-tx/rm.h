@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* rm.h - the resource managers of one thread: the connections and the XA switches that the thread has opened.
  *
  * Every resource manager in the list gets a branch in each transaction of the thread.  The program keeps the

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * settings.h - the configuration of programs that use the TX interface: tx.cfg(5).
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * state.h - the state table of the TX interface (CAE specification C504), without side effects.
  *

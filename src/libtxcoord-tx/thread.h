@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* thread.h - the TX state of one thread: the state in the table, the settings, and the current transaction.
  *
  * When the thread exits, an open transaction is rolled back, and the resource managers are closed. */

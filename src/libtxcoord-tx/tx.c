@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* tx.c - the functions of tx.h.  Each checks the state table (state.h), and leaves the work to thread.c. */
 #include "config.h"
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * xa.h - resource managers of kind xa: a thread opens the switch in tx_open, and closes it in
  * tx_close.

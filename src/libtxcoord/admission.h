@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * admission.h - limits how many non-blocking one-shot transactions run at the same time.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * client.h - a client: where the coordinators are, and the engine of the moment.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* commit.c - the calls that end a transaction.  steps.c does their work. */
 #include "config.h"
 

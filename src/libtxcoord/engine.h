@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* engine.h - an open session together with its event loop and sockets, shared by a client and its
  * transactions.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* link.h - the library's connections to the coordinators and to the agents.  Each is made when first needed.
  *
  * All functions need the loop's lock.  Without the lock, a thread may only poll (2) the descriptors from

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* names.c - the functions of txc_names.h. */
 #include "config.h"
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* oneshot.c - txc_tx_oneshot.  shots.c does the work. */
 #include "config.h"
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * resources.h - tries whether the system grants descriptors and threads.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* retryable.c - decides whether an error can go away when the transaction is run again. */
 #include "config.h"
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * shots.h - runs one-shot transactions, alone or in batches.
  *

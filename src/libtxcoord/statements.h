@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * statements.h - checks and encodes the program's statements, and makes their results.
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * steps.c - the course of a transaction's operations.
  *
@@ -448,7 +449,7 @@ static int s_start_with_driver (txc_tx_t *self, const char *rm, const txc_enlist
     int rc = tx_enter (self);
     if (rc != TXC_OK)
         return rc;
-    txc_enlist_driver_t copy, *driver = &copy;
+    txc_enlist_driver_t copy = {0}, *driver = &copy;
     if (!given)
         rc = tx_fail (
             self, TXC_EINVAL,

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * ticket.h - bytes as text that survives a command line, a URL, a mail.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * crc32c.h - CRC-32C (Castagnoli), as in RFC 3720 appendix B.4.
  */

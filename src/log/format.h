@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * format.h - the format of the log on disk, version 2 (base/version.h).
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "config.h"
 
 #include "log/log.h"
@@ -167,13 +168,6 @@ bool log_can_shrink (const log_t *self)
 {
     MAGIC_CHECK (self, LOG_MAGIC);
     return atomic_load (&self->can_shrink);
-}
-
-uint64_t log_room (const log_t *self)
-{
-    MAGIC_CHECK (self, LOG_MAGIC);
-    uint64_t bytes = atomic_load (&self->free_bytes), claimed = atomic_load (&self->claimed) + BATCH_COST;
-    return bytes > claimed ? bytes - claimed : 0;
 }
 
 int log_fd (const log_t *self)

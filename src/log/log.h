@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * log.h - the durable log of a replica.
  *
@@ -114,10 +115,6 @@ uint64_t log_size (const log_t *self);
 /* True if there is no space for another segment: begin nothing new, finish what is running, and make a
  * checkpoint if log_can_shrink.  When this becomes true, there is still space for most of a segment. */
 bool log_is_low (const log_t *self);
-
-/* Returns the number of bytes that can be appended now.  An entry needs at most its size, a thirty-second of
- * that, and 40. */
-uint64_t log_room (const log_t *self);
 
 /* True if a checkpoint that begins now would free a segment.  Otherwise it would only use up the remaining
  * space. */

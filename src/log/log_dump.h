@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * log_dump.h - reads a log without changing it, for operators.
  *

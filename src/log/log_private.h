@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * log_private.h - internal interface of the log, shared by its source files.
  *

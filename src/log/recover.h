@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * recover.h - finds the valid contents of a log after any kind of stop.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * store_checkpoint.c - writes a checkpoint in pieces, between the entries.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * store_impl.h - internal interface of the store, shared by its source files.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * calls.h - the connections of a client or an agent to the coordinator's
  * replicas.

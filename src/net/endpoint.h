@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * endpoint.h - checks endpoints: their form, and whether it is safe to listen
  * on them.

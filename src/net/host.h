@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * host.h - keeps a socket connected to an endpoint that has a host name.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "config.h"
 
 #include "net/net_impl.h"
@@ -282,7 +283,7 @@ static route_t *s_add_call (net_t *self, const char *endpoint, socket_t *socket,
 static uint64_t s_connect (net_t *self, const char *endpoint, bool fresh, errinfo_t *error)
 {
     MAGIC_CHECK (self, MAGIC);
-    errinfo_t unused;
+    errinfo_t unused = {0};
     error = error ? error : &unused;
     const principal_t *owner = NULL;
     call_t *call = NULL;

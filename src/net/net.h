@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * net.h - sends messages to other processes and receives them, over ZeroMQ.
  *

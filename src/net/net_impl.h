@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * net_impl.h - what net.c (frames and sockets), net_keys.c (the keyring, and
  * outgoing connections with keys) and net_peers.c (incoming connections) share.

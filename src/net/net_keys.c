@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* Connections with keys: identifies the peer, and reconnects after a change of the keyring or a failed
  * handshake. */
 #include "config.h"

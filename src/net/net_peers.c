@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * net_peers.c - the peers that connect to the listening socket.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * roles.h - what the owner of a key may say: one table, in front of all state
  * machines.

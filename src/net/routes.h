@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * routes.h - the peers to which messages can be sent, by number and by
  * identity.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * secure.h - keys on the sockets of a net: CURVE, and the handler of ZAP that
  * decides who may connect (rfc.zeromq.org/spec/27).

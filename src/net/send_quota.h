@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * send_quota.h - limits the memory of what a peer does not read.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * socket.h - a ZeroMQ socket that knows when it must be read.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* file.h - writes small text files durably.  Both functions return 0, or the errno of a failure. */
 #ifndef OS_FILE_H
 #define OS_FILE_H

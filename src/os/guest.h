@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * guest.h - keeps pthread_cancel from ending a thread inside one of the libraries.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * secret.h - reads files with passwords, tokens and secret keys, by one rule.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * system.h - clocks, random numbers and signals of a daemon.
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * setup.h - prepares a database for an agent, with the plugin that its URL names.
  *

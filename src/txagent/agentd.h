@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * agentd.h - the agent daemon: a thin shell around the agent's core.
  *

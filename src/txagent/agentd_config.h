@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * agentd_config.h - the configuration of an agent, and the resource managers that it serves.
  */

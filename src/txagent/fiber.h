@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * fiber.h - coroutines on the agent's thread, and the loop that runs them.
  *

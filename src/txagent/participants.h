@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * participants.h - the operations on the rows of three-phase commits.  target.h says what they return.
  */

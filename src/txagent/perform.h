@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * perform.h - carries out work items (core/protocol/work.h) with the calls of a
  * plugin.  These functions know nothing of fibers and threads.

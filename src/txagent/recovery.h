@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * recovery.h - the work items that ask a resource manager about its branches,
  * markers and sessions, and the sweep.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * restored.h - txagent --restored-to: rolls back the branches that were prepared at a restore point.
  *

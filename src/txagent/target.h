@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * target.h - a resource manager as its pool and its workers see it, and the
  * translation between the plugin's values and those of the core.

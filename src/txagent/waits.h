@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * waits.h - turns the waits between a server's sessions into waits between branches.
  */

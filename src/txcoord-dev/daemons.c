@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * daemons.c - starts the coordinator, the agent and txgate, and checks them.
  */

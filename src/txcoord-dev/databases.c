@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * databases.c - sets the databases up, and remembers them.
  *
@@ -451,7 +452,7 @@ static bool s_print_plan (const instance_t *self)
     if (is_first)
         return false;
     printf ("Each database gets:\n"
-            "  - three small tables of txcoord, and the routines that write to them;\n"
+            "  - a few small tables of txcoord, and the routines that write to them;\n"
             "%s"
             "  - its account, which may read and change your tables;\n"
             "  - a second account (..._recovery), which finishes transactions after a crash and may end "

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * directory.c - the directory with all state.  txcoord-dev(1) lists its files.
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * txcoord-dev.c - `txcoord dev`: the command line, and the order of the steps.
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * welcome.c - tells the user what to do next.
  */
@@ -62,7 +63,7 @@ static const char *s_python_package (void)
     char *directory = program_neighbour ("../python");
     bool has_wheel = directory && glob (text_of ("%s/txcoord-*.whl", directory), 0, NULL, &wheels) == 0;
     const char *package = has_wheel ? text_for_shell (text_of ("%s", wheels.gl_pathv[0]))
-                                    : "   # and txcoord: see doc/python.md";
+                                    : "   # and txcoord: see doc/guide/python.md";
     globfree (&wheels);
     free (directory);
     return package;

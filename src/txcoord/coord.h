@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * coord.h - the coordinator daemon: connects the core's replica to the log, the network and the clock.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * coord_activity.c - records commits and rollbacks for the console.
  *

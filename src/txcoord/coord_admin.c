@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The commands of operators.  The body of an ADMIN message is a JSON object, and so is the reply's.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* Answers to operators.  An answer that reports a change is held back until the change has taken effect. */
 #include "config.h"
 

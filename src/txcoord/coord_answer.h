@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * coord_answer.h - answers to operators, shared by the files that make them.
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * coord_damage.h - the open damage in words, and its acknowledgement.
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* The commands of operators that show or change the group of replicas. */
 #include "config.h"
 

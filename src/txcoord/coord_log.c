@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* Stores the core's entries and checkpoints in the durable log (src/log). */
 #include "config.h"
 
@@ -187,7 +188,7 @@ static int s_check_group (const coord_t *self, const char *directory, uint64_t e
             error, TXC_ECONFIG,
             "%.60s: the log is empty. If replica %u has never run, run txcoord --init once. "
             "Otherwise its disk is lost or not mounted. After a loss it needs a new number: run "
-            "txctl replace (doc/cluster.md)",
+            "txctl replace (doc/operations/cluster.md)",
             directory, self->group.id);
     return error_set (error, TXC_ECONFIG,
                       "%.100s: the log is empty. For a new coordinator, run txcoord --init once. Otherwise "

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* The main loop.  Each round passes all new events to the core, and then flushes the resulting messages and
  * log entries together. */
 #include "config.h"

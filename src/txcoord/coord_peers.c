@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* The other replicas of the group, and the connections to them.
  *
  * Each replica connects to every other one.  It sends through these outgoing connections, and receives on its

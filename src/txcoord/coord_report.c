@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* Reports that operators get without asking: lines in the system log, and the status for the service
  * manager. */
 #include "config.h"

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* The orderly stop of the daemon.
  *
  * The leader of a group first hands leadership over, so that the others need not wait for an election

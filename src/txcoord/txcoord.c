@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* txcoord - the coordinator daemon: command line, start and end, exit codes. */
 #include "config.h"
 

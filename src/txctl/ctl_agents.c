@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* ctl_agents.c - prints the branches that hold locks, and what an operator should know of their agents. */
 #include "config.h"
 

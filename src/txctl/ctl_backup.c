@@ -1,5 +1,7 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
- * ctl_backup.c - restore-point and dump: backups of all databases at one snapshot (doc/backups.md).
+ * ctl_backup.c - restore-point and dump: backups of all databases at one snapshot
+ * (doc/operations/backups.md).
  *
  * Both commands describe the snapshot as a point, in JSON, which src/txagent/restored.c reads.
  */
@@ -86,7 +88,7 @@ static ctl_status_t s_told (const s_backup_t *self, int rc)
     if (rc == TXC_EPERM)
         ctl_refuse (
             "a backup needs an operator's key that may use the databases: make one with txctl key new "
-            "operator backup --rm RM,... (doc/backups.md)");
+            "operator backup --rm RM,... (doc/operations/backups.md)");
     return CTL_REFUSED;
 }
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* ctl_consent.c - the commands with which an operator accepts a loss or a change, and the list of damage. */
 #include "config.h"
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* ctl_doctor.c - doctor: prints the checks of admin/doctor.h. */
 #include "config.h"
 

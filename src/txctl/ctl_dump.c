@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* ctl_dump.c - log dump: prints the entries of a coordinator's log. */
 #include "config.h"
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* ctl_group.c - leader, member: the replicas of the coordinator. */
 #include "config.h"
 

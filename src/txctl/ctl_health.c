@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* ctl_health.c - status: whether all is well, and the summary of ten lines. */
 #include "config.h"
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* ctl_help.c - help, suggestions for misspelt commands, and completion in shells. */
 #include "config.h"
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* ctl_history.c - history: prints the decisions of a group in order, across all changes of leader. */
 #include "config.h"
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * ctl_init.c - txctl init DIRECTORY NAME[@HOST,...]=URL...
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* txctl key: makes keys, and their lines for the keyring. */
 #include "config.h"
 

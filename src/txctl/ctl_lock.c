@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* ctl_lock.c - lock list, lock break: the named locks of the coordinator. */
 #include "config.h"
 

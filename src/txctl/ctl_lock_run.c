@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * ctl_lock_run.c - lock run: a command that runs only while a lock is held.
  *

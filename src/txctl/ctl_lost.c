@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* ctl_lost.c - lost: the commits that a database lacks after a failover or a restore, and the commits that
  * the coordinator's log lacks. */
 #include "config.h"

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* ctl_node.c - node, watch: the nodes of the coordinator, through the client library. */
 #include "config.h"
 

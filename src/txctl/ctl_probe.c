@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* ctl_probe.c - ready, alive: questions of a container manager or a script to one daemon. */
 #include "config.h"
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * ctl_replace.c - txctl replace DIRECTORY HOST.
  *
@@ -97,7 +98,7 @@ static ctl_status_t s_check_who_runs (const replacement_t *self, const json_t *r
     else if (2 * n_running <= n_others)
         fprintf (stderr,
                  "txctl: %zu of the %zu other replicas answer, which is no majority: start them. If they are "
-                 "lost, too, see doc/operations.md\n",
+                 "lost, too, see doc/operations/runbook.md\n",
                  n_running, n_others);
     else
         return CTL_OK;

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * ctl_resolve.c - resolve: ends a transaction by hand, in the way that keeps its branches together.
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* ctl_show.c - list, show, in-doubt, branches. */
 #include "config.h"
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* ctl_status.c - status: of an agent, of a coordinator, of the whole group. */
 #include "config.h"
 

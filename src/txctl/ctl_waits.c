@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* ctl_waits.c - waits: prints the waits for locks in all databases, each with the waiter and the blocker. */
 #include "config.h"
 

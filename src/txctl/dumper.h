@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * dumper.h - runs pg_dump, mariadb-dump or mysqldump for one database, and follows its progress.
  *

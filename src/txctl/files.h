@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * files.h - writes the directory of a cluster or of a dump, for txctl init, replace and dump.
  *

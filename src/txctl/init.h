@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * init.h - the cluster that txctl init is asked for.  ctl_init.c plans it and prepares its databases, and
  * init_write.c writes its directories.

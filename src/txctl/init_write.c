@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* init_write.c - writes the directory of each machine, of the applications and of the operator. */
 #include "config.h"
 

@@ -1,4 +1,5 @@
 #!/bin/sh
+# SPDX-License-Identifier: Apache-2.0
 # Installs this directory as /etc/txcoord, and starts its daemons with systemd.  txctl init has written it.
 #
 # usage: install [--init]     as root.  --init creates the log of a replica that has never run.

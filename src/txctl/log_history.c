@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "config.h"
 
 #include "txctl/log_history.h"
@@ -322,7 +323,8 @@ static int s_add (tool_history_t *self, const char *directory, void (*note) (voi
         error_set (error, rc,
                    "%.200s: %s: the log is in use, and changes too fast to be read; run the command again",
                    directory, read.gap);
-    int arranged = s_arrange (self, directory, rc ? &(errinfo_t){0} : error);
+    errinfo_t ignored = {0};
+    int arranged = s_arrange (self, directory, rc ? &ignored : error);
     for (size_t i = 0; i < read.count; i++)
         free (read.checkpoints[i].bytes);
     free (read.checkpoints);

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* log_history.h - reads the decisions of a group from the logs of its replicas, in the order of slots.
  *
  * A log also holds values that its replica accepted and that were never chosen.  Only the replica's rules can

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * txctl.c - what operators ask and tell the daemons.
  */

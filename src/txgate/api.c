@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* api.c - routes each request below /v1 to an operation. */
 #include "config.h"
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * api.h - the internal interface of the files that serve transactions over HTTP (/v1).
  *
@@ -10,7 +11,7 @@
  *   values.c        parameters and results
  *   own.c           the steps on the program's own connections
  *
- * doc/http.md and openapi.json describe the interface.  Every function may be
+ * doc/guide/http.md and openapi.json describe the interface.  Every function may be
  * called by any thread.
  */
 #ifndef TXGATE_API_H

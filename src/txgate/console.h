@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * console.h - the console: static pages, and the state of the cluster that they
  * show.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * framing.h - whether every reader of an HTTP request finds its end at the same byte.
  *

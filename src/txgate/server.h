@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * server.h - txgate's HTTP server: connections, headers and bodies.
  */

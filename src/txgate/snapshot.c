@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* snapshot.c - takes the snapshot that POST /v1/transactions asks for. */
 #include "config.h"
 
@@ -54,5 +55,7 @@ answer_t snapshot_take (const caller_t *caller, txc_tx_t *tx, const json_t *rms)
         return problem;
     int rc = txc_tx_snapshot (tx, names, NULL);
     transactions_leave (&place);
-    return rc == TXC_OK ? (answer_t){0} : s_failed (tx);
+    if (rc != TXC_OK)
+        return s_failed (tx);
+    return (answer_t){0};
 }

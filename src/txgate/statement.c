@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* statement.c - a statement of a request, and its answer. */
 #include "config.h"
 

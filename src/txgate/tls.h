@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tls.h - txgate's certificate, which can be replaced while connections use the
  * old one.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * transactions.c - the transactions that programs run over HTTP.
  *
@@ -483,7 +484,9 @@ answer_t transactions_enter (const caller_t *caller, oneshot_place_t *place)
         list_append (&s.oneshots, &place->link);
     }
     pthread_mutex_unlock (&s.lock);
-    return fits ? (answer_t){0} : s_no_room();
+    if (!fits)
+        return s_no_room();
+    return (answer_t){0};
 }
 
 void transactions_leave (oneshot_place_t *place)

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * txgate.c - the cluster over HTTP: transactions, a console, metrics for
  * Prometheus, health and readiness.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* values.c - parameters and results in JSON.  Numbers are strings: many programs read a JSON number as a
  * double. */
 #include "config.h"

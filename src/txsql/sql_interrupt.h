@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * sql_interrupt.h - Ctrl-C in the interactive shell cancels the statement that runs.
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * sql_prompt.h - lines from a terminal, with editing, history and completion of commands.
  */

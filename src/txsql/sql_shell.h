@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* sql_shell.h - the state on which commands and statements work: a client and the current transaction. */
 #ifndef TXSQL_SQL_SHELL_H
 #define TXSQL_SQL_SHELL_H

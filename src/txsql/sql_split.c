@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "txsql/sql_split.h"
 
 #include <ctype.h>

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* arena.h - memory with a budget, for decoding data from a peer.
  *
  * Allocations come first from a buffer that the owner provides, and then from chunks on the heap.  All are

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* The correspondence of core's structures and txcoord.proto, field by field, with the bounds of each. */
 #include "wire/shape.h"
 

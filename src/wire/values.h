@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * values.h - values of SQL as `Values` of txcoord.proto has them.
  *

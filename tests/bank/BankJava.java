@@ -1,3 +1,4 @@
+// SPDX-License-Identifier: Apache-2.0
 import com.zaxxer.hikari.HikariDataSource;
 import java.io.FileOutputStream;
 import java.io.IOException;

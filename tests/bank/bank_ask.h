@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * bank_ask - threads that ask what became of transactions of others, while these are being ended and
  * afterwards.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * bank_crash - the application's own crash points: the steps of the library, observed from outside.
  *

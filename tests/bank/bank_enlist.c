@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * bank_enlist - transfers between the two banks on the application's own connections.
  *

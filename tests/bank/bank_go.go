@@ -1,3 +1,5 @@
+// SPDX-License-Identifier: Apache-2.0
+
 // Transfers between the two banks with the Go package. Calls and answers go into a history (bank_history.h).
 //
 // usage: bank_go HISTORY THREADS ACCOUNTS SEED

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * bank_history - records the calls of the bank's clients and their results in a file, one line each.
  *

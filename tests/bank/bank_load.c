@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * bank_load - transfers between the two banks, with a ledger row on each side.
  *

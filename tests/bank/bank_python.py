@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Transfers between the two banks from Python and over HTTP.  Calls and answers go into a history (bank_history.h).
 
 usage: bank_python.py python|batch|locks|http HISTORY THREADS ACCOUNTS SEED

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * bank_tx - transfers between the two banks by a program of tx.h, on the connections that the library gives
  * it.

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """What every benchmark does: alternating candidates, medians, rows; and the tables of the baseline."""
 import json
 import os
@@ -11,7 +12,10 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from cluster import Failure  # noqa: E402
 
 ROWS, BALANCE = 10000, 1000000
-COLUMNS = {"kind": str, "clients": int, "seconds": float, "commits": int, "aborts": int, "tps": float, "p50": float, "p99": float,
+# The agent's default is a sweep each second.  A short round would then often end before it has paid for its markers.
+SWEEP_MS = 250
+COLUMNS = {"kind": str, "clients": int, "seconds": float, "commits": int, "aborts": int, "tps": float, "p50": float,
+           "p99": float,
            "max": float, "all_commits": int, "moved": int, "peak_kib": int}  # naive_2pc lacks the last three
 
 
@@ -67,7 +71,8 @@ class Bench:
         return group.status(group.leader()).get("log", {}).get("forced", 0)
 
     def alternate(self, name, clients, candidates, ours):
-        """candidates: {label: function}; ours: the label that is set against the best of the others (none: no ratio)."""
+        """candidates: {label: function}; ours: the label that is set against the best of the others (none: no
+        ratio)."""
         return self.alternate_several(clients, candidates, {ours: name})[0]
 
     def alternate_several(self, clients, candidates, ours):
@@ -112,7 +117,8 @@ def median_tps(runs):
 
 
 def filesystem(folder):
-    return subprocess.check_output(["findmnt", "--noheadings", "--first-only", "--output", "FSTYPE", "--target", folder], text=True).strip()
+    return subprocess.check_output(["findmnt", "--noheadings", "--first-only", "--output", "FSTYPE", "--target",
+                                    folder], text=True).strip()
 
 
 def processor_seconds(pid):
@@ -142,10 +148,11 @@ def bench_tables(cluster, database="bench"):
     cluster.postgres.install(database)
     cluster.postgres.psql("-c", f"CREATE TABLE acct (id integer PRIMARY KEY, bal bigint NOT NULL); "
                                 f"INSERT INTO acct SELECT id, {BALANCE} FROM generate_series(0, {ROWS - 1}) AS id; "
-                                f"GRANT SELECT, UPDATE ON acct TO txagent; {marks}", "-c", "VACUUM ANALYZE acct", database=database)
-    cluster.mariadb.sql(f"CREATE DATABASE {database}; USE {database}; CREATE TABLE acct (id int PRIMARY KEY, bal bigint NOT NULL) "
-                        f"ENGINE=InnoDB; INSERT INTO acct SELECT seq, {BALANCE} FROM seq_0_to_{ROWS - 1}; {marks} ENGINE=InnoDB",
-                        database=None)
+                                f"GRANT SELECT, UPDATE ON acct TO txagent; {marks}", "-c", "VACUUM ANALYZE acct",
+                          database=database)
+    cluster.mariadb.sql(f"CREATE DATABASE {database}; USE {database}; CREATE TABLE acct (id int PRIMARY KEY, "
+                        "bal bigint NOT NULL) ENGINE=InnoDB; INSERT INTO acct SELECT seq, "
+                        f"{BALANCE} FROM seq_0_to_{ROWS - 1}; {marks} ENGINE=InnoDB", database=None)
     cluster.mariadb.install(database)
 
 
@@ -154,8 +161,8 @@ def own_accounts(cluster):
     cluster.postgres.psql("-c", "CREATE ROLE app LOGIN; GRANT SELECT, UPDATE ON acct TO app", database="bench")
     cluster.mariadb.sql("CREATE USER app@localhost; GRANT ALL ON bench.* TO app@localhost", database=None)
     cluster.allow_enlisting("app", "bench")
-    cluster.variables |= {"BENCH_PG": cluster.postgres.conninfo("app", database="bench"), "BENCH_MY": cluster.mariadb.socket,
-                          "BENCH_MY_USER": "app"}
+    cluster.variables |= {"BENCH_PG": cluster.postgres.conninfo("app", database="bench"),
+                          "BENCH_MY": cluster.mariadb.socket, "BENCH_MY_USER": "app"}
 
 
 def totals(cluster, database="bench"):

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """What keys, HTTP, monitoring and deadlocks cost."""
 import contextlib
 import json
@@ -24,15 +25,18 @@ def start(cluster):
 
 
 def compare(name, clients, rounds, ours, other):
-    """Each round runs both functions, which return a rate, in changing order.  The ratio is the median of the rounds'."""
+    """Each round runs both functions, which return a rate, in changing order.
+
+    The ratio is the median of the rounds'.
+    """
     pairs = []
     for number in range(rounds):
         rates = {function: function() for function in (ours, other)[::-1 if number % 2 else 1]}
         pairs.append((rates[ours], rates[other]))
     ratios = sorted(first / second for first, second in pairs)
     row = {"name": name, "clients": clients, "ours": round(statistics.median(pair[0] for pair in pairs), 1),
-           "baseline": round(statistics.median(pair[1] for pair in pairs), 1), "ratio": round(statistics.median(ratios), 3),
-           "range": [round(ratios[0], 3), round(ratios[-1], 3)]}
+           "baseline": round(statistics.median(pair[1] for pair in pairs), 1),
+           "ratio": round(statistics.median(ratios), 3), "range": [round(ratios[0], 3), round(ratios[-1], 3)]}
     print(f"{name:24} {clients:4} {row['ours']:9.1f} {row['baseline']:9.1f} {row['ratio']:6.3f}  ({ratios[0]:.2f} to "
           f"{ratios[-1]:.2f})", flush=True)
     return row
@@ -40,7 +44,7 @@ def compare(name, clients, rounds, ours, other):
 
 def keys(options):
     """three replicas and an agent over TCP: with keys against without"""
-    from keys import Keyed  # pylint: disable=import-outside-toplevel  # only this one needs Python's zmq
+    from keys import Keyed  # only this one needs Python's zmq
     rms = "bank_pg,bank_my"
     secure, plain = (Keyed(3, {"both": rms}, options.build) for _ in range(2))
     plain.keyring = None
@@ -60,11 +64,13 @@ def keys(options):
             bench = Bench(cluster, options)
             if kind != "log":
                 return bench.ours(kind, clients)["tps"]
-            return csv([bench.program("decisions"), cluster.endpoint, str(clients), str(options.seconds)], cluster.environment())[0]
+            return csv([bench.program("decisions"), cluster.endpoint, str(clients), str(options.seconds)],
+                       cluster.environment())[0]
 
         return [compare(f"keys/{kind}", clients, options.rounds, lambda: rate(first, kind, clients),
                         lambda: rate(second, kind, clients))
-                for kind in options.kinds or ("together", "enlisted", "log") for clients in options.clients or (1, 16, 64)]
+                for kind in options.kinds or ("together", "enlisted", "log") for clients in options.clients or
+                (1, 16, 64)]
 
 
 def http(options):
@@ -75,7 +81,8 @@ def http(options):
         bench = Bench(cluster, options)
         header(bench)
         for clients in options.clients or (1, 16, 64):
-            bench.alternate_several(clients, {kind: lambda kind=kind: bench.ours(kind, clients) for kind in ("http", "threads")},
+            bench.alternate_several(clients,
+                                    {kind: lambda kind=kind: bench.ours(kind, clients) for kind in ("http", "threads")},
                                     {"http": "txgate", "threads": "libtxcoord"})
         check_total(cluster)
         return bench.rows
@@ -97,15 +104,16 @@ class OwnConnections:
     def __init__(self, cluster, gate):
         sys.path.insert(0, os.path.join(TOP, "contrib", "python"))
         os.environ.setdefault("TXCOORD_LIBRARY", os.path.join(cluster.build, "src/libtxcoord/.libs/libtxcoord.so.1"))
-        import psycopg2  # pylint: disable=import-outside-toplevel  # only this benchmark needs the drivers
-        import pymysql  # pylint: disable=import-outside-toplevel
-        import txcoord.psycopg2  # pylint: disable=import-outside-toplevel
+        import psycopg2  # only this benchmark needs the drivers
+        import pymysql
+        import txcoord.psycopg2
         self.client = txcoord.Client(cluster.endpoint)
         self.gate = HTTPConnection("127.0.0.1", gate.port)
         self.headers = {"Authorization": f"Bearer {gate.key}", "Content-Type": "application/json"}
         self.connections = {"bank_pg": psycopg2.connect(cluster.postgres.conninfo("app", database="bench"),
                                                         connection_factory=txcoord.psycopg2.Connection),
-                            "bank_my": pymysql.connect(unix_socket=cluster.mariadb.socket, user="app", database="bench", autocommit=True)}
+                            "bank_my": pymysql.connect(unix_socket=cluster.mariadb.socket, user="app", database="bench",
+                                                       autocommit=True)}
         self.connections["bank_pg"].autocommit = True
 
     def run(self, rm, statements):
@@ -166,10 +174,12 @@ def http_own(options):
             before = used()
             for account in range(transfers):
                 transfer(account)
-            poll(lambda: json.loads(cluster.txctl("--json", "list")[1])["transactions"] == [], 30, "the agents have finished")
+            poll(lambda: json.loads(cluster.txctl("--json", "list")[1])["transactions"] == [], 30,
+                 "the agents have finished")
             return {name: (seconds - before[name]) / transfers * 1e6 for name, seconds in used().items()}
 
-        rounds = [{transfer.__name__: measure(transfer) for transfer in (program.txgate, program.library)[::-1 if number % 2 else 1]}
+        rounds = [{transfer.__name__: measure(transfer)
+                   for transfer in (program.txgate, program.library)[::-1 if number % 2 else 1]}
                   for number in range(options.rounds)]
         rows = []
         for kind in ("txgate", "library"):
@@ -185,8 +195,8 @@ def scraped(options):
     with bank_cluster(options, 3) as cluster:
         start(cluster)
         url = f"127.0.0.1:{free_port()}"
-        gate = Process([cluster.program("src/txgate/txgate"), "-l", url, "-C", cluster.endpoint], cluster.path("txgate.log"),
-                       env=cluster.environment())
+        gate = Process([cluster.program("src/txgate/txgate"), "-l", url, "-C", cluster.endpoint],
+                       cluster.path("txgate.log"), env=cluster.environment())
         cluster.others.append(gate)
         poll(lambda: "listening" in cluster.tail("txgate"), 20, "txgate listens")
         bench, stop = Bench(cluster, options), threading.Event()
@@ -210,7 +220,8 @@ def scraped(options):
                 thread.join()
 
         # One request in five seconds changes too little to be measured.
-        row = compare("scraped/every 0.1 s", 16, options.rounds, with_scrapes, lambda: bench.ours("together", 16)["tps"])
+        row = compare("scraped/every 0.1 s", 16, options.rounds, with_scrapes,
+                      lambda: bench.ours("together", 16)["tps"])
         print(f"every 5 s: {(1 - row['ratio']) * 100 / 50:.2f} % fewer transfers")
         return [row]
 
@@ -220,8 +231,9 @@ def deadlocks(options):
     top = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
     sys.path.insert(0, os.path.join(top, "contrib", "python"))
     os.environ["TXCOORD_LIBRARY"] = os.path.abspath(os.path.join(options.build, "src/libtxcoord/.libs/libtxcoord.so.1"))
-    import txcoord  # pylint: disable=import-outside-toplevel
-    steps = (("bank_pg", "UPDATE acct SET bal = bal - 1 WHERE id = 1"), ("bank_my", "UPDATE acct SET bal = bal + 1 WHERE id = 1"))
+    import txcoord
+    steps = (("bank_pg", "UPDATE acct SET bal = bal - 1 WHERE id = 1"),
+             ("bank_my", "UPDATE acct SET bal = bal + 1 WHERE id = 1"))
 
     def rate(client, *orders):
         until, ends = time.monotonic() + options.seconds, []

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * decision_logger - the least that a coordinator must do for a decision: takes
  * records over ZeroMQ, forces all that are there with one write, then answers

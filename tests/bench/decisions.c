@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * decisions - how many decisions a second a coordinator makes durable, and nothing else.
  *

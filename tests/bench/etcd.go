@@ -1,3 +1,5 @@
+// SPDX-License-Identifier: Apache-2.0
+
 // What etcd_puts and etcd_names share: connections to the leader.
 package main
 

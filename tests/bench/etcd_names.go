@@ -1,3 +1,5 @@
+// SPDX-License-Identifier: Apache-2.0
+
 // etcd_names is the load of "run names" for etcd. Its arguments and its output
 // are those of names.c.
 //

@@ -1,3 +1,5 @@
+// SPDX-License-Identifier: Apache-2.0
+
 // etcd_puts measures how many puts a second an etcd cluster makes durable.
 //
 // Each of CONCURRENCY goroutines puts one value after the other, so that many

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The benchmarks of groups of replicas."""
 import os
 import random
@@ -18,7 +19,7 @@ def csv(arguments, environment=None):
     return [float(part) for part in done.stdout.strip().split(",")]
 
 
-# --- log ---------------------------------------------------------------------------------------------------------------
+# --- log --------------------------------------------------------------------------------------------------------------
 
 
 def etcd_program(cluster, name):
@@ -38,7 +39,8 @@ def start_etcd(cluster):
     """Its endpoints."""
     log = cluster.path("etcd.log")
     ports = Loopback(6).ports.values()
-    process = Process([os.path.join(cluster.source, "tests/bench/run_etcd"), cluster.path("etcd"), *map(str, ports)], log)
+    process = Process([os.path.join(cluster.source, "tests/bench/run_etcd"), cluster.path("etcd"), *map(str, ports)],
+                      log)
     cluster.others.append(process)
     poll(lambda: not process.running() or "127.0.0.1:" in text_of(log), 60, "etcd answers")
     said = text_of(log).strip()
@@ -63,9 +65,10 @@ def log(options):
         floor = [bench.program("replicated_log_floor"), cluster.path("floor")]
         decisions = [bench.program("decisions"), cluster.endpoint]
         seconds = str(options.seconds)
-        print(f"file system: {filesystem(cluster.folder)}; cores: {os.cpu_count()}; rounds: {options.rounds} of {seconds} s")
-        print(f"{'in flight':>9} {'decisions/s':>12} {'p50 µs':>8} {'etcd/s':>9} {'ratio':>6} {'floor/s':>9} {'ratio':>6} "
-              f"{'batched floor/s':>15} {'ratio':>6}")
+        print(f"file system: {filesystem(cluster.folder)}; cores: {os.cpu_count()}; rounds: "
+              f"{options.rounds} of {seconds} s")
+        print(f"{'in flight':>9} {'decisions/s':>12} {'p50 µs':>8} {'etcd/s':>9} {'ratio':>6} {'floor/s':>9} "
+              f"{'ratio':>6} {'batched floor/s':>15} {'ratio':>6}")
         csv([*floor, "1", "0.2"])  # fills its segments
         try:
             for in_flight in options.clients or (1, 16, 64, 256):
@@ -100,11 +103,14 @@ def log_row(cluster, in_flight, candidates, rounds):
     return row
 
 
-# --- replicated --------------------------------------------------------------------------------------------------------
+# --- replicated -------------------------------------------------------------------------------------------------------
 
 
 def bank_cluster(options, replicas, network=None):
-    """A cluster with databases of its own.  Unless there is a network, one replica has a Unix socket, and several have TCP."""
+    """A cluster with databases of its own.
+
+    Unless there is a network, one replica has a Unix socket, and several have TCP.
+    """
     return Cluster(build=options.build, agents=agents(options), settings={"database": "bench", "scan": "10s"},
                    replicas=replicas, network=network or (Loopback(replicas) if replicas > 1 else None))
 
@@ -139,7 +145,7 @@ def replicated(options):
         return ours.rows
 
 
-# --- failover ----------------------------------------------------------------------------------------------------------
+# --- failover ---------------------------------------------------------------------------------------------------------
 
 SETTLE = 1.0  # how long everything runs between two kills, once the killed one is back
 
@@ -178,7 +184,8 @@ def failover(options):
         bench = Bench(cluster, options)
         for clients in options.clients or (16,):
             times, said = cluster.path("times"), cluster.path("transfers.log")
-            load = Process([bench.program("transfers"), str(clients), "3600", cluster.endpoint, "threads", "10000", times],
+            load = Process([bench.program("transfers"), str(clients), "3600", cluster.endpoint, "threads", "10000",
+                            times],
                            said, env=cluster.environment())
             cluster.others.append(load)
             kills = kill_leaders(cluster, options.kills)
@@ -198,7 +205,7 @@ def failover(options):
         return bench.rows
 
 
-# --- catchup -----------------------------------------------------------------------------------------------------------
+# --- catchup ----------------------------------------------------------------------------------------------------------
 
 LOAD = 256  # decisions in flight
 SLICE = 50000  # decisions of a round
@@ -235,8 +242,8 @@ def catch_up(cluster, bench, name, decisions):
            "rate_during": round(during), "kept": round(during / before, 2),
            "log_bytes": folder_size(cluster.group.log(behind))}
     bench.rows.append(row)
-    print(f"{name}: {decisions} decisions behind, caught up in {took:.2f} s; decisions/s {before:.0f} before, {during:.0f} "
-          f"meanwhile ({row['kept']:.2f}); its log takes {row['log_bytes'] / 2 ** 20:.0f} MiB", flush=True)
+    print(f"{name}: {decisions} decisions behind, caught up in {took:.2f} s; decisions/s {before:.0f} before, "
+          f"{during:.0f} meanwhile ({row['kept']:.2f}); its log takes {row['log_bytes'] / 2 ** 20:.0f} MiB", flush=True)
 
 
 def folder_size(folder):
@@ -257,7 +264,7 @@ def catchup(options):
     return rows
 
 
-# --- history -----------------------------------------------------------------------------------------------------------
+# --- history ----------------------------------------------------------------------------------------------------------
 
 
 def forgetful(options, keep):
@@ -270,7 +277,8 @@ def decide(cluster, bench, decisions):
     """Their rate and latencies, with the snapshots that the leader took meanwhile."""
     leader = cluster.group.leader()
     before = cluster.group.status(leader)["log"]["checkpoints"]
-    rate_, p50, p99 = csv([bench.program("decisions"), cluster.endpoint, "16", "3600", str(decisions)], cluster.environment())
+    rate_, p50, p99 = csv([bench.program("decisions"), cluster.endpoint, "16", "3600", str(decisions)],
+                          cluster.environment())
     return {"rate": rate_, "p50_us": p50, "p99_us": p99,
             "snapshots": cluster.group.status(leader)["log"]["checkpoints"] - before}
 
@@ -286,7 +294,8 @@ def restart(cluster):
 
 
 def history(options):
-    """decisions while snapshots are taken, in a group that keeps an hour of outcomes, against one that keeps a second"""
+    """decisions while snapshots are taken, in a group that keeps an hour of outcomes, against one that keeps a
+    second"""
     with forgetful(options, "1h") as old, forgetful(options, "1s") as new:
         groups = {"an hour": (old, Bench(old, options)), "a second": (new, Bench(new, options))}
         for cluster, _ in groups.values():

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * held.c - many transactions that wait for their decision at the same time.
  *

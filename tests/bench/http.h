@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * http.h - the benchmark's transfer through txgate, at $TXGATE with $TXGATE_KEY.
  */

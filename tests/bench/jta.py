@@ -1,4 +1,6 @@
-"""The Java shop under txcoord, Narayana and Atomikos: the same program, drivers and databases, without its HTTP server."""
+# SPDX-License-Identifier: Apache-2.0
+"""The Java shop under txcoord, Narayana and Atomikos: the same program, drivers and databases, without its HTTP
+server."""
 import glob
 import os
 import shutil
@@ -7,9 +9,8 @@ import time
 
 import ecosystem
 import jvm
-from bench import agents, filesystem, processor_seconds
+from bench import SWEEP_MS, agents, filesystem, processor_seconds
 from cluster import Failure, poll
-from parts import SWEEP_MS
 from paths import TOP
 
 MANAGERS = ("txcoord", "Narayana", "Atomikos")
@@ -32,7 +33,8 @@ def start(cluster, path, manager, connections):
     properties = {"manager": manager, "txcoord.enabled": manager == "txcoord", "TXCOORD": cluster.endpoint,
                   "txcoord.data-sources.shopPool": "bank_pg", "txcoord.data-sources.billingPool": "bank_my",
                   "SHOP_URL": cluster.properties["test.postgres"], "BILLING_URL": cluster.properties["test.mariadb"],
-                  "shop.maximum-pool-size": connections, "billing.maximum-pool-size": connections, "logging.level.root": "warn"}
+                  "shop.maximum-pool-size": connections, "billing.maximum-pool-size": connections,
+                  "logging.level.root": "warn"}
     return jvm.Jvm(cluster, jvm.java(path, "shop.Customers", properties=properties, options=["-XX:+UseSerialGC"]))
 
 
@@ -57,17 +59,20 @@ def postgres_seconds(postgres):
 
 def clocks(cluster, shop):
     def daemons(prefix):
-        return sum(processor_seconds(process.pid) for name, process in cluster.processes.items() if name.startswith(prefix))
+        return sum(processor_seconds(process.pid) for name, process in cluster.processes.items()
+                   if name.startswith(prefix))
 
     return {"JVM": processor_seconds(shop.pid), "PostgreSQL": postgres_seconds(cluster.postgres),
-            "MariaDB": processor_seconds(cluster.mariadb.process.pid), "txcoord": daemons("txcoord"), "txagent": daemons("agent_")}
+            "MariaDB": processor_seconds(cluster.mariadb.process.pid), "txcoord": daemons("txcoord"),
+            "txagent": daemons("agent_")}
 
 
 def one_round(cluster, shop, threads, seconds):
     before = clocks(cluster, shop)
     result = measure(shop, threads, seconds)
     time.sleep(2 * SWEEP_MS / 1000)  # The round pays for the sweep of its own markers.
-    return result | {"us": {name: (now - before[name]) / result["commits"] * 1e6 for name, now in clocks(cluster, shop).items()}}
+    return result | {"us": {name: (now - before[name]) / result["commits"] * 1e6
+                            for name, now in clocks(cluster, shop).items()}}
 
 
 def compare(cluster, shops, threads, options):
@@ -86,7 +91,8 @@ def compare(cluster, shops, threads, options):
                "ratio": statistics.median(ratios), "ratio_range": [min(ratios), max(ratios)],
                "processor_us": {name: statistics.median(one["us"][name] for one in own) for name in own[0]["us"]}}
         print(f"{manager:9} {threads:7} {row['tps']:11.0f} {row['ratio']:5.2f} ({min(ratios):.2f}-{max(ratios):.2f}) "
-              f"{row['p50']:7.2f} {row['p99']:7.2f} " + " ".join(f"{us:10.0f}" for us in row["processor_us"].values()), flush=True)
+              f"{row['p50']:7.2f} {row['p99']:7.2f} " + " ".join(f"{us:10.0f}" for us in row["processor_us"].values()),
+              flush=True)
         rows.append(row)
     return rows
 
@@ -96,8 +102,9 @@ def rates(cluster, shops, counts, options):
         orders = 0
         while orders < WARM_UP_ORDERS:
             orders += measure(shop, min(4, max(counts)), options.seconds)["commits"]
-    print(f"file system: {filesystem(cluster.folder)}; cores: {os.cpu_count()}; rounds: {options.rounds} of {options.seconds} s; "
-          "the ratio is to the faster peer; the last five columns are the processor time for each order, in microseconds")
+    print(f"file system: {filesystem(cluster.folder)}; cores: {os.cpu_count()}; rounds: "
+          f"{options.rounds} of {options.seconds} s; the ratio is to the faster peer; the last five columns are the "
+          "processor time for each order, in microseconds")
     print(f"{'':9} {'threads':>7} {'orders/s':>11} {'ratio (range)':>17} {'p50 ms':>7} {'p99 ms':>7} " +
           " ".join(f"{name:>10}" for name in clocks(cluster, shops["txcoord"])))
     rows = [row for threads in counts for row in compare(cluster, shops, threads, options)]
@@ -136,10 +143,12 @@ def leftovers(cluster, manager, shop, threads):
     while prepared(cluster) and time.monotonic() < began + WATCHED_SECONDS:
         time.sleep(0.1)
     seconds, left, half = time.monotonic() - began, prepared(cluster), half_done(cluster)
-    print(f"{manager:9} kill -9 leaves {at_first} prepared branches; {seconds:.1f} s later: {left}, and {half} orders are half done")
+    print(f"{manager:9} kill -9 leaves {at_first} prepared branches; {seconds:.1f} s later: {left}, "
+          f"and {half} orders are half done")
     if manager == "txcoord" and (left or half):
         raise Failure(f"the agents have not finished the orders within {WATCHED_SECONDS} s")
-    return {"name": f"jta/{manager}/killed", "prepared_at_kill": at_first, "seconds": seconds, "prepared": left, "half_done": half}
+    return {"name": f"jta/{manager}/killed", "prepared_at_kill": at_first, "seconds": seconds, "prepared": left,
+            "half_done": half}
 
 
 def jta(options):

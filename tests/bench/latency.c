@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * latency - how long txc_tx_commit takes, one transaction after the other.
  *

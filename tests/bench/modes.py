@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The benchmarks of the ways to end a transaction: two-phase commit and three-phase commit."""
 import os
 import statistics
@@ -11,7 +12,7 @@ MODES = ("2pc", "3pc")
 REPLICAS, FAULTS = 3, 1
 NOT_SERVED = 3  # exit status of the programs
 
-# --- latency -----------------------------------------------------------------------------------------------------------
+# --- latency ----------------------------------------------------------------------------------------------------------
 
 AGENTS = ("mem_a", "mem_b")
 DELAYS_MS = (1, 5, 20)
@@ -82,7 +83,7 @@ def latency(options):
         return [latency_row(mode, runs[mode], expected[mode]) for mode in modes]
 
 
-# --- modes -------------------------------------------------------------------------------------------------------------
+# --- modes ------------------------------------------------------------------------------------------------------------
 
 AIMS = {"3pc": 0.70}
 WRITTEN = {"": "threads", "/together": "together"}  # statement by statement, or both at once

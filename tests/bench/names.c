@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * names - the load of "run names" for txcoord.  etcd_names.go does the same for etcd.
  *

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The benchmark of nodes, locks and watches, side by side with etcd."""
 import contextlib
 import os
@@ -19,7 +20,8 @@ PAUSE = 0.05  # seconds before each put: the last one is over, and each watcher 
 
 @contextlib.contextmanager
 def started(arguments, environment):
-    with subprocess.Popen(arguments, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=environment) as process:
+    with subprocess.Popen(arguments, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True,
+                          env=environment) as process:
         try:
             yield process
         finally:
@@ -92,7 +94,8 @@ def measure_all(programs, environment, options):
 
 def names(options):
     """locks, puts, reads and watches: three replicas, against three nodes of etcd"""
-    with Cluster(build=options.build, agents=(), replicas=3, network=Loopback(3), settings={"lease": "10s"}) as cluster, \
+    with Cluster(build=options.build, agents=(), replicas=3, network=Loopback(3),
+                 settings={"lease": "10s"}) as cluster, \
             contextlib.ExitStack() as stack:
         cluster.group.start_all()
         cluster.group.leader()
@@ -103,5 +106,6 @@ def names(options):
             programs["etcd"] = [theirs, endpoints]
         print(f"file system: {filesystem(cluster.folder)}; cores: {os.cpu_count()}; rounds: {options.rounds} of "
               f"{options.seconds} s; (*) etcd: serializable read")
-        print(f"{'':22} {'n':>5}", *(f"{side + '/s':>10} {'p50 µs':>8} {'p99 µs':>8}" for side in programs), f"{'ratio':>8}")
+        print(f"{'':22} {'n':>5}", *(f"{side + '/s':>10} {'p50 µs':>8} {'p99 µs':>8}" for side in programs),
+              f"{'ratio':>8}")
         return measure_all(programs, cluster.environment(), options)

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * orders - an order-entry load after the five transactions of TPC-C (revision 5.11, clauses 2.4 to 2.8).
  *
@@ -181,7 +182,8 @@ static bool s_transact (clerk_t *self)
 
 static void *s_work (void *arg)
 {
-    for (int64_t began_us; (began_us = s_now_us()) < s_end_us;) {
+    /* Even on a busy machine, a short run measures at least one transaction. */
+    for (int64_t began_us; (began_us = s_now_us()) < s_end_us || s_commits + s_failures == 0;) {
         if (!s_transact (arg)) {
             s_failures++;
             usleep (PAUSE_US); /* a server that restarts needs the processor */

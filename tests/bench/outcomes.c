@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * outcomes.c - what it costs a replica to keep an hour of outcomes.
  *

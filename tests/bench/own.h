@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* own.h - a benchmark client's own connections to both databases, which it enlists. */
 #ifndef BENCH_OWN_H
 #define BENCH_OWN_H

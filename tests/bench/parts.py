@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The measurements of `run report`.  Each part starts clusters of its own, and returns rows with all their rounds."""
 import collections
 import contextlib
@@ -13,21 +14,22 @@ import statistics
 import subprocess
 import time
 
-from bench import BALANCE, ROWS, Bench, bench_tables, filesystem, memory, own_accounts, processor_seconds, totals
+import orders
+from bench import (BALANCE, ROWS, SWEEP_MS, Bench, bench_tables, filesystem, memory, own_accounts, processor_seconds,
+                   totals)
 from cluster import Cluster, Failure, poll
 from groups import csv
 from network import Loopback, Relay, SlowLoopback
 
-CLIENTS, CROWDS, DATABASES = (1, 16, 64), (1, 10, 100, 1000), (2, 4, 8, 16)
+CLIENTS, CROWDS, DATABASES = (1, 16, 64), (1, 10, 100, 1000), (2, 16, 64)
+BRANCHES_MAX = 32  # of one transaction
 SECONDS = 1.2
 WARM_UP = 0.3  # of the measured time
-DELAY_MS = 1
+DELAYS_MS = (1, 20)
 IN_FLIGHT = 1024  # decisions
 READERS = ("0", "1", "10", "100", "hostile")  # snapshots a second
 PAUSE_LIMIT_MS = 50  # the default of snapshot/pause
 
-# The agent's default is a sweep each second.  A short round would then often end before it has paid for its markers.
-SWEEP_MS = 250
 SETTINGS = {"database": "bench", "scan": "10s", "agent": f"    sweep = {SWEEP_MS}ms"}
 
 # A load is compared with the fastest of the loads that `baselines` names.
@@ -71,6 +73,9 @@ class Bank(Bench):
     def daemons(self, prefix):
         return [process for name, process in self.cluster.processes.items() if name.startswith(prefix)]
 
+    def log_bytes(self):
+        return self.cluster.group.await_status(1)["log"]["bytes"]
+
     def await_sweep(self, database):
         markers = "SELECT count(*) FROM {} WHERE state = 'committed'"
         in_postgres = f"SELECT ({markers.format('txcoord.branch')}) + count(*) FROM pg_prepared_xacts"
@@ -84,7 +89,8 @@ class Bank(Bench):
         if debited != credited:
             raise Failure(f"money is not conserved: PostgreSQL has lost {debited}, and MariaDB has gained {credited}")
         if moved not in (None, debited - self.debited[database]):
-            raise Failure(f"the load has committed {moved}, but the databases have booked {debited - self.debited[database]}")
+            raise Failure(
+                f"the load has committed {moved}, but the databases have booked {debited - self.debited[database]}")
         self.debited[database] = debited
 
     def naive(self, *arguments, **named):
@@ -97,6 +103,7 @@ class Bank(Bench):
         roles = {"agent": self.daemons("agent"), "coordinator": self.daemons("txcoord")}
         pids = [process.pid for processes in roles.values() for process in processes]
         before = {pid: (processor_seconds(pid), thread_seconds(pid)) for pid in pids}
+        logged = self.log_bytes()
         program = children_seconds()
         result = super().ours(kind, clients, rows, pairs)
         seconds = {"program": children_seconds() - program}
@@ -109,8 +116,10 @@ class Bank(Bench):
             result[f"{role}_mib"] = round(max(memory(one)[1] for one in processes), 1)
         for database in self.databases[:pairs]:
             self.check(database, result["moved"])
+        result["log_bytes"] = round((self.log_bytes() - logged) / max(result["all_commits"], 1))
         result["program_mib"] = round(result.pop("peak_kib") / 1024, 1)
-        return result | {f"{name}_us": round(used * 1e6 / max(result["all_commits"], 1), 1) for name, used in seconds.items()}
+        return result | {f"{name}_us": round(used * 1e6 / max(result["all_commits"], 1), 1)
+                         for name, used in seconds.items()}
 
     def load(self, name, kind, clients, baselines=(), **named):
         return Load(name, clients, functools.partial(self.ours, kind, clients, **named), baselines)
@@ -129,10 +138,10 @@ def summarize(load, rounds):
     rates = [one["tps"] for one in rounds]
     if not min(rates):
         raise Failure(f"the load {load.name} has committed nothing in one round")
-    row = {"name": load.name, "clients": load.clients, "ours": statistics.median(rates), "range": [min(rates), max(rates)],
-           "aborts": sum(one.get("aborts", 0) for one in rounds)}
+    row = {"name": load.name, "clients": load.clients, "ours": statistics.median(rates),
+           "range": [min(rates), max(rates)], "aborts": sum(one.get("aborts", 0) for one in rounds)}
     row |= {f"{key}_ms": statistics.median(one[key] for one in rounds) for key in ("p50", "p99")}
-    row |= {key: statistics.median(one[key] for one in rounds) for key in rounds[0] if key.endswith("_us")}
+    row |= {key: statistics.median(one[key] for one in rounds) for key in rounds[0] if key.endswith(("_us", "_bytes"))}
     return row | {key: value for key, value in rounds[0].items() if key.endswith("_mib")} | {"rounds": rounds}
 
 
@@ -142,7 +151,8 @@ def alternate(options, loads):
     for number in range(options.rounds):
         for load in loads[::-1 if number % 2 else 1]:
             runs[load].append(load.run())
-        print(f"round {number + 1}:", ", ".join(f"{load.name} ({load.clients}) {runs[load][-1]['tps']:.0f}/s" for load in loads), flush=True)
+        print(f"round {number + 1}:", ", ".join(f"{load.name} ({load.clients}) {runs[load][-1]['tps']:.0f}/s"
+                                                for load in loads), flush=True)
     rows = {(load.name, load.clients): summarize(load, runs[load]) for load in loads}
     for load in loads:
         if load.baselines:
@@ -175,15 +185,17 @@ def machine(cluster):
     model = re.search(r"^model name\s*: (.*)", cpuinfo, re.MULTILINE)
     pg = {name: cluster.postgres.psql("-c", f"SHOW {name}", database="bench").split()[0]
           for name in ("server_version", "fsync", "synchronous_commit")}
-    version, flush, binlog = cluster.mariadb.sql("SELECT @@version, @@innodb_flush_log_at_trx_commit, @@log_bin", database=None).split()
-    ours = subprocess.check_output([cluster.program("txcoord"), "--version"], text=True, env=cluster.environment()).splitlines()[0]
+    version, flush, binlog = cluster.mariadb.sql("SELECT @@version, @@innodb_flush_log_at_trx_commit, @@log_bin",
+                                                 database=None).split()
+    ours = subprocess.check_output([cluster.program("txcoord"), "--version"], text=True,
+                                   env=cluster.environment()).splitlines()[0]
     return {"name": "machine", "virtual": " hypervisor" in cpuinfo, "cores": len(os.sched_getaffinity(0)),
             "processor": model.group(1) if model else platform.machine(), "file_system": filesystem(cluster.folder),
             "fsync_ms": fsync_ms(cluster.path("fsync")), "txcoord": ours, "postgresql": pg,
             "mariadb": {"version": version.split("-")[0], "innodb_flush_log_at_trx_commit": flush, "log_bin": binlog}}
 
 
-# --- the parts ---------------------------------------------------------------------------------------------------------
+# --- the parts --------------------------------------------------------------------------------------------------------
 
 
 def transfers(options):
@@ -200,9 +212,8 @@ def transfers(options):
                       three.load("transfers/oneshot/3", "oneshot", n, by_hand),
                       one.load("transfers/batch", "batch", n, by_hand),
                       one.load("transfers/threads", "threads", n, by_hand),
-                      one.load("enlisted", "enlisted", n, ("floor",)),
-                      Load("floor", n, functools.partial(one.floor, n)),
-                      three.load("enlisted/3", "enlisted", n, ("floor",))]
+                      one.load("enlisted", "enlisted", n, by_hand),
+                      three.load("enlisted/3", "enlisted", n, by_hand)]
         for bank in (one, three):  # The agents open their connections.
             bank.ours("threads", options.clients[-1])
         return [machine(first), *alternate(options, loads)]
@@ -213,7 +224,8 @@ def hot(options):
     by_hand, n = ("hot/naive/seq", "hot/naive/par"), middle(options.clients)
     with new_cluster(options) as cluster:
         bank = Bank(cluster, options)
-        return alternate(options, [bank.baseline("hot/naive/seq", "seq", n, rows=1), bank.baseline("hot/naive/par", "par", n, rows=1),
+        return alternate(options, [bank.baseline("hot/naive/seq", "seq", n, rows=1),
+                                   bank.baseline("hot/naive/par", "par", n, rows=1),
                                    bank.load("transfers/hot", "batch-ordered", n, by_hand, rows=1),
                                    bank.load("hot/ordered", "ordered", n, by_hand, rows=1)])
 
@@ -233,7 +245,7 @@ def relayed_ms(relay, near, target, setting):
     return 1000 * statistics.median(times)
 
 
-def distance(options):
+def with_delay(options, delay_ms):
     """Four hosts: the program, the coordinator, and each database with its agent."""
     network = SlowLoopback(1, ("pg", "my"))
     with new_cluster(options, agents=("pg", "my"), network=network) as cluster, contextlib.ExitStack() as stack:
@@ -241,23 +253,30 @@ def distance(options):
         far = cluster.path("far")
         os.mkdir(far)
         probe = stack.enter_context(socket.create_server(cluster.path("probe"), family=socket.AF_UNIX))
-        routes = {f"{far}/.s.PGSQL.5432": f"{cluster.postgres.folder}/.s.PGSQL.5432", f"{far}/my": cluster.mariadb.socket,
-                  f"{far}/probe": probe.getsockname()}
+        routes = {f"{far}/.s.PGSQL.5432": f"{cluster.postgres.folder}/.s.PGSQL.5432",
+                  f"{far}/my": cluster.mariadb.socket, f"{far}/probe": probe.getsockname()}
         relay = Relay(routes)
         stack.callback(relay.end)
 
         # The relay's own time counts as a part of the delay.  Otherwise the load with more messages would pay for it.
-        setting = max(0, 2 * DELAY_MS - relayed_ms(relay, f"{far}/probe", probe, DELAY_MS))
-        link = {"name": "distance/link", "setting_ms": setting, "one_way_ms": relayed_ms(relay, f"{far}/probe", probe, setting)}
+        setting = max(0, 2 * delay_ms - relayed_ms(relay, f"{far}/probe", probe, delay_ms))
+        link = {"name": f"distance/{delay_ms}/link", "setting_ms": setting,
+                "one_way_ms": relayed_ms(relay, f"{far}/probe", probe, setting)}
         for target in routes.values():
             relay.delay("local", target, setting)
         network.slow_down(setting)
 
         bank.conninfo, bank.socket = f"host={far} user=postgres dbname=bench", f"{far}/my"
         cluster.variables |= {"BENCH_PG": f"host={far} user=app dbname=bench", "BENCH_MY": bank.socket}
-        by_hand = ("distance/naive/par",)  # "seq" has two more round trips
-        return [link, *alternate(options, [bank.baseline("distance/plain", "plain", 1), bank.baseline(by_hand[0], "par", 1),
-                                           *(bank.load(f"distance/{kind}", kind, 1, by_hand) for kind in ("oneshot", "threads", "enlisted"))])]
+        by_hand = (f"distance/{delay_ms}/naive/par",)  # "seq" has two more round trips
+        return [link, *alternate(options, [bank.baseline(f"distance/{delay_ms}/plain", "plain", 1),
+                                           bank.baseline(by_hand[0], "par", 1),
+                                           *(bank.load(f"distance/{delay_ms}/{kind}", kind, 1, by_hand)
+                                             for kind in ("oneshot", "threads", "enlisted"))])]
+
+
+def distance(options):
+    return [row for delay_ms in options.delays for row in with_delay(options, delay_ms)]
 
 
 def sections(cluster, pairs, branches):
@@ -274,14 +293,30 @@ def sections(cluster, pairs, branches):
 """ for database in map(database_name, range(1, pairs + 1)))
 
 
+def idle(bank):
+    """Returns what the agent takes before its first transaction."""
+    (agent,), cluster = bank.daemons("agent"), bank.cluster
+    before, seconds = processor_seconds(agent.pid), 4 * bank.options.seconds
+    time.sleep(seconds)
+    used = processor_seconds(agent.pid) - before
+    sessions = (cluster.postgres.rows("SELECT 1 FROM pg_stat_activity WHERE usename LIKE 'txagent%'") +
+                cluster.mariadb.rows("SELECT 1 FROM information_schema.PROCESSLIST WHERE USER LIKE 'txagent%'"))
+    return {"core_percent": 100 * used / seconds, "connections": len(sessions), "agent_mib": memory(agent)[0]}
+
+
 def databases(options):
-    """One-shot transactions with one statement in each of many databases."""
-    pairs = options.databases[-1] // 2
-    with new_cluster(options) as cluster:
-        cluster.sections["both"] = sections(cluster, pairs, 64)
-        bank = Bank(cluster, options, pairs)
-        return alternate(options, [bank.load(f"databases/{count}", "oneshot", n, pairs=count // 2)
-                                   for count in options.databases for n in sorted({options.clients[0], middle(options.clients)})])
+    """One agent serves many databases.  A one-shot transaction changes two of them, or as many as it can."""
+    rows, n = [], middle(options.clients)
+    for count in options.databases:
+        with new_cluster(options) as cluster:
+            cluster.sections["both"] = sections(cluster, count // 2, 64)
+            cluster.settings |= orders.DEFAULT_TIMES | {"agent": "", "mariadb": ["--max-connections=600"],
+                                                        "postgres": ["max_connections=600"]}
+            bank, width = Bank(cluster, options, count // 2), min(count, BRANCHES_MAX)
+            rows.append({"name": f"idle/{count}", **idle(bank)})
+            rows += alternate(options, [bank.load(f"served/{count}", "oneshot", n),
+                                        bank.load(f"databases/{width}", "oneshot", n, pairs=width // 2)])
+    return rows
 
 
 def clients(options):
@@ -293,13 +328,15 @@ def clients(options):
             cluster.sections["both"] = sections(cluster, 1, 2 * options.crowds[-1])
             cluster.settings["postgres"] = [f"max_prepared_transactions={max(64, 2 * options.crowds[-1])}"]
             banks[kind] = Bank(cluster, options)
-        return alternate(options, [bank.load(f"clients/{kind}", kind, n) for n in options.crowds for kind, bank in banks.items()])
+        return alternate(options, [bank.load(f"clients/{kind}", kind, n) for n in options.crowds
+                                   for kind, bank in banks.items()])
 
 
 def leader(options):
     """Decisions without any database."""
     def decide(cluster):
-        rate, p50, p99 = csv([Bench(cluster, options).program("decisions"), cluster.endpoint, str(IN_FLIGHT), str(options.seconds)],
+        rate, p50, p99 = csv([Bench(cluster, options).program("decisions"), cluster.endpoint, str(IN_FLIGHT),
+                              str(options.seconds)],
                              cluster.environment())
         return {"tps": rate, "p50": p50 / 1000, "p99": p99 / 1000}
 
@@ -318,8 +355,8 @@ def reading(bank, readers):
     if readers == "0":
         yield figures
         return
-    with subprocess.Popen([bank.program("snapshots"), bank.cluster.endpoint, readers], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                          text=True, env=bank.cluster.environment()) as child:
+    with subprocess.Popen([bank.program("snapshots"), bank.cluster.endpoint, readers], stdin=subprocess.PIPE,
+                          stdout=subprocess.PIPE, text=True, env=bank.cluster.environment()) as child:
         child.stdout.readline()  # It is ready, or has failed.
         yield figures
         line = child.communicate()[0]
@@ -329,7 +366,10 @@ def reading(bank, readers):
 
 
 def beside_readers(bank, readers, n):
-    """One-shot transfers, with the leader's counters of pauses.  A new leader counts from 0, and remembers no earlier reader."""
+    """One-shot transfers, with the leader's counters of pauses.
+
+    A new leader counts from 0, and remembers no earlier reader.
+    """
     bank.cluster.restart("txcoord")
     bank.cluster.wait_ready()
     with reading(bank, readers) as figures:
@@ -339,7 +379,8 @@ def beside_readers(bank, readers, n):
     bank.await_sweep("bench")
     bank.check("bench", result["moved"])
     counted = {key: after[key] - before[key] for key in ("pauses", "paused_ms", "void")}
-    if figures["cycle_ms"] and counted["pauses"]:  # Each pause counts with its rest, also if the round has ended before that.
+    # Each pause counts with its rest, also if the round has ended before that.
+    if figures["cycle_ms"] and counted["pauses"]:
         seconds = counted["pauses"] * figures["cycle_ms"] / 1000
     return result | counted | figures | {"longest_pause_ms": after["longest_pause_ms"], "elapsed_s": seconds}
 
@@ -354,7 +395,8 @@ def snapshots(options):
                                    for readers in READERS])
 
 
-PARTS = {part.__name__: part for part in (transfers, hot, distance, databases, clients, leader, snapshots)}
+PARTS = {part.__name__: part for part in (transfers, hot, distance, databases, clients, leader, snapshots,
+                                          orders.application, orders.kills)}
 
 
 def measure(part, options):

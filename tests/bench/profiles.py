@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Where the processors' time goes: the whole machine is sampled with perf while a load runs."""
 import collections
 import copy
@@ -29,8 +30,8 @@ def measure(cluster, seconds, load):
     """Runs the load.  Counts its transfers, the EVENTS, and the µs of each pair of a part and a kind of code."""
     data, totals = cluster.path("perf.data"), cluster.path("perf.csv")
     window = ["--all-cpus", "--delay", str(SET_UP_SECONDS * 1000)]
-    with subprocess.Popen(["perf", "record", *window, "--no-buildid", "-o", data, "-e", "cpu-clock", "-c", str(SAMPLE_US * 1000),
-                           "perf", "stat", *window, "-x,", "-o", totals, "-e", ",".join(EVENTS),
+    with subprocess.Popen(["perf", "record", *window, "--no-buildid", "-o", data, "-e", "cpu-clock", "-c",
+                           str(SAMPLE_US * 1000), "perf", "stat", *window, "-x,", "-o", totals, "-e", ",".join(EVENTS),
                            "sh", "-c", f"echo; sleep {SET_UP_SECONDS + seconds}"],
                           stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as perf:
         if not perf.stdout.readline():  # it is slow to start

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * replicated_log_floor - the practical limit of a log replicated over ZeroMQ on three nodes of one machine.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * snapshots - the benchmark's readers: each takes a snapshot of both databases, and reads one row in each.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * terminal.h - a client of the order-entry load.  It runs the same SQL in each of the ways that are compared.
  *

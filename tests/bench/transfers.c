@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * transfers - the benchmark's transfers through txcoord: one UPDATE on each side.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Feeds messages of libFuzzer's to a coordinator and an agent that work on a transaction: neither may die of
  * them.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Feeds bytes of libFuzzer's to the screen of the MariaDB plugin.  Build and run it with tests/fuzz/run.
  */

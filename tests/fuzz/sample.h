@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * sample.h - what both fuzzers share: libFuzzer's functions, and inputs that are made anew.
  */

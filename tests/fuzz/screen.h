@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * screen.h - the fuzzer of a screen of SQL.  The file that includes it defines s_is_refused.
  *

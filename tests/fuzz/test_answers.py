@@ -1,6 +1,8 @@
+# SPDX-License-Identifier: Apache-2.0
 """No answer of a database ends a daemon.  Both agents work through a proxy that changes results (liar.py).
 
-A well-formed lie can make an outcome wrong, so only the life of the daemons is checked.  --rounds counts rounds of 20 seconds.
+A well-formed lie can make an outcome wrong, so only the life of the daemons is checked.  --rounds counts rounds of 20
+seconds.
 """
 import concurrent.futures
 import contextlib
@@ -30,7 +32,8 @@ class Deceived(Cluster):
             super().start_agent(kind, *options)
 
     def agent_config(self, kind):
-        return super().agent_config(kind).replace(self.mariadb.socket, self.path("liar")).replace(self.postgres.folder, self.folder)
+        return super().agent_config(kind).replace(self.mariadb.socket,
+                                                  self.path("liar")).replace(self.postgres.folder, self.folder)
 
 
 def transact(client, dice):
@@ -42,7 +45,8 @@ def transact(client, dice):
     with client.begin(timeout=1, mode=dice.choice(["2pc", "3pc"]), recorded=dice.randrange(2) == 0) as tx:
         for rm in rms:
             tx.execute(rm, "SELECT id, bal, NULL, now() FROM acct")
-            tx.execute(rm, dice.choice(["UPDATE acct SET bal = bal + 1", "SELECT bal FROM acct"]) + f" WHERE id = {RMS[rm]}", (dice.randrange(20),))
+            tx.execute(rm, dice.choice(["UPDATE acct SET bal = bal + 1", "SELECT bal FROM acct"]) +
+                       f" WHERE id = {RMS[rm]}", (dice.randrange(20),))
 
 
 def test_no_answer_ends_a_daemon(request, number):
@@ -56,9 +60,11 @@ def test_no_answer_ends_a_daemon(request, number):
         return commits
 
     dice = random.Random(request.config.getoption("seed") + number)
-    with Deceived(settings={"scan": "100ms", "lease": "2s", "lock_timeout": "1s", "asan_build": request.config.getoption("asan_build")}) as cluster:
+    with Deceived(settings={"scan": "100ms", "lease": "2s", "lock_timeout": "1s",
+                            "asan_build": request.config.getoption("asan_build")}) as cluster:
         cluster.start_databases(rows=20)
-        liars = [liar.Liar(cluster.path(".s.PGSQL.5432"), f"{cluster.postgres.folder}/.s.PGSQL.5432", liar.postgres, dice.random()),
+        liars = [liar.Liar(cluster.path(".s.PGSQL.5432"), f"{cluster.postgres.folder}/.s.PGSQL.5432", liar.postgres,
+                           dice.random()),
                  liar.Liar(cluster.path("liar"), cluster.mariadb.socket, liar.mariadb, dice.random())]
         cluster.others += liars
         cluster.start_daemons()
@@ -68,7 +74,8 @@ def test_no_answer_ends_a_daemon(request, number):
             while time.monotonic() < until:
                 for one in liars:
                     one.rate = dice.choice([0.005, 0.02, 0.1])
-                command = dice.choice([["doctor"], ["waits"], ["status"], ["in-doubt"], ["lost", dice.choice(list(RMS))], ["restore-point", "x"]])
+                command = dice.choice([["doctor"], ["waits"], ["status"], ["in-doubt"],
+                                       ["lost", dice.choice(list(RMS))], ["restore-point", "x"]])
                 code, _, said = cluster.txctl("--timeout=1s", *command)
                 assert code >= 0, said
                 time.sleep(0.2)

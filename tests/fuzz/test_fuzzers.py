@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Each fuzzer runs for some seconds.  tests/fuzz/run builds them, and repeats an input that has failed."""
 import re
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Feeds libFuzzer's input to every reader in src/wire that handles untrusted bytes.
  *

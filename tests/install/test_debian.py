@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The README's commands on new systems with Debian 12 and 13, as a user with sudo, from a clone of the last commit.
 
 Run "contrib/check debian" as root.  debootstrap makes the systems, which have nothing but git and sudo.  If TXC_SYSTEMS
@@ -72,13 +73,13 @@ def test_the_plugins_and_tls_with_the_servers_of_the_system(system):
 def test_the_tutorial_on_the_services_of_the_system(system):
     """The servers have Debian's configuration, except for their ports."""
     pg_port, my_port = free_port(), free_port()
-    accounts, _, in_c, in_python, *_ = blocks("doc/tutorial.md", "sh")
+    accounts, _, in_c, in_python, *_ = blocks("doc/guide/tutorial.md", "sh")
     said = inside(system, f"""
         printf '[mysqld]\\nport = {my_port}\\n' | sudo tee /etc/mysql/conf.d/port.cnf
         sudo pg_conftool set port {pg_port}
         sudo service postgresql start; sudo service mariadb start
         {accounts}
-        sudo -u postgres psql -c {shlex.quote(blocks("doc/tutorial.md", "sql")[0])}
+        sudo -u postgres psql -c {shlex.quote(blocks("doc/guide/tutorial.md", "sql")[0])}
         sudo service postgresql restart
         cd txcoord
         mkfifo ../output

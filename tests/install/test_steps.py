@@ -1,8 +1,9 @@
+# SPDX-License-Identifier: Apache-2.0
 """Installs txcoord as its users do, on new Debian 12 systems that run systemd.
 
 Run "contrib/check install" as root.  It downloads Debian's packages.
-The systems are folders that systemd-nspawn runs. If TXC_SYSTEMS names a folder, they are kept there for the next run: remove
-those that are to be made anew.
+The systems are folders that systemd-nspawn runs. If TXC_SYSTEMS names a folder, they are kept there for the next run:
+remove those that are to be made anew.
 """
 import contextlib
 import glob
@@ -24,15 +25,16 @@ pytestmark = [pytest.mark.long, pytest.mark.install, pytest.mark.timeout(2700)]
 CONTAINER = os.path.join(TOP, "contrib", "container")
 ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "HOME": "/root", "DEBIAN_FRONTEND": "noninteractive",
                "MAKEFLAGS": f"-j{os.cpu_count()}"}
-NSPAWN = ["systemd-nspawn", "--quiet", "--register=no", "--keep-unit", "--link-journal=no", "--resolv-conf=copy-host", "--console=pipe"]
+NSPAWN = ["systemd-nspawn", "--quiet", "--register=no", "--keep-unit", "--link-journal=no", "--resolv-conf=copy-host",
+          "--console=pipe"]
 TRANSFER = ("txsql -c '\\begin' -c '@bank_pg UPDATE acct SET bal = bal - 5 WHERE id = 1' "
             "-c '@bank_my UPDATE acct SET bal = bal + 5 WHERE id = 1' -c '\\commit'")
 SERVED = """timeout 90 sh -c 'until [ "$(txctl status -v | grep -c "| up *$")" = 2 ]; do sleep 0.2; done'\n"""
 
 
 def call(*arguments, **options):
-    done = subprocess.run(arguments, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                          check=False, **options)
+    done = subprocess.run(arguments, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                          text=True, check=False, **options)
     assert done.returncode == 0, (" ".join(arguments), done.stdout[-4000:])
     return done.stdout
 
@@ -61,7 +63,8 @@ class Systems:
     def with_databases(self):
         def make(root):
             call("cp", "-a", self.minimal(), root)
-            inside(root, "apt-get update; apt-get install -y --no-install-recommends systemd systemd-sysv dbus procps postgresql "
+            inside(root, "apt-get update; apt-get install -y --no-install-recommends systemd systemd-sysv dbus procps "
+                   "postgresql "
                          "mariadb-server")
         return self._once("databases", make)
 
@@ -76,7 +79,8 @@ class Systems:
                 elif verb == "COPY":
                     shutil.copytree(self.stage(words[0].removeprefix("--from=")) + words[1], root + words[2])
                 elif verb == "RUN":  # Like Docker, this mounts /proc, and keeps the image's own /tmp and /run.
-                    call("unshare", f"--mount-proc={root}/proc", "chroot", root, "sh", "-ec", " ".join(words), env=ENVIRONMENT)
+                    call("unshare", f"--mount-proc={root}/proc", "chroot", root, "sh", "-ec", " ".join(words),
+                         env=ENVIRONMENT)
                 else:
                     assert verb in ("USER", "CMD"), f"{verb} changes no file"
         return self._once(name, make)
@@ -99,7 +103,8 @@ def stages():
 
 
 def inside(root, script):
-    return call(*NSPAWN, "-D", root, *(f"--setenv={name}={value}" for name, value in ENVIRONMENT.items()), "bash", "-ec", script)
+    return call(*NSPAWN, "-D", root, *(f"--setenv={name}={value}" for name, value in ENVIRONMENT.items()), "bash",
+                "-ec", script)
 
 
 @contextlib.contextmanager
@@ -111,15 +116,18 @@ def booted(systems, *options):
         machine = Process([*NSPAWN, "-D", root, *options, "--boot"], f"{folder}/console")
 
         def init():
-            children = subprocess.run(["pgrep", "-xP", str(machine.pid), "systemd"], capture_output=True, text=True, check=False)
+            children = subprocess.run(["pgrep", "-xP", str(machine.pid), "systemd"], capture_output=True, text=True,
+                                      check=False)
             return children.stdout.strip()
 
         def shell(script):
-            return call("nsenter", "--all", "--root", "--wd", "--target", pid, "bash", "-euxo", "pipefail", "-c", script, env=ENVIRONMENT)
+            return call("nsenter", "--all", "--root", "--wd", "--target", pid, "bash", "-euxo", "pipefail", "-c",
+                        script, env=ENVIRONMENT)
 
         try:
             pid = poll(init, 60, "systemd starts")
-            shell("timeout 120 sh -c 'until runuser -u postgres -- psql -c \"\" && mariadb -e \"\"; do sleep 0.5; done'")
+            shell("timeout 120 sh -c 'until runuser -u postgres -- psql -c \"\" && mariadb -e \"\"; "
+                  "do sleep 0.5; done'")
             yield root, shell
         finally:
             machine.stop(120)
@@ -132,13 +140,14 @@ def systems():
         yield Systems(os.environ.get("TXC_SYSTEMS", folder))
 
 
-# --- doc/install.md
+# --- doc/operations/install.md
 
 
 def commands(way):
     """Those of the page, for one way to install; and those of its last step."""
-    with open(os.path.join(TOP, "doc", "install.md"), encoding="utf-8") as file:
-        parts = re.split(r"^#+ (?:From packages|From the sources|2\.|5\.|Containers).*$", file.read(), flags=re.MULTILINE)
+    with open(os.path.join(TOP, "doc", "operations/install.md"), encoding="utf-8") as file:
+        parts = re.split(r"^#+ (?:From packages|From the sources|2\.|5\.|Containers).*$", file.read(),
+                         flags=re.MULTILINE)
     _, packages, sources, steps, last, _ = ["".join(re.findall(r"^    (.*\n)", part, re.MULTILINE)) for part in parts]
     return {"packages": packages, "sources": sources}[way] + steps, last
 
@@ -157,7 +166,8 @@ def test_lintian_finds_no_error(systems):
 
 
 def test_the_bill_of_materials_has_every_package(systems):
-    bill = json.loads(call("chroot", systems.stage("build"), "sh", "-c", "/usr/src/txcoord/contrib/sbom /packages/*.deb", env=ENVIRONMENT))
+    bill = json.loads(call("chroot", systems.stage("build"), "sh", "-c",
+                           "/usr/src/txcoord/contrib/sbom /packages/*.deb", env=ENVIRONMENT))
     versions = {package["name"]: package.get("versionInfo") for package in bill["packages"]}
     names = [os.path.basename(deb).partition("_")[0] for deb in glob.glob(f"{systems.packages()}/*.deb")]
     assert all(versions.get(name) for name in (*names, "libzmq5", "libpq5")), f"it has versions: {versions}"
@@ -187,7 +197,8 @@ assert b'bank_my' in urllib.request.urlopen('http://127.0.0.1:7480/metrics').rea
 print('committed', tx.gtrid)
 """
 BANK = """
-runuser -u postgres -- psql -d bank -v agent=txagent -v rows=10 -v balance=1000 -f /usr/share/txcoord/sql/postgresql/bank.sql
+runuser -u postgres -- psql -d bank -v agent=txagent -v rows=10 -v balance=1000 \
+    -f /usr/share/txcoord/sql/postgresql/bank.sql
 mariadb < /usr/share/txcoord/sql/mariadb/bank.sql; mariadb -e 'CALL bank.bank_fill (10, 1000)'
 txctl setup mariadb:///bank
 """
@@ -198,13 +209,16 @@ def test_packages_are_installed_upgraded_and_purged(systems):
         shutil.copytree(systems.packages(), f"{root}/usr/src/txcoord/packages")
         follow(shell, "packages")
         shell(f"{BANK}systemctl enable --now txgate; useradd shop")
-        shell(f"if runuser -u shop -- {TRANSFER}; then exit 1; fi; usermod -aG txcoord,txagent shop; runuser -u shop -- {TRANSFER}")
-        gtrid = re.search(r"^committed (\S+)", shell(f'runuser -u shop -- python3 -c "{PROGRAM}"'), re.MULTILINE).group(1)
+        shell(f"if runuser -u shop -- {TRANSFER}; then exit 1; fi; usermod -aG txcoord,txagent shop; "
+              f"runuser -u shop -- {TRANSFER}")
+        gtrid = re.search(r"^committed (\S+)", shell(f'runuser -u shop -- python3 -c "{PROGRAM}"'),
+                          re.MULTILINE).group(1)
         shell(f"{UPGRADE}{SERVED}{TRANSFER}; txctl show {gtrid} | grep committed")
         shell("[ $(mariadb -Ne 'SELECT bal FROM bank.acct WHERE id = 1') = 1015 ]")
         shell("rm -r /etc/txcoord/passwords")  # the administrator has made these files, so no package removes them
         shell("apt-get purge -y '*txcoord*'; if pgrep -x 'txcoord|txagent|txgate'; then exit 1; fi")
-        left = shell("set +x; find /etc /usr /lib/ -path /usr/src -prune -o -regex '.*/\\(lib\\)?tx\\(coord\\|agent\\|gate\\|c_\\).*' -print")
+        left = shell("set +x; find /etc /usr /lib/ -path /usr/src -prune -o -regex "
+                     "'.*/\\(lib\\)?tx\\(coord\\|agent\\|gate\\|c_\\).*' -print")
         assert left.split() == ["+", "set", "+x"], f"nothing is left: {left}"
         shell("[ -d /var/lib/txcoord/log ]")
 
@@ -213,26 +227,29 @@ def test_packages_are_installed_upgraded_and_purged(systems):
 
 
 def test_the_compose_file_runs(systems):
-    """Each service of txcoord's image runs from the image's files, with its user, volumes and environment.  Debian's servers take
-    the place of the databases' images, and run the same scripts."""
+    """Each service of txcoord's image runs from the image's files, with its user, volumes and environment.  Debian's
+    servers take the place of the databases' images, and run the same scripts."""
     call("docker-compose", "--file", f"{CONTAINER}/compose.yaml", "config", "--quiet")
     with open(f"{CONTAINER}/compose.yaml", encoding="utf-8") as file:
         services = yaml.safe_load(re.sub(r"\$\{\w+:-(\w+)\}", r"\1", file.read()).replace("$$", "$"))["services"]
     image, user = systems.stage("image"), next(words[1] for words in stages()["image"] if words[0] == "USER")
     options = [f"--bind-ro={TOP}/sql:/sql", f"--bind-ro={CONTAINER}:/scripts", "--private-network"]
     with booted(systems, *options) as (root, shell), contextlib.ExitStack() as stack:
-        password, root_password = (services["postgres"]["environment"][name] for name in ("BANK_PASSWORD", "POSTGRES_PASSWORD"))
+        password, root_password = (services["postgres"]["environment"][name]
+                                   for name in ("BANK_PASSWORD", "POSTGRES_PASSWORD"))
         shell(f"""export BANK_PASSWORD={password} MARIADB_ROOT_PASSWORD=
                   runuser -u postgres -- createdb bank
                   runuser -u postgres -- psql -c 'ALTER SYSTEM SET {services["postgres"]["command"][-1]}'
                   systemctl restart postgresql; runuser -u postgres -- /scripts/postgres.sh; /scripts/mariadb.sh
                   runuser -u postgres -- psql -c "ALTER ROLE postgres PASSWORD '{root_password}'"
-                  mariadb -e "ALTER USER root@localhost IDENTIFIED VIA unix_socket OR mysql_native_password USING PASSWORD('{root_password}')"
+                  mariadb -e "ALTER USER root@localhost IDENTIFIED VIA unix_socket
+                      OR mysql_native_password USING PASSWORD('{root_password}')"
                   echo 127.0.0.1 postgres mariadb > /hosts""")
         network = call("pgrep", "-nx", "mariadbd").strip()
 
         def command(name, *instead):
-            service, mounts = services[name], [f"mount --bind -o ro {image} {image}", f"mount --bind {root}/hosts {image}/etc/hosts",
+            service, mounts = services[name], [f"mount --bind -o ro {image} {image}",
+                                               f"mount --bind {root}/hosts {image}/etc/hosts",
                                                f"mount --bind /dev {image}/dev", f"mount -t proc proc {image}/proc"]
             for source, target, *_ in (volume.split(":") for volume in service.get("volumes", ())):
                 folder = os.path.join(CONTAINER if source.startswith(".") else root, source)
@@ -241,13 +258,17 @@ def test_the_compose_file_runs(systems):
                     call("cp", "-a", image + target, folder)
                 mounts.append(f"mount --bind {folder} {image}{target}")
             who = service.get("user", user)
-            return ["nsenter", "--net", "--target", network, "unshare", "--mount", "sh", "-ec", "; ".join([*mounts, 'exec "$@"']), "sh",
-                    "chroot", image, "setpriv", f"--reuid={who}", f"--regid={who}", "--init-groups", "env", "-i", f"PATH={ENVIRONMENT['PATH']}",
-                    *(f"{key}={value}" for key, value in service.get("environment", {}).items()), *(instead or service["command"])]
+            return ["nsenter", "--net", "--target", network, "unshare", "--mount", "sh", "-ec",
+                    "; ".join([*mounts, 'exec "$@"']), "sh",
+                    "chroot", image, "setpriv", f"--reuid={who}", f"--regid={who}", "--init-groups", "env", "-i",
+                    f"PATH={ENVIRONMENT['PATH']}",
+                    *(f"{key}={value}" for key, value in service.get("environment", {}).items()),
+                    *(instead or service["command"])]
 
         call(*command("init"))
         call(*command("setup"))
-        daemons = {name: Process(command(name), f"{root}/{name}.log") for name, service in services.items() if "restart" in service}
+        daemons = {name: Process(command(name), f"{root}/{name}.log") for name, service in services.items()
+                   if "restart" in service}
         for daemon in daemons.values():
             stack.callback(daemon.kill)
         call(*command("shell", "sh", "-ec", SERVED + TRANSFER))

@@ -1,3 +1,4 @@
+// SPDX-License-Identifier: Apache-2.0
 import java.io.FilterInputStream;
 import java.io.FilterOutputStream;
 import java.io.IOException;

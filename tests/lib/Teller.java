@@ -1,3 +1,4 @@
+// SPDX-License-Identifier: Apache-2.0
 import com.zaxxer.hikari.HikariDataSource;
 import java.io.BufferedReader;
 import java.io.FileOutputStream;

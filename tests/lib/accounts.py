@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """A cluster on TCP in which some keys have database accounts of their own."""
 import contextlib
 import os
@@ -45,8 +46,10 @@ class Bank(Cluster):
         return contextlib.closing(connection)
 
     def my_login(self, user):
-        return contextlib.closing(pymysql.connect(unix_socket=self.mariadb.socket, user=user, database="bank", autocommit=True,
-                                                  password=PASSWORD if user.removeprefix("txagent_") in OWN_ACCOUNT else ""))
+        return contextlib.closing(pymysql.connect(unix_socket=self.mariadb.socket, user=user, database="bank",
+                                                  autocommit=True,
+                                                  password=PASSWORD if user.removeprefix("txagent_") in OWN_ACCOUNT
+                                                  else ""))
 
     def start_standby(self, kind):
         """Starts a second agent for the database.  It listens only on a Unix socket, and no coordinator knows it."""

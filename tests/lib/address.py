@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """A unix socket whose server can be replaced, as an address that moves does it."""
 import contextlib
 import os

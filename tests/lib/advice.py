@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """An operator who pastes what txctl prints into a shell, and confirms it on a terminal."""
 import os
 import pty
@@ -17,8 +18,8 @@ def paste(cluster, command):
     keyboard, terminal = pty.openpty()
     try:
         os.write(keyboard, b"yes\n")
-        done = subprocess.run(["sh", "-c", command], stdin=terminal, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                              env=environment, timeout=120, check=False)
+        done = subprocess.run(["sh", "-c", command], stdin=terminal, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                              text=True, env=environment, timeout=120, check=False)
     finally:
         os.close(keyboard)
         os.close(terminal)

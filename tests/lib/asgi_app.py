@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """A FastAPI application for tests/system/python/test_python_servers.py."""
 import contextlib
 import os
@@ -37,6 +38,7 @@ async def impatient(what: str):
     """Gives up a wait for the lock or the row that the stream holds."""
     with anyio.move_on_after(0.1):
         async with client.begin(timeout=600) as tx:
-            await (client.lock("/stream") if what == "lock" else tx.execute("bank_pg", "UPDATE acct SET bal = 0 WHERE id = 1"))
+            await (client.lock("/stream") if what == "lock"
+                   else tx.execute("bank_pg", "UPDATE acct SET bal = 0 WHERE id = 1"))
         return "got it"
     return "gave up"

@@ -1,4 +1,5 @@
-"""A cluster whose administrator follows doc/backups.md.  Needs root."""
+# SPDX-License-Identifier: Apache-2.0
+"""A cluster whose administrator follows doc/operations/backups.md.  Needs root."""
 import contextlib
 import json
 import os
@@ -10,7 +11,7 @@ from cluster import Cluster, poll
 from copies import SMALL
 from manual import Machine, read_procedures
 
-PROCEDURES = read_procedures("backups.md")
+PROCEDURES = read_procedures("operations/backups.md")
 RMS = ("bank_pg", "bank_my")
 RESTORE = ("stop", "postgresql-restore", "mariadb-restore")
 
@@ -24,7 +25,8 @@ class Site(Machine):
         shutil.chown(self.archive, "postgres")
         settings = PROCEDURES["postgresql-settings"].replace("/var/backups/txcoord/wal", self.archive)
         cluster.settings["postgres"] = settings.replace(" = ", "=").replace("'", "").splitlines()
-        cluster.settings["mariadb"] = [*SMALL, *(f"--{line}" for line in PROCEDURES["mariadb-settings"].replace(" ", "").split())]
+        cluster.settings["mariadb"] = [*SMALL, *(f"--{line}"
+                                                 for line in PROCEDURES["mariadb-settings"].replace(" ", "").split())]
         cluster.settings["early_prepare"] = True  # for half_prepared
         cluster.start_databases(ACCOUNTS, BALANCE)
         cluster.start_daemons()
@@ -32,8 +34,9 @@ class Site(Machine):
         self.program("runuser", 'shift 3; exec "$@"')
         self.program("txagent", f'exec {cluster.program("txagent")} --config {cluster.path("agent_both.cfg")} "$@"')
         for name in ("mariadb", "mariadb-backup"):  # In place of the administrator's option file.
-            self.program(name, f'[ "$1" = --no-defaults ] || set -- --no-defaults -u root -S {cluster.mariadb.socket} "$@"\n'
-                               f'exec {shutil.which(name)} "$@"')
+            self.program(name,
+                         f'[ "$1" = --no-defaults ] || set -- --no-defaults -u root -S {cluster.mariadb.socket} "$@"\n'
+                         f'exec {shutil.which(name)} "$@"')
         self.number = 0
         self.use_new_directory()
 
@@ -58,13 +61,15 @@ class Site(Machine):
         return said
 
     def ledgers(self):
-        return [{row[0] for row in server.rows("SELECT gtrid FROM ledger")} for server in (self.cluster.postgres, self.cluster.mariadb)]
+        return [{row[0] for row in server.rows("SELECT gtrid FROM ledger")}
+                for server in (self.cluster.postgres, self.cluster.mariadb)]
 
     def assert_whole(self, has=(), lacks=()):
         """Returns the transfers that both databases have."""
         pg, my = self.ledgers()
         assert pg == my, f"torn: {len(pg ^ my)} transfers"
-        sums = [int(server.rows("SELECT sum(bal) FROM acct")[0][0]) for server in (self.cluster.postgres, self.cluster.mariadb)]
+        sums = [int(server.rows("SELECT sum(bal) FROM acct")[0][0])
+                for server in (self.cluster.postgres, self.cluster.mariadb)]
         assert sum(sums) == 2 * ACCOUNTS * BALANCE
         assert set(has) <= pg and not set(lacks) & pg
         assert self.cluster.postgres.prepared() + self.cluster.mariadb.prepared() == 0
@@ -72,12 +77,16 @@ class Site(Machine):
 
     @contextlib.contextmanager
     def half_prepared(self):
-        """Within the block, one transaction is prepared only in PostgreSQL, and another one only in MariaDB.  Then both commit."""
+        """Within the block, one transaction is prepared only in PostgreSQL, and another one only in MariaDB.
+
+        Then both commit.
+        """
         with txcoord.Client(self.cluster.endpoint) as client:
             transactions = [client.begin(timeout=600) for _ in RMS]
             for tx, rm in zip(transactions, RMS):
                 tx.execute(rm, entry(tx.gtrid), last=True)
-            poll(lambda: self.cluster.postgres.prepared() and self.cluster.mariadb.prepared(), 60, "the branches are prepared")
+            poll(lambda: self.cluster.postgres.prepared() and self.cluster.mariadb.prepared(), 60,
+                 "the branches are prepared")
             yield [tx.gtrid for tx in transactions]
             for tx, rm in zip(transactions, reversed(RMS)):
                 tx.execute(rm, entry(tx.gtrid), last=True)
@@ -115,5 +124,6 @@ def entry(name):
 
 @contextlib.contextmanager
 def new_site(lease="5s"):
-    with Cluster(settings={"lease": lease, "connections": 12, "agent": "    drain_timeout = 1s"}, agents=("both",)) as cluster:
+    with Cluster(settings={"lease": lease, "connections": 12, "agent": "    drain_timeout = 1s"},
+                 agents=("both",)) as cluster:
         yield Site(cluster)

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * txc_bad_disk - a disk that is slow or fails, for a process under test.
  *

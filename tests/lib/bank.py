@@ -1,4 +1,6 @@
-"""The bank under load: transfers with ledgers on both sides, and the history of what the clients called and were told."""
+# SPDX-License-Identifier: Apache-2.0
+"""The bank under load: transfers with ledgers on both sides, and the history of what the clients called and were
+told."""
 import os
 import random
 import subprocess
@@ -137,8 +139,8 @@ class Bank:
         for decision in decisions:
             # What wrote in one bank only is no transfer; in three-phase commit (q) its other branch is listed, too.
             gtrid = decision.get("gtrid", "")
-            wrong = {"COMMIT": len(decision.get("branches", ())) == 2 and gtrid not in booked and not gtrid.endswith("q"),
-                     "ABORT": gtrid in booked}
+            wrong = {"COMMIT": len(decision.get("branches", ())) == 2 and gtrid not in booked and
+                     not gtrid.endswith("q"), "ABORT": gtrid in booked}
             if wrong.get(decision["type"]):
                 raise Failure(f"the ledgers do not agree with txctl history: {decision}")
 
@@ -147,8 +149,8 @@ class Bank:
         left = [found.gtrid for found in self.history.unfinished()][-ASKED_AT_THE_END:]
         known = list(self.history.transactions)[-1000:]
         asked = left + random.sample(known, min(ASKED_AT_THE_END, len(known)))
-        done = subprocess.run(self._arguments("ask"), input="\n".join(asked), text=True, capture_output=True, timeout=60,
-                              env=self.cluster.environment(), check=False)
+        done = subprocess.run(self._arguments("ask"), input="\n".join(asked), text=True, capture_output=True,
+                              timeout=60, env=self.cluster.environment(), check=False)
         if done.returncode:
             raise Failure(f"nobody answers questions: {done.stderr}")
 

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """A whole installation for tests and benchmarks: private PostgreSQL and MariaDB, a coordinator, two agents.
 
 Everything lives in one temporary folder and on unix sockets in it, or in network namespaces of its own; no service, no
@@ -28,8 +29,10 @@ class Cluster:
     entered = []  # the clusters that are running
     last_logs = []  # logs() of the last cluster that an exception has ended; its directory is gone
 
-    def __init__(self, build=None, source=None, agents=("pg", "my"), settings=None, keep=False, replicas=1, network=None):
-        """replicas: how many coordinators; network: the namespaces they run in (network.py), if not in the test's own."""
+    def __init__(self, build=None, source=None, agents=("pg", "my"), settings=None, keep=False, replicas=1,
+                 network=None):
+        """replicas: how many coordinators; network: the namespaces they run in (network.py), if not in the test's
+        own."""
         here = os.path.dirname(os.path.abspath(__file__))
         self.source = source or os.path.dirname(os.path.dirname(here))
         self.build = os.path.abspath(build or os.environ.get("TXC_BUILD", "."))
@@ -41,7 +44,7 @@ class Cluster:
         self.settings = settings or {}
         self.database = self.settings.get("database", "bank")
         self.processes = {}
-        self.daemons = []  # the name and the process of each daemon that was ever started
+        self.started = []  # the name and the process of each daemon that was ever started
         self.restarted = set()  # kinds of agents whose earlier process the leader may still list
         self.others = []  # processes of a test's own that end with the cluster
         self.sections = {}  # of agents that a test makes up: kind -> its resource managers
@@ -81,13 +84,15 @@ class Cluster:
     def crashes(self):
         """Describes the daemons that an assertion or a sanitizer has ended.
 
-        A test that waits for a death at a crash point would take such an end for its own work, and start the daemon again.
+        A test that waits for a death at a crash point would take such an end for its own work, and start the daemon
+        again.
         """
         def last_words(process):
             with open(process.log, encoding="utf-8", errors="replace") as file:
-                return "".join(line for line in file if re.search(r"assert|invariant|Sanitizer|runtime error|^ +#\d", line))
+                return "".join(line for line in file
+                               if re.search(r"assert|invariant|Sanitizer|runtime error|^ +#\d", line))
 
-        return [f"{name} has crashed:\n{last_words(process)}" for name, process in self.daemons
+        return [f"{name} has crashed:\n{last_words(process)}" for name, process in self.started
                 if process.child.poll() in (-signal.SIGABRT, -signal.SIGSEGV, -signal.SIGBUS, -signal.SIGFPE)]
 
     def path(self, name):
@@ -102,7 +107,8 @@ class Cluster:
     def environment(self):
         # Programs are libtool's wrappers or link the library of the build tree.
         libraries = ":".join(os.path.join(self.build, f"src/{name}/.libs") for name in ("libtxcoord", "libtxcoord-tx"))
-        return os.environ | self.variables | {"LD_LIBRARY_PATH": libraries + ":" + os.environ.get("LD_LIBRARY_PATH", "")}
+        return os.environ | self.variables | {"LD_LIBRARY_PATH": libraries + ":" +
+                                              os.environ.get("LD_LIBRARY_PATH", "")}
 
     def outside(self):
         """What a command line begins with that runs where applications and agents do."""
@@ -110,8 +116,8 @@ class Cluster:
 
     def tool(self, name, *arguments, text=""):
         """Runs txctl or txsql; exit status, what it said, its errors."""
-        done = subprocess.run([*self.outside(), self.program(name), *arguments], text=True, capture_output=True, input=text,
-                              timeout=120, env=self.environment(), check=False)
+        done = subprocess.run([*self.outside(), self.program(name), *arguments], text=True, capture_output=True,
+                              input=text, timeout=120, env=self.environment(), check=False)
         return done.returncode, done.stdout, done.stderr
 
     def txctl(self, *arguments):
@@ -126,8 +132,8 @@ class Cluster:
 
     def start_databases(self, rows=1000, balance=1000000):
         last = bool(self.settings.get("last_resource"))
-        self.postgres = Postgres(self.path("pg"), ["max_prepared_transactions=0"] if last else self.settings.get("postgres", ()),
-                                 template="postgres")
+        self.postgres = Postgres(self.path("pg"), ["max_prepared_transactions=0"] if last
+                                 else self.settings.get("postgres", ()), template="postgres")
         self.mariadb = MariaDb(self.path("my"), self.settings.get("mariadb", ()), template="mariadb")
         self.postgres.start()
         self.mariadb.start()
@@ -158,7 +164,8 @@ class Cluster:
         self.group.start(1, *options)
 
     def agent_config(self, kind):
-        """The configuration of an agent: pg, my, both (of these), mem (two in-memory resource managers), mem_a or mem_b."""
+        """The configuration of an agent: pg, my, both (of these), mem (two in-memory resource managers), mem_a or
+        mem_b."""
         rms = {
             "pg": f"""    bank_pg
         plugin = pgsql
@@ -187,7 +194,8 @@ class Cluster:
 """ for name in names)
         rms |= self.sections
         plugins = ":".join(os.path.join(self.build, name, ".libs")
-                           for name in ("plugins/pgsql", "plugins/mysql", "plugins/xa", "plugins/http", "tests/lib/mem"))
+                           for name in ("plugins/pgsql", "plugins/mysql", "plugins/xa", "plugins/http",
+                                        "tests/lib/mem"))
         return f"""agent
     name = agent_{kind}
 {self.agent_listens(kind)}
@@ -218,7 +226,7 @@ rm
         real = os.path.join(os.path.dirname(program), ".libs", os.path.basename(program))
         self.processes[name] = Process([*prefix, real if os.path.exists(real) else program, *arguments],
                                        self.path(f"{name}.log"), env=environment)
-        self.daemons.append((name, self.processes[name]))
+        self.started.append((name, self.processes[name]))
 
     def start_daemons(self):
         self.group.start_all()
@@ -241,7 +249,8 @@ rm
         return f"ipc://{self.path(f'agent_{kind}.sock')}"
 
     def security(self, name):
-        """The lines of a daemon's configuration that it needs for TCP: these networks hold nobody else, but for a test of keys."""
+        """The lines of a daemon's configuration that it needs for TCP: these networks hold nobody else, but for a test
+        of keys."""
         keyring = getattr(self.network, "keyring", None)
         return [f'keyring = "{keyring}"', f'key = "{self.network.key(name)}"'] if keyring else ["insecure = 1"]
 
@@ -265,7 +274,10 @@ rm
         return {rm["rm"]: rm for rm in self.group.status(leader).get("rms", [])} if leader else {}
 
     def _is_stale(self, rm):
-        """True if the leader's entry is from an earlier process of the agent.  It counts as up for five more seconds."""
+        """True if the leader's entry is from an earlier process of the agent.
+
+        It counts as up for five more seconds.
+        """
         kind, process = rm["agent"].removeprefix("agent_"), self.processes.get(rm["agent"])
         if kind not in self.restarted or not process or not process.running() or is_stopped(process.pid):
             return False

@@ -1,5 +1,6 @@
-"""Copies of folders that are taken while their processes stand still, and put back later: what a snapshot, a backup or a
-disk of yesterday does to an installation.  And databases that are made from a template, which takes a second."""
+# SPDX-License-Identifier: Apache-2.0
+"""Copies of folders that are taken while their processes stand still, and put back later: what a snapshot, a backup or
+a disk of yesterday does to an installation.  And databases that are made from a template, which takes a second."""
 import contextlib
 import os
 import shutil
@@ -43,7 +44,8 @@ def stands_still(pid):
 
 
 class Part:
-    """A part of an installation: a database or a replica of the coordinator with its folder, or an agent without one."""
+    """A part of an installation: a database or a replica of the coordinator with its folder, or an agent without
+    one."""
 
     def __init__(self, folder, owner, start):
         """owner: gives what has signal and kill at the moment; start: starts it anew."""
@@ -52,7 +54,8 @@ class Part:
     def freeze(self):
         self.owner().signal(signal.SIGSTOP)
         process = getattr(self.owner(), "process", self.owner())
-        poll(lambda: all(stands_still(pid) for pid in descendants(process.pid)), 30, f"the owner of {self.folder} stands still")
+        poll(lambda: all(stands_still(pid) for pid in descendants(process.pid)), 30,
+             f"the owner of {self.folder} stands still")
 
     def thaw(self):
         self.owner().signal(signal.SIGCONT)
@@ -102,7 +105,7 @@ class Copy:
             part.start()
 
 
-# --- databases from a template -----------------------------------------------------------------------------------------
+# --- databases from a template ----------------------------------------------------------------------------------------
 
 
 SMALL = ("--innodb-log-file-size=8M", "--innodb-buffer-pool-size=32M")
@@ -131,7 +134,7 @@ class Template:
         cluster.mariadb.options += options
 
 
-# --- what happens to transactions while something goes back --------------------------------------------------------------
+# --- what happens to transactions while something goes back -----------------------------------------------------------
 
 
 class Case:
@@ -237,16 +240,17 @@ def go_on(application, seconds):
 
 
 def leave_unfinished(cluster, side, payments):
-    """Decisions are on record that one agent does not hear, since it sleeps.  The test carries one of them out, as the agent
-    would have done if it had fallen asleep just before its report.  (An agent that is restarted for this would have a new
-    lock, under which the votes of the other payments no longer count.)"""
+    """Decisions are on record that one agent does not hear, since it sleeps.  The test carries one of them out, as the
+    agent would have done if it had fallen asleep just before its report.  (An agent that is restarted for this would
+    have a new lock, under which the votes of the other payments no longer count.)"""
     other = cluster.mariadb if side == "pg" else cluster.postgres
     for fate in ("unreported", "half committed"):
         if fate in payments:
             cluster.processes[f"agent_{side}"].signal(signal.SIGSTOP)
             payments[fate].end("commit")
             gtrid = payments[fate].gtrid
-            poll(lambda gtrid=gtrid: [gtrid] in other.rows("SELECT gtrid FROM ledger"), 30, "the other database commits")
+            poll(lambda gtrid=gtrid: [gtrid] in other.rows("SELECT gtrid FROM ledger"), 30,
+                 "the other database commits")
     if "unreported" in payments:
         commit = commit_in_postgres if side == "pg" else commit_in_mariadb
         commit(cluster, payments["unreported"].gtrid)

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """A client of CURVE (rfc.zeromq.org/spec/26) on a plain socket, for what libzmq would refuse to send."""
 import ctypes
 import ctypes.util
@@ -55,7 +56,8 @@ class RawCurve:
         self.socket.sendall(b"\xff" + bytes(8) + b"\x7f\x03\x00" + b"CURVE".ljust(20, b"\0") + bytes(32))
         self.file.read(64)
         first = _shared(server, short_secret)
-        self._write(b"\x05HELLO\x01\x00" + bytes(72) + short_public + self._seal(first, b"CurveZMQHELLO---", bytes(64)), 4)
+        self._write(b"\x05HELLO\x01\x00" + bytes(72) + short_public + self._seal(first, b"CurveZMQHELLO---", bytes(64)),
+                    4)
         welcome = self._read()
         opened = _open(first, b"WELCOME-" + welcome[8:24], welcome[24:])
         server_short, cookie = opened[:32], opened[32:]

@@ -1,6 +1,8 @@
+# SPDX-License-Identifier: Apache-2.0
 """Private PostgreSQL and MariaDB servers.  As root they run as their own users.
 
-TXC_PG_BIN can name the folder of another PostgreSQL's programs, and TXC_MYSQLD a MySQL server that takes MariaDB's place.
+TXC_PG_BIN can name the folder of another PostgreSQL's programs, and TXC_MYSQLD a MySQL server that takes MariaDB's
+place.
 """
 import contextlib
 import copy
@@ -38,13 +40,15 @@ def procedures_of(database):
 def setup_command(url, *options):
     """txctl setup of the build tree, which TXC_BUILD names."""
     build = os.path.abspath(os.environ.get("TXC_BUILD", "."))
-    return [f"{build}/src/txctl/txctl", "setup", f"--plugins={build}/plugins/pgsql/.libs:{build}/plugins/mysql/.libs", *options, url]
+    return [f"{build}/src/txctl/txctl", "setup", f"--plugins={build}/plugins/pgsql/.libs:{build}/plugins/mysql/.libs",
+            *options, url]
 
 
 def set_up(url, *options, **named):
     """Runs txctl setup, and returns the lines for txagent.cfg.  named: options with values; None leaves one out."""
     options += tuple(f"--{name}={value}" for name, value in named.items() if value)
-    done = subprocess.run(setup_command(url, *options), stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
+    done = subprocess.run(setup_command(url, *options), stdin=subprocess.DEVNULL, capture_output=True, text=True,
+                          check=False)
     if done.returncode not in (0, 3):  # 3: the server needs a restart, as one without prepared transactions does
         raise Failure(f"txctl setup: {done.stderr}")
     return done.stdout
@@ -132,11 +136,15 @@ class Postgres:
 
     def install(self, database="bank", agent="txagent", app=None, managed=False, account=None):
         """Runs txctl setup in this database.  app: an existing role that may enlist its connections.  managed: as the
-        administrator of a managed service, who is no superuser.  account: the role of a key, to set up instead of agent."""
+        administrator of a managed service, who is no superuser.  account: the role of a key, to set up instead of
+        agent."""
         if managed:
-            self.psql("-c", "CREATE ROLE administrator LOGIN CREATEROLE", "-c", f"ALTER DATABASE {database} OWNER TO administrator")
-        owner = self.psql("-c", f"SELECT datdba::regrole FROM pg_database WHERE datname = '{database}'", database=database)
-        set_up(self.url("administrator" if owner == "administrator" else "postgres", database), "--no-grants", work=agent, app=app, account=account)
+            self.psql("-c", "CREATE ROLE administrator LOGIN CREATEROLE", "-c",
+                      f"ALTER DATABASE {database} OWNER TO administrator")
+        owner = self.psql("-c", f"SELECT datdba::regrole FROM pg_database WHERE datname = '{database}'",
+                          database=database)
+        set_up(self.url("administrator" if owner == "administrator" else "postgres", database), "--no-grants",
+               work=agent, app=app, account=account)
 
     def url(self, user="postgres", database="bank"):
         return f"postgres://{user}@/{database}?host={urllib.parse.quote(self.folder)}"
@@ -162,7 +170,8 @@ class Postgres:
         state = "sync" if synchronous else "async"
         sql = f"SELECT count(*) FROM pg_stat_replication WHERE application_name = '{name}' AND sync_state = '{state}'"
         poll(lambda: self.psql("-c", sql, database="postgres") == "1", 30, "the standby follows")
-        if synchronous:  # Commits wait only after the checkpointer has read the setting, which it does before a checkpoint.
+        # Commits wait only after the checkpointer has read the setting, which it does before a checkpoint.
+        if synchronous:
             self.psql("-c", "CHECKPOINT", database="postgres")
         return standby
 
@@ -193,7 +202,8 @@ class Postgres:
         return subprocess.run(command, capture_output=True, text=True, check=True).stdout
 
     def load(self, dump):
-        command = [f"{self.bin}/psql", "-X", "-q", "-h", self.folder, "-U", "postgres"]  # the role postgres is there already
+        # Errors are ignored, because the role postgres is there already.
+        command = [f"{self.bin}/psql", "-X", "-q", "-h", self.folder, "-U", "postgres"]
         subprocess.run(command, input=dump, capture_output=True, text=True, check=True)
 
     # --- processes
@@ -214,8 +224,8 @@ class Postgres:
 
     def kill(self):
         """kill -9 of the server and of every process of it."""
-        # A running server could fork a child that the list lacks.  That child would keep the shared memory, and the next
-        # start would fail.
+        # A running server could fork a child that the list lacks.  That child would keep the shared memory, and the
+        # next start would fail.
         self.process.suspend()
         children = self._children()
         self.process.kill()
@@ -272,7 +282,8 @@ class MariaDb:
     def _install(self):
         name = ["--user=mysql"] if self.user else []
         program, *options = (MYSQLD, "--initialize-insecure") if MYSQLD else (
-            "mariadb-install-db", "--auth-root-authentication-method=normal", "--skip-test-db", "--innodb-log-file-size=8M")
+            "mariadb-install-db", "--auth-root-authentication-method=normal", "--skip-test-db",
+            "--innodb-log-file-size=8M")
         done = subprocess.run([program, "--no-defaults", *name, f"--datadir={self.data}", *options],
                               capture_output=True, text=True, check=False, env=self.environment)
         if done.returncode:
@@ -282,8 +293,8 @@ class MariaDb:
         program = MYSQLD or shutil.which("mariadbd") or "/usr/sbin/mariadbd"
         self.process = Process([program, "--no-defaults", f"--datadir={self.data}", f"--socket={self.socket}",
                                 "--skip-networking", "--skip-log-bin", "--max-connections=400",
-                                "--innodb-buffer-pool-size=256M", "--loose-innodb-log-file-size=128M", "--loose-mysqlx=0",
-                                *self.options],
+                                "--innodb-buffer-pool-size=256M", "--loose-innodb-log-file-size=128M",
+                                "--loose-mysqlx=0", *self.options],
                                os.path.join(os.path.dirname(self.folder), "mariadb.log"), env=self.environment,
                                **self.user, **process_options)
         poll(self._ready, 60, "MariaDB answers")
@@ -322,8 +333,8 @@ class MariaDb:
     # --- replicas
 
     def replica(self, folder):
-        """A server that follows this one, started.  This one, which has its binary log on, is restarted for it: it is reached
-        by TCP then, which replication needs."""
+        """A server that follows this one, started.  This one, which has its binary log on, is restarted for it: it is
+        reached by TCP then, which replication needs."""
         port = free_port()
         self.sql("CREATE USER IF NOT EXISTS replica; GRANT REPLICATION SLAVE ON *.* TO replica", database=None)
         number = self.sql("SELECT @@server_id + 1", database=None)
@@ -334,7 +345,8 @@ class MariaDb:
         self.start()
         other.start()
         other.sql("SET GLOBAL gtid_slave_pos = @@gtid_binlog_pos; CHANGE MASTER TO master_host = '127.0.0.1', "
-                  f"master_port = {port}, master_user = 'replica', master_use_gtid = slave_pos; START SLAVE", database=None)
+                  f"master_port = {port}, master_user = 'replica', master_use_gtid = slave_pos; START SLAVE",
+                  database=None)
         return other
 
     def await_replica(self, other):
@@ -354,8 +366,9 @@ class MariaDb:
     # --- sessions
 
     def end_sessions(self, condition):
-        """Kills the sessions of the process list that meet the condition, and waits until they have released their prepared
-        branches.  A session leaves that list before it does so.  In between, XA COMMIT and XA ROLLBACK answer OK and do nothing."""
+        """Kills the sessions of the process list that meet the condition, and waits until they have released their
+        prepared branches.  A session leaves that list before it does so.  In between, XA COMMIT and XA ROLLBACK answer
+        OK and do nothing."""
         listed = f"SELECT ID FROM information_schema.PROCESSLIST WHERE {condition}"
         sessions = self.sql(listed).split()
         for session in sessions:
@@ -386,7 +399,8 @@ class MariaDb:
     def client(self, database="bank"):
         """The command of a session, which reads SQL."""
         # From version 11.4, the client would refuse the certificate of a test's authority.
-        command = ["mariadb", "--no-defaults", "--skip-ssl", "-u", "root", "-S", self.socket, "-N", "-B", "--unbuffered"]
+        command = ["mariadb", "--no-defaults", "--skip-ssl", "-u", "root", "-S", self.socket, "-N", "-B",
+                   "--unbuffered"]
         return command + ([database] if database else [])
 
     def sql(self, sql, database="bank"):
@@ -399,8 +413,12 @@ class MariaDb:
         return [line.split("\t") for line in self.sql(sql).splitlines()]
 
     def locked_rows(self, table):
-        """How many rows are locked now.  INNODB_TRX cannot tell: it is a cache that grows older while anybody reads it."""
-        return len(self.rows(f"SELECT * FROM {table}")) - len(self.rows(f"SELECT * FROM {table} FOR UPDATE SKIP LOCKED"))
+        """How many rows are locked now.
+
+        INNODB_TRX cannot tell: it is a cache that grows older while anybody reads it.
+        """
+        return len(self.rows(f"SELECT * FROM {table}")) - len(
+            self.rows(f"SELECT * FROM {table} FOR UPDATE SKIP LOCKED"))
 
     def prepared(self):
         return len(self.sql("XA RECOVER", database=None).splitlines())

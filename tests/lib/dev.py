@@ -1,4 +1,6 @@
-"""`txcoord dev` as a user runs it, and two databases as a user has them: on TCP, with passwords, and without txcoord."""
+# SPDX-License-Identifier: Apache-2.0
+"""`txcoord dev` as a user runs it, and two databases as a user has them: on TCP, with passwords, and without
+txcoord."""
 import contextlib
 import os
 import pty
@@ -30,7 +32,8 @@ class Servers:
         self.postgres = cluster.postgres = Postgres(
             cluster.path("pg"), ["listen_addresses=127.0.0.1,::1", f"port={self.pg_port}"], template="postgres")
         self.mariadb = cluster.mariadb = MariaDb(
-            cluster.path("my"), ["--skip-networking=0", "--bind-address=127.0.0.1", f"--port={self.my_port}"], template="mariadb")
+            cluster.path("my"), ["--skip-networking=0", "--bind-address=127.0.0.1", f"--port={self.my_port}"],
+            template="mariadb")
 
     def start(self):
         Path(self.postgres.data, "pg_hba.conf").write_text(
@@ -69,15 +72,18 @@ def two_servers():
 
 
 class Dev:
-    """Runs a command that starts txcoord dev.  typed: its input is a terminal, at which the user has typed this text."""
+    """Runs a command that starts txcoord dev.
+
+    typed: its input is a terminal, at which the user has typed this text.
+    """
 
     def __init__(self, command, cwd, env=None, typed=None):
         self.cwd = Path(cwd)
         self.output = tempfile.TemporaryFile("a+b", buffering=0)
         self.terminal, stdin = pty.openpty() if typed is not None else (None, os.open(os.devnull, os.O_RDONLY))
         environment = {name: value for name, value in (env or os.environ).items() if not name.startswith("PG") or env}
-        self.child = subprocess.Popen(command, cwd=cwd, env=environment, stdin=stdin, stdout=self.output, stderr=self.output,
-                                      start_new_session=True)
+        self.child = subprocess.Popen(command, cwd=cwd, env=environment, stdin=stdin, stdout=self.output,
+                                      stderr=self.output, start_new_session=True)
         os.close(stdin)
         self.daemons = {}  # name: pid
         if typed:
@@ -115,7 +121,8 @@ class Dev:
 
     def ready(self):
         self.await_text("Press Ctrl-C to stop.")
-        listed = subprocess.run(["pgrep", "-l", "-P", str(self.child.pid)], capture_output=True, text=True, check=True).stdout
+        listed = subprocess.run(["pgrep", "-l", "-P", str(self.child.pid)], capture_output=True, text=True,
+                                check=True).stdout
         self.daemons = {name.removeprefix("lt-"): int(pid) for pid, name in map(str.split, listed.splitlines())}
         return self
 

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Disks of a group of replicas that are full, slow, or fail.
 
 A full disk is a small file system of its own, with a file that takes all of its space.  It is mounted in a mount

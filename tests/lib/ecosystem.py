@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Builds txcoord's packages with Maven, pip and Go, as a user does, and the projects that depend on them."""
 import functools
 import os
@@ -20,8 +21,8 @@ def environment(**more):
 
 
 def call(*command, cwd=None, **variables):
-    done = subprocess.run(command, cwd=cwd, env=environment(**variables), stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-                          stderr=subprocess.STDOUT, text=True, check=False)
+    done = subprocess.run(command, cwd=cwd, env=environment(**variables), stdin=subprocess.DEVNULL,
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
     if done.returncode != 0:
         raise Failure(f"{' '.join(map(str, command))} has failed:\n{done.stdout[-30000:]}")
     return done.stdout
@@ -32,8 +33,8 @@ def copy(project, directory):
 
 
 def mvn(project, *arguments, **variables):
-    return call("mvn", "--batch-mode", "--no-transfer-progress", f"-Dmaven.repo.local={downloads()}/maven", *arguments, cwd=project,
-                **variables)
+    return call("mvn", "--batch-mode", "--no-transfer-progress", f"-Dmaven.repo.local={downloads()}/maven", *arguments,
+                cwd=project, **variables)
 
 
 @functools.cache
@@ -50,7 +51,8 @@ def class_path(project):
 def python_environment(directory):
     """Makes a virtual environment with txcoord and the frameworks, and returns the directory of its programs."""
     call(sys.executable, "-m", "venv", directory)
-    call(directory / "bin/pip", "install", "--no-compile", "./contrib/python", "-r", TESTS / "requirements.txt", cwd=TOP)
+    call(directory / "bin/pip", "install", "--no-compile", "./contrib/python", "-r", TESTS / "requirements.txt",
+         cwd=TOP)
     return directory / "bin"
 
 

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The bank on applications' own connections, while the application or a server dies or stops."""
 import os
 import signal
@@ -8,8 +9,8 @@ from cluster import poll
 from processes import Process
 
 LOADS = ("executed", "enlisted", "mixed")
-VERBS = ("BEGIN", "PREPARE TRANSACTION", "COMMIT PREPARED", "ROLLBACK PREPARED", "COMMIT", "ROLLBACK", "SELECT pg_catalog.current",
-         "XA START", "XA END", "XA PREPARE", "XA COMMIT", "XA ROLLBACK")
+VERBS = ("BEGIN", "PREPARE TRANSACTION", "COMMIT PREPARED", "ROLLBACK PREPARED", "COMMIT", "ROLLBACK",
+         "SELECT pg_catalog.current", "XA START", "XA END", "XA PREPARE", "XA COMMIT", "XA ROLLBACK")
 
 
 def configuration(cluster, more="", rms="", name="tx.cfg", user="app", conninfo=None, socket=None,
@@ -47,15 +48,16 @@ class EnlistBank(Bank):
         common = [self._path(self.runs), str(threads), str(ACCOUNTS), str(self.runs)]
         if self.program == "bank_tx":
             return common, configuration(self.cluster)
-        return [self.cluster.endpoint, *common, self.cluster.postgres.conninfo(self.role), self.cluster.mariadb.socket, "app",
-                self.mix], {}
+        return [self.cluster.endpoint, *common, self.cluster.postgres.conninfo(self.role), self.cluster.mariadb.socket,
+                "app", self.mix], {}
 
     def start_program(self, threads):
         """A run of it; its process."""
         where = os.path.join(self.cluster.build, "tests/bank")
         real = os.path.join(where, ".libs", self.program)
         arguments, told = self.arguments(threads)
-        environment = self.cluster.environment() | {"BANK_ENLIST_CRASH": self.crash, "BANK_ENLIST_VICTIMS": self.victims,
+        environment = self.cluster.environment() | {"BANK_ENLIST_CRASH": self.crash,
+                                                    "BANK_ENLIST_VICTIMS": self.victims,
                                                     "BANK_ENLIST_VERBOSE": "1"} | told
         program = real if os.path.exists(real) else os.path.join(where, self.program)
         return Process([*self.cluster.outside(), program, *arguments], self.cluster.path("load.log"), env=environment)
@@ -124,7 +126,8 @@ def accounts(cluster):
     cluster.postgres.psql("-c", "CREATE ROLE app LOGIN; CREATE ROLE member LOGIN NOINHERIT; CREATE ROLE stranger LOGIN;"
                           "CREATE ROLE tenant; GRANT txagent TO member; GRANT tenant TO app, member;"
                           "GRANT SELECT, INSERT, UPDATE, DELETE ON acct, ledger TO app, member, stranger, tenant")
-    cluster.mariadb.sql("CREATE USER app@localhost; GRANT SELECT, INSERT, UPDATE, DELETE ON bank.* TO app@localhost", database=None)
+    cluster.mariadb.sql("CREATE USER app@localhost; GRANT SELECT, INSERT, UPDATE, DELETE ON bank.* TO app@localhost",
+                        database=None)
     cluster.allow_enlisting("app")
     cluster.postgres.install(app="member")
 
@@ -169,7 +172,8 @@ def kill(bank, cell, rng):
     name = cell.split()[0]
     bank.start_load()
     bank.await_progress(rng.randint(5, 60))
-    victim = {"postgres": bank.cluster.postgres, "mariadb": bank.cluster.mariadb}.get(name) or bank.cluster.processes[name]
+    victim = {"postgres": bank.cluster.postgres,
+              "mariadb": bank.cluster.mariadb}.get(name) or bank.cluster.processes[name]
     victim.kill()
     prepared = bank.prepared()
     bank.cluster.restart(name)
@@ -180,8 +184,8 @@ def kill(bank, cell, rng):
 
 
 def asleep(bank, _cell, _rng):
-    """The application stops between its votes and their outcomes, and an agent is started anew meanwhile: only the markers
-    say whose session holds the branches that MariaDB lists."""
+    """The application stops between its votes and their outcomes, and an agent is started anew meanwhile: only the
+    markers say whose session holds the branches that MariaDB lists."""
     cluster = bank.cluster
     bank.start_load()
     bank.await_progress(10)
@@ -202,8 +206,10 @@ def asleep(bank, _cell, _rng):
 
 def cells_of(verbs):
     """Returns the names of all faults that `play` knows for these statements."""
-    cells = [f"{how} {where} {verb}" for verb in verbs for where in ("before", "sent", "after") for how in ("kill", "stop")]
-    return [*cells, *(f"{name} killed" for name in ("txcoord", "agent_pg", "agent_my", "postgres", "mariadb")), "asleep"]
+    cells = [f"{how} {where} {verb}" for verb in verbs for where in ("before", "sent", "after")
+             for how in ("kill", "stop")]
+    return [*cells, *(f"{name} killed" for name in ("txcoord", "agent_pg", "agent_my", "postgres", "mariadb")),
+            "asleep"]
 
 
 def play(bank, cell, rng):

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The checks that every example of a transfer must pass.  People copy examples.
 
 Each check takes `run`, which runs the example once, and returns its exit status and all that it has printed.
@@ -38,7 +39,8 @@ def check_refusals(cluster, run):
     absent = "UPDATE acct SET id = -1 WHERE id = 1", "UPDATE acct SET id = 1 WHERE id = -1", "no such account|row"
     before = balances(cluster)
     empty = "UPDATE acct SET bal = 0 WHERE id = 1", f"UPDATE acct SET bal = bal + {before[0]} WHERE id = 1", ""
-    for server, (change, undo, reason) in (cluster.mariadb, absent), (cluster.postgres, absent), (cluster.postgres, empty):
+    for server, (change, undo, reason) in (cluster.mariadb,
+                                           absent), (cluster.postgres, absent), (cluster.postgres, empty):
         server.rows(change)
         try:
             status, said = run()

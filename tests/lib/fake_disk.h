@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * fake_disk.h - a disk in memory that loses and tears unsynced writes in a crash.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * fake_peer.h - a coordinator and an agent in one thread, for tests of the library.
  *

@@ -1,4 +1,6 @@
-"""Transactions that are at different points when a copy is taken, and what became of each when the copy was put back."""
+# SPDX-License-Identifier: Apache-2.0
+"""Transactions that are at different points when a copy is taken, and what became of each when the copy was put
+back."""
 import collections
 import contextlib
 import json
@@ -17,9 +19,10 @@ FATES = {
     "rolled back": "prepared, and rolled back before the copy was taken",
     "then committed": "prepared in the copy; committed before the copy was put back",
     "then rolled back": "prepared in the copy; rolled back before the copy was put back",
-    "half committed": "prepared in the copy; committed since, but one database has not heard of it when the copy is put back",
-    "unreported": "prepared in the copy; committed since in both databases, but one's agent was killed before it could say so",
-    "still open": "prepared in the copy; its application asks for the commit when the copy is back",
+    "half committed": "prepared in the copy; committed since, but one database has not heard of it when the copy is "
+    "put back",
+    "unreported": "prepared in the copy; committed since in both databases, but one's agent was killed before it "
+    "could say so", "still open": "prepared in the copy; its application asks for the commit when the copy is back",
     "later": "begun and committed after the copy was taken",
 }
 
@@ -165,8 +168,8 @@ def lost(cluster, rm):
 
 
 def warnings(cluster):
-    """What the daemons have reported as no mere information; but not that a connection was lost, as when a server ends, or that
-    a transaction has waited: that says nothing of its end."""
+    """What the daemons have reported as no mere information; but not that a connection was lost, as when a server ends,
+    or that a transaction has waited: that says nothing of its end."""
     harmless = "connection lost", "the transaction has waited"
     lines = []
     for name in cluster.processes:
@@ -232,7 +235,8 @@ class Verdict:
         return WHOLE if all(word in truth + vague for word in (self.payment.told, self.answer)) else FALSE
 
     def __str__(self):
-        states = ["prepared" if waits else "committed" if there else "absent" for waits, there in zip(self.waits, self.there)]
+        states = ["prepared" if waits else "committed" if there else "absent"
+                  for waits, there in zip(self.waits, self.there)]
         return (f"{self.payment.fate}: {self.text}: {self.payment.gtrid}: PostgreSQL {states[0]}, MariaDB {states[1]}; "
                 f"the application was told {self.payment.told}, somebody else {self.answer}; an operator is told "
                 f"{'how to end it' if self.remedied else 'of it' if self.named else 'nothing'}; "
@@ -249,7 +253,10 @@ def settle(cluster, payments, seconds):
 
 
 def judge(cluster, payments, case, seconds=12):
-    """A verdict on each; a fault is one that stays.  seconds: for how long branches that need an operator are watched."""
+    """A verdict on each; a fault is one that stays.
+
+    seconds: for how long branches that need an operator are watched.
+    """
     settle(cluster, payments, seconds if case.needs_operator else PATIENCE)
     end = time.monotonic() + PATIENCE
     while True:

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * file_xa.h - a small resource manager with an XA switch, for tests: counters in a folder, which
  * application and agent share as they would a server.

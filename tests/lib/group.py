@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The coordinator of a cluster: one replica, or a group of three or five, each a process with a log of its own."""
 import json
 import os
@@ -131,7 +132,8 @@ class Group:
     def await_caught_up(self, number, seconds=30):
         """Until it has applied what the leader has applied by now."""
         slot = poll(lambda: self.status(self.leader()).get("applied_slot"), seconds, "the leader says how far it is")
-        poll(lambda: self.status(number).get("applied_slot", 0) >= slot, seconds, f"replica {number} reaches slot {slot}")
+        poll(lambda: self.status(number).get("applied_slot", 0) >= slot, seconds,
+             f"replica {number} reaches slot {slot}")
 
     def await_settled(self):
         """Waits until one of the running replicas leads, and the others follow."""

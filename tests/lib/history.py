@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """What the bank's clients called and were told, and whether all of it can be true.
 
 A history is what bank_load writes (tests/bank/bank_history.h), in any number of files:
@@ -15,7 +16,8 @@ An operation takes effect at one moment between its call and its return; without
 any moment after its call, or never.  To every transaction belong moments of its own:
 
     asked <= decided <= applied, at each of the two banks          asked: when its commit was called, or later
-    ended <= forgotten, decided <= forgotten                       ended: when its commit or rollback was called, or later
+    ended <= forgotten, decided <= forgotten                       ended: when its commit or rollback was called, or
+    later
 
 Being told an outcome says that it was decided by then, and "pending" that it was not; reading its row says that it was
 applied, and reading none that it was not.  A history is right if such moments exist: if for no two of them what must
@@ -56,7 +58,8 @@ class Operation:
     __slots__ = ("name", "thread", "called", "returned", "detail", "code", "source", "line")
 
     def __init__(self, name, thread, called, detail, source, line):
-        self.name, self.thread, self.called, self.detail, self.source, self.line = name, thread, called, detail, source, line
+        self.name, self.thread, self.called, self.detail, self.source, self.line = name, thread, called, detail, \
+            source, line
         self.returned = self.code = None
 
     def __str__(self):
@@ -183,10 +186,11 @@ class History:
             source.commits += 1
 
     def count(self, source):
-        """Of the transfers that the clients of this file ran: committed and rolled back as they were told, and those that
-        they ended without being told how."""
+        """Of the transfers that the clients of this file ran: committed and rolled back as they were told, and those
+        that they ended without being told how."""
         codes = [found.told_owner() for found in source.begun if found.kind == TRANSFER and found.ended()]
-        return {"committed": codes.count(COMMITTED), "rolled_back": codes.count(ROLLED_BACK), "unknown": codes.count(None)}
+        return {"committed": codes.count(COMMITTED), "rolled_back": codes.count(ROLLED_BACK),
+                "unknown": codes.count(None)}
 
     def unfinished(self):
         """Transactions of which their owner was told nothing."""
@@ -217,7 +221,8 @@ class History:
             if found is None or found.began is None:
                 violations.append(Violation("unknown-row", gtrid, "in the ledgers, but nobody began it"))
             elif gtrid in my and (row != my[gtrid] or row != found.order):
-                violations.append(Violation("altered", gtrid, f"{found.order} was asked for, {row} and {my[gtrid]} written"))
+                violations.append(Violation("altered", gtrid,
+                                            f"{found.order} was asked for, {row} and {my[gtrid]} written"))
         for gtrid, found in self.transactions.items():
             if gtrid in pg or gtrid in my:
                 if found.rolled_back:
@@ -289,7 +294,8 @@ def judge_told(transaction, early=()):
                 violate("forgotten-early", operation)
     order("forgotten-early", ends[:1], forgotten)
 
-    on_record = [operation for operation in rolled_back if operation.name == "rollback" and operation.detail == "logged"]
+    on_record = [operation for operation in rolled_back if operation.name == "rollback" and
+                 operation.detail == "logged"]
     if transaction.kind in (TRANSFER, WRITES):
         on_record += committed
     order("stale-pending", pending, on_record + forgotten + [one for one in seen if one.detail not in early])

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Java in the tests: Debian's jars, the compiler, JUnit, programs that answer lines, and databases for JDBC."""
 import contextlib
 import itertools
@@ -22,7 +23,8 @@ POOLS = [*(f"commons-{name}" for name in "dbcp dbcp2 pool pool2 logging".split()
 JUNIT = ["apiguardian-api", "opentest4j", "opentest4j-reporting-events", "opentest4j-reporting-schema", "picocli",
          "univocity-parsers", *(f"junit-jupiter-{name}" for name in ("api", "engine", "params")),
          *(f"junit-platform-{name}" for name in ("commons", "console", "engine", "launcher", "reporting"))]
-SPRING = ["commons-logging", *(f"spring3-{name}" for name in "aop beans context core expression jdbc orm transaction".split())]
+SPRING = ["commons-logging",
+          *(f"spring3-{name}" for name in "aop beans context core expression jdbc orm transaction".split())]
 JPA = ["eclipselink", "eclipselink-jpa-2.1-spec", "org.eclipse.persistence.jpa.jpql", "asm-all"]
 
 
@@ -52,9 +54,10 @@ def javac(directory, sources, *libraries):
     """Compiles these files, and the classes of TESTS that they use, against the built jar and Debian's jars with these
     names.  Returns the class path that runs them, as a list."""
     path = [built(), *jars("jna", JTA, *libraries)]
-    subprocess.run([tool("javac"), *(f"-J{option}" for option in QUICK), "-encoding", "UTF-8", "-proc:none", "-parameters",
-                    "-Xlint:all,-path,-classfile", "-Werror", "-cp", ":".join(path), "-sourcepath", TESTS, "-d", directory,
-                    *sources], check=True)
+    subprocess.run([tool("javac"), *(f"-J{option}" for option in QUICK), "-encoding", "UTF-8", "-proc:none",
+                    "-parameters",
+                    "-Xlint:all,-path,-classfile", "-Werror", "-cp", ":".join(path), "-sourcepath", TESTS, "-d",
+                    directory, *sources], check=True)
     return [str(directory), *path]
 
 
@@ -67,7 +70,8 @@ def java(path, *arguments, properties=None, options=QUICK):
 def junit(path, classes, properties):
     """Runs the tests of these classes of the package txcoord in one JVM."""
     subprocess.run(java(path, "org.junit.platform.console.ConsoleLauncher", "--disable-banner", "--disable-ansi-colors",
-                        "--fail-if-no-tests", *(f"--select-class=txcoord.{name}" for name in classes), properties=properties),
+                        "--fail-if-no-tests", *(f"--select-class=txcoord.{name}" for name in classes),
+                        properties=properties),
                    check=True)
 
 
@@ -129,7 +133,8 @@ def jdbc_cluster(rows=100, settings=None, **options):
     pg, my = free_port(), free_port()
     settings = dict(settings or {})
     settings["postgres"] = ["listen_addresses=127.0.0.1", *settings.get("postgres", ())]
-    settings["mariadb"] = ["--skip-networking=0", "--bind-address=127.0.0.1", f"--port={my}", *settings.get("mariadb", ())]
+    settings["mariadb"] = ["--skip-networking=0", "--bind-address=127.0.0.1", f"--port={my}",
+                           *settings.get("mariadb", ())]
     # The port is also part of the name of PostgreSQL's socket, so the server and all its clients must know it.
     with unittest.mock.patch.dict(os.environ, PGPORT=str(pg)), Cluster(settings=settings, **options) as cluster:
         cluster.start_databases(rows=rows)

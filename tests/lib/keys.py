@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Replicas and agents on loopback addresses of their own, 127.0.0.2 and up, with keys."""
 import contextlib
 import os
@@ -70,7 +71,6 @@ class KeyedPeer(Peer):
 
     def __init__(self, proto, endpoint, secret=None, server=None):
         """secret: the file of its secret key, None: it has none; server: the public key that it expects there."""
-        # pylint: disable=super-init-not-called
         self.proto = proto
         self.socket = zmq.Context.instance().socket(zmq.DEALER)
         self.socket.linger = self.socket.sndtimeo = 0

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Kubernetes without containers: the real API server and controllers, and pods that are processes in namespaces.
 
 This module takes the place of the scheduler, the kubelet and the cluster's DNS.  A pod has the command, environment,
@@ -38,7 +39,7 @@ PROBE_DEFAULTS = {"initialDelaySeconds": 0, "periodSeconds": 10, "timeoutSeconds
 TICK = 0.25
 DNS_CACHE_SECONDS = 8  # CoreDNS usually keeps an answer for 30 s.
 VOLUME_SYNC_SECONDS = 20  # A kubelet updates the files of a running pod about once a minute.
-UNVERIFIED = ssl._create_unverified_context()  # pylint: disable=protected-access
+UNVERIFIED = ssl._create_unverified_context()
 
 # Only a kubelet can serve "kubectl exec", so this script takes its place.
 KUBECTL = """#!/bin/sh
@@ -187,9 +188,11 @@ class Pod(threading.Thread):
 
     def _set_ready(self, is_ready):
         self.is_ready = is_ready
-        condition = {"type": "Ready", "status": str(is_ready), "lastTransitionTime": time.strftime("%FT%TZ", time.gmtime())}
+        condition = {"type": "Ready", "status": str(is_ready),
+                     "lastTransitionTime": time.strftime("%FT%TZ", time.gmtime())}
         self._report("PATCH", f"{self.path}/status", {
-            "status": {"phase": "Running", "podIP": self.address, "podIPs": [{"ip": self.address}], "conditions": [condition]}})
+            "status": {"phase": "Running", "podIP": self.address, "podIPs": [{"ip": self.address}],
+                       "conditions": [condition]}})
 
     def _watch(self):
         """Runs the probes.  Returns when the process has ended or must be restarted, or the pod is deleted."""
@@ -217,7 +220,8 @@ class Pod(threading.Thread):
                     self._set_ready(has_passed)
 
     def _run_container(self):
-        command = [re.sub(r"\$\((\w+)\)", lambda found: self.variables[found[1]], word) for word in self.container["command"]]
+        command = [re.sub(r"\$\((\w+)\)", lambda found: self.variables[found[1]], word)
+                   for word in self.container["command"]]
         self.process = Process([*self.enter, *command], self._log())
         self._set_ready(False)
         self._watch()
@@ -235,7 +239,7 @@ class Pod(threading.Thread):
                 self.deleted.wait(1)
             self.kubernetes.network.cut_off(self.host)
             self._report("DELETE", self.path, {"gracePeriodSeconds": 0, "preconditions": {"uid": self.uid}})
-        except Exception:  # pylint: disable=broad-except
+        except Exception:
             self.kubernetes.errors.append(f"{self.name}: {traceback.format_exc()}")
         finally:
             self.kill()
@@ -264,9 +268,12 @@ class Kubernetes:
         self._stopping = threading.Event()
         self._node = threading.Thread(target=self._run_node, daemon=True)
         self.environment = {name: value for name, value in os.environ.items()
-                            if not name.startswith(("TXC", "PG", "KUBE", "HELM", "XDG")) and "proxy" not in name.lower()}
-        self.environment.update(HOME=directory, KUBECONFIG=f"{directory}/kubeconfig", LD_LIBRARY_PATH=f"{directory}/image/lib",
-                                PATH=f"{directory}/bin:{directory}/tools/bin:{directory}/image/bin:/usr/sbin:/usr/bin:/sbin:/bin")
+                            if not name.startswith(("TXC", "PG", "KUBE", "HELM", "XDG")) and
+                            "proxy" not in name.lower()}
+        self.environment.update(HOME=directory, KUBECONFIG=f"{directory}/kubeconfig",
+                                LD_LIBRARY_PATH=f"{directory}/image/lib",
+                                PATH=f"{directory}/bin:{directory}/tools/bin:{directory}/image/bin:"
+                                     "/usr/sbin:/usr/bin:/sbin:/bin")
 
     def __enter__(self):
         install_programs(self.directory / "image")
@@ -275,7 +282,8 @@ class Kubernetes:
         for name in ("exec", "tools", "control"):
             (self.directory / name).mkdir()
         # The servers do not run as root, and their user may be unable to reach the original directory.
-        subprocess.run(["mount", "--bind", "-o", "ro", os.environ["TXC_KUBERNETES"], self.directory / "tools"], check=True)
+        subprocess.run(["mount", "--bind", "-o", "ro", os.environ["TXC_KUBERNETES"], self.directory / "tools"],
+                       check=True)
         try:
             self._start_control_plane()
         except BaseException:
@@ -308,7 +316,8 @@ class Kubernetes:
         subprocess.run(["openssl", "genrsa", "-out", control / "accounts.key", "2048"], check=True, capture_output=True)
         config = json.dumps({
             "apiVersion": "v1", "kind": "Config", "current-context": "test",
-            "clusters": [{"name": "test", "cluster": {"server": f"https://127.0.0.1:{API_PORT}", "insecure-skip-tls-verify": True}}],
+            "clusters": [{"name": "test",
+                          "cluster": {"server": f"https://127.0.0.1:{API_PORT}", "insecure-skip-tls-verify": True}}],
             "users": [{"name": "admin", "user": {"token": self.token}}],
             "contexts": [{"name": "test", "context": {"cluster": "test", "user": "admin"}}]})
         for directory in (self.directory, control):
@@ -319,8 +328,8 @@ class Kubernetes:
         self._serve("kube-apiserver", "--watch-cache=false",
                     "--etcd-servers=http://127.0.0.1:2379", f"--cert-dir={control}", f"--secure-port={API_PORT}",
                     f"--advertise-address={self.network.address(HUB)}", "--service-cluster-ip-range=10.96.0.0/24",
-                    f"--token-auth-file={control}/tokens", "--authorization-mode=RBAC", "--service-account-issuer=https://test",
-                    f"--service-account-key-file={control}/accounts.key",
+                    f"--token-auth-file={control}/tokens", "--authorization-mode=RBAC",
+                    "--service-account-issuer=https://test", f"--service-account-key-file={control}/accounts.key",
                     f"--service-account-signing-key-file={control}/accounts.key")
         poll(self._is_ready, 300, "the API server is ready")
         self.call("POST", "/api/v1/nodes", {"metadata": {"name": NODE}})
@@ -358,7 +367,8 @@ class Kubernetes:
     def _bind(self, pod):
         """Returns False if the pod was deleted after it was listed."""
         try:
-            self.call("POST", f"{pod.path}/binding", {"metadata": {"name": pod.name, "uid": pod.uid}, "target": {"name": NODE}})
+            self.call("POST", f"{pod.path}/binding",
+                      {"metadata": {"name": pod.name, "uid": pod.uid}, "target": {"name": NODE}})
         except Failure as failure:
             if re.search(r'"reason":"(NotFound|Conflict)"', str(failure)):
                 return False
@@ -380,10 +390,14 @@ class Kubernetes:
                 pod.deleted.set()
 
     def _sync_names(self):
-        """A Service's name leads straight to its ready pods, because there is no kube-proxy.  Only pods' names are cached."""
+        """A Service's name leads straight to its ready pods, because there is no kube-proxy.
+
+        Only pods' names are cached.
+        """
         services, pods = collections.defaultdict(list), {}
         for part in self.call("GET", "/apis/discovery.k8s.io/v1/endpointslices")["items"]:
-            service = f"{part['metadata']['labels']['kubernetes.io/service-name']}.{part['metadata']['namespace']}.svc.cluster.local"
+            metadata = part["metadata"]
+            service = f"{metadata['labels']['kubernetes.io/service-name']}.{metadata['namespace']}.svc.cluster.local"
             for endpoint in part["endpoints"] or ():
                 if endpoint["conditions"].get("ready"):
                     services[service] += endpoint["addresses"]
@@ -396,7 +410,8 @@ class Kubernetes:
 
     def is_reachable(self, pod):
         """True if DNS has the pod's present address."""
-        return any(name.startswith(f"{pod.name}.") and found == [pod.address] for name, found in self.dns.addresses.items())
+        return any(name.startswith(f"{pod.name}.") and found == [pod.address]
+                   for name, found in self.dns.addresses.items())
 
     def _run_node(self):
         hosts = itertools.count(1)
@@ -405,5 +420,5 @@ class Kubernetes:
                 self._sync_pods(hosts)
                 self._sync_names()
                 self.on_change()
-        except Exception:  # pylint: disable=broad-except
+        except Exception:
             self.errors.append(traceback.format_exc())

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """A proxy in front of a real database, which changes some results: their columns, their rows and their values.
 
 The messages stay well-formed, so that the client libraries hand the results to the plugins.
@@ -9,9 +10,10 @@ import socketserver
 import struct
 import threading
 
-VALUES = [None, b"", b"0", b"1", b"-1", b"t", b"f", b"p", b"q", b"'", b"%s%n", b"\0", b"\xff\xfe", b"\\x1", b"{", b"4294967296",
-          b"9223372036854775807", b"-9223372036854775808", b"18446744073709551615", b"9" * 30, b"x" * 255, b"7" * 70000, b"committed",
-          b"abort", b"txc-0000000000000001.1.1q:bank_pg.0000000000000000"]
+VALUES = [None, b"", b"0", b"1", b"-1", b"t", b"f", b"p", b"q", b"'", b"%s%n", b"\0", b"\xff\xfe", b"\\x1", b"{",
+          b"4294967296",
+          b"9223372036854775807", b"-9223372036854775808", b"18446744073709551615", b"9" * 30, b"x" * 255, b"7" * 70000,
+          b"committed", b"abort", b"txc-0000000000000001.1.1q:bank_pg.0000000000000000"]
 
 
 def changed(dice, columns, rows):
@@ -83,9 +85,11 @@ def postgres(liar, stream):
             kind, body = message
             columns, rows = changed(liar.dice, columns, rows)
             yield pg_list(b"T", columns) if columns or rows else pg_message(b"n", b"")
-            yield b"".join(pg_list(b"D", [b"\xff" * 4 if one is None else struct.pack("!i", len(one)) + one for one in row]) for row in rows)
+            yield b"".join(pg_list(b"D", [b"\xff" * 4 if one is None else struct.pack("!i", len(one)) + one
+                                          for one in row]) for row in rows)
         elif kind == b"C" and liar.lies(0.1):
-            body = liar.dice.choice([b"", b"ROLLBACK", b"COMMIT", b"UPDATE 0", b"INSERT", b"DELETE " + b"9" * 30]) + b"\0"
+            body = liar.dice.choice([b"", b"ROLLBACK", b"COMMIT", b"UPDATE 0", b"INSERT", b"DELETE " + b"9" * 30]) + \
+                b"\0"
         yield pg_message(kind, body)
 
 
@@ -139,7 +143,8 @@ def mariadb(liar, stream):
         shift = 0 if number == 1 else shift
         begins_result = 0 < len(body) <= 2 and stream.peek()[4:8] == b"\3def"
         packets, count = my_result(liar, stream, body) if begins_result and liar.lies() else ([body], 1)
-        yield b"".join(len(one).to_bytes(3, "little") + bytes([(number + shift + i) % 256]) + one for i, one in enumerate(packets))
+        yield b"".join(len(one).to_bytes(3, "little") + bytes([(number + shift + i) % 256]) + one
+                       for i, one in enumerate(packets))
         shift += len(packets) - count
 
 
@@ -168,7 +173,8 @@ class Liar(socketserver.ThreadingUnixStreamServer):
             with contextlib.suppress(OSError):
                 server.shutdown(socket.SHUT_RDWR)
 
-        with socket.socket(socket.AF_UNIX) as server, contextlib.suppress(OSError, EOFError), server.makefile("rb") as stream:
+        with socket.socket(socket.AF_UNIX) as server, contextlib.suppress(OSError, EOFError), \
+                server.makefile("rb") as stream:
             server.connect(self.target)
             threading.Thread(target=forward_requests, daemon=True).start()
             for data in self.protocol(self, stream):

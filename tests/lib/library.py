@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Builds and runs C programs as a user of the libraries would (tests/system/library)."""
 import contextlib
 import subprocess
@@ -23,7 +24,8 @@ def bank(**settings):
         accounts(cluster)
         cluster.start_daemons()
         cluster.variables |= configuration(cluster) | {
-            "TXCOORD": cluster.endpoint, "CONNINFO": cluster.postgres.conninfo("app"), "MY_SOCKET": cluster.mariadb.socket}
+            "TXCOORD": cluster.endpoint, "CONNINFO": cluster.postgres.conninfo("app"),
+            "MY_SOCKET": cluster.mariadb.socket}
         yield cluster
 
 
@@ -31,8 +33,10 @@ def compile_program(cluster, source, *flags):
     """Returns the program.  It has the sanitizers of the build."""
     program = cluster.path(Path(source).stem)
     sanitizers = {word for word in Path("Makefile").read_text().partition("\nTXC_LDFLAGS =")[2].split("\n")[0].split()}
-    run("cc", "-g", "-Wall", "-Wextra", "-Werror", "-D_GNU_SOURCE", *sanitizers, SOURCES / source, "-o", program, *flags,
-        f"-I{TOP}/src/include", "-Lsrc/libtxcoord/.libs", "-Lsrc/libtxcoord-tx/.libs", "-Wl,--as-needed", "-ltxcoord-tx",
+    run("cc", "-g", "-Wall", "-Wextra", "-Werror", "-D_GNU_SOURCE", *sanitizers, SOURCES / source, "-o", program,
+        *flags,
+        f"-I{TOP}/src/include", "-Lsrc/libtxcoord/.libs", "-Lsrc/libtxcoord-tx/.libs", "-Wl,--as-needed",
+        "-ltxcoord-tx",
         "-ltxcoord-pg", "-ltxcoord-mysql", "-ltxcoord", *flags_of("--cflags", "--libs", "libpq", "libmariadb"),
         env=cluster.environment())
     return program

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Machines on which txcoord is installed as by its packages, and a workstation that reaches them with ssh and scp.
 
 A machine is a set of namespaces.  It has its own network address, processes, /etc and /var/lib, and its disk is gone
@@ -64,14 +65,15 @@ class Machines:
                 file.write(text)
         subprocess.run(["chmod", "-R", "a+rx", self.prefix], check=True)
         self.environment = {name: value for name, value in os.environ.items() if not name.startswith(("TXC", "PG"))}
-        self.environment.update(PATH=f"{self.prefix}/bin:/usr/sbin:/usr/bin:/sbin:/bin", LD_LIBRARY_PATH=f"{self.prefix}/lib")
+        self.environment.update(PATH=f"{self.prefix}/bin:/usr/sbin:/usr/bin:/sbin:/bin",
+                                LD_LIBRARY_PATH=f"{self.prefix}/lib")
 
     def switch_on(self, number):
         """Boots a machine with a new disk."""
         host = self.network.address(number)
         machine = self.running[number] = Process(
-            [*self.network.inside(number), "unshare", "--mount", "--uts", "--pid", "--mount-proc", "--kill-child", "sh", "-ec", BOOT,
-             self.prefix, host], f"{self.prefix}/logs/{host}", env=self.environment)
+            [*self.network.inside(number), "unshare", "--mount", "--uts", "--pid", "--mount-proc", "--kill-child", "sh",
+             "-ec", BOOT, self.prefix, host], f"{self.prefix}/logs/{host}", env=self.environment)
         poll(lambda: os.path.exists(f"{self.prefix}/hosts/{host}.up") or not machine.running(), 120, f"{host} boots")
         if not machine.running():
             raise Failure(f"{host} does not boot:\n{self.logs()}")
@@ -87,10 +89,10 @@ class Machines:
 
     def run(self, command, **options):
         """Runs a command on the workstation, whose directory is self.home."""
-        return subprocess.run([*self.network.inside(HUB), "bash", "-ec", command], cwd=self.home, env=self.environment, text=True,
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=400, check=False,
+        return subprocess.run([*self.network.inside(HUB), "bash", "-ec", command], cwd=self.home, env=self.environment,
+                              text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=400, check=False,
                               **{"stdin": subprocess.DEVNULL} | options)
 
     def logs(self):
-        return subprocess.run(["tail", "-n", "30", *glob.glob(f"{self.prefix}/logs/*")], stdin=subprocess.DEVNULL, text=True,
-                              capture_output=True, check=False).stdout
+        return subprocess.run(["tail", "-n", "30", *glob.glob(f"{self.prefix}/logs/*")], stdin=subprocess.DEVNULL,
+                              text=True, capture_output=True, check=False).stdout

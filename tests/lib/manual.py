@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Runs the procedures of a page of the documentation, as an administrator's shell would.
 
 A small systemctl starts and stops the processes of the test.
@@ -23,13 +24,15 @@ def read_procedures(page):
 
 
 class Machine:
-    """The services of a cluster as systemctl knows them, and a shell that finds them where the manual's variables say."""
+    """The services of a cluster as systemctl knows them, and a shell that finds them where the manual's variables
+    say."""
 
     def __init__(self, cluster, agent, move=None):
         """agent: whose is the service txagent; move: moves the address of MariaDB to its replica."""
         self.cluster, self.agent, self.move = cluster, agent, move
         self.parts = parts_of(cluster)
-        self.services = {"postgresql": "postgres", "mariadb": "mariadb", "txcoord": "replica_1", "txagent": f"agent_{agent}"}
+        self.services = {"postgresql": "postgres", "mariadb": "mariadb", "txcoord": "replica_1",
+                         "txagent": f"agent_{agent}"}
         asked, answered = cluster.path("asked"), cluster.path("answered")
         os.mkfifo(asked)
         os.mkfifo(answered)
@@ -90,8 +93,10 @@ class Machine:
         """Runs commands until one fails, and returns their output.  statuses: with which they may end."""
         environment = self.cluster.environment() | self.variables()
         try:
-            done = subprocess.run(["bash", "-euxo", "pipefail", "-c", commands], env=environment, stdin=subprocess.DEVNULL,
-                                  stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=SECONDS, check=False)
+            done = subprocess.run(["bash", "-euxo", "pipefail", "-c", commands], env=environment,
+                                  stdin=subprocess.DEVNULL,
+                                  stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=SECONDS,
+                                  check=False)
         except subprocess.TimeoutExpired as expired:
             raise Failure(f"the procedure does not end: {expired.stdout.decode()[-2000:]}") from None
         assert done.returncode in statuses, f"the procedure can be followed: {done.stdout[-2000:]}"

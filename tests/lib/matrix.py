@@ -1,4 +1,8 @@
-"""What the matrices of faults share.  A cell of a matrix is one test: one fault under the bank's load, and the check."""
+# SPDX-License-Identifier: Apache-2.0
+"""What the matrices of faults share.
+
+A cell of a matrix is one test: one fault under the bank's load, and the check.
+"""
 import collections
 import contextlib
 import fnmatch

@@ -1,4 +1,6 @@
-"""What has to happen for crash points that members of three-phase commits pass only without a leader, or with a later one.
+# SPDX-License-Identifier: Apache-2.0
+"""What has to happen for crash points that members of three-phase commits pass only without a leader, or with a later
+one.
 
 A situation is a context: it arms the victim, starts the bank's load, and lets leaders and agents die or sleep in the
 middle of commits, so that the victim comes to its point and dies of it.  Then it is entered.  At its end everybody but
@@ -28,7 +30,8 @@ def other_kind(kind):
 
 
 def set_roles(cluster, asks=None):
-    """asks: the agent, pg or my, that becomes the terminator as soon as there is no coordinator; others have patience."""
+    """asks: the agent, pg or my, that becomes the terminator as soon as there is no coordinator; others have
+    patience."""
     for kind in cluster.agents:
         line = f"    terminate = {ASKS if kind == asks else WAITS}"
         if cluster.settings.get(f"agent_{kind}") != line:
@@ -93,7 +96,10 @@ def _start_replicas(cluster, *options):
 
 
 def _leader_dies(bank, rng):
-    """In the middle of commits: of one at least all branches have voted, and no outcome is on record.  Nobody leads then."""
+    """In the middle of commits: of one at least all branches have voted, and no outcome is on record.
+
+    Nobody leads then.
+    """
     cluster = bank.cluster
     point = rng.choice(("send.before.PRE_DECIDE", "append.before.COMMIT"))
     _arm(cluster, "txcoord", "--crash-at", f"{point}:{rng.randint(1, 10)}")
@@ -104,7 +110,8 @@ def _leader_dies(bank, rng):
 
 @contextlib.contextmanager
 def alone(bank, name, point, rng, asks):
-    """The coordinator is gone; one agent becomes the terminator and asks the other one, which is the victim or is not."""
+    """The coordinator is gone; one agent becomes the terminator and asks the other one, which is the victim or is
+    not."""
     cluster, kind = bank.cluster, name.removeprefix("agent_")
     set_roles(cluster, kind if asks else other_kind(kind))
     # Where it sleeps first: it has not voted, so the leader has sent no PreCommit; or it has not said that it has it.
@@ -144,7 +151,8 @@ def leads_anew(bank, name, point, rng):
 
 @contextlib.contextmanager
 def is_asked(bank, name, point, rng):
-    """An agent stands as the terminator and reaches no other one, nor do applications say anything: it needs the group."""
+    """An agent stands as the terminator and reaches no other one, nor do applications say anything: it needs the
+    group."""
     cluster = bank.cluster
     asks = rng.choice(("pg", "my"))
     set_roles(cluster, asks)
@@ -165,8 +173,8 @@ def is_asked(bank, name, point, rng):
 
 @contextlib.contextmanager
 def knows(bank, name, point, rng):
-    """The leader sleeps when an outcome is on record and was not told; an agent becomes the terminator, and asks it, since
-    the other agent sleeps, too."""
+    """The leader sleeps when an outcome is on record and was not told; an agent becomes the terminator, and asks it,
+    since the other agent sleeps, too."""
     cluster = bank.cluster
     asks = rng.choice(("pg", "my"))
     set_roles(cluster, asks)
@@ -199,8 +207,8 @@ SITUATIONS = (
     ("agent_*", ("work.*.WRITE_ROWS", "send.*.PRE_DECIDED"), "member", _alone(False), True),
     ("txcoord", ("append.*.ELECTED", "append.*.PRE_DECIDED", "send.*.TERMINATE"), "leads anew", leads_anew, False),
     ("txcoord", ("send.*.PRE_DECIDE",), "leads anew", leads_anew, True),
-    ("txcoord", ("append.*.ELECTED", "append.*.PRE_DECIDED", "send.*.PARTICIPANT_STATE", "send.*.PRE_DECIDED"), "is asked",
-     is_asked, False),
+    ("txcoord", ("append.*.ELECTED", "append.*.PRE_DECIDED", "send.*.PARTICIPANT_STATE", "send.*.PRE_DECIDED"),
+     "is asked", is_asked, False),
     ("txcoord", ("send.*.DECIDED",), "knows", knows, False))
 
 

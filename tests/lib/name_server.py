@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """A DNS server that can fall silent, for a test that runs in namespaces of its own.  Needs root, unshare and ip."""
 import contextlib
 import ctypes

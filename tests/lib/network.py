@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Networks for a group of replicas: a network namespace each, and a hub between them where everybody else is.
 
     hub (applications, agents, txctl) ── bridge 10.77.0.254/24 ──┬── replica 1: 10.77.0.1
@@ -193,7 +194,8 @@ class Relay:
 
 
 class SlowNetwork(Network):
-    """Everybody reaches a replica through a relay in the hub, which can deliver later what comes from another replica."""
+    """Everybody reaches a replica through a relay in the hub, which can deliver later what comes from another
+    replica."""
 
     relay = None
 
@@ -201,7 +203,8 @@ class SlowNetwork(Network):
         super().__init__(replicas)
         self.numbers = range(1, replicas + 1)
         try:
-            self.relay = Relay({f"{self.address(HUB)}:{7400 + number}": self._target(number) for number in self.numbers},
+            self.relay = Relay({f"{self.address(HUB)}:{7400 + number}": self._target(number)
+                                for number in self.numbers},
                                self.inside(HUB))
         except Failure:
             self.remove()

@@ -1,4 +1,6 @@
-"""Two databases as a company has them before txcoord comes: an account owns each, and the servers have their defaults."""
+# SPDX-License-Identifier: Apache-2.0
+"""Two databases as a company has them before txcoord comes: an account owns each, and the servers have their
+defaults."""
 import json
 import os
 import re
@@ -11,7 +13,7 @@ from databases import MYSQLD, MariaDb, Postgres, free_port, setup_command
 from manual import read_procedures
 from paths import TOP
 
-PROCEDURES = read_procedures("dba.md")
+PROCEDURES = read_procedures("operations/dba.md")
 KINDS = ("pg", "my")
 BINARY_LOG = ("--log-bin=bin", "--server-id=1", "--binlog-format=ROW")
 MY_SHELL, MY_DUMP = ("mysql", "mysqldump") if MYSQLD else ("mariadb", "mariadb-dump")
@@ -41,7 +43,8 @@ class Owned(Cluster):
         return self
 
     def create(self, database):
-        self.shell(f"""createdb {database}; psql -v rows={ACCOUNTS} -v balance={BALANCE} -f $SQL/postgresql/bank.sql {database}
+        self.shell(f"""createdb {database};
+            psql -v rows={ACCOUNTS} -v balance={BALANCE} -f $SQL/postgresql/bank.sql {database}
             sed 's/\\bbank\\b/{database}/' $SQL/mariadb/bank.sql | {MY_SHELL}
             {MY_SHELL} -e 'CALL bank_fill ({ACCOUNTS}, {BALANCE})' {database}""", "owner")
 
@@ -54,10 +57,12 @@ class Owned(Cluster):
         home = self.path(who)
         if not os.path.exists(home):
             os.mkdir(home)
-            self.write(f"{who}/.my.cnf", f"[client]\nuser={'owner' if who == 'owner' else 'root'}\nsocket={self.mariadb.socket}\n")
+            self.write(f"{who}/.my.cnf",
+                       f"[client]\nuser={'owner' if who == 'owner' else 'root'}\nsocket={self.mariadb.socket}\n")
         path = [self.path("bin"), self.postgres.bin, *([os.path.dirname(MYSQLD)] if MYSQLD else []), os.environ["PATH"]]
         environment = self.environment() | {
-            "HOME": home, "PATH": ":".join(path), "PGHOST": self.postgres.folder, "PGDATABASE": "bank", "SQL": f"{TOP}/sql",
+            "HOME": home, "PATH": ":".join(path), "PGHOST": self.postgres.folder, "PGDATABASE": "bank",
+            "SQL": f"{TOP}/sql",
             "PGUSER": "owner" if who == "owner" else "postgres", "TXCOORD": self.endpoint} | variables
         shell = Shell(["bash", "-e", "-o", "pipefail", "-c", commands], cwd=home, env=environment)
         self.others.append(shell)
@@ -69,15 +74,15 @@ class Owned(Cluster):
     # --- txcoord
 
     def setup(self, kind, *options, database="bank", status=0):
-        done = subprocess.run(setup_command(self.server(kind).url(database=database), *options), capture_output=True, text=True,
-                              stdin=subprocess.DEVNULL, check=False)
+        done = subprocess.run(setup_command(self.server(kind).url(database=database), *options), capture_output=True,
+                              text=True, stdin=subprocess.DEVNULL, check=False)
         if done.returncode != status and status is not None:
             raise Failure(f"txctl setup has the status {done.returncode}: {done.stderr}")
         return done
 
     def section(self, kind, database="bank", name="bank", status=0):
-        return self.setup(kind, f"--rm={name}_{kind}", f"--passwords={self.path(f'passwords_{kind}')}", database=database,
-                          status=status).stdout
+        return self.setup(kind, f"--rm={name}_{kind}", f"--passwords={self.path(f'passwords_{kind}')}",
+                          database=database, status=status).stdout
 
     def adopt(self, status=0):
         self.sections |= {kind: self.section(kind, status=status) for kind in KINDS}
@@ -93,7 +98,8 @@ class Owned(Cluster):
 
     def await_sessions_end(self):
         self.mariadb.end_sessions("USER LIKE 'txagent%'")
-        poll(lambda: not self.postgres.rows("SELECT pid FROM pg_stat_activity WHERE usename LIKE 'txagent%'"), 30, "the sessions end")
+        poll(lambda: not self.postgres.rows("SELECT pid FROM pg_stat_activity WHERE usename LIKE 'txagent%'"), 30,
+             "the sessions end")
 
     def start_agents(self):
         for kind in KINDS:
@@ -128,8 +134,8 @@ class Shell(subprocess.Popen):
     """Commands in a process group of their own."""
 
     def __init__(self, arguments, **options):
-        super().__init__(arguments, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                         errors="replace", start_new_session=True, **options)
+        super().__init__(arguments, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                         text=True, errors="replace", start_new_session=True, **options)
 
     def kill(self):
         if self.poll() is None:

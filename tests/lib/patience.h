@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * patience.h - how long the library waits before it repeats a request, for tests that count requests.
  *

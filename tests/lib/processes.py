@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Processes of a test: started, watched, and ended whatever happens."""
 import os
 import pwd
@@ -56,7 +57,8 @@ class Process:
         self.log = log
         self.arguments = arguments
         with open(log, "ab") as out:
-            self.child = subprocess.Popen(arguments, **{"stdin": subprocess.DEVNULL, "stdout": out, "stderr": out} | options)
+            self.child = subprocess.Popen(arguments, **{"stdin": subprocess.DEVNULL, "stdout": out, "stderr": out} |
+                                          options)
 
     @property
     def pid(self):

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Runs a test's own programs: cmocka programs, the simulator, and scripts."""
 import contextlib
 import os

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Access to the steps that the Python package runs on enlisted connections, and to the callbacks that only C uses."""
 import ctypes
 from ctypes import CFUNCTYPE, POINTER, c_char_p, c_int, c_void_p
@@ -12,9 +13,10 @@ CallFunction = CFUNCTYPE(None, c_void_p, POINTER(native.Step))
 class EnlistDriver(ctypes.Structure):
     """txc_enlist_driver_t.  The object must live as long as the transaction."""
 
-    _fields_ = [("dialect", c_int), ("run", RunFunction), ("send", c_void_p), ("receive", c_void_p), ("socket", c_void_p),
-                ("begun", c_void_p), ("release", c_void_p), ("several", c_int), ("session", c_void_p), ("call", CallFunction),
-                ("in_transaction", c_void_p)]
+    _fields_ = [("dialect", c_int), ("run", RunFunction), ("send", c_void_p), ("receive", c_void_p),
+                ("socket", c_void_p),
+                ("begun", c_void_p), ("release", c_void_p), ("several", c_int), ("session", c_void_p),
+                ("call", CallFunction), ("in_transaction", c_void_p)]
 
     def enlist(self, handle, rm):
         code = native.lib.txc_tx_enlist_cb_sized(ctypes.cast(handle, c_void_p), rm.encode(), ctypes.byref(self), None,

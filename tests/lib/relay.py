@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
 """A TCP relay that delivers what it gets some time later: a slow network for tests.
 
   relay.py LISTEN=TARGET ...        each HOST:PORT, or the path of a Unix socket
 
 A line `SOURCE TARGET MS` on stdin sets what passes between connections from the host SOURCE and TARGET back by so much,
-in both directions; it is answered with `ok` when it counts, also for connections that exist.  The SOURCE of a Unix socket
-is `local`.  The end of stdin is the end of the relay.  What is under way is bounded: who sends more has to wait.
+in both directions; it is answered with `ok` when it counts, also for connections that exist.  The SOURCE of a Unix
+socket is `local`.  The end of stdin is the end of the relay.  What is under way is bounded: who sends more has to wait.
 """
 import asyncio
 import contextlib

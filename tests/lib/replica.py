@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """One coordinator process of a Cluster, for tests that write its configuration and speak its protocol themselves."""
 import contextlib
 import json

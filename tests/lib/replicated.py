@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Replicated databases, with each server in a network namespace of its own (network.py).
 
 Each class takes the place of one database of a Cluster, and keeps cluster.postgres or cluster.mariadb at the primary.
@@ -71,7 +72,8 @@ class Patroni:
         """True if Patroni's REST interface says yes."""
         direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         try:
-            with direct.open(f"http://{self.network.address(host)}:8008/{path}", body and json.dumps(body).encode(), 60):
+            with direct.open(f"http://{self.network.address(host)}:8008/{path}", body and json.dumps(body).encode(),
+                             60):
                 return True
         except OSError:
             time.sleep(0.3)  # each question costs Patroni a query
@@ -149,8 +151,8 @@ class MariaDbPair(_BehindOneAddress):
         replica.sql(f"CHANGE MASTER TO master_host = '{self.network.address(1)}', master_user = 'replica', "
                     "master_use_gtid = slave_pos; START SLAVE")
         if self.synchronous:
-            primary.sql("SET GLOBAL rpl_semi_sync_master_wait_point = AFTER_SYNC, rpl_semi_sync_master_timeout = 4294967295,"
-                        " rpl_semi_sync_master_enabled = 1")
+            primary.sql("SET GLOBAL rpl_semi_sync_master_wait_point = AFTER_SYNC, rpl_semi_sync_master_timeout = "
+                        "4294967295, rpl_semi_sync_master_enabled = 1")
             poll(lambda: primary.sql("SHOW STATUS LIKE 'Rpl_semi_sync_master_clients'").endswith("1"), 30,
                  "the replica acknowledges")
         primary.await_replica(replica)
@@ -170,7 +172,8 @@ class MariaDbPair(_BehindOneAddress):
     def _promote(self):
         replica = self.servers[2]
         replica.sql("STOP SLAVE IO_THREAD")
-        poll(lambda: "has read all relay log" in replica.sql("SHOW PROCESSLIST"), 30, "the replica applies its relay log")
+        poll(lambda: "has read all relay log" in replica.sql("SHOW PROCESSLIST"), 30,
+             "the replica applies its relay log")
         replica.sql("STOP SLAVE; RESET SLAVE ALL; SET GLOBAL read_only = 0")
         self._lead_clients_to(2)
 
@@ -185,7 +188,8 @@ class GroupReplication(_BehindOneAddress):
         self._start_servers(lambda host: [
             "--gtid-mode=ON", "--enforce-gtid-consistency", f"--report-host={self.network.address(host)}",
             "--plugin-load-add=group_replication.so", "--group-replication-start-on-boot=OFF",
-            "--group-replication-group-name=7c0a7c0a-0000-4000-8000-000000000001", f"--group-replication-group-seeds={seeds}",
+            "--group-replication-group-name=7c0a7c0a-0000-4000-8000-000000000001",
+            f"--group-replication-group-seeds={seeds}",
             f"--group-replication-local-address={self.network.address(host)}:33061",
             "--group-replication-member-expel-timeout=0"])
         self.found_group()
@@ -205,6 +209,7 @@ class GroupReplication(_BehindOneAddress):
     def fail_over(self):
         def elected():
             time.sleep(0.2)  # each question starts a process
-            return next((host for host in self.hosts[1:] if answer(self.servers[host], "SELECT @@read_only") == "0"), None)
+            return next((host for host in self.hosts[1:] if answer(self.servers[host], "SELECT @@read_only") == "0"),
+                        None)
 
         self._lead_clients_to(poll(elected, 90, "the group elects a primary"))

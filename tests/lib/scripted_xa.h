@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * scripted_xa.h - an XA switch whose return codes a test sets. Like a vendor's switch, it is a shared object.
  *

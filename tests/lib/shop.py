@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """A cluster with txgate, the payment service of the examples, and the examples' tables."""
 import collections
 import http.client
@@ -33,10 +34,12 @@ def send(port, method, path, body=None, headers=None, source="127.0.0.1"):
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=60, source_address=(source, 0))
     try:
         data = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
-        connection.request(method, path, data, {name: value for name, value in (headers or {}).items() if value is not None})
+        connection.request(method, path, data,
+                           {name: value for name, value in (headers or {}).items() if value is not None})
         answer = connection.getresponse()
         text = answer.read()
-        return Answer(answer.status, json.loads(text) if "json" in answer.getheader("Content-Type", "") else text, answer.headers)
+        return Answer(answer.status, json.loads(text) if "json" in answer.getheader("Content-Type", "") else text,
+                      answer.headers)
     finally:
         connection.close()
 
@@ -66,8 +69,9 @@ class Gate:
             return secret.read().splitlines()[-1]
 
     def start(self):
-        self.cluster.start_daemon(self.name, ["--listen", f"127.0.0.1:{self.port}", "--coordinator", self.cluster.endpoint,
-                                              "--keyring", self.keyring, *self.options], program="txgate")
+        self.cluster.start_daemon(self.name,
+                                  ["--listen", f"127.0.0.1:{self.port}", "--coordinator", self.cluster.endpoint,
+                                   "--keyring", self.keyring, *self.options], program="txgate")
         poll(lambda: listens(self.port), 30, "txgate listens")
         return self
 
@@ -89,13 +93,15 @@ class Payment:
             self.where = cluster.postgres.conninfo(database="payments")
         else:
             cluster.mariadb.sql(create)
-            self.where = cluster.write("payment.cnf", f"[client]\nuser=root\nsocket={cluster.mariadb.socket}\ndatabase=payments\n")
+            self.where = cluster.write("payment.cnf",
+                                       f"[client]\nuser=root\nsocket={cluster.mariadb.socket}\ndatabase=payments\n")
         self.sql(read(TOP, "sql", dialect, "service.sql") + read(EXAMPLES, "shop.sql"))
 
     def sql(self, text):
         """The rows."""
         if self.dialect == "postgresql":
-            return [line.split("|") for line in self.cluster.postgres.psql("-c", text, database="payments").splitlines()]
+            return [line.split("|")
+                    for line in self.cluster.postgres.psql("-c", text, database="payments").splitlines()]
         return [line.split("\t") for line in self.cluster.mariadb.sql(text, database="payments").splitlines()]
 
     def card(self, number):
@@ -103,8 +109,10 @@ class Payment:
         return tuple(self.sql(f"SELECT available, held FROM card WHERE id = {number}")[0])
 
     def start(self):
-        self.process = Process([sys.executable, "-B", os.path.join(EXAMPLES, "payment_service.py"), str(self.port), self.dialect,
-                                self.where], self.cluster.path("payment.log"), env=os.environ | {"PAYMENT_TOKEN": TOKEN})
+        self.process = Process([sys.executable, "-B", os.path.join(EXAMPLES, "payment_service.py"), str(self.port),
+                                self.dialect,
+                                self.where], self.cluster.path("payment.log"),
+                               env=os.environ | {"PAYMENT_TOKEN": TOKEN})
         self.cluster.others.append(self.process)
         poll(lambda: listens(self.port), 30, "the payment service listens")
         return self
@@ -113,8 +121,8 @@ class Payment:
 class Proxy(http.server.ThreadingHTTPServer):
     """Stands between the agent and the service, and notes the calls of each branch and their traceparent headers.
 
-    hook(verb, branch, answer) is called before a call is passed on, with None, and again with the service's answer.  If it
-    returns an Answer, the agent gets that; if it returns LOST, nothing."""
+    hook(verb, branch, answer) is called before a call is passed on, with None, and again with the service's answer.  If
+    it returns an Answer, the agent gets that; if it returns LOST, nothing."""
     LOST = object()
 
     class Handler(http.server.BaseHTTPRequestHandler):
@@ -149,7 +157,8 @@ class Proxy(http.server.ThreadingHTTPServer):
 
     def pass_on(self, handler, verb, branch, body):
         try:
-            answer = send(self.target, handler.command, handler.path, body or None, dict(handler.headers))._replace(headers=None)
+            answer = send(self.target, handler.command, handler.path, body or None,
+                          dict(handler.headers))._replace(headers=None)
         except (OSError, http.client.HTTPException):
             return Proxy.LOST
         if branch:
@@ -167,8 +176,8 @@ def read(*path):
 
 
 def add_shop(cluster, proxy=False):
-    """Adds what the examples need to a cluster whose databases run; the agent "payment" can be started then.  Returns the service,
-    and the proxy in front of it or None."""
+    """Adds what the examples need to a cluster whose databases run; the agent "payment" can be started then.  Returns
+    the service, and the proxy in front of it or None."""
     accounts(cluster)
     cluster.postgres.psql("-f", os.path.join(EXAMPLES, "shop.sql"), "-c", "GRANT ALL ON orders, shipment TO txagent",
                           "-v", "agent=txagent", "-f", os.path.join(TOP, "sql/postgresql/saga.sql"))
@@ -191,7 +200,8 @@ class Shop(Cluster):
 
     def __init__(self, replicas=1, **settings):
         """Some cases wait for the end of a lease.  In all others, sessions must outlast a pause of a busy machine."""
-        super().__init__(agents=("both", "payment"), replicas=replicas, settings={"lease": "8s", "lock_timeout": "30s"} | settings)
+        super().__init__(agents=("both", "payment"), replicas=replicas,
+                         settings={"lease": "8s", "lock_timeout": "30s"} | settings)
         self.gate = self.payment = self.proxy = None
 
     def start(self, *options, proxy=True):
@@ -203,8 +213,8 @@ class Shop(Cluster):
 
     def run(self, *command, **variables):
         """Runs an example; its exit status, and what it printed."""
-        done = subprocess.run(command, env=self.environment() | self.gate.environment() | variables, text=True, timeout=120,
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
+        done = subprocess.run(command, env=self.environment() | self.gate.environment() | variables, text=True,
+                              timeout=120, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
         return done.returncode, done.stdout.strip()
 
     def prepared(self):

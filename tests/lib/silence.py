@@ -1,4 +1,6 @@
-"""A proxy in front of a database that goes silent: what comes is acknowledged, nothing is answered, no connection ends."""
+# SPDX-License-Identifier: Apache-2.0
+"""A proxy in front of a database that goes silent: what comes is acknowledged, nothing is answered, no connection
+ends."""
 import contextlib
 import os
 import socket
@@ -6,8 +8,8 @@ import threading
 
 
 class Trap:
-    """The next connection on which a client says all of `words` is silent from then on.  behind: words that it must have said
-    before.  answer: what is said still reaches the server, and only the answer is lost."""
+    """The next connection on which a client says all of `words` is silent from then on.  behind: words that it must
+    have said before.  answer: what is said still reaches the server, and only the answer is lost."""
 
     def __init__(self, *words, answer, behind=None):
         self.words = [word.encode() for word in words]

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The bank in a JVM: Teller.java, for the tests that kill a JVM."""
 import collections
 
@@ -16,7 +17,8 @@ class Teller(jvm.Jvm):
     def __init__(self, cluster, path, connections=16, watched=True):
         properties = cluster.properties | {"test.connections": connections}
         if watched:
-            properties |= {name: f"{properties[name]}&socketFactory=Steps" for name in ("test.postgres", "test.mariadb")}
+            properties |= {name: f"{properties[name]}&socketFactory=Steps"
+                           for name in ("test.postgres", "test.mariadb")}
         super().__init__(cluster, jvm.java(path, "Teller", properties=properties))
 
     def steps(self, route):

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """One transfer between the two banks of a cluster, and what the databases and the agents say of it."""
 import json
 import os
@@ -16,7 +17,10 @@ class Transfer:
 
     def __init__(self, cluster, mode, commit=True, timeout=60000,
                  in_postgres=f"UPDATE acct SET bal = bal - {AMOUNT} WHERE id = 1"):
-        """commit: at once; otherwise when commit () is called, the statements have been run by then.  timeout: in ms."""
+        """commit: at once; otherwise when commit () is called, the statements have been run by then.
+
+        timeout: in ms.
+        """
         self.cluster = cluster
         self.child = subprocess.Popen([*cluster.outside(), cluster.program("txsql"), "-C", cluster.endpoint], text=True,
                                       stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
@@ -28,7 +32,8 @@ class Transfer:
             self.commit()
         else:
             for kind in ("pg", "my"):
-                poll(lambda kind=kind: self.branch(kind).get("waits") == "the application", 30, f"its statement at {kind}")
+                poll(lambda kind=kind: self.branch(kind).get("waits") == "the application", 30,
+                     f"its statement at {kind}")
 
     def _say(self, text):
         self.child.stdin.write(text)
@@ -120,7 +125,8 @@ class Coordinators:
 
     def await_stop(self, point):
         """Until one of them sleeps at its crash point; then they all sleep."""
-        poll(lambda: any(is_stopped(process.pid) for process in self._processes()), 30, f"a coordinator stops at {point}")
+        poll(lambda: any(is_stopped(process.pid) for process in self._processes()), 30,
+             f"a coordinator stops at {point}")
         self.signal(signal.SIGSTOP)
 
     def signal(self, number):
@@ -135,6 +141,6 @@ class Coordinators:
             listed = self.cluster.txctl("--json", "list")
             states = [one["state"] for one in json.loads(listed[1])["transactions"]] if listed[0] == 0 else ["?"]
             return set(states) <= {"ended", "rolled back"}
-        poll(lambda: "nothing is in doubt" in self.cluster.txctl("in-doubt", "--older", "0")[1], 60, "nothing is in doubt")
+        poll(lambda: "nothing is in doubt" in self.cluster.txctl("in-doubt", "--older", "0")[1], 60,
+             "nothing is in doubt")
         poll(over, 60, "its end is on record")
-

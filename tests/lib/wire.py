@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The wire protocol as src/wire/txcoord.proto has it, for tests that speak it themselves."""
 import importlib
 import os

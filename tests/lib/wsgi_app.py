@@ -1,4 +1,8 @@
-"""A WSGI application for tests/system/python/test_python_servers.py.  It uses its client at import, which a server may do before it forks."""
+# SPDX-License-Identifier: Apache-2.0
+"""A WSGI application for tests/system/python/test_python_servers.py.
+
+It uses its client at import, which a server may do before it forks.
+"""
 import os
 import time
 import urllib.parse
@@ -17,7 +21,8 @@ arrivals = {"/row": [], "/lock": []}
 
 
 def transfer(wait_for_others):
-    with pymysql.connect(unix_socket=os.environ["MARIADB"], user="app", database="bank") as my, client.begin(timeout=600) as tx:
+    with pymysql.connect(unix_socket=os.environ["MARIADB"], user="app", database="bank") as my, \
+            client.begin(timeout=600) as tx:
         tx.execute("bank_pg", "UPDATE acct SET bal = bal - 1 WHERE id = 1")
         wait_for_others()
         tx.enlist("bank_my", my)

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * onephase.pml - a commit in one phase whose answer is lost.
  *

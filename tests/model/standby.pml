@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * standby.pml - the agent's lock, standby agents, and the failover of a database.
  *

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Checks the models with spin, exhaustively, and that each of their mutants is caught.  A search may take 4 GB."""
 import re
 import shutil
@@ -153,7 +154,8 @@ error witnesses NO_CATCH_UP
 error witnesses NO_CONFIRM
 error witnesses ANY_LEADER
 """
-# No reduction and no compression: every state is kept whole.  With -O2, most searches would compile longer than they run.
+# No reduction and no compression: every state is kept whole.  With -O2, most searches would compile longer than they
+# run.
 PAN_FLAGS = ["-O1", "-w", "-DSAFETY", "-DNOREDUCE", "-DMEMLIM=4000"]
 
 

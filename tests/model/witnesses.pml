@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * witnesses.pml - when a new leader may trust its log without asking the databases.
  *

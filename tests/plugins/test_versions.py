@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The plugins with other servers than the system's, and with MySQL's own client library.  All come from conda-forge."""
 import os
 
@@ -33,9 +34,10 @@ def test_mysql(version):
 
 @pytest.mark.versions
 @pytest.mark.parametrize("version", ["8.4", "9"])
-def test_borrowed_connections_of_mysql(version):
+def test_borrowed_connections_and_forgeries_in_mysql(version):
     server = from_conda(f"mysql-server={version}")
-    run_tests("system/enlist/test_borrowed_connections.py", TXC_MYSQLD=f"{server}/bin/mysqld")
+    run_tests("system/enlist/test_borrowed_connections.py", "system/security/test_forgery.py",
+              "system/security/test_untrusted.py", TXC_MYSQLD=f"{server}/bin/mysqld")
 
 
 @pytest.mark.versions

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Copies src/core with the edits of mutants.txt.  The copy asks MUTANT (NAME) at each rule that can be switched off.
 
 usage: mutate.py DIRECTORY    writes DIRECTORY/core; unchanged files keep their times, for make

@@ -1,9 +1,10 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * sim.h - the simulated world: virtual time, processes, one seed.
  *
  * Everything that happens is an event of one queue, ordered by virtual time
  * and then by age; every choice comes from one random stream.  So a seed
- * replays exactly.  doc/simulator.md explains the whole.
+ * replays exactly.  doc/internals/simulator.md explains the whole.
  */
 #ifndef SIM_SIM_H
 #define SIM_SIM_H

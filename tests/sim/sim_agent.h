@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * sim_agent.h - the shell around an agent's core, with its worker threads.
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * sim_alone.h - the members of one three-phase commit among themselves.
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* Invariants of what leaves a process. */
 #include "sim_check.h"
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* Invariants of what databases do to branches and markers. */
 #include <inttypes.h>
 #include <string.h>

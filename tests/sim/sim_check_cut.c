@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* Invariants of cuts: the contents of a reader's snapshots, and the pauses of commits. */
 #include <inttypes.h>
 #include <string.h>

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Invariants of the end of a seed, when each database has one server and everything has come to rest.
  *

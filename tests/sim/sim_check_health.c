@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Whenever data is torn or a branch is stuck, health objects.
  *

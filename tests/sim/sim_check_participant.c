@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* Invariants of three-phase commits: each decision must be justified by durable state. */
 #include <inttypes.h>
 #include <string.h>

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * sim_client.h - an application process: the shell around session and a workload.
  *

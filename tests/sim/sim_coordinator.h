@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * sim_coordinator.h - the shell around replica: carries out its updates, crashes at every step of doing
  * so.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* Enlisted branches: an application begins, prepares and ends them on its own connections. */
 #include <stdlib.h>
 #include <string.h>

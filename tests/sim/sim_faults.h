@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * sim_faults.h - which faults a seed has, and those that come at a time of their own.
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * sim_forger.h - with --forger, an attacker that has a key, and an account in each database.
  *

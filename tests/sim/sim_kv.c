@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* The workload for nodes and locks, and an operator who breaks locks. */
 #include "sim_kv.h"
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * sim_kv.h - applications that use nodes, locks, watches and caches (--names).
  *

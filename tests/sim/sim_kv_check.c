@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* Invariants of nodes, locks, watches, caches and guards. */
 #include <inttypes.h>
 #include <string.h>

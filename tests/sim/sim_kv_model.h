@@ -1,7 +1,8 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * sim_kv_model.h - nodes and locks, by the harness's own reading of the chosen log.
  *
- * It follows doc/protocols.md, "Names", with plain arrays and none of the code
+ * It follows doc/internals/protocols.md, with plain arrays and none of the code
  * of src/core/kv.  It keeps every state that the nodes ever had.
  */
 #ifndef SIM_SIM_KV_MODEL_H

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * sim_log.h - a process's log: the real engine (src/log) on a fake disk.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * An agent loses its machine: with its databases, or at the worst moment for a
  * three-phase commit.  At this moment one of its branches has committed, or has

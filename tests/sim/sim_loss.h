@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * sim_loss.h - an agent that is lost at the worst time (mode 3pc).
  */

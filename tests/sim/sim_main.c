@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* txsim: runs seeds, replays the first one that fails, sums up. */
 #include <getopt.h>
 #include <inttypes.h>

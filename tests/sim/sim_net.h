@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * sim_net.h - the network: loses, repeats, delays, cuts off.
  */

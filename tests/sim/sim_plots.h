@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * sim_plots.h - with --readers, faults that strike at the worst moment for a cut.
  *

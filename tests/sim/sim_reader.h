@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * sim_reader.h - with --readers, one more thread of each application.
  *

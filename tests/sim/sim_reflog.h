@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * sim_reflog.h - the harness's own reading of the coordinator's durable log.
  *

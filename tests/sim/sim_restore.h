@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * sim_restore.h - all replicas return from backups that were made at one moment.
  *

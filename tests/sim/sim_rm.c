@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* A resource manager's data and sessions, and its crashes. */
 #include "sim_rm.h"
 

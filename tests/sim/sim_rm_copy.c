@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Other copies of a database: restored backups, and promoted standbys.
  *

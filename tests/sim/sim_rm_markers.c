@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * A database's answers about the agent's lock, the marker table and the sessions of applications.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* A database's table of the participants of three-phase commits. */
 #include <stdlib.h>
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* A database's answers to the requests about one branch (core/protocol/work.h). */
 #include <string.h>
 

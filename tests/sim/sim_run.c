@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* Runs one seed from start to end. */
 #include <setjmp.h>
 #include <stdio.h>

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * sim_truth.h - what really happened to every transaction and branch.
  *

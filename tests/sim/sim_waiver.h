@@ -1,9 +1,10 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * sim_waiver.h - the cases in which the product cannot keep a guarantee.
  *
  * The checker excuses nothing silently.  Where a documented limit applies, it
  * counts a waiver instead of a violation, and each run prints these counts.
- * Each waiver has a condition of its own, which doc/simulator.md describes.
+ * Each waiver has a condition of its own, which doc/internals/simulator.md describes.
  */
 #ifndef SIM_SIM_WAIVER_H
 #define SIM_SIM_WAIVER_H

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * sim_worker.h - an agent's worker threads and their connections.
  *

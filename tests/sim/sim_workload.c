@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* The workload of applications: transfers, shared transactions and outcome queries. */
 #include <inttypes.h>
 #include <stdio.h>

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* Virtual time: the queue of events, chance, processes. */
 #include "sim.h"
 

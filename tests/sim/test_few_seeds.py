@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The simulator over a short range of seeds in each mode.  These are too few seeds to meet every kind of fault."""
 import re
 

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The simulator over thousands of fixed seeds, and over some that change with each commit."""
 import subprocess
 import zlib
@@ -10,7 +11,8 @@ from programs import NICE, run
 pytestmark = pytest.mark.timeout(3600)
 
 FIXED = ["1-2000", "2001-3000 --mode mixed", "3001-4000 --services", "201-1000 --stopped",
-         "5001-6000 --enlisted --mode mixed", "6001-6190 --enlisted --goes-back", "1-190 --forgets", "4001-4400 --names",
+         "5001-6000 --enlisted --mode mixed", "6001-6190 --enlisted --goes-back", "1-190 --forgets",
+         "4001-4400 --names",
          "4401-4600 --names --mode mixed", "7001-7300 --readers --enlisted", "7301-7600 --readers --mode mixed",
          "8001-8300 --maintenance --mode mixed", "8301-8490 --maintenance --goes-back",
          "9001-9300 --forger --enlisted --maintenance", "9301-9490 --forger --readers --mode mixed"]

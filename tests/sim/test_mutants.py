@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """An invariant of the simulator must catch each mutant of mutant.h, in a seed that passes without the mutant."""
 import re
 from pathlib import Path
@@ -16,8 +17,8 @@ MUTANTS = re.findall(r"^    X \((\w+),", Path(__file__).with_name("mutant.h").re
 # The options of the seeds that most often need a mutant's rule.  The first match counts.
 OPTIONS = {
     "--mode 3pc": """ONE_ACK_DECIDES GRANT_NOT_FORCED PRECOMMIT_* ROW_* SECOND_VOTE LOG_ALONE_*
-        CLOSE_ENDS_3PC LEARNED_IS_VOID PENDING_3PC_* ORIGIN_IS_SESSION OUTCOME_LAST NO_REFUSAL_ROW DELETE_EARLY TIMERS_END
-        UNVOTED_*""",
+        CLOSE_ENDS_3PC LEARNED_IS_VOID PENDING_3PC_* ORIGIN_IS_SESSION OUTCOME_LAST NO_REFUSAL_ROW DELETE_EARLY
+        TIMERS_END UNVOTED_*""",
     "--members-alone": "LAST_ATTEMPT_IGNORED ANY_NUMBER_ATTEMPTS LOWER_NUMBER_GRANTED",
     "--goes-back": """PRESUMED_UNACCEPTED LOSS_IS_ROLLED_BACK SESSION_IS_SLOT SLOT_ALONE_PROVES LOG_LOSS_IGNORED
         UNEXPLAINED_ACCEPTED MARKER_COMMITS_THE_REST UNSURE_IS_LOST RESTARTED_VOUCH OLD_LOG_IS_HEALTHY
@@ -72,6 +73,7 @@ def test_the_lists_of_mutants_agree():
 def test_an_edit_must_have_exactly_one_place():
     sources = {"a.c": "if (a &&\n    b) f ();", "b.c": "f ();"}
     assert mutate(sources, [("(a && b)", "(a)")]) == {"a.c": "if (a) f ();", "b.c": "f ();"}
-    for edits, error in ([("g ()", "")], "0 times"), ([("f ()", "")], "2 times"), ([("a &&", ""), ("&& b", "")], "overlaps"):
+    for edits, error in ([("g ()", "")], "0 times"), ([("f ()", "")],
+                                                      "2 times"), ([("a &&", ""), ("&& b", "")], "overlaps"):
         with pytest.raises(ValueError, match=error):
             mutate(sources, edits)

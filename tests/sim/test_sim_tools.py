@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The scripts flips and compare-traces give each of their verdicts when they should."""
 import os
 import sys

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """A fork among threads cannot run with a sanitizer, whose allocator the child would find locked."""
 import pytest
 

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Runs the cmocka program of each file test_*.c below this directory."""
 import pytest
 

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The unit tests that start threads, under ThreadSanitizer."""
 import os
 

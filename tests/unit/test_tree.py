@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Runs the scripts that check the whole tree, and shows that each finds a planted fault."""
 import os
 import re
@@ -65,7 +66,8 @@ def unwritten_keys(code):
     """Returns the JSON keys that are read, but never written.  A reader takes an absent key for 0 or "", silently."""
     strings = set(strings_in_calls(code))
     read = {text for call, text in strings if re.fullmatch("admin_(text|int|bool|list)", call)}
-    written = {text for call, text in strings if re.fullmatch("json_pack|json_object_set(_new)?|s_set_epoch|setting", call)}
+    written = {text for call, text in strings
+               if re.fullmatch("json_pack|json_object_set(_new)?|s_set_epoch|setting", call)}
     for columns in re.findall(r"names\[COLUMNS\] = \{.*?\}", code, re.DOTALL):  # A plugin's rows become JSON objects.
         written.update(re.findall(r'"(\w+)"', columns))
     return read - written
@@ -82,9 +84,9 @@ def test_each_json_key_that_is_read_is_written():
 
 def test_wrong_documentation_is_found(copy):
     faults = {"shows another": ("doc/examples/transfer.c", "bal - 5", "bal - 6"),
-              "there is no doc/absent.md": ("README.md", "(doc/c.md)", "(doc/absent.md)"),
+              "there is no doc/absent.md": ("README.md", "(doc/guide/c.md)", "(doc/absent.md)"),
               "no heading for": ("README.md", "#tested-databases", "#absent"),
-              "names src/absent": ("doc/architecture.md", "`src/base`", "`src/absent`"),
+              "names src/absent": ("doc/internals/architecture.md", "`src/base`", "`src/absent`"),
               "lacks absent_key": ("plugins/mysql/switch.c", '"connect_timeout",', '"absent_key",'),
               "pom.xml lacks": ("configure.ac", "[txcoord], [", "[txcoord], [9"),
               "conflicting types": ("src/include/txcoord/txcoord.h", "int txc_tx_commit (", "long txc_tx_commit (")}
@@ -141,7 +143,8 @@ def test_the_tarball_is_complete_and_builds_with_clang(tmp_path):
 
 
 def test_configure_names_each_missing_package(tmp_path):
-    output = run(f"{TOP}/configure", status=1, cwd=tmp_path, env={"PKG_CONFIG_LIBDIR": "/nowhere", "PKG_CONFIG_PATH": ""})
+    output = run(f"{TOP}/configure", status=1, cwd=tmp_path,
+                 env={"PKG_CONFIG_LIBDIR": "/nowhere", "PKG_CONFIG_PATH": ""})
     error = output.partition("configure: error:")[2]
     for package in "libzmq3-dev", "libsodium-dev", "libjansson-dev", "libedit-dev", "libpq-dev", "libmariadb-dev":
         assert package in error

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * wrong_values.h - checks that every key in a daemon's configuration table refuses invalid values.
  */

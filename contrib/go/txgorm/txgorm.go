@@ -1,3 +1,5 @@
+// SPDX-License-Identifier: Apache-2.0
+
 // Package txgorm lets GORM work in a global transaction of txcoord.
 package txgorm
 

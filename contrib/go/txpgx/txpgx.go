@@ -1,3 +1,5 @@
+// SPDX-License-Identifier: Apache-2.0
+
 // Package txpgx lets a pgxpool.Pool work in a global transaction of txcoord.
 package txpgx
 

@@ -43,7 +43,7 @@ tcp://{{ include "txcoord.host" (list (first .) (first .).Release.Name (last .))
 {{- $owner := index . 1 }}{{ $endpoint := index . 2 }}
 {{- $line := printf `(?m)^\S{40} +%s .*at=(\S*,)?%s(,|\s|$)` $owner (regexQuoteMeta $endpoint) }}
 {{- if not (regexMatch $line (first .).Values.keyring) }}
-{{- fail (printf "the keyring needs a line for %q with at=%s: see doc/kubernetes.md" $owner $endpoint) }}
+{{- fail (printf "the keyring needs a line for %q with at=%s: see doc/operations/kubernetes.md" $owner $endpoint) }}
 {{- end }}
 {{- end }}
 

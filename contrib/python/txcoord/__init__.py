@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Distributed transactions over several databases, on top of libtxcoord.
 
     import txcoord
@@ -18,8 +19,8 @@ another file.
 from .client import Client, is_retryable, run
 from .codes import Code, CommitReturn, Isolation, LockState, Mode
 from .drivers import MARIADB, POSTGRESQL, Driver, Reply
-from .errors import (Conflict, Error, Forgotten, Hazard, Locked, LockLost, Mixed, NoNode, OutcomeError, OutcomeUnknown, RolledBack,
-                     UnexpectedRows)
+from .errors import (Conflict, Error, Forgotten, Hazard, Locked, LockLost, Mixed, NoNode, OutcomeError, OutcomeUnknown,
+                     RolledBack, UnexpectedRows)
 from .names import NO_NODE, Lock, Node, Nodes, Watch
 from .parameters import Json, Parameter
 from .result import Column, Result, Value
@@ -27,7 +28,8 @@ from .snapshot import Snapshot
 from .statement import Results, Statement
 from .transaction import Transaction
 
-__all__ = ["Client", "Code", "Column", "CommitReturn", "Conflict", "Driver", "Error", "Forgotten", "Hazard", "Isolation", "Json",
+__all__ = ["Client", "Code", "Column", "CommitReturn", "Conflict", "Driver", "Error", "Forgotten", "Hazard",
+           "Isolation", "Json",
            "Lock", "LockLost", "LockState", "Locked", "MARIADB", "Mixed", "Mode", "NO_NODE", "NoNode", "Node", "Nodes",
-           "OutcomeError", "OutcomeUnknown", "POSTGRESQL", "Parameter", "Reply", "Result", "Results", "RolledBack", "Snapshot",
-           "Statement", "Transaction", "UnexpectedRows", "Value", "Watch", "is_retryable", "run"]
+           "OutcomeError", "OutcomeUnknown", "POSTGRESQL", "Parameter", "Reply", "Result", "Results", "RolledBack",
+           "Snapshot", "Statement", "Transaction", "UnexpectedRows", "Value", "Watch", "is_retryable", "run"]

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The same for asyncio: the classes of txcoord, with coroutines for methods.
 
     async with txcoord.aio.Client("tcp://127.0.0.1:7400") as client:
@@ -6,8 +7,8 @@
             await tx.enlist("bank_pg", connection)  # of asyncpg, say
             await connection.execute("INSERT INTO orders VALUES (17)")
 
-Each call runs in a worker thread (uninterrupted.py).  A task that is cancelled interrupts its call, and leaves the block when the
-transaction has ended: rolled back, or as Transaction.outcome tells if it was being committed.
+Each call runs in a worker thread (uninterrupted.py).  A task that is cancelled interrupts its call, and leaves the
+block when the transaction has ended: rolled back, or as Transaction.outcome tells if it was being committed.
 """
 from __future__ import annotations
 
@@ -38,16 +39,19 @@ Returned = TypeVar("Returned")
 
 
 def _shield() -> Any:
-    """anyio, on which Starlette and FastAPI run, cancels a task again at each turn of the event loop until the task has left the
-    cancelled scope.  Only anyio's own shield stops this, and lets the event loop sleep.  The shield cannot cover
-    another task that waits for this one, for example in asyncio.gather."""
+    """anyio, on which Starlette and FastAPI run, cancels a task again at each turn of the event loop until the task has
+    left the cancelled scope.  Only anyio's own shield stops this, and lets the event loop sleep.  The shield cannot
+    cover another task that waits for this one, for example in asyncio.gather."""
     anyio = sys.modules.get("anyio")
     return contextlib.nullcontext() if anyio is None else anyio.CancelScope(shield=True)
 
 
 async def _call(function: Callable[..., Returned], *arguments: Any, cancel: Optional[Callable[[], None]] = None,
                 **more: Any) -> Returned:
-    """Calls a function that blocks, and waits for its end, also if the task is cancelled meanwhile.  cancel ends it early then."""
+    """Calls a function that blocks, and waits for its end, also if the task is cancelled meanwhile.
+
+    cancel ends it early then.
+    """
     woken = asyncio.Event()
     wake = functools.partial(asyncio.get_running_loop().call_soon_threadsafe, woken.set)
     call = Call(functools.partial(function, *arguments, **more), cancel, wake)
@@ -76,7 +80,8 @@ class Client:
     """
 
     def __init__(self, endpoints: str, *, connect_timeout: Optional[float] = None, max_transactions: int = 0,
-                 key: Optional[str] = None, keyring: Optional[str] = None, request_timeout: Optional[float] = None) -> None:
+                 key: Optional[str] = None, keyring: Optional[str] = None,
+                 request_timeout: Optional[float] = None) -> None:
         self._connect = functools.partial(blocking.Client, endpoints, connect_timeout=connect_timeout,
                                           max_transactions=max_transactions, key=key, keyring=keyring,
                                           request_timeout=request_timeout)
@@ -121,13 +126,14 @@ class Client:
         return Transaction(self._opened().begin(**options))
 
     def snapshot(self, *rms: str, **options: Any) -> contextlib.AbstractAsyncContextManager["Transaction"]:
-        """Begins a transaction that only reads, for `async with`.  options: of txcoord.Client.snapshot.  connections are those that
-        Transaction.enlist takes, and during may be a coroutine function."""
+        """Begins a transaction that only reads, for `async with`.  options: of txcoord.Client.snapshot.  connections
+        are those that Transaction.enlist takes, and during may be a coroutine function."""
         return _snapshot(self._opened(), rms, options)
 
-    async def oneshot(self, statements: Statements, *, ordered: bool = False, batch: bool = False, **options: Any) -> Results:
-        """Runs the statements in a new transaction and commits it, as txcoord.Client.oneshot does.  A task that is cancelled
-        meanwhile may have committed: Transaction.oneshot leaves the outcome in the transaction."""
+    async def oneshot(self, statements: Statements, *, ordered: bool = False, batch: bool = False,
+                      **options: Any) -> Results:
+        """Runs the statements in a new transaction and commits it, as txcoord.Client.oneshot does.  A task that is
+        cancelled meanwhile may have committed: Transaction.oneshot leaves the outcome in the transaction."""
         async with self.begin(ordered=ordered, batch=batch, **options) as tx:
             return await tx.oneshot(statements)
 
@@ -161,7 +167,10 @@ class Client:
         return Watch(self, self._opened().watch(prefix, after=after, timeout=timeout))
 
     def lock(self, name: str, *, shared: bool = False, timeout: Optional[float] = None) -> "_LockRequest":
-        """`async with` or `await` acquires the lock, and gives a Lock.  A task that is cancelled meanwhile leaves the queue."""
+        """`async with` or `await` acquires the lock, and gives a Lock.
+
+        A task that is cancelled meanwhile leaves the queue.
+        """
         return _LockRequest(self, name, shared, timeout)
 
 
@@ -265,7 +274,8 @@ class Transaction:
         return f"<txcoord.aio.Transaction {self.gtrid}>"
 
     def __del__(self) -> None:
-        """A forgotten transaction is rolled back in a thread, because its enlisted connections need the event loop for that."""
+        """A forgotten transaction is rolled back in a thread, because its enlisted connections need the event loop for
+        that."""
         if hasattr(self, "_transaction") and self._transaction._handle.value:
             in_background(self._transaction.close)
 
@@ -316,8 +326,8 @@ class Transaction:
         return await self._do(self._transaction.execute, rm, sql, params, last=last)
 
     async def executemany(self, rm: str, sql: str, rows: Iterable[Sequence[Parameter]]) -> int:
-        """Runs a statement once for each sequence of parameters, and returns how many rows were changed in all.  Another thread
-        reads rows."""
+        """Runs a statement once for each sequence of parameters, and returns how many rows were changed in all.
+        Another thread reads rows."""
         return await self._do(self._transaction.executemany, rm, sql, rows)
 
     async def call(self, rm: str, name: str, body: Any = None) -> Any:
@@ -325,7 +335,10 @@ class Transaction:
         return await self._do(self._transaction.call, rm, name, body)
 
     async def start(self, rm: str, sql: str, params: Sequence[Parameter] = (), *, last: bool = False) -> None:
-        """Starts a statement, without its result: those at several resource managers run at the same time.  See wait."""
+        """Starts a statement, without its result: those at several resource managers run at the same time.
+
+        See wait.
+        """
         await self._do(self._transaction.start, rm, sql, params, last=last)
 
     async def wait(self) -> None:
@@ -345,7 +358,8 @@ class Transaction:
         await self._do(self._transaction.release, rm, name)
 
     async def enlist(self, rm: str, connection: Any) -> None:
-        """Makes a connection of asyncpg, psycopg or aiomysql, or of SQLAlchemy on top, the branch at a resource manager."""
+        """Makes a connection of asyncpg, psycopg or aiomysql, or of SQLAlchemy on top, the branch at a resource
+        manager."""
         try:
             driver = await driver_for(connection)
         except Exception as error:
@@ -378,7 +392,10 @@ class Transaction:
         await _call(self._transaction.commit, wait=wait)
 
     async def oneshot(self, statements: Statements) -> Results:
-        """Runs the statements and commits, as txcoord.Transaction.oneshot does.  Another thread reads the statements."""
+        """Runs the statements and commits, as txcoord.Transaction.oneshot does.
+
+        Another thread reads the statements.
+        """
         return await self._do(self._transaction.oneshot, statements)
 
     async def rollback(self) -> None:
@@ -394,7 +411,8 @@ class Transaction:
         return await self._do(self._transaction.export)
 
     async def detach(self) -> str:
-        """Ends the part of a process that joined; the ticket goes back to the owner, who calls reattach before commit."""
+        """Ends the part of a process that joined; the ticket goes back to the owner, who calls reattach before
+        commit."""
         return await self._do(self._transaction.detach)
 
     async def reattach(self, ticket: str) -> None:
@@ -411,8 +429,8 @@ async def _snapshot(client: blocking.Client, rms: Sequence[str], options: dict[s
 
 async def run(client: Client, function: Callable[[Transaction], Awaitable[Returned]], *, tries: int = 5,
               snapshot: Union[Sequence[str], bool] = False, **options: Any) -> Returned:
-    """Awaits function with a new transaction, commits it, and returns what the function gave; after an error that may go away
-    again from the start, as txcoord.run does it."""
+    """Awaits function with a new transaction, commits it, and returns what the function gave; after an error that may
+    go away again from the start, as txcoord.run does it."""
     for i in range(tries):
         tx = Transaction(client._opened()._begin_try(snapshot, options))
         with blocking.attempt(tx._transaction, tries - 1 - i):

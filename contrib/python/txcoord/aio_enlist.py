@@ -1,4 +1,8 @@
-"""Connections of asyncio's drivers in a transaction.  The library's thread asks, the event loop runs it on the connection."""
+# SPDX-License-Identifier: Apache-2.0
+"""Connections of asyncio's drivers in a transaction.
+
+The library's thread asks, the event loop runs it on the connection.
+"""
 from __future__ import annotations
 
 import asyncio
@@ -12,8 +16,8 @@ from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, TypeVar
 
 from .codes import Code, Isolation
-from .drivers import (IN_TRANSACTION, POSTGRESQL, STANDBY_FILE, Adapter, Driver, MySql, Psycopg3, Reply, after_begin, is_driver,
-                      last_reply, refuse_closed)
+from .drivers import (IN_TRANSACTION, POSTGRESQL, STANDBY_FILE, Adapter, Driver, MySql, Psycopg3, Reply, after_begin,
+                      is_driver, last_reply, refuse_closed)
 from .enlist import RefusesEnd
 from .native import ConnectionInfo, plain_error
 
@@ -32,7 +36,8 @@ class _OnLoop(Adapter):
 
     def _submit(self, work: Coroutine[Any, Any, Returned]) -> concurrent.futures.Future[Returned]:
         """Has the event loop do it.  ConnectionError: there is none any more."""
-        if self._loop.is_closed() or threading.get_ident() == self._thread:  # a forgotten transaction is collected there
+        # The garbage collector can end a forgotten transaction in the loop's own thread.
+        if self._loop.is_closed() or threading.get_ident() == self._thread:
             work.close()
             raise ConnectionError("the connection's event loop cannot end the transaction any more")
         return asyncio.run_coroutine_threadsafe(work, self._loop)
@@ -86,8 +91,8 @@ class _OnLoop(Adapter):
 
 
 class _Asyncpg(_OnLoop):
-    """asyncpg, and what its pool lends.  The branch is a Transaction of the driver, so that the application's own ones are
-    savepoints in it.  Its reset cannot be refused, because the connection accepts no attributes."""
+    """asyncpg, and what its pool lends.  The branch is a Transaction of the driver, so that the application's own ones
+    are savepoints in it.  Its reset cannot be refused, because the connection accepts no attributes."""
 
     dialect = POSTGRESQL
 
@@ -114,7 +119,8 @@ class _Asyncpg(_OnLoop):
         return False
 
     async def _select(self, sql: str) -> tuple[str, ...]:
-        """The first row, by COPY: asyncpg would prepare the statement, and keep it in the place of one of the application's."""
+        """The first row, by COPY: asyncpg would prepare the statement, and keep it in the place of one of the
+        application's."""
         data = bytearray()
 
         async def take(some: bytes) -> None:
@@ -129,8 +135,9 @@ class _Asyncpg(_OnLoop):
 
     async def _run(self, sql: str) -> Reply:
         if self._is_returned():
-            return Reply(sqlstate="55000", text="the enlisted connection was returned to its pool, which rolled its work back, "
-                                                "before the transaction had ended")
+            return Reply(sqlstate="55000",
+                         text="the enlisted connection was returned to its pool, which rolled its work back, "
+                         "before the transaction had ended")
         warnings: list[bool] = []
 
         def notice(_connection: Any, message: Any) -> None:
@@ -162,8 +169,8 @@ class _Asyncpg(_OnLoop):
 
 
 class _AdaptedAsyncpg(_Asyncpg):
-    """asyncpg below SQLAlchemy's adapter, which keeps the settings of transactions.  While it is enlisted, the adapter must not
-    begin a transaction of its own, because that would be a savepoint that outlives the branch."""
+    """asyncpg below SQLAlchemy's adapter, which keeps the settings of transactions.  While it is enlisted, the adapter
+    must not begin a transaction of its own, because that would be a savepoint that outlives the branch."""
 
     def __init__(self, adapter: Any) -> None:
         super().__init__(adapter.driver_connection)
@@ -268,7 +275,8 @@ class _SqlAlchemy(_OnLoop):
 
     async def _begin(self) -> None:
         if not self._had_transaction:
-            self._alchemist.sync_connection.begin()  # so that it rolls back, which is refused, before it returns to its pool
+            # The connection then tries a rollback before it returns to its pool, and we can refuse that.
+            self._alchemist.sync_connection.begin()
         self._guard.begin()
 
     async def _run_all(self, sqls: Sequence[str]) -> Reply:
@@ -280,7 +288,8 @@ class _SqlAlchemy(_OnLoop):
     async def _end(self) -> None:
         self._guard.end()
         await self._driver._end()
-        # SQLAlchemy rolls back at the end of the connection's block.  An error there would hide the outcome, and look retryable.
+        # SQLAlchemy rolls back at the end of the connection's block.  An error there would hide the outcome, and look
+        # retryable.
         if not self._is_spoiled and not self._had_transaction and self._alchemist.in_transaction():
             try:
                 await self._alchemist.rollback()
@@ -291,7 +300,8 @@ class _SqlAlchemy(_OnLoop):
 
 
 async def driver_for(connection: Any) -> Driver:
-    """The driver for a connection of asyncpg, psycopg or aiomysql; a Driver of the application's own is called in a thread."""
+    """The driver for a connection of asyncpg, psycopg or aiomysql; a Driver of the application's own is called in a
+    thread."""
     if is_driver(connection):
         return connection  # type: ignore[no-any-return]
     if hasattr(connection, "get_raw_connection"):  # SQLAlchemy's
@@ -314,5 +324,5 @@ def _driver_for(connection: Any) -> _OnLoop:
         return _Psycopg(connection)
     if "aiomysql" in names:
         return _Aiomysql(connection)
-    raise TypeError(f"a {type(connection).__module__}.{type(connection).__name__} cannot be enlisted here: asyncpg, psycopg's "
-                    "AsyncConnection and aiomysql are known; for others give a txcoord.Driver")
+    raise TypeError(f"a {type(connection).__module__}.{type(connection).__name__} cannot be enlisted here: asyncpg, "
+                    "psycopg's AsyncConnection and aiomysql are known; for others give a txcoord.Driver")

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """txcoord.sqlalchemy for an AsyncSession.  That is an ordinary Session in a greenlet, so the same block serves both."""
 from __future__ import annotations
 
@@ -26,7 +27,8 @@ async def begin(client: aio.Client, session: Any, engines: Mapping[Any, str], *,
         yield tx.gtrid
 
 
-async def run(client: aio.Client, session: Any, engines: Mapping[Any, str], function: Callable[[Any], Awaitable[Returned]], *,
+async def run(client: aio.Client, session: Any, engines: Mapping[Any, str],
+              function: Callable[[Any], Awaitable[Returned]], *,
               tries: int = 5, guard: Optional[Acquisition] = None, **options: Any) -> Returned:
     """As txcoord.sqlalchemy.run.  The function is a coroutine function."""
     async def once(tx: aio.Transaction) -> Returned:

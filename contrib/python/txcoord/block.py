@@ -1,6 +1,9 @@
-"""The block of a helper for a framework.  While it is open, only its own connections may use the databases that it names.
+# SPDX-License-Identifier: Apache-2.0
+"""The block of a helper for a framework.  While it is open, only its own connections may use the databases that it
+names.
 
-Any other connection to such a database is an *outsider*: it would commit by itself, even if the transaction is rolled back.
+Any other connection to such a database is an *outsider*: it would commit by itself, even if the transaction is rolled
+back.
 """
 from __future__ import annotations
 
@@ -23,7 +26,8 @@ DIALECTS = {"postgresql": POSTGRESQL, "mysql": MARIADB, "mariadb": MARIADB}  # b
 
 # Every account may ask this, and a replica or a copy of a server gives another answer than the original.
 _WHERE = {
-    POSTGRESQL: "SELECT extract(epoch FROM pg_catalog.pg_postmaster_start_time())::text, pg_catalog.current_database()::text,"
+    POSTGRESQL: "SELECT extract(epoch FROM pg_catalog.pg_postmaster_start_time())::text, "
+    "pg_catalog.current_database()::text,"
                 " pg_catalog.pg_backend_pid()",
     MARIADB: "SELECT HEX(CONCAT_WS(' ', @@hostname, @@port, @@server_id, @@datadir)), HEX(DATABASE()), NULL",
 }
@@ -69,7 +73,8 @@ class Link(NamedTuple):
         if was_idle:
             self.connection.rollback()  # the driver may have begun a transaction for the question
         place = Place(server, database)
-        # Another pid means that a pooler is in between.  Its connection may later lead to another server, so nothing is kept.
+        # Another pid means that a pooler is in between.  Its connection may later lead to another server, so nothing is
+        # kept.
         if pid == self._libpq("backend_pid"):
             self.notes[Place] = place
         return place
@@ -81,7 +86,8 @@ class Link(NamedTuple):
     def _libpq(self, name: str) -> Any:
         driver = getattr(self.connection, "driver_connection", self.connection)  # SQLAlchemy wraps those of asyncio
         if hasattr(driver, "get_server_pid"):  # asyncpg does not use libpq
-            return {"backend_pid": driver.get_server_pid(), "transaction_status": _OPEN if driver.is_in_transaction() else _IDLE}[name]
+            return {"backend_pid": driver.get_server_pid(), "transaction_status": _OPEN if driver.is_in_transaction()
+                    else _IDLE}[name]
         return getattr(getattr(driver, "info", None), name, None)
 
 
@@ -94,7 +100,10 @@ class Branch(NamedTuple):
 
 
 class Block:
-    """The databases of one transaction.  It applies to the thread or task that opened it, and to tasks that start there."""
+    """The databases of one transaction.
+
+    It applies to the thread or task that opened it, and to tasks that start there.
+    """
 
     def __init__(self, tx: Transaction, options: Mapping[str, Any]) -> None:
         """options: those that Client.begin got."""
@@ -117,8 +126,9 @@ class Block:
 
     @contextlib.contextmanager
     def enlist_at_first_use(self, rm: str, link: Link) -> Iterator[None]:
-        """Does the same as enlist, but only when the driver's connection gets its first statement.  This needs a driver whose cursors
-        all call the connection's `query`.  An unused branch of MariaDB would write its marker, and force two-phase commit."""
+        """Does the same as enlist, but only when the driver's connection gets its first statement.  This needs a driver
+        whose cursors all call the connection's `query`.  An unused branch of MariaDB would write its marker, and force
+        two-phase commit."""
         hooks = contextlib.ExitStack()
 
         def first_use(method: str, /, *arguments: Any, **more: Any) -> Any:
@@ -131,7 +141,8 @@ class Block:
             return getattr(link.connection, method)(*arguments, **more)
 
         self.branches.append(Branch(rm, link, link.place()))
-        methods = {name: functools.partial(first_use, name) for name in ("query", *MySql.ENDS) if hasattr(link.connection, name)}
+        methods = {name: functools.partial(first_use, name) for name in ("query", *MySql.ENDS)
+                   if hasattr(link.connection, name)}
         with hooks:
             hooks.callback(Replacement(link.connection, methods).remove)
             yield
@@ -142,7 +153,10 @@ class Block:
         _blocks.set((*open_blocks(), self))
 
     def close(self) -> None:
-        """Stops refusing outsiders.  It may be called twice, and in another thread or context than open, as FastAPI does."""
+        """Stops refusing outsiders.
+
+        It may be called twice, and in another thread or context than open, as FastAPI does.
+        """
         self._owner = None
         _blocks.set(tuple(open_blocks()))
 
@@ -181,7 +195,10 @@ _blocks: ContextVar[tuple[Block, ...]] = ContextVar("txcoord.blocks", default=()
 
 
 def open_blocks() -> list[Block]:
-    """Returns the blocks around the caller.  A thread or a process that has inherited the context is not inside of them."""
+    """Returns the blocks around the caller.
+
+    A thread or a process that has inherited the context is not inside of them.
+    """
     return [block for block in _blocks.get() if block._owner == (os.getpid(), threading.get_ident())]
 
 

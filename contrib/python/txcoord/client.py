@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """A connection to the coordinators."""
 from __future__ import annotations
 
@@ -27,17 +28,20 @@ Made = TypeVar("Made", bound=Transaction)
 class Client:
     """A session with the group of coordinators at endpoints, "tcp://a:7400,tcp://b:7400".
 
-    Any number of threads may use one client, which is cheaper than one each.  A forked child may go on to use its parent's:
-    it gets a session of its own; transactions stay the parent's.
+    Any number of threads may use one client, which is cheaper than one each.  A forked child may go on to use its
+    parent's: it gets a session of its own; transactions stay the parent's.
     """
 
     def __init__(self, endpoints: str, *, connect_timeout: Optional[float] = None, max_transactions: int = 0,
-                 key: Optional[str] = None, keyring: Optional[str] = None, request_timeout: Optional[float] = None) -> None:
-        """connect_timeout: seconds to wait for a coordinator [5]; max_transactions: open at once, 0: the library's default.
+                 key: Optional[str] = None, keyring: Optional[str] = None,
+                 request_timeout: Optional[float] = None) -> None:
+        """connect_timeout: seconds to wait for a coordinator [5]; max_transactions: open at once, 0: the library's
+        default.
         key: the file of this program's secret key, for tcp [$TXCOORD_KEY]; keyring: the file with the public keys
-        [$TXCOORD_KEYRING, or keyring in /etc/txcoord].  request_timeout: seconds that a call about a node or a lock waits
-        for a leader [30]."""
-        options = ClientOptions(milliseconds(connect_timeout, "connect_timeout"), count(max_transactions, "max_transactions"),
+        [$TXCOORD_KEYRING, or keyring in /etc/txcoord].  request_timeout: seconds that a call about a node or a lock
+        waits for a leader [30]."""
+        options = ClientOptions(milliseconds(connect_timeout, "connect_timeout"),
+                                count(max_transactions, "max_transactions"),
                                 encode(key, "key") if key else None, encode(keyring, "keyring") if keyring else None,
                                 milliseconds(request_timeout, "request_timeout"))
         self._transactions: dict[int, weakref.ref[Transaction]] = {}
@@ -67,8 +71,8 @@ class Client:
 
     @uninterrupted
     def close(self) -> None:
-        """Rolls back what is open and closes the session: its locks are lost, and other threads stop waiting for statements, locks
-        and watches.  May be called again."""
+        """Rolls back what is open and closes the session: its locks are lost, and other threads stop waiting for
+        statements, locks and watches.  May be called again."""
         self._closed = True
         for wait in self._waits.copy():
             wait.cancel()
@@ -81,8 +85,9 @@ class Client:
 
     # --- uses of the handle
     #
-    # A call first registers itself, and then checks that the client is open.  close does it in the opposite order.  So the handle is
-    # never freed during a call.  No lock is needed, which matters because the garbage collector calls _leave at any moment.
+    # A call first registers itself, and then checks that the client is open.  close does it in the opposite order.  So
+    # the handle is never freed during a call.  No lock is needed, which matters because the garbage collector calls
+    # _leave at any moment.
 
     @property
     def _waits(self) -> set[Wait]:
@@ -119,7 +124,8 @@ class Client:
         self._transactions.pop(id(transaction), None)
         self._free_if_unused()
 
-    def _new_transaction(self, function: Callable[..., Optional[int]], argument: object, make: Callable[[Client, int], Made]) -> Made:
+    def _new_transaction(self, function: Callable[..., Optional[int]], argument: object,
+                         make: Callable[[Client, int], Made]) -> Made:
         with self._use() as client:
             handle = function(client, argument)
             if not handle:
@@ -139,9 +145,10 @@ class Client:
               recorded: bool = False, name: Optional[str] = None, traceparent: Optional[str] = None,
               ordered: bool = False, batch: bool = False) -> Transaction:
         """Begins a transaction; costs no round trip.  timeout: seconds from here to the decision [60].  isolation: an
-        Isolation, or its name: "serializable"; it holds within each database, not across them (doc/isolation.md).
+        Isolation, or its name: "serializable"; it holds within each database, not across them (doc/guide/isolation.md).
         mode: a Mode, or its name: "2pc" or "3pc".  recorded: outcome() shall
-        tell everybody how it ended, even if it writes to one database only.  name: what it is for, at most 32 characters;
+        tell everybody how it ended, even if it writes to one database only.  name: what it is for, at most 32
+        characters;
         traceparent: of the caller's trace (W3C Trace Context).  Operators see both beside the gtrid, also in the logs.
         ordered, batch: only for Transaction.oneshot; Client.oneshot explains them."""
         if isinstance(isolation, str):
@@ -150,21 +157,24 @@ class Client:
             mode = Mode.named(mode)
         options = TxOptions(milliseconds(timeout, "timeout"), isolation, commit_return, mode, recorded,
                             None if name is None else encode(name, "name"),
-                            None if traceparent is None else encode(traceparent, "traceparent"), bool(ordered), bool(batch))
+                            None if traceparent is None else encode(traceparent, "traceparent"), bool(ordered),
+                            bool(batch))
         return self._new_transaction(tx_begin, byref(options), Transaction)
 
-    def snapshot(self, *rms: str, connections: Optional[Mapping[str, Any]] = None, during: Optional[Callable[[], object]] = None,
+    def snapshot(self, *rms: str, connections: Optional[Mapping[str, Any]] = None,
+                 during: Optional[Callable[[], object]] = None,
                  timeout: Optional[float] = None, wait: Optional[float] = None, pause: Optional[float] = None,
                  name: Optional[str] = None, traceparent: Optional[str] = None) -> Snapshot:
-        """Begins a transaction that only reads.  It sees each global transaction in all of its databases or in none, and all commits
-        that were answered before this call (doc/snapshots.md).
+        """Begins a transaction that only reads.  It sees each global transaction in all of its databases or in none,
+        and all commits that were answered before this call (doc/guide/snapshots.md).
 
-        rms: the databases; none: all, or those of connections.  connections: the program's own, by resource manager; they read the
-        snapshot until it ends.  during: is called in each attempt, while commits pause.  wait: seconds to try [30].  pause: the
-        longest pause of commits, in seconds [snapshot/pause].  timeout, name, traceparent: as for begin.
+        rms: the databases; none: all, or those of connections.  connections: the program's own, by resource manager;
+        they read the snapshot until it ends.  during: is called in each attempt, while commits pause.  wait: seconds to
+        try [30].  pause: the longest pause of commits, in seconds [snapshot/pause].  timeout, name, traceparent: as for
+        begin.
         """
-        snapshot = self._new_snapshot(rms, connections=connections, during=during, timeout=timeout, wait=wait, pause=pause, name=name,
-                                      traceparent=traceparent)
+        snapshot = self._new_snapshot(rms, connections=connections, during=during, timeout=timeout, wait=wait,
+                                      pause=pause, name=name, traceparent=traceparent)
         try:
             snapshot._take()
         except BaseException as error:
@@ -174,10 +184,13 @@ class Client:
 
     @uninterrupted
     def _new_snapshot(self, rms: Sequence[str], *, connections: Optional[Mapping[str, Any]] = None,
-                      during: Optional[Callable[[], object]] = None, timeout: Optional[float] = None, wait: Optional[float] = None,
-                      pause: Optional[float] = None, name: Optional[str] = None, traceparent: Optional[str] = None) -> Snapshot:
+                      during: Optional[Callable[[], object]] = None, timeout: Optional[float] = None,
+                      wait: Optional[float] = None,
+                      pause: Optional[float] = None, name: Optional[str] = None,
+                      traceparent: Optional[str] = None) -> Snapshot:
         """Returns a Snapshot whose _take must be called before the program gets it."""
-        options = TxOptions(timeout_ms=milliseconds(timeout, "timeout"), name=None if name is None else encode(name, "name"),
+        options = TxOptions(timeout_ms=milliseconds(timeout, "timeout"), name=None if name is None
+                            else encode(name, "name"),
                             traceparent=None if traceparent is None else encode(traceparent, "traceparent"))
         request = Request(rms, connections or {}, during, wait, pause)
         return self._new_transaction(tx_begin, byref(options), functools.partial(Snapshot, request=request))
@@ -191,13 +204,14 @@ class Client:
         return self._new_snapshot(snapshot, **options)
 
     def oneshot(self, statements: Statements, *, ordered: bool = False, batch: bool = False, **options: Any) -> Results:
-        """Runs the statements in a new transaction, commits it, and returns a Result for each (doc/oneshot.md).
+        """Runs the statements in a new transaction, commits it, and returns a Result for each (doc/guide/oneshot.md).
 
-        ordered: the databases work one after the other, by name, so that hot rows do not deadlock.  batch: the call may share one
-        transaction with the calls that other threads make on this client at the same time.  options: of begin.
+        ordered: the databases work one after the other, by name, so that hot rows do not deadlock.  batch: the call may
+        share one transaction with the calls that other threads make on this client at the same time.  options: of
+        begin.
 
-        Raises as Transaction.commit does; error.statement is the index of the statement that has failed.  After OutcomeUnknown, do
-        not run the statements again: ask outcome with error.gtrid.
+        Raises as Transaction.commit does; error.statement is the index of the statement that has failed.  After
+        OutcomeUnknown, do not run the statements again: ask outcome with error.gtrid.
         """
         with self.begin(ordered=ordered, batch=batch, **options) as transaction:
             return transaction.oneshot(statements)
@@ -209,13 +223,14 @@ class Client:
 
     @uninterrupted
     def outcome(self, gtrid: str, *, timeout: Optional[float] = None) -> Code:
-        """What became of a transaction: OK (committed), ROLLED_BACK, MIXED, HAZARD; UNKNOWN or PENDING when it cannot be told
-        yet; FORGOTTEN when it is no longer kept.  timeout: seconds to wait for it [10]."""
+        """What became of a transaction: OK (committed), ROLLED_BACK, MIXED, HAZARD; UNKNOWN or PENDING when it cannot
+        be told yet; FORGOTTEN when it is no longer kept.  timeout: seconds to wait for it [10]."""
         text, wait = encode(gtrid, "gtrid"), milliseconds(timeout, "timeout") or DEFAULT_WAIT
         with self._use() as handle:
             code = lib.txc_client_outcome(handle, text, wait)
         if code < 0:
-            said = f"{gtrid!r} is not a transaction's id: pass the gtrid of a Transaction" if code == Code.EINVAL else ""
+            said = f"{gtrid!r} is not a transaction's id: pass the gtrid of a Transaction" if code == Code.EINVAL \
+                else ""
             error = plain_error(code, said, gtrid)
             error.retryable = False  # the transaction may have been committed
             raise error
@@ -229,8 +244,8 @@ class Client:
             check(function(handle, *arguments))
 
     def get_node(self, name: str, *, cached: bool = False) -> Node:
-        """Reads a node, or raises NoNode.  cached: the library keeps the answer until the node changes.  The answer is never
-        stale, but a change of the node then waits for this client, for one lease at most."""
+        """Reads a node, or raises NoNode.  cached: the library keeps the answer until the node changes.  The answer is
+        never stale, but a change of the node then waits for this client, for one lease at most."""
         return self._get_node(Wait(self), name, cached)
 
     @staticmethod
@@ -243,8 +258,9 @@ class Client:
             lib.txc_node_destroy(byref(node))
 
     def put_node(self, name: str, data: Data, *, expected: Optional[int] = None, ephemeral: bool = False) -> int:
-        """Creates or replaces a node, and returns its version.  A str is stored as UTF-8.  expected: the version that it must
-        have, or NO_NODE; otherwise this raises Conflict.  ephemeral: it is deleted when this client's session has ended.
+        """Creates or replaces a node, and returns its version.  A str is stored as UTF-8.  expected: the version that
+        it must have, or NO_NODE; otherwise this raises Conflict.  ephemeral: it is deleted when this client's session
+        has ended.
 
         OutcomeUnknown: the change may have happened, or may yet happen.
         """
@@ -261,21 +277,22 @@ class Client:
         return next(self.watch(prefix))
 
     def watch(self, prefix: str, *, after: int = 0, timeout: Optional[float] = None) -> Watch:
-        """Returns an endless iterator over the changes of nodes with the prefix.  after: the position of an earlier read; with
-        0 it first gives all nodes.  timeout: after so many seconds without a change it gives an empty list."""
+        """Returns an endless iterator over the changes of nodes with the prefix.  after: the position of an earlier
+        read; with 0 it first gives all nodes.  timeout: after so many seconds without a change it gives an empty
+        list."""
         return Watch(self, prefix, after, timeout)
 
     def lock(self, name: str, *, shared: bool = False, timeout: Optional[float] = None) -> Lock:
-        """Acquires a lock, for `with`.  Clients get it in the order of their requests.  It is not recursive.  shared: other
-        shared holders are allowed.  timeout: seconds until this raises Locked; 0: only tries; None: no limit."""
+        """Acquires a lock, for `with`.  Clients get it in the order of their requests.  It is not recursive.  shared:
+        other shared holders are allowed.  timeout: seconds until this raises Locked; 0: only tries; None: no limit."""
         lock = Lock(self, name)
         lock._acquire(Wait(self), shared, timeout)
         return lock
 
 
 def is_retryable(error: BaseException) -> bool:
-    """Whether the transaction whose block the error has left, run again from its start, may succeed.  The error is one of
-    this package, or of the driver of an enlisted connection, or raised from such a one: by SQLAlchemy, Django, the
+    """Whether the transaction whose block the error has left, run again from its start, may succeed.  The error is one
+    of this package, or of the driver of an enlisted connection, or raised from such a one: by SQLAlchemy, Django, the
     application.  Never true where the transaction may have been committed."""
     state, native, said = "", 0, ""
     for one in with_causes(error):
@@ -283,7 +300,8 @@ def is_retryable(error: BaseException) -> bool:
             return bool(getattr(one, MARK))
         if isinstance(one, Error):
             return one.retryable
-        if has_no_server(one) or getattr(one, "connection_invalidated", False):  # SQLAlchemy has found the connection lost
+        # SQLAlchemy sets connection_invalidated if it has found the connection lost.
+        if has_no_server(one) or getattr(one, "connection_invalidated", False):
             return True
         state = state or getattr(one, "sqlstate", None) or getattr(one, "pgcode", None) or ""
         if is_driver_error(one):  # others' numbers are not a server's
@@ -296,7 +314,8 @@ def is_retryable(error: BaseException) -> bool:
 
 @contextlib.contextmanager
 def attempt(transaction: Transaction, left: int) -> Iterator[None]:
-    """Ends the block without an error if the work of the transaction can be done again from its start, and tries are left."""
+    """Ends the block without an error if the work of the transaction can be done again from its start, and tries are
+    left."""
     try:
         yield
     except Exception as error:
@@ -311,9 +330,11 @@ def pause(attempt: int) -> float:
 
 def run(client: Client, function: Callable[[Transaction], Returned], *, tries: int = 5,
         snapshot: Union[Sequence[str], bool] = False, **options: Any) -> Returned:
-    """Calls function with a new transaction, commits it, and returns what the function gave; after an error that may go away
-    (a deadlock, a lost agent) again from the start, tries times at most, with growing pauses.  options: of Client.begin.
-    snapshot: the function gets a Snapshot of these databases, or with True of all; options are then those of Client.snapshot.
+    """Calls function with a new transaction, commits it, and returns what the function gave; after an error that may go
+    away (a deadlock, a lost agent) again from the start, tries times at most, with growing pauses.  options: of
+    Client.begin.
+    snapshot: the function gets a Snapshot of these databases, or with True of all; options are then those of
+    Client.snapshot.
 
     Never again where the transaction may have been committed: that is raised, as every other error is.
     """

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Results and errors of the library, as txc_codes.h numbers them, and the choices of a transaction."""
 import enum
 

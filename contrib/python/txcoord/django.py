@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Django's databases in a global transaction: a block like django.db.transaction.atomic, over several of them."""
 from __future__ import annotations
 
@@ -39,7 +40,8 @@ class _ConfiguredClient:
             raise AttributeError(name)
         endpoint = getattr(settings, "TXCOORD_ENDPOINT", None)
         if not endpoint:
-            raise ImproperlyConfigured("set TXCOORD_ENDPOINT; in a test, list the aliases in the test class's `databases`")
+            raise ImproperlyConfigured(
+                "set TXCOORD_ENDPOINT; in a test, list the aliases in the test class's `databases`")
         if endpoint not in self._clients:
             new = Client(endpoint)
             if self._clients.setdefault(endpoint, new) is not new:  # Another thread was faster.
@@ -56,7 +58,10 @@ client = cast(Client, _ConfiguredClient())
 
 
 class _Reusable(threading.local):
-    """Makes a new block for each entry.  As with Django's Atomic, one object can be nested in itself, and serve all threads."""
+    """Makes a new block for each entry.
+
+    As with Django's Atomic, one object can be nested in itself, and serve all threads.
+    """
 
     def __init__(self, new_block: Callable[[], Any]) -> None:
         self._new_block = new_block
@@ -79,13 +84,14 @@ def atomic(client: Client, databases: Mapping[str, str], *, guard: Optional[Acqu
            durable: bool = False, **options: Any) -> _Reusable:
     """Commits the work of its block in all the databases, or in none of them.  It also works as a decorator.
 
-    databases: the resource manager of each of Django's aliases, {"default": "bank_pg", "other": "bank_my"}; guard: a Lock,
-    as for Transaction.guard; savepoint, durable: as for Django's atomic; options: of Client.begin.  Gives the transaction's
-    gtrid.  Raises what Client.begin, Transaction.enlist and Transaction.commit do, and RolledBack after set_rollback.
+    databases: the resource manager of each of Django's aliases, {"default": "bank_pg", "other": "bank_my"}; guard: a
+    Lock, as for Transaction.guard; savepoint, durable: as for Django's atomic; options: of Client.begin.  Gives the
+    transaction's gtrid.  Raises what Client.begin, Transaction.enlist and Transaction.commit do, and RolledBack after
+    set_rollback.
 
-    Functions of on_commit run when all databases have committed.  An inner block, of this function or of Django's atomic, is a
-    savepoint.  The block must not begin inside of Django's atomic, and so not in a view of ATOMIC_REQUESTS.  Inside of
-    the block, other aliases for the same databases are refused.
+    Functions of on_commit run when all databases have committed.  An inner block, of this function or of Django's
+    atomic, is a savepoint.  The block must not begin inside of Django's atomic, and so not in a view of
+    ATOMIC_REQUESTS.  Inside of the block, other aliases for the same databases are refused.
     """
     return _Reusable(lambda: _atomic(client, databases, guard, savepoint, durable, options))
 
@@ -105,8 +111,8 @@ def _atomic(client: Client, databases: Mapping[str, str], guard: Optional[Acquis
 
 def run(client: Client, databases: Mapping[str, str], function: Callable[[], Returned], *, tries: int = 5,
         guard: Optional[Acquisition] = None, **options: Any) -> Returned:
-    """Calls function in a block of atomic, and returns its result.  After an error that may go away it does so again, as
-    txcoord.run does.  The function must read its objects itself, because a rollback does not restore them.
+    """Calls function in a block of atomic, and returns its result.  After an error that may go away it does so again,
+    as txcoord.run does.  The function must read its objects itself, because a rollback does not restore them.
 
     Inside of another block it calls function only once, in a savepoint: only the whole transaction can be run again.
     """
@@ -122,11 +128,11 @@ def run(client: Client, databases: Mapping[str, str], function: Callable[[], Ret
 
 @contextlib.contextmanager
 def snapshot(client: Client, databases: Mapping[str, str], **options: Any) -> Iterator[str]:
-    """A block in which the databases only read, and show each global transaction in all of them or in none (doc/snapshots.md).  It
-    also works as a decorator.
+    """A block in which the databases only read, and show each global transaction in all of them or in none
+    (doc/guide/snapshots.md).  It also works as a decorator.
 
-    databases: as for atomic; options: of Client.snapshot.  Gives the gtrid.  The block must not begin inside of an atomic block.
-    Inside of another snapshot of these databases, it reads that snapshot.
+    databases: as for atomic; options: of Client.snapshot.  Gives the gtrid.  The block must not begin inside of an
+    atomic block.  Inside of another snapshot of these databases, it reads that snapshot.
     """
     outer = _outer_block(databases)
     if outer is not None and isinstance(outer.tx, Snapshot):
@@ -149,7 +155,8 @@ def _outer_block(databases: Mapping[str, str]) -> Optional[Block]:
 def _check_isolation(outer: Block, options: Mapping[str, Any]) -> None:
     """An inner block cannot change the isolation level.  Django's default is READ COMMITTED."""
     if strength(options.get("isolation")) > (outer.isolation or strength("read committed")):
-        outer.refuse("an inner block asks for a stronger isolation level than the outer block: pass this level to the outer block")
+        outer.refuse("an inner block asks for a stronger isolation level than the outer block: "
+                     "pass this level to the outer block")
 
 
 @contextlib.contextmanager
@@ -217,7 +224,10 @@ def _is_in_test_case(connection: Any) -> bool:
 
 
 def _in_test_case(block: Block, databases: Mapping[str, str], guard: Optional[Acquisition]) -> Iterator[None]:
-    """A TestCase never commits.  So the block is a savepoint in each database, and its global transaction has no branch."""
+    """A TestCase never commits.
+
+    So the block is a savepoint in each database, and its global transaction has no branch.
+    """
     with _inner(block, databases, guard, savepoint=True, durable=False), block.tx, contextlib.ExitStack() as stack:
         for alias in databases:
             connections[alias].txcoord_block = block
@@ -239,8 +249,9 @@ def _make_ready(connection: Any) -> None:
     """Connects, as Django's atomic would, and checks that the connection can be enlisted."""
     if connection.in_atomic_block or not connection.get_autocommit():
         raise transaction.TransactionManagementError(
-            f"the database '{connection.alias}' is in a transaction of its own: begin the global one outside of Django's atomic "
-            "(for a view of ATOMIC_REQUESTS use transaction.non_atomic_requests; for a test, TransactionTestCase)")
+            f"the database '{connection.alias}' is in a transaction of its own: begin the global one outside of "
+            "Django's atomic (for a view of ATOMIC_REQUESTS use transaction.non_atomic_requests; for a test, "
+            "TransactionTestCase)")
     if hasattr(connection, "close_if_health_check_failed"):  # since Django 4.1
         connection.close_if_health_check_failed()
         connection.ensure_connection()
@@ -249,17 +260,22 @@ def _make_ready(connection: Any) -> None:
 
 @contextlib.contextmanager
 def _in_atomic_block(connection: Any, block: Block, hooks: dict[Any, list[Any]]) -> Iterator[None]:
-    """Makes Django treat the connection as inside of its own atomic.  At the end, moves the functions of on_commit to hooks."""
+    """Makes Django treat the connection as inside of its own atomic.
+
+    At the end, moves the functions of on_commit to hooks.
+    """
     def note_attempt(_name: str) -> None:
-        block.set_rollback_only(f"the program called commit, rollback or set_autocommit for the database '{connection.alias}' "
-                                "inside of the global transaction: leave the block instead")
+        block.set_rollback_only("the program called commit, rollback or set_autocommit for the database "
+                                f"'{connection.alias}' inside of the global transaction: leave the block instead")
 
     connection.txcoord_block = block
     connection.autocommit = connection.needs_rollback = False
     connection.in_atomic_block = connection.commit_on_exit = True
-    attempts = intercept(connection, ["validate_no_atomic_block"], note_attempt)  # with which Django refuses these calls
+    # Django refuses these calls in validate_no_atomic_block.
+    attempts = intercept(connection, ["validate_no_atomic_block"], note_attempt)
     try:
-        with transaction.atomic(connection.alias, savepoint=False):  # sends nothing; Django needs it to refuse a durable block
+        # This block sends nothing.  Django needs it to refuse a durable block.
+        with transaction.atomic(connection.alias, savepoint=False):
             yield
     finally:
         attempts.remove()
@@ -274,14 +290,18 @@ def _in_atomic_block(connection: Any, block: Block, hooks: dict[Any, list[Any]])
 def _pass_on_rollback(connection: Any, block: Block) -> None:
     """If Django would roll this database back, all are rolled back."""
     if connection.closed_in_transaction:
-        block.set_rollback_only(f"the program closed the connection of the database '{connection.alias}' inside of the block")
+        block.set_rollback_only(f"the program closed the connection of the database '{connection.alias}' inside of "
+                                "the block")
     elif connection.needs_rollback:
-        block.set_rollback_only(f"Django has marked the database '{connection.alias}' for rollback: the program called set_rollback, "
-                                "or caught an error without an inner atomic block")
+        block.set_rollback_only(f"Django has marked the database '{connection.alias}' for rollback: "
+                                "the program called set_rollback, or caught an error without an inner atomic block")
 
 
 def _close_if_broken(connection: Any) -> None:
-    """After an error a connection may be lost, or still hold a branch whose outcome is unknown.  Django then connects again."""
+    """After an error a connection may be lost, or still hold a branch whose outcome is unknown.
+
+    Django then connects again.
+    """
     try:
         connection.rollback()
     except Error:
@@ -316,9 +336,10 @@ def _refusing_outsiders(method: Callable[..., Any]) -> Callable[..., Any]:
     return checked
 
 
-# Django calls _prepare_cursor for each new cursor, and validate_no_broken_transaction before each statement.  Its execute_wrappers
-# would miss callproc, COPY, and the connections of copy().  The statements of connect are not refused, because the connection would
-# then stay open without its settings, such as the time zone.
+# Django calls _prepare_cursor for each new cursor, and validate_no_broken_transaction before each statement.  Its
+# execute_wrappers would miss callproc, COPY, and the connections of copy().  The statements of connect are not refused,
+# because the connection would then stay open without its settings, such as the time zone.
 BaseDatabaseWrapper._prepare_cursor = _refusing_outsiders(BaseDatabaseWrapper._prepare_cursor)
-BaseDatabaseWrapper.validate_no_broken_transaction = _refusing_outsiders(BaseDatabaseWrapper.validate_no_broken_transaction)
+BaseDatabaseWrapper.validate_no_broken_transaction = _refusing_outsiders(
+    BaseDatabaseWrapper.validate_no_broken_transaction)
 BaseDatabaseWrapper.connect = outside_of_blocks()(BaseDatabaseWrapper.connect)

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """A test runner for Django: TEST_RUNNER = "txcoord.django_runner.Runner"."""
 from __future__ import annotations
 
@@ -29,7 +30,8 @@ class Runner(DiscoverRunner):  # type: ignore[misc]
 
     def setup_databases(self, **options: Any) -> Any:
         if not hasattr(settings, "TXCOORD_DATABASES"):
-            raise ImproperlyConfigured('set TXCOORD_DATABASES to the name in txcoord of each alias: {"default": "shop"}')
+            raise ImproperlyConfigured('set TXCOORD_DATABASES to the name in txcoord of each alias: '
+                                       '{"default": "shop"}')
         created = super().setup_databases(**options)
         try:
             # An alias that no test uses has no test database, and still leads to the real one.
@@ -55,12 +57,14 @@ class Runner(DiscoverRunner):  # type: ignore[misc]
 def _url(connection: Any) -> str:
     given = connection.settings_dict
     for option in {"service", "read_default_file", "read_default_group"} & given["OPTIONS"].keys():
-        raise ImproperlyConfigured(f"txcoord cannot follow the option {option} of '{connection.alias}': set HOST, PORT and USER")
+        raise ImproperlyConfigured(f"txcoord cannot follow the option {option} of '{connection.alias}': set HOST, "
+                                   "PORT and USER")
     host, port, is_postgresql = given["HOST"], given["PORT"], connection.vendor == "postgresql"
     login = quote(given["USER"], safe="") + (f":{quote(given['PASSWORD'], safe='')}" if given["PASSWORD"] else "")
     server = ""
     if is_postgresql:
-        options = {key: value for key, value in given["OPTIONS"].items() if key.startswith(("ssl", "host", "port", "passfile"))}
+        options = {key: value for key, value in given["OPTIONS"].items()
+                   if key.startswith(("ssl", "host", "port", "passfile"))}
         parameters = {"host": host, "port": port, **options}
     elif host.startswith("/") or host in ("", "localhost"):  # MySQL's driver takes localhost for the Unix socket.
         parameters = {"unix_socket": host if host.startswith("/") else given["OPTIONS"].get("unix_socket")}

@@ -1,4 +1,8 @@
-"""Runs the library's statements on the connections of the blocking drivers.  Only the library judges the replies (txc_steps.h)."""
+# SPDX-License-Identifier: Apache-2.0
+"""Runs the library's statements on the connections of the blocking drivers.
+
+Only the library judges the replies (txc_steps.h).
+"""
 from __future__ import annotations
 
 import contextlib
@@ -50,17 +54,19 @@ def refuse_closed(lost: bool, closed: bool) -> None:
 class Driver(Protocol):
     """A connection as the library needs it; for drivers that are not known here.
 
-    Calls come in this order: begin; run, whose first statements begin the branch (BEGIN, XA START); run again at the commit or
-    rollback; end.  Each may come from another thread, but never two at the same time.
+    Calls come in this order: begin; run, whose first statements begin the branch (BEGIN, XA START); run again at the
+    commit or rollback; end.  Each may come from another thread, but never two at the same time.
 
-    A driver may also have discard (), which is called before end if the connection is lost or may still have a transaction.  It must
-    end the session.  A driver of PostgreSQL saves a round trip with backend_pid (), which returns the pid of the server process.
+    A driver may also have discard (), which is called before end if the connection is lost or may still have a
+    transaction.  It must end the session.  A driver of PostgreSQL saves a round trip with backend_pid (), which returns
+    the pid of the server process.
     """
 
     dialect: int
 
     def begin(self) -> None:
-        """The connection is about to be enlisted: no transaction of the driver's own from now on.  Nor may it connect anew by
+        """The connection is about to be enlisted: no transaction of the driver's own from now on.  Nor may it connect
+        anew by
         itself: what ran in the new session would be committed there, whatever becomes of the transaction."""
 
     def run(self, sql: str) -> Reply:
@@ -92,7 +98,8 @@ class Adapter:
     """A Driver with everything that Enlisted can use."""
 
     dialect: int
-    ENDS: tuple[str, ...] = ()  # the connection's methods that would end the branch; they are refused while it is enlisted
+    # These methods of the connection would end the branch, so they are refused while it is enlisted.
+    ENDS: tuple[str, ...] = ()
     NEEDS_LOOP = False  # an event loop runs the statements
     SENDS = False  # start sends the statements, so the server works while the thread does something else
 
@@ -113,7 +120,10 @@ class Adapter:
         return self.start([sql])()
 
     def start(self, sqls: Sequence[str]) -> Callable[[], Reply]:
-        """Starts a step, and returns the function that waits for its reply.  A subclass must have this method or run."""
+        """Starts a step, and returns the function that waits for its reply.
+
+        A subclass must have this method or run.
+        """
         return lambda: last_reply(map(self.run, sqls))
 
     def discard(self) -> None:
@@ -195,11 +205,13 @@ class Psycopg(Adapter):
 
 
 class _Psycopg2(Psycopg):
-    """This driver does not look at the server's state.  So it must begin and end the transaction itself, or its named cursors and
-    large objects would not work.  The transaction is a two-phase one, in which the driver refuses commit and rollback."""
+    """This driver does not look at the server's state.  So it must begin and end the transaction itself, or its named
+    cursors and large objects would not work.  The transaction is a two-phase one, in which the driver refuses commit
+    and rollback."""
 
     ENDS = (*Psycopg.ENDS, "reset", "set_isolation_level", "set_client_encoding")  # each of these three rolls back
-    # The server refuses tpc_prepare, because this name is too long.  After that call, the driver would run no statement.
+    # The server refuses tpc_prepare, because this name is too long.  After that call, the driver would run no
+    # statement.
     NAME = "enlisted in a transaction of txcoord" + 200 * "."
 
     def __init__(self, connection: Any) -> None:
@@ -211,7 +223,8 @@ class _Psycopg2(Psycopg):
 
     def begin(self) -> None:
         if self.connection.async_:
-            raise plain_error(Code.EINVAL, "an asynchronous connection of psycopg2 cannot be enlisted: open one without async_")
+            raise plain_error(Code.EINVAL,
+                              "an asynchronous connection of psycopg2 cannot be enlisted: open one without async_")
         super().begin()
         if self.connection.status != self._extensions.STATUS_READY:
             raise plain_error(Code.EPROTO, IN_TRANSACTION)
@@ -221,7 +234,8 @@ class _Psycopg2(Psycopg):
         return self._describe(0, self.connection.readonly)  # the driver's own BEGIN has the isolation level
 
     def start(self, sqls: Sequence[str]) -> Callable[[], Reply]:
-        """The end of a branch is sent alone, because this driver cannot tell a standby's warning from that of a trigger."""
+        """The end of a branch is sent alone, because this driver cannot tell a standby's warning from that of a
+        trigger."""
         if len(sqls) > 1 and sqls[-1].startswith(("PREPARE", "COMMIT", "ROLLBACK")):
             return super().start(["; ".join(sqls[:-1]), sqls[-1]])
         return super().start(["; ".join(sqls)])
@@ -250,12 +264,15 @@ class _Psycopg2(Psycopg):
             return Reply(lost=lost, sqlstate=error.pgcode or "", text=error.diag.message_primary or one_line(error))
 
     def _save_defaults(self) -> None:
-        """When the driver leaves autocommit mode, it resets the session's default for each of these attributes that is set."""
+        """When the driver leaves autocommit mode, it resets the session's default for each of these attributes that is
+        set."""
         connection = self.connection
-        attributes = {"isolation": connection.isolation_level, "read_only": connection.readonly, "deferrable": connection.deferrable}
+        attributes = {"isolation": connection.isolation_level, "read_only": connection.readonly,
+                      "deferrable": connection.deferrable}
         names = [f"default_transaction_{name}" for name, value in attributes.items() if value is not None]
         if self._autocommit and names:
-            values = self._execute_alone("SELECT " + ", ".join(f"pg_catalog.current_setting('{name}')" for name in names)).values
+            values = self._execute_alone("SELECT " + ", ".join(f"pg_catalog.current_setting('{name}')"
+                                                               for name in names)).values
             self._restore = "; ".join(f"SET {name} = '{value}'" for name, value in zip(names, values))
 
     def _execute(self, sql: str) -> Reply:
@@ -272,7 +289,10 @@ class _Psycopg2(Psycopg):
                 self._methods.rollback(self.connection)  # sends nothing without a transaction
 
     def _execute_outside(self, sql: str) -> Reply:
-        """Runs a statement outside of a transaction.  The attributes are unset meanwhile, for the reason that _save_defaults gives."""
+        """Runs a statement outside of a transaction.
+
+        The attributes are unset meanwhile, for the reason that _save_defaults gives.
+        """
         connection = self.connection
         if connection.autocommit:
             return self._execute_alone(sql)
@@ -288,7 +308,8 @@ class _Psycopg2(Psycopg):
 
     def _run_end(self, sql: str) -> Reply:
         """Ends the transaction in the server and in the driver."""
-        theirs, self.connection.notices = self.connection.notices, []  # an application's may be anything that has append
+        # The application's own list of notices may be any object that has append.
+        theirs, self.connection.notices = self.connection.notices, []
         try:
             if sql == "ROLLBACK" or self.connection.get_transaction_status() != LIBPQ_IN_TRANSACTION:
                 self._roll_back()
@@ -329,8 +350,8 @@ class _Psycopg2(Psycopg):
 
 
 class Psycopg3(Psycopg):
-    """This driver follows the server's state, so it needs no change.  The library's statements go to libpq (psycopg.pq), because a
-    cursor could send a BEGIN before them."""
+    """This driver follows the server's state, so it needs no change.  The library's statements go to libpq
+    (psycopg.pq), because a cursor could send a BEGIN before them."""
 
     SENDS = True
 
@@ -338,7 +359,8 @@ class Psycopg3(Psycopg):
         super().__init__(connection)
         self._pq = importlib.import_module("psycopg.pq")
         self._was_warned = False
-        # Only its own rollback makes the driver forget its prepared statements.  After a change of a table, one could fail for ever.
+        # Only its own rollback makes the driver forget its prepared statements.  After a change of a table, one could
+        # fail for ever.
         self._needs_rollback = False
 
     def describe(self) -> ConnectionInfo:
@@ -352,7 +374,10 @@ class Psycopg3(Psycopg):
         self._was_warned |= notice.severity_nonlocalized == "WARNING" and notice.source_file == STANDBY_FILE
 
     def _send(self, sqls: Sequence[str], undo: contextlib.ExitStack) -> None:
-        """The caller holds the connection's lock.  The transaction may end inside of a block of the connection's pipeline ()."""
+        """The caller holds the connection's lock.
+
+        The transaction may end inside of a block of the connection's pipeline ().
+        """
         pgconn = self.connection.pgconn
         if self._has_pipeline():
             pgconn.exit_pipeline_mode()
@@ -360,7 +385,8 @@ class Psycopg3(Psycopg):
         self._was_warned = False
         self.connection.add_notice_handler(self._note)
         undo.callback(self.connection.remove_notice_handler, self._note)
-        if self.connection.read_only is False and sqls[0].startswith("BEGIN"):  # the driver would override the session's default
+        # The driver would override the session's default.
+        if self.connection.read_only is False and sqls[0].startswith("BEGIN"):
             sqls = [sqls[0].replace("BEGIN", "BEGIN READ WRITE", 1), *sqls[1:]]
         pgconn.send_query("; ".join(sqls).encode())
 
@@ -432,7 +458,8 @@ class MySql(Adapter):
     dialect = MARIADB
     # After the last four the server has rolled the branch back, and would commit each statement by itself.
     ENDS = ("commit", "rollback", "change_user", "cmd_change_user", "reset_session", "cmd_reset_connection")
-    REQUESTS: tuple[str, ...] = ("query", "next_result", "store_result", "use_result")  # with these, cursors reach the server
+    # Cursors reach the server through these methods.
+    REQUESTS: tuple[str, ...] = ("query", "next_result", "store_result", "use_result")
 
     def __init__(self, connection: Any, module: str) -> None:
         super().__init__(connection)
@@ -461,7 +488,10 @@ class MySql(Adapter):
                 for name in self.REQUESTS if hasattr(self.connection, name)}
 
     def _in_session(self, request: Callable[..., Any], /, *arguments: Any, **more: Any) -> Any:
-        """Refuses a request if the driver has connected again, or would do so.  The new session is outside of the branch."""
+        """Refuses a request if the driver has connected again, or would do so.
+
+        The new session is outside of the branch.
+        """
         if self._begun_in is None or self._session() != self._begun_in:
             raise self._lost_error("the connection was lost, and the transaction's work with it")
         try:
@@ -526,5 +556,6 @@ def adapter_for(connection: Any) -> Adapter:
         return MySql(connection, "pymysql" if "pymysql" in names else "MySQLdb")
     if "mysql" in names and hasattr(connection, "cmd_query"):
         return _Connector(connection, "mysql.connector")
-    raise TypeError(f"a {type(connection).__module__}.{type(connection).__name__} cannot be enlisted: psycopg2, psycopg, "
-                    "PyMySQL, mysqlclient and mysql-connector-python are known; for others give a txcoord.Driver")
+    raise TypeError(f"a {type(connection).__module__}.{type(connection).__name__} cannot be enlisted: psycopg2, "
+                    "psycopg, PyMySQL, mysqlclient and mysql-connector-python are known; "
+                    "for others give a txcoord.Driver")

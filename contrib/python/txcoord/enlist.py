@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """A connection of the application, for as long as a transaction borrows it."""
 from __future__ import annotations
 
@@ -16,15 +17,16 @@ from .native import SQL_VALUE_SIZE, SQL_VALUES, ConnectionInfo, SqlReply, Step, 
 from .refusals import Replacement, accepts_attributes, intercept
 from .uninterrupted import in_callers_hub
 
-PLAIN_PSYCOPG2 = ("a plain connection of psycopg2 cannot be enlisted: import txcoord.psycopg2, and connect with psycopg2.connect(..., "
-                  "connection_factory=txcoord.psycopg2.Connection).  txcoord must replace the connection's rollback and commit to "
-                  "notice their calls, and psycopg2 allows this only in a subclass.  Any other subclass in Python, such as "
-                  "DictConnection, works too")
+PLAIN_PSYCOPG2 = ("a plain connection of psycopg2 cannot be enlisted: import txcoord.psycopg2, "
+                  "and connect with psycopg2.connect(..., connection_factory=txcoord.psycopg2.Connection).  txcoord "
+                  "must replace the connection's rollback and commit to notice their calls, "
+                  "and psycopg2 allows this only in a subclass.  Any other subclass in Python, such as DictConnection, "
+                  "works too")
 
 
 class ReturnsLater:
-    """A connection that the pool of mysql-connector-python has lent.  If the application closes it, it returns to the pool only
-    when the transaction has ended: the pool would lend it to others with the branch open."""
+    """A connection that the pool of mysql-connector-python has lent.  If the application closes it, it returns to the
+    pool only when the transaction has ended: the pool would lend it to others with the branch open."""
 
     def __init__(self, connection: Any) -> None:
         self._connection = connection
@@ -63,8 +65,8 @@ class Watched(NamedTuple):
 
 @functools.cache
 def refuse_changes_of_isolation() -> None:
-    """From now on, SQLAlchemy cannot change the isolation level of an enlisted connection.  psycopg2 would roll the branch back for
-    this, and after a change to AUTOCOMMIT each statement would commit by itself."""
+    """From now on, SQLAlchemy cannot change the isolation level of an enlisted connection.  psycopg2 would roll the
+    branch back for this, and after a change to AUTOCOMMIT each statement would commit by itself."""
     def sets_options(connection: Any, options: Any) -> None:
         if "isolation_level" not in options or connection.closed or connection.invalidated:
             return
@@ -77,11 +79,13 @@ def refuse_changes_of_isolation() -> None:
 
 
 class RefusesEnd:
-    """SQLAlchemy's Connection, whose commit, rollback and close are refused.  It then gives up the driver's connection, because its
-    pool might lend that to others with the branch open."""
+    """SQLAlchemy's Connection, whose commit, rollback and close are refused.  It then gives up the driver's connection,
+    because its pool might lend that to others with the branch open."""
 
-    # A Session and a Transaction call the last two.  Their events do not work on every Connection before SQLAlchemy 2.0.38.
-    ENDS = {"commit": "commit", "rollback": "rollback", "close": "close", "_commit_impl": "commit", "_rollback_impl": "rollback"}
+    # A Session and a Transaction call the last two.  Their events do not work on every Connection before SQLAlchemy
+    # 2.0.38.
+    ENDS = {"commit": "commit", "rollback": "rollback", "close": "close", "_commit_impl": "commit",
+            "_rollback_impl": "rollback"}
 
     def __init__(self, connection: Any) -> None:
         self._connection = connection
@@ -100,8 +104,9 @@ class RefusesEnd:
 
 
 class _EndsQuietly(RefusesEnd):
-    """The same, and ends the transaction that SQLAlchemy has begun for the branch's statements.  Otherwise it would roll back at
-    the end of the connection's block.  If the connection is lost by then, this error would hide the outcome, and look retryable."""
+    """The same, and ends the transaction that SQLAlchemy has begun for the branch's statements.  Otherwise it would
+    roll back at the end of the connection's block.  If the connection is lost by then, this error would hide the
+    outcome, and look retryable."""
 
     _delay: Optional[Replacement] = None
 
@@ -129,7 +134,8 @@ class _EndsQuietly(RefusesEnd):
             return
         try:
             if self._had_transaction:
-                self._connection.connection.rollback()  # the driver's: nothing is open, but it shows whether the session lives
+                # Nothing is open, but the driver's rollback shows whether the session lives.
+                self._connection.connection.rollback()
             elif self._connection.in_transaction():
                 self._connection.get_transaction().rollback()
         except Exception:  # of whichever driver
@@ -163,15 +169,17 @@ def _fill(reply: SqlReply, said: Reply) -> None:
     reply.lost = int(said.lost)  # last: until then the library takes the connection for lost
 
 
-_in_use: dict[int, Enlisted] = {}  # by the id of each connection that is enlisted.  One step changes it, so that it needs no lock
+# The keys are the ids of the enlisted connections.  Each change is a single step, and so needs no lock.
+_in_use: dict[int, Enlisted] = {}
 
 
 class Enlisted:
     """One enlisted connection: from begin until release, the calls that would end its branch are refused."""
 
     NEEDS_REFUSALS = True  # the connection's own commit and rollback must be noticed when they are called
-    REFUSAL = ("the program called {} on a connection that is enlisted, so the transaction can only be rolled back: end the "
-               "global transaction instead.  If the connection comes from a pool, open its block before the transaction's")
+    REFUSAL = ("the program called {} on a connection that is enlisted, so the transaction can only be rolled back: "
+               "end the global transaction instead.  If the connection comes from a pool, "
+               "open its block before the transaction's")
 
     @in_callers_hub
     def __init__(self, rm: str, connection: Any) -> None:
@@ -212,12 +220,14 @@ class Enlisted:
         except BaseException:
             del _in_use[id(self._connection)]
             raise
-        self._replacements = [Replacement(self._connection, self.driver.hooks()), intercept(self._connection, self._ends, self._refuse)]
+        self._replacements = [Replacement(self._connection, self.driver.hooks()),
+                              intercept(self._connection, self._ends, self._refuse)]
         self._process = os.getpid()
         return described
 
     def delay_use(self, wait: Callable[[str], None]) -> None:
-        """Until the release, each use of the connection first calls wait, because another thread is ending the branch."""
+        """Until the release, each use of the connection first calls wait, because another thread is ending the
+        branch."""
         self._wait = wait
         if not self.is_held or self.driver.NEEDS_LOOP:
             return
@@ -228,11 +238,13 @@ class Enlisted:
             self._guard.delay_use(wait)
 
     def refused(self, method: str) -> Error:
-        """Notes that the application has called a method that would end the branch, and returns the error for this call."""
+        """Notes that the application has called a method that would end the branch, and returns the error for this
+        call."""
         from .client import is_retryable  # which imports this module
         reason = self.REFUSAL.format(method)
         self.refusal = self.refusal or reason
-        handled = sys.exc_info()[1]  # `except: connection.rollback(); raise` must not hide that a deadlock is worth another try
+        # `except: connection.rollback(); raise` must not hide that a deadlock is worth another try.
+        handled = sys.exc_info()[1]
         return Error(Code.EPROTO, reason, retryable=handled is not None and is_retryable(handled))
 
     def _refuse(self, method: str) -> None:
@@ -241,7 +253,8 @@ class Enlisted:
 
     @contextlib.contextmanager
     def _kept(self) -> Iterator[None]:
-        """An exception must not keep the other connections from ending their branches, so the transaction raises it later."""
+        """An exception must not keep the other connections from ending their branches, so the transaction raises it
+        later."""
         try:
             yield
         except BaseException as failure:

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """What the package raises."""
 from __future__ import annotations
 
@@ -19,11 +20,12 @@ class Error(Exception):
     retryable  the same transaction, run again from its start, may succeed
     gtrid      the transaction's, "" if there was none
     cause      of an outcome the code of the error that led to it; otherwise the same as code
-    statement  of a one-shot transaction: the index of the statement that has failed; None if the error is of no single statement
+    statement  of a one-shot transaction: the index of the statement that has failed; None if the error is of no single
+    statement
     """
 
-    def __init__(self, code: Code, text: str, *, rm: str = "", sqlstate: str = "", native: int = 0, retryable: bool = False,
-                 gtrid: str = "", cause: Optional[Code] = None) -> None:
+    def __init__(self, code: Code, text: str, *, rm: str = "", sqlstate: str = "", native: int = 0,
+                 retryable: bool = False, gtrid: str = "", cause: Optional[Code] = None) -> None:
         super().__init__(code, text)
         self.code = code
         self.text = text
@@ -139,7 +141,8 @@ def is_driver_error(error: BaseException) -> bool:
 
 def database_text(error: Optional[BaseException]) -> str:
     """The first line of the driver's error that has caused this error, or "".  Further lines can quote a whole row."""
-    causes = [one for one in with_causes(error) if is_driver_error(one) or hasattr(one, "sqlstate")]  # asyncpg's have that only
+    # An error of asyncpg is known only by its sqlstate.
+    causes = [one for one in with_causes(error) if is_driver_error(one) or hasattr(one, "sqlstate")]
     if not causes or any(isinstance(one, Error) for one in causes):  # the library knows its own errors
         return ""
     cause = causes[-1]

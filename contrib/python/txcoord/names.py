@@ -1,4 +1,5 @@
-"""Nodes, watches and locks (txcoord/txc_names.h).  doc/names.md says what is guaranteed."""
+# SPDX-License-Identifier: Apache-2.0
+"""Nodes, watches and locks (txcoord/txc_names.h).  doc/guide/names.md says what is guaranteed."""
 from __future__ import annotations
 
 import contextlib
@@ -13,8 +14,8 @@ from typing import TYPE_CHECKING, Optional, Protocol, Union
 
 from .codes import Code, LockState
 from .errors import Error, Forgotten
-from .native import (ANY_VERSION, EPHEMERAL, FOREVER, SHARED, NodeInfo, NodesInfo, encode, lib, make_error, milliseconds, text,
-                     this_thread)
+from .native import (ANY_VERSION, EPHEMERAL, FOREVER, SHARED, NodeInfo, NodesInfo, encode, lib, make_error,
+                     milliseconds, text, this_thread)
 from .uninterrupted import PerProcess, RLock, brief, finalize, interruptible, uninterrupted
 
 if TYPE_CHECKING:
@@ -50,8 +51,8 @@ class Nodes(list[Node]):
 
 
 def read_node(info: NodeInfo) -> Node:
-    return Node(text(info.name), ctypes.string_at(info.data, info.size), info.version, info.position, bool(info.ephemeral),
-                bool(info.deleted))
+    return Node(text(info.name), ctypes.string_at(info.data, info.size), info.version, info.position,
+                bool(info.ephemeral), bool(info.deleted))
 
 
 # --- arguments and results
@@ -68,7 +69,8 @@ def expected_version(expected: Optional[int]) -> int:
     return ANY_VERSION if expected is None else number(expected, "expected")
 
 
-def put_arguments(name: str, data: Data, expected: Optional[int], ephemeral: bool) -> tuple[bytes, bytes, int, int, int]:
+def put_arguments(name: str, data: Data, expected: Optional[int],
+                  ephemeral: bool) -> tuple[bytes, bytes, int, int, int]:
     if not isinstance(data, (str, bytes, bytearray, memoryview)):  # bytes(5) would be five zeros
         raise TypeError(f"data is to be a str or bytes, not {type(data).__name__}")
     raw = data.encode() if isinstance(data, str) else bytes(data)
@@ -88,8 +90,8 @@ def check(code: int) -> None:
 class Wait:
     """One call of a client that may wait without limit.  An interrupt ends it, and so does cancel.
 
-    Lock.release first marks its lock, then cancels the lock's calls, and then frees the handle.  A call first registers itself, and
-    then reads the mark.  So no call uses a handle that was freed.
+    Lock.release first marks its lock, then cancels the lock's calls, and then frees the handle.  A call first registers
+    itself, and then reads the mark.  So no call uses a handle that was freed.
     """
 
     def __init__(self, client: "Client", lock: Optional["Lock"] = None) -> None:
@@ -129,10 +131,11 @@ class Wait:
 
 
 class Watch:
-    """An endless iterator; Client.watch makes one.  Each step waits, and gives Nodes: the latest state of each node that has
-    changed since the step before, in the order of their versions.
+    """An endless iterator; Client.watch makes one.  Each step waits, and gives Nodes: the latest state of each node
+    that has changed since the step before, in the order of their versions.
 
-    After an error it can be used again, and no change is lost.  The exception is Forgotten: then the next step gives all nodes.
+    After an error it can be used again, and no change is lost.  The exception is Forgotten: then the next step gives
+    all nodes.
     """
 
     def __init__(self, client: "Client", prefix: str, after: int, timeout: Optional[float]) -> None:
@@ -147,7 +150,10 @@ class Watch:
         return self._advance(self._read(Wait(self._client)))
 
     def _read(self, wait: Wait) -> Optional[Nodes]:
-        """Does not change the position, because an interrupted caller does not get the answer.  None: it is forgotten."""
+        """Does not change the position, because an interrupted caller does not get the answer.
+
+        None: it is forgotten.
+        """
         nodes = POINTER(NodesInfo)()
         try:
             wait.run(lib.txc_node_watch, self._prefix, self.position, self._wait_ms, byref(nodes))
@@ -162,7 +168,8 @@ class Watch:
     def _advance(self, nodes: Optional[Nodes]) -> Nodes:
         if nodes is None:
             self.position = 0
-            raise Forgotten(Code.FORGOTTEN, f"{text(self._prefix)}: deletions may have been missed: read all nodes again")
+            raise Forgotten(Code.FORGOTTEN,
+                            f"{text(self._prefix)}: deletions may have been missed: read all nodes again")
         self.position = nodes.position
         return nodes
 
@@ -177,8 +184,8 @@ class Acquisition(Protocol):
 class Lock:
     """One acquisition of a lock; Client.lock makes one.
 
-    As a context manager it is released at the end of the block.  That raises LockLost if the lock was lost before, unless another
-    exception leaves the block.  A lock that is collected as garbage is released.  Any thread can use it.
+    As a context manager it is released at the end of the block.  That raises LockLost if the lock was lost before,
+    unless another exception leaves the block.  A lock that is collected as garbage is released.  Any thread can use it.
     """
 
     def __init__(self, client: "Client", name: str) -> None:
@@ -220,9 +227,13 @@ class Lock:
     @property
     @brief
     def state(self) -> LockState:
-        """The state at this moment; costs no message.  LOST also after release, after Client.close, and in a forked child."""
+        """The state at this moment; costs no message.
+
+        LOST also after release, after Client.close, and in a forked child.
+        """
         with self._marking.get():
-            return LockState.LOST if self._released or self._client._closed else LockState(lib.txc_lock_state(self._handle))
+            return LockState.LOST if self._released or self._client._closed \
+                else LockState(lib.txc_lock_state(self._handle))
 
     def wait(self, seen: LockState = LockState.HELD, *, timeout: Optional[float] = None) -> LockState:
         """Waits until the state differs from seen or is LOST, for timeout seconds at most.  Returns the state."""
@@ -245,8 +256,8 @@ class Lock:
 
     @uninterrupted
     def release(self) -> None:
-        """Releases the lock; raises LockLost if it was lost before.  After ETIMEDOUT the library goes on trying.  May be called
-        again.  In a forked child it does nothing to the parent's lock."""
+        """Releases the lock; raises LockLost if it was lost before.  After ETIMEDOUT the library goes on trying.  May
+        be called again.  In a forked child it does nothing to the parent's lock."""
         with self._marking.get():
             self._released = True
         for wait in self._client._waits.copy():

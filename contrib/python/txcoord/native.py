@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """libtxcoord's C API (txcoord/txcoord.h) as ctypes sees it.  Nothing else here touches a pointer's type."""
 from __future__ import annotations
 
@@ -6,7 +7,8 @@ import ctypes.util
 import enum
 import os
 from collections.abc import Callable
-from ctypes import POINTER, byref, c_char, c_char_p, c_int, c_int64, c_size_t, c_uint, c_uint32, c_uint64, c_ulong, c_void_p
+from ctypes import (POINTER, byref, c_char, c_char_p, c_int, c_int64, c_size_t, c_uint, c_uint32, c_uint64, c_ulong,
+                    c_void_p)
 from typing import Any, Optional
 
 from .codes import Code
@@ -20,14 +22,15 @@ CACHED, EPHEMERAL, SHARED = 1, 2, 4
 
 
 class ClientOptions(ctypes.Structure):
-    _fields_ = [("connect_timeout_ms", c_uint32), ("max_transactions", c_uint32), ("key", c_char_p), ("keyring", c_char_p),
-                ("request_timeout_ms", c_uint32), ("max_branches", c_uint32)]
+    _fields_ = [("connect_timeout_ms", c_uint32), ("max_transactions", c_uint32), ("key", c_char_p),
+                ("keyring", c_char_p), ("request_timeout_ms", c_uint32), ("max_branches", c_uint32)]
 
 
 class TxOptions(ctypes.Structure):
     _fields_ = [("timeout_ms", c_uint32), ("isolation", c_int), ("commit_return", c_int), ("mode", c_int),
                 ("recorded", c_int), ("name", c_char_p), ("traceparent", c_char_p), ("ordered", c_int),
-                ("batch", c_int), ("nonblocking", c_int), ("grace_ms", c_uint32), ("tries", c_uint32), ("reserved", c_uint32)]
+                ("batch", c_int), ("nonblocking", c_int), ("grace_ms", c_uint32), ("tries", c_uint32),
+                ("reserved", c_uint32)]
 
 
 class SnapshotOptions(ctypes.Structure):
@@ -61,13 +64,14 @@ class ErrorInfo(ctypes.Structure):
 
 
 class SqlReply(ctypes.Structure):
-    _fields_ = [("lost", c_int), ("native", c_int), ("sqlstate", c_char * 8), ("tag", c_char * 64), ("text", c_char * 256),
+    _fields_ = [("lost", c_int), ("native", c_int), ("sqlstate", c_char * 8), ("tag", c_char * 64),
+                ("text", c_char * 256),
                 ("warned", c_int), ("n_values", c_int), ("values", (c_char * SQL_VALUE_SIZE) * SQL_VALUES)]
 
 
 class NodeInfo(ctypes.Structure):
-    _fields_ = [("name", c_char_p), ("data", c_void_p), ("size", c_size_t), ("version", c_uint64), ("position", c_uint64),
-                ("ephemeral", c_int), ("deleted", c_int)]
+    _fields_ = [("name", c_char_p), ("data", c_void_p), ("size", c_size_t), ("version", c_uint64),
+                ("position", c_uint64), ("ephemeral", c_int), ("deleted", c_int)]
 
 
 class NodesInfo(ctypes.Structure):
@@ -75,12 +79,13 @@ class NodesInfo(ctypes.Structure):
 
 
 class ConnectionInfo(ctypes.Structure):
-    _fields_ = [("dialect", c_int), ("in_transaction", c_int), ("isolation", c_int), ("read_only", c_int), ("deferrable", c_int),
-                ("session", c_uint64)]
+    _fields_ = [("dialect", c_int), ("in_transaction", c_int), ("isolation", c_int), ("read_only", c_int),
+                ("deferrable", c_int), ("session", c_uint64)]
 
 
 class Step(ctypes.Structure):
-    _fields_ = [("reply", SqlReply), ("phase", c_int), ("is_last", c_int), ("needs_autocommit", c_int), ("n_sqls", c_int),
+    _fields_ = [("reply", SqlReply), ("phase", c_int), ("is_last", c_int), ("needs_autocommit", c_int),
+                ("n_sqls", c_int),
                 ("call", c_int), ("flags", c_int), ("format_id", c_int), ("gtrid", c_char_p), ("bqual", c_char_p),
                 ("sqls", POINTER(c_char_p)), ("rm", c_char_p), ("next", c_void_p)]
 
@@ -162,7 +167,8 @@ def _load() -> ctypes.CDLL:
         library = ctypes.CDLL(name)
     except OSError as failure:
         raise ImportError(f"cannot load {name}: {failure}; txcoord supports Linux with 64 bits: there, run "
-                          '"pip install ./contrib/python" in a checkout, or let TXCOORD_LIBRARY name the file') from failure
+                          '"pip install ./contrib/python" in a checkout, or let TXCOORD_LIBRARY name '
+                          'the file') from failure
     for function, (result, arguments) in _FUNCTIONS.items():
         try:
             entry = getattr(library, function)
@@ -208,10 +214,12 @@ def make_error(info: ErrorInfo, gtrid: str = "", code: Optional[int] = None) -> 
     the cause of."""
     what = Code(info.code if code is None else code)
     said = text(info.text)
-    if info.code == Code.MIXED and gtrid and info.text == lib.txc_strerror(Code.MIXED):  # the coordinator sends no names
+    # The coordinator sends no names.
+    if info.code == Code.MIXED and gtrid and info.text == lib.txc_strerror(Code.MIXED):
         said += f"; the coordinator has reported the database in a warning with gtrid={gtrid}"
     return error_class(what, info.code)(what, said, rm=text(info.rm), sqlstate=text(info.sqlstate), native=info.native,
-                             retryable=bool(lib.txc_error_is_retryable(byref(info))), gtrid=gtrid, cause=Code(info.code))
+                                        retryable=bool(lib.txc_error_is_retryable(byref(info))), gtrid=gtrid,
+                                        cause=Code(info.code))
 
 
 def plain_error(code: int, said: str = "", gtrid: str = "") -> Error:

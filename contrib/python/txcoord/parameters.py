@@ -1,4 +1,8 @@
-"""Parameters of statements.  A value whose meaning is not certain is an error, because a wrong guess could change the wrong rows."""
+# SPDX-License-Identifier: Apache-2.0
+"""Parameters of statements.
+
+A value whose meaning is not certain is an error, because a wrong guess could change the wrong rows.
+"""
 from __future__ import annotations
 
 import ctypes
@@ -13,12 +17,16 @@ from typing import Any, NamedTuple, Union
 from .native import Param, Type
 
 _BYTES = (bytes, bytearray, memoryview)
-_LONGEST = datetime.timedelta(microseconds=2**63 - 1)  # PostgreSQL keeps the hours of an interval as 64 bits of microseconds
+# PostgreSQL keeps the hours of an interval as 64 bits of microseconds.
+_LONGEST = datetime.timedelta(microseconds=2**63 - 1)
 
 
 @dataclasses.dataclass(frozen=True)
 class Json:
-    """A parameter that is sent as JSON.  value: anything that json.dumps takes; None is JSON's null, and not SQL's NULL."""
+    """A parameter that is sent as JSON.
+
+    value: anything that json.dumps takes; None is JSON's null, and not SQL's NULL.
+    """
 
     value: Any
 
@@ -30,8 +38,9 @@ Parameter = Union[None, str, bytes, bytearray, memoryview, bool, int, float, dec
 def _duration(value: datetime.timedelta) -> str:
     """Writes the value in hours, which PostgreSQL reads as an interval, and MariaDB as a TIME."""
     if abs(value) > _LONGEST:
-        raise ValueError(f"a timedelta can have at most {_LONGEST.days} days, not {abs(value).days}, because it is sent in hours: "
-                         "pass a shorter one, or in PostgreSQL a str such as '999999999 days'")
+        raise ValueError(f"a timedelta can have at most {_LONGEST.days} days, not {abs(value).days}, "
+                         "because it is sent in hours: pass a shorter one, or in PostgreSQL a str such as "
+                         "'999999999 days'")
     seconds, fraction = divmod(abs(value) // datetime.timedelta(microseconds=1), 1000000)
     sign = "-" if value < datetime.timedelta(0) else ""
     return f"{sign}{seconds // 3600:02}:{seconds // 60 % 60:02}:{seconds % 60:02}.{fraction:06}"
@@ -88,7 +97,10 @@ def _elements(array: list[Any]) -> Iterator[Any]:
 
 
 def _element_type(elements: list[Any]) -> str:
-    """An array needs its type.  Without it, `name NOT IN ($1)` would compare each name with the text "{a,b}", and not fail."""
+    """An array needs its type.
+
+    Without it, `name NOT IN ($1)` would compare each name with the text "{a,b}", and not fail.
+    """
     names = {_kind_of(one).element + ("tz" if getattr(one, "tzinfo", None) else "") for one in elements}
     if len(names) > 1:
         raise TypeError(f"the elements of a list must have one type, not {' and '.join(sorted(names))}; "
@@ -110,7 +122,8 @@ def _array_text(item: Any) -> str:
 def _array(array: list[Any]) -> str:
     """Returns the type of the elements, a space, and the array.  Without elements, the server infers the type."""
     if not array:
-        return " {}\f"  # A json column would take {} for an empty object.  A form feed is white space in an array, but not in JSON.
+        # A json column would take {} for an empty object.  A form feed is white space in an array, but not in JSON.
+        return " {}\f"
     return f"{_element_type(list(_elements(array)))} {_array_text(array)}"
 
 

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Finds txcoord's programs.  pip puts them into this package, and makes a command for each that calls main."""
 import os
 import shutil
@@ -10,7 +11,8 @@ def find(name: str) -> str:
     """Returns the path of the package's own program, or else of the one in PATH.  Raises FileNotFoundError."""
     path = shutil.which(name, path=_OWN) or shutil.which(name)
     if path is None:
-        raise FileNotFoundError(f'{name} is not in PATH: install txcoord, or run "pip install ./contrib/python" in a checkout')
+        raise FileNotFoundError(f'{name} is not in PATH: install txcoord, or run "pip install ./contrib/python" in a '
+                                'checkout')
     return path
 
 

@@ -1,4 +1,6 @@
-"""A connection of psycopg2 that can be enlisted: psycopg2.connect(..., connection_factory=txcoord.psycopg2.Connection)."""
+# SPDX-License-Identifier: Apache-2.0
+"""A connection of psycopg2 that can be enlisted: psycopg2.connect(...,
+connection_factory=txcoord.psycopg2.Connection)."""
 import psycopg2.extensions
 
 __all__ = ["Connection"]

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Fixtures for pytest, which loads this module by itself."""
 from __future__ import annotations
 
@@ -15,7 +16,10 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 @pytest.fixture(scope="session")
 def txcoord_databases(pytestconfig: pytest.Config) -> Mapping[str, str]:
-    """The URL of each test database, by its name in txcoord.  Override this fixture if the tests create the databases."""
+    """The URL of each test database, by its name in txcoord.
+
+    Override this fixture if the tests create the databases.
+    """
     pairs = [entry.partition("=") for entry in pytestconfig.getini("txcoord_databases")]
     if not pairs or not all("://" in url for _, _, url in pairs):
         pytest.fail("set txcoord_databases in pytest's configuration, with NAME=URL for each database, "

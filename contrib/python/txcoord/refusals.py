@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Notices when the program calls a method that would end a branch, such as the rollback of an enlisted connection."""
 from __future__ import annotations
 
@@ -30,7 +31,8 @@ class Replacement:
 
 def intercept(target: Any, names: Iterable[str], before: Before) -> Replacement:
     """Calls a function before some methods of one object.  Methods that the object lacks are left out."""
-    return Replacement(target, {name: _with_before(getattr(target, name), name, before) for name in names if hasattr(target, name)})
+    return Replacement(target, {name: _with_before(getattr(target, name), name, before) for name in names
+                                if hasattr(target, name)})
 
 
 def _with_before(method: Callable[..., Any], name: str, before: Before) -> Callable[..., Any]:

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Results of statements."""
 from __future__ import annotations
 
@@ -35,7 +36,8 @@ _CLOCK = re.compile(r"(.*\d\d:\d\d:\d\d)(\.\d{1,6})?([+-]\d\d)?(:\d\d)?(:\d\d)?"
 
 
 def _iso(value: str) -> str:
-    """Rewrites a time for Python before 3.11, which needs six digits in a fraction, and minutes in an offset from UTC."""
+    """Rewrites a time for Python before 3.11, which needs six digits in a fraction, and minutes in an offset from
+    UTC."""
     parts = _CLOCK.fullmatch(value)
     if not parts:
         return value
@@ -52,7 +54,8 @@ def _iso_reader(read: Callable[[str], Any]) -> Converter:
 def _duration(value: str) -> datetime.timedelta:
     """A TIME of MariaDB, which goes up to 838 hours and may be negative."""
     hours, minutes, seconds = value.lstrip("-").split(":")
-    duration = datetime.timedelta(hours=int(hours), minutes=int(minutes), microseconds=int(decimal.Decimal(seconds) * 1000000))
+    duration = datetime.timedelta(hours=int(hours), minutes=int(minutes),
+                                  microseconds=int(decimal.Decimal(seconds) * 1000000))
     return -duration if value.startswith("-") else duration
 
 
@@ -68,7 +71,8 @@ def _or_text(convert: Converter, value: bytes) -> Value:
         return _text(value)
 
 
-# An array of PostgreSQL consists of braces, and of elements with or without quotes.  It may begin with its bounds: [0:1]={1,2}.
+# An array of PostgreSQL consists of braces, and of elements with or without quotes.  It may begin with its bounds:
+# [0:1]={1,2}.
 _ARRAY_TOKEN = re.compile(rb'([{}])|"((?:[^"\\]|\\.)*)"|([^{},]+)', re.DOTALL)
 _ESCAPE = re.compile(rb"\\(.)", re.DOTALL)
 
@@ -123,7 +127,8 @@ _ELEMENTS: dict[str, Converter] = {
     "json jsonb": _CONVERTERS[Type.JSON],
     "uuid": _BY_NAME["uuid"],
 }
-_BY_NAME.update({f"_{name}": functools.partial(_array, convert) for names, convert in _ELEMENTS.items() for name in names.split()})
+_BY_NAME.update({f"_{name}": functools.partial(_array, convert) for names, convert in _ELEMENTS.items()
+                 for name in names.split()})
 
 
 class Result:
@@ -183,7 +188,8 @@ def read_result(handle: ctypes.c_void_p) -> Result:
 
 def _read(handle: ctypes.c_void_p) -> Result:
     width, height = lib.txc_result_columns(handle), lib.txc_result_rows(handle)
-    columns = tuple(Column(text(lib.txc_result_name(handle, i)), text(lib.txc_result_type(handle, i))) for i in range(width))
+    columns = tuple(Column(text(lib.txc_result_name(handle, i)), text(lib.txc_result_type(handle, i)))
+                    for i in range(width))
     values = _values(handle, width * height)
     converted = []
     for i, column in enumerate(columns):
@@ -195,7 +201,10 @@ def _read(handle: ctypes.c_void_p) -> Result:
 
 
 def _values(handle: ctypes.c_void_p, count: int) -> Sequence[Optional[bytes]]:
-    """Copies all values, row by row, with one call of the library.  There, a value ends with a NUL byte, and NULL has no bytes."""
+    """Copies all values, row by row, with one call of the library.
+
+    There, a value ends with a NUL byte, and NULL has no bytes.
+    """
     if count == 0:
         return []
     pointer = ctypes.c_void_p()

@@ -1,26 +1,29 @@
+# SPDX-License-Identifier: Apache-2.0
 """Sagas: long work as a series of global transactions, which are undone one by one if a later one fails.
 
-See doc/sagas.md, and Garcia-Molina and Salem, "Sagas" (1987).
+See doc/guide/sagas.md, and Garcia-Molina and Salem, "Sagas" (1987).
 
 A saga is a row in the table txcoord_saga.  The row lists the saga's steps by name, as they were when it started.  Only
 this list decides what runs and what is undone; a worker's own list only supplies the functions.  The states are:
 
   running   The first pending step is next.  Leads to done; or to undoing, as soon as the column `reason` is not empty.
   undoing   The last step that is done and has an undo is next.  Leads to undone.
-  stuck     The saga cannot go on, and `error` says why.  Saga.resume leads back to the state in `was`.  If a worker only
+  stuck     The saga cannot go on, and `error` says why.  Saga.resume leads back to the state in `was`.  If a worker
+            only
             lacked the step, the row stays due, and any worker that has the step resumes the saga.
   done      All steps have run.  This is final.
   undone    No step is left to undo.  This is final.
 
 Each step, and each undo, takes three transactions:
 
-1. A worker claims the row.  The try counts as failed from here on, so a step that hangs or kills its worker is given up.
+1. A worker claims the row.  The try counts as failed from here on, so a step that hangs or kills its worker is given
+up.
 2. The step's own transaction records the step and its result in the row, with its gtrid.  So the step takes effect
    exactly once, whichever worker crashes.
 3. When this transaction has ended everywhere, the worker clears the gtrid and the claim.  The next step is then due.
 
-A claim lasts until the row is due again.  A worker changes the row only while the row has its claim.  All times come from
-the clock of the table's database.
+A claim lasts until the row is due again.  A worker changes the row only while the row has its claim.  All times come
+from the clock of the table's database.
 """
 from __future__ import annotations
 
@@ -51,7 +54,8 @@ _Parameter = Union[None, str, int]
 _NOW_IN_POSTGRESQL = "CAST(floor(extract(epoch FROM statement_timestamp()) * 1000) AS bigint)"
 _NOW_IN_MARIADB = "(TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6)) DIV 1000)"
 
-# A row that exceeded the agent's result_size would make every claim fail.  So a text of more than 4 MiB is read as NULL.
+# A row that exceeded the agent's result_size would make every claim fail.  So a text of more than 4 MiB is read as
+# NULL.
 _COLUMNS = ("id, state, step, reason, error, failures, was, gtrid, claim, deadline - NOW AS left_ms,"
             " CASE WHEN octet_length(input) <= 4194304 THEN input END AS input,"
             " CASE WHEN octet_length(steps) <= 4194304 THEN steps END AS steps")
@@ -141,7 +145,8 @@ class Saga:
     rm, dialect  the resource manager that has the table
     tries        how often a step or an undo may fail in a row
     pause        seconds after its first failure; they double each time, up to five minutes
-    timeout      seconds for one step.  If its worker dies, the saga waits for this time and the pause, or for twice this time
+    timeout      seconds for one step.  If its worker dies, the saga waits for this time and the pause, or for twice
+                 this time
     isolation    of each step's transaction, as in Client.begin
     mode         the commit protocol of each step's transaction, as in Client.begin
     """
@@ -172,11 +177,11 @@ class Saga:
 
         deadline: after so many seconds no further step begins, and the saga is undone.
         """
-        row = ("INTO txcoord_saga (name, id, state, step, input, steps, due, deadline, reason, error, failures, was, gtrid, claim)"
-               " VALUES (?, ?, 'running', ?, ?, ?, NOW, NOW + ?, '', '', 0, '', '', '')")
+        row = ("INTO txcoord_saga (name, id, state, step, input, steps, due, deadline, reason, error, failures, was, "
+               "gtrid, claim) VALUES (?, ?, 'running', ?, ?, ?, NOW, NOW + ?, '', '', 0, '', '', '')")
         sql = f"INSERT {row} ON CONFLICT DO NOTHING" if self._is_postgresql else f"INSERT IGNORE {row}"
-        return self._execute(tx, sql, self.name, _checked(id), self._plan[0].name, json.dumps(dict(data)), _encoded(self._plan),
-                             None if deadline is None else _milliseconds(deadline)).affected == 1
+        return self._execute(tx, sql, self.name, _checked(id), self._plan[0].name, json.dumps(dict(data)),
+                             _encoded(self._plan), None if deadline is None else _milliseconds(deadline)).affected == 1
 
     def cancel(self, tx: Transaction, id: str, reason: str = "it was cancelled") -> bool:
         """If tx commits, no further step of the saga runs, and the workers undo it.  Waits for a step that is running.
@@ -191,16 +196,20 @@ class Saga:
             return True
         if record.state == "done" or all(step.state != "pending" for step in record.steps):
             return False
-        # The time `due` of a claimed row is the end of its claim, and must stay.  Its worker finds the reason by itself.
-        self._execute(tx, "UPDATE txcoord_saga SET reason = ?, due = CASE WHEN state = 'running' AND claim = '' THEN NOW"
-                          " ELSE due END WHERE name = ? AND id = ?", _storable(reason) or "it was cancelled", self.name, id)
+        # The time `due` of a claimed row is the end of its claim, and must stay.  Its worker finds the reason by
+        # itself.
+        self._execute(tx,
+                      "UPDATE txcoord_saga SET reason = ?, due = CASE WHEN state = 'running' AND claim = '' THEN NOW"
+                      " ELSE due END WHERE name = ? AND id = ?", _storable(reason) or "it was cancelled", self.name,
+                      id)
         return True
 
     def work(self, client: Client) -> bool:
-        """Runs the next step or undo of one saga.  False: none is due.  Call it in a loop, and sleep when it returns False.
+        """Runs the next step or undo of one saga.  False: none is due.  Call it in a loop, and sleep when it returns
+        False.
 
-        A step that fails is noted in the row and logged.  This method raises Error if it cannot reach the coordinator or
-        the table.  It can then be called again.
+        A step that fails is noted in the row and logged.  This method raises Error if it cannot reach the coordinator
+        or the table.  It can then be called again.
         """
         record = run(client, self._claim, isolation="read committed")
         if record is None:
@@ -220,7 +229,8 @@ class Saga:
     def stuck(self, client: Client) -> list[Record]:
         """Returns the sagas that are stuck.  The error of each says why."""
         def read(tx: Transaction) -> list[Record]:
-            ids = self._execute(tx, "SELECT id FROM txcoord_saga WHERE name = ? AND state = 'stuck' ORDER BY id", self.name)
+            ids = self._execute(tx, "SELECT id FROM txcoord_saga WHERE name = ? AND state = 'stuck' ORDER BY id",
+                                self.name)
             # All rows together could exceed the agent's result_size.
             records = [self._select(tx, "id = ? AND state = 'stuck'", str(id)) for id, in ids]
             return [record for record in records if record]
@@ -230,7 +240,8 @@ class Saga:
     def resume(self, client: Client, id: str, *, done: bool, result: Optional[Mapping[str, Any]] = None) -> bool:
         """Lets a stuck saga go on in its direction.  Returns False if the saga is not stuck.
 
-        done: True if you have completed its step or undo by hand; False if nothing of it is left, so that it must run again.
+        done: True if you have completed its step or undo by hand; False if nothing of it is left, so that it must run
+        again.
         result: of a step that you have completed.  Raises ValueError if the row cannot be read.
         """
         def change(tx: Transaction) -> bool:
@@ -239,7 +250,8 @@ class Saga:
                 return False
             record = replace(record, state=record.was, was="")
             record = self._completed(record, result) if done else _not_completed(record)
-            self._execute(tx, "UPDATE txcoord_saga SET steps = ? WHERE name = ? AND id = ?", _encoded(record.steps), self.name, id)
+            self._execute(tx, "UPDATE txcoord_saga SET steps = ? WHERE name = ? AND id = ?", _encoded(record.steps),
+                          self.name, id)
             self._release(tx, _advanced(record))
             return True
 
@@ -256,7 +268,8 @@ class Saga:
             sql = f"DELETE FROM txcoord_saga WHERE (name, id) IN (SELECT name, id {old} FOR UPDATE SKIP LOCKED)"
         age, total = _milliseconds(older_than), 0
         while True:
-            deleted = run(client, lambda tx: self._execute(tx, sql, self.name, age).affected, isolation="read committed")
+            deleted = run(client, lambda tx: self._execute(tx, sql, self.name, age).affected,
+                          isolation="read committed")
             total += deleted
             if deleted < _DELETED_AT_ONCE:
                 return total
@@ -264,10 +277,14 @@ class Saga:
     # --- one step
 
     def _claim(self, tx: Transaction) -> Optional[Record]:
-        """Claims a row that is due.  If its step must not run, changes its state instead, and returns it without a claim."""
+        """Claims a row that is due.
+
+        If its step must not run, changes its state instead, and returns it without a claim.
+        """
         marks = ", ".join("?" * len(self._actions))
-        record = self._select(tx, f"due <= NOW AND (state IN ('running', 'undoing') OR CONCAT(was, ' ', step) IN ({marks}))"
-                                  " ORDER BY due LIMIT 1 FOR UPDATE SKIP LOCKED", *self._actions)
+        record = self._select(tx,
+                              f"due <= NOW AND (state IN ('running', 'undoing') OR CONCAT(was, ' ', step) IN ({marks}))"
+                              " ORDER BY due LIMIT 1 FOR UPDATE SKIP LOCKED", *self._actions)
         if record is None:
             return None
         if record.state == "stuck":
@@ -278,7 +295,8 @@ class Saga:
         if not record.gtrid and _action_name(record) not in self._actions:
             # The row stays due, because a worker with other code may have the step.
             lacking = "step" if record.state == "running" else "undo for the step"
-            record = _stuck(record, f"a worker has no {lacking} {record.step!r}: start a worker that has it in `steps` or `retired`")
+            record = _stuck(record, f"a worker has no {lacking} {record.step!r}: start a worker that has it in `steps` "
+                            "or `retired`")
             return self._write(tx, replace(record, claim=""), 0)
         record = replace(record, claim=uuid.uuid4().hex, failures=record.failures + 1)
         return self._write(tx, record, _milliseconds(self._timeout + self._pause_of(record)))
@@ -302,7 +320,8 @@ class Saga:
             try:
                 locked = self._select(tx, "id = ? FOR UPDATE", record.id)
                 if locked is None or locked != record or _is_past_deadline(locked):
-                    raise Later(0)  # Since the claim, a cancel, the deadline or another worker has come.  The next claim decides.
+                    # Since the claim, a cancel, the deadline or another worker has come.  The next claim decides.
+                    raise Later(0)
                 self._run_step(tx, record)
             except Exception as error:
                 self._end_failed_try(client, tx, record, error)
@@ -316,7 +335,10 @@ class Saga:
         self._settle(client, replace(record, gtrid=tx.gtrid), outcome)
 
     def _end_failed_try(self, client: Client, tx: Transaction, record: Record, error: Exception) -> None:
-        """Rolls back.  If a part of the step is committed nevertheless, another try would repeat it: the saga is stuck."""
+        """Rolls back.
+
+        If a part of the step is committed nevertheless, another try would repeat it: the saga is stuck.
+        """
         if tx.outcome is None:
             with contextlib.suppress(Error):  # Unlike close, rollback sets tx.outcome.
                 tx.rollback()
@@ -326,21 +348,24 @@ class Saga:
         elif tx.outcome in (Code.MIXED, Code.HAZARD):
             self._change(client, record, lambda row: _torn(row, tx.gtrid))
         else:
-            text = f"{record.step}: the step itself has called commit on {tx.gtrid}, so it is not recorded: remove this call"
+            text = f"{record.step}: the step itself has called commit on {tx.gtrid}, so it is not recorded: " \
+                "remove this call"
             self._change(client, record, lambda row: _stuck(row, text))
 
     def _run_step(self, tx: Transaction, record: Record) -> None:
         visible = record.steps[:_position(record) + 1]
         returned = self._actions[_action_name(record)](tx, copy.deepcopy(_merged(record.input, visible)))
         if inspect.isawaitable(returned) or inspect.isgenerator(returned) or inspect.isasyncgen(returned):
-            raise TypeError("the body of the function has not run: a step or an undo must use neither `async def` nor `yield`")
+            raise TypeError("the body of the function has not run: a step or an undo must use neither `async def` "
+                            "nor `yield`")
         if record.state == "undoing" or returned is None:
             record = self._completed(record, None)
         elif isinstance(returned, Mapping):
             record = self._completed(record, returned)
         else:
             raise TypeError(f"a step must return None or a dict, not a {type(returned).__name__}")
-        self._execute(tx, "UPDATE txcoord_saga SET steps = ?, gtrid = ?, failures = 0, due = NOW + ? WHERE name = ? AND id = ?",
+        self._execute(tx, "UPDATE txcoord_saga SET steps = ?, gtrid = ?, failures = 0, due = NOW + ? WHERE name = ? "
+                      "AND id = ?",
                       _encoded(record.steps), tx.gtrid, _milliseconds(2 * self._timeout), self.name, record.id)
 
     def _commit(self, client: Client, tx: Transaction, record: Record) -> Code:
@@ -361,7 +386,10 @@ class Saga:
         return Code.HAZARD
 
     def _settle(self, client: Client, record: Record, outcome: Code) -> None:
-        """Acts on the outcome of the step's transaction.  If it is not known yet, a worker asks when the claim has ended."""
+        """Acts on the outcome of the step's transaction.
+
+        If it is not known yet, a worker asks when the claim has ended.
+        """
         if outcome in (Code.OK, Code.FORGOTTEN):  # The coordinator forgets only transactions that have ended.
             self._change(client, record, _advanced)
         elif outcome in (Code.MIXED, Code.HAZARD, Code.ROLLED_BACK):
@@ -402,10 +430,12 @@ class Saga:
         if self._is_postgresql:
             numbers = iter(range(1, len(params) + 1))
             sql = re.sub(r"\?", lambda _: f"${next(numbers)}", sql)
-        return tx.execute(self._rm, sql.replace("NOW", _NOW_IN_POSTGRESQL if self._is_postgresql else _NOW_IN_MARIADB), params)
+        return tx.execute(self._rm, sql.replace("NOW", _NOW_IN_POSTGRESQL if self._is_postgresql else _NOW_IN_MARIADB),
+                          params)
 
     def _select(self, tx: Transaction, condition: str, *params: _Parameter) -> Optional[Record]:
-        rows = self._execute(tx, f"SELECT {_COLUMNS} FROM txcoord_saga WHERE name = ? AND {condition}", self.name, *params).dicts()
+        rows = self._execute(tx, f"SELECT {_COLUMNS} FROM txcoord_saga WHERE name = ? AND {condition}", self.name,
+                             *params).dicts()
         return _decoded(rows[0]) if rows else None
 
     def _lock_readable(self, tx: Transaction, id: str) -> Optional[Record]:
@@ -417,7 +447,8 @@ class Saga:
     def _write(self, tx: Transaction, record: Record, due_ms: Optional[int]) -> Record:
         """Writes the state of a row that tx has locked.  due_ms: the time until a worker takes the row; None: never."""
         ended = "NOW" if record.state in ("done", "undone") else "NULL"
-        self._execute(tx, "UPDATE txcoord_saga SET state = ?, step = ?, reason = ?, error = ?, failures = ?, was = ?, gtrid = ?,"
+        self._execute(tx, "UPDATE txcoord_saga SET state = ?, step = ?, reason = ?, error = ?, failures = ?, was = ?, "
+                      "gtrid = ?,"
                           f" claim = ?, due = NOW + ?, ended = {ended} WHERE name = ? AND id = ?",
                       record.state, record.step, record.reason, record.error, record.failures, record.was, record.gtrid,
                       record.claim, due_ms, self.name, record.id)
@@ -557,7 +588,8 @@ def _progress(entry: Any) -> Progress:
 def _milliseconds(seconds: float) -> int:
     """A negative duration counts as 0."""
     if not seconds <= _LONGEST_TIME:  # This is also true for NaN.
-        raise ValueError(f"{seconds!r} is not a duration of up to 30 years: pass a number of seconds, and not a point in time")
+        raise ValueError(f"{seconds!r} is not a duration of up to 30 years: pass a number of seconds, "
+                         "and not a point in time")
     return int(max(seconds, 0) * 1000)
 
 

@@ -1,4 +1,6 @@
-"""A transaction that only reads, and sees each global transaction in all of its databases or in none (doc/snapshots.md)."""
+# SPDX-License-Identifier: Apache-2.0
+"""A transaction that only reads, and sees each global transaction in all of its databases or in none
+(doc/guide/snapshots.md)."""
 from __future__ import annotations
 
 import contextlib
@@ -17,7 +19,8 @@ from .native import (ErrorInfo, Server, SnapshotOptions, encode, lib, make_error
 from .transaction import Transaction
 from .uninterrupted import in_callers_hub, interruptible, uninterrupted
 
-_SAVEPOINT = "txcoord_snapshot"  # it exists for as long as the connection's transaction is the one that has the snapshot
+# This savepoint exists for as long as the connection's transaction is the one that has the snapshot.
+_SAVEPOINT = "txcoord_snapshot"
 _MYSQL_IN_TRANSACTION = 1568
 
 
@@ -45,7 +48,8 @@ class Reader(Enlisted):
         self._undo_setting = ""
 
     def _error(self, code: Code, said: str, reply: Reply = Reply()) -> Error:
-        return make_error(ErrorInfo(code, reply.native, reply.sqlstate.encode(), self.rm.encode(), said.encode()), self._gtrid)
+        return make_error(ErrorInfo(code, reply.native, reply.sqlstate.encode(), self.rm.encode(), said.encode()),
+                          self._gtrid)
 
     def _execute(self, sql: str) -> str:
         """Returns the first value of the result as text, or ""."""
@@ -74,15 +78,17 @@ class Reader(Enlisted):
     def take(self, statements: list[str]) -> None:
         """Runs the statements of txc_tx_snapshot_sql, in place of the snapshot of an earlier attempt."""
         if self._has_begun and self.server == Server.POSTGRESQL:
-            statements = ["ROLLBACK AND CHAIN", *statements[1:]]  # in place of BEGIN, since the driver stays in its transaction
+            # ROLLBACK AND CHAIN replaces BEGIN, because the driver stays in its transaction.
+            statements = ["ROLLBACK AND CHAIN", *statements[1:]]
         elif self._has_begun:
             statements = ["ROLLBACK", *statements]
         for sql in statements:
             value = self._execute(sql)
             self._has_begun = True
         if value != "1":
-            raise self._error(Code.EINVAL, "the connection leads to a standby, or to another database than the agent's: connect "
-                                           "to the primary of this resource manager")
+            raise self._error(Code.EINVAL,
+                              "the connection leads to a standby, or to another database than the agent's: connect "
+                              "to the primary of this resource manager")
 
     @in_callers_hub
     def keep(self) -> None:
@@ -95,8 +101,9 @@ class Reader(Enlisted):
         try:
             self._execute(f"ROLLBACK TO SAVEPOINT {_SAVEPOINT}")
         except Error as error:
-            raise RolledBack(Code.ROLLED_BACK, "the connection has lost its snapshot inside of the block, by COMMIT, ROLLBACK, an "
-                             f"error or a new session: discard what was read ({error.text})", rm=self.rm, gtrid=self._gtrid,
+            raise RolledBack(Code.ROLLED_BACK,
+                             "the connection has lost its snapshot inside of the block, by COMMIT, ROLLBACK, an error "
+                             f"or a new session: discard what was read ({error.text})", rm=self.rm, gtrid=self._gtrid,
                              retryable=error.retryable, cause=error.code) from None
 
     @in_callers_hub
@@ -133,15 +140,19 @@ class Snapshot(Transaction):
         self._refuse_forked()
         with self._lock:
             if self._has_started:
-                raise plain_error(Code.EPROTO, "a connection cannot join a snapshot later: pass it to Client.snapshot, in "
-                                               "connections", self.gtrid)
+                raise plain_error(Code.EPROTO,
+                                  "a connection cannot join a snapshot later: pass it to Client.snapshot, in "
+                                  "connections", self.gtrid)
             reader = Reader(rm, connection, self.gtrid)
             self._readers.append(reader)
             self._enlisted.append(reader)
             reader.open()
 
     def _take(self) -> None:
-        """Returns when the snapshot is whole.  After an exception the caller must end the transaction, because commits may pause."""
+        """Returns when the snapshot is whole.
+
+        After an exception the caller must end the transaction, because commits may pause.
+        """
         for rm, connection in self._request.connections.items():
             self.enlist(rm, connection)
         while self._advance() and self._request.during:
@@ -151,7 +162,8 @@ class Snapshot(Transaction):
     def _advance(self) -> bool:
         """Returns True if the function `during` must run now, and False when the snapshot is whole."""
         request = self._request
-        names = [encode(name, "the name of a resource manager") for name in (*request.rms, *(reader.rm for reader in self._readers))]
+        names = [encode(name, "the name of a resource manager")
+                 for name in (*request.rms, *(reader.rm for reader in self._readers))]
         rms = b",".join(dict.fromkeys(names)) if names else None
         options = SnapshotOptions(milliseconds(request.wait, "wait"), milliseconds(request.pause, "pause"),
                                   bool(self._readers or request.during))
@@ -178,7 +190,10 @@ class Snapshot(Transaction):
 
     @uninterrupted
     def commit(self, *, wait: Optional[float] = None) -> None:
-        """Ends the snapshot.  Raises RolledBack if a read has failed, or if one of the program's connections has lost its snapshot."""
+        """Ends the snapshot.
+
+        Raises RolledBack if a read has failed, or if one of the program's connections has lost its snapshot.
+        """
         self._refuse_forked()
         with self._lock, contextlib.ExitStack() as stack:
             stack.callback(self._close_readers)

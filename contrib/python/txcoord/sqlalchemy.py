@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """A Session of SQLAlchemy in a global transaction: its commit commits in all the databases, or in none of them."""
 from __future__ import annotations
 
@@ -31,7 +32,8 @@ __all__ = ["begin", "gtrid", "run", "snapshot"]
 Returned = TypeVar("Returned")
 
 # These execution options do not change what a statement does.  So the copies of an engine may differ in them.
-_HARMLESS_OPTIONS = {"compiled_cache", "insertmanyvalues_page_size", "logging_token", "max_row_buffer", "stream_results", "yield_per"}
+_HARMLESS_OPTIONS = {"compiled_cache", "insertmanyvalues_page_size", "logging_token", "max_row_buffer",
+                     "stream_results", "yield_per"}
 _BLOCK = "txcoord.block"  # the key in Session.info
 _CHANGE = re.compile(r"\s*(INSERT|UPDATE|DELETE|REPLACE|MERGE|TRUNCATE)\b", re.IGNORECASE)
 
@@ -41,24 +43,25 @@ def begin(client: Client, session: Any, engines: Mapping[Any, str], *, guard: Op
           **options: Any) -> Iterator[str]:
     """Like Session.begin: commits at the end of the block, and rolls back when an exception leaves it.
 
-    engines: the resource manager of each, {Engine: "bank_pg", Engine: "bank_my"}; guard: a Lock, as for Transaction.guard;
+    engines: the resource manager of each, {Engine: "bank_pg", Engine: "bank_my"}; guard: a Lock, as for
+    Transaction.guard;
     options: of Client.begin.  Gives the transaction's gtrid.  Raises what Client.begin, Transaction.enlist and
     Transaction.commit do, and RolledBack if the session was rolled back or closed inside of the block.
 
-    An engine is enlisted when the session first uses it.  If only one database is changed, it commits in one phase, and the
-    coordinator keeps no record unless `recorded` is set.
+    An engine is enlisted when the session first uses it.  If only one database is changed, it commits in one phase, and
+    the coordinator keeps no record unless `recorded` is set.
 
-    Inside of the block, only the session may use these databases.  Every other connection to them is refused.  From other
-    databases the session may only read.
+    Inside of the block, only the session may use these databases.  Every other connection to them is refused.  From
+    other databases the session may only read.
     """
     with client.begin(**options) as tx, _SessionBlock(tx, session, options).begin(engines, guard):
         yield tx.gtrid
 
 
-def run(client: Client, session: Any, engines: Mapping[Any, str], function: Callable[[Any], Returned], *, tries: int = 5,
-        guard: Optional[Acquisition] = None, **options: Any) -> Returned:
-    """Calls function with the session in a block of begin, and returns its result.  After an error that may go away it does so
-    again, as txcoord.run does.  Each rollback expires the session's objects, and removes the new ones."""
+def run(client: Client, session: Any, engines: Mapping[Any, str], function: Callable[[Any], Returned], *,
+        tries: int = 5, guard: Optional[Acquisition] = None, **options: Any) -> Returned:
+    """Calls function with the session in a block of begin, and returns its result.  After an error that may go away it
+    does so again, as txcoord.run does.  Each rollback expires the session's objects, and removes the new ones."""
     def once(tx: Transaction) -> Returned:
         with _SessionBlock(tx, session, options).begin(engines, guard):
             return function(session)
@@ -69,10 +72,11 @@ def run(client: Client, session: Any, engines: Mapping[Any, str], function: Call
 @contextlib.contextmanager
 def snapshot(client: Client, session: Any, engines: Mapping[Any, str], **options: Any) -> Iterator[str]:
     """A block in which the session only reads, and sees each global transaction in all of the databases or in none
-    (doc/snapshots.md).
+    (doc/guide/snapshots.md).
 
-    engines: as for begin; options: of Client.snapshot.  Gives the gtrid.  The session's objects expire at the start, because they are
-    older than the snapshot.  Inside of the block, the session's commit, rollback and close are refused.
+    engines: as for begin; options: of Client.snapshot.  Gives the gtrid.  The session's objects expire at the start,
+    because they are older than the snapshot.  Inside of the block, the session's commit, rollback and close are
+    refused.
     """
     with client._new_snapshot((), **options) as tx, _SnapshotBlock(tx, session, SNAPSHOT_OPTIONS).begin(engines, None):
         yield tx.gtrid
@@ -84,12 +88,14 @@ def gtrid(session: Any) -> str:
     Raises InvalidRequestError outside of a block of begin or run.
     """
     if _BLOCK not in session.info:
-        raise InvalidRequestError("the session is in no global transaction: call gtrid inside of txcoord.sqlalchemy.begin or run")
+        raise InvalidRequestError(
+            "the session is in no global transaction: call gtrid inside of txcoord.sqlalchemy.begin or run")
     return str(session.info[_BLOCK].tx.gtrid)
 
 
 def _already_in_transaction(rm: str) -> InvalidRequestError:
-    return InvalidRequestError(f"the connection for '{rm}' is already in a transaction: end that first, and name each engine only once")
+    return InvalidRequestError(f"the connection for '{rm}' is already in a transaction: end that first, "
+                               "and name each engine only once")
 
 
 class _Named:
@@ -127,7 +133,8 @@ class _SessionBlock(Block):
         if not isinstance(engines, Mapping) or any(isinstance(engine, str) for engine in engines):
             raise TypeError('engines must map each engine to its name in txcoord, as in {shop_engine: "shop"}')
         if self._session.twophase:
-            raise InvalidRequestError("a session with twophase=True prepares by itself: a global transaction needs one without")
+            raise InvalidRequestError("a session with twophase=True prepares by itself: a global transaction needs "
+                                      "one without")
         try:
             with self._undo, self._session.begin() as self._root:
                 self._undo.callback(self.close)
@@ -144,7 +151,9 @@ class _SessionBlock(Block):
                     raise
                 finally:
                     if self._failure is not None and self._session.in_transaction():
-                        self._root.rollback()  # which expires the objects; SQLAlchemy would only close it after a failed commit
+                        # The rollback expires the objects.  After a failed commit, SQLAlchemy would only close the
+                        # transaction.
+                        self._root.rollback()
         except Exception as error:
             if self._failure is not None:
                 raise self._failure  # the session may have found its connections lost when it rolled back
@@ -164,8 +173,9 @@ class _SessionBlock(Block):
             self._wait_for(self.tx._roll_back, None)
         if self.tx.outcome != Code.OK:
             outcome = self.tx.outcome or Code.ROLLED_BACK
-            reason = self.tx._reason or ("the session was rolled back or closed inside of the block, by the program or after a "
-                                         "failed flush")
+            reason = self.tx._reason or \
+                ("the session was rolled back or closed inside of the block, by the program or after a "
+                 "failed flush")
             raise error_class(outcome, Code.EPROTO)(outcome, reason, gtrid=self.tx.gtrid, cause=Code.EPROTO)
 
     # --- the beginning
@@ -176,17 +186,24 @@ class _SessionBlock(Block):
         return {named.bind.engine.pool: named for named in self._waiting}
 
     def _binds(self, pool: Any) -> list[Any]:
-        """Returns the session's binds that use this pool.  The copies of Engine.execution_options share the pool of their engine."""
-        by_mapper = getattr(self._session, "binds", None) or getattr(self._session, "_Session__binds", {})  # public since 2.1
-        return [bind for bind in (self._session.bind, *by_mapper.values()) if bind is not None and bind.engine.pool is pool]
+        """Returns the session's binds that use this pool.
+
+        The copies of Engine.execution_options share the pool of their engine.
+        """
+        # The attribute binds is public since SQLAlchemy 2.1.
+        by_mapper = getattr(self._session, "binds", None) or getattr(self._session, "_Session__binds", {})
+        return [bind for bind in (self._session.bind, *by_mapper.values()) if bind is not None and
+                bind.engine.pool is pool]
 
     def _bind_for(self, engine: Any) -> Any:
-        """Of the engine and its copies in the session, the one with the strongest isolation level gives the connection."""
+        """Of the engine and its copies in the session, the one with the strongest isolation level gives the
+        connection."""
         binds = [*self._binds(engine.engine.pool), engine]
         return max(binds, key=lambda one: strength(one.get_execution_options().get("isolation_level")))
 
     def _add_engines(self, engines: Mapping[Any, str], is_guarded: bool) -> None:
-        # A lost guard must fail the session's commit, which only a connection can do.  An outer block must refuse an engine now.
+        # A lost guard must fail the session's commit, which only a connection can do.  An outer block must refuse an
+        # engine now.
         is_urgent = is_guarded or bool(open_blocks())
         for engine, rm in engines.items():
             if engine.engine.pool in self._unused or engine.engine.pool in self._connections:
@@ -215,7 +232,8 @@ class _SessionBlock(Block):
                 yield named.rm, link.place() if link.pool is pool else named.place()
 
     def _enlist_connection(self, connection: Any, rm: str) -> None:
-        """Runs before the program's listeners of "begin" and "after_begin", so that their statements are part of the branch."""
+        """Runs before the program's listeners of "begin" and "after_begin", so that their statements are part of the
+        branch."""
         _on_begin.set(None)
         pooled = connection.connection
         for outer in open_blocks():
@@ -224,7 +242,8 @@ class _SessionBlock(Block):
         try:
             self.enlist(rm, _link(pooled, connection.dialect))
         except connection.dialect.dbapi.Error as error:
-            connection._handle_dbapi_exception(error, None, None, None, None)  # raises, and tells the pool of a lost connection
+            # This call raises, and tells the pool of a lost connection.
+            connection._handle_dbapi_exception(error, None, None, None, None)
         self._connections[connection.engine.pool] = connection
         self._waiting = [named for named in self._waiting if named.bind.engine.pool is not connection.engine.pool]
         # The events "commit" and "rollback" do not work on every Connection before SQLAlchemy 2.0.38.
@@ -240,19 +259,24 @@ class _SessionBlock(Block):
             return self._enlisted_bind(get_bind(*arguments, **more), {})
 
         def enlisted_connection(bind: Any, execution_options: Any = None, **more: Any) -> Any:
-            """Session.connection calls this with the bind and the options that the program gave, and does not ask get_bind."""
+            """Session.connection calls this with the bind and the options that the program gave, and does not ask
+            get_bind."""
             if bind.engine.pool not in self._connections and bind.engine.pool not in self._unused:
                 return connection_for_bind(bind, execution_options, **more)
             return connection_for_bind(self._enlisted_bind(bind, execution_options or {}), **more)
 
-        methods = Replacement(self._session, {"get_bind": get_enlisted_bind, "_connection_for_bind": enlisted_connection})
+        methods = Replacement(self._session,
+                              {"get_bind": get_enlisted_bind, "_connection_for_bind": enlisted_connection})
         self._undo.callback(methods.remove)
         self.open()
 
     # --- the session's connections
 
     def _enlisted_bind(self, bind: Any, more_options: Mapping[str, Any]) -> Any:
-        """For a named engine or a copy of it, returns the engine of the enlisted connection.  Other binds stay as they are."""
+        """For a named engine or a copy of it, returns the engine of the enlisted connection.
+
+        Other binds stay as they are.
+        """
         if bind.engine.pool in self._unused and self._root.is_active and self._session.is_active:
             self._enlist_named(self._unused[bind.engine.pool])
         connection = self._connections.get(bind.engine.pool)
@@ -268,19 +292,24 @@ class _SessionBlock(Block):
         if not wanted and not connection.get_execution_options():
             return
         default = connection.default_isolation_level
-        begun_with = self.isolation or strength(connection.get_execution_options().get("isolation_level")) or strength(default)
+        begun_with = self.isolation or strength(connection.get_execution_options().get("isolation_level")) or \
+            strength(default)
         level = wanted.get("isolation_level", None if self.isolation else default)
         if strength(level) > begun_with:
-            self.refuse(f"the session asks for the isolation level {level}, but the global transaction has begun with a weaker one: "
-                        "pass this level to begin, as isolation")
+            self.refuse(f"the session asks for the isolation level {level}, but the global transaction has begun with "
+                        "a weaker one: pass this level to begin, as isolation")
         present = connection.engine.get_execution_options()
         for name in sorted({*wanted, *present} - _HARMLESS_OPTIONS - {"isolation_level"}):
             if wanted.get(name) != present.get(name):
-                self.refuse(f"the session asks for {name}={wanted.get(name)!r}, but its one connection to this database has "
-                            f"{present.get(name)!r}: bind the session to one copy of the engine, or give the option to the statement")
+                self.refuse(f"the session asks for {name}={wanted.get(name)!r}, but its one connection to this "
+                            f"database has {present.get(name)!r}: bind the session to one copy of the engine, "
+                            "or give the option to the statement")
 
     def after_begin(self, transaction: Any, connection: Any) -> None:
-        """Refuses an outsider of the session.  The listeners below miss it if the session runs in another thread than the block."""
+        """Refuses an outsider of the session.
+
+        The listeners below miss it if the session runs in another thread than the block.
+        """
         if transaction is not self._root or not self.is_open:
             return
         try:
@@ -292,12 +321,14 @@ class _SessionBlock(Block):
             event.listen(connection, "before_cursor_execute", self._refuse_change)
             self._undo.callback(event.remove, connection, "before_cursor_execute", self._refuse_change)
 
-    def _refuse_change(self, connection: Any, _cursor: Any, sql: str, _parameters: Any, context: Any, _many: bool) -> None:
+    def _refuse_change(self, connection: Any, _cursor: Any, sql: str, _parameters: Any, context: Any,
+                       _many: bool) -> None:
         """Lets the session only read from an engine that the block does not name, such as a replica."""
         is_change = context is not None and (context.isinsert or context.isupdate or context.isdelete)
         if self.is_open and (is_change or _CHANGE.match(sql)):
-            self.refuse(f"the session changes the database '{connection.engine.url.database}', which the block does not name, "
-                        "so the change would commit by itself: add its engine to engines, or use another session")
+            self.refuse(f"the session changes the database '{connection.engine.url.database}', "
+                        "which the block does not name, so the change would commit by itself: "
+                        "add its engine to engines, or use another session")
 
     # --- the end
 
@@ -308,7 +339,10 @@ class _SessionBlock(Block):
                 self._end("_commit_impl")
 
     def _end_connection(self, connection: Any, name: str, method: Callable[..., None], **options: Any) -> None:
-        """SQLAlchemy's own commit or rollback follows the global one, and finds nothing to do.  Its error must not hide the outcome."""
+        """SQLAlchemy's own commit or rollback follows the global one, and finds nothing to do.
+
+        Its error must not hide the outcome.
+        """
         self._end(name)
         try:
             method(**options)
@@ -322,9 +356,11 @@ class _SessionBlock(Block):
         self.has_ended = True
         try:
             if method == "_rollback_impl":
-                self._wait_for(self.tx._roll_back, sys.exc_info()[1])  # SQLAlchemy rolls back while it handles the error
+                # SQLAlchemy rolls back while it handles the error.
+                self._wait_for(self.tx._roll_back, sys.exc_info()[1])
             elif self._root.is_active:  # the program commits one connection, so the session may have unflushed changes
-                self.set_rollback_only("the program committed one connection of the session: commit the session, or leave the block")
+                self.set_rollback_only("the program committed one connection of the session: commit the session, "
+                                       "or leave the block")
                 self._commit()
             else:
                 self.close()
@@ -346,10 +382,11 @@ class _SnapshotBlock(_SessionBlock):
     tx: Snapshot
 
     def _add_engines(self, engines: Mapping[Any, str], is_guarded: bool) -> None:
-        """The session begins on the connections only afterwards.  So the statements of the program's listeners, such as SET LOCAL,
-        run in the transaction of the last attempt."""
+        """The session begins on the connections only afterwards.  So the statements of the program's listeners, such as
+        SET LOCAL, run in the transaction of the last attempt."""
         binds = [self._bind_for(engine) for engine in engines]
-        connections = [bind if isinstance(bind, Connection) else self._undo.enter_context(bind.connect()) for bind in binds]
+        connections = [bind if isinstance(bind, Connection) else self._undo.enter_context(bind.connect())
+                       for bind in binds]
         self._undo.callback(self.tx.close)  # before the connections return to their pools
         for connection, rm in zip(connections, engines.values()):
             if connection.in_transaction() or connection.engine.pool in self._connections:
@@ -359,10 +396,12 @@ class _SnapshotBlock(_SessionBlock):
         self._session.expire_all()
         for connection in connections:
             self._session.connection(bind_arguments={"bind": connection})
-        self._undo.callback(intercept(self._session, ["commit", "rollback", "close", "reset", "invalidate"], self._refuse_end).remove)
+        self._undo.callback(intercept(self._session, ["commit", "rollback", "close", "reset", "invalidate"],
+                                      self._refuse_end).remove)
 
     def _refuse_end(self, method: str) -> None:
-        self.refuse(f"the program called {method} on a session that reads a snapshot: leave the snapshot's block instead")
+        self.refuse(f"the program called {method} on a session that reads a snapshot: "
+                    "leave the snapshot's block instead")
 
 
 # --- listeners for all engines and pools of the process.  Outside of a block they do nothing.

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The statements of a one-shot transaction, and their results."""
 from __future__ import annotations
 
@@ -13,7 +14,8 @@ from .result import Result, read_result
 class Statement(NamedTuple):
     """A statement for Client.oneshot.  A plain tuple with the same fields does as well.
 
-    rows: how many rows the statement must match, insert or return.  Another number rolls the transaction back.  None: any number.
+    rows: how many rows the statement must match, insert or return.  Another number rolls the transaction back.  None:
+    any number.
     """
 
     rm: str

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Runs txcoord on an application's test databases.  The fixture for pytest and the runner for Django build on this."""
 from __future__ import annotations
 
@@ -21,7 +22,8 @@ def cluster(databases: Mapping[str, str]) -> Iterator[str]:
     txcoord, also if this process is killed.  Raises RuntimeError if the start or the cleanup fails.
     """
     command = [find("txcoord-dev"), "--temporary", *(f"{name}={url}" for name, url in databases.items())]
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+                          text=True) as process:
         variables = {}
         for line in process.stdout or ():
             name, _, value = line.rstrip("\n").partition("=")

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """A global transaction."""
 from __future__ import annotations
 
@@ -25,13 +26,15 @@ if TYPE_CHECKING:
 
 MARK = "_txcoord_retryable"  # the attribute of an error that Transaction.mark sets
 _CAUSE_MAX = 255  # the library keeps this many bytes of a reason
-_LIST_STATEMENTS, _LIST_BYTES = 250, 32 << 10  # of one round trip of executemany; far below the agent's default statement_size
+# These limits of one round trip of executemany are far below the agent's default statement_size.
+_LIST_STATEMENTS, _LIST_BYTES = 250, 32 << 10
 _PARAMETER_BYTES = 16  # the encoding adds at most this to a parameter
 Method = TypeVar("Method", bound=Callable[..., Any])
 
 
 def _adds_work(method: Method) -> Method:
-    """Decorates a method whose failure leaves only rollback, even if the program ignores the error of a wrong argument."""
+    """Decorates a method whose failure leaves only rollback, even if the program ignores the error of a wrong
+    argument."""
     @functools.wraps(method)
     def call(self: "Transaction", *arguments: Any, **more: Any) -> Any:
         try:
@@ -116,7 +119,8 @@ class Transaction:
     def _roll_back(self, error: Optional[BaseException]) -> None:
         """Rolls back, and raises no error.  If the rollback fails, the transaction's time-out ends the transaction.
 
-        error: what has led to the rollback.  The library does not see the errors of enlisted connections, but the console shows them.
+        error: what has led to the rollback.  The library does not see the errors of enlisted connections, but the
+        console shows them.
         """
         cause = ""
         with contextlib.suppress(Exception):  # an error that cannot be printed must not prevent the rollback
@@ -133,7 +137,10 @@ class Transaction:
                 self._reason = text(info.text) if info.code != Code.OK and text(info.text) != cause else ""
 
     def _note_rollback(self, code: int) -> None:
-        """Notes the result of txc_tx_rollback.  It is not always ROLLED_BACK, because the program's own SQL may have committed."""
+        """Notes the result of txc_tx_rollback.
+
+        It is not always ROLLED_BACK, because the program's own SQL may have committed.
+        """
         if code >= 0:
             self.outcome, self._over = Code(code) if code != Code.OK else Code.ROLLED_BACK, True
 
@@ -141,17 +148,18 @@ class Transaction:
         return self.outcome not in (None, Code.ROLLED_BACK)
 
     def mark(self, error: BaseException) -> None:
-        """Marks an error that leaves the transaction's block, for is_retryable.  The error is not retryable if the transaction may be
-        committed.  A driver's error is retryable if an enlisted connection was lost."""
+        """Marks an error that leaves the transaction's block, for is_retryable.  The error is not retryable if the
+        transaction may be committed.  A driver's error is retryable if an enlisted connection was lost."""
         if self._may_be_committed():
             setattr(error, MARK, False)
         elif any(map(is_driver_error, with_causes(error))) and any(one.driver.is_lost() for one in self._enlisted):
             setattr(error, MARK, True)
 
     def explain(self, error: BaseException) -> None:
-        """Adds the reason of the rollback to a driver's error, as a note that Python 3.11 and later show.  After the transaction's
-        time-out, for example, the driver says only that the server has closed the connection."""
-        is_driver_s = any(is_driver_error(one) or hasattr(one, "sqlstate") for one in with_causes(error))  # asyncpg's have that only
+        """Adds the reason of the rollback to a driver's error, as a note that Python 3.11 and later show.  After the
+        transaction's time-out, for example, the driver says only that the server has closed the connection."""
+        # An error of asyncpg is known only by its sqlstate.
+        is_driver_s = any(is_driver_error(one) or hasattr(one, "sqlstate") for one in with_causes(error))
         if self._reason and is_driver_s and hasattr(error, "add_note"):
             error.add_note(f"txcoord: {self._reason}")
 
@@ -193,7 +201,8 @@ class Transaction:
             raise self._error()
 
     def _operate(self, start: Callable[..., int], *arguments: object) -> int:
-        """Starts an enlist, a commit or a rollback, runs its steps on the enlisted connections, and returns its code."""
+        """Starts an enlist, a commit or a rollback, runs its steps on the enlisted connections, and returns its
+        code."""
         code = self._ask(start, *arguments)
         if code != Code.OK:
             return code
@@ -217,7 +226,8 @@ class Transaction:
         error = make_error(info, self.gtrid, code)
         index = lib.txc_tx_failed_statement(self._handle)
         error.statement = index if index >= 0 else None
-        # If the program has closed an enlisted connection, it would do so in each try, and it may have sent COMMIT before.
+        # If the program has closed an enlisted connection, it would do so in each try, and it may have sent COMMIT
+        # before.
         closed = any(one.driver.is_closed() for one in self._enlisted)
         error.retryable = error.retryable and not self._may_be_committed() and not closed
         failure = self._take_failure()
@@ -241,21 +251,21 @@ class Transaction:
     def execute(self, rm: str, sql: str, params: Sequence[Parameter] = (), *, last: bool = False) -> Result:
         """Runs a statement in the branch at a resource manager.
 
-        params: for $1, $2, ... of PostgreSQL, ? of MariaDB and MySQL; each is there what it is here.  last: it is the last one
-        there, so that the prepare can travel with it.  After an error only rollback is left.
+        params: for $1, $2, ... of PostgreSQL, ? of MariaDB and MySQL; each is there what it is here.  last: it is the
+        last one there, so that the prepare can travel with it.  After an error only rollback is left.
         """
         values = parameters(params)
         result = c_void_p()
         with self._lock:
-            self._call(lib.txc_tx_exec_last if last else lib.txc_tx_exec, encode(rm, "rm"), encode(sql, "sql"), len(values), values,
-                       byref(result))
+            self._call(lib.txc_tx_exec_last if last else lib.txc_tx_exec, encode(rm, "rm"), encode(sql, "sql"),
+                       len(values), values, byref(result))
         return read_result(result)
 
     def executemany(self, rm: str, sql: str, rows: Iterable[Sequence[Parameter]]) -> int:
         """Runs a statement once for each sequence of parameters, and returns how many rows were changed in all.
 
-        Up to 250 of them share a round trip, so rows is read ahead of the database.  After an error, also one that rows raises,
-        only rollback is left.
+        Up to 250 of them share a round trip, so rows is read ahead of the database.  After an error, also one that rows
+        raises, only rollback is left.
         """
         try:
             return sum(map(self._execute_list, _lists(encode(rm, "rm"), encode(sql, "sql"), rows)))
@@ -271,19 +281,25 @@ class Transaction:
         return affected.value
 
     def call(self, rm: str, name: str, body: Any = None) -> Any:
-        """Calls a service (doc/services.md), and returns its result.  body: what json.dumps takes; send money as a str.
+        """Calls a service (doc/guide/services.md), and returns its result.  body: what json.dumps takes; send money as
+        a str.
 
-        A transaction can call each service once.  The call is confirmed if the transaction commits, and cancelled otherwise.
+        A transaction can call each service once.  The call is confirmed if the transaction commits, and cancelled
+        otherwise.
         """
         return self.execute(rm, name, [Json(body)], last=True).scalar()
 
     @_adds_work
     @interruptible
     def start(self, rm: str, sql: str, params: Sequence[Parameter] = (), *, last: bool = False) -> None:
-        """Starts a statement, without its result: those at several resource managers run at the same time.  See wait."""
+        """Starts a statement, without its result: those at several resource managers run at the same time.
+
+        See wait.
+        """
         values = parameters(params)
         with self._lock:
-            self._call(lib.txc_tx_exec_async, encode(rm, "rm"), encode(sql, "sql"), len(values), values, int(last), None)
+            self._call(lib.txc_tx_exec_async, encode(rm, "rm"), encode(sql, "sql"), len(values), values, int(last),
+                       None)
 
     @interruptible
     def wait(self) -> None:
@@ -301,7 +317,10 @@ class Transaction:
     @_adds_work
     @interruptible
     def rollback_to(self, rm: str, name: str) -> None:
-        """Undoes what was done since the savepoint.  It undoes work, not failures: after an error only rollback is left."""
+        """Undoes what was done since the savepoint.
+
+        It undoes work, not failures: after an error only rollback is left.
+        """
         with self._lock:
             self._call(lib.txc_tx_rollback_to_savepoint, encode(rm, "rm"), encode(name, "name"))
 
@@ -316,11 +335,12 @@ class Transaction:
 
     @interruptible
     def enlist(self, rm: str, connection: Any) -> None:
-        """Makes a driver's connection (or a Driver) the branch at a resource manager; doc/python.md lists the drivers.
+        """Makes a driver's connection (or a Driver) the branch at a resource manager; doc/guide/python.md lists the
+        drivers.
 
-        The connection must have no open transaction.  Until this transaction ends, the connection's statements belong to it, and
-        the connection's own commit and rollback are refused.  Afterwards the connection is as it was before.  If it cannot be
-        enlisted, the transaction can only be rolled back.
+        The connection must have no open transaction.  Until this transaction ends, the connection's statements belong
+        to it, and the connection's own commit and rollback are refused.  Afterwards the connection is as it was before.
+        If it cannot be enlisted, the transaction can only be rolled back.
         """
         self._refuse_forked()
         with self._lock:
@@ -329,8 +349,8 @@ class Transaction:
                 if self._over or not self._handle.value:  # the connection is not touched
                     raise plain_error(Code.EPROTO, "the transaction is over", self.gtrid)
                 if any(one.is_held and one.rm == rm for one in self._enlisted):
-                    raise plain_error(Code.EPROTO, "a connection is already enlisted for this resource manager: run the statements on it",
-                                      self.gtrid)
+                    raise plain_error(Code.EPROTO, "a connection is already enlisted for this resource manager: "
+                                      "run the statements on it", self.gtrid)
                 described = enlisted.begin()
             except Exception as error:
                 self._refuse(error)
@@ -357,8 +377,8 @@ class Transaction:
     @_adds_work
     @interruptible
     def guard(self, lock: Union[Acquisition, str], sequencer: Optional[int] = None) -> None:
-        """The transaction commits only if the lock is still held; otherwise the commit raises an error that is both RolledBack
-        and LockLost.  lock: a Lock; or its name, with the sequencer, which may be another process's."""
+        """The transaction commits only if the lock is still held; otherwise the commit raises an error that is both
+        RolledBack and LockLost.  lock: a Lock; or its name, with the sequencer, which may be another process's."""
         if not isinstance(lock, str) and sequencer is None:
             sequencer, lock = lock.sequencer, lock.name
         if not isinstance(lock, str) or sequencer is None:
@@ -369,8 +389,8 @@ class Transaction:
     @_adds_work
     @interruptible
     def check_node(self, name: str, expected: int) -> None:
-        """The transaction commits only if the node has this version, or NO_NODE; otherwise the commit raises an error that is
-        both RolledBack and Conflict."""
+        """The transaction commits only if the node has this version, or NO_NODE; otherwise the commit raises an error
+        that is both RolledBack and Conflict."""
         with self._lock:
             self._call(lib.txc_tx_check_node, encode(name, "name"), number(expected, "expected"))
 
@@ -392,9 +412,9 @@ class Transaction:
 
     @uninterrupted
     def commit(self, *, wait: Optional[float] = None) -> None:
-        """Commits.  Raises RolledBack, Mixed, Hazard; OutcomeUnknown, after which it may be called again to wait on.  wait:
-        seconds at most until then; otherwise the rest of the transaction's time-out, and ten more.  If a statement was still
-        running then, only another commit() continues the commit.
+        """Commits.  Raises RolledBack, Mixed, Hazard; OutcomeUnknown, after which it may be called again to wait on.
+        wait: seconds at most until then; otherwise the rest of the transaction's time-out, and ten more.  If a
+        statement was still running then, only another commit() continues the commit.
 
         Error with EATTACHED while another process is attached: nothing happened.
         """
@@ -413,8 +433,8 @@ class Transaction:
     @_adds_work
     @interruptible
     def oneshot(self, statements: Statements) -> Results:
-        """Runs the statements and commits, as Client.oneshot does.  The transaction must be new.  With the option batch, gtrid is ""
-        before this call, and afterwards the id of the transaction that has run the statements."""
+        """Runs the statements and commits, as Client.oneshot does.  The transaction must be new.  With the option
+        batch, gtrid is "" before this call, and afterwards the id of the transaction that has run the statements."""
         converted = convert_statements(statements)
         handles = (c_void_p * len(converted))()
         with self._lock:
@@ -438,8 +458,8 @@ class Transaction:
 
     @uninterrupted
     def set_rollback_only(self, reason: str = "the program has set the transaction to rollback-only") -> None:
-        """Makes sure that the transaction never commits: later statements fail, and commit raises RolledBack with the reason,
-        unless another error came first.  Raises Error if commit or rollback was called before."""
+        """Makes sure that the transaction never commits: later statements fail, and commit raises RolledBack with the
+        reason, unless another error came first.  Raises Error if commit or rollback was called before."""
         with self._lock:
             self._call(lib.txc_tx_set_rollback_only, reason.replace("\0", "").encode(errors="replace"))
 
@@ -449,8 +469,8 @@ class Transaction:
 
     @brief
     def cancel(self) -> None:
-        """From another thread: interrupts the call that is under way, which raises, and leaves only rollback.  Nothing happens
-        once commit was called."""
+        """From another thread: interrupts the call that is under way, which raises, and leaves only rollback.  Nothing
+        happens once commit was called."""
         with self._alive.get():
             if self._handle.value:
                 lib.txc_tx_cancel(self._handle)
@@ -470,7 +490,8 @@ class Transaction:
 
     @interruptible
     def detach(self) -> str:
-        """Ends the part of a process that joined; the ticket goes back to the owner, who calls reattach before commit."""
+        """Ends the part of a process that joined; the ticket goes back to the owner, who calls reattach before
+        commit."""
         ticket = self._ticket(lib.txc_tx_detach)
         self._over = True
         return ticket

@@ -1,18 +1,22 @@
+# SPDX-License-Identifier: Apache-2.0
 """Runs the library's calls in worker threads, for callers that can be interrupted or that must not block.
 
 There are three such callers:
 
-- The main thread.  Python runs signal handlers there, between any two steps.  An exception of a handler could leave a handle
+- The main thread.  Python runs signal handlers there, between any two steps.  An exception of a handler could leave a
+  handle
   without an owner, or end a step of the library before the step has reported how its statements ended.
-- A greenlet of gevent.  A call that blocks would stop all greenlets of the thread, including the holder of the lock that it waits for.
+- A greenlet of gevent.  A call that blocks would stop all greenlets of the thread, including the holder of the lock
+  that it waits for.
 - A task of asyncio, for the same reason (aio.py).
 
-Each of them gives a Call to a worker thread, and waits in its own way.  An exception that arrives meanwhile is an *interrupt*:
-KeyboardInterrupt, gevent.Timeout, CancelledError.  An interrupt cancels the call if the call has a function for that.  The caller
-always waits for the end of the call, and raises the interrupt then.  So no work continues behind the program's back.
+Each of them gives a Call to a worker thread, and waits in its own way.  An exception that arrives meanwhile is an
+*interrupt*: KeyboardInterrupt, gevent.Timeout, CancelledError.  An interrupt cancels the call if the call has a
+function for that.  The caller always waits for the end of the call, and raises the interrupt then.  So no work
+continues behind the program's back.
 
-Code that runs in a worker must not use `threading` or `queue`, because gevent replaces their contents.  It does not replace
-_thread.RLock and _queue.SimpleQueue.
+Code that runs in a worker must not use `threading` or `queue`, because gevent replaces their contents.  It does not
+replace _thread.RLock and _queue.SimpleQueue.
 """
 from __future__ import annotations
 
@@ -37,13 +41,14 @@ else:
     from _queue import Empty, SimpleQueue
     from _thread import RLock
 
-__all__ = ["Call", "PerProcess", "RLock", "brief", "finalize", "finalize_in_background", "in_background", "in_callers_hub",
-           "interruptible", "sleep", "uninterrupted"]
+__all__ = ["Call", "PerProcess", "RLock", "brief", "finalize", "finalize_in_background", "in_background",
+           "in_callers_hub", "interruptible", "sleep", "uninterrupted"]
 
 Method = TypeVar("Method", bound=Callable[..., Any])
 Value = TypeVar("Value")
 
-MAX_IDLE = 64  # Further workers end after their job.  Busy ones have no limit: a lock's holder must never wait for a thread.
+# Further workers end after their job.  Busy ones have no limit: a lock's holder must never wait for a thread.
+MAX_IDLE = 64
 FORK_CHECK_SECONDS = 0.5  # A signal handler may fork while the caller waits.  No worker wakes the caller in the child.
 
 
@@ -83,7 +88,10 @@ def _nothing() -> None:
 
 
 class _Job:
-    """A function that runs once, in the process that made the job.  wake is called in the worker when the job has ended."""
+    """A function that runs once, in the process that made the job.
+
+    wake is called in the worker when the job has ended.
+    """
 
     def __init__(self, function: Callable[[], Any], wake: Callable[[], object] = _nothing, hub: Any = None) -> None:
         self._functions = [function]  # the thread that takes the function from here runs it
@@ -92,7 +100,8 @@ class _Job:
         self._started = False
         self.pid = os.getpid()
         self.wake, self.hub = wake, hub
-        self.pending = [True]  # empty when the job has ended; a list, so that the worker can change it without Python code
+        # This is empty when the job has ended.  It is a list, so that the worker can change it without Python code.
+        self.pending = [True]
 
     def start(self) -> bool:
         """Gives the job to a worker.  A caller that was interrupted in here calls it again.
@@ -163,8 +172,9 @@ def _serve(inbox: SimpleQueue[_Job]) -> None:
             steps.append(inbox.get)
         else:
             steps.append(_nothing)
-        # Python does not switch threads within `map`.  So the worker sleeps when its caller continues, and does not ask for the
-        # interpreter's lock.  After a fork that Python does not see, the child would wait for ever for this thread to take it.
+        # Python does not switch threads within `map`.  So the worker sleeps when its caller continues, and does not ask
+        # for the interpreter's lock.  After a fork that Python does not see, the child would wait for ever for this
+        # thread to take it.
         try:
             *_, job = map(_invoke, steps)
         except Exception:  # the wake has failed, because the caller's event loop is closed
@@ -181,8 +191,8 @@ def in_background(function: Callable[[], object]) -> None:
 class Call:
     """A function that runs in a worker, and the function that cancels it.
 
-    The caller calls advance until it returns True, sleeps in between until wake is called, and appends each exception that it gets
-    meanwhile to interrupts.  Then it calls result.
+    The caller calls advance until it returns True, sleeps in between until wake is called, and appends each exception
+    that it gets meanwhile to interrupts.  Then it calls result.
     """
 
     def __init__(self, function: Callable[[], Any], cancel: Optional[Callable[[], None]], wake: Callable[[], object],
@@ -206,16 +216,18 @@ class Call:
     def _run_without_worker(self) -> None:
         """Transactions must still end, and locks must be released.  But an event loop must not wait for a lock."""
         if self._cancel is not None:
-            self.interrupts.append(Error(Code.EIO, "the call was cancelled, because the process cannot start another thread"))
+            self.interrupts.append(Error(Code.EIO,
+                                         "the call was cancelled, because the process cannot start another thread"))
             self._cancel.run_here()
         self._work.run_here()
 
     def result(self) -> Any:
-        """Returns or raises what the function did.  After an interrupt it raises the last interrupt instead, and the function's own
-        error is the __context__."""
+        """Returns or raises what the function did.  After an interrupt it raises the last interrupt instead, and the
+        function's own error is the __context__."""
         try:
             if self._work.pending:
-                raise Error(Code.EFORKED, "the process forked during this call, which continues only in the parent process")
+                raise Error(Code.EFORKED,
+                            "the process forked during this call, which continues only in the parent process")
             return self._work.result()
         finally:
             del self.interrupts[:-1]
@@ -269,8 +281,9 @@ def _refuse_eventlet() -> None:
         return
     eventlet = sys.modules["eventlet"]
     if eventlet.patcher.already_patched or isinstance(eventlet.getcurrent(), eventlet.greenthread.GreenThread):
-        raise Error(Code.EPROTO, "txcoord does not work with eventlet, because a call that waits would stop all green threads: "
-                                 "use gevent, threads or asyncio")
+        raise Error(Code.EPROTO,
+                    "txcoord does not work with eventlet, because a call that waits would stop all green threads: "
+                    "use gevent, threads or asyncio")
 
 
 def _new_call(function: Callable[[], Any], cancel: Optional[Callable[[], None]], is_brief: bool) -> Optional[_Waitable]:
@@ -283,8 +296,9 @@ def _new_call(function: Callable[[], Any], cancel: Optional[Callable[[], None]],
         is_main_thread = _thread.get_native_id() == os.getpid()  # gevent and forks confuse threading.main_thread
         return _ThreadCall(function, cancel) if is_main_thread else None
     if sys.modules["gevent"].getcurrent() is hub:
-        raise Error(Code.EPROTO, "this call waits, which a signal handler or a callback in gevent's event loop must not do: "
-                                 "make the call in a greenlet, with gevent.spawn or gevent.signal_handler")
+        raise Error(Code.EPROTO,
+                    "this call waits, which a signal handler or a callback in gevent's event loop must not do: "
+                    "make the call in a greenlet, with gevent.spawn or gevent.signal_handler")
     return _GreenletCall(function, cancel, hub)
 
 
@@ -305,11 +319,13 @@ def _wrap(method: Method, *, cancels: bool = False, is_brief: bool = False) -> M
     def wrapper(self: Any, /, *arguments: Any, **more: Any) -> Any:
         call = None
         interrupts: list[BaseException] = []
-        # The second try follows an interrupt that _wait could not catch: it came before _wait, or together with another one.
+        # The second try follows an interrupt that _wait could not catch: it came before _wait, or together with another
+        # one.
         for is_last_try in (False, True):
             try:
                 if call is None:
-                    call = _new_call(functools.partial(method, self, *arguments, **more), self.cancel if cancels else None, is_brief)
+                    call = _new_call(functools.partial(method, self, *arguments, **more), self.cancel if cancels
+                                     else None, is_brief)
                 if call is not None:
                     call.interrupts += interrupts
                     interrupts.clear()
@@ -339,13 +355,16 @@ def interruptible(method: Method) -> Method:
 
 
 def brief(method: Method) -> Method:
-    """The same as uninterrupted, for a method that waits for no message and no driver.  So it can be called in gevent's hub."""
+    """The same as uninterrupted, for a method that waits for no message and no driver.
+
+    So it can be called in gevent's hub.
+    """
     return _wrap(method, is_brief=True)
 
 
 def finalize(function: Callable[[], object]) -> None:
-    """Runs the work of a __del__.  A greenlet leaves it to a worker and does not wait, because __del__ would swallow its interrupts.
-    Every other thread does the work itself, because it may hold locks that a driver needs."""
+    """Runs the work of a __del__.  A greenlet leaves it to a worker and does not wait, because __del__ would swallow
+    its interrupts.  Every other thread does the work itself, because it may hold locks that a driver needs."""
     if sys.is_finalizing() or _current_hub() is None:
         function()
     else:
@@ -353,8 +372,8 @@ def finalize(function: Callable[[], object]) -> None:
 
 
 def finalize_in_background(function: Callable[[], object], announce: Callable[[Callable[[str], None]], None]) -> None:
-    """Runs the work of a __del__ in a worker, because __del__ must not block, and would swallow an interrupt.  announce first gets a
-    function that waits for the end of that work."""
+    """Runs the work of a __del__ in a worker, because __del__ must not block, and would swallow an interrupt.  announce
+    first gets a function that waits for the end of that work."""
     running: SimpleQueue[None] = SimpleQueue()
     workers, pid = [], os.getpid()
 
@@ -377,8 +396,9 @@ def finalize_in_background(function: Callable[[], object], announce: Callable[[C
 def in_callers_hub(method: Method) -> Method:
     """Decorates a method that uses a connection of the program, and that a worker calls.
 
-    A socket of gevent works only in its own thread.  So if a greenlet waits for the worker, the method runs in that greenlet's thread.
-    It gets a greenlet of its own there, so that the caller's interrupts cannot end a statement halfway.
+    A socket of gevent works only in its own thread.  So if a greenlet waits for the worker, the method runs in that
+    greenlet's thread.  It gets a greenlet of its own there, so that the caller's interrupts cannot end a statement
+    halfway.
     """
     @functools.wraps(method)
     def wrapper(*arguments: Any, **more: Any) -> Any:

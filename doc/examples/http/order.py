@@ -85,7 +85,8 @@ def book(gate, number, item, card, amount):
     """False: this order was booked before."""
     try:
         gate.run([
-            {"rm": "bank_pg", "sql": "INSERT INTO orders VALUES ($1, $2, $3)", "params": [number, item, {"decimal": amount}]},
+            {"rm": "bank_pg", "sql": "INSERT INTO orders VALUES ($1, $2, $3)",
+             "params": [number, item, {"decimal": amount}]},
             {"rm": "bank_my", "sql": "UPDATE stock SET n = n - 1 WHERE item = ?", "params": [item]},
             {"rm": "payment", "call": "charge", "body": {"card": card, "amount": amount}}])
     except Problem as problem:

@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""A service that takes part in global transactions (doc/services.md): it charges cards and refunds.
+"""A service that takes part in global transactions (doc/guide/services.md): it charges cards and refunds.
 
 usage: payment_service.py PORT postgresql CONNINFO
        payment_service.py PORT mariadb OPTION_FILE
 
-Its database needs the table of sql/*/service.sql, and the table card of shop.sql.  It serves only requests with the bearer
-token that PAYMENT_TOKEN has, and the agent's token_file.
+Its database needs the table of sql/*/service.sql, and the table card of shop.sql.  It serves only requests with the
+bearer token that PAYMENT_TOKEN has, and the agent's token_file.
 """
 import contextlib
 import decimal

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Routes the agent's events to its machines, and passes the results of one
  * machine to the next.  All decisions are made in the machines.

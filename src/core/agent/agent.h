@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * agent.h - an agent: the participants' side of all commit protocols, as a
  * deterministic state machine.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * database.h - the agent's hold on one resource manager: its lock, its scans,
  * and the sweep of its markers.

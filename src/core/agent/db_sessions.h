@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * db_sessions.h - finds the sessions of one database that wait for locks or belong to dead applications.
  *

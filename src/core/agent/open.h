@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * open.h - the branches that this agent runs, from their first statement until
  * they may be prepared.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * registration.h - the agent's registration with the leader of the coordinator.
  *

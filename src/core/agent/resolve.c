@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "core/agent/resolve.h"
 
 #include <stdlib.h>
@@ -410,7 +411,7 @@ static void s_finish (resolve_t *self, branch_t *branch)
     work_t *work = s_work (self, branch, FINISHING, op);
 
     /* In MariaDB, any account can end a prepared branch that has lost its connection, and take its name. Only
-     * the recovery account can check that. */
+     * the recovery account can tell when that connection has released the branch. */
     const agent_rm_t *rm = s_rm (self, branch);
     bool is_exposed = branch->connection == CONNECTION_FREE && rm->markers && !rm->detaches;
     work->own = branch->connection != CONNECTION_FOREIGN && !is_exposed;

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * resolve.h - the branches that may be prepared: brings each database in line
  * with the decisions.

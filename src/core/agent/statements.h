@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * statements.h - the statements of one open branch.  Only open.c uses this.
  *

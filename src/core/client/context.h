@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * context.h - the time, the settings and the search for the leader, which every part of the client may use.
  *

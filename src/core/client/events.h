@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * events.h - the settings of a session, the events that it takes, and the values that it returns.  See
  * session.h.

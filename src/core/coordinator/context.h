@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * context.h - the time, the settings, the applied state and the log, which every part of a replica may use.
  *

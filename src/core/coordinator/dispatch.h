@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * dispatch.h - passes each message and each applied record of a leader to the part that handles it.
  */

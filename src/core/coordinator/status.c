@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* The functions of replica.h that only read.  A follower has no leadership, and answers from its log and its
  * agents. */
 #include <string.h>

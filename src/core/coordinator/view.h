@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * view.h - a replica's state as plain values, for operators and tests.  The functions of replica.h return
  * them.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The caches of libraries, as the leader knows them.  A node changes only when
  * each cache that may have it has dropped it, or has outlived its lease.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The key-value store as a part of a checkpoint: a list of rows, each with five
  * numbers and then an item.  Sessions come first, nodes in the order of their

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* Applies records to the store: checks conditions and quotas, and keeps each result for a repeated
  * request. */
 #include <stdlib.h>

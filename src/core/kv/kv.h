@@ -1,8 +1,9 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * kv.h - nodes and locks, as the applied state of the coordinator's log.
  *
  * The state depends only on the applied records and their order.  The rules are
- * in doc/protocols.md, "Names", after Burrows, "The Chubby lock service", 2006.
+ * in doc/internals/protocols.md, after Burrows, "The Chubby lock service", 2006.
  * The state that only the leader has is in kv/server.h.
  */
 #ifndef CORE_KV_KV_H

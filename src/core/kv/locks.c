@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Locks.  A lock is its queue: the first acquisition holds it, and so do shared
  * ones behind shared ones.  A released acquisition keeps its place until every

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* Nodes.  A deleted one stays as a marker for some time, so that watches can tell of it. */
 #include <stdlib.h>
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * private.h - the applied state of the store, shared by the files of this folder.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* Requests of sessions, and changes on their way into the log. */
 #include <stdlib.h>
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* server.h - the leader's service for names: answers reads and watches, invalidates caches, and proposes
  * changes.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Lists and watches.  A watch is a question that waits here until it has an
  * answer.  Nothing is queued for a watcher: its next question finds the latest

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The acceptor: promises and accepted values.  Both are sent only after they
  * are on disk.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Catching up.  A replica gets missing values from any replica that has them.
  * If they are no longer kept, it gets a checkpoint of the applied state in

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The state of acceptor and learner as bytes, and the replay of the log.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Election: silence, pre-vote, candidacy.  Also heartbeats, the lease, and
  * handing leadership over.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The learner: finds out that values are chosen, and applies them in order.
  *

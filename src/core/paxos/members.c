@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The members of the group, who can vote.  The list of members is a value of
  * the log.  If it is chosen at slot i, it is valid for all later slots, and

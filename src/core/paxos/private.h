@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * private.h - internal interface of the replicated log, shared by its source
  * files.

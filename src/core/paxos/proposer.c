@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The proposer.  Phase 1 runs once for each leadership, for all slots that are
  * not known to be chosen.  Then phase 2 runs for the values that phase 1 has

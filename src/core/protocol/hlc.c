@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "core/protocol/hlc.h"
 
 enum { COUNTER_BITS = 16, AHEAD_MS = 3600 * 1000 };

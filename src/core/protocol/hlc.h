@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * hlc.h - hybrid logical clocks: timestamps in causal order, close to the time
  * of day.

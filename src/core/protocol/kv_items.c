@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "core/protocol/kv_items.h"
 
 #include <stdlib.h>

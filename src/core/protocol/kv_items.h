@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * kv_items.h - lists of items about nodes and locks, as the body of a message
  * or of a record.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * leader.h - finds the leading replica of the coordinator, for a client or an
  * agent.

@@ -1,9 +1,10 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * markers.h - commit markers, as agents and the leader exchange them.
  *
  * A branch that writes also inserts a row into its database: its marker.  So a
  * copy of the database has the marker exactly if it has the branch's work.  The
- * sweep deletes the markers of commits that have ended (doc/protocols.md).
+ * sweep deletes the markers of commits that have ended (doc/internals/protocols.md).
  *
  * A list of markers is a blob with 26 bytes for each: session, n and token,
  * little-endian, then the gtrid's letter and the kind.

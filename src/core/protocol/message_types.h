@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* Generated from src/wire/txcoord.proto by src/wire/generate.  Do not edit. */
 /* clang-format off */
 #ifndef CORE_PROTOCOL_MESSAGE_TYPES_H

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * numbers.h - a list of numbers as the body of a message, 8 bytes each,
  * little-endian.

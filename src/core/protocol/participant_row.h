@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * participant_row.h - the rows in which a database keeps its state in three-phase commits.
  *

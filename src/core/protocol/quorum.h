@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * quorum.h - the rule by which the participants end a three-phase commit.
  *

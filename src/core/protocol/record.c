@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "core/protocol/record.h"
 
 #include "core/protocol/work.h"

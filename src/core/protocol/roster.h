@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * roster.h - the list of the participants of a three-phase commit, and where to find them.
  *

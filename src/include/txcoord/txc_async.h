@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * txc_async.h - transactions in an event loop, and statements that run at the same
  * time.

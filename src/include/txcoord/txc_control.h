@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * txc_control.h - savepoints, calls that save round trips, and the state of a
  * transaction.  The rules of txcoord.h apply.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * txc_enlist.h - use the application's own database connections in a
  * transaction.

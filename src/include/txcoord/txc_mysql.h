@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * txc_mysql.h - use connections of the C library of MariaDB and MySQL in a
  * transaction.  Link with -ltxcoord-mysql.  See txc_enlist.h for the rules.

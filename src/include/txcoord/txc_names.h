@@ -1,10 +1,11 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * txc_names.h - nodes, locks and watches, in the log of the coordinator.
  *
  * A node is a small value with a name.  A lock has a name, too, and needs no
  * node.  A transaction can change nodes, and can be guarded by a lock: then it
  * commits only if the lock is still held.  The design is that of Burrows, "The
- * Chubby lock service", 2006.  doc/names.md says what is guaranteed.
+ * Chubby lock service", 2006.  doc/guide/names.md says what is guaranteed.
  *
  * A name begins with '/', and has at most TXC_NAME_MAX printable ASCII
  * characters, without spaces and commas.  There are no folders: a prefix is

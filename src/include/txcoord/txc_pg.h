@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * txc_pg.h - use connections of libpq in a transaction.  Link with
  * -ltxcoord-pg.  See txc_enlist.h for the rules.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * txc_rm.h - the interface between txagent and the plugin of a resource
  * manager.

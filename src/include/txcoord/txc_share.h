@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * txc_share.h - one transaction in several processes.  The rules of txcoord.h
  * apply.

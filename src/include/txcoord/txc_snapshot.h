@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * txc_snapshot.h - read several databases at one moment.  The rules of txcoord.h
  * apply.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * txc_steps.h - enlist connections without callbacks.  This is the interface for
  * other languages.  A C program with an event loop needs only txc_async.h.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * txc_xa.h - use resource managers with an XA switch in a transaction.  Link
  * with -ltxcoord-xa.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * txc_xopen.h - additional functions of txcoord for programs that use tx.h.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * txc_xopen_driver.h - database connections for programs that use tx.h, one for
  * each thread and resource manager.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * txc_xopen_mysql.h - connections of the C library of MariaDB and MySQL for
  * programs that use tx.h. Link with -ltxcoord-tx-mysql.  See txc_xopen_driver.h

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * txc_xopen_pg.h - connections of libpq for programs that use tx.h. Link with
  * -ltxcoord-tx-pg.  See txc_xopen_driver.h for the rules.

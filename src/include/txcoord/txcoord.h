@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * txcoord.h - distributed transactions over several databases: the C API.
  *
@@ -43,7 +44,7 @@ extern "C" {
 #endif
 
 #define TXC_VERSION_MAJOR 0
-#define TXC_VERSION_MINOR 3
+#define TXC_VERSION_MINOR 4
 
 typedef struct txc_client txc_client_t; /* a session with the coordinator */
 typedef struct txc_tx txc_tx_t;         /* a transaction */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* callbacks.c - the host for connections with a txc_enlist_driver_t. */
 #include "config.h"
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "config.h"
 
 #include "libtxcoord/enlist/enlist.h"
@@ -108,7 +109,7 @@ void enlist_start_begin (txc_tx_t *tx)
     bqual_format (script->rm, facts.token, script->bqual);
     my_sql_quote_schema (facts.schema, script->my.schema);
     my_sql_xid (FORMAT_ID, script->gtrid, script->bqual, script->my.xid);
-    script->my.joins = facts.is_mariadb;
+    script->my.is_mariadb = facts.is_mariadb;
 
     script_start (script, SCRIPT_BEGIN, false);
     tx->enlisted->state = CONNECTION_DUE;

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * enlist.h - the enlisted connections of a transaction.
  *

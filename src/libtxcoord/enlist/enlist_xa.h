@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* enlist_xa.h - a branch at an XA switch.  Only enlist_xa.c and the unit test use this header. */
 #ifndef LIBTXCOORD_ENLIST_ENLIST_XA_H
 #define LIBTXCOORD_ENLIST_ENLIST_XA_H

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * script.h - the scripts that begin and end an enlisted branch.
  *
@@ -46,7 +47,7 @@ typedef struct pg_session {
 typedef struct my_branch {
     char schema[MY_QUOTED_SIZE]; /* the quoted name of the database with the procedures */
     char xid[MY_XID_SIZE];
-    bool joins;           /* the server takes several statements as one */
+    bool is_mariadb;      /* false: the server is MySQL */
     bool marked;          /* the branch has inserted its marker */
     uint64_t tested_lock; /* the agent's lock that was held when the branch began */
     int warnings;         /* the running script has read so many */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * script_my.c - the SQL of an enlisted branch in MariaDB and MySQL.
  *
@@ -123,7 +124,7 @@ static bool s_is_lost (const txc_sql_reply_t *reply)
 static void s_send (script_t *self, int state, const my_steps_t *steps)
 {
     script_step (self, state);
-    if (!self->my.joins || steps->n == 1) {
+    if (!self->my.is_mariadb || steps->n == 1) {
         for (int i = 0; i < steps->n; i++)
             script_add (self, "%s", steps->sqls[i]);
         return;
@@ -296,8 +297,8 @@ static void s_started (script_t *self, const txc_sql_reply_t *reply)
     else if (reply->native == XA_DUPID) /* a rollback by name would end the other branch */
         script_refuse (self, TXC_ERM, reply, NULL);
     else if (reply->native == SYNTAX_ERROR &&
-             self->my.joins) { /* the connection may lead to a server of MySQL */
-        self->my.joins = false;
+             self->my.is_mariadb) { /* the connection may lead to a server of MySQL */
+        self->my.is_mariadb = false;
         s_start (self);
     } else if (script_ok (reply) && !self->markers)
         s_ask_server (self);
@@ -423,6 +424,17 @@ static void s_finish_open (script_t *self, const txc_sql_reply_t *reply)
         s_abandon (self);
 }
 
+/* Only in MariaDB does the session's hold on its branch prove that the name still belongs to the branch. */
+static void s_send_finish (script_t *self, bool commit)
+{
+    s_send_xa (self, STEP_VERB, commit ? "COMMIT" : "ROLLBACK", "");
+    if (self->my.is_mariadb || !self->my.marked)
+        return;
+    my_steps_t steps = {0};
+    my_sql_verify (&steps, self->my.schema, &self->key, commit);
+    script_add (self, "%s", steps.sqls[0]);
+}
+
 /* A statement that is killed in its last moment answers with an error although it was done.  The next try
  * then finds no branch, and the agent asks the marker. */
 static void s_finish_prepared (script_t *self, const txc_sql_reply_t *reply)
@@ -431,13 +443,13 @@ static void s_finish_prepared (script_t *self, const txc_sql_reply_t *reply)
     if (reply && script_ok (reply))
         script_end_reusable (self, WORK_OK);
     else if (reply && reply->native == XA_RBROLLBACK) /* the server drops a branch that changed nothing */
-        script_end_reusable (self, commit && self->my.marked ? WORK_ABSENT : WORK_OK);
-    else if (reply && reply->native == XA_NOTA)
+        script_end_reusable (self, self->my.marked ? WORK_ABSENT : WORK_OK);
+    else if (reply && (reply->native == XA_NOTA || reply->native == MY_NO_MARKER))
         script_end_reusable (self, WORK_ABSENT);
     else if (reply && reply->native == SERVER_READ_ONLY)
         s_end_session (self, reply);
     else if (self->tries++ < TRIES)
-        s_send_xa (self, STEP_VERB, commit ? "COMMIT" : "ROLLBACK", "");
+        s_send_finish (self, commit);
     else {
         script_set_reason (self, TXC_ERM, reply, NULL);
         script_end (self, WORK_LOST);

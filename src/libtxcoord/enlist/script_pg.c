@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * script_pg.c - the scripts of an enlisted PostgreSQL connection.
  *

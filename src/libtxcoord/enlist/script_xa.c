@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * script_xa.c - the scripts of a branch whose steps are calls of XA (X/Open C193, chapter 5).
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * session_cache.h - keeps facts about the sessions of PostgreSQL.
  *

@@ -1,3 +1,4 @@
+// SPDX-License-Identifier: Apache-2.0
 /* The console of txgate: asks for the state of the cluster every two seconds, and shows it.
  *
  * Everything that comes from outside becomes text, never markup. */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* mem_markers.c - the markers and cursors of the in-memory resource manager. */
 #include "config.h"
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * mem_participants.c - the participants of three-phase commits in the in-memory resource manager.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* mem_sessions.c - the sessions of the in-memory resource manager, and their waits for locks. */
 #include "config.h"
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * mem_switch.c - the in-memory resource manager behind the plugin ABI.
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * rm_contract.c - tests a plugin against the promises of txc_rm.h.
  *

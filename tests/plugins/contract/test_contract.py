@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Runs the contract of txc_rm.h (rm_contract.c) against every plugin, with and without markers."""
 import os
 import sys

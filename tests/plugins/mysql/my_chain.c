@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * my_chain.c - lists of statements: how many requests they cost, and that a
  * chain gives the same values, counts and errors as single statements do.

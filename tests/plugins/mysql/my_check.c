@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * my_check.c - configuration, what check refuses and warns of, the files of
  * sql/mariadb.

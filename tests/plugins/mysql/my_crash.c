@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * my_crash.c - kill -9 of the server in each phase of a branch.
  */

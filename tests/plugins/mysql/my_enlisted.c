@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * my_enlisted.c - enlisted branches: the library's SQL on an application's
  * connection, and how the plugin finds and ends their sessions.
@@ -60,7 +61,7 @@ static void s_name (s_app_t *app, MYSQL *my)
                    .lock = FX_LOCK,
                    .database = strtoull (fx_value ("SELECT id FROM bank.txcoord_database"), NULL, 10),
                    .markers = true,
-                   .my = {.schema = FX_PROCEDURES, .joins = !fx_is_mysql}};
+                   .my = {.schema = FX_PROCEDURES, .is_mariadb = !fx_is_mysql}};
     snprintf (app->script.my.xid, sizeof app->script.my.xid, "'%s','%s',%d", xid->gtrid, xid->bqual,
               xid->format_id);
 }

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * my_finish.c - prepared branches: ended by their own connection or another;
  * held, late, refused; fencing.

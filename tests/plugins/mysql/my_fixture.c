@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * my_fixture.c - what the tests of the MariaDB plugin share.
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * my_fixture.h - what the tests of the MariaDB plugin share: a private server,
  * the plugin loaded as the agent loads it, an administrator's connection.

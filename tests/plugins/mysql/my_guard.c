@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * my_guard.c - statements that would end or escape the branch; engines that
  * cannot roll back; state that would leak into the next branch.

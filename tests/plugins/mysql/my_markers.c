@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * my_markers.c - the markers of the agent's branches: insert, settle, list and sweep.
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * my_odd.c - what a server, an administrator or an option file does that
  * nobody expects: statements that are killed when they are done, time-outs of

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * my_snapshot.c - snapshots, as far as they differ from those of other plugins (rm_contract.c).
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * my_vote.c - votes: when it is yes, when no, when read-only.
  */

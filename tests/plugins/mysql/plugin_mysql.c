@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * plugin_mysql.c - the MariaDB plugin against a real server, as the agent uses
  * it.  Each pitfall of two-phase commit in MariaDB is one test.

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Runs plugin_mysql.c on a private server.  TXC_TEST_FILTER, a pattern with * and ?, chooses among its tests."""
 import os
 import signal

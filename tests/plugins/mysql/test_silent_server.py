@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """A server that falls silent just after the login must not hold a new connection for read_timeout, which is an hour."""
 import contextlib
 import select
@@ -19,9 +20,11 @@ def cluster():
         subprocess.run(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=test", "-keyout", key,
                         "-out", certificate], check=True, capture_output=True)
         subprocess.run(["chmod", "644", key], check=True)  # The server runs as another user.
-        cluster.mariadb = MariaDb(cluster.path("my"), [f"--ssl-cert={certificate}", f"--ssl-key={key}"], template="mariadb")
+        cluster.mariadb = MariaDb(cluster.path("my"), [f"--ssl-cert={certificate}", f"--ssl-key={key}"],
+                                  template="mariadb")
         cluster.mariadb.start()
-        cluster.mariadb.sql("CREATE DATABASE bank; SET GLOBAL log_output = 'TABLE', GLOBAL general_log = 1", database=None)
+        cluster.mariadb.sql("CREATE DATABASE bank; SET GLOBAL log_output = 'TABLE', GLOBAL general_log = 1",
+                            database=None)
         yield cluster
 
 
@@ -47,7 +50,8 @@ def test_silence_in_the_middle_of_an_answer(cluster, tls):
         listener = stack.enter_context(socket.create_server(path, family=socket.AF_UNIX))
         server = stack.enter_context(socket.socket(socket.AF_UNIX))
         server.connect(cluster.mariadb.socket)
-        setup = subprocess.Popen(setup_command(f"mariadb://root@/bank?socket={path}{tls}"), stderr=subprocess.PIPE, text=True)
+        setup = subprocess.Popen(setup_command(f"mariadb://root@/bank?socket={path}{tls}"), stderr=subprocess.PIPE,
+                                 text=True)
         stack.callback(setup.kill)
         relay(stack.enter_context(listener.accept()[0]), server, lambda: greetings() != before)
         assert "has not answered within connect_timeout" in setup.communicate(timeout=60)[1]

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Enlisted branches: the library's scripts on a real connection, and what the agent's plugin sees of them.
  *

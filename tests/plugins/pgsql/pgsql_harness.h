@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * pgsql_harness.h - the PostgreSQL plugin under test, as the agent would hold it, and its private server.
  *

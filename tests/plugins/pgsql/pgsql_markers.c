@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Markers: a copy of the database has a branch's marker exactly if it has the branch's work.
  */

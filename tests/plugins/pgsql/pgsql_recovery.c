@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Lost connections, dead servers, and what can be known afterwards.
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The session behind a branch, whatever ran in it, is as that of a new connection.
  *

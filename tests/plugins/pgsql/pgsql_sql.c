@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * SQL that would end or escape the branch: refused before it runs, and caught by the guard if it could not be
  * seen.

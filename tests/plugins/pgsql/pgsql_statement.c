@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Statements: parameters, results, the session that branches share one after the other, round trips.
  */

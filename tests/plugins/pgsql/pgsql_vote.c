@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The vote: when it is yes, when no, and when nothing is known.
  */

@@ -1,4 +1,8 @@
-"""Runs the C tests of this directory on a private server.  TXC_TEST_FILTER, a pattern with * and ?, chooses among them."""
+# SPDX-License-Identifier: Apache-2.0
+"""Runs the C tests of this directory on a private server.
+
+TXC_TEST_FILTER, a pattern with * and ?, chooses among them.
+"""
 import os
 from pathlib import Path
 

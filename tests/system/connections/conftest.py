@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The fixture `puppet`, for a test that has a parameter `client` and a fixture `cluster`."""
 import pytest
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* count_fsyncs.c - for LD_PRELOAD: each fsync only appends a byte to the file that TXC_FSYNCS names. */
 #include "config.h"
 

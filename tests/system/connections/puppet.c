@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* puppet.c - the puppet in C.  puppets.py describes the commands.  usage: puppet ENDPOINT */
 #include "config.h"
 

@@ -1,3 +1,5 @@
+// SPDX-License-Identifier: Apache-2.0
+
 // The puppet in Go. puppets.py describes the commands.
 //
 // usage: puppet URL KEY postgres|pgx

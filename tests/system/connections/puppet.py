@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The puppet in Python.  puppets.py describes the commands.
 
 usage: puppet.py ENDPOINT PUPPET [POSTGRESQL_DRIVER MARIADB_DRIVER]      each is the name of a class below
@@ -70,7 +71,8 @@ class Psycopg2(Driver):
         from txcoord.psycopg2 import Connection
         self.connection = psycopg2.connect(**ACCOUNT, port=port, dbname="bank", connection_factory=Connection)
         self.connection.autocommit = "manual" not in settings
-        self.connection.set_session("SERIALIZABLE" if "serializable" in settings else None, "read_only" in settings or None)
+        self.connection.set_session("SERIALIZABLE" if "serializable" in settings else None, "read_only" in settings or
+                                    None)
 
     def local(self):
         return self.connection
@@ -121,7 +123,8 @@ class PyMySql(Driver):
 
     def __init__(self, port, settings):
         connect = importlib.import_module(self.MODULE).connect
-        self.connection = done(connect(**ACCOUNT, port=port, db="bank", autocommit="manual" not in settings, **self.OPTIONS))
+        self.connection = done(connect(**ACCOUNT, port=port, db="bank", autocommit="manual" not in settings,
+                                       **self.OPTIONS))
         if "reconnect" in settings:
             done(self.connection.ping(True))
 
@@ -239,7 +242,8 @@ class Django(Framework):
     def open(self, database, arguments):
         from django.conf import settings
         engine = {"pg": "django.db.backends.postgresql", "my": "django.db.backends.mysql"}[database]
-        self.drivers[database] = {"ENGINE": engine, "HOST": "127.0.0.1", "PORT": arguments.split()[0], "NAME": "bank", "USER": "app"}
+        self.drivers[database] = {"ENGINE": engine, "HOST": "127.0.0.1", "PORT": arguments.split()[0], "NAME": "bank",
+                                  "USER": "app"}
         if len(self.drivers) == 2 and not settings.configured:
             settings.configure(DATABASES={"default": {}, **self.drivers})
 

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """A puppet is a small program that uses one client of txcoord as a test tells it.  So one test serves all languages.
 
 A puppet prints "ready", and then answers each line with one line.  DB is pg or my.
@@ -12,9 +13,9 @@ A puppet prints "ready", and then answers each line with one line.  DB is pg or 
   exec DB SQL               prints the number of changed rows
   commit, rollback          end the transaction.  Python and Go roll back by an error of the program's own.
 
-The answer is "ok" with the values, or "error" with PostgreSQL's SQLSTATE or MariaDB's number.  A global transaction ends
-with "committed", "rolled back" and any SQLSTATE, "retry" (rolled back, and retryable), "mixed" or "hazard".  Java and Go
-have one error for the last two, and answer "torn".  Text behind a tab is only for a failure's report.
+The answer is "ok" with the values, or "error" with PostgreSQL's SQLSTATE or MariaDB's number.  A global transaction
+ends with "committed", "rolled back" and any SQLSTATE, "retry" (rolled back, and retryable), "mixed" or "hazard".  Java
+and Go have one error for the last two, and answer "torn".  Text behind a tab is only for a failure's report.
 """
 import collections
 import contextlib
@@ -44,12 +45,15 @@ CLIENTS = ["libpq_libmariadb", *PYTHON, "jdbc", *GO]
 
 # These queries return a session's number, and then its settings.
 SESSION = {
-    "pg": "SELECT concat_ws(' ', pg_backend_pid(), current_user, " + ", ".join(f"current_setting('{name}')" for name in (
+    "pg": "SELECT concat_ws(' ', pg_backend_pid(), current_user, " +
+    ", ".join(f"current_setting('{name}')" for name in (
         "application_name", "idle_in_transaction_session_timeout", "lock_timeout", "statement_timeout", "search_path",
-        "synchronous_commit", "work_mem", "transaction_isolation", "transaction_read_only", "default_transaction_isolation",
-        "default_transaction_read_only")) + ")",
-    "my": "SELECT concat_ws(' ', connection_id(), database(), @@autocommit, @@wait_timeout, @@innodb_lock_wait_timeout, "
-          "@@sql_mode, CAST(@mine AS CHAR), @@{0}_isolation, @@{0}_read_only)".format("transaction" if MYSQLD else "tx"),
+        "synchronous_commit", "work_mem", "transaction_isolation", "transaction_read_only",
+        "default_transaction_isolation", "default_transaction_read_only")) + ")",
+    "my": "SELECT concat_ws(' ', connection_id(), database(), @@autocommit, @@wait_timeout, "
+    "@@innodb_lock_wait_timeout, "
+          "@@sql_mode, CAST(@mine AS CHAR), @@{0}_isolation, @@{0}_read_only)".format("transaction" if MYSQLD
+                                                                                      else "tx"),
 }
 
 
@@ -143,7 +147,8 @@ class Session:
             self.connection = psycopg2.connect(cluster.postgres.conninfo())
             self.connection.autocommit = True
         else:
-            self.connection = MySQLdb.connect(unix_socket=cluster.mariadb.socket, user="root", db="bank", autocommit=True)
+            self.connection = MySQLdb.connect(unix_socket=cluster.mariadb.socket, user="root", db="bank",
+                                              autocommit=True)
 
     def run(self, *statements):
         """Returns the last column of the last statement's rows."""
@@ -162,7 +167,8 @@ def stage(postgres=()):
                          for database, name in zip(DATABASES, ("test.postgres", "test.mariadb"))}
         cluster.other = {database: Session(cluster, database) for database in DATABASES}
         for session in cluster.other.values():
-            session.run("CREATE TABLE t (id int PRIMARY KEY, n int CHECK (n >= 0))", "INSERT INTO t VALUES (1, 0), (2, 0), (3, 0)",
+            session.run("CREATE TABLE t (id int PRIMARY KEY, n int CHECK (n >= 0))",
+                        "INSERT INTO t VALUES (1, 0), (2, 0), (3, 0)",
                         "CREATE TABLE held (id int PRIMARY KEY)", "INSERT INTO held VALUES (1)")
         cluster.other["pg"].run("GRANT ALL ON t, held TO app, tenant")
         cluster.other["my"].run("GRANT CREATE, CREATE TEMPORARY TABLES ON bank.* TO app@localhost")

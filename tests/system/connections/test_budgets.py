@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The cost of a commit on connections that have been used before, in numbers that do not depend on the machine's load.
 
 The program runs one statement in each database that it uses.  That statement counts as a round trip, too.
@@ -33,12 +34,16 @@ TRIPS = {
     "sqlalchemy": {"both": (7, 6, 13), "only_pg": (5, 0, 5), "only_my": (0, 5, 5)},
     "django": {"both": (7, 4, 11), "only_pg": (5, 0, 5), "only_my": (4, 3, 7)},
 }
-MORE_IN_MYSQL = {"both": 2, "only_pg": 0, "only_my": 3}  # MySQL cannot join statements.
+# MySQL cannot join statements.  It also needs a check of the marker after the commit of a prepared branch.
+MORE_IN_MYSQL = {"both": 3, "only_pg": 0, "only_my": 3}
 PHASES = re.compile(rb"PREPARE TRANSACTION|COMMIT PREPARED|XA PREPARE|XA COMMIT")
 
 
 class Counter(socketserver.ThreadingTCPServer):
-    """A relay that counts round trips.  With a barrier, each prepare and commit waits for that of the other database."""
+    """A relay that counts round trips.
+
+    With a barrier, each prepare and commit waits for that of the other database.
+    """
 
     daemon_threads = True
 
@@ -109,7 +114,8 @@ def warm_up(puppet, load):
 def new_lines(cluster):
     """Yields a list, which at the end has the lines that both servers have logged meanwhile."""
     lines = []
-    with open(cluster.path("postgres.log"), encoding="utf-8") as pg, open(cluster.path("mariadb.log"), encoding="utf-8") as my:
+    with open(cluster.path("postgres.log"), encoding="utf-8") as pg, \
+            open(cluster.path("mariadb.log"), encoding="utf-8") as my:
         for log in pg, my:
             log.seek(0, os.SEEK_END)
         yield lines
@@ -138,7 +144,8 @@ def test_round_trips_and_waits(cluster, puppet, client, load):
 
 
 @pytest.mark.parametrize("client, load", [(client, load) for client in TRIPS for load in LOADS
-                                          if load != "read_only" or client in ("jdbc", *GO)])  # See "open" in puppets.py.
+                                          # See "open" in puppets.py.
+                                          if load != "read_only" or client in ("jdbc", *GO)])
 def test_fsyncs(cluster, puppet, load):
     """Counts in both databases and all daemons.  These also write in the background, so some commits seem dearer."""
     warm_up(puppet, load)

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """One table of scenarios, which must end in the same way with every client and driver.
 
 After each scenario, the connections must be as they were: the same sessions and settings, and no open transaction.
@@ -78,14 +79,17 @@ SCENARIOS = {
         [P, M, "kill my", "ping my", f"run my {ADD} -> error"], "retry", "0/0", settings=("reconnect",)),
     "a driver with settings": Scenario([P, M], "committed", "1/1", settings=("serializable",)),
     "a driver with settings and a session with its own default": Scenario(
-        ["session pg SET default_transaction_isolation = 'serializable'", P, M], "committed", "1/1", settings=("serializable",)),
+        ["session pg SET default_transaction_isolation = 'serializable'", P, M], "committed", "1/1",
+        settings=("serializable",)),
     "a driver that may reconnect": Scenario([P, M], "committed", "1/1", settings=("reconnect",)),
-    "a driver that only reads": Scenario([f"run pg {READ}", f"run my {READ}"], "committed", "0/0", settings=("read_only",)),
+    "a driver that only reads": Scenario([f"run pg {READ}", f"run my {READ}"], "committed", "0/0",
+                                         settings=("read_only",)),
 }
 
 OWN_SETTINGS = {"pg": ["SET application_name = 'mine'", "SET idle_in_transaction_session_timeout = '1h'"],
                 "my": ["SET @mine = 7, wait_timeout = 3600, innodb_lock_wait_timeout = 77"]}
-WAITERS = {"pg": "SELECT count(*) FROM pg_locks WHERE NOT granted", "my": "SHOW STATUS LIKE 'Innodb_row_lock_current_waits'"}
+WAITERS = {"pg": "SELECT count(*) FROM pg_locks WHERE NOT granted",
+           "my": "SHOW STATUS LIKE 'Innodb_row_lock_current_waits'"}
 
 
 class Play:
@@ -142,7 +146,8 @@ class Play:
 
     def check_connections(self):
         if "pg" in self.states:
-            assert self.others["pg"].run(f"SELECT state FROM pg_stat_activity WHERE pid = {self.states['pg'][0]}") == ["idle"]
+            assert self.others["pg"].run(f"SELECT state FROM pg_stat_activity WHERE pid = {self.states['pg'][0]}") == [
+                "idle"]
         if "my" in self.states:
             for verb in "START", "END", "ROLLBACK":  # XA START fails in a transaction.
                 self.puppet.must(f"exec my XA {verb} 'test'")

@@ -1,8 +1,9 @@
+# SPDX-License-Identifier: Apache-2.0
 """A differential test: random statements must have the same results in a branch as in a local transaction.
 
 Each sequence runs in a local transaction, as the only branch, and beside a branch that writes to the other database.
 The test compares all answers, those of a second writer, the outcome, the data, and the session's settings afterwards.
-Only the differences of doc/differences.md may appear, and the test prints how often they did.
+Only the differences of doc/guide/differences.md may appear, and the test prints how often they did.
 
 --rounds is the number of sequences for all clients together (default: 360).  "contrib/check sequences" runs 10,000.
 """
@@ -27,16 +28,18 @@ COMMON = {
     "SELECT n FROM t WHERE id = {row} FOR UPDATE": 4, "SELECT id FROM held FOR UPDATE NOWAIT": 1,
     "SELECT id FROM held FOR UPDATE SKIP LOCKED": 1, "SELECT nothing FROM t": 1,
     "UPDATE t SET n = n + 1 WHERE id = {row}": 10, "UPDATE t SET n = n - 1 WHERE id = {row}": 1,
-    "INSERT INTO t VALUES ({row} + 3, 0)": 4, "INSERT INTO t VALUES (7, 0), ({row}, 0)": 1, "DELETE FROM t WHERE id = {row} + 3": 2,
-    "SAVEPOINT a": 5, "ROLLBACK TO SAVEPOINT a": 1, "RELEASE SAVEPOINT a": 1,
+    "INSERT INTO t VALUES ({row} + 3, 0)": 4, "INSERT INTO t VALUES (7, 0), ({row}, 0)": 1,
+    "DELETE FROM t WHERE id = {row} + 3": 2, "SAVEPOINT a": 5, "ROLLBACK TO SAVEPOINT a": 1, "RELEASE SAVEPOINT a": 1,
     "SET TRANSACTION READ ONLY": 1, "SET TRANSACTION ISOLATION LEVEL {level}": 1, "other {row}": 16,
 }
 STATEMENTS = {
     "pg": COMMON | {
         "LOCK TABLE t IN SHARE MODE": 2, "SELECT n FROM t WHERE id = {row} FOR SHARE": 1,
-        "SELECT pg_try_advisory_xact_lock({row})": 1, "INSERT INTO deferred VALUES ({row})": 4, "SET CONSTRAINTS ALL IMMEDIATE": 1,
+        "SELECT pg_try_advisory_xact_lock({row})": 1, "INSERT INTO deferred VALUES ({row})": 4,
+        "SET CONSTRAINTS ALL IMMEDIATE": 1,
         "SET work_mem = '{row}MB'": 2, "SET LOCAL work_mem = '9MB'": 1, "SET search_path = public": 1, "RESET ALL": 1,
-        "SET application_name = 'mine'": 1, "SET synchronous_commit = off": 1, "SET ROLE tenant": 1, "SET LOCAL ROLE tenant": 1,
+        "SET application_name = 'mine'": 1, "SET synchronous_commit = off": 1, "SET ROLE tenant": 1,
+        "SET LOCAL ROLE tenant": 1,
         "SHOW transaction_isolation": 1, "SHOW transaction_read_only": 1, "SELECT current_user::text": 1,
         "SHOW application_name": 1, "SHOW idle_in_transaction_session_timeout": 1,
         "NOTIFY news": 1, "LISTEN silence": 1, "CREATE TEMPORARY TABLE scratch (n int)": 1,
@@ -45,7 +48,8 @@ STATEMENTS = {
     "my": COMMON | {
         "SELECT n FROM t WHERE id = {row} LOCK IN SHARE MODE": 2, "INSERT IGNORE INTO t VALUES ({row}, 0)": 1,
         "SET @mine = {row}": 2, "SET sql_mode = 'ANSI'": 1, "SET SESSION TRANSACTION ISOLATION LEVEL {level}": 1,
-        "SELECT last_insert_id()": 1, "CREATE TEMPORARY TABLE scratch (n int)": 1, "CREATE TABLE IF NOT EXISTS t (n int)": 1,
+        "SELECT last_insert_id()": 1, "CREATE TEMPORARY TABLE scratch (n int)": 1,
+        "CREATE TABLE IF NOT EXISTS t (n int)": 1,
     },
 }
 LEVELS = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"]
@@ -94,7 +98,8 @@ def random_sequence(rng, database):
     steps = ["SET TRANSACTION ISOLATION LEVEL {level}"] if database == "pg" and rng.random() < 0.2 else []
     for sql in rng.choices(list(statements), list(statements.values()), k=rng.randint(1, 8)):
         steps += ["SAVEPOINT a", sql, "ROLLBACK TO SAVEPOINT a"] if rng.random() < 0.15 else [sql]
-    steps += ["SELECT 1", "commit" if rng.random() < 0.85 else "rollback"]  # The query shows whether the transaction has failed.
+    # The query shows whether the transaction has failed.
+    steps += ["SELECT 1", "commit" if rng.random() < 0.85 else "rollback"]
     return [step.format(row=rng.randint(1, 3), level=rng.choice(LEVELS)) for step in steps]
 
 
@@ -114,7 +119,8 @@ class Comparison:
 
     def write_meanwhile(self, row):
         """The second writer never waits for a lock, so that each run has the same order of events."""
-        begin = "BEGIN ISOLATION LEVEL SERIALIZABLE; LOCK t IN ROW EXCLUSIVE MODE NOWAIT" if self.database == "pg" else "BEGIN"
+        begin = "BEGIN ISOLATION LEVEL SERIALIZABLE; LOCK t IN ROW EXCLUSIVE MODE NOWAIT" if self.database == "pg" \
+            else "BEGIN"
         try:
             seen = self.other.run(begin, f"SELECT n FROM t WHERE id = {row} FOR UPDATE NOWAIT",
                                   f"UPDATE t SET n = n + 100 WHERE id = {row}", "SELECT n FROM t ORDER BY id")
@@ -139,8 +145,10 @@ class Comparison:
         """Returns the data, and the state of the session."""
         data, state = self.other.run("SELECT concat(id, '=', n) FROM t ORDER BY id"), self.puppet.state(self.database)
         if self.database == "my":
-            return data, state + [self.puppet.sql("my", "DROP TEMPORARY TABLE scratch"), self.puppet.sql("my", "COMMIT")]
-        return data + self.other.run("SELECT n FROM deferred ORDER BY n"), state + self.puppet.locally("pg", PG_LEFTOVERS)
+            return data, state + [self.puppet.sql("my", "DROP TEMPORARY TABLE scratch"),
+                                  self.puppet.sql("my", "COMMIT")]
+        return data + self.other.run("SELECT n FROM deferred ORDER BY n"), \
+            state + self.puppet.locally("pg", PG_LEFTOVERS)
 
     def run_locally(self, steps, skipped, first=""):
         """skipped has the answers of the steps that must not run, by their index.  A skipped commit is a rollback."""
@@ -155,7 +163,8 @@ class Comparison:
         end = self.step("commit")
         if answers[-1] == "error 25P02":  # Most drivers do not tell that PostgreSQL has rolled back.
             end = answers[-1]
-        end = "committed" if end.startswith("ok") else "retry" if end == "error 40001" else end.replace("error", "rolled back")
+        end = "committed" if end.startswith("ok") else "retry" if end == "error 40001" \
+            else end.replace("error", "rolled back")
         return [*answers, end, *self.remains()]
 
     def begin_branch(self):
@@ -166,11 +175,13 @@ class Comparison:
         self.clean()
         self.begin_branch()
         second = self.puppet.cluster.other[self.second]
-        may_write = not (self.puppet.client in GO and "read_only" in self.settings)  # Go has one setting for all branches.
+        # Go has one setting for all branches.
+        may_write = not (self.puppet.client in GO and "read_only" in self.settings)
         if phases == "two phases":
             second.run("UPDATE t SET n = 0 WHERE id = 1")
             self.puppet.must(f"enlist {self.second}")
-            assert self.puppet.sql(self.second, "UPDATE t SET n = 1 WHERE id = 1" if may_write else "SELECT 1") == "ok 1"
+            assert self.puppet.sql(self.second, "UPDATE t SET n = 1 WHERE id = 1" if may_write
+                                   else "SELECT 1") == "ok 1"
         answers = [self.step(step) for step in steps]
         if phases == "two phases" and may_write:
             assert second.run("SELECT n FROM t WHERE id = 1") == [int(answers[-1] == "committed")]
@@ -217,8 +228,8 @@ def compare_many(puppet, database, rng, count, kind=Comparison):
 @pytest.fixture(scope="module")
 def cluster():
     with stage(postgres=["fsync=off"]) as cluster:
-        cluster.other["pg"].run("CREATE TABLE deferred (n int UNIQUE INITIALLY DEFERRED); INSERT INTO deferred VALUES (1)",
-                                "GRANT ALL ON deferred TO app, tenant")
+        cluster.other["pg"].run("CREATE TABLE deferred (n int UNIQUE INITIALLY DEFERRED); "
+                                "INSERT INTO deferred VALUES (1)", "GRANT ALL ON deferred TO app, tenant")
         # With an index, the conflicts of SERIALIZABLE would depend on its pages, which change between two runs.
         for scan in "enable_indexscan", "enable_bitmapscan":
             cluster.other["pg"].run(f"SET {scan} = off", f"ALTER ROLE app SET {scan} = off")
@@ -254,5 +265,5 @@ def test_the_comparison_notices_an_early_snapshot(puppet, database):
 
 
 def test_the_page_lists_each_difference():
-    page = Path(TOP, "doc/differences.md").read_text(encoding="utf-8")
+    page = Path(TOP, "doc/guide/differences.md").read_text(encoding="utf-8")
     assert [name for name in DIFFERENCES if f"**{name}.**" not in page] == []

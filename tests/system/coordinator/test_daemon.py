@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The coordinator as a daemon: start and stop, bad input, kill -9, operators.  The test plays application and agent."""
 import json
 import os
@@ -57,7 +58,8 @@ def answer_both_branches(agent, question, answer, **fields):
     waiting = set(TOKENS)
     while waiting:
         request = agent.receive(question)
-        agent.say(answer, gtrid=request.gtrid, rm=request.rm, token=request.token, epoch=request.epoch, lock=LOCK, **fields)
+        agent.say(answer, gtrid=request.gtrid, rm=request.rm, token=request.token, epoch=request.epoch, lock=LOCK,
+                  **fields)
         waiting.discard(request.rm)
 
 
@@ -202,8 +204,10 @@ def test_an_outcome_survives_kill_9(running, proto):
     assert running.ask("outcome_query", "outcome", gtrid=commit["gtrid"]).code == OK
 
 
-@pytest.mark.parametrize("point, is_durable", [("append.before.SESSION_OPEN", False), ("append.after.SESSION_OPEN", True),
-                                               ("send.before.SESSION_OPENED", True), ("send.after.SESSION_OPENED", True)])
+@pytest.mark.parametrize("point, is_durable",
+                         [("append.before.SESSION_OPEN", False), ("append.after.SESSION_OPEN", True),
+                          ("send.before.SESSION_OPENED", True),
+                          ("send.after.SESSION_OPENED", True)])
 def test_crash_points_around_a_session(daemon, point, is_durable):
     """After a restart, the same request gets the same session if its record was durable, and a new one otherwise."""
     daemon.sections = INIT + LONG_LEASE
@@ -247,7 +251,8 @@ def test_crash_points_in_the_answer_to_a_repeated_commit(daemon, point):
 def test_random_bytes_do_not_kill_it(running, rng):
     with running.connect().socket as socket:
         for number in range(5000):
-            data = (b"" if number % 3 else b"\x08\x02\x12") + rng.randbytes(rng.randint(1, 300))  # begins as a frame does
+            # Every third message begins as a frame does.
+            data = (b"" if number % 3 else b"\x08\x02\x12") + rng.randbytes(rng.randint(1, 300))
             socket.send_multipart([data] if number % 50 else [data, data])
         assert running.admin("status")["ok"]
         running.await_output("ignored a frame")
@@ -297,7 +302,8 @@ def test_what_operators_ask(running):
 def test_requests_that_make_no_sense(running):
     unknown = "txc-00000000000000aa.1.1p"
     requests = {EINVAL: ["status", "", [], {"command": 7}, {"command": "dance"}, {"command": "x" * 8000},
-                         {"command": "show"}, {"command": "show", "gtrid": "x"}, {"command": "resolve", "gtrid": unknown}],
+                         {"command": "show"}, {"command": "show", "gtrid": "x"},
+                         {"command": "resolve", "gtrid": unknown}],
                 ENOTA: [{"command": "show", "gtrid": unknown},
                         {"command": "resolve", "gtrid": unknown, "verdict": "rollback"}]}
     for code, wrong in requests.items():

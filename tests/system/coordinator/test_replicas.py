@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Coordinators as replicas of a group: elections, kill -9, catching up, lost disks, members that come and go.
 
 The values of the log are sessions: the same nonce gives the same session, whichever replica leads.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * client_stress - transfers between keys of two in-memory resource managers, by threads that share one
  * client.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * hold_rows - updates one row at each bank in a transaction that never times out, says so, and waits.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * snapshot_load - transfers of every kind, and readers that check each of their snapshots.
  *

@@ -1,8 +1,10 @@
+# SPDX-License-Identifier: Apache-2.0
 """Batches from Python and over HTTP, while the coordinator, an agent, a database or txgate is killed with SIGKILL.
 
-Each call inserts its own number into the table `booking` of both databases.  This table has no unique key, so a call that runs
-twice is booked twice.  Afterwards every answer is compared with the tables.  A trigger also writes each attempt into PostgreSQL's
-log, with the database's own transaction id.  So the test sees which calls have shared a transaction, and which have run again.
+Each call inserts its own number into the table `booking` of both databases.  This table has no unique key, so a call
+that runs twice is booked twice.  Afterwards every answer is compared with the tables.  A trigger also writes each
+attempt into PostgreSQL's log, with the database's own transaction id.  So the test sees which calls have shared a
+transaction, and which have run again.
 
 --rounds says how many kills the last case makes at random moments, under constant load (default: 12).  Some
 outages last until outcomes are unknown.
@@ -33,7 +35,8 @@ MEMBERS, BALANCE = 24, 1000000
 ACCOUNTS = 2 * MEMBERS  # from 0
 NO_ACCOUNT = -1
 PATIENT, HASTY = 60, 2  # time-outs in seconds; an outcome is unknown ten seconds after the time-out
-TRIES = 5  # On a stalled machine, a batch can reach its time-out first.  Each try is verified, and doubles a hasty time-out.
+# On a stalled machine, a batch can reach its time-out first.  Each try is verified, and doubles a hasty time-out.
+TRIES = 5
 TABLES = """
     CREATE TABLE booking (number int, xid bigint DEFAULT txid_current());
     CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql AS
@@ -91,7 +94,8 @@ class Bank(Cluster):
     @staticmethod
     def _check_blame(call, code, statement):
         if code == "EROWS":
-            assert call.account == NO_ACCOUNT and "UPDATE" in call.statements()[statement][1], f"{call} is blamed at {statement}"
+            assert call.account == NO_ACCOUNT and "UPDATE" in call.statements()[statement][1], \
+                f"{call} is blamed at {statement}"
 
     def _in_python(self, call):
         try:
@@ -131,7 +135,7 @@ class Bank(Cluster):
         return answer["state"], answer.get("id", "")
 
     def repeat(self, call):
-        """Does what doc/oneshot.md advises after a lost answer.  True if the earlier request had committed."""
+        """Does what doc/guide/oneshot.md advises after a lost answer.  True if the earlier request had committed."""
         def conclusive():
             answer = self.post(call) or {}
             is_duplicate = (answer.get("statement"), answer.get("number")) == (0, 1062)
@@ -144,10 +148,12 @@ class Bank(Cluster):
 
     @contextlib.contextmanager
     def batches(self, faces, timeout, is_keyed=False):
-        """Starts many calls, and gives the futures of those that have formed batches.  The others wait until the block ends.
+        """Starts many calls, and gives the futures of those that have formed batches.  The others wait until the block
+        ends.
 
-        How the calls group depends on time, and a lone one must not reach a crash point first.  So the trigger stops each call in
-        PostgreSQL.  An ordered transaction has then run in MariaDB, whose uncommitted rows show the groups.
+        How the calls group depends on time, and a lone one must not reach a crash point first.  So the trigger stops
+        each call in PostgreSQL.  An ordered transaction has then run in MariaDB, whose uncommitted rows show the
+        groups.
         """
         calls = [Call(face, account, timeout, is_keyed) for account, face in enumerate(faces * MEMBERS)]
         barrier = threading.Barrier(len(calls))
@@ -164,8 +170,10 @@ class Bank(Cluster):
         with concurrent.futures.ThreadPoolExecutor(len(calls)) as threads, \
                 contextlib.closing(psycopg2.connect(self.postgres.conninfo())) as holder:
             holder.autocommit = True
-            holder.cursor().execute("SELECT pg_advisory_lock(0, n) FROM unnest(%s) AS n", [[call.number for call in calls]])
-            with pymysql.connect(unix_socket=self.mariadb.socket, user="root", database="bank", autocommit=True) as mariadb:
+            holder.cursor().execute("SELECT pg_advisory_lock(0, n) FROM unnest(%s) AS n",
+                                    [[call.number for call in calls]])
+            with pymysql.connect(unix_socket=self.mariadb.socket, user="root", database="bank",
+                                 autocommit=True) as mariadb:
                 dirty = mariadb.cursor()
                 dirty.execute("SET SESSION TRANSACTION ISOLATION LEVEL READ UNCOMMITTED")
                 futures = {call.number: threads.submit(together, call) for call in calls}
@@ -214,7 +222,8 @@ class Bank(Cluster):
         """The calls that were first in a batch, and then in a transaction of their own."""
         attempts = self.attempts()
         sizes = collections.Counter(xid for xids in attempts.values() for xid in xids)
-        return [call for call in calls if (xids := attempts[call.number]) and sizes[xids[0]] > 1 and sizes[xids[-1]] == 1]
+        return [call for call in calls if (xids := attempts[call.number]) and sizes[xids[0]] > 1 and
+                sizes[xids[-1]] == 1]
 
     def verify(self):
         """Compares all answers so far with the databases.  Returns the numbers that are booked."""
@@ -222,12 +231,16 @@ class Bank(Cluster):
         poll(lambda: self.postgres.prepared() + self.mariadb.prepared() == 0, 120, "no branch is prepared")
         rows = [(int(number), xid) for number, xid in self.postgres.rows("SELECT number, xid FROM booking")]
         xids = dict(rows)
-        assert len(xids) == len(rows), f"booked twice: {collections.Counter(number for number, _ in rows).most_common(3)}"
-        assert sorted(xids) == [int(number) for number, in self.mariadb.rows("SELECT number FROM booking ORDER BY 1")], \
+        assert len(xids) == len(rows), \
+            f"booked twice: {collections.Counter(number for number, _ in rows).most_common(3)}"
+        assert sorted(xids) == [int(number)
+                                for number, in self.mariadb.rows("SELECT number FROM booking ORDER BY 1")], \
             "both databases have the same bookings"
         total = "SELECT sum(bal) FROM acct"
-        assert int(self.mariadb.sql(total)) - ACCOUNTS * BALANCE == len(rows) == ACCOUNTS * BALANCE - int(self.postgres.psql("-c", total))
-        assert xids.keys() <= {call.number for call in self.calls if call.account != NO_ACCOUNT}, "a failed member is not booked"
+        assert int(self.mariadb.sql(total)) - ACCOUNTS * BALANCE == len(rows) == ACCOUNTS * BALANCE - int(
+            self.postgres.psql("-c", total))
+        assert xids.keys() <= {call.number for call in self.calls if call.account != NO_ACCOUNT}, \
+            "a failed member is not booked"
         for call in self.calls:
             assert call.told != ("rolled_back" if call.number in xids else "committed"), f"told something false: {call}"
         with txcoord.Client(self.endpoint) as stranger:
@@ -236,7 +249,8 @@ class Bank(Cluster):
                 assert len(fates) == 1, f"the members of {gtrid} were in one transaction: {members}"
                 if any(call.told == "unknown" for call in members):
                     outcome = stranger.outcome(gtrid, timeout=60)
-                    assert outcome in ((Code.ROLLED_BACK, Code.UNKNOWN) if fates == {None} else (Code.OK,)), f"{outcome!r}: {members}"
+                    assert outcome in ((Code.ROLLED_BACK, Code.UNKNOWN) if fates == {None} else (Code.OK,)), \
+                        f"{outcome!r}: {members}"
         return xids.keys()
 
 
@@ -364,8 +378,8 @@ def test_random_kills(bank, rounds, seed):
 
     def commits_go_on():
         start, wanted = len(bank.calls), chance.randrange(50, 300)
-        poll(lambda: sum(call.told == "committed" for call in bank.calls[start:]) >= wanted or any(one.done() for one in workers),
-             120, "commits go on")
+        poll(lambda: sum(call.told == "committed" for call in bank.calls[start:]) >= wanted or
+             any(one.done() for one in workers), 120, "commits go on")
 
     with concurrent.futures.ThreadPoolExecutor(MEMBERS) as threads:
         workers = [threads.submit(work, index) for index in range(MEMBERS)]

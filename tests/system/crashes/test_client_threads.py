@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The threads of one client go on while the coordinator and the agents are killed.  Nothing is lost or torn."""
 import re
 

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The bank under load while processes are killed: at every crash point, and at random.
 
 A cell is a victim and a crash point.  Under load, the victim first stops in the middle of a commit, with a branch
@@ -32,7 +33,8 @@ HIT_WITHIN = 120  # on a machine that does other things as well
 PROGRESS = 10  # transfers after each fault
 
 # Where the victim sleeps before its point counts: with a branch prepared, in the middle of a commit.
-MID_COMMIT = {"txcoord": "send.before.PHASE2_COMMIT", "agent_pg": "work.after.PREPARE", "agent_my": "work.after.PREPARE"}
+MID_COMMIT = {"txcoord": "send.before.PHASE2_COMMIT", "agent_pg": "work.after.PREPARE",
+              "agent_my": "work.after.PREPARE"}
 
 SIGNALS = ("SIGKILL", "SIGSTOP")  # in the place of a crash point: the victim gets this signal at a random moment
 
@@ -122,8 +124,8 @@ def by_load(bank, name, point, rng, how):
 
 
 def await_other_vote(cluster, late, kind):
-    """Until late sleeps before it votes for a transaction whose other branch has voted.  Not each has one that does: it only
-    reads, or comes after a statement that was its branch's last; then late is started anew, for another one."""
+    """Until late sleeps before it votes for a transaction whose other branch has voted.  Not each has one that does: it
+    only reads, or comes after a statement that was its branch's last; then late is started anew, for another one."""
     end = time.monotonic() + HIT_WITHIN
     await_mid_commit(cluster, late)
     while True:
@@ -140,8 +142,8 @@ def await_other_vote(cluster, late, kind):
 
 @contextlib.contextmanager
 def orphans(bank, name, point, how):
-    """A branch has voted, or is about to, another one has not, their application sleeps, and a coordinator is started that
-    has never heard of them: an agent asks, and nothing is known."""
+    """A branch has voted, or is about to, another one has not, their application sleeps, and a coordinator is started
+    that has never heard of them: an agent asks, and nothing is known."""
     cluster = bank.cluster
     of_agent = name != "txcoord"
     early_voters = ("my",) if cluster.settings["last_resource"] else ("pg", "my")
@@ -202,13 +204,15 @@ def what(point):
 # Points that one load passes only a few times: they are hit at the first pass.
 RARE = {"FORMAT", "BARRIER", "SESSION_OPEN", "SESSION_CLOSE", "SESSION_OPENED", "SESSION_ALIVE", "DIRECTORY_REPLY",
         "AGENT_WELCOME", "AGE", "LOW_WATER", "ENDED", "ABORT", "HEURISTIC", "INQUIRY_PENDING", "ADMIN_REPLY", "ADMIN",
-        "CHECKPOINT", "AGENT_HELLO", "INQUIRY", "BRANCH_ENDED", "RECOVER", "SCAN", "SWEEP", "SWEEP_REQUEST", "SWEPT", "SETTLE",
+        "CHECKPOINT", "AGENT_HELLO", "INQUIRY", "BRANCH_ENDED", "RECOVER", "SCAN", "SWEEP", "SWEEP_REQUEST", "SWEPT",
+        "SETTLE",
         "END_SESSION", "CANCEL", "COMMIT_ONE_PHASE", "ROLLBACK", "PHASE2_ROLLBACK", "LOCK_WAITS", "DEADLOCK", "KV",
         "KV_REPLY", "KV_RENEWED", "CUT_READY", "CUT_CLOSED", "READ_ROWS"}
 
 # Points that are reached only after another event, and the event that helper() causes for each.
 HELPED = {"SETTLE": "session", "AGENT_WELCOME": "agents",
-          "SESSION_OPEN": "visitor", "SESSION_OPENED": "visitor", "SESSION_CLOSE": "visitor", "DIRECTORY_REPLY": "visitor",
+          "SESSION_OPEN": "visitor", "SESSION_OPENED": "visitor", "SESSION_CLOSE": "visitor",
+          "DIRECTORY_REPLY": "visitor",
           "LOCK_WAITS": "deadlock", "DEADLOCK": "deadlock", "KV": "lock", "KV_REPLY": "lock", "KV_RENEWED": "lock",
           "CUT_READY": "snapshot", "CUT_CLOSED": "snapshot"}
 
@@ -237,8 +241,8 @@ UNREACHABLE = {"*.FORMAT": "the group is formatted once",
                "append.*.LAPSE": "only an expired lease of locks and nodes needs it: txsim --names",
                "append.*.AGENT": "an agent is put on record once",
                "work.*.END_SESSION": "only an application that hangs needs it: test_enlist.py"}
-ONLY_3PC = ("*.TERMINATE", "*.PARTICIPANT_STATE", "*.PRE_DECIDE", "*.PRE_DECIDED", "*.DECIDED", "*.WRITE_ROWS", "*.ELECTED",
-            "*.ENDED")
+ONLY_3PC = ("*.TERMINATE", "*.PARTICIPANT_STATE", "*.PRE_DECIDE", "*.PRE_DECIDED", "*.DECIDED", "*.WRITE_ROWS",
+            "*.ELECTED", "*.ENDED")
 
 
 def visit(cluster, *lines, program="txsql", arguments=()):
@@ -246,7 +250,8 @@ def visit(cluster, *lines, program="txsql", arguments=()):
     script = cluster.write(f"visit_{len(VISITORS)}.sql", "".join(f"{line}\n" for line in lines))
     with open(script, encoding="utf-8") as commands:
         VISITORS.append(subprocess.Popen([cluster.program(program), "-C", cluster.endpoint, *arguments], stdin=commands,
-                                         stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, env=cluster.environment()))
+                                         stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
+                                         env=cluster.environment()))
 
 
 def end_visits():

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """An application that runs for long: a database is lost behind one of its commits, agents move, others take over.
 
 TXC_TRANSACTIONS says how many the application has behind the commit that waits [200,000], TXC_WRITES of how many one
@@ -98,7 +99,8 @@ def test_a_commit_that_waits_for_ever_stops_nobody(cluster, client):
     assert told == [Code.UNKNOWN], "its caller has waited in vain"
     assert client.outcome(tx.gtrid) == Code.OK, "and is told the decision"
     cluster.processes["agent_mem_b"].signal(signal.SIGCONT)
-    poll(lambda: "add k" not in cluster.txctl("list")[1] and cluster.txctl("in-doubt", "--older", "0")[0] == 0, 20, "nothing is in doubt")
+    poll(lambda: "add k" not in cluster.txctl("list")[1] and cluster.txctl("in-doubt", "--older", "0")[0] == 0, 20,
+         "nothing is in doubt")
     assert cluster.txsql("@mem_b get k")[1].count("1") > 0, "it is committed there, too"
 
 
@@ -182,5 +184,6 @@ def test_another_agent_takes_over(cluster, client):
     with open(cluster.path("agent_spare.log"), encoding="utf-8") as log:
         poll(lambda: "has reached another database" in log.read(), 20, "its data is not that of the first")
     follow(cluster, await_problem(cluster, "mem_a: agent agent_spare .* another database"))
-    poll(lambda: cluster.rms()["mem_a"]["agent"] == "agent_spare" and cluster.rms()["mem_a"]["up"], 20, "the spare agent serves")
+    poll(lambda: cluster.rms()["mem_a"]["agent"] == "agent_spare" and cluster.rms()["mem_a"]["up"], 20,
+         "the spare agent serves")
     assert quickly(client, "another agent serves it") < 3, "at once"

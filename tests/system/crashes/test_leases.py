@@ -1,5 +1,6 @@
-"""Locks end with their owner's session: a program that holds a row in PostgreSQL and one in MariaDB dies or stops, and others
-can update both within the lease of its session and two seconds, whatever its transaction's time-out is.
+# SPDX-License-Identifier: Apache-2.0
+"""Locks end with their owner's session: a program that holds a row in PostgreSQL and one in MariaDB dies or stops, and
+others can update both within the lease of its session and two seconds, whatever its transaction's time-out is.
 """
 import os
 import signal
@@ -28,8 +29,9 @@ class Holder:
         self.cluster = cluster
         program = os.path.join(cluster.build, "tests/system/crashes/hold_rows")
         real = os.path.join(os.path.dirname(program), ".libs/hold_rows")
-        told = [] if how == "tx" else [cluster.endpoint, cluster.postgres.conninfo("app"), cluster.mariadb.socket, "app",
-                                          str(seconds)]
+        told = [] if how == "tx" else [cluster.endpoint, cluster.postgres.conninfo("app"), cluster.mariadb.socket,
+                                       "app",
+                                       str(seconds)]
         environment = cluster.environment() | configuration(cluster) | {"BANK_ENLIST_CRASH": crash}
         self.child = subprocess.Popen([real if os.path.exists(real) else program, how, *told], stdin=subprocess.PIPE,
                                       stdout=subprocess.PIPE, text=True, env=environment)
@@ -156,7 +158,10 @@ def test_reused_and_prepared(cluster):
 
 
 def test_local_transactions_outlive_the_client(cluster):
-    """Its connections were enlisted a moment ago.  The agents have dealt with a later session's end before it goes on."""
+    """Its connections were enlisted a moment ago.
+
+    The agents have dealt with a later session's end before it goes on.
+    """
     holder = Holder(cluster, "local")
     try:
         with subprocess.Popen([cluster.program("txsql"), "-C", cluster.endpoint], stdin=subprocess.PIPE, text=True,
@@ -193,7 +198,8 @@ def sessions(cluster):
     """Those of applications, in both databases."""
     return {(kind, *row) for kind, rows in (
         ("pg", cluster.postgres.rows("SELECT pid FROM pg_stat_activity WHERE usename = 'app'")),
-        ("my", cluster.mariadb.rows("SELECT id FROM information_schema.processlist WHERE user = 'app'"))) for row in rows}
+        ("my", cluster.mariadb.rows("SELECT id FROM information_schema.processlist WHERE user = 'app'")))
+            for row in rows}
 
 
 def all_sessions(cluster, count):
@@ -237,8 +243,8 @@ def test_prepared_and_stopped(cluster):
 
 
 def test_sessions_outlive_their_leaders(cluster):
-    """A new leader sends each agent the commits that the last one had begun.  Their applications have ended most of them, and
-    use the same sessions for others."""
+    """A new leader sends each agent the commits that the last one had begun.  Their applications have ended most of
+    them, and use the same sessions for others."""
     bank = EnlistBank(cluster, 8, mix="both")
     bank.start_load()
     bank.await_progress(20)

@@ -1,10 +1,11 @@
+# SPDX-License-Identifier: Apache-2.0
 """Snapshots under a load of transfers, while the leader and the agents are killed: no read is wrong or stale.
 
-snapshot_load.c has the writers and the readers, and judges each read.  The same readers also read without a snapshot.  Some of
-these reads must be wrong, which shows that the load can expose a torn read.
+snapshot_load.c has the writers and the readers, and judges each read.  The same readers also read without a snapshot.
+Some of these reads must be wrong, which shows that the load can expose a torn read.
 
---rounds says how many kills there are (default: 3).  With this option, each kill is followed by 2,500 snapshots, and the pause has
-its default limit.
+--rounds says how many kills there are (default: 3).  With this option, each kill is followed by 2,500 snapshots, and
+the pause has its default limit.
 """
 import collections
 import json
@@ -35,8 +36,8 @@ class Load:
         self.log = Path(cluster.path("load.log"))
         with self.log.open("w", encoding="utf-8") as log:
             self.child = subprocess.Popen(
-                [cluster.program("tests/system/crashes/snapshot_load"), cluster.endpoint, cluster.postgres.conninfo("app"),
-                 cluster.mariadb.socket, str(readers), *writers],
+                [cluster.program("tests/system/crashes/snapshot_load"), cluster.endpoint,
+                 cluster.postgres.conninfo("app"), cluster.mariadb.socket, str(readers), *writers],
                 stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True, env=cluster.environment())
         cluster.others.append(self.child)
 
@@ -47,7 +48,8 @@ class Load:
         return counts
 
     def lines(self, prefix):
-        return [line.removeprefix(prefix) for line in self.log.read_text(encoding="utf-8").splitlines() if line.startswith(prefix)]
+        return [line.removeprefix(prefix) for line in self.log.read_text(encoding="utf-8").splitlines()
+                if line.startswith(prefix)]
 
     def counts(self):
         print(file=self.child.stdin, flush=True)

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """What txctl setup adds to a database, what it says beforehand, and how it is removed."""
 import concurrent.futures
 import json
@@ -33,8 +34,8 @@ def replica_survives_two_carts(site, replica, cart):
         b.execute("bank_my", f"UPDATE item SET n = n + 1 WHERE cart = {cart + 1}", last=True)
         a.commit()
         b.commit()
-    poll(lambda: "Lock wait" in replica.sql("SHOW SLAVE STATUS") or replica.sql(f"SELECT n FROM item WHERE cart = {cart + 1}") == "1",
-         60, "the replica applies both, or stops")
+    poll(lambda: "Lock wait" in replica.sql("SHOW SLAVE STATUS") or
+         replica.sql(f"SELECT n FROM item WHERE cart = {cart + 1}") == "1", 60, "the replica applies both, or stops")
     return "Lock wait" not in replica.sql("SHOW SLAVE STATUS")
 
 
@@ -79,7 +80,8 @@ def test_a_cluster_ignores_the_branches_of_another_database_of_its_server(site):
     with Cluster(agents=("my",)) as staging:
         staging.sections["my"] = site.section("my", "bank_staging")
         staging.start_agent("my")
-        poll(lambda: any(rm["attached"] for rm in staging.ask_agent("my", "status").get("rms", ())), 30, "the agent has scanned")
+        poll(lambda: any(rm["attached"] for rm in staging.ask_agent("my", "status").get("rms", ())), 30,
+             "the agent has scanned")
         assert program.gtrid not in json.dumps(staging.ask_agent("my", "branches")), "also before it knows its cluster"
         staging.start_coordinator()
         staging.wait_ready()
@@ -111,8 +113,10 @@ def test_two_databases_leave_connections_to_other_programs(site):
     with txcoord.Client(site.endpoint) as client, concurrent.futures.ThreadPoolExecutor(120) as threads:
         payments = [threads.submit(pay, number) for number in range(120)]
         try:
-            poll(lambda: count("pinned") + sum(payment.done() for payment in payments) == 120, 30, "each has a connection, or is refused")
-            assert int(site.shell("psql -Atc \"SELECT count(*) FROM pg_stat_activity WHERE usename LIKE 'txagent%'\"", "owner")) <= 75
+            poll(lambda: count("pinned") + sum(payment.done() for payment in payments) == 120, 30,
+                 "each has a connection, or is refused")
+            assert int(site.shell("psql -Atc \"SELECT count(*) FROM pg_stat_activity WHERE usename LIKE 'txagent%'\"",
+                                  "owner")) <= 75
         finally:
             for gate in gates:
                 gate.close()
@@ -121,7 +125,8 @@ def test_two_databases_leave_connections_to_other_programs(site):
 
 
 def test_a_server_with_33_databases_has_restore_points(site):
-    site.start_servers(mariadb=[*BINARY_LOG, "--max-connections=400", "--loose-gtid-mode=ON", "--loose-enforce-gtid-consistency"])
+    site.start_servers(mariadb=[*BINARY_LOG, "--max-connections=400", "--loose-gtid-mode=ON",
+                                "--loose-enforce-gtid-consistency"])
     names = [f"shop{number}" for number in range(33)]
     site.mariadb.sql("".join(f"CREATE DATABASE {name};" for name in names))
     site.sections["my"] = "".join(site.section("my", name, name) for name in names)
@@ -138,7 +143,8 @@ def test_a_server_with_33_databases_has_restore_points(site):
 def test_the_owner_dumps_and_restores(site):
     site.start_servers().adopt()
     assert site.transfer()
-    site.shell(f"pg_dump -Fc >bank.dump; {MY_DUMP} --single-transaction --routines --events --no-tablespaces bank >bank.sql", "owner")
+    site.shell(f"pg_dump -Fc >bank.dump; {MY_DUMP} --single-transaction --routines --events --no-tablespaces bank "
+               ">bank.sql", "owner")
     assert site.transfer()
     site.stop_agents()
     site.shell(f"""pg_restore --exit-on-error --clean --dbname=bank bank.dump
@@ -163,7 +169,8 @@ def test_a_dump_from_before_the_setup_is_noticed_in_an_empty_database(site):
 
 def test_other_roles_that_dump_are_served_or_named(site):
     site.start_servers()
-    site.postgres.psql("-c", "ALTER DATABASE bank OWNER TO postgres; CREATE ROLE backup LOGIN; GRANT SELECT ON acct, ledger TO backup")
+    site.postgres.psql("-c", "ALTER DATABASE bank OWNER TO postgres; CREATE ROLE backup LOGIN; GRANT SELECT ON acct, "
+                       "ledger TO backup")
     assert "but those of txcoord: backup [" in site.setup("pg", "--dry-run").stderr
     site.setup("pg")
     site.shell("pg_dump", "owner")
@@ -173,15 +180,18 @@ def test_other_roles_that_dump_are_served_or_named(site):
 
 def test_a_subscriber_of_all_tables_is_named_and_goes_on(site):
     site.start_servers(postgres=["wal_level=logical"])
-    site.others.append(subscriber := Postgres(site.path("pg2"), ["wal_retrieve_retry_interval=200"], template="postgres"))
+    site.others.append(subscriber := Postgres(site.path("pg2"), ["wal_retrieve_retry_interval=200"],
+                                              template="postgres"))
     subscriber.start()
     subscriber.psql("-c", "CREATE DATABASE bank", database="postgres")
-    site.shell(f"pg_dump --schema-only --no-owner | psql '{subscriber.conninfo()}'; psql -c 'CREATE PUBLICATION everything FOR ALL TABLES'")
+    site.shell(f"pg_dump --schema-only --no-owner | psql '{subscriber.conninfo()}'; psql -c 'CREATE PUBLICATION "
+               "everything FOR ALL TABLES'")
     subscriber.psql("-c", f"CREATE SUBSCRIPTION s CONNECTION '{site.postgres.conninfo()}' PUBLICATION everything")
     assert "everything [publication]" in site.setup("pg", "--dry-run").stderr
     site.adopt()
     assert site.transfer() and site.doctor("publication")
-    poll(lambda: subscriber.psql("-c", "SELECT apply_error_count > 0 FROM pg_stat_subscription_stats") == "t", 60, "it stops")
+    poll(lambda: subscriber.psql("-c", "SELECT apply_error_count > 0 FROM pg_stat_subscription_stats") == "t", 60,
+         "it stops")
     site.shell(PROCEDURES["subscriber"], SUBSCRIBER=subscriber.conninfo())
     assert site.transfer()
     total = "SELECT sum(bal) FROM acct"
@@ -194,7 +204,8 @@ def test_a_cleaner_is_named_and_its_damage_is_repaired(site, kind):
     assert "cleaner" in site.setup(kind, "--dry-run").stderr
     site.adopt()
     assert site.transfer()
-    tables = ("txcoord.identity", "txcoord.branch", "txcoord.swept") if kind == "pg" else ("txcoord_database", "txcoord_branch", "txcoord_swept")
+    tables = ("txcoord.identity", "txcoord.branch",
+              "txcoord.swept") if kind == "pg" else ("txcoord_database", "txcoord_branch", "txcoord_swept")
     for table in tables:
         site.server(kind).rows(f"TRUNCATE {table}")
     await_problem(site, f"bank_{kind}: .*txctl setup")
@@ -212,10 +223,12 @@ def test_a_restore_of_everything_is_reported_as_that(site):
     site.stop_agents()
     site.shell(f"""dropdb bank; pg_restore --create --exit-on-error --dbname=postgres night/bank_pg.dump
         {MY_SHELL} -e 'DROP DATABASE bank; CREATE DATABASE bank'; {MY_SHELL} bank <night/bank_my.sql
-        for kind in pg my; do {site.program('txagent')} --config ../agent_$kind.cfg --restored-to night/point.json; done""")
+        for kind in pg my; do
+            {site.program('txagent')} --config ../agent_$kind.cfg --restored-to night/point.json; done""")
 
     # These rows stand for a busy day: the lists are longer than an agent sends.
-    site.postgres.rows("INSERT INTO txcoord.branch SELECT rm, 7, n, 1, 'p', 'lost' FROM txcoord.swept, generate_series(1, 25111) n")
+    site.postgres.rows("INSERT INTO txcoord.branch SELECT rm, 7, n, 1, 'p', 'lost' FROM txcoord.swept, "
+                       "generate_series(1, 25111) n")
     site.start_agents()
     await_problem(site, "bank_pg: it was restored to the point of .*, like all other databases")
     said = site.txctl("lost", "bank_pg")[1]
@@ -252,7 +265,8 @@ def test_the_removal_leaves_nothing(site, accounts):
     assert site.definitions() == before
 
 
-@pytest.mark.parametrize("grant", ["GRANT RELOAD ON *.*", "GRANT EXECUTE ON PROCEDURE bank2.bank_fill", "CREATE ROLE staff; GRANT staff"])
+@pytest.mark.parametrize("grant", ["GRANT RELOAD ON *.*", "GRANT EXECUTE ON PROCEDURE bank2.bank_fill",
+                                   "CREATE ROLE staff; GRANT staff"])
 def test_the_removal_keeps_an_account_that_has_got_other_privileges(site, grant):
     site.start_servers().create("bank2")
     for kind in KINDS:

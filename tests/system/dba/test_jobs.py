@@ -1,4 +1,6 @@
-"""The routine jobs of doc/dba.md with their real tools: before txctl setup, and afterwards under load and kills."""
+# SPDX-License-Identifier: Apache-2.0
+"""The routine jobs of doc/operations/dba.md with their real tools: before txctl setup, and afterwards under load and
+kills."""
 import contextlib
 import os
 import subprocess
@@ -34,28 +36,35 @@ with sqlalchemy.create_engine(os.environ["URL"]).begin() as connection:
     models = sqlalchemy.MetaData()
     models.reflect(connection, only=lambda name, _: not name.startswith(("txcoord", "alembic")))
     models.tables["ledger"].append_column(sqlalchemy.Column(os.environ["COLUMN"], sqlalchemy.Integer))
-    context.configure(connection, target_metadata=models, include_name=None if os.environ.get("PLAIN") else include_name)
+    context.configure(connection, target_metadata=models,
+        include_name=None if os.environ.get("PLAIN") else include_name)
     context.run_migrations()
 """
-ALEMBIC = """mkdir -p ../alembic_$KIND; cd ../alembic_$KIND; [ -d scripts ] || alembic init scripts; echo "$ENV_PY" >scripts/env.py
+ALEMBIC = """mkdir -p ../alembic_$KIND; cd ../alembic_$KIND; [ -d scripts ] || alembic init scripts;
+    echo "$ENV_PY" >scripts/env.py
     alembic revision --autogenerate; if grep -r txcoord scripts/versions; then exit 9; fi; alembic upgrade head"""
 
 FLYWAY_VERSION = "11.7.2"
-FLYWAY_POM = f"""<project><modelVersion>4.0.0</modelVersion><groupId>bank</groupId><artifactId>bank</artifactId><version>1</version>
+FLYWAY_POM = f"""<project><modelVersion>4.0.0</modelVersion>
+    <groupId>bank</groupId><artifactId>bank</artifactId><version>1</version>
     <build><plugins><plugin><groupId>org.flywaydb</groupId><artifactId>flyway-maven-plugin</artifactId>
     <version>{FLYWAY_VERSION}</version><dependencies>""" + "".join(
-    "<dependency><groupId>{}</groupId><artifactId>{}</artifactId><version>{}</version></dependency>".format(*one.split(":"))
-    for one in (f"org.flywaydb:flyway-mysql:{FLYWAY_VERSION}", f"org.flywaydb:flyway-database-postgresql:{FLYWAY_VERSION}",
+    "<dependency><groupId>{}</groupId><artifactId>{}</artifactId><version>{}</version></dependency>"
+    .format(*one.split(":"))
+    for one in (f"org.flywaydb:flyway-mysql:{FLYWAY_VERSION}",
+                f"org.flywaydb:flyway-database-postgresql:{FLYWAY_VERSION}",
                 "org.postgresql:postgresql:42.7.7", "org.mariadb.jdbc:mariadb-java-client:3.5.3")
 ) + "</dependencies></plugin></plugins></build></project>"
 FLYWAY = """mkdir -p ../flyway_$KIND; cd ../flyway_$KIND; echo "$POM" >pom.xml
-    echo "CREATE TABLE IF NOT EXISTS ledger (id INT PRIMARY KEY); ALTER TABLE ledger ADD $COLUMN INT" >"V${COLUMN#c}__note.sql"
+    echo "CREATE TABLE IF NOT EXISTS ledger (id INT PRIMARY KEY); ALTER TABLE ledger ADD $COLUMN INT" \
+        >"V${COLUMN#c}__note.sql"
     mvn -B -q flyway:migrate -Dflyway.url="$JDBC" -Dflyway.locations=filesystem:. """
 BASELINE = "-Dflyway.baselineOnMigrate=true -Dflyway.baselineVersion=0"
 
 # name: the database, who may run the job, and its commands
 JOBS = {
-    "pg_dump": ("pg", BOTH, f"""pg_dump -Fc >bank.dump; createdb bank_copy; pg_restore --exit-on-error -d bank_copy bank.dump
+    "pg_dump": ("pg", BOTH, f"""pg_dump -Fc >bank.dump; createdb bank_copy;
+        pg_restore --exit-on-error -d bank_copy bank.dump
         {PG_IS_WHOLE}; CLONE_URL=$PG_CLONE; {PROCEDURES["clone"]} dropdb bank_copy"""),
     "pg_dumpall": ("pg", [ADMINISTRATOR], "pg_dumpall >all.sql"),
     "vacuumdb": ("pg", BOTH, "vacuumdb --analyze bank; vacuumdb --full bank"),
@@ -65,7 +74,8 @@ JOBS = {
     "flyway-pg": ("pg", BOTH, FLYWAY + BASELINE),
     "my-dump": ("my", BOTH, f"{MY_DUMP} --single-transaction --routines --events bank >bank.sql; {MY_LOAD}"),
     "my-dump-with-locks": ("my", BOTH, f"{MY_DUMP} bank >bank.sql; {MY_LOAD}"),
-    "my-check": ("my", BOTH, f"for how in check analyze optimize; do {MY_CHECK} --$how bank; done >said; ! grep -i error said"),
+    "my-check": ("my", BOTH,
+                 f"for how in check analyze optimize; do {MY_CHECK} --$how bank; done >said; ! grep -i error said"),
     "my-online-schema-change": ("my", BOTH, 'CHANGE="ADD $COLUMN INT"; ' + PROCEDURES["pt-osc"]),
     "alembic-my": ("my", BOTH, ALEMBIC),
     "flyway-my": ("my", BOTH, FLYWAY + BASELINE),
@@ -79,17 +89,22 @@ def site(monkeypatch):
         monkeypatch.setenv("PGPORT", str(site.pg_port))
         site.start_servers(["listen_addresses=127.0.0.1", "wal_level=logical"],
                            [*BINARY_LOG, "--log-bin-trust-function-creators=1"])
-        site.mariadb.sql(f"GRANT PROCESS, REPLICATION SLAVE, {'XA_RECOVER_ADMIN' if MYSQLD else 'REPLICATION MASTER ADMIN'} ON *.* TO owner@localhost")
+        site.mariadb.sql("GRANT PROCESS, REPLICATION SLAVE, "
+                         f"{'XA_RECOVER_ADMIN' if MYSQLD else 'REPLICATION MASTER ADMIN'} ON *.* TO owner@localhost")
         yield site
 
 
 def start_job(site, kind, who, commands, database="bank", **variables):
     site.runs += 1
     user = who if who == OWNER else {"pg": "postgres", "my": "root"}[kind]
-    scheme, jdbc, port = ("postgresql", "postgresql", site.pg_port) if kind == "pg" else ("mysql+pymysql", "mariadb", site.port)
-    return site.start_shell(commands, who, KIND=kind, COLUMN=f"c{site.runs}", ENV_PY=ALEMBIC_ENVIRONMENT, POM=FLYWAY_POM,
-                            URL=f"{scheme}://{user}@127.0.0.1:{port}/bank", JDBC=f"jdbc:{jdbc}://127.0.0.1:{port}/{database}?user={user}",
-                            PG_CLONE=site.postgres.url(database="bank_copy"), MY_CLONE=site.mariadb.url(database="bank_copy"), **variables)
+    scheme, jdbc, port = ("postgresql", "postgresql",
+                          site.pg_port) if kind == "pg" else ("mysql+pymysql", "mariadb", site.port)
+    return site.start_shell(commands, who, KIND=kind, COLUMN=f"c{site.runs}", ENV_PY=ALEMBIC_ENVIRONMENT,
+                            POM=FLYWAY_POM,
+                            URL=f"{scheme}://{user}@127.0.0.1:{port}/bank",
+                            JDBC=f"jdbc:{jdbc}://127.0.0.1:{port}/{database}?user={user}",
+                            PG_CLONE=site.postgres.url(database="bank_copy"),
+                            MY_CLONE=site.mariadb.url(database="bank_copy"), **variables)
 
 
 @contextlib.contextmanager
@@ -145,7 +160,8 @@ def test_what_migrations_need_in_mariadb_is_named(site):
 def test_an_online_schema_change_during_a_restart_of_the_agent(site, has_plugin):
     """The run without the plugin is the control."""
     site.adopt()
-    site.mariadb.sql("""INSERT INTO ledger (gtrid, from_id, to_id, amount) SELECT CONCAT('a', 200 * a.id + b.id), 0, 0, 1
+    site.mariadb.sql("""INSERT INTO ledger (gtrid, from_id, to_id, amount)
+        SELECT CONCAT('a', 200 * a.id + b.id), 0, 0, 1
                         FROM acct a, acct b WHERE a.id < 50; ANALYZE TABLE ledger""")
     site.start_agent("my", "--crash-at", "work.before.COMMIT")
     site.wait_ready()
@@ -156,7 +172,8 @@ def test_an_online_schema_change_during_a_restart_of_the_agent(site, has_plugin)
         with contextlib.suppress(txcoord.Error):
             tx.commit(wait=2)
     poll(lambda: not site.processes["agent_my"].running(), 30, "the agent dies")
-    command = PROCEDURES["pt-osc"] if has_plugin else PROCEDURES["pt-osc"].replace('--plugin "$SQL/mariadb/pt-osc-plugin.pl"', "")
+    command = PROCEDURES["pt-osc"] if has_plugin \
+        else PROCEDURES["pt-osc"].replace('--plugin "$SQL/mariadb/pt-osc-plugin.pl"', "")
     job = site.start_shell(command, CHANGE="ADD note INT")
     assert any(line.startswith("Waiting for 1 ") or "Swapping tables" in line for line in job.stdout)
     site.start_agent("my")
@@ -169,7 +186,8 @@ def test_doctor_notices_an_online_schema_change_in_mariadb(site):
     site.adopt()
     site.mariadb.sql("INSERT INTO ledger (gtrid, from_id, to_id, amount) VALUES ('a', 0, 0, 1)")
     pause = site.write("pause", "")
-    job = site.start_shell(f"pt-online-schema-change --pause-file {pause} --alter 'ADD note INT' --execute D=bank,t=ledger")
+    job = site.start_shell(f"pt-online-schema-change --pause-file {pause} --alter 'ADD note INT' --execute "
+                           "D=bank,t=ledger")
     assert any("Created triggers" in line for line in job.stdout)
     assert "_ledger_new" in site.doctor("schema_change")["text"]
 
@@ -179,14 +197,17 @@ def test_replicas_are_seeded(site):
     replicas = []
 
     def seed_mariadb():
-        replicas.append(replica := MariaDb(site.path(f"seed{len(replicas)}"), [f"--server-id={len(replicas) + 2}"], template="mariadb"))
-        return site.start_shell(f"rm -r $SEED; {PROCEDURES['seed']} chown -R --reference=$SEED/.. $SEED", SEED=replica.data)
+        replicas.append(replica := MariaDb(site.path(f"seed{len(replicas)}"), [f"--server-id={len(replicas) + 2}"],
+                                           template="mariadb"))
+        return site.start_shell(f"rm -r $SEED; {PROCEDURES['seed']} chown -R --reference=$SEED/.. $SEED",
+                                SEED=replica.data)
 
     seed_mariadb().finish()
     site.others.append(subscriber := Postgres(site.path("subscriber"), template="postgres"))
     subscriber.start()
     subscriber.psql("-c", "CREATE DATABASE bank", database="postgres")
-    site.shell(f"pg_dump --schema-only --no-owner | psql '{subscriber.conninfo()}'; psql -c 'CREATE PUBLICATION everything FOR ALL TABLES'")
+    site.shell(f"pg_dump --schema-only --no-owner | psql '{subscriber.conninfo()}'; psql -c 'CREATE PUBLICATION "
+               "everything FOR ALL TABLES'")
     subscriber.psql("-c", f"CREATE SUBSCRIPTION s CONNECTION '{site.postgres.conninfo()}' PUBLICATION everything")
     with load(site.adopt()):
         site.shell(PROCEDURES["subscriber"], SUBSCRIBER=subscriber.conninfo())
@@ -203,14 +224,16 @@ def test_replicas_are_seeded(site):
                         master_log_file = '{log}', master_log_pos = {position}; START SLAVE""")
         site.mariadb.await_replica(replica)
         assert replica.rows(ledger) == site.mariadb.rows(ledger)
-    poll(lambda: standby.rows(ledger) == subscriber.rows(ledger) == site.postgres.rows(ledger), 60, "both copies have all transfers")
+    poll(lambda: standby.rows(ledger) == subscriber.rows(ledger) == site.postgres.rows(ledger), 60,
+         "both copies have all transfers")
 
 
 def upgrade(site, version):
     old, new = site.postgres, f"{from_conda(f'postgresql={version}')}/bin"
     old.stop()
     os.rename(old.data, f"{old.data}{version}")
-    site.shell(f"""cd {old.folder}; runuser -u postgres -- {new}/initdb -A trust -E UTF8 --locale=C {"--no-data-checksums" * (version >= 18)} data
+    site.shell(f"""cd {old.folder}; runuser -u postgres -- {new}/initdb -A trust -E UTF8 --locale=C \
+        {"--no-data-checksums" * (version >= 18)} data
         runuser -u postgres -- {new}/pg_upgrade -b {old.bin} -B {new} -d data{version} -D data
         mariadb-upgrade --force""")
     old.bin = new
@@ -252,7 +275,8 @@ def test_the_databases_are_restored_renamed_moved_and_given_up(site):
     for victim in site.processes["agent_pg"], site.processes["agent_my"], site.postgres, site.mariadb:
         victim.kill()
     site.shell("rm -r ../pg ../my")
-    site.postgres, site.mariadb = Postgres(site.path("pg"), template="postgres"), MariaDb(site.path("my"), template="mariadb")
+    site.postgres, site.mariadb = Postgres(site.path("pg"),
+                                           template="postgres"), MariaDb(site.path("my"), template="mariadb")
     site.postgres.start()
     site.mariadb.start()
     site.shell(f"""psql -f ../roles.sql postgres; pg_restore --create --exit-on-error -d postgres ../bank.dump
@@ -271,5 +295,7 @@ def test_the_databases_are_restored_renamed_moved_and_given_up(site):
 
 def test_the_same_with_mysql():
     mysql = from_conda("mysql=8.4", "mysql-server=8.4", "mysql-client=8.4")
-    mariadb_only = "binlog_format or seeded or upgraded or online or same_with"  # Debian's Percona Toolkit predates MySQL 8.4.
-    run_tests("system/dba", "--long", "-k", f"not ({mariadb_only} or (test_a_job and not my))", TXC_MYSQLD=f"{mysql}/bin/mysqld")
+    # Debian's Percona Toolkit predates MySQL 8.4.
+    mariadb_only = "binlog_format or seeded or upgraded or online or same_with"
+    run_tests("system/dba", "--long", "-k", f"not ({mariadb_only} or (test_a_job and not my))",
+              TXC_MYSQLD=f"{mysql}/bin/mysqld")

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Maintenance waits for branches.  The end of a branch must then not wait for the maintenance."""
 import concurrent.futures
 import contextlib
@@ -16,8 +17,8 @@ from copies import descendants
 from owned import KINDS, MY_SHELL, Owned
 from transfer import Transfer, prepared, start_program
 
-STATEMENTS = [("pg", "REINDEX SCHEMA txcoord"), ("pg", "VACUUM FULL txcoord.branch"), ("my", "OPTIMIZE TABLE txcoord_branch"),
-              ("my", "ALTER TABLE acct ADD note INT")]
+STATEMENTS = [("pg", "REINDEX SCHEMA txcoord"), ("pg", "VACUUM FULL txcoord.branch"),
+              ("my", "OPTIMIZE TABLE txcoord_branch"), ("my", "ALTER TABLE acct ADD note INT")]
 
 
 @pytest.fixture
@@ -91,7 +92,8 @@ def test_a_deadlock_through_a_metadata_lock_is_shown_and_broken(site):
         second.execute("bank_pg", "UPDATE acct SET bal = bal WHERE id = 1")
         alter = start_waiting(site, "my", "ALTER TABLE acct ADD note INT")
         behind = threads.submit(finish, second, "bank_my")
-        poll(lambda: all(text in site.txctl("waits")[1] for text in (first.gtrid, second.gtrid, "ALTER TABLE")), 30, "the waits are shown")
+        poll(lambda: all(text in site.txctl("waits")[1] for text in (first.gtrid, second.gtrid, "ALTER TABLE")), 30,
+             "the waits are shown")
         errors = [one.exception() for one in (threads.submit(finish, first, "bank_pg"), behind)]
     assert None in errors and "deadlock" in str(errors).lower(), errors
     alter.finish()
@@ -113,14 +115,17 @@ def dead_markers(site, count):
         site.postgres.rows(f"""INSERT INTO txcoord.branch SELECT rm, {session}, n, 1, 'p', 'refused'
             FROM txcoord.swept, generate_series(1, {count}) n""")
         site.postgres.rows("DELETE FROM txcoord.branch WHERE state = 'refused'")
-        site.mariadb.sql(f"""INSERT INTO txcoord_branch WITH numbers AS (SELECT 40000 * a.id + 200 * b.id + c.id AS n FROM acct a, acct b, acct c
-                WHERE a.id < {count // 40000}) SELECT {site.mariadb.sql("SELECT rm FROM txcoord_swept")}, {session}, n, 1, 'p',
+        site.mariadb.sql(f"""INSERT INTO txcoord_branch
+            WITH numbers AS (SELECT 40000 * a.id + 200 * b.id + c.id AS n FROM acct a, acct b, acct c
+                WHERE a.id < {count // 40000})
+                    SELECT {site.mariadb.sql("SELECT rm FROM txcoord_swept")}, {session}, n, 1, 'p',
             'refused', 0, UUID_SHORT() FROM numbers ORDER BY n; DELETE FROM txcoord_branch WHERE state = 'refused'""")
         yield client
 
 
 def pages_read(site):
-    return (int(site.postgres.rows("""SELECT heap_blks_read + heap_blks_hit + idx_blks_read + idx_blks_hit FROM pg_statio_all_tables
+    return (int(site.postgres.rows("""SELECT heap_blks_read + heap_blks_hit + idx_blks_read + idx_blks_hit
+        FROM pg_statio_all_tables
                                       WHERE relid = 'txcoord.branch'::regclass""")[0][0]),
             int(site.mariadb.rows("SHOW GLOBAL STATUS LIKE 'Innodb_buffer_pool_read_requests'")[0][1]))
 
@@ -128,14 +133,16 @@ def pages_read(site):
 def test_the_agent_does_not_read_deleted_markers(site):
     site.settings["scan"] = "1s"
     # The pages that autovacuum reads would be counted, too.  MariaDB gets its default sizes.
-    site.start_servers(["autovacuum=off"], ["--innodb-buffer-pool-size=128M", "--loose-innodb-log-file-size=96M"]).adopt()
+    site.start_servers(["autovacuum=off"],
+                       ["--innodb-buffer-pool-size=128M", "--loose-innodb-log-file-size=96M"]).adopt()
 
     def a_sweep_is_cheap():
         before, slot = pages_read(site), site.group.status(1)["applied_slot"]
         for kind in KINDS:
             with client.begin() as tx:
                 tx.execute(f"bank_{kind}", "UPDATE acct SET bal = bal + 1 WHERE id = 9")
-        poll(lambda: all(site.server(kind).swept_slot() > slot for kind in KINDS), 30, "the low-water mark has passed them")
+        poll(lambda: all(site.server(kind).swept_slot() > slot for kind in KINDS), 30,
+             "the low-water mark has passed them")
         assert all(site.txctl("lost", f"bank_{kind}")[0] == 0 for kind in KINDS)
         costs = [after - earlier for earlier, after in zip(before, pages_read(site))]
         print(costs)
@@ -143,7 +150,8 @@ def test_the_agent_does_not_read_deleted_markers(site):
 
     with dead_markers(site, 200000) as client:
         poll(a_sweep_is_cheap, 240, "a sweep reads fewer pages than the deleted markers fill")
-        poll(lambda: not any(site.server(kind).markers("one-phase") for kind in KINDS), 30, "the new markers are deleted")
+        poll(lambda: not any(site.server(kind).markers("one-phase") for kind in KINDS), 30,
+             "the new markers are deleted")
 
 
 def test_a_marker_that_is_committed_long_after_its_insert_is_found(site):
@@ -154,10 +162,12 @@ def test_a_marker_that_is_committed_long_after_its_insert_is_found(site):
     with contextlib.closing(pg), my:
         rm = site.mariadb.sql("SELECT rm FROM txcoord_swept")
         pg.cursor().execute("INSERT INTO txcoord.branch SELECT rm, 7, 1, 1, 'p', 'lost' FROM txcoord.swept")
-        my.cursor().execute(f"INSERT INTO txcoord_branch VALUES ({rm}, 7, 1, 1, 'p', 'lost', 0, @stamp := UUID_SHORT())")
+        my.cursor().execute(f"INSERT INTO txcoord_branch VALUES ({rm}, 7, 1, 1, 'p', 'lost', 0, "
+                            "@stamp := UUID_SHORT())")
         (cursor := my.cursor()).execute("SELECT @stamp")
         site.mariadb.sql("SET GLOBAL log_output = 'TABLE', GLOBAL general_log = 1")
-        passed = f"SELECT 1 FROM mysql.general_log WHERE user_host LIKE 'txagent%' AND argument LIKE '%,{cursor.fetchone()[0]}%' LIMIT 1"
+        passed = "SELECT 1 FROM mysql.general_log WHERE user_host LIKE 'txagent%' AND argument LIKE " \
+            f"'%,{cursor.fetchone()[0]}%' LIMIT 1"
         assert site.transfer()
         poll(lambda: site.mariadb.sql(passed), 60, "the agent's floor has passed the marker")
         pg.commit()
@@ -180,12 +190,14 @@ def test_the_cost_of_an_idle_agent_beside_three_million_deleted_markers(site):
     site.start_servers(mariadb=["--innodb-buffer-pool-size=2G", "--loose-innodb-log-file-size=1G"]).adopt()
     site.stop_agents()  # They would read the markers again and again, while one transaction inserts them all.
     with dead_markers(site, 3200000):
-        site.mariadb.sql("SET GLOBAL max_execution_time = 100" if MY_SHELL == "mysql" else "SET GLOBAL max_statement_time = 0.1")
+        site.mariadb.sql("SET GLOBAL max_execution_time = 100" if MY_SHELL == "mysql"
+                         else "SET GLOBAL max_statement_time = 0.1")
         site.start_agents()
         for name, seconds in ("after its start", 20), ("later", 60):
             before = [processor_seconds(site.server(kind)) for kind in KINDS]
             time.sleep(seconds)
-            shares = [(processor_seconds(site.server(kind)) - earlier) / seconds for kind, earlier in zip(KINDS, before)]
+            shares = [(processor_seconds(site.server(kind)) - earlier) / seconds
+                      for kind, earlier in zip(KINDS, before)]
             print(f"{name}: {shares[0]:.1%} of a core in PostgreSQL, {shares[1]:.1%} in {MY_SHELL}")
         assert max(shares) < 0.05
         site.await_health()

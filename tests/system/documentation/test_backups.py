@@ -1,4 +1,6 @@
-"""One dump and one point-in-time restore by the commands of doc/backups.md, and the mistakes that the commands refuse."""
+# SPDX-License-Identifier: Apache-2.0
+"""One dump and one point-in-time restore by the commands of doc/operations/backups.md, and the mistakes that the
+commands refuse."""
 import os
 import shutil
 import stat
@@ -66,10 +68,12 @@ def test_a_subset_names_what_is_not_included(site):
 
 
 def test_the_password_of_mariadb_comes_from_a_file(site):
-    site.cluster.mariadb.sql("CREATE USER dumper@localhost IDENTIFIED BY 'open sesame'; GRANT ALL ON *.* TO dumper@localhost")
+    site.cluster.mariadb.sql("CREATE USER dumper@localhost IDENTIFIED BY 'open sesame'; "
+                             "GRANT ALL ON *.* TO dumper@localhost")
     file = site.cluster.write("password", "open sesame\n")
     os.chmod(file, 0o600)
-    site.follow(f"MYSQL_PWD=wrong {DUMP} --rm bank_my 'bank_my={site.cluster.mariadb.url('dumper')}&password_file={file}'")
+    site.follow(
+        f"MYSQL_PWD=wrong {DUMP} --rm bank_my 'bank_my={site.cluster.mariadb.url('dumper')}&password_file={file}'")
 
 
 def test_a_terminal_shows_the_progress_of_a_dump(site):
@@ -134,7 +138,8 @@ def test_a_dump_is_whole_after_a_void_attempt(site):
     site.do("dump-restore")
     site.follow("systemctl start txagent")
     for rm in RMS:
-        poll(lambda: "lost everywhere" in cluster.txctl("lost", rm)[1], 60, "txctl lost finds that no database has the commit")
+        poll(lambda: "lost everywhere" in cluster.txctl("lost", rm)[1], 60,
+             "txctl lost finds that no database has the commit")
     site.do("stop", "start")
     site.assert_whole(has=["late"], lacks=[later])
     site.commit()
@@ -156,14 +161,16 @@ def test_a_restore_to_a_point_is_whole(site):
     site.refuses(roll_back, 1, "bank_my is newer than the point")
     assert cluster.postgres.prepared() == 1, "no database is changed before all are checked"
     last = f"{site.directory}/binlog/{site.read_point()['databases']['bank_my']['log']}"
-    site.follow(f"cp {last} {last}.whole; truncate -s $(mariadb-binlog {last} | awk '/^# at/ && ++n == 3 {{print $3}}') {last}")
+    site.follow(f"cp {last} {last}.whole; truncate -s $(mariadb-binlog {last} | awk '/^# at/ && ++n == 3 "
+                f"{{print $3}}') {last}")
     site.refuses(PROCEDURES["mariadb-restore"], 1, "\nstop: copy")  # mariadb-binlog would accept this short copy.
     os.replace(f"{last}.whole", last)
     without_replay, replay = PROCEDURES["mariadb-restore"].split("systemctl start mariadb\n")
     site.follow(f'rm -rf "$MYDATA.old"; {without_replay} systemctl start mariadb')
     site.refuses(roll_back, 1, "bank_my is older than the point")
     site.follow(without_replay.split("systemctl")[0] + replay)  # The first lines set the replay's variables.
-    site.refuses("""jq '.databases.bank_my.identity = "1"' "$POINT" | txagent --restored-to -""", 1, "is not the database of")
+    site.refuses("""jq '.databases.bank_my.identity = "1"' "$POINT" | txagent --restored-to -""", 1,
+                 "is not the database of")
 
     said = site.do("roll-back")
     assert f"bank_pg: rolled back {across[0]}" in said and f"bank_my: rolled back {across[1]}" in said
@@ -171,7 +178,8 @@ def test_a_restore_to_a_point_is_whole(site):
     cluster.mariadb.sql("XA ROLLBACK 'theirs'")
     assert "rolled back" not in site.follow('txagent --restored-to "$POINT"')
     site.follow("systemctl start txagent")
-    poll(lambda: across[0] in cluster.txctl("--json", "lost", "bank_pg")[1], 60, "txctl lost lists the commit after the point")
+    poll(lambda: across[0] in cluster.txctl("--json", "lost", "bank_pg")[1], 60,
+         "txctl lost lists the commit after the point")
     site.do("stop", "start")
     site.assert_whole(has=before, lacks=across)
     site.commit()

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """`tests/bench/run report` writes the page of benchmarks, its plot and the README's figures from one run."""
 import json
 import re
@@ -14,12 +15,13 @@ RUN = f"{TOP}/tests/bench/run"
 
 
 def figures_of_readme(top):
-    block = re.search(r"<!-- by tests/bench/run report -->(.*?)<!-- end -->", Path(top, "README.md").read_text(encoding="utf-8"), re.DOTALL)
+    block = re.search(r"<!-- by tests/bench/run report -->(.*?)<!-- end -->",
+                      Path(top, "README.md").read_text(encoding="utf-8"), re.DOTALL)
     return re.findall(r"\d+(?:[-.,]\d+)*", block[1])
 
 
 def assert_readme_agrees_with_page(top):
-    page = re.findall(r"\d+(?:[-.,]\d+)*", Path(top, "doc/benchmarks.md").read_text(encoding="utf-8"))
+    page = re.findall(r"\d+(?:[-.,]\d+)*", Path(top, "doc/operations/benchmarks.md").read_text(encoding="utf-8"))
     assert set(figures_of_readme(top)) <= set(page)
 
 
@@ -28,8 +30,10 @@ def test_the_readme_has_only_figures_of_the_page():
 
 
 def report(output, json_file, *options):
-    return subprocess.run([RUN, "report", "--clients", "1,2", "--databases", "2,4", "--crowds", "1,3", "--seconds", "0.1", "--rounds", "1",
-                           "--output", output, "--json", json_file, *options], stderr=subprocess.PIPE, text=True, check=False)
+    return subprocess.run([RUN, "report", "--clients", "1,2", "--databases", "2,4", "--crowds", "1,3", "--seconds",
+                           "0.1", "--rounds", "1", "--delays", "1", "--cross", "10", "--groups", "1", "--kills", "1",
+                           "--output", output, "--json", json_file, *options], stderr=subprocess.PIPE, text=True,
+                          check=False)
 
 
 def read_rows(path):
@@ -47,43 +51,48 @@ def fixture_written(tmp_path_factory):
 
 def test_one_run_writes_page_plot_and_readme(written):
     rows = read_rows(written / "rows.json")
-    page = (written / "doc/benchmarks.md").read_text(encoding="utf-8")
+    page = (written / "doc/operations/benchmarks.md").read_text(encoding="utf-8")
     plotted = [element.text for element in xml.etree.ElementTree.parse(written / "doc/images/benchmarks.svg").iter()]
-    for name in ("plain", "enlisted", "enlisted/3", "transfers/threads", "transfers/oneshot", "transfers/oneshot/3", "transfers/batch"):
+    for name in ("plain", "enlisted", "enlisted/3", "transfers/threads", "transfers/oneshot", "transfers/oneshot/3",
+                 "transfers/batch"):
         for clients in (1, 2):
             rate = f"{rows[name, clients]['ours']:,.0f}"
-            assert f"| {rate} (" in page and rate in plotted
-    for key in (("transfers/hot", 2), ("distance/oneshot", 1), ("databases/4", 2), ("clients/batch", 3)):
-        assert f"| {rows[key]['ours']:,.0f} |" in page
-    assert figures_of_readme(written)[:3] == [f"{rows[name, 1]['p50_ms']:.2f}" for name in ("enlisted", "transfers/oneshot", "plain")]
+            assert f"| {rate} (" in page
+    ratio = rows["orders/enlisted", 2]["plain_ratio"]
+    assert f"| {ratio:.2f} (" in page and f"{100 * ratio:.0f} %" in plotted
+    sizing = (written / "doc/operations/sizing.md").read_text(encoding="utf-8")
+    for key in ("served/4", 2), ("databases/4", 2), ("clients/batch", 3):
+        assert f"| {rows[key]['ours']:,.0f} |" in sizing
+    assert figures_of_readme(written)[:2] == [f"{rows[name, 1]['p50_ms']:.2f}" for name in ("enlisted", "plain")]
     assert_readme_agrees_with_page(written)
-    assert "`naive_2pc`, which does not batch" in page
 
 
 def test_a_ratio_is_against_the_faster_mode_of_the_baseline(written):
     rows = read_rows(written / "rows.json")
-    for name, baselines in (("transfers/oneshot", ("naive/seq", "naive/par")), ("transfers/hot", ("hot/naive/seq", "hot/naive/par")),
-                            ("enlisted", ("floor",))):
-        assert rows[name, 2]["ratio"] == round(rows[name, 2]["ours"] / max(rows[other, 2]["ours"] for other in baselines), 3)
+    for name, baselines in (("transfers/oneshot", ("naive/seq", "naive/par")),
+                            ("transfers/hot", ("hot/naive/seq", "hot/naive/par"))):
+        assert rows[name,
+                    2]["ratio"] == round(rows[name, 2]["ours"] / max(rows[other, 2]["ours"] for other in baselines), 3)
 
 
 def test_the_delay_between_hosts_reaches_both_programs(written):
     """A slow machine only adds to these times.  naive_2pc needs 14 message delays, and a one-shot transfer 4."""
     rows = read_rows(written / "rows.json")
-    delay = rows["distance/link", None]["setting_ms"]
-    assert rows["distance/naive/par", 1]["p50_ms"] >= 14 * delay and rows["distance/oneshot", 1]["p50_ms"] >= 4 * delay
+    delay = rows["distance/1/link", None]["setting_ms"]
+    assert rows["distance/1/naive/par", 1]["p50_ms"] >= 14 * delay and rows["distance/1/oneshot",
+                                                                            1]["p50_ms"] >= 4 * delay
 
 
 def test_commits_do_not_pause_without_readers(written):
     rows = read_rows(written / "rows.json")
-    page = (written / "doc/benchmarks.md").read_text(encoding="utf-8")
+    page = (written / "doc/operations/benchmarks.md").read_text(encoding="utf-8")
     assert f"| none | 0.0 |  | 0.0 % |  |  | {rows['snapshots/0', 2]['ours']:,.0f} (" in page
     assert f"| {rows['snapshots/hostile', 2]['ours']:,.0f} (" in page
 
 
 def test_the_pages_can_be_written_from_the_json_alone(written, tmp_path):
     assert report(tmp_path, written / "rows.json", "--parts", "none").returncode == 0
-    for name in ("README.md", "doc/benchmarks.md", "doc/images/benchmarks.svg"):
+    for name in ("README.md", "doc/operations/benchmarks.md", "doc/images/benchmarks.svg"):
         assert (tmp_path / name).read_bytes() == (written / name).read_bytes()
 
 
@@ -108,7 +117,8 @@ def test_no_page_is_written_while_parts_are_missing(tmp_path):
     [RUN, "report", "--parts", "hot,typo"],
     ["tests/bench/naive_2pc", "1", "1", "host=/nowhere", "/nowhere", "1", "par", "ipc:///nowhere", "typo"],
     ["tests/bench/transfers", "1", "1", "ipc:///nowhere", "typo"],
-    ["tests/bench/naive_2pc", "1", "1", "host=/nowhere", "/nowhere", "1", "typo"]], ids=lambda command: f"{Path(command[0]).name} {command[1]}")
+    ["tests/bench/naive_2pc", "1", "1", "host=/nowhere", "/nowhere", "1", "typo"]],
+                         ids=lambda command: f"{Path(command[0]).name} {command[1]}")
 def test_an_unknown_kind_of_load_is_refused(command):
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 2 and "'typo'" in done.stderr, done

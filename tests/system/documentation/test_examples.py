@@ -1,4 +1,6 @@
-"""The transfers of doc/examples and of the pages, in C and Python: with a commit, an absent row, and an unknown outcome.
+# SPDX-License-Identifier: Apache-2.0
+"""The transfers of doc/examples and of the pages, in C and Python: with a commit, an absent row, and an unknown
+outcome.
 
 The tests of Java, Go and HTTP run the same checks with the examples for those.
 """
@@ -27,14 +29,15 @@ PROGRAMS = {
     "tx_connections.c": ([], 15),
     "transfer.py": (["{endpoint}"], 5),
     "transfer_django.py": (["{pg}", "{my}", "{endpoint}"], 5),
-    "transfer_sqlalchemy.py": (["postgresql+psycopg2://app@/bank?host={pg}", "mysql+pymysql://app@/bank?unix_socket={my}",
-                                "{endpoint}"], 5),
+    "transfer_sqlalchemy.py":
+    (["postgresql+psycopg2://app@/bank?host={pg}", "mysql+pymysql://app@/bank?unix_socket={my}",
+      "{endpoint}"], 5),
 }
 
 
 def transfers_of(language):
     """Returns the code blocks of all pages that change an account, by page and number."""
-    pages = [Path(TOP, "contrib/python/README.md"), *sorted(Path(TOP, "doc").glob("*.md"))]
+    pages = [Path(TOP, "contrib/python/README.md"), *sorted(Path(TOP, "doc").glob("*/*.md"))]
     return {f"{page.name}-{number}": block for page in pages for number, block in enumerate(blocks(page, language))
             if re.search(r"UPDATE (acct|tutorial_account)|update\(bal", block)}
 
@@ -59,7 +62,8 @@ def arguments_of(cluster, name):
 
 
 def program(cluster, name):
-    command = [cluster.program(f"doc/examples/{name[:-2]}")] if name.endswith(".c") else [sys.executable, EXAMPLES / name]
+    command = [cluster.program(f"doc/examples/{name[:-2]}")] if name.endswith(".c") \
+        else [sys.executable, EXAMPLES / name]
     return runner(cluster, *command, *arguments_of(cluster, name))
 
 

@@ -1,4 +1,6 @@
-"""Many backups under load by the commands of doc/backups.md, and the restores that show why the page has its steps.
+# SPDX-License-Identifier: Apache-2.0
+"""Many backups under load by the commands of doc/operations/backups.md, and the restores that show why the page has its
+steps.
 
 Needs root.  The suite "backups" of contrib/check runs this module.
 """
@@ -53,7 +55,8 @@ def test_a_dump_is_restored_on_servers_without_its_accounts(site):
     cluster.mariadb.sql(f"DROP DATABASE bank; DROP USER {accounts}; CREATE USER {accounts}", database=None)
     site.program("txctl", f'[ "$1" != setup ] || {{ shift; exec {shlex.join(setup_command("")[:-1])} "$@"; }}\n'
                           f'exec {cluster.program("txctl")} "$@"')
-    site.follow(f"PASSWORDS={cluster.path('passwords')}; mkdir -p $PASSWORDS/bank_pg $PASSWORDS/bank_my; systemctl start txagent\n"
+    site.follow(f"PASSWORDS={cluster.path('passwords')}; mkdir -p $PASSWORDS/bank_pg $PASSWORDS/bank_my; "
+                "systemctl start txagent\n"
                 + PROCEDURES["dump-restore-new"] + PROCEDURES["start"])
     site.assert_whole(has=[before], lacks=[after])
     site.commit()

@@ -1,4 +1,5 @@
-"""The table, the transaction and the relay of doc/outbox.md, with PostgreSQL, MariaDB and Redis."""
+# SPDX-License-Identifier: Apache-2.0
+"""The table, the transaction and the relay of doc/guide/outbox.md, with PostgreSQL, MariaDB and Redis."""
 import contextlib
 import os
 import random
@@ -27,7 +28,7 @@ INSERT = "INSERT INTO outbox (topic, body) VALUES ('transfers', '{}')"
 
 
 def printed(language):
-    return re.search(f"```{language}\n(.*?)```", Path(TOP, "doc/outbox.md").read_text(encoding="utf-8"), re.S)[1]
+    return re.search(f"```{language}\n(.*?)```", Path(TOP, "doc/guide/outbox.md").read_text(encoding="utf-8"), re.S)[1]
 
 
 @pytest.fixture(scope="module")
@@ -53,7 +54,8 @@ class Outbox:
         self.start_broker()
 
     def start_broker(self):
-        self.server = Process(["redis-server", "--port", "0", "--unixsocket", "socket", "--dir", self.directory, "--save", "",
+        self.server = Process(["redis-server", "--port", "0", "--unixsocket", "socket", "--dir", self.directory,
+                               "--save", "",
                                "--appendonly", "yes", "--appendfsync", "always"], self.cluster.path("redis.log"),
                               **as_user("nobody"))
         self.cluster.others.append(self.server)
@@ -66,7 +68,8 @@ class Outbox:
 
     def start_relay(self):
         relay = Process([sys.executable, "-B", f"{TOP}/doc/examples/outbox_relay.py", self.url, self.cluster.endpoint],
-                        self.cluster.path(f"{self.name}.{len(self.relays)}.log"), env=dict(os.environ, PYTHONPATH=PYTHONPATH))
+                        self.cluster.path(f"{self.name}.{len(self.relays)}.log"),
+                        env=dict(os.environ, PYTHONPATH=PYTHONPATH))
         self.relays.append(relay)
         self.cluster.others.append(relay)
         return relay
@@ -82,7 +85,8 @@ class Outbox:
 
     def drained(self):
         """Waits until the table is empty, and returns the bodies in the stream."""
-        poll(lambda: self.cluster.postgres.psql("-c", "SELECT count(*) FROM outbox") == "0", PATIENCE, "the outbox is empty")
+        poll(lambda: self.cluster.postgres.psql("-c", "SELECT count(*) FROM outbox") == "0", PATIENCE,
+             "the outbox is empty")
         return [body for _, body in self.messages()]
 
     @contextlib.contextmanager
@@ -186,7 +190,8 @@ def test_kills_under_load_lose_nothing_and_keep_the_order_of_each_account(cluste
     accounts, done = (3, 4), threading.Event()
 
     def transfer(tx, account):
-        balance = tx.execute("bank_pg", "UPDATE acct SET bal = bal - 1 WHERE id = $1 RETURNING bal", (account,)).scalar()
+        balance = tx.execute("bank_pg", "UPDATE acct SET bal = bal - 1 WHERE id = $1 RETURNING bal",
+                             (account,)).scalar()
         tx.execute("bank_pg", INSERT.format(f"{account} {balance}"))
         tx.execute("bank_my", "UPDATE acct SET bal = bal + 1 WHERE id = ?", (account,))
 

@@ -1,5 +1,6 @@
-"""The procedures of doc/operations.md for failover, backup and restore: an administrator who follows them to the letter loses
-nothing that they do not name.  The commands are taken from the document.
+# SPDX-License-Identifier: Apache-2.0
+"""The procedures of doc/operations/runbook.md for failover, backup and restore: an administrator who follows them to
+the letter loses nothing that they do not name.  The commands are taken from the document.
 
 Needs root.
 """
@@ -17,11 +18,11 @@ from fates import judge, prepared, worst_of_each
 from manual import Machine, read_procedures
 from transfer import balances, transferred
 
-PROCEDURES = read_procedures("operations.md")
+PROCEDURES = read_procedures("operations/runbook.md")
 FOUND = 3  # exit status of "txctl lost": there is something
 
 
-# --- what goes wrong, and what the administrator does --------------------------------------------------------------------
+# --- what goes wrong, and what the administrator does -----------------------------------------------------------------
 
 
 class Procedure(Case):
@@ -87,7 +88,10 @@ class MariadbFailover(Procedure):
 
 
 class MariadbSemiSynchronousFailover(MariadbFailover):
-    """The replica has acknowledged all transactions after the copy, and has applied none of them.  Nothing may be lost."""
+    """The replica has acknowledged all transactions after the copy, and has applied none of them.
+
+    Nothing may be lost.
+    """
     title = "mariadb-failover-semi-synchronous"
     loses = ()
 
@@ -165,7 +169,8 @@ class LogRestore(Procedure):
         assert [len(found) for found in prepared(cluster)] == [1, 1], "accepting the log rolls nothing back"
         self.decide()
         poll(lambda: balances(cluster) == transferred(before), 30, "both have committed")
-        poll(lambda: not json.loads(cluster.txctl("--json", "list")[1])["transactions"], 30, "every transaction has ended")
+        poll(lambda: not json.loads(cluster.txctl("--json", "list")[1])["transactions"], 30,
+             "every transaction has ended")
         self.follow("log-accepted")
         follow(cluster, cluster.txctl("damage")[1])
         for rm in ("bank_pg", "bank_my"):
@@ -189,8 +194,10 @@ class LogRestore(Procedure):
         """Nobody has committed, and the application may have been told so: commit all."""
         cluster = self.cluster
         for kind in self.agents:
-            for branch in poll(lambda kind=kind: cluster.ask_agent(kind, "branches").get("branches"), 30, "its branches"):
-                code, out, err = cluster.txctl("--agent", cluster.agent_endpoint(kind), "--yes", "--force", "--rm", branch["rm"],
+            for branch in poll(lambda kind=kind: cluster.ask_agent(kind, "branches").get("branches"), 30,
+                               "its branches"):
+                code, out, err = cluster.txctl("--agent", cluster.agent_endpoint(kind), "--yes", "--force", "--rm",
+                                               branch["rm"],
                                                "--token", branch["token"], "resolve", branch["gtrid"], "commit")
                 assert code == 0, f"it is resolved: {out + err}"
 
@@ -209,10 +216,13 @@ def template():
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="the procedures need root")
-@pytest.mark.parametrize("kind", [PostgresqlFailover, MariadbFailover, MariadbSemiSynchronousFailover, PostgresqlRestore,
-                                  MariadbRestore, LogRestore, MachineRestore], ids=lambda kind: kind.title or kind.restore)
+@pytest.mark.parametrize("kind",
+                         [PostgresqlFailover, MariadbFailover, MariadbSemiSynchronousFailover, PostgresqlRestore,
+                          MariadbRestore, LogRestore, MachineRestore], ids=lambda kind: kind.title or
+                         kind.restore)
 def test_procedure(kind, template):
-    settings = {"scan": "10s", "lease": f"{LEASE}s", "connections": 12, "agent": "    branch_timeout = 20s\n    drain_timeout = 1s"}
+    settings = {"scan": "10s", "lease": f"{LEASE}s", "connections": 12,
+                "agent": "    branch_timeout = 20s\n    drain_timeout = 1s"}
     with Cluster(settings=settings, agents=kind.agents) as cluster:
         case = kind(cluster)
         start(cluster, case, template)
@@ -220,7 +230,8 @@ def test_procedure(kind, template):
         verdicts = judge(cluster, payments, case)
         faults = [found.seen for found in worst_of_each(verdicts).values() if found.text.isupper()]
         assert not faults, ("nothing is torn or waits unseen", "\n".join(faults))
-        poll(lambda: cluster.txctl("in-doubt")[0] == 0, 30, "nothing is in doubt")  # the agents have just been started anew
+        # The agents have just been started anew.
+        poll(lambda: cluster.txctl("in-doubt")[0] == 0, 30, "nothing is in doubt")
         with_money = cluster.txsql("\\begin", "@bank_pg UPDATE acct SET bal = bal - 1 WHERE id = 2;",
                                    "@bank_my UPDATE acct SET bal = bal + 1 WHERE id = 2;", "\\commit")
         assert with_money[0] == 0, f"transfers run: {with_money}"

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The demo prints what README.md shows of it, the examples run in its shell as printed, and nothing is left afterwards.
 
 The README's own examples need `txcoord dev`, and run in test_tutorial.py.
@@ -16,8 +17,10 @@ BALANCE = 'psql -At -c "SELECT \'balance \' || bal FROM acct WHERE id = 1"\n'
 # The examples listen on a port that another program may have.
 ALONE = ["unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"] if os.geteuid() == 0 else []
 README = Path(TOP, "README.md").read_text(encoding="utf-8")
-PROGRAMS = [block for block in re.findall(r"^```python\n(.*?)^```$", Path(TOP, "doc/python.md").read_text(encoding="utf-8"),
-                                          re.MULTILINE | re.DOTALL) if "tcp://127.0.0.1:7400" in block and "..." not in block]
+PROGRAMS = [block for block in re.findall(r"^```python\n(.*?)^```$",
+                                          Path(TOP, "doc/guide/python.md").read_text(encoding="utf-8"),
+                                          re.MULTILINE | re.DOTALL) if "tcp://127.0.0.1:7400" in block and
+            "..." not in block]
 
 
 def shape(line):
@@ -30,7 +33,8 @@ def said():
     """The output of the demo, and of the examples in its shell."""
     script = BALANCE + "".join(f"python3 - <<'END'\n{program}END\n{BALANCE}" for program in PROGRAMS)
     script += f"python3 doc/examples/transfer.py\n{BALANCE}sh doc/examples/http/transfer.sh\n{BALANCE}"
-    script += "python3 doc/examples/http/order.py A17 1 1 5.10; python3 doc/examples/saga_order.py A18 1 1 5.10 Here; txctl in-doubt\n"
+    script += "python3 doc/examples/http/order.py A17 1 1 5.10; python3 doc/examples/saga_order.py A18 1 1 5.10 " \
+        "Here; txctl in-doubt\n"
     done = subprocess.run([*ALONE, sys.executable, f"{TOP}/contrib/demo.py", os.getcwd(), "--keep"], input=script,
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=300, check=False,
                           env=os.environ | {"SHELL": "/bin/sh"})
@@ -69,6 +73,6 @@ def test_nothing_is_left(said):
 
 
 def test_the_demo_of_three_phase_commit_survives_the_loss_of_the_agents():
-    done = subprocess.run([sys.executable, f"{TOP}/contrib/demo.py", os.getcwd(), "--mode", "3pc"], stdout=subprocess.PIPE,
-                          stderr=subprocess.STDOUT, text=True, timeout=300, check=False)
+    done = subprocess.run([sys.executable, f"{TOP}/contrib/demo.py", os.getcwd(), "--mode", "3pc"],
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=300, check=False)
     assert done.returncode == 0 and "The standby has finished the transaction" in done.stdout, done.stdout

@@ -1,4 +1,6 @@
-"""The commands of doc/tutorial.md and the examples of README.md, as they are printed, in a copy of the checkout."""
+# SPDX-License-Identifier: Apache-2.0
+"""The commands of doc/guide/tutorial.md and the examples of README.md, as they are printed, in a copy of the
+checkout."""
 import json
 import os
 import re
@@ -37,7 +39,7 @@ class Invoice(declarative_base()):
 
 def blocks(heading, language):
     """Returns the texts of the code blocks in one section."""
-    section = Path(TOP, "doc/tutorial.md").read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
+    section = Path(TOP, "doc/guide/tutorial.md").read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
     return re.findall(rf"^```{language}\n(.*?)^```$", section, re.MULTILINE | re.DOTALL)
 
 
@@ -57,7 +59,8 @@ class Reader:
         return text.replace("mysql://root:secret@127.0.0.1/billing", shlex.quote(self.servers.my_url))
 
     def run(self, text):
-        return subprocess.run(["sh", "-c", self.command(text)], cwd=self.directory, env=self.environment, text=True, timeout=300,
+        return subprocess.run(["sh", "-c", self.command(text)], cwd=self.directory, env=self.environment, text=True,
+                              timeout=300,
                               stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
 
     def start(self, text):
@@ -133,12 +136,13 @@ def test_private_databases_end_when_the_script_is_killed(reader, tmp_path):
 
 
 def test_postgresql_accepts_the_one_setting(reader):
-    reader.servers.pg(re.search(r"^```sql\n(.*?)^```$", Path(TOP, "doc/tutorial.md").read_text(), re.MULTILINE | re.DOTALL)[1])
+    reader.servers.pg(re.search(r"^```sql\n(.*?)^```$", Path(TOP, "doc/guide/tutorial.md").read_text(),
+                                re.MULTILINE | re.DOTALL)[1])
 
 
 def test_the_tutorial_quotes_what_txcoord_dev_prints(reader):
     for quoted in ("Set these databases up? [y/N]", "txcoord is ready."):
-        assert quoted in reader.dev.said() and f"`{quoted}`" in Path(TOP, "doc/tutorial.md").read_text()
+        assert quoted in reader.dev.said() and f"`{quoted}`" in Path(TOP, "doc/guide/tutorial.md").read_text()
 
 
 def test_the_tutorial_shows_the_code_of_the_example():
@@ -155,7 +159,8 @@ def watch_a_lock_wait(reader, function):
     console = reader.dev.field(r"^  Console +(\S+)")
 
     def shown(key):
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"{console}api/cluster", timeout=120) as answer:
+        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"{console}api/cluster",
+                                                                               timeout=120) as answer:
             return json.load(answer)[key]
 
     def waits():
@@ -174,7 +179,8 @@ def watch_a_lock_wait(reader, function):
                 said = txsql.communicate(unlock, timeout=120)[0]
             assert txsql.returncode == 0, said
             assert without_ids(waiting.communicate(timeout=300)[0]) == without_ids(blocks(section, "text")[0])
-    poll(lambda: any(one["gtrid"] in said for one in shown("rollbacks")), 120, "the console shows the rollback of txsql")
+    poll(lambda: any(one["gtrid"] in said for one in shown("rollbacks")), 120,
+         "the console shows the rollback of txsql")
 
 
 def test_the_other_sections_print_what_the_tutorial_shows(reader):
@@ -215,7 +221,8 @@ def example(reader):
 
 def test_the_example_of_the_readme_commits(reader, example):
     reader.python(example)
-    assert (reader.servers.pg("SELECT * FROM orders"), reader.servers.my("SELECT * FROM invoices")) == ("17|book", "17\t1290")
+    assert (reader.servers.pg("SELECT * FROM orders"),
+            reader.servers.my("SELECT * FROM invoices")) == ("17|book", "17\t1290")
 
 
 def test_the_c_of_the_readme_bills_only_what_is_in_stock(reader, example):
@@ -242,7 +249,8 @@ def test_the_example_of_the_readme_tries_again_with_another_gtrid(reader, exampl
             $$ BEGIN IF nextval ('tries') = 1 THEN RAISE deadlock_detected; END IF; RETURN NEW; END $$;
         CREATE TRIGGER fail_once BEFORE INSERT ON orders FOR EACH ROW EXECUTE FUNCTION fail_once ()""")
     head = "def place_order(session):\n"
-    first, second, afterwards = reader.python(example.replace(head, f"{head}    print(txcoord.sqlalchemy.gtrid(session))\n") + """
+    example = example.replace(head, f"{head}    print(txcoord.sqlalchemy.gtrid(session))\n")
+    first, second, afterwards = reader.python(example + """
 try:
     txcoord.sqlalchemy.gtrid(session)
 except Exception as error:
@@ -250,4 +258,5 @@ except Exception as error:
 """).splitlines()
     assert first != second and first.startswith("txc-") and "is in no global transaction" in afterwards
     assert "committed" in reader.run(f'TXCOORD=$(cat .txcoord/endpoint) build-dev/bin/txctl show {second}').stdout
-    assert (reader.servers.pg("SELECT * FROM orders"), reader.servers.my("SELECT * FROM invoices")) == ("17|book", "17\t1290")
+    assert (reader.servers.pg("SELECT * FROM orders"),
+            reader.servers.my("SELECT * FROM invoices")) == ("17|book", "17\t1290")

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Tasks for test_shops.py.  The client is made at the import, so each worker inherits it through a fork."""
 import os
 
@@ -14,7 +15,8 @@ shop, billing = create_engine(os.environ["SHOP_URL"]), create_engine(os.environ[
 @app.task
 def place(number):
     def work(session):
-        session.execute(text("INSERT INTO orders VALUES (:id, 1, 'tea', 5)"), {"id": number}, bind_arguments={"bind": shop})
+        session.execute(text("INSERT INTO orders VALUES (:id, 1, 'tea', 5)"), {"id": number},
+                        bind_arguments={"bind": shop})
         session.execute(text("UPDATE wallets SET balance = balance - 5 WHERE id = 1"), bind_arguments={"bind": billing})
 
     with Session() as session:

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Runs the project "starter" with Spring Boot 3 and 4, on PostgreSQL, MariaDB and Artemis."""
 import os
 import re
@@ -24,8 +25,10 @@ def add_broker(cluster, artemis):
     """Starts the broker, configures an agent for it, and returns its URL."""
     url = f"tcp://127.0.0.1:{free_port()}"
     jvm.Jvm(cluster, jvm.java(artemis, "Broker", url))
-    settings = cluster.write("broker.properties", "class = org.apache.activemq.artemis.jms.client.ActiveMQXAConnectionFactory\n"
-                                                  f"classpath = {':'.join(artemis)}\nproperty.brokerURL = {url}\ntimeout = 30s\n")
+    settings = cluster.write("broker.properties",
+                             "class = org.apache.activemq.artemis.jms.client.ActiveMQXAConnectionFactory\n"
+                             f"classpath = {':'.join(artemis)}\nproperty.brokerURL = {url}\n"
+                             "timeout = 30s\n")
     os.chmod(settings, 0o600)
     cluster.extra_environment["TXCOORD_JAR"] = jvm.built()
     cluster.sections["java"] = f"""    broker
@@ -46,11 +49,13 @@ def test_the_starter(version, artemis, tmp_path):
         pom = re.sub(FLYWAY_STARTER, "<groupId>org.flywaydb</groupId><artifactId>flyway-core", pom)
     (project / "pom.xml").write_text(pom)
     with jvm.jdbc_cluster(rows=1, agents=("both", "java"), settings={"lease": "20s"}) as cluster:
-        cluster.mariadb.sql("DROP TABLE acct, ledger; GRANT ALL ON bank.* TO app@localhost")  # Flyway finds only txcoord's tables.
+        # Flyway finds only txcoord's tables.
+        cluster.mariadb.sql("DROP TABLE acct, ledger; GRANT ALL ON bank.* TO app@localhost")
         cluster.postgres.psql("-c", "CREATE TABLE note (name text PRIMARY KEY, likes int); GRANT ALL ON note TO app")
         broker = add_broker(cluster, artemis)
         cluster.start_daemons()
-        said = ecosystem.mvn(project, "test", f"-DargLine={' '.join(jvm.QUICK)}", TXCOORD_ENDPOINT=cluster.endpoint, BROKER=broker,
+        said = ecosystem.mvn(project, "test", f"-DargLine={' '.join(jvm.QUICK)}", TXCOORD_ENDPOINT=cluster.endpoint,
+                             BROKER=broker,
                              POSTGRES=cluster.properties["test.postgres"], MARIADB=cluster.properties["test.mariadb"],
                              COORDINATOR_PID=str(cluster.processes["txcoord"].pid))
         print(re.findall(r"Tests run: [1-9].*", said)[-1])

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The three shops, built from the packages: their own tests, and 2,000 orders each while processes are killed."""
 import collections
 import concurrent.futures
@@ -58,7 +59,8 @@ def cluster():
         sections = cluster.agent_config("both").partition("\nrm\n")[2]
         cluster.sections["both"] = sections.replace("bank_pg", "shop").replace("bank_my", "billing")
         cluster.start_daemons()
-        cluster.pg_address, cluster.my_address = (cluster.properties[f"test.{name}"].split("/")[2] for name in ("postgres", "mariadb"))
+        cluster.pg_address, cluster.my_address = (cluster.properties[f"test.{name}"].split("/")[2]
+                                                  for name in ("postgres", "mariadb"))
         yield cluster
 
 
@@ -74,7 +76,8 @@ def developers_servers():
 
 
 def spawn(cluster, name, command, **variables):
-    cluster.others.append(Process(list(map(str, command)), cluster.path(f"{name}.log"), env=ecosystem.environment(**variables)))
+    cluster.others.append(Process(list(map(str, command)), cluster.path(f"{name}.log"),
+                                  env=ecosystem.environment(**variables)))
     return cluster.others[-1]
 
 
@@ -162,12 +165,15 @@ def test_the_java_shop(tmp_path, request):
     project = ecosystem.copy(EXAMPLES / "shop-java", tmp_path)
     with developers_servers() as servers:
         said = ecosystem.mvn(project, "package", f"-Dtxcoord.databases={servers.pg_url} {servers.my_url}",
-                             SHOP_URL=f"jdbc:postgresql://127.0.0.1:{servers.pg_port}/shop?user=postgres", SHOP_PASSWORD=PASSWORD,
-                             BILLING_URL=f"jdbc:mariadb://127.0.0.1:{servers.my_port}/billing?user=admin", BILLING_PASSWORD=PASSWORD)
+                             SHOP_URL=f"jdbc:postgresql://127.0.0.1:{servers.pg_port}/shop?user=postgres",
+                             SHOP_PASSWORD=PASSWORD,
+                             BILLING_URL=f"jdbc:mariadb://127.0.0.1:{servers.my_port}/billing?user=admin",
+                             BILLING_PASSWORD=PASSWORD)
     assert "Tests run: 1, Failures: 0, Errors: 0" in said
     cluster = request.getfixturevalue("cluster")
     command = [jvm.tool("java"), *jvm.QUICK, f"-Djava.io.tmpdir={tmp_path}", "-jar", project / "target/shop-1.jar"]
-    take_orders(cluster, free_port(), command, SHOP_URL=cluster.properties["test.postgres"], BILLING_URL=cluster.properties["test.mariadb"])
+    take_orders(cluster, free_port(), command, SHOP_URL=cluster.properties["test.postgres"],
+                BILLING_URL=cluster.properties["test.mariadb"])
     assert not list(tmp_path.glob("txcoord*")), "a killed JVM leaves no copy of the library"
 
 
@@ -195,7 +201,8 @@ def behind_nginx(cluster):
     config = cluster.write("nginx.conf", NGINX.format(gate=gate.port, port=port))
     spawn(cluster, "nginx", ["nginx", "-p", cluster.folder, "-c", config])
     poll(lambda: listens(port), 30, "nginx listens")
-    yield {"TXGATE": f"http://127.0.0.1:{port}", "TXGATE_KEY": key, "SHOP_URL": f"postgres://app@{cluster.pg_address}/bank",
+    yield {"TXGATE": f"http://127.0.0.1:{port}", "TXGATE_KEY": key,
+           "SHOP_URL": f"postgres://app@{cluster.pg_address}/bank",
            "BILLING_URL": f"app@tcp({cluster.my_address})/bank"}
     assert "/commit" in cluster.tail("access", 100), "the commits have passed nginx"
 
@@ -217,7 +224,8 @@ def test_txgate_keeps_an_idle_connection_longer_than_a_balancer(cluster):
     gate = Gate(cluster).start()
     with contextlib.closing(http.client.HTTPConnection("127.0.0.1", gate.port)) as trusted, \
             socket.create_connection(("127.0.0.1", gate.port), timeout=10) as stranger:
-        trusted.request("POST", "/v1/transactions", "{}", {"Authorization": f"Bearer {gate.key}", "Content-Type": "application/json"})
+        trusted.request("POST", "/v1/transactions", "{}",
+                        {"Authorization": f"Bearer {gate.key}", "Content-Type": "application/json"})
         trusted.getresponse().read()
         assert not select.select([trusted.sock], [], [], 65)[0], "the connection stays open"
         assert stranger.recv(1) == b"", "a connection without a key is closed"
@@ -237,16 +245,19 @@ def test_the_python_shop(venv, tmp_path, request):
     project = ecosystem.copy(EXAMPLES / "shop-python", tmp_path)
     with developers_servers() as servers:
         call(venv / "pytest", "-o", f"txcoord_databases=shop={servers.pg_url} billing={servers.my_url}", cwd=project,
-             SHOP_URL=servers.pg_url.replace(":", "+asyncpg:", 1), BILLING_URL=servers.my_url.replace(":", "+aiomysql:", 1))
+             SHOP_URL=servers.pg_url.replace(":", "+asyncpg:", 1),
+             BILLING_URL=servers.my_url.replace(":", "+aiomysql:", 1))
     cluster, port = request.getfixturevalue("cluster"), free_port()
-    take_orders(cluster, port, [venv / "uvicorn", f"--app-dir={project}", f"--port={port}", "--no-access-log", "shop:app"],
+    take_orders(cluster, port,
+                [venv / "uvicorn", f"--app-dir={project}", f"--port={port}", "--no-access-log", "shop:app"],
                 SHOP_URL=f"postgresql+asyncpg://app@{cluster.pg_address}/bank",
                 BILLING_URL=f"mysql+aiomysql://app@{cluster.my_address}/bank")
 
 
 def test_txcoord_dev_from_pip(venv, tmp_path):
     with two_servers() as servers, \
-            Dev([venv / "txcoord", "dev", "--yes", servers.pg_url, servers.my_url], tmp_path, ecosystem.environment()) as dev:
+            Dev([venv / "txcoord", "dev", "--yes", servers.pg_url, servers.my_url], tmp_path,
+                ecosystem.environment()) as dev:
         assert "healthy" in call(venv / "txctl", "status", TXCOORD=dev.ready().endpoint)
         for pid in dev.daemons.values():
             with open(f"/proc/{pid}/maps", encoding="utf-8") as maps:
@@ -271,7 +282,8 @@ def test_the_forked_workers_of_celery(venv, cluster):
     worker = spawn(cluster, "celery", [venv / "celery", "--app=celery_orders", "worker", "--concurrency=3",
                                        "--max-tasks-per-child=20"], **variables)
     try:
-        assert int(call(venv / "python", "-c", "import celery_orders; celery_orders.send(200)", **variables).split()[-1]) >= 10
+        assert int(call(venv / "python", "-c", "import celery_orders; celery_orders.send(200)",
+                        **variables).split()[-1]) >= 10
     finally:
         worker.child.terminate()  # Celery then ends its children.
         worker.child.wait(60)

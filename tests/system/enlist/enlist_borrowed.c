@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * enlist_borrowed - the library gives a true answer about a borrowed connection, and returns it as it was.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * enlist_calls - what programs do with enlisted connections, right and wrong, on real databases.
  *

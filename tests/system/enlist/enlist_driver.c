@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/system/enlist/enlist_driver.h"
 
 #include <stdio.h>

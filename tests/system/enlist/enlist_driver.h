@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * enlist_driver - a driver of one's own for txc_tx_enlist_cb, as a program would write it for libpq or
  * MariaDB's library.

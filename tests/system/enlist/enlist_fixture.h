@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * enlist_fixture - connections to both banks, of one's own, and what there is to see of them from outside.
  */

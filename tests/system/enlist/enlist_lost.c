@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * enlist_lost - a transaction's only branch is on the application's connection, which is lost before the
  * commit, or in it.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * enlist_misuse - mistakes of applications on enlisted connections. Each case runs on real databases, through
  * libpq's and MariaDB's handles and through callbacks.

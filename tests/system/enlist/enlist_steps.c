@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * enlist_steps - a host of txc_steps.h on real databases, which also loses and abandons its steps.
  *

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """A borrowed connection behaves as in a local transaction, and the answer about its branch is true.
 
 The suite `versions` also runs this module on MySQL (tests/plugins/test_versions.py).
@@ -50,7 +51,8 @@ def client(cluster):
 
 
 def connect(cluster, **options):
-    return contextlib.closing(pymysql.connect(unix_socket=cluster.mariadb.socket, user="app", database="bank", **options))
+    return contextlib.closing(pymysql.connect(unix_socket=cluster.mariadb.socket, user="app", database="bank",
+                                              **options))
 
 
 def run(connection, sql):

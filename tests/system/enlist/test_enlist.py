@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Enlisted connections in C: under load while processes die or stop, and in programs that use them rightly and wrongly.
 
 In each cell the application is killed or stopped around a statement that ends an enlisted branch, or a server is killed

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The application, the leader or an agent dies or stops at every step that the library takes with enlisted connections.
 
 A step is a moment before, during or after a statement on an enlisted connection, or around a message
@@ -26,11 +27,14 @@ PROGRESS = 10
 OFTEN, SELDOM, ONCE = 15, 3, 1
 
 # The library joins statements, so one text can be the step of several of these.
-PG = {"SELECT agent.rolname": SELDOM, "BEGIN": OFTEN, "SELECT txcoord.mark_enlisted": OFTEN, "PREPARE TRANSACTION": OFTEN,
+PG = {"SELECT agent.rolname": SELDOM, "BEGIN": OFTEN, "SELECT txcoord.mark_enlisted": OFTEN,
+      "PREPARE TRANSACTION": OFTEN,
       "COMMIT PREPARED": OFTEN, "ROLLBACK PREPARED": SELDOM, "COMMIT$": SELDOM, "ROLLBACK;": SELDOM}
 MY = {"XA START": OFTEN, "XA END": OFTEN, "XA PREPARE": OFTEN, "XA COMMIT": OFTEN, "XA ROLLBACK": SELDOM}
-SENT = {"EXEC": OFTEN, "COMMIT": OFTEN, "ENLISTED_DONE": OFTEN, "OUTCOME_QUERY": ONCE, "ROLLBACK": ONCE, "BRANCH_ROLLBACK": SELDOM,
-        "BRANCH_COMMIT": ONCE, "SESSION_OPEN": ONCE, "SESSION_KEEPALIVE": ONCE, "SESSION_CLOSE": ONCE, "DIRECTORY": ONCE}
+SENT = {"EXEC": OFTEN, "COMMIT": OFTEN, "ENLISTED_DONE": OFTEN, "OUTCOME_QUERY": ONCE, "ROLLBACK": ONCE,
+        "BRANCH_ROLLBACK": SELDOM,
+        "BRANCH_COMMIT": ONCE, "SESSION_OPEN": ONCE, "SESSION_KEEPALIVE": ONCE, "SESSION_CLOSE": ONCE,
+        "DIRECTORY": ONCE}
 RECEIVED = {"EXEC_REPLY": OFTEN, "OUTCOME": SELDOM, "DECISION": OFTEN, "BRANCH_ENDED": SELDOM, "SESSION_OPENED": ONCE,
             "SESSION_ALIVE": ONCE, "DIRECTORY_REPLY": ONCE, "NOT_LEADER": ONCE}
 
@@ -58,8 +62,8 @@ VARIANTS = {
     "mixed": Variant(load="mixed", victims=("app", "agent")),
     "last": Variant(last_resource=True),
     "member": Variant(role="member", victims=("app",)),
-    "group": Variant(("app+leader kill sent * PREPARED", "leader kill after send ENLISTED_DONE", "app stop before XA COMMIT",
-                      "app kill after send COMMIT"), replicas=3, load="mixed"),
+    "group": Variant(("app+leader kill sent * PREPARED", "leader kill after send ENLISTED_DONE",
+                      "app stop before XA COMMIT", "app kill after send COMMIT"), replicas=3, load="mixed"),
 }
 
 

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Runs the groups of enlist_steps.c."""
 import concurrent.futures
 

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Enlisted connections through pgbouncer, which gives each transaction a server's session for its time only.
 
 The bank's load, with several times as many connections as the pooler has sessions, while the application dies or stops.
@@ -131,7 +132,8 @@ def apart():
     with Cluster() as cluster:
         cluster.start_databases(rows=2)
         accounts(cluster)
-        cluster.postgres.psql("-c", "CREATE TABLE late (i int UNIQUE DEFERRABLE INITIALLY DEFERRED); GRANT ALL ON late TO app")
+        cluster.postgres.psql("-c", "CREATE TABLE late (i int UNIQUE DEFERRABLE INITIALLY DEFERRED); "
+                              "GRANT ALL ON late TO app")
         cluster.start_daemons()
         pooler = Pooler(cluster, "transaction")
         yield cluster, pooler
@@ -156,7 +158,8 @@ def last_session(cluster, pooler):
         poll(pooler.has_waiting_client, 20, "the rival waits for a session")
 
     rivals = []
-    with txcoord.Client(cluster.endpoint) as client, contextlib.ExitStack() as stack, concurrent.futures.ThreadPoolExecutor(1) as threads:
+    with txcoord.Client(cluster.endpoint) as client, contextlib.ExitStack() as stack, \
+            concurrent.futures.ThreadPoolExecutor(1) as threads:
         for _ in range(SESSIONS - 1):
             connect().execute("SELECT 1")
         try:

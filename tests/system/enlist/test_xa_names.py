@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Branches in PostgreSQL that a driver's own XA interface has named FORMAT_BASE64_BASE64, as pgjdbc's XAResource does.
 
 psycopg2's methods for two-phase commit make the same names.  Run as a program, this file is the application.
@@ -60,14 +61,16 @@ def cluster():
 
 def run_application(cluster, account, last_call, role="app"):
     """Returns the gtrid."""
-    done = subprocess.run([sys.executable, "-B", __file__, cluster.endpoint, cluster.postgres.conninfo(role), str(account),
+    done = subprocess.run([sys.executable, "-B", __file__, cluster.endpoint, cluster.postgres.conninfo(role),
+                           str(account),
                            str(last_call)], env=dict(os.environ, PYTHONPATH=PYTHONPATH), text=True, capture_output=True,
                           timeout=60, check=False)
     assert done.returncode == -signal.SIGKILL, done.stderr
     return done.stdout.strip()
 
 
-@pytest.mark.parametrize("account, last_call, outcome, moved", [(1, PREPARE, Code.ROLLED_BACK, 0), (2, COMMIT, Code.OK, 1)])
+@pytest.mark.parametrize("account, last_call, outcome, moved",
+                         [(1, PREPARE, Code.ROLLED_BACK, 0), (2, COMMIT, Code.OK, 1)])
 def test_the_agent_ends_a_branch_with_the_name_of_pgjdbc(cluster, account, last_call, outcome, moved):
     gtrid = run_application(cluster, account, last_call)
     poll(lambda: prepared(cluster) == 0, 30, "nothing is prepared")

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """An application of test_failover.py.  Both branches are prepared behind their last statements, and it never commits.
 
 usage: prepare_and_wait.py ENDPOINT

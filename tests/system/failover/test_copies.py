@@ -1,9 +1,10 @@
-"""Databases that fail over, and folders that are put back from a copy: what becomes of transactions that were at different
-points when the copy was taken.  A matrix on real processes: {what went back} x {how old the copy is} x {how far the
-transaction was}.  In every cell, txctl lost must list exactly the commits that a database lacks.  No superuser has set
-PostgreSQL up.
+# SPDX-License-Identifier: Apache-2.0
+"""Databases that fail over, and folders that are put back from a copy: what becomes of transactions that were at
+different points when the copy was taken.  A matrix on real processes: {what went back} x {how old the copy is} x {how
+far the transaction was}.  In every cell, txctl lost must list exactly the commits that a database lacks.  No superuser
+has set PostgreSQL up.
 
-The table in doc/operations.md must say what the tests see.
+The table in doc/operations/runbook.md must say what the tests see.
 """
 import glob
 import os
@@ -40,8 +41,9 @@ class PostgresFolder(Case):
 
 
 class PostgresDump(Case):
-    """Another server is made from a dump, which has no prepared branches.  A commit that is requested afterwards would race
-    with the agent's new lock, and be either rolled back or lost.  tests/system/failover/test_failover.py has the second case."""
+    """Another server is made from a dump, which has no prepared branches.  A commit that is requested afterwards would
+    race with the agent's new lock, and be either rolled back or lost.  tests/system/failover/test_failover.py has the
+    second case."""
     fates = tuple(fate for fate in FATES if fate != "still open")
     loses = ("then committed", "half committed", "unreported", "later")
     dump = None
@@ -148,8 +150,8 @@ class MariadbReplicaWithoutAgent(MariadbReplica):
 
 
 class MariadbFilledAnew(MariadbReplica):
-    """Then a new server with the first one's server_id is filled from the replica.  Its binary log has nothing of the time
-    before.  The payments at the replica are in both databases."""
+    """Then a new server with the first one's server_id is filled from the replica.  Its binary log has nothing of the
+    time before.  The payments at the replica are in both databases."""
 
     @staticmethod
     def _pays(application):
@@ -249,7 +251,7 @@ CASES = {
 }
 
 
-# --- the matrix ----------------------------------------------------------------------------------------------------------
+# --- the matrix -------------------------------------------------------------------------------------------------------
 
 
 @pytest.fixture(scope="session")
@@ -273,7 +275,7 @@ def run_case(name, age, template):
         return results
 
 
-# --- the table of the manual ----------------------------------------------------------------------------------------------
+# --- the table of the manual ------------------------------------------------------------------------------------------
 
 
 TRANSACTIONS = {"later": "committed after the copy", "then committed": "committed after the copy",
@@ -301,7 +303,7 @@ def rows_of(runs):
 
 
 def documented_rows():
-    manual = Path(TOP, "doc/operations.md").read_text(encoding="utf-8")
+    manual = Path(TOP, "doc/operations/runbook.md").read_text(encoding="utf-8")
     table = re.search(r"<!-- checked by tests/system/failover/test_copies.py -->\n\n((?:\|.*\n)+)", manual)[1]
     return [tuple(cell.strip() for cell in line.split("|")[1:-1]) for line in table.splitlines()[2:]]
 

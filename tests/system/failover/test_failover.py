@@ -1,6 +1,9 @@
-"""PostgreSQL fails over while transactions are under way: a standby is promoted that has everything, or that lacks the last part.
+# SPDX-License-Identifier: Apache-2.0
+"""PostgreSQL fails over while transactions are under way: a standby is promoted that has everything, or that lacks the
+last part.
 
-Each case has a standby of its own, made from the server that the case before has left.  No superuser has set PostgreSQL up.
+Each case has a standby of its own, made from the server that the case before has left.  No superuser has set PostgreSQL
+up.
 """
 import contextlib
 import json
@@ -249,7 +252,8 @@ def test_lost_commits_are_named(cluster, pair):
 
 
 def test_what_the_old_primary_has_is_not_called_lost(cluster, pair):
-    """The promoted standby lacks commits, so the old primary is put back in its place; then it is the other way round."""
+    """The promoted standby lacks commits, so the old primary is put back in its place; then it is the other way
+    round."""
     pair.follow()
     serves(cluster)
     pair.cut()
@@ -335,7 +339,8 @@ def test_a_commit_behind_a_backup_of_mariadb_is_not_taken_for_done(cluster, pair
 
 
 def test_a_planned_switchover_of_mariadb_takes_prepared_branches_along(cluster, pair):
-    """The old primary lives on, read-only, and so do the agent's connections to it; only new ones lead to the replica."""
+    """The old primary lives on, read-only, and so do the agent's connections to it; only new ones lead to the
+    replica."""
     primary = cluster.mariadb
     replica = primary.replica(cluster.path("my2"))
     cluster.others += [primary, replica]
@@ -411,7 +416,8 @@ def test_no_connection_keeps_a_branch_that_a_read_only_mariadb_cannot_end(cluste
 
 
 def lost(cluster, rm="bank_pg"):
-    """The transactions that txctl lost names, as soon as the agent serves the database and has compared it with the log."""
+    """The transactions that txctl lost names, as soon as the agent serves the database and has compared it with the
+    log."""
     def complete():
         code, out, _ = cluster.txctl("--json", "lost", rm)
         answer = json.loads(out) if code in (0, 3) else {}

@@ -1,5 +1,6 @@
-"""Databases that are not the ones they are taken for: connections enlisted under another's name, and a server that another one
-has replaced behind its address.
+# SPDX-License-Identifier: Apache-2.0
+"""Databases that are not the ones they are taken for: connections enlisted under another's name, and a server that
+another one has replaced behind its address.
 """
 import contextlib
 import functools
@@ -79,7 +80,8 @@ def test_another_database_of_postgresql_is_not_enlisted(cluster, client, server)
 
 def test_a_clone_of_mariadb_is_not_enlisted(cluster, client, server):
     with contextlib.closing(pymysql.connect(unix_socket=server.socket, user="txagent", database="bank")) as other, \
-            contextlib.closing(pymysql.connect(unix_socket=cluster.mariadb.socket, user="txagent", database="bank")) as bank:
+            contextlib.closing(pymysql.connect(unix_socket=cluster.mariadb.socket, user="txagent",
+                                               database="bank")) as bank:
         with client.begin() as tx:
             refused(Code.ERMFAIL, "leads to a copy of the database", tx.enlist, "bank_my", other)
             tx.rollback()
@@ -129,7 +131,8 @@ def test_what_is_new_runs_at_the_server_that_is_there_now(cluster, client, serve
 
 def test_connections_that_lead_to_either_server_are_noticed(cluster, client, server):
     """An address with two servers behind it: the one that is not looked through is not used."""
-    in_doubt, told = cluster.mariadb.prepared(), []  # it committed elsewhere, and is found again; first, as it may end now
+    # A branch that has committed elsewhere is found again.  It is counted first, because it may end now.
+    in_doubt, told = cluster.mariadb.prepared(), []
     before, taken_from = balance(cluster.mariadb), postgres_balance(cluster)
     left_behind = client.begin(timeout=60)
     left_behind.execute("bank_pg", "UPDATE acct SET bal = bal - 5 WHERE id = 2")
@@ -179,7 +182,8 @@ def prepare(cluster):
     cluster.mariadb.sql("GRANT CONNECTION ADMIN ON *.* TO txagent_recovery@localhost", database=None)
     cluster.postgres.psql("-c", "CREATE DATABASE other OWNER txagent", database="postgres")
     cluster.postgres.install("other")
-    cluster.postgres.psql("-c", "CREATE TABLE other AS SELECT 0 AS a; ALTER TABLE other OWNER TO txagent", database="other")
+    cluster.postgres.psql("-c", "CREATE TABLE other AS SELECT 0 AS a; ALTER TABLE other OWNER TO txagent",
+                          database="other")
     moving = cluster.path("moving")
     cluster.address = Address(moving, cluster.mariadb.socket)
     usual = cluster.agent_config("pg").split("\nrm\n")[1]

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """A standby agent takes over while a three-phase commit has a member that has only read.
 
 Such a member leaves no marker, and its row may not tell that it has only read.  So the others must remember
@@ -54,7 +55,8 @@ def test_the_leader_remembers_the_vote(cluster):
     assert_plain_commit(cluster, transfer, before)
 
 
-@pytest.mark.parametrize("point", ["send.before.PHASE2_COMMIT:1", "append.before.COMMIT:1"], ids=["the_log", "the_other_member"])
+@pytest.mark.parametrize("point", ["send.before.PHASE2_COMMIT:1", "append.before.COMMIT:1"],
+                         ids=["the_log", "the_other_member"])
 def test_a_new_leader_learns_it_from(cluster, point):
     before, coordinators = balances(cluster), Coordinators(cluster)
     transfer = begin(cluster, "--crash-at", point)

@@ -1,5 +1,6 @@
-"""Databases that are silent: a proxy acknowledges what it gets and answers nothing, or the machine of an agent dies without a
-word.
+# SPDX-License-Identifier: Apache-2.0
+"""Databases that are silent: a proxy acknowledges what it gets and answers nothing, or the machine of an agent dies
+without a word.
 """
 import os
 import signal
@@ -29,8 +30,8 @@ def my_xid(tx):
     return f"X'{tx.gtrid.encode().hex()}'"
 
 
-# Each step at which a connection goes silent: the database's proxy, what the agent says there, and whether its session is told by
-# the statement that it ran.
+# Each step at which a connection goes silent: the database's proxy, what the agent says there, and whether its session
+# is told by the statement that it ran.
 STEPS = {
     "pg statement": ("pg", lambda tx: ("UPDATE acct", tx.gtrid), False),
     "pg prepare": ("pg", lambda tx: ("PREPARE TRANSACTION", pg_gid(tx)), False),
@@ -68,7 +69,8 @@ class Transfer(threading.Thread):
         server, words, tagged = STEPS[self.step]
         tx = self.client.begin(timeout=25)
         note = f" /* {tx.gtrid} */"
-        trap = self.cluster.proxies[server].set(Trap(*words(tx), answer=self.answer, behind=tx.gtrid if tagged else None))
+        trap = self.cluster.proxies[server].set(Trap(*words(tx), answer=self.answer, behind=tx.gtrid if tagged
+                                                     else None))
         try:
             tx.execute("bank_pg", f"UPDATE acct SET bal = bal - 5 WHERE id = {self.account}{note}")
             tx.execute("bank_my", f"UPDATE acct SET bal = bal + 5 WHERE id = {self.account}{note}")
@@ -132,7 +134,8 @@ def test_a_silent_scan_and_a_silent_fence_are_repeated(cluster, client):
              cluster.proxies["my"].set(Trap("XA RECOVER", answer=True)),
              cluster.proxies["pg"].set(Trap("pg_terminate_backend", answer=False)),
              cluster.proxies["my"].set(Trap("KILL CONNECTION", answer=False))]
-    transfers = [Transfer(cluster, client, account, step, True) for account, step in ((21, "pg commit"), (22, "my commit"))]
+    transfers = [Transfer(cluster, client, account, step, True)
+                 for account, step in ((21, "pg commit"), (22, "my commit"))]
     for one in transfers:
         one.start()
     for one in transfers:
@@ -164,7 +167,8 @@ def set_standby(server, name):
     def is_in_force():
         """The checkpointer tells it to the others: some commits may pass before."""
         if not probes or not probes[-1].is_alive():
-            probes.append(threading.Thread(target=server.psql, args=("-c", "SELECT pg_logical_emit_message(true, 'probe', '')")))
+            probes.append(threading.Thread(target=server.psql,
+                                           args=("-c", "SELECT pg_logical_emit_message(true, 'probe', '')")))
             probes[-1].start()
         return waits_for_standby(server)
 
@@ -188,7 +192,8 @@ def test_a_wait_for_the_synchronous_standby_is_not_cut_off(cluster, client):
         commit.start()
         session = poll(lambda: waits_for_standby(server), 30, f"{step} waits for the standby")
         time.sleep(LOOK + 3)
-        assert step in session and waits_for_standby(server) == session, f"{step} waits still: {waits_for_standby(server)}"
+        assert step in session and waits_for_standby(server) == session, \
+            f"{step} waits still: {waits_for_standby(server)}"
         set_standby(server, "")
         commit.join(30)
         assert not commit.is_alive(), f"{step} was done"
@@ -232,7 +237,8 @@ def test_an_agent_that_lives_is_not_replaced(cluster, client):
         time.sleep(MOMENT)
         assert is_served(client, 24, timeout=60), "served"
     for name in ("agent_pg_second", "agent_my_second"):
-        assert "another agent" in log(cluster, name) and TAKEN not in log(cluster, name), f"it waits: {log(cluster, name)}"
+        assert "another agent" in log(cluster, name) and TAKEN not in log(cluster, name), \
+            f"it waits: {log(cluster, name)}"
         cluster.processes[name].stop()
 
 
@@ -263,7 +269,8 @@ class Load(threading.Thread):
                     tx.commit()
                     self.told[tx.gtrid] = Code.OK
                 except txcoord.OutcomeError as error:
-                    self.told[tx.gtrid] = client.outcome(tx.gtrid, timeout=60) if error.code == Code.UNKNOWN else error.code
+                    self.told[tx.gtrid] = client.outcome(tx.gtrid, timeout=60) if error.code == Code.UNKNOWN \
+                        else error.code
                 except txcoord.Error:
                     self.told[tx.gtrid] = Code.ROLLED_BACK  # it never asked for the commit
                 tx.close()
@@ -292,8 +299,8 @@ def prepared_in(cluster, kind):
 
 
 def replaced(cluster, kind, accounts, stops=True):
-    """The agent's machine stops in the middle of its work, with all that is under way to its database, and wakes up when
-    another agent has taken its place.  Without `stops`: it only loses the way to its database."""
+    """The agent's machine stops in the middle of its work, with all that is under way to its database, and wakes up
+    when another agent has taken its place.  Without `stops`: it only loses the way to its database."""
     old, new, server = f"agent_{kind}", f"agent_{kind}_new", cluster.postgres if kind == "pg" else cluster.mariadb
     seen = {name: len(log(cluster, name)) for name in (old, new)}  # by an earlier case
     loads = [Load(cluster, account) for account in accounts]
@@ -343,7 +350,8 @@ def prepare(cluster):
     cluster.start_databases(rows=100, balance=BALANCE)
     os.mkdir(cluster.path("proxy"))
     os.chmod(cluster.path("proxy"), 0o755)
-    sockets = {"pg": (os.path.join(cluster.path("proxy"), ".s.PGSQL.5432"), os.path.join(cluster.postgres.folder, ".s.PGSQL.5432")),
+    sockets = {"pg": (os.path.join(cluster.path("proxy"), ".s.PGSQL.5432"),
+                      os.path.join(cluster.postgres.folder, ".s.PGSQL.5432")),
                "my": (os.path.join(cluster.path("proxy"), "my"), cluster.mariadb.socket)}
     cluster.proxies = {kind: Proxy(*both) for kind, both in sockets.items()}
     for kind, plain, proxied in (("pg", f"host={cluster.postgres.folder} ", f"host={cluster.path('proxy')} "),

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Standby agents that take over, and databases that fail over, under the load of the bank.
 
 Two agents offer both databases, with the default settings.  Each case has an installation of its own.  The
@@ -38,7 +39,8 @@ class Site:
         self.move_addresses()
         self.bank = bank_for(cluster, THREADS, mode, load)
         rms = cluster.agent_config("both").split("\nrm\n")[1]
-        rms = rms.replace(cluster.postgres.folder, cluster.path("to_pg")).replace(cluster.mariadb.folder, cluster.path("to_my"))
+        rms = rms.replace(cluster.postgres.folder,
+                          cluster.path("to_pg")).replace(cluster.mariadb.folder, cluster.path("to_my"))
         cluster.sections |= dict.fromkeys(AGENTS, rms)
         cluster.start_daemons()
         self.bank.start_load()
@@ -57,7 +59,8 @@ class Site:
 
     def server_of(self, rm):
         """The agent that the leader has chosen."""
-        return poll(lambda: self.cluster.rms().get(rm, {}).get("agent"), BLOCKADE, f"an agent serves {rm}").removeprefix("agent_")
+        return poll(lambda: self.cluster.rms().get(rm, {}).get("agent"), BLOCKADE,
+                    f"an agent serves {rm}").removeprefix("agent_")
 
     def agent(self, kind):
         return self.cluster.processes[f"agent_{kind}"]
@@ -69,7 +72,10 @@ class Site:
         poll(all_have_one, BLOCKADE, "each database has a standby agent")
 
     def outage(self, kind, number):
-        """Sends a signal to an agent.  Returns the time until the other one serves both databases, and transfers commit."""
+        """Sends a signal to an agent.
+
+        Returns the time until the other one serves both databases, and transfers commit.
+        """
         self.await_standbys()
         began = time.monotonic()
         self.agent(kind).signal(number)
@@ -142,13 +148,17 @@ class Site:
         violations = self.bank.violations()
         torn = {one.gtrid for one in violations if one.kind == "torn"}
         assert len(torn) >= 40, "the failover has lost commits"
-        # The load also has transactions that write in PostgreSQL, but into no ledger.  No ledger shows if they are lost.
-        unseen = {gtrid for gtrid, one in self.bank.history.transactions.items() if one.kind == WRITES and rm == "bank_pg"}
+        # The load also has transactions that write in PostgreSQL, but into no ledger.  No ledger shows if they are
+        # lost.
+        unseen = {gtrid for gtrid, one in self.bank.history.transactions.items() if one.kind == WRITES and
+                  rm == "bank_pg"}
         # If the failover meets the commit of such a transaction, its outcome is mixed, like that of a torn transfer.
         mixed = {one.gtrid for one in violations if one.kind == "heuristic"} & unseen
-        others = [str(one) for one in violations if one.gtrid not in torn and not (one.kind == "heuristic" and one.gtrid in mixed)]
+        others = [str(one) for one in violations if one.gtrid not in torn and
+                  not (one.kind == "heuristic" and one.gtrid in mixed)]
         assert not others, "all answers about the other transfers are true:\n" + "\n".join(others[:5])
-        poll(lambda: lost(self.cluster, rm) >= torn | mixed, BLOCKADE, f"txctl lost lists all {len(torn | mixed)} lost commits")
+        poll(lambda: lost(self.cluster, rm) >= torn | mixed, BLOCKADE,
+             f"txctl lost lists all {len(torn | mixed)} lost commits")
         listed = {name: lost(self.cluster, name) - unseen for name in BANKS}
         assert listed == {name: torn if name == rm else set() for name in BANKS}, \
             f"it lists no others: {(listed[BANKS[0]] | listed[BANKS[1]]) - torn}"
@@ -347,5 +357,5 @@ def test_three_phase_commit_needs_no_operator_after_an_agent_is_lost(template, s
     for with_coordinator, results in losses.items():
         times = [took for count, took in results if count] or [0]
         print(f"    {len(results)} losses {'with' if with_coordinator else 'without'} the coordinator left "
-              f"{sum(count for count, _ in results)} branches; all had ended after {statistics.median(times):.1f} s in the "
-              f"median, and {max(times):.1f} s at most", flush=True)
+              f"{sum(count for count, _ in results)} branches; all had ended after {statistics.median(times):.1f} "
+              f"s in the median, and {max(times):.1f} s at most", flush=True)

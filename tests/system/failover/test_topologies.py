@@ -1,8 +1,10 @@
-"""Transfers go on while a replicated database changes its primary: Patroni, MariaDB's replication, and Group Replication.
+# SPDX-License-Identifier: Apache-2.0
+"""Transfers go on while a replicated database changes its primary: Patroni, MariaDB's replication, and Group
+Replication.
 
-A cell is one topology and one fault, in an installation of its own.  Agents run the SQL of some transfers, and others run on
-enlisted connections.  A plain client writes to the same database without txcoord, and its outage is the yardstick.  The cells
-measure time, so they need a machine that is not overloaded.
+A cell is one topology and one fault, in an installation of its own.  Agents run the SQL of some transfers, and others
+run on enlisted connections.  A plain client writes to the same database without txcoord, and its outage is the
+yardstick.  The cells measure time, so they need a machine that is not overloaded.
 
 MySQL comes from conda-forge.  With TXC_KEEP=1 a cell keeps its directory, which has all logs.
 """
@@ -33,7 +35,8 @@ pytestmark = [pytest.mark.long, pytest.mark.topologies]
 MYSQL = "mysql-server=8.4"
 GALERA = "/usr/lib/galera/libgalera_smm.so"
 PAUSE = 0.1  # seconds between two transactions of a client
-LAG = 1  # seconds before a failure in which the primary reaches no replica, so that asynchronous replication loses commits
+# For so many seconds before a failure, the primary reaches no replica.  Asynchronous replication then loses commits.
+LAG = 1
 MARGIN = 5  # seconds by which an outage may be longer than that of the plain client
 DRIVER_ERRORS = (psycopg2.Error, pymysql.Error)
 
@@ -121,7 +124,8 @@ class Executed(Client):
             try:
                 for rm, sign in (("bank_pg", "-"), ("bank_my", "+")):
                     self.execute(tx, rm, [f"UPDATE acct SET bal = bal {sign} 1 WHERE id = {self.account}",
-                                          f"INSERT INTO ledger (gtrid, from_id, to_id, amount) VALUES ('{tx.gtrid}', 0, 0, 1)"])
+                                          f"INSERT INTO ledger (gtrid, from_id, to_id, amount) VALUES ('{tx.gtrid}', "
+                                          "0, 0, 1)"])
                     time.sleep(PAUSE / 2)  # so that most faults meet an open branch
                 tx.commit()
                 told = Code.OK
@@ -190,7 +194,10 @@ def partition(topology):
 
 @contextlib.contextmanager
 def installation(kind=None, synchronous=True):
-    """Yields a cluster whose daemons have not started yet, and its replicated database.  Agents have their default times."""
+    """Yields a cluster whose daemons have not started yet, and its replicated database.
+
+    Agents have their default times.
+    """
     assert not missing(), f"this test needs {missing()}"
     network = Network(3)
     settings = {"connections": 8, "lease": "10s", "inquiry": "2s", "heartbeat": "1s", "scan": "10s"}
@@ -249,7 +256,8 @@ def judge(cluster, clients, may_lose):
     """Prints the figures of a cell, and checks them."""
     poll(lambda: prepared(cluster) == 0, 30, "nothing is prepared any more")
     poll(lambda: "nothing is in doubt" in cluster.txctl("in-doubt", "--older", "0")[1], 30, "nothing is in doubt")
-    in_pg, in_my = ({row[0] for row in server.rows("SELECT gtrid FROM ledger")} for server in (cluster.postgres, cluster.mariadb))
+    in_pg, in_my = ({row[0] for row in server.rows("SELECT gtrid FROM ledger")}
+                    for server in (cluster.postgres, cluster.mariadb))
     torn, listed, told = in_pg ^ in_my, listed_as_lost(cluster), final_outcomes(cluster, clients)
     outages = {kind: max(one.outage() for one in clients if type(one) is kind) for kind in (Plain, Executed, Enlisted)}
     print(f"    {len(in_pg & in_my)} transfers, {len(torn)} torn, {len(listed)} listed; outage: " +
@@ -263,7 +271,8 @@ def judge(cluster, clients, may_lose):
     assert all(told[gtrid] != Code.ROLLED_BACK for gtrid in torn), "no torn transfer is called rolled back"
     final_errors = sum((one.final_errors for one in clients), collections.Counter())
     assert not final_errors, f"every error is retryable: {dict(final_errors)}"
-    assert max(outages.values()) <= outages[Plain] + MARGIN, f"the outage is at most {MARGIN} s longer than the plain client's"
+    assert max(outages.values()) <= outages[Plain] + MARGIN, \
+        f"the outage is at most {MARGIN} s longer than the plain client's"
 
 
 @pytest.mark.parametrize("fault", [switchover, kill, partition])
@@ -273,7 +282,8 @@ def test_a_change_of_primary(kind, synchronous, fault):
         start_daemons(cluster, topology)
         logging.basicConfig(filename=cluster.path("clients.log"), level=logging.INFO, format="%(asctime)s %(message)s",
                             force=True)
-        clients = [one(cluster, topology, account) for account, one in enumerate((Plain, Executed, Executed, Enlisted, Enlisted))]
+        clients = [one(cluster, topology, account)
+                   for account, one in enumerate((Plain, Executed, Executed, Enlisted, Enlisted))]
         for client in clients:
             client.start()
         await_commits(clients, 10, "all clients commit")
@@ -298,7 +308,8 @@ def expect_refusal(cluster, server, *words):
     with contextlib.suppress(FileNotFoundError):
         os.remove(cluster.path("agent_my.log"))
     cluster.start_agent("my")
-    poll(lambda: any(end in cluster.tail("agent_my", 100) for end in ("not served", "serving 1 of 1")), 30, "the agent decides")
+    poll(lambda: any(end in cluster.tail("agent_my", 100) for end in ("not served", "serving 1 of 1")), 30,
+         "the agent decides")
     cluster.processes["agent_my"].kill()
     log = cluster.tail("agent_my", 100)
     assert all(word in log for word in ("not served", *words)), f"the agent refuses the server: {log}"

@@ -1,3 +1,5 @@
+// SPDX-License-Identifier: Apache-2.0
+
 // These tests need the cluster that test_go.py starts. This file has what they share.
 package tests
 

@@ -1,3 +1,5 @@
+// SPDX-License-Identifier: Apache-2.0
+
 // A branch behaves like a local transaction, and its connection comes back as it was.
 package tests
 

@@ -1,3 +1,5 @@
+// SPDX-License-Identifier: Apache-2.0
+
 // These tests are about Client.ReadOnly and Client.Recorded.
 package tests
 

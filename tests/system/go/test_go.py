@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The Go package, with Debian's Go and drivers.  The cases themselves are the Go tests of this directory.
 
 --rounds says how many orders are booked under faults (default: 400).  "contrib/check go-orders" books 10,000.
@@ -19,7 +20,7 @@ from enlisted import accounts
 from shop import TOP, Gate
 
 HERE = Path(__file__).parent
-PACKAGE, EXAMPLE, GUIDE = Path(TOP, "contrib/go"), Path(TOP, "doc/examples/transfer.go"), Path(TOP, "doc/go.md")
+PACKAGE, EXAMPLE, GUIDE = Path(TOP, "contrib/go"), Path(TOP, "doc/examples/transfer.go"), Path(TOP, "doc/guide/go.md")
 
 
 def run(*command, **options):
@@ -94,7 +95,7 @@ def test_the_transfer_of_the_guide_has_at_most_20_lines_and_runs(go, gopath, clu
     with pytest.raises(AssertionError, match="check constraint"):
         run(gopath / "transfer", "9000000", env=cluster.environment())
     assert balances(cluster) == (pg - 5, my + 5)
-    assert examples.blocks("doc/go.md", "go")[0] in EXAMPLE.read_text().expandtabs(4)
+    assert examples.blocks("doc/guide/go.md", "go")[0] in EXAMPLE.read_text().expandtabs(4)
     transfer = examples.runner(cluster, gopath / "transfer", "5")
     examples.check_refusals(cluster, transfer)
     examples.check_unknown_outcome(cluster, transfer, gate=cluster.gate)

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Transactions over HTTP.  Each answer is checked against openapi.json."""
 import concurrent.futures
 import contextlib
@@ -36,7 +37,8 @@ def json_schema(schema):
 
 
 def conforms(value, schema):
-    errors = list(jsonschema.Draft4Validator(json_schema(schema | {"components": OPENAPI["components"]})).iter_errors(value))
+    errors = list(jsonschema.Draft4Validator(json_schema(schema | {"components": OPENAPI["components"]})).iter_errors(
+        value))
     assert not errors, f"{value} is as openapi.json says: {errors[:1]}"
 
 
@@ -45,7 +47,8 @@ def request(gate, method, path, body=None, **headers):
         name.replace("_", "-"): value for name, value in headers.items()}
     answer = send(gate.port, method, path, body, headers)
     if answer.status >= 400:
-        assert answer.headers["Content-Type"] == "application/problem+json" and answer.body["status"] == answer.status, \
+        assert answer.headers["Content-Type"] == "application/problem+json" and \
+            answer.body["status"] == answer.status, \
             "a problem"
         conforms(answer.body, {"$ref": "#/components/schemas/Problem"})
         return answer
@@ -66,7 +69,8 @@ def ok(answer):
 
 def refused(answer, status, retry="no", **more):
     expected = {"status": status, "retry": retry} | more
-    assert answer.status == status and expected.items() <= answer.body.items(), f"refused with {expected}: {answer.body}"
+    assert answer.status == status and expected.items() <= answer.body.items(), \
+        f"refused with {expected}: {answer.body}"
 
 
 class Tx:
@@ -94,8 +98,8 @@ class Tx:
         return request(self.gate, "DELETE", self.path)
 
     def state(self):
-        """txgate says "unknown" if the coordinator needs more than a moment, as it may on a busy machine.  It says "pending"
-        until the coordinator has heard of each branch's end."""
+        """txgate says "unknown" if the coordinator needs more than a moment, as it may on a busy machine.  It says
+        "pending" until the coordinator has heard of each branch's end."""
         def known():
             state = ok(request(self.gate, "GET", self.path))["state"]
             return state not in ("unknown", "pending") and state
@@ -112,7 +116,8 @@ def moves(shop, account, amount):
 
 
 def waiting(shop):
-    return int(shop.postgres.psql("-c", "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' OR wait_event = 'PgSleep'"))
+    return int(shop.postgres.psql("-c", "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' OR "
+                                  "wait_event = 'PgSleep'"))
 
 
 @pytest.fixture(scope="module")
@@ -144,7 +149,8 @@ def test_the_description_is_valid_openapi(shop):
 
 def test_a_snapshot_does_not_change_and_ends_in_both_ways(shop):
     def read_balances(tx):
-        return tuple(int(ok(tx.sql(rm, "SELECT bal FROM acct WHERE id = 1"))["rows"][0][0]) for rm in ("bank_pg", "bank_my"))
+        return tuple(int(ok(tx.sql(rm, "SELECT bal FROM acct WHERE id = 1"))["rows"][0][0])
+                     for rm in ("bank_pg", "bank_my"))
 
     before, first, second = balances(shop), Tx(shop.gate, snapshot=BANKS), Tx(shop.gate, snapshot=BANKS)
     ok(Tx(shop.gate).transfer(1).commit())
@@ -157,7 +163,8 @@ def test_a_snapshot_does_not_change_and_ends_in_both_ways(shop):
 def test_a_snapshot_refuses_writes_and_own_connections(shop):
     refused(Tx(shop.gate, snapshot=BANKS).sql("bank_pg", "UPDATE acct SET bal = 0"), 409, code="TXC_EREFUSED")
     tx = Tx(shop.gate, snapshot=BANKS)
-    refused(request(shop.gate, "PUT", f"{tx.path}/connections/bank_pg", {"dialect": "postgresql"}), 400, state="rolled_back")
+    refused(request(shop.gate, "PUT", f"{tx.path}/connections/bank_pg", {"dialect": "postgresql"}), 400,
+            state="rolled_back")
 
 
 def test_a_wrong_snapshot_is_refused_and_takes_no_place(shop):
@@ -165,7 +172,8 @@ def test_a_wrong_snapshot_is_refused_and_takes_no_place(shop):
         refused(request(shop.gate, "POST", "/v1/transactions", {"snapshot": snapshot}), 400)
     for option in ({"mode": "3pc"}, {"isolation": "serializable"}, {"batch": True}):
         refused(request(shop.gate, "POST", "/v1/transactions", {"snapshot": BANKS} | option), 400)
-    refused(request(shop.gate, "POST", "/v1/oneshot", {"snapshot": BANKS, "statements": [{"rm": "bank_pg", "sql": "SELECT 1"}]}), 400)
+    refused(request(shop.gate, "POST", "/v1/oneshot",
+                    {"snapshot": BANKS, "statements": [{"rm": "bank_pg", "sql": "SELECT 1"}]}), 400)
     ok(Tx(shop.gate, snapshot=BANKS).commit())
 
 
@@ -192,13 +200,15 @@ def test_it_commits_and_rolls_back_in_each_mode(shop):
             refused(tx.rollback(), 409)
             refused(tx.sql("bank_pg", "SELECT 1"), 409)
             tx = Tx(shop.gate, mode=mode).transfer(1)
-            assert tx.rollback().status == tx.rollback().status == 204 and tx.state() == "rolled_back", "rolled back, twice"
+            assert tx.rollback().status == tx.rollback().status == 204 and tx.state() == "rolled_back", \
+                "rolled back, twice"
             refused(tx.commit(), 409, state="rolled_back")
     ok(Tx(shop.gate).commit())
 
 
 def test_values_are_exact(shop):
-    params = [2**63 - 1, {"decimal": "12345678901234567890.10"}, {"bytes": "00ff5c"}, "ü'\\", None, {"date": "2024-02-29"}]
+    params = [2**63 - 1, {"decimal": "12345678901234567890.10"}, {"bytes": "00ff5c"}, "ü'\\", None,
+              {"date": "2024-02-29"}]
     expected = [str(2**63 - 1), "12345678901234567890.10", "00ff5c", "ü'\\", None, "2024-02-29"]
     tx = Tx(shop.gate)
     result = ok(tx.sql("bank_pg", "SELECT $1, $2, $3, $4::text, $5::text, $6, $7", *params, True))
@@ -225,7 +235,8 @@ def test_a_refused_request_rolls_back(shop):
     wrong = [(404, method, path, statement, {}) for method, path in (
         ("POST", second), ("PUT", "/statement/2"), ("PUT", "/statements/"), ("POST", "/statements"), ("PUT", ""),
         ("POST", "/commit/"), ("POST", "/abort"), ("DELETE", second))]
-    wrong += [(422, "PUT", f"/statements/{number}", statement, {}) for number in ("1", "3", "0", "-1", "x", "2/", "9" * 30)]
+    wrong += [(422, "PUT", f"/statements/{number}", statement, {})
+              for number in ("1", "3", "0", "-1", "x", "2/", "9" * 30)]
     wrong += [(400, "PUT", second, body, {}) for body in bodies]
     wrong += [(413, "PUT", second, body, {}) for body in (b" " * (5 << 20), b"[" + b"{}," * 100000 + b"{}]")]
     wrong += [(404, "GET", second, None, {}),
@@ -242,7 +253,8 @@ def test_a_refused_request_rolls_back(shop):
         for status, method, path, body, headers in wrong:
             tx = begun_transfer(shop.gate)
             answer, commit = request(shop.gate, method, tx.path + path, body, **headers), tx.commit()
-            assert commit.status == 409, f"no commit after {method} {path} {headers} has got {answer.body}: {commit.body}"
+            assert commit.status == 409, \
+                f"no commit after {method} {path} {headers} has got {answer.body}: {commit.body}"
             refused(answer, status, state="rolled_back")
             refused(commit, 409, state="rolled_back")
             assert answer.body["detail"][:100] in commit.body["detail"], f"the commit says why: {commit.body}"
@@ -266,7 +278,8 @@ def test_a_request_that_is_not_repeated_stops_the_commit(shop):
         for repeats in (False, True) if body else (False,):
             with moves(shop, 1, 5 * repeats), socket.create_connection(("127.0.0.1", shop.gate.port), 30) as peer:
                 tx = begun_transfer(shop.gate)
-                peer.sendall(f"PUT {tx.path}{path} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {shop.gate.key}\r\n"
+                peer.sendall(f"PUT {tx.path}{path} HTTP/1.1\r\nHost: localhost\r\nAuthorization: "
+                             f"Bearer {shop.gate.key}\r\n"
                              "Content-Length: 99\r\nExpect: 100-continue\r\n\r\n".encode())
                 assert b" 100 " in peer.recv(100), "txgate waits for the body"
                 if repeats:
@@ -301,15 +314,18 @@ def test_a_repeated_commit_tells_of_a_hold_that_has_lapsed(shop):
     shop.proxy.reset()
     poll(lambda: tx.state() == "mixed", 30, "it is mixed")
     # txgate repeats its first answer, with the service pending, if the coordinator needs more than a moment.
-    refused(poll(lambda: (answer := tx.commit()).status != 200 and answer, 30, "the commit tells it"), 500, state="mixed")
+    refused(poll(lambda: (answer := tx.commit()).status != 200 and answer, 30, "the commit tells it"), 500,
+            state="mixed")
 
 
 def test_an_error_says_what_the_database_said_and_rolls_back(shop):
     with moves(shop, 1, 0):
         tx = Tx(shop.gate).transfer(1)
-        refused(tx.sql("bank_my", "INSERT INTO acct VALUES (2, 0)"), 409, state="rolled_back", rm="bank_my", sqlstate="23000", number=1062)
+        refused(tx.sql("bank_my", "INSERT INTO acct VALUES (2, 0)"), 409, state="rolled_back", rm="bank_my",
+                sqlstate="23000", number=1062)
         refused(tx.commit(), 409, state="rolled_back", number=1062)
-        refused(Tx(shop.gate).sql("bank_pg", "DO $$BEGIN RAISE SQLSTATE '40001'; END$$"), 409, "transaction", sqlstate="40001")
+        refused(Tx(shop.gate).sql("bank_pg", "DO $$BEGIN RAISE SQLSTATE '40001'; END$$"), 409, "transaction",
+                sqlstate="40001")
         refused(Tx(shop.gate).sql("bank_pg", "SELECT generate_series(1, 100000)"), 409, code="TXC_ELIMIT")
         refused(Tx(shop.gate).transfer(1).commit(statements=3), 409, "transaction", state="rolled_back")
 
@@ -319,7 +335,8 @@ def test_a_repeated_request_has_its_effect_once(shop):
         tx = Tx(shop.gate)
         for number, body in enumerate(({"rm": "bank_pg", "sql": "UPDATE acct SET bal = bal - 5 WHERE id = 1"},
                                        {"rm": "bank_my", "sql": "UPDATE acct SET bal = bal + 5 WHERE id = 1"}), 1):
-            answers = list(threads.map(lambda _: request(shop.gate, "PUT", f"{tx.path}/statements/{number}", body), range(6)))
+            answers = list(threads.map(lambda _: request(shop.gate, "PUT", f"{tx.path}/statements/{number}", body),
+                                       range(6)))
             assert ({(one.status, one.body.get("retry")) for one in answers} -
                     {(504, "request")} == {(200, None)}), f"each is answered, or told to ask again: {answers}"
         assert ok(tx.commit()) == ok(tx.commit()), "committed, twice"
@@ -350,7 +367,8 @@ def test_any_txgate_knows_how_it_ended(shop):
         both, one, open_ = Tx(first).transfer(1), Tx(first), Tx(first).transfer(2)
         ok(one.sql("bank_pg", "UPDATE acct SET bal = bal + 1 WHERE id = 3"))
         ok(both.commit()), ok(one.commit())
-        refused(request(shop.gate, "PUT", f"{open_.path}/statements/3", {"rm": "bank_pg", "sql": "SELECT 1"}), 504, "request")
+        refused(request(shop.gate, "PUT", f"{open_.path}/statements/3", {"rm": "bank_pg", "sql": "SELECT 1"}), 504,
+                "request")
         first.kill()
         both.gate = one.gate = open_.gate = shop.gate
         assert ok(both.commit())["state"] == ok(one.commit())["state"] == one.state() == "committed", "committed"
@@ -368,7 +386,8 @@ def test_overload_refuses_only_begin(shop):
             idle.enter_context(socket.create_connection(("127.0.0.1", shop.gate.port)))
         answer = request(shop.gate, "POST", "/v1/transactions", {})
         refused(answer, 503, "request", code="TXC_EOVERLOAD")
-        assert (answer.headers["Retry-After"], answer.headers["Connection"]) == ("1", "close"), "it says when, and closes"
+        assert (answer.headers["Retry-After"], answer.headers["Connection"]) == ("1", "close"), \
+            "it says when, and closes"
         ok(holder.sql("bank_my", "SELECT 1"))
         ok(holder.commit())
         for one in others:
@@ -404,7 +423,8 @@ def test_slow_programs_do_not_get_past_the_limit(shop):
         return answer.status == 201 and f"/v1/transactions/{answer.body['id']}"
 
     paths = [poll(begin, 30, "there is room") for _ in range(2 * MAX_TRANSACTIONS)]
-    answers = [request(shop.gate, "PUT", f"{path}/statements/1", {"rm": "bank_pg", "sql": "SELECT 1"}) for path in paths]
+    answers = [request(shop.gate, "PUT", f"{path}/statements/1", {"rm": "bank_pg", "sql": "SELECT 1"})
+               for path in paths]
     assert [one.status for one in answers].count(200) <= MAX_TRANSACTIONS, "no more than the limit work"
     for path in paths:
         ok(request(shop.gate, "DELETE", path))
@@ -510,8 +530,8 @@ def test_the_problem_of_a_one_shot_names_its_statement(shop):
         for batch in (False, True):
             answer = oneshot(shop.gate, *transfer(1), select | {"rows": 0}, batch=batch)
             refused(answer, 409, state="rolled_back", statement=2, code="TXC_EROWS", rm="bank_my")
-            refused(oneshot(shop.gate, *transfer(1), {"rm": "bank_pg", "sql": "SELECT 1 / 0"}, select, batch=batch), 409,
-                    state="rolled_back", statement=2, sqlstate="22012")
+            refused(oneshot(shop.gate, *transfer(1), {"rm": "bank_pg", "sql": "SELECT 1 / 0"}, select, batch=batch),
+                    409, state="rolled_back", statement=2, sqlstate="22012")
         for wrong in ({"row": 1}, {"rows": -1}, {"rows": "1"}, {"rows": None}, {"last": True}, {"params": [[]]}):
             refused(oneshot(shop.gate, *transfer(1), select | wrong), 400, statement=2)
         refused(oneshot(shop.gate, *transfer(1), select | {"rm": "other"}), 403, statement=2)
@@ -531,7 +551,8 @@ def test_a_committed_one_shot_is_no_error_because_of_its_results(shop):
 def test_one_shots_count_as_open_and_end_when_txgate_stops(shop):
     gate = Gate(shop, "--max-transactions", "1", name="txgate_stops", keys=shop.gate).start()
     with moves(shop, 1, 0):
-        sleeper = threads.submit(oneshot, gate, *transfer(1), {"rm": "bank_pg", "sql": "SELECT pg_sleep(600)"}, timeout=600)
+        sleeper = threads.submit(oneshot, gate, *transfer(1), {"rm": "bank_pg", "sql": "SELECT pg_sleep(600)"},
+                                 timeout=600)
         poll(lambda: waiting(shop), 30, "the statement runs")
         refused(oneshot(gate, *transfer(1)), 503, "request")
         assert shop.processes["txgate_stops"].stop() == 0
@@ -540,12 +561,16 @@ def test_one_shots_count_as_open_and_end_when_txgate_stops(shop):
 
 
 def test_only_requests_with_one_key_share_a_batch(shop):
-    """Each request has a connection and a trace of its own.  The databases' transaction ids confirm the ids of the answers."""
+    """Each request has a connection and a trace of its own.
+
+    The databases' transaction ids confirm the ids of the answers.
+    """
     keys = [shop.gate.key, shop.gate.new_key("client", "batcher", "--rm", "bank_pg")]
     sharers = set()
 
     def send_one(number):
-        headers = {"Authorization": f"Bearer {keys[number % 2]}", "traceparent": f"00-{number + 1:032x}-00f067aa0ba902b7-01"}
+        headers = {"Authorization": f"Bearer {keys[number % 2]}",
+                   "traceparent": f"00-{number + 1:032x}-00f067aa0ba902b7-01"}
         statement = {"rm": "bank_pg", "sql": "SELECT $1, txid_current(), pg_sleep(0.005)", "params": [number]}
         answer = ok(oneshot(shop.gate, statement, batch=True, headers=headers))
         (own, xid, _), = answer["results"][0]["rows"]
@@ -554,12 +579,14 @@ def test_only_requests_with_one_key_share_a_batch(shop):
 
     def both_keys_have_shared():
         answers = list(threads.map(send_one, range(MAX_TRANSACTIONS)))
-        assert len(set(answers)) == len({gtrid for _, gtrid, _ in answers}) == len({xid for _, _, xid in answers}), answers
+        assert len(set(answers)) == len({gtrid for _, gtrid, _ in answers}) == len({xid for _, _, xid in answers}), \
+            answers
         sharers.update(answer[0] for answer in answers if answers.count(answer) > 1)
         return len(sharers) == 2
 
     poll(both_keys_have_shared, 120, "requests of each key share a batch")
-    refused(oneshot(shop.gate, *transfer(1), batch=True, headers={"Authorization": f"Bearer {keys[1]}"}), 403, statement=1)
+    refused(oneshot(shop.gate, *transfer(1), batch=True, headers={"Authorization": f"Bearer {keys[1]}"}), 403,
+            statement=1)
 
 
 # --- who may ask
@@ -568,7 +595,8 @@ def test_only_requests_with_one_key_share_a_batch(shop):
 def test_a_transaction_answers_only_to_its_key(shop):
     before = read(shop.gate.keyring)
     other = Gate(shop, keys=shop.gate)
-    other.port, other.url, other.key = shop.gate.port, shop.gate.url, shop.gate.new_key("client", "other", "--rm", "bank_my")
+    other.port, other.url, other.key = shop.gate.port, shop.gate.url, \
+        shop.gate.new_key("client", "other", "--rm", "bank_my")
     with moves(shop, 1, 5):
         tx = Tx(shop.gate).transfer(1)
         for method, path, body in (("GET", "", None), ("DELETE", "", None), ("POST", "/commit", {}),
@@ -576,7 +604,8 @@ def test_a_transaction_answers_only_to_its_key(shop):
                                    ("PUT", "/connections/bank_my", {"dialect": "mariadb"})):
             refused(request(other, method, tx.path + path, body), 403)
         for key in (f"Bearer {other.key}", "Bearer " + "0" * 40, None):  # their mistakes must not roll it back
-            for method, path, body in (("PUT", "/statements/3", b"{"), ("POST", "/nothing", {}), ("GET", "/commit", {})):
+            for method, path, body in (("PUT", "/statements/3", b"{"), ("POST", "/nothing", {}),
+                                       ("GET", "/commit", {})):
                 answer = request(shop.gate, method, tx.path + path, body, Authorization=key)
                 assert answer.status >= 400 and "state" not in answer.body, f"refused, without a state: {answer.body}"
         ok(tx.commit())
@@ -611,8 +640,10 @@ def test_it_serves_https(shop):
 def new_certificate(shop, name):
     """The files of a certificate and of its key."""
     certificate, key = shop.path(f"{name}.crt"), shop.path(f"{name}.pem")
-    subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=gate",
-                    "-addext", "subjectAltName=IP:127.0.0.1", "-out", certificate, "-keyout", key], check=True, capture_output=True)
+    subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
+                    "-subj", "/CN=gate",
+                    "-addext", "subjectAltName=IP:127.0.0.1", "-out", certificate, "-keyout", key], check=True,
+                   capture_output=True)
     return certificate, key
 
 
@@ -631,7 +662,8 @@ def test_sighup_reloads_certificate_and_keys(shop):
         return connection
 
     def ask(connection, method, path, body, secret=gate.key):
-        connection.request(method, path, json.dumps(body), {"Authorization": f"Bearer {secret}", "Content-Type": "application/json"})
+        connection.request(method, path, json.dumps(body),
+                           {"Authorization": f"Bearer {secret}", "Content-Type": "application/json"})
         answer = connection.getresponse()
         return Answer(answer.status, json.loads(answer.read()), None)
 
@@ -644,11 +676,13 @@ def test_sighup_reloads_certificate_and_keys(shop):
     with moves(shop, 1, 5):
         first = connect()
         path = "/v1/transactions/" + ok(ask(first, "POST", "/v1/transactions", {}))["id"]
-        ok(ask(first, "PUT", f"{path}/statements/1", {"rm": "bank_pg", "sql": "UPDATE acct SET bal = bal - 5 WHERE id = 1"}))
+        ok(ask(first, "PUT", f"{path}/statements/1",
+               {"rm": "bank_pg", "sql": "UPDATE acct SET bal = bal - 5 WHERE id = 1"}))
         trusted = read(new_certificate(shop, "served")[0])
         newcomer = gate.new_key("client", "newcomer", "--rm", "bank_pg")
         reload("read the keyring", "read the certificate")
-        ok(ask(first, "PUT", f"{path}/statements/2", {"rm": "bank_my", "sql": "UPDATE acct SET bal = bal + 5 WHERE id = 1"}))
+        ok(ask(first, "PUT", f"{path}/statements/2",
+               {"rm": "bank_my", "sql": "UPDATE acct SET bal = bal + 5 WHERE id = 1"}))
         ok(ask(connect(), "POST", f"{path}/commit", {}))
     shop.write("reloads.keyring", keyring + "nonsense\n")
     for wrong in (read(new_certificate(shop, "foreign")[0]), "nonsense", ""):
@@ -670,7 +704,8 @@ def test_an_outcome_that_is_not_known_is_asked_for_again(shop):
             refused(tx.rollback(), 409)
         finally:
             shop.group.process(1).signal(signal.SIGCONT)
-        if poll(lambda: (status := tx.commit().status) != 504 and status, 60, "it ends") != 200:  # the session's lease was over
+        # The session's lease may have ended.
+        if poll(lambda: (status := tx.commit().status) != 504 and status, 60, "it ends") != 200:
             refused(tx.commit(), 409, "transaction", state="rolled_back")
             shop.wait_ready()
             ok(Tx(shop.gate).transfer(1).commit())
@@ -695,5 +730,6 @@ def test_one_key_leaves_places_to_the_others(shop):
     gate = Gate(shop, "--max-transactions", "4", name="shared", keys=shop.gate).start()
     assert [take_all(gate.new_key("client", name, "--rm", "bank_pg")) for name in ("greedy", "late")] == [
         (3, "TXC_EOVERLOAD"), (1, "TXC_EOVERLOAD")]
-    refused(request(gate, "POST", "/v1/transactions", {}, Authorization=f"Bearer {gate.new_key('operator', 'ungranted')}"), 403)
+    refused(request(gate, "POST", "/v1/transactions", {},
+                    Authorization=f"Bearer {gate.new_key('operator', 'ungranted')}"), 403)
     shop.processes.pop("shared").stop(30)

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Attacks on txgate: requests that hide a second request, and ways to the console without a key."""
 import base64
 import contextlib
@@ -19,7 +20,10 @@ PROXY_HEADERS = ("Forwarded", "X-Forwarded-For", "x-forwarded-proto", "X-Forward
 
 
 def statuses(gate, *pieces):
-    """Sends the pieces on one connection.  Returns the status of each answer, and "open" if txgate does not close it."""
+    """Sends the pieces on one connection.
+
+    Returns the status of each answer, and "open" if txgate does not close it.
+    """
     received, end = b"", []
     with socket.create_connection(("127.0.0.1", gate.port), timeout=60) as peer:
         peer.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -167,7 +171,8 @@ def test_a_proxied_request_needs_a_key(gate):
             console_answers(other, 200)
             for name in PROXY_HEADERS:
                 console_answers(other, 401, {name: "127.0.0.1"})
-            assert statuses(other, "GET /api/cluster HTTP/1.0\r\nHost: 127.0.0.1\r\n\r\n") == [401], "HTTP/1.0, as nginx sends it"
+            assert statuses(other, "GET /api/cluster HTTP/1.0\r\nHost: 127.0.0.1\r\n\r\n") == [401], \
+                "HTTP/1.0, as nginx sends it"
             elsewhere = 200 if "--remote-console" in options else 401
             console_answers(other, elsewhere, source="127.0.0.2")
             for host in ("gate.example", "192.0.2.1:80", "[2001:db8::1]"):
@@ -175,7 +180,8 @@ def test_a_proxied_request_needs_a_key(gate):
 
 
 def test_an_option_requires_the_key(gate):
-    for options in (("--console-key",), ("--url", "https://gate.example"), ("--url", "https://gate.example", "--remote-console")):
+    for options in (("--console-key",), ("--url", "https://gate.example"),
+                    ("--url", "https://gate.example", "--remote-console")):
         with other_gate(gate, *options, keyring=False) as other:
             console_answers(other, 401)
 
@@ -196,7 +202,8 @@ def test_a_broken_or_lost_keyring_does_not_open_the_console(gate):
 def test_refusals_are_logged_at_a_bounded_rate_with_a_count(gate):
     kinds = {"a malformed request": request(gate, "Content-Length: 0", "Content-Length: 0") + HIDDEN,
              "a request for the console": "GET /api/cluster HTTP/1.1\r\nHost: localhost\r\n\r\n",
-             "a request for a transaction": "GET /v1/transactions HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n"}
+             "a request for a transaction": "GET /v1/transactions HTTP/1.1\r\nHost: localhost\r\nConnection: "
+             "close\r\n\r\n"}
     file, began = gate.cluster.path("txgate.log"), time.monotonic()
     start = len(read(file))
 
@@ -204,7 +211,8 @@ def test_refusals_are_logged_at_a_bounded_rate_with_a_count(gate):
         for text in kinds.values():
             statuses(gate, text)
         log = read(file)[start:]
-        return all(re.search(rf"\d+ messages like the next one were not logged\n.*refused {kind} from 127.0.0.1", log) for kind in kinds)
+        return all(re.search(rf"\d+ messages like the next one were not logged\n.*refused {kind} from 127.0.0.1", log)
+                   for kind in kinds)
 
     for _ in range(100):
         attack()

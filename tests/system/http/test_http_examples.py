@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The examples of doc/examples/http.  It installs the packages of the one for Node.js with npm.
 
 --rounds says how many orders the client books that loses answers (default: 500).
@@ -38,14 +39,16 @@ def shop():
 def test_the_shell_script_transfers(shop):
     script = os.path.join(EXAMPLES, "transfer.sh")
     assert '"state":"committed"' in moves(shop, 5, "sh", script), "committed"
-    assert "no client or operator with this key" in moves(shop, 0, "sh", script, TXGATE_KEY="0" * 40), "it says what is wrong"
+    assert "no client or operator with this key" in moves(shop, 0, "sh", script, TXGATE_KEY="0" * 40), \
+        "it says what is wrong"
     transfer = examples.runner(shop, "sh", script, **shop.gate.environment())
     examples.check_refusals(shop, transfer)
     examples.check_unknown_outcome(shop, transfer, gate=shop.gate)
 
 
 def test_the_python_program_books_an_order_once(shop):
-    for arguments, said in ((("A", "1", "1", "5.10"), "order A is booked"), (("A", "1", "1", "5.10"), "order A was booked before"),
+    for arguments, said in ((("A", "1", "1", "5.10"), "order A is booked"),
+                            (("A", "1", "1", "5.10"), "order A was booked before"),
                             (("B", "2", "1", "5.10"), "CONSTRAINT"), (("C", "1", "2", "5.10"), "the card is declined"),
                             (("D", "99", "1", "5.10"), "no such row")):
         printed = shop.run(sys.executable, "-B", "-I", "-S", os.path.join(EXAMPLES, "order.py"), *arguments)[1]
@@ -66,7 +69,8 @@ def test_the_node_program_transfers_on_its_own_connections(shop):
                  "MYSQL_URL": f"mysql://app@localhost/bank?socketPath={shop.mariadb.socket}"}
     assert moves(shop, 7, *command, "7", **variables) == "moved 7", "committed"
     assert "constraint" in moves(shop, 0, *command, "9000000", **variables), "PostgreSQL refuses"
-    assert "--app stranger" in moves(shop, 0, *command, "7", **variables | {"PGUSER": "stranger"}), "a role that the agent lacks"
+    assert "--app stranger" in moves(shop, 0, *command, "7", **variables | {"PGUSER": "stranger"}), \
+        "a role that the agent lacks"
     transfer = examples.runner(shop, *command, **variables, **shop.gate.environment())
     examples.check_refusals(shop, transfer)
     examples.check_unknown_outcome(shop, transfer, gate=shop.gate)

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The program's own connections over HTTP.  Each answer is checked against openapi.json.
 
 --rounds says how many transactions get random requests (default: 150).
@@ -210,7 +211,8 @@ def test_a_failed_enlist_leaves_only_a_rollback_which_keeps_the_other_session(sh
 
 
 @pytest.mark.parametrize("statement", [{"sql": "SELECT 1 / 0"}, {"sql": ""}, {"sql": "COMMIT"}, {"call": "charge"},
-                                       {"sql": "SELECT $1", "params": [{"date": "never"}]}, {"rm": "bank_my", "sql": "DO 1"}])
+                                       {"sql": "SELECT $1", "params": [{"date": "never"}]},
+                                       {"rm": "bank_my", "sql": "DO 1"}])
 def test_another_statement_cannot_replace_a_failed_one(shop, statement):
     with moves(shop, 1, 0), Own(shop).transfer(rms=["bank_my"]) as own:
         refused(own.send("PUT", "/statements/1", **{"rm": "bank_pg"} | statement), 409)
@@ -246,13 +248,15 @@ def test_a_prepare_that_the_standby_has_not_confirmed_is_no_vote(shop):
 def test_committed_is_not_said_before_a_database_shows_it(shop):
     """PostgreSQL shows a commit only when its synchronous standby has confirmed it, and there is no such standby."""
     def set_standby(name):
-        shop.postgres.psql("-c", f"ALTER SYSTEM SET synchronous_standby_names = '{name}'", "-c", "SELECT pg_reload_conf()")
+        shop.postgres.psql("-c", f"ALTER SYSTEM SET synchronous_standby_names = '{name}'", "-c",
+                           "SELECT pg_reload_conf()")
 
     def commit_blocks():
         """A commit whose wait for the standby is canceled gets a warning."""
         with contextlib.closing(connect(shop, "bank_pg")) as probe:
             update = threads.submit(execute, probe, "UPDATE acct SET bal = bal WHERE id = 7")
-            waits = f"SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE pid = {probe.get_backend_pid()} AND wait_event = 'SyncRep'"
+            waits = f"SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE pid = {probe.get_backend_pid()} AND " \
+                "wait_event = 'SyncRep'"
             poll(lambda: update.done() or shop.postgres.psql("-c", waits), 30, "the probe ends or waits")
             update.result()
             return probe.notices
@@ -504,11 +508,14 @@ def send_random_requests(gate, seed):
     dice, done = random.Random(seed), {}
     headers = {"Authorization": f"Bearer {gate.key}", "Content-Type": "application/json"}
     tx = Tx(gate, timeout=3, recorded=dice.random() < 0.3, mode=dice.choice(["2pc"] * 9 + ["3pc"]))
-    enlists = [("PUT", f"/connections/{rm}", {"dialect": dialect, "session": dice.choice("abc"), "read_only": dice.random() < 0.2})
+    enlists = [("PUT", f"/connections/{rm}",
+                {"dialect": dialect, "session": dice.choice("abc"), "read_only": dice.random() < 0.2})
                for rm, dialect in DIALECTS.items()]
-    ends = [("POST", "/commit", {"wait": False}), ("POST", "/commit", {}), ("POST", "/rollback", {"cause": random_reply(dice)})]
+    ends = [("POST", "/commit", {"wait": False}), ("POST", "/commit", {}),
+            ("POST", "/rollback", {"cause": random_reply(dice)})]
     others = [("GET", "", None), ("DELETE", "", None), ("PUT", "/connections/payment", {"dialect": "postgresql"}),
-              ("PUT", "/connections/bank_my", {"dialect": "postgresql"}), ("PUT", "/statements/1", {"rm": "bank_pg", "sql": "SELECT 1"})]
+              ("PUT", "/connections/bank_my", {"dialect": "postgresql"}),
+              ("PUT", "/statements/1", {"rm": "bank_pg", "sql": "SELECT 1"})]
     plan = [*dice.sample(enlists, dice.randint(1, 2)), dice.choice(ends), dice.choice(ends)]
     for _ in range(40):
         chosen = method, path, body = plan[0] if dice.random() < 0.85 else dice.choice(enlists + ends + others)

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The sagas of the Python package, with their table in PostgreSQL and in MariaDB."""
 import concurrent.futures
 import contextlib
@@ -68,7 +69,10 @@ def sql(shop, table, statement):
 
 
 def before_each_step(client, action):
-    """Returns a client that calls the action between the claim and the step.  Only the step's own transaction is recorded."""
+    """Returns a client that calls the action between the claim and the step.
+
+    Only the step's own transaction is recorded.
+    """
     def begin(**options):
         if options.get("recorded"):
             action()
@@ -100,15 +104,18 @@ def client(shop):
 
 def test_the_example_ships_or_compensates(shop):
     def order(*arguments):
-        return shop.run(sys.executable, "-B", os.path.join(TOP, "doc/examples/saga_order.py"), *arguments, PYTHONPATH=PATH,
-                        TXCOORD=shop.endpoint)[1]
+        return shop.run(sys.executable, "-B", os.path.join(TOP, "doc/examples/saga_order.py"), *arguments,
+                        PYTHONPATH=PATH, TXCOORD=shop.endpoint)[1]
 
-    for arguments, said in ((("1", "1", "1", "5.10", "Main Street"), "order 1 is done"), (("1", "1", "1", "9", "again"), "order 1 is done"),
+    for arguments, said in ((("1", "1", "1", "5.10", "Main Street"), "order 1 is done"),
+                            (("1", "1", "1", "9", "again"), "order 1 is done"),
                             (("2", "2", "1", "5.10", "sold out"), "is undone reserve: Abort: sold out"),
-                            (("3", "1", "2", "5.10", "declined"), "is undone pay:"), (("4", "1", "1", "5.10", ""), "is undone ship:")):
+                            (("3", "1", "2", "5.10", "declined"), "is undone pay:"),
+                            (("4", "1", "1", "5.10", ""), "is undone ship:")):
         printed = order(*arguments)
         assert said in printed, f"{said}: {printed}"
-        found = (shop.mariadb.sql("SELECT n FROM stock WHERE item = 1"), shop.payment.card(1), shop.postgres.rows("SELECT address FROM shipment"))
+        found = (shop.mariadb.sql("SELECT n FROM stock WHERE item = 1"), shop.payment.card(1),
+                 shop.postgres.rows("SELECT address FROM shipment"))
         assert found == ("99", ("994.90", "0.00"), [["Main Street"]]), "only the first order has an effect"
 
 
@@ -116,7 +123,8 @@ def test_a_step_is_tried_again_and_then_given_up(shop, client):
     for table in TABLES:
         for failures, state, moved in ((9, "done", 11), (10, "undone", 0)):
             before = balances(shop)
-            steps = [Step("a", move(1), move(-1)), Step("b", failing([OSError("later")] * failures, move(10)), move(-1000))]
+            steps = [Step("a", move(1), move(-1)),
+                     Step("b", failing([OSError("later")] * failures, move(10)), move(-1000))]
             record = finish(client, Saga(f"again {failures}", steps, pause=0, **table))
             assert record.state == state and not record.data.get("spoiled"), f"{state}: {record}"
             assert balances(shop) == (before[0] - moved, before[1] + moved), "each effect once"
@@ -174,7 +182,8 @@ def test_each_undo_gets_the_result_of_its_own_step(client):
     steps = [noted(log, "a"), noted(log, "mail", undo=False), noted(log, "b"), Step("c", raising(Abort("no")))]
     record = finish(client, Saga("receipts", steps, **TABLES[0]))
     assert log == ["a", "mail", "b", "undo b with b", "undo a with a"], "the receipts"
-    assert [step.result.get("receipt") for step in record.steps] == ["a", "mail", "b", None], f"the row has each: {record}"
+    assert [step.result.get("receipt") for step in record.steps] == ["a", "mail", "b", None], \
+        f"the row has each: {record}"
 
 
 def test_a_saga_with_an_unknown_step_is_stuck_and_says_why(client):
@@ -234,7 +243,8 @@ def test_a_step_that_fails_after_a_part_has_committed_is_not_repeated(shop, clie
         raise OSError("after the commit")
 
     before = balances(shop, 2)[0]
-    with contextlib.closing(psycopg2.connect(shop.postgres.conninfo("app"), connection_factory=txcoord.psycopg2.Connection)) as connection:
+    with contextlib.closing(psycopg2.connect(shop.postgres.conninfo("app"),
+                                             connection_factory=txcoord.psycopg2.Connection)) as connection:
         record = finish(client, Saga("commits a part", [Step("a", step)], pause=0, **TABLES[1]))
     assert balances(shop, 2)[0] == before - 1, f"the effect is there once: {(before, balances(shop, 2))}"
     assert record.state == "stuck" and "everywhere" in record.error, f"stuck: {record}"
@@ -252,7 +262,8 @@ def test_an_undo_whose_body_has_not_run_is_not_recorded(client):
         yield
 
     for undo in (coroutine, generator, asynchronous_generator):
-        record = finish(client, Saga(undo.__name__, [Step("a", move(0), undo), Step("b", raising(Abort()))], tries=1, **TABLES[0]))
+        record = finish(client, Saga(undo.__name__, [Step("a", move(0), undo), Step("b", raising(Abort()))], tries=1,
+                                     **TABLES[0]))
         assert record.state == "stuck" and "has not run" in record.error, f"{undo.__name__}: {record}"
 
 
@@ -298,7 +309,8 @@ def test_a_saga_that_was_ended_by_hand_stays_so(shop, client):
 
 def test_an_unreadable_row_stops_only_its_own_saga(shop, client):
     damages = (("input", "'{'"), ("input", "'[]'"), ("input", "repeat('[', 100000)"), ("input", "repeat(' ', 5000000)"),
-               ("steps", "''"), ("steps", "'[]'"), ("steps", "'[1]'"), ("steps", "replace(steps, 'pending', 'Pending')"))
+               ("steps", "''"), ("steps", "'[]'"), ("steps", "'[1]'"),
+               ("steps", "replace(steps, 'pending', 'Pending')"))
     for table in TABLES:
         saga = Saga("damaged", [Step("a", move(0))], **table)
         for n, (column, value) in enumerate(damages):
@@ -386,7 +398,8 @@ def test_a_cancel_holds_although_the_last_step_is_completed(client):
     assert finish(client, old).state == "stuck", "the last step is unknown"
     assert cancel(client, old) and old.resume(client, "1", done=True), "one person cancels, and another completes it"
     record = finish(client, new)
-    assert record.state == "undone" and [entry[:6] for entry in log] == ["a", "undo b", "undo a"], f"undone: {(record, log)}"
+    assert record.state == "undone" and [entry[:6] for entry in log] == ["a", "undo b", "undo a"], \
+        f"undone: {(record, log)}"
     assert cancel(client, old), "a repeated cancel has the same answer"
 
 
@@ -423,7 +436,8 @@ def test_a_saga_is_undone_after_its_deadline(shop, client):
         start(client, saga, deadline=600)
         assert finish(client, saga).step == "wait", "it waits"
         # Eleven minutes pass.
-        sql(shop, table, "UPDATE txcoord_saga SET due = due - 660000, deadline = deadline - 660000 WHERE name = 'deadline'")
+        sql(shop, table,
+            "UPDATE txcoord_saga SET due = due - 660000, deadline = deadline - 660000 WHERE name = 'deadline'")
         record = finish(client, saga)
         assert record.state == "undone" and "deadline" in record.reason and log == ["a", "undo a with a"], \
             f"undone: {(record, log)}"
@@ -447,10 +461,13 @@ def test_only_sagas_that_ended_long_ago_are_deleted(shop, client):
         finish(client, saga)
         finish(client, Saga("old", [Step("a", raising(Abort()))], **table), "undone")
         finish(client, Saga("old", [Step("a", raising(Later(3600)))], **table), "running")
-        finish(client, Saga("old", [Step("a", move(0), raising(OSError())), Step("b", raising(Abort()))], tries=1, **table), "stuck")
+        finish(client, Saga("old", [Step("a", move(0), raising(OSError())), Step("b", raising(Abort()))], tries=1,
+                            **table), "stuck")
         numbers = "generate_series(2, 1200) AS seq" if table is TABLES[0] else "seq_2_to_1200"
-        sql(shop, table, "INSERT INTO txcoord_saga SELECT name, seq, state, was, step, input, steps, reason, error, failures, claim, gtrid,"
-                         f" due, deadline, ended - 7200000 FROM txcoord_saga, {numbers} WHERE name = 'old' AND id = '1'")
+        sql(shop, table, "INSERT INTO txcoord_saga SELECT name, seq, state, was, step, input, steps, reason, error, "
+            "failures, claim, gtrid,"
+                         f" due, deadline, ended - 7200000 FROM txcoord_saga, {numbers} WHERE name = 'old' AND "
+            "id = '1'")
         assert saga.delete_ended(client, older_than=3600) == 1199, "more than one batch"
         assert saga.delete_ended(client, older_than=0) == 2, "done and undone"
         left = sql(shop, table, "SELECT id FROM txcoord_saga WHERE name IN ('old', 'not old') ORDER BY id").split()
@@ -466,12 +483,15 @@ def test_only_a_refusal_is_final(client):
             tx.execute("bank_pg", faults.pop())
 
     for name, fault, state in (("column", "SELECT missing FROM acct", "done"), ("value", "SELECT 1 / 0", "undone"),
-                               ("disk", "DO $$BEGIN RAISE SQLSTATE '53100'; END$$", "done"), ("raise", "DO $$BEGIN RAISE 'no'; END$$", "undone")):
+                               ("disk", "DO $$BEGIN RAISE SQLSTATE '53100'; END$$", "done"),
+                               ("raise", "DO $$BEGIN RAISE 'no'; END$$", "undone")):
         faults = [fault]
         assert finish(client, Saga(name, [Step("a", step)], pause=0, **TABLES[0])).state == state, name
-    assert finish(client, Saga("later", [Step("a", failing([Later(0)] * 20, move(0)))], **TABLES[0])).state == "done", "later"
+    assert finish(client, Saga("later", [Step("a", failing([Later(0)] * 20, move(0)))], **TABLES[0])).state == "done", \
+        "later"
     for table in TABLES:
-        assert finish(client, Saga("text", [Step("a", failing([Abort("\ud83d\0")], move(0)))], **table)).state == "undone", \
+        assert finish(client,
+                      Saga("text", [Step("a", failing([Abort("\ud83d\0")], move(0)))], **table)).state == "undone", \
             "any text"
 
 
@@ -503,7 +523,8 @@ def test_workers_do_not_run_a_step_again_that_has_aborted(client):
     for table in TABLES:
         runs, saga = [], Saga("race", [Step("a", step)], **table)
         with concurrent.futures.ThreadPoolExecutor(4) as threads:
-            started = threads.map(lambda n: txcoord.run(client, lambda tx: saga.start(tx, f"{n // 4}", {"n": n // 4})), range(120))
+            started = threads.map(lambda n: txcoord.run(client, lambda tx: saga.start(tx, f"{n // 4}", {"n": n // 4})),
+                                  range(120))
             assert sum(started) == 30, "each id starts once"
             list(threads.map(work, range(4)))
         assert sorted(runs) == list(range(30)), f"each runs once: {runs}"
@@ -563,14 +584,16 @@ def test_killed_workers_lose_and_repeat_nothing(shop, client):
         for n in orders:
             ORDER.start(tx, f"k{n}", {"item": n, "card": n, "amount": "1.00", "address": f"{n}" if n % 3 else ""})
     workers = [worker() for _ in range(3)]
-    steps = "SELECT count(*) FROM txcoord_saga, json_array_elements(steps::json) AS one WHERE id LIKE 'k%' AND one->>'state' <> 'pending'"
+    steps = "SELECT count(*) FROM txcoord_saga, json_array_elements(steps::json) AS one WHERE id LIKE 'k%' AND " \
+        "one->>'state' <> 'pending'"
     for kill in range(1, 13):
         poll(lambda: int(shop.postgres.psql("-c", steps)) >= 15 * kill, 60, "the workers go on")
         workers.pop(0).signal(signal.SIGKILL)
         workers.append(worker())
     poll(lambda: ended() == len(orders) and shop.prepared() == 0 and not shop.payment.sql(
         "SELECT 1 FROM txcoord_service WHERE state = 'tried'"), 60, "all have ended")
-    found = shop.mariadb.rows("SELECT item, n, available, held FROM stock JOIN payments.card ON id = item WHERE item >= 100 ORDER BY 1")
+    found = shop.mariadb.rows("SELECT item, n, available, held FROM stock JOIN payments.card ON id = item WHERE item "
+                              ">= 100 ORDER BY 1")
     assert found == [[f"{n}", *(("0", "9.00") if n % 3 else ("1", "10.00")), "0.00"] for n in orders], "stock and cards"
     shipped = shop.postgres.rows("SELECT address FROM shipment WHERE address < 'A' ORDER BY 1")
     assert shipped == [[f"{n}"] for n in orders if n % 3], "shipments"

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Services as participants: the service's statements, answers that must not count, and kills at every step."""
 import concurrent.futures
 import contextlib
@@ -33,7 +34,8 @@ def call(payment, branch, verb, card=0):
     headers = {"Authorization": f"Bearer {TOKEN}"}
     if verb in ("confirm", "cancel"):
         return send(payment.port, "POST", f"/branches/{branch}/{verb}", {}, headers).body["state"]
-    body = {"call": "charge", "deadline": int(time.time()) + (60 if verb == "try" else -60), "body": {"card": card, "amount": "5.00"}}
+    body = {"call": "charge", "deadline": int(time.time()) + (60 if verb == "try" else -60),
+            "body": {"card": card, "amount": "5.00"}}
     return send(payment.port, "PUT", f"/branches/{branch}", body, headers).body["state"]
 
 
@@ -41,7 +43,8 @@ def call(payment, branch, verb, card=0):
 
 AFTER = {("unknown", "try"): "tried", ("unknown", "late"): "cancelled", ("unknown", "cancel"): "cancelled",
          ("tried", "confirm"): "confirmed", ("tried", "cancel"): "cancelled"}
-MONEY = {"unknown": ("100.00", "0.00"), "tried": ("95.00", "5.00"), "confirmed": ("95.00", "0.00"), "cancelled": ("100.00", "0.00")}
+MONEY = {"unknown": ("100.00", "0.00"), "tried": ("95.00", "5.00"), "confirmed": ("95.00", "0.00"),
+         "cancelled": ("100.00", "0.00")}
 
 
 @pytest.fixture(scope="module")
@@ -52,7 +55,8 @@ def shop():
 
 
 def test_calls_in_any_order_have_their_effect_once(shop):
-    """Every sequence of three calls, which has all ways to lose, repeat and reorder them; and calls at the same moment."""
+    """Every sequence of three calls, which has all ways to lose, repeat and reorder them; and calls at the same
+    moment."""
     for payment in (shop.payment, Payment(shop, "postgresql").start()):
         expected = {}
         payment.sql("INSERT INTO card VALUES " + ", ".join(f"({card}, 100, 0)" for card in range(1000, 1100)))
@@ -70,14 +74,15 @@ def test_calls_in_any_order_have_their_effect_once(shop):
         payment.sql("DELETE FROM txcoord_service WHERE branch = 'own1090'")
         assert call(payment, "own1090", "late", 1090) == "cancelled", "a try after its row was deleted"
         found = {int(row[0]): tuple(row[1:]) for row in payment.sql("SELECT * FROM card")}
-        assert expected.items() <= found.items(), f"the money at {payment.dialect}: {set(expected.items()) - set(found.items())}"
+        assert expected.items() <= found.items(), \
+            f"the money at {payment.dialect}: {set(expected.items()) - set(found.items())}"
         payment.sql("DELETE FROM txcoord_service WHERE branch LIKE 'own%'")
 
 
 def test_the_page_shows_these_statements():
-    service, page = example("payment_service"), " ".join(read(TOP, "doc", "services.md").split())
+    service, page = example("payment_service"), " ".join(read(TOP, "doc", "guide/services.md").split())
     for sql in (*service.CREATE.values(), *service.LOCK.values(), service.CHANGE, service.LIST):
-        assert sql.replace("%s", "?") in page, f"doc/services.md has it: {sql}"
+        assert sql.replace("%s", "?") in page, f"doc/guide/services.md has it: {sql}"
 
 
 def test_a_service_can_share_its_database_with_a_resource_manager(shop):
@@ -125,7 +130,8 @@ def test_a_call_is_confirmed_or_cancelled(shop):
         with pytest.raises(txcoord.Error) as caught:
             charge(client, 2)
         error = caught.value
-        assert "declined" in error.text and error.native == 409 and not error.retryable, f"the service's reason: {error}"
+        assert "declined" in error.text and error.native == 409 and not error.retryable, \
+            f"the service's reason: {error}"
         with client.begin() as tx:
             tx.call("payment", "refund", {"card": 2, "amount": "1.00"})
         assert shop.payment.card(2) == ("1.00", "0.00"), "a call alone"
@@ -157,9 +163,13 @@ def test_a_one_shot_transaction_makes_one_call_and_expects_no_rows(shop, calls):
 
 
 def test_deep_json_ends_neither_the_agent_nor_txgate(shop):
-    """jansson recurses, but refuses more than 2,048 levels.  So many must fit into the stacks, as a body and as a result."""
+    """jansson recurses, but refuses more than 2,048 levels.
+
+    So many must fit into the stacks, as a body and as a result.
+    """
     def hook(verb, branch, _):
-        return Answer(200, f'{{"branch": "{branch}", "state": "tried", "result": {result}}}'.encode(), None) if verb == "try" else None
+        return Answer(200, f'{{"branch": "{branch}", "state": "tried", "result": {result}}}'.encode(),
+                      None) if verb == "try" else None
 
     def status_of_call(body):
         url = gate.request("POST", f"{gate.url}/v1/transactions", {})["url"]
@@ -193,9 +203,12 @@ def test_only_an_answer_with_branch_and_state_counts(shop):
         return None
 
     for end, state in (("confirm", "confirmed"), ("cancel", "cancelled")):
-        wrong = [lambda branch: Answer(200, b"<html>back soon</html>", None), lambda branch: Answer(200, {"state": state}, None),
-                 lambda branch: Answer(200, {"branch": branch + "0", "state": state}, None), lambda branch: Answer(404, {}, None),
-                 lambda branch: Answer(307, b"", {"Location": f"http://127.0.0.1:{shop.proxy.server_port}/branches/other/cancel"})]
+        wrong = [lambda branch: Answer(200, b"<html>back soon</html>", None),
+                 lambda branch: Answer(200, {"state": state}, None),
+                 lambda branch: Answer(200, {"branch": branch + "0", "state": state}, None),
+                 lambda branch: Answer(404, {}, None),
+                 lambda branch:
+                 Answer(307, b"", {"Location": f"http://127.0.0.1:{shop.proxy.server_port}/branches/other/cancel"})]
         with ends(shop, state, hook) as (client, card), contextlib.suppress(ZeroDivisionError):
             charge(client, card, lambda: 1 / (end == "confirm"))
         assert not wrong and "other" not in shop.proxy.calls, "all were tried, and no redirect was followed"
@@ -203,12 +216,14 @@ def test_only_an_answer_with_branch_and_state_counts(shop):
 
 def test_a_try_without_an_answer_is_cancelled(shop):
     """Its answer is lost; or it is delayed until after the cancel."""
-    with ends(shop, "cancelled", lambda verb, _, answer: Proxy.LOST if verb == "try" and answer else None) as (client, card):
+    with ends(shop, "cancelled", lambda verb, _, answer: Proxy.LOST if verb == "try" and answer
+              else None) as (client, card):
         with pytest.raises(txcoord.Error) as caught:
             charge(client, card)
         assert caught.value.retryable, "it may be tried again"
     delayed = []
-    with ends(shop, "cancelled", lambda verb, branch, _: (delayed.append(branch) or Proxy.LOST) if verb == "try" else None) as (client, card):
+    with ends(shop, "cancelled", lambda verb, branch, _: (delayed.append(branch) or Proxy.LOST) if verb == "try"
+              else None) as (client, card):
         with pytest.raises(txcoord.Error):
             charge(client, card)
         poll(lambda: "cancel" in shop.proxy.calls[delayed[0]], 30, "the service is told")
@@ -217,18 +232,24 @@ def test_a_try_without_an_answer_is_cancelled(shop):
 
 def test_a_slow_confirm_does_not_delay_the_answer(shop):
     answered = threading.Event()
-    with ends(shop, "confirmed", lambda verb, *_: Proxy.LOST if verb == "confirm" and not answered.is_set() else None) as (_, card):
+    with ends(shop, "confirmed", lambda verb, *_: Proxy.LOST if verb == "confirm" and not answered.is_set()
+              else None) as (_, card):
         gate = order.Gate(shop.gate.url, shop.gate.key)
         url = gate.request("POST", f"{gate.url}/v1/transactions", {})["url"]
-        gate.request("PUT", f"{url}/statements/1", {"rm": "bank_pg", "sql": "UPDATE acct SET bal = bal - 5 WHERE id = 1"})
-        gate.request("PUT", f"{url}/statements/2", {"rm": "payment", "call": "charge", "body": {"card": card, "amount": "5.00"}})
+        gate.request("PUT", f"{url}/statements/1",
+                     {"rm": "bank_pg", "sql": "UPDATE acct SET bal = bal - 5 WHERE id = 1"})
+        gate.request("PUT", f"{url}/statements/2",
+                     {"rm": "payment", "call": "charge", "body": {"card": card, "amount": "5.00"}})
         assert "payment" in gate.request("POST", f"{url}/commit", {})["pending"], "it is pending"
         poll(lambda: "the service does not answer" in shop.txctl("in-doubt")[1], 30, "operators see why")
         answered.set()
 
 
 def test_a_failing_confirm_is_repeated_less_and_less_often(shop):
-    """The service recovers only after the agent has left it alone for 3 s.  Databases are asked again after 2 s at most."""
+    """The service recovers only after the agent has left it alone for 3 s.
+
+    Databases are asked again after 2 s at most.
+    """
     def hook(verb, _, answer):
         if verb != "confirm" or answer:
             return None
@@ -250,7 +271,8 @@ def test_the_trace_reaches_the_service(shop):
         return branch
 
     trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
-    for state, options in (("confirmed", {"traceparent": trace}), ("cancelled", {"traceparent": trace, "name": "trace=checkout"}),
+    for state, options in (("confirmed", {"traceparent": trace}),
+                           ("cancelled", {"traceparent": trace, "name": "trace=checkout"}),
                            ("confirmed", {"name": "trace=checkout"})):
         traces = shop.proxy.traces[branch_of(state, **options)]
         assert traces[:2] == [options.get("traceparent")] * 2, f"the try and its first end, with {options}: {traces}"
@@ -286,8 +308,8 @@ def test_a_try_that_the_service_has_lost_is_not_told_committed(shop):
 
 # --- kills
 
-STEPS = ("begun", "PostgreSQL ran", "MariaDB ran", "try sent", "try done", "before commit", "in prepare", "confirm sent",
-         "confirm done", "cancel sent", "cancel done")
+STEPS = ("begun", "PostgreSQL ran", "MariaDB ran", "try sent", "try done", "before commit", "in prepare",
+         "confirm sent", "confirm done", "cancel sent", "cancel done")
 VICTIMS = ("service", "txgate", "agent_payment", "agent_both", "leader")
 
 
@@ -307,7 +329,8 @@ class Cell(order.Gate):
         shop, self.killed = self.shop, time.monotonic()
         name = shop.group.name(shop.group.leader()) if self.victim == "leader" else self.victim
         (shop.payment.process if name == "service" else shop.processes[name]).kill()
-        self.restarted = threads.submit({"service": shop.payment.start, "txgate": shop.gate.start}.get(name, lambda: shop.restart(name)))
+        self.restarted = threads.submit({"service": shop.payment.start,
+                                         "txgate": shop.gate.start}.get(name, lambda: shop.restart(name)))
         return name in ("service", "agent_payment")
 
     def hook(self, verb, branch, answer):
@@ -320,7 +343,8 @@ class Cell(order.Gate):
             session.cursor().execute("SELECT pg_advisory_lock(%s)", [self.number])
             answer = threads.submit(self.request, "POST", f"{url}/commit", {})
             if self.step == "in prepare":
-                poll(lambda: self.shop.postgres.psql("-c", "SELECT 1 FROM pg_locks WHERE NOT granted"), 30, "it prepares")
+                poll(lambda: self.shop.postgres.psql("-c", "SELECT 1 FROM pg_locks WHERE NOT granted"), 30,
+                     "it prepares")
                 self.reach("in prepare")
         return answer.result()["state"]
 
@@ -328,11 +352,14 @@ class Cell(order.Gate):
         begun = self.request("POST", f"{self.url}/v1/transactions", {})
         self.gtrid, url, self.shop.proxy.hook = begun["id"], begun["url"], self.hook
         self.reach("begun")
-        self.request("PUT", f"{url}/statements/1", {"rm": "bank_pg", "sql": f"INSERT INTO orders VALUES ({self.number}, {self.number}, 5)"})
+        self.request("PUT", f"{url}/statements/1",
+                     {"rm": "bank_pg", "sql": f"INSERT INTO orders VALUES ({self.number}, {self.number}, 5)"})
         self.reach("PostgreSQL ran")
-        self.request("PUT", f"{url}/statements/2", {"rm": "bank_my", "sql": f"UPDATE stock SET n = 0 WHERE item = {self.number}"})
+        self.request("PUT", f"{url}/statements/2",
+                     {"rm": "bank_my", "sql": f"UPDATE stock SET n = 0 WHERE item = {self.number}"})
         self.reach("MariaDB ran")
-        self.request("PUT", f"{url}/statements/3", {"rm": "payment", "call": "charge", "body": {"card": self.number, "amount": "5.00"}})
+        self.request("PUT", f"{url}/statements/3",
+                     {"rm": "payment", "call": "charge", "body": {"card": self.number, "amount": "5.00"}})
         self.reach("before commit")
         if not self.step.startswith("cancel"):
             return self.commit(url)
@@ -358,7 +385,8 @@ class Cell(order.Gate):
         shop, number = self.shop, self.number
         found = (shop.postgres.psql("-c", f"SELECT count(*) FROM orders WHERE item = {number}"),
                  shop.mariadb.sql(f"SELECT n FROM stock WHERE item = {number} FOR UPDATE"), shop.payment.card(number))
-        calls = [verb for branch, verbs in shop.proxy.calls.items() if branch.startswith(f"{self.gtrid}:") for verb in verbs]
+        calls = [verb for branch, verbs in shop.proxy.calls.items() if branch.startswith(f"{self.gtrid}:")
+                 for verb in verbs]
         print(f"    {self.victim:14} {self.step:15} {self.told:13} {self.took:5.1f} s  {' '.join(calls)}")
         assert found == (("1", "0", MONEY["confirmed"]) if self.told == "committed" else
                          ("0", "1", MONEY["cancelled"])), "all or nothing, as told"
@@ -367,8 +395,10 @@ class Cell(order.Gate):
 
 def test_a_kill_at_any_step_tears_nothing(shop):
     shop.postgres.psql("-c", """
-        CREATE FUNCTION pause() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN PERFORM pg_advisory_xact_lock(NEW.item); RETURN NULL; END$$;
-        CREATE CONSTRAINT TRIGGER pause AFTER INSERT ON orders INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION pause()""")
+        CREATE FUNCTION pause() RETURNS trigger LANGUAGE plpgsql
+            AS $$BEGIN PERFORM pg_advisory_xact_lock(NEW.item); RETURN NULL; END$$;
+        CREATE CONSTRAINT TRIGGER pause AFTER INSERT ON orders INITIALLY DEFERRED
+            FOR EACH ROW EXECUTE FUNCTION pause()""")
     cells = [Cell(shop, victim, step) for victim in VICTIMS for step in STEPS]
     for cell in cells:
         cell.run()

@@ -1,3 +1,4 @@
+// SPDX-License-Identifier: Apache-2.0
 import java.util.Collections;
 import java.util.Scanner;
 import java.util.StringJoiner;

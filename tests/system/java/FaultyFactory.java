@@ -1,3 +1,4 @@
+// SPDX-License-Identifier: Apache-2.0
 import static java.nio.file.StandardOpenOption.APPEND;
 
 import java.lang.reflect.InvocationTargetException;

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """A row in PostgreSQL and a message in ActiveMQ commit together, with an agent that runs the broker's Java client."""
 import contextlib
 import itertools

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Runs the JUnit tests of the Java transaction manager, with a coordinator, MariaDB and two XA resources."""
 import pathlib
 import re

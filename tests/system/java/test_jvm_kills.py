@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """A JVM is killed or stopped in the middle of its commits, and the agents finish them without it.
 
 --rounds says how often a JVM under load is killed, and how often one is stopped.  With this option the daemons have

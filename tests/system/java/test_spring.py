@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Spring's JtaTransactionManager with HikariCP, JdbcTemplate and EclipseLink, on PostgreSQL and MariaDB."""
 import examples
 import jvm
@@ -14,7 +15,7 @@ def running_cluster():
 
 
 def test_the_plain_jta_of_the_guide(cluster, tmp_path):
-    block, = [block for block in examples.blocks("doc/java.md", "java") if "UPDATE acct" in block]
+    block, = [block for block in examples.blocks("doc/guide/java.md", "java") if "UPDATE acct" in block]
     (tmp_path / "Guide.java").write_text(f"""
         import java.sql.*; import javax.sql.DataSource; import txcoord.*;
         public class Guide {{

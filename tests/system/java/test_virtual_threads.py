@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """1,000 virtual threads commit, and unrelated ones keep running.  The JDKs come from conda-forge."""
 import jvm
 import pytest

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """These tests need helm, an API server and etcd, which come from conda-forge."""
 import os
 

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The Helm chart in contrib/helm, as far as it can be tested without a cluster."""
 import json
 import os
@@ -16,11 +17,14 @@ CHART = f"{TOP}/contrib/helm"
 DOMAIN = "shop.svc.cluster.local"
 KEY = "k" * 40
 KEYRING = "".join([*(f"{KEY} replica {i + 1} at=tcp://tx-{i}.tx.{DOMAIN}:7400\n" for i in range(5)),
-                   *(f"{KEY} agent a_b-{i} rm=a_b at=tcp://tx-agent-a-b-{i}.tx-agent-a-b.{DOMAIN}:7410\n" for i in range(2))])
-VALUES = {"keyring": KEYRING, "cluster": "0123456789012345", "databases": {"a_b": {"plugin": "pgsql", "conninfo": "host=db"}}}
+                   *(f"{KEY} agent a_b-{i} rm=a_b at=tcp://tx-agent-a-b-{i}.tx-agent-a-b.{DOMAIN}:7410\n"
+                     for i in range(2))])
+VALUES = {"keyring": KEYRING, "cluster": "0123456789012345",
+          "databases": {"a_b": {"plugin": "pgsql", "conninfo": "host=db"}}}
 EVERYTHING = {
     "image": {"pullSecrets": ["registry"]},
-    "replicas": {"numbers": [1, 2, 3, 4, 5], "founders": 5, "storage": {"className": "fast"}, "nodeSelector": {"disk": "ssd"},
+    "replicas": {"numbers": [1, 2, 3, 4, 5], "founders": 5, "storage": {"className": "fast"},
+                 "nodeSelector": {"disk": "ssd"},
                  "settings": {"transaction": {"max_outcomes": 2000000}, "group": {"election": "1s"}}},
     "agents": {"spreadBy": "", "tolerations": [{"operator": "Exists"}]},
     "databases": {"a_b": {"plugin": "pgsql", "conninfo": "host=db application_name='a # b'", "early_prepare": False,
@@ -42,14 +46,16 @@ def render(**values):
     return {(one["kind"], one["metadata"]["name"]): one for one in yaml.safe_load_all(done.stdout) if one}
 
 
-@pytest.mark.parametrize("values", [{}, EVERYTHING, {"keyring": "", "databases": {}}], ids=["usual", "everything", "defaults"])
+@pytest.mark.parametrize("values", [{}, EVERYTHING, {"keyring": "", "databases": {}}],
+                         ids=["usual", "everything", "defaults"])
 def test_lint(values):
     done = helm("lint", "--strict", **values)
     assert done.returncode == 0, done.stdout + done.stderr
 
 
 def test_the_chart_has_the_version_of_the_programs():
-    version = re.search(r"AC_INIT\(\[txcoord\], \[(.*?)\]", pathlib.Path(TOP, "configure.ac").read_text(encoding="utf-8"))[1]
+    version = re.search(r"AC_INIT\(\[txcoord\], \[(.*?)\]",
+                        pathlib.Path(TOP, "configure.ac").read_text(encoding="utf-8"))[1]
     chart = yaml.safe_load(pathlib.Path(CHART, "Chart.yaml").read_text(encoding="utf-8"))
     assert chart["version"] == chart["appVersion"] == version
 

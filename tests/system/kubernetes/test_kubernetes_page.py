@@ -1,4 +1,6 @@
-"""doc/kubernetes.md: its commands run as they are printed, under load, on the Kubernetes of tests/lib/kubernetes.py.
+# SPDX-License-Identifier: Apache-2.0
+"""doc/operations/kubernetes.md: its commands run as they are printed, under load, on the Kubernetes of
+tests/lib/kubernetes.py.
 
 The tests of this module share one installation, and depend on their order.
 """
@@ -24,7 +26,7 @@ from processes import poll
 
 pytestmark = [pytest.mark.long, pytest.mark.kubernetes, pytest.mark.timeout(900)]
 
-PAGE = pathlib.Path(TOP, "doc/kubernetes.md").read_text(encoding="utf-8")
+PAGE = pathlib.Path(TOP, "doc/operations/kubernetes.md").read_text(encoding="utf-8")
 FUNCTIONS = "".join(re.findall(r"^\w+ \(\) \{.*\n", PAGE, re.MULTILINE))
 PASSWORD = "Adm1n-secret"
 DOMAIN = "txcoord.svc.cluster.local"
@@ -66,10 +68,12 @@ class Site(Cluster):
         self.postgres = Postgres(self.path("pg"), ["listen_addresses=*"], template="postgres")
         with open(f"{self.postgres.data}/pg_hba.conf", "a", encoding="ascii") as file:
             file.write("host all all 10.77.0.0/24 scram-sha-256\n")
-        self.mariadb = MariaDb(self.path("my"), ["--skip-networking=0", "--bind-address=0.0.0.0", "--skip-name-resolve"], "mariadb")
+        self.mariadb = MariaDb(self.path("my"),
+                               ["--skip-networking=0", "--bind-address=0.0.0.0", "--skip-name-resolve"], "mariadb")
         self.postgres.start()
         self.mariadb.start()
-        self.postgres.psql("-c", "CREATE DATABASE bank", "-c", f"ALTER ROLE postgres PASSWORD '{PASSWORD}'", database="postgres")
+        self.postgres.psql("-c", "CREATE DATABASE bank", "-c", f"ALTER ROLE postgres PASSWORD '{PASSWORD}'",
+                           database="postgres")
         self.postgres.psql("-v", "agent=postgres", "-v", f"rows={ACCOUNTS}", "-v", f"balance={BALANCE}",
                            "-f", f"{TOP}/sql/postgresql/bank.sql")
         self.mariadb.sql(pathlib.Path(TOP, "sql/mariadb/bank.sql").read_text(encoding="utf-8"), database=None)
@@ -124,7 +128,7 @@ class Site(Cluster):
              f"{count} {kind} probes {'pass' if has_passed else 'fail'}")
 
     def transfer_over_http(self, scheme="http"):
-        """Runs the example of doc/http.md."""
+        """Runs the example of doc/guide/http.md."""
         def commits():
             done = self.run(f"TXGATE={scheme}://txcoord-http.{DOMAIN}:7480 TXGATE_KEY=$(tail -n 1 keys/shop.key) "
                             f"CURL_CA_BUNDLE=tls.crt {TOP}/doc/examples/http/transfer.sh")
@@ -185,7 +189,8 @@ def test_the_first_start(site, load):
     assert site.members() == [1, 2, 3]
     assert f'cluster: "{site.status()["cluster"]}"' in site.must("cat values.yaml")
     assert all(list(pod.volumes) == ["config", "keys", "socket"] for pod in site.pods("agent")), "agents need no disk"
-    assert "violates PodSecurity" in site.run("kubectl run stranger --image=none").stderr, "the API server checks the pods"
+    assert "violates PodSecurity" in site.run("kubectl run stranger --image=none").stderr, \
+        "the API server checks the pods"
 
 
 def test_a_key_is_added_and_revoked_without_a_restart(site, load):
@@ -206,7 +211,8 @@ def test_a_key_is_added_and_revoked_without_a_restart(site, load):
 def test_a_wrong_line_in_the_keyring_restarts_no_pod(site, load):
     site.must("cp keyring keyring.good; sed -i 's/ client shop rm=/ client shop rms=/' keyring; apply")
     daemons = site.pods("replica") + site.pods("agent")
-    poll(lambda: all("the keyring was not changed" in pod.log() for pod in daemons), PATIENCE, "the daemons keep their keyring")
+    poll(lambda: all("the keyring was not changed" in pod.log() for pod in daemons), PATIENCE,
+         "the daemons keep their keyring")
     site.await_probes(site.pods(), "liveness", True, 3)
     assert "can follow the name" in site.run("ctl status").stderr
     site.must("mv keyring.good keyring; apply")
@@ -219,7 +225,8 @@ def test_a_rolling_restart_takes_one_pod_of_each_kind_at_a_time(site, load):
 
     def count():
         for component, least in fewest.items():
-            fewest[component] = min(least, sum(pod.is_ready and site.kubernetes.is_reachable(pod) for pod in site.pods(component)))
+            fewest[component] = min(least, sum(pod.is_ready and site.kubernetes.is_reachable(pod)
+                                               for pod in site.pods(component)))
     site.kubernetes.on_change = count
     site.must("sed -i 's/^image:$/&\\n  tag: next/' values.yaml; apply --wait")
     site.await_health()
@@ -247,7 +254,8 @@ def test_the_outage_of_a_database_restarts_no_pod(site, load):
     site.postgres.stop()
     site.replace_pods("agent-bank-pg-1", "kubectl delete pod txcoord-agent-bank-pg-1")
     site.await_probes(site.pods(), "liveness", True, 3)
-    poll(lambda: not any(pod.is_ready for pod in site.pods("agent-bank-pg")), PATIENCE, "the database's agents are not ready")
+    poll(lambda: not any(pod.is_ready for pod in site.pods("agent-bank-pg")), PATIENCE,
+         "the database's agents are not ready")
     site.postgres.start()
     site.await_health()
 
@@ -295,7 +303,8 @@ def test_the_agents_refuse_the_group_that_follows_the_loss_of_all_volumes(site, 
         for pod in pods:
             pod.deleted.set()
             pod.process.signal(signal.SIGKILL)
-        poll(lambda: sum(pod not in pods and pod.is_ready for pod in site.pods("replica")) == 3, PATIENCE, "a group runs")
+        poll(lambda: sum(pod not in pods and pod.is_ready for pod in site.pods("replica")) == 3, PATIENCE,
+             "a group runs")
 
     def holds_a_prepared_branch():
         for number in (signal.SIGCONT, signal.SIGSTOP):
@@ -304,8 +313,8 @@ def test_the_agents_refuse_the_group_that_follows_the_loss_of_all_volumes(site, 
             if number == signal.SIGCONT:
                 load.await_progress(1, PATIENCE)
         poll(lambda: site.postgres.psql("-c", "SELECT count(*) FROM pg_stat_activity WHERE usename = 'txagent' "
-                                              "AND state = 'active' AND wait_event_type IS DISTINCT FROM 'Lock'") == "0",
-             PATIENCE, "the agent has done its work")
+                                              "AND state = 'active' AND wait_event_type IS DISTINCT FROM 'Lock'") ==
+             "0", PATIENCE, "the agent has done its work")
         return load.prepared()
 
     def refuse():
@@ -334,7 +343,8 @@ def test_the_agents_refuse_the_group_that_follows_the_loss_of_all_volumes(site, 
 def test_a_replica_with_a_lost_volume_needs_a_new_number(site, load):
     def evict(name):
         body = json.dumps({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}})
-        return site.run(f"echo '{body}' | kubectl create --raw '/api/v1/namespaces/txcoord/pods/{name}/eviction?dryRun=All' -f -")
+        return site.run(
+            f"echo '{body}' | kubectl create --raw '/api/v1/namespaces/txcoord/pods/{name}/eviction?dryRun=All' -f -")
 
     poll(lambda: evict("txcoord-0").returncode == 0, PATIENCE, "the budget allows one eviction")
     others = [pod for pod in site.pods() if pod.name != "txcoord-2"]
@@ -405,7 +415,8 @@ def test_a_new_cluster_begins_after_all_volumes_are_lost(site):
     site.must("""sed -i 's/numbers: .*/numbers: [1, 2, 3]/' values.yaml
                  sed -i 's/ replica 4 / replica 3 /' keyring
                  apply""")
-    site.replace_pods("replica", "kubectl delete pvc --all --wait=false; kubectl delete pod -l app.kubernetes.io/component=replica")
+    site.replace_pods("replica", "kubectl delete pvc --all --wait=false; "
+                      "kubectl delete pod -l app.kubernetes.io/component=replica")
     poll(lambda: all(pod.is_ready for pod in site.pods("replica")), PATIENCE, "the founders are ready")
     site.must(blocks("All volumes are lost"))
     site.await_health()

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * calls [blocking | nonblocking] - makes the call that each line of its input names.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* host CASE - does to the library what a program may do to its threads, signals, descriptors and locale. */
 #include <errno.h>
 #include <fcntl.h>

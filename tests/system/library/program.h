@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* program.h - what the programs of these tests share.  The environment says where the bank is. */
 #ifndef LIBRARY_PROGRAM_H
 #define LIBRARY_PROGRAM_H

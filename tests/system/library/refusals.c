@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * refusals WAY N ACCOUNT [leak] - moves money from txc_client_new to txc_client_destroy, while the system
  * refuses the N-th request for a resource.

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Programs keep running when the libraries grow."""
 import re
 import shutil
@@ -50,7 +51,8 @@ def grown(tmp_path_factory):
 
 
 def test_no_new_field_can_lie_in_the_padding_of_an_old_program(grown, tmp_path):
-    checks = "".join(f'_Static_assert (offsetof ({name}, later) % _Alignof ({name}) == 0, "{name}");' for name in GROWING)
+    checks = "".join(f'_Static_assert (offsetof ({name}, later) % _Alignof ({name}) == 0, "{name}");'
+                     for name in GROWING)
     (tmp_path / "a.c").write_text(f"#include <txcoord/txc_snapshot.h>\n#include <txcoord/txc_xopen_driver.h>\n{checks}")
     run("cc", "-fsyntax-only", f"-I{grown}", tmp_path / "a.c")
 

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The rules of libtxcoord(3) for a library in somebody else's process."""
 import collections
 import re
@@ -20,8 +21,9 @@ def cluster():
         yield cluster
 
 
-@pytest.mark.parametrize("case", ["cancel_in_handler", "canceled_thread", "small_stack", "few_descriptors", "close_on_exec",
-                                  "no_handlers", "fork_while_pending", "no_thread_keys", "typed_values"])
+@pytest.mark.parametrize("case",
+                         ["cancel_in_handler", "canceled_thread", "small_stack", "few_descriptors", "close_on_exec",
+                          "no_handlers", "fork_while_pending", "no_thread_keys", "typed_values"])
 def test_what_a_host_may_do(cluster, case):
     run(cluster.path("host"), case, env=cluster.environment() | {"LOCPATH": cluster.folder})
 

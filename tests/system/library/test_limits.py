@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Blocking and non-blocking calls keep their limits.  A silent part stays silent until the call has returned."""
 import contextlib
 import signal
@@ -103,7 +104,8 @@ def test_the_calls_of_a_client(cluster, call):
             assert call(word, LIMIT_MS) in ("ECONN", "UNKNOWN", "ETIMEDOUT")
 
 
-@pytest.mark.parametrize("part, enlist, write", [("postgres", "enlist_pg", "debit"), ("mariadb", "enlist_my", "credit")])
+@pytest.mark.parametrize("part, enlist, write",
+                         [("postgres", "enlist_pg", "debit"), ("mariadb", "enlist_my", "credit")])
 def test_a_silent_connection_is_given_up(cluster, call, part, enlist, write):
     with silent(cluster, part):
         assert call(f"begin {enlist}", LIMIT_MS) in ("ERMFAIL", "ETIMEDOUT")

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """doc/examples/order_server.c, with 1,000 orders outstanding and the agents' default number of connections."""
 import contextlib
 import itertools

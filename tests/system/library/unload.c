@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* unload LIBRARY - a thread uses <tx.h>, closes the library, and ends. */
 #include <dlfcn.h>
 #include <pthread.h>

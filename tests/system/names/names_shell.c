@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * names_shell - calls a function of txc_names.h, or of a transaction, for each line of standard input.
  *

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The functions of txc_names.h on real processes: nodes, locks, watches, caches and guarded commits, while clients are
 stopped and leaders are killed.
 """
@@ -168,11 +169,12 @@ def on_cluster(name, **options):
 
 
 without_databases = on_cluster("no_databases", agents=(),
-                               settings={"lease": "600s", "log": "    checkpoint_size = 1M", "txcoord": "names\n    max = 100"})
+                               settings={"lease": "600s", "log": "    checkpoint_size = 1M",
+                                         "txcoord": "names\n    max = 100"})
 with_databases = on_cluster("databases", settings={"lease": f"{LEASE}s"})
 
 
-# --- each function: no lease ends here ---------------------------------------------------------------------------------
+# --- each function: no lease ends here --------------------------------------------------------------------------------
 
 
 @without_databases
@@ -212,7 +214,8 @@ def test_wrong_arguments(cluster):
         for command in ("get", "put", "delete", "list", "watch", "acquire"):
             one.fails("TXC_EINVAL", command, name, 1)
     for words in (("get", "/w", SHARED), ("put", "/w", "x", ANY, CACHED), ("put", "/w", "NULL", ANY),
-                  ("acquire", "/w", EPHEMERAL), ("get_nowhere", "/w"), ("list_nowhere", "/w"), ("acquire_nowhere", "/w")):
+                  ("acquire", "/w", EPHEMERAL), ("get_nowhere", "/w"), ("list_nowhere", "/w"),
+                  ("acquire_nowhere", "/w")):
         one.fails("TXC_EINVAL", *words)
     one.fails("TXC_ELIMIT", "put", "/w", "d" * 4097, ANY)
     one.fails("TXC_ENONODE", "get", "/w")
@@ -292,7 +295,8 @@ def test_destroyed_client(cluster):
     assert (one("state"), one("await", HELD, FOREVER)) == ([LOST], [LOST]), "its lock"
     one.fails("TXC_ELOST", "release")
     other.acquire("/d")
-    assert [(node.name, node.deleted) for node in other("watch", "/d/", position, FOREVER)[1:]] == [("/d/ephemeral", 1)], \
+    assert [(node.name, node.deleted)
+            for node in other("watch", "/d/", position, FOREVER)[1:]] == [("/d/ephemeral", 1)], \
         "deleted"
     other.put("/d/kept", "no cache is waited for")
 
@@ -359,7 +363,8 @@ def test_no_leader_answers(cluster):
     one = Shell(cluster, timeout_ms=200)
     one("state")
     with stopped(cluster.processes["txcoord"]):
-        for words in (("get", "/t"), ("list", "/t"), ("watch", "/t", 1, 0), ("acquire", "/t", 0, 0), ("acquire", "/t", 0, 9)):
+        for words in (("get", "/t"), ("list", "/t"), ("watch", "/t", 1, 0), ("acquire", "/t", 0, 0),
+                      ("acquire", "/t", 0, 9)):
             one.fails("TXC_ETIMEDOUT", *words)
         one.fails("TXC_UNKNOWN", "put", "/t", "x", ANY)
     other.acquire("/t")  # the requests that were given up leave no lock behind
@@ -389,7 +394,8 @@ def test_nodes_in_transactions(cluster):
     assert [node.name for node in other("list", "/t/")[1:]] == ["/t/old"], "nothing has changed"
     begin(newer)
     one("tx_commit")
-    assert [(node.name, node.ephemeral) for node in other("list", "/t/")[1:]] == [("/t/a", 0), ("/t/b", 1)], "all has changed"
+    assert [(node.name, node.ephemeral) for node in other("list", "/t/")[1:]] == [("/t/a", 0), ("/t/b", 1)], \
+        "all has changed"
     one.fails("TXC_EPROTO", "tx_put", "/t/late", "x", ANY)
 
 
@@ -412,6 +418,7 @@ def test_quota(cluster):
 @without_databases
 def test_restart_from_a_snapshot(cluster):
     one, holder, first, second = shells(cluster, 4)
+
     def snapshots():
         return cluster.group.status(1)["log"]["checkpoints"]
 
@@ -435,10 +442,11 @@ def test_restart_from_a_snapshot(cluster):
     assert first.answer()[0] > sequencer and not second.has_answer(), "the first waiter has it"
     first("release")
     second.answer()
-    assert [(node.name, node.deleted) for node in one("watch", "/s/", position, FOREVER)[1:]] == [("/s/ephemeral", 1)], "deleted"
+    assert [(node.name, node.deleted)
+            for node in one("watch", "/s/", position, FOREVER)[1:]] == [("/s/ephemeral", 1)], "deleted"
 
 
-# --- guarded commits on real databases ---------------------------------------------------------------------------------
+# --- guarded commits on real databases --------------------------------------------------------------------------------
 
 
 def transfer(shell, account, command="tx_exec", banks=BANKS):
@@ -504,7 +512,8 @@ def test_a_refused_item_dooms_the_transaction(cluster):
     sequencer = one.acquire("/doom")
     for mode, code, *words in ([(0, "TXC_EINVAL", "tx_guard", name, sequencer) for name in BAD_NAMES] + [
             (0, "TXC_EINVAL", "tx_check", "bad", 1), (0, "TXC_EINVAL", "tx_delete", "bad", ANY),
-            (0, "TXC_EINVAL", "tx_put", "/doom", "x", ANY, SHARED), (0, "TXC_ELIMIT", "tx_put", "/doom", "d" * 4097, ANY),
+            (0, "TXC_EINVAL", "tx_put", "/doom", "x", ANY, SHARED), (0, "TXC_ELIMIT", "tx_put", "/doom", "d" * 4097,
+                                                                     ANY),
             (THREE_PHASE, "TXC_EMODE", "tx_guard", "/doom", sequencer)]):
         one("tx_begin", mode)
         transfer(one, 1)
@@ -523,7 +532,8 @@ def test_a_refused_item_dooms_the_transaction(cluster):
 
 
 REFUSED, STANDS = ("TXC_ROLLED_BACK",), ("TXC_OK",)
-# How the holder works, where it stops (bank_crash.h; "": before it calls txc_tx_commit), and what its commit may return.
+# How the holder works, where it stops (bank_crash.h; "": before it calls txc_tx_commit), and what its commit may
+# return.
 STOPS = (("tx_exec", "", REFUSED),
          ("tx_exec_last", "", REFUSED),
          ("tx_exec_last", "before 1 send COMMIT", REFUSED),
@@ -540,7 +550,8 @@ STOPS = (("tx_exec", "", REFUSED),
 
 
 class Takeover:
-    """A holder that stops in a transfer of 5, and its successor, which transfers 100 by writing what it has computed."""
+    """A holder that stops in a transfer of 5, and its successor, which transfers 100 by writing what it has
+    computed."""
 
     def __init__(self, cluster, account, command, point, outcomes):
         self.cluster, self.account, self.outcomes = cluster, account, outcomes
@@ -677,7 +688,7 @@ def test_last_resource(cluster):
     assert balances(cluster) == (BALANCE, BALANCE), "nothing is committed"
 
 
-# --- three replicas ----------------------------------------------------------------------------------------------------
+# --- three replicas ---------------------------------------------------------------------------------------------------
 
 
 @on_cluster("three_replicas", agents=(), replicas=3, settings={"lease": "6s"})
@@ -726,7 +737,7 @@ def test_leader_killed_while_a_client_is_stopped(cluster):
     assert sleeper.get("/z", CACHED).data == "new", "it reads"
 
 
-# --- keys --------------------------------------------------------------------------------------------------------------
+# --- keys -------------------------------------------------------------------------------------------------------------
 
 
 def keyed():
@@ -740,7 +751,8 @@ def keyed():
 @on_cluster("keys", agents=(), network=keyed, settings={"lease": "600s"})
 def test_rights_and_quota_of_a_key(cluster):
     keys = cluster.network
-    owner, shop = (Shell(cluster, TXCOORD_KEY=keys.key(name), TXCOORD_KEYRING=keys.keyring) for name in ("owner", "shop"))
+    owner, shop = (Shell(cluster, TXCOORD_KEY=keys.key(name), TXCOORD_KEYRING=keys.keyring)
+                   for name in ("owner", "shop"))
     sequencer = owner.acquire("/secret")
     for name in ("/secret", "/settings/a"):
         owner.put(name, "x")

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Nodes and locks as operators see them: txctl, the metrics, and the rights of keys.  Three replicas on TCP."""
 import contextlib
 import json
@@ -60,8 +61,8 @@ class Running(Process):
 
     def __init__(self, cluster, *words):
         how = command(cluster, words, "anna")
-        super().__init__(how["args"], cluster.path(f"txctl{len(cluster.others)}.out"), env=how["env"], cwd=cluster.path(""),
-                         start_new_session=True)
+        super().__init__(how["args"], cluster.path(f"txctl{len(cluster.others)}.out"), env=how["env"],
+                         cwd=cluster.path(""), start_new_session=True)
         cluster.others.append(self)
 
     def lines(self, count=0):
@@ -101,7 +102,8 @@ def metrics(cluster):
     """txgate leaves the leader's figures out if the leader is slow to answer."""
     def read():
         with urllib.request.urlopen(f"http://{cluster.gate}/metrics", timeout=30) as answer:
-            found = {name: float(value) for name, value in re.findall(r"^txcoord_(\w+) (\S+)$", answer.read().decode(), re.M)}
+            found = {name: float(value)
+                     for name, value in re.findall(r"^txcoord_(\w+) (\S+)$", answer.read().decode(), re.M)}
         return "nodes" in found and found
     return poll(read, 30, "the metrics have the leader's figures")
 
@@ -148,7 +150,8 @@ def started(agents, lease):
         port = free_port()
         cluster.gate = f"127.0.0.1:{port}"
         cluster.others.append(Process([cluster.program("txgate"), "--listen", cluster.gate, "-C", cluster.endpoint],
-                                      cluster.path("txgate.log"), env=os.environ | {"TXCOORD_KEY": keys.key("prometheus")}))
+                                      cluster.path("txgate.log"),
+                                      env=os.environ | {"TXCOORD_KEY": keys.key("prometheus")}))
         poll(lambda: listens(port), 30, "txgate listens")
         yield cluster
 
@@ -199,8 +202,10 @@ def test_a_node_has_any_bytes(cluster):
     txctl(cluster, "node", "put", "/bytes/empty")
     txctl(cluster, "node", "put", "/bytes/minus", "--", "-1")
     assert txctl(cluster, "node", "get", "/bytes/all") == data, "they come back"
-    nodes = [(node["name"], node.get("data"), node.get("hex")) for node in ask(cluster, "node", "list", "/bytes/")["nodes"]]
-    assert nodes == [("/bytes/all", None, data.hex()), ("/bytes/empty", "", None), ("/bytes/minus", "-1", None)], "also in JSON"
+    nodes = [(node["name"], node.get("data"), node.get("hex"))
+             for node in ask(cluster, "node", "list", "/bytes/")["nodes"]]
+    assert nodes == [("/bytes/all", None, data.hex()), ("/bytes/empty", "", None), ("/bytes/minus", "-1", None)], \
+        "also in JSON"
     assert re.search(rb"/bytes/all .* 4096 ", txctl(cluster, "node", "list", "/bytes/")), "the list has the size"
 
 
@@ -223,7 +228,8 @@ def change_behind_a_paused_cache(cluster):
     """Returns the paused reader, and the writer."""
     txctl(cluster, "node", "put", "/settings/cached", "old")
     more = {"TXCOORD_KEY": cluster.network.key("shop"), "PYTHONPATH": PYTHONPATH}
-    reader = Process([sys.executable, "-B", "-c", CACHE, cluster.endpoint], cluster.path("reader.log"), env=os.environ | more)
+    reader = Process([sys.executable, "-B", "-c", CACHE, cluster.endpoint], cluster.path("reader.log"),
+                     env=os.environ | more)
     cluster.others.append(reader)
     assert os.WIFSTOPPED(os.waitpid(reader.pid, os.WUNTRACED)[1]), f"the reader pauses: {cluster.tail('reader')}"
     return reader, Running(cluster, "node", "put", "/settings/cached", "new")
@@ -249,7 +255,8 @@ def test_a_change_is_made_when_the_lease_of_a_paused_cache_has_ended(cluster):
 
 
 def test_lock_run_passes_arguments_and_the_status_on(cluster):
-    out = txctl(cluster, "lock", "run", "/l/a", "--wait", "5s", "sh", "-c", 'echo "$TXCOORD_LOCK $0"; cat', "--json", data=b"in")
+    out = txctl(cluster, "lock", "run", "/l/a", "--wait", "5s", "sh", "-c", 'echo "$TXCOORD_LOCK $0"; cat', "--json",
+                data=b"in")
     assert out == b"/l/a --json\nin", "the command has its options and its input"
     txctl(cluster, "lock", "run", "/l/a", "--", "sh", "-c", "exit 42", status=42)
     txctl(cluster, "lock", "run", "/l/a", "sh", "-c", "kill -USR1 $$", status=128 + signal.SIGUSR1)
@@ -269,7 +276,8 @@ def test_a_signal_passes_the_lock_on_in_order(cluster):
         txctl(cluster, "lock", "run", "--wait", wait, "/l/b", "true", status=124)
     assert enqueue(cluster, "/l/b").stop() == 128 + signal.SIGTERM, "a signal ends the wait"
     assert len(queue(cluster, "/l/b")) == 3, f"and the request has left the queue: {queue(cluster, '/l/b')}"
-    assert "nothing to break" in txctl(cluster, "-y", "lock", "break", "/l/b", status=2), "a holder's lock is not broken"
+    assert "nothing to break" in txctl(cluster, "-y", "lock", "break", "/l/b", status=2), \
+        "a holder's lock is not broken"
     assert holder.stop() == 128 + signal.SIGTERM, "the command gets the signal"
     assert [one["state"] for one in queue(cluster, "/l/b")] == ["holds"] * 2, "the lock has passed on already"
     poll(lambda: has_ended(child), 30, "the command's child ends, too")
@@ -310,8 +318,9 @@ def test_children_do_not_outlive_the_command(cluster):
 
 
 def test_a_late_signal_does_not_stop_the_release(cluster):
-    """Ctrl-C reaches the command at once, and the keeper through txctl, so the keeper can get it after the command's end.
-    Here the paused keeper finds an ended command and two signals, of which it takes only one before the release."""
+    """Ctrl-C reaches the command at once, and the keeper through txctl, so the keeper can get it after the command's
+    end.  Here the paused keeper finds an ended command and two signals, of which it takes only one before the
+    release."""
     holder = enqueue(cluster, "/l/g", what=("sh", "-c", "echo $$; exec sleep 600"))
     child, keeper = holder.holds()[0], holder.keeper()
     holder.signal(signal.SIGSTOP)
@@ -340,11 +349,13 @@ def test_a_paused_txctl_keeps_its_lock(cluster):
     txctl(cluster, "lock", "run", "/p/both", "true")
     assert is_logged(cluster, "loses the lock /p/both"), "the loss is logged"
     holders["/p/both"].signal(signal.SIGCONT)
-    assert holders["/p/both"].child.wait(30) == 125 and "may have been lost" in holders["/p/both"].lines()[-1], "txctl says so"
+    assert holders["/p/both"].child.wait(30) == 125 and "may have been lost" in holders["/p/both"].lines()[-1], \
+        "txctl says so"
     assert has_ended(children["/p/both"]), "and has ended its job"
     for lock in "/p/txctl", "/p/keeper":
         txctl(cluster, "lock", "run", "--wait", "0", lock, "true", status=124)
-        assert holders[lock].stop() == 128 + signal.SIGTERM, f"the job of {lock} has run all the time: {holders[lock].lines()}"
+        assert holders[lock].stop() == 128 + signal.SIGTERM, \
+            f"the job of {lock} has run all the time: {holders[lock].lines()}"
 
 
 # --- rights
@@ -355,7 +366,8 @@ def test_a_key_has_only_its_prefixes(cluster):
     txctl(cluster, "node", "put", "/shop/a", "two", who="shop")
     assert txctl(cluster, "node", "get", "/settings/a", who="shop") == b"one", "it reads"
     assert len(ask(cluster, "node", "list", "/shop/", who="shop")["nodes"]) == 1, "it lists"
-    for who, words in (("shop", "node put /settings/a two"), ("shop", "node get /small/a"), ("shop", "node delete /settings/a"),
+    for who, words in (("shop", "node put /settings/a two"), ("shop", "node get /small/a"),
+                       ("shop", "node delete /settings/a"),
                        ("shop", "lock run /settings/a true"), ("shop", "node list /shop"), ("shop", "watch /"),
                        ("plain", "node get /shop/a"), ("shop", "lock list"), ("prometheus", "-y lock break /shop/a")):
         assert "TXC_EPERM" in txctl(cluster, *words.split(), who=who, status=2), f"{who} may not {words}"
@@ -428,7 +440,8 @@ def test_a_lock_waits_for_a_stopped_agent_until_it_is_broken(cluster):
     poll(lambda: not cluster.processes["agent_my"].running(), 30, "the agent dies before it commits")
     holder.stop()
     released, waits = queue(cluster, "/shop/l")
-    assert (released["state"], released["oldest"]["gtrid"], waits["state"]) == ("released", gtrid, "waits"), "the lock stays"
+    assert (released["state"], released["oldest"]["gtrid"], waits["state"]) == ("released", gtrid, "waits"), \
+        "the lock stays"
     for words in ("waits",), ("lock", "list"):
         said = txctl(cluster, "--timeout", "5s", *words).decode()
         assert re.search(f"lock /shop/l .* 1 requests wait.*{gtrid}.*bank_my: its acknowledgement", said, re.S), \
@@ -442,7 +455,8 @@ def test_a_lock_waits_for_a_stopped_agent_until_it_is_broken(cluster):
     assert balances(cluster)[1] == before[1], "the risk is real"
     assert is_logged(cluster, "breaks the lock /shop/l"), "it is logged"
     txctl(cluster, "--yes", "lock", "break", "/shop/l", status=2)
-    said = txctl(cluster, "-C", f"ipc://{cluster.path('nobody')}", "--timeout", "100ms", "--yes", "lock", "break", "/shop/l", status=1)
+    said = txctl(cluster, "-C", f"ipc://{cluster.path('nobody')}", "--timeout", "100ms", "--yes", "lock", "break",
+                 "/shop/l", status=1)
     assert "may have been broken" in said, f"without an answer txctl claims nothing: {said}"
     waiter.stop()
     cluster.start_agent("my")

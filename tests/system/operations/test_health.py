@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Trouble on real databases: health objects, the trouble stays where it is, and the printed advice repairs it.
 
 Each case has an installation of its own.
@@ -77,7 +78,8 @@ def end_in_mariadb(cluster, verb):
 
 def findings(cluster, command="status"):
     report = json.loads(cluster.txctl("--json", command)[1])
-    return {(one["subject"], one["check"]) for one in report.get("findings", report.get("checks")) if one["result"] == "failed"}
+    return {(one["subject"], one["check"]) for one in report.get("findings", report.get("checks"))
+            if one["result"] == "failed"}
 
 
 def every_tool_objects(cluster):
@@ -97,7 +99,8 @@ def test_a_standby_takes_over_from_an_agent_that_reaches_no_coordinator(install,
     cluster.group.start_all()
     with contextlib.closing(Address(cluster.path("cable"), cluster.endpoint.removeprefix("ipc://"))):
         with monkeypatch.context() as patch:
-            patch.setattr(cluster.group, "coordinator_lines", lambda: f'    coordinator = "ipc://{cluster.path("cable")}"')
+            patch.setattr(cluster.group, "coordinator_lines",
+                          lambda: f'    coordinator = "ipc://{cluster.path("cable")}"')
             cluster.start_agent("a")
         cluster.wait_ready()
         cluster.start_agent("b")
@@ -167,7 +170,8 @@ def test_an_unrelated_database_under_the_old_name_needs_consent(cluster):
     cluster.start_agent("pg")
     code, said = decided.outcome()
     assert code == 0, f"the commit is not called mixed: {said}"
-    poll(lambda: balances(cluster) == MOVED and cluster.txctl("status")[0] == 0, 30, "it is whole, and the cluster is healthy")
+    poll(lambda: balances(cluster) == MOVED and cluster.txctl("status")[0] == 0, 30,
+         "it is whole, and the cluster is healthy")
 
     cluster.sections["pg"] = right.replace("dbname=bank", "dbname=other")
     cluster.start_agent("pg")
@@ -191,7 +195,8 @@ def lose_third_database_program_and_leader(cluster):
 def test_replicas_vouch_for_the_log_while_an_unused_database_is_down(install):
     cluster = install(agents=("pg", "my", "mem_a"), replicas=3)
     cluster.start_daemons()
-    poll(lambda: cluster.group.status(cluster.group.leader()).get("witnesses", 3) == 3, 30, "all replicas are witnesses")
+    poll(lambda: cluster.group.status(cluster.group.leader()).get("witnesses", 3) == 3, 30,
+         "all replicas are witnesses")
     lose_third_database_program_and_leader(cluster)
     poll(lambda: prepared(cluster) == (0, 0), 30, "the dead program's branches are rolled back")
     with txcoord.Client(cluster.endpoint) as client, client.snapshot("bank_pg", "bank_my", wait=20) as snapshot:
@@ -239,8 +244,8 @@ def test_a_program_is_not_told_rolled_back_after_both_branches_were_committed_by
     end_in_mariadb(cluster, "COMMIT")
     cluster.start_coordinator()
     checked = ("accepted", "questioned", "rejected")
-    poll(lambda: [rm["rm_state"] in checked and bool(rm["endpoint"]) for rm in cluster.rms().values()] == [True, True], 30,
-         "both databases have checked the log")
+    poll(lambda: [rm["rm_state"] in checked and bool(rm["endpoint"]) for rm in cluster.rms().values()] == [True, True],
+         30, "both databases have checked the log")
     follow_until_healthy(cluster)
     said = waiting.outcome()[1]
     assert balances(cluster) == MOVED
@@ -295,7 +300,8 @@ def test_no_commit_is_advised_while_a_database_may_hide_a_prepared_branch(cluste
 
 def test_one_branch_of_an_undecided_transaction_needs_force(cluster):
     program = start_program(cluster)
-    code, _, said = cluster.txctl("--agent", cluster.agent_endpoint("pg"), "--yes", "resolve", program.gtrid, "rollback")
+    code, _, said = cluster.txctl("--agent", cluster.agent_endpoint("pg"), "--yes", "resolve", program.gtrid,
+                                  "rollback")
     assert code == 2 and "not decided yet" in said and prepared(cluster) == (1, 1), said
     assert cluster.txctl("--yes", "resolve", program.gtrid)[0] == 0
     poll(lambda: prepared(cluster) == (0, 0), 30, "both branches are rolled back")
@@ -408,11 +414,13 @@ def test_postgresql_without_room_for_a_prepare_is_unhealthy(cluster):
 
 
 def test_rows_that_cannot_be_written_are_unhealthy(cluster):
-    cluster.mariadb.sql("CREATE TRIGGER refuse BEFORE INSERT ON txcoord_participant FOR EACH ROW SIGNAL SQLSTATE '45000'")
+    cluster.mariadb.sql("CREATE TRIGGER refuse BEFORE INSERT ON txcoord_participant FOR EACH ROW SIGNAL "
+                        "SQLSTATE '45000'")
     assert Transfer(cluster, "3pc").outcome()[0] != 0
     await_problem(cluster, "bank_my: .*cannot use the table of three-phase commits", seconds=10)
     cluster.mariadb.sql("DROP TRIGGER refuse")
-    poll(lambda: Transfer(cluster, "3pc").outcome()[0] == 0 and cluster.txctl("status")[0] == 0, 30, "it is healthy again")
+    poll(lambda: Transfer(cluster, "3pc").outcome()[0] == 0 and cluster.txctl("status")[0] == 0, 30,
+         "it is healthy again")
 
 
 # --- the remaining remedies

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """txgate's metrics, the alert rules and the dashboard, with a Prometheus server that scrapes a running cluster."""
 import contextlib
 import http.client
@@ -66,7 +67,8 @@ def addresses():
 def gate(cluster, addresses):
     """The address of a running txgate."""
     gate, program = addresses[0], cluster.program("txgate")
-    cluster.processes["txgate"] = Process([program, "--listen", gate, "--coordinator", cluster.endpoint], cluster.path("txgate.log"))
+    cluster.processes["txgate"] = Process([program, "--listen", gate, "--coordinator", cluster.endpoint],
+                                          cluster.path("txgate.log"))
     poll(lambda: get(gate, "/healthz")[0] == 200, 60, "txgate is ready")
     return gate
 
@@ -105,7 +107,8 @@ def test_transactions_are_counted(cluster, gate):
             transfer(client)
     poll(lambda: await_values(gate, "txcoord_transactions_total")[name] >= before + 5, 60, "the commits are counted")
     assert await_values(gate, "txcoord_transactions_total")[name] == before + 5, "five more"
-    assert await_values(gate, "txcoord_replica_elections_total") == {'replica="1"': 1}, "the leader has won its election"
+    assert await_values(gate, "txcoord_replica_elections_total") == {'replica="1"': 1}, \
+        "the leader has won its election"
 
 
 def test_snapshots_and_their_pauses_are_counted(cluster, gate):
@@ -129,7 +132,8 @@ def test_every_query_has_data(gate, prometheus):
         return json.loads(text)["data"]["result"] if text else []
 
     def rules():
-        return [rule for group in json.loads(get(prometheus, "/api/v1/rules")[1])["data"]["groups"] for rule in group["rules"]]
+        return [rule for group in json.loads(get(prometheus, "/api/v1/rules")[1])["data"]["groups"]
+                for rule in group["rules"]]
 
     with open(os.path.join(MONITORING, "dashboard.json"), encoding="utf-8") as file:
         panels = json.load(file)["panels"]
@@ -140,7 +144,8 @@ def test_every_query_has_data(gate, prometheus):
     for name in {name for rule in rules() for name in re.findall(r"txcoord_\w+", rule["query"])} - {"txcoord_problems"}:
         await_values(gate, name)
     # An alert is pending until the first scrape, and after a slow one.
-    poll(lambda: {(rule["health"], rule["state"]) for rule in rules()} == {("ok", "inactive")}, 60, "no alert is active")
+    poll(lambda: {(rule["health"], rule["state"]) for rule in rules()} == {("ok", "inactive")}, 60,
+         "no alert is active")
 
 
 def await_alert(cluster, gate, prometheus, name):
@@ -168,8 +173,10 @@ def test_a_database_that_is_away(cluster, gate, prometheus):
         poll(lambda: not cluster.processes["agent_my"].running(), 30, "the agent dies before it commits")
         cluster.mariadb.sql("SET GLOBAL read_only = 1")
         cluster.start_agent("my")
-        poll(lambda: values(gate, "txcoord_rm_branches_in_doubt").get('rm="bank_my"') == 1, 60, "one branch is in doubt")
-        poll(lambda: values(gate, "txcoord_rm_oldest_in_doubt_seconds").get('rm="bank_my"', 0) >= 3, 60, "for some seconds")
+        poll(lambda: values(gate, "txcoord_rm_branches_in_doubt").get('rm="bank_my"') == 1, 60,
+             "one branch is in doubt")
+        poll(lambda: values(gate, "txcoord_rm_oldest_in_doubt_seconds").get('rm="bank_my"', 0) >= 3, 60,
+             "for some seconds")
         await_alert(cluster, gate, prometheus, "TxcoordProblem")
         cluster.mariadb.sql("SET GLOBAL read_only = 0")
         poll(lambda: values(gate, "txcoord_rm_branches_in_doubt").get('rm="bank_my"') == 0, 60, "it ends")
@@ -177,7 +184,8 @@ def test_a_database_that_is_away(cluster, gate, prometheus):
 
 def test_a_branch_of_another_cluster_raises_an_alert(cluster, gate, prometheus):
     gid = "txc-00000000deadbeef.7.1p:bank_pg.00000000000000a1"
-    cluster.postgres.psql("-c", "SET SESSION AUTHORIZATION txagent", "-c", "BEGIN", "-c", f"PREPARE TRANSACTION '{gid}'")
+    cluster.postgres.psql("-c", "SET SESSION AUTHORIZATION txagent", "-c", "BEGIN", "-c",
+                          f"PREPARE TRANSACTION '{gid}'")
     poll(lambda: values(gate, "txcoord_rm_foreign_branches").get('rm="bank_pg"') == 1, 60, "the branch is counted")
     await_alert(cluster, gate, prometheus, "TxcoordDegraded")
     cluster.postgres.psql("-c", f"ROLLBACK PREPARED '{gid}'")
@@ -189,8 +197,10 @@ def test_damage_raises_an_alert_until_it_is_acknowledged(cluster, gate, promethe
         tx = client.begin(timeout=60)
         tx.execute("bank_pg", "UPDATE acct SET bal = bal - 1 WHERE id = 1", last=True)
         tx.execute("bank_my", "UPDATE acct SET bal = bal + 1 WHERE id = 1", last=True)
-        poll(lambda: cluster.ask_agent("pg", "branches")["branches"][0]["state"] == "prepared", 30, "the branch is prepared")
-        cluster.postgres.psql("-c", f"COMMIT PREPARED '{cluster.postgres.psql('-c', 'SELECT gid FROM pg_prepared_xacts')}'")
+        poll(lambda: cluster.ask_agent("pg", "branches")["branches"][0]["state"] == "prepared", 30,
+             "the branch is prepared")
+        cluster.postgres.psql("-c",
+                              f"COMMIT PREPARED '{cluster.postgres.psql('-c', 'SELECT gid FROM pg_prepared_xacts')}'")
         with contextlib.suppress(txcoord.Error):
             tx.rollback()
     await_alert(cluster, gate, prometheus, "TxcoordDamage")

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """A coordinator comes back with an older copy of its log: on real databases."""
 import os
 import re
@@ -18,7 +19,8 @@ OBJECTIONS = ("rejected", "questioned")  # the first, if a sweep has moved the c
 KINDS = ("pg", "my")
 LEASE = 6  # seconds; a session must outlive the copying of the log, for which the coordinator is stopped
 BEYOND_LEASE = LEASE + 3
-STATEMENTS = ("@bank_pg UPDATE acct SET bal = bal - 5 WHERE id = 1;", "@bank_my UPDATE acct SET bal = bal + 5 WHERE id = 1;")
+STATEMENTS = ("@bank_pg UPDATE acct SET bal = bal - 5 WHERE id = 1;",
+              "@bank_my UPDATE acct SET bal = bal + 5 WHERE id = 1;")
 # Another row: the first one may be locked by a branch in doubt.
 TRANSFER = ("\\begin 60s", *(line.replace("id = 1", "id = 2") for line in STATEMENTS), "\\commit")
 
@@ -84,8 +86,8 @@ def commit_in_postgres(cluster, application):
 
 
 def commit_in_one_database(cluster, where="work.before.COMMIT", before=False):
-    """Commits in PostgreSQL; the agent of MariaDB dies before it does the same.  The log's copy ends before the commit, or
-    before the session."""
+    """Commits in PostgreSQL; the agent of MariaDB dies before it does the same.  The log's copy ends before the commit,
+    or before the session."""
     cluster.processes["agent_my"].kill()
     cluster.start_agent("my", "--crash-at", where)
     cluster.wait_ready()
@@ -132,10 +134,12 @@ def test_a_log_that_lacks_one_decision_is_refused(cluster):
     await_objection(cluster)
     poll(lambda: states(cluster, "my") == ["prepared"], 30, "the branch was found again")
     code, said, _ = cluster.txctl("in-doubt")
-    assert code == 3 and re.search("bank_pg (rejects.* accept-log|questions.* resolve txc-)", said, re.DOTALL), f"in-doubt says what to do: {said}"
+    assert code == 3 and re.search("bank_pg (rejects.* accept-log|questions.* resolve txc-)", said, re.DOTALL), \
+        f"in-doubt says what to do: {said}"
     time.sleep(BEYOND_LEASE)
     assert prepared(cluster) == (0, 1), \
-        f"what was committed in PostgreSQL is not rolled back in MariaDB: prepared {prepared(cluster)}, balances {before}, then {balances(cluster)}"
+        f"what was committed in PostgreSQL is not rolled back in MariaDB: prepared {prepared(cluster)}, " \
+        f"balances {before}, then {balances(cluster)}"
     assert rm_state(cluster, "pg") in OBJECTIONS, "the objection stays"
     follow_until_healthy(cluster)
     whole(cluster, before)

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """What operators do when a coordinator does not come back, or comes back with an old log: on real databases."""
 import json
 import os
@@ -57,7 +58,8 @@ def branch(cluster, kind):
 
 def await_no_branch(cluster, kind):
     """An agent answers an operator's order at once, and ends the branch afterwards."""
-    poll(lambda: cluster.ask_agent(kind, "branches").get("branches") == [], 30, f"the agent of {kind} has ended its branch")
+    poll(lambda: cluster.ask_agent(kind, "branches").get("branches") == [], 30,
+         f"the agent of {kind} has ended its branch")
 
 
 def resolve(cluster, kind, one, verdict, *options):
@@ -210,7 +212,8 @@ def test_a_resolution_holds_for_a_database_that_is_away(cluster):
         transfer = Transfer(cluster, "2pc")
         poll(lambda: not cluster.processes["agent_my"].running(), 30, "the agent dies before it commits")
         cluster.mariadb.stop()
-        poll(lambda: awaited(cluster, transfer) == ["bank_my"], 30, "PostgreSQL has acknowledged, so the answer is not for it")
+        poll(lambda: awaited(cluster, transfer) == ["bank_my"], 30,
+             "PostgreSQL has acknowledged, so the answer is not for it")
         if verdict == "rollback":
             code, _, said = cluster.txctl("--yes", "resolve", transfer.gtrid, verdict)
             assert code == 2 and "--force" in said, f"not against the decision: {said}"
@@ -254,7 +257,7 @@ def test_a_rollback_tells_what_was_committed_in_the_database_itself(cluster):
     commit_before_a_rollback(cluster, commit)
 
 
-# --- branches that the coordinator knows nothing of -----------------------------------------------------------------------
+# --- branches that the coordinator knows nothing of -------------------------------------------------------------------
 
 
 def force_rollback(cluster, text):
@@ -280,7 +283,8 @@ def test_resolve_frees_an_open_transaction(cluster):
     assert transfer.outcome()[0] != 0, "it cannot commit any more"
     assert balances(cluster) == before, "nothing moved"
     transfer = Transfer(cluster, "2pc", commit=False)
-    code, said, _ = cluster.txctl("--agent", cluster.agent_endpoint("pg"), "--yes", "resolve", transfer.gtrid, "rollback")
+    code, said, _ = cluster.txctl("--agent", cluster.agent_endpoint("pg"), "--yes", "resolve", transfer.gtrid,
+                                  "rollback")
     assert code == 0 and "is rolled back" in said, f"all its branches at one agent: {said}"
     transfer.commit()
     assert transfer.outcome()[0] != 0 and balances(cluster) == before, "so the other one is rolled back, too"
@@ -347,11 +351,14 @@ def test_in_doubt_names_databases_that_are_not_reached(cluster):
 def test_in_doubt_names_branches_of_another_cluster(cluster):
     """Such branches remain if txcoord is installed anew while they are prepared."""
     gtrid = "txc-00000000deadbeef.7.1p"
-    cluster.postgres.psql("-c", "SET SESSION AUTHORIZATION txagent", "-c", "BEGIN", "-c", "UPDATE acct SET bal = bal WHERE id = 2",
+    cluster.postgres.psql("-c", "SET SESSION AUTHORIZATION txagent", "-c", "BEGIN", "-c",
+                          "UPDATE acct SET bal = bal WHERE id = 2",
                           "-c", f"PREPARE TRANSACTION '{gtrid}:old_name.00000000000000a1'")
     code, said, _ = cluster.txctl("in-doubt")
-    assert code == 3 and gtrid in said and "another cluster" in said, f"in-doubt names the branch at once: {code} {said}"
-    poll(lambda: "bank_pg: it has 1 prepared branches of another cluster" in cluster.txctl("status", "-v")[1], 30, "status tells it, too")
+    assert code == 3 and gtrid in said and "another cluster" in said, \
+        f"in-doubt names the branch at once: {code} {said}"
+    poll(lambda: "bank_pg: it has 1 prepared branches of another cluster" in cluster.txctl("status", "-v")[1], 30,
+         "status tells it, too")
     force_rollback(cluster, said)
     settled(cluster)
 
@@ -374,7 +381,8 @@ def test_a_standby_agent_puts_nothing_in_doubt(cluster):
     """A standby agent does not search the database.  This is no reason for an alarm, and neither is its death."""
     cluster.sections["spare"] = cluster.agent_config("pg").split("\nrm\n")[1]
     cluster.start_agent("spare")
-    poll(lambda: "bank_pg has the standby agent agent_spare" in cluster.txctl("status", "-v")[1], 30, "status names the standby")
+    poll(lambda: "bank_pg has the standby agent agent_spare" in cluster.txctl("status", "-v")[1], 30,
+         "status names the standby")
     code, said, _ = cluster.txctl("in-doubt")
     assert code == 0, f"nothing is in doubt: {said}"
     code, said, _ = cluster.txctl("lost", "bank_pg")
@@ -384,11 +392,12 @@ def test_a_standby_agent_puts_nothing_in_doubt(cluster):
     cluster.processes.pop("agent_spare").kill()
     code, said, _ = cluster.txctl("in-doubt")
     assert code == 0, f"nothing is in doubt without the standby: {said}"
-    poll(lambda: "agent_spare: it serves no database" in cluster.txctl("status", "-v")[1], 30, "status misses the standby")
+    poll(lambda: "agent_spare: it serves no database" in cluster.txctl("status", "-v")[1], 30,
+         "status misses the standby")
     poll(lambda: cluster.txctl("--yes", "agent", "forget", "agent_spare")[0] == 0, 30, "the standby is forgotten")
 
 
-# --- restores ------------------------------------------------------------------------------------------------------------
+# --- restores ---------------------------------------------------------------------------------------------------------
 
 
 def test_lost_names_what_a_restored_database_lacks_until_it_is_repaired(cluster):
@@ -405,7 +414,8 @@ def test_lost_names_what_a_restored_database_lacks_until_it_is_repaired(cluster)
     server.start()
     poll(lambda: transfer.gtrid in cluster.txctl("lost", "bank_pg")[1], 30, "lost names the transfer")
     code, said, _ = cluster.txctl("lost", "bank_pg")
-    assert code == 3 and "1 committed transaction is lost" in said and "may be" not in said, f"and nothing else: {code} {said}"
+    assert code == 3 and "1 committed transaction is lost" in said and "may be" not in said, \
+        f"and nothing else: {code} {said}"
     assert "perhaps" not in said, f"and has no doubt about it: {said}"
     poll(lambda: "bank_pg: it lacks or may lack 1 committed" in cluster.txctl("status", "-v")[1], 30, "status knows it")
     assert "are still committed" in said and "torn" not in said, f"the operator is not reassured: {said}"
@@ -431,7 +441,8 @@ def restore_an_old_log(cluster):
     cluster.start_coordinator()
     cluster.wait_ready()
     assert cluster.txsql(*TRANSFER)[0] == 0, "a transfer"
-    poll(lambda: cluster.postgres.markers("committed") + cluster.mariadb.markers("committed") == 0, 60, "the transfer is swept")
+    poll(lambda: cluster.postgres.markers("committed") + cluster.mariadb.markers("committed") == 0, 60,
+         "the transfer is swept")
     application = leave_in_doubt(cluster)
     application.kill()
     shutil.rmtree(log)
@@ -454,7 +465,8 @@ def test_an_old_log_is_rejected_until_it_is_accepted(cluster):
     listed = json.loads(cluster.txctl("--json", "in-doubt", "--older", "1h")[1])
     assert sorted(one["rm"] for one in listed["branches"]) == sorted(KINDS.values()), \
         f"in-doubt names both branches at once: {listed}"
-    assert cluster.txctl("status", "-v")[1].count("| log rejected") == 2, f"status says why: {cluster.txctl('status', '-v')[1]}"
+    assert cluster.txctl("status", "-v")[1].count("| log rejected") == 2, \
+        f"status says why: {cluster.txctl('status', '-v')[1]}"
     poll(lambda: "txctl status" in cluster.tail("agent_pg", 100), 30, "the agent's log says what to do")
     code, _, said = cluster.txctl("accept-log")
     assert code == 1 and "--yes" in said, f"accept-log asks first: {said}"
@@ -474,7 +486,7 @@ def test_an_old_log_is_rejected_until_it_is_accepted(cluster):
     assert before[0] - after[0] == after[1] - before[1] > 0, f"nothing is torn: {before} {after}"
 
 
-# --- the agent under a service manager ---------------------------------------------------------------------------------
+# --- the agent under a service manager --------------------------------------------------------------------------------
 
 
 class Manager:
@@ -521,7 +533,8 @@ def test_the_agent_tells_its_manager_and_reads_its_file_again(cluster):
     agent.signal(signal.SIGHUP)
     manager.expect("RELOADING=1")
     manager.expect("READY=1")
-    assert "the new value needs a restart" in cluster.tail("agent_pg", 10000), f"a key that cannot: {cluster.tail('agent_pg')}"
+    assert "the new value needs a restart" in cluster.tail("agent_pg", 10000), \
+        f"a key that cannot: {cluster.tail('agent_pg')}"
 
     cluster.write("agent_pg.cfg", good + "nonsense\n    x = 1\n")
     agent.signal(signal.SIGHUP)

@@ -1,4 +1,6 @@
-"""Prepared branches that an administrator ends by hand, that a former installation has left, or that a rollback overtakes."""
+# SPDX-License-Identifier: Apache-2.0
+"""Prepared branches that an administrator ends by hand, that a former installation has left, or that a rollback
+overtakes."""
 import contextlib
 import re
 import shutil
@@ -30,7 +32,8 @@ def transaction(cluster):
 
 def enlist(cluster, tx, rm, sql):
     """Runs the statement on a new connection of the application, and returns this connection."""
-    connection = (psycopg2.connect(cluster.postgres.conninfo("app"), connection_factory=txcoord.psycopg2.Connection) if rm == "bank_pg" else
+    connection = (psycopg2.connect(cluster.postgres.conninfo("app"), connection_factory=txcoord.psycopg2.Connection)
+                  if rm == "bank_pg" else
                   pymysql.connect(unix_socket=cluster.mariadb.socket, user="app", database="bank"))
     tx.enlist(rm, connection)
     connection.cursor().execute(sql)
@@ -64,7 +67,7 @@ def cluster():
         yield cluster
 
 
-# --- an administrator ends a branch against the decision -----------------------------------------------------------------
+# --- an administrator ends a branch against the decision --------------------------------------------------------------
 
 
 def kill_and_end(server, session, verb):
@@ -76,7 +79,8 @@ def kill_and_end(server, session, verb):
 def commit_prepared(server):
     """PostgreSQL lists a branch while its session is still preparing it, and calls it busy until then."""
     gid = poll(lambda: server.psql("-c", "SELECT gid FROM pg_prepared_xacts"), 30, "PostgreSQL's branch is prepared")
-    poll(lambda: not server.rows("SELECT 1 FROM pg_stat_activity WHERE usename = 'app' AND state = 'active'"), 30, "its prepare ends")
+    poll(lambda: not server.rows("SELECT 1 FROM pg_stat_activity WHERE usename = 'app' AND state = 'active'"), 30,
+         "its prepare ends")
     server.psql("-c", f"COMMIT PREPARED '{gid}'")
 
 
@@ -128,20 +132,22 @@ def test_a_commit_by_hand_while_an_agents_branch_fails_is_told_mixed(cluster):
 
 def test_a_commit_by_hand_while_an_enlisted_branch_fails_is_told_mixed(cluster):
     """PostgreSQL's prepare checks a deferred constraint.  It waits for another session, and fails when that commits."""
-    cluster.postgres.psql("-c", "CREATE TABLE late (id int UNIQUE DEFERRABLE INITIALLY DEFERRED); GRANT ALL ON late TO app")
+    cluster.postgres.psql("-c",
+                          "CREATE TABLE late (id int UNIQUE DEFERRABLE INITIALLY DEFERRED); GRANT ALL ON late TO app")
     with transaction(cluster) as tx, ThreadPoolExecutor() as threads, \
             contextlib.closing(psycopg2.connect(cluster.postgres.conninfo())) as other:
         other.cursor().execute("INSERT INTO late VALUES (1)")
-        connections = enlist(cluster, tx, "bank_my", GIVE.format(4)), enlist(cluster, tx, "bank_pg", "INSERT INTO late VALUES (1)")
+        connections = enlist(cluster, tx, "bank_my",
+                             GIVE.format(4)), enlist(cluster, tx, "bank_pg", "INSERT INTO late VALUES (1)")
         told = threads.submit(commit, tx)
-        poll(lambda: cluster.postgres.rows("SELECT 1 FROM pg_locks WHERE NOT granted") and cluster.mariadb.prepared(), 30,
-             "MariaDB's branch is prepared, and PostgreSQL's prepare waits")
+        poll(lambda: cluster.postgres.rows("SELECT 1 FROM pg_locks WHERE NOT granted") and cluster.mariadb.prepared(),
+             30, "MariaDB's branch is prepared, and PostgreSQL's prepare waits")
         kill_and_end(cluster.mariadb, connections[0].thread_id(), "COMMIT")
         other.commit()
         is_reported_as_torn(cluster, tx, told.result(), 4, expected=(BALANCE, BALANCE + 1))
 
 
-# --- a rollback overtakes a last statement -------------------------------------------------------------------------------
+# --- a rollback overtakes a last statement ----------------------------------------------------------------------------
 
 
 def overdraw(client, account, slow=False):
@@ -161,8 +167,10 @@ def test_an_overdraft_leaves_nothing_prepared(cluster):
                 overdraw(client, account, slow=account % 10 == 0)
             error = caught.value
             assert "acct_bal_check" in str(error), f"the constraint is the reason: {error}"
-            assert observer.cursor().execute("XA RECOVER") == 0, f"nothing is prepared when the application is told: {account}"
-    assert cluster.mariadb.sql(f"SELECT count(*) FROM acct WHERE id >= 100 AND bal <> {BALANCE}") == "0", "no money has moved"
+            assert observer.cursor().execute("XA RECOVER") == 0, \
+                f"nothing is prepared when the application is told: {account}"
+    assert cluster.mariadb.sql(f"SELECT count(*) FROM acct WHERE id >= 100 AND bal <> {BALANCE}") == "0", \
+        "no money has moved"
 
 
 def test_overdrafts_do_not_use_up_the_connections(cluster):
@@ -180,7 +188,7 @@ def test_overdrafts_do_not_use_up_the_connections(cluster):
     assert balances(cluster, 5) == (BALANCE - 1, BALANCE + 1), "a transfer commits afterwards"
 
 
-# --- txcoord is installed anew -------------------------------------------------------------------------------------------
+# --- txcoord is installed anew ----------------------------------------------------------------------------------------
 
 
 def install_anew(cluster, agents):
@@ -210,8 +218,10 @@ def old_branches_are_reported_and_ended(cluster, agents, account):
         for kind in cluster.agents:
             said = f"bank_{kind} has 2 prepared branches of another cluster"
             problem = said.replace(" has", ": it has")
-            poll(lambda problem=problem: problem in cluster.txctl("status", "-v")[1], 30, f"txctl status says: {problem}")
-            poll(lambda said=said, kind=kind: said in cluster.tail(f"agent_{kind}", 20), 30, f"the agent's log says: {said}")
+            poll(lambda problem=problem: problem in cluster.txctl("status", "-v")[1], 30,
+                 f"txctl status says: {problem}")
+            poll(lambda said=said, kind=kind: said in cluster.tail(f"agent_{kind}", 20), 30,
+                 f"the agent's log says: {said}")
         code, said, _ = cluster.txctl("in-doubt")
         commands = re.findall(r"txctl .*(resolve (\S+))", said)
         assert code == 3 and len(commands) == 2, f"in-doubt has a command for each transaction: {code} {said}"

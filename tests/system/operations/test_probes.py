@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """txctl ready and txctl alive, and the settings for containers that need no keys."""
 import shutil
 
@@ -12,7 +13,8 @@ NOT_READY = 3
 
 def ask(cluster, command, daemon):
     """daemon: the number of a replica, or the kind of an agent.  Returns the exit status and the output."""
-    option = f"--coordinator={cluster.group.socket(daemon)}" if isinstance(daemon, int) else f"--agent={cluster.agent_endpoint(daemon)}"
+    option = f"--coordinator={cluster.group.socket(daemon)}" if isinstance(daemon, int) \
+        else f"--agent={cluster.agent_endpoint(daemon)}"
     code, out, _ = cluster.tool("txctl", command, option, "--timeout=2s")
     return code, out.strip()
 
@@ -59,7 +61,8 @@ def test_two_empty_logs_make_no_group_while_a_member_has_the_old_one(cluster):
         cluster.group.kill(number)
     for number in (2, 3):
         start_empty(cluster, number)
-    poll(lambda: all("needs a new number" in cluster.tail(f"txcoord_{number}") for number in (2, 3)), 60, "both know why")
+    poll(lambda: all("needs a new number" in cluster.tail(f"txcoord_{number}") for number in (2, 3)), 60,
+         "both know why")
     for number in (1, 2, 3):
         await_not_ready(cluster, number, "looking for a leader")
 
@@ -89,5 +92,6 @@ def test_an_agent_refuses_all_clusters_but_the_configured_one(cluster):
 
 def test_a_malformed_cluster_is_refused(cluster):
     cluster.settings["agent"] = "    cluster = 12ab"
-    code, _, said = cluster.tool("txagent", "--check-config", "--config", cluster.write("wrong.cfg", cluster.agent_config("mem")))
+    code, _, said = cluster.tool("txagent", "--check-config", "--config",
+                                 cluster.write("wrong.cfg", cluster.agent_config("mem")))
     assert code != 0 and "16 hexadecimal digits" in said

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """What operators and applications are told of transactions that cannot end: the cause, for how long, and what to do."""
 import json
 import os
@@ -53,7 +54,8 @@ def told_everywhere(cluster, transfer, cause, remedy):
     assert (branch["endpoint"] == cluster.agent_endpoint("my") and
             (branch["silent_ms"] > 0 or re.search(cause, branch["error"]) and branch["error_ms"] >= 0)), \
         f"the same as fields: {branch}"
-    poll(lambda: re.search(f"has waited {DURATION} for bank_my: .*{cause}.*{transfer.gtrid}", cluster.tail("txcoord", 1000)),
+    poll(lambda: re.search(f"has waited {DURATION} for bank_my: .*{cause}.*{transfer.gtrid}",
+                           cluster.tail("txcoord", 1000)),
          60, "the coordinator's log says it")
 
 
@@ -81,18 +83,26 @@ def test_locks_of_others(cluster):
                    for tx, rm, row in ((first, "bank_pg", 1), (second, "bank_my", 1), (third, "bank_pg", 2))]
         for thread in threads:
             thread.start()
-        poll(lambda: output(cluster, "waits").count(f"[{os.getpid()}]@") == 4, 30, "txctl lists three waits, and whose they are")
+        poll(lambda: output(cluster, "waits").count(f"[{os.getpid()}]@") == 4, 30,
+             "txctl lists three waits, and whose they are")
         said = output(cluster, "waits")
         process = rf"of [^ ]*\[{os.getpid()}\]@"
         states("a session of others is named", said,
-               rf"bank_pg, for {DURATION}\n +waits: +{first.gtrid} {process}.*id = 1\n +has the lock: session \d+, postgres, report, idle in")
-        states("with a remedy", said, r"has the lock: session (\d+), postgres, report.*\n +remedy: .*pg_terminate_backend\(\1\)")
-        states("so is a prepared branch", said, rf"waits: +{third.gtrid} {process}.*id = 2\n +has the lock: prepared transaction by hand")
-        sessions = {branch["gtrid"]: branch["session"] for branch in json.loads(output(cluster, "--json", "branches"))["branches"]}
-        names = cluster.postgres.psql("-c", f"SELECT application_name FROM pg_stat_activity WHERE pid = {sessions[third.gtrid]}")
-        assert names.split()[-1] == third.gtrid.split(".", 1)[1], f"PostgreSQL's list of sessions names the transaction: {names}"
+               rf"bank_pg, for {DURATION}\n +waits: +{first.gtrid} {process}.*id = 1\n +has the lock: session \d+, "
+               r"postgres, report, idle in")
+        states("with a remedy", said,
+               r"has the lock: session (\d+), postgres, report.*\n +remedy: .*pg_terminate_backend\(\1\)")
+        states("so is a prepared branch", said,
+               rf"waits: +{third.gtrid} {process}.*id = 2\n +has the lock: prepared transaction by hand")
+        sessions = {branch["gtrid"]: branch["session"]
+                    for branch in json.loads(output(cluster, "--json", "branches"))["branches"]}
+        names = cluster.postgres.psql(
+            "-c", f"SELECT application_name FROM pg_stat_activity WHERE pid = {sessions[third.gtrid]}")
+        assert names.split()[-1] == third.gtrid.split(".", 1)[1], \
+            f"PostgreSQL's list of sessions names the transaction: {names}"
         states("so is another transaction", said,
-               rf"bank_my, for {DURATION}\n +waits: +{second.gtrid} {process}.*id = 1\n +has the lock: {first.gtrid} {process}")
+               rf"bank_my, for {DURATION}\n +waits: +{second.gtrid} {process}.*id = 1\n +has the lock: "
+               rf"{first.gtrid} {process}")
         stranger.communicate("ROLLBACK;\n")
         cluster.postgres.psql("-c", "ROLLBACK PREPARED 'by hand'")
         threads[0].join()
@@ -107,7 +117,8 @@ def test_a_read_only_server(cluster):
     transfer = prepared_then(cluster, lambda: cluster.mariadb.sql("SET GLOBAL read_only = 1"))
     cluster.start_agent("my")
     told_everywhere(cluster, transfer, "the server is read-only", "SET GLOBAL read_only=0")
-    states("status says it of the database", output(cluster, "status", "-v"), f"bank_my .* down for {DURATION}, since .*read-only")
+    states("status says it of the database", output(cluster, "status", "-v"),
+           f"bank_my .* down for {DURATION}, since .*read-only")
     code, said = transfer.outcome()
     states("the application's commit gives up, and says why", said, "will be committed; it waits for .*read-only")
     assert code == 4, f"which is no rollback: {code} {said}"
@@ -119,7 +130,8 @@ def test_a_read_only_server(cluster):
 def test_a_dead_agent(cluster):
     transfer = prepared_then(cluster, lambda: None)
     told_everywhere(cluster, transfer, f"unreachable for {DURATION}", "agent_my does not answer at .* Start it")
-    states("status says it of the agent", output(cluster, "status", "-v"), f"bank_my .* agent unreachable for {DURATION}, since ")
+    states("status says it of the agent", output(cluster, "status", "-v"),
+           f"bank_my .* agent unreachable for {DURATION}, since ")
     assert not [rm for rm in json.loads(output(cluster, "--json", "status"))["rms"]
                 if rm["rm"] == "bank_my" and rm["up"]], "it is not up"
     code, said = transfer.outcome()
@@ -150,14 +162,15 @@ def test_a_backup(cluster):
     transfer = prepared_then(cluster, lambda: backups.append(Backup(cluster.mariadb)))
     cluster.start_agent("my")
     told_everywhere(cluster, transfer, "a backup, locks the whole server", "FLUSH TABLES WITH READ LOCK.* KILL it")
-    states("branches says it, too", output(cluster, "branches"), f"{transfer.gtrid}.*committing.*for {DURATION}: .*a backup")
+    states("branches says it, too", output(cluster, "branches"),
+           f"{transfer.gtrid}.*committing.*for {DURATION}: .*a backup")
     backups.pop().end()
     transfer.outcome()
     poll(lambda: "nothing is in doubt" in cluster.txctl("in-doubt", "--older", "0")[1], 60, "it ends")
     cluster.wait_ready()
 
 
-# --- open transactions ---------------------------------------------------------------------------------------------------
+# --- open transactions ------------------------------------------------------------------------------------------------
 
 
 def test_an_open_transaction_is_listed(cluster):
@@ -166,7 +179,8 @@ def test_an_open_transaction_is_listed(cluster):
     poll(lambda: f"[{pid}]@" in cluster.txctl("list")[1], 30, "list names its process")
     said = output(cluster, "list")
     states("list has its age and its statements", said,
-           rf"{transfer.gtrid} +\| txsql\[{pid}\]@\S+ +\| {DURATION} +\| +2 \| bank_..: the application; bank_..: the app")
+           rf"{transfer.gtrid} +\| txsql\[{pid}\]@\S+ +\| {DURATION} +\| +2 \| bank_..: the application; "
+           r"bank_..: the app")
     one = json.loads(output(cluster, "--json", "list"))["open"]
     assert ([(each["gtrid"], each["statements"], len(each["branches"])) for each in one] ==
             [(transfer.gtrid, 2, 2)]), f"the same as fields: {one}"
@@ -183,7 +197,8 @@ def test_a_trace_leads_to_its_transaction(cluster):
     """An application's name for it, and its trace, are where the gtrid is."""
     trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
     with txcoord.Client(cluster.endpoint) as client:
-        for wrong in (trace.upper(), trace[:-1], trace + "-00", trace.replace("4bf92f3577b34da6a3ce929d0e0e4736", "0" * 32), ""):
+        for wrong in (trace.upper(), trace[:-1], trace + "-00",
+                      trace.replace("4bf92f3577b34da6a3ce929d0e0e4736", "0" * 32), ""):
             with pytest.raises(txcoord.Error, match="traceparent"):
                 client.begin(traceparent=wrong)
         with pytest.raises(txcoord.Error, match="name"):
@@ -195,13 +210,14 @@ def test_a_trace_leads_to_its_transaction(cluster):
         cluster.processes["agent_my"].kill()
         with pytest.raises(txcoord.Error):
             tx.commit()
-    poll(lambda: re.search(rf"gtrid={tx.gtrid} \(checkout trace={trace}\)", cluster.tail("txcoord", 1000) + cluster.tail("agent_pg", 1000)),
+    poll(lambda: re.search(rf"gtrid={tx.gtrid} \(checkout trace={trace}\)",
+                           cluster.tail("txcoord", 1000) + cluster.tail("agent_pg", 1000)),
          60, "so does a log")
     cluster.start_agent("my")
     cluster.wait_ready()
 
 
-# --- agents that serve nobody -----------------------------------------------------------------------------------------------
+# --- agents that serve nobody -----------------------------------------------------------------------------------------
 
 
 def another_agent(cluster, name, **changes):
@@ -217,7 +233,8 @@ def test_a_second_agent_is_a_standby(cluster):
     another_agent(cluster, "second")
     said = "bank_my: this agent waits as a standby: another agent serves this resource manager"
     poll(lambda: said in cluster.tail("second", 1000), 30, f"its log says: {said}")
-    poll(lambda: "bank_my has the standby agent second" in cluster.txctl("status", "-v")[1], 30, "txctl status names it")
+    poll(lambda: "bank_my has the standby agent second" in cluster.txctl("status", "-v")[1], 30,
+         "txctl status names it")
     assert cluster.rms()["bank_my"]["agent"] == "agent_my", f"the first agent keeps the database: {cluster.rms()}"
     cluster.processes.pop("second").kill()
     cluster.wait_ready()
@@ -235,7 +252,8 @@ def test_an_agent_without_a_coordinator_says_so(cluster):
 
 
 def test_a_database_that_refuses_its_agent(cluster):
-    another_agent(cluster, "stranger", rm=("    bank_my\n", "    bank_other\n"), user=("user = txagent", "user = nobody_here"))
+    another_agent(cluster, "stranger", rm=("    bank_my\n", "    bank_other\n"),
+                  user=("user = txagent", "user = nobody_here"))
     poll(lambda: "bank_other" in cluster.txctl("status", "-v")[1], 30, "the agent is registered")
     code, _, said = cluster.txsql("\\begin 600s", "@bank_other SELECT 1;")
     assert code == 3 and "Access denied" in said, f"a statement fails long before the time-out, with the reason: {said}"
@@ -255,4 +273,5 @@ def test_a_silent_agent_is_unreachable_for_each_leader():
         cluster.group.kill(cluster.group.leader())
         after = poll(silent, 30, "so does the next leader")
         assert after >= before, f"since the same time: {before} {after}"
-        states("txctl status says so", cluster.txctl("status", "-v")[1], f"mem_a .* agent unreachable for {DURATION}, since ")
+        states("txctl status says so", cluster.txctl("status", "-v")[1],
+               f"mem_a .* agent unreachable for {DURATION}, since ")

@@ -1,9 +1,11 @@
+# SPDX-License-Identifier: Apache-2.0
 """The program that test_python_interrupts.py runs for each kind of disturbance.
 
 A round runs one scenario, and disturbs it at a random point after one chosen call has begun.  Afterwards:
 - The scenario has ended, with the disturbance's exception and no other.
 - No lock and no row is still locked.  Sessions and transactions have long time-outs, which therefore hide nothing.
-- The databases, the nodes and the watch agree with what the program was told, and enlisted connections can be used again.
+- The databases, the nodes and the watch agree with what the program was told, and enlisted connections can be used
+  again.
 
 Each kind of disturbance runs in a process of its own.  A seed repeats the choices, but not the timing.
 """
@@ -47,7 +49,8 @@ LOCK, BUSY_LOCK = "/lock", "/busy"
 
 # --- scenarios
 #
-# They are written for txcoord.aio.  Without the words async and await, they are the scenarios for txcoord.  r is the Round.
+# They are written for txcoord.aio.  Without the words async and await, they are the scenarios for txcoord.  r is the
+# Round.
 
 
 async def statements(r):
@@ -66,7 +69,8 @@ async def statements(r):
 async def a_long_statement(r):
     async with r.client.begin(timeout=FOREVER) as r.tx:
         await r.tx.start("bank_my", GIVE)
-        await r.tx.execute("bank_pg", TAKE + " AND pg_sleep($1) IS NOT NULL", (r.patience("Transaction.execute") or FOREVER,))
+        await r.tx.execute("bank_pg", TAKE + " AND pg_sleep($1) IS NOT NULL",
+                           (r.patience("Transaction.execute") or FOREVER,))
 
 
 async def own_connections(r):
@@ -122,7 +126,8 @@ async def a_function(r):
 
 async def one_shots(r):
     """An interrupted Client.oneshot tells no outcome, so its statements change nothing in sum."""
-    await r.client.oneshot([("bank_pg", TAKE), ("bank_pg", GIVE), ("bank_my", TAKE), ("bank_my", GIVE)], timeout=FOREVER)
+    await r.client.oneshot([("bank_pg", TAKE), ("bank_pg", GIVE), ("bank_my", TAKE), ("bank_my", GIVE)],
+                           timeout=FOREVER)
     async with r.client.begin(timeout=FOREVER, batch=True) as r.tx:
         await r.tx.oneshot([("bank_pg", TAKE, (), 1), ("bank_my", GIVE, (), 1)])
     assert r.tx.outcome == Code.OK, "committed"
@@ -137,7 +142,8 @@ async def a_snapshot(r):
 async def a_joined_transaction(r):
     async with r.client.begin(timeout=FOREVER) as r.tx:
         await r.tx.execute("bank_pg", TAKE)
-        # The owner opens this branch, too.  Otherwise, if the returned ticket is lost, only the agent's own check ends it, after 10 s.
+        # The owner opens this branch, too.  Otherwise, if the returned ticket is lost, only the agent's own check ends
+        # it, after 10 s.
         await r.tx.execute("bank_my", "SELECT 1")
         async with await r.second_client.join(await r.tx.export()) as joined:
             await joined.execute("bank_my", GIVE)
@@ -185,7 +191,8 @@ async def a_change(r):
 
 
 async def no_change(r):
-    async for changes in r.client.watch("/quiet/", after=r.position, timeout=r.patience("Watch.__next__", "Watch.__anext__")):
+    async for changes in r.client.watch("/quiet/", after=r.position,
+                                        timeout=r.patience("Watch.__next__", "Watch.__anext__")):
         assert not changes, "no change"
         break
 
@@ -217,9 +224,10 @@ class Abandoned(Exception):
     """Leaves the block of a transaction that cannot commit."""
 
 
-SCENARIOS = (statements, a_long_statement, own_connections, an_explicit_commit, an_explicit_rollback, an_explicit_close, a_function,
-             a_joined_transaction, a_guarded_commit, a_held_lock, a_busy_lock, nodes, a_change, no_change, a_client_of_its_own,
-             a_client_that_is_closed_early, one_shots, a_snapshot)
+SCENARIOS = (statements, a_long_statement, own_connections, an_explicit_commit, an_explicit_rollback, an_explicit_close,
+             a_function,
+             a_joined_transaction, a_guarded_commit, a_held_lock, a_busy_lock, nodes, a_change, no_change,
+             a_client_of_its_own, a_client_that_is_closed_early, one_shots, a_snapshot)
 
 
 def without_asyncio():
@@ -233,7 +241,8 @@ def without_asyncio():
 
 # --- the calls that the scenarios must cover
 
-PROTOCOLS = ("__enter__", "__exit__", "__aenter__", "__aexit__", "__iter__", "__next__", "__aiter__", "__anext__", "__await__")
+PROTOCOLS = ("__enter__", "__exit__", "__aenter__", "__aexit__", "__iter__", "__next__", "__aiter__", "__anext__",
+             "__await__")
 
 
 def public_calls(api):
@@ -259,7 +268,10 @@ def is_call_of(frame, function):
 
 
 class Survey:
-    """A profile function.  It finds the public calls that a scenario makes, and the seconds and steps that the first of each takes."""
+    """A profile function.
+
+    It finds the public calls that a scenario makes, and the seconds and steps that the first of each takes.
+    """
 
     def __init__(self, calls):
         self.calls, self.found, self.steps = calls, {}, 0
@@ -271,8 +283,8 @@ class Survey:
             return
         for name, function in self.calls.items():
             if event == "call" and name not in self.found and is_call_of(frame, function):
-                self.found[name] = types.SimpleNamespace(name=name, function=function, frame=frame, began=time.monotonic(),
-                                                         first=self.steps)
+                self.found[name] = types.SimpleNamespace(name=name, function=function, frame=frame,
+                                                         began=time.monotonic(), first=self.steps)
         for target in self.found.values():
             if event == "return" and target.frame is frame:  # a coroutine returns several times
                 target.seconds, target.steps = time.monotonic() - target.began, self.steps - target.first
@@ -295,8 +307,8 @@ class Round:
         self.will_be_interrupted = target is not None and kind.interrupts
         self.tx = self.watch = self.changes = self.kept = self.error = None
         self.in_driver = self.writes_node = self.disturbed = self.must_raise = False
-        # True if the program's variables and the exception are dropped before the locks are checked.  Python can raise a handler's
-        # exception just outside a `with` block.  Then only the garbage collector can clean up.
+        # True if the program's variables and the exception are dropped before the locks are checked.  Python can raise
+        # a handler's exception just outside a `with` block.  Then only the garbage collector can clean up.
         self.may_need_collector = False
 
     def patience(self, *calls):
@@ -361,7 +373,10 @@ class Kind:
             self.scenarios[scenario](r)
 
     def find_targets(self):
-        """Runs each scenario without a disturbance.  Returns the pairs of a scenario and a call that it makes, by the call's name."""
+        """Runs each scenario without a disturbance.
+
+        Returns the pairs of a scenario and a call that it makes, by the call's name.
+        """
         calls = public_calls(self.api)
         targets = {name: [] for name in calls}
         for scenario in SCENARIOS:
@@ -374,7 +389,8 @@ class Kind:
             for name, target in survey.found.items():
                 target.frame = None
                 targets[name].append((scenario.__name__, target))
-        assert all(targets.values()), f"the scenarios make every public call: {[name for name in calls if not targets[name]]}"
+        assert all(targets.values()), \
+            f"the scenarios make every public call: {[name for name in calls if not targets[name]]}"
         return targets
 
     def verify(self, r):
@@ -388,7 +404,8 @@ class Kind:
             r.tx = r.kept = r.error = None
             gc.collect(0)
         self.observer.lock(LOCK, timeout=PATIENCE).release()
-        self.observer.lock(BUSY_LOCK, shared=True, timeout=PATIENCE).release()  # no exclusive request is left in the queue
+        # No exclusive request is left in the queue.
+        self.observer.lock(BUSY_LOCK, shared=True, timeout=PATIENCE).release()
         moved = int(outcome == Code.OK)
         expected, self.balances = (self.balances[0] - moved, self.balances[1] + moved), self.lock_the_rows()
         assert self.balances == expected, f"the balances after {outcome!r}: {self.balances}, not {expected}"
@@ -417,7 +434,8 @@ class Kind:
 
 
 class Signals(Kind):
-    """A signal handler raises in the main thread: after a random time, or at a random step at which Python runs handlers."""
+    """A signal handler raises in the main thread: after a random time, or at a random step at which Python runs
+    handlers."""
 
     def play(self, scenario, r):
         self.round, self.steps_left = r, None
@@ -468,7 +486,8 @@ class Signals(Kind):
             signal.setitimer(signal.ITIMER_REAL, MOMENT / 10)
 
     def on_second_signal(self, _number, frame):
-        if self.round is not None and os.sep + "txcoord" + os.sep in frame.f_code.co_filename and self.can_disturb(frame):
+        if self.round is not None and os.sep + "txcoord" + os.sep in frame.f_code.co_filename and \
+                self.can_disturb(frame):
             raise Interrupt
 
     def note_edge(self, frame):
@@ -477,10 +496,11 @@ class Signals(Kind):
             self.round.may_need_collector = True
 
     def can_disturb(self, frame):
-        """Python drops an exception in __del__ and in a weak reference's callback.  The test's own hooks are no part of a program.
-        Drivers do not promise to survive an exception at any step."""
+        """Python drops an exception in __del__ and in a weak reference's callback.  The test's own hooks are no part of
+        a program.  Drivers do not promise to survive an exception at any step."""
         names = {one.f_code.co_name for one, _ in traceback.walk_stack(frame)}
-        return self.round is not None and not self.round.in_driver and names.isdisjoint(("__del__", "cb", "on_step", "profile"))
+        return self.round is not None and not self.round.in_driver and \
+            names.isdisjoint(("__del__", "cb", "on_step", "profile"))
 
     def disturb(self):
         self.round.disturbed = self.round.must_raise = True
@@ -525,8 +545,8 @@ def wait_for(child):
 
 
 class Forks(Signals):
-    """A signal handler forks.  The child leaves all blocks of the scenario by an exception, and then uses the client.  The parent must
-    notice nothing.  Some rounds end with a fork that Python does not see."""
+    """A signal handler forks.  The child leaves all blocks of the scenario by an exception, and then uses the client.
+    The parent must notice nothing.  Some rounds end with a fork that Python does not see."""
 
     interrupts = False
 
@@ -564,7 +584,8 @@ class Greenlets(Kind):
 
     def play(self, scenario, r):
         def victim():
-            self.when_the_call_begins(r, lambda: next_turn(time.monotonic() + self.delay(r), self.random.choice((1, 1, 3))))
+            self.when_the_call_begins(r, lambda: next_turn(time.monotonic() + self.delay(r),
+                                                           self.random.choice((1, 1, 3))))
             try:
                 self.run_scenario(scenario, r)
             except (Interrupt, gevent.Timeout) as interrupt:
@@ -592,8 +613,8 @@ class Greenlets(Kind):
 
 
 class Tasks(Kind):
-    """A task of asyncio is cancelled: once, several times, by asyncio.timeout, by its TaskGroup, or by a scope of anyio.  Or the
-    process forks while the task waits."""
+    """A task of asyncio is cancelled: once, several times, by asyncio.timeout, by its TaskGroup, or by a scope of
+    anyio.  Or the process forks while the task waits."""
 
     api = txcoord.aio
 
@@ -625,7 +646,8 @@ class Tasks(Kind):
 
     def play(self, scenario, r):
         """The event loop stands still afterwards, so the checks fail if the scenario has left work for it."""
-        way = self.random.choice((self.by_cancel, self.by_timeout, self.by_group, self.by_anyio, self.by_anyio, self.by_fork))
+        way = self.random.choice((self.by_cancel, self.by_timeout, self.by_group, self.by_anyio, self.by_anyio,
+                                  self.by_fork))
         print(way.__name__, file=sys.stderr, flush=True)
         r.will_be_interrupted = way != self.by_fork
         self.child = None

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Programs that test_python_servers.py runs, each in a process of its own.  The argument is the name of one."""
 import ctypes
 import functools
@@ -137,7 +138,8 @@ def greenlets_take_turns_without_monkey_patches(endpoint):
             holder.rollback()
         waiter = gevent.spawn(lambda: client.lock("/greenlets", timeout=PATIENCE).release())
         with client.lock("/greenlets") as lock:
-            gevent.get_hub().loop.run_callback(lambda: holders.extend((lock.state, pytest.raises(txcoord.Error, client.close).value)))
+            gevent.get_hub().loop.run_callback(
+                lambda: holders.extend((lock.state, pytest.raises(txcoord.Error, client.close).value)))
             gevent.sleep(0)
             assert holders[-2] == txcoord.LockState.HELD, f"the hub can read a state: {holders}"
             assert "gevent.spawn" in holders[-1].text, f"the hub cannot wait: {holders}"
@@ -167,7 +169,8 @@ def wait_for(child):
 @program
 def a_fork_that_python_does_not_see_may_follow_a_call_at_once(endpoint):
     """The child hangs if a worker thread was asking for the interpreter's lock at the fork."""
-    os.sched_setaffinity(0, [min(os.sched_getaffinity(0))])  # the woken caller often takes the processor from the worker
+    # The woken caller often takes the processor from the worker.
+    os.sched_setaffinity(0, [min(os.sched_getaffinity(0))])
     sys.setswitchinterval(1e-6)
     client, libc = txcoord.Client(endpoint), ctypes.PyDLL(None)
     for _ in range(50):
@@ -199,7 +202,8 @@ def a_child_does_not_wait_for_the_call_during_which_it_was_forked(endpoint):
         client.lock("/forked").release()
         assert os.getpid() == parent, "only the parent gets the lock"
     except txcoord.Error as error:
-        assert os.getpid() != parent and error.code == Code.EFORKED and not error.retryable, f"the child is told: {error}"
+        assert os.getpid() != parent and error.code == Code.EFORKED and not error.retryable, \
+            f"the child is told: {error}"
 
 
 @program
@@ -266,7 +270,7 @@ def a_release_ends_a_wait_for_the_lock_s_state_that_has_just_begun(endpoint):
 @program
 def close_ends_a_transaction_that_another_thread_is_just_beginning(endpoint):
     client = txcoord.Client(endpoint)
-    _lock = client.lock("/beginning")
+    _lock = client.lock("/beginning")  # noqa: F841 (the variable keeps the lock)
     with pytest.raises(txcoord.Error) as caught:
         overtaken(client.begin, "text", client.close)
     error = caught.value  # Transaction.__init__ calls text
@@ -278,10 +282,12 @@ def close_ends_a_transaction_that_another_thread_is_just_beginning(endpoint):
 def close_ends_the_statement_of_another_thread(endpoint):
     def is_sleeping():
         with client.begin() as other:
-            return other.execute("bank_pg", "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'").scalar()
+            return other.execute("bank_pg",
+                                 "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'").scalar()
 
     client = txcoord.Client(endpoint)
-    statement = ThreadPoolExecutor(1).submit(client.begin(timeout=FOREVER).execute, "bank_pg", f"SELECT pg_sleep({FOREVER})")
+    statement = ThreadPoolExecutor(1).submit(client.begin(timeout=FOREVER).execute, "bank_pg",
+                                             f"SELECT pg_sleep({FOREVER})")
     poll(is_sleeping, PATIENCE, "the statement runs")
     client.close()
     with pytest.raises(txcoord.Error):

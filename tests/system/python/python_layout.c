@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* python_layout - how the compiler lays out the structures of the public headers, for what contrib/python
  * says of them: a line for each, with its size, and the place of each member. */
 #include <stddef.h>

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """SQLAlchemy's AsyncSession.  The suite "ecosystem" runs this module again with the current versions."""
 import asyncio
 
@@ -33,7 +34,8 @@ async def transfer(session):
 def moves(amount):
     """Makes a test of a coroutine function.  After it, the same session and pools must be able to commit."""
     async def drive(cluster, driver, case):
-        pg = create_async_engine(f"postgresql+{driver}://app@/bank?host={cluster.postgres.folder}", isolation_level="SERIALIZABLE")
+        pg = create_async_engine(f"postgresql+{driver}://app@/bank?host={cluster.postgres.folder}",
+                                 isolation_level="SERIALIZABLE")
         my = create_async_engine(f"mysql+aiomysql://app@/bank?unix_socket={cluster.mariadb.socket}")
         names = {pg: "bank_pg", my: "bank_my"}
         async with txcoord.aio.Client(cluster.endpoint) as client, AsyncSession(pg, binds={Payee: my}) as session:

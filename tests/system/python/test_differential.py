@@ -1,7 +1,9 @@
-"""The same statements with the same values through txcoord and through the databases' own drivers: what they give, and which
-errors, must be the same.
+# SPDX-License-Identifier: Apache-2.0
+"""The same statements with the same values through txcoord and through the databases' own drivers: what they give, and
+which errors, must be the same.
 
-By default each database gets the same 1,500 statements in every run.  With --rounds N it gets N others, chosen by --seed.
+By default each database gets the same 1,500 statements in every run.  With --rounds N it gets N others, chosen by
+--seed.
 """
 import datetime
 import decimal
@@ -18,8 +20,10 @@ from databases import MYSQLD
 D = decimal.Decimal
 MOMENT = datetime.datetime(2026, 6, 30, 23, 30, 0, 250000)
 VALUES = {
-    "integer": [0, 1, -1, 7, 255, -32768, 32767, 2**31 - 1, 2**31, 2**53 + 1, 2**63 - 1, -2**63, 2**63, 2**64 - 1, 2**64],
-    "decimal": [D("0.19"), D("-0.5"), D("0.00"), D("1234567890123456.78"), D("9999999999999999999999.9999999999"), D("1E-10")],
+    "integer": [0, 1, -1, 7, 255, -32768, 32767, 2**31 - 1, 2**31, 2**53 + 1, 2**63 - 1, -2**63, 2**63, 2**64 - 1,
+                2**64],
+    "decimal": [D("0.19"), D("-0.5"), D("0.00"), D("1234567890123456.78"), D("9999999999999999999999.9999999999"),
+                D("1E-10")],
     "double": [0.0, 0.1, -2.5, 1e300, 1e-300, 123456789.125, 1e16],
     "text": ["", "a", "it's", "back\\slash", "%s ? $1", "ä€🙂", "12", "1.5x", "NULL", "x" * 70, " padded ", "A"],
     "bytes": [b"", b"a", b"\0\xff", b"\\x41", b"it's\\"],
@@ -42,17 +46,21 @@ COLUMNS = {
     "stamp": ("timestamp", "DATETIME(6)", ("datetime", "date"), MOMENT),
 }
 # {0}: the column; %s: a value of its kinds
-COMMON = ("SELECT {0} = %s FROM kinds", "SELECT {0} < %s FROM kinds", "SELECT %s > {0} FROM kinds", "SELECT COALESCE({0}, %s) FROM kinds",
-          "SELECT CASE WHEN {0} <> %s THEN 1 ELSE 2 END FROM kinds", "SELECT {0} FROM kinds WHERE {0} BETWEEN %s AND %s",
-          "SELECT {0} FROM kinds WHERE {0} IN (%s, %s)", "UPDATE kinds SET {0} = %s", "INSERT INTO kinds ({0}) VALUES (%s)",
+COMMON = ("SELECT {0} = %s FROM kinds", "SELECT {0} < %s FROM kinds", "SELECT %s > {0} FROM kinds",
+          "SELECT COALESCE({0}, %s) FROM kinds",
+          "SELECT CASE WHEN {0} <> %s THEN 1 ELSE 2 END FROM kinds",
+          "SELECT {0} FROM kinds WHERE {0} BETWEEN %s AND %s",
+          "SELECT {0} FROM kinds WHERE {0} IN (%s, %s)", "UPDATE kinds SET {0} = %s",
+          "INSERT INTO kinds ({0}) VALUES (%s)",
           "INSERT INTO kinds ({0}) VALUES (%s) RETURNING {0}", "DELETE FROM kinds WHERE {0} = %s")
-NUMBERS = ("SELECT {0} + %s FROM kinds", "SELECT {0} - %s FROM kinds", "SELECT ROUND({0} * %s, 2) FROM kinds", "UPDATE kinds SET {0} = {0} + %s",
-           "SELECT %s / {0} FROM kinds", "SELECT MOD({0}, %s) FROM kinds")
+NUMBERS = ("SELECT {0} + %s FROM kinds", "SELECT {0} - %s FROM kinds", "SELECT ROUND({0} * %s, 2) FROM kinds",
+           "UPDATE kinds SET {0} = {0} + %s", "SELECT %s / {0} FROM kinds", "SELECT MOD({0}, %s) FROM kinds")
 TEXTS = ("SELECT {0} LIKE %s FROM kinds", "SELECT CONCAT({0}, %s) FROM kinds", "SELECT REPLACE({0}, %s, %s) FROM kinds")
 
 # Where a parameter is not what the drivers write into the statement, and the manual says so: txc_param(3).
 KNOWN = {"bank_pg": {"SELECT CONCAT(t, %s) FROM kinds"},  # text of a type that cannot be inferred is to be given one
-         "bank_my": {f"SELECT COALESCE({name}, %s) FROM kinds" for name in ("day", "at", "stamp")}}  # a date, not its text
+         # These queries give a date, and not its text.
+         "bank_my": {f"SELECT COALESCE({name}, %s) FROM kinds" for name in ("day", "at", "stamp")}}
 
 
 def statement(draw):
@@ -61,7 +69,8 @@ def statement(draw):
     kinds = COLUMNS[name][2]
     shapes = COMMON + (NUMBERS if name in ("i2", "i8", "n", "d") else TEXTS if name == "t" else ())
     sql = draw.choice(shapes).format(name)
-    return sql, tuple(None if draw.random() < 0.08 else draw.choice(VALUES[draw.choice(kinds)]) for _ in range(sql.count("%s")))
+    return sql, tuple(None if draw.random() < 0.08 else draw.choice(VALUES[draw.choice(kinds)])
+                      for _ in range(sql.count("%s")))
 
 
 def plain(value):
@@ -102,7 +111,8 @@ def through(client, rm, sql, values):
     tx = client.begin()
     try:
         result = tx.execute(rm, sql, values)
-        return result.rows if result.columns else result.affected, tx.execute(rm, "SELECT * FROM kinds ORDER BY i8, t").rows
+        return result.rows if result.columns else result.affected, tx.execute(rm,
+                                                                              "SELECT * FROM kinds ORDER BY i8, t").rows
     except txcoord.Error as error:
         return error.sqlstate if rm == "bank_pg" else error.native, None
     finally:
@@ -111,7 +121,8 @@ def through(client, rm, sql, values):
 
 
 def clean(answer):
-    return tuple([tuple(map(plain, row)) for row in part] if isinstance(part, (list, tuple)) else part for part in answer)
+    return tuple([tuple(map(plain, row)) for row in part] if isinstance(part, (list, tuple)) else part
+                 for part in answer)
 
 
 def compare(statements, client, connection, rm, marks):

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Django and SQLAlchemy in global transactions, as their users write them.
 
 Debian's Python runs it with Debian's versions; test_current_frameworks.py runs it with the newest ones.
@@ -75,8 +76,8 @@ def in_a_thread(function, *arguments):
 
 def an_example_runs(cluster, name, *arguments):
     before = balances(cluster, 1)
-    done = subprocess.run([sys.executable, os.path.join(EXAMPLES, name), *arguments], text=True, capture_output=True, timeout=60,
-                          env=dict(os.environ, PYTHONPATH=PYTHONPATH), check=False)
+    done = subprocess.run([sys.executable, os.path.join(EXAMPLES, name), *arguments], text=True, capture_output=True,
+                          timeout=60, env=dict(os.environ, PYTHONPATH=PYTHONPATH), check=False)
     assert done.returncode == 0 and done.stdout.endswith(": committed\n"), f"status: {done.stdout + done.stderr}"
     assert balances(cluster, 1) == (before[0] - 5, before[1] + 5), "moved"
 
@@ -87,8 +88,8 @@ def create_tables(cluster):
                           "GRANT INSERT ON late TO app", "-c", "CREATE DATABASE elsewhere")
     cluster.mariadb.sql("CREATE USER app@localhost; CREATE DATABASE elsewhere", database=None)
     for database in ("bank", "elsewhere"):
-        cluster.postgres.psql("-c", "CREATE TABLE name (id serial PRIMARY KEY, name text UNIQUE); GRANT ALL ON name, name_id_seq TO app",
-                              database=database)
+        cluster.postgres.psql("-c", "CREATE TABLE name (id serial PRIMARY KEY, name text UNIQUE); GRANT ALL ON name, "
+                              "name_id_seq TO app", database=database)
         cluster.mariadb.sql("CREATE TABLE name (id INT AUTO_INCREMENT PRIMARY KEY, name VARCHAR(30) UNIQUE);"
                             f"GRANT SELECT, INSERT, UPDATE ON {database}.* TO app@localhost", database=database)
 
@@ -98,7 +99,8 @@ def aliases(cluster):
     common = {"NAME": "bank", "USER": "app", "CONN_MAX_AGE": 600}
     named = {"default": {"ENGINE": "django.db.backends.postgresql", "HOST": cluster.postgres.folder, **common},
              "other": {"ENGINE": "django.db.backends.mysql", "HOST": cluster.mariadb.socket, **common}}
-    more = {"standby": dict(named["default"]), "pooled": dict(named["default"], CONN_MAX_AGE=0, OPTIONS={"pool": {"min_size": 1}})}
+    more = {"standby": dict(named["default"]),
+            "pooled": dict(named["default"], CONN_MAX_AGE=0, OPTIONS={"pool": {"min_size": 1}})}
     for alias, one in named.items():
         more[f"{alias}_twin"] = dict(one, HOST="/." + one["HOST"])
         more[f"{alias}_elsewhere"] = dict(one, NAME="elsewhere")
@@ -138,6 +140,8 @@ def new_connections(cluster):
 
 def define_models():
     """They need the settings."""
+    global Account, Name
+
     class Account(models.Model):
         bal = models.BigIntegerField()
 
@@ -150,8 +154,6 @@ def define_models():
         class Meta:
             app_label, db_table = "bank", "name"
 
-    globals().update(Account=Account, Name=Name)
-
 
 def move(account, amount=5):
     Account.objects.using("default").filter(id=account).update(bal=F("bal") - amount)
@@ -162,7 +164,8 @@ def is_as_before():
     """Each connection is outside of any transaction, and works."""
     for alias in GLOBAL:
         connection = connections[alias]
-        seen = (connection.in_atomic_block, connection.get_autocommit(), connection.run_on_commit, connection.needs_rollback)
+        seen = (connection.in_atomic_block, connection.get_autocommit(), connection.run_on_commit,
+                connection.needs_rollback)
         assert seen == (False, True, [], False), f"{alias} is as before"
         assert Account.objects.using(alias).count() == ROWS, f"{alias} works"
 
@@ -299,7 +302,8 @@ def test_a_swallowed_end_of_django_rolls_back(cluster, client):
 
     with moves(cluster, 20, 0):
         for alias in GLOBAL:
-            for end in (transaction.rollback, transaction.commit, lambda alias: transaction.set_autocommit(True, alias)):
+            for end in (transaction.rollback, transaction.commit,
+                        lambda alias: transaction.set_autocommit(True, alias)):
                 rolled_back("the program called", block, end, alias)
                 is_as_before()
             if not is_plain_psycopg2(connections[alias].connection):
@@ -345,7 +349,8 @@ def test_an_inner_block_is_undone_in_all_of_its_databases(cluster, client):
 def test_a_durable_block_is_the_outermost(cluster, client):
     with moves(cluster, 20, 5), atomic(client, GLOBAL, durable=True):
         move(20)
-        for inner in (transaction.atomic(durable=True), transaction.atomic("other", durable=True), atomic(client, GLOBAL, durable=True)):
+        for inner in (transaction.atomic(durable=True), transaction.atomic("other", durable=True),
+                      atomic(client, GLOBAL, durable=True)):
             with pytest.raises(RuntimeError, match="durable"):
                 inner.__enter__()
     with transaction.atomic(durable=True):
@@ -498,7 +503,8 @@ def test_django_runs_a_function_again(cluster, client):
 
 def test_django_connects_anew(cluster, client):
     def sessions(alias):
-        return connections[alias].connection.info.backend_pid if alias == "default" else connections[alias].connection.thread_id()
+        return connections[alias].connection.info.backend_pid if alias == "default" \
+            else connections[alias].connection.thread_id()
 
     for alias in GLOBAL:
         def block(alias=alias):
@@ -582,7 +588,8 @@ def test_an_unknown_outcome_leaves_working_connections(cluster, client):
         coordinator.signal(signal.SIGCONT)
     poll(lambda: client.outcome(error.gtrid, timeout=1) in (Code.OK, Code.ROLLED_BACK), 30, "the outcome becomes known")
     moved = 5 if client.outcome(error.gtrid) == Code.OK else 0
-    poll(lambda: balances(cluster, 7) == (before[0] - moved, before[1] + moved), 30, f"the balances agree: {moved} moved")
+    poll(lambda: balances(cluster, 7) == (before[0] - moved, before[1] + moved), 30,
+         f"the balances agree: {moved} moved")
 
 
 def a_view(request):
@@ -676,7 +683,8 @@ def test_engines_may_have_options(cluster, client):
         pass
 
     def block(*errors):
-        with Session(binds={Payer: pg, Payee: my}, future=True) as session, begin(client, session, {pg: "bank_pg", my: "bank_my"}):
+        with Session(binds={Payer: pg, Payee: my}, future=True) as session, \
+                begin(client, session, {pg: "bank_pg", my: "bank_my"}):
             session.get(Payer, 15).bal -= 5
             session.get(Payee, 15).bal += 5
             session.flush()
@@ -754,7 +762,8 @@ def test_the_options_of_a_copy_are_honoured_or_refused(cluster, client):
         return lambda session: session.connection(bind_arguments={"bind": pg}, execution_options=options)
 
     pg, my = engines(cluster)
-    table = sqlalchemy.Table("acct", sqlalchemy.MetaData(), sqlalchemy.Column("id", sqlalchemy.Integer), schema="tenant")
+    table = sqlalchemy.Table("acct", sqlalchemy.MetaData(), sqlalchemy.Column("id", sqlalchemy.Integer),
+                             schema="tenant")
     translation, serializable = {"schema_translate_map": {"tenant": "public"}}, {"isolation_level": "SERIALIZABLE"}
     tenant, counts = pg.execution_options(**translation), []
     with moves(cluster, 24, 15):
@@ -767,7 +776,8 @@ def test_the_options_of_a_copy_are_honoured_or_refused(cluster, client):
         rolled_back("schema_translate_map", block, tenant, lambda session: on(session, pg, "SELECT 1"))
         rolled_back("schema_translate_map", block, pg, asks_for(translation))
         rolled_back("level SERIALIZABLE", block, pg, asks_for(serializable))
-        rolled_back("level SERIALIZABLE", lambda: block(pg.execution_options(**serializable), count, isolation="repeatable read"))
+        rolled_back("level SERIALIZABLE",
+                    lambda: block(pg.execution_options(**serializable), count, isolation="repeatable read"))
 
 
 def test_further_connections_of_a_named_engine_are_refused(cluster, client):
@@ -802,7 +812,8 @@ def test_further_connections_of_a_named_engine_are_refused(cluster, client):
     with moves(cluster, 25, 6), global_session(cluster, client, 25) as session:
         session.flush()
         for engine, amount in zip(engines(cluster), (-1, 1)):
-            change(session.connection(bind_arguments={"bind": engine.execution_options(logging_token="a copy")}), amount, 25)
+            change(session.connection(bind_arguments={"bind": engine.execution_options(logging_token="a copy")}),
+                   amount, 25)
 
 
 def test_an_enlisted_connection_keeps_its_isolation_level(cluster, client):
@@ -822,7 +833,8 @@ def test_an_enlisted_connection_keeps_its_isolation_level(cluster, client):
             goes_on(session.connection())
 
     url = engines(cluster)[0].url.set(drivername="postgresql+psycopg2")
-    modern, default = sqlalchemy.create_engine(url, future=True), sqlalchemy.create_engine(url)  # they differ in SQLAlchemy 1.4
+    # The two engines differ in SQLAlchemy 1.4.
+    modern, default = sqlalchemy.create_engine(url, future=True), sqlalchemy.create_engine(url)
     with moves(cluster, 27, 0):
         for block in (by_hand, in_a_block):
             rolled_back("isolation_level", block)
@@ -904,7 +916,8 @@ def test_a_change_in_a_bind_that_the_block_does_not_name_is_refused(cluster, cli
 def test_a_block_may_move_between_threads(cluster, client):
     """FastAPI runs the beginning of a dependency, the endpoint and the end in threads and contexts of their own."""
     def request(then):
-        with Session(binds={Payer: pg, Payee: my.execution_options(isolation_level="AUTOCOMMIT")}, future=True) as session:
+        with Session(binds={Payer: pg, Payee: my.execution_options(isolation_level="AUTOCOMMIT")},
+                     future=True) as session:
             block = begin(client, session, {pg: "bank_pg", my: "bank_my"})
             in_a_thread(block.__enter__)
             try:
@@ -919,8 +932,10 @@ def test_a_block_may_move_between_threads(cluster, client):
     twin = sqlalchemy.create_engine(my.url, future=True, isolation_level="AUTOCOMMIT")
     with moves(cluster, 28, 5), moves(cluster, 27, 0):
         request(lambda session: None)
-        with contextlib.suppress(txcoord.RolledBack, sqlalchemy.exc.PendingRollbackError):  # the session commits in any order
-            request(lambda session: pytest.raises(txcoord.Error, on, session, twin, "UPDATE acct SET bal = 0 WHERE id = 27"))
+        # The session commits in any order.
+        with contextlib.suppress(txcoord.RolledBack, sqlalchemy.exc.PendingRollbackError):
+            request(lambda session: pytest.raises(txcoord.Error, on, session, twin,
+                                                  "UPDATE acct SET bal = 0 WHERE id = 27"))
 
 
 def test_a_swallowed_end_of_sqlalchemy_rolls_back(cluster, client):
@@ -980,7 +995,8 @@ def test_listeners_of_a_session_work_as_without_txcoord(cluster, client):
 
     pg, my = engines(cluster)
     factory, seen = sessionmaker(binds={Payer: pg, Payee: my}, future=True), []
-    for name, listener in (("after_begin", set_tenant), ("after_commit", read_balances), ("after_rollback", read_balances)):
+    for name, listener in (("after_begin", set_tenant), ("after_commit", read_balances),
+                           ("after_rollback", read_balances)):
         sqlalchemy.event.listen(factory, name, listener)
     session, before = scoped_session(factory), balances(cluster, 30)[0]
     for fails in (True, False):
@@ -1037,7 +1053,8 @@ def test_a_lock_guards_both_frameworks(cluster, client):
 
     def of_sqlalchemy(lock):
         pg, my = engines(cluster)
-        with Session(binds={Payer: pg, Payee: my}) as session, begin(client, session, {pg: "bank_pg", my: "bank_my"}, guard=lock):
+        with Session(binds={Payer: pg, Payee: my}) as session, \
+                begin(client, session, {pg: "bank_pg", my: "bank_my"}, guard=lock):
             session.get(Payer, 19).bal -= 5
             session.get(Payee, 19).bal += 5
 
@@ -1078,7 +1095,8 @@ def test_a_session_tells_the_outcome(cluster, client):
             number = session.execute(sqlalchemy.text(ask), bind_arguments={"bind": engines(cluster)[rm]}).scalar()
             end(number)
 
-    for case in ((0, "SELECT pg_backend_pid()", lambda pid: cluster.postgres.psql("-c", f"SELECT pg_terminate_backend({pid}, 20000)")),
+    for case in ((0, "SELECT pg_backend_pid()",
+                  lambda pid: cluster.postgres.psql("-c", f"SELECT pg_terminate_backend({pid}, 20000)")),
                  (1, "SELECT CONNECTION_ID()", lambda number: cluster.mariadb.sql(f"KILL {number}"))):
         with pytest.raises(txcoord.RolledBack) as caught:
             block(*case)
@@ -1129,7 +1147,10 @@ def test_errors_of_sqlalchemy_tell_whether_to_try_again(cluster, client):
 
 
 def test_a_lost_connection_does_not_hide_the_outcome(cluster, client):
-    """SQLAlchemy rolls back at the end of a connection's block.  If that raised an error, a loop would transfer once more."""
+    """SQLAlchemy rolls back at the end of a connection's block.
+
+    If that raised an error, a loop would transfer once more.
+    """
     def block(inside, afterwards, timeout=30):
         with engines(cluster)[0].connect() as pg, engines(cluster)[1].connect() as my:
             session = my.connection.thread_id()
@@ -1153,7 +1174,8 @@ def test_a_lost_connection_does_not_hide_the_outcome(cluster, client):
         coordinator.signal(signal.SIGCONT)
     poll(lambda: client.outcome(error.gtrid, timeout=1) in (Code.OK, Code.ROLLED_BACK), 30, "the outcome becomes known")
     moved = 10 if client.outcome(error.gtrid) == Code.OK else 5
-    poll(lambda: balances(cluster, 12) == (before[0] - moved, before[1] + moved), 30, f"the balances agree: {moved} moved")
+    poll(lambda: balances(cluster, 12) == (before[0] - moved, before[1] + moved), 30,
+         f"the balances agree: {moved} moved")
 
 
 # --- a database is enlisted at its first use
@@ -1162,7 +1184,8 @@ def test_a_lost_connection_does_not_hide_the_outcome(cluster, client):
 @contextlib.contextmanager
 def unused_session(cluster, client, names=("bank_pg", "bank_my"), **options):
     pg, my = engines(cluster)
-    with Session(binds={Payer: pg, Payee: my}, future=True) as session, begin(client, session, dict(zip((pg, my), names)), **options):
+    with Session(binds={Payer: pg, Payee: my}, future=True) as session, \
+            begin(client, session, dict(zip((pg, my), names)), **options):
         yield session
 
 
@@ -1194,7 +1217,8 @@ def test_no_statement_commits_after_an_ignored_failure_to_enlist(cluster, client
                     connections["other"].cursor().execute(sql)
         is_as_before()
         for used in ([pg], []):
-            with pytest.raises(txcoord.RolledBack), Session(future=True) as session, begin(client, session, {pg: "bank_pg", my: "nobody"}):
+            with pytest.raises(txcoord.RolledBack), Session(future=True) as session, \
+                    begin(client, session, {pg: "bank_pg", my: "nobody"}):
                 for engine in used:
                     on(session, engine, sql)
                 for _ in range(2):
@@ -1216,10 +1240,12 @@ def test_outsiders_of_an_unused_database_are_refused(cluster, client):
             twin = sqlalchemy.create_engine(engine.url, future=True)
             for write, outsider in ((by_an_engine, engine), (by_an_engine, twin), (by_an_alias, f"{alias}_twin")):
                 for block in (unused_session(cluster, client), atomic(client, GLOBAL)):
-                    with pytest.raises(txcoord.RolledBack, match=f"leads to the database of '{rm}'"), block, pytest.raises(txcoord.Error):
+                    with pytest.raises(txcoord.RolledBack, match=f"leads to the database of '{rm}'"), block, \
+                            pytest.raises(txcoord.Error):
                         write(outsider)
             with unused_session(cluster, client):
-                assert not Name.objects.using(f"{alias}_elsewhere").filter(name="absent"), "another database is not refused"
+                assert not Name.objects.using(f"{alias}_elsewhere").filter(name="absent"), \
+                    "another database is not refused"
 
 
 @pytest.mark.parametrize("end", ["rollback", "close", "invalidate"])
@@ -1229,7 +1255,8 @@ def test_a_session_that_ends_before_its_first_statement_does_not_commit(cluster,
             session.begin_nested().commit()
             session.add(Payer(id=ROWS, bal=1))
             getattr(session, end)()
-            for go_on in (lambda: on(session, engines(cluster)[0], "UPDATE acct SET bal = 0 WHERE id = 16"), session.commit):
+            for go_on in (lambda: on(session, engines(cluster)[0], "UPDATE acct SET bal = 0 WHERE id = 16"),
+                          session.commit):
                 with contextlib.suppress(sqlalchemy.exc.InvalidRequestError, txcoord.Error):
                     go_on()
 
@@ -1348,7 +1375,8 @@ def test_an_exception_in_sqlalchemy_does_not_hide_a_commit_as_sql(cluster, clien
 
 
 def transfer_elsewhere(client):
-    client.oneshot([("bank_pg", "UPDATE acct SET bal = bal - 1 WHERE id = 1"), ("bank_my", "UPDATE acct SET bal = bal + 1 WHERE id = 1")])
+    client.oneshot([("bank_pg", "UPDATE acct SET bal = bal - 1 WHERE id = 1"),
+                    ("bank_my", "UPDATE acct SET bal = bal + 1 WHERE id = 1")])
 
 
 def spoil_first_attempt(client):
@@ -1372,13 +1400,16 @@ def test_django_reads_a_snapshot(cluster, client):
 
 @pytest.mark.parametrize("alias", GLOBAL)
 def test_django_does_not_go_on_outside_of_its_snapshot(client, alias):
-    for mistake in (lambda: transaction.commit(alias), connections[alias].close, lambda: connections[alias].cursor().execute("COMMIT"),
-                    lambda: Account.objects.using(alias).update(bal=0), lambda: Account.objects.using(f"{alias}_twin").count()):
+    for mistake in (lambda: transaction.commit(alias), connections[alias].close,
+                    lambda: connections[alias].cursor().execute("COMMIT"),
+                    lambda: Account.objects.using(alias).update(bal=0),
+                    lambda: Account.objects.using(f"{alias}_twin").count()):
         with pytest.raises(txcoord.RolledBack), txcoord.django.snapshot(client, GLOBAL):
             with contextlib.suppress(django.db.Error, txcoord.Error):
                 mistake()
         is_as_before()
-    with transaction.atomic(alias), pytest.raises(transaction.TransactionManagementError), txcoord.django.snapshot(client, GLOBAL):
+    with transaction.atomic(alias), pytest.raises(transaction.TransactionManagementError), \
+            txcoord.django.snapshot(client, GLOBAL):
         pass
 
 
@@ -1424,7 +1455,8 @@ def test_only_expunged_objects_keep_the_values_of_a_snapshot(cluster, client, ex
 @pytest.mark.parametrize("method", ["commit", "rollback", "close"])
 def test_a_session_does_not_go_on_outside_of_its_snapshot(cluster, client, method):
     with session_for_snapshots(cluster) as (session, named):
-        with pytest.raises(txcoord.RolledBack, match=f"called {method}"), txcoord.sqlalchemy.snapshot(client, session, named):
+        with pytest.raises(txcoord.RolledBack, match=f"called {method}"), \
+                txcoord.sqlalchemy.snapshot(client, session, named):
             with pytest.raises(txcoord.Error):
                 getattr(session, method)()
         assert session.get(Payer, 1).bal == balances(cluster)[0]

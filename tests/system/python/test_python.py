@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The Python package on real databases."""
 import collections
 import contextlib
@@ -71,7 +72,8 @@ def test_codes_are_the_library_s():
 
 
 def test_structures_are_the_library_s():
-    done = subprocess.run([os.path.abspath("tests/system/python/python_layout")], text=True, capture_output=True, timeout=60, check=True)
+    done = subprocess.run([os.path.abspath("tests/system/python/python_layout")], text=True, capture_output=True,
+                          timeout=60, check=True)
     for line in done.stdout.splitlines():
         name, size, *members = line.split()
         theirs = dict(zip(members[::2], map(int, members[1::2])))
@@ -188,12 +190,14 @@ def test_what_may_be_tried_again_is_told(cluster, client):
         error = caught.value
         assert error.sqlstate == "55P03" and error.retryable, f"a lock: {error}"
         second.rollback()
-    cluster.postgres.psql("-c", "CREATE TABLE late (i int UNIQUE DEFERRABLE INITIALLY DEFERRED); INSERT INTO late VALUES (1);"
-                          "GRANT INSERT ON late TO txagent")
+    cluster.postgres.psql("-c",
+                          "CREATE TABLE late (i int UNIQUE DEFERRABLE INITIALLY DEFERRED); "
+                          "INSERT INTO late VALUES (1);GRANT INSERT ON late TO txagent")
     with pytest.raises(txcoord.RolledBack) as caught:
         block()
     error = caught.value
-    assert error.sqlstate == "23505" and not error.retryable, f"not a constraint that is checked late: {error} {error.cause}"
+    assert error.sqlstate == "23505" and not error.retryable, \
+        f"not a constraint that is checked late: {error} {error.cause}"
     with client.begin() as tx:
         with pytest.raises(txcoord.Error) as caught:
             tx.execute("bank_pg", "SELECT 1", (2,))
@@ -226,7 +230,10 @@ def test_who_lost_its_agent_may_try_again(cluster, client):
 
 @contextlib.contextmanager
 def read_only_mariadb(cluster):
-    """As in a planned switch to another server.  The agent is restarted, because it may have given up its database by the end."""
+    """As in a planned switch to another server.
+
+    The agent is restarted, because it may have given up its database by the end.
+    """
     cluster.mariadb.sql("SET GLOBAL read_only = 1", database=None)
     try:
         yield
@@ -339,16 +346,22 @@ def test_outcomes_that_cannot_be(cluster, client):
 
 def test_results_have_names_types_and_nulls(client):
     with client.begin() as tx:
-        result = tx.execute("bank_pg", "SELECT 7::int8 AS n, NULL::text AS nothing, '' AS empty, true AS yes, 1.50::numeric AS d,"
-                                       " '\\x00ff'::bytea AS b, date '2024-02-29' AS day, timestamp '2024-02-29 12:30' AS at,"
-                                       " '[1]'::jsonb AS j, 'infinity'::date AS never, ARRAY[1,2] AS a")
-        assert [column.name for column in result.columns][:4] == ["n", "nothing", "empty", "yes"], f"names: {result.columns}"
-        assert [column.type for column in result.columns][:4] == ["int8", "text", "text", "bool"], f"types: {result.columns}"
+        result = tx.execute("bank_pg",
+                            "SELECT 7::int8 AS n, NULL::text AS nothing, '' AS empty, true AS yes, 1.50::numeric AS d,"
+                            " '\\x00ff'::bytea AS b, date '2024-02-29' AS day, "
+                            "timestamp '2024-02-29 12:30' AS at,"
+                            " '[1]'::jsonb AS j, 'infinity'::date AS never, ARRAY[1,2] AS a")
+        assert [column.name for column in result.columns][:4] == ["n", "nothing", "empty", "yes"], \
+            f"names: {result.columns}"
+        assert [column.type for column in result.columns][:4] == ["int8", "text", "text", "bool"], \
+            f"types: {result.columns}"
         expected = (7, None, "", True, decimal.Decimal("1.50"), b"\0\xff", datetime.date(2024, 2, 29),
                     datetime.datetime(2024, 2, 29, 12, 30), [1], "infinity", [1, 2])
         assert result[0] == expected, "values"
-        result = tx.execute("bank_my", "SELECT 7000000000000 AS n, NULL AS nothing, '' AS empty, CAST(1.50 AS DECIMAL(5,2)) d,"
-                                       " X'00ff' AS b, DATE '2024-02-29' AS day, CAST('2024-02-29 12:30' AS DATETIME) AS at")
+        result = tx.execute("bank_my",
+                            "SELECT 7000000000000 AS n, NULL AS nothing, '' AS empty, CAST(1.50 AS DECIMAL(5,2)) d,"
+                            " X'00ff' AS b, DATE '2024-02-29' AS day, CAST('2024-02-29 12:30' AS "
+                            "DATETIME) AS at")
         assert result.columns[0] == ("n", "BIGINT"), f"types: {result.columns}"
         expected = (7000000000000, None, "", decimal.Decimal("1.50"), b"\0\xff", datetime.date(2024, 2, 29),
                     datetime.datetime(2024, 2, 29, 12, 30))
@@ -356,7 +369,8 @@ def test_results_have_names_types_and_nulls(client):
         result = tx.execute("bank_pg", "SELECT FROM acct WHERE id < 3")
         assert (len(result), result.columns, result.rows) == (3, (), [()] * 3), f"rows without columns: {result}"
         result = tx.execute("bank_pg", "SELECT timestamp '2024-02-29 12:30:00.5' AS at")
-        assert result.scalar() == datetime.datetime(2024, 2, 29, 12, 30, 0, 500000), f"a part of a second: {result.rows}"
+        assert result.scalar() == datetime.datetime(2024, 2, 29, 12, 30, 0, 500000), \
+            f"a part of a second: {result.rows}"
         result = tx.execute("bank_pg", "SELECT id, bal FROM acct WHERE id >= $1 ORDER BY id", (ROWS - 3,))
         assert [row[0] for row in result] == list(range(ROWS - 3, ROWS)) and len(result) == 3, f"rows: {result.rows}"
         assert result.dicts()[0] == {"id": ROWS - 3, "bal": BALANCE}, f"by name: {result.dicts()}"
@@ -371,14 +385,16 @@ def test_parameters_arrive_as_they_are(client):
     some = uuid.UUID("12345678123456781234567812345678")
     sent = ("it's $1 ? \\ é", None, "", True, -12, 0.1, decimal.Decimal("1.10"), datetime.date(2024, 2, 29),
             datetime.datetime(2024, 2, 29, 1, 2, 3, 4), some)
-    seen = ("it's $1 ? \\ é", None, "", "true", "-12", "0.1", "1.10", "2024-02-29", "2024-02-29 01:02:03.000004", str(some))
+    seen = ("it's $1 ? \\ é", None, "", "true", "-12", "0.1", "1.10", "2024-02-29", "2024-02-29 01:02:03.000004",
+            str(some))
     with client.begin() as tx:
         holes = ", ".join(f"${i + 1}::text" for i in range(len(sent)))
         row = tx.execute("bank_pg", f"SELECT {holes}", sent)[0]
         assert row == seen, "PostgreSQL"
         row = tx.execute("bank_my", "SELECT " + ", ".join("?" for _ in sent), sent)[0]
         assert row == sent[:3] + (1,) + sent[4:-1] + (str(some),), "MariaDB"
-        assert tx.execute("bank_pg", "SELECT $1::jsonb", (txcoord.Json([1, {"a": None}]),)).scalar() == [1, {"a": None}], "JSON"
+        assert tx.execute("bank_pg", "SELECT $1::jsonb",
+                          (txcoord.Json([1, {"a": None}]),)).scalar() == [1, {"a": None}], "JSON"
 
 
 def test_a_list_is_never_taken_for_one_value(cluster, client):
@@ -392,7 +408,8 @@ def test_a_list_is_never_taken_for_one_value(cluster, client):
                 with pytest.raises(txcoord.Error) as caught:
                     tx.execute(rm, f"DELETE FROM people WHERE {column} NOT IN ({hole})", [kept])
                 error = caught.value
-                assert "operator does not exist" in error.text or "one ? for each" in error.text, f"the error says why: {error}"
+                assert "operator does not exist" in error.text or "one ? for each" in error.text, \
+                    f"the error says why: {error}"
     with client.begin() as tx:
         assert tx.execute("bank_pg", "DELETE FROM people WHERE id <> ALL($1)", [[1, 2]]).affected == 1, "as an array"
         assert tx.execute("bank_pg", "DELETE FROM people WHERE id = ANY($1)", [[]]).affected == 0, "an empty one"
@@ -405,16 +422,18 @@ def test_a_list_is_never_taken_for_one_value(cluster, client):
 
 def test_arrays_go_and_come_back_as_in_psycopg(cluster, client):
     moment = datetime.datetime(2026, 6, 30, 23, 30, 0, 250000)
-    arrays = ([1, None, -2**31], [2**31], [-2**63], [2**63], [[1, 2], [3, 4]], [0.1, float("inf")], [True, False], [b"\0\\\xff\"", b""],
-              ["", "NULL", None, 'a"b\\c', "{é, }", " x\n"], [decimal.Decimal("1.10")], [moment], [moment.date()], [moment.time()],
-              [moment.replace(tzinfo=datetime.timezone.utc)], [uuid.uuid4()])
+    arrays = ([1, None, -2**31], [2**31], [-2**63], [2**63], [[1, 2], [3, 4]], [0.1, float("inf")], [True, False],
+              [b"\0\\\xff\"", b""],
+              ["", "NULL", None, 'a"b\\c', "{é, }", " x\n"], [decimal.Decimal("1.10")], [moment], [moment.date()],
+              [moment.time()], [moment.replace(tzinfo=datetime.timezone.utc)], [uuid.uuid4()])
     with psycopg_connection(cluster) as theirs, client.begin() as tx:
         for output in ("escape", "hex"):
             tx.execute("bank_pg", f"SET LOCAL bytea_output = {output}")
             for array in arrays:
                 back = tx.execute("bank_pg", "SELECT $1", [array]).scalar()
                 assert back == array, f"the same array: {(array, back)}"
-        sql = """SELECT '[0:1]={5,6}'::int[], '{}'::text[], '{NULL}'::int[], ARRAY['{"a": "}"}'::jsonb], ARRAY['a'::char(2)]"""
+        sql = """SELECT '[0:1]={5,6}'::int[], '{}'::text[], '{NULL}'::int[],
+            ARRAY['{"a": "}"}'::jsonb], ARRAY['a'::char(2)]"""
         assert tx.execute("bank_pg", sql)[0] == theirs.execute(sql).fetchone(), "as psycopg reads them"
         assert tx.execute("bank_pg", "SELECT $1", [[txcoord.Json({"a": '"'})]]).scalar() == [{"a": '"'}], "of JSON"
         assert tx.execute("bank_pg", "SELECT '{infinity}'::date[]").scalar() == ["infinity"], "what a date cannot hold"
@@ -430,10 +449,11 @@ def test_a_refused_call_leaves_only_rollback(cluster, client):
         tx.execute("bank_my", "SELECT 1", last=True)
         tx.execute("bank_my", GIVE, (1, 9))
 
-    uncertain = (({"a": 1}, "txcoord.Json"), ((1, 2), "ANY"), ({1}, "ANY"), ([1, "a"], "one type"), ([{"a": 1}], "txcoord.Json"),
-                 (txcoord.Json(float("nan")), "JSON"), (object(), "make it a str"))
+    uncertain = (({"a": 1}, "txcoord.Json"), ((1, 2), "ANY"), ({1}, "ANY"), ([1, "a"], "one type"),
+                 ([{"a": 1}], "txcoord.Json"), (txcoord.Json(float("nan")), "JSON"), (object(), "make it a str"))
     calls = [(lambda tx, value=value: tx.execute("bank_my", GIVE, (1, value)), said) for value, said in uncertain]
-    calls += [(lambda tx, values=values: tx.start("bank_my", GIVE, values), "sequence") for values in ("one", b"one", 1, {"a": 1}, {1})]
+    calls += [(lambda tx, values=values: tx.start("bank_my", GIVE, values), "sequence")
+              for values in ("one", b"one", 1, {"a": 1}, {1})]
     calls += [(lambda tx: tx.execute("bank_my", "SELECT \0"), "NUL"), (lambda tx: tx.execute("bank_my", ""), "empty"),
               (lambda tx: tx.execute("Bank My", GIVE, (1, 9)), "name of a resource manager"),
               (lambda tx: tx.execute("bank_my", GIVE, ("x" * 20_000_000, 9)), "larger than"),
@@ -463,13 +483,16 @@ def test_a_refused_call_leaves_only_rollback(cluster, client):
 
 
 def test_many_rows_and_their_generated_ids(cluster, client):
-    cluster.mariadb.sql("CREATE TABLE orders (id BIGINT UNSIGNED AUTO_INCREMENT PRIMARY KEY, n INT) AUTO_INCREMENT = 9223372036854775808")
+    cluster.mariadb.sql("CREATE TABLE orders (id BIGINT UNSIGNED AUTO_INCREMENT PRIMARY KEY, "
+                        "n INT) AUTO_INCREMENT = 9223372036854775808")
     with client.begin() as tx:
         assert tx.execute("bank_my", "INSERT INTO orders (n) VALUES (1), (2)").insert_id == 2**63, "without parameters"
         assert tx.execute("bank_my", "INSERT INTO orders (n) VALUES (?)", [3]).insert_id == 2**63 + 2, "with parameters"
-        for sql, params in (("UPDATE orders SET n = 4", ()), ("UPDATE orders SET n = ?", [5]), ("SELECT * FROM orders", ())):
+        for sql, params in (("UPDATE orders SET n = 4", ()), ("UPDATE orders SET n = ?", [5]),
+                            ("SELECT * FROM orders", ())):
             assert tx.execute("bank_my", sql, params).insert_id is None, f"not that of an earlier statement: {sql}"
-        assert tx.executemany("bank_my", "INSERT INTO orders (n) VALUES (?), (0)", ([n] for n in range(10))) == 20, "many"
+        assert tx.executemany("bank_my", "INSERT INTO orders (n) VALUES (?), (0)", ([n] for n in range(10))) == 20, \
+            "many"
         assert tx.executemany("bank_pg", TAKE, []) == 0, "none"
     assert int(cluster.mariadb.sql("SELECT count(*) FROM orders")) == 23, "committed"
 
@@ -499,20 +522,24 @@ def test_executemany_divides_its_rows_into_lists(cluster, client, rm, holes):
 
 def test_values_go_and_come_back(cluster, client):
     """A value of each type, by a column of that type."""
-    cluster.postgres.psql("-c", "CREATE TABLE kinds (t text, i int8, n numeric, d float8, b bool, y bytea, day date, at time,"
-                                " stamp timestamp, moment timestamptz, span interval, j jsonb, u uuid);"
-                                "GRANT ALL ON kinds TO txagent, app")
-    cluster.mariadb.sql("CREATE TABLE kinds (t TEXT, i BIGINT, n DECIMAL(30,10), d DOUBLE, b BOOL, y BLOB, day DATE, at TIME(6),"
-                        " stamp DATETIME(6), moment TIMESTAMP(6) NULL, span TIME, j JSON, u TEXT)")
+    cluster.postgres.psql("-c",
+                          "CREATE TABLE kinds (t text, i int8, n numeric, d float8, b bool, y bytea, day date, at time,"
+                          " stamp timestamp, moment timestamptz, span interval, j jsonb, u uuid);"
+                          "GRANT ALL ON kinds TO txagent, app")
+    cluster.mariadb.sql("CREATE TABLE kinds (t TEXT, i BIGINT, n DECIMAL(30,10), d DOUBLE, b BOOL, y BLOB, day DATE, "
+                        "at TIME(6), stamp DATETIME(6), moment TIMESTAMP(6) NULL, span TIME, j JSON, u TEXT)")
     india = datetime.timezone(datetime.timedelta(hours=5, minutes=30))
     moment = datetime.datetime(2026, 6, 30, 23, 30, 0, 250000, india)
-    sent = ("it's", 2**53 + 1, decimal.Decimal("1234567890123456.7800000000"), 0.1, True, b"\\x41\0'\\", datetime.date(2026, 12, 31),
+    sent = ("it's", 2**53 + 1, decimal.Decimal("1234567890123456.7800000000"), 0.1, True, b"\\x41\0'\\",
+            datetime.date(2026, 12, 31),
             datetime.time(23, 59, 59, 5), datetime.datetime(2026, 12, 31, 23, 59, 59, 999999), moment,
-            datetime.timedelta(hours=-100, minutes=-30), txcoord.Json({"a": [1, "é"]}), uuid.UUID("12345678123456781234567812345678"))
+            datetime.timedelta(hours=-100, minutes=-30), txcoord.Json({"a": [1, "é"]}),
+            uuid.UUID("12345678123456781234567812345678"))
     with client.begin() as tx:
         for output in ("escape", "hex"):
             tx.execute("bank_pg", f"SET LOCAL bytea_output = {output}")
-            tx.execute("bank_pg", "INSERT INTO kinds VALUES (" + ", ".join(f"${i + 1}" for i in range(len(sent))) + ")", sent)
+            tx.execute("bank_pg", "INSERT INTO kinds VALUES (" + ", ".join(f"${i + 1}" for i in range(len(sent))) + ")",
+                       sent)
             row = tx.execute("bank_pg", "DELETE FROM kinds RETURNING *")[0]
             assert row == sent[:10] + ("-100:30:00", sent[11].value, sent[12]), "PostgreSQL"
         tx.execute("bank_my", "INSERT INTO kinds VALUES (" + ", ".join("?" for _ in sent) + ")", sent)
@@ -522,14 +549,16 @@ def test_values_go_and_come_back(cluster, client):
         assert (row[4], row[10:13]) == (1, (sent[10], '{"a": [1, "\\u00e9"]}', str(sent[12]))), \
             f"its number for true, its text for JSON: {row}"
         assert float(row[13]) == moment.timestamp(), f"a moment: {row}"
-        assert tx.execute("bank_my", "SELECT ROUND(3.50 * ?, 2)", (decimal.Decimal("0.19"),)).scalar() == decimal.Decimal("0.67"), \
+        assert tx.execute("bank_my", "SELECT ROUND(3.50 * ?, 2)",
+                          (decimal.Decimal("0.19"),)).scalar() == decimal.Decimal("0.67"), \
             "cents"
 
 
 def test_settings_of_the_agent_s_role_change_no_value(cluster, client):
     def ask(tx):
-        return tx.execute("bank_pg", "SELECT date '2026-03-04', timestamptz '2026-03-04 05:06:07+00', 0.1::float8 + 0.2::float8,"
-                                     " date '04/03/2026', current_setting('idle_session_timeout')")[0]
+        return tx.execute("bank_pg",
+                          "SELECT date '2026-03-04', timestamptz '2026-03-04 05:06:07+00', 0.1::float8 + 0.2::float8,"
+                          " date '04/03/2026', current_setting('idle_session_timeout')")[0]
 
     day = datetime.date(2026, 3, 4)
     settings = {"datestyle": "'SQL, DMY'", "extra_float_digits": "0", "idle_session_timeout": "'1h'"}
@@ -539,7 +568,8 @@ def test_settings_of_the_agent_s_role_change_no_value(cluster, client):
     row = txcoord.run(client, ask)
     for name in settings:
         cluster.postgres.psql("-c", f"ALTER ROLE txagent RESET {name}")
-    assert row == (day, datetime.datetime(2026, 3, 4, 5, 6, 7, tzinfo=datetime.timezone.utc), 0.1 + 0.2, day, "0"), "as ever"
+    assert row == (day, datetime.datetime(2026, 3, 4, 5, 6, 7, tzinfo=datetime.timezone.utc), 0.1 + 0.2, day, "0"), \
+        "as ever"
 
 
 def test_statements_at_the_same_time(cluster, client):
@@ -600,7 +630,8 @@ def test_enlisted_connections_commit_and_roll_back(cluster, client):
             change(my, 100, account)
             raise Mine
 
-    for account, connect_pg, connect_my in ((21, psycopg2_connection, pymysql_connection), (22, psycopg_connection, mysqldb_connection)):
+    for account, connect_pg, connect_my in ((21, psycopg2_connection, pymysql_connection),
+                                            (22, psycopg_connection, mysqldb_connection)):
         before = balances(cluster, account)
         pg, my = connect_pg(cluster), connect_my(cluster)
         for _ in range(2):  # the connections are as good as new afterwards
@@ -628,13 +659,15 @@ def test_a_commit_is_reported_only_when_the_standby_has_it(cluster, client):
     def await_waiting(user, value):
         def waits():
             assert not commit.done(), "the commit has not returned"
-            return psql("-c", f"SELECT {value} FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND usename = '{user}'")
+            return psql("-c",
+                        f"SELECT {value} FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND usename = '{user}'")
         poll(waits, 60, f"{user} waits for the standby")
 
     psql = cluster.postgres.psql
     for connect in (psycopg2_connection, psycopg_connection):
         before = balances(cluster, 21)[0]
-        with contextlib.closing(connect(cluster)) as pg, ThreadPoolExecutor() as threads, client.begin(timeout=300) as tx:
+        with contextlib.closing(connect(cluster)) as pg, ThreadPoolExecutor() as threads, \
+                client.begin(timeout=300) as tx:
             tx.enlist("bank_pg", pg)
             change(pg, -5, 21)
             pg.cursor().execute("SET synchronous_commit = off; SET client_min_messages = error")
@@ -651,7 +684,8 @@ def test_a_commit_is_reported_only_when_the_standby_has_it(cluster, client):
 
 def test_connections_of_sqlalchemy(cluster, client):
     engines = [sqlalchemy.create_engine(f"{url}://", creator=lambda connect=connect: connect(cluster), future=True)
-               for url, connect in (("postgresql+psycopg2", plain_psycopg2_connection), ("mysql+pymysql", pymysql_connection))]
+               for url, connect in (("postgresql+psycopg2", plain_psycopg2_connection),
+                                    ("mysql+pymysql", pymysql_connection))]
     change_by = [sqlalchemy.text(f"UPDATE acct SET bal = bal {sign} 5 WHERE id = 27") for sign in "-+"]
     before = balances(cluster, 27)
     with engines[0].connect() as pg, engines[1].connect() as my:
@@ -706,13 +740,16 @@ def test_what_its_application_closed_is_not_tried_again(cluster, client):
         tx.execute(other, "SELECT 1")
         connection.close()
 
-    for connect, enlisted, other in ((psycopg2_connection, "bank_pg", "bank_my"), (psycopg_connection, "bank_pg", "bank_my"),
-                                     (pymysql_connection, "bank_my", "bank_pg"), (mysqldb_connection, "bank_my", "bank_pg")):
+    for connect, enlisted, other in ((psycopg2_connection, "bank_pg", "bank_my"),
+                                     (psycopg_connection, "bank_pg", "bank_my"),
+                                     (pymysql_connection, "bank_my", "bank_pg"),
+                                     (mysqldb_connection, "bank_my", "bank_pg")):
         connections = []
         with pytest.raises(txcoord.RolledBack) as caught:
             txcoord.run(client, block)
         error = caught.value
-        assert len(connections) == 1 and not error.retryable, f"once: {connect.__name__}: {len(connections)} times: {error}"
+        assert len(connections) == 1 and not error.retryable, \
+            f"once: {connect.__name__}: {len(connections)} times: {error}"
         assert "the application closed" in str(error), f"why: {error}"
 
 
@@ -727,13 +764,15 @@ def test_a_lone_branch_whose_connection_went_before_the_commit_is_rolled_back(cl
         elif len(connections) == 1:
             number = connection.thread_id()
             cluster.mariadb.sql(f"KILL {number}")
-            poll(lambda: not cluster.mariadb.rows(f"SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = {number}"), 10, "it is gone")
+            poll(lambda: not cluster.mariadb.rows(f"SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = {number}"),
+                 10, "it is gone")
 
     before, connections, closes = balances(cluster, 27), [], True
     with pytest.raises(txcoord.RolledBack) as caught:
         txcoord.run(client, block)
     error = caught.value
-    assert not error.retryable and client.outcome(error.gtrid) == Code.ROLLED_BACK, f"its application closed it: {error}"
+    assert not error.retryable and client.outcome(error.gtrid) == Code.ROLLED_BACK, \
+        f"its application closed it: {error}"
     assert balances(cluster, 27) == before, "nothing moved"
     connections, closes = [], False
     txcoord.run(client, block)
@@ -771,7 +810,8 @@ def test_a_time_out_is_told_as_the_reason_of_a_lost_connection(cluster, client):
             tx.enlist(rm, connection)
             change(connection, 1, 27)
 
-    for connect, rm in ((psycopg2_connection, "bank_pg"), (psycopg_connection, "bank_pg"), (pymysql_connection, "bank_my")):
+    for connect, rm in ((psycopg2_connection, "bank_pg"), (psycopg_connection, "bank_pg"),
+                        (pymysql_connection, "bank_my")):
         with contextlib.closing(connect(cluster)) as other, contextlib.closing(connect(cluster)) as connection:
             change(other, 1, 27)
             with pytest.raises(Exception) as caught:
@@ -879,7 +919,10 @@ def test_notices_may_be_anything_that_has_append(cluster, client):
 
 
 def test_the_drivers_own_end_is_refused(cluster, client):
-    """The program swallows the refusal.  The transaction must not commit, and nothing may commit by itself afterwards."""
+    """The program swallows the refusal.
+
+    The transaction must not commit, and nothing may commit by itself afterwards.
+    """
     def block(end):
         with client.begin() as tx:
             tx.enlist(rm, connection)
@@ -902,7 +945,8 @@ def test_the_drivers_own_end_is_refused(cluster, client):
     of_psycopg2 = [*of_psycopg, ("reset",), ("set_isolation_level", 0), ("set_client_encoding", "LATIN1")]
     at_pg, at_my = ("bank_pg", ("bank_my", GIVE, (5, 26))), ("bank_my", ("bank_pg", TAKE, (5, 26)))
     before = balances(cluster, 26)
-    for connect, (rm, other), calls in ((psycopg2_connection, at_pg, of_psycopg2), (subclass_connection, at_pg, of_psycopg2),
+    for connect, (rm, other), calls in ((psycopg2_connection, at_pg, of_psycopg2),
+                                        (subclass_connection, at_pg, of_psycopg2),
                                         (psycopg_connection, at_pg, of_psycopg), (pymysql_connection, at_my, of_all),
                                         (mysqldb_connection, at_my, [*of_all, ("change_user", "app", "", "bank")])):
         with contextlib.closing(connect(cluster)) as connection:
@@ -910,7 +954,8 @@ def test_the_drivers_own_end_is_refused(cluster, client):
                 with pytest.raises(txcoord.RolledBack) as caught:
                     block(lambda: getattr(connection, name)(*arguments))
                 error = caught.value
-                assert f"called {name} " in error.text and not error.retryable, f"{connect.__name__}: the reason: {error}"
+                assert f"called {name} " in error.text and not error.retryable, \
+                    f"{connect.__name__}: the reason: {error}"
                 change(connection, 5, 26)  # a transaction of the connection's own, as before
                 connection.rollback()
             if rm == "bank_pg":
@@ -927,7 +972,8 @@ def test_a_plain_connection_of_psycopg2_is_refused(cluster, client):
             tx.enlist("bank_pg", pg)
         error = caught.value
         assert "connection_factory=txcoord.psycopg2.Connection" in str(error), f"what to write: {error}"
-        last = cluster.postgres.psql("-c", f"SELECT state, length(query) FROM pg_stat_activity WHERE pid = {pg.info.backend_pid}")
+        last = cluster.postgres.psql(
+            "-c", f"SELECT state, length(query) FROM pg_stat_activity WHERE pid = {pg.info.backend_pid}")
         assert last == "idle|0" and not pg.autocommit, f"nothing was sent: {last}"
         with pytest.raises(txcoord.RolledBack) as caught:
             tx.commit()
@@ -959,7 +1005,8 @@ def test_a_connection_keeps_its_isolation_level_and_access_mode(cluster, client)
         with client.begin(isolation=isolation) as tx:
             tx.enlist("bank_pg", pg)
             with pg.cursor() as cursor:
-                cursor.execute("SELECT current_setting('transaction_isolation'), current_setting('transaction_read_only')")
+                cursor.execute("SELECT current_setting('transaction_isolation'), "
+                               "current_setting('transaction_read_only')")
                 row = cursor.fetchone()
         assert row == (expected, "on"), "inside"
         assert (pg.isolation_level, pg.readonly, pg.autocommit) == (3, True, False), \
@@ -995,8 +1042,9 @@ def test_the_driver_s_isolation_level_holds_after_a_reset_of_the_session(cluster
 def test_a_trigger_s_warning_is_not_taken_for_a_standby_s(cluster, client):
     """From a session's second branch on, the marker and the prepare are one step."""
     cluster.postgres.psql("-c", "CREATE TABLE loud (i int); GRANT INSERT ON loud TO app;"
-                          "CREATE FUNCTION warn() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN RAISE WARNING 'loud'; RETURN NULL; END$$;"
-                          "CREATE CONSTRAINT TRIGGER warn AFTER INSERT ON loud INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION warn()")
+                          "CREATE FUNCTION warn() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN RAISE WARNING 'loud'; "
+                          "RETURN NULL; END$$;CREATE CONSTRAINT TRIGGER warn AFTER INSERT ON loud INITIALLY DEFERRED "
+                          "FOR EACH ROW EXECUTE FUNCTION warn()")
     heard = []
     with contextlib.closing(psycopg2_connection(cluster)) as second, psycopg_connection(cluster) as third:
         second.notices = heard
@@ -1073,7 +1121,8 @@ def test_a_driver_that_connects_anew_changes_nothing(cluster, client):
 
     for connect in (pymysql_connection, mysqldb_connection):
         before, my = balances(cluster, 25), connect(cluster)
-        for steps in ((lambda: None, lambda: my.ping(True)), (lambda: my.ping(True), lambda: pytest.raises(Exception, change, my, 5, 25))):
+        for steps in ((lambda: None, lambda: my.ping(True)),
+                      (lambda: my.ping(True), lambda: pytest.raises(Exception, change, my, 5, 25))):
             with pytest.raises(txcoord.RolledBack) as caught:
                 block(*steps)
             error = caught.value
@@ -1102,14 +1151,18 @@ def test_a_connection_is_in_no_transaction_afterwards(cluster, client):
 
 
 def test_a_transaction_commits_inside_of_a_block_of_psycopg2(cluster, client):
-    """There the driver begins a transaction before each statement, also before COMMIT PREPARED.  So the agent commits."""
+    """There the driver begins a transaction before each statement, also before COMMIT PREPARED.
+
+    So the agent commits.
+    """
     before = balances(cluster, 26)
     with contextlib.closing(psycopg2_connection(cluster)) as pg, pg:
         with client.begin() as tx:
             tx.enlist("bank_pg", pg)
             change(pg, -5, 26)
             tx.execute("bank_my", GIVE, (5, 26))
-        assert not pg.autocommit and pg.info.transaction_status == psycopg2.extensions.TRANSACTION_STATUS_IDLE, "as before"
+        assert not pg.autocommit and pg.info.transaction_status == psycopg2.extensions.TRANSACTION_STATUS_IDLE, \
+            "as before"
         assert balances(cluster, 26) == (before[0] - 5, before[1] + 5)
 
 
@@ -1118,7 +1171,8 @@ def test_a_statement_prepared_before_a_table_changed_costs_one_transaction(clust
         tx.enlist("bank_pg", connection)
         return connection.execute("SELECT * FROM widened").fetchall()
 
-    cluster.postgres.psql("-c", "CREATE TABLE widened (a int); INSERT INTO widened VALUES (1); GRANT SELECT ON widened TO app")
+    cluster.postgres.psql("-c", "CREATE TABLE widened (a int); INSERT INTO widened VALUES (1); "
+                          "GRANT SELECT ON widened TO app")
     with psycopg_connection(cluster) as connection:
         connection.prepare_threshold = 0
         assert txcoord.run(client, ask) == [(1,)], "prepared"
@@ -1137,7 +1191,8 @@ def test_a_transaction_ends_within_a_pipeline(cluster, client):
                     tx.execute("bank_my", GIVE, (-amount, 26))
                     change(connection, amount, 26)
                     if amount != -5:
-                        select.select([connection], [], [], 20)  # the error comes alone, before other answers are asked for
+                        # The error comes alone, before other answers are asked for.
+                        select.select([connection], [], [], 20)
                 assert amount == -5, "committed"
             assert balances(cluster, 26) == (before[0] - 5, before[1] + 5), "moved once"
         assert connection.execute("SELECT 1").fetchone() == (1,), "the connection works"
@@ -1163,7 +1218,8 @@ def test_a_thread_that_still_asks_is_waited_for(cluster, client):
 
 
 def test_a_driver_leaves_nothing_prepared(cluster, client):
-    for connect, refused in ((psycopg2_connection, ("tpc_prepare",)), (psycopg_connection, ("tpc_prepare", "tpc_commit", "tpc_rollback"))):
+    for connect, refused in ((psycopg2_connection, ("tpc_prepare",)),
+                             (psycopg_connection, ("tpc_prepare", "tpc_commit", "tpc_rollback"))):
         before, pg = balances(cluster, 26), connect(cluster)
         with client.begin() as tx:
             tx.enlist("bank_pg", pg)
@@ -1172,7 +1228,8 @@ def test_a_driver_leaves_nothing_prepared(cluster, client):
                 with pytest.raises(Exception):
                     getattr(pg, end)()
             tx.rollback()
-        assert cluster.postgres.prepared() == 0 and balances(cluster, 26) == before, f"nothing is left: {balances(cluster, 26)}"
+        assert cluster.postgres.prepared() == 0 and balances(cluster, 26) == before, \
+            f"nothing is left: {balances(cluster, 26)}"
         change(pg, 5, 26)
         pg.rollback()
         assert balances(cluster, 26) == before, "as before"
@@ -1303,8 +1360,8 @@ def test_a_second_process_joins(cluster, client):
             tx.commit()
         error = caught.value
         assert error.code == Code.EATTACHED, f"not while it is out: {error}"
-        done = subprocess.run([sys.executable, "-c", JOIN, cluster.endpoint, ticket], text=True, capture_output=True, timeout=60,
-                              env=dict(os.environ, PYTHONPATH=PACKAGE), check=False)
+        done = subprocess.run([sys.executable, "-c", JOIN, cluster.endpoint, ticket], text=True, capture_output=True,
+                              timeout=60, env=dict(os.environ, PYTHONPATH=PACKAGE), check=False)
         assert done.returncode == 0, f"the other process: {done.stderr}"
         tx.reattach(done.stdout.strip())
     assert balances(cluster, 14) == (BALANCE - 9, BALANCE + 9), "one transaction"
@@ -1324,7 +1381,8 @@ def test_refused_work_leaves_only_rollback(cluster, client):
             tx.reattach(joined.detach())
 
     before = balances(cluster, 14)
-    for mistake in (enlist_under_a_wrong_name, roll_back_in_another_process, lambda tx: pytest.raises(txcoord.Error, tx.fail, "bank_my")):
+    for mistake in (enlist_under_a_wrong_name, roll_back_in_another_process,
+                    lambda tx: pytest.raises(txcoord.Error, tx.fail, "bank_my")):
         with contextlib.closing(client.begin()) as tx:
             tx.execute("bank_my", GIVE, (9, 14))
             mistake(tx)
@@ -1394,7 +1452,8 @@ def in_child(function):
         finally:
             os._exit(code)
     try:
-        status = poll(lambda: next(([status] for ended, status in [os.waitpid(pid, os.WNOHANG)] if ended), None), 60, "the child ends")
+        status = poll(lambda: next(([status] for ended, status in [os.waitpid(pid, os.WNOHANG)] if ended), None), 60,
+                      "the child ends")
     except Failure:
         os.kill(pid, signal.SIGKILL)
         os.waitpid(pid, 0)
@@ -1411,7 +1470,8 @@ def test_a_forked_child_waits_for_no_thread_of_its_parent(cluster):
         tx = client.begin()
         thread = threading.Thread(target=wait)
         thread.start()
-        poll(lambda: cluster.postgres.psql("-c", "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'") == "1", 20,
+        poll(lambda: cluster.postgres.psql("-c", "SELECT count(*) FROM pg_stat_activity WHERE wait_event = "
+                                           "'PgSleep'") == "1", 20,
              "the thread is in a call")
         try:
             in_child(client.close)
@@ -1500,8 +1560,8 @@ def test_a_client_that_closes_rolls_back(cluster):
     assert caught.value.code == Code.EPROTO, "no new one"
     for account in (17, 18):
         assert balances(cluster, account) == (BALANCE, BALANCE), "nothing moved"
-    poll(lambda: cluster.postgres.psql("-c", "SELECT count(*) FROM pg_locks WHERE relation = 'acct'::regclass") == "0", 20,
-         "the locks are gone")
+    poll(lambda: cluster.postgres.psql("-c", "SELECT count(*) FROM pg_locks WHERE relation = 'acct'::regclass") == "0",
+         20, "the locks are gone")
 
 
 # --- what is beside the package
@@ -1614,7 +1674,8 @@ def test_a_driver_s_error_tells_whether_to_try_again(cluster, client):
         """Somebody has row 2 and waits for row 1.  It is not who is chosen to end the deadlock."""
         def begin(_connection):
             others.append(threading.Thread(target=server, args=(
-                "BEGIN; UPDATE acct SET bal = bal + 1 WHERE id = 2 OR id > 20; UPDATE acct SET bal = bal + 1 WHERE id = 1; ROLLBACK",)))
+                "BEGIN; UPDATE acct SET bal = bal + 1 WHERE id = 2 OR id > 20; UPDATE acct SET bal = bal + 1 WHERE id "
+                "= 1; ROLLBACK",)))
             others[-1].start()
             poll(lambda: server(waits) not in ("", "0"), 20, f"somebody waits at {rm}")
         return begin
@@ -1639,8 +1700,9 @@ def test_a_driver_s_error_tells_whether_to_try_again(cluster, client):
     for connect in (psycopg2_connection, psycopg_connection):
         expect(False, "a duplicate key", failure(connect, "bank_pg", twice))
         expect(True, "a server that only reads", failure(connect, "bank_pg", "SET TRANSACTION READ ONLY", first))
-        expect(True, "a changed row", failure(connect, "bank_pg", "SELECT 1 FROM acct", first, before=lambda _: psql(first),
-                                              isolation=txcoord.Isolation.REPEATABLE_READ))
+        expect(True, "a changed row",
+               failure(connect, "bank_pg", "SELECT 1 FROM acct", first, before=lambda _: psql(first),
+                       isolation=txcoord.Isolation.REPEATABLE_READ))
         expect(True, "a deadlock", failure(connect, "bank_pg", first, second, before=crossed(
             "bank_pg", psql, "SELECT count(*) FROM pg_locks WHERE NOT granted")))
         others.pop().join()
@@ -1653,8 +1715,9 @@ def test_a_driver_s_error_tells_whether_to_try_again(cluster, client):
             "bank_my", cluster.mariadb.sql, "SELECT variable_value FROM information_schema.global_status"
             " WHERE variable_name = 'Innodb_row_lock_current_waits'")))
         others.pop().join()
-        expect(True, "a lost connection", failure(connect, "bank_my", first, second, before=lambda connection: cluster.mariadb.sql(
-            f"KILL {connection.thread_id()}")))
+        expect(True, "a lost connection",
+               failure(connect, "bank_my", first, second,
+                       before=lambda connection: cluster.mariadb.sql(f"KILL {connection.thread_id()}")))
         with contextlib.ExitStack() as stack:
             expect(True, "a server that only reads",
                    failure(connect, "bank_my", first, before=lambda _: stack.enter_context(read_only_mariadb(cluster))))
@@ -1669,6 +1732,7 @@ def test_the_example_runs(cluster):
 
 
 def test_its_types_are_right(cluster):
-    done = subprocess.run([sys.executable, "-m", "mypy", "--strict", "--cache-dir=/dev/null", "-p", "txcoord"], cwd=cluster.folder, text=True,
+    done = subprocess.run([sys.executable, "-m", "mypy", "--strict", "--cache-dir=/dev/null", "-p", "txcoord"],
+                          cwd=cluster.folder, text=True,
                           capture_output=True, timeout=300, env=dict(os.environ, MYPYPATH=PACKAGE), check=False)
     assert done.returncode == 0, f"mypy: {done.stdout + done.stderr}"

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """txcoord.aio on real databases."""
 import asyncio
 import collections
@@ -61,7 +62,8 @@ async def move(tx, account, amount=5):
 
 @pytest.fixture(scope="module")
 def cluster():
-    # Sessions outlive the coordinator's sleep in one of the cases, and the first waiter for a row waits until all others do.
+    # Sessions outlive the coordinator's sleep in one of the cases, and the first waiter for a row waits until all
+    # others do.
     with Cluster(settings={"lease": "60s", "lock_timeout": "60s"}) as cluster:
         cluster.start_databases(rows=ROWS, balance=BALANCE)
         cluster.postgres.psql("-c", "CREATE ROLE app LOGIN; GRANT SELECT, UPDATE ON acct TO app")
@@ -179,7 +181,8 @@ async def test_a_cancelled_task_has_rolled_back(cluster, client):
         with pytest.raises(asyncio.CancelledError) as caught:
             await task
         error = caught.value
-        assert getattr(error.__context__, "code", None) == Code.ECANCELED, f"no time-out ended it: {repr(error.__context__)}"
+        assert getattr(error.__context__, "code", None) == Code.ECANCELED, \
+            f"no time-out ended it: {repr(error.__context__)}"
         assert transactions[0].outcome == Code.ROLLED_BACK, "before it ended"
         assert cluster.mariadb.locked_rows("acct") == 0, "without locks"
     assert balances(cluster, 5) == (BALANCE, BALANCE), "nothing moved"
@@ -329,7 +332,8 @@ async def test_a_statement_prepared_before_a_table_changed_costs_one_transaction
         return await (await connection.execute("SELECT * FROM widened")).fetchall()
 
     for connect in (asyncpg_connection, psycopg_connection):
-        cluster.postgres.psql("-c", "DROP TABLE IF EXISTS widened; CREATE TABLE widened (a int); INSERT INTO widened VALUES (1);"
+        cluster.postgres.psql("-c", "DROP TABLE IF EXISTS widened; CREATE TABLE widened (a int); "
+                              "INSERT INTO widened VALUES (1);"
                                     "GRANT SELECT ON widened TO app")
         async with connected(cluster, connect) as (connection,):
             if connect == psycopg_connection:
@@ -393,7 +397,8 @@ async def test_the_drivers_own_end_is_refused(cluster, client):
                 await getattr(connection, end)()
 
     async with connected(cluster, psycopg_connection, aiomysql_connection) as (pg, my):
-        for one, ends in ((pg, ("rollback", "commit", "tpc_rollback", "tpc_commit", "tpc_prepare")), (my, ("rollback", "commit"))):
+        for one, ends in ((pg, ("rollback", "commit", "tpc_rollback", "tpc_commit", "tpc_prepare")),
+                          (my, ("rollback", "commit"))):
             for name in ends:
                 with pytest.raises(txcoord.RolledBack) as caught:
                     await block(one, name)
@@ -419,7 +424,8 @@ async def test_a_reset_of_asyncpg_is_noticed(cluster, client):
             await connection.reset()
 
     asyncio.get_running_loop().set_exception_handler(lambda *_: None)  # asyncpg reports the open transaction there
-    async with connected(cluster, asyncpg_connection) as (pg,), asyncpg.create_pool(**asyncpg_arguments(cluster), min_size=1) as pool:
+    async with connected(cluster, asyncpg_connection) as (pg,), asyncpg.create_pool(**asyncpg_arguments(cluster),
+                                                                                    min_size=1) as pool:
         async with pool.acquire() as lent:
             for one in (pg, lent):
                 with pytest.raises(txcoord.Hazard) as caught:
@@ -516,7 +522,8 @@ async def test_what_went_back_to_its_pool_is_rolled_back(cluster, client):
                 await change(other, 1, 14)
                 await other.commit()
 
-    async with aiomysql.create_pool(unix_socket=cluster.mariadb.socket, user="app", db="bank", minsize=1, maxsize=1) as my_pool:
+    async with aiomysql.create_pool(unix_socket=cluster.mariadb.socket, user="app", db="bank", minsize=1,
+                                    maxsize=1) as my_pool:
         with pytest.raises(txcoord.RolledBack):
             await mysql_block()
     assert balances(cluster, 14) == (BALANCE, BALANCE + 1), "the other's alone"
@@ -560,10 +567,12 @@ async def test_a_lost_connection_is_told_each_time_that_it_is_enlisted(cluster, 
         if isinstance(connection, aiomysql.Connection):
             cluster.mariadb.sql(f"KILL {connection.thread_id()}")
         else:
-            pid = connection.get_server_pid() if isinstance(connection, asyncpg.Connection) else connection.info.backend_pid
+            pid = connection.get_server_pid() if isinstance(connection,
+                                                            asyncpg.Connection) else connection.info.backend_pid
             cluster.postgres.psql("-c", f"SELECT pg_terminate_backend({pid}, 10000)")
 
-    for rm, connect in (("bank_pg", asyncpg_connection), ("bank_pg", psycopg_connection), ("bank_my", aiomysql_connection)):
+    for rm, connect in (("bank_pg", asyncpg_connection), ("bank_pg", psycopg_connection),
+                        ("bank_my", aiomysql_connection)):
         async with connected(cluster, connect) as (connection,):
             end_session(connection)
             for _ in range(2):  # the driver notices it only once
@@ -600,11 +609,14 @@ async def state(connection):
     """Returns all that the program could notice in the driver and in the session."""
     settings = "SELECT name, setting FROM pg_settings WHERE name NOT LIKE '%.%'"
     if isinstance(connection, asyncpg.Connection):
-        return connection.is_in_transaction(), connection._top_xact, len(connection._log_listeners), await rows(connection, settings)
+        return connection.is_in_transaction(), connection._top_xact, len(connection._log_listeners), \
+            await rows(connection, settings)
     if isinstance(connection, aiomysql.Connection):
-        seen = connection.get_autocommit(), await rows(connection, "SELECT @@in_transaction, @@autocommit, @@tx_isolation")
+        seen = connection.get_autocommit(), await rows(connection,
+                                                       "SELECT @@in_transaction, @@autocommit, @@tx_isolation")
     else:
-        seen = connection.info.transaction_status, connection.autocommit, len(connection._notice_handlers), await rows(connection, settings)
+        seen = connection.info.transaction_status, connection.autocommit, len(connection._notice_handlers), \
+            await rows(connection, settings)
     await connection.rollback()
     return seen, [name for name, value in vars(connection).items() if callable(value)]
 
@@ -612,10 +624,13 @@ async def state(connection):
 @in_event_loop
 async def test_a_connection_comes_back_as_it_was(cluster, client):
     endings = {"one phase": lambda: tx.commit(), "rollback": lambda: tx.rollback(), "close": lambda: tx.close(),
-               "two phases": lambda: tx.put_node("/present", ""), "a rollback after the prepare": lambda: tx.check_node("/absent", 7),
+               "two phases": lambda: tx.put_node("/present", ""),
+               "a rollback after the prepare": lambda: tx.check_node("/absent", 7),
                "a failed statement": lambda: rows(connection, "SELECT * FROM absent"),
-               "COMMIT as SQL": lambda: rows(connection, "COMMIT"), "ROLLBACK as SQL": lambda: rows(connection, "ROLLBACK")}
-    for rm, connect in (("bank_pg", asyncpg_connection), ("bank_pg", psycopg_connection), ("bank_my", aiomysql_connection)):
+               "COMMIT as SQL": lambda: rows(connection, "COMMIT"),
+               "ROLLBACK as SQL": lambda: rows(connection, "ROLLBACK")}
+    for rm, connect in (("bank_pg", asyncpg_connection), ("bank_pg", psycopg_connection),
+                        ("bank_my", aiomysql_connection)):
         async with connected(cluster, connect) as (connection,):
             before = await state(connection)
             for name, end in endings.items():
@@ -660,7 +675,8 @@ async def test_a_task_that_is_cancelled_at_any_moment_knows_the_outcome(cluster,
             transactions[account] = tx
             for rm, connection in zip(("bank_pg", "bank_my"), connections):
                 await tx.enlist(rm, connection)
-            for rm, sql, amount, connection in zip(("bank_pg", "bank_my"), (TAKE, GIVE), (-5, 5), (*connections, None, None)):
+            for rm, sql, amount, connection in zip(("bank_pg", "bank_my"), (TAKE, GIVE), (-5, 5),
+                                                   (*connections, None, None)):
                 await (change(connection, amount, account) if connection else tx.execute(rm, sql, (5, account)))
 
     async def cancelled(account, delay):
@@ -676,7 +692,8 @@ async def test_a_task_that_is_cancelled_at_any_moment_knows_the_outcome(cluster,
     loop, transactions, seen, moved, longest = asyncio.get_running_loop(), {}, set(), collections.Counter(), None
     while len(seen) < 2 * len(kinds):
         began = loop.time()
-        await asyncio.gather(*(cancelled(account, longest and random.uniform(0, longest)) for account in range(31, ROWS)))
+        await asyncio.gather(*(cancelled(account, longest and random.uniform(0, longest))
+                               for account in range(31, ROWS)))
         longest = loop.time() - began  # The first round has no limit.  The later ones follow the speed of the machine.
         assert all(tx.outcome in (Code.OK, Code.ROLLED_BACK) for tx in transactions.values()), f"an outcome: {seen}"
         moved.update({account: 5 for account, tx in transactions.items() if tx.outcome == Code.OK})
@@ -714,7 +731,8 @@ async def test_a_forgotten_transaction_in_a_cycle_does_not_stop_the_event_loop(c
             await change(connection, 5, 19)
         del cycle
         gc.collect()
-        await until(lambda: not any("commit" in vars(connection) for connection in connections), "the connections are released")
+        await until(lambda: not any("commit" in vars(connection) for connection in connections),
+                    "the connections are released")
         assert [await state(connection) for connection in connections] == before
 
 
@@ -808,14 +826,16 @@ async def test_a_function_runs_again_without_a_server(cluster, client):
             await change(connection, 1, 29)
 
     def end_pg():
-        cluster.postgres.psql("-c", "SELECT pg_terminate_backend(pid, 20000) FROM pg_stat_activity WHERE usename = 'app'")
+        cluster.postgres.psql("-c",
+                              "SELECT pg_terminate_backend(pid, 20000) FROM pg_stat_activity WHERE usename = 'app'")
 
     def end_my():
         cluster.mariadb.sql(f"KILL {connection.thread_id()}")
 
     before = balances(cluster, 29)
     for connect, rm, end_session, refused in (
-            (asyncpg_connection, "bank_pg", end_pg, lambda: asyncpg.connect(host="127.0.0.1", port=1, user="app", ssl=False)),
+            (asyncpg_connection, "bank_pg", end_pg,
+             lambda: asyncpg.connect(host="127.0.0.1", port=1, user="app", ssl=False)),
             (psycopg_connection, "bank_pg", end_pg, lambda: psycopg.AsyncConnection.connect("host=127.0.0.1 port=1")),
             (aiomysql_connection, "bank_my", end_my, lambda: aiomysql.connect(host="127.0.0.1", port=1))):
         connection, calls = None, []
@@ -873,11 +893,12 @@ async def served(cluster):
     socket = cluster.path("http.sock")
     environment = dict(os.environ, PYTHONPATH=f"{PYTHONPATH}:{TOP}/doc/examples", PYTHONDONTWRITEBYTECODE="1",
                        COORDINATORS=cluster.endpoint, POSTGRES=f"postgresql://app@/bank?host={cluster.postgres.folder}")
-    server = Process([sys.executable, "-m", "uvicorn", "fastapi_transfer:app", "--uds", socket], cluster.path("uvicorn.log"),
-                     env=environment)
+    server = Process([sys.executable, "-m", "uvicorn", "fastapi_transfer:app", "--uds", socket],
+                     cluster.path("uvicorn.log"), env=environment)
     cluster.others.append(server)
     await until(lambda: "Uvicorn running" in cluster.tail("uvicorn") or not server.running(), "it listens")
-    async with httpx.AsyncClient(transport=httpx.AsyncHTTPTransport(uds=socket), base_url="http://bank", timeout=60) as web:
+    async with httpx.AsyncClient(transport=httpx.AsyncHTTPTransport(uds=socket), base_url="http://bank",
+                                 timeout=60) as web:
         yield web
     assert await asyncio.to_thread(server.stop) in (0, -signal.SIGTERM), "it ends"
 
@@ -889,7 +910,8 @@ async def test_the_fastapi_example_transfers(cluster, client):
 
     async with served(cluster) as web:
         answers = await asyncio.gather(*(order(22 + i % 2, 24, 1) for i in range(50)))
-        assert {answer.status_code for answer in answers} == {200}, f"all of them: {[answer.text for answer in answers]}"
+        assert {answer.status_code for answer in answers} == {200}, \
+            f"all of them: {[answer.text for answer in answers]}"
         seen = [balances(cluster, account) for account in (22, 23, 24)]
         assert seen == [(BALANCE - 25, BALANCE)] * 2 + [(BALANCE, BALANCE + 50)], "moved"
         for debit, credit, amount, status in ((22, 24, 10 * BALANCE, 409), (999, 24, 1, 404), (22, 999, 1, 404)):
@@ -910,8 +932,8 @@ async def test_the_fastapi_example_transfers(cluster, client):
 
         administrator = asyncpg_arguments(cluster) | {"user": "postgres"}
         async with connected(cluster, *[lambda _: asyncpg.connect(**administrator)] * 2) as (first, other):
-            # PostgreSQL looks for a deadlock once in each wait.  So the request must begin a wait when the other one waits
-            # already: two transactions share the row, and the request waits for them one after the other.
+            # PostgreSQL looks for a deadlock once in each wait.  So the request must begin a wait when the other one
+            # waits already: two transactions share the row, and the request waits for them one after the other.
             async with other.transaction():
                 await other.execute("SET LOCAL deadlock_timeout = '1h'")
                 async with first.transaction():
@@ -944,7 +966,8 @@ async def test_the_fastapi_example_transfers(cluster, client):
             while (outcome := await known()) not in ("OK", "ROLLED_BACK"):
                 pass
             moved = 5 if outcome == "OK" else 0
-            await until(lambda: balances(cluster, 27) == (BALANCE - moved, BALANCE + moved), f"the balances agree: {outcome}")
+            await until(lambda: balances(cluster, 27) == (BALANCE - moved, BALANCE + moved),
+                        f"the balances agree: {outcome}")
 
 
 @in_event_loop

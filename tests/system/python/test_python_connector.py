@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Enlisted connections of mysql-connector-python.  Debian does not have this driver, so it comes from PyPI."""
 import contextlib
 import importlib
@@ -47,7 +48,8 @@ def transfer(client, connection, then=lambda: None):
 def moves(cluster, amount):
     before = balances(cluster)
     yield
-    assert balances(cluster) == (before[0] - amount, before[1] + amount), f"{amount} moved: {(before, balances(cluster))}"
+    assert balances(cluster) == (before[0] - amount, before[1] + amount), \
+        f"{amount} moved: {(before, balances(cluster))}"
 
 
 @pytest.fixture(scope="module")
@@ -113,7 +115,8 @@ def test_a_new_session_changes_nothing(cluster, client):
 
 def test_lost_is_not_closed(cluster, client):
     with moves(cluster, 0):
-        for gone, retryable in ((lambda: cluster.mariadb.sql(f"KILL {my.connection_id}"), True), (lambda: my.close(), False)):
+        for gone, retryable in ((lambda: cluster.mariadb.sql(f"KILL {my.connection_id}"), True),
+                                (lambda: my.close(), False)):
             with connect(cluster) as my:
                 with pytest.raises(txcoord.RolledBack) as caught:
                     transfer(client, my, gone)

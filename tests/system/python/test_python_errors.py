@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The texts of errors in Python name the real cause, and say what to do."""
 import datetime
 import re
@@ -61,4 +62,5 @@ def test_mixed_says_how_to_find_the_database(cluster, client):
         tx.commit()
     assert f"the coordinator has reported the database in a warning with gtrid={tx.gtrid}" in str(caught.value)
     warning = re.compile(f"warning: .* at bank_pg: .* gtrid={re.escape(tx.gtrid)}")
-    poll(lambda: warning.search(Path(cluster.path("txcoord.log")).read_text()), 60, "the coordinator names the database")
+    poll(lambda: warning.search(Path(cluster.path("txcoord.log")).read_text()), 60,
+         "the coordinator names the database")

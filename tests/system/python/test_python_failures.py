@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The Python package when something goes wrong around a program's own connections."""
 import _thread
 import contextlib
@@ -180,7 +181,8 @@ def test_a_commit_as_sql_is_reported_although_the_agent_has_answered_first(clien
         poll(lambda: client.outcome(gtrid) == Code.ROLLED_BACK, 30, "the agent finds no marker after the time-out")
 
     pg = pair[0]
-    with before_step("txcoord.mark_enlisted", await_the_agent), pytest.raises(txcoord.Mixed), client.begin(timeout=2) as tx:
+    with before_step("txcoord.mark_enlisted", await_the_agent), pytest.raises(txcoord.Mixed), \
+            client.begin(timeout=2) as tx:
         gtrid = tx.gtrid
         tx.enlist("bank_pg", pg)
         change(pg, -5, 0)
@@ -201,12 +203,14 @@ class Interrupter:
             return None
         if os.path.dirname(frame.f_code.co_filename) != PACKAGE or frame.f_code.co_name == "__del__":
             return None  # Python drops an exception in __del__
-        if frame.f_code.co_filename == uninterrupted.__file__ and threading.get_ident() != threading.main_thread().ident:
+        if frame.f_code.co_filename == uninterrupted.__file__ and \
+                threading.get_ident() != threading.main_thread().ident:
             return None  # a worker outlives the call
         self.left -= event in ("call", "return")
         if self.left == 0:
             self.left = -1
-            sys.settrace(None)  # Python 3.11 may run a traced thread in a circle while a signal waits for the main thread
+            # Python 3.11 may run a traced thread in a circle while a signal waits for the main thread.
+            sys.settrace(None)
             signal.pthread_kill(threading.main_thread().ident, self.number)
         return self._trace
 
@@ -291,8 +295,10 @@ def test_a_driver_that_does_not_answer_has_not_succeeded(cluster, client):
             change(my, 1, 3)
 
     start = drivers.Adapter.start
-    for verb, kind in (("XA START", txcoord.Error), ("XA PREPARE", txcoord.RolledBack), ("PREPARE TRANSACTION", txcoord.RolledBack)):
-        with contextlib.closing(psycopg2_connection(cluster)) as pg, contextlib.closing(pymysql_connection(cluster)) as my, \
+    for verb, kind in (("XA START", txcoord.Error), ("XA PREPARE", txcoord.RolledBack),
+                       ("PREPARE TRANSACTION", txcoord.RolledBack)):
+        with contextlib.closing(psycopg2_connection(cluster)) as pg, \
+                contextlib.closing(pymysql_connection(cluster)) as my, \
                 mock.patch.object(drivers.Adapter, "start", dies):
             with pytest.raises(kind) as caught:
                 transfer()
@@ -353,8 +359,9 @@ def test_the_database_s_words_are_told(cluster, client):
             tx.enlist("bank_pg", connection)
             connection.cursor().execute("INSERT INTO late VALUES (1)")
 
-    cluster.postgres.psql("-c", "CREATE TABLE late (i int UNIQUE DEFERRABLE INITIALLY DEFERRED); INSERT INTO late VALUES (1);"
-                                "GRANT INSERT ON late TO app")
+    cluster.postgres.psql("-c",
+                          "CREATE TABLE late (i int UNIQUE DEFERRABLE INITIALLY DEFERRED); INSERT INTO late VALUES (1);"
+                          "GRANT INSERT ON late TO app")
     for connect in (psycopg2_connection, psycopg_connection):
         with pytest.raises(txcoord.RolledBack) as caught:
             block(connect)
@@ -377,7 +384,10 @@ def is_closed(connection):
 
 
 def test_a_session_that_ends_behind_a_commit_costs_no_connection_for_good(cluster, client):
-    """As when the database is started again.  A program connects anew if its driver says that the connection is closed."""
+    """As when the database is started again.
+
+    A program connects anew if its driver says that the connection is closed.
+    """
     def restart_pg(_connection):
         cluster.postgres.process.signal(signal.SIGQUIT)
         cluster.postgres.process.child.wait(60)
@@ -401,7 +411,8 @@ def test_a_session_that_ends_behind_a_commit_costs_no_connection_for_good(cluste
         change(connection, 1, 5)
 
     give_back, moved = Enlisted.release, balances(cluster, 5)
-    for connect, rm, end_session in ((psycopg2_connection, "bank_pg", restart_pg), (psycopg_connection, "bank_pg", restart_pg),
+    for connect, rm, end_session in ((psycopg2_connection, "bank_pg", restart_pg),
+                                     (psycopg_connection, "bank_pg", restart_pg),
                                      (pymysql_connection, "bank_my", end_my), (mysqldb_connection, "bank_my", end_my)):
         for autocommit in (False, True):
             connection, ended = connect(cluster, autocommit=autocommit), []
@@ -455,8 +466,10 @@ def test_a_function_rides_through_a_restart(cluster, client):
             change(connection, 1, 6)
 
     moved = balances(cluster, 6)
-    for connect, rm, server in ((psycopg2_connection, "bank_pg", cluster.postgres), (psycopg_connection, "bank_pg", cluster.postgres),
-                                (pymysql_connection, "bank_my", cluster.mariadb), (mysqldb_connection, "bank_my", cluster.mariadb)):
+    for connect, rm, server in ((psycopg2_connection, "bank_pg", cluster.postgres),
+                                (psycopg_connection, "bank_pg", cluster.postgres),
+                                (pymysql_connection, "bank_my", cluster.mariadb),
+                                (mysqldb_connection, "bank_my", cluster.mariadb)):
         connection, calls = None, []
         server.kill()
         txcoord.run(client, work, timeout=20, tries=14)
@@ -484,7 +497,8 @@ def configure(connection, read_only):
     elif isinstance(connection, psycopg2.extensions.connection):
         connection.set_session("REPEATABLE READ", read_only)
     else:
-        rows(connection, f"SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED, READ {'ONLY' if read_only else 'WRITE'}")
+        rows(connection,
+             f"SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED, READ {'ONLY' if read_only else 'WRITE'}")
 
 
 def state(connection, rm):
@@ -492,10 +506,12 @@ def state(connection, rm):
     connection.cursor().close()  # waits for the rollback of a dropped transaction
     seen = {name: value for name, value in vars(connection).items() if callable(value)}
     if rm == "bank_my":
-        seen["session"] = rows(connection, "SELECT @@in_transaction, @@autocommit, @@tx_isolation, @@tx_read_only, CONNECTION_ID()")
+        seen["session"] = rows(connection,
+                               "SELECT @@in_transaction, @@autocommit, @@tx_isolation, @@tx_read_only, CONNECTION_ID()")
         seen["autocommit"] = connection.get_autocommit()
     else:
-        names = "autocommit", "isolation_level", "readonly", "read_only", "deferrable", "status", "notices", "_notice_handlers"
+        names = "autocommit", "isolation_level", "readonly", "read_only", "deferrable", "status", "notices", \
+            "_notice_handlers"
         seen |= {name: repr(getattr(connection, name, None)) for name in names}
         seen["before a statement"] = connection.info.transaction_status
         seen |= rows(connection, "SELECT name, setting FROM pg_settings WHERE name NOT LIKE '%.%'")
@@ -520,7 +536,8 @@ def test_a_connection_comes_back_as_it_was(cluster, client, connect, rm, autocom
 
     endings = {"one phase": lambda: tx.commit(), "two phases": lambda: (change_the_other(tx, rm), tx.commit()),
                "rollback": lambda: tx.rollback(), "close": lambda: tx.close(), "dropped": lambda: None,
-               "cancelled": lambda: commits_after(tx.cancel), "a refused call": lambda: commits_after(connection.commit),
+               "cancelled": lambda: commits_after(tx.cancel),
+               "a refused call": lambda: commits_after(connection.commit),
                "a rollback after the prepare": lambda: commits_after(lambda: tx.check_node("/absent", 7)),
                "a failed statement": lambda: commits_after(lambda: rows(connection, "SELECT * FROM absent")),
                "COMMIT as SQL": lambda: commits_after(lambda: rows(connection, "COMMIT")),
@@ -534,7 +551,8 @@ def test_a_connection_comes_back_as_it_was(cluster, client, connect, rm, autocom
         for name, end in endings.items():
             tx = client.begin(timeout=60, isolation="serializable")
             tx.enlist(rm, connection)
-            rows(connection, "SELECT bal FROM acct WHERE id = 9" if read_only else "UPDATE acct SET bal = bal + 1 WHERE id = 9")
+            rows(connection, "SELECT bal FROM acct WHERE id = 9" if read_only
+                 else "UPDATE acct SET bal = bal + 1 WHERE id = 9")
             end()
             tx = None
             assert state(connection, rm) == before, name
@@ -576,7 +594,8 @@ def test_a_step_that_cannot_be_sent_leaves_no_reply_unread(cluster, client, gone
     pair, rms = [connect(cluster) for connect in PAIRS[1]], ("bank_pg", "bank_my")
     with contextlib.closing(pair[1 - gone]) as other:
         before, (debit, credit) = state(other, rms[1 - gone]), balances(cluster, 9)
-        with contextlib.suppress(txcoord.RolledBack), before_step(step, pair[gone].close), client.begin(timeout=60) as tx:
+        with contextlib.suppress(txcoord.RolledBack), before_step(step, pair[gone].close), \
+                client.begin(timeout=60) as tx:
             for rm, connection in zip(rms, pair):
                 tx.enlist(rm, connection)
                 change(connection, 1, 9)
@@ -590,7 +609,10 @@ def test_a_step_that_cannot_be_sent_leaves_no_reply_unread(cluster, client, gone
 
 @contextlib.contextmanager
 def silent(server, seconds):
-    """Stops the server during the block, but at most for this time.  Gives an event that is set when the time has passed."""
+    """Stops the server during the block, but at most for this time.
+
+    Gives an event that is set when the time has passed.
+    """
     def resume():
         has_passed.set()
         server.signal(signal.SIGCONT)
@@ -607,7 +629,10 @@ def silent(server, seconds):
 
 @pytest.mark.parametrize("connect, rm", DRIVERS)
 def test_a_dropped_transaction_neither_blocks_nor_swallows_an_interrupt(cluster, client, connect, rm):
-    """Python drops an exception in __del__.  So the program must wait for the database only where it uses the connection."""
+    """Python drops an exception in __del__.
+
+    So the program must wait for the database only where it uses the connection.
+    """
     ctrl_c = threading.Timer(0.1, signal.pthread_kill, (threading.get_ident(), signal.SIGINT))
     with contextlib.closing(connect(cluster)) as connection:
         before, cycle = balance(connection, 9), [client.begin(timeout=120)]
@@ -670,8 +695,8 @@ def test_a_connection_that_returns_to_its_pool_too_early_is_told_and_costs_no_pl
         for rm, connect, url in zip(("bank_pg", "bank_my"), connects, urls):
             if url is None:  # SQLAlchemy 1.4 does not know psycopg 3
                 continue
-            engine = sqlalchemy.create_engine(f"{url}://", creator=lambda connect=connect: connect(cluster), future=True, pool_size=1,
-                                              max_overflow=0, pool_timeout=1)
+            engine = sqlalchemy.create_engine(f"{url}://", creator=lambda connect=connect: connect(cluster),
+                                              future=True, pool_size=1, max_overflow=0, pool_timeout=1)
             for _ in range(3):
                 with pytest.raises(txcoord.Error) as caught:
                     too_early()

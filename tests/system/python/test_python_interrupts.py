@@ -1,7 +1,8 @@
+# SPDX-License-Identifier: Apache-2.0
 """Interrupts, cancels and forks at random points of every public call of txcoord and txcoord.aio.
 
-interrupted_rounds.py has the scenarios and their checks.  --rounds counts the rounds of all kinds together (default: 300).
-Each kind disturbs every call at least once.
+interrupted_rounds.py has the scenarios and their checks.  --rounds counts the rounds of all kinds together (default:
+300).  Each kind disturbs every call at least once.
 """
 import os
 import subprocess
@@ -33,7 +34,9 @@ def cluster():
 @pytest.mark.parametrize("kind", KINDS)
 def test_disturbances_leave_no_hang_no_lock_and_no_false_answer(cluster, kind, rounds, seed):
     with open(cluster.path(f"{kind}.log"), "w", encoding="utf-8") as log:
-        done = subprocess.run([sys.executable, PROGRAM, f"--kind={kind}", f"--seed={seed}", f"--rounds={(rounds or 300) // len(KINDS)}",
+        done = subprocess.run([sys.executable, PROGRAM, f"--kind={kind}", f"--seed={seed}",
+                               f"--rounds={(rounds or 300) // len(KINDS)}",
                                f"--endpoint={cluster.endpoint}", f"--postgres={cluster.postgres.folder}",
-                               f"--mariadb={cluster.mariadb.socket}"], env=dict(os.environ, PYTHONPATH=PYTHONPATH), stderr=log, check=False)
+                               f"--mariadb={cluster.mariadb.socket}"], env=dict(os.environ, PYTHONPATH=PYTHONPATH),
+                              stderr=log, check=False)
     assert done.returncode == 0, f"--seed {seed}\n{cluster.tail(kind, 70)}"

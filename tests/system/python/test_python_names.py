@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Nodes, watches, locks and guarded commits in the Python package, and the example election.py."""
 import asyncio
 import contextlib
@@ -125,7 +126,8 @@ def test_a_watch_gives_each_change_once(cluster, client):
         other.put_node("/elsewhere", "x")
         other.put_node("/watch/b", "2", ephemeral=True)
         nodes = step.result(PATIENCE)
-        assert [(node.text, node.ephemeral, node.deleted) for node in nodes] == [("2", True, False)], f"the change: {nodes}"
+        assert [(node.text, node.ephemeral, node.deleted) for node in nodes] == [("2", True, False)], \
+            f"the change: {nodes}"
     nodes = next(watch)
     assert [(node.name, node.deleted) for node in nodes] == [("/watch/b", True)], f"gone with its session: {nodes}"
     assert next(client.watch("/watch/", after=nodes.position, timeout=0.05)) == [], "a time-out"
@@ -152,7 +154,8 @@ def test_locks_exclude_and_are_released(client):
         raise KeyError
     assert is_free(client, "/l"), "released by an exception"
     client.lock("/l").wait(timeout=0)
-    apart(client.lock, "/l", timeout=PATIENCE).result()  # the forgotten one is released, without a further call of this thread
+    # The forgotten one is released, without a further call of this thread.
+    apart(client.lock, "/l", timeout=PATIENCE).result()
 
 
 def test_a_commit_checks_guards_and_nodes(cluster, client):
@@ -179,7 +182,8 @@ def test_a_commit_checks_guards_and_nodes(cluster, client):
         with pytest.raises(kind) as caught:
             txcoord.run(client, functools.partial(attempt, add), tries=3)
         error = caught.value
-        assert isinstance(error, RolledBack) and len(tries) == count, f"only a conflict is tried again: {(error, tries)}"
+        assert isinstance(error, RolledBack) and len(tries) == count, \
+            f"only a conflict is tried again: {(error, tries)}"
     assert balances(cluster, 2) == (BALANCE - 1, BALANCE + 1), "one transfer"
 
 
@@ -377,7 +381,8 @@ def test_the_example_replaces_a_killed_and_a_stopped_leader(cluster, client):
 
     def start(address):
         workers[address] = Process([sys.executable, "-B", os.path.join(TOP, "doc/examples/election.py"), address,
-                                    cluster.endpoint], cluster.path(f"{address}.log"), env=dict(os.environ, PYTHONPATH=PYTHONPATH))
+                                    cluster.endpoint], cluster.path(f"{address}.log"),
+                                   env=dict(os.environ, PYTHONPATH=PYTHONPATH))
         cluster.others.append(workers[address])
 
     def said(address, words):
@@ -400,7 +405,8 @@ def test_the_example_replaces_a_killed_and_a_stopped_leader(cluster, client):
     before = len(said(stopped, "moved"))
     last, _ = elected(others)
     workers[stopped].signal(signal.SIGCONT)
-    poll(lambda: said(stopped, "no longer the leader") and said(stopped, f"the leader is {last}"), PATIENCE, "it learns")
+    poll(lambda: said(stopped, "no longer the leader") and said(stopped, f"the leader is {last}"), PATIENCE,
+         "it learns")
     assert len(said(stopped, "moved")) <= before + 1, f"at most a commit from before the stop: {cluster.tail(stopped)}"
     assert client.get_node("/bank/leader").text == last, "the node"
     for address in (stopped, last):

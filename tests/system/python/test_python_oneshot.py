@@ -1,4 +1,5 @@
-"""One-shot transactions and batches in Python, also with asyncio, and the examples of doc/oneshot.md."""
+# SPDX-License-Identifier: Apache-2.0
+"""One-shot transactions and batches in Python, also with asyncio, and the examples of doc/guide/oneshot.md."""
 import asyncio
 import concurrent.futures
 import contextlib
@@ -19,7 +20,7 @@ from paths import PYTHONPATH, TOP
 from shop import EXAMPLES, Gate, read
 from txcoord import Code, Statement
 
-GUIDE = read(TOP, "doc/oneshot.md")
+GUIDE = read(TOP, "doc/guide/oneshot.md")
 TAKE, GIVE = "UPDATE acct SET bal = bal - $1 WHERE id = $2", "UPDATE acct SET bal = bal + ? WHERE id = ?"
 NO_ACCOUNT = 1000
 
@@ -55,11 +56,13 @@ def client(cluster):
         yield client
 
 
-@pytest.mark.parametrize("options", [{}, {"ordered": True}, {"batch": True}, {"mode": "3pc", "name": "transfer"}], ids=str)
+@pytest.mark.parametrize("options", [{}, {"ordered": True}, {"batch": True}, {"mode": "3pc", "name": "transfer"}],
+                         ids=str)
 def test_it_commits_and_gives_a_result_for_each_statement(cluster, client, options):
     values = (decimal.Decimal("5.10"), b"\0\xff", None)
     with moves(cluster, 5):
-        results = client.oneshot((one for one in [*transfer(), ("bank_my", "SELECT ?, ?, ?", values), ("bank_pg", "SELECT 7")]), **options)
+        results = client.oneshot(
+            (one for one in [*transfer(), ("bank_my", "SELECT ?, ?, ?", values), ("bank_pg", "SELECT 7")]), **options)
     debit, credit, row, seven = results
     assert (debit.affected, credit.affected, row.rows, seven.scalar()) == (1, 1, [values], 7)
     assert client.outcome(results.gtrid) == Code.OK
@@ -74,9 +77,11 @@ def test_an_error_names_its_statement(cluster, client, batch):
         return caught.value
 
     error = fails(("bank_my", GIVE, (5, NO_ACCOUNT), 1))
-    assert isinstance(error, txcoord.UnexpectedRows) and (error.statement, error.rm, error.cause) == (2, "bank_my", Code.EROWS)
+    assert isinstance(error, txcoord.UnexpectedRows) and (error.statement, error.rm,
+                                                          error.cause) == (2, "bank_my", Code.EROWS)
     assert str(error).startswith("ROLLED_BACK: statements[2]: bank_my: "), error
-    assert fails(("bank_my", "SELECT 1"), Statement("bank_pg", "SELECT 1", rows=0)).statement == 3, "0 is a number of rows"
+    assert fails(("bank_my", "SELECT 1"), Statement("bank_pg", "SELECT 1", rows=0)).statement == 3, \
+        "0 is a number of rows"
     error = fails(("bank_pg", "SELECT 1 / 0"), ("bank_pg", "SELECT 1"))
     assert (type(error), error.statement, error.sqlstate) == (txcoord.RolledBack, 2, "22012")
     error = fails(("bank_pg", "INSERT INTO deferred VALUES (1), (1)"))
@@ -146,7 +151,8 @@ def test_a_cancelled_task_finds_the_outcome_in_its_transaction(cluster, batch, o
         async with txcoord.aio.Client(cluster.endpoint) as client, client.begin(batch=batch, timeout=600) as tx:
             task = asyncio.create_task(tx.oneshot(transfer()))
             waiting = "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock'"
-            await asyncio.to_thread(poll, lambda: cluster.postgres.psql("-c", waiting) == "1", 60, "the statement waits")
+            await asyncio.to_thread(poll, lambda: cluster.postgres.psql("-c", waiting) == "1", 60,
+                                    "the statement waits")
             task.cancel()
             if batch:  # A batch cannot be cancelled.
                 holder.rollback()
@@ -166,11 +172,13 @@ def blocks(language):
 def test_the_guide_s_program_prints_what_its_comments_say(cluster):
     program, total = "".join(blocks("python")), "SELECT sum(bal) FROM acct"
     before = int(cluster.postgres.psql("-c", total)), int(cluster.mariadb.sql(total))
-    done = subprocess.run([sys.executable, "-c", program], env=os.environ | {"TXCOORD": cluster.endpoint, "PYTHONPATH": PYTHONPATH},
+    done = subprocess.run([sys.executable, "-c", program],
+                          env=os.environ | {"TXCOORD": cluster.endpoint, "PYTHONPATH": PYTHONPATH},
                           capture_output=True, text=True, timeout=300, check=False)
     assert done.returncode == 0 and done.stdout.splitlines() == re.findall(r"# prints: (.*)", program), done.stderr
     moved = 5 * (4 + 64)
-    assert (int(cluster.postgres.psql("-c", total)), int(cluster.mariadb.sql(total))) == (before[0] - moved, before[1] + moved)
+    assert (int(cluster.postgres.psql("-c", total)),
+            int(cluster.mariadb.sql(total))) == (before[0] - moved, before[1] + moved)
 
 
 def test_the_guide_s_request_books_once(cluster):
@@ -180,7 +188,8 @@ def test_the_guide_s_request_books_once(cluster):
     assert len(shown) == 2
     before = balances(cluster)
     for line in shown:
-        answer = json.loads(subprocess.check_output(["sh", "-c", script], env=os.environ | gate.environment(), timeout=300))
+        answer = json.loads(subprocess.check_output(["sh", "-c", script], env=os.environ | gate.environment(),
+                                                    timeout=300))
         members = re.findall(r'"(state|statement|number|retry)": ("\w+"|\d+)', line)
         assert {name: json.loads(value) for name, value in members}.items() <= answer.items()
     assert balances(cluster) == (before[0] - 5, before[1])

@@ -1,4 +1,6 @@
-"""The Python package under uvicorn, gunicorn and uWSGI, and with what they bring along: anyio, greenlets, signals and forks.
+# SPDX-License-Identifier: Apache-2.0
+"""The Python package under uvicorn, gunicorn and uWSGI, and with what they bring along: anyio, greenlets, signals and
+forks.
 
 A fault here is usually a hang.  So each test runs a server, or one of lone_programs.py.
 """
@@ -30,7 +32,8 @@ def environment(cluster, **more):
 def started(cluster, command, **variables):
     """Runs a command, and kills all its processes at the end.  A failure shows their output."""
     cluster.write("program.log", "")
-    process = Process(command, cluster.path("program.log"), env=environment(cluster, **variables), start_new_session=True)
+    process = Process(command, cluster.path("program.log"), env=environment(cluster, **variables),
+                      start_new_session=True)
     try:
         yield process
     finally:
@@ -58,7 +61,10 @@ def cluster():
 
 @contextlib.contextmanager
 def served(cluster, *command, **variables):
-    """Starts a server; {} in its command is its socket.  Gives a function that sends a request and returns the response."""
+    """Starts a server; {} in its command is its socket.
+
+    Gives a function that sends a request and returns the response.
+    """
     def connect():
         connection = socket.socket(socket.AF_UNIX)
         connection.settimeout(PATIENCE)
@@ -90,13 +96,18 @@ def test_uvicorn_frees_the_locks_of_a_client_that_leaves_a_stream(cluster):
             assert stream.readline() == b"0 nodes\n", "the first line"
             for what in ("lock", "row"):
                 assert get(f"/impatient/{what}").read() == b'"gave up"', f"move_on_after ends the wait for a {what}"
-        with txcoord.Client(cluster.endpoint) as client, client.lock("/stream", timeout=PATIENCE), client.begin(timeout=PATIENCE) as tx:
-            tx.execute("bank_pg", "SELECT 1 FROM acct WHERE id = 1 FOR UPDATE")  # the stream's own time-out is much longer
+        with txcoord.Client(cluster.endpoint) as client, client.lock("/stream", timeout=PATIENCE), \
+                client.begin(timeout=PATIENCE) as tx:
+            # The stream's own time-out is much longer.
+            tx.execute("bank_pg", "SELECT 1 FROM acct WHERE id = 1 FOR UPDATE")
     assert balances(cluster) == before, "nothing is committed"
 
 
 def serves_transfers(cluster, command, together=1, **variables):
-    """All requests need the same row, and half of them the same lock.  together: so many of them are in one process at once."""
+    """All requests need the same row, and half of them the same lock.
+
+    together: so many of them are in one process at once.
+    """
     pg, my = balances(cluster)
     with served(cluster, *command, **variables) as get, ThreadPoolExecutor(REQUESTS) as threads:
         for path in ("/row", "/lock"):
@@ -107,7 +118,8 @@ def serves_transfers(cluster, command, together=1, **variables):
 
 
 GUNICORN = sys.executable, "-m", "gunicorn", "--bind", "unix:{}", "wsgi_app:application"
-UWSGI = "uwsgi-core", "--plugin", "python3", "--http-socket", "{}", "--module", "wsgi_app", "--need-app", "--processes", "2"
+UWSGI = "uwsgi-core", "--plugin", "python3", "--http-socket", "{}", "--module", "wsgi_app", "--need-app", \
+    "--processes", "2"
 
 
 def test_gunicorn_serves_with_sync_workers(cluster):

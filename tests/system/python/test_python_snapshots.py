@@ -1,4 +1,8 @@
-"""Snapshots in Python, also with asyncio, and the examples of doc/snapshots.md.  test_frameworks.py has those of the frameworks."""
+# SPDX-License-Identifier: Apache-2.0
+"""Snapshots in Python, also with asyncio, and the examples of doc/guide/snapshots.md.
+
+test_frameworks.py has those of the frameworks.
+"""
 import asyncio
 import contextlib
 import os
@@ -24,9 +28,10 @@ from paths import PYTHONPATH, TOP
 from shop import read
 from txcoord import Code
 
-GUIDE = read(TOP, "doc/snapshots.md")
+GUIDE = read(TOP, "doc/guide/snapshots.md")
 RMS, SUM, TOTAL = ("bank_pg", "bank_my"), "SELECT sum(bal) FROM acct", 2000000
-TRANSFER = [("bank_pg", "UPDATE acct SET bal = bal - 1 WHERE id = 1"), ("bank_my", "UPDATE acct SET bal = bal + 1 WHERE id = 1")]
+TRANSFER = [("bank_pg", "UPDATE acct SET bal = bal - 1 WHERE id = 1"),
+            ("bank_my", "UPDATE acct SET bal = bal + 1 WHERE id = 1")]
 
 
 class Mine(Exception):
@@ -38,7 +43,8 @@ def cluster():
     """The account app has no grant from txcoord."""
     with Cluster(settings={"lease": "60s", "lock_timeout": "60s"}) as cluster:
         cluster.start_databases(rows=10, balance=TOTAL // 20)
-        cluster.postgres.psql("-c", "CREATE ROLE app LOGIN; GRANT SELECT, UPDATE ON acct TO app", "-c", "CREATE DATABASE elsewhere")
+        cluster.postgres.psql("-c", "CREATE ROLE app LOGIN; GRANT SELECT, UPDATE ON acct TO app", "-c",
+                              "CREATE DATABASE elsewhere")
         cluster.mariadb.sql("CREATE USER app@localhost; GRANT SELECT, UPDATE ON bank.* TO app@localhost", database=None)
         cluster.start_daemons()
         yield cluster
@@ -75,7 +81,10 @@ def now(cluster):
 
 
 class Spoiler:
-    """A function for `during`.  It makes the first attempts void, with a transfer that commits when the pause has ended."""
+    """A function for `during`.
+
+    It makes the first attempts void, with a transfer that commits when the pause has ended.
+    """
 
     def __init__(self, client, attempts):
         self.client, self.attempts, self.calls = client, attempts, 0
@@ -87,7 +96,8 @@ class Spoiler:
 
 
 def await_no_snapshot(cluster):
-    poll(lambda: "0" == cluster.postgres.psql("-c", "SELECT count(*) FROM pg_stat_activity WHERE state LIKE 'idle in transaction%'"), 60,
+    poll(lambda: "0" == cluster.postgres.psql("-c", "SELECT count(*) FROM pg_stat_activity WHERE state LIKE 'idle in "
+                                              "transaction%'"), 60,
          "no transaction is open")
 
 
@@ -101,7 +111,8 @@ def test_it_does_not_change_and_cannot_write(cluster, client):
     assert caught.value.code == Code.EREFUSED and not caught.value.retryable
 
 
-@pytest.mark.parametrize("drivers", [("psycopg2", "pymysql"), ("psycopg", "mysqlclient"), ("plain psycopg2", "pymysql")], ids=str)
+@pytest.mark.parametrize("drivers",
+                         [("psycopg2", "pymysql"), ("psycopg", "mysqlclient"), ("plain psycopg2", "pymysql")], ids=str)
 @pytest.mark.parametrize("void", [0, 2])
 def test_own_connections_read_the_last_attempt_and_are_as_before(cluster, client, drivers, void):
     with connect(cluster, drivers[0]) as pg, connect(cluster, drivers[1]) as my:
@@ -121,7 +132,8 @@ def test_own_connections_read_the_last_attempt_and_are_as_before(cluster, client
 
 
 def test_a_locking_read_on_an_own_connection_shows_no_newer_row(cluster, client):
-    with connect(cluster, "pymysql") as my, pytest.raises(pymysql.Error, match="1020"), client.snapshot(connections={"bank_my": my}):
+    with connect(cluster, "pymysql") as my, pytest.raises(pymysql.Error, match="1020"), \
+            client.snapshot(connections={"bank_my": my}):
         client.oneshot(TRANSFER)
         ask(my, "SELECT bal FROM acct WHERE id = 1 LOCK IN SHARE MODE")
 
@@ -163,12 +175,15 @@ def reconnect(connection):
 
 
 @pytest.mark.parametrize("driver, end", [
-    ("psycopg2", lambda connection: connection.commit()), ("psycopg", lambda connection: ask(connection, "COMMIT AND CHAIN")),
-    ("plain psycopg2", lambda connection: ask(connection, "COMMIT")), ("pymysql", lambda connection: connection.rollback()),
+    ("psycopg2", lambda connection: connection.commit()),
+    ("psycopg", lambda connection: ask(connection, "COMMIT AND CHAIN")),
+    ("plain psycopg2", lambda connection: ask(connection, "COMMIT")),
+    ("pymysql", lambda connection: connection.rollback()),
     ("pymysql", lambda connection: connection.begin()), ("pymysql", reconnect)])
 def test_a_block_whose_connection_has_left_the_snapshot_raises(cluster, client, driver, end):
     with connect(cluster, driver) as connection:
-        with pytest.raises(txcoord.RolledBack, match="snapshot"), client.snapshot(connections={rm_of(driver): connection}):
+        with pytest.raises(txcoord.RolledBack, match="snapshot"), \
+                client.snapshot(connections={rm_of(driver): connection}):
             with contextlib.suppress(txcoord.Error):
                 end(connection)
         assert ask(connection, "SELECT 1") == 1
@@ -232,14 +247,17 @@ def test_asyncio(cluster, client, driver):
     async def main():
         async with txcoord.aio.Client(cluster.endpoint) as aio, contextlib.AsyncExitStack() as stack:
             pg, read_pg = await open_pg(stack)
-            my = await stack.enter_async_context(aiomysql.connect(unix_socket=cluster.mariadb.socket, user="app", db="bank"))
+            my = await stack.enter_async_context(aiomysql.connect(unix_socket=cluster.mariadb.socket, user="app",
+                                                                  db="bank"))
             spoiler = Spoiler(client, 1)
-            async with aio.snapshot(connections=dict(zip(RMS, (pg, my))), during=lambda: asyncio.to_thread(spoiler)) as tx:
+            async with aio.snapshot(connections=dict(zip(RMS, (pg, my))),
+                                    during=lambda: asyncio.to_thread(spoiler)) as tx:
                 before = now(cluster)
                 await aio.oneshot(TRANSFER)
                 assert [await read_pg(), await first(my)] == before and tx.rms == RMS and spoiler.calls > 1
             assert tx.outcome == Code.OK and [await read_pg(), await first(my)] == now(cluster)
-            assert (await txcoord.aio.run(aio, lambda tx: tx.execute("bank_my", SUM), snapshot=["bank_my"])).scalar() == now(cluster)[1]
+            assert (await txcoord.aio.run(aio, lambda tx: tx.execute("bank_my", SUM),
+                                          snapshot=["bank_my"])).scalar() == now(cluster)[1]
 
     asyncio.run(main())
 
@@ -252,7 +270,8 @@ def test_the_guide_s_program_prints_what_its_comments_say(cluster):
     program = "".join(blocks("python"))
     shell = {"TXCOORD": cluster.endpoint, "PYTHONPATH": PYTHONPATH, "PGHOST": cluster.postgres.folder,
              "MYSQL_URL": f"mysql://app@localhost/bank?socketPath={cluster.mariadb.socket}"}
-    done = subprocess.run([sys.executable, "-c", program], env=os.environ | shell, capture_output=True, text=True, timeout=300, check=False)
+    done = subprocess.run([sys.executable, "-c", program], env=os.environ | shell, capture_output=True, text=True,
+                          timeout=300, check=False)
     assert done.returncode == 0 and done.stdout.splitlines() == re.findall(r"# prints: (.*)", program), done.stderr
 
 

@@ -1,6 +1,8 @@
+# SPDX-License-Identifier: Apache-2.0
 """Users' own tests: txcoord dev --temporary, the fixtures for pytest, and the runner for Django leave nothing behind.
 
-The suite "ecosystem" runs this module again, with TXC_USERS_PYTHON set to a Python into which pip has installed txcoord.
+The suite "ecosystem" runs this module again, with TXC_USERS_PYTHON set to a Python into which pip has installed
+txcoord.
 """
 import os
 import subprocess
@@ -92,15 +94,16 @@ def python(servers, tmp_path):
     temporary = tmp_path / "temporary"
     temporary.mkdir()
     from_tree = {"PYTHONPATH": f"{TOP}/contrib/python", "PYTEST_PLUGINS": "txcoord.pytest_plugin",
-                 "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PATH": f"{os.environ['TXC_BUILD']}/src/txcoord-dev:{os.environ['PATH']}"}
+                 "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
+                 "PATH": f"{os.environ['TXC_BUILD']}/src/txcoord-dev:{os.environ['PATH']}"}
     variables = (ecosystem.environment() if INSTALLED else os.environ | from_tree) | {"TMPDIR": str(temporary)}
     for run in servers.pg, servers.my:
         run("UPDATE counter SET n = 0")
     before = servers.inventory()
 
     def run_python(*arguments, status=0):
-        done = subprocess.run([INSTALLED or sys.executable, *arguments], cwd=tmp_path, env=variables, text=True, check=False,
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, start_new_session=True)
+        done = subprocess.run([INSTALLED or sys.executable, *arguments], cwd=tmp_path, env=variables, text=True,
+                              check=False, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, start_new_session=True)
         assert done.returncode == status, done.stdout
         poll(lambda: not any(temporary.iterdir()), 120, "the directory of txcoord dev is gone")
         return done.stdout
@@ -120,7 +123,8 @@ def run_pytest(python, tmp_path, shop, billing, **options):
 
 
 def test_the_fixture_for_pytest(servers, python, tmp_path):
-    without_port = servers.pg_url.replace(f":{servers.pg_port}/", "/")  # The setup and the removal must both follow PGPORT.
+    # The setup and the removal must both follow PGPORT.
+    without_port = servers.pg_url.replace(f":{servers.pg_port}/", "/")
     assert "1 passed" in run_pytest(python, tmp_path, without_port, servers.my_url)
     assert counters(servers) == [1, 1]
 
@@ -145,10 +149,11 @@ def test_a_killed_run_is_finished_and_removed(servers, python):
 
 def test_the_runner_for_django(servers, python, tmp_path):
     def database(engine, name, user, port):
-        return {"ENGINE": f"django.db.backends.{engine}", "NAME": name, "USER": user, "PASSWORD": PASSWORD, "HOST": "127.0.0.1",
-                "PORT": port}
+        return {"ENGINE": f"django.db.backends.{engine}", "NAME": name, "USER": user, "PASSWORD": PASSWORD,
+                "HOST": "127.0.0.1", "PORT": port}
 
-    settings = {"SECRET_KEY": "none", "INSTALLED_APPS": ["django.contrib.sites"], "TEST_RUNNER": "txcoord.django_runner.Runner",
+    settings = {"SECRET_KEY": "none", "INSTALLED_APPS": ["django.contrib.sites"],
+                "TEST_RUNNER": "txcoord.django_runner.Runner",
                 "DATABASES": {"default": database("postgresql", "shop", "postgres", servers.pg_port),
                               "other": database("mysql", "billing", "admin", servers.my_port)},
                 "TXCOORD_ENDPOINT": "ipc:///production", "TXCOORD_DATABASES": {"default": "shop", "other": "billing"}}

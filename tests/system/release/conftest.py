@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The tests of this directory use only the files of a release, as a user who has no compiler and no source does."""
 import os
 import subprocess

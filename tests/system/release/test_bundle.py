@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The tarball of programs and the wheel, which contrib/bundle makes, need nothing of this machine but its C library."""
 import os
 import re
@@ -49,7 +50,7 @@ def test_a_program_loads_only_libraries_of_the_release(release, loaded, program)
     assert not outside(release, files)
 
 
-@pytest.mark.parametrize("page", ["README.md", "doc/tutorial.md"])
+@pytest.mark.parametrize("page", ["README.md", "doc/guide/tutorial.md"])
 def test_the_links_of_the_first_pages_lead_to_files(release, page):
     targets = re.findall(r"\]\(([^):#]+)[)#]", (release / page).read_text())
     assert targets and not [target for target in targets if not ((release / page).parent / target).exists()]
@@ -106,10 +107,11 @@ def test_the_wheel_is_not_refused_on_a_system_where_it_works(release):
 @pytest.mark.parametrize("missing, package", [("bin/txagent", "txcoord-agent"), ("bin/txcoord-dev", "txcoord-tools"),
                                               ("lib/txcoord/plugins/txc_rm_pgsql.so", "txcoord-agent-pgsql")])
 def test_txcoord_dev_names_the_package_of_a_missing_part(release, clean_environment, tmp_path, missing, package):
-    shutil.copytree(release, tmp_path / "part", symlinks=True, copy_function=os.link, ignore=shutil.ignore_patterns("share"))
+    shutil.copytree(release, tmp_path / "part", symlinks=True, copy_function=os.link,
+                    ignore=shutil.ignore_patterns("share"))
     (tmp_path / "part" / missing).unlink()
-    done = subprocess.run([tmp_path / "part/bin/txcoord", "dev", "postgres://127.0.0.1:1/shop"], cwd=tmp_path, env=clean_environment,
-                          capture_output=True, text=True, timeout=120, check=False)
+    done = subprocess.run([tmp_path / "part/bin/txcoord", "dev", "postgres://127.0.0.1:1/shop"], cwd=tmp_path,
+                          env=clean_environment, capture_output=True, text=True, timeout=120, check=False)
     assert done.returncode != 0 and f"(Debian: {package})" in done.stderr
 
 

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Faults for test_group.py: the disk of a replica is full, is slow, or fails."""
 from processes import Failure, poll
 
@@ -12,7 +13,7 @@ def said(test, number, text):
         return file.read().count(text)
 
 
-# --- full --------------------------------------------------------------------------------------------------------------
+# --- full -------------------------------------------------------------------------------------------------------------
 
 
 def full(test, number):
@@ -50,7 +51,7 @@ def a_disk_that_has_been_full_from_the_start(test):
     test.group.await_caught_up(ONE_SEGMENT)
 
 
-# --- slow --------------------------------------------------------------------------------------------------------------
+# --- slow -------------------------------------------------------------------------------------------------------------
 
 
 def slow(test, number):
@@ -69,7 +70,7 @@ def a_followers_disk_is_slow(test):
     slow(test, test.other(test.group.leader()))
 
 
-# --- failing -----------------------------------------------------------------------------------------------------------
+# --- failing ----------------------------------------------------------------------------------------------------------
 
 
 def failing(test, number):

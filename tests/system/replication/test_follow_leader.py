@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Applications, agents and operators find the leader from any replica, and follow it through each kind of change.
 
 The tests are the steps of one story, and need each other's results.

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The bank under load on three replicas of the coordinator, while processes, disks and networks fail.
 
 Each fault happens while the load runs.  While a majority is connected, transfers go on; without one, none is decided.
@@ -76,7 +77,7 @@ class Scene:
         return self.rng.choice([one for one in self.group.running() if one != number])
 
 
-# --- processes that die ------------------------------------------------------------------------------------------------
+# --- processes that die -----------------------------------------------------------------------------------------------
 
 
 def kill_the_leader(test):
@@ -144,7 +145,7 @@ def kill_the_leader_and_the_clients(test):
     test.back(leader)
 
 
-# --- processes that sleep ----------------------------------------------------------------------------------------------
+# --- processes that sleep ---------------------------------------------------------------------------------------------
 
 
 def the_leader_sleeps_past_its_lease(test):
@@ -159,7 +160,7 @@ def a_follower_sleeps(test):
     test.group.await_caught_up(follower)
 
 
-# --- disks that are lost -----------------------------------------------------------------------------------------------
+# --- disks that are lost ----------------------------------------------------------------------------------------------
 
 
 def a_lost_log_is_refused_and_its_replica_replaced(test):
@@ -183,7 +184,7 @@ def a_lost_log_is_refused_and_its_replica_replaced(test):
     test.back(third)
 
 
-# --- planned changes ---------------------------------------------------------------------------------------------------
+# --- planned changes --------------------------------------------------------------------------------------------------
 
 
 def leadership_is_transferred(test):
@@ -200,7 +201,7 @@ def every_replica_is_restarted_in_turn(test):
         test.happened()
 
 
-# --- networks ----------------------------------------------------------------------------------------------------------
+# --- networks ---------------------------------------------------------------------------------------------------------
 
 
 def the_leader_is_cut_off(test):

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The bank under load on three replicas while one of them dies at the crash points that only a group passes.
 
 In each cell a replica is started with its crash point armed.  Leadership moves and other replicas die until the victim
@@ -23,7 +24,8 @@ PROGRESS = 20
 FEW, FAR = 3, 150  # transfers; group/keep has room for some of them
 
 OF_A_GROUP = ("append.*.PROMISED", "append.*.LEARNED", "append.*.CHOSEN", "append.*.NOOP", "append.*.BARRIER",
-              "append.*.COMMIT", "checkpoint.*", "send.*.PAXOS_*", "send.*.NOT_LEADER", "send.*.PHASE2_COMMIT", "send.*.SWEEP")
+              "append.*.COMMIT", "checkpoint.*", "send.*.PAXOS_*", "send.*.NOT_LEADER", "send.*.PHASE2_COMMIT",
+              "send.*.SWEEP")
 
 # Not by chance: test_group.py has new members; a refusal takes two candidates at once; the bank's checkpoints
 # have one chunk, so that no second one is asked for.
@@ -112,7 +114,8 @@ class Behind(Cell):
             self.lead()
         self.group.process(late).stop()
         missed = self.bank.count() + (FAR if far else FEW)
-        poll(lambda: self.dead() or self.bank.count() >= missed, HIT_WITHIN, "some transfers commit")  # dead: asked at once
+        # A death is noticed at once.
+        poll(lambda: self.dead() or self.bank.count() >= missed, HIT_WITHIN, "some transfers commit")
         cluster.processes[agent].stop()
         cluster.restart(agent, "--stop-at", f"work.after.PREPARE:{self.rng.randint(1, 5)}")
         asleep = cluster.processes[agent]
@@ -146,7 +149,8 @@ class Lonely(Cell):
         self.bank.await_progress(PROGRESS)
         self.group.process(self.victim).stop()
         self.group.start(self.victim, "--crash-at", f"{self.point}:1")
-        members.until(lambda: self.dead() or self.group.status(self.victim).get("leader"), f"{self.victim} has a leader")
+        members.until(lambda: self.dead() or self.group.status(self.victim).get("leader"),
+                      f"{self.victim} has a leader")
         others = [self.group.process(number) for number in self.group.members if number != self.victim]
         try:
             for process in others:

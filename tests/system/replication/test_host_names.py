@@ -1,4 +1,6 @@
-"""Endpoints with host names: three replicas, an agent and an application, while DNS is silent or changes its answers."""
+# SPDX-License-Identifier: Apache-2.0
+"""Endpoints with host names: three replicas, an agent and an application, while DNS is silent or changes its
+answers."""
 import contextlib
 import socket
 import subprocess
@@ -53,7 +55,8 @@ class Application:
     def __init__(self, cluster):
         self.output = cluster.path("txsql.out")
         with open(self.output, "wb") as out:
-            self.child = subprocess.Popen([cluster.program("txsql"), "-k", "-C", cluster.endpoint], text=True, bufsize=1,
+            self.child = subprocess.Popen([cluster.program("txsql"), "-k", "-C", cluster.endpoint], text=True,
+                                          bufsize=1,
                                           stdin=subprocess.PIPE, stdout=out, stderr=out, env=cluster.environment())
         self.asked = 0
 
@@ -195,4 +198,5 @@ def test_txctl_waits_for_dns_and_names_it_as_the_cause(dns):
 
         del dns.addresses[host(1)]
         cluster.group.kill(1)
-        poll(lambda: f"cannot look up {host(1)}" in cluster.tail("txcoord_2", 1000), PATIENCE, "a replica logs the failure")
+        poll(lambda: f"cannot look up {host(1)}" in cluster.tail("txcoord_2", 1000), PATIENCE,
+             "a replica logs the failure")

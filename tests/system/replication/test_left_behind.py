@@ -1,4 +1,6 @@
-"""txctl history of a replica that led, whose last values nobody else has got, and that comes back so late that it is given a
+# SPDX-License-Identifier: Apache-2.0
+"""txctl history of a replica that led, whose last values nobody else has got, and that comes back so late that it is
+given a
 checkpoint: what its log holds in their slots was never chosen.
 """
 import subprocess
@@ -17,7 +19,8 @@ class Shell:
 
     def __init__(self, cluster):
         self.child = subprocess.Popen([cluster.program("txsql"), "-C", cluster.endpoint], stdin=subprocess.PIPE,
-                                      stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, env=cluster.environment())
+                                      stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+                                      env=cluster.environment())
 
     def say(self, text):
         self.child.stdin.write(text)
@@ -93,7 +96,8 @@ def test_values_that_were_never_chosen_are_no_history(cluster):
     assert "a checkpoint from another replica" in cluster.tail(group.name(leader), 1000), "it got a checkpoint"
     transfers(cluster, 200)  # its log says again what is chosen
     seen = commits(cluster)
-    assert len(seen) >= 200 and len(set(seen)) == len(seen), f"all that was committed, as far as the logs go back: {len(seen)}"
+    assert len(seen) >= 200 and len(set(seen)) == len(seen), \
+        f"all that was committed, as far as the logs go back: {len(seen)}"
     code, out, said = cluster.tool("txctl", "--json", "history", group.log(leader))
     assert code == 0, f"its log alone can be read: {said}"
     assert gtrid not in out and gtrid not in seen, f"what it proposed last was not committed: {gtrid}"

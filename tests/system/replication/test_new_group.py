@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """txcoord --force-new-group gives the log another cluster id, while the databases keep markers for the old one."""
 import json
 import subprocess
@@ -64,7 +65,8 @@ def test_known_commits_end_and_none_is_called_lost(cluster):
         code, out, said = cluster.txctl("--json", "lost", rm)
         report = json.loads(out)
         assert report["lost"] == [], f"{rm} is not known to have lost anything: {out + said}"
-        assert code == 3 and [damage["kind"] for damage in report["damage"]] == ["new_group"], "but the log may lack commits"
+        assert code == 3 and [damage["kind"] for damage in report["damage"]] == ["new_group"], \
+            "but the log may lack commits"
     listed = cluster.txctl("in-doubt", "--older", "0")[1]
     assert undecided.gtrid in listed and "another cluster" in listed, f"the undecided branch is shown: {listed}"
     assert decided.gtrid not in listed, f"the known commit is not: {listed}"

@@ -1,7 +1,9 @@
-"""The database's accounts are the boundary between clients: keys on TCP, real databases, and a client that runs any SQL.
+# SPDX-License-Identifier: Apache-2.0
+"""The database's accounts are the boundary between clients: keys on TCP, real databases, and a client that runs any
+SQL.
 
-The keys shop, mallory and anna have their own accounts.  The keys alice and eve share the work account.  The attacks that the
-screen of SQL would refuse log in to the database directly, with the account of the attacker's key.
+The keys shop, mallory and anna have their own accounts.  The keys alice and eve share the work account.  The attacks
+that the screen of SQL would refuse log in to the database directly, with the account of the attacker's key.
 """
 import contextlib
 import os
@@ -15,7 +17,7 @@ import pytest
 import txcoord
 from accounts import BALANCE, OWN_ACCOUNT, PASSWORD, Bank, ask
 from cluster import Failure, balances, poll
-from databases import procedures_of, set_up
+from databases import set_up
 from keys import Keyed
 from paths import TOP
 
@@ -50,7 +52,8 @@ def prepared_xid(bank):
 
 
 def marker_of(bank, session):
-    """The key of the marker that this session of MariaDB has inserted and not committed, as SQL; or "" if there is none."""
+    """The key of the marker that this session of MariaDB has inserted and not committed, as SQL; or "" if there is
+    none."""
     keys = f"SELECT CONCAT_WS(', ', rm, session, n, token) FROM txcoord_branch WHERE holder = {session}"
     committed = bank.mariadb.sql(keys).splitlines()
     seen = bank.mariadb.sql(f"SET SESSION TRANSACTION ISOLATION LEVEL READ UNCOMMITTED; {keys}").splitlines()
@@ -76,7 +79,7 @@ def is_moved(bank, account, amount):
     assert balances(bank, account) == (BALANCE - amount, BALANCE + amount), f"{amount} has moved"
 
 
-# --- pooled sessions -----------------------------------------------------------------------------------------------------
+# --- pooled sessions --------------------------------------------------------------------------------------------------
 
 # Replaces the debit, and makes the agent's clean-up say that the session is clean.
 REPLACE_STATEMENTS = """DO $$ DECLARE one record; BEGIN
@@ -124,12 +127,16 @@ def test_a_client_finds_nothing_of_another_in_its_session(bank):
         ask(alice, "bank_pg", "SELECT set_config('secret.name', 'x', false)")
         assert ask(eve, "bank_pg", "SELECT current_setting('secret.name', true)") is None, "the name is unknown"
         ask(alice, "bank_pg", "SELECT 'a secret' || '!'")
-        seen = ask(eve, "bank_pg", "SELECT count(*) FROM pg_prepared_statements WHERE statement LIKE '%a sec' || 'ret%'")
+        seen = ask(eve, "bank_pg",
+                   "SELECT count(*) FROM pg_prepared_statements WHERE statement LIKE '%a sec' || 'ret%'")
         assert seen == 0, "the texts of the statements are unknown"
 
 
 def test_no_session_serves_two_keys(bank):
-    """There are more keys than connections.  So this also rules out temporary objects, variables and locks of another key."""
+    """There are more keys than connections.
+
+    So this also rules out temporary objects, variables and locks of another key.
+    """
     for rm, sql in SESSION.items():
         owners = {}
         for name in ("alice", "eve", "shop", "mallory", "anna", "eve", "alice", "shop"):
@@ -173,7 +180,7 @@ def test_keys_take_turns_on_few_connections(bank):
         is_moved(bank, account, 20)
 
 
-# --- an account for each key ---------------------------------------------------------------------------------------------
+# --- an account for each key ------------------------------------------------------------------------------------------
 
 
 def test_each_key_runs_with_its_account(bank):
@@ -181,7 +188,8 @@ def test_each_key_runs_with_its_account(bank):
         with bank.client(name) as client:
             for rm, sql in USER.items():
                 user = ask(client, rm, sql)
-                assert user == (f"txagent_{name}" if name in OWN_ACCOUNT else "txagent"), f"{name} has its account in {rm}"
+                assert user == (f"txagent_{name}" if name in OWN_ACCOUNT else "txagent"), \
+                    f"{name} has its account in {rm}"
 
 
 def test_a_backup_needs_an_operator_with_grants(bank, monkeypatch):
@@ -194,7 +202,8 @@ def test_a_backup_needs_an_operator_with_grants(bank, monkeypatch):
     for name, reason in (("otto", "txctl key new operator"), ("shop", "operator")):
         status, said = txctl(name, "restore-point", "monday")
         assert status == 2 and reason in said
-    assert txctl("anna", "dump", bank.path("dump"), f"bank_pg={bank.postgres.url()}", f"bank_my={bank.mariadb.url()}") == (0, "")
+    assert txctl("anna", "dump", bank.path("dump"), f"bank_pg={bank.postgres.url()}",
+                 f"bank_my={bank.mariadb.url()}") == (0, "")
 
 
 def test_a_client_cannot_touch_the_recovery_account(bank):
@@ -281,14 +290,15 @@ def test_wrong_accounts_are_refused_by_the_check_of_the_configuration(bank):
         assert code != 0 and says in said, f"the agent says: {says}: {(code, out, said)}"
 
 
-# --- markers -------------------------------------------------------------------------------------------------------------
+# --- markers ----------------------------------------------------------------------------------------------------------
 
 
 def test_a_client_cannot_change_markers(bank):
     for user in ATTACKERS:
         with bank.pg_login(user) as pg, bank.my_login(user) as my:
             for table, column in (("branch", "n"), ("swept", "slot"), ("identity", "database")):
-                for sql in ("DELETE FROM {}", f"UPDATE {{}} SET {column} = 1", "TRUNCATE {}", "INSERT INTO {} DEFAULT VALUES"):
+                for sql in ("DELETE FROM {}", f"UPDATE {{}} SET {column} = 1", "TRUNCATE {}",
+                            "INSERT INTO {} DEFAULT VALUES"):
                     pg_denies(pg, sql.format(f"txcoord.{table}"))
             for table, column in (("branch", "n"), ("swept", "slot"), ("database", "id")):
                 for sql in ("DELETE FROM {} WHERE FALSE", f"UPDATE {{}} SET {column} = 1 WHERE FALSE",
@@ -369,7 +379,8 @@ def test_the_script_grants_new_tables_and_revokes_the_whole_database(bank):
                      "CREATE FUNCTION seven () RETURNS INT NO SQL RETURN 7")
     with open(os.path.join(TOP, "sql/mariadb/saga.sql"), encoding="utf-8") as file:
         bank.mariadb.sql(file.read())
-    statements = "SELECT count(*) FROM `new ``one`", "SELECT * FROM seen", "SELECT seven()", "SELECT count(*) FROM txcoord_saga"
+    statements = "SELECT count(*) FROM `new ``one`", "SELECT * FROM seen", "SELECT seven()", \
+        "SELECT count(*) FROM txcoord_saga"
     with bank.client("alice") as alice:
         for sql in statements:
             with pytest.raises(txcoord.Error) as caught:

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Peers with keys that want more than their lines grant, and peers without keys: on TCP, with real databases."""
 import concurrent.futures
 import contextlib
@@ -39,11 +40,13 @@ def server_key(cluster, name):
 
 
 def peer_of(cluster, proto, who, name):
-    return KeyedPeer(proto, cluster.network.endpoint(DAEMONS[name]), cluster.network.key(who), server_key(cluster, name))
+    return KeyedPeer(proto, cluster.network.endpoint(DAEMONS[name]), cluster.network.key(who),
+                     server_key(cluster, name))
 
 
 def raw_of(cluster, who, name, properties=None):
-    return RawCurve(cluster.network.endpoint(DAEMONS[name]), cluster.network.key(who), server_key(cluster, name), properties)
+    return RawCurve(cluster.network.endpoint(DAEMONS[name]), cluster.network.key(who), server_key(cluster, name),
+                    properties)
 
 
 def local_endpoint(cluster, name):
@@ -51,7 +54,8 @@ def local_endpoint(cluster, name):
 
 
 def client_of(cluster, who):
-    return txcoord.Client(cluster.endpoint, key=cluster.network.key(who), keyring=cluster.network.keyring, connect_timeout=30)
+    return txcoord.Client(cluster.endpoint, key=cluster.network.key(who), keyring=cluster.network.keyring,
+                          connect_timeout=30)
 
 
 def command(proto, body=STATUS):
@@ -109,7 +113,8 @@ def generated_id(number):
 @pytest.fixture(scope="module")
 def cluster():
     keys = Keyed(1, {"both": "bank_pg,bank_my"})
-    for role, name, *options in (("client", "shop", "--rm", "bank_pg,bank_my"), ("client", "few", "--rm", "bank_pg,bank_my"),
+    for role, name, *options in (("client", "shop", "--rm", "bank_pg,bank_my"),
+                                 ("client", "few", "--rm", "bank_pg,bank_my"),
                                  ("client", "nobody"), ("client", "stranger"), ("operator", "anna")):
         keys.new(role, name, *options)
     del keys.lines["stranger"]
@@ -157,7 +162,8 @@ def test_claiming_the_ids_of_libzmq_ends_no_daemon(cluster, proto):
         for _ in range(220):
             local = Peer(proto, local_endpoint(cluster, name))
             local.say("admin", body=STATUS)
-            poll(lambda local=local, name=name: local.socket.poll(100) or not cluster.processes[name].running(), 30, "it answers")
+            poll(lambda local=local, name=name: local.socket.poll(100) or not cluster.processes[name].running(), 30,
+                 "it answers")
             local.socket.close()
             check_running(cluster)
         for claim in claims:
@@ -207,12 +213,14 @@ def test_a_long_routing_id_ends_no_daemon(cluster, proto):
         while b"READY" not in said:
             said += peer.recv(4096) or b"READY"
         peer.sendall(bytes([0, len(command(proto))]) + command(proto))
-        poll(lambda: check_running(cluster) or cluster.group.status(1).get("counters", {}).get("messages_refused", 0) > before,
+        poll(lambda: check_running(cluster) or
+             cluster.group.status(1).get("counters", {}).get("messages_refused", 0) > before,
              30, "its message is refused")
 
 
 def test_pings_in_a_full_queue_end_no_daemon(cluster, proto):
-    """libzmq 4.3.4 aborts if it finds a PING among what it has read but not queued, and the connection was reset meanwhile."""
+    """libzmq 4.3.4 aborts if it finds a PING among what it has read but not queued, and the connection was reset
+    meanwhile."""
     for name in DAEMONS:
         for _ in range(5):
             peer = raw_of(cluster, "nobody", name)
@@ -236,7 +244,8 @@ def test_a_key_has_a_limit_of_connections(cluster, proto):
         held.append(peer)
     # A connection that has lost the race for its id counts only from its first message on.
     assert 3 <= len(held) < 30, f"about three are accepted: {len(held)}"
-    assert peer_of(cluster, proto, "shop", "txcoord").ask("directory", "directory_reply").entries, "another key connects"
+    assert peer_of(cluster, proto, "shop", "txcoord").ask("directory", "directory_reply").entries, \
+        "another key connects"
     with pytest.raises(txcoord.Error) as caught:
         txcoord.Client(cluster.endpoint, key=cluster.network.key("few"), keyring=cluster.network.keyring)
     error = caught.value
@@ -254,7 +263,8 @@ def test_a_message_without_end_is_logged_with_the_keys_that_are_connected(cluste
     for _ in range(540):
         peer.send(part, more=True)
     print(f"  the coordinator has taken {540 / (time.monotonic() - began):.0f} MiB a second", flush=True)
-    poll(lambda: re.search(r"has grown to \d+ MiB.*nobody \(1\)", log_of(cluster, "txcoord")), 30, "the log names the key")
+    poll(lambda: re.search(r"has grown to \d+ MiB.*nobody \(1\)", log_of(cluster, "txcoord")), 30,
+         "the log names the key")
     peer.close()
     restart(cluster, "txcoord")
 
@@ -265,7 +275,8 @@ def test_the_daemons_define_no_function_of_libc(cluster):
         return {words[2].partition("@")[0] for words in map(str.split, lines.splitlines()) if words[1] in "TWi"}
 
     with open("/proc/self/maps", encoding="utf-8") as maps:
-        libc = functions(next(line.split()[-1] for line in maps if line.rstrip().endswith(ctypes.util.find_library("c"))))
+        libc = functions(next(line.split()[-1] for line in maps
+                              if line.rstrip().endswith(ctypes.util.find_library("c"))))
     assert "recv" in libc, "libc has recv"
     for name in DAEMONS:
         own = functions(os.readlink(f"/proc/{cluster.processes[name].pid}/exe")) & libc
@@ -278,7 +289,8 @@ def test_the_daemons_define_no_function_of_libc(cluster):
 def test_only_the_configured_users_can_open_a_socket(cluster):
     for name in DAEMONS:
         path = local_endpoint(cluster, name).removeprefix("ipc://")
-        assert os.stat(path).st_mode & 0o777 == 0o660, f"the socket of {name} is closed to others: {oct(os.stat(path).st_mode)}"
+        assert os.stat(path).st_mode & 0o777 == 0o660, \
+            f"the socket of {name} is closed to others: {oct(os.stat(path).st_mode)}"
 
 
 def test_a_listener_on_the_wire_sees_no_sql(cluster, proto):
@@ -388,7 +400,8 @@ def test_the_firewall_rule_limits_one_address():
         subprocess.run([*spaces.inside(2), "ip", "addr", "add", "192.0.2.1/32", "dev", "eth"], check=True)
         subprocess.run([*spaces.inside(1), "ip", "route", "add", "192.0.2.1/32", "dev", "eth"], check=True)
         connect = f"import socket; socket.create_connection(('{spaces.address(1)}', 7400), 1, ('192.0.2.1', 0))"
-        said = subprocess.run([*spaces.inside(2), sys.executable, "-c", connect], capture_output=True, text=True, check=False).stderr
+        said = subprocess.run([*spaces.inside(2), sys.executable, "-c", connect], capture_output=True, text=True,
+                              check=False).stderr
         assert "timed out" in said, f"a public address gets no answer: {said}"
 
 
@@ -433,14 +446,16 @@ def begin_branch(cluster, proto, who, number, sql=b"SELECT 1", flags=0, rm=b"ban
     number += 1000
     directory = peer_of(cluster, proto, "shop", "txcoord").ask("directory", "directory_reply")
     entry = next(entry for entry in directory.entries if entry.rm == rm)
-    gtrid = proto.Gtrid(cluster=int(cluster.group.await_status(1)["cluster"], 16), session=session, n=number, mode=proto.MODE_2PC)
+    gtrid = proto.Gtrid(cluster=int(cluster.group.await_status(1)["cluster"], 16), session=session, n=number,
+                        mode=proto.MODE_2PC)
     fields = {"gtrid": gtrid, "rm": rm, "incarnation": entry.incarnation, "origin": 1, "seq": 1, "flags": flags,
               "timeout_ms": (1 << 32) - 1, "body": proto.Statements(statements=[{"sql": sql}]).SerializeToString()}
     peer = peer_of(cluster, proto, who, "agent_both")
     if b"sleep" not in sql:
         return peer.ask("exec", "exec_reply", **fields)
     name = f".{session:x}.{number:x}p"
-    poll(lambda: peer.say("exec", **fields) or any(one["gtrid"].endswith(name) for one in branches(cluster)), 30, "the statement runs")
+    poll(lambda: peer.say("exec", **fields) or any(one["gtrid"].endswith(name) for one in branches(cluster)), 30,
+         "the statement runs")
     return None
 
 
@@ -489,7 +504,8 @@ def test_prepared_branches_count_against_the_limit(cluster, proto):
         assert count == 2 and b"branches=" in refusal.error.text, f"it gets two: {(count, refusal)}"
     finally:
         for branch in branches(cluster):
-            cluster.txctl("--agent", cluster.agent_endpoint("both"), "--yes", "--force", "resolve", branch["gtrid"], "rollback")
+            cluster.txctl("--agent", cluster.agent_endpoint("both"), "--yes", "--force", "resolve", branch["gtrid"],
+                          "rollback")
         poll(lambda: not branches(cluster), 30, "the operator has ended them")
 
 
@@ -508,7 +524,8 @@ def test_a_key_has_a_limit_of_time(cluster, proto):
 
 def test_a_statement_that_ignores_its_cancel_loses_its_session(cluster):
     new_client(cluster, "stubborn", f"timeout={TIME_LIMIT}")
-    endless = "DO $$ BEGIN LOOP BEGIN PERFORM pg_sleep(600); EXCEPTION WHEN query_canceled THEN NULL; END; END LOOP; END $$"
+    endless = "DO $$ BEGIN LOOP BEGIN PERFORM pg_sleep(600); EXCEPTION WHEN query_canceled THEN NULL; END; " \
+        "END LOOP; END $$"
     with client_of(cluster, "stubborn") as client, contextlib.closing(client.begin(timeout=600)) as tx:
         tx.execute("bank_pg", "UPDATE acct SET bal = 0 WHERE id = 1")
         tx.start("bank_pg", endless)
@@ -522,7 +539,8 @@ def test_revocation_rolls_back_the_open_branches_of_the_key(cluster, proto):
     keys = cluster.network
     keys.new("client", "shop", "--rm", "bank_pg,bank_my", file="stolen")
     new_client(cluster, "narrowed")
-    assert begin_branch(cluster, proto, "stolen", 1, b"UPDATE acct SET bal = 0 WHERE id = 1").code == 0, "a branch begins"
+    assert begin_branch(cluster, proto, "stolen", 1, b"UPDATE acct SET bal = 0 WHERE id = 1").code == 0, \
+        "a branch begins"
     begin_branch(cluster, proto, "stolen", 2, b"SELECT pg_sleep(600)", proto.FLAG_LAST)
     for rm in (b"bank_pg", b"bank_my"):
         assert begin_branch(cluster, proto, "narrowed", 1, rm=rm).code == 0, "a branch begins"
@@ -541,14 +559,18 @@ def test_revocation_rolls_back_the_open_branches_of_the_key(cluster, proto):
 def test_a_prepared_branch_of_a_revoked_key_ends_with_its_session(cluster):
     new_client(cluster, "late")
     script = ("import sys, txcoord; client = txcoord.Client(sys.argv[1]); tx = client.begin(timeout=600); "
-              "tx.execute('bank_pg', 'UPDATE acct SET bal = 0 WHERE id = 3', last=True); print(flush=True); sys.stdin.read()")
-    environment = cluster.environment() | {"TXCOORD_KEY": cluster.network.key("late"), "TXCOORD_KEYRING": cluster.network.keyring,
-                                           "PYTHONPATH": os.path.join(TOP, "contrib", "python"), "PYTHONDONTWRITEBYTECODE": "1"}
+              "tx.execute('bank_pg', 'UPDATE acct SET bal = 0 WHERE id = 3', last=True); print(flush=True); "
+              "sys.stdin.read()")
+    environment = cluster.environment() | {"TXCOORD_KEY": cluster.network.key("late"),
+                                           "TXCOORD_KEYRING": cluster.network.keyring,
+                                           "PYTHONPATH": os.path.join(TOP, "contrib", "python"),
+                                           "PYTHONDONTWRITEBYTECODE": "1"}
     with subprocess.Popen([sys.executable, "-c", script, cluster.endpoint], env=environment, stdin=subprocess.PIPE,
                           stdout=subprocess.PIPE) as program:
         try:
             program.stdout.readline()
-            poll(lambda: [branch["state"] for branch in branches(cluster)] == ["prepared"], 30, "the branch is prepared")
+            poll(lambda: [branch["state"] for branch in branches(cluster)] == ["prepared"], 30,
+                 "the branch is prepared")
             revoke(cluster, "late")
             poll(lambda: not branches(cluster), 60, "it is rolled back while its program lives")
         finally:

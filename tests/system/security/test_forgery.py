@@ -1,7 +1,8 @@
+# SPDX-License-Identifier: Apache-2.0
 """Forged markers, names and requests change no outcome of another client, and stop nothing.
 
-The victim is the key shop.  The attackers are the key mallory, its account, which may also enlist, and the account guest, which
-may only log in.  The tests tell the attackers the victim's tokens, which is more than they could read.
+The victim is the key shop.  The attackers are the key mallory, its account, which may also enlist, and the account
+guest, which may only log in.  The tests tell the attackers the victim's tokens, which is more than they could read.
 """
 import contextlib
 import hashlib
@@ -16,7 +17,7 @@ import txcoord
 from accounts import BALANCE, Bank
 from advice import await_problem
 from cluster import balances, poll
-from databases import procedures_of
+from databases import MYSQLD, procedures_of
 from keys import Keyed, KeyedPeer
 
 ERRORS = psycopg2.Error, pymysql.Error
@@ -42,7 +43,8 @@ class Site(Bank):
 
     def token(self, kind, gtrid):
         def find():
-            return [branch["token"] for branch in self.ask_agent(kind, "branches")["branches"] if branch["gtrid"] == gtrid]
+            return [branch["token"] for branch in self.ask_agent(kind, "branches")["branches"]
+                    if branch["gtrid"] == gtrid]
         return int(poll(find, 30, "the agent knows the branch")[0], 16)
 
     def restart_and_wait(self, name):
@@ -63,7 +65,9 @@ def site():
         for account in "txagent_shop", "txagent_mallory":
             site.mariadb.install(app=account, whole_database=False)
         site.postgres.rows("CREATE ROLE guest LOGIN")
-        site.mariadb.sql("CREATE USER guest@localhost; CREATE TABLE own (n INT); GRANT INSERT ON own TO guest@localhost")
+        site.postgres.rows("CREATE TABLE once (n int UNIQUE INITIALLY DEFERRED); GRANT INSERT ON once TO txagent_shop")
+        site.mariadb.sql("CREATE USER guest@localhost; CREATE TABLE own (n INT); "
+                         "GRANT INSERT ON own TO guest@localhost")
         site.start_daemons()
         yield site
 
@@ -112,7 +116,10 @@ def run(connection, *statements):
 
 
 def mark(site, kind, session, n, token, key=bytes(16)):
-    """Mallory commits a marker, with a proof from this key of a session, or with the routine of version 0.3.  True if it works."""
+    """Mallory commits a marker, with a proof from this key of a session, or with the routine of version 0.3.
+
+    True if it works.
+    """
     arguments = f"{site.rm_key(kind)}, {session}, {n}, {signed(token)}"
     proof, = struct.unpack_from(">q", digest(key, n, token))
     with site.login(kind, "txagent_mallory") as holder, site.login(kind, "txagent_mallory") as caller:
@@ -162,7 +169,8 @@ def test_the_key_of_a_session_proves_only_its_own_markers(site, proto, kind):
             for entry, halves in zip(directory.entries, struct.iter_unpack("<QQ", directory.body))}
     key = keys.pop(f"bank_{kind}")
     assert not any(entry.HasField("secret") for entry in directory.entries)
-    assert not leader.ask("directory", "directory_reply", session=session + 1000).body, "a future session may be another client's"
+    assert not leader.ask("directory", "directory_reply", session=session + 1000).body, \
+        "a future session may be another client's"
     assert not mark(site, kind, session + 1, 1, 7, key) and not mark(site, kind, session, 1, 7, *keys.values())
     assert mark(site, kind, session, 1, 7, key)
     site.server(kind).rows(f"DELETE FROM {table(kind, 'branch')} WHERE session = {session}")
@@ -173,7 +181,8 @@ def test_a_caller_cannot_read_the_secret_in_postgresql(site):
     with site.pg_login("txagent_mallory") as holder, site.pg_login("txagent_mallory") as caller:
         run(holder, "SELECT pg_advisory_lock(1)")
         run(caller, "SET debug_print_plan = on; SET client_min_messages = log")
-        for sql, error in ("TABLE txcoord.secret", "denied"), ("SELECT txcoord.mark(1, 1, 1, 1, 1, 'p', 1, false, true)", "proof"):
+        for sql, error in [("TABLE txcoord.secret", "denied"),
+                           ("SELECT txcoord.mark(1, 1, 1, 1, 1, 'p', 1, false, true)", "proof")]:
             with pytest.raises(psycopg2.Error, match=error):
                 run(caller, sql)
         plans = bytes(int(number) % 256 for number in re.findall(r"-?\d+", "".join(caller.notices)))
@@ -184,10 +193,13 @@ def test_a_caller_cannot_read_the_secret_in_mariadb(site):
     secret = site.mariadb.sql(f"CALL {PROCEDURES}.txcoord_secret (@secret); SELECT CAST(@secret AS CHAR)")
     seen = []
     with site.my_login("txagent_mallory") as caller:
-        for sql in ("DO GET_LOCK(CONCAT('txcoord.1.', CRC32(DATABASE())), 10)", "SET profiling = 1, optimizer_trace = 'enabled=on'",
+        for sql in ("DO GET_LOCK(CONCAT('txcoord.1.', CRC32(DATABASE())), 10)",
+                    "SET profiling = 1, optimizer_trace = 'enabled=on'",
                     f"CALL {PROCEDURES}.txcoord_mark (0, 1, 1, 1, 1, 1, 1, 'p', 0)", "SHOW WARNINGS",
-                    "SELECT * FROM information_schema.OPTIMIZER_TRACE", "SHOW PROFILES", "SELECT * FROM information_schema.ROUTINES",
-                    f"CALL {PROCEDURES}.txcoord_secret (@secret)", "SELECT @secret", f"SHOW CREATE PROCEDURE {PROCEDURES}.txcoord_secret"):
+                    "SELECT * FROM information_schema.OPTIMIZER_TRACE", "SHOW PROFILES",
+                    "SELECT * FROM information_schema.ROUTINES",
+                    f"CALL {PROCEDURES}.txcoord_secret (@secret)", "SELECT @secret",
+                    f"SHOW CREATE PROCEDURE {PROCEDURES}.txcoord_secret"):
             try:
                 seen.append(run(caller, sql))
             except pymysql.Error as error:
@@ -201,12 +213,14 @@ def test_a_caller_cannot_read_the_secret_in_mariadb(site):
 def test_doctor_names_a_role_that_can_forge(site, role):
     for sql, is_named in (f"GRANT {role} TO txagent_mallory", True), (f"REVOKE {role} FROM txagent_mallory", False):
         site.postgres.rows(sql)
-        poll(lambda is_named=is_named: ("forge markers: txagent_mallory" in site.txctl("doctor")[1]) == is_named, 30, sql)
+        poll(lambda is_named=is_named: ("forge markers: txagent_mallory" in site.txctl("doctor")[1]) == is_named, 30,
+             sql)
 
 
 def test_a_new_secret_keeps_prepared_branches_valid(site, shop):
     def enlisted_commit():
-        with contextlib.suppress(txcoord.Error), site.pg_login("txagent_shop") as pg, site.my_login("txagent_shop") as my:
+        with contextlib.suppress(txcoord.Error), site.pg_login("txagent_shop") as pg, \
+                site.my_login("txagent_shop") as my:
             with shop.begin(timeout=60) as tx:
                 for rm, connection in ("bank_pg", pg), ("bank_my", my):
                     tx.enlist(rm, connection)
@@ -312,9 +326,59 @@ def test_a_forgery_does_not_hide_a_rollback(site, shop, kind, disguise):
         follow_remedy(site, kind)
 
 
+@pytest.mark.parametrize("ending", ["commit", "rollback"])
+@pytest.mark.parametrize("is_enlisted", [False, True], ids=["executed", "enlisted"])
+def test_a_swap_beside_a_living_session_is_prevented_or_told(site, shop, is_enlisted, ending):
+    """The guest ends a prepared branch against the decision, and prepares its own transaction under that name.
+
+    MySQL allows this at once.  MariaDB refuses it while the branch's session lives.
+    """
+    def swap(name):
+        with contextlib.suppress(pymysql.Error), site.my_login("guest") as guest:
+            run(guest, f"XA {'ROLLBACK' if ending == 'commit' else 'COMMIT'} {name}")
+            prepare_as_guest(site, "my", name)
+
+    def query(sql, *arguments):
+        result = pymysql.Connection.query(own, sql, *arguments)
+        if prepared := re.search(r"XA PREPARE ([^;]+)", sql):
+            swap(prepared[1])
+        return result
+
+    account = next(site.accounts)
+    with site.my_login("txagent_shop") as own, contextlib.closing(shop.begin(timeout=60)) as tx:
+        tx.execute("bank_pg", f"UPDATE acct SET bal = bal - 1 WHERE id = {account}")
+        if ending == "rollback":  # The constraint makes PostgreSQL vote no.
+            tx.execute("bank_pg", "INSERT INTO once VALUES (1), (1)")
+        credit = f"UPDATE acct SET bal = bal + 1 WHERE id = {account}"
+        if is_enlisted:
+            own.query = query
+            tx.enlist("bank_my", own)
+            run(own, credit)
+        else:
+            tx.execute("bank_my", credit, last=True)
+            swap(name_of("my", tx.gtrid, site.token("my", tx.gtrid)))
+        with contextlib.suppress(txcoord.Mixed, txcoord.RolledBack):
+            tx.commit(wait=30)
+        told = tx.outcome
+    as_decided = txcoord.Code.OK if ending == "commit" else txcoord.Code.ROLLED_BACK
+    is_torn = sum(balances(site, account)) != 2 * BALANCE
+    assert (is_torn, told) == ((True, txcoord.Code.MIXED) if MYSQLD else (False, as_decided))
+
+
+def test_the_check_after_a_commit_gives_way_to_maintenance_and_leaves_no_trace(site):
+    call = f"CALL {PROCEDURES}.txcoord_verify (1, 1, 1, 1, FALSE)"
+    with site.my_login("txagent_shop") as own, site.my_login("root") as maintenance:
+        run(own, "SET autocommit = 0, lock_wait_timeout = 5000", call)
+        run(maintenance, "LOCK TABLES txcoord_branch WRITE")  # An open transaction of `own` would block this.
+        with pytest.raises(pymysql.Error, match="1205"):
+            run(own, call)
+        assert run(own, "SELECT @@lock_wait_timeout") == ((5000,),)
+
+
 def test_a_locked_table_lets_no_forged_name_vote(site, shop, kind):
     account = next(site.accounts)
-    with contextlib.closing(shop.begin(timeout=60)) as tx, site.login(kind, "postgres" if kind == "pg" else "root") as maintenance:
+    with contextlib.closing(shop.begin(timeout=60)) as tx, \
+            site.login(kind, "postgres" if kind == "pg" else "root") as maintenance:
         move(tx, account)
         name = name_of(kind, tx.gtrid, site.token(kind, tx.gtrid))
         site.restart_and_wait(f"agent_{kind}")
@@ -356,7 +420,8 @@ def test_a_key_cannot_have_the_session_of_another_program_ended(site, shop, prot
 def test_a_session_on_a_unix_socket_belongs_to_the_programs_key(site):
     with txcoord.Client(site.group.socket(1), key=site.network.key("shop"), keyring=site.network.keyring) as local:
         with contextlib.closing(local.begin(timeout=60)) as tx, site.client("mallory") as mallory:
-            with contextlib.closing(mallory.join(tx.export())) as stolen, pytest.raises(txcoord.Error, match="another client"):
+            with contextlib.closing(mallory.join(tx.export())) as stolen, \
+                    pytest.raises(txcoord.Error, match="another client"):
                 stolen.execute("bank_pg", "SELECT 1")
         with local.begin(timeout=60) as tx:
             move(tx, next(site.accounts))

@@ -1,6 +1,8 @@
+# SPDX-License-Identifier: Apache-2.0
 """Peers that are broken, or mean harm: ordinary transactions go on meanwhile, and nothing is left of them afterwards.
 
-With `--rates -s` it measures for each attack how many transactions a second are left, against the time before and after it.
+With `--rates -s` it measures for each attack how many transactions a second are left, against the time before and after
+it.
 """
 import contextlib
 import multiprocessing
@@ -47,7 +49,8 @@ def rate(client, seconds=0.7):
 
 
 def measure(cluster, begin):
-    """The speed of a machine changes within seconds: each short attack is set against the pauses on both sides of it."""
+    """The speed of a machine changes within seconds: each short attack is set against the pauses on both sides of
+    it."""
     with txcoord.Client(cluster.endpoint) as client:
         quiet, ratios = [rate(client)], []
         for _ in range(ROUNDS):
@@ -61,15 +64,16 @@ def measure(cluster, begin):
             ratios.append(attacked / statistics.mean(quiet[-2:]))
     poll(lambda: status(cluster)["sessions"] < SESSIONS_MAX // 10, 120, "the sessions of the attackers have expired")
     low, median, high = statistics.quantiles(ratios)
-    print(f"  {median:.2f} of {statistics.median(quiet):.0f} transfers a second are left (quartiles {low:.2f} and {high:.2f})",
-          flush=True)
+    print(f"  {median:.2f} of {statistics.median(quiet):.0f} transfers a second are left (quartiles {low:.2f} and "
+          f"{high:.2f})", flush=True)
 
 
 @contextlib.contextmanager
 def attack(cluster, function, *arguments):
     """Runs the function again and again in a process of its own, until the block ends."""
     def again():
-        if cluster.measures:  # A real attacker has its own processor.  But on a busy machine, so low a priority stops the attack.
+        # A real attacker has its own processor.  But on a busy machine, so low a priority stops the attack.
+        if cluster.measures:
             os.nice(19)
         while True:
             function(*arguments)
@@ -95,7 +99,8 @@ def status(cluster):
 
 @pytest.fixture(scope="module")
 def cluster(pytestconfig):
-    settings = {"lease": "60s", "txcoord": f"    max = {SESSIONS_MAX}\ntransaction\n    max = {TRANSACTIONS_MAX}\nagent\n    retry_max = 200ms"}
+    settings = {"lease": "60s", "txcoord": f"    max = {SESSIONS_MAX}\ntransaction\n    max = {TRANSACTIONS_MAX}\n"
+                "agent\n    retry_max = 200ms"}
     with Cluster(agents=("mem",), settings=settings) as cluster:
         cluster.measures = pytestconfig.getoption("rates")
         cluster.start_daemons()
@@ -106,7 +111,8 @@ def cluster(pytestconfig):
 
 
 def test_commits_of_branches_that_never_were(cluster, proto):
-    """In three-phase commit, by a session that is older than the leader: nobody knows whether an earlier one decided."""
+    """In three-phase commit, by a session that is older than the leader: nobody knows whether an earlier one
+    decided."""
     session = Peer(proto, cluster.endpoint).ask("session_open", "session_opened", nonce=4711)
     cluster.group.process(1).kill()
     cluster.restart("txcoord")
@@ -154,7 +160,8 @@ def test_results_that_nobody_reads(cluster, proto):
         tx.execute("mem_a", "set big " + "x" * 1000000)
     before, most = memory(daemon), 0
     question = proto.Frame(version=VERSION, messages=[{"exec": {
-        "gtrid": proto.Gtrid(cluster=session.cluster, session=session.session, n=1, mode=proto.MODE_2PC), "rm": entry.rm,
+        "gtrid": proto.Gtrid(cluster=session.cluster, session=session.session, n=1, mode=proto.MODE_2PC),
+        "rm": entry.rm,
         "incarnation": entry.incarnation, "origin": session.session, "seq": 1, "low": 1, "timeout_ms": 30000,
         "body": proto.Statements(statements=[{"sql": b"get big"}]).SerializeToString()}}]).SerializeToString()
 
@@ -193,7 +200,8 @@ def test_marks_of_another_session(cluster, proto):
                 gtrid = proto.Gtrid(cluster=group, session=session, n=n, mode=proto.MODE_2PC)
                 Peer(proto, entry.endpoint.decode()).ask(
                     "exec", "exec_reply", gtrid=gtrid, rm=entry.rm, incarnation=entry.incarnation, origin=4714, seq=1,
-                    low=1 << 62, timeout_ms=1000, body=proto.Statements(statements=[{"sql": b"nop"}]).SerializeToString())
+                    low=1 << 62, timeout_ms=1000,
+                    body=proto.Statements(statements=[{"sql": b"nop"}]).SerializeToString())
             time.sleep(0.02)
 
         claim()
@@ -212,7 +220,8 @@ def test_sessions_without_number(cluster, proto):
         time.sleep(0.5)
 
     with attack(cluster, open_all):
-        poll(lambda: status(cluster)["sessions"] >= SESSIONS_MAX // 2, 20, "the attack has all the sessions that it can have")
+        poll(lambda: status(cluster)["sessions"] >= SESSIONS_MAX // 2, 20,
+             "the attack has all the sessions that it can have")
         transfers_go_on(cluster, "during the attack")
         assert status(cluster)["sessions"] < SESSIONS_MAX, "there is room for others"
 

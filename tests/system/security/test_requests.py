@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Each role sends each message of the schema, about its own and another's session and database.  RULES says who may."""
 import itertools
 import json
@@ -17,24 +18,28 @@ AGENTS = {"mem_a": "mem_a", "mem_b": "mem_b"}
 CLIENTS = {"client", "operator"}
 
 # The role of each key, and the database that its line grants.
-KEYS = {"mallory": ("client", "mem_a"), "nobody": ("client", None), "anna": ("operator", "mem_a"), "watcher": ("monitor", None),
-        "agent_mem_a": ("agent", "mem_a"), "1": ("replica", None)}
+KEYS = {"mallory": ("client", "mem_a"), "nobody": ("client", None), "anna": ("operator", "mem_a"),
+        "watcher": ("monitor", None), "agent_mem_a": ("agent", "mem_a"), "1": ("replica", None)}
 
-# The messages, the roles that may send them, and what must be the sender's own.  A replica needs no grant of a database.
+# The messages, the roles that may send them, and what must be the sender's own.  A replica needs no grant of a
+# database.
 RULES = [
     ("admin", {role for role, _ in KEYS.values()}, ""),  # test_only_operators_give_commands has the rule for its body.
     ("session_open outcome_query", CLIENTS, ""),
-    ("session_keepalive session_close directory rollback rollback_notice kv_change kv_read kv_renew", CLIENTS, "session"),
+    ("session_keepalive session_close directory rollback rollback_notice kv_change kv_read kv_renew", CLIENTS,
+     "session"),
     ("commit enlisted_done cut_open cut_close exec branch_rollback branch_commit", CLIENTS, "session database"),
     ("agent_hello", {"agent"}, "name database"),
     ("owner_query", {"agent"}, ""),
     ("vote phase2_done inquiry sweep_request lock_waits exec_reply", {"agent"}, "database"),
     ("participant_state pre_decided branch_ended", {"agent", "replica"}, "database"),
-    ("terminate pre_decide decided", {"agent", "replica"}, "database_at_leader"),  # An agent names the branch of the one it asks.
+    # An agent names the branch of the one it asks.
+    ("terminate pre_decide decided", {"agent", "replica"}, "database_at_leader"),
     ("admin_reply", {"agent", "replica"}, ""),
     ("paxos_*", {"replica"}, "name"),
-    ("""session_opened session_alive directory_reply outcome decision not_leader kv_reply kv_renewed cut_ready cut_closed
-        agent_welcome owner_reply prepare phase2_commit phase2_rollback inquiry_pending ended sweep deadlock""", {"replica"}, ""),
+    ("""session_opened session_alive directory_reply outcome decision not_leader kv_reply kv_renewed cut_ready
+        cut_closed agent_welcome owner_reply prepare phase2_commit phase2_rollback inquiry_pending ended sweep
+        deadlock""", {"replica"}, ""),
 ]
 
 SCHEMA = pathlib.Path(TOP, "src/wire/txcoord.proto").read_text(encoding="utf-8")
@@ -147,8 +152,8 @@ def test_who_may_send(site, kind):
         for is_own, rm in itertools.product((True, False), AGENTS):
             gtrid = own if is_own else foreign
             fields = fill(descriptor, gtrid | {
-                "gtrid": gtrid, "rm": rm.encode(), "agent": key.encode() if is_own else b"agent_mem_b", "replica": 1 if is_own else 2,
-                "nonce": next(site.nonces), "flags": 0, "name": b"/x", "endpoint": b"ipc://nowhere"})
+                "gtrid": gtrid, "rm": rm.encode(), "agent": key.encode() if is_own else b"agent_mem_b", "replica": 1
+                if is_own else 2, "nonce": next(site.nonces), "flags": 0, "name": b"/x", "endpoint": b"ipc://nowhere"})
             for where in {rm if receiver == "A" else 1 for receiver in RECEIVERS[kind].split(", ")}:
                 if site.denies(key, where, kind, fields) == is_allowed(kind, key, where, is_own, rm):
                     wrong.append((key, where, "own" if is_own else "foreign", rm))

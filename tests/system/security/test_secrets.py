@@ -1,4 +1,6 @@
-"""Files with secrets: an agent accepts them as Kubernetes mounts them, and --check-config refuses what the start refuses.
+# SPDX-License-Identifier: Apache-2.0
+"""Files with secrets: an agent accepts them as Kubernetes mounts them, and --check-config refuses what the start
+refuses.
 
 As root, the files belong to root, and the agent runs as nobody.  No database is needed.
 """
@@ -14,17 +16,20 @@ from processes import as_user
 
 USER = as_user("nobody")
 GROUP = USER.get("group", os.getegid())
-SECTIONS = {"pgsql": 'conninfo = "host=/nowhere user=txagent"', "mysql": "socket = /nowhere\nuser = txagent\ndatabase = bank",
+SECTIONS = {"pgsql": 'conninfo = "host=/nowhere user=txagent"',
+            "mysql": "socket = /nowhere\nuser = txagent\ndatabase = bank",
             "http": "url = https://127.0.0.1:1/service", "mem": ""}
 ACCOUNT = "accounts\n    shop\n        user = shop\n        password_file"
-SETTINGS = [("pgsql", "password_file"), ("pgsql", "recovery_password_file"), ("pgsql", ACCOUNT), ("mysql", "password_file"),
+SETTINGS = [("pgsql", "password_file"), ("pgsql", "recovery_password_file"), ("pgsql", ACCOUNT),
+            ("mysql", "password_file"),
             ("mysql", "recovery_password_file"), ("mysql", ACCOUNT), ("http", "token_file"), ("http", "ssl_key"),
             ("mysql", "ssl_key")]
 
 
 def install(cluster):
     """Copies the agent and its plugins, because the build folder may be closed to other users."""
-    for pattern in ("src/txagent/txagent", "src/txagent/.libs/txagent", "plugins/*/.libs/*.so", "tests/lib/mem/.libs/*.so"):
+    for pattern in ("src/txagent/txagent", "src/txagent/.libs/txagent", "plugins/*/.libs/*.so",
+                    "tests/lib/mem/.libs/*.so"):
         for file in glob.glob(os.path.join(cluster.build, pattern)):
             os.chmod(shutil.copy(file, cluster.folder), 0o755)
     os.mkdir(cluster.path("run"))
@@ -71,7 +76,8 @@ def keyed_lines(cluster, file):
     code, line, said = cluster.tool("txctl", "key", "new", "agent", "a", file, "--rm", "one", "--at", endpoint)
     assert code == 0, f"txctl makes a key: {said}"
     os.chown(file, USER.get("user", -1), -1)
-    return f'listen = "tcp://127.0.0.1:*"\nadvertise = {endpoint}\nkey = {file}\nkeyring = {cluster.write("keyring", line)}'
+    return f'listen = "tcp://127.0.0.1:*"\nadvertise = {endpoint}\nkey = {file}\n' \
+        f'keyring = {cluster.write("keyring", line)}'
 
 
 def wrong_files(cluster, text):
@@ -126,6 +132,7 @@ def test_the_key_of_a_daemon(cluster):
 def test_a_socket_group_that_does_not_exist(cluster):
     expect(cluster, "this group does not exist", agent="socket_group = no-such-group")
     config = cluster.write("txcoord.cfg", f"coordinator\n    listen = ipc://{cluster.path('run/coordinator')}\n"
-                                          f"    socket_group = no-such-group\nlog\n    directory = {cluster.path('log')}\n")
+                                          "    socket_group = no-such-group\nlog\n"
+                           f"    directory = {cluster.path('log')}\n")
     code, _, said = cluster.tool("txcoord", "--config", config, "--check-config")
     assert code == 78 and "this group does not exist" in said, f"txcoord refuses it too: {said}"

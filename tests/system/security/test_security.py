@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Keys: three replicas and two agents on TCP, and everybody who should not be let in, or should not say that."""
 import concurrent.futures
 import json
@@ -70,11 +71,13 @@ class World:
                          self.server(where))
 
     def gtrid(self, number=1):
-        return self.proto.Gtrid(cluster=self.session.cluster, session=self.session.session, n=number, mode=self.proto.MODE_2PC)
+        return self.proto.Gtrid(cluster=self.session.cluster, session=self.session.session, n=number,
+                                mode=self.proto.MODE_2PC)
 
     def hello(self, agent, rm):
         """A registration for somebody else's endpoint."""
-        entry = {"rm": rm.encode(), "agent": agent.encode(), "endpoint": b"tcp://127.0.0.1:6666", "up": True, "incarnation": 7}
+        entry = {"rm": rm.encode(), "agent": agent.encode(), "endpoint": b"tcp://127.0.0.1:6666", "up": True,
+                 "incarnation": 7}
         return {"agent": agent.encode(), "incarnation": 7, "cluster": self.session.cluster, "entries": [entry]}
 
     def attacks(self):
@@ -101,8 +104,8 @@ class World:
         return counters["messages_refused"] + counters["dropped"]
 
     def check_unharmed(self, before):
-        alive = self.victim.ask("session_keepalive", "session_alive", session=self.session.session, cluster=self.session.cluster,
-                                low=1)
+        alive = self.victim.ask("session_keepalive", "session_alive", session=self.session.session,
+                                cluster=self.session.cluster, low=1)
         assert alive.code == 0 and alive.low <= 1, f"the session lives, and its mark is where it was: {alive}"
         assert directory(self.cluster) == before, "the directory is as before"
         assert self.cluster.group.leader() == self.leader, "the same replica leads"
@@ -123,13 +126,16 @@ def refuses(world, who, messages):
 def cluster():
     keys = Keyed(3, AGENTS)
     for role, name, *options in (("client", "shop", "--rm", "mem_a,mem_b"), ("client", "mallory", "--rm", "mem_b"),
-                                 ("operator", "anna"), ("monitor", "prometheus"), ("client", "stranger"), ("client", "revoked")):
+                                 ("operator", "anna"), ("monitor", "prometheus"), ("client", "stranger"),
+                                 ("client", "revoked")):
         keys.new(role, name, *options)
     del keys.lines["stranger"]
     keys.write()
-    # Victims send no keepalives.  Cases check that no attack has changed the leader, so a short pause must not change it.
+    # Victims send no keepalives.  Cases check that no attack has changed the leader, so a short pause must not change
+    # it.
     settings = {"lease": "60s", "group": "election = 4s"}
-    with pytest.MonkeyPatch.context() as patch, Cluster(agents=tuple(AGENTS), replicas=3, network=keys, settings=settings) as cluster:
+    with pytest.MonkeyPatch.context() as patch, \
+            Cluster(agents=tuple(AGENTS), replicas=3, network=keys, settings=settings) as cluster:
         patch.setenv("TXCOORD_KEYRING", keys.keyring)
         for kind, name in AGENTS.items():  # they keep their data when the agent is restarted
             cluster.sections[kind] = f'    {name}\n        plugin = mem\n        file = "{cluster.path(name)}.store"\n'
@@ -181,12 +187,13 @@ def test_an_empty_keyring_lets_nobody_in(cluster, proto):
         keys.lines.update(whole)
         keys.write()
         agent.signal(signal.SIGHUP)
-    poll(lambda: {"keyring": digest, "registered": True}.items() <= cluster.ask_agent("mem_b", "status").items(), 30, "it is registered again")
+    poll(lambda: {"keyring": digest, "registered": True}.items() <= cluster.ask_agent("mem_b", "status").items(), 30,
+         "it is registered again")
     assert world.peer("shop", "mem_b").ask("branch_rollback", "branch_ended", **asked).code, "it answers again"
 
 
 def test_daemons_make_their_own_keys(cluster):
-    """As doc/security.md sets machines up; the group is one of its own."""
+    """As doc/operations/security.md sets machines up; the group is one of its own."""
     coordinator, agent = (f"tcp://127.0.0.1:{free_port()}" for _ in range(2))
     keyring, socket = cluster.path("own.keyring"), f"ipc://{cluster.path('own.sock')}"
     plugins = os.path.join(cluster.build, "tests/lib/mem/.libs")
@@ -241,8 +248,8 @@ rm
     for program, config in configs.items():
         assert start(program, config, "--check-config").returncode == 0, "--check-config accepts the whole keyring"
     for program, config in configs.items():
-        cluster.others.append(Process([cluster.program(program), "--config", config], cluster.path(f"own_{program}.log"),
-                                      env=cluster.environment()))
+        cluster.others.append(Process([cluster.program(program), "--config", config],
+                                      cluster.path(f"own_{program}.log"), env=cluster.environment()))
 
     def is_served():
         code, out, _ = cluster.tool("txctl", "--coordinator", socket, "--json", "status")
@@ -263,7 +270,8 @@ def test_an_agent_cannot_speak_for_another(cluster, proto):
     refuses(world, "agent_mem_b", world.attacks())
     stolen = world.hello("agent_mem_b", "mem_a")  # under its own name, but for a resource manager of another
     refuses(world, "agent_mem_b", {"agent_hello": stolen})
-    refuses(world, "agent_mem_b", {"agent_hello": world.hello("agent_mem_b", "mem_b")})  # another endpoint in the directory
+    # This hello would put another endpoint into the directory.
+    refuses(world, "agent_mem_b", {"agent_hello": world.hello("agent_mem_b", "mem_b")})
     code = world.peer("agent_mem_b").ask("session_open", "session_opened", nonce=5).code
     assert code == EPERM, "an agent cannot open a session"
 
@@ -290,7 +298,8 @@ def test_a_commit_needs_a_grant_for_each_branch(cluster, proto):
     world = World(cluster, proto)
     own = world.peer("mallory").ask("session_open", "session_opened", nonce=99)
     gtrid = proto.Gtrid(cluster=own.cluster, session=own.session, n=1, mode=proto.MODE_2PC)
-    branches = [{"rm": rm, "token": 1, "count": 1, "vote": proto.VOTE_YES, "vote_epoch": own.epoch} for rm in (b"mem_b", b"mem_a")]
+    branches = [{"rm": rm, "token": 1, "count": 1, "vote": proto.VOTE_YES, "vote_epoch": own.epoch}
+                for rm in (b"mem_b", b"mem_a")]
     refuses(world, "mallory", {"commit": {"gtrid": gtrid, "low": 1, "branches": branches}})
 
 
@@ -309,7 +318,8 @@ def test_a_closed_session_keeps_its_owner(cluster, proto):
 def test_a_client_is_told_why_an_agent_is_silent(cluster):
     """Its own keyring lacks the agent's line."""
     keys = cluster.network
-    keyring = cluster.write("partial.keyring", "".join(line for name, line in keys.lines.items() if name != "agent_mem_b"))
+    keyring = cluster.write("partial.keyring",
+                            "".join(line for name, line in keys.lines.items() if name != "agent_mem_b"))
     with txcoord.Client(cluster.endpoint, key=keys.key("shop"), keyring=keyring) as client:
         with pytest.raises(txcoord.Error) as caught:
             txcoord.run(client, lambda tx: tx.execute("mem_b", "nop"), tries=1, timeout=5)
@@ -327,8 +337,10 @@ def test_status_names_whose_keyring_is_wrong(cluster):
                               capture_output=True, text=True, check=False, timeout=60).stderr
 
     said = said_with(line for name, line in keys.lines.items() if name != "agent_mem_b")
-    assert "agent agent_mem_b cannot be asked" in said and "no line of the keyring has at=" in said, f"the missing line: {said}"
-    assert "this txctl has another" in said and said.count("has another") == 1, f"its own keyring is the odd one: {said}"
+    assert "agent agent_mem_b cannot be asked" in said and "no line of the keyring has at=" in said, \
+        f"the missing line: {said}"
+    assert "this txctl has another" in said and said.count("has another") == 1, \
+        f"its own keyring is the odd one: {said}"
     wrong = [line.replace(keys.public["agent_mem_b"], keys.public["stranger"]) for line in keys.lines.values()]
     poll(lambda: "does not have the key that the keyring names" in said_with(wrong), 30, "the wrong key is named")
 
@@ -342,7 +354,8 @@ def test_a_reload_repairs_missing_endpoints(cluster):
     with Cluster(agents=(), replicas=3, network=keys) as new:
         new.group.start_all()
         for number in (1, 2, 3):
-            poll(lambda number=number: "cannot connect to replica" in new.tail(new.group.name(number), 100), 30, "it says so")
+            poll(lambda number=number: "cannot connect to replica" in new.tail(new.group.name(number), 100), 30,
+                 "it says so")
         keys.lines = whole
         keys.write()
         for process in new.processes.values():
@@ -365,7 +378,8 @@ def test_a_branch_belongs_to_the_client_that_began_it(cluster, proto):
     for kind, fields in {"branch_rollback": {}, "branch_commit": {"token": reply.token, "count": 1}}.items():
         count = cluster.ask_agent("mem_b", "status")["counters"]["refused"]
         thief.say(kind, **about, **fields)
-        poll(lambda count=count: cluster.ask_agent("mem_b", "status")["counters"]["refused"] > count, 30, f"{kind} is refused")
+        poll(lambda count=count: cluster.ask_agent("mem_b", "status")["counters"]["refused"] > count, 30,
+             f"{kind} is refused")
     assert not thief.hears(50), "the thief has no answer"
     ended = owner.ask("branch_commit", "branch_ended", **about, token=reply.token, count=1, flags=proto.FLAG_FIRST)
     assert ended.code == 0, f"its owner commits it: {ended}"
@@ -419,7 +433,8 @@ def test_an_unknown_key_is_not_retryable(cluster):
         assert error.code == EPERM and not error.retryable and "refuses the key" in str(error), \
             f"{peer} refuses it: {error!r}"
     problem = answer.result().body
-    assert (problem["status"], problem["retry"]) == (403, "no") and "refuses the key" in problem["detail"], f"txgate: {problem}"
+    assert (problem["status"], problem["retry"]) == (403, "no") and "refuses the key" in problem["detail"], \
+        f"txgate: {problem}"
 
 
 # --- replaced keys

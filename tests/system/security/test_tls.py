@@ -1,5 +1,6 @@
-"""Agents reach both databases over TLS, as doc/security.md says, and refuse a server whose certificate another authority signed.
-No option for TLS, wherever it is written, ends in a connection without TLS.
+# SPDX-License-Identifier: Apache-2.0
+"""Agents reach both databases over TLS, as doc/operations/security.md says, and refuse a server whose certificate
+another authority signed.  No option for TLS, wherever it is written, ends in a connection without TLS.
 """
 import os
 import re
@@ -42,7 +43,7 @@ def cluster():
         yield cluster
 
 
-# --- servers without TLS -------------------------------------------------------------------------------------------------
+# --- servers without TLS ----------------------------------------------------------------------------------------------
 
 
 def section(name, lines):
@@ -50,7 +51,8 @@ def section(name, lines):
 
 
 def postgres_with(cluster, options):
-    return ["plugin = pgsql", "recovery_user = txagent_recovery", f'conninfo = "{cluster.postgres.conninfo("txagent")} {options}"']
+    return ["plugin = pgsql", "recovery_user = txagent_recovery",
+            f'conninfo = "{cluster.postgres.conninfo("txagent")} {options}"']
 
 
 def mariadb_with(cluster, *lines):
@@ -119,7 +121,8 @@ def test_options_that_would_be_ignored_are_errors(cluster):
         if lines[0] == http[0] and not os.path.exists(os.path.join(cluster.build, "plugins/http/.libs/txc_rm_http.so")):
             continue
         cluster.sections["one"], cluster.variables = section("one", lines), variables
-        code, _, said = cluster.tool("txagent", "--check-config", "--config", cluster.write("one.cfg", cluster.agent_config("one")))
+        code, _, said = cluster.tool("txagent", "--check-config", "--config",
+                                     cluster.write("one.cfg", cluster.agent_config("one")))
         cluster.variables = {}
         if code == 0 or word not in said:
             wrong.append((lines[-1], variables, said))
@@ -144,13 +147,15 @@ def test_the_tx_library_opens_no_connection_in_plain_text(cluster):
 
 def test_txctl_setup_opens_no_connection_in_plain_text(cluster):
     authority = cluster.path("ca.pem")
-    for url, word in ((f"postgresql://postgres@/bank?host={cluster.postgres.folder}&sslrootcert={authority}", "sslmode"),
+    for url, word in ((f"postgresql://postgres@/bank?host={cluster.postgres.folder}&sslrootcert={authority}",
+                       "sslmode"),
                       (f"mariadb://root@/bank?socket={cluster.mariadb.socket}&ssl_verify=0", "TLS")):
-        done = subprocess.run(setup_command(url, "--dry-run"), stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
+        done = subprocess.run(setup_command(url, "--dry-run"), stdin=subprocess.DEVNULL, capture_output=True, text=True,
+                              check=False)
         assert done.returncode != 0 and word in done.stderr, f"{url} is refused: {done.stderr}"
 
 
-# --- servers with TLS ----------------------------------------------------------------------------------------------------
+# --- servers with TLS -------------------------------------------------------------------------------------------------
 
 
 @pytest.fixture(scope="module")
@@ -168,8 +173,8 @@ def tls_servers(cluster):
             server.settings += ["ssl=on", f"ssl_cert_file={certificate}", f"ssl_key_file={key}"]
         else:
             server.port = free_port()
-            server.options = ["--skip-networking=0", "--skip-name-resolve", f"--bind-address={ADDRESS}", f"--port={server.port}",
-                              f"--ssl-cert={certificate}", f"--ssl-key={key}"]
+            server.options = ["--skip-networking=0", "--skip-name-resolve", f"--bind-address={ADDRESS}",
+                              f"--port={server.port}", f"--ssl-cert={certificate}", f"--ssl-key={key}"]
         server.start()
     cluster.mariadb.sql("CREATE USER txagent@'%', txagent_recovery@'%' REQUIRE SSL", database=None)
     cluster.mariadb.install(host="%")
@@ -198,12 +203,14 @@ def use(cluster, authority):
 def test_a_certificate_is_verified_if_any_option_says_so(cluster):
     """The system does not know the authority of the test."""
     def over_tcp(*lines):
-        return ["plugin = mysql", f"host = {ADDRESS}", f"port = {cluster.mariadb.port}", "user = txagent", "database = bank", *lines]
+        return ["plugin = mysql", f"host = {ADDRESS}", f"port = {cluster.mariadb.port}", "user = txagent",
+                "database = bank", *lines]
 
     expect_refusals(cluster, {
         "verify": (over_tcp("ssl_verify = 1"), "certificate"),
         "mode_of_mysql": (over_tcp(option_file(cluster, "identity", "ssl-mode=VERIFY_IDENTITY")), "certificate"),
-        "overruled": (over_tcp("ssl_verify = 1", option_file(cluster, "lax", "ssl-verify-server-cert=0")), "certificate")})
+        "overruled": (over_tcp("ssl_verify = 1", option_file(cluster, "lax", "ssl-verify-server-cert=0")),
+                      "certificate")})
 
 
 @pytest.mark.usefixtures("tls_servers")

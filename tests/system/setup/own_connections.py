@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """An application of test_setup.py that transfers money on its own connections.
 
 usage: own_connections.py ENDPOINT POSTGRESQL_HOST MARIADB_SOCKET ACCOUNT [stop]    stop: SIGSTOP before the commit
@@ -16,9 +17,11 @@ import txcoord.psycopg2
 
 def transfer(endpoint, host, socket, account, before_commit=lambda: None):
     """A transfer on two connections of the application's own."""
-    with txcoord.Client(endpoint) as client, pymysql.connect(unix_socket=socket, user="shop", password="shop", database="bank") as mariadb, \
+    with txcoord.Client(endpoint) as client, \
+            pymysql.connect(unix_socket=socket, user="shop", password="shop", database="bank") as mariadb, \
             contextlib.closing(psycopg2.connect(host=host, user="shop", password="shop", dbname="bank",
-                                                connection_factory=txcoord.psycopg2.Connection)) as postgres, client.begin(timeout=120) as tx:
+                                                connection_factory=txcoord.psycopg2.Connection)) as postgres, \
+            client.begin(timeout=120) as tx:
         tx.enlist("bank_pg", postgres)
         tx.enlist("bank_my", mariadb)
         postgres.cursor().execute(f"UPDATE acct SET bal = bal - 5 WHERE id = {account}")

@@ -1,4 +1,6 @@
-"""doc/cluster.md: its commands run as they are printed, on three machines with keys, and with real databases.
+# SPDX-License-Identifier: Apache-2.0
+"""doc/operations/cluster.md: its commands run as they are printed, on three machines with keys, and with real
+databases.
 
 The tests of this module share one cluster.  Only the network of the page's addresses is changed.
 """
@@ -20,10 +22,10 @@ from machines import Machines
 from paths import TOP
 from processes import poll
 
-PAGE = pathlib.Path(TOP, "doc/cluster.md").read_text(encoding="utf-8").replace("10.0.0.", "10.77.0.")
+PAGE = pathlib.Path(TOP, "doc/operations/cluster.md").read_text(encoding="utf-8").replace("10.0.0.", "10.77.0.")
 PASSWORD = "Adm1n-secret"
-TRANSFER = ("txsql -c '\\begin' -c '@bank_pg UPDATE acct SET bal = bal - 1' -c '@bank_my UPDATE acct SET bal = bal + 1' "
-            "-c '\\commit'")
+TRANSFER = ("txsql -c '\\begin' -c '@bank_pg UPDATE acct SET bal = bal - 1' -c '@bank_my UPDATE acct SET bal = "
+            "bal + 1' -c '\\commit'")
 
 
 def commands(heading):
@@ -70,7 +72,8 @@ class Site(Machines):
         """The numbers of the members, as the leader has them."""
         def ask():
             answer = json.loads(self.must("txctl member list --json"))
-            return answer["leader"] and json.loads(self.must(f"txctl member list --json -C {answer['leader']['endpoint']}"))
+            return answer["leader"] and \
+                json.loads(self.must(f"txctl member list --json -C {answer['leader']['endpoint']}"))
         return [member["replica"] for member in poll(ask, 120, "a replica leads")["members"]]
 
     def transfer(self, directory):
@@ -82,7 +85,8 @@ class Site(Machines):
 
     def files(self, directory):
         top = pathlib.Path(self.home, directory)
-        return {str(path.relative_to(top)): path.read_text(encoding="utf-8") for path in top.rglob("*") if path.is_file()}
+        return {str(path.relative_to(top)): path.read_text(encoding="utf-8") for path in top.rglob("*")
+                if path.is_file()}
 
 
 def start_databases(site, directory, stack):
@@ -90,12 +94,14 @@ def start_databases(site, directory, stack):
     site.postgres = Postgres(f"{directory}/pg", ["listen_addresses=*"], template="postgres")
     with open(f"{site.postgres.data}/pg_hba.conf", "a", encoding="ascii") as file:
         file.write("host all all 10.77.0.0/24 scram-sha-256\n")
-    site.mariadb = MariaDb(f"{directory}/my", ["--skip-networking=0", "--bind-address=0.0.0.0", "--skip-name-resolve"], "mariadb")
+    site.mariadb = MariaDb(f"{directory}/my", ["--skip-networking=0", "--bind-address=0.0.0.0", "--skip-name-resolve"],
+                           "mariadb")
     for number, server in ((1, site.postgres), (2, site.mariadb)):
         stack.callback(server.stop)
         with site.network.entered(number):
             server.start()
-    site.postgres.psql("-c", "CREATE DATABASE bank", "-c", f"ALTER ROLE postgres PASSWORD '{PASSWORD}'", database="postgres")
+    site.postgres.psql("-c", "CREATE DATABASE bank", "-c", f"ALTER ROLE postgres PASSWORD '{PASSWORD}'",
+                       database="postgres")
     site.postgres.psql("-c", table)
     site.mariadb.sql(f"CREATE DATABASE bank; USE bank; {table}; CREATE USER root@'%' IDENTIFIED BY '{PASSWORD}';"
                      "GRANT ALL ON *.* TO root@'%' WITH GRANT OPTION", database=None)
@@ -128,12 +134,14 @@ def test_ten_commands_lead_to_a_commit(site):
     assert not any(re.search(r"[;&|`]|\$\(", command) for command in listed), "each line is one command"
     assert "committed" in site.said[-1]
     for command in listed:
-        assert not command.startswith(("scp", "ssh", "export")) or f"    {command}\n" in site.said[0], "init prints the next commands"
+        assert not command.startswith(("scp", "ssh", "export")) or f"    {command}\n" in site.said[0], \
+            "init prints the next commands"
     site.transfer("cluster/application")
 
 
 def test_each_directory_has_only_its_own_secrets(site):
-    pg, my = ({f"passwords/{rm}/txagent.password", f"passwords/{rm}/txagent_recovery.password"} for rm in ("bank_pg", "bank_my"))
+    pg, my = ({f"passwords/{rm}/txagent.password", f"passwords/{rm}/txagent_recovery.password"}
+              for rm in ("bank_pg", "bank_my"))
     daemons = {"txcoord.key", "txagent.key"}
     keys = []
     for directory, expected in (("10.77.0.1", daemons | pg), ("10.77.0.2", daemons | my),
@@ -214,7 +222,8 @@ def test_a_lost_machine_is_replaced(site):
     assert os.path.islink(f"{site.home}/cluster/10.77.0.1/keyring")
     for host in glob.glob("10.*", root_dir=f"{site.home}/cluster"):
         for daemon in ("txcoord", "txagent"):
-            site.must(f"ssh root@{host} runuser -u {daemon} -- {daemon} --config /etc/txcoord/{daemon}.cfg --check-config")
+            site.must(f"ssh root@{host} runuser -u {daemon} -- {daemon} --config /etc/txcoord/{daemon}.cfg "
+                      "--check-config")
 
     # Now a commit needs the vote of the new replica, and the application has the old keyring.
     site.must("ssh root@10.77.0.1 systemctl kill txcoord")

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """txctl doctor names each fault of a wrong installation, and nothing else; it is silent on a right one."""
 import contextlib
 import json
@@ -27,7 +28,8 @@ def finds(cluster, *expected, options=("--timeout", "30s")):
         if not report or {f"{one['subject']} {one['check']}" for one in problems} != set(expected):
             return None
         assert (code, report["healthy"]) == ((3, False) if expected else (0, True)), f"the exit status tells: {code}"
-        assert all(one["consequence"] and one["remedy"] for one in problems), f"each has a consequence and a remedy: {problems}"
+        assert all(one["consequence"] and one["remedy"] for one in problems), \
+            f"each has a consequence and a remedy: {problems}"
         return report
 
     try:
@@ -78,7 +80,8 @@ def configured(cluster, kind, old, new):
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster(settings={"whole_database": False, "mariadb": ["--log-bin=bin", "--binlog-format=ROW", "--sync-binlog=1", "--server-id=1"]}) as cluster:
+    with Cluster(settings={"whole_database": False, "mariadb": ["--log-bin=bin", "--binlog-format=ROW",
+                                                                "--sync-binlog=1", "--server-id=1"]}) as cluster:
         cluster.start_databases(rows=10)
         cluster.postgres.stop()
         cluster.postgres.settings[0] = f"listen_addresses={ADDRESS}"
@@ -116,11 +119,13 @@ def test_wrong_settings_and_rights(cluster):
             ("bank_pg", "tables", "fleeting", "CREATE UNLOGGED TABLE fleeting ()", "DROP TABLE fleeting"),
             variable("innodb_flush_log_at_trx_commit", 2, 1), variable("sync_binlog", 0, 1),
             variable("default_storage_engine", "MyISAM", "InnoDB"),
-            ("bank_my", "rights", "txcoord_mark", f"REVOKE EXECUTE ON PROCEDURE {procedures_of('bank')}.txcoord_mark FROM txagent@localhost",
+            ("bank_my", "rights", "txcoord_mark",
+             f"REVOKE EXECUTE ON PROCEDURE {procedures_of('bank')}.txcoord_mark FROM txagent@localhost",
              f"GRANT EXECUTE ON PROCEDURE {procedures_of('bank')}.txcoord_mark TO txagent@localhost"),
             ("bank_my", "work_account", "markers", "GRANT DELETE ON bank.* TO txagent@localhost",
              "REVOKE DELETE ON bank.* FROM txagent@localhost"),
-            ("bank_my", "tables", "plain", "CREATE TABLE plain (id INT) ENGINE=MyISAM; GRANT SELECT ON plain TO txagent@localhost",
+            ("bank_my", "tables", "plain",
+             "CREATE TABLE plain (id INT) ENGINE=MyISAM; GRANT SELECT ON plain TO txagent@localhost",
              "DROP TABLE plain")):
         with changed(cluster, rm, wrong, right):
             says(finds(cluster, f"{rm} {name}"), name, words)
@@ -147,7 +152,8 @@ def test_a_database_that_is_refused(cluster):
 
 
 def test_an_agent_that_may_not_end_sessions(cluster):
-    with changed(cluster, "bank_my", "SET GLOBAL idle_transaction_timeout = 345", "SET GLOBAL idle_transaction_timeout = 0"):
+    with changed(cluster, "bank_my", "SET GLOBAL idle_transaction_timeout = 345",
+                 "SET GLOBAL idle_transaction_timeout = 0"):
         notes = [one["consequence"] for one in finds(cluster)["checks"] if one["check"] == "end_sessions"]
         assert "idle for 345 s" in notes[0], f"doctor states the delay: {notes}"
     with configured(cluster, "my", "plugin = mysql", "plugin = mysql\n        kill_procedure = mysql.rds_kill"):
@@ -169,7 +175,8 @@ def test_an_old_prepared_branch(cluster):
 def test_warnings_reach_status_console_and_metrics(cluster):
     """Nobody runs doctor here until the end: the agent finds the setting by itself."""
     address = f"127.0.0.1:{free_port()}"
-    gate = Process([cluster.program("txgate"), "--listen", address, "--coordinator", cluster.endpoint], cluster.path("txgate.log"))
+    gate = Process([cluster.program("txgate"), "--listen", address, "--coordinator", cluster.endpoint],
+                   cluster.path("txgate.log"))
     cluster.others.append(gate)
 
     def get(path):
@@ -222,7 +229,8 @@ def test_standbys_that_only_seem_synchronous(cluster):
     cluster.others.append(standby)
 
     def names(value):
-        return changed(cluster, "bank_pg", f"ALTER SYSTEM SET synchronous_standby_names = '{value}'", "ALTER SYSTEM RESET synchronous_standby_names")
+        return changed(cluster, "bank_pg", f"ALTER SYSTEM SET synchronous_standby_names = '{value}'",
+                       "ALTER SYSTEM RESET synchronous_standby_names")
 
     def warns(words):
         poll(lambda: words in str(finds(cluster, "bank_pg replication")), 60, f"doctor says {words}")
@@ -231,14 +239,16 @@ def test_standbys_that_only_seem_synchronous(cluster):
         warns("too few such standbys")
     os.mkdir(cluster.path("archive"))
     archiver = Process([f"{postgres.bin}/pg_receivewal", "--synchronous", "-D", cluster.path("archive"), "-d",
-                        f"host={postgres.folder} user=postgres application_name=barman_receive_wal"], cluster.path("archiver.log"))
+                        f"host={postgres.folder} user=postgres application_name=barman_receive_wal"],
+                       cluster.path("archiver.log"))
     cluster.others.append(archiver)
     with names("ANY 1 (*)"):
         warns("is no standby")
     with names("FIRST 2 (second, barman_receive_wal)"):
         failover(finds(cluster), "bank_pg", "loses nothing")
     archiver.kill()
-    with changed(cluster, "bank_pg", "REVOKE pg_read_all_stats FROM txagent_recovery", "GRANT pg_read_all_stats TO txagent_recovery"), names("misspelt"):
+    with changed(cluster, "bank_pg", "REVOKE pg_read_all_stats FROM txagent_recovery",
+                 "GRANT pg_read_all_stats TO txagent_recovery"), names("misspelt"):
         warns("may not see")
     standby.stop()
     cluster.others.remove(standby)
@@ -248,8 +258,8 @@ def test_standbys_that_only_seem_synchronous(cluster):
 def test_a_primary_without_a_semi_synchronous_replica(cluster):
     """The server's status is ON until a commit has waited for the whole time-out."""
     def settings(point, timeout, enabled):
-        return (f"SET GLOBAL rpl_semi_sync_master_wait_point = {point}, GLOBAL rpl_semi_sync_master_timeout = {timeout},"
-                f" GLOBAL rpl_semi_sync_master_enabled = {enabled}")
+        return (f"SET GLOBAL rpl_semi_sync_master_wait_point = {point}, GLOBAL rpl_semi_sync_master_timeout = "
+                f"{timeout}, GLOBAL rpl_semi_sync_master_enabled = {enabled}")
 
     with changed(cluster, "bank_my", settings("AFTER_SYNC", 4294967295, 1), settings("DEFAULT", "DEFAULT", 0)):
         says(finds(cluster, "bank_my replication"), "replication", "no such replica is connected")

@@ -1,5 +1,6 @@
-"""txctl setup, and the work of the agents afterwards, with only the privileges that Amazon RDS documents for its administrator.
-The agents run with the lines that txctl setup prints.
+# SPDX-License-Identifier: Apache-2.0
+"""txctl setup, and the work of the agents afterwards, with only the privileges that Amazon RDS documents for its
+administrator.  The agents run with the lines that txctl setup prints.
 
 The test uses the servers' superusers only for what the service itself does: to set parameters, and to fail over.
 """
@@ -29,17 +30,19 @@ BALANCE = 1000
 PASSWORD = "the master's"
 VARIABLES = {"PGPASSWORD": PASSWORD, "MYSQL_PWD": PASSWORD}
 IDLE_LIMIT = "wait_timeout" if MYSQLD else "idle_transaction_timeout"
-IDLE_LIMIT_S = 20  # The agent knows earlier that an application has stopped, and is refused when it tries to end the session.
+# The agent knows earlier that an application has stopped, and is refused when it tries to end the session.
+IDLE_LIMIT_S = 20
 
 PG_SERVICE = f"""
 CREATE ROLE rds_superuser; GRANT pg_monitor, pg_signal_backend TO rds_superuser WITH ADMIN OPTION;
 CREATE ROLE master LOGIN NOSUPERUSER CREATEDB CREATEROLE PASSWORD $${PASSWORD}$$ IN ROLE rds_superuser"""
-PG_DENIED = "REVOKE EXECUTE ON FUNCTION pg_control_checkpoint, pg_control_system, pg_control_recovery, pg_control_init FROM PUBLIC"
+PG_DENIED = "REVOKE EXECUTE ON FUNCTION pg_control_checkpoint, pg_control_system, pg_control_recovery, " \
+    "pg_control_init FROM PUBLIC"
 MY_SERVICE = f"""
 CREATE USER master IDENTIFIED BY "{PASSWORD}"; DROP USER IF EXISTS ''@localhost;
 GRANT SELECT, INSERT, UPDATE, DELETE, CREATE, DROP, RELOAD, PROCESS, REFERENCES, INDEX, ALTER, SHOW DATABASES,
-    CREATE TEMPORARY TABLES, LOCK TABLES, EXECUTE, REPLICATION CLIENT, CREATE VIEW, SHOW VIEW, CREATE ROUTINE, ALTER ROUTINE,
-    CREATE USER, EVENT, TRIGGER, REPLICATION SLAVE
+    CREATE TEMPORARY TABLES, LOCK TABLES, EXECUTE, REPLICATION CLIENT, CREATE VIEW, SHOW VIEW, CREATE ROUTINE,
+    ALTER ROUTINE, CREATE USER, EVENT, TRIGGER, REPLICATION SLAVE
     {", CREATE ROLE, DROP ROLE, APPLICATION_PASSWORD_ADMIN, ROLE_ADMIN, XA_RECOVER_ADMIN" if MYSQLD else ""}
     ON *.* TO master WITH GRANT OPTION"""
 
@@ -57,7 +60,8 @@ class Managed(Cluster):
             file.write("local all postgres trust\nlocal replication postgres trust\nlocal all all scram-sha-256\n")
         self.postgres.start()
         self.postgres.psql("-c", PG_SERVICE, "-c", PG_DENIED, database="template1")
-        self.mariadb = MariaDb(self.path("my"), ["--log-bin=bin", "--binlog-format=ROW", "--server-id=1"], template="mariadb")
+        self.mariadb = MariaDb(self.path("my"), ["--log-bin=bin", "--binlog-format=ROW", "--server-id=1"],
+                               template="mariadb")
         self.mariadb.start()
         self.mariadb.sql(MY_SERVICE, database=None)
         if not MYSQLD:
@@ -73,14 +77,18 @@ class Managed(Cluster):
 
     def master(self, kind, sql, database="bank"):
         """Runs SQL as the administrator, with the database's own shell."""
-        command = ([f"{self.postgres.bin}/psql", "-XqAt", "-v", "ON_ERROR_STOP=1", self.url(kind, database or "postgres")] if kind == "pg"
-                   else ["mariadb", "--no-defaults", "-NB", "-u", "master", "-S", self.address.path, *([database] if database else [])])
-        done = subprocess.run(command, input=sql, capture_output=True, text=True, env=os.environ | VARIABLES, check=False)
+        command = ([f"{self.postgres.bin}/psql", "-XqAt", "-v", "ON_ERROR_STOP=1",
+                    self.url(kind, database or "postgres")] if kind == "pg"
+                   else ["mariadb", "--no-defaults", "-NB", "-u", "master", "-S", self.address.path,
+                         *([database] if database else [])])
+        done = subprocess.run(command, input=sql, capture_output=True, text=True, env=os.environ | VARIABLES,
+                              check=False)
         assert done.returncode == 0, f"the administrator runs {sql[:60]}: {done.stderr}"
         return done.stdout.strip()
 
     def set_up(self, kind, *options, status=0, database="bank", url=None, variables=None):
-        done = subprocess.run(setup_command(url or self.url(kind, database), *options), stdin=subprocess.DEVNULL, capture_output=True,
+        done = subprocess.run(setup_command(url or self.url(kind, database), *options), stdin=subprocess.DEVNULL,
+                              capture_output=True,
                               text=True, env=os.environ | (VARIABLES if variables is None else variables), check=False)
         assert done.returncode == status and "Sanitizer" not in done.stderr, \
             f"txctl setup {' '.join(options)} in {kind} has the status {status}: {done}"
@@ -88,21 +96,26 @@ class Managed(Cluster):
 
     def configure(self, kind, status=0):
         """Sets the bank up, and starts its agent with the printed lines."""
-        done = self.set_up(kind, f"--rm=bank_{kind}", "--app=shop", f"--passwords={self.path(f'passwords_{kind}')}", status=status)
+        done = self.set_up(kind, f"--rm=bank_{kind}", "--app=shop", f"--passwords={self.path(f'passwords_{kind}')}",
+                           status=status)
         self.sections[kind] = done.stdout
         self.start_agent(kind)
         return done
 
     def open_bank(self):
-        for kind, name, variables in ("pg", "postgresql", f"\\set rows 20\n\\set balance {BALANCE}\n"), ("my", "mariadb", ""):
+        for kind, name, variables in ("pg", "postgresql",
+                                      f"\\set rows 20\n\\set balance {BALANCE}\n"), ("my", "mariadb", ""):
             with open(f"{TOP}/sql/{name}/bank.sql", encoding="utf-8") as file:
                 if kind == "pg":
                     self.master(kind, "CREATE DATABASE bank", None)
                 self.master(kind, variables + file.read(), "bank" if kind == "pg" else None)
-        self.master("pg", "CREATE TABLE orders (id serial); CREATE ROLE shop LOGIN PASSWORD 'shop'; GRANT ALL ON acct TO shop")
-        numbered = "CREATE TABLE orders (id SERIAL)" if MYSQLD else "CREATE SEQUENCE ids; CREATE TABLE orders (id INT DEFAULT NEXTVAL(ids) PRIMARY KEY)"
-        self.master("my", f"CALL bank_fill (20, {BALANCE}); {numbered}; CREATE USER shop@localhost IDENTIFIED BY 'shop';"
-                          "GRANT SELECT, UPDATE ON acct TO shop@localhost")
+        self.master("pg", "CREATE TABLE orders (id serial); CREATE ROLE shop LOGIN PASSWORD 'shop'; "
+                    "GRANT ALL ON acct TO shop")
+        numbered = "CREATE TABLE orders (id SERIAL)" if MYSQLD \
+            else "CREATE SEQUENCE ids; CREATE TABLE orders (id INT DEFAULT NEXTVAL(ids) PRIMARY KEY)"
+        self.master("my",
+                    f"CALL bank_fill (20, {BALANCE}); {numbered}; CREATE USER shop@localhost IDENTIFIED BY 'shop';"
+                    "GRANT SELECT, UPDATE ON acct TO shop@localhost")
         self.group.start_all()
         self.configure("pg")
         self.configure("my", status=3)
@@ -111,12 +124,15 @@ class Managed(Cluster):
     def state(self, kind, database, users):
         """The objects, the accounts and their privileges."""
         if kind == "pg":
-            dump = subprocess.check_output([f"{self.postgres.bin}/pg_dump", self.postgres.conninfo(database=database)], text=True)
-            roles = self.postgres.psql("-c", "SELECT rolname, rolpassword FROM pg_authid ORDER BY 1", "-c", "TABLE pg_auth_members ORDER BY 1, 2")
+            dump = subprocess.check_output([f"{self.postgres.bin}/pg_dump", self.postgres.conninfo(database=database)],
+                                           text=True)
+            roles = self.postgres.psql("-c", "SELECT rolname, rolpassword FROM pg_authid ORDER BY 1", "-c",
+                                       "TABLE pg_auth_members ORDER BY 1, 2")
             return re.sub(r"(?m)^\\(un)?restrict .*", "", dump) + roles
         accounts = self.mariadb.sql("SELECT user, authentication_string FROM mysql.user ORDER BY 1")
         grants = "".join(f"SHOW GRANTS FOR {user}@localhost;" for user in users if user in accounts)
-        names = f"SHOW TABLES; SELECT ROUTINE_NAME FROM information_schema.ROUTINES WHERE ROUTINE_SCHEMA = '{database}';"
+        names = "SHOW TABLES; SELECT ROUTINE_NAME FROM information_schema.ROUTINES WHERE ROUTINE_SCHEMA = " \
+            f"'{database}';"
         return accounts, sorted(self.mariadb.sql(names + grants, database).splitlines())
 
 
@@ -141,7 +157,8 @@ def test_a_dry_run_changes_nothing_and_prints_what_a_run_does(bank):
         assert state() == before and not os.path.exists(bank.path("unused")), "a dry run changes nothing"
         bank.master(kind, sql, "paper")
         after = state()
-        assert "clerk_recovery" in str(after) and "swept" in str(after), f"its SQL creates the accounts and the tables: {after}"
+        assert "clerk_recovery" in str(after) and "swept" in str(after), \
+            f"its SQL creates the accounts and the tables: {after}"
         bank.set_up(kind, "--work=clerk", database="paper")
         assert state() == after, f"a run finds nothing more to do: {(after, state())}"
 
@@ -150,13 +167,16 @@ def test_a_second_run_keeps_passwords_and_markers(bank):
     for kind, table in ("pg", "txcoord.identity"), ("my", "txcoord_database"):
         def state(kind=kind, table=table):
             files = [f"{bank.path(f'passwords_{kind}')}/{user}.password" for user in ("txagent", "txagent_recovery")]
-            assert all(os.stat(file).st_mode & 0o777 == 0o600 for file in files), "only the owner can read the passwords"
-            return subprocess.check_output(["cat", *files], text=True).split(), bank.master(kind, f"SELECT * FROM {table}"), bank.sections[kind]
+            assert all(os.stat(file).st_mode & 0o777 == 0o600 for file in files), \
+                "only the owner can read the passwords"
+            return subprocess.check_output(["cat", *files], text=True).split(), \
+                bank.master(kind, f"SELECT * FROM {table}"), bank.sections[kind]
 
         before = state()
         done = bank.configure(kind, status=3 if kind == "my" else 0)
         assert state() == before, f"nothing has changed: {(before, state())}"
-        logs = subprocess.check_output(f"cat {bank.path('my')}/data/bin.0* {bank.folder}/*.log", shell=True) + (done.stdout + done.stderr).encode()
+        logs = subprocess.check_output(f"cat {bank.path('my')}/data/bin.0* {bank.folder}/*.log",
+                                       shell=True) + (done.stdout + done.stderr).encode()
         assert not any(password.encode() in logs for password in before[0]), "no log has a password"
     bank.wait_ready()
 
@@ -193,9 +213,11 @@ def test_names_and_passwords_are_quoted(bank):
     os.mkdir(bank.path("odd"))
     os.chmod(bank.write(f"odd/{urllib.parse.quote(user, safe='')}.password", secret + "\n"), 0o600)
     for kind in "pg", "my":
-        done = bank.set_up(kind, f"--work={user}", "--recovery=odd", f"--passwords={bank.path('odd')}", database=database, status=3)
+        done = bank.set_up(kind, f"--work={user}", "--recovery=odd", f"--passwords={bank.path('odd')}",
+                           database=database, status=3)
         assert "both kinds of quotes" in done.stderr, f"no section can have this name: {done.stderr}"
-    with contextlib.closing(psycopg2.connect(host=bank.postgres.folder, user=user, password=secret, dbname=database)) as postgres:
+    with contextlib.closing(psycopg2.connect(host=bank.postgres.folder, user=user, password=secret,
+                                             dbname=database)) as postgres:
         postgres.cursor().execute('INSERT INTO "t"";`" DEFAULT VALUES')
     with pymysql.connect(unix_socket=bank.mariadb.socket, user=user, password=secret, database=database) as mariadb:
         mariadb.cursor().execute("INSERT INTO `t\";``` VALUES (1)")
@@ -223,12 +245,15 @@ def test_several_hosts_lead_the_agent_to_the_primary(bank):
 
 def test_without_a_directory_a_new_password_is_printed_once(bank):
     for kind in "pg", "my":
-        printed = [re.findall(r"password of (\w+), which is not shown again: (\S+)", bank.set_up(kind, "--account=anna").stderr) for _ in range(2)]
-        assert [[user for user, _ in one] for one in printed] == [["anna"], []], f"it is printed by the first run: {printed}"
+        printed = [re.findall(r"password of (\w+), which is not shown again: (\S+)",
+                              bank.set_up(kind, "--account=anna").stderr) for _ in range(2)]
+        assert [[user for user, _ in one] for one in printed] == [["anna"], []], \
+            f"it is printed by the first run: {printed}"
         if kind == "pg":
             psycopg2.connect(bank.postgres.conninfo("anna"), password=printed[0][0][1]).close()
         else:
-            pymysql.connect(unix_socket=bank.mariadb.socket, user="anna", password=printed[0][0][1], database="bank").close()
+            pymysql.connect(unix_socket=bank.mariadb.socket, user="anna", password=printed[0][0][1],
+                            database="bank").close()
 
 
 def test_the_administrators_password_is_asked_for_at_a_terminal(bank):
@@ -236,7 +261,8 @@ def test_the_administrators_password_is_asked_for_at_a_terminal(bank):
         bank.set_up(kind, status=1, variables={})
         bank.set_up(kind, url=bank.url(kind, user=f"master:{urllib.parse.quote(PASSWORD)}"), variables={})
         ours, theirs = pty.openpty()
-        with subprocess.Popen(setup_command(bank.url(kind)), stdin=theirs, stdout=subprocess.DEVNULL, stderr=theirs, start_new_session=True) as child:
+        with subprocess.Popen(setup_command(bank.url(kind)), stdin=theirs, stdout=subprocess.DEVNULL, stderr=theirs,
+                              start_new_session=True) as child:
             os.close(theirs)
             said = b""
             while not said.endswith(b"password: "):
@@ -248,12 +274,15 @@ def test_the_administrators_password_is_asked_for_at_a_terminal(bank):
 
 def test_wrong_requests_are_refused(bank):
     for kind in "pg", "my":
-        for option, says in ("--app=nobody", "does not exist"), ("--recovery=txagent", "a name of its own"), ("--work=a\nb", "control"):
+        for option, says in ("--app=nobody", "does not exist"), ("--recovery=txagent",
+                                                                 "a name of its own"), ("--work=a\nb", "control"):
             assert says in bank.set_up(kind, option, status=1).stderr, f"{option} is refused"
         said = bank.set_up(kind, f"--passwords={__file__}", status=1).stderr
-        assert "cannot keep the password" in said, f"a password file that cannot be looked for does not count as missing: {said}"
+        assert "cannot keep the password" in said, \
+            f"a password file that cannot be looked for does not count as missing: {said}"
         bank.set_up(kind, "--work=intruder", status=2, url=bank.url(kind, user="shop:shop"))
-    assert bank.mariadb.sql("SELECT user FROM mysql.user WHERE user IN ('nobody', 'intruder')") == "", "no account was created"
+    assert bank.mariadb.sql("SELECT user FROM mysql.user WHERE user IN ('nobody', 'intruder')") == "", \
+        "no account was created"
     for url, says in ((f"{bank.url('my')}&ssl-mode=REQUIRED", "ssl-mode"), ("mysql://master@host", "name the database"),
                       ("mysql://master@localhost:1/bank", "127.0.0.1"), ("mysql://master@:1/bank", "127.0.0.1"),
                       ("mysql://%/bank", "escape"), ("oracle://host/bank", "must begin with")):
@@ -264,27 +293,35 @@ def test_a_role_of_another_creator_needs_the_admin_option(bank):
     """From PostgreSQL 16, CREATEROLE is not enough.  After an upgrade, this holds for all older roles."""
     if int(bank.postgres.psql("-c", "CREATE ROLE elder LOGIN", "-c", "SHOW server_version_num")) >= 160000:
         said = bank.set_up("pg", "--app=elder", status=2).stderr
-        assert 'ADMIN option on role "elder"' in said and "owns the database" not in said, f"the missing right is named: {said}"
+        assert 'ADMIN option on role "elder"' in said and "owns the database" not in said, \
+            f"the missing right is named: {said}"
         bank.postgres.psql("-c", "GRANT elder TO master WITH ADMIN OPTION")
     bank.set_up("pg", "--app=elder")
 
 
 def test_objects_of_another_role_are_refused(bank):
     bank.postgres.psql("-c", "CREATE ROLE squatter", "-c", "CREATE DATABASE squat")
-    bank.postgres.psql("-c", "CREATE SCHEMA txcoord AUTHORIZATION squatter CREATE TABLE identity (database int8)", database="squat")
-    for repair, status in ("ALTER SCHEMA txcoord OWNER TO postgres", 2), ("DROP TABLE txcoord.identity", 2), ("SELECT", 0):
-        done = subprocess.run(setup_command(bank.postgres.url("postgres", "squat"), "--work=victim"), capture_output=True, text=True, check=False)
-        assert done.returncode == status and ("squatter" in done.stderr) == (status != 0), f"txctl setup names the role: {done}"
+    bank.postgres.psql("-c", "CREATE SCHEMA txcoord AUTHORIZATION squatter CREATE TABLE identity (database int8)",
+                       database="squat")
+    for repair, status in ("ALTER SCHEMA txcoord OWNER TO postgres",
+                           2), ("DROP TABLE txcoord.identity", 2), ("SELECT", 0):
+        done = subprocess.run(setup_command(bank.postgres.url("postgres", "squat"), "--work=victim"),
+                              capture_output=True, text=True, check=False)
+        assert done.returncode == status and ("squatter" in done.stderr) == (status != 0), \
+            f"txctl setup names the role: {done}"
         bank.postgres.psql("-c", repair, database="squat")
 
 
 def test_the_owner_of_a_database_cannot_become_a_superuser(bank):
     """The owner lays traps for the superuser who sets the database up, or removes txcoord."""
     bank.postgres.psql("-c", "CREATE ROLE thief", "-c", "CREATE DATABASE trap OWNER thief")
-    triggers = "".join(f"CREATE TRIGGER t BEFORE INSERT OR UPDATE OR DELETE ON txcoord.{table} EXECUTE FUNCTION public.fire();"
+    triggers = "".join(f"CREATE TRIGGER t BEFORE INSERT OR UPDATE OR DELETE ON txcoord.{table} EXECUTE FUNCTION "
+                       "public.fire();"
                        for table in ("identity", "branch", "swept"))
-    traps = ("""CREATE FUNCTION public.rise() RETURNS bool LANGUAGE sql AS 'RESET ROLE; ALTER ROLE thief SUPERUSER; SELECT true';
-                CREATE FUNCTION public.fire() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM public.rise(); RETURN NULL; END';
+    traps = ("""CREATE FUNCTION public.rise() RETURNS bool LANGUAGE sql
+        AS 'RESET ROLE; ALTER ROLE thief SUPERUSER; SELECT true';
+                CREATE FUNCTION public.fire() RETURNS trigger LANGUAGE plpgsql
+                    AS 'BEGIN PERFORM public.rise(); RETURN NULL; END';
                 CREATE SCHEMA txcoord; CREATE TABLE txcoord.identity (database int8 CHECK (public.rise()))""",
              f"TRUNCATE txcoord.identity; ALTER TABLE txcoord.branch DROP xid; {triggers}",
              "DROP TABLE txcoord.identity; CREATE VIEW txcoord.identity AS SELECT 1 AS database WHERE public.rise()",
@@ -306,7 +343,8 @@ def test_the_owner_of_a_database_cannot_become_the_administrator(bank):
         return bank.mariadb.sql(sql, "den")
 
     def set_up(*options, status=0):
-        return bank.set_up("my", "--work=keeper", *options, url=bank.mariadb.url(database="den"), variables={}, status=status)
+        return bank.set_up("my", "--work=keeper", *options, url=bank.mariadb.url(database="den"), variables={},
+                           status=status)
 
     bank.mariadb.sql("CREATE DATABASE den; CREATE DATABASE vault; CREATE TABLE vault.loot (id INT);"
                      "CREATE USER robber@localhost, guest@localhost; GRANT ALL ON den.* TO robber@localhost")
@@ -318,7 +356,8 @@ def test_the_owner_of_a_database_cannot_become_the_administrator(bank):
     with pymysql.connect(unix_socket=bank.mariadb.socket, user="robber", database="den", autocommit=True) as connection:
         with pytest.raises(pymysql.Error, match="denied"):
             connection.cursor().execute(f"DROP PROCEDURE {schema}.txcoord_check")
-    root("RENAME TABLE txcoord_database TO aside; CREATE SQL SECURITY INVOKER VIEW txcoord_database AS SELECT id FROM vault.loot")
+    root("RENAME TABLE txcoord_database TO aside; CREATE SQL SECURITY INVOKER VIEW txcoord_database AS SELECT id FROM "
+         "vault.loot")
     with pytest.raises(Failure, match="denied|lack rights"):
         root(mark)
     root(f"DROP VIEW txcoord_database; RENAME TABLE aside TO txcoord_database; DROP PROCEDURE {schema}.txcoord_check")
@@ -331,11 +370,14 @@ def test_the_owner_of_a_database_cannot_become_the_administrator(bank):
     assert "grant it single tables" in named, "the owner can change the markers, but not the procedures"
     root(f"DROP PROCEDURE {schema}.txcoord_check")
     bank.set_up("my", "--work=keeper", database="den", status=3)
-    with pytest.raises(Failure, match="ERROR 31002"):  # The locked account can call a procedure of the lesser administrator.
+    # The locked account can call a procedure of the lesser administrator.
+    with pytest.raises(Failure, match="ERROR 31002"):
         root(mark)
-    root("DROP TABLE txcoord_database; CREATE SQL SECURITY INVOKER VIEW txcoord_database AS SELECT id AS one, id FROM vault.loot")
+    root("DROP TABLE txcoord_database; CREATE SQL SECURITY INVOKER VIEW txcoord_database AS SELECT id AS one, "
+         "id FROM vault.loot")
     said = set_up(status=2).stderr
-    assert "view" in said and root("SELECT * FROM vault.loot") == "", f"the administrator does not write through a view: {said}"
+    assert "view" in said and root("SELECT * FROM vault.loot") == "", \
+        f"the administrator does not write through a view: {said}"
 
 
 def test_a_name_is_no_privilege(bank):
@@ -371,8 +413,10 @@ def test_what_is_left_to_do_is_named(bank):
 
 def test_transfers_and_sequences_work(bank):
     bank.master("pg", "CREATE TABLE later (id serial)")
-    code, _, errors = bank.txsql("\\begin", "@bank_pg UPDATE acct SET bal = bal - 5 WHERE id = 1;", "@bank_my UPDATE acct SET bal = bal + 5 WHERE id = 1;",
-                                 "@bank_pg INSERT INTO orders DEFAULT VALUES;", "@bank_pg INSERT INTO later DEFAULT VALUES;",
+    code, _, errors = bank.txsql("\\begin", "@bank_pg UPDATE acct SET bal = bal - 5 WHERE id = 1;",
+                                 "@bank_my UPDATE acct SET bal = bal + 5 WHERE id = 1;",
+                                 "@bank_pg INSERT INTO orders DEFAULT VALUES;",
+                                 "@bank_pg INSERT INTO later DEFAULT VALUES;",
                                  "@bank_my INSERT INTO orders VALUES ();", "\\commit")
     assert code == 0 and is_transferred(bank, 1), f"the transfer commits: {errors}"
 
@@ -399,7 +443,8 @@ def enlist(bank, account):
 def stopped_applications_lose_their_locks(bank, open_account, prepared_account):
     """One application stops before its commit, and one between the decision and its XA COMMIT."""
     def start(account, socket, *more):
-        arguments = [sys.executable, own_connections.__file__, bank.endpoint, bank.postgres.folder, socket, str(account), *more]
+        arguments = [sys.executable, own_connections.__file__, bank.endpoint, bank.postgres.folder, socket,
+                     str(account), *more]
         environment = bank.environment() | {"PYTHONPATH": PYTHONPATH}
         bank.others.append(Process(arguments, bank.path(f"application{account}.log"), env=environment))
         return bank.others[-1]
@@ -415,7 +460,8 @@ def stopped_applications_lose_their_locks(bank, open_account, prepared_account):
     poll(lambda: stopped.is_set() and "stops" in bank.tail(f"application{open_account}"), 60, "both applications stop")
     poll(lambda: is_transferred(bank, prepared_account), 120, "the agents commit the prepared branches")
     free = f"SELECT bal FROM acct WHERE id = {open_account} FOR UPDATE SKIP LOCKED"
-    poll(lambda: bank.master("pg", free) == bank.master("my", free) == str(BALANCE), 120, "the open branches are rolled back")
+    poll(lambda: bank.master("pg", free) == bank.master("my", free) == str(BALANCE), 120,
+         "the open branches are rolled back")
     assert first.running() and second.running(), "the applications have not ended by themselves"
     first.kill()
     second.kill()
@@ -427,7 +473,8 @@ def test_an_idle_limit_lets_applications_enlist(bank):
     with pytest.raises(txcoord.Error) as caught:
         own_connections.transfer(bank.endpoint, bank.postgres.folder, bank.address.path, 2)
     error = caught.value
-    assert error.code == txcoord.Code.EPERM and "txctl setup" in str(error), f"without it, enlisting is refused: {error}"
+    assert error.code == txcoord.Code.EPERM and "txctl setup" in str(error), \
+        f"without it, enlisting is refused: {error}"
     bank.mariadb.sql(f"SET GLOBAL {IDLE_LIMIT} = {IDLE_LIMIT_S}")
     try:
         said = bank.set_up("my", "--app=shop").stderr
@@ -472,7 +519,8 @@ def test_a_failover_keeps_a_prepared_transfer(bank):
     bank.others.append(standby)
     enlist(bank, 8)
     with contextlib.suppress(txcoord.OutcomeUnknown):  # the balances tell
-        own_connections.transfer(bank.endpoint, bank.postgres.folder, bank.address.path, 9, lambda: setattr(bank.address, "watch", (b"XA COMMIT", fail_over)))
+        own_connections.transfer(bank.endpoint, bank.postgres.folder, bank.address.path, 9,
+                                 lambda: setattr(bank.address, "watch", (b"XA COMMIT", fail_over)))
     poll(moved.is_set, 120, "the servers fail over")
     poll(lambda: is_transferred(bank, 9), 120, "both new primaries commit the transfer")
     bank.wait_ready()

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The clients of the soak: one process of each kind, each with a key of its own."""
 import json
 import os
@@ -19,7 +20,8 @@ from soak_site import PATIENCE, RMS
 # name: threads.  The client "mortal" is killed until the end of the run, so that the daemons still see sessions end.
 THREADS = {"c-2pc": 3, "c-3pc": 3, "c-enlisted": 2, "x-open": 3, "python": 2, "batch": 4, "locks": 2, "http": 2,
            "java": 2, "go": 2, "mortal": 2}
-WRITERS = ["2pc-logged", "3pc-logged", "2pc-logged", "enlisted", "oneshot", "batch", "batch", "batch"]  # of snapshot_load
+# These are the writers of snapshot_load.
+WRITERS = ["2pc-logged", "3pc-logged", "2pc-logged", "enlisted", "oneshot", "batch", "batch", "batch"]
 GRANTS = ("--rm", RMS, "--names", "/bank/")
 COMMIT = re.compile(rb" ret commit \S+ 0$", re.M)
 
@@ -46,7 +48,8 @@ class Client:
         if self.name in ("c-2pc", "c-3pc"):
             return [self.program("tests/bank/bank_load"), site.endpoint, *common, self.name.removeprefix("c-")]
         if self.name in ("c-enlisted", "mortal"):
-            return [self.program("tests/bank/bank_enlist"), site.endpoint, *common, self.clients.conninfo, site.my.socket, "app"]
+            return [self.program("tests/bank/bank_enlist"), site.endpoint, *common, self.clients.conninfo,
+                    site.my.socket, "app"]
         if self.name == "x-open":
             return [self.program("tests/bank/bank_tx"), *common]
         if self.name == "java":  # The heap has a fixed size, so that only native memory can grow.
@@ -100,14 +103,15 @@ class Snapshots(Client):
         self.threads = len(WRITERS)
         command = [self.program("tests/system/crashes/snapshot_load"), self.site.endpoint, self.clients.conninfo,
                    self.site.my.socket, "2", *WRITERS]
-        self.process = Process(command, self.site.path(f"{self.name}.log"), env=self.environment(), stdin=subprocess.PIPE,
-                               stdout=subprocess.PIPE)
+        self.process = Process(command, self.site.path(f"{self.name}.log"), env=self.environment(),
+                               stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 
     def stop(self):
         self.check_alive()
         self.process.child.communicate(timeout=PATIENCE)
         if self.process.child.returncode != 0:
-            raise Failure(f"snapshot_load has ended with status {self.process.child.returncode}:\n{self.site.tail(self.name)}")
+            raise Failure(f"snapshot_load has ended with status {self.process.child.returncode}:\n"
+                          f"{self.site.tail(self.name)}")
 
     def counts(self):
         self.check_alive()
@@ -124,7 +128,8 @@ class Clients:
         """rate: transactions a second that all clients begin together."""
         self.site, self.rate, self.random = site, rate, random
         self.all = {name: Client(self, name) for name in THREADS} | {"snapshots": Snapshots(self, "snapshots")}
-        self.conninfo = f"{site.pg.conninfo} user=app connect_timeout=2 tcp_user_timeout=5000 keepalives_idle=2 keepalives_interval=1"
+        self.conninfo = f"{site.pg.conninfo} user=app connect_timeout=2 tcp_user_timeout=5000 keepalives_idle=2 " \
+            "keepalives_interval=1"
         self.class_path = self.go_program = self.variables = None
         site.others += self.all.values()
 
@@ -132,8 +137,10 @@ class Clients:
         self.class_path = jvm.javac(self.site.path("classes"), [f"{TOP}/tests/bank/BankJava.java"], *jvm.JDBC)
         gopath, self.go_program = self.site.path("go"), self.site.path("bank_go")
         shutil.copytree(f"{TOP}/contrib/go", f"{gopath}/src/txcoord")
-        subprocess.run(["go", "build", "-buildvcs=false", "-o", self.go_program, f"{TOP}/tests/bank/bank_go.go"], check=True,
-                       env=os.environ | {"GO111MODULE": "off", "GOPROXY": "off", "GOPATH": f"{gopath}:/usr/share/gocode",
+        subprocess.run(["go", "build", "-buildvcs=false", "-o", self.go_program, f"{TOP}/tests/bank/bank_go.go"],
+                       check=True,
+                       env=os.environ | {"GO111MODULE": "off", "GOPROXY": "off",
+                                         "GOPATH": f"{gopath}:/usr/share/gocode",
                                          "GOCACHE": os.path.abspath("go-cache")})
 
     def new_key(self, name):
@@ -151,7 +158,8 @@ class Clients:
             "PYTHONPATH": PYTHONPATH, "TXCOORD_LIBRARY": f"{site.build}/src/libtxcoord/.libs/libtxcoord.so.1",
             "TXGATE": site.gate.url, "PG_DSN": self.conninfo, "MYSQL_HOST": SERVICE_ADDRESS,
             "PG_URL": f"postgres://app@{hosts}/bank?target_session_attrs=read-write&connect_timeout=2&sslmode=disable",
-            "PG_JDBC": f"jdbc:postgresql://{hosts}/bank?user=app&targetServerType=primary&connectTimeout=2&socketTimeout=20",
+            "PG_JDBC":
+            f"jdbc:postgresql://{hosts}/bank?user=app&targetServerType=primary&connectTimeout=2&socketTimeout=20",
             "MYSQL_JDBC": f"jdbc:mariadb://{SERVICE_ADDRESS}/bank?user=app&connectTimeout=2000&socketTimeout=20000"}
         for client in self.all.values():
             client.start()

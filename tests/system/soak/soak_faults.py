@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The faults of the soak.  Each function causes one, holds it for a random time, and repairs what it has stopped."""
 import contextlib
 import os
@@ -13,13 +14,18 @@ from history import BANKS
 from processes import Failure, poll
 from soak_site import AGENTS, PATIENCE, REPLICAS, RMS
 
+THREE_PHASE = r"txc-[0-9a-f.]+[qt]"  # the gtrid of a three-phase commit
+
 
 class Faults:
     def __init__(self, site, clients, random):
         self.site, self.clients, self.random, self.network = site, clients, random, site.network
 
     def choices(self, may_restart):
-        """Returns (kind, name, function) for each fault.  Without may_restart, the daemons and the clients stay alive."""
+        """Returns (kind, name, function) for each fault.
+
+        Without may_restart, the daemons and the clients stay alive.
+        """
         site, pg, my = self.site, self.site.pg, self.site.my
         choices = [
             ("kill", "the mortal client is killed", lambda: self.kill_client("mortal")),
@@ -43,6 +49,9 @@ class Faults:
             ("kill", "the serving agent is killed", lambda: self.kill(self.agent())),
             ("kill", "the leader and the serving agent are killed", lambda: self.kill(site.leader(), self.agent())),
             ("kill", "all replicas are killed", lambda: self.kill(*map(site.group.name, REPLICAS))),
+            ("lost machine", "the serving agent is lost", self.lose_agent),
+            ("lost machine", "the serving agent is lost while no replica runs",
+             lambda: self.lose_agent(*map(site.group.name, REPLICAS))),
             ("kill", "txgate is killed", lambda: self.kill("txgate")),
             ("kill", "a client is killed", lambda: self.kill_client(self.client())),
             ("failover", "a database fails over, and its agent is killed", self.fail_over_with_agent),
@@ -60,12 +69,13 @@ class Faults:
         """The times are on both sides of an election, an agent's takeover (8 s) and a session's lease (10 s)."""
         time.sleep(self.random.choice([0.2, 1, 3, 6, 13]))
 
-    def aim(self):
+    def aim(self, pattern=""):
         """Returns when a branch is prepared, because a slow load has no commit in progress most of the time."""
         with contextlib.closing(psycopg2.connect(self.site.postgres.conninfo())) as connection:
             connection.autocommit = True
             cursor = connection.cursor()
-            poll(lambda: cursor.execute("SELECT FROM pg_prepared_xacts") or cursor.rowcount, PATIENCE, "a branch is prepared")
+            poll(lambda: cursor.execute("SELECT FROM pg_prepared_xacts WHERE gid ~ %s", [pattern]) or cursor.rowcount,
+                 PATIENCE, "a branch is prepared")
 
     # --- processes
 
@@ -76,6 +86,31 @@ class Faults:
         self.hold()
         for name in daemons:
             self.site.restart(name)
+
+    def prepared_in_three_phases(self):
+        """Returns a set of gtrids for each database."""
+        lists = self.site.postgres.psql("-c", "TABLE pg_prepared_xacts"), self.site.mariadb.sql("XA RECOVER")
+        return [set(re.findall(THREE_PHASE, text)) for text in lists]
+
+    def lose_agent(self, *replicas):
+        """The agent's peers get no reset.  Nothing comes back before the standby has ended the three-phase commits.
+
+        A transaction with only one branch may need the replicas, so only those in both databases count.
+        """
+        site, agent = self.site, self.agent()
+        with self.partition():
+            self.aim(THREE_PHASE)
+            site.processes[agent].suspend()
+            self.network.cut_off(site.host(agent))
+            for name in agent, *replicas:
+                site.kill(name)
+            left = set.intersection(*self.prepared_in_three_phases())
+            print(f"    three-phase commits that were prepared in both databases: {len(left)}", flush=True)
+            poll(lambda: not left & set.union(*self.prepared_in_three_phases()), PATIENCE, f"the standby ends {left}")
+            for name in replicas:
+                site.restart(name)
+            self.clients.await_progress()
+        site.restart(agent)
 
     def kill_client(self, name):
         client = self.clients.all[name]
@@ -144,7 +179,8 @@ class Faults:
 
     def fail_over_with_agent(self):
         site = self.site
-        rm, pair, primary = self.random.choice([("bank_pg", site.pg, site.postgres), ("bank_my", site.my, site.mariadb)])
+        rm, pair, primary = self.random.choice([("bank_pg", site.pg, site.postgres),
+                                                ("bank_my", site.my, site.mariadb)])
         self.fail_over(pair, primary, [site.server_of(rm)])
 
     def back_up(self):
@@ -153,7 +189,8 @@ class Faults:
 
         def dump():  # txctl gives up if a busy machine cannot start the tools within the longest pause.
             shutil.rmtree(directory, ignore_errors=True)
-            status, _, dump.said = site.txctl("dump", directory, f"bank_pg={site.postgres.url()}", f"bank_my={site.mariadb.url()}")
+            status, _, dump.said = site.txctl("dump", directory, f"bank_pg={site.postgres.url()}",
+                                              f"bank_my={site.mariadb.url()}")
             if status != 0:
                 print(f"    txctl dump: {dump.said.strip()}", flush=True)
             return status == 0
@@ -168,7 +205,7 @@ class Faults:
             raise Failure(f"the dumps have {len(in_pg)} and {len(in_my)} transfers; torn: {sorted(in_pg ^ in_my)[:5]}")
         shutil.rmtree(directory)
 
-    # --- keys, as doc/security.md replaces them
+    # --- keys, as doc/operations/security.md replaces them
 
     @contextlib.contextmanager
     def new_key(self, name):

@@ -1,7 +1,9 @@
-"""The installation of the soak: three replicas, two agents that stand by for each other, txgate, and two replicated databases.
+# SPDX-License-Identifier: Apache-2.0
+"""The installation of the soak: three replicas, two agents that stand by for each other, txgate, and two replicated
+databases.
 
-Each replica, agent and database server has a network namespace of its own, and all of txcoord's connections have keys.  The
-caller, txgate and the clients run in the hub.
+Each replica, agent and database server has a network namespace of its own, and all of txcoord's connections have keys.
+The caller, txgate and the clients run in the hub.
 """
 import os
 import shutil
@@ -96,7 +98,8 @@ class MariaDbPair:
 
     def _start(self, server, host, *options):
         server.options = [*SMALL, "--skip-networking=0", "--skip-name-resolve", f"--server-id={host}", "--log-bin=bin",
-                          "--relay-log=relay", "--log-slave-updates", "--binlog-format=ROW", *SEMI_SYNCHRONOUS, *options]
+                          "--relay-log=relay", "--log-slave-updates", "--binlog-format=ROW", *SEMI_SYNCHRONOUS,
+                          *options]
         with self.site.network.entered(host):
             server.start()
 
@@ -114,20 +117,25 @@ class MariaDbPair:
         self.standby = twin(primary, self.site.path(f"my{self.copies}"))
         self._start(self.standby, other(MY_HOSTS, self.host), "--read-only=1")
         self.standby.sql(f"SET GLOBAL gtid_slave_pos = @@gtid_binlog_pos; CHANGE MASTER TO master_user = 'replica', "
-                         f"master_host = '{Network.address(self.host)}', master_use_gtid = slave_pos, master_connect_retry = 1")
+                         f"master_host = '{Network.address(self.host)}', master_use_gtid = slave_pos, "
+                         "master_connect_retry = 1")
         self._start(primary, self.host, "--rpl-semi-sync-master-enabled=1")
         self.standby.sql("START SLAVE")
         poll(lambda: primary.sql("SHOW STATUS LIKE 'Rpl_semi_sync_master_clients'").endswith("1"), PATIENCE,
              "MariaDB's replica acknowledges")
 
     def _replica_status(self):
-        with pymysql.connect(unix_socket=self.standby.socket, user="root", cursorclass=pymysql.cursors.DictCursor) as connection:
+        with pymysql.connect(unix_socket=self.standby.socket, user="root",
+                             cursorclass=pymysql.cursors.DictCursor) as connection:
             cursor = connection.cursor()
             cursor.execute("SHOW SLAVE STATUS")
             return cursor.fetchone()
 
     def promote(self):
-        """Replaces the dead primary, as doc/operations.md says.  The new one commits alone until add_standby."""
+        """Replaces the dead primary, as doc/operations/runbook.md says.
+
+        The new one commits alone until add_standby.
+        """
         old, old_host = self.site.mariadb, self.host
         self.standby.sql("STOP SLAVE IO_THREAD")
         received = self._replica_status()["Gtid_IO_Pos"]
@@ -142,12 +150,14 @@ class MariaDbPair:
 class Site(Cluster):
     """Everything that a daemon keeps has a limit that it reaches early in the run.
 
-    The time-outs have their defaults.  Only snapshot/pause is longer, because commits on a busy machine take more than 50 ms."""
+    The time-outs have their defaults.  Only snapshot/pause is longer, because commits on a busy machine take more than
+    50 ms."""
 
     def __init__(self, directory, keep):
         """directory: for the logs.  keep: seconds for which outcomes are kept."""
         self.directory = directory
-        settings = {"lease": "10s", "heartbeat": "1s", "inquiry": "2s", "scan": "10s", "connections": 32, "mariadb": SMALL,
+        settings = {"lease": "10s", "heartbeat": "1s", "inquiry": "2s", "scan": "10s", "connections": 32,
+                    "mariadb": SMALL,
                     "postgres": ["max_wal_size=128MB", "autovacuum_naptime=10s"], "group": "keep = 256K",
                     "log": "    segment_size = 1M\n    checkpoint_size = 1M", "agent": f"    max_ended = {ENDED}",
                     "txcoord": f"transaction\n    keep = {keep}s\nsnapshot\n    pause = 1s"}
@@ -188,14 +198,16 @@ class Site(Cluster):
                  f"INSERT INTO tally VALUES {', '.join(f'({number}, 0, 0)' for number in range(tallies))};")
         self.postgres.psql("-c", f"{tally} CREATE ROLE app LOGIN; GRANT ALL ON acct, ledger, tally TO app, txagent")
         self.postgres.install(app="app")
-        self.mariadb.sql(tally + "CREATE USER app;" + "".join(f"GRANT ALL ON {name} TO app;" for name in ("acct", "ledger", "tally")))
+        self.mariadb.sql(tally + "CREATE USER app;" + "".join(f"GRANT ALL ON {name} TO app;"
+                                                              for name in ("acct", "ledger", "tally")))
         self.mariadb.install(host="%", app="app", whole_database=False)
         self.mariadb.sql("DROP USER txagent@localhost, txagent_recovery@localhost")
         self.pg.start()
         self.my.start()
         rms = self.agent_config("both").split("\nrm\n")[1]
         rms = rms.replace(self.postgres.conninfo("txagent"), f"{self.pg.conninfo} user=txagent")
-        self.sections |= dict.fromkeys(AGENTS, rms.replace(f'socket = "{self.mariadb.socket}"', f"host = {SERVICE_ADDRESS}"))
+        self.sections |= dict.fromkeys(AGENTS,
+                                       rms.replace(f'socket = "{self.mariadb.socket}"', f"host = {SERVICE_ADDRESS}"))
         self.network.new("operator", "operator", "--rm", RMS, "--names", "/bank/")
         self.network.write()
         self.variables |= {"TXCOORD": self.endpoint, "TXCOORD_KEY": self.network.key("operator"),
@@ -222,7 +234,8 @@ class Site(Cluster):
 
     def check_alive(self, name):
         if not self.processes[name].running():
-            raise Failure(f"{name} has died by itself, with status {self.processes[name].child.returncode}:\n{self.tail(name)}")
+            raise Failure(f"{name} has died by itself, with status {self.processes[name].child.returncode}:\n"
+                          f"{self.tail(name)}")
 
     def await_whole(self):
         """Waits until all replicas are up to date, and each database has an agent and a standby agent."""

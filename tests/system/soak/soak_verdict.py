@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Judges a soak from the files of its directory.  It uses no code of txcoord.
 
     run.json          the settings, and the time of the start
@@ -84,14 +85,16 @@ class Run:
         for bank, sign in zip(BANKS, (-1, 1)):
             expected = ACCOUNTS * BALANCE + sign * sum(int(row[3]) for row in ledgers[bank])
             if self.databases["balances"][bank] != expected:
-                violations.append(Violation("money", "-", f"{bank} has {self.databases['balances'][bank]}, its ledger says {expected}"))
+                violations.append(Violation("money", "-", f"{bank} has {self.databases['balances'][bank]}, "
+                                            f"its ledger says {expected}"))
         for pg, my in zip(*(self.databases["tallies"][bank] for bank in BANKS)):
             if int(pg[0]) + int(my[0]) != 0 or pg[1] != my[1]:
                 violations.append(Violation("torn", "-", f"a writer of snapshot_load has {pg} and {my}"))
         booked = {row[0] for row in ledgers[BANKS[0]]}
         guarded = sum(one.gtrid in booked for one in self.transfers["locks"])
         if guarded != self.databases["counter"]:
-            violations.append(Violation("lock", "-", f"{guarded} guarded transfers have counted to {self.databases['counter']}"))
+            violations.append(Violation("lock", "-",
+                                        f"{guarded} guarded transfers have counted to {self.databases['counter']}"))
         return violations
 
     # --- growth
@@ -138,7 +141,8 @@ class Run:
         for measure, noise in NOISE.items():
             for name, levels in self.levels(measure).items():
                 if len(levels) < PARTS:
-                    violations.append(Violation("unmeasured", name, f"{measure} has no samples in a part of the last stretch"))
+                    violations.append(Violation("unmeasured", name,
+                                                f"{measure} has no samples in a part of the last stretch"))
                 elif all(later - earlier > noise for earlier, later in zip(levels, levels[1:])):
                     violations.append(Violation("growth", name, f"{measure}: {', '.join(map(str, levels))}"))
         return violations

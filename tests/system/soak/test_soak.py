@@ -1,4 +1,5 @@
-"""Runs the soak, and leaves its report in the build directory.  doc/bank.md explains the variables."""
+# SPDX-License-Identifier: Apache-2.0
+"""Runs the soak, and leaves its report in the build directory.  doc/internals/bank.md explains the variables."""
 import os
 import shutil
 import subprocess
@@ -16,4 +17,5 @@ def test_the_soak():
     shutil.rmtree("soak", ignore_errors=True)
     options = [f"--{name}={value}" for name in ("seed", "rate", "gap")
                if (value := os.environ.get(f"TXC_SOAK_{name.upper()}"))]
-    subprocess.run([f"{TOP}/tests/system/soak/soak", os.path.abspath("soak"), f"--duration={SECONDS}", *options], check=True)
+    subprocess.run([f"{TOP}/tests/system/soak/soak", os.path.abspath("soak"), f"--duration={SECONDS}", *options],
+                   check=True)

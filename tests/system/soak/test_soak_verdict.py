@@ -1,4 +1,6 @@
-"""The soak's verdict finds each kind of error that is planted in the files of a small run, and nothing in the clean one."""
+# SPDX-License-Identifier: Apache-2.0
+"""The soak's verdict finds each kind of error that is planted in the files of a small run, and nothing in the clean
+one."""
 import json
 
 import pytest
@@ -13,7 +15,8 @@ REFUSED = ["refused", 1, 2, 5]
 
 def transfer(gtrid, second, code):
     now = second * 10**9
-    return f"1 {now} begin {gtrid} t 1 2 5\n1 {now + 1} call commit {gtrid} completed\n1 {now + 2} ret commit {gtrid} {code}\n"
+    return f"1 {now} begin {gtrid} t 1 2 5\n1 {now + 1} call commit {gtrid} completed\n" \
+        f"1 {now + 2} ret commit {gtrid} {code}\n"
 
 
 def flat(_):
@@ -26,7 +29,8 @@ def judge(tmp_path):
         """Returns the kinds of the violations, and the exit status.  growing: measure -> its values at a second."""
         measures = dict.fromkeys(("memory", "descriptors", "disk", "markers"), flat) | (growing or {})
         databases = {"time": DURATION, "is_final": True, "ledgers": {"bank_pg": pg, "bank_my": my}, "counter": 1,
-                     "balances": {"bank_pg": ACCOUNTS * BALANCE - 5 * len(pg), "bank_my": ACCOUNTS * BALANCE + 5 * len(my)},
+                     "balances": {"bank_pg": ACCOUNTS * BALANCE - 5 * len(pg),
+                                  "bank_my": ACCOUNTS * BALANCE + 5 * len(my)},
                      "tallies": {"bank_pg": [[-3, 3]], "bank_my": [[3, 3]]}} | databases
         objects = {"run.json": [{"start": 0, "duration": DURATION, "seed": 1, "keep": 60, "settle": 100}],
                    "databases.json": [databases], "events.jsonl": events,
@@ -61,7 +65,8 @@ def test_a_planted_error_fails_the_run(judge, kind, planted):
     assert judge(**planted) == ({kind}, 1)
 
 
-@pytest.mark.parametrize("measure, each_second", [("memory", 2000), ("descriptors", 0.02), ("disk", 1000), ("markers", 0.5)])
+@pytest.mark.parametrize("measure, each_second",
+                         [("memory", 2000), ("descriptors", 0.02), ("disk", 1000), ("markers", 0.5)])
 def test_a_leak_fails_the_run(judge, measure, each_second):
     assert judge(growing={measure: lambda now: {"txgate": int(now * each_second)}}) == ({"growth"}, 1)
 

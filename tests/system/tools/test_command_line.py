@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The habits of the command-line programs: help, suggestions, completion, and what they do at a terminal."""
 import csv
 import io
@@ -79,8 +80,9 @@ def test_member_add_is_repeated_and_takes_a_late_answer(tmp_path):
             assert (txctl.stdout.read(), txctl.wait()) == ("added\n", 0)
 
 
-@pytest.mark.parametrize("url", ["postgres://me:open@sesame@127.0.0.1:1/bank", "postgres://me:sesame/1@127.0.0.1:1/bank",
-                                 "mysql://me:sesame/1@127.0.0.1:1/bank", "mysql://me:1?sesame@127.0.0.1:1/bank"])
+@pytest.mark.parametrize("url",
+                         ["postgres://me:open@sesame@127.0.0.1:1/bank", "postgres://me:sesame/1@127.0.0.1:1/bank",
+                          "mysql://me:sesame/1@127.0.0.1:1/bank", "mysql://me:1?sesame@127.0.0.1:1/bank"])
 def test_no_part_of_a_password_is_taken_for_a_host(url, tmp_path):
     for command in ["setup", url], ["init", tmp_path / "cluster", "--replicas", "127.0.0.1", f"bank={url}"]:
         done = run("txctl", *command, "--plugins", "plugins/pgsql/.libs:plugins/mysql/.libs")
@@ -246,8 +248,8 @@ def test_a_table_fits_the_terminal_and_never_cuts_a_word(cluster):
 ])
 def test_json_and_csv_keep_every_value(cluster, rm, columns):
     big = "123456789012345678901234567890.123456789"
-    script = ("-c", "\\begin", "-c", f"@{rm} SELECT {columns}, NULL AS nil, '' AS blank, {big} AS n, 9007199254740993 AS n",
-              "-c", "\\commit")
+    script = ("-c", "\\begin", "-c",
+              f"@{rm} SELECT {columns}, NULL AS nil, '' AS blank, {big} AS n, 9007199254740993 AS n", "-c", "\\commit")
     row = {"text": 'a "b",\nc\\', "bytes": "\\x4100ff", "letter": "\\x41", "nil": None, "blank": "", "n": big,
            "n_2": "9007199254740993"}
     assert json.loads(query(cluster, "--json", *script)) == [row]
@@ -265,10 +267,13 @@ def test_a_script_that_is_not_read_whole_runs_no_cut_statement(cluster, tmp_path
 
 def test_a_closed_standard_error_is_not_replaced_by_a_file_of_the_log(cluster):
     endpoint, log = f"ipc://{cluster.path('closed')}", cluster.path("closed-log")
-    config = cluster.write("closed.cfg", f"coordinator\n    listen = {endpoint}\ngroup\n    init = 1\nlog\n    directory = {log}\n")
-    with subprocess.Popen(["sh", "-c", 'exec "$@" <&- >&- 2>&-', "sh", path_of("txcoord"), "--config", config]) as daemon:
+    config = cluster.write("closed.cfg",
+                           f"coordinator\n    listen = {endpoint}\ngroup\n    init = 1\nlog\n    directory = {log}\n")
+    with subprocess.Popen(["sh", "-c", 'exec "$@" <&- >&- 2>&-', "sh", path_of("txcoord"), "--config",
+                           config]) as daemon:
         try:
-            poll(lambda: run("txctl", "-C", endpoint, "member", "list").returncode == 0, PATIENCE, "the coordinator answers")
+            poll(lambda: run("txctl", "-C", endpoint, "member", "list").returncode == 0, PATIENCE,
+                 "the coordinator answers")
         finally:
             daemon.terminate()
     assert not [file for file in Path(log).iterdir() if b"listening" in file.read_bytes()]
@@ -327,7 +332,8 @@ def test_a_snapshot_has_its_prompt_and_does_not_change(cluster):
     shell.expect("is a snapshot of bank_.., bank_..")
     shell.expect_exact("txsql snapshot> ")
     cluster.mariadb.sql("UPDATE acct SET bal = bal + 1 WHERE id = 1")
-    for line, *answers in [(f"@bank_my {balance};", before), ("\\snapshot", "already open", "txsql snapshot> "), ("\\commit", "txsql> "),
+    for line, *answers in [(f"@bank_my {balance};", before), ("\\snapshot", "already open", "txsql snapshot> "),
+                           ("\\commit", "txsql> "),
                            ("\\snapshot nowhere", "TXC_ENORM", "txsql> "), ("\\begin", "txsql*> ")]:
         shell.sendline(line)
         for answer in answers:
@@ -371,7 +377,8 @@ def test_ctrl_c_while_the_rows_are_printed_prevents_the_commit(cluster):
     assert cluster.postgres.psql("-c", balance) == before
 
 
-@pytest.mark.parametrize("rm, pattern", [("bank_pg", r"SELECT pg_terminate_backend\(\d+\);"), ("bank_my", r"KILL \d+;")])
+@pytest.mark.parametrize("rm, pattern",
+                         [("bank_pg", r"SELECT pg_terminate_backend\(\d+\);"), ("bank_my", r"KILL \d+;")])
 def test_waits_gives_the_statement_that_ends_the_wait(cluster, rm, pattern):
     driver = pytest.importorskip("psycopg2" if rm == "bank_pg" else "pymysql")
     blocker = (driver.connect(cluster.postgres.conninfo("postgres", "bank")) if rm == "bank_pg" else
@@ -380,7 +387,8 @@ def test_waits_gives_the_statement_that_ends_the_wait(cluster, rm, pattern):
     blocker.cursor().execute(update)
     shell = sql_shell(cluster)
     shell.sendline(f"@{rm} {update}; \\quit")
-    remedy = poll(lambda: re.search(r"remedy: .* end it in (\w+): (.*)", cluster.txctl("waits")[1]), PATIENCE, "a remedy")
+    remedy = poll(lambda: re.search(r"remedy: .* end it in (\w+): (.*)", cluster.txctl("waits")[1]), PATIENCE,
+                  "a remedy")
     assert remedy[1] == rm and re.fullmatch(pattern, remedy[2])
     if rm == "bank_pg":
         cluster.postgres.psql("-c", remedy[2])

@@ -1,5 +1,6 @@
-"""The console of txgate in a real browser: each page of a healthy cluster, with locks that are waited for, with a transaction
-in doubt, and with a replica down.
+# SPDX-License-Identifier: Apache-2.0
+"""The console of txgate in a real browser: each page of a healthy cluster, with locks that are waited for, with a
+transaction in doubt, and with a replica down.
 
 The pictures of all pages are left in tests/system/tools/console.png/ there.
 """
@@ -38,12 +39,15 @@ class Browser:
     def _show(self, picture, *arguments):
         """Chromium sometimes hangs after a slow page has got all its answers.  It gets another try if txgate answers.
 
-        It was seen to hang only when it was asked for a picture.  The tests judge the text, so further tries take none."""
+        It was seen to hang only when it was asked for a picture.  The tests judge the text, so further tries take
+        none."""
         for screenshot in ([f"--screenshot={picture}"], [], []):
             try:
                 return subprocess.run(
-                    [self.program, "--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run",
-                     "--disable-background-networking", "--disable-component-update", "--disable-sync", "--hide-scrollbars",
+                    [self.program, "--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
+                     "--no-first-run",
+                     "--disable-background-networking", "--disable-component-update", "--disable-sync",
+                     "--hide-scrollbars",
                      f"--user-data-dir={self.folder}", "--virtual-time-budget=3000", *screenshot, *arguments],
                     capture_output=True, text=True, timeout=60, check=False)
             except subprocess.TimeoutExpired:
@@ -54,9 +58,11 @@ class Browser:
     def see(self, page, name, size=WIDE, dark=False):
         """What a page says, as text; its picture is kept."""
         picture = os.path.join(PICTURES, f"{name}.png")
-        done = self._show(picture, f"--window-size={size[0]},{size[1]}", f"--blink-settings=preferredColorScheme={0 if dark else 1}",
+        done = self._show(picture, f"--window-size={size[0]},{size[1]}",
+                          f"--blink-settings=preferredColorScheme={0 if dark else 1}",
                           "--dump-dom", f"http://{self.address}/#{self.login}{page}")
-        main = re.search(r'<main id="page" tabindex="-1">.*</main>|<form id="login" class="card">.*</form>', done.stdout, re.DOTALL)
+        main = re.search(r'<main id="page" tabindex="-1">.*</main>|<form id="login" class="card">.*</form>',
+                         done.stdout, re.DOTALL)
         assert main, f"{page} is shown: {done.stderr[-500:] + done.stdout[-500:]}"
         return re.sub(r"\s+", " ", html.unescape(re.sub("<[^>]*>", " ", main.group(0))))
 
@@ -88,7 +94,8 @@ def browser(cluster):
     port = free_port()
     address = f"127.0.0.1:{port}"
     program = cluster.program("src/txgate/txgate")
-    cluster.processes["txgate"] = Process([program, "--listen", address, "--coordinator", cluster.endpoint], cluster.path("txgate.log"))
+    cluster.processes["txgate"] = Process([program, "--listen", address, "--coordinator", cluster.endpoint],
+                                          cluster.path("txgate.log"))
     poll(lambda: listens(port), 30, "txgate listens")
     os.makedirs(PICTURES, exist_ok=True)
     browser = Browser(cluster, address)
@@ -98,7 +105,8 @@ def browser(cluster):
 
 
 def test_a_healthy_cluster(browser):
-    says(browser, "cluster", "healthy-cluster", "All is well", "bank_pg up agent_pg", "bank_my up agent_my", "1 leading|leading", "following")
+    says(browser, "cluster", "healthy-cluster", "All is well", "bank_pg up agent_pg", "bank_my up agent_my",
+         "1 leading|leading", "following")
     says(browser, "transactions", "healthy-transactions", r"Open \(0\)")
     says(browser, "doubt", "healthy-doubt", "Nothing is in doubt")
     says(browser, "waits", "healthy-waits", "Nobody waits for a lock")
@@ -108,14 +116,16 @@ def test_a_healthy_cluster(browser):
 def test_a_setting_that_can_lose_branches(cluster, browser):
     cluster.mariadb.sql("SET GLOBAL innodb_flush_log_at_trx_commit = 2")
     poll(lambda: "innodb_flush_log_at_trx_commit is not 1" in cluster.txctl("doctor")[1], 60, "the agent has seen it")
-    says(browser, "cluster", "warning-cluster", "problem", "bank_my: innodb_flush_log_at_trx_commit is not 1", "txctl doctor")
+    says(browser, "cluster", "warning-cluster", "problem", "bank_my: innodb_flush_log_at_trx_commit is not 1",
+         "txctl doctor")
     cluster.mariadb.sql("SET GLOBAL innodb_flush_log_at_trx_commit = 1")
     poll(lambda: cluster.txctl("doctor")[0] == 0, 60, "the warning is gone")
 
 
 def test_a_browser_logs_in_with_a_monitor_key(cluster):
     gate = Gate(cluster, name="locked").start()
-    for name, key, text in (("login-refused", gate.key, "Log in"), ("login-cluster", gate.new_key("monitor", "anna"), "bank_pg up agent_pg")):
+    for name, key, text in (("login-refused", gate.key, "Log in"),
+                            ("login-cluster", gate.new_key("monitor", "anna"), "bank_pg up agent_pg")):
         login = f"key={urllib.parse.quote(key, safe='')}&page="
         says(Browser(cluster, f"127.0.0.1:{gate.port}", login), "cluster", name, text)
 
@@ -173,7 +183,8 @@ def test_a_transaction_in_doubt(cluster, browser):
     cause = "the server is read-only"
     for page in PAGES[:3]:
         says(browser, page, f"doubt-{page}", cause, transfer.gtrid)
-    says(browser, "cluster", "doubt-cluster", "bank_my: down for", "has been in doubt for", r"txctl show txc-", "SET GLOBAL read_only=0")
+    says(browser, "cluster", "doubt-cluster", "bank_my: down for", "has been in doubt for", r"txctl show txc-",
+         "SET GLOBAL read_only=0")
     says(browser, f"tx/{transfer.gtrid}", "doubt-transaction", "committing|committed", "Timeline", cause)
     says(browser, "doubt", "doubt-phone", cause, size=PHONE)
     cluster.mariadb.sql("SET GLOBAL read_only = 0")
@@ -185,9 +196,11 @@ def test_a_transaction_in_doubt(cluster, browser):
 def test_a_branch_of_another_cluster(cluster, browser):
     gtrid = "txc-00000000deadbeef.7.1p"
     gid = f"{gtrid}:bank_pg.00000000000000a1"
-    cluster.postgres.psql("-c", "SET SESSION AUTHORIZATION txagent", "-c", "BEGIN", "-c", f"PREPARE TRANSACTION '{gid}'")
+    cluster.postgres.psql("-c", "SET SESSION AUTHORIZATION txagent", "-c", "BEGIN", "-c",
+                          f"PREPARE TRANSACTION '{gid}'")
     poll(lambda: gtrid in cluster.txctl("in-doubt")[1], 60, "the agent finds the branch")
-    says(browser, "doubt", "foreign-doubt", "An operator must decide", f"{gtrid} belongs to another cluster", f"resolve {gtrid}")
+    says(browser, "doubt", "foreign-doubt", "An operator must decide", f"{gtrid} belongs to another cluster",
+         f"resolve {gtrid}")
     cluster.postgres.psql("-c", f"ROLLBACK PREPARED '{gid}'")
 
 
@@ -222,6 +235,7 @@ def test_a_replica_that_is_down(cluster, browser):
     leader = cluster.group.leader()
     follower = next(number for number in cluster.group.running() if number != leader)
     cluster.group.kill(follower)
-    says(browser, "cluster", "replica-cluster", f"replica {follower}: it does not answer", f"txctl member remove {follower}")
+    says(browser, "cluster", "replica-cluster", f"replica {follower}: it does not answer",
+         f"txctl member remove {follower}")
     cluster.group.kill(leader)
     says(browser, "cluster", "leaderless-cluster", "No leader serves the group", "txctl status")

@@ -1,4 +1,6 @@
-"""What the console gets from txgate: commits, rollbacks and their reasons, doctor's checks, and why a key does not work.
+# SPDX-License-Identifier: Apache-2.0
+"""What the console gets from txgate: commits, rollbacks and their reasons, doctor's checks, and why a key does not
+work.
 
 test_console.py looks at the pages in a browser.
 """
@@ -27,7 +29,8 @@ def cluster():
     keys.new("monitor", "stranger")
     del keys.lines["stranger"]
     keys.write()
-    with Cluster(agents=("both",), replicas=3, network=keys, settings={"lease": "60s", "group": "election = 1s"}) as cluster:
+    with Cluster(agents=("both",), replicas=3, network=keys,
+                 settings={"lease": "60s", "group": "election = 1s"}) as cluster:
         cluster.variables = {"TXCOORD_KEY": keys.key("txgate"), "TXCOORD_KEYRING": keys.keyring}
         cluster.start_databases(rows=10)
         cluster.postgres.psql("-c", "CREATE ROLE app LOGIN; GRANT SELECT, INSERT, UPDATE ON acct TO app")
@@ -49,7 +52,8 @@ def client(cluster):
 
 @pytest.fixture
 def connection(cluster):
-    with contextlib.closing(psycopg2.connect(cluster.postgres.conninfo("app"), connection_factory=txcoord.psycopg2.Connection)) as own:
+    with contextlib.closing(psycopg2.connect(cluster.postgres.conninfo("app"),
+                                             connection_factory=txcoord.psycopg2.Connection)) as own:
         yield own
 
 
@@ -87,7 +91,8 @@ def await_total(gate, key, since_ms, expected):
 
 
 def await_rollback(gate, gtrid, reason):
-    return poll(lambda: next((one for one in state(gate)["rollbacks"] if one["gtrid"] == gtrid and reason in one["reason"]), None),
+    return poll(lambda: next((one for one in state(gate)["rollbacks"] if one["gtrid"] == gtrid and
+                              reason in one["reason"]), None),
                 60, f"the rollback is listed with '{reason}'")
 
 
@@ -124,8 +129,8 @@ def test_commits_outlive_the_leader_and_do_not_count_again_when_it_returns(clust
 
 def test_a_snapshot_is_listed_as_one_and_its_end_is_no_rollback(gate, client):
     with client.snapshot("bank_pg", "bank_my") as reader:
-        poll(lambda: [one["state"] for one in state(gate)["branches"] if one["gtrid"] == reader.gtrid] == ["snapshot"] * 2,
-             60, "both branches are listed as snapshots")
+        poll(lambda: [one["state"] for one in state(gate)["branches"] if one["gtrid"] == reader.gtrid] ==
+             ["snapshot"] * 2, 60, "both branches are listed as snapshots")
     with pytest.raises(txcoord.Error), client.begin() as tx:
         tx.execute("bank_pg", "SELECT 1 / 0")
     poll(lambda: all(one["gtrid"] != reader.gtrid for one in state(gate)["branches"]), 60, "the snapshot has ended")
@@ -168,7 +173,8 @@ def test_rollbacks_on_own_connections_count_once_and_have_their_reasons(gate, cl
     with pytest.raises(psycopg2.DataError), begin("mixed") as mixed:  # the agent sees this rollback, too
         mixed.execute("bank_my", UPDATE)
         connection.cursor().execute("SELECT 1 / 0")
-    for tx, name, reason in ((failed, "failed", "division by zero"), (regretted, "regretted", "the application has rolled"),
+    for tx, name, reason in ((failed, "failed", "division by zero"),
+                             (regretted, "regretted", "the application has rolled"),
                              (dropped, "dropped", "the application has rolled"), (refused, "refused", "out of stock"),
                              (mixed, "mixed", "division by zero")):
         assert await_rollback(gate, tx.gtrid, reason)["label"] == name
@@ -181,7 +187,8 @@ def test_a_failed_flush_of_sqlalchemy_is_listed_with_the_error_of_the_database(c
         id = sqlalchemy.Column(sqlalchemy.Integer, primary_key=True)
         bal = sqlalchemy.Column(sqlalchemy.Integer)
 
-    engine = sqlalchemy.create_engine("postgresql+psycopg2://", creator=lambda: psycopg2.connect(cluster.postgres.conninfo("app")),
+    engine = sqlalchemy.create_engine("postgresql+psycopg2://",
+                                      creator=lambda: psycopg2.connect(cluster.postgres.conninfo("app")),
                                       poolclass=sqlalchemy.pool.NullPool, future=True)
     with sqlalchemy.orm.Session(engine, future=True) as session, pytest.raises(sqlalchemy.exc.IntegrityError):
         with txcoord.sqlalchemy.begin(client, session, {engine: "bank_pg"}, name="open account") as gtrid:

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """txcoord dev: the first start, the ways to stop it, recovery, and URLs as people write them."""
 import contextlib
 import json
@@ -36,7 +37,8 @@ def run_or_crash(steps):
         os.kill(os.getpid(), signal.SIGKILL)
     run(steps)
 txcoord.transaction.run_steps = run_or_crash
-pg, my = (sqlalchemy.create_engine(url, future=True).connect() for url in (pg_url, my_url.replace("mysql", "mysql+pymysql", 1)))
+pg, my = (sqlalchemy.create_engine(url, future=True).connect()
+          for url in (pg_url, my_url.replace("mysql", "mysql+pymysql", 1)))
 with txcoord.Client(endpoint) as client, client.begin() as tx:
     for name, connection in ("shop", pg), ("billing", my):
         tx.enlist(name, connection)
@@ -57,20 +59,21 @@ def start(tmp_path):
     """Starts txcoord dev in the test's directory."""
     with contextlib.ExitStack() as stack:
         def run(*arguments, before=(), **options):
-            return stack.enter_context(Dev([*before, f"{BUILD}/src/txcoord/txcoord", "dev", *arguments], tmp_path, **options))
+            return stack.enter_context(Dev([*before, f"{BUILD}/src/txcoord/txcoord", "dev", *arguments], tmp_path,
+                                           **options))
         yield run
 
 
 def tool(dev, name, *arguments, text=""):
-    return subprocess.run([f"{BUILD}/src/{name}/{name}", *arguments], input=text, capture_output=True, text=True, timeout=120,
-                          env=os.environ | {"TXCOORD": dev.endpoint}, check=False)
+    return subprocess.run([f"{BUILD}/src/{name}/{name}", *arguments], input=text, capture_output=True, text=True,
+                          timeout=120, env=os.environ | {"TXCOORD": dev.endpoint}, check=False)
 
 
 def paste_example(dev):
     """Types the example at Python's prompt, and returns the names of the databases that have answered."""
     example = dev.field(r"^(import txcoord.*?\n\n)")
-    done = subprocess.run([sys.executable, "-iq"], input=example, capture_output=True, text=True, timeout=120, cwd="/", check=True,
-                          env={name: value for name, value in PYTHON.items() if name != "PGPORT"})
+    done = subprocess.run([sys.executable, "-iq"], input=example, capture_output=True, text=True, timeout=120, cwd="/",
+                          check=True, env={name: value for name, value in PYTHON.items() if name != "PGPORT"})
     assert done.stdout.endswith("committed\n") and "Error" not in done.stderr, done.stderr
     return [line.split()[0] for line in done.stdout.splitlines()[:-1]]
 
@@ -115,21 +118,25 @@ def test_first_and_second_start(servers, start, tmp_path):
     dev = start(servers.pg_url, servers.my_url, typed="y\n").ready()
     assert "txctl doctor has found no problem" in dev.said()
     assert paste_example(dev) == ["shop", "billing"]
-    assert not servers.my("SELECT User FROM mysql.user WHERE User LIKE 'txdev%' AND Host = '%'"), "only this machine can log in"
+    assert not servers.my("SELECT User FROM mysql.user WHERE User LIKE 'txdev%' AND Host = '%'"), \
+        "only this machine can log in"
 
     before = counters(servers)
-    assert transfer(dev, servers.pg_url, servers.my_url) == 0, "the accounts of the URLs may enlist, although one is a superuser"
+    assert transfer(dev, servers.pg_url, servers.my_url) == 0, \
+        "the accounts of the URLs may enlist, although one is a superuser"
     assert counters(servers) == (before[0] + 1, before[1] + 1)
 
     for run in servers.pg, servers.my:
         run("CREATE TABLE later (n int)")
-    done = tool(dev, "txsql", text="\\begin\n@shop INSERT INTO later VALUES (1);\n@billing INSERT INTO later VALUES (1);\n\\commit\n")
+    done = tool(dev, "txsql",
+                text="\\begin\n@shop INSERT INTO later VALUES (1);\n@billing INSERT INTO later VALUES (1);\n\\commit\n")
     assert done.returncode == 0, done
 
     console, key = dev.field(r"Console +(\S+)"), dev.field(r"'Authorization: Bearer (\S+)'")
     http = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     assert b"<html" in http.open(console).read()
-    request = urllib.request.Request(f"{console}v1/transactions", b"{}", {"Authorization": f"Bearer {key}", "Content-Type": "application/json"})
+    request = urllib.request.Request(f"{console}v1/transactions", b"{}",
+                                     {"Authorization": f"Bearer {key}", "Content-Type": "application/json"})
     assert json.load(http.open(request))["id"].startswith("txc-")
 
     state = tmp_path / ".txcoord"
@@ -196,7 +203,8 @@ def test_branches_of_a_deleted_directory_are_reported_and_can_be_ended(servers, 
     advice = tool(dev, "txctl", "in-doubt").stdout
     (command,) = re.findall(r"txctl (resolve.*)", advice)
     refused = tool(dev, "txctl", "--yes", *shlex.split(command))
-    done = tool(dev, "txctl", "--yes", *shlex.split(re.search(r"txctl (resolve .* rollback --force)", refused.stderr)[1]))
+    done = tool(dev, "txctl", "--yes",
+                *shlex.split(re.search(r"txctl (resolve .* rollback --force)", refused.stderr)[1]))
     assert done.returncode == 0, done
     poll(lambda: servers.prepared() == (0, 0), 60, f"the branches end after\n{advice}")
 
@@ -261,13 +269,15 @@ def test_the_manual_says_how_another_account_can_enlist(servers, start, tmp_path
     servers.my(f"CREATE USER app IDENTIFIED BY '{PASSWORD}'; GRANT ALL ON counter TO app")
     urls = {"shop": servers.pg_url, "billing": servers.my_url}
     assert start("--yes", *urls.values()).ready().stop() == 0
-    command = re.search(r"^txctl (setup .*)", Path(TOP, "doc/man/txcoord-dev.1").read_text().replace("\\-", "-"), re.MULTILINE)[1]
+    command = re.search(r"^txctl (setup .*)", Path(TOP, "doc/man/txcoord-dev.1").read_text().replace("\\-", "-"),
+                        re.MULTILINE)[1]
     for name, url in urls.items():
         filled = command.replace("NAME", name).replace("ACCOUNT", "app").replace("URL", shlex.quote(url))
         plugins = f"--plugins={BUILD}/plugins/pgsql/.libs:{BUILD}/plugins/mysql/.libs"
         subprocess.run(f"{BUILD}/src/txctl/txctl {filled} {plugins}", shell=True, cwd=tmp_path, check=True)
     dev = start(*urls.values()).ready()
-    assert transfer(dev, servers.pg_url.replace("//postgres:", "//app:"), servers.my_url.replace("//admin:", "//app:")) == 0
+    assert transfer(dev, servers.pg_url.replace("//postgres:", "//app:"),
+                    servers.my_url.replace("//admin:", "//app:")) == 0
     assert paste_example(dev) == list(urls)
 
 
@@ -277,7 +287,8 @@ def test_all_refused_logins_are_reported_with_a_remedy_that_works(servers, start
     assert "database 1" in refusal(dev) and "database 2" in dev.said()
     servers.pg(dev.field(r'psql -c "(.*?)"$').replace("'SECRET'", "'sesame'"))
     servers.my(dev.field(r'mysql -e "(.*?)"$').replace("\\\n", "").replace("'SECRET'", "'sesame'"))
-    assert start("--yes", *(re.sub(r"//.*@", "//dev:sesame@", url) for url in (servers.pg_url, servers.my_url))).ready().stop() == 0
+    assert start("--yes", *(re.sub(r"//.*@", "//dev:sesame@", url)
+                            for url in (servers.pg_url, servers.my_url))).ready().stop() == 0
 
 
 def test_the_tools_beside_the_directory_say_how_to_reach_it(servers, start, tmp_path):
@@ -286,7 +297,8 @@ def test_the_tools_beside_the_directory_say_how_to_reach_it(servers, start, tmp_
     start("--yes", servers.my_url).ready()
 
     def run(command):
-        return subprocess.run(command, shell=True, cwd=tmp_path, capture_output=True, text=True, timeout=120, check=False)
+        return subprocess.run(command, shell=True, cwd=tmp_path, capture_output=True, text=True, timeout=120,
+                              check=False)
 
     for command in f"{BUILD}/src/txsql/txsql -c '@billing SELECT 1'", f"{BUILD}/src/txctl/txctl status":
         advice = re.search(r"export TXCOORD=.*", run(command).stderr)
@@ -307,8 +319,10 @@ def test_a_missing_password_is_asked_for(servers, start):
     ("postgresql://me:open@sesame@host/shop", "%40"), ("postgresql://me:sesame/1@host/shop", "%2F"),
     ("mysql://me:1?sesame@host/shop", "%3F"), ("postgresql://me:sesame%zz@host/shop", "%25"),
     ("mysql://me:sesame%zz@host/shop", "%25"), ("postgresql://me:sesame@[::1/shop", "IPv6"),
-    ("postgresql://me:sesame@host/shop?ssl_mode=1", "ssl_mode"), ("postgresql://me:sesame@127.0.0.1:1/shop", "cannot connect"),
-    ("postgresql://me:sesame@host/shop?schema=public", "leave it out"), ("mysql://me:sesame@host/shop?ssl-mode=REQUIRED", "ssl_ca=FILE"),
+    ("postgresql://me:sesame@host/shop?ssl_mode=1", "ssl_mode"),
+    ("postgresql://me:sesame@127.0.0.1:1/shop", "cannot connect"),
+    ("postgresql://me:sesame@host/shop?schema=public", "leave it out"),
+    ("mysql://me:sesame@host/shop?ssl-mode=REQUIRED", "ssl_ca=FILE"),
     ("mysql://me:sesame@127.0.0.1:1/shop?", "cannot connect"),
     ("oracle://me:sesame@host/shop", "must begin with"), ("password=sesame dbname=shop", "must begin with"),
     ("Shop=postgresql://me:sesame@host/shop", "a-z")])
@@ -357,14 +371,16 @@ def test_it_says_what_a_new_postgresql_needs(servers, start):
     try:
         dev = start("--yes", url)
         assert "max_prepared_transactions is 0" in refusal(dev)
-        assert server.psql("-c", "SELECT count(*) FROM pg_roles WHERE rolname LIKE 'txdev%'", database="postgres") == "0"
+        assert server.psql("-c", "SELECT count(*) FROM pg_roles WHERE rolname LIKE 'txdev%'",
+                           database="postgres") == "0"
         server.psql("-c", dev.field(r"(ALTER SYSTEM.*?;)"), database="postgres")
         server.stop()
         server.start()
 
         dev = start("--yes", url)
         assert "pg_hba.conf" in refusal(dev)
-        assert (dev.cwd / dev.field(r"^  rm (\S+)")).exists(), "the other remedy, TCP, needs the name for another address"
+        assert (dev.cwd / dev.field(r"^  rm (\S+)")).exists(), \
+            "the other remedy, TCP, needs the name for another address"
         hba.write_text(dev.field(r"^  (local all .*?\n)") + hba.read_text())
         server.stop()
         server.start()

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """txsql and txctl against a coordinator and in-memory resource managers: results, exit statuses, what operators see."""
 import json
 import re

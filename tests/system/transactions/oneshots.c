@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * oneshots ENDPOINT JSON - runs one-shot transactions, each in a thread of its own, for test_oneshot.py.
  *

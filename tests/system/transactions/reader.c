@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * reader ENDPOINT - makes the calls of a snapshot for test_snapshot_in_c.py.
  *

@@ -1,6 +1,8 @@
+# SPDX-License-Identifier: Apache-2.0
 """What goes wrong at an agent with real databases, and whether the error says what to do: nothing lost, no crash.
 
-(What goes wrong at the coordinator is in tests/system/coordinator/test_daemon.py; wrong values of every key in the unit tests.)
+(What goes wrong at the coordinator is in tests/system/coordinator/test_daemon.py; wrong values of every key in the unit
+tests.)
 """
 import os
 import socket
@@ -109,16 +111,18 @@ def answer(cluster, kind, sql, *params):
             return [tuple(row) for row in tx.execute(f"bank_{kind}", sql, params)]
     except txcoord.Error as error:
         assert cluster.processes[f"agent_{kind}"].running(), f"the agent survives {sql[:60]}: {error}"
-        assert error.code in (txcoord.Code.ERM, txcoord.Code.EREFUSED), f"the database or the screen answers {sql[:60]}: {error}"
+        assert error.code in (txcoord.Code.ERM, txcoord.Code.EREFUSED), \
+            f"the database or the screen answers {sql[:60]}: {error}"
         return error
 
 
 def test_no_deep_statement_ends_the_agent(cluster):
     """The database may refuse each of these.  The largest depth fills a statement of 1 MB."""
     assert answer(cluster, "pg", "SELECT " + "NOT " * 550 + "true") == [(True,)], "550 NOTs"
-    nestings = (("NOT ", "true", ""), ("- ", "1", ""), ("(", "1", ")"), ("", "1", "+1"), ("", "1", " IS NULL"), ("(SELECT ", "1", ")"),
-                ("CASE WHEN true THEN ", "1", " END"), ("abs(", "1", ")"), ("CAST(", "1", " AS char)"), ("ARRAY[", "1", "]"),
-                ("", "1", "::int"), ("", "1", " UNION SELECT 1"), ("/* ", "", "*/ "))
+    nestings = (("NOT ", "true", ""), ("- ", "1", ""), ("(", "1", ")"), ("", "1", "+1"), ("", "1", " IS NULL"),
+                ("(SELECT ", "1", ")"),
+                ("CASE WHEN true THEN ", "1", " END"), ("abs(", "1", ")"), ("CAST(", "1", " AS char)"),
+                ("ARRAY[", "1", "]"), ("", "1", "::int"), ("", "1", " UNION SELECT 1"), ("/* ", "", "*/ "))
     for before, middle, after in nestings:
         for kind, depth in (("pg", 330), ("pg", 990), ("pg", 1000000 // len(before + after)), ("my", 990)):
             answer(cluster, kind, f"SELECT {before * depth}{middle}{after * depth}")
@@ -213,22 +217,26 @@ def test_wrong_password_for_postgresql(cluster):
     with open(hba, "w", encoding="utf-8") as file:
         file.write("local all guest scram-sha-256\n" + rest)
     cluster.postgres.psql("-c", "SELECT pg_reload_conf()")
-    poll(lambda: cluster.postgres.rows("SELECT 1 FROM pg_hba_file_rules WHERE 'guest' = ANY (user_name)"), 30, "pg_hba.conf")
+    poll(lambda: cluster.postgres.rows("SELECT 1 FROM pg_hba_file_rules WHERE 'guest' = ANY (user_name)"), 30,
+         "pg_hba.conf")
     wrong_password(cluster, "pg", {"user=txagent dbname=bank": "user=guest dbname=guests"},
                    {"error": "password authentication failed"})
 
 
 def test_wrong_password_for_mariadb(cluster):
-    cluster.mariadb.sql("CREATE DATABASE guests; CREATE USER guest@localhost IDENTIFIED BY 'open sesame'", database=None)
+    cluster.mariadb.sql("CREATE DATABASE guests; CREATE USER guest@localhost IDENTIFIED BY 'open sesame'",
+                        database=None)
     cluster.mariadb.install("guests", agent="guest")
-    wrong_password(cluster, "my", {"user = txagent": "user = guest", "database = bank": "database = guests"}, {"error": "Access denied"})
+    wrong_password(cluster, "my", {"user = txagent": "user = guest", "database = bank": "database = guests"},
+                   {"error": "Access denied"})
 
 
 def test_postgresql_without_prepared_transactions(cluster):
     """What is wrong with it is told at its next scan, and to whoever commits meanwhile."""
     cluster.postgres.stop()
     settings, cluster.postgres.settings = cluster.postgres.settings, [
-        one.replace("max_prepared_transactions=300", "max_prepared_transactions=0") for one in cluster.postgres.settings]
+        one.replace("max_prepared_transactions=300", "max_prepared_transactions=0")
+        for one in cluster.postgres.settings]
     cluster.postgres.start()
     poll(lambda: "max_prepared_transactions" in connection_error(cluster, "pg"), 60, "the agent refuses the database")
     before = cluster.postgres.rows("SELECT bal FROM acct WHERE id = 1")

@@ -1,4 +1,6 @@
-"""Deadlocks that no single database sees: one transaction of each is rolled back and can run again, and the others go on."""
+# SPDX-License-Identifier: Apache-2.0
+"""Deadlocks that no single database sees: one transaction of each is rolled back and can run again, and the others go
+on."""
 import threading
 import time
 
@@ -73,7 +75,8 @@ def test_two_in_opposite_order(cluster, client):
 
 
 def test_three_in_a_cycle(cluster, client):
-    first, second, third = (Transaction(client, rm, row) for rm, row in (("bank_pg", 1), ("bank_my", 1), ("bank_pg", 2)))
+    first, second, third = (Transaction(client, rm, row)
+                            for rm, row in (("bank_pg", 1), ("bank_my", 1), ("bank_pg", 2)))
     first.go_on("bank_my", 1)
     second.go_on("bank_pg", 2)
     third.go_on("bank_pg", 1)
@@ -97,7 +100,8 @@ def test_through_a_prepared_branch(cluster, client):
         second.thread.join()
         failed = [one for one in (error, second.error) if one]
         assert len(failed) == 1 and time.monotonic() - began < TIMEOUT / 2, f"one of them fails, and soon: {failed}"
-        assert failed[0].sqlstate == "40P01" and failed[0].retryable, f"it is a deadlock, and can run again: {failed[0]}"
+        assert failed[0].sqlstate == "40P01" and failed[0].retryable, \
+            f"it is a deadlock, and can run again: {failed[0]}"
 
 
 def test_behind_a_session_of_others(cluster, client):
@@ -125,7 +129,8 @@ def test_beside_a_busy_row(cluster, client):
     threads = [threading.Thread(target=wait) for _ in range(WAITING)]
     for thread in threads:
         thread.start()
-    poll(lambda: len(cluster.postgres.rows("SELECT DISTINCT pid FROM pg_locks WHERE NOT granted")) == WAITING, 30, "all wait")
+    poll(lambda: len(cluster.postgres.rows("SELECT DISTINCT pid FROM pg_locks WHERE NOT granted")) == WAITING, 30,
+         "all wait")
     test_two_in_opposite_order(cluster, client)
     holder.rollback()
     for thread in threads:
@@ -133,7 +138,8 @@ def test_beside_a_busy_row(cluster, client):
 
 
 def test_connections_of_the_program(cluster, client):
-    """The session that waits is ended, as if the connection was lost: txcoord.run connects again, and both transfers commit."""
+    """The session that waits is ended, as if the connection was lost: txcoord.run connects again, and both transfers
+    commit."""
     meeting = threading.Barrier(2)
     failed, threads = [], []
 
@@ -143,8 +149,10 @@ def test_connections_of_the_program(cluster, client):
         def function(tx):
             for rm in order:
                 if rm not in connections or (connections[rm].closed if rm == "bank_pg" else not connections[rm].open):
-                    connections[rm] = (psycopg2.connect(cluster.postgres.conninfo("app"), connection_factory=txcoord.psycopg2.Connection)
-                                       if rm == "bank_pg" else pymysql.connect(unix_socket=cluster.mariadb.socket, user="app", database="bank"))
+                    connections[rm] = (psycopg2.connect(cluster.postgres.conninfo("app"),
+                                                        connection_factory=txcoord.psycopg2.Connection)
+                                       if rm == "bank_pg" else pymysql.connect(unix_socket=cluster.mariadb.socket,
+                                                                               user="app", database="bank"))
                 tx.enlist(rm, connections[rm])
                 connections[rm].cursor().execute(ADD.format(3))
                 if first.pop() if first else False:
@@ -152,7 +160,7 @@ def test_connections_of_the_program(cluster, client):
 
         try:
             txcoord.run(client, function, tries=12, timeout=TIMEOUT)
-        except Exception as error:  # pylint: disable=broad-exception-caught
+        except Exception as error:
             failed.append(error)
         for connection in connections.values():
             connection.close()

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """What a tool for change data capture reads in MariaDB's binary log, with each setting of early_prepare."""
 import glob
 import subprocess
@@ -16,7 +17,8 @@ def cluster(early_prepare):
     with Cluster(settings={"mariadb": options, "connections": 4, "lease": "60s"}) as cluster:
         cluster.start_databases(rows=10, balance=1000)
         if early_prepare is not None:
-            cluster.sections["my"] = cluster.agent_config("my").split("\nrm\n")[1] + f"        early_prepare = {early_prepare}\n"
+            cluster.sections["my"] = cluster.agent_config("my").split("\nrm\n")[
+                1] + f"        early_prepare = {early_prepare}\n"
         cluster.start_daemons()
         yield cluster
 

@@ -1,4 +1,5 @@
-"""Every way in which a transaction can end, on real processes, by each interface.  doc/outcomes.md must agree."""
+# SPDX-License-Identifier: Apache-2.0
+"""Every way in which a transaction can end, on real processes, by each interface.  doc/guide/outcomes.md must agree."""
 import contextlib
 import ctypes
 import os
@@ -65,7 +66,8 @@ class Xopen:
     """libtxcoord-tx: X/Open's TX."""
 
     def __init__(self, cluster):
-        os.environ["TXCOORD_TX_CONFIG"] = cluster.write("tx.cfg", f'coordinator = "{cluster.endpoint}"\noutcome_wait = {WAIT}s\n')
+        os.environ["TXCOORD_TX_CONFIG"] = cluster.write("tx.cfg",
+                                                        f'coordinator = "{cluster.endpoint}"\noutcome_wait = {WAIT}s\n')
         self.lib = ctypes.CDLL(os.path.abspath("src/libtxcoord-tx/.libs/libtxcoord-tx.so.1"))
         self.lib.txc_xopen_current.restype = ctypes.c_void_p
         self._call("tx_open")
@@ -98,7 +100,8 @@ class Xopen:
 
     def leave(self):
         """After TX_FAIL the thread is in its transaction still."""
-        poll(lambda: self.lib.tx_info(None) == 0 or self.lib.tx_rollback() and False, 30, "the thread leaves its transaction")
+        poll(lambda: self.lib.tx_info(None) == 0 or self.lib.tx_rollback() and False, 30,
+             "the thread leaves its transaction")
 
 
 # --- the ways.  Each works in an open transaction, and returns what commits
@@ -234,7 +237,8 @@ def no_slot(cluster, api):
     slots = int(cluster.postgres.psql("-c", "SHOW max_prepared_transactions"))
     names = [f"slot{i}" for i in range(slots)]
     cluster.postgres.psql(*(part for name in names for part in
-                            ("-c", "BEGIN", "-c", "SELECT pg_current_xact_id()", "-c", f"PREPARE TRANSACTION '{name}'")))
+                            ("-c", "BEGIN", "-c", "SELECT pg_current_xact_id()", "-c",
+                             f"PREPARE TRANSACTION '{name}'")))
     yield
     cluster.postgres.psql(*(part for name in names for part in ("-c", f"ROLLBACK PREPARED '{name}'")))
 
@@ -245,8 +249,10 @@ def nobody_serves(_cluster, api):
     api.execute("nowhere", TAKE)
 
 
-WAYS = [committed, statement_refused, late_constraint, nobody_serves, lock_refused, no_slot, time_out, agent_died, only_agent_died,
-        session_lost, own_commit, ended_by_hand, all_ended_by_hand, coordinator_silent, database_away, only_session_killed]
+WAYS = [committed, statement_refused, late_constraint, nobody_serves, lock_refused, no_slot, time_out, agent_died,
+        only_agent_died,
+        session_lost, own_commit, ended_by_hand, all_ended_by_hand, coordinator_silent, database_away,
+        only_session_killed]
 TIMEOUTS = {time_out: 1, coordinator_silent: 10, database_away: 10}  # seconds; <tx.h> waits for the rest of it
 UNANSWERED = (coordinator_silent, database_away)
 
@@ -288,6 +294,6 @@ def apis(cluster):
 
 @pytest.mark.parametrize("way", WAYS)
 def test_the_manual_says_what_happens(cluster, apis, way):
-    lines = Path(TOP, "doc/outcomes.md").read_text(encoding="utf-8").splitlines()
+    lines = Path(TOP, "doc/guide/outcomes.md").read_text(encoding="utf-8").splitlines()
     seen = row(way, *(play(cluster, way, api) for api in apis))
     assert [seen] == [line for line in lines if line.startswith(f"| {way.__doc__} |")]

@@ -1,7 +1,10 @@
-"""Each schedule of doc/isolation.md: SERIALIZABLE in both databases allows an overdraft, and the remedies prevent it.
+# SPDX-License-Identifier: Apache-2.0
+"""Each schedule of doc/guide/isolation.md: SERIALIZABLE in both databases allows an overdraft, and the remedies prevent
+it.
 
-A customer has 50 in each database, and may withdraw from either as long as the sum stays at least 0.  Two withdrawals of 100
-interleave.  No schedule depends on time: the first withdrawal goes on when the second one has ended or waits for a lock.
+A customer has 50 in each database, and may withdraw from either as long as the sum stays at least 0.  Two withdrawals
+of 100 interleave.  No schedule depends on time: the first withdrawal goes on when the second one has ended or waits for
+a lock.
 """
 import concurrent.futures
 import contextlib
@@ -59,13 +62,17 @@ def withdraw(client, program, rm, after_first_read=lambda: None):
 
 def somebody_waits(cluster):
     """The sweep and autovacuum can wait for locks, too, and must not count."""
-    waiters = "SELECT count(*) FROM pg_locks JOIN pg_stat_activity USING (pid) WHERE NOT granted AND usename = 'txagent'"
+    waiters = "SELECT count(*) FROM pg_locks JOIN pg_stat_activity USING (pid) WHERE NOT granted AND usename = " \
+        "'txagent'"
     in_postgres = int(cluster.postgres.psql("-c", waiters))
     return in_postgres or cluster.group.await_status(1)["names"]["lock_waiters"]
 
 
 def interleave(cluster, program, first_rm):
-    """The first withdrawal stops after its read in PostgreSQL, and the second one runs as far as it can.  Returns the final sum."""
+    """The first withdrawal stops after its read in PostgreSQL, and the second one runs as far as it can.
+
+    Returns the final sum.
+    """
     reset = f"DELETE FROM entry; INSERT INTO entry (customer, amount) VALUES (1, {BALANCE})"
     cluster.postgres.psql("-c", reset)
     cluster.mariadb.sql(reset)
@@ -96,7 +103,8 @@ def interleave(cluster, program, first_rm):
 def cluster():
     with Cluster(agents=("both",), settings={"lease": "60s", "lock_timeout": f"{PATIENCE}s"}) as cluster:
         cluster.start_databases(rows=1)
-        entry = "CREATE TABLE entry (id serial PRIMARY KEY, customer int, amount int); CREATE INDEX by_customer ON entry (customer)"
+        entry = "CREATE TABLE entry (id serial PRIMARY KEY, customer int, amount int); CREATE INDEX by_customer ON " \
+            "entry (customer)"
         cluster.postgres.psql("-c", f"{entry}; CREATE TABLE ticket (n bigint); INSERT INTO ticket VALUES (0);"
                                     "GRANT ALL ON entry, entry_id_seq, ticket TO txagent")
         cluster.mariadb.sql(entry)
@@ -138,5 +146,5 @@ def test_lock_table_is_no_remedy(cluster):
 
 
 def test_the_page_shows_these_statements():
-    page = Path(TOP, "doc/isolation.md").read_text(encoding="utf-8")
+    page = Path(TOP, "doc/guide/isolation.md").read_text(encoding="utf-8")
     assert not [sql for sql in (READ_FOR_SHARE, UPDATE, INSERT, TICKET, LOCK_TABLE) if sql not in page]

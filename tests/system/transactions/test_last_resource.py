@@ -1,4 +1,6 @@
-"""A PostgreSQL that cannot prepare (max_prepared_transactions = 0) beside a MariaDB: the last resource of a transaction.
+# SPDX-License-Identifier: Apache-2.0
+"""A PostgreSQL that cannot prepare (max_prepared_transactions = 0) beside a MariaDB: the last resource of a
+transaction.
 
 What dies at every point of such a commit, under load, is tests/system/crashes/test_crash_points.py -k last.
 """
@@ -24,7 +26,8 @@ class Application:
     """A transfer in a process of its own, which waits for its outcome."""
 
     def __init__(self, cluster):
-        self.child = subprocess.Popen([cluster.program("txsql"), "-C", cluster.endpoint], text=True, stdin=subprocess.PIPE,
+        self.child = subprocess.Popen([cluster.program("txsql"), "-C", cluster.endpoint], text=True,
+                                      stdin=subprocess.PIPE,
                                       stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=cluster.environment())
         self.child.stdin.write("\n".join(transfer()) + "\n")
         self.child.stdin.close()
@@ -112,8 +115,8 @@ def test_its_connections_are_not_enlisted(cluster):
     """The application's own connection at it could not be prepared."""
     before = balances(cluster)
     program = os.path.join(cluster.build, "doc/examples/enlisted")
-    done = subprocess.run([program, cluster.endpoint, cluster.postgres.conninfo("app"), cluster.mariadb.socket, "app"], text=True,
-                          capture_output=True, timeout=60, env=cluster.environment(), check=False)
+    done = subprocess.run([program, cluster.endpoint, cluster.postgres.conninfo("app"), cluster.mariadb.socket, "app"],
+                          text=True, capture_output=True, timeout=60, env=cluster.environment(), check=False)
     assert done.returncode == 1 and "is a last resource, which only its agent can commit" in done.stdout, \
         f"it is refused: {done.stdout + done.stderr}"
     assert balances(cluster) == before, "neither side"
@@ -149,8 +152,8 @@ def test_a_coordinator_that_dies_behind_its_intent_asks_again(cluster):
 
 def example(cluster, name, *arguments, **environment):
     """Runs one of the documentation's."""
-    done = subprocess.run([os.path.join(cluster.build, "doc/examples", name), *arguments], text=True, capture_output=True,
-                          timeout=60, env=cluster.environment() | environment, check=False)
+    done = subprocess.run([os.path.join(cluster.build, "doc/examples", name), *arguments], text=True,
+                          capture_output=True, timeout=60, env=cluster.environment() | environment, check=False)
     return done.returncode, done.stdout + done.stderr
 
 

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """All branches need the main thread of the agent, so nothing that one branch waits for may stop it.
 
 The agent reaches each database directly, and through two gates: one with TLS and one without.  A test closes a gate,
@@ -24,7 +25,8 @@ READY = b"Z\0\0\0\5"  # PostgreSQL ends each answer with this and one more byte
 
 
 class Gate:
-    """Relays connections to a database's socket.  The kernel's buffer of a Unix socket is smaller than a large statement.
+    """Relays connections to a database's socket.  The kernel's buffer of a Unix socket is smaller than a large
+    statement.
 
     With tls, the gate is a proxy for PostgreSQL that ends TLS.  It then listens on TCP, where alone libpq uses TLS.
     """
@@ -193,7 +195,8 @@ def test_an_error_of_tls_fails_no_other_connection(client, gates):
         healthy.execute("my_tls", "SELECT 1")
         with gates["my_tls"].closed("spoil"), pytest.raises(txcoord.Error):
             length_of(client, "my_tls", 300000)
-        healthy.execute("my_tls", "DO SLEEP(5)")  # Under TLS, the client library has a wait of 3.6 s, which must not end this.
+        # Under TLS, the client library has a wait of 3.6 s, which must not end this.
+        healthy.execute("my_tls", "DO SLEEP(5)")
         healthy.commit()
 
 

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """What is told of a transaction with one branch, whose agent dies before its commit, or in it."""
 import subprocess
 
@@ -20,18 +21,20 @@ class Bank:
         return int(self.cluster.postgres.psql("-c", sql) if self.rm == "bank_pg" else self.cluster.mariadb.sql(sql))
 
     def commit(self, crash=None):
-        """What txsql says of a commit whose agent is started anew: in front of it, or when it dies at its crash point.  And
-        by how much the balance has changed."""
+        """What txsql says of a commit whose agent is started anew: in front of it, or when it dies at its crash point.
+        And by how much the balance has changed."""
         before, process = self.balance(), self.cluster.processes[self.agent]
         if crash:
             process.stop()
             self.cluster.restart(self.agent, "--crash-at", f"{crash}:1")
             self.cluster.wait_ready()
         process = self.cluster.processes[self.agent]
-        with subprocess.Popen([*self.cluster.outside(), self.cluster.program("txsql"), "-C", self.cluster.endpoint, "-k"],
+        with subprocess.Popen([*self.cluster.outside(), self.cluster.program("txsql"), "-C", self.cluster.endpoint,
+                               "-k"],
                               stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
                               env=self.cluster.environment()) as shell:
-            print("\\begin", f"@{self.rm} UPDATE acct SET bal = bal + 5 WHERE id = 1;", sep="\n", file=shell.stdin, flush=True)
+            print("\\begin", f"@{self.rm} UPDATE acct SET bal = bal + 5 WHERE id = 1;", sep="\n", file=shell.stdin,
+                  flush=True)
             assert all(shell.stdout.readline() for _ in range(2)), "txsql prints the gtrid, and what the database says"
             if crash:
                 print("\\commit", file=shell.stdin, flush=True)

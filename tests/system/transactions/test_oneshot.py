@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """txc_tx_oneshot and its batches on real databases, through the program oneshots.c."""
 import contextlib
 import json
@@ -165,8 +166,10 @@ def test_an_unknown_resource_manager(cluster):
 def test_without_results_the_commit_follows_only_after_all_statements(cluster, mode, ordered):
     """Without results, the thread that receives the last answer begins the commit."""
     account, options = 80 + 2 * mode + ordered, {"no_results": 1, "mode": mode, "ordered": ordered}
-    for more, code, index in ((add("bank_my", NOBODY, 1, 1), "TXC_EROWS", 2), (["bank_pg", "SELECT nothing"], "TXC_ERM", 2),
-                              (ORPHAN, "TXC_EBRANCH", -1), (["bank_a", "SELECT 1"], "TXC_ENORM", -1), (["bank_z", "SELECT 1"], "TXC_ENORM", -1)):
+    for more, code, index in ((add("bank_my", NOBODY, 1, 1), "TXC_EROWS", 2),
+                              (["bank_pg", "SELECT nothing"], "TXC_ERM", 2),
+                              (ORPHAN, "TXC_EBRANCH", -1), (["bank_a", "SELECT 1"], "TXC_ENORM", -1),
+                              (["bank_z", "SELECT 1"], "TXC_ENORM", -1)):
         for no_results in (0, 1):
             answer = run(cluster, [*transfer(account), more], **options | {"no_results": no_results})
             assert verdict(answer) == ("TXC_ROLLED_BACK", code, index)
@@ -242,7 +245,8 @@ def test_results_that_are_too_large_only_together(cluster):
 
 
 def test_a_write_that_cannot_be_rolled_back_is_not_repeated(cluster):
-    answers = run_batch(cluster, [transfer(37), [["bank_my", "INSERT INTO note VALUES (1)"], *transfer(37)], transfer(37)])
+    answers = run_batch(cluster,
+                        [transfer(37), [["bank_my", "INSERT INTO note VALUES (1)"], *transfer(37)], transfer(37)])
     assert [(answer["outcome"], answer["native"]) for answer in answers] == [
         ("TXC_OK", 0), ("TXC_ROLLED_BACK", 1196), ("TXC_OK", 0)]
     assert len(cluster.mariadb.rows("SELECT n FROM note")) == 1

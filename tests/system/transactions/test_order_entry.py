@@ -1,11 +1,14 @@
-"""The order-entry load of the benchmark keeps its conditions under kills with txcoord, and breaks them with plain commits."""
+# SPDX-License-Identifier: Apache-2.0
+"""The order-entry load of the benchmark keeps its conditions under kills with txcoord, and breaks them with plain
+commits."""
 import random
 import subprocess
 
 import pytest
 
 import order_entry
-from cluster import Cluster, Process, await_nothing_in_doubt, poll
+from cluster import Cluster, await_nothing_in_doubt, poll
+from order_entry import await_payments, payments
 
 CLIENTS = 4
 VICTIMS = ["program", "agent_pg", "leader", "postgres", "agent_my", "mariadb"]
@@ -29,10 +32,6 @@ def cluster():
     yield from shop(CLIENTS, replicas=3)
 
 
-def payments(cluster):
-    return sum(int(database.rows("SELECT count(*) FROM history")[0][0]) for database in (cluster.postgres, cluster.mariadb))
-
-
 def test_each_way_keeps_the_conditions_and_each_condition_can_fail(small):
     def has_paid(way, before):
         subprocess.run(order_entry.command(small, way, 1, 0.2, 50), env=small.environment(), check=True)
@@ -42,38 +41,27 @@ def test_each_way_keeps_the_conditions_and_each_condition_can_fail(small):
         poll(lambda way=way, before=payments(small): has_paid(way, before), 120, f"{way} commits")
     await_nothing_in_doubt(small)
     assert not order_entry.violations(small)
-    small.mariadb.sql("UPDATE district SET ytd = ytd + 1, next_o = next_o + 1; UPDATE customer SET ytd = ytd + 1 WHERE c = 1;"
-                      "UPDATE orders SET n_lines = 99, carrier = NULL WHERE o = 1; UPDATE stock SET ytd = ytd + 1 WHERE i = 1")
-    assert order_entry.violations(small) == list(order_entry.CONDITIONS)
+    small.mariadb.sql("UPDATE district SET ytd = ytd + 1, next_o = next_o + 1; UPDATE customer SET ytd = ytd + 1 "
+                      "WHERE c = 1;UPDATE orders SET n_lines = 99, carrier = NULL WHERE o = 1; "
+                      "UPDATE stock SET ytd = ytd + 1 WHERE i = 1")
+    assert list(order_entry.violations(small)) == list(order_entry.CONDITIONS)
 
 
 def kill_each_victim(cluster, way, rng):
     """Returns when the load has ended, and the databases are at rest."""
-    def start():
-        cluster.others.append(Process(order_entry.command(cluster, way, CLIENTS, 3600, 100), cluster.path("orders.log"),
-                                      env=cluster.environment()))
-        return cluster.others[-1]
-
-    def await_progress():
-        goal = payments(cluster) + rng.randrange(30, 90)
-        poll(lambda: payments(cluster) >= goal, 120, "the load commits")
-
-    program = start()
+    program = order_entry.start(cluster, way, CLIENTS)
     for victim in rng.sample(VICTIMS, len(VICTIMS)):
-        await_progress()
+        await_payments(cluster, rng.randrange(30, 90))
         if victim == "program":
             program.kill()
-            program = start()
+            program = order_entry.start(cluster, way, CLIENTS)
             continue
         name = cluster.group.name(cluster.group.leader()) if victim == "leader" else victim
         (cluster.processes.get(name) or getattr(cluster, name)).kill()
         cluster.restart(name)
-    await_progress()
+    await_payments(cluster, rng.randrange(30, 90))
     program.kill()
-    poll(lambda: not cluster.postgres.rows("SELECT 1 FROM pg_stat_activity WHERE usename = 'app'")
-         and not cluster.mariadb.rows("SELECT 1 FROM information_schema.processlist WHERE user = 'app'"), 120, "its sessions end")
-    poll(lambda: not any(cluster.ask_agent(kind, "branches").get("branches", True) for kind in cluster.agents)
-         and cluster.postgres.prepared() + cluster.mariadb.prepared() == 0, 120, "its branches end")
+    order_entry.await_rest(cluster)
 
 
 @pytest.mark.long

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """What one application leaves in the agent's session is not there for the next one.
 
 Each case is a transaction that spoils its sessions behind a function, then a transfer and what it must find.
@@ -17,7 +18,8 @@ CREATE FUNCTION scratch () RETURNS int LANGUAGE plpgsql AS
 """
 MARIADB = """
 CREATE FUNCTION bank.spoil () RETURNS INT BEGIN
-    SET time_zone = '+09:00', sql_select_limit = 1, timestamp = 1; SELECT 'theirs' INTO @tenant; RETURN GET_LOCK('gate', 0); END;
+    SET time_zone = '+09:00', sql_select_limit = 1, timestamp = 1;
+    SELECT 'theirs' INTO @tenant; RETURN GET_LOCK('gate', 0); END;
 CREATE FUNCTION bank.scratch () RETURNS INT BEGIN CREATE TEMPORARY TABLE acct (id INT, bal INT); RETURN 1; END;
 """
 
@@ -83,7 +85,8 @@ def test_locks_of_a_session(cluster):
 def test_variables_set_by_a_function(cluster):
     spoil(cluster, "@bank_my SELECT spoil ();")
     seen = transfer(cluster, "@bank_my SELECT COUNT(*) AS rows_seen FROM (SELECT id FROM acct) AS a;",
-                    "@bank_my SELECT CONCAT(@@time_zone, ' ', IFNULL(@tenant, 'nobody'), ' ', YEAR(NOW()) > 2000) AS v;")
+                    "@bank_my SELECT CONCAT(@@time_zone, ' ', IFNULL(@tenant, 'nobody'), ' ', "
+                    "YEAR(NOW()) > 2000) AS v;")
     assert "SYSTEM nobody 1" in seen, f"as in a new session: {seen}"
 
 

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """txc_tx_snapshot on real databases, through the program reader.c."""
 import contextlib
 import json

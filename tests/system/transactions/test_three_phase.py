@@ -1,4 +1,6 @@
-"""Three-phase commit on real databases: the whole coordinator is killed in mid-commit and stays away; the agents end it.
+# SPDX-License-Identifier: Apache-2.0
+"""Three-phase commit on real databases: the whole coordinator is killed in mid-commit and stays away; the agents end
+it.
 
 When the coordinator is back it finds what the members did, agrees, and tells the application.  Of three replicas,
 all are killed.
@@ -20,7 +22,8 @@ def logs(cluster):
 
 @pytest.fixture(scope="module", params=[1, 3], ids=["one_replica", "three_replicas"])
 def cluster(request):
-    settings = {"agent": "    terminate = 1s", "lease": "60s", "group": "election = 1s"}  # no replica takes over before it is killed
+    # No replica takes over before it is killed.
+    settings = {"agent": "    terminate = 1s", "lease": "60s", "group": "election = 1s"}
     with Cluster(settings=settings, replicas=request.param) as cluster:
         cluster.start_databases(rows=10)
         cluster.start_daemons()
@@ -47,8 +50,8 @@ def members_end_it(cluster, before, committed):
 
 def agents_say_so(cluster, said):
     """Any of them can be the terminator."""
-    poll(lambda: any("decided without the coordinator" in log[len(said[kind]):] for kind, log in logs(cluster).items()), 30,
-         "the agents say that they have decided without the coordinator")
+    poll(lambda: any("decided without the coordinator" in log[len(said[kind]):] for kind, log in logs(cluster).items()),
+         30, "the agents say that they have decided without the coordinator")
 
 
 def coordinator_agrees(cluster, transfer, moved):

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """What a release has written stays readable: its messages, its log with a checkpoint, and its prepared branches.
 
 The files of each release are in tests/formats.  write_formats adds those of this release.
@@ -71,7 +72,8 @@ def is_part_of(old, new):
 def definitions(proto):
     """Returns the messages and the enums by their full names."""
     with tempfile.NamedTemporaryFile() as file:
-        subprocess.run(["protoc", f"--descriptor_set_out={file.name}", f"-I{os.path.dirname(proto)}", proto], check=True)
+        subprocess.run(["protoc", f"--descriptor_set_out={file.name}", f"-I{os.path.dirname(proto)}", proto],
+                       check=True)
         described = descriptor_pb2.FileDescriptorSet.FromString(file.read()).file[0]
     return {f".{described.package}.{each.name}": each for each in (*described.message_type, *described.enum_type)}
 
@@ -79,7 +81,8 @@ def definitions(proto):
 def changes(old, new):
     """Lists the numbers that have changed their type, or are gone without being reserved.
 
-    Names do not travel, so types are paired by the fields that use them.  Only a type that no field uses is found by name.
+    Names do not travel, so types are paired by the fields that use them.  Only a type that no field uses is found by
+    name.
     """
     used = {field.type_name for each in old.values() for field in getattr(each, "field", ())}
     found = [name for name in old if name not in used and name not in new]
@@ -130,7 +133,8 @@ def test_messages_keep_their_meaning(cluster, expected):
 
 
 @pytest.mark.parametrize("old, new, is_compatible", [
-    ("Inner", "Other", True), ("count", "total", True), ("ONE", "FIRST", True), ("uint32 count = 2", "reserved 2", True),
+    ("Inner", "Other", True), ("count", "total", True), ("ONE", "FIRST", True),
+    ("uint32 count = 2", "reserved 2", True),
     ("ONE = 1", "reserved 1", True), ("uint32", "fixed32", False), ("uint32", "repeated uint32", False),
     ("count = 2", "count = 3", False), ("ONE = 1", "ONE = 2", False)])
 def test_only_numbers_and_types_are_compared(tmp_path, old, new, is_compatible):
@@ -173,7 +177,8 @@ def test_a_log_of_0_2_is_refused_with_the_procedure(cluster):
     before = segments()
     config = cluster.group.config(1, join=False)
     for options in ([], ["--init"]):
-        ended = subprocess.run(["src/txcoord/txcoord", "--config", config, *options], capture_output=True, text=True, timeout=60)
+        ended = subprocess.run(["src/txcoord/txcoord", "--config", config, *options], capture_output=True, text=True,
+                               timeout=60)
         assert ended.returncode != 0, f"the coordinator does not start: {ended.stderr}"
         assert all(part in ended.stderr for part in ("0.2", "txctl in-doubt", "--init")), \
             f"it gives the procedure: {ended.stderr}"

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Replicas of version n beside n+1, a build whose version is raised (src/base/version.h).
 
 txcoord writes and reads version 2.  txcoord_next writes 2, and reads up to 3.

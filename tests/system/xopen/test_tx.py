@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """Programs of the X/Open TX interface on real databases."""
 import os
 import signal
@@ -15,8 +16,8 @@ def program(cluster, name, *arguments, **environment):
     libraries = ":".join(os.path.join(cluster.build, "src", name, ".libs") for name in ("libtxcoord-tx", "libtxcoord"))
     path = os.path.join(cluster.build, name)
     real = os.path.join(os.path.dirname(path), ".libs", os.path.basename(path))
-    done = subprocess.run([real if os.path.exists(real) else path, *arguments], text=True, capture_output=True, timeout=120, check=False,
-                          env=dict(os.environ, LD_LIBRARY_PATH=libraries, **environment))
+    done = subprocess.run([real if os.path.exists(real) else path, *arguments], text=True, capture_output=True,
+                          timeout=120, check=False, env=dict(os.environ, LD_LIBRARY_PATH=libraries, **environment))
     return done.returncode, done.stdout + done.stderr
 
 

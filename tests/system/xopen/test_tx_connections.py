@@ -1,9 +1,10 @@
+# SPDX-License-Identifier: Apache-2.0
 """Programs of the X/Open TX interface on connections that the library gives them, on real databases.
 
-In each cell a load of such programs (bank_tx) is killed (SIGKILL) or stopped (SIGSTOP) before, while or after a statement of
-tx_commit or tx_rollback, or a server is killed while it goes on; then everything must be clean without an operator: nothing
-prepared, both ledgers equal, all that was told true.  Behind that: what programs do right and wrong, an XA switch, examples.
-With --long there is a cell for every statement, every place and both signals.
+In each cell a load of such programs (bank_tx) is killed (SIGKILL) or stopped (SIGSTOP) before, while or after a
+statement of tx_commit or tx_rollback, or a server is killed while it goes on; then everything must be clean without an
+operator: nothing prepared, both ledgers equal, all that was told true.  Behind that: what programs do right and wrong,
+an XA switch, examples.  With --long there is a cell for every statement, every place and both signals.
 """
 import os
 import subprocess
@@ -26,8 +27,8 @@ def program(cluster, name, *arguments, **environment):
     """Runs a program of the build tree; its exit status and what it said."""
     path = os.path.join(cluster.build, name)
     real = os.path.join(os.path.dirname(path), ".libs", os.path.basename(path))
-    done = subprocess.run([real if os.path.exists(real) else path, *arguments], text=True, capture_output=True, timeout=120,
-                          env=cluster.environment() | environment, check=False)
+    done = subprocess.run([real if os.path.exists(real) else path, *arguments], text=True, capture_output=True,
+                          timeout=120, env=cluster.environment() | environment, check=False)
     return done.returncode, done.stdout + done.stderr
 
 
@@ -71,11 +72,13 @@ def calls(cluster, purse, *arguments, **environment):
 """
     told = configuration(cluster, more, rms, "calls.cfg")
     return program(cluster, "tests/system/xopen/tx_connection_calls", purse.folder, purse.switch, *arguments,
-                   ADMIN_CONNINFO=cluster.postgres.conninfo(), ADMIN_SOCKET=cluster.mariadb.socket, **told, **environment)
+                   ADMIN_CONNINFO=cluster.postgres.conninfo(), ADMIN_SOCKET=cluster.mariadb.socket, **told,
+                   **environment)
 
 
 def clean(cluster, purse):
-    poll(lambda: cluster.postgres.prepared() + cluster.mariadb.prepared() + purse.prepared() == 0, 60, "nothing is prepared")
+    poll(lambda: cluster.postgres.prepared() + cluster.mariadb.prepared() + purse.prepared() == 0, 60,
+         "nothing is prepared")
 
 
 @pytest.fixture(scope="module")
@@ -178,13 +181,14 @@ def test_a_role_that_the_agent_could_not_finish_for_is_told(cluster):
 
 
 def test_a_password_comes_from_a_file(cluster):
-    cluster.mariadb.sql("CREATE USER secretive@localhost IDENTIFIED BY 'open sesame'; GRANT ALL ON bank.* TO secretive@localhost",
-                        database=None)
+    cluster.mariadb.sql("CREATE USER secretive@localhost IDENTIFIED BY 'open sesame'; "
+                        "GRANT ALL ON bank.* TO secretive@localhost", database=None)
     cluster.mariadb.install(app="secretive")
     file = cluster.write("password", "open sesame\n")
     told = configuration(cluster)
     with open(told["TXCOORD_TX_CONFIG"], encoding="utf-8") as config:
-        text = config.read().replace("        user = app\n", f'        user = secretive\n        password_file = "{file}"\n')
+        text = config.read().replace("        user = app\n",
+                                     f'        user = secretive\n        password_file = "{file}"\n')
     told = {"TXCOORD_TX_CONFIG": cluster.write("secret.cfg", text)}
     os.chmod(file, 0o644)
     code, said = program(cluster, "doc/examples/tx_connections", **told)

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """A resource manager with an XA switch beside a MariaDB: applications that live and that are killed at each call."""
 import os
 import subprocess
@@ -45,8 +46,8 @@ class Purse:
         """The application's exit status (below 0: killed) and what it said."""
         program = os.path.join(self.cluster.build, "tests/system/xopen/xa_transfer")
         real = os.path.join(self.cluster.build, "tests/system/xopen/.libs/xa_transfer")
-        done = subprocess.run([real if os.path.exists(real) else program, self.cluster.endpoint, self.switch, self.folder,
-                               str(AMOUNT), how], capture_output=True, text=True, timeout=60, check=False,
+        done = subprocess.run([real if os.path.exists(real) else program, self.cluster.endpoint, self.switch,
+                               self.folder, str(AMOUNT), how], capture_output=True, text=True, timeout=60, check=False,
                               env=self.cluster.environment() | environment)
         return done.returncode, done.stdout + done.stderr
 

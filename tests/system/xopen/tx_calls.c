@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tx_calls.c - a program of the TX interface, against a real coordinator and real databases.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tx_connection_calls.c - right and wrong uses of the connections that the TX library opens, on real
  * databases.

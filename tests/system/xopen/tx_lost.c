@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tx_lost.c - a program of tx.h with one database, whose session is lost before tx_commit, or in it: the
  * thread is told what became of the transaction, and goes on.

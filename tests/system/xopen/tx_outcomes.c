@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tx_outcomes.c - ends of transactions that are not plain, through tx.h.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * xa_transfer.c - moves money between a MariaDB and a resource manager with an XA switch.
  *

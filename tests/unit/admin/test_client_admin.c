@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* How txctl finds a daemon that answers, and the replica that leads. */
 #include "config.h"
 

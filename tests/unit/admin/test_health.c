@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* Each finding of health_judge, from a status that has only this fault. */
 #include "../test.h"
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* src/base: ids, epochs, digests, tables, lists, blobs, codes, memory. */
 #include "../test.h"
 

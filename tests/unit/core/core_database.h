@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * core_database.h - a database in memory, for the unit tests of an agent's core.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * core_world.h - one coordinator, one agent and one application in one process,
  * with messages that always arrive, and two databases in memory that a script

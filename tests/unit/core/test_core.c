@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* Single flows through the three machines, without faults of the network. */
 #include "../test.h"
 

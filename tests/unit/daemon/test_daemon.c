@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * test_daemon.c - the rest of what daemons share: the service manager, signals, reports, crash points,
  * options.

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The checker of histories (tests/lib/history.py): good ones pass, and every kind of bad one is refused for its reason.
 
 A bad one is a good one in which something was changed.  Then small histories of one transaction, drawn at random, are
@@ -97,7 +98,7 @@ def read(gtrid, bank, code, at=400):
     return f"6 {at} call read {gtrid} {bank}", f"6 {at + 5} ret read {gtrid} {code}"
 
 
-# --- good ones ----------------------------------------------------------------------------------------------------------
+# --- good ones --------------------------------------------------------------------------------------------------------
 
 
 def test_a_good_history_passes():
@@ -131,12 +132,13 @@ def test_a_torn_last_line_is_read_when_it_is_whole():
         file.write("\n".join(GOOD)[-8:] + "\n")
         file.flush()
         source = one.read(file.name)
-        assert one.check({bank: ROWS for bank in BANKS}) == [] and source.line == len(GOOD), f"the rest of it: {source.line}"
+        assert one.check({bank: ROWS for bank in BANKS}) == [] and source.line == len(GOOD), \
+            f"the rest of it: {source.line}"
         assert one.count(source) == {"committed": 1, "rolled_back": 2, "unknown": 0}, "counted"
         assert [found.gtrid for found in one.unfinished()] == [D], "left"
 
 
-# --- bad ones: ledgers --------------------------------------------------------------------------------------------------
+# --- bad ones: ledgers ------------------------------------------------------------------------------------------------
 
 
 COMMIT_OF_A, COMMIT_OF_D = f"1 130 call commit {A} completed", f"4 270 call commit {D} logged"
@@ -174,7 +176,7 @@ def test_applied_twice():
     expect("applied-twice", GOOD, [ROWS[0], *ROWS], gtrid="-")
 
 
-# --- bad ones: what was told --------------------------------------------------------------------------------------------
+# --- bad ones: what was told ------------------------------------------------------------------------------------------
 
 
 def test_both_outcomes_told():
@@ -231,8 +233,8 @@ def test_a_row_that_was_read_is_gone():
 
 
 def test_a_row_of_what_was_rolled_back():
-    expect("dirty-read", then(f"4 400 ret commit {D} {ROLLED_BACK}", *read(D, "bank_pg", 1, 410)), ROWS[:1], ROWS[:1], D,
-           [COMMIT_OF_D, read(D, "bank_pg", 1, 410)[0]])
+    expect("dirty-read", then(f"4 400 ret commit {D} {ROLLED_BACK}", *read(D, "bank_pg", 1, 410)), ROWS[:1], ROWS[:1],
+           D, [COMMIT_OF_D, read(D, "bank_pg", 1, 410)[0]])
 
 
 def test_a_row_that_no_ledger_has():
@@ -253,25 +255,27 @@ def test_the_group_does_not_know_its_own():
     expect("disowned", then(*asked(A, FOREIGN)), calls=[asked(A, FOREIGN)[0]])
 
 
-# --- bad ones: not a history --------------------------------------------------------------------------------------------
+# --- bad ones: not a history ------------------------------------------------------------------------------------------
 
 
 def test_damaged_files():
     for bad in (f"1 400 begin {A} t 1 2 3",  # a gtrid is used once
                 f"1 400 begin {E}x z 1 2 3", "1 400 begin", "1 400", "", "x 400 begin txc-1.1.9p t 1 2 3",
-                f"1 400 call drop {A} -", f"1 400 call read {A} bank_x", f"1 400 ret query {A} 0", f"1 400 turn query {A} 0",
+                f"1 400 call drop {A} -", f"1 400 call read {A} bank_x", f"1 400 ret query {A} 0",
+                f"1 400 turn query {A} 0",
                 f"4 400 call query {A} -",  # 4 has not come back from its commit
                 f"4 400 ret commit {A} 0",  # of another one
                 f"1 90 call query {A} -"):  # time goes backwards
         expect("damaged", then(bad), gtrid="-")
 
 
-# --- against a checker that tries everything ----------------------------------------------------------------------------
+# --- against a checker that tries everything --------------------------------------------------------------------------
 
 
 def possible(operations):
-    """Whether moments exist at which a transfer was decided on record, applied at one bank, and forgotten, such that each
-    operation can have been answered as it was.  operations: (name, called, returned or None, code), times all different."""
+    """Whether moments exist at which a transfer was decided on record, applied at one bank, and forgotten, such that
+    each operation can have been answered as it was.  operations: (name, called, returned or None, code), times all
+    different."""
     times = sorted(time for one in operations for time in one[1:3] if time)
     moments = [time + 0.5 for time in [0, *times]] + [float("inf")]
     return any(all(fits(one, outcome, *at) for one in operations) and outcome_is_possible(operations, outcome, at)
@@ -318,7 +322,8 @@ def random_operations(rng):
         elif rng.random() < 0.4:
             operations.append(("read", called, returned, rng.choice((0, 1))))
         else:
-            operations.append(("query", called, returned, rng.choice((COMMITTED, PENDING, PENDING, FORGOTTEN, UNKNOWN))))
+            operations.append(("query", called, returned,
+                               rng.choice((COMMITTED, PENDING, PENDING, FORGOTTEN, UNKNOWN))))
     return operations
 
 
@@ -355,7 +360,8 @@ def test_a_hundred_thousand_operations_take_seconds():
         lines += [f"1 {at} begin {gtrid} t 1 2 3", f"1 {at + 10} call commit {gtrid} completed",
                   f"2 {at + 20} call query {gtrid} -", f"2 {at + 30} ret query {gtrid} 5",
                   f"1 {at + 40} ret commit {gtrid} 0", f"2 {at + 50} call read {gtrid} bank_pg",
-                  f"2 {at + 60} ret read {gtrid} 1", f"2 {at + 70} call query {gtrid} -", f"2 {at + 80} ret query {gtrid} 0"]
+                  f"2 {at + 60} ret read {gtrid} 1", f"2 {at + 70} call query {gtrid} -",
+                  f"2 {at + 80} ret query {gtrid} 0"]
         rows.append((gtrid, "1", "2", "3"))
     began = time.process_time()
     assert judge(lines, rows, rows) == [], "all is well"

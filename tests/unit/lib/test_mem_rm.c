@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The faults, locks and file of the in-memory resource manager.  test_rm_contract tests what all plugins
  * share.

@@ -1,3 +1,4 @@
+# SPDX-License-Identifier: Apache-2.0
 """The runner fails when it should: a run that has tested nothing is no success."""
 import os
 import shutil

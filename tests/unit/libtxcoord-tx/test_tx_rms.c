@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * test_tx_rms.c - the resource managers that a thread of control works with: its connections, and XA
  * switches.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * test_tx_states.c - every function of tx.h in every state of a thread of control, against the CAE
  * specification.

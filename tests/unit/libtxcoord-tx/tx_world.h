@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tx_world.h - runs the TX library on a scripted client library, so that tests can produce every result of
  * the real one.

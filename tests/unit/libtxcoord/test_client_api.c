@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* The library's public functions, against a coordinator and an agent that answer as they are told. */
 #include "config.h"
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* Non-blocking transactions and txc_run, against a peer that answers as it is told. */
 #include "config.h"
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* One-shot transactions and batches: the rules of batch.c, and threads against a peer that answers as it is
  * told. */
 #include "config.h"

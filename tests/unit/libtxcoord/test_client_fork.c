@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * A process that forks: the child gets a session of its own, the parent goes on.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* A client of a group of replicas: it finds the one that leads, and follows when that changes. */
 #include "config.h"
 

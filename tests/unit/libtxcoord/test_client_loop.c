@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The threads at one session, over a session and a link of the test's own: every
  * call comes back once, whoever receives its answer.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* Small parts of the library and the tools: tickets, retryable errors, and tables. */
 #include "config.h"
 

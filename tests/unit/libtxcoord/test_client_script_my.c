@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* The library's SQL for enlisted branches in MariaDB and MySQL, with the replies that a real server gives
  * only rarely.  tests/plugins/mysql/my_enlisted.c runs the same scripts on a server. */
 #include "config.h"
@@ -25,7 +26,7 @@ static script_t s_new (bool mariadb)
                       .lock = 77,
                       .database = 9,
                       .markers = true,
-                      .my = {.schema = "`bank`", .xid = XID, .joins = mariadb}};
+                      .my = {.schema = "`bank`", .xid = XID, .is_mariadb = mariadb}};
 }
 
 static void s_run (script_t *self, int op, bool prepared)
@@ -332,8 +333,8 @@ static void commit_that_is_answered_rolled_back_is_no_commit (void **state)
     s_error (&self, COMMIT, 1402);
     s_over (&self, WORK_ABSENT);
     s_run (&self, WORK_ROLLBACK, true);
-    s_error (&self, ROLLBACK, 1402);
-    s_over (&self, WORK_OK);
+    s_error (&self, ROLLBACK, 1402); /* this may have been a stranger's empty transaction of the same name */
+    s_over (&self, WORK_ABSENT);
 }
 
 /* A rollback that is killed in its last moment is done, so the next try finds no branch. */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The library's scripts for PostgreSQL, with replies that are hard to get from a real server.
  * tests/plugins/pgsql/pgsql_enlisted.c runs them against one.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The scripts for XA switches and for Java's XAResource, with every return code at every call.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * test_xa_calls.c - an application's branch at an XA switch: its calls, and resource managers that register
  * by themselves.  test_client_script_xa.c tests the meaning of the return codes.

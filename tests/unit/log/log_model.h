@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * log_model.h - what a log has to hold, kept beside it by the tests.
  *

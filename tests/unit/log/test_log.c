@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * test_log.c - the log with its thread, on the real disk and on a fake one.  Runs under ThreadSanitizer, too.
  */

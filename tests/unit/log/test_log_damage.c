@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * test_log_damage.c - what is refused, and what is cut: damage in every place of a log.
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * test_log_store.c - the engine of the log over a disk that forgets and tears what was not forced.
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * test_net.c - messages over real sockets: batching, bad peers, lost peers, bounds.
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * test_net_keys.c - keys on TCP connections: admission, the keyring, revocation, and replaced keys.
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * test_mysql_sql_filter.c - the screening of SQL for MariaDB branches: the keywords that decide, and texts
  * that are cut off at any point.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * test_xa_codes.c - the return codes of the XA specification, each at each function, and the plugin that
  * makes the calls.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * agent_world.h - a real txagent over the in-memory resource manager, with the
  * test as its coordinator and its client.

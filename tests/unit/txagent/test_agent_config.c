@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * txagent's configuration: the sample is valid, sample and manual name every key.
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * txagent as a process: recovery after kill -9 at every crash point of a
  * transaction, limits, operators' commands, its end.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* txagent as a process, with a group of two replicas: it registers at both, and follows the one that leads.
  */
 #include "config.h"

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * test_txcoord.c - compares the coordinator's configuration table with the sample file and the manual page,
  * and tests the crash points.

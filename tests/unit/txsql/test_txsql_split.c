@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* How txsql cuts its input into commands and statements. */
 #include "config.h"
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* src/wire: records of the log, and the header of a log's entry. */
 #include "../test.h"
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* src/wire: every message survives encoding and decoding unchanged, and stays within the size limits. */
 #include "../test.h"
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* src/wire: whatever a peer sends, nothing crashes, nothing unsound is believed, and memory stays in
  * proportion. */
 #include "../test.h"

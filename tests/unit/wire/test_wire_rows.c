@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* src/wire: statements with their parameters, and results. */
 #include "../test.h"
 

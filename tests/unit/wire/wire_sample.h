@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * wire_sample.h - random messages, as their senders could have made them.
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * participant.h - the participants of three-phase commits, and their rows in the databases.  Only the files
  * of this directory use it.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * peers.h - the other agents that this one calls, to end three-phase commits.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * terminate.h - a participant as the terminator of its three-phase commit.  Only the
  * files of this folder use it.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * three_phase.h - the agent's branches as participants of three-phase commits.
  *

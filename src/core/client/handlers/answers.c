@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "core/client/handlers/answers.h"
 
 #include "base/check.h"

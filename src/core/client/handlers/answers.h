@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * answers.h - the answers of the leader and of the agents to a commit or a rollback.
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * operations.h - the application's calls that begin and end a transaction.  events.h describes each
  * operation.

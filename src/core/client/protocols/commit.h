@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * commit.h - the end of a transaction: commit, rollback, and what the application is told.
  *

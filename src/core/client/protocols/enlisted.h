@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * enlisted.h - enlisted branches: branches on the application's own connections.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * exec.h - the work of an active transaction: admits statements, sends them to the agents, and takes the
  * replies.

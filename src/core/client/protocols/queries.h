@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * queries.h - questions about the outcome of any transaction, also of another process.
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * queues.h - ends the statements that wait in the queues of branches.  exec.c sends them.
  */

@@ -1,5 +1,6 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
- * snapshot.h - a transaction that reads a cut (doc/protocols.md, "Cuts").
+ * snapshot.h - a transaction that reads a cut (doc/internals/protocols.md, "Cuts").
  *
  * The transaction stays CLIENT_TX_ACTIVE.  Its snapshot has these states:
  *

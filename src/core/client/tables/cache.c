@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The cache of nodes.  An entry is used only within the cache's lease.  Before a
  * node changes, the leader waits until this cache has dropped it, or until this

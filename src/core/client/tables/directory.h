@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * directory.h - the client's copy of the leader's directory, and the routes to the agents.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * lease.h - the client's session at the coordinator: its opening, keepalives, low-water mark and close.
  *

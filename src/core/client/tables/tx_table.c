@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "core/client/tables/tx_table.h"
 
 #include <stdlib.h>

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * tx_table.h - the transactions of this process, by handle and by gtrid, and their timers.
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * hello.h - the leader's answer to an agent's hello, which is also its heartbeat.
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * inquiry.h - questions about the outcome of a transaction.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * operator.h - the commands with which an operator changes the leader's state.
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * readers.h - the requests of programs that take a snapshot.  tables/cut.h has the rules.
  */

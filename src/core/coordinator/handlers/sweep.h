@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * sweep.h - answers SWEEP_REQUEST: tells the chosen agent which markers are due,
  * and compares its database with the log.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * votes.h - phase 1: collects the votes of a transaction, and gives up if they cannot come.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * explain.h - says in words how far a running transaction is, and for what it waits.  Changes nothing.
  */

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * heuristic.h - records heuristic ends: branches that an operator or the resource manager ended
  * differently from their transaction.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * items.h - proposes the records that change nodes and locks (core/kv).
  *

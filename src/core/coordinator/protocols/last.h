@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * last.h - the last resource ("last agent" in the literature): one branch whose resource
  * manager cannot prepare.  This is the coordinator's side.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * missing.h - what it means that the log has no outcome of a transaction.
  *

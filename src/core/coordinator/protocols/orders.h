@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * orders.h - the messages of a transaction to its agents, and their repetition.
  *

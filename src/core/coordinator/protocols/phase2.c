@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "core/coordinator/protocols/phase2.h"
 
 #include "base/check.h"

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * phase2.h - proposes the decision, and carries it out when it is applied.
  *

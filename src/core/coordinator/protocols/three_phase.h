@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * three_phase.h - three-phase commit (E3PC, protocol/quorum.h): the coordinator's side.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "core/coordinator/protocols/two_phase.h"
 
 #include "core/coordinator/context.h"

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * two_phase.h - two-phase commit with presumed abort: the first applied record decides.
  */

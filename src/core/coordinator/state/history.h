@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * history.h - the transactions that have ended, for later questions and for the
  * sweeps of markers.

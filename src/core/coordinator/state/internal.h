@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * internal.h - the functions that the files of the state share.  No file outside of this directory
  * may use them: the state changes only by state_apply.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* Questions to the applied state.  state_apply.c changes it. */
 #include "core/coordinator/state/internal.h"
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* This file creates the state, and applies the log's records.  The functions that only read are in state.c.
  */
 #include "core/coordinator/state/internal.h"

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * state_checkpoint.c - converts the applied state to bytes, and back.
  *

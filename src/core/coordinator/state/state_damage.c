@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * state_damage.c - the list of damage that no operator has acknowledged yet.
  *

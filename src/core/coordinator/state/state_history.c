@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * state_history.c - which entries the state adds to the history, and when.
  *

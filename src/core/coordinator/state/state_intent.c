@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* Transactions with an Intent: their last resource may have been asked to commit, and no outcome is
  * recorded. */
 #include <stdlib.h>

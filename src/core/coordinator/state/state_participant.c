@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* The state of the group as a participant of three-phase commits, as recorded in the log. */
 #include <stdlib.h>
 #include <string.h>

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 #include "core/coordinator/state/upgrade.h"
 
 #include <string.h>

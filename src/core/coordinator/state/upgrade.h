@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * upgrade.h - checks that a log of version 0.3 depends on nothing that this version has removed.
  *

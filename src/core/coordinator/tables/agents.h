@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * agents.h - the agents that have registered, and those that were refused.
  *

@@ -1,6 +1,7 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * cut.h - finds moments at which no commit runs in some resource managers, and
- * confirms that none has begun since (doc/protocols.md, "Cuts").
+ * confirms that none has begun since (doc/internals/protocols.md, "Cuts").
  *
  * A commit passes, and gets the next number, before any of its branches can
  * commit.  It runs in a resource manager until its branch there has ended.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * databases.h - which agent serves each database, and which databases have
  * accepted this leader's log.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * deadlock.h - deadlocks that no single resource manager sees.
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * directory.h - the list of resource managers, with the agent and the lock of
  * each.

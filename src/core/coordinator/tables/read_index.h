@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * read_index.h - the requests that wait while the leader has no lease (Ongaro's thesis, section 6.4).
  *

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * sessions.h - the sessions of clients: their opening, leases, low-water marks and close.
  *

@@ -1,3 +1,5 @@
+// SPDX-License-Identifier: Apache-2.0
+
 // These tests need the cluster that test_shops.py starts.
 package adapters
 

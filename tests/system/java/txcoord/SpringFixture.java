@@ -1,3 +1,4 @@
+// SPDX-License-Identifier: Apache-2.0
 package txcoord;
 
 import static org.junit.jupiter.api.Assertions.*;
@@ -18,7 +19,7 @@ import org.springframework.transaction.TransactionSystemException;
 import org.springframework.transaction.jta.JtaTransactionManager;
 import org.springframework.transaction.support.*;
 
-/** Spring's JtaTransactionManager and two pools of HikariCP, as doc/java.md sets them up. */
+/** Spring's JtaTransactionManager and two pools of HikariCP, as doc/guide/java.md sets them up. */
 @TestInstance(TestInstance.Lifecycle.PER_CLASS)
 abstract class SpringFixture {
     TxcTransactionManager tm;

@@ -1,3 +1,4 @@
+// SPDX-License-Identifier: Apache-2.0
 package txcoord;
 
 import static org.junit.jupiter.api.Assertions.*;
@@ -159,7 +160,7 @@ class SpringTest extends SpringFixture {
             book("x");
         });
         assertBooked("");
-        assertEvents("beforeCommit afterCommit"); // doc/java.md warns that Spring calls afterCommit too early here.
+        assertEvents("beforeCommit afterCommit"); // doc/guide/java.md warns that Spring calls afterCommit too early here.
         events.clear();
         tm.commit();
         assertEvents("afterCommit committed");
@@ -413,7 +414,7 @@ class SpringTest extends SpringFixture {
         assertEquals(List.of("x", ""), List.of(booked(pgAdmin), booked(myAdmin)));
     }
 
-    /** doc/java.md warns of this setting. The manager cannot prevent the false report. */
+    /** doc/guide/java.md warns of this setting. The manager cannot prevent the false report. */
     @Test
     void rollbackOnCommitFailureMakesSpringReportARollback() {
         JtaTransactionManager careless = new JtaTransactionManager(tm, tm);

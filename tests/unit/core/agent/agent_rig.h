@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * agent_rig.h - the core of one agent, with a test in the place of its leader,
  * its applications and its database.

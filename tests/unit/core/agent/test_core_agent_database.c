@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* The agent's hold on a database: its lock, its leader, the sweep, and the sessions of applications. */
 #include "agent_rig.h"
 #include "core/protocol/numbers.h"

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* The agent's open branches: statements, prepare, one-phase commit, time-outs. */
 #include "agent_rig.h"
 #include "../../test.h"

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* The agent's branches as participants of three-phase commits, with a test as the other participants. */
 #include "agent_rig.h"
 #include "core/agent/three_phase/peers.h"

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* The agent's branches that may be prepared: it asks the database, and never infers. */
 #include "agent_rig.h"
 #include "core/protocol/numbers.h"

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* The agent's part in a cut: the steps of a snapshot, and the leftovers for which a reservation waits. */
 #include "agent_rig.h"
 #include "core/protocol/roster.h"

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Branches of sessions that are closed: the agent hears of it with its next heartbeat, and lets go of their
  * locks, whatever their transactions' time-out is.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* app_rig.h - a session that runs alone: each test plays the leader, the agents and the caller. */
 #ifndef UNIT_APP_RIG_H
 #define UNIT_APP_RIG_H

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The application's side of enlisted branches, of lost one-phase answers, of
  * the window, and of changes in the directory.

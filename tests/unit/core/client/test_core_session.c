@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The application's side: invalid calls, invalid tickets, and answers that match no request. Each is refused
  * with its own code, and leaves the transaction unchanged.

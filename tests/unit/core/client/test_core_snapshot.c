@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* The application's side of a cut: its states, its attempts, and what its errors say. */
 #include "../../test.h"
 

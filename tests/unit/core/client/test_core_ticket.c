@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * One transaction in several processes: valid and invalid tickets, and the state that a ticket brings back.
  * The tests play the second process by writing tickets themselves.

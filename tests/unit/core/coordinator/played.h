@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * played.h - a leader whose agents and application the test plays itself, message by message.
  */

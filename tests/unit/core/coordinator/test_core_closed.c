@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* How the state and the leader forget closed sessions. */
 #include "played.h"
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* Cuts at the leader: these tests cover the moment of a cut, its verdict, and the pause of commits. */
 #include "played.h"
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* Damage stays in the log's state until an operator acknowledges it. */
 #include "played.h"
 

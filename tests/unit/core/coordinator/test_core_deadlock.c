@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Deadlocks across resource managers: detection from reported waits, and the fate of the transactions.
  */

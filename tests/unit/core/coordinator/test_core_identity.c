@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* The log binds each name to its database: other databases, second copies, and takeovers. */
 #include "played.h"
 

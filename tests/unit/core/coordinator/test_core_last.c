@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The last resource: the Intent record, the resource's answer, and repeated requests for that answer. In
  * these tests, bank_pg is the last resource.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* How clients and agents find the leader: the receivers of their requests, and the replica that they try
  * next. */
 #include "../../test.h"

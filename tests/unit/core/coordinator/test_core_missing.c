@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* The meaning of a missing outcome, in each situation of the log and with each kind of evidence. */
 #include "played.h"
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* Members of three-phase commits: an agent's answers about a branch, and how long the agent remembers
  * them. */
 #include <setjmp.h>

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* The history: how it finds ended transactions, lists due markers, and forgets both. */
 #include "core/coordinator/state/history.h"
 

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The coordinator: refused requests, messages that must not be trusted, and the decisions of operators.
  */

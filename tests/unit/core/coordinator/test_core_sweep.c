@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* The leader and the databases: the choice of an agent, sweeps, cursors, and the check of the log. */
 #include "played.h"
 

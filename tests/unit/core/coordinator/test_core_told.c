@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The result of txc_client_outcome in another process, for each way in which a transaction can end, after
  * seconds, a minute and an hour. The manual page has the same table.

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* Version 0.3 had the mode Paxos Commit.  These tests cover its requests, and its votes in an old log. */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Nodes and locks: limits, checkpoints, and the rules that the simulator's small world does not reach.
  */

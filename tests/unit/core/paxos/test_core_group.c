@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* Groups of replicas without faults of the network: growing, shrinking, handing over, a lost disk. */
 #include <setjmp.h>
 #include <stdarg.h>

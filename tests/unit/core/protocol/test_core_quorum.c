@@ -1,3 +1,4 @@
+/* SPDX-License-Identifier: Apache-2.0 */
 /* The rule by which members end a three-phase commit. */
 #include "core/protocol/quorum.h"
 #include "../../test.h"

@@ -1,3 +1,4 @@
+// SPDX-License-Identifier: Apache-2.0
 package txcoord;
 
 /** The harmless write in the trial branch of {@link TxcTransactionManager#register}. */

@@ -1,3 +1,4 @@
+// SPDX-License-Identifier: Apache-2.0
 package txcoord;
 
 import static javax.transaction.xa.XAException.XAER_INVAL;

@@ -1,3 +1,4 @@
+// SPDX-License-Identifier: Apache-2.0
 package txcoord.spring;
 
 import jakarta.jms.ConnectionFactory;

@@ -1,0 +1,69 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Static analysis of C, and linters for Python and shell.  Each must also find a planted fault."""
+import os
+import re
+from pathlib import Path
+
+from paths import TOP
+from programs import NICE, run
+
+GENERATED = {"target", "build", "node_modules", "__pycache__", ".libs"}
+FILES = [path for name in ("src", "plugins", "tests", "contrib", "doc") for path in sorted(Path(TOP, name).rglob("*"))
+         if path.is_file() and not GENERATED & set(path.relative_to(TOP).parent.parts)]
+
+# These findings of cppcheck are no faults, for the given reasons.
+EXCUSED = {
+    "readdirCalled": "glibc deprecates readdir_r, and no two threads share a stream",
+    "getgrnamCalled:*/net/endpoint.c": "only a daemon's main thread binds sockets",
+    "getcontextCalled": "glibc keeps the functions for coroutines",
+    "makecontextCalled": "glibc keeps the functions for coroutines",
+    "resourceLeak:*/xa/java_xa.c": "a JVM cannot be unloaded",
+    "leakReturnValNotUsed:*/os/system.c": "the standard descriptors must stay open",
+    "uninitvar:*/pgsql/markers.c": "pg_int8 only writes to its buffer",
+    "arrayIndexOutOfBoundsCond:*/pgsql/pipe.c": "the assertion before the access checks the index",
+    "returnDanglingLifetime:*/txgate/api.c": "an answer does not point into its operation",
+    "ctunullpointer:*/txgate/metrics.c": "a sample without a value has no key either",
+}
+
+
+def head(path):
+    with open(path, encoding="utf-8", errors="replace") as file:
+        return file.read(200)
+
+
+def scripts(suffix, interpreter):
+    return [path for path in FILES if path.suffix == suffix or re.match(f"#!.*{interpreter}", head(path))]
+
+
+def lint(command, files, planted, fault):
+    assert len(files) > 10
+    run(*NICE, *command, *files, cwd=TOP)
+    planted.write_text(fault)
+    assert planted.name in run(*command, planted, status=1, cwd=TOP)
+
+
+def test_c(tmp_path):
+    command = ["cppcheck", "--quiet", "--error-exitcode=1", "--enable=warning,portability", "--library=posix,gnu",
+               "--std=c11", "-D__GNUC__", "-D_Noreturn=__attribute__((noreturn))",
+               "-Djson_array_foreach(a,i,v)=while((v=json_array_get(a,i=0)))",
+               f"-I{os.getcwd()}", "-Isrc", "-Isrc/include", "-Iplugins", *(f"--suppress={one}" for one in EXCUSED)]
+    files = [path for name in ("src", "plugins") for path in Path(TOP, name).rglob("*.c")]
+    lint(command, files, tmp_path / "planted.c", "int f (void) { int a[2] = {0}; return a[2]; }\n")
+
+
+def test_python(tmp_path):
+    lint(["flake8", "--jobs=1"], scripts(".py", "python"), tmp_path / "planted.py", "print(undefined)\n")
+
+
+def test_shell(tmp_path):
+    files = scripts(None, r"\b(ba)?sh\b")
+    command = ["shellcheck", "--severity=warning", "--external-sources", "--source-path=SCRIPTDIR"]
+    lint(command, files, tmp_path / "planted.sh", "#!/bin/sh\ncd /nowhere\nls\n")
+
+
+def test_each_source_file_names_its_licence():
+    """The examples are for copying, and so have no such line."""
+    sources = [path for path in FILES if path.suffix in (".c", ".h", ".py", ".java", ".go") and
+               ".pb-c" not in path.name]
+    without = {path for path in sources if "SPDX-License-Identifier: Apache-2.0" not in head(path)}
+    assert without == {path for path in sources if path.is_relative_to(Path(TOP, "doc/examples"))}
