@@ -150,8 +150,7 @@ static txc_rm_status_t s_await_ending (txc_rm_conn_t *conn, txc_rm_error_t *erro
     return my_status (conn, rc, error);
 }
 
-/* Does the work of s_verify for an account that may not read the markers.  After ABSENT, the agent asks the
- * marker with its recovery account, so this answer also fits each error of the procedure. */
+/* Does the work of s_verify for an account that may not read the markers. */
 static txc_rm_status_t s_verify_by_procedure (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool commit,
                                               txc_rm_error_t *error)
 {
@@ -161,11 +160,13 @@ static txc_rm_status_t s_verify_by_procedure (txc_rm_conn_t *conn, const txc_rm_
     if (conn->lost)
         return my_fail_lost (error);
     int rc = my_run (conn, error, "%s", steps.sqls[0]);
-    if (rc == MY_LOST)
-        return TXC_RM_LOST;
-    if (rc != 0)
-        return my_fail (error, TXC_RM_ABSENT, TXC_ENOTA, "the marker does not confirm the end of the branch");
-    return TXC_RM_OK;
+    if (rc == 0)
+        return TXC_RM_OK;
+    error->code = rc == MY_NO_MARKER ? TXC_ENOTA : TXC_ERMFAIL;
+    if (rc == MY_NO_MARKER)
+        return TXC_RM_ABSENT;
+    conn->lost = true; /* the end is as unknown as after a lost answer, so the agent asks the marker */
+    return TXC_RM_LOST;
 }
 
 /* Checks by the marker that the branch has ended as ordered: OK, ABSENT, RETRY, LOST.  Any account can end a

@@ -580,7 +580,8 @@ static void s_grant_schemas (administrator_t *self)
     }
     PQclear (grants);
     administrator_say (self, TXC_RM_SAY_NOTE,
-                       "Later tables of the present owners get default privileges, so other roles need "
+                       "The agent may also use tables that the present owners create later. Because of these "
+                       "grants, other roles need "
                        "pg_restore --no-acl. For tables of new owners, run the setup again with --schemas.");
 }
 

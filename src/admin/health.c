@@ -63,7 +63,7 @@ static const finding_kind_t s_no_leader = {
     .check = "leader",
     .result = "failed",
     .consequence = "no transaction can be decided, and the databases cannot be checked",
-    .remedy = "start a majority of the replicas, and let them reach each other",
+    .remedy = "start a majority of the replicas, let them reach each other, and wait a few seconds",
 };
 static const finding_kind_t s_replica_silent = {
     .check = "reachability",
@@ -406,7 +406,7 @@ static const finding_kind_t s_damage = {
     .check = "damage",
     .result = "failed",
     .consequence = "the databases can differ",
-    .remedy = "compare the databases, and then acknowledge it: txctl damage",
+    .remedy = "repair the data; this command says how to go on: txctl damage",
     .commands = {"txctl damage"},
 };
 

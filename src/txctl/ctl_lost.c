@@ -348,7 +348,7 @@ static ctl_status_t s_confirm (const ctl_options_t *options, const ctl_options_t
     ctl_status_t status = s_look (agent, rm, &answer);
     snprintf (
         question, sizeof question,
-        "The list has %lld transactions now, and those that txctl lost shows will be deleted. Only do this "
+        "This clears the list of txctl lost (entries: %lld), and changes none of your data. Only do this "
         "when each missing part was entered again, or the other parts were undone or are lost too.",
         s_count (answer));
     if (status == CTL_OK && s_advise_resolve (options, answer, stderr))

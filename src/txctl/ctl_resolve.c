@@ -331,6 +331,34 @@ static ctl_status_t s_confirm (resolving_t *self)
     return self->options->yes ? CTL_OK : s_look (self);
 }
 
+/* True if the transaction is mixed or a hazard, and nothing is left of it that this command could end. */
+static bool s_has_ended_torn (const resolving_t *self)
+{
+    size_t index;
+    json_t *branch;
+    json_array_foreach (admin_list (self->report, "branches"), index, branch)
+    {
+        if (s_is_meant (self, branch, END_ALL) || s_is_meant (self, branch, END_STRAYS))
+            return false;
+    }
+    if (self->options->agent || admin_bool (self->report, "is_running"))
+        return false;
+    return s_is (s_transaction (self), "outcome", "mixed") ||
+           s_is (s_transaction (self), "outcome", "hazard");
+}
+
+static ctl_status_t s_explain_torn (const resolving_t *self)
+{
+    if (self->options->json)
+        ctl_print_json (self->report);
+    fprintf (stderr,
+             "txctl: the transaction has ended with the outcome \"%s\", which resolve cannot repair. "
+             "Correct the data by hand. This command tells how each branch has ended:\n",
+             admin_text (s_transaction (self), "outcome"));
+    ctl_print_command (stderr, "txctl show %s", self->gtrid);
+    return CTL_FOUND;
+}
+
 static ctl_status_t s_resolve (resolving_t *self)
 {
     ctl_status_t status = s_look (self);
@@ -339,6 +367,8 @@ static ctl_status_t s_resolve (resolving_t *self)
     if (!self->is_named && *admin_text (self->report, "ending"))
         self->verdict = s_is (self->report, "ending", "commit") ? "commit" : "rollback";
     s_print_report (self);
+    if (s_has_ended_torn (self))
+        return s_explain_torn (self);
     if (!self->options->agent && !s_is_allowed (self))
         return s_refuse (self);
     status = s_confirm (self);

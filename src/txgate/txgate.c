@@ -243,7 +243,9 @@ static int s_run (options_t *self)
     api_start (&self->api);
     server_t *server = server_start (&self->server);
     if (!server) {
-        report_line (REPORT_ERROR, NULL, "cannot listen on %s: is the port in use?", self->listen);
+        report_line (REPORT_ERROR, NULL,
+                     "cannot listen on %s: if the port is in use, choose another one with --listen",
+                     self->listen);
         api_stop();
         return FAILED;
     }

@@ -40,6 +40,7 @@ LOADS = {
 
 WAYS = {"plain": "Plain commits", "by_hand": "Two-phase commit by hand", "enlisted": "txcoord, own connections",
         "agents": "txcoord, through agents"}
+PROCESSOR_TIMES = ("Program's CPU time", "Agent's CPU time", "Coordinator's CPU time")
 
 
 class Figures:
@@ -120,7 +121,8 @@ def application(figures):
 
     compared, killed = list(WAYS)[1:], figures.row("kills/plain")
     return [wrap(f"What does an atomic commit cost? All figures were measured on {figures.date}, on {figures.machine}. "
-                 "[Sizing](sizing.md) says how the cost grows."),
+                 "[Sizing](sizing.md) says how the cost grows. The rounds are short, so a difference of 20 % can "
+                 "be noise."),
             "## An application",
             wrap("This is an order-entry load after the five transactions of TPC-C, with "
                  f"{counted(figures.usual_orders('plain')['clients'])}. Half of the warehouses are in PostgreSQL, and "
@@ -149,8 +151,8 @@ def overview(figures):
         return [LOADS[load][0], *times(figures.row(load, counts[0])), *rates]
 
     return ["## The smallest transaction",
-            wrap("A **transfer** is one `UPDATE` in PostgreSQL and one in MariaDB. This is the worst case, because the "
-                 "commit is most of its work. Percentages compare with two plain commits."),
+            wrap("A **transfer** is one `UPDATE` in PostgreSQL and one in MariaDB. The commit is most of its work. "
+                 "Percentages compare with two plain commits."),
             table(["How it commits", f"Median time, {counted(counts[0])}", "99th percentile",
                    *(f"Transfers/s, {counted(n)}" for n in counts)],
                   map(line, LOADS)),
@@ -164,7 +166,7 @@ def processor_time(figures):
             wrap(f"**Measured** for one transfer with {counted(n)}. Processor time includes the kernel's share and the "
                  "sweep of the markers, but not the databases. The coordinator's time is the sum of all replicas. The "
                  "bytes are the entries in the log of one replica, without headers and padding."),
-            table(["How it commits", "Program", "Agent", "Coordinator", "Log bytes"],
+            table(["How it commits", *PROCESSOR_TIMES, "Log bytes"],
                   ([label, *microseconds(figures.row(load, n)), f"{figures.row(load, n)['log_bytes']:.0f}"]
                    for load, (label, _) in LOADS.items() if label.startswith("txcoord"))),
             "**Calculated** for 500 one-shot transfers a second:",
@@ -173,7 +175,8 @@ def processor_time(figures):
                      "most 1 GiB by default.",
                      "Each replica keeps an hour of outcomes in 115 MB of memory, with 32 bytes for each branch.",
                      "An agent needs one connection for each branch that it runs. If a transaction lasts 20 ms, these "
-                     "are 10 in each database on average. Branches on a program's own connections need none."])]
+                     "are 10 in each database on average. Branches on a program's own connections need none. "
+                     "Allow for the peak, also in `max_prepared_transactions`."])]
 
 
 def hot_rows(figures):
@@ -194,13 +197,14 @@ def distance(figures):
     delays = figures.numbers("distance/")
     return ["## The network",
             wrap("**Measured** with one client. The program, the coordinator and each database count as "
-                 "separate hosts, and each database has its agent beside it. A relay delays every message between "
-                 "two hosts."),
+                 "separate hosts, and each database has its agent beside it. A relay delays every message between two "
+                 "hosts. The number of round trips decides here, and an agent saves most of them."),
             table(["Median time of a transfer", *(f"{delay} ms each way" for delay in delays)],
                   ([LOADS[load][0], *(times(figures.row(f"distance/{delay}/{name}"))[0] for delay in delays)]
                    for name, load in loads.items())),
-            wrap("**Calculated**: replicas on further hosts add one round trip. A row stays locked for most of this "
-                 "time, so a transaction of 100 ms can change the same row about 10 times a second.")]
+            wrap("**Calculated**: replicas on further hosts add one round trip. A commit also waits for three fsyncs "
+                 "in a row. A row stays locked for most of this time, so a transaction of 100 ms can change the same "
+                 "row about 10 times a second.")]
 
 
 def snapshots(figures):
@@ -249,13 +253,13 @@ def growth(figures):
             table(["Databases", "Connections when idle", "Share of a core when idle", "Memory when idle",
                    "Transfers/s"], map(served, figures.numbers("served/")), 0),
             wrap(f"One transaction can have {parts.BRANCHES_MAX} databases. Here it changes one row in each:"),
-            table(["Databases", "Transactions/s", "Program", "Agent", "Coordinator", "Log bytes", "Agent's memory"],
+            table(["Databases", "Transactions/s", *PROCESSOR_TIMES, "Log bytes", "Agent's memory"],
                   map(changed, figures.numbers("databases/")), 0),
             "## More clients",
             wrap("**Measured.** The clients are threads of one program. The agent has 64 connections to each database, "
                  "and its `max_branches` is raised, so that further branches wait for a connection. With the default, "
                  "they are refused. PostgreSQL's `max_prepared_transactions` is raised with it. "
-                 "Memory is the peak of the resident size."),
+                 "Memory is the peak of the resident size in a run of seconds, so it lacks the hour of outcomes."),
             table(["Load", "Clients", "Transfers/s", "Median time", "99th percentile", "Program's memory",
                    "Agent's memory", "Coordinator's memory"],
                   ([label, f"{row['clients']:,}", rate(row), *times(row), *mebibytes(row)] for label, row in crowds))]
@@ -337,7 +341,9 @@ def sizing_page(figures):
         BANNER,
         wrap("This page says what txcoord needs for your load, and how far one cluster carries. A **transfer** is one "
              f"`UPDATE` in each of two databases. The measurements are from {figures.machine} ({figures.date}). "
-             "[Benchmarks](benchmarks.md) explains the ways to commit, and has the other conditions."),
+             "[Benchmarks](benchmarks.md) explains the ways to commit, and has the other conditions. The databases "
+             "usually reach their limit first: plan with the share of their plain rate that this other page gives for "
+             "your kind of load."),
         *(block for section in (processor_time, distance, growth, ceilings) for block in section(figures))]) + "\n"
 
 
@@ -346,7 +352,8 @@ def readme_lines(figures):
     own, plain = (times(figures.row(name, few))[0] for name in ("enlisted", "plain"))
     return bullets([f"**Time**: a transfer of two statements takes {own} instead of {plain}. An order-entry "
                     f"application keeps {figures.usual_orders('enlisted')['plain_ratio']:.2f} of its rate. Both use "
-                    f"their own connections, on {figures.machine} ([benchmarks](doc/operations/benchmarks.md), "
+                    "their own connections and one replica, "
+                    f"on {figures.machine} ([benchmarks](doc/operations/benchmarks.md), "
                     "[sizing](doc/operations/sizing.md))."]) + "\n"
 
 
@@ -370,8 +377,8 @@ def plot(figures):
         f'<svg xmlns="http://www.w3.org/2000/svg" width="{width}" height="{height}" viewBox="0 0 {width} {height}" '
         'font-family="Helvetica, Arial, sans-serif" font-size="13" fill="#1f2328">',
         f'<rect width="{width}" height="{height}" fill="#fff"/>',
-        *(text(170, top + step * row + 21, WAYS[way], 'text-anchor="end"') for row, way in enumerate(ways)),
-        *panel(180, "Rate of transactions", "10 % of them change both databases",
+        *(text(180, top + step * row + 21, WAYS[way], 'text-anchor="end"') for row, way in enumerate(ways)),
+        *panel(190, "Rate of transactions", "10 % of them change both databases",
                [100 * figures.usual_orders(way)["plain_ratio"] for way in ways], " %", "#4c8fd6"),
         *panel(500, f"Wrong balances after {figures.row('kills/plain')['kills']} kills",
                "of the program; 88 % change both databases",

@@ -158,6 +158,8 @@ def test_heuristic_rollback_against_the_decision(cluster):
     assert code == 0 and "outcome  mixed" in said and "XA_HEURRB" in said, f"show tells which branch: {said}"
     cluster.wait_ready()
     poll(lambda: one["gtrid"] in cluster.txctl("lost", "bank_pg")[1], 30, "lost names the transaction")
+    code, _, said = cluster.txctl("--yes", "resolve", one["gtrid"])
+    assert code == 3 and "cannot repair" in said, "resolve does not look like a repair"
     repair(cluster, "bank_pg")
 
 
@@ -422,7 +424,7 @@ def test_lost_names_what_a_restored_database_lacks_until_it_is_repaired(cluster)
     assert cluster.txctl("lost", "bank_my")[0] == 0, "the other database lacks nothing"
     code, _, said = cluster.txctl("lost", "bank_pg", "repaired")
     assert code == 1 and "--yes" in said, f"repaired asks first: {said}"
-    assert "The list has 1 transactions now" in said, \
+    assert "(entries: 1)" in said, \
         f"and tells how many it would delete, since more can be lost meanwhile: {said}"
     code, said, err = cluster.txctl("--yes", "lost", "bank_pg", "repaired")
     assert code == 0 and cluster.postgres.markers("lost") == 0, f"repaired empties the list: {said + err}"
