@@ -265,13 +265,20 @@ def prepare_as_guest(site, kind, name):
             site.mariadb.end_sessions("USER = 'guest'")
 
 
-def await_remedy(site):
-    pattern = r"(as its owner guest, .*|the server does not tell .*)run: (ROLLBACK PREPARED \S+'|XA ROLLBACK \S+\d)"
-    return poll(lambda: re.search(pattern, site.txctl("status")[1]), 30, "txctl status shows the forgery")[2]
+def await_remedy(site, kind):
+    """The status can still show a forgery of the test before, which has ended since the last scan."""
+    pattern = r"(?:as its owner guest, |the server does not tell ).*run: (ROLLBACK PREPARED \S+'|XA ROLLBACK \S+\d)"
+    prepared = str(site.server(kind).rows("TABLE pg_prepared_xacts" if kind == "pg" else "XA RECOVER"))
+
+    def remedies():
+        return [sql for sql in re.findall(pattern, site.txctl("status")[1])
+                if f"bank_{kind}" in sql and re.search(r"txc-[\w.]+", sql)[0] in prepared]
+
+    return poll(remedies, 30, "txctl status shows the forgery")[0]
 
 
 def follow_remedy(site, kind):
-    site.server(kind).rows(await_remedy(site))
+    site.server(kind).rows(await_remedy(site, kind))
     poll(lambda: "lacks the marker" not in site.txctl("status")[1], 30, "the finding goes")
     assert site.server(kind).prepared() == 0
 
@@ -279,7 +286,7 @@ def follow_remedy(site, kind):
 def test_a_transaction_under_a_clients_id_does_not_roll_it_back(site, shop, kind):
     with shop.begin(timeout=60) as tx:
         prepare_as_guest(site, kind, name_of(kind, tx.gtrid, 7))
-        await_remedy(site)
+        await_remedy(site, kind)
         site.restart_and_wait(f"agent_{kind}")
         move(tx, next(site.accounts))
     follow_remedy(site, kind)
