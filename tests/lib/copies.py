@@ -108,7 +108,7 @@ class Copy:
 # --- databases from a template ----------------------------------------------------------------------------------------
 
 
-SMALL = ("--innodb-log-file-size=8M", "--innodb-buffer-pool-size=32M")
+SMALL = ("--loose-innodb-log-file-size=8M", "--innodb-buffer-pool-size=32M")
 
 
 class Template:
