@@ -372,9 +372,8 @@ static txc_rm_status_t s_examine_ending (const s_checking_t *checking)
                               : "the agent may not end the sessions of applications",
             .consequence =
                 ending.way == MY_ENDS_NEVER ? "applications cannot enlist their own connections" : delay,
-            .remedy =
-                "if applications enlist connections, grant CONNECTION ADMIN to the recovery account, or "
-                "EXECUTE on a kill_procedure"});
+            .remedy = "if applications enlist connections, run txctl setup with --app and their account; it "
+                      "grants the privilege, or names a kill_procedure"});
     return TXC_RM_OK;
 }
 

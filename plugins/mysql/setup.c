@@ -882,10 +882,8 @@ static void s_tell_idle_limit (administrator_t *self)
         administrator_say (
             self, TXC_RM_SAY_TASK,
             "the agent may not end sessions, so applications cannot enlist yet. Give --kill-procedure, or "
-            "set "
-            "the server's %s to at most %d s, which needs no restart. An application that stops then "
-            "keeps its "
-            "locks for that time.",
+            "set the server's %s to at most %d s, which needs no restart. An application that stops then "
+            "keeps its locks for that time.",
             self->conn->mariadb ? "idle_transaction_timeout" : "wait_timeout", MY_IDLE_LIMIT_MAX_S);
 }
 

@@ -127,8 +127,8 @@ void pg_send_entry (txc_rm_conn_t *conn, pg_entry_t *entry, const char *sql, con
         return;
     /* A text that is seen once is not worth a name on the server; and a name is for one list of types. */
     bool is_named = entry->prepared || entry->parsing;
-    if (entry->number == 0 || entry->uses < 2 || s_is_changing (conn->rm, entry) ||
-        (is_named && entry->types != types)) {
+    bool deserves_name = entry->number != 0 && entry->uses >= 2 && !s_is_changing (conn->rm, entry);
+    if (!deserves_name || (is_named && entry->types != types)) {
         s_sent (conn,
                 PQsendQueryParams (conn->pg, sql, params->n, params->types, params->values, params->sizes,
                                    params->formats, 0),

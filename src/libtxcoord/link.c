@@ -47,7 +47,7 @@ struct link {
 
 static void s_note_shortage (link_t *self, const errinfo_t *error)
 {
-    if (error->code == TXC_ECONFIG) /* net_last_error has it, until it is repaired */
+    if (error->code == TXC_ECONFIG) /* net_last_error reports a wrong configuration */
         return;
     self->shortage = *error;
     self->shortage_until_ms = self->now_ms + SHORTAGE_MS;

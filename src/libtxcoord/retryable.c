@@ -35,23 +35,28 @@ static int s_native_is_retryable (int native)
     return 0;
 }
 
+static int s_says (const txc_error_info_t *error, const char *words)
+{
+    return error->text && strstr (error->text, words);
+}
+
 /* True if the server is read-only, as during a failover.  MariaDB and MySQL use 1290 for every option that
  * prevents a statement, so the text must be checked.  libpq has no SQLSTATE for the case that
  * target_session_attrs finds only standbys. */
 static int s_is_read_only (const txc_error_info_t *error)
 {
-    return error->native == 1836 ||
-           (error->native == 1290 && error->text && strstr (error->text, "read-only")) ||
-           (error->text && strstr (error->text, "failed: session is read-only"));
+    int is_refused_by_option = error->native == 1290 && s_says (error, "read-only");
+    return error->native == 1836 || is_refused_by_option || s_says (error, "failed: session is read-only");
 }
 
 /* PostgreSQL: true if a table has changed since the driver prepared the statement.  The driver prepares it
  * again after the rollback.  0A000 also stands for unsupported features, so the text must be checked. */
 static int s_is_old_plan (const txc_error_info_t *error)
 {
-    return error->sqlstate && strcmp (error->sqlstate, "0A000") == 0 && error->text &&
-           (strstr (error->text, "cached plan must not change") ||
-            strstr (error->text, "cached statement plan is invalid")); /* asyncpg's words */
+    if (!error->sqlstate || strcmp (error->sqlstate, "0A000") != 0)
+        return 0;
+    return s_says (error, "cached plan must not change") ||
+           s_says (error, "cached statement plan is invalid"); /* asyncpg's words */
 }
 
 /* True if the resource manager's own error (SQLSTATE, number or text) is a temporary one. */

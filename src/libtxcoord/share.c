@@ -84,6 +84,6 @@ txc_tx_t *txc_tx_join (txc_client_t *client, const char *ticket)
         return NULL;
     }
     self->is_shared = true;
-    self->cancel.state = CANCEL_TOO_LATE; /* only the process that began it can roll it back */
+    self->cancel.state = CANCEL_TOO_LATE; /* only the transaction's owner can roll back */
     return self;
 }

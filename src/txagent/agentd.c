@@ -165,8 +165,9 @@ int agentd_check (const config_t *config, errinfo_t *error)
     if (rc == TXC_OK && config_nth (config, "agent/coordinator", REPLICAS_MAX))
         rc = error_set (error, TXC_ECONFIG, "agent/coordinator: at most %d endpoints are allowed",
                         REPLICAS_MAX);
-    if (rc == TXC_OK && first && !config_string (config, "agent/advertise") &&
-        (strstr (first, "//0.0.0.0:") || strstr (first, "//*:") || strstr (first, "//[::]:")))
+    bool is_wildcard =
+        first && (strstr (first, "//0.0.0.0:") || strstr (first, "//*:") || strstr (first, "//[::]:"));
+    if (rc == TXC_OK && is_wildcard && !config_string (config, "agent/advertise"))
         rc = error_set (
             error, TXC_ECONFIG,
             "agent/listen %s stands for all addresses of this host: set agent/advertise to the one "

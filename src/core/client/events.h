@@ -20,7 +20,7 @@ enum { DEFAULT_TRANSACTIONS = 10000 };
 typedef struct session_config {
     uint64_t nonce; /* random, not 0 */
     uint64_t seed;
-    proof_key_t secret;               /* random; with it, nobody can predict a token from earlier ones */
+    proof_key_t secret;               /* random, so that earlier tokens do not reveal the next one */
     uint64_t key;                     /* see SessionOpen */
     char client[CLIENT_NAME_MAX + 1]; /* names this process to operators */
     uint32_t n_coordinators;          /* replicas of the coordinator; 0: the caller knows the only one */

@@ -55,8 +55,9 @@ bool kv_items_next (kv_items_t *self, kv_item_t *item)
         return false;
     const uint8_t *head = self->at;
     size_t name_size = head[1], size = head[2] | (size_t) head[3] << 8;
-    if (head[0] < NAME_NODE || head[0] > NAME_BREAK || name_size > NODE_NAME_MAX || size > NODE_DATA_MAX ||
-        name_size + size > self->left - HEAD || memchr (head + HEAD, '\0', name_size))
+    bool is_known_kind = head[0] >= NAME_NODE && head[0] <= NAME_BREAK;
+    bool fits = name_size <= NODE_NAME_MAX && size <= NODE_DATA_MAX && name_size + size <= self->left - HEAD;
+    if (!is_known_kind || !fits || memchr (head + HEAD, '\0', name_size))
         return false;
     memcpy (item->name, head + HEAD, name_size);
     item->name[name_size] = '\0';

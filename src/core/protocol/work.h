@@ -119,7 +119,7 @@ typedef struct found {
     gtrid_t gtrid;
     uint64_t token;
     uint64_t age_ms;    /* 0: not known */
-    bool is_unverified; /* its marker cannot be read, so it may be a stranger's transaction */
+    bool is_unverified; /* the marker cannot be read, so a stranger may have prepared the branch */
 } found_t;
 
 /* The result of RECOVER and SCAN.  Its lists are borrowed. */

@@ -10,7 +10,7 @@
 
 enum {
     BATCH_MAX = 256,    /* changes of one work item */
-    LEAVING_MS = 1000,  /* nobody waits for a deletion, so it may wait this long for other changes */
+    LEAVING_MS = 1000,  /* a deletion is not urgent, and waits this long to share a write */
     READ_LEAST_MS = 50, /* the pause after a failure, which doubles */
     READ_MOST_MS = 2000
 };

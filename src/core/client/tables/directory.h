@@ -40,7 +40,7 @@ uint64_t client_directory_route (client_directory_t *self, const char *endpoint)
 /* Returns the endpoint of a route, or NULL. */
 const char *client_directory_endpoint (const client_directory_t *self, uint64_t route);
 
-/* Takes DIRECTORY_REPLY.  False: it was ignored, because it is outdated or there is no memory. */
+/* Stores a DIRECTORY_REPLY.  Returns false if the reply is outdated, or if memory has run out. */
 bool client_directory_receive (client_directory_t *self, const msg_t *message);
 
 /* True if any directory has arrived. */

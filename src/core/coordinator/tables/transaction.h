@@ -47,7 +47,7 @@ typedef struct gtx_branch {
     uint8_t heur;
     bool done;        /* has acknowledged phase 2 */
     bool client_told; /* and the client knows that it is committed */
-    bool presumed;    /* or its agent has only found it gone */
+    bool presumed;    /* the agent found no branch, and presumes its end */
     retry_t retry;    /* of the message that the branch needs now */
     cut_branch_t in_cut;
 } gtx_branch_t;
