@@ -22,6 +22,9 @@ SMALL_LOG = "    segment_size = 1M\n    checkpoint_size = 256K"
 LONG = (pytest.mark.long, pytest.mark.matrices)
 MORE_ROUNDS = 6  # of a cell, for faults that have found no prepared branch
 MISSES = 2  # rounds of a cell that may miss their crash point, because the machine is busy
+CELLS_PER_GROUP = 40  # of the long cells, so that the workers of xdist can share a variant
+# Each check reads the whole ledgers, so a cluster is replaced when it has run this many transactions.
+TRANSACTIONS_PER_CLUSTER = 10000
 
 
 def matches(name, patterns):
@@ -43,9 +46,14 @@ def cases(variant, cells, short, group):
     suite "matrices" has the others.  group: gives the xdist group for a name.
     """
     chosen = select(cells, short)
-    return [pytest.param(variant, *arguments, id=f"{variant}-{name}".replace(" ", "_"),
-                         marks=[pytest.mark.xdist_group(group(name)), *(() if name in chosen else LONG)])
-            for name, arguments in cells.items()]
+
+    def marks(index, name):
+        if name in chosen:
+            return [pytest.mark.xdist_group(group(name))]
+        return [pytest.mark.xdist_group(f"{group(name)}_{index // CELLS_PER_GROUP}"), *LONG]
+
+    return [pytest.param(variant, *arguments, id=f"{variant}-{name}".replace(" ", "_"), marks=marks(index, name))
+            for index, (name, arguments) in enumerate(cells.items())]
 
 
 def named_cases(names, short):
@@ -84,7 +92,7 @@ class Banks:
     def use(self, variant, start):
         """Yields the bank of a variant.  start(banks, variant) makes it, if it is not running yet."""
         try:
-            if variant != self.variant:
+            if variant != self.variant or len(self.bank.history.transactions) > TRANSACTIONS_PER_CLUSTER:
                 self.close()
                 self.bank, self.variant = start(self, variant), variant
             yield self.bank
