@@ -91,8 +91,10 @@ def run_cmocka_with_server(*command, verbs, **options):
 def run_tests(*arguments, **variables):
     """Runs other tests in a new process with more variables, such as those that choose another database server."""
     command = [f"{TOP}/tests/run", f"--build={variables.get('TXC_BUILD', os.getcwd())}", *arguments]
-    # The templates hold the data of the system's own servers.
-    subprocess.run(command, cwd=f"{TOP}/tests", env=os.environ | {"TXC_TEMPLATES": ""} | variables, check=True)
+    # The caller's templates hold the data of the system's own servers.
+    with tempfile.TemporaryDirectory(prefix="txc-templates.") as templates:
+        environment = os.environ | {"TXC_TEMPLATES": templates} | variables
+        subprocess.run(command, cwd=f"{TOP}/tests", env=environment, check=True)
 
 
 def downloads():

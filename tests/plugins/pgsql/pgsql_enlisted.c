@@ -786,7 +786,8 @@ static void test_a_session_is_not_ended_in_the_middle_of_its_prepare_or_commit (
         assert_int_equal (pthread_create (&thread, NULL, s_conclude, &app), 0);
         admin_wait ("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'SyncRep'", "1");
         assert_status (s_end_session (&app.id), TXC_RM_RETRY);
-        assert_status (settle (&app.id, true), TXC_RM_HELD);
+        /* With `refuse`, this call would also wait for the standby whenever it happens to prune a page. */
+        assert_status (settle (&app.id, false), TXC_RM_HELD);
         await_standby (false);
         assert_int_equal (pthread_join (thread, NULL), 0);
         assert_int_equal (app.script.done.status, WORK_OK);
