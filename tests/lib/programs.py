@@ -94,7 +94,13 @@ def run_tests(*arguments, **variables):
     # The caller's templates hold the data of the system's own servers.
     with tempfile.TemporaryDirectory(prefix="txc-templates.") as templates:
         environment = os.environ | {"TXC_TEMPLATES": templates} | variables
-        subprocess.run(command, cwd=f"{TOP}/tests", env=environment, check=True)
+        with subprocess.Popen(command, cwd=f"{TOP}/tests", env=environment) as child:
+            try:
+                child.wait()
+            finally:
+                child.terminate()  # After a time-out, SIGKILL would leave the child's servers running.
+    if child.returncode != 0:
+        raise Failure(f"{' '.join(command)}: exit status {child.returncode}")
 
 
 def downloads():
