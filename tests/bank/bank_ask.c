@@ -169,6 +169,16 @@ void bank_ask_about (const char *gtrid)
     pthread_mutex_unlock (&s_lock);
 }
 
+void bank_ask_until_known (txc_client_t *client, unsigned thread, const char *gtrid, int code)
+{
+    enum { TRIES = 60 };
+    for (int i = 0; (code == TXC_UNKNOWN || code == TXC_PENDING || code < 0) && i < TRIES; i++) {
+        bank_history_note (thread, "call query %s -", gtrid);
+        code = txc_client_outcome (client, gtrid, 1000);
+        bank_history_note (thread, "ret query %s %d", gtrid, code);
+    }
+}
+
 void bank_ask_stop (void)
 {
     pthread_mutex_lock (&s_lock);

@@ -26,12 +26,13 @@
 #include <txcoord/txc_mysql.h>
 #include <txcoord/txc_pg.h>
 
+#include "tests/bank/bank_ask.h"
 #include "tests/bank/bank_crash.h"
 #include "tests/bank/bank_history.h"
 #include "tests/lib/pace.h"
 #include "tests/system/enlist/enlist_driver.h"
 
-enum { THREADS_MAX = 64, UNKNOWN_TRIES = 60 };
+enum { THREADS_MAX = 64 };
 
 typedef struct worker {
     pthread_t thread;
@@ -203,14 +204,9 @@ static void s_commit (worker_t *self, txc_tx_t *tx, bool completed)
 {
     const char *gtrid = txc_tx_gtrid (tx);
     bank_history_note (self->number, "call commit %s %s", gtrid, completed ? "completed" : "logged");
-    int code = TXC_UNKNOWN;
-    code = txc_tx_commit (tx);
+    int code = txc_tx_commit (tx);
     bank_history_note (self->number, "ret commit %s %d", gtrid, code);
-    for (int i = 0; (code == TXC_UNKNOWN || code == TXC_PENDING || code < 0) && i < UNKNOWN_TRIES; i++) {
-        bank_history_note (self->number, "call query %s -", gtrid);
-        code = txc_client_outcome (self->client, gtrid, 1000);
-        bank_history_note (self->number, "ret query %s %d", gtrid, code);
-    }
+    bank_ask_until_known (self->client, self->number, gtrid, code);
 }
 
 static void s_one (worker_t *self)
@@ -239,6 +235,7 @@ static void s_one (worker_t *self)
         int code = txc_tx_rollback (tx);
         bank_history_note (self->number, "ret rollback %s %d", txc_tx_gtrid (tx),
                            code == TXC_OK ? TXC_ROLLED_BACK : code);
+        bank_ask_until_known (self->client, self->number, txc_tx_gtrid (tx), code);
     }
     txc_tx_destroy (&tx);
 }

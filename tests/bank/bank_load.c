@@ -28,7 +28,7 @@
 #include "tests/lib/mode.h"
 #include "tests/lib/pace.h"
 
-enum { THREADS_MAX = 256, UNKNOWN_TRIES = 60, ASKERS = 2, FIRST_ASKER = 1000 };
+enum { THREADS_MAX = 256, ASKERS = 2, FIRST_ASKER = 1000 };
 
 static atomic_bool s_stop;
 static unsigned s_accounts;
@@ -104,14 +104,9 @@ static void s_commit (worker_t *self, txc_tx_t *tx, bool completed)
     if (ask < 4)
         bank_ask_about (gtrid);
     bank_history_note (self->number, "call commit %s %s", gtrid, completed ? "completed" : "logged");
-    int code = TXC_UNKNOWN;
-    code = txc_tx_commit (tx);
+    int code = txc_tx_commit (tx);
     bank_history_note (self->number, "ret commit %s %d", gtrid, code);
-    for (int i = 0; (code == TXC_UNKNOWN || code == TXC_PENDING || code < 0) && i < UNKNOWN_TRIES; i++) {
-        bank_history_note (self->number, "call query %s -", gtrid);
-        code = txc_client_outcome (self->client, gtrid, 1000);
-        bank_history_note (self->number, "ret query %s %d", gtrid, code);
-    }
+    bank_ask_until_known (self->client, self->number, gtrid, code);
     if (ask > 4)
         bank_ask_about (gtrid);
 }
@@ -124,6 +119,7 @@ static void s_roll_back (worker_t *self, txc_tx_t *tx, bool logged)
     bank_history_note (self->number, "call rollback %s %s", gtrid, logged ? "logged" : "presumed");
     int code = txc_tx_rollback (tx);
     bank_history_note (self->number, "ret rollback %s %d", gtrid, code == TXC_OK ? TXC_ROLLED_BACK : code);
+    bank_ask_until_known (self->client, self->number, gtrid, code);
     if (s_draw (self, 2))
         bank_ask_about (gtrid);
 }
