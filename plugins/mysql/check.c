@@ -373,7 +373,7 @@ static txc_rm_status_t s_examine_ending (const s_checking_t *checking)
             .consequence =
                 ending.way == MY_ENDS_NEVER ? "applications cannot enlist their own connections" : delay,
             .remedy = "if applications enlist connections, run txctl setup with --app and their account; it "
-                      "grants the privilege, or names a kill_procedure"});
+                      "grants CONNECTION ADMIN or names another way"});
     return TXC_RM_OK;
 }
 

@@ -235,7 +235,8 @@ static void s_one (worker_t *self)
         int code = txc_tx_rollback (tx);
         bank_history_note (self->number, "ret rollback %s %d", txc_tx_gtrid (tx),
                            code == TXC_OK ? TXC_ROLLED_BACK : code);
-        bank_ask_until_known (self->client, self->number, txc_tx_gtrid (tx), code);
+        if (code == TXC_ETIMEDOUT)
+            bank_ask_until_known (self->client, self->number, txc_tx_gtrid (tx), code);
     }
     txc_tx_destroy (&tx);
 }

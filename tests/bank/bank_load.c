@@ -119,7 +119,8 @@ static void s_roll_back (worker_t *self, txc_tx_t *tx, bool logged)
     bank_history_note (self->number, "call rollback %s %s", gtrid, logged ? "logged" : "presumed");
     int code = txc_tx_rollback (tx);
     bank_history_note (self->number, "ret rollback %s %d", gtrid, code == TXC_OK ? TXC_ROLLED_BACK : code);
-    bank_ask_until_known (self->client, self->number, gtrid, code);
+    if (code == TXC_ETIMEDOUT)
+        bank_ask_until_known (self->client, self->number, gtrid, code);
     if (s_draw (self, 2))
         bank_ask_about (gtrid);
 }

@@ -99,6 +99,9 @@ def run_tests(*arguments, **variables):
                 child.wait()
             finally:
                 child.terminate()  # After a time-out, SIGKILL would leave the child's servers running.
+                with contextlib.suppress(subprocess.TimeoutExpired):
+                    child.wait(120)
+                child.kill()
     if child.returncode != 0:
         raise Failure(f"{' '.join(command)}: exit status {child.returncode}")
 

@@ -10,7 +10,7 @@
 
 enum {
     BATCH_MAX = 256,    /* changes of one work item */
-    LEAVING_MS = 1000,  /* a deletion is not urgent, and waits this long to share a write */
+    LEAVING_MS = 1000,  /* a deletion waits at most this long to share a write with other changes */
     READ_LEAST_MS = 50, /* the pause after a failure, which doubles */
     READ_MOST_MS = 2000
 };

@@ -44,7 +44,7 @@ typedef struct participant_write {
 
 typedef struct agent_participant {
     hash_node_t node;
-    list_t link; /* in a list of the database, while the participant's row is being written */
+    list_t link; /* in a list of the store, while a write of the row is queued or running */
     heap_node_t timer;
     branch_id_t id;
     row_state_t row; /* as the database has it */

@@ -47,7 +47,7 @@ typedef struct gtx_branch {
     uint8_t heur;
     bool done;        /* has acknowledged phase 2 */
     bool client_told; /* and the client knows that it is committed */
-    bool presumed;    /* the agent found no branch, and presumes its end */
+    bool presumed;    /* the agent found the branch gone, and presumes that it ended as decided */
     retry_t retry;    /* of the message that the branch needs now */
     cut_branch_t in_cut;
 } gtx_branch_t;
