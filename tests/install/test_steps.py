@@ -245,7 +245,9 @@ def test_the_compose_file_runs(systems):
                   mariadb -e "ALTER USER root@localhost IDENTIFIED VIA unix_socket
                       OR mysql_native_password USING PASSWORD('{root_password}')"
                   echo 127.0.0.1 postgres mariadb > /hosts""")
-        network = call("pgrep", "-nx", "mariadbd").strip()
+        # The machine can run other servers of MariaDB, outside of the booted system.
+        network, = (pid for pid in call("pgrep", "-x", "mariadbd").split()
+                    if os.path.samefile(f"/proc/{pid}/root", root))
 
         def command(name, *instead):
             service, mounts = services[name], [f"mount --bind -o ro {image} {image}",

@@ -148,3 +148,9 @@ def test_configure_names_each_missing_package(tmp_path):
     error = output.partition("configure: error:")[2]
     for package in "libzmq3-dev", "libsodium-dev", "libjansson-dev", "libedit-dev", "libpq-dev", "libmariadb-dev":
         assert package in error
+
+
+def test_the_container_file_installs_packages_that_exist():
+    packages = re.findall(r"^Package: (\S+)", Path(TOP, "contrib/debian/control").read_text(), re.MULTILINE)
+    wanted = re.findall(r"/tmp/packages/([\w-]+)_\*", Path(TOP, "contrib/container/Containerfile").read_text())
+    assert wanted and set(wanted) <= set(packages)
