@@ -305,6 +305,18 @@ static void a_standby_misses_no_marker_of_a_participant_that_only_read (void **s
     assert_int_equal (rig_expect (rig, MSG_PHASE2_DONE)->phase2_done.heur, HEUR_NONE);
 }
 
+/* Neither the order nor the row says whether the branch wrote, so a missing marker proves no rollback. */
+static void a_standby_that_missed_the_precommit_reports_only_a_hazard (void **state)
+{
+    rig_t *rig = *state;
+    branch_id_t id = s_voted (rig, WORK_READ_ONLY);
+    rig_serve (rig);
+    rig_deliver (rig, rig_about (rig, MSG_PHASE2_COMMIT, &id));
+    while (rig_work (rig, WORK_SETTLE))
+        rig_answer (rig, WORK_SETTLE, WORK_ABSENT);
+    assert_int_equal (rig_expect (rig, MSG_PHASE2_DONE)->phase2_done.heur, HEUR_HAZARD);
+}
+
 /* The new participant would not know its earlier answers, and could abort a commit together with its peers.
  */
 static void a_late_prepare_does_not_make_a_participant_again (void **state)
@@ -430,6 +442,7 @@ int main (void)
         TEST (a_late_question_does_not_roll_back_a_commit),
         TEST (the_participants_commit_without_a_leader),
         TEST (a_standby_misses_no_marker_of_a_participant_that_only_read),
+        TEST (a_standby_that_missed_the_precommit_reports_only_a_hazard),
         TEST (a_late_prepare_does_not_make_a_participant_again),
         TEST (a_commit_is_kept_until_the_log_has_it),
         TEST (an_operators_commit_is_no_decision_for_other_participants),

@@ -77,6 +77,15 @@ static s_tx_t s_vote (world_t *world)
     return tx;
 }
 
+static void s_a_missing_precommit_is_shown (void **state)
+{
+    world_t *world = *state;
+    s_tx_t tx = s_vote (world);
+    gtx_view_t view;
+    assert_true (replica_find (world->replica, &tx.gtrid, &view));
+    assert_string_equal (view.branches[0].waits, "its pre-commit");
+}
+
 static void s_a_participant_tells_its_state (void **state)
 {
     world_t *world = *state;
@@ -749,6 +758,7 @@ static void s_a_participants_abort_does_not_say_how_its_branch_has_ended (void *
 int main (void)
 {
     static const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown (s_a_missing_precommit_is_shown, world_setup, world_teardown),
         cmocka_unit_test_setup_teardown (s_a_participant_tells_its_state, world_setup, world_teardown),
         cmocka_unit_test_setup_teardown (s_a_participant_that_only_read_outlives_its_agent, world_setup,
                                          world_teardown),
