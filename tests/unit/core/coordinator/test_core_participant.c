@@ -86,6 +86,15 @@ static void s_a_missing_precommit_is_shown (void **state)
     assert_string_equal (view.branches[0].waits, "its pre-commit");
 }
 
+static void s_a_stranger_owns_no_transaction (void **state)
+{
+    enum { STRANGER = 0x5712 };
+    world_t *world = *state;
+    s_tx_t tx = s_begin (world);
+    assert_true (replica_is_of_sender (world->replica, &tx.gtrid, 0));
+    assert_false (replica_is_of_sender (world->replica, &tx.gtrid, STRANGER));
+}
+
 static void s_a_participant_tells_its_state (void **state)
 {
     world_t *world = *state;
@@ -759,6 +768,7 @@ int main (void)
 {
     static const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown (s_a_missing_precommit_is_shown, world_setup, world_teardown),
+        cmocka_unit_test_setup_teardown (s_a_stranger_owns_no_transaction, world_setup, world_teardown),
         cmocka_unit_test_setup_teardown (s_a_participant_tells_its_state, world_setup, world_teardown),
         cmocka_unit_test_setup_teardown (s_a_participant_that_only_read_outlives_its_agent, world_setup,
                                          world_teardown),
