@@ -139,6 +139,9 @@ class Comparison:
         reset(self.other)
         if self.database == "pg":
             self.other.run("DELETE FROM deferred WHERE n > 1")
+        else:  # The DROP after the run before can have failed.
+            self.puppet.sql("my", "DROP TEMPORARY TABLE IF EXISTS scratch")
+            self.puppet.sql("my", "COMMIT")
         self.puppet.locally(self.database, *(sql.format(level=self.level) for sql in CLEAN_SESSION[self.database]))
 
     def remains(self):
