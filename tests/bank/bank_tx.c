@@ -86,6 +86,17 @@ static bool s_transfer (worker_t *self, const char *gtrid, const order_t *order)
     return s_pg (self, sql[0]) && s_my (self, sql[1]) && s_pg (self, sql[2]) && s_my (self, sql[2]);
 }
 
+/* Makes one branch fail before the commit, as a faulty program would that ignores an error. This branch votes
+ * no, and the other one may be prepared by then. MariaDB prepares a branch also after a failed statement, so
+ * its branch loses the connection instead. */
+static void s_spoil (worker_t *self)
+{
+    if (self->mixed || s_draw (self, 2) == 0)
+        s_pg (self, "SELECT 1 / 0");
+    else
+        s_my (self, "KILL CONNECTION_ID()");
+}
+
 /* A code of the history for what an end gave; of a chain that went no further it is the same. */
 static int s_code (int rc, bool commit)
 {
@@ -153,10 +164,8 @@ static void s_one (worker_t *self)
     if (!good && getenv ("BANK_ENLIST_VERBOSE"))
         fprintf (stderr, "%s: %s %s %s\n", gtrid, PQerrorMessage (self->pg),
                  self->my ? mysql_error (self->my) : "", txc_tx_error (txc_xopen_current()).text);
-    /* Ignore a failed statement, as a faulty program would. The branch must then vote no. */
     if (good && drawn == 1)
-        (void) (self->mixed ? s_pg (self, "UPDATE acct SET bal = -1 WHERE id = 0")
-                            : s_my (self, "UPDATE acct SET bal = -1 WHERE id = 0"));
+        s_spoil (self);
     if (good && drawn != 0)
         s_commit (self, gtrid, drawn % 4 != 3);
     else

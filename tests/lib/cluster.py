@@ -17,8 +17,7 @@ import tempfile
 
 from databases import MariaDb, Postgres
 from group import Group
-from processes import Failure, Process, poll
-from transfer import is_stopped
+from processes import Failure, Process, is_stopped, poll
 
 __all__ = ["Cluster", "Failure", "Process", "await_nothing_in_doubt", "balances", "mem_value", "poll"]
 

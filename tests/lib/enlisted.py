@@ -6,11 +6,11 @@ import time
 
 from bank import ACCOUNTS, Bank
 from cluster import poll
-from processes import Process
+from processes import Process, is_stopped
 
 LOADS = ("executed", "enlisted", "mixed")
 VERBS = ("BEGIN", "PREPARE TRANSACTION", "COMMIT PREPARED", "ROLLBACK PREPARED", "COMMIT", "ROLLBACK",
-         "SELECT pg_catalog.current", "XA START", "XA END", "XA PREPARE", "XA COMMIT", "XA ROLLBACK")
+         "SELECT txcoord.mark_enlisted", "XA START", "XA END", "XA PREPARE", "XA COMMIT", "XA ROLLBACK")
 
 
 def configuration(cluster, more="", rms="", name="tx.cfg", user="app", conninfo=None, socket=None,
@@ -143,12 +143,6 @@ def bank_for(cluster, threads, mode="2pc", load="executed"):
     return (EnlistBank if load == "enlisted" else MixedBank)(cluster, threads)
 
 
-def is_stopped(pid):
-    """Whether SIGSTOP has reached it."""
-    with open(f"/proc/{pid}/stat", encoding="utf-8") as file:
-        return file.read().rsplit(")", 1)[1].split()[0] == "T"
-
-
 def crash(bank, cell, rng):
     """The application dies, or stops for longer than its agents wait for it."""
     how, where, verb = cell.split(" ", 2)
@@ -215,5 +209,8 @@ def cells_of(verbs):
 def play(bank, cell, rng):
     """Causes the fault of a cell under load, and checks the bank."""
     fault = kill if cell.endswith("killed") else asleep if cell == "asleep" else crash
-    prepared = fault(bank, cell, rng)
+    try:
+        prepared = fault(bank, cell, rng)
+    finally:
+        bank.stop_load(kill=True)  # After a failure, the load would disturb the following cells.
     print(f"{prepared} branches were prepared; clean after {bank.check():.2f} s; {bank.checked} operations checked")

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from cluster import await_nothing_in_doubt, balances, poll
 from paths import PYTHONPATH, TOP
-from transfer import is_stopped
+from processes import is_stopped
 
 
 def blocks(page, language=r"\w+"):

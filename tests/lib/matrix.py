@@ -128,15 +128,15 @@ def conclude(bank, row, pause):
 
 def repeat(bank, one_round, rounds, needs_prepared=True):
     """Calls one_round(row) until so many faults have found a prepared branch, and prints the figures."""
-    row, missed = new_row(), 0
+    row = new_row()
     while row["hits_with_prepared" if needs_prepared else "hits"] < rounds:
         if row["hits"] == rounds + MORE_ROUNDS:
             raise NotHit(f"only {row['hits_with_prepared']} of {row['hits']} faults have found a prepared branch")
         try:
             one_round(row)
         except NotHit:
-            missed += 1
-            if missed > MISSES:
+            row["missed"] += 1
+            if row["missed"] > MISSES:
                 raise
             disarm(bank)
     print(dict(row))

@@ -12,13 +12,12 @@ import contextlib
 import fnmatch
 import signal
 
-from processes import Failure, poll
-from transfer import Coordinators, is_stopped
+from processes import Failure, is_stopped, poll
+from transfer import Coordinators
 
 ASKS, WAITS = "500ms", "5s"  # agent/terminate: of who is to become the terminator, and of who is to be asked
 VOTED = ("yes", "read-only")  # members, whether they wrote something or not
 HIT_WITHIN = 40
-AT_START = 3  # times that a process is armed which had something left to do
 
 
 class NotHit(Failure):
@@ -69,25 +68,34 @@ def _await_death(cluster, name, point):
     _await(cluster, name, lambda process: not process.running(), f"{name} dies at {point}")
 
 
+def _is_down(process):
+    return not process.running() or is_stopped(process.pid)
+
+
 def _await_sleep(cluster, name, point):
-    _await(cluster, name, lambda process: not process.running() or is_stopped(process.pid), f"{name} sleeps at {point}")
+    _await(cluster, name, _is_down, f"{name} sleeps at {point}")
 
 
-def _arm(cluster, name, *options):
-    """Ready, and armed.  What the world before had left to it, it does at once, and may die of it: so once more."""
-    for attempt in range(AT_START):
-        for process in _processes(cluster, name):
-            process.kill()
-        if name == "txcoord":
-            _start_replicas(cluster, *options)
-        else:
-            cluster.restart(name, *options)
-        try:
-            cluster.wait_ready()
-            return
-        except Failure:
-            if attempt == AT_START - 1 or all(process.running() for process in _processes(cluster, name)):
-                raise
+def arm(cluster, name, *options):
+    """Restarts a daemon with these crash points, and waits until the cluster is ready.
+
+    A restarted daemon continues the transactions that have not ended, and would reach its points before the load
+    begins.  So these transactions end first.  An agent can still find the row of one that has ended, and work on it.
+    """
+    cluster.wait_ready()
+    Coordinators(cluster).await_end()
+    for process in _processes(cluster, name):
+        process.kill()
+    if name == "txcoord":
+        _start_replicas(cluster, *options)
+    else:
+        cluster.restart(name, *options)
+    try:
+        cluster.wait_ready()
+    except Failure:
+        if any(_is_down(process) for process in _processes(cluster, name)):
+            raise NotHit(f"{name} has reached a crash point before the load began") from None
+        raise
 
 
 def _start_replicas(cluster, *options):
@@ -102,7 +110,7 @@ def _leader_dies(bank, rng):
     """
     cluster = bank.cluster
     point = rng.choice(("send.before.PRE_DECIDE", "append.before.COMMIT"))
-    _arm(cluster, "txcoord", "--crash-at", f"{point}:{rng.randint(1, 10)}")
+    arm(cluster, "txcoord", "--crash-at", f"{point}:{rng.randint(1, 10)}")
     bank.start_load()
     _await_death(cluster, "txcoord", point)
     Coordinators(cluster).kill()
@@ -120,7 +128,7 @@ def alone(bank, name, point, rng, asks):
     before = {"PRE_DECIDED": "work.after.PREPARE", "ROLLBACK": "work.after.PREPARE", "COMMIT": pre_commit}.get(
         point.rpartition(".")[2], before)
     count = rng.randint(1, 3) if point.endswith("WRITE_ROWS") else 1
-    _arm(cluster, name, "--stop-at", f"{before}:{rng.randint(1, 10)}", "--crash-at", f"{point}:{count}")
+    arm(cluster, name, "--stop-at", f"{before}:{rng.randint(1, 10)}", "--crash-at", f"{point}:{count}")
     bank.start_load()
     try:
         _await_sleep(cluster, name, before)
@@ -179,7 +187,7 @@ def knows(bank, name, point, rng):
     asks = rng.choice(("pg", "my"))
     set_roles(cluster, asks)
     before = "send.before.PHASE2_COMMIT"
-    _arm(cluster, name, "--stop-at", f"{before}:{rng.randint(1, 10)}", "--crash-at", f"{point}:1")
+    arm(cluster, name, "--stop-at", f"{before}:{rng.randint(1, 10)}", "--crash-at", f"{point}:1")
     bank.start_load()
     coordinators, asleep = Coordinators(cluster), cluster.processes[f"agent_{other_kind(asks)}"]
     try:

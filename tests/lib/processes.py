@@ -42,6 +42,11 @@ def has_ended(pid):
     return state_of(pid) in ("Z", None)
 
 
+def is_stopped(pid):
+    """True if SIGSTOP has reached the process."""
+    return state_of(pid) == "T"
+
+
 def as_user(name):
     """Keyword arguments for a process of that user, if the caller is root."""
     if os.geteuid() != 0:

@@ -7,7 +7,7 @@ import subprocess
 import sys
 
 from paths import PYTHONPATH, TOP
-from processes import has_ended, poll
+from processes import has_ended, is_stopped, poll
 
 AMOUNT = 5
 
@@ -85,12 +85,6 @@ def start_program(cluster):
         program.gtrid = program.stdout.readline().strip()
     poll(lambda: prepared(cluster) == 2, 30, "both branches are prepared")
     return program
-
-
-def is_stopped(pid):
-    """By SIGSTOP."""
-    with open(f"/proc/{pid}/stat", encoding="ascii", errors="replace") as file:
-        return file.read().rpartition(")")[2].split()[0] == "T"
 
 
 class Coordinators:

@@ -27,8 +27,8 @@ import pytest
 
 import txcoord
 from cluster import Cluster, poll
+from processes import is_stopped
 from shop import Gate, read, send
-from transfer import is_stopped
 from txcoord import Code
 
 MEMBERS, BALANCE = 24, 1000000

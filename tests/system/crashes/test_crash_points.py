@@ -23,9 +23,9 @@ import matrix
 import members
 from bank import ACCOUNTS
 from cluster import Failure, poll
-from enlisted import is_stopped
 from matrix import conclude, count_hit, crash_points, matches
 from members import NotHit
+from processes import is_stopped
 
 pytestmark = pytest.mark.matrices
 
@@ -37,6 +37,9 @@ MID_COMMIT = {"txcoord": "send.before.PHASE2_COMMIT", "agent_pg": "work.after.PR
               "agent_my": "work.after.PREPARE"}
 
 SIGNALS = ("SIGKILL", "SIGSTOP")  # in the place of a crash point: the victim gets this signal at a random moment
+
+LONG_PAUSE = "snapshot\n    pause = 2s"  # Commits are slow on a busy machine.
+SHORT_HISTORY = "transaction\n    keep = 10m"  # The records AGE and SWEPT come after a sixtieth of this time.
 
 VISITORS = []
 
@@ -210,7 +213,7 @@ RARE = {"FORMAT", "BARRIER", "SESSION_OPEN", "SESSION_CLOSE", "SESSION_OPENED", 
         "KV_REPLY", "KV_RENEWED", "CUT_READY", "CUT_CLOSED", "READ_ROWS"}
 
 # Points that are reached only after another event, and the event that helper() causes for each.
-HELPED = {"SETTLE": "session", "AGENT_WELCOME": "agents",
+HELPED = {"SETTLE": "session", "ROLLBACK": "session", "AGENT_WELCOME": "agents",
           "SESSION_OPEN": "visitor", "SESSION_OPENED": "visitor", "SESSION_CLOSE": "visitor",
           "DIRECTORY_REPLY": "visitor",
           "LOCK_WAITS": "deadlock", "DEADLOCK": "deadlock", "KV": "lock", "KV_REPLY": "lock", "KV_RENEWED": "lock",
@@ -375,7 +378,7 @@ def cases(name):
 def start(banks, name):
     variant = VARIANTS[name]
     cluster = banks.cluster(settings={"log": matrix.SMALL_LOG, "lease": "3s", "last_resource": variant.last_resource,
-                                      "txcoord": "snapshot\n    pause = 2s"})  # Commits are slow on a busy machine.
+                                      "txcoord": f"{LONG_PAUSE}\n{SHORT_HISTORY}"})
     return matrix.start_bank(cluster, variant.mode, variant.load)
 
 
@@ -390,6 +393,20 @@ def test_all_is_clean_after(banks, variant, victim, point, make, rng, rounds, re
     request.addfinalizer(end_visits)
     with banks.use(variant, start) as bank:
         matrix.repeat(bank, one_round, rounds or 1, needs_prepared=not matches(point, SIGNALS))
+
+
+@pytest.mark.xdist_group("crash_3pc")
+def test_commits_of_the_cell_before_do_not_reach_the_crash_point_of_the_next(banks):
+    with banks.use("3pc", start) as bank:
+        cluster = bank.cluster
+        members.arm(cluster, "txcoord", "--crash-at", "append.before.END:1")
+        bank.start_load()
+        poll(lambda: not cluster.processes["txcoord"].running(), HIT_WITHIN, "the coordinator dies during a commit")
+        bank.stop_load(kill=True)
+        cluster.restart("txcoord")
+        members.arm(cluster, "txcoord", "--stop-at", f"{MID_COMMIT['txcoord']}:1")
+        assert not is_stopped(cluster.processes["txcoord"].pid)
+        matrix.disarm(bank)
 
 
 def test_each_excuse_names_a_crash_point():

@@ -11,7 +11,8 @@ import pytest
 
 from bank import ACCOUNTS, BALANCE
 from cluster import Cluster, Failure, poll
-from enlisted import EnlistBank, accounts, configuration, is_stopped
+from enlisted import EnlistBank, accounts, configuration
+from processes import is_stopped
 
 pytestmark = pytest.mark.asan
 

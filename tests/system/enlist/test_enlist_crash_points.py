@@ -14,8 +14,9 @@ import pytest
 import matrix
 from bank import ACCOUNTS, BALANCE
 from cluster import Failure, poll
-from enlisted import EnlistBank, accounts, is_stopped
+from enlisted import EnlistBank, accounts
 from members import NotHit
+from processes import is_stopped
 
 pytestmark = pytest.mark.matrices
 

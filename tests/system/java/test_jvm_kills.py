@@ -14,8 +14,8 @@ import pytest
 
 import jvm
 from cluster import poll
+from processes import is_stopped
 from teller import SOURCES, Order, Teller, ledgers, locked, prepared
-from transfer import is_stopped
 
 pytestmark = pytest.mark.java_kills
 

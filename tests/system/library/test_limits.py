@@ -8,7 +8,7 @@ import pytest
 
 from cluster import await_nothing_in_doubt, balances, poll
 from library import bank, caller, compile_program
-from transfer import is_stopped
+from processes import is_stopped
 
 pytestmark = pytest.mark.asan
 LIMIT_MS = 200

@@ -12,7 +12,7 @@ from cluster import Process, await_nothing_in_doubt, poll
 from databases import free_port
 from library import LATE_MS, bank, compile_program, flags_of
 from paths import TOP
-from transfer import is_stopped
+from processes import is_stopped
 
 pytestmark = pytest.mark.asan
 ORDERS = range(1, 1001)

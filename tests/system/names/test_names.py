@@ -15,8 +15,9 @@ import pytest
 
 from bank import ACCOUNTS, BALANCE
 from cluster import Cluster, balances, poll
-from enlisted import accounts, is_stopped
+from enlisted import accounts
 from keys import Keyed
+from processes import is_stopped
 
 pytestmark = pytest.mark.asan
 

@@ -11,7 +11,7 @@ import pytest
 
 from advice import follow_until_healthy
 from cluster import Cluster, balances, poll
-from transfer import is_stopped
+from processes import is_stopped
 
 pytestmark = pytest.mark.asan
 

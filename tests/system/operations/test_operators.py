@@ -13,7 +13,8 @@ import pytest
 
 from advice import COMMAND, follow, paste
 from cluster import Cluster, Failure, await_nothing_in_doubt, balances, poll
-from transfer import Transfer, is_stopped
+from processes import is_stopped
+from transfer import Transfer
 
 pytestmark = pytest.mark.asan
 

@@ -15,7 +15,7 @@ import members
 from cluster import poll
 from matrix import conclude, count_hit, crash_points, matches
 from members import NotHit
-from transfer import is_stopped
+from processes import is_stopped
 
 pytestmark = pytest.mark.matrices
 
