@@ -71,6 +71,16 @@ bool administrator_has_table (administrator_t *self, const char *name)
     return administrator_ask (self, sql);
 }
 
+bool administrator_has_own_table (administrator_t *self, const char *name)
+{
+    char sql[SCHEMA_MAX + 160];
+    snprintf (
+        sql, sizeof sql,
+        "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_SCHEMA = '%s' AND TABLE_NAME = '%s'",
+        self->conn->schema, name);
+    return administrator_ask (self, sql);
+}
+
 void administrator_each (administrator_t *self, const char *shape, my_row_fn *row, const char *format, ...)
 {
     va_list args;

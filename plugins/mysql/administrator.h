@@ -62,6 +62,9 @@ bool administrator_ask (administrator_t *self, const char *sql);
 /* True if the application's database has this table. */
 bool administrator_has_table (administrator_t *self, const char *name);
 
+/* True if the database of txcoord's procedures has this table. */
+bool administrator_has_own_table (administrator_t *self, const char *name);
+
 /* Runs a query, and calls `row` with self for each of its rows. */
 void administrator_each (administrator_t *self, const char *shape, my_row_fn *row, const char *format, ...)
     __attribute__ ((format (printf, 4, 5)));

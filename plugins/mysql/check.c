@@ -372,7 +372,7 @@ static txc_rm_status_t s_examine_ending (const s_checking_t *checking)
                               : "the agent may not end the sessions of applications",
             .consequence =
                 ending.way == MY_ENDS_NEVER ? "applications cannot enlist their own connections" : delay,
-            .remedy = "if applications enlist connections, run txctl setup with --app and their account; it "
+            .remedy = "if applications enlist connections, run txctl setup --app ACCOUNT URL; it "
                       "grants CONNECTION ADMIN or names another way"});
     return TXC_RM_OK;
 }

@@ -13,7 +13,7 @@ plugins_mysql_txc_rm_mysql_la_SOURCES = \
 	plugins/mysql/finish.c \
 	plugins/mysql/lock.c \
 	plugins/mysql/markers.c \
-	plugins/mysql/participants.c plugins/shared/directions.h \
+	plugins/mysql/participants.c plugins/shared/directions.h plugins/shared/refusals.h \
 	plugins/mysql/param.c \
 	plugins/mysql/prepare.c \
 	plugins/mysql/proof.c \

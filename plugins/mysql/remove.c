@@ -112,12 +112,9 @@ static void s_own_account_row (void *self, char **values, const unsigned long *s
 static void s_remove_accounts (administrator_t *self)
 {
     const char *schema = self->conn->schema;
-    char sql[SCHEMA_MAX + 128], ours[SCHEMA_MAX + 16] = "(SELECT X'' AS name, FALSE AS is_created)";
-    snprintf (
-        sql, sizeof sql,
-        "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_SCHEMA = '%s' AND TABLE_NAME = 'account'",
-        schema);
-    if (administrator_ask (self, sql)) /* A clone has no such list, and neither has a setup of version 0.3. */
+    char ours[SCHEMA_MAX + 16] = "(SELECT X'' AS name, FALSE AS is_created)";
+    /* A clone has no such list, and neither has a setup of version 0.3. */
+    if (administrator_has_own_table (self, "account"))
         snprintf (ours, sizeof ours, "%s.account", schema);
     administrator_each (self, "*t", s_other_account_row, S_LIST_OTHERS, schema, schema, ours);
     administrator_each (self, "*T", administrator_change_row, S_REVOKE_ROUTINES, schema, ours);

@@ -18,7 +18,7 @@
 #include "base/check.h"
 #include "base/id.h"
 #include "base/mem.h"
-#include "shared/directions.h"
+#include "shared/refusals.h"
 
 #include "administrator.h"
 
@@ -306,6 +306,51 @@ static void s_name_accounts (administrator_t *self)
         my_fail (
             self->error, TXC_RM_ERROR, TXC_EINVAL,
             "the recovery account must not run the statements of applications: give it a name of its own");
+}
+
+/* procedures: their names, as a list of SQL. */
+static bool s_may_call (administrator_t *self, const char *procedures, const account_t *account)
+{
+    buffer_t sql = {0};
+    my_append (&sql,
+               "SELECT COUNT(*) > 0 FROM mysql.procs_priv WHERE Db IN (DATABASE(), '%s')"
+               " AND Routine_name IN %s AND CAST(CONCAT(%s) AS BINARY) = ",
+               self->conn->schema, procedures, SQL_ACCOUNT);
+    my_append_hex (&sql, account->sql, strlen (account->sql));
+    bool may = administrator_ask (self, (const char *) sql.bytes);
+    free (sql.bytes);
+    return may;
+}
+
+/* Fails if other accounts of an agent may call one of these procedures, but this account may not.  Only
+ * applications and the definer may call txcoord_one_phase. */
+static void s_refuse_default (administrator_t *self, const char *procedures, const char *option,
+                              const account_t *account)
+{
+    if (s_may_call (self, procedures, account) || administrator_failed (self))
+        return;
+    buffer_t sql = {0};
+    my_append (&sql,
+               "SELECT GROUP_CONCAT(name SEPARATOR ', ') FROM (SELECT CONCAT(User, '@', Host) AS name"
+               " FROM mysql.procs_priv WHERE Db IN (DATABASE(), '%s') GROUP BY User, Host"
+               " HAVING MAX(Routine_name IN %s) AND NOT MAX(Routine_name = 'txcoord_one_phase')) callers",
+               self->conn->schema, procedures);
+    char others[ACCOUNT_NAME_SIZE], name[2 * ACCOUNT_NAME_SIZE];
+    my_value (self->conn, (const char *) sql.bytes, others, sizeof others, self->error);
+    free (sql.bytes);
+    snprintf (name, sizeof name, "%s@%s", account->user, account->host);
+    if (*others)
+        my_fail (self->error, TXC_RM_ERROR, TXC_EINVAL, OTHER_ACCOUNTS_FORMAT, others, option, option, name);
+}
+
+/* See keeps_accounts.  The setup does not reuse the accounts that it finds, because the work account has the
+ * same privileges as the account of a key. */
+static void s_refuse_defaults (administrator_t *self)
+{
+    if (self->request->needs_own_accounts)
+        s_refuse_default (self, SQL_MARKING, "--work", &self->work);
+    if (!self->request->recovery && s_may_call (self, SQL_MARKING, &self->work))
+        s_refuse_default (self, "('txcoord_tell_secret')", "--recovery", &self->recovery);
 }
 
 static bool s_exists (administrator_t *self, const account_t *account)
@@ -782,12 +827,53 @@ static void s_limit_database (administrator_t *self)
         mariadb ? "" : "IF EXISTS ", has_history ? ", DELETE HISTORY" : "", self->runner.sql);
 }
 
+/* Each run grants the tables that exist by then.  So a table lists the accounts that have got --no-grants,
+ * and later runs leave them alone.  name: the account, as a literal of SQL. */
+static void s_note_no_grants (administrator_t *self, const char *name)
+{
+    const char *schema = self->conn->schema;
+    administrator_change (
+        self,
+        "CREATE TABLE IF NOT EXISTS %s.no_grants (name VARBINARY(760) NOT NULL PRIMARY KEY) ENGINE = InnoDB",
+        schema);
+    administrator_change (self, "INSERT IGNORE INTO %s.no_grants VALUES (%s)", schema, name);
+}
+
+static bool s_has_got_no_grants (administrator_t *self, const char *name)
+{
+    buffer_t sql = {0};
+    my_append (&sql, "SELECT COUNT(*) FROM %s.no_grants WHERE name = ", self->conn->schema);
+    my_append_text (&sql, name);
+    bool is_listed =
+        administrator_has_own_table (self, "no_grants") && administrator_ask (self, (const char *) sql.bytes);
+    free (sql.bytes);
+    return is_listed;
+}
+
+static void s_grant_tables (administrator_t *self)
+{
+    buffer_t literal = {0};
+    my_append_hex (&literal, self->runner.sql, strlen (self->runner.sql));
+    const char *name = (const char *) literal.bytes;
+    if (self->request->no_grants)
+        s_note_no_grants (self, name);
+    else if (s_has_got_no_grants (self, name))
+        administrator_say (
+            self, TXC_RM_SAY_NOTE,
+            "%s gets no tables, because an earlier run had --no-grants. To undo that, run this "
+            "before the next setup: DELETE FROM %s.no_grants WHERE name = %s",
+            self->runner.sql, self->conn->schema, name);
+    else if (!administrator_failed (self))
+        my_query (self->conn, s_privileges, "*t", s_privilege_row, self, self->error);
+    free (literal.bytes);
+}
+
 static void s_grant_runner (administrator_t *self)
 {
     const char *runner = self->runner.sql;
     bool has_whole_database = self->request->is_development;
-    if (!has_whole_database && !self->request->no_grants && !administrator_failed (self))
-        my_query (self->conn, s_privileges, "*t", s_privilege_row, self, self->error);
+    if (!has_whole_database)
+        s_grant_tables (self);
     s_let_mark (self, runner);
     if (has_whole_database)
         administrator_change (
@@ -982,6 +1068,8 @@ static void s_set_up (administrator_t *self)
 {
     const txc_rm_setup_t *request = self->request;
     s_name_accounts (self);
+    if (request->keeps_accounts)
+        s_refuse_defaults (self);
     s_refuse_old_branches (self);
     s_make_accounts (self);
     s_make_tables (self);

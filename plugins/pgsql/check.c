@@ -303,7 +303,8 @@ static txc_rm_status_t s_examine_privileges (txc_rm_conn_t *conn, const findings
                                             .result = TXC_RM_WARNING,
                                             .text = is_wrong ? PQgetvalue (excess, 0, 1) : "",
                                             .consequence = "such a role can make outcomes wrong",
-                                            .remedy = "run txctl setup, which revokes all such rights"});
+                                            .remedy = "run txctl setup URL, which revokes all such rights; "
+                                                      "for a role that enlists connections, add --app ROLE"});
     PQclear (excess);
     return status;
 }

@@ -97,10 +97,11 @@ static txc_rm_status_t s_run_as_owner (txc_rm_conn_t *conn, const char *gid, boo
                           "the role of this branch was dropped: a superuser must run %s PREPARED '%s'",
                           commit ? "COMMIT" : "ROLLBACK", PQgetvalue (owner, 0, 2));
     else if (!pg_is_true (owner, 0))
-        status =
-            pg_fail (error, TXC_RM_RETRY, TXC_ECONFIG,
-                     "role \"%s\" may not finish this branch of another role: run txctl setup with --app %s",
-                     conn->user, PQgetvalue (owner, 0, 1));
+        status = pg_fail (
+            error, TXC_RM_RETRY, TXC_ECONFIG,
+            "role \"%s\" may not finish this branch of another role: run txctl setup with --app %s, "
+            "or let a superuser run %s PREPARED '%s'",
+            conn->user, PQgetvalue (owner, 0, 1), commit ? "COMMIT" : "ROLLBACK", PQgetvalue (owner, 0, 2));
     else {
         status = s_run (conn, PQgetvalue (owner, 0, 2), commit, error);
         PGresult *reset = pg_run (conn, "RESET ROLE", 0, NULL);

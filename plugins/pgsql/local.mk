@@ -15,7 +15,7 @@ plugins_pgsql_txc_rm_pgsql_la_SOURCES = \
 	plugins/pgsql/hosts.c \
 	plugins/pgsql/lock.c \
 	plugins/pgsql/markers.c plugins/shared/cursor.h \
-	plugins/pgsql/participants.c plugins/shared/directions.h \
+	plugins/pgsql/participants.c plugins/shared/directions.h plugins/shared/refusals.h \
 	plugins/pgsql/pipe.c \
 	plugins/pgsql/prepare.c \
 	plugins/pgsql/result.c \

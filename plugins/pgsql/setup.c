@@ -20,7 +20,7 @@
 
 #include "base/buffer.h"
 #include "base/check.h"
-#include "shared/directions.h"
+#include "shared/refusals.h"
 
 enum { S_CONNECTIONS = 64 }; /* the agent's default */
 
@@ -413,6 +413,93 @@ static void s_name_roles (administrator_t *self)
                  "the recovery role must not run the statements of applications: give it a name of its own");
 }
 
+/* Lists the agent's roles among these grantees, unless the role $1 is one of them.  The setting of
+ * s_make_role tells the agent's roles from those of applications. */
+/* clang-format off */
+#define S_OTHER_ROLES(grantees)                                                                      \
+    "SELECT string_agg(rolname, ', ' ORDER BY rolname) FROM pg_roles WHERE oid IN (" grantees ")"    \
+    " AND (rolname = $1::text OR 'idle_in_transaction_session_timeout=0' = ANY (rolconfig))"         \
+    " HAVING bool_and(rolname <> $1::text)"
+
+static const char s_other_work_roles[] = S_OTHER_ROLES (
+    "SELECT grantee FROM pg_proc, aclexplode(proacl)"
+    " WHERE pronamespace = to_regnamespace('txcoord') AND proname = 'mark'");
+
+static const char s_other_recovery_roles[] = S_OTHER_ROLES (
+    "SELECT grantee FROM pg_class, aclexplode(relacl)"
+    " WHERE oid = to_regclass('txcoord.swept') AND privilege_type = 'UPDATE'");
+/* clang-format on */
+
+static void s_refuse_default (administrator_t *self, const char *others_sql, const char *option,
+                              const char *name)
+{
+    PGresult *others = administrator_query (self, "?t", others_sql, 1, &name);
+    if (PQntuples (others) > 0)
+        pg_fail (self->error, TXC_RM_ERROR, TXC_EINVAL, OTHER_ACCOUNTS_FORMAT, PQgetvalue (others, 0, 0),
+                 option, option, name);
+    PQclear (others);
+}
+
+static bool s_may_mark (administrator_t *self, const char *name)
+{
+    return administrator_ask (self,
+                              "SELECT EXISTS (SELECT FROM pg_proc p, aclexplode(proacl) a, pg_roles r"
+                              " WHERE p.oid = to_regproc('txcoord.mark') AND r.oid = a.grantee"
+                              " AND rolname = $1::text)",
+                              name);
+}
+
+/* The owner of this database can make s_own_work_role choose the role of another database, by granting it
+ * txcoord.mark.  This database's recovery role must not become a member of that role, because the owner can
+ * make the recovery role run code. */
+static void s_refuse_foreign_work_role (administrator_t *self)
+{
+    static const char is_foreign[] =
+        "SELECT EXISTS (SELECT FROM pg_roles w JOIN pg_shdepend ON refobjid = w.oid"
+        " JOIN pg_database d ON d.oid = dbid WHERE w.rolname = $1::text AND datname <> current_database()"
+        " AND NOT EXISTS (SELECT FROM pg_auth_members JOIN pg_roles r ON r.oid = member"
+        "                 WHERE roleid = w.oid AND r.rolname = $2::text))";
+    const char *names[] = {self->work, self->recovery.name};
+    PGresult *result = administrator_query (self, "1b", is_foreign, 2, names);
+    if (pg_is_true (result, 0))
+        pg_fail (self->error, TXC_RM_ERROR, TXC_EINVAL,
+                 "another database uses the role %s, with another recovery role: give --work and --recovery "
+                 "with the roles in txagent.cfg",
+                 self->work);
+    PQclear (result);
+}
+
+/* See keeps_accounts.  The setup does not reuse the roles that it finds by their rights, because the
+ * database's owner can grant these rights to any role. */
+static void s_refuse_defaults (administrator_t *self)
+{
+    const txc_rm_setup_t *request = self->request;
+    if (request->needs_own_accounts)
+        s_refuse_default (self, s_other_work_roles, "--work", self->work);
+    if (!request->recovery && s_may_mark (self, self->work))
+        s_refuse_default (self, s_other_recovery_roles, "--recovery", self->recovery.name);
+    if (request->needs_own_accounts)
+        s_refuse_foreign_work_role (self);
+}
+
+static bool s_is_superuser (administrator_t *self, const char *name)
+{
+    return administrator_ask (
+        self, "SELECT EXISTS (SELECT FROM pg_roles WHERE rolname = $1::text AND rolsuper)", name);
+}
+
+/* As a member of a superuser's role, the recovery role could become this superuser.  But it still could not
+ * end the superuser's sessions, so the library would refuse to enlist its connections. */
+static void s_refuse_superuser (administrator_t *self)
+{
+    if (self->app.name && s_is_superuser (self, self->app.name) &&
+        !s_is_superuser (self, self->recovery.name))
+        pg_fail (self->error, TXC_RM_ERROR, TXC_EINVAL,
+                 "the agent could not end the sessions of %s, because it is a superuser: let the application "
+                 "connect as a role without SUPERUSER, and give that role to --app",
+                 self->app.sql);
+}
+
 static bool s_exists (administrator_t *self, const char *name)
 {
     return administrator_ask (self, "SELECT EXISTS (SELECT FROM pg_roles WHERE rolname = $1::text)", name);
@@ -589,11 +676,7 @@ static void s_grant_schemas (administrator_t *self)
  */
 static bool s_wants_schemas (administrator_t *self)
 {
-    static const char has_mark[] = "SELECT EXISTS (SELECT FROM pg_proc p, aclexplode(proacl) a, pg_roles r"
-                                   " WHERE p.oid = to_regproc('txcoord.mark') AND r.oid = a.grantee"
-                                   " AND rolname = $1::text)";
-    return !self->request->no_grants &&
-           (self->request->schemas || !administrator_ask (self, has_mark, self->runner.name));
+    return !self->request->no_grants && (self->request->schemas || !s_may_mark (self, self->runner.name));
 }
 
 /* Only a superuser can end the session of a superuser.  From version 16, no other role can grant itself. */
@@ -831,6 +914,9 @@ static void s_set_up (administrator_t *self)
     const txc_rm_setup_t *request = self->request;
     if (request->is_development)
         s_require_prepared_transactions (self);
+    if (request->keeps_accounts)
+        s_refuse_defaults (self);
+    s_refuse_superuser (self);
     s_make_roles (self);
     s_make_objects (self);
     if (request->extra_sql)

@@ -9,11 +9,6 @@
 
 #include <txcoord/txc_rm.h>
 
-/* The reason why `txctl setup` does not add the table. */
-#define THREE_PHASE_OF_0_3                                                                                   \
-    "a three-phase commit is prepared, and has no table: let version 0.3 end it. If the table was dropped, " \
-    "end the branch in the database, as txctl show says"
-
 static inline const char *direction_word (txc_rm_direction_t direction)
 {
     static const char *const words[] = {[TXC_RM_UNDECIDED] = "",

@@ -128,6 +128,7 @@ static void s_print_damage (const json_t *list)
         puts ("no damage is open");
         return;
     }
+    puts ("txctl show GTRID tells how each branch has ended; doc/operations/runbook.md describes the repair");
     puts ("txctl lost can list the same transactions, so repair each of them only once");
     puts ("when the databases are compared and repaired:");
     ctl_print_command (stdout, "txctl acknowledge %lld", highest);

@@ -35,7 +35,8 @@ ctl_status_t ctl_setup (const ctl_options_t *options, int n, char **words)
     setup_options_t setup = options->setup;
     setup.database.url = words[0];
     setup.database.force = options->force;
-    setup.database.needs_own_accounts = !setup.database.work && !setup.database.recovery;
+    setup.database.needs_own_accounts = !setup.database.work;
+    setup.database.keeps_accounts = true;
     setup.rm = options->rm;
     setup.out = stdout;
     return ctl_setup_database (&setup);

@@ -512,6 +512,9 @@ typedef struct txc_rm_setup {
     /* If other databases of the server use `work`, the plugin appends a number to it, from 2 on.  A database
      * keeps the account that it has. */
     bool needs_own_accounts;
+    /* An agent may already be configured for this database.  The plugin then refuses to put an account with a
+     * default name in the place of the one that the database has. */
+    bool keeps_accounts;
     const char *recovery, *account, *app;
     const char *schemas, *kill_procedure;
     bool no_grants, dry_run;

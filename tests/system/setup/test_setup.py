@@ -204,6 +204,65 @@ def test_a_later_run_in_postgresql_grants_tables_only_if_asked(bank):
     assert bank.master("pg", may) == "t", "it is granted again"
 
 
+@pytest.mark.parametrize("kind", ["pg", "my"])
+@pytest.mark.parametrize("database, first, later, missing", [
+    ("named", ["--work=coord"], [], "--work"),
+    ("half_named", ["--work=half"], ["--recovery=half_recovery"], "--work"),
+    ("rescued", ["--recovery=rescuer"], [], "--recovery"),
+    ("paired", ["--recovery=second", "--work=first"], ["--work=first"], "--recovery")],
+    ids=["no_option", "only_recovery", "other_recovery", "only_work"])
+def test_a_later_run_adds_no_default_account(bank, kind, database, first, later, missing):
+    """The tools print remedies without the options of the first run."""
+    bank.master(kind, f"CREATE DATABASE {database}", None)
+    bank.master(kind, "CREATE TABLE notes (id SERIAL)", database)
+    bank.set_up(kind, *first, database=database)
+    before = bank.state(kind, database, ["txagent"])
+    said = bank.set_up(kind, *later, database=database, status=1).stderr
+    assert missing in said and first[0].partition("=")[2] in said, f"the error names the option and the account: {said}"
+    assert bank.state(kind, database, ["txagent"]) == before
+    bank.set_up(kind, *first, database=database)
+    bank.set_up(kind, f"--work={database}_successor", database=database)
+
+
+@pytest.mark.parametrize("kind, user", [("pg", r"user=(\w+)"), ("my", r"\buser = (\w+)")], ids=["pg", "my"])
+def test_another_database_gets_its_own_work_account_also_with_a_named_recovery_account(bank, kind, user):
+    bank.master(kind, "CREATE DATABASE neighbour", None)
+    section = bank.set_up(kind, "--recovery=watchman", database="neighbour").stdout
+    assert re.fullmatch(r"txagent\d+", re.search(user, section)[1]), section
+
+
+@pytest.mark.parametrize("kind, may_read", [
+    ("pg", "SELECT count(*) FROM information_schema.table_privileges WHERE grantee = 'modest' AND table_name = 'pay'"),
+    ("my", "SELECT count(*) FROM mysql.tables_priv WHERE User = 'modest' AND Table_name = 'pay'")], ids=["pg", "my"])
+def test_a_later_run_does_not_undo_no_grants(bank, kind, may_read):
+    bank.master(kind, "CREATE DATABASE salaries", None)
+    bank.master(kind, "CREATE TABLE pay (id SERIAL)", "salaries")
+    bank.set_up(kind, "--work=modest", "--no-grants", database="salaries")
+    assert "pay" not in bank.set_up(kind, "--work=modest", "--dry-run", database="salaries").stdout
+    said = bank.set_up(kind, "--work=modest", database="salaries").stderr
+    assert bank.master(kind, may_read, "salaries") == "0"
+    if kind == "my":
+        bank.master(kind, re.search(r"DELETE FROM .*", said)[0])
+        bank.set_up(kind, "--work=modest", database="salaries")
+        assert bank.master(kind, may_read, "salaries") == "1", "the printed statement undoes the option"
+
+
+def test_the_owner_of_a_database_cannot_take_the_work_role_of_another(bank):
+    bank.master("pg", "CREATE DATABASE envious", None)
+    own = re.search(r"user=(\w+)", bank.set_up("pg", "--recovery=puppet", database="envious").stdout)[1]
+    bank.master("pg", "GRANT EXECUTE ON FUNCTION txcoord.mark TO txagent;"
+                      f"REVOKE EXECUTE ON FUNCTION txcoord.mark FROM {own}", "envious")
+    assert "another database" in bank.set_up("pg", "--recovery=puppet", database="envious", status=1).stderr
+    assert bank.postgres.psql("-c", "SELECT pg_has_role('puppet', 'txagent', 'MEMBER')") == "f"
+
+
+def test_a_superuser_is_refused_as_an_application(bank):
+    """The recovery role would become a member of the superuser's role, and still could not end its sessions."""
+    said = bank.set_up("pg", "--app=postgres", url=bank.postgres.url(), status=1).stderr
+    assert "without SUPERUSER" in said, said
+    assert bank.postgres.psql("-c", "SELECT pg_has_role('txagent_recovery', 'postgres', 'MEMBER')") == "f"
+
+
 def test_names_and_passwords_are_quoted(bank):
     database, user, secret = "a`b\"c d;", "o'; \"`\\ é/%s", "'; \\\" ` $$ %s\\"
     bank.master("pg", 'CREATE DATABASE "a`b""c d;"', None)
