@@ -80,7 +80,8 @@ def arm(cluster, name, *options):
     """Restarts a daemon with these crash points, and waits until the cluster is ready.
 
     A restarted daemon continues the transactions that have not ended, and would reach its points before the load
-    begins.  So these transactions end first.  An agent can still find the row of one that has ended, and work on it.
+    begins.  So this function first waits until they have ended.  An agent can still reach a point while it cleans up
+    their rows.  Then this function raises NotHit, and the caller tries again.
     """
     cluster.wait_ready()
     Coordinators(cluster).await_end()
@@ -96,6 +97,16 @@ def arm(cluster, name, *options):
         if any(_is_down(process) for process in _processes(cluster, name)):
             raise NotHit(f"{name} has reached a crash point before the load began") from None
         raise
+
+
+def wake(cluster, name):
+    """Lets a daemon go on that was armed to sleep.  If it is not at its point yet, it would sleep there for good."""
+    process = cluster.processes[name]
+    if is_stopped(process.pid):
+        process.signal(signal.SIGCONT)
+    else:
+        process.kill()
+        cluster.restart(name)
 
 
 def _start_replicas(cluster, *options):

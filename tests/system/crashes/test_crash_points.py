@@ -60,15 +60,21 @@ def provoke(cluster, point):
             cluster.txctl("--agent", f"ipc://{cluster.path(f'agent_{kind}.sock')}", "--json", "branches")
 
 
-def arm(cluster, name, point, count, how):
-    """The victim is started anew with its crash point armed."""
-    armed = f"{point}:{count}"
-    if how == "stop":
-        options = ["--stop-at", armed]
-    else:
-        options = ["--stop-at", f"{MID_COMMIT[name]}:{random.randint(1, 20)}", "--crash-at", armed]
-    cluster.processes[name].stop()
-    cluster.restart(name, *options)
+def option_for(how, point, count=1):
+    """The option with which a daemon dies or sleeps at a point."""
+    return "--stop-at" if how == "stop" else "--crash-at", f"{point}:{count}"
+
+
+def in_mid_commit(name):
+    """The option with which a daemon sleeps in the middle of one of its first commits."""
+    return option_for("stop", MID_COMMIT[name], random.randint(1, 20))
+
+
+def start_armed(bank, name, *options):
+    """Restarts a daemon with these options, and starts the load."""
+    bank.cluster.processes[name].stop()
+    bank.cluster.restart(name, *options)
+    bank.start_load()
 
 
 def await_mid_commit(cluster, name):
@@ -76,18 +82,6 @@ def await_mid_commit(cluster, name):
     process = cluster.processes[name]
     members.until(lambda: not process.running() or is_stopped(process.pid), f"{name} sleeps at {MID_COMMIT[name]}")
     return process
-
-
-def wake_in_mid_commit(bank, name, point, rng):
-    """The victim sleeps in the middle of a commit; what has to happen first happens, and it goes on."""
-    cluster = bank.cluster
-    process = await_mid_commit(cluster, name)
-    if what(point) in AT_START:
-        process.kill()
-        cluster.restart(name, "--crash-at", f"{point}:1")
-        return
-    helper(bank, name, point, rng)
-    process.signal(signal.SIGCONT)
 
 
 def is_hit(process, how):
@@ -118,29 +112,44 @@ def by_load(bank, name, point, rng, how):
         with orphans(bank, name, point, how):
             yield
         return
-    arm(bank.cluster, name, point, count, how)
-    bank.start_load()
-    if how == "kill":
-        wake_in_mid_commit(bank, name, point, rng)
+    cluster, armed = bank.cluster, option_for(how, point, count)
+    # A daemon has only one point for sleeping.  So for a sleep at a rare point, which it may pass before any branch is
+    # prepared, it is restarted in the middle of a commit.
+    if what(point) in (RARE if how == "stop" else AT_START):
+        start_armed(bank, name, *in_mid_commit(name))
+        await_mid_commit(cluster, name).kill()
+        cluster.restart(name, *armed)
+    elif how == "stop":
+        start_armed(bank, name, *armed)
+    else:
+        start_armed(bank, name, *in_mid_commit(name), *armed)
+        process = await_mid_commit(cluster, name)
+        helper(bank, name, point, rng)
+        process.signal(signal.SIGCONT)
     await_hit(bank, name, point, rng, how)
     yield
 
 
 def await_other_vote(cluster, late, kind):
-    """Until late sleeps before it votes for a transaction whose other branch has voted.  Not each has one that does: it
-    only reads, or comes after a statement that was its branch's last; then late is started anew, for another one."""
+    """Waits until the agent `late` sleeps before its vote, while the agent of this kind has voted.
+
+    The other branch may only read, or may not have been asked yet.  Then `late` is restarted, for another transaction.
+    The wait also ends if the other agent sleeps, because it has already come to its own point.
+    """
+    def has_hit():
+        return is_hit(cluster.processes[f"agent_{kind}"], "stop")
+
     end = time.monotonic() + HIT_WITHIN
-    await_mid_commit(cluster, late)
     while True:
+        members.until(lambda: is_hit(cluster.processes[late], "stop") or has_hit(), f"{late} sleeps before its vote")
         try:
-            poll(lambda: members.has_voted(cluster, kind), 5, "the other branch has voted")
+            poll(lambda: members.has_voted(cluster, kind) or has_hit(), 5, "the other branch has voted")
             return
         except Failure as failure:
             if time.monotonic() > end:
                 raise NotHit(str(failure)) from None
         cluster.processes[late].kill()
-        cluster.restart(late, "--stop-at", f"{MID_COMMIT[late]}:{random.randint(1, 20)}")
-        await_mid_commit(cluster, late)
+        cluster.restart(late, *in_mid_commit(late))
 
 
 @contextlib.contextmanager
@@ -152,10 +161,10 @@ def orphans(bank, name, point, how):
     early_voters = ("my",) if cluster.settings["last_resource"] else ("pg", "my")
     kind = name.removeprefix("agent_") if of_agent else random.choice(early_voters)
     late = name if of_agent and how == "kill" else f"agent_{members.other_kind(kind)}"  # sleeps before it votes
-    armed = ("--stop-at" if how == "stop" else "--crash-at", f"{point}:1")
+    armed = option_for(how, point)
     for agent in {late} | ({name} if of_agent else set()):
         cluster.processes[agent].stop()
-        stops = ("--stop-at", f"{MID_COMMIT[agent]}:{random.randint(1, 20)}") if agent == late else ()
+        stops = in_mid_commit(agent) if agent == late else ()
         cluster.restart(agent, *stops, *(armed if agent == name else ()))
     bank.start_load()
     try:
@@ -173,7 +182,7 @@ def orphans(bank, name, point, how):
     finally:
         bank.load.signal(signal.SIGCONT)
         if late != name:
-            cluster.processes[late].signal(signal.SIGCONT)
+            members.wake(cluster, late)
 
 
 def bring_back(cluster, name, rng):

@@ -130,11 +130,7 @@ class Behind(Cell):
             killed = time.monotonic()
             count_hit(self.bank, row)
         finally:
-            if is_stopped(asleep.pid):
-                asleep.signal(signal.SIGCONT)
-            else:  # The victim died before the agent came to its point, where it would now sleep for good.
-                asleep.kill()
-                cluster.restart(agent)
+            members.wake(cluster, agent)
         self.group.start(self.victim)
         self.group.await_caught_up(self.victim)
         self.bank.await_progress(PROGRESS)
