@@ -120,7 +120,9 @@ class Bank:
     def _check_history(self, row):
         """What was said is what happened."""
         ledgers = self._ledgers()
+        presumed = self.history.presumed
         violations = self.violations(ledgers)
+        row["presumed"] = row.get("presumed", 0) + self.history.presumed - presumed
         row["operations"] = row.get("operations", 0) + self.history.operations - self.checked
         self.checked = self.history.operations
         row["torn"] = sum(violation.kind == "torn" for violation in violations)

@@ -26,6 +26,7 @@ that is written once.  Of two outcomes one is false whenever they were told.
 
 What the library promises less of, and is not asked for: "unknown", and errors, say nothing.  A rollback that was
 presumed is on no record, so that "pending" may be said after it; so it is with what one branch alone, or none, wrote.
+A rollback that should be logged is presumed, too, if its session was closed first.  History.presumed counts these.
 Where a transaction only read, both outcomes are true.  "Forgotten" is said as soon as whoever ran the transaction has
 ended it; who remembers may go on to say what became of it.  What its owner left open may be forgotten after HORIZON.
 """
@@ -109,6 +110,22 @@ class Source:
         self.begun = []
         self.commits = 0  # transfers whose owner was told that they are committed
 
+    def may_have_lost(self, session, when):
+        """True if the program has replaced this session, and no commit shows that it was still open at this time.
+
+        A commit that needs a record succeeds only in an open session.
+        """
+        if session_of(self.begun[-1].gtrid) == session:
+            return False
+        later = (operation for found in self.begun
+                 if session_of(found.gtrid) == session and found.kind in (TRANSFER, WRITES)
+                 for operation in found.operations if operation.called >= when)
+        return not any(operation.name == "commit" and operation.code == COMMITTED for operation in later)
+
+
+def session_of(gtrid):
+    return gtrid.rpartition(".")[0]
+
 
 class History:
     def __init__(self, early=()):
@@ -119,6 +136,7 @@ class History:
         self.touched = set()  # gtrids of which something new was read since the last check
         self.damage = []
         self.operations = 0  # that returned; begin counts
+        self.presumed = 0  # logged rollbacks that count as presumed, because their session may have been closed
 
     # --- reading
 
@@ -204,6 +222,7 @@ class History:
         numbers.  Returns the violations; those in what was said are looked for in what is new since the last time."""
         violations, self.damage = self.damage, []
         for gtrid in sorted(self.touched):
+            self._presume(self.transactions[gtrid])
             violations += judge_told(self.transactions[gtrid], self.early)
         self.touched.clear()
         rows = [{row[0]: tuple(int(word) for word in row[1:]) for row in ledgers[bank]} for bank in BANKS]
@@ -211,6 +230,14 @@ class History:
             if len(of_bank) != len(ledgers[bank]):
                 violations.append(Violation("applied-twice", "-", f"a gtrid has several rows in {bank}"))
         return violations + self._judge_ledgers(*rows)
+
+    def _presume(self, found):
+        """After the close of a session, the leader answers a rollback without writing a record."""
+        for operation in found.operations:
+            is_logged = (operation.name, operation.detail, operation.code) == ("rollback", "logged", ROLLED_BACK)
+            if is_logged and found.owner and found.owner[0].may_have_lost(session_of(found.gtrid), operation.returned):
+                operation.detail = "presumed"
+                self.presumed += 1
 
     def _judge_ledgers(self, pg, my):
         violations = []

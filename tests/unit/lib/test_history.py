@@ -105,6 +105,16 @@ def test_a_good_history_passes():
     assert not judge(GOOD), f"nothing is found: {[str(violation) for violation in judge(GOOD)]}"
 
 
+def test_a_rollback_has_no_record_if_its_session_has_ended_before():
+    same, other = "txc-1.1.6p", "txc-1.2.1p"
+    in_another_session = f"5 500 begin {other} t 1 1 1"
+    assert not judge(then(*asked(B, PENDING), in_another_session))
+    expect("stale-pending", then(*asked(B, PENDING)), gtrid=B)
+    proof_of_life = f"5 450 begin {same} w 0 0 0", f"5 455 call commit {same} completed", \
+        f"5 460 ret commit {same} {COMMITTED}"
+    expect("stale-pending", then(*asked(B, PENDING), *proof_of_life, in_another_session), gtrid=B)
+
+
 def test_a_commit_without_an_answer_may_be_either():
     assert not judge(GOOD, ROWS[:1], ROWS[:1]), "not committed"
     assert not judge(then(*asked(D, COMMITTED))), "committed, as somebody was told later"
