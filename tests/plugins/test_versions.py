@@ -28,7 +28,7 @@ def test_postgresql(version):
 @pytest.mark.parametrize("version", ["system", 8, 9])
 def test_mysql(version):
     variables = {} if version == "system" else {"TXC_MYSQLD": f"{from_conda(f'mysql-server={version}')}/bin/mysqld"}
-    run_tests("plugins/mysql", **variables)
+    run_tests("plugins/mysql", "system/setup/test_setup.py", **variables)
     kill_at_random("agent_my", "mariadb", **variables)
 
 
