@@ -115,6 +115,32 @@ static void a_standby_keeps_the_leaders_reason_until_it_is_chosen (void **state)
     assert_string_equal (view.last_error, "");
 }
 
+/* The leader may only be logging its choice of this agent, and the database is not served meanwhile. */
+static void a_new_standby_asks_the_leader_again_soon (void **state)
+{
+    rig_t *rig = *state;
+    rig_serve (rig);
+    rig_pass (rig, 1000);
+    rig_scan (rig, (scan_t){0});
+    rig_drop_messages (rig);
+    rig_deliver (rig, rig_sweep (rig, RM_STATE_STANDBY));
+    rig_pass (rig, 20);
+    rig_expect (rig, MSG_SWEEP_REQUEST);
+}
+
+static void a_locked_table_of_markers_is_reported_until_it_is_free (void **state)
+{
+    rig_t *rig = *state;
+    rig_serve (rig);
+    work_done_t blocked = {.op = WORK_SWEEP, .status = WORK_ERROR, .is_blocked = true};
+    error_set (&blocked.error, TXC_ERM, "maintenance has locked the table");
+    rig_deliver (rig, s_order (rig, RM_STATE_ACCEPTED, 9, s_marker (1, MARKER_COMMITTED)));
+    rig_done (rig, blocked);
+    assert_string_equal (s_view (rig).last_error, blocked.error.text);
+    s_read_markers (rig, NULL, 0, false);
+    assert_string_equal (s_view (rig).last_error, "");
+}
+
 static void only_the_leader_that_has_welcomed_the_agent_is_obeyed (void **state)
 {
     rig_t *rig = *state;
@@ -454,6 +480,8 @@ int main (void)
         TEST (a_failure_without_a_code_or_a_text_gets_a_general_reason),
         TEST (an_agent_that_is_not_chosen_gives_its_lock_up),
         TEST (a_standby_keeps_the_leaders_reason_until_it_is_chosen),
+        TEST (a_new_standby_asks_the_leader_again_soon),
+        TEST (a_locked_table_of_markers_is_reported_until_it_is_free),
         TEST (only_the_leader_that_has_welcomed_the_agent_is_obeyed),
         TEST (another_cluster_is_followed_only_after_a_silence),
         TEST (a_repeated_order_is_not_swept_again),

@@ -311,6 +311,36 @@ static void a_log_that_lacks_the_cursor_is_rejected_until_it_is_accepted (void *
     s_commit (1); /* the younger session stays open */
 }
 
+/* Sends a message of the application with one item for the key-value store. */
+static void s_send_item (msg_t message, kv_item_kind_t kind)
+{
+    buffer_t items = {0};
+    kv_items_add (&items, kind, "/", 0, NULL, 0);
+    message.body = kv_items_finish (&items);
+    s_send (CLIENT, message);
+    blob_destroy (&message.body);
+}
+
+/* The lost part of the log may have had the Commit of an earlier request. */
+static void a_commit_that_waits_for_caches_is_unknown_after_a_loss (void **state)
+{
+    (void) state;
+    s_send_item ((msg_t){.type = MSG_KV_CHANGE,
+                         .kv_change = {.session = w.session, .cluster = CLUSTER, .number = 1, .low = 1}},
+                 NAME_CACHE);
+    assert_int_equal (s_expect (MSG_KV_REPLY)->kv_reply.code, TXC_OK);
+    unsigned copy = w.log_size;
+    s_commit (1);
+    s_sweep (A);
+    s_restore_log (copy);
+    s_hello();
+    s_send_item ((msg_t){.type = MSG_COMMIT, .gtrid = s_gtrid (2), .commit.timeout_ms = 5000}, NAME_NODE);
+    assert_null (s_sent (MSG_OUTCOME));
+    assert_int_equal (s_sweep (A)->sweep.rm_state, RM_STATE_REJECTED);
+    assert_int_equal (s_accept_log(), TXC_OK);
+    assert_int_equal (s_expect (MSG_OUTCOME)->outcome.code, TXC_UNKNOWN);
+}
+
 /* The lost Commit is not repeated either: it need not have listed every branch that is prepared. */
 static void a_restored_log_does_not_roll_back_half_of_a_commit (void **state)
 {
@@ -1006,6 +1036,7 @@ int main (void)
         TEST (a_branch_that_an_operator_has_rolled_back_is_not_swept),
         TEST (a_row_with_an_impossible_name_harms_nobody),
         TEST (a_log_that_lacks_the_cursor_is_rejected_until_it_is_accepted),
+        TEST (a_commit_that_waits_for_caches_is_unknown_after_a_loss),
         TEST (a_restored_log_does_not_roll_back_half_of_a_commit),
         TEST (an_operator_can_say_that_a_marker_was_committed_by_hand),
         TEST (an_intent_does_not_explain_the_other_branches),
