@@ -322,8 +322,8 @@ static bool s_may_call (administrator_t *self, const char *procedures, const acc
     return may;
 }
 
-/* Fails if other accounts of an agent may call one of these procedures, but this account may not.  Only
- * applications and the definer may call txcoord_one_phase. */
+/* Fails if other accounts of an agent may call one of these procedures, but this account may not.  The query
+ * skips the callers of txcoord_one_phase, which are the applications and the definer. */
 static void s_refuse_default (administrator_t *self, const char *procedures, const char *option,
                               const account_t *account)
 {
@@ -340,7 +340,7 @@ static void s_refuse_default (administrator_t *self, const char *procedures, con
     free (sql.bytes);
     snprintf (name, sizeof name, "%s@%s", account->user, account->host);
     if (*others)
-        my_fail (self->error, TXC_RM_ERROR, TXC_EINVAL, OTHER_ACCOUNTS_FORMAT, others, option, option, name);
+        refuse_default_account (self->error, others, option, " as USER@HOST", name);
 }
 
 /* See keeps_accounts.  The setup does not reuse the accounts that it finds, because the work account has the
@@ -827,8 +827,8 @@ static void s_limit_database (administrator_t *self)
         mariadb ? "" : "IF EXISTS ", has_history ? ", DELETE HISTORY" : "", self->runner.sql);
 }
 
-/* Each run grants the tables that exist by then.  So a table lists the accounts that have got --no-grants,
- * and later runs leave them alone.  name: the account, as a literal of SQL. */
+/* Each run grants the tables that exist by then.  So a table lists the users that have got --no-grants, and
+ * later runs leave them alone, with any host.  name: the user, as a literal of SQL. */
 static void s_note_no_grants (administrator_t *self, const char *name)
 {
     const char *schema = self->conn->schema;
@@ -839,7 +839,7 @@ static void s_note_no_grants (administrator_t *self, const char *name)
     administrator_change (self, "INSERT IGNORE INTO %s.no_grants VALUES (%s)", schema, name);
 }
 
-static bool s_has_got_no_grants (administrator_t *self, const char *name)
+static bool s_had_no_grants_option (administrator_t *self, const char *name)
 {
     buffer_t sql = {0};
     my_append (&sql, "SELECT COUNT(*) FROM %s.no_grants WHERE name = ", self->conn->schema);
@@ -853,11 +853,11 @@ static bool s_has_got_no_grants (administrator_t *self, const char *name)
 static void s_grant_tables (administrator_t *self)
 {
     buffer_t literal = {0};
-    my_append_hex (&literal, self->runner.sql, strlen (self->runner.sql));
+    my_append_hex (&literal, self->runner.user, strlen (self->runner.user));
     const char *name = (const char *) literal.bytes;
     if (self->request->no_grants)
         s_note_no_grants (self, name);
-    else if (s_has_got_no_grants (self, name))
+    else if (s_had_no_grants_option (self, name))
         administrator_say (
             self, TXC_RM_SAY_NOTE,
             "%s gets no tables, because an earlier run had --no-grants. To undo that, run this "

@@ -413,8 +413,8 @@ static void s_name_roles (administrator_t *self)
                  "the recovery role must not run the statements of applications: give it a name of its own");
 }
 
-/* Lists the agent's roles among these grantees, unless the role $1 is one of them.  The setting of
- * s_make_role tells the agent's roles from those of applications. */
+/* Lists the agent's roles among these grantees, unless the role $1 is one of them.  The roles of applications
+ * lack the settings that s_make_role gives. */
 /* clang-format off */
 #define S_OTHER_ROLES(grantees)                                                                      \
     "SELECT string_agg(rolname, ', ' ORDER BY rolname) FROM pg_roles WHERE oid IN (" grantees ")"    \
@@ -435,8 +435,7 @@ static void s_refuse_default (administrator_t *self, const char *others_sql, con
 {
     PGresult *others = administrator_query (self, "?t", others_sql, 1, &name);
     if (PQntuples (others) > 0)
-        pg_fail (self->error, TXC_RM_ERROR, TXC_EINVAL, OTHER_ACCOUNTS_FORMAT, PQgetvalue (others, 0, 0),
-                 option, option, name);
+        refuse_default_account (self->error, PQgetvalue (others, 0, 0), option, "", name);
     PQclear (others);
 }
 

@@ -5,14 +5,27 @@
 #ifndef SHARED_REFUSALS_H
 #define SHARED_REFUSALS_H
 
+#include <stdio.h>
+#include <string.h>
+
+#include <txcoord/txc_rm.h>
+
 /* The reason why `txctl setup` does not add the table of participants. */
 #define THREE_PHASE_OF_0_3                                                                                   \
     "a three-phase commit is prepared, and has no table: let version 0.3 end it. If the table was dropped, " \
     "end the branch in the database, as txctl show says"
 
-/* The arguments: the other accounts, the missing option (twice), and the default that it would have. */
-#define OTHER_ACCOUNTS_FORMAT                                                                                \
-    "this database is set up for other accounts (%.70s): give %s with the one that the agent uses, as it "   \
-    "is written here, or %s %.40s to add an account"
+/* Refuses the default `name` for a missing option, because the database is set up for the accounts `others`.
+ * spelling: how to write an account, or "". */
+static inline void refuse_default_account (txc_rm_error_t *error, const char *others, const char *option,
+                                           const char *spelling, const char *name)
+{
+    enum { SHOWN = 70 };
+    *error = (txc_rm_error_t){.code = TXC_EINVAL};
+    snprintf (error->text, sizeof error->text,
+              "this database is set up for other accounts (%.*s%s): give %s with the account in "
+              "txagent.cfg%s, or %s %.40s to add an account",
+              SHOWN, others, strlen (others) > SHOWN ? "..." : "", option, spelling, option, name);
+}
 
 #endif

@@ -26,7 +26,7 @@ that is written once.  Of two outcomes one is false whenever they were told.
 
 What the library promises less of, and is not asked for: "unknown", and errors, say nothing.  A rollback that was
 presumed is on no record, so that "pending" may be said after it; so it is with what one branch alone, or none, wrote.
-A rollback that should be logged is presumed, too, if its session was closed first.  History.presumed counts these.
+The coordinator logs no rollback after it has closed the session.  History.presumed counts such rollbacks.
 Where a transaction only read, both outcomes are true.  "Forgotten" is said as soon as whoever ran the transaction has
 ended it; who remembers may go on to say what became of it.  What its owner left open may be forgotten after HORIZON.
 """
@@ -109,18 +109,12 @@ class Source:
         self.clock = {}  # thread -> its latest time
         self.begun = []
         self.commits = 0  # transfers whose owner was told that they are committed
+        # For each session, in the order of their first use: the last time at which a commit has shown it to be open.
+        self.open_at = {}
 
-    def may_have_lost(self, session, when):
-        """True if the program has replaced this session, and no commit shows that it was still open at this time.
-
-        A commit that needs a record succeeds only in an open session.
-        """
-        if session_of(self.begun[-1].gtrid) == session:
-            return False
-        later = (operation for found in self.begun
-                 if session_of(found.gtrid) == session and found.kind in (TRANSFER, WRITES)
-                 for operation in found.operations if operation.called >= when)
-        return not any(operation.name == "commit" and operation.code == COMMITTED for operation in later)
+    def may_have_closed(self, session, when):
+        """True if the program has replaced this session, and no commit shows that it was still open at this time."""
+        return session != next(reversed(self.open_at)) and self.open_at[session] < when
 
 
 def session_of(gtrid):
@@ -178,6 +172,7 @@ class History:
             raise ValueError(f"it began before, at {found.owner[0].name}:{found.line}")
         if kind not in (TRANSFER, WRITES, ONE_BRANCH, READS):
             raise ValueError(f"there is no kind {kind}")
+        source.open_at.setdefault(session_of(gtrid), 0)
         found.began, found.kind, found.owner, found.line = when, kind, (source, thread), source.line
         found.order = tuple(int(word) for word in order)
         source.begun.append(found)
@@ -202,6 +197,10 @@ class History:
         if name in ("commit", "query") and operation.code == COMMITTED and found.kind == TRANSFER and \
                 found.owner == (source, thread):
             source.commits += 1
+        # A commit that needs a record succeeds only in an open session.
+        if name == "commit" and operation.code == COMMITTED and found.kind in (TRANSFER, WRITES):
+            open_at, session = found.owner[0].open_at, session_of(gtrid)
+            open_at[session] = max(open_at[session], operation.called)
 
     def count(self, source):
         """Of the transfers that the clients of this file ran: committed and rolled back as they were told, and those
@@ -233,9 +232,10 @@ class History:
 
     def _presume(self, found):
         """After the close of a session, the leader answers a rollback without writing a record."""
+        session = session_of(found.gtrid)
         for operation in found.operations:
             is_logged = (operation.name, operation.detail, operation.code) == ("rollback", "logged", ROLLED_BACK)
-            if is_logged and found.owner and found.owner[0].may_have_lost(session_of(found.gtrid), operation.returned):
+            if is_logged and found.owner and found.owner[0].may_have_closed(session, operation.returned):
                 operation.detail = "presumed"
                 self.presumed += 1
 

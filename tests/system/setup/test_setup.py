@@ -242,6 +242,8 @@ def test_a_later_run_does_not_undo_no_grants(bank, kind, may_read):
     said = bank.set_up(kind, "--work=modest", database="salaries").stderr
     assert bank.master(kind, may_read, "salaries") == "0"
     if kind == "my":
+        bank.set_up(kind, "--work=modest@%", database="salaries")
+        assert bank.master(kind, may_read, "salaries") == "0", "the option holds for each host"
         bank.master(kind, re.search(r"DELETE FROM .*", said)[0])
         bank.set_up(kind, "--work=modest", database="salaries")
         assert bank.master(kind, may_read, "salaries") == "1", "the printed statement undoes the option"

@@ -153,6 +153,7 @@ def report(run, violations):
     minutes = (run.samples[-1]["time"] - run.settings["start"]) / 60
     faults = collections.Counter(event["kind"] for event in run.events if "kind" in event)
     print(f"\n{minutes:.1f} minutes, seed {run.settings['seed']}, {run.history.operations:,} operations checked")
+    print(f"{run.history.presumed} logged rollbacks count as presumed, because their session may have been closed")
     print(f"{faults.total()} faults: {', '.join(f'{kind} {count}' for kind, count in faults.most_common())}")
     print(f"\n{'transfers of':12} {'committed':>10} {'rolled back':>12} {'not told':>9}")
     for name, transfers in run.transfers.items():

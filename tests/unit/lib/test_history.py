@@ -113,6 +113,8 @@ def test_a_rollback_has_no_record_if_its_session_has_ended_before():
     proof_of_life = f"5 450 begin {same} w 0 0 0", f"5 455 call commit {same} completed", \
         f"5 460 ret commit {same} {COMMITTED}"
     expect("stale-pending", then(*asked(B, PENDING), *proof_of_life, in_another_session), gtrid=B)
+    late_begin = "5 90 begin txc-1.0.1p t 1 1 1", *GOOD, "5 500 begin txc-1.0.2p t 1 1 1"  # in an older session
+    expect("stale-pending", [*late_begin, *asked(B, PENDING)], gtrid=B)
 
 
 def test_a_commit_without_an_answer_may_be_either():
