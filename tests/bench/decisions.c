@@ -105,15 +105,18 @@ static void s_turn (group_t *self, net_visit_fn *visit, void *arg, int wait_ms)
 static void s_obey (void *arg, const msg_t *message)
 {
     group_t *group = arg;
-    if (message->type != MSG_PHASE2_COMMIT)
+    msg_t reply;
+    if (message->type == MSG_PHASE2_COMMIT)
+        reply = (msg_t){.type = MSG_PHASE2_DONE, .phase2_done = {.outcome = VOTE_YES, .lock = LOCK}};
+    else if (message->type == MSG_PREPARE) /* A new leader asks for the votes again. */
+        reply = (msg_t){.type = MSG_VOTE, .vote = {.vote = VOTE_YES, .cast = message->epoch, .lock = LOCK}};
+    else
         return;
-    msg_t done = {.type = MSG_PHASE2_DONE,
-                  .gtrid = message->gtrid,
-                  .epoch = message->epoch,
-                  .token = message->token,
-                  .phase2_done = {.outcome = VOTE_YES, .lock = LOCK}};
-    memcpy (done.rm, message->rm, sizeof done.rm);
-    net_send (group->net, message->route, &done);
+    reply.gtrid = message->gtrid;
+    reply.epoch = message->epoch;
+    reply.token = message->token;
+    memcpy (reply.rm, message->rm, sizeof reply.rm);
+    net_send (group->net, message->route, &reply);
 }
 
 static void s_run_agent (const char *endpoints)
@@ -236,7 +239,9 @@ static void s_hear (void *arg, const msg_t *message)
             self->epoch = message->epoch;
         }
         break;
-    case MSG_DIRECTORY_REPLY:
+    case MSG_DIRECTORY_REPLY: /* Only the leader answers. */
+        self->leader = message->route;
+        self->epoch = message->epoch;
         self->agent_is_there = message->directory_reply.n_entries >= BRANCHES;
         for (uint32_t i = 0; i < message->directory_reply.n_entries; i++)
             self->agent_is_there &= message->directory_reply.entries[i].up;
@@ -261,8 +266,10 @@ static void s_open (client_t *self)
     }
 }
 
+/* Repeats the requests that have waited for long.  The request for the directory finds a new leader. */
 static void s_resend (client_t *self)
 {
+    s_send_all (&self->group, &(msg_t){.type = MSG_DIRECTORY});
     uint64_t old_us = s_now_us() - RESEND_MS * 1000u;
     for (uint64_t n = self->low; n < self->next; n++)
         if (self->sent_us[n % IN_FLIGHT_MAX] && self->sent_us[n % IN_FLIGHT_MAX] < old_us)

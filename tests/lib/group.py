@@ -171,8 +171,18 @@ class Group:
         self.formatted.discard(number)
 
     def transfer(self, number):
-        self.ask("leader", "transfer", str(number))
-        poll(lambda: self.leads(number), 30, f"replica {number} leads")
+        """Makes this replica the leader.
+
+        A leader only tries to hand over.  On a busy machine it can give up, or another replica can win the election.
+        So the request is repeated.
+        """
+        def leads_or_ask():
+            if self.leads(number):
+                return True
+            self.cluster.txctl("leader", "transfer", str(number))
+            return False
+
+        poll(leads_or_ask, 30, f"replica {number} leads")
 
     def history(self):
         """What txctl history makes of the logs of the replicas that run."""

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from cluster import Cluster
 from paths import TOP
 
 RUN = f"{TOP}/tests/bench/run"
@@ -102,6 +103,18 @@ def test_one_part_can_be_measured_again(written, tmp_path):
     before, after = read_rows(written / "rows.json"), read_rows(tmp_path / "rows.json")
     assert before.keys() == after.keys()
     assert {row["part"] for key, row in after.items() if row != before[key]} == {"leader"}
+
+
+def test_the_load_of_decisions_follows_a_new_leader():
+    """A busy machine can cause an election in the middle of a round."""
+    with Cluster(agents=(), replicas=3, settings={"group": "election = 2s"}) as cluster:
+        # Each decision has two such messages, so the first leader dies, and the second one does not.
+        for number in cluster.group.members:
+            cluster.group.start(number, "--crash-at", "send.before.PHASE2_COMMIT:1500")
+        done = subprocess.run([cluster.program("tests/bench/decisions"), cluster.endpoint, "16", "10", "1000"],
+                              capture_output=True, text=True, env=cluster.environment(), check=False)
+        assert done.returncode == 0, done.stderr
+        assert len(cluster.group.running()) == 2
 
 
 def test_no_page_is_written_while_parts_are_missing(tmp_path):
