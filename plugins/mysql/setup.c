@@ -308,7 +308,7 @@ static void s_name_accounts (administrator_t *self)
             "the recovery account must not run the statements of applications: give it a name of its own");
 }
 
-/* procedures: their names, as a list of SQL. */
+/* True if the account may call one of the procedures, whose names are given as in ('a', 'b'). */
 static bool s_may_call (administrator_t *self, const char *procedures, const account_t *account)
 {
     buffer_t sql = {0};
@@ -335,12 +335,11 @@ static void s_refuse_default (administrator_t *self, const char *procedures, con
                " FROM mysql.procs_priv WHERE Db IN (DATABASE(), '%s') GROUP BY User, Host"
                " HAVING MAX(Routine_name IN %s) AND NOT MAX(Routine_name = 'txcoord_one_phase')) callers",
                self->conn->schema, procedures);
-    char others[ACCOUNT_NAME_SIZE], name[2 * ACCOUNT_NAME_SIZE];
+    char others[ACCOUNT_NAME_SIZE];
     my_value (self->conn, (const char *) sql.bytes, others, sizeof others, self->error);
     free (sql.bytes);
-    snprintf (name, sizeof name, "%s@%s", account->user, account->host);
     if (*others)
-        refuse_default_account (self->error, others, option, " as USER@HOST", name);
+        refuse_default_account (self->error, others, option, " as USER@HOST");
 }
 
 /* See keeps_accounts.  The setup does not reuse the accounts that it finds, because the work account has the
@@ -701,7 +700,7 @@ static char *s_fill (administrator_t *self, const char *text)
     return (char *) filled.bytes;
 }
 
-/* MySQL can replace a procedure only by dropping it, with its grants. */
+/* MySQL has no CREATE OR REPLACE PROCEDURE, and DROP removes the grants.  So the callers get them again. */
 static void s_replace_procedure (administrator_t *self, const char *name, const char *text)
 {
     bool mariadb = self->conn->mariadb;

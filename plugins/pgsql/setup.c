@@ -435,7 +435,7 @@ static void s_refuse_default (administrator_t *self, const char *others_sql, con
 {
     PGresult *others = administrator_query (self, "?t", others_sql, 1, &name);
     if (PQntuples (others) > 0)
-        refuse_default_account (self->error, PQgetvalue (others, 0, 0), option, "", name);
+        refuse_default_account (self->error, PQgetvalue (others, 0, 0), option, "");
     PQclear (others);
 }
 
@@ -795,6 +795,13 @@ static bool s_lists_any_server (const PQconninfoOption *options)
     return several && !chooses;
 }
 
+static bool s_is_default (const PQconninfoOption *option)
+{
+    if (!option->val || !*option->val)
+        return true;
+    return option->compiled && strcmp (option->val, option->compiled) == 0;
+}
+
 /* The agent reaches and verifies the server as the administrator did, but has its own credentials. */
 static void s_tell_conninfo (const administrator_t *self)
 {
@@ -813,8 +820,7 @@ static void s_tell_conninfo (const administrator_t *self)
     PQconninfoOption *options = PQconninfo (self->pg);
     for (size_t i = 0; i < sizeof shared / sizeof *shared; i++)
         for (const PQconninfoOption *at = options; at && at->keyword; at++)
-            if (strcmp (at->keyword, shared[i]) == 0 && at->val && *at->val &&
-                !(at->compiled && strcmp (at->val, at->compiled) == 0))
+            if (strcmp (at->keyword, shared[i]) == 0 && !s_is_default (at))
                 s_add_option (&conninfo, at->keyword, at->val);
     /* Without this option, the agent would stay with a standby that comes first in the list. */
     if (s_lists_any_server (options))

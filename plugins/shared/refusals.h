@@ -15,17 +15,17 @@
     "a three-phase commit is prepared, and has no table: let version 0.3 end it. If the table was dropped, " \
     "end the branch in the database, as txctl show says"
 
-/* Refuses the default `name` for a missing option, because the database is set up for the accounts `others`.
- * spelling: how to write an account, or "". */
+/* Sets the error for a run that lacks `option`, although the database is set up for the accounts `others`.
+ * spelling: words that tell how to write an account, or "". */
 static inline void refuse_default_account (txc_rm_error_t *error, const char *others, const char *option,
-                                           const char *spelling, const char *name)
+                                           const char *spelling)
 {
-    enum { SHOWN = 70 };
+    enum { SHOWN = 100 };
     *error = (txc_rm_error_t){.code = TXC_EINVAL};
     snprintf (error->text, sizeof error->text,
               "this database is set up for other accounts (%.*s%s): give %s with the account in "
-              "txagent.cfg%s, or %s %.40s to add an account",
-              SHOWN, others, strlen (others) > SHOWN ? "..." : "", option, spelling, option, name);
+              "txagent.cfg%s, or with a new name to add an account",
+              SHOWN, others, strlen (others) > SHOWN ? "..." : "", option, spelling);
 }
 
 #endif
