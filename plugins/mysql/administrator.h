@@ -17,14 +17,7 @@ enum { ACCOUNT_NAME_SIZE = 272, ACCOUNT_QUOTED_SIZE = 2 * ACCOUNT_NAME_SIZE + 2 
 #define SQL_QUOTED(column) "'`', REPLACE(" column ", '`', '``'), '`'"
 #define SQL_ACCOUNT        SQL_QUOTED ("User") ", '@', " SQL_QUOTED ("Host")
 
-/* Only version 0.3 had txcoord_agent_mark. */
-#define SQL_MARKING    "('txcoord_mark', 'txcoord_agent_mark')"
-#define SQL_PROCEDURES "('txcoord_check', 'txcoord_mark', 'txcoord_agent_mark', 'txcoord_one_phase')"
-
-/* Lists the statements that drop the procedures of version 0.3, which were in the application's database. */
-#define SQL_DROP_OLD_PROCEDURES                                                                              \
-    "SELECT CONCAT('DROP PROCEDURE ', ROUTINE_NAME) FROM information_schema.ROUTINES WHERE ROUTINE_SCHEMA "  \
-    "= DATABASE() AND ROUTINE_TYPE = 'PROCEDURE' AND ROUTINE_NAME IN " SQL_PROCEDURES
+#define SQL_MARKING "('txcoord_mark')"
 
 typedef struct account {
     char user[ACCOUNT_NAME_SIZE], host[ACCOUNT_NAME_SIZE];

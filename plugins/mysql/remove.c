@@ -113,7 +113,7 @@ static void s_remove_accounts (administrator_t *self)
 {
     const char *schema = self->conn->schema;
     char ours[SCHEMA_MAX + 16] = "(SELECT X'' AS name, FALSE AS is_created)";
-    /* A clone has no such list, and neither has a setup of version 0.3. */
+    /* A clone has no such list. */
     if (administrator_has_own_table (self, "account"))
         snprintf (ours, sizeof ours, "%s.account", schema);
     administrator_each (self, "*t", s_other_account_row, S_LIST_OTHERS, schema, schema, ours);
@@ -141,7 +141,6 @@ void administrator_remove (administrator_t *self)
     s_refuse_if (self, has_agent, REMOVAL_HAS_AGENT);
     s_refuse_if (self, !self->request->force && s_has_evidence (self), REMOVAL_HAS_EVIDENCE);
     s_remove_accounts (self);
-    administrator_each (self, "*T", administrator_change_row, SQL_DROP_OLD_PROCEDURES);
     administrator_change (
         self, "DROP TABLE IF EXISTS txcoord_branch, txcoord_swept, txcoord_participant, txcoord_database");
     administrator_change (self, "DROP DATABASE IF EXISTS %s", self->conn->schema);

@@ -228,8 +228,7 @@ static const char s_privileges[] =
     " AND TABLE_NAME NOT IN " MY_TABLES
     " UNION ALL"
     " SELECT CONCAT('EXECUTE ON ', ROUTINE_TYPE, ' `', REPLACE(ROUTINE_NAME, '`', '``'), '`')"
-    " FROM information_schema.ROUTINES WHERE ROUTINE_SCHEMA = DATABASE()"
-    " AND ROUTINE_NAME NOT IN " SQL_PROCEDURES;
+    " FROM information_schema.ROUTINES WHERE ROUTINE_SCHEMA = DATABASE()";
 /* clang-format on */
 
 /* Backquotes mean the same in every sql_mode. */
@@ -536,10 +535,10 @@ static void s_note_three_phase (void *arg, const txc_rm_found_t *branch)
     *(bool *) arg |= gtrid_parse (branch->gtrid, strlen (branch->gtrid), &gtrid) && gtrid.mode == MODE_3PC;
 }
 
-/* Version 0.3 kept the state of three-phase commits at the agent.  Such a branch has voted without a row, so
- * an agent of this version would refuse it falsely.  The server does not say in which database a branch is.
+/* A new table would lack the row with the vote of a prepared three-phase commit, so the agent would refuse
+ * this branch falsely.  The server does not say in which database a branch is.
  */
-static void s_refuse_old_branches (administrator_t *self)
+static void s_refuse_branches_without_rows (administrator_t *self)
 {
     bool is_prepared = false;
     if (!administrator_ask (
@@ -549,7 +548,7 @@ static void s_refuse_old_branches (administrator_t *self)
         return;
     if (my_list_prepared (self->conn, s_note_three_phase, &is_prepared, self->error) == TXC_RM_OK &&
         is_prepared)
-        my_fail (self->error, TXC_RM_ERROR, TXC_ERM, THREE_PHASE_OF_0_3);
+        my_fail (self->error, TXC_RM_ERROR, TXC_ERM, THREE_PHASE_WITHOUT_TABLE);
 }
 
 /* A missing marker proves a lost commit only in tables that have never been dropped.  So new
@@ -563,16 +562,11 @@ static void s_renew_identity (administrator_t *self)
         administrator_change (self, "UPDATE txcoord_database SET id = @id");
 }
 
-/* Version 0.3 had no index of the stamps, and no secret for the participants' rows. */
-static void s_upgrade_tables (administrator_t *self)
+static void s_refuse_outdated (administrator_t *self)
 {
     if (administrator_ask (self, "SELECT MIN(COLUMN_NAME <> 'secret_0') FROM information_schema.COLUMNS"
                                  " WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME = 'txcoord_database'"))
-        administrator_change (
-            self, "ALTER TABLE txcoord_database ADD secret_0 BIGINT UNSIGNED, ADD secret_1 BIGINT UNSIGNED");
-    if (administrator_ask (self, "SELECT MIN(INDEX_NAME <> 'stamp') FROM information_schema.STATISTICS"
-                                 " WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME = 'txcoord_branch'"))
-        administrator_change (self, "ALTER TABLE txcoord_branch ADD INDEX stamp (stamp)");
+        my_fail (self->error, TXC_RM_ERROR, TXC_ERM, SETUP_IS_OUTDATED);
 }
 
 enum { S_SECRET_SIZE = 16 };
@@ -589,7 +583,6 @@ static void s_make_tables (administrator_t *self)
     administrator_change (
         self, "SET @id = 1 + CAST(CONV(LEFT(SHA2(CONCAT(UUID(), RAND()), 256), 15), 16, 10) AS SIGNED)");
     s_renew_identity (self);
-    s_upgrade_tables (self);
     for (size_t i = 0; i < sizeof s_tables / sizeof *s_tables; i++)
         administrator_change (self, "%s", s_tables[i]);
     char secret[2 * S_SECRET_SIZE + 1];
@@ -663,9 +656,7 @@ static void s_caller_row (void *arg, char **values, const unsigned long *sizes)
     fprintf (arg, "%s%s", ftell (arg) > 0 ? ", " : "", values[0]);
 }
 
-/* Returns the accounts that can call this procedure, or those of version 0.3 that it replaces, as a list that
- * the caller frees.
- */
+/* Returns the accounts that can call this procedure, as a list that the caller frees. */
 static char *s_list_callers (administrator_t *self, const char *name)
 {
     char *callers;
@@ -673,12 +664,12 @@ static char *s_list_callers (administrator_t *self, const char *name)
     FILE *list = open_memstream (&callers, &size);
     ASSERT (list);
     if (!administrator_failed (self))
-        my_queryf (self->conn, "*t", s_caller_row, list, self->error,
-                   "SELECT DISTINCT IF(Host = '', CONCAT(%s), CONCAT(%s)) FROM mysql.procs_priv WHERE Db IN "
-                   "(DATABASE(), '%s')"
-                   " AND REPLACE(Routine_name, '_agent', '') = '%s' AND Routine_type = 'PROCEDURE' AND "
-                   "FIND_IN_SET('Execute', Proc_priv)",
-                   SQL_QUOTED ("User"), SQL_ACCOUNT, self->conn->schema, name);
+        my_queryf (
+            self->conn, "*t", s_caller_row, list, self->error,
+            "SELECT DISTINCT IF(Host = '', CONCAT(%s), CONCAT(%s)) FROM mysql.procs_priv WHERE Db = '%s'"
+            " AND Routine_name = '%s' AND Routine_type = 'PROCEDURE' AND "
+            "FIND_IN_SET('Execute', Proc_priv)",
+            SQL_QUOTED ("User"), SQL_ACCOUNT, self->conn->schema, name);
     fclose (list);
     return callers;
 }
@@ -711,8 +702,7 @@ static void s_replace_procedure (administrator_t *self, const char *name, const 
 {
     bool mariadb = self->conn->mariadb;
     const char *begin = strstr (text, "\nBEGIN\n");
-    /* Version 0.3 had no txcoord_verify.  Each account that marks needs it. */
-    char *callers = s_list_callers (self, strcmp (name, "txcoord_verify") == 0 ? "txcoord_mark" : name);
+    char *callers = s_list_callers (self, name);
     char *body = s_fill (self, begin);
     if (!mariadb)
         administrator_change (self, "DROP PROCEDURE IF EXISTS %s.%s", self->conn->schema, name);
@@ -745,7 +735,6 @@ static void s_make_procedures (administrator_t *self)
         if (self->has_definer)
             s_let_call (self, name, self->definer.sql);
     }
-    administrator_each (self, "*T", administrator_change_row, SQL_DROP_OLD_PROCEDURES);
 }
 
 static void s_let_mark (administrator_t *self, const char *account)
@@ -1075,7 +1064,8 @@ static void s_set_up (administrator_t *self)
     s_name_accounts (self);
     if (request->keeps_accounts)
         s_refuse_defaults (self);
-    s_refuse_old_branches (self);
+    s_refuse_outdated (self);
+    s_refuse_branches_without_rows (self);
     s_make_accounts (self);
     s_make_tables (self);
     s_make_definer (self);

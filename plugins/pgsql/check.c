@@ -273,7 +273,7 @@ txc_rm_status_t pg_examine_rights (txc_rm_conn_t *conn, const findings_t *findin
                                                           : s_examine_room (conn, findings, error);
 }
 
-/* Version 0.3 let default privileges apply to the tables, and a restore does so, too.  The agent of another
+/* A restore lets default privileges apply to the tables.  The agent of another
  * resource manager can have another recovery role, which counts as one if it is a member of a role that may
  * mark, and has the time-out that txctl setup sets. */
 /* clang-format off */

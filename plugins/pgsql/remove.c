@@ -81,16 +81,13 @@ static void s_change_each (administrator_t *self, const char *sql, const char *p
     PQclear (statements);
 }
 
-/* The last four functions are those of version 0.3. */
 static void s_drop_objects (administrator_t *self)
 {
-    s_change_each (
-        self,
-        "SELECT 'DROP ROUTINE ' || oid::regprocedure FROM pg_proc"
-        " WHERE pronamespace = to_regnamespace('txcoord')"
-        " AND proname IN ('settle', 'mark', 'mark_executed', 'mark_enlisted_branch', 'mark_enlisted',"
-        " 'begin_enlisted', 'require_rights', 'timeline_history') ORDER BY 1",
-        NULL, "");
+    s_change_each (self,
+                   "SELECT 'DROP ROUTINE ' || oid::regprocedure FROM pg_proc"
+                   " WHERE pronamespace = to_regnamespace('txcoord')"
+                   " AND proname IN ('settle', 'mark', 'mark_executed', 'mark_enlisted_branch') ORDER BY 1",
+                   NULL, "");
     administrator_change (self, "DROP VIEW IF EXISTS txcoord.enlisted");
     administrator_change (self, "DROP TABLE IF EXISTS txcoord.identity, txcoord.secret, txcoord.branch, "
                                 "txcoord.swept, txcoord.participant");

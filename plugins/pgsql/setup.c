@@ -43,10 +43,15 @@ enum { S_CONNECTIONS = 64 }; /* the agent's default */
     "    autovacuum_vacuum_cost_delay = 0, vacuum_index_cleanup = on)"
 
 static const char *const s_schema[] = {
+    "DO $$BEGIN\n"
+    "    IF to_regproc('txcoord.mark_enlisted') IS NOT NULL THEN\n"
+    "        RAISE '" SETUP_IS_OUTDATED "';\n"
+    "    END IF;\n"
+    "END$$",
     "CREATE SCHEMA IF NOT EXISTS txcoord AUTHORIZATION pg_database_owner",
 
-    /* The owner of a table can attach code to it, which the agent would run.  Version 0.3 has left the objects to
-     * the administrator, and so does pg_restore --no-owner. */
+    /* The owner of a table can attach code to it, which the agent would run.  pg_restore --no-owner leaves the
+     * objects to the administrator. */
     "DO $$\n"
     "DECLARE\n"
     "    object record;\n"
@@ -110,14 +115,14 @@ static const char *const s_objects[] = {
     "    token   int8,\n"                /* the end of the bqual */
     "    mode    varchar(1) NOT NULL,\n" /* any caller of mark chooses it, and the agent reads all rows */
     "    state   text NOT NULL,\n"       /* committed, one-phase, refused, lost, unsure */
+    "    xid     xid8 DEFAULT pg_current_xact_id(),\n"
     "    CONSTRAINT txcoord_marker PRIMARY KEY (rm, session, n, token)\n"
     ")",
 
     /* By the inserting transaction, the agent finds the new markers among the deleted ones (markers.c).  Even with
-     * IF NOT EXISTS, these statements would wait for all branches. */
+     * IF NOT EXISTS, this statement would wait for all branches. */
     "DO $$BEGIN\n"
     "    IF to_regclass('txcoord.branch_xid') IS NULL THEN\n"
-    "        ALTER TABLE txcoord.branch ADD IF NOT EXISTS xid xid8 DEFAULT pg_current_xact_id();\n"
     "        CREATE INDEX branch_xid ON txcoord.branch (xid);\n"
     "    END IF;\n"
     "END$$",
@@ -131,12 +136,12 @@ static const char *const s_objects[] = {
     "    gap     bool NOT NULL DEFAULT false\n" /* the log had forgotten commits that were never checked */
     ")",
 
-    /* Version 0.3 kept the state of three-phase commits at the agent.  Such a branch has voted without a row, so
-     * an agent of this version would refuse it falsely. */
+    /* A new table would lack the row with the vote of a prepared three-phase commit, so the agent would refuse
+     * this branch falsely. */
     "DO $$BEGIN\n"
     "    IF to_regclass('txcoord.participant') IS NULL AND EXISTS (SELECT FROM pg_prepared_xacts\n"
     "        WHERE database = current_database() AND gid ~ '^txc-[0-9a-f.]+[qt]:') THEN\n"
-    "        RAISE '" THREE_PHASE_OF_0_3 "';\n"
+    "        RAISE '" THREE_PHASE_WITHOUT_TABLE "';\n"
     "    END IF;\n"
     "END$$",
 
@@ -212,22 +217,6 @@ static const char *const s_objects[] = {
     "END\n"
     "$$",
 
-    /* The functions of version 0.3 insert markers without a proof.  Their callers may call the new one. */
-    "DO $$\n"
-    "DECLARE\n"
-    "    old record;\n"
-    "    caller regrole;\n"
-    "BEGIN\n"
-    "    FOR old IN SELECT oid::regprocedure AS name, proname, proacl FROM pg_proc\n"
-    "        WHERE pronamespace = 'txcoord'::regnamespace AND proname LIKE 'mark%' AND 'proof' <> ALL (proargnames)\n"
-    "    LOOP\n"
-    "        EXECUTE format('DROP FUNCTION %s', old.name);\n"
-    "        FOR caller IN SELECT grantee FROM aclexplode(old.proacl) WHERE old.proname = 'mark' AND grantee <> 0 LOOP\n"
-    "            EXECUTE format('GRANT EXECUTE ON FUNCTION txcoord.mark TO %s', caller);\n"
-    "        END LOOP;\n"
-    "    END LOOP;\n"
-    "END\n"
-    "$$",
     "REVOKE ALL ON FUNCTION txcoord.mark FROM PUBLIC",
 
     /* Returns the state of a marker to the agent, or 'held' or 'absent' (markers.c).  Each scan asks this about each

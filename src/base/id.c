@@ -9,7 +9,8 @@
 static const char s_prefix[] = "txc-";
 static const char s_trace_prefix[] = "trace=";
 
-enum { RECORDED = MODE_LETTERS }; /* added to the letter of the mode */
+/* This number is added to the mode's letter.  The letters 'r' and 'u' are reserved. */
+enum { RECORDED = 3 };
 
 bool gtrid_equal (const gtrid_t *a, const gtrid_t *b)
 {
@@ -29,13 +30,13 @@ uint64_t gtrid_hash (const gtrid_t *gtrid)
 static const struct {
     commit_mode_t mode;
     const char *name;
-} s_modes[] = {{MODE_2PC, "2pc"}, {MODE_3PC, "3pc"}, {MODE_REMOVED, "paxos"}};
+} s_modes[] = {{MODE_2PC, "2pc"}, {MODE_3PC, "3pc"}};
 
-_Static_assert(sizeof s_modes / sizeof *s_modes == MODE_LETTERS, "each mode has a name");
+_Static_assert(sizeof s_modes / sizeof *s_modes == MODES, "each mode has a name");
 
 const char *mode_name (unsigned mode)
 {
-    for (size_t i = 0; i < MODE_LETTERS; i++)
+    for (size_t i = 0; i < MODES; i++)
         if (s_modes[i].mode == mode)
             return s_modes[i].name;
     return "?";
@@ -56,10 +57,12 @@ char gtrid_letter (const gtrid_t *gtrid)
 
 bool gtrid_set_letter (gtrid_t *gtrid, char letter)
 {
-    if (letter < MODE_2PC || letter > MODE_REMOVED + RECORDED)
+    bool recorded = letter >= MODE_2PC + RECORDED;
+    int mode = recorded ? letter - RECORDED : letter;
+    if (mode != MODE_2PC && mode != MODE_3PC)
         return false;
-    gtrid->recorded = letter > MODE_REMOVED;
-    gtrid->mode = (uint8_t) (letter - (gtrid->recorded ? RECORDED : 0));
+    gtrid->recorded = recorded;
+    gtrid->mode = (uint8_t) mode;
     return true;
 }
 
@@ -133,11 +136,6 @@ static bool s_number (const char *text, size_t size, size_t *at, uint64_t *value
     return digits >= 1 && digits <= 16 && text[begin] != '0';
 }
 
-static bool s_is_mode (char letter)
-{
-    return letter >= MODE_2PC && letter <= MODE_REMOVED;
-}
-
 bool gtrid_parse (const char *text, size_t size, gtrid_t *gtrid)
 {
     size_t at = sizeof s_prefix - 1;
@@ -152,9 +150,7 @@ bool gtrid_parse (const char *text, size_t size, gtrid_t *gtrid)
         return false;
     if (at + 1 != size)
         return false;
-    gtrid->recorded = text[at] > MODE_REMOVED;
-    gtrid->mode = (uint8_t) (text[at] - (gtrid->recorded ? RECORDED : 0));
-    return s_is_mode ((char) gtrid->mode);
+    return gtrid_set_letter (gtrid, text[at]);
 }
 
 char *bqual_format (const char *rm, uint64_t token, char *text)

@@ -19,16 +19,10 @@
 /* The protocol that ends the transaction: part of the gtrid, since recovery differs.  The letters follow one
  * another, as the values of txc_mode_t do. */
 typedef enum commit_mode {
-    MODE_2PC = 'p',    /* two-phase commit with presumed abort */
-    MODE_3PC = 'q',    /* three-phase commit, ended by a quorum of its participants */
-    MODE_REMOVED = 'r' /* Paxos Commit of version 0.3: such gtrids are still read, but none is committed */
+    MODE_2PC = 'p', /* two-phase commit with presumed abort */
+    MODE_3PC = 'q'  /* three-phase commit, ended by a quorum of its participants */
 } commit_mode_t;
-enum {
-    MODES = MODE_3PC - MODE_2PC + 1,           /* the modes that a transaction can choose */
-    MODE_LETTERS = MODE_REMOVED - MODE_2PC + 1 /* the modes that a gtrid can name */
-};
-
-#define MODE_REMOVED_TEXT "the mode paxos (Paxos Commit) was removed: use 2pc"
+enum { MODES = MODE_3PC - MODE_2PC + 1 };
 
 /* A global transaction id.  All zero is "none". */
 typedef struct gtrid {
@@ -55,7 +49,7 @@ bool gtrid_equal (const gtrid_t *a, const gtrid_t *b);
 bool gtrid_is_none (const gtrid_t *gtrid);
 uint64_t gtrid_hash (const gtrid_t *gtrid);
 
-/* "2pc", "3pc", or "paxos" for MODE_REMOVED; "?" for anything else.  The string is static. */
+/* "2pc" or "3pc"; "?" for anything else.  The string is static. */
 const char *mode_name (unsigned mode);
 
 /* The mode of that name; 0: no transaction can choose such a mode. */

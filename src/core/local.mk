@@ -68,8 +68,7 @@ coordinator_sources = \
 	src/core/coordinator/state/state_apply.c src/core/coordinator/state/state_checkpoint.c \
 	src/core/coordinator/state/state_damage.c \
 	src/core/coordinator/state/state_history.c src/core/coordinator/state/state_intent.c \
-	src/core/coordinator/state/state_participant.c src/core/coordinator/state/upgrade.c \
-	src/core/coordinator/state/upgrade.h src/core/coordinator/tables/agents.c \
+	src/core/coordinator/state/state_participant.c src/core/coordinator/tables/agents.c \
 	src/core/coordinator/tables/agents.h src/core/coordinator/tables/cut.c src/core/coordinator/tables/cut.h \
 	src/core/coordinator/tables/databases.c src/core/coordinator/tables/databases.h \
 	src/core/coordinator/tables/deadlock.c src/core/coordinator/tables/deadlock.h \

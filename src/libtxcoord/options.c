@@ -18,9 +18,7 @@ static bool s_is_name (const char *text)
 
 static bool s_options_are_valid (const txc_tx_options_t *options, errinfo_t *error)
 {
-    if ((unsigned) options->mode == MODE_REMOVED - MODE_2PC) /* from a program that was built for 0.3 */
-        error_set (error, TXC_EINVAL, MODE_REMOVED_TEXT);
-    else if ((unsigned) options->mode > TXC_MODE_3PC)
+    if ((unsigned) options->mode > TXC_MODE_3PC)
         error_set (error, TXC_EINVAL, "mode %d is not one of txc_mode_t", (int) options->mode);
     else if ((unsigned) options->isolation > TXC_ISOLATION_SERIALIZABLE)
         error_set (error, TXC_EINVAL, "isolation %d is not one of txc_isolation_t", (int) options->isolation);

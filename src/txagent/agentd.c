@@ -71,8 +71,7 @@ int agentd_use_keys (const config_t *config, net_t *net, own_key_mode_t mode, er
         return TXC_OK;
     for (size_t i = 0, size = 0; (rm = config_child (config, "rm", i)) != NULL && size < sizeof rms; i++)
         size += (size_t) snprintf (rms + size, sizeof rms - size, "%s%.31s", i ? "," : "", rm);
-    const char *stem = config_string (config, "journal/directory"); /* version 0.3 put the key beside it */
-    own_key_t key = {.directory = stem ? stem : DEFAULT_KEY_STEM,
+    own_key_t key = {.directory = DEFAULT_KEY_STEM,
                      .file = config_string (config, "agent/key"),
                      .keyring = config_string (config, "agent/keyring"),
                      .insecure = config_bool (config, "agent/insecure"),

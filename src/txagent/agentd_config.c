@@ -37,10 +37,6 @@ const config_key_t agent_keys[] = {
     {"agent/drain_timeout", KEY_DURATION, KEY_RELOADABLE, "10s", 0, 3600000, NULL},
     AGENT_SETTINGS (CONFIG_KEY) /* see core/agent/settings.h */
     {"report/level", KEY_CHOICE, KEY_RELOADABLE, "info", 0, 0, "error|warning|notice|info|debug"},
-    /* The files of version 0.3 have these keys.  The first one still says where the default key file is. */
-    {"journal/directory", KEY_STRING, 0, NULL, 0, 0, NULL},
-    {"journal/segment_size", KEY_SIZE, 0, "1M", 128 * KILO, 1024 * MEGA, NULL},
-    {"journal/max_segments", KEY_INT, 0, "64", 3, LOG_SEGMENTS_MAX, NULL},
     {"rm/?/plugin", KEY_NAME, KEY_REQUIRED, NULL, 0, 0, NULL},
     {"rm/?/connections", KEY_INT, 0, "64", 1, 5000, NULL},
     {"rm/?/service_connections", KEY_INT, 0, "4", 1, 100, NULL},

@@ -246,8 +246,7 @@ static txc_rm_status_t s_find_marker (job_t *job, const found_t *branch, const c
     return status == TXC_RM_OK ? TXC_RM_ABSENT : status;
 }
 
-/* True if the list also has the name for which this one's token was made, which then owns the marker.  A
- * token of version 0.3 says nothing about the letter. */
+/* True if the list also has the name for which this one's token was made, which then owns the marker. */
 static bool s_is_twin (const item_t *item, const found_t *found)
 {
     if (token_fits (&found->gtrid, found->token))

@@ -234,8 +234,11 @@ int coord_log_open (coord_t *self, bool init, errinfo_t *error)
     if (rc && !error->text[0])
         error_set (error, rc, "%.120s: the log cannot be read after slot %llu: %s", directory,
                    (unsigned long long) replay.slot, txc_strerror (rc));
-    if (rc == TXC_OK)
-        rc = replica_check_upgrade (self->replica, error);
+    if (replica_log_is_outdated (self->replica))
+        rc = error_set (error, TXC_ECONFIG,
+                        "%.120s: this log was written by version 0.3, which is no longer supported: see "
+                        "\"Upgrading from 0.4\" in CHANGELOG.md",
+                        directory);
     if (rc == TXC_OK)
         rc = s_check_group (self, directory, replay.entries, init, error);
     if (rc)

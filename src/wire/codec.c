@@ -33,7 +33,6 @@ static bool s_record_is_whole (const rec_t *record)
 {
     switch (record->type) {
     case REC_INTENT:
-    case REC_VOTE:
         return record->n_branches > 0;
     case REC_MEMBERS:
         return record->n_members > 0 || record->disk.number != 0;

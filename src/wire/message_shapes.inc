@@ -68,7 +68,7 @@ SHAPE (s_gtrid_t, gtrid,
        {SHAPE_U64 (cluster, cluster), .required = true},
        {SHAPE_U64 (session, session), .required = true},
        {SHAPE_U64 (n, n), .required = true},
-       {SHAPE_ENUM (mode, mode, 112, 114)},
+       {SHAPE_ENUM (mode, mode, 112, 113)},
        {SHAPE_BOOL (recorded, recorded)})
 #undef WIRE
 #undef CORE

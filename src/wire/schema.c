@@ -169,7 +169,6 @@ static const shape_t *const s_records[REC_TYPES] = {
     [REC_SWEPT] = &s_rec_swept,
     [REC_MEMBERS] = &s_rec_disk,
     [REC_NOOP] = &s_rec_empty,
-    [REC_VOTE] = &s_rec_branch,
     [REC_ELECTED] = &s_rec_participant,
     [REC_PRE_DECIDED] = &s_rec_participant,
     [REC_INTENT] = &s_rec_branch,

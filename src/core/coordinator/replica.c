@@ -15,7 +15,6 @@
 #include "core/coordinator/handlers/hello.h"
 #include "core/coordinator/handlers/votes.h"
 #include "core/coordinator/leadership.h"
-#include "core/coordinator/state/upgrade.h"
 #include "core/coordinator/tables/agents.h"
 #include "core/coordinator/tables/databases.h"
 #include "core/coordinator/tables/gtx_table.h"
@@ -34,7 +33,6 @@ struct replica {
     uint64_t clock;           /* the hybrid timestamp between two steps */
     uint64_t aged_ms;         /* when the last Age record was applied, or this replica started */
     uint64_t age_due_ms;      /* when the leader proposes the next Age record */
-    buffer_t voted;           /* see state/upgrade.h */
 };
 
 static paxos_t *s_paxos_new (replica_t *self);
@@ -82,7 +80,6 @@ void replica_destroy (replica_t **self_p)
     cut_destroy (&self->cut);
     agents_destroy (&self->agents);
     state_fini (&self->state);
-    free (self->voted.bytes);
     paxos_destroy (&self->context.paxos);
     MAGIC_CLEAR (self, REPLICA_MAGIC);
     free (self);
@@ -102,10 +99,11 @@ int replica_replay (replica_t *self, const entry_t *entry)
     return paxos_replay (self->context.paxos, entry);
 }
 
-int replica_check_upgrade (const replica_t *self, errinfo_t *error)
+bool replica_log_is_outdated (const replica_t *self)
 {
     MAGIC_CHECK (self, REPLICA_MAGIC);
-    return upgrade_check (&self->voted, &self->state, error);
+    const state_t *state = &self->state;
+    return state->n_barriers > 0 && state->barriers[state->n_barriers - 1].version == 0;
 }
 
 int replica_force_new_group (replica_t *self, uint64_t *cluster)
@@ -238,12 +236,6 @@ static void s_on_deposed (void *arg)
     leadership_destroy (&self->leadership);
 }
 
-static int s_on_obsolete (void *arg, const uint8_t *bytes, size_t size)
-{
-    replica_t *self = arg;
-    return upgrade_note_vote (&self->voted, self->context.config.codec, bytes, size);
-}
-
 static void s_on_save (void *arg, buffer_t *to, parts_t *parts)
 {
     const replica_t *self = arg;
@@ -296,7 +288,6 @@ static paxos_t *s_paxos_new (replica_t *self)
         .chosen = s_on_chosen,
         .elected = s_on_elected,
         .deposed = s_on_deposed,
-        .obsolete = s_on_obsolete,
         .members = s_on_members,
         .save = s_on_save,
         .load = s_on_load,

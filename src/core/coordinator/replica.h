@@ -95,9 +95,9 @@ int replica_restore (replica_t *self, const void *bytes, size_t size);
  * replica. */
 int replica_replay (replica_t *self, const entry_t *entry);
 
-/* Call this after the replay, if an earlier version may have written the log.  TXC_ECONFIG, with *error: the
- * replica must not be started on this log (upgrade.h). */
-int replica_check_upgrade (const replica_t *self, errinfo_t *error);
+/* True if version 0.3 was the last leader in the entries that were replayed, even if the replay has failed.
+ * The replica must not start then: that version kept votes where this one does not look for them. */
+bool replica_log_is_outdated (const replica_t *self);
 
 /* For an operator, when a majority of the group is lost for good.  Makes this replica a new group of one.
  * The group gets a new cluster id (config->new_cluster), so that lost replicas which come back stay outside.
@@ -148,7 +148,7 @@ typedef struct replica_status {
     epoch_t lost_epoch; /* of the latest Loss record, which covers all older epochs; round 0: there is none */
     uint32_t questions; /* questions that wait until a majority has confirmed this leader */
     uint64_t commits, aborts, ends, heuristics, voids, dropped, refused;
-    uint64_t commits_of[MODE_LETTERS], aborts_of[MODE_LETTERS]; /* by mode, from MODE_2PC on */
+    uint64_t commits_of[MODES], aborts_of[MODES]; /* by mode, from MODE_2PC on */
     uint32_t elections; /* elections that this replica has won since the process started */
     uint32_t witnesses; /* replicas that can vouch for the log at the next election; 0 on a follower */
     cut_view_t cuts;

@@ -70,7 +70,7 @@ void replica_status (const replica_t *self, replica_status_t *status)
         .elections = paxos_elections (context->paxos),
         .cuts = cut_view (replica_parts (self).cut),
     };
-    for (int i = 0; i < MODE_LETTERS; i++) {
+    for (int i = 0; i < MODES; i++) {
         status->commits += status->commits_of[i] = state->commits[i];
         status->aborts += status->aborts_of[i] = state->aborts[i];
     }

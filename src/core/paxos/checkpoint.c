@@ -180,9 +180,7 @@ int paxos_restore (paxos_t *self, const void *data, size_t size)
     paxos_value_t value;
     size_t at = 0;
     while (rc == TXC_OK && paxos_value_next (body, &at, &value))
-        if (value.kind == REC_VOTE)
-            rc = self->hooks.obsolete (self->hooks.arg, value.bytes, value.size);
-        else if (value.slot > self->chosen)
+        if (value.slot > self->chosen)
             s_keep (self, &value);
     blob_destroy (&body);
     paxos_advance (self);
@@ -231,8 +229,6 @@ int paxos_replay (paxos_t *self, const entry_t *entry)
         return s_replay_value (self, entry);
     case ENTRY_LEARNED:
         return s_replay_value (self, entry);
-    case ENTRY_VOTED:
-        return self->hooks.obsolete (self->hooks.arg, entry->bytes, entry->size);
     case ENTRY_CHOSEN:
         for (uint64_t slot = self->chosen + 1; slot <= entry->slot && slot <= self->last; slot++) {
             paxos_slot_t *at = paxos_slot (self, slot);

@@ -55,9 +55,6 @@ typedef struct paxos_hooks {
     void (*elected) (void *arg, epoch_t ballot);
     /* This replica no longer leads. */
     void (*deposed) (void *arg);
-    /* The replay has found a record that an earlier version kept beside the values of the log.  Returns
-     * TXC_OK or TXC_ECORRUPT. */
-    int (*obsolete) (void *arg, const uint8_t *bytes, size_t size);
     /* The members have changed. */
     void (*members) (void *arg);
     /* Converts the applied state to bytes, which the caller frees, and back. */

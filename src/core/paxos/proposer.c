@@ -143,14 +143,8 @@ int paxos_on_promise (paxos_t *self, paxos_peer_t *from, const msg_t *message)
         return update_refuse (self->update, message, TXC_ESTALE, "a part before it was lost");
     paxos_value_t value;
     size_t at = 0;
-    while (message->body && paxos_value_next (message->body, &at, &value)) {
-        /* Such a vote may have committed a transaction, which only a leader of that version can finish. */
-        if (value.kind == REC_VOTE)
-            return update_refuse (
-                self->update, message, TXC_EPROTO,
-                "its sender has version 0.3, and an undecided transaction of the mode paxos");
+    while (message->body && paxos_value_next (message->body, &at, &value))
         s_found_add (self, &value);
-    }
     bool is_one_run =
         from->promise_next == self->found_first || from->promised_run == message->paxos.promise.run;
     from->promised_run = is_one_run ? message->paxos.promise.run : 0;

@@ -16,7 +16,7 @@
 /* clang-format off */
 #define RECORD_MAP(X)                                                                                        \
     X (FORMAT, 1) X (BARRIER, 2) X (SESSION_OPEN, 3) X (SESSION_CLOSE, 4) X (COMMIT, 5) X (ABORT, 6)         \
-    X (END, 7) X (LOW_WATER, 8) X (HEURISTIC, 9) X (SWEPT, 10) X (MEMBERS, 11) X (NOOP, 12) X (VOTE, 13)          \
+    X (END, 7) X (LOW_WATER, 8) X (HEURISTIC, 9) X (SWEPT, 10) X (MEMBERS, 11) X (NOOP, 12)                  \
     X (ELECTED, 14) X (PRE_DECIDED, 15) X (INTENT, 16) X (AGE, 17) X (LOSS, 21) X (AGENT, 22) X (KV, 23)  \
     X (LAPSE, 24) X (WITNESS, 25) X (COPY, 26) X (ACKNOWLEDGE, 27) X (DAMAGE, 28)
 /* clang-format on */
@@ -110,9 +110,6 @@ typedef struct rec {
         /* INTENT (gtrid, rm, token, branches): the last resource (rm, token) may have been asked to commit.
          * From now on only its own answer can roll the transaction back.  The list has the branches that
          * voted yes, and the last resource. */
-
-        /* VOTE (gtrid, rm, token, branches): a vote of Paxos Commit, which only version 0.3 wrote
-         * (coordinator/state/upgrade.h).  It was never a value of the log. */
 
         /* ELECTED (gtrid): the group, as a 3pc participant, grants this number, also to
          * itself. PRE_DECIDED (gtrid, branches): the group accepts PreCommit or PreAbort under this number.

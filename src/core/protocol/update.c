@@ -21,8 +21,7 @@ enum {
 
 const char *entry_form_name (entry_form_t form)
 {
-    static const char *const names[ENTRY_FORMS] = {"?",      "accepted", "promised", "learned",
-                                                   "chosen", "disk",     "voted"};
+    static const char *const names[ENTRY_FORMS] = {"?", "accepted", "promised", "learned", "chosen", "disk"};
     return form < ENTRY_FORMS ? names[form] : "?";
 }
 

@@ -29,8 +29,7 @@ typedef enum entry_form {
     ENTRY_CHOSEN,
     /* bytes: the replica and disk of this log, and the first members; the first entry of a log */
     ENTRY_DISK,
-    ENTRY_VOTED, /* bytes: a REC_VOTE, which only version 0.3 wrote */
-    ENTRY_FORMS
+    ENTRY_FORMS /* A new form must skip the number 6, which logs of version 0.3 contain. */
 } entry_form_t;
 
 const char *entry_form_name (entry_form_t form);

@@ -278,8 +278,8 @@ static void s_start (script_t *self)
 {
     if (self->markers && strcmp (self->my.schema, "``") == 0)
         script_refuse (self, TXC_EINVAL, NULL,
-                       "the resource manager is no database of MariaDB or MySQL, or its agent or the "
-                       "coordinator has version 0.3: upgrade the daemons before the programs");
+                       "the resource manager is no database of MariaDB or MySQL: check the name that the "
+                       "connection is enlisted under");
     else
         s_send_start (self);
 }

@@ -183,7 +183,7 @@ static void test_the_check_names_the_script_that_repairs_what_is_missing (void *
         {"REVOKE DELETE ON txcoord.branch FROM txagent_recovery", "may not change"},
         {"REVOKE USAGE ON SCHEMA txcoord FROM PUBLIC", "schema txcoord"},
         {"DROP FUNCTION txcoord.mark", "txcoord.mark"},
-        {"DROP FUNCTION txcoord.mark_enlisted_branch", "txcoord.mark"}, /* version 0.3 lacks it */
+        {"DROP FUNCTION txcoord.mark_enlisted_branch", "txcoord.mark"},
         {"DROP TABLE txcoord.swept", "txcoord.swept"},
         {"DELETE FROM txcoord.identity", "txcoord.identity"},
     };

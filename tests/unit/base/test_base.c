@@ -131,18 +131,14 @@ static void s_modes_have_names_and_letters (void **state)
     assert_string_equal (mode_name ('s'), "?");
 }
 
-static void s_gtrids_of_the_removed_mode_are_still_read (void **state)
+static void s_reserved_letters_are_refused (void **state)
 {
     (void) state;
     static const char *const texts[] = {"txc-4c17225d76d36cb3.300e000000d.3r",
                                         "txc-4c17225d76d36cb3.300e000000d.3u"};
     for (int recorded = 0; recorded < 2; recorded++) {
-        char text[GTRID_MAX + 1];
         gtrid_t gtrid;
-        assert_true (gtrid_parse (texts[recorded], strlen (texts[recorded]), &gtrid));
-        assert_int_equal (gtrid.mode, MODE_REMOVED);
-        assert_int_equal (gtrid.recorded, recorded);
-        assert_string_equal (gtrid_format (&gtrid, text), texts[recorded]);
+        assert_false (gtrid_parse (texts[recorded], strlen (texts[recorded]), &gtrid));
     }
     assert_int_equal (mode_of_name ("paxos"), 0);
 }
@@ -434,7 +430,7 @@ int main (void)
         cmocka_unit_test (s_gtrid_of_random_text_is_foreign_or_exact),
         cmocka_unit_test (s_gtrids_of_one_session_differ),
         cmocka_unit_test (s_modes_have_names_and_letters),
-        cmocka_unit_test (s_gtrids_of_the_removed_mode_are_still_read),
+        cmocka_unit_test (s_reserved_letters_are_refused),
         cmocka_unit_test (s_bqual_names_rm_and_token),
         cmocka_unit_test (s_names_are_of_few_letters),
         cmocka_unit_test (s_epochs_are_ordered_by_round_then_replica),

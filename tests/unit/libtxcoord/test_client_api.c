@@ -370,9 +370,9 @@ static void test_misuse (void **state)
     assert_null (txc_tx_begin (NULL, NULL));
     assert_null (txc_tx_begin (s_client, &(txc_tx_options_t){.mode = (txc_mode_t) 3}));
     assert_int_equal (txc_last_error().code, TXC_EINVAL);
-    assert_null (txc_tx_begin (s_client, &(txc_tx_options_t){.mode = (txc_mode_t) 2})); /* the removed mode */
+    assert_null (txc_tx_begin (s_client, &(txc_tx_options_t){.mode = (txc_mode_t) 2}));
     assert_int_equal (txc_last_error().code, TXC_EINVAL);
-    assert_non_null (strstr (txc_last_error().text, "use 2pc"));
+    assert_non_null (strstr (txc_last_error().text, "txc_mode_t"));
     assert_null (txc_tx_begin (s_client, &(txc_tx_options_t){.isolation = (txc_isolation_t) 9}));
     assert_null (txc_tx_begin (s_client, &(txc_tx_options_t){.commit_return = (txc_commit_return_t) 9}));
     assert_null (txc_tx_join (s_client, "no ticket"));

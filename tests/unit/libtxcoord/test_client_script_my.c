@@ -132,7 +132,7 @@ static void missing_procedure_is_told_from_a_wrong_server (void **state)
     }
 }
 
-static void directory_of_version_0_3_is_refused_before_any_statement (void **state)
+static void resource_manager_of_another_kind_is_refused_before_any_statement (void **state)
 {
     (void) state;
     script_t self = s_new (false);
@@ -140,7 +140,7 @@ static void directory_of_version_0_3_is_refused_before_any_statement (void **sta
     s_run (&self, SCRIPT_BEGIN, false);
     s_over (&self, WORK_ERROR);
     assert_int_equal (self.done.error.code, TXC_EINVAL);
-    assert_non_null (strstr (self.done.error.text, "upgrade the daemons before the programs"));
+    assert_non_null (strstr (self.done.error.text, "no database of MariaDB or MySQL"));
     self.markers = false; /* such a branch calls no procedure */
     s_run (&self, SCRIPT_BEGIN, false);
     s_ok (&self, START);
@@ -418,7 +418,7 @@ int main (void)
         cmocka_unit_test (mariadb_begins_with_one_statement),
         cmocka_unit_test (branch_without_markers_needs_the_agents_lock),
         cmocka_unit_test (missing_procedure_is_told_from_a_wrong_server),
-        cmocka_unit_test (directory_of_version_0_3_is_refused_before_any_statement),
+        cmocka_unit_test (resource_manager_of_another_kind_is_refused_before_any_statement),
         cmocka_unit_test (database_that_moved_to_mysql_gets_single_statements),
         cmocka_unit_test (transaction_of_the_application_is_not_rolled_back),
         cmocka_unit_test (branch_does_not_stay_open_without_its_marker),

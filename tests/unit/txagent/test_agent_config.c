@@ -49,8 +49,7 @@ static void test_every_key_is_explained (void **state)
     char line[160];
     for (const config_key_t *key = agent_keys; key->path; key++) {
         const char *name = strrchr (key->path, '/') + 1;
-        bool is_retired = strncmp (key->path, "journal/", 8) == 0;
-        if (key->type == KEY_FREE || is_retired)
+        if (key->type == KEY_FREE)
             continue;
         bool folder = strcmp (name, "plugins") == 0; /* its default is a matter of the build */
         snprintf (line, sizeof line, key->fallback && !folder ? "# %s = %s\n" : " %s = ", name,

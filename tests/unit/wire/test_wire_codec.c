@@ -86,7 +86,6 @@ static void s_record (rec_t *record, rec_type_t type)
         wire_sample_text (record->heuristic.text, TEXT_MAX);
         break;
     case REC_INTENT:
-    case REC_VOTE:
         s_name_branch (record);
         s_branches (record, 1);
         break;

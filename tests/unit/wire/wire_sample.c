@@ -87,7 +87,7 @@ void wire_sample_gtrid (gtrid_t *gtrid)
     gtrid->cluster = wire_sample_u64() | 1;
     gtrid->session = wire_sample_u64() | 1;
     gtrid->n = wire_sample_u64() | 1;
-    gtrid->mode = (uint8_t) (MODE_2PC + test_below (3));
+    gtrid->mode = (uint8_t) (MODE_2PC + test_below (MODES));
     gtrid->recorded = test_below (2);
 }
 

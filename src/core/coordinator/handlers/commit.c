@@ -181,8 +181,6 @@ static const state_session_t *s_admit (leadership_t *self, const msg_t *message)
         s_refuse (self, message, TXC_FORGOTTEN, "the client's low-water mark has passed this transaction");
     else if (state_is_beyond (session, gtrid->n))
         s_refuse (self, message, TXC_EOVERLOAD, "too many transactions beyond the low-water mark");
-    else if (gtrid->mode == MODE_REMOVED)
-        s_refuse (self, message, TXC_EINVAL, MODE_REMOVED_TEXT);
     else if (s_is_pointless (message) || message->commit.n_branches > BRANCHES_MAX)
         s_refuse (self, message, TXC_EINVAL, "a commit names 1 to 32 branches");
     else if (message->body && (gtrid->mode != MODE_2PC || blob_size (message->body) > KV_ITEMS_MAX ||

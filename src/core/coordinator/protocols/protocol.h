@@ -43,7 +43,7 @@ typedef struct protocol {
     bool (*may_learn) (const leadership_t *self, const gtrid_t *gtrid);
 } protocol_t;
 
-/* Returns the protocol of a gtrid's mode.  A recorded commit of MODE_REMOVED ends like a two-phase commit. */
+/* Returns the protocol of a gtrid's mode. */
 static inline const protocol_t *protocol_of (const leadership_t *self, const gtrid_t *gtrid)
 {
     return gtrid->mode == MODE_3PC ? self->three_phase : self->two_phase;

@@ -143,7 +143,7 @@ typedef struct state {
     witnesses_t witnesses;
     damage_t *damage;
     uint32_t n_damage;
-    uint64_t commits[MODE_LETTERS], aborts[MODE_LETTERS]; /* from MODE_2PC on */
+    uint64_t commits[MODES], aborts[MODES]; /* from MODE_2PC on */
     uint64_t ends, heuristics, voids;
 } state_t;
 

@@ -162,7 +162,7 @@ static outcome_t *s_apply_outcome (state_t *self, uint64_t slot, state_session_t
     hash_add (&self->outcomes, &outcome->node, gtrid_hash (&outcome->gtrid));
     list_append (&session->outcomes, &outcome->link);
     unsigned mode = (unsigned) outcome->gtrid.mode - MODE_2PC;
-    if (mode < MODE_LETTERS)
+    if (mode < MODES)
         (outcome->commit ? self->commits : self->aborts)[mode]++;
     return outcome;
 }

@@ -17,7 +17,7 @@
 typedef struct checkpoint_header {
     uint64_t magic, size, history_size, cluster, applied_slot, digest, clock, newest, forgotten, lost,
         lost_round, n_ages;
-    uint64_t commits[MODE_LETTERS], aborts[MODE_LETTERS], ends, heuristics, voids;
+    uint64_t commits[MODES], reserved_commits, aborts[MODES], reserved_aborts, ends, heuristics, voids;
     uint64_t ages[AGES];
     uint32_t lost_replica, names_size;
 } checkpoint_header_t;

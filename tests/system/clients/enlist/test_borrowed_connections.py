@@ -94,9 +94,9 @@ def test_the_database_can_have_any_name(cluster, client, rm, charset):
 
 
 def test_a_directory_without_the_name_of_the_database_is_explained(cluster, client):
-    """The entry of a PostgreSQL database lacks this name, as do all entries from daemons of version 0.3."""
+    """The entry of a PostgreSQL database lacks this name."""
     with connect(cluster) as connection:
-        with pytest.raises(txcoord.Error, match="upgrade the daemons before the programs") as caught:
+        with pytest.raises(txcoord.Error, match="no database of MariaDB or MySQL") as caught:
             with client.begin() as tx:
                 tx.enlist("bank_pg", connection)
         assert not caught.value.retryable

@@ -118,7 +118,7 @@ def run(connection, *statements):
 
 
 def mark(site, kind, session, n, token, key=bytes(16)):
-    """Mallory commits a marker, with a proof from this key of a session, or with the routine of version 0.3.
+    """Mallory commits a marker, with a proof from this key of a session, or without a proof.
 
     True if it works.
     """

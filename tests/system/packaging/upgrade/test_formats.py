@@ -22,12 +22,9 @@ PROTO = os.path.join(TOP, "src", "wire", "txcoord.proto")
 RMS = ("mem_a", "mem_b")
 ARCHIVES = sorted(glob.glob(os.path.join(RELEASES, "*.tar.xz")))
 REFUSED = os.path.join(RELEASES, "refused", "0.2.tar.xz")  # its format has no commit markers
-# Version 0.3 wrote these logs.  It was killed while a Paxos Commit had one of its two votes.
-UNDECIDED = [os.path.join(RELEASES, "refused", f"0.3-vote-in-{place}.tar.xz") for place in ("entry", "checkpoint")]
-# Agents no longer have a journal.  A drained 0.3 has nothing in it.
-NO_LONGER_READ = {".txcoord.JournalEntry"}
-# Version 0.3 printed other names for these types of entries.
-RENAMED = {"MARK": "LOW_WATER", "NAMES": "KV"}
+# Two of these logs have a vote of Paxos Commit, which cannot even be decoded.
+OUTDATED = [os.path.join(RELEASES, "refused", f"0.3{kind}.tar.xz")
+            for kind in ("", "-vote-in-entry", "-vote-in-checkpoint")]
 
 
 @contextlib.contextmanager
@@ -127,7 +124,7 @@ def test_there_are_files_of_a_release():
 
 
 def test_messages_keep_their_meaning(cluster, expected):
-    changed = set(changes(definitions(cluster.path("txcoord.proto")), definitions(PROTO))) - NO_LONGER_READ
+    changed = changes(definitions(cluster.path("txcoord.proto")), definitions(PROTO))
     assert not changed, f"no field and no value was changed or removed: {changed}"
     assert is_part_of(expected["codes"], codes()), "no code was changed or removed"
 
@@ -146,7 +143,7 @@ def test_only_numbers_and_types_are_compared(tmp_path, old, new, is_compatible):
 
 
 def test_entries_are_read_as_they_were_written(cluster, expected):
-    entries = [entry | {"type": RENAMED.get(entry["type"], entry["type"])} for entry in expected["dumps"]["log"]]
+    entries = expected["dumps"]["log"]
     assert entries and is_part_of(entries, dump(cluster, "log")), "the log has the same entries"
 
 
@@ -185,25 +182,11 @@ def test_a_log_of_0_2_is_refused_with_the_procedure(cluster):
     assert before and segments() == before, "the log is unchanged"
 
 
-@pytest.mark.parametrize("archive", UNDECIDED, ids=os.path.basename)
-def test_an_undecided_vote_is_refused_with_the_procedure(archive):
+@pytest.mark.parametrize("archive", OUTDATED, ids=os.path.basename)
+def test_a_log_of_0_3_is_refused(archive):
     with new_cluster() as cluster:
         unpack(archive, cluster)
         config = cluster.group.config(1, join=False)
         ended = subprocess.run(["src/txcoord/txcoord", "--config", config], capture_output=True, text=True, timeout=10)
     assert ended.returncode == os.EX_CONFIG, ended.stderr
-    assert all(part in ended.stderr for part in ("undecided transaction txc-", "0.3", "upgrade again")), ended.stderr
-
-
-def test_python_refuses_the_removed_mode():
-    with new_cluster() as cluster:
-        cluster.start_daemons()
-        with txcoord.Client(cluster.endpoint) as client, pytest.raises(ValueError, match="2pc"):
-            client.begin(mode="paxos")
-
-
-def test_txsql_refuses_the_removed_mode():
-    with new_cluster() as cluster:
-        cluster.start_daemons()
-        code, _, said = cluster.txsql(r"\begin paxos")
-    assert code != 0 and "[2pc|3pc]" in said, said
+    assert "written by version 0.3, which is no longer supported" in ended.stderr

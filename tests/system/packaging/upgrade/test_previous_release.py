@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The real programs of version 0.3 run a cluster.  It is then drained and upgraded, as the changelog says."""
+"""The real programs of version 0.4 run a cluster.  It is then drained and upgraded, as the changelog says."""
 import contextlib
 import os
 import re
@@ -17,26 +17,21 @@ from programs import NICE, downloads, run
 
 pytestmark = [pytest.mark.long, pytest.mark.previous]
 
-COMMIT_OF_0_3 = "e9d45883"
+COMMIT_OF_0_4 = "cb9c0190"
 
 
 @pytest.fixture(scope="module")
 def old_build():
-    tree = downloads() / f"txcoord-{COMMIT_OF_0_3}"
+    tree = downloads() / f"txcoord-{COMMIT_OF_0_4}"
     if not (tree / "Makefile").exists():
         tree.mkdir(exist_ok=True)
-        run("git", "-C", TOP, "archive", f"--output={tree}/source.tar", COMMIT_OF_0_3)
+        run("git", "-C", TOP, "archive", f"--output={tree}/source.tar", COMMIT_OF_0_4)
         run("sh", "-ec", "tar -xf source.tar; ./bootstrap; ./configure --without-java CFLAGS=-O0", cwd=tree)
     run(*NICE, "make", f"-j{os.cpu_count()}", cwd=tree)
     return str(tree)
 
 
 class Site(Cluster):
-    """Both versions read the same configuration, which has the journal of 0.3."""
-
-    def agent_config(self, kind):
-        return super().agent_config(kind) + f'journal\n    directory = "{self.path(f"journal_{kind}")}"\n'
-
     def wait_ready(self):
         poll(lambda: self.txctl("status")[0] == 0 and len(self.rms()) == 2, 60, "the cluster is healthy")
 
@@ -60,11 +55,11 @@ def transfer_on_own_connections(site, client):
 @pytest.mark.parametrize("replicas", [1, 3])
 def test_a_drained_cluster_keeps_its_outcomes_and_goes_on(old_build, replicas):
     with Site(build=old_build, replicas=replicas, settings={"whole_database": False}) as site:
-        assert "0.3.0" in site.tool("txctl", "--version")[1]
+        assert "0.4.0" in site.tool("txctl", "--version")[1]
         site.start_databases(rows=10, balance=100)
         accounts(site)
         site.start_daemons()
-        old = [site.transfer(mode) for mode in ("paxos", "3pc", "2pc")]
+        old = [site.transfer(mode) for mode in ("3pc", "2pc")]
         assert site.txctl("node", "put", "/setting", "kept")[0] == 0
         poll(lambda: "txc-" not in site.txctl("list")[1], 60, "no transaction is left")
         await_nothing_in_doubt(site)
@@ -80,7 +75,7 @@ def test_a_drained_cluster_keeps_its_outcomes_and_goes_on(old_build, replicas):
             transfer_on_own_connections(site, client)
             assert {client.outcome(gtrid) for gtrid in old + new} == {txcoord.Code.OK}
             assert client.get_node("/setting").text == "kept"
-        assert balances(site, 1) == (94, 106)
+        assert balances(site, 1) == (95, 105)
         poll(lambda: not site.postgres.markers("committed") + site.mariadb.markers("committed"), 60,
              "markers are swept")
         assert [site.txctl(*words)[0] for words in (["lost", "bank_pg"], ["lost", "bank_my"], ["status"])] == [0, 0, 0]

@@ -336,7 +336,7 @@ class Variant:
     how: str = "kill"  # "stop": the victim sleeps at its point for a while, and goes on
 
     def reaches(self, victim, point):
-        absent = [*UNREACHABLE, "append.*.VOTE"]  # Only version 0.3 wrote votes.
+        absent = list(UNREACHABLE)
         if victim == "txcoord":  # The agents send it, unless a commit is repeated or a library fails: test_daemon.py.
             absent += ["send.*.BRANCH_ENDED"]
         if self.mode != "3pc":

@@ -1,6 +1,6 @@
 # Unit tests of src/core/coordinator.
 if HAVE_CMOCKA
-check_PROGRAMS += tests/unit/core/coordinator/test_core_upgrade tests/unit/core/coordinator/test_core_past \
+check_PROGRAMS += tests/unit/core/coordinator/test_core_past \
 	tests/unit/core/coordinator/test_core_participant tests/unit/core/coordinator/test_core_replica \
 	tests/unit/core/coordinator/test_core_last tests/unit/core/coordinator/test_core_leader \
 	tests/unit/core/coordinator/test_core_told tests/unit/core/coordinator/test_core_deadlock \
@@ -8,10 +8,6 @@ check_PROGRAMS += tests/unit/core/coordinator/test_core_upgrade tests/unit/core/
 	tests/unit/core/coordinator/test_core_missing tests/unit/core/coordinator/test_core_closed \
 	tests/unit/core/coordinator/test_core_identity tests/unit/core/coordinator/test_core_damage
 endif
-
-tests_unit_core_coordinator_test_core_upgrade_SOURCES = tests/unit/core/coordinator/test_core_upgrade.c
-tests_unit_core_coordinator_test_core_upgrade_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-tests_unit_core_coordinator_test_core_upgrade_LDADD = $(core_ldadd)
 
 tests_unit_core_coordinator_test_core_last_SOURCES = tests/unit/core/coordinator/test_core_last.c
 tests_unit_core_coordinator_test_core_last_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)

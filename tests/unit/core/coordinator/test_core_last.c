@@ -290,22 +290,19 @@ static void a_coordinator_that_does_not_know_it_is_told (void **state)
     assert_int_equal (world_count (w, "*PREPARE"), 1); /* that of bank_my */
 }
 
-static void other_modes_are_refused (void **state)
+static void three_phase_commit_is_refused (void **state)
 {
     world_t *w = *state;
-    const uint8_t modes[] = {MODE_3PC, MODE_REMOVED};
     session_status_t session;
     session_status (w->session, &session);
-    for (uint64_t i = 0; i < 2; i++) {
-        msg_t exec = {.type = MSG_EXEC,
-                      .gtrid = {session.cluster, session.session, 100 + i, modes[i], false},
-                      .exec = {.origin = 77, .seq = 1, .incarnation = 0xabcd},
-                      .rm = "bank_pg"};
-        exec.body = blob_new ("x", 1);
-        world_forge (w, 'A', exec);
-        blob_destroy (&exec.body);
-        assert_int_equal (w->last[MSG_EXEC_REPLY].exec_reply.code, TXC_EMODE);
-    }
+    msg_t exec = {.type = MSG_EXEC,
+                  .gtrid = {session.cluster, session.session, 100, MODE_3PC, false},
+                  .exec = {.origin = 77, .seq = 1, .incarnation = 0xabcd},
+                  .rm = "bank_pg"};
+    exec.body = blob_new ("x", 1);
+    world_forge (w, 'A', exec);
+    blob_destroy (&exec.body);
+    assert_int_equal (w->last[MSG_EXEC_REPLY].exec_reply.code, TXC_EMODE);
 }
 
 static void two_of_them_are_refused (void **state)
@@ -433,7 +430,7 @@ int main (void)
         TEST (a_wrong_word_of_an_operator_is_reported),
         TEST (what_is_not_known_is_ruled_out),
         TEST (a_coordinator_that_does_not_know_it_is_told),
-        TEST (other_modes_are_refused),
+        TEST (three_phase_commit_is_refused),
         cmocka_unit_test (two_of_them_are_refused),
         cmocka_unit_test (an_intent_survives_a_checkpoint),
         cmocka_unit_test (its_outcome_is_never_void),

@@ -682,45 +682,6 @@ static void s_forge (uint32_t to, msg_t message)
     s_step (to, (event_t){.type = EVENT_MESSAGE, .message = &message});
 }
 
-/* Gives replica 1 a promise whose only value is a record of this type. */
-static void s_promise_with (uint32_t from, uint8_t type)
-{
-    uint8_t bytes[RECORD_MAX];
-    rec_t record = {.type = type,
-                    .epoch = {1, 2},
-                    .gtrid = {0xc1, 1, 1, MODE_REMOVED, false},
-                    .rm = "bank_pg",
-                    .token = 7,
-                    .n_branches = 1,
-                    .branches = {{.rm = "bank_pg", .token = 7, .vote = VOTE_YES}}};
-    paxos_value_t value = {.slot = 1, .ballot = record.epoch, .kind = type, .bytes = bytes};
-    value.size = (uint32_t) record_codec.encode (&record, bytes);
-    blob_t *body = blob_new (NULL, paxos_value_size (&value));
-    paxos_value_pack (&value, blob_edit (body));
-    assert_true (paxos_values_are_read (replica_parts (s_world.replicas[1]).context->paxos, body));
-    s_forge (1, (msg_t){.type = MSG_PAXOS_PROMISE,
-                        .paxos = {.replica = from, .promise = {.from = 1, .to = 1, .first = 1, .last = 1}},
-                        .epoch = s_status (1).promised,
-                        .body = body});
-    blob_destroy (&body);
-}
-
-static void candidate_refuses_a_promise_with_a_vote_of_paxos_commit (void **state)
-{
-    (void) state;
-    s_start (1, 3);
-    s_pass (2000);
-    for (uint32_t id = 2; id <= 3; id++)
-        s_forge (1, (msg_t){.type = MSG_PAXOS_PREVOTED, .paxos = {.replica = id, .prevoted.code = TXC_OK}});
-    const paxos_t *paxos = replica_parts (s_world.replicas[1]).context->paxos;
-    s_promise_with (2, REC_VOTE);
-    s_promise_with (3, REC_VOTE);
-    assert_int_equal (paxos->role, PAXOS_PREPARING);
-    s_promise_with (2, REC_ABORT);
-    s_promise_with (3, REC_ABORT);
-    assert_int_equal (paxos->role, PAXOS_LEADING);
-}
-
 static void candidate_that_learns_of_a_higher_barrier_gives_up (void **state)
 {
     (void) state;
@@ -1317,7 +1278,6 @@ int main (void)
         TEST (group_of_one_grows_to_three_and_survives_the_first),
         TEST (group_that_shrank_to_one_leads_itself_after_a_restart),
         TEST (lost_disk_never_votes_and_comes_back_under_a_new_number),
-        TEST (candidate_refuses_a_promise_with_a_vote_of_paxos_commit),
         TEST (candidate_that_learns_of_a_higher_barrier_gives_up),
         TEST (replica_fetches_more_at_once_only_if_the_answer_brought_progress),
         TEST (replica_does_not_fetch_from_a_candidate_that_knows_nothing_new),
