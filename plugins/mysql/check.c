@@ -250,10 +250,10 @@ static txc_rm_status_t s_check_server (const s_checking_t *checking)
         status = s_check_settings (checking);
     if (status == TXC_RM_OK)
         status = s_check_recover (checking);
-    if (status != TXC_RM_OK || !conn->rm->markers)
+    if (status != TXC_RM_OK)
         return status;
     if (!my_info (conn->my).database)
-        return s_refuse (checking, "markers need a database: set the key database");
+        return s_refuse (checking, "txcoord's tables need a database: set the key database");
     return s_check_tables (checking);
 }
 
@@ -284,7 +284,7 @@ static txc_rm_status_t s_examine_markers_are_hidden (const s_checking_t *checkin
 static txc_rm_status_t s_check_work_account (const s_checking_t *checking)
 {
     txc_rm_status_t status = s_check_recover (checking);
-    return status == TXC_RM_OK && checking->conn->rm->markers ? s_check_procedure (checking) : status;
+    return status == TXC_RM_OK ? s_check_procedure (checking) : status;
 }
 
 /* The work account can end its own sessions without a privilege. */
@@ -338,7 +338,7 @@ static txc_rm_status_t s_examine_account (txc_rm_t *rm, txc_rm_account_t account
      * setting, it skips that table. */
     if (status == TXC_RM_OK)
         status = my_status (work.conn, my_run (work.conn, error, "SET SESSION lock_wait_timeout = 0"), error);
-    if (status == TXC_RM_OK && rm->markers)
+    if (status == TXC_RM_OK)
         status = s_examine_markers_are_hidden (&work);
     if (status == TXC_RM_OK && account == TXC_RM_WORK) /* the recovery account does not see the tables */
         status = s_examine_engines (&work);
@@ -432,23 +432,21 @@ static int s_describe_server (txc_rm_conn_t *conn, txc_rm_identity_t *identity, 
     return rc;
 }
 
-/* Without markers the database stores nothing of txcoord.  Its name is the only thing that its replicas
- * share. */
 txc_rm_status_t my_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error)
 {
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
     s_checking_t checking = {.conn = conn, .error = error};
-    *identity = (txc_rm_identity_t){.database = digest64 (0, conn->scope, strlen (conn->scope)) | 1};
+    *identity = (txc_rm_identity_t){0};
     /* A primary that becomes a replica keeps its sessions, and so the agent's locks. */
     txc_rm_status_t status = s_check_settings (&checking);
-    if (status == TXC_RM_OK && conn->rm->markers)
+    if (status == TXC_RM_OK)
         status = s_read_identity (&checking, &identity->database);
-    if (status == TXC_RM_OK && conn->rm->markers)
+    if (status == TXC_RM_OK)
         status = my_status (conn, my_read_row_secret (conn, error), error);
 
     /* The agent can end branches without this secret.  The check of the rights reports if it cannot be read.
      */
-    if (status == TXC_RM_OK && conn->rm->markers && my_read_secret (conn, error) == MY_LOST)
+    if (status == TXC_RM_OK && my_read_secret (conn, error) == MY_LOST)
         return TXC_RM_LOST;
     shared_secret_tell (&conn->rm->secret, identity);
     if (status != TXC_RM_OK)

@@ -21,7 +21,6 @@
 #include "my.h"
 
 enum {
-    S_XA_HEURRB = 6, /* X/Open's number: rolled back heuristically */
     S_ENDING_MS = 200,
     S_LAST_MOMENT_MS = 20,
     S_LOCK_WAIT_S = 5 /* for a lock on the whole server, on a connection without a time-out of its own */
@@ -63,7 +62,7 @@ static txc_rm_status_t s_held_or_absent (txc_rm_conn_t *conn, const txc_rm_xid_t
 
 static bool s_reads_markers (const txc_rm_conn_t *conn)
 {
-    return conn->rm->markers && conn->account == TXC_RM_RECOVERY;
+    return conn->account == TXC_RM_RECOVERY;
 }
 
 /* Tells whether the server has a session that meets the condition.  Returns 0, an error number, or MY_LOST.
@@ -136,8 +135,8 @@ static txc_rm_status_t s_check_holder (txc_rm_conn_t *conn, const txc_rm_xid_t *
     return lives ? s_held_or_absent (conn, xid, error) : TXC_RM_OK;
 }
 
-/* Without markers, any session that is ending may be the branch's.  The wait has a limit, because the long
- * rollback of a stranger must not stop the agent.  OK, RETRY, LOST. */
+/* If the marker cannot be read, any session that is ending may be the branch's.  The wait has a limit,
+ * because the long rollback of a stranger must not stop the agent.  OK, RETRY, LOST. */
 static txc_rm_status_t s_await_ending (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     uint64_t deadline = waiting_now_ms() + S_ENDING_MS;
@@ -174,8 +173,6 @@ static txc_rm_status_t s_verify_by_procedure (txc_rm_conn_t *conn, const txc_rm_
 static txc_rm_status_t s_verify (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool commit,
                                  txc_rm_error_t *error)
 {
-    if (!conn->rm->markers)
-        return TXC_RM_OK;
     if (!s_reads_markers (conn))
         return s_verify_by_procedure (conn, xid, commit, error);
     txc_rm_status_t status = my_settle (conn, &xid->key, false, error);
@@ -208,20 +205,6 @@ static txc_rm_status_t s_refused (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, 
     return conn->lost ? TXC_RM_LOST : TXC_RM_RETRY;
 }
 
-/* The server has answered a commit with "rolled back" (1402).  This is normal for a branch that changed
- * nothing.  A branch with a marker has changed a row, and the agent learns its end from the marker. */
-static txc_rm_status_t s_forgotten (const txc_rm_conn_t *conn, bool wrote, txc_rm_error_t *error)
-{
-    if (conn->rm->markers)
-        return my_fail (error, TXC_RM_ABSENT, TXC_ENOTA, "the server has rolled the branch back");
-    if (!wrote)
-        return TXC_RM_OK;
-    my_fail (error, TXC_RM_HEURISTIC, TXC_ERM,
-             "the server itself rolled the branch back, although the branch had changed rows");
-    error->native = S_XA_HEURRB;
-    return TXC_RM_HEURISTIC;
-}
-
 /* Runs the verb, for a branch of this connection as for any other.  0, a number, MY_LOST. */
 static int s_run (txc_rm_conn_t *conn, const char *verb, const char *text, bool *own, txc_rm_error_t *error)
 {
@@ -250,7 +233,6 @@ txc_rm_status_t my_finish (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool co
     char text[MY_XID_SIZE];
     my_sql_xid (xid->format_id, xid->gtrid, xid->bqual, text);
     bool own = conn->phase == MY_PREPARED && strcmp (conn->xid, text) == 0;
-    bool wrote = own && conn->wrote;
     bool is_foreign = !own;
     txc_rm_status_t ready = own ? TXC_RM_OK : s_make_ready (conn, error);
     if (ready == TXC_RM_OK && is_foreign && !conn->detaches)
@@ -272,6 +254,6 @@ txc_rm_status_t my_finish (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool co
         conn->phase = MY_IDLE;
     my_session_over (conn);
     if (rc == MY_XA_RBROLLBACK && commit)
-        return s_forgotten (conn, wrote, error);
+        return my_fail (error, TXC_RM_ABSENT, TXC_ENOTA, "the server has rolled the branch back");
     return is_foreign || !conn->mariadb ? s_verify (conn, xid, commit, error) : TXC_RM_OK;
 }

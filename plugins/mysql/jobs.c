@@ -105,10 +105,8 @@ int my_examine_jobs (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_err
         return 0;
     if (my_value (conn, "SELECT @@log_bin", has_log, sizeof has_log, error) == MY_LOST)
         return MY_LOST;
-    if (conn->rm->markers) {
-        findings_add (findings, &s_own_tables);
-        findings_restore (findings);
-    }
+    findings_add (findings, &s_own_tables);
+    findings_restore (findings);
     findings_judge (findings, strcmp (has_log, "1") == 0, "the binary log is off", &s_seeding);
     findings_add (findings, &s_online_tools);
     int rc = s_judge_tables (conn, findings, "t.NAME REGEXP '/_.+_(new|gho)(#|$)'",

@@ -41,13 +41,10 @@ void my_name_locks (txc_rm_conn_t *conn, const char *database)
 static int s_take_number (txc_rm_conn_t *conn, uint64_t lock, bool *taken, txc_rm_error_t *error)
 {
     char sql[256], value[8];
-    int size = snprintf (sql, sizeof sql,
-                         "SELECT GET_LOCK(CONCAT('txcoord.agent.', CONNECTION_ID()), 0) IS NOT NULL AND "
-                         "GET_LOCK(" MY_SERVER_LOCK ", 0)",
-                         (int64_t) lock);
-    if (conn->rm->markers)
-        snprintf (sql + size, sizeof sql - (size_t) size,
-                  " AND GET_LOCK(" MY_DATABASE_LOCK ("DATABASE()") ", 0)", (int64_t) lock);
+    snprintf (sql, sizeof sql,
+              "SELECT GET_LOCK(CONCAT('txcoord.agent.', CONNECTION_ID()), 0) IS NOT NULL AND "
+              "GET_LOCK(" MY_SERVER_LOCK ", 0) AND GET_LOCK(" MY_DATABASE_LOCK ("DATABASE()") ", 0)",
+              (int64_t) lock, (int64_t) lock);
     int rc = my_value (conn, sql, value, sizeof value, error);
     *taken = strcmp (value, "1") == 0;
     return rc;
@@ -124,10 +121,7 @@ txc_rm_status_t my_evict (txc_rm_conn_t *conn, txc_rm_error_t *error)
 txc_rm_status_t my_test_lock (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *error)
 {
     char name[96], sql[384], held[8];
-    if (conn->rm->markers)
-        snprintf (name, sizeof name, MY_DATABASE_LOCK ("DATABASE()"), (int64_t) lock);
-    else
-        snprintf (name, sizeof name, MY_SERVER_LOCK, (int64_t) lock);
+    snprintf (name, sizeof name, MY_DATABASE_LOCK ("DATABASE()"), (int64_t) lock);
     snprintf (sql, sizeof sql,
               "SELECT IF(IF(IS_FREE_LOCK('%s'), GET_LOCK('%s', 0), 1), IS_USED_LOCK(%s) IS NOT NULL, 0)",
               conn->tag, conn->tag, name);

@@ -122,7 +122,6 @@ struct txc_rm {
     char *default_file, *default_group;
     char *ssl_ca, *ssl_cert, *ssl_key;
     my_tls_t tls;
-    bool markers;
     uint32_t port;
     uint32_t connect_timeout_ms, read_timeout_ms, fence_timeout_ms, takeover_ms;
     uint32_t statement_cache;

@@ -112,7 +112,7 @@ static int s_ask_state (txc_rm_conn_t *conn, txc_rm_error_t *error)
  * session would need a reset.  Returns 0, or MY_LOST. */
 static int s_catch_up (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
-    if (!conn->unreported || !conn->rm->markers)
+    if (!conn->unreported)
         return 0;
     conn->doubtful = true; /* the server never reports the user variables and locks of such a statement */
     int rc = s_ask_state (conn, error);
@@ -146,24 +146,21 @@ typedef struct s_ending {
     const char *sqls[2];
 } s_ending_t;
 
-/* Begins the statements with the marker, or without markers with the test of the agent's lock.  The
- * database's identity only selects the procedure's error, and s_explain_mark replaces both errors. */
+/* Begins the statements with the marker.  The database's identity only selects the procedure's error, and
+ * s_explain_mark replaces both errors. */
 static void s_add_mark (const txc_rm_conn_t *conn, my_steps_t *steps, bool one_phase)
 {
     my_marking_t marking = {.schema = conn->schema,
                             .lock = conn->lock,
                             .key = conn->key,
                             .session_key = shared_secret_session_key (&conn->rm->secret, &conn->key)};
-    if (conn->rm->markers)
-        my_sql_mark (steps, &marking, one_phase);
-    else
-        my_sql_test_lock (steps, conn->lock);
+    my_sql_mark (steps, &marking, one_phase);
 }
 
 /* If rc is an error of the marker's statement, replaces error by a better one, and returns true. */
 static bool s_explain_mark (const txc_rm_conn_t *conn, int rc, txc_rm_error_t *error)
 {
-    if (rc == MY_NOT_SERVED || rc == MY_OTHER_DATABASE || rc == MY_LOCK_TEST_FAILED) {
+    if (rc == MY_NOT_SERVED || rc == MY_OTHER_DATABASE) {
         my_fail (
             error, TXC_RM_ERROR, TXC_ENOTREADY,
             "the agent has lost its lock on the database while the branch ran: run the transaction again");

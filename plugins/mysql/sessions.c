@@ -173,8 +173,6 @@ txc_rm_status_t my_list_sessions (txc_rm_conn_t *conn, uint64_t rm, txc_rm_sessi
                                   txc_rm_error_t *error)
 {
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
-    if (!conn->rm->markers)
-        return TXC_RM_OK;
     s_candidates_t list = {.conn = conn, .rm = rm};
     txc_rm_status_t status = my_status_of_table (conn, s_read_candidates (conn, &list, error), error);
     if (status == TXC_RM_OK && list.n > 0)
@@ -246,13 +244,8 @@ txc_rm_status_t my_end_session (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bo
     bool listed = status == TXC_RM_OK;
     if (listed && !prepared)
         return s_none_ended (error);
-    if (listed && !conn->rm->markers)
-        return my_fail (
-            error, TXC_RM_RETRY, TXC_ERM,
-            "with markers = 0 the agent cannot tell which session holds the prepared branch: end the "
-            "application, or KILL its session");
     unsigned long holder = 0;
-    int rc = conn->rm->markers ? my_find_holder (conn, &xid->key, &holder, error) : 0;
+    int rc = my_find_holder (conn, &xid->key, &holder, error);
     if (rc != 0)
         return my_status_of_table (conn, rc, error);
     return holder ? s_end_holder (conn, xid, holder, error) : s_none_ended (error);

@@ -49,18 +49,14 @@ static char *s_text (txc_rm_config_fn *config, void *arg, const char *key)
 
 static bool s_numbers (txc_rm_t *rm, txc_rm_config_fn *config, void *arg, txc_rm_error_t *error)
 {
-    uint32_t markers = 1;
     const number_key_t keys[] = {{"port", UNIT_NONE, 1, 65535, &rm->port},
-                                 {"markers", UNIT_NONE, 0, 1, &markers},
                                  {"connect_timeout", UNIT_MS, 100, 600000, &rm->connect_timeout_ms},
                                  {"read_timeout", UNIT_MS, 1000, 86400000, &rm->read_timeout_ms},
                                  {"fence_timeout", UNIT_MS, 100, 600000, &rm->fence_timeout_ms},
                                  {"takeover", UNIT_MS, 3000, 86400000, &rm->takeover_ms},
                                  {"statement_cache", UNIT_NONE, 1, 10000, &rm->statement_cache},
                                  {0}};
-    bool good = numbers_read (keys, config, arg, error);
-    rm->markers = markers != 0;
-    return good;
+    return numbers_read (keys, config, arg, error);
 }
 
 /* Each of these keys requires TLS, even ssl_verify = 0. */

@@ -82,7 +82,7 @@ static txc_rm_status_t s_refuse_work (const txc_rm_conn_t *work, const PGresult 
                         "the recovery role could not finish the branches of the work role: run txctl setup "
                         "with --%s %s --recovery %s",
                         s_option (work), work->user, rm->recovery_user);
-    if (rm->markers && !pg_is_true (settings, S_MAY_MARK))
+    if (!pg_is_true (settings, S_MAY_MARK))
         return pg_fail (
             error, TXC_RM_ERROR, TXC_ECONFIG,
             "txcoord.mark or another function is missing, as after an upgrade, or is not granted: run "
@@ -203,7 +203,7 @@ static txc_rm_status_t s_check_rights (txc_rm_conn_t *conn, txc_rm_error_t *erro
 {
     ASSERT (conn->account == TXC_RM_RECOVERY);
     txc_rm_status_t status = s_check_session (conn, NULL, error);
-    if (status == TXC_RM_OK && conn->rm->markers)
+    if (status == TXC_RM_OK)
         status = s_check_tables (conn, error);
     return status == TXC_RM_OK ? s_check_role (conn->rm, TXC_RM_WORK, NULL, error) : status;
 }
@@ -376,44 +376,25 @@ txc_rm_status_t pg_examine_roles (txc_rm_conn_t *conn, const findings_t *finding
     }
     PGresult *jobs;
     status = pg_query_rows (conn, PG_JOBS_SHAPE, pg_jobs_sql, 0, NULL, &jobs, error);
-    if (status == TXC_RM_OK && rm->markers)
+    if (status == TXC_RM_OK)
         pg_judge_jobs (jobs, findings);
     PQclear (jobs);
-    if (status == TXC_RM_OK && rm->markers)
+    if (status == TXC_RM_OK)
         status = s_examine_privileges (conn, findings, error);
-    if (status == TXC_RM_OK && rm->markers)
+    if (status == TXC_RM_OK)
         status = s_examine_forgers (conn, findings, error);
     return status == TXC_RM_OK ? s_examine_unlogged (conn, findings, error) : status;
 }
 
 /* --- identity ------------------------------------------------------------------------- */
 
-#define S_IDENTIFY(database)                                                                                 \
-    "SELECT (" database "), current_setting('transaction_read_only')::bool, " PG_CONNECTIONS
-
-/* A managed service may deny pg_control_system.  Then the database has only its name to be known by. */
-static txc_rm_status_t s_choose_identity (txc_rm_conn_t *conn, const char **sql, txc_rm_error_t *error)
-{
-    *sql = S_IDENTIFY (PG_SQL_DATABASE);
-    if (conn->rm->markers)
-        return TXC_RM_OK;
-    PGresult *result;
-    txc_rm_status_t status =
-        pg_query_rows (conn, "1b", "SELECT has_function_privilege('pg_control_system()', 'EXECUTE')", 0, NULL,
-                       &result, error);
-    *sql = pg_is_true (result, 0) ? S_IDENTIFY (PG_SQL_DATABASE_DIGEST)
-                                  : S_IDENTIFY ("hashtextextended(current_database(), 0) | 1");
-    PQclear (result);
-    return status;
-}
+static const char s_identify[] =
+    "SELECT (" PG_SQL_DATABASE "), current_setting('transaction_read_only')::bool, " PG_CONNECTIONS;
 
 txc_rm_status_t pg_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error)
 {
-    const char *sql;
-    PGresult *result = NULL;
-    txc_rm_status_t status = s_choose_identity (conn, &sql, error);
-    if (status == TXC_RM_OK)
-        status = pg_query_rows (conn, "1Ibii", sql, 0, NULL, &result, error);
+    PGresult *result;
+    txc_rm_status_t status = pg_query_rows (conn, "1Ibii", s_identify, 0, NULL, &result, error);
     if (status != TXC_RM_OK)
         return status;
     /* The right to end a session depends on its role, so the library checks it for each connection. */
@@ -429,7 +410,7 @@ txc_rm_status_t pg_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, t
 
     /* The agent can end branches without the secret.  The check of the rights reports if it cannot be read.
      */
-    if (status == TXC_RM_OK && conn->rm->markers && pg_read_secret (conn, error) == TXC_RM_LOST)
+    if (status == TXC_RM_OK && pg_read_secret (conn, error) == TXC_RM_LOST)
         return TXC_RM_LOST;
     shared_secret_tell (&conn->rm->secret, identity);
     return status;

@@ -65,7 +65,7 @@ static void s_examine_slots (const txc_rm_t *rm, const PGresult *settings, const
                             .remedy = "raise it, and restart PostgreSQL; or lower max_branches"});
 }
 
-static void s_examine_settings (const txc_rm_t *rm, const PGresult *settings, const findings_t *findings)
+static void s_examine_settings (const PGresult *settings, const findings_t *findings)
 {
     findings_judge (findings, pg_is_true (settings, S_NO_FSYNC), "fsync is on",
                     &(txc_rm_finding_t){.check = "fsync",
@@ -81,13 +81,12 @@ static void s_examine_settings (const txc_rm_t *rm, const PGresult *settings, co
                                         .text = "full_page_writes is off",
                                         .consequence = "a crash of the machine can damage the database",
                                         .remedy = "set full_page_writes = on, and reload PostgreSQL"});
-    if (rm->markers)
-        findings_judge (findings, pg_is_true (settings, S_NO_AUTOVACUUM), "autovacuum is on",
-                        &(txc_rm_finding_t){.check = "autovacuum",
-                                            .result = TXC_RM_WARNING,
-                                            .text = "autovacuum is off",
-                                            .consequence = "the table txcoord.branch grows with each commit",
-                                            .remedy = "set autovacuum = on, or run VACUUM on it regularly"});
+    findings_judge (findings, pg_is_true (settings, S_NO_AUTOVACUUM), "autovacuum is on",
+                    &(txc_rm_finding_t){.check = "autovacuum",
+                                        .result = TXC_RM_WARNING,
+                                        .text = "autovacuum is off",
+                                        .consequence = "the table txcoord.branch grows with each commit",
+                                        .remedy = "set autovacuum = on, or run VACUUM on it regularly"});
     findings_judge (findings, pg_is_true (settings, S_SQL_ASCII), "the database has an encoding",
                     &(txc_rm_finding_t){.check = "encoding",
                                         .result = TXC_RM_WARNING,
@@ -173,7 +172,7 @@ txc_rm_status_t pg_examine (txc_rm_conn_t *conn, txc_rm_scope_t scope, txc_rm_fi
     snprintf (version, sizeof version, "PostgreSQL %s", PQgetvalue (settings, 0, S_VERSION));
     findings_add (&findings, &(txc_rm_finding_t){.check = "version", .text = version});
     s_examine_slots (conn->rm, settings, &findings);
-    s_examine_settings (conn->rm, settings, &findings);
+    s_examine_settings (settings, &findings);
     findings_connections (&findings, pg_get_int8 (settings, 0, S_MAX_CONNECTIONS),
                           pg_get_int8 (settings, 0, S_SERVED));
     s_examine_tls (conn, &findings);

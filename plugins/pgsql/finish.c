@@ -19,7 +19,7 @@
  * must not vote yes for it, because a failover could lose it.  During this wait, its session has the
  * transaction id. */
 static const char s_prepared[] =
-    "SELECT " PG_PLAIN_GID ", greatest(0, extract(epoch FROM clock_timestamp() - prepared) * 1000)::bigint,"
+    "SELECT gid, greatest(0, extract(epoch FROM clock_timestamp() - prepared) * 1000)::bigint,"
     " format('as its owner %s, or as a superuser, run: ROLLBACK PREPARED %L', quote_ident(owner), gid)"
     " FROM pg_catalog.pg_prepared_xacts WHERE database = current_database()"
     " AND NOT EXISTS (SELECT FROM pg_catalog.pg_stat_get_activity(NULL) WHERE backend_xid = transaction)";
@@ -56,11 +56,9 @@ txc_rm_status_t pg_list_prepared (txc_rm_conn_t *conn, txc_rm_found_fn *found, v
 
 /* --- commit and rollback ----------------------------------------------------------- */
 
-enum { GID_LONGEST = 199 }; /* PostgreSQL's own limit */
-
 static txc_rm_status_t s_run (txc_rm_conn_t *conn, const char *gid, bool commit, txc_rm_error_t *error)
 {
-    char sql[GID_LONGEST + 32];
+    char sql[PG_GID_SIZE + 32];
     snprintf (sql, sizeof sql, "%s PREPARED '%s'", commit ? "COMMIT" : "ROLLBACK", gid);
     PGresult *result = pg_run (conn, sql, 0, NULL);
     txc_rm_status_t status = TXC_RM_OK;
@@ -74,20 +72,19 @@ static txc_rm_status_t s_run (txc_rm_conn_t *conn, const char *gid, bool commit,
     return status;
 }
 
-/* Makes the branch's owner the role of the session, if the session may take that role.  Also returns
- * the gid as the server spells it, which is safe in quotes: it is either $1, or digits and base64. */
+/* Makes the branch's owner the role of the session, if the session may take that role. */
 static const char s_become_owner[] =
     "SELECT CASE WHEN pg_catalog.pg_has_role(owner, 'MEMBER')"
-    " THEN pg_catalog.set_config('role', owner, false) IS NOT NULL END, owner, gid"
-    " FROM (SELECT owner, gid FROM pg_catalog.pg_prepared_xacts WHERE " PG_PLAIN_GID " = $1"
-    " AND database = current_database() ORDER BY prepared LIMIT 1) AS branch";
+    " THEN pg_catalog.set_config('role', owner, false) IS NOT NULL END, owner"
+    " FROM pg_catalog.pg_prepared_xacts WHERE gid = $1"
+    " AND database = current_database()";
 
 /* Only its owner or a superuser can finish a prepared transaction: a member of the owner cannot. */
 static txc_rm_status_t s_run_as_owner (txc_rm_conn_t *conn, const char *gid, bool commit,
                                        txc_rm_error_t *error)
 {
     PGresult *owner;
-    txc_rm_status_t status = pg_query_rows (conn, "?BNn", s_become_owner, 1, &gid, &owner, error);
+    txc_rm_status_t status = pg_query_rows (conn, "?BN", s_become_owner, 1, &gid, &owner, error);
     if (status != TXC_RM_OK)
         return status;
     if (PQntuples (owner) == 0)
@@ -95,15 +92,15 @@ static txc_rm_status_t s_run_as_owner (txc_rm_conn_t *conn, const char *gid, boo
     else if (PQgetisnull (owner, 0, 1))
         status = pg_fail (error, TXC_RM_RETRY, TXC_ECONFIG,
                           "the role of this branch was dropped: a superuser must run %s PREPARED '%s'",
-                          commit ? "COMMIT" : "ROLLBACK", PQgetvalue (owner, 0, 2));
+                          commit ? "COMMIT" : "ROLLBACK", gid);
     else if (!pg_is_true (owner, 0))
-        status = pg_fail (
-            error, TXC_RM_RETRY, TXC_ECONFIG,
-            "role \"%s\" may not finish this branch of another role: run txctl setup with --app %s, "
-            "or let a superuser run %s PREPARED '%s'",
-            conn->user, PQgetvalue (owner, 0, 1), commit ? "COMMIT" : "ROLLBACK", PQgetvalue (owner, 0, 2));
+        status =
+            pg_fail (error, TXC_RM_RETRY, TXC_ECONFIG,
+                     "role \"%s\" may not finish this branch of another role: run txctl setup with --app %s, "
+                     "or let a superuser run %s PREPARED '%s'",
+                     conn->user, PQgetvalue (owner, 0, 1), commit ? "COMMIT" : "ROLLBACK", gid);
     else {
-        status = s_run (conn, PQgetvalue (owner, 0, 2), commit, error);
+        status = s_run (conn, gid, commit, error);
         PGresult *reset = pg_run (conn, "RESET ROLE", 0, NULL);
         conn->lost = !pg_ok (reset); /* nobody may use a session that has kept the role */
         PQclear (reset);

@@ -94,8 +94,7 @@ struct txc_rm {
     uint32_t fence_timeout_ms;
     uint32_t takeover_ms;
     uint32_t max_branches; /* 0: not configured */
-    bool markers;
-    bool last_resource; /* branches commit with their marker instead of preparing */
+    bool last_resource;    /* branches commit with their marker instead of preparing */
     shared_secret_t secret;
     pthread_mutex_t settling[PG_SETTLING]; /* by the token; see pg_settle */
 
@@ -120,13 +119,10 @@ typedef enum pg_own {
     PG_BEGIN,               /* + txc_isolation_t */
     PG_OPEN = PG_BEGIN + 4, /* sets the branch's gid and settings */
     PG_OPEN_WITH_TIMEOUT,   /* also sets lock_timeout */
-    PG_ASK,  /* true if the branch has written; fails if the open transaction is not the branch */
-    PG_MARK, /* inserts the marker, and does all that the next four do in a database without markers */
-    PG_RUN_DEFERRED,
-    PG_NO_MARK, /* like PG_ASK, and tests the agent's lock */
-    PG_RESET,   /* resets all settings */
-    PG_DURABLE, /* makes the branch's end wait for the disk and for synchronous standbys */
-    PG_CLEAN,   /* see session.c */
+    PG_ASK,   /* true if the branch has written; fails if the open transaction is not the branch */
+    PG_MARK,  /* inserts the marker, and makes the end of the branch durable */
+    PG_RESET, /* resets all settings */
+    PG_CLEAN, /* see session.c */
     PG_CLEAN_DOUBTFUL,
     PG_CLEAN_COMMITTED,
     PG_SEQUENCES, /* resets currval and lastval */
@@ -418,15 +414,6 @@ void pg_send_clean (txc_rm_conn_t *conn, bool committed);
 void pg_read_clean (txc_rm_conn_t *conn);
 
 /* --- finish.c ------------------------------------------------------- */
-
-/* The column "gid" of pg_prepared_xacts, spelled as gtrid ":" bqual.  The XA interfaces of pgjdbc and psycopg
- * name a branch FORMAT_BASE64_BASE64 instead, and a driver with TXC_DIALECT_XA can use them.  The pattern
- * matches only valid base64, because any role can choose a gid, and an error would stop every scan. */
-#define PG_PLAIN_GID                                                                                         \
-    "CASE WHEN gid ~ '^1415070513(_([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?){2}$'"         \
-    " THEN encode(decode(split_part(gid, '_', 2), 'base64'), 'escape') || ':'"                               \
-    " || encode(decode(split_part(gid, '_', 3), 'base64'), 'escape') ELSE gid END"
-_Static_assert(FORMAT_ID == 1415070513, "PG_PLAIN_GID has the format id in decimal digits");
 
 txc_rm_status_t pg_list_prepared (txc_rm_conn_t *conn, txc_rm_found_fn *found, void *arg,
                                   txc_rm_error_t *error);

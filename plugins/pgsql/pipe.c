@@ -31,8 +31,6 @@ enum { S_ANSWER_MS = 10000 };
     " pg_catalog.set_config('extra_float_digits', '1', true), pg_catalog.set_config('application_name', "    \
     "$2, true)"
 
-#define S_GUARDED(value) "SELECT " PG_SQL_GUARDED (PG_SQL_IS_EXECUTED ("$1", "$2"), value)
-
 /* The last column: something is left that only DISCARD ALL takes away.  Cursors WITH HOLD, LISTEN and
  * temporary objects come with a plain COMMIT only.  A temporary schema stays for as long as its session. */
 #define S_CLEAN                                                                                              \
@@ -49,11 +47,8 @@ enum { S_ANSWER_MS = 10000 };
 static const char *const s_own[PG_OWNS] = {
     [PG_OPEN] = S_OPEN,
     [PG_OPEN_WITH_TIMEOUT] = S_OPEN ", pg_catalog.set_config('lock_timeout', $3, true)",
-    [PG_RUN_DEFERRED] = PG_SQL_RUN_DEFERRED,
-    [PG_ASK] = S_GUARDED (PG_SQL_WROTE),
+    [PG_ASK] = "SELECT " PG_SQL_GUARDED (PG_SQL_IS_EXECUTED ("$1", "$2"), PG_SQL_WROTE),
     [PG_MARK] = "SELECT txcoord.mark_executed($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)",
-    [PG_NO_MARK] = S_GUARDED (PG_SQL_NO_MARK ("$3")),
-    [PG_DURABLE] = "SELECT " PG_SQL_DURABLE (PG_SQL_SYNC_NOW),
     [PG_RESET] = "RESET ALL",
     [PG_CLEAN] = S_CLEAN,
     [PG_CLEAN_DOUBTFUL] = S_CLEAN S_PREPARED,
@@ -65,7 +60,6 @@ static const char *const s_own[PG_OWNS] = {
 
 static const char *const s_own_shapes[PG_OWNS] = {[PG_ASK] = "1b",
                                                   [PG_MARK] = "1b",
-                                                  [PG_NO_MARK] = "1b",
                                                   [PG_CLEAN] = "1TTb",
                                                   [PG_CLEAN_DOUBTFUL] = "1TTb",
                                                   [PG_CLEAN_COMMITTED] = "1TTb",

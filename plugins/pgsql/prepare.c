@@ -25,10 +25,8 @@ void pg_send_ask (txc_rm_conn_t *conn)
     pg_send_own (conn, PG_ASK, 2, params);
 }
 
-/* Sends the commands that come before PREPARE TRANSACTION or COMMIT.  Deferred triggers run first, so that no
- * code of the application runs after the marker.  The application's settings go last.  The role's settings
- * then count, which a client can have changed too, so PG_DURABLE follows.  With markers, one function of
- * txctl setup does all this.  Unless one_phase, it inserts the marker in any case. */
+/* Sends the call of txcoord.mark_executed, which must precede PREPARE TRANSACTION or COMMIT.  Unless
+ * one_phase is set, that function inserts the marker even if the branch has only read. */
 static void s_send_marker (txc_rm_conn_t *conn, bool one_phase)
 {
     enum { LOCK = 2, KEY, PROOF = KEY + PG_KEY_PARAMS, ONE_PHASE, PARAMS };
@@ -37,21 +35,9 @@ static void s_send_marker (txc_rm_conn_t *conn, bool one_phase)
     const char *params[PARAMS] = {
         conn->gid, conn->user, [LOCK] = pg_int8 (conn->lock, lock), [ONE_PHASE] = one_phase ? "t" : "f"};
     pg_key_params (&conn->key, &key, params + KEY);
-    if (conn->rm->markers) {
-        proof_key_t session_key = shared_secret_session_key (&conn->rm->secret, &conn->key);
-        params[PROOF] = pg_int8 (proof_of_marker (session_key, conn->key.n, conn->key.token), proof);
-        pg_send_own (conn, PG_MARK, PARAMS, params);
-        return;
-    }
-    pg_send_own (conn, PG_RUN_DEFERRED, 0, NULL);
-    pg_send_own (conn, PG_NO_MARK, LOCK + 1, params);
-    pg_send_own (conn, PG_RESET, 0, NULL);
-    pg_send_own (conn, PG_DURABLE, 0, NULL);
-}
-
-static int s_marker_commands (const txc_rm_conn_t *conn)
-{
-    return conn->rm->markers ? 1 : 4;
+    proof_key_t session_key = shared_secret_session_key (&conn->rm->secret, &conn->key);
+    params[PROOF] = pg_int8 (proof_of_marker (session_key, conn->key.n, conn->key.token), proof);
+    pg_send_own (conn, PG_MARK, PARAMS, params);
 }
 
 /* --- the vote ------------------------------------------------------------ */
@@ -153,7 +139,7 @@ static bool s_has_ended (const txc_rm_conn_t *conn, PGresult *result, const char
  * ERROR if a command before the marker has failed. */
 static txc_rm_status_t s_read_end (txc_rm_conn_t *conn, const char *tag, txc_rm_error_t *error)
 {
-    PGresult *result = pg_read_all (conn, s_marker_commands (conn) + 1);
+    PGresult *result = pg_read_all (conn, 2); /* the marker, and the end */
     pg_read_clean (conn);
     txc_rm_status_t status = TXC_RM_OK;
     if (!pg_read_sync (conn))

@@ -16,7 +16,7 @@
 
 static const char s_has_branch[] =
     "SELECT EXISTS (SELECT FROM pg_prepared_xacts WHERE database = current_database()"
-    "               AND starts_with(" PG_PLAIN_GID ", 'txc-'))"
+    "               AND starts_with(gid, 'txc-'))"
     " OR EXISTS (SELECT FROM pg_locks WHERE database = " S_DATABASE " AND relation = to_regclass('txcoord.enlisted')"
     "            AND mode = 'RowExclusiveLock')";
 

@@ -166,11 +166,6 @@ static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void 
     if (!s_check_conninfo (config (arg, "conninfo"), error) || !s_numbers (&rm, config, arg, error))
         return TXC_RM_ERROR;
     rm.last_resource = s_is (config, arg, "last_resource", "1");
-    rm.markers = !s_is (config, arg, "markers", "0");
-    if (rm.last_resource && !rm.markers)
-        return pg_fail (
-            error, TXC_RM_ERROR, TXC_ECONFIG,
-            "last_resource = 1 needs markers = 1: only its marker shows that a branch has committed");
     copy_text (rm.name, sizeof rm.name, name);
     rm.conninfo = mem_strdup (config (arg, "conninfo"));
     s_draw_application (&rm);

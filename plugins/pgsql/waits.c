@@ -13,7 +13,7 @@ enum { S_WAITER, S_BLOCKER, S_GID, S_WAITS_MS, S_WAITER_IS, S_BLOCKER_IS };
 /* pg_blocking_pids gives 0 for a prepared transaction.  A session that wants one of its rows waits for its
  * transaction id. */
 static const char s_sessions[] =
-    "SELECT DISTINCT w.pid, b.pid, " PG_PLAIN_GID
+    "SELECT DISTINCT w.pid, b.pid, gid"
     " FROM pg_locks w CROSS JOIN LATERAL unnest(pg_blocking_pids(w.pid)) b(pid)"
     " LEFT JOIN pg_prepared_xacts p ON b.pid = 0 AND p.transaction = w.transactionid WHERE NOT w.granted";
 
@@ -25,7 +25,7 @@ static const char s_described[] =
     " ', ' || nullif(state, 'active'), ': ', query) AS text FROM pg_stat_activity),"
     " b AS (SELECT DISTINCT w.pid, w.waitstart, x.pid AS blocker"
     " FROM l w CROSS JOIN LATERAL unnest(pg_blocking_pids(w.pid)) x(pid) WHERE NOT w.granted)"
-    " SELECT b.pid, b.blocker, " PG_PLAIN_GID ","
+    " SELECT b.pid, b.blocker, gid,"
     " greatest(0, extract(epoch FROM clock_timestamp() - b.waitstart) * 1000)::bigint,"
     " (SELECT text FROM a WHERE a.pid = b.pid),"
     " coalesce((SELECT text FROM a WHERE a.pid = b.blocker), 'prepared transaction ' || p.gid)"

@@ -77,12 +77,6 @@ static const finding_kind_t s_not_examined = {
     .consequence = "its checks are missing or old",
     .remedy = "check again, with more time: txctl doctor --timeout 60s",
 };
-static const finding_kind_t s_no_markers = {
-    .check = "markers",
-    .result = "warning",
-    .consequence = "txctl lost cannot list what a failover or a restore has lost",
-    .remedy = "set markers = 1",
-};
 static const finding_kind_t s_no_database = {
     .check = "served",
     .result = "warning",
@@ -367,8 +361,6 @@ static void s_check_database (s_doctor_t *self, const json_t *rm, const json_t *
         json_object_set_new (finding, "subject", json_string (name));
         json_array_append (self->checks, finding);
     }
-    if (*failover && !admin_bool (rm, "markers"))
-        health_add (self->checks, &s_no_markers, name, "it has markers = 0");
     if (*error)
         failover = "The database was not examined, so it is not known what a failover can lose.";
     else if (!*failover)

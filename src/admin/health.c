@@ -351,8 +351,7 @@ static void s_judge_forged (json_t *findings, const json_t *rm)
         return;
     const finding_kind_t kind = {.check = "forged",
                                  .result = "warning",
-                                 .consequence = "txcoord ignores it, but it may hold locks. If it is from a "
-                                                "time with markers = 0, ask txctl show for its outcome first",
+                                 .consequence = "txcoord ignores it, but it may hold locks",
                                  .remedy = admin_text (forged, "remedy")};
     health_add (findings, &kind, admin_text (rm, "rm"),
                 "a transaction is prepared as %s, but lacks the marker of such a branch",

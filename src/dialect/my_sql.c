@@ -82,13 +82,6 @@ void my_sql_mark_one_phase (my_steps_t *steps, const my_marking_t *marking)
     s_call (steps, "txcoord_one_phase", marking, "");
 }
 
-/* MySQL can raise an error only in a stored program, so the statement overflows instead.  Without its own
- * LIMIT, it would not be computed in a session with sql_select_limit = 0. */
-void my_sql_test_lock (my_steps_t *steps, uint64_t lock)
-{
-    s_add (steps, "SELECT EXP(1000 * (IS_USED_LOCK(" MY_SERVER_LOCK ") IS NULL)) LIMIT 1", (int64_t) lock);
-}
-
 void my_sql_prepare (my_steps_t *steps, const char *xid)
 {
     s_add (steps, "XA END %s", xid);

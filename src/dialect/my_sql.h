@@ -72,11 +72,6 @@ void my_sql_mark (my_steps_t *steps, const my_marking_t *marking, bool one_phase
 /* Adds the statement that tests the agent's lock, and changes an inserted marker to one-phase. */
 void my_sql_mark_one_phase (my_steps_t *steps, const my_marking_t *marking);
 
-/* Adds a statement for a branch without markers, which returns a row, or fails with MY_LOCK_TEST_FAILED
- * unless the agent's lock is held on this server. */
-void my_sql_test_lock (my_steps_t *steps, uint64_t lock);
-enum { MY_LOCK_TEST_FAILED = 1690 }; /* ER_DATA_OUT_OF_RANGE */
-
 /* Add XA END, and then XA PREPARE or XA COMMIT ... ONE PHASE. */
 void my_sql_prepare (my_steps_t *steps, const char *xid);
 void my_sql_commit_one_phase (my_steps_t *steps, const char *xid);

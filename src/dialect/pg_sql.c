@@ -60,15 +60,15 @@ void pg_sql_begin (pg_sql_t *self, const pg_sql_branch_t *branch, const txc_conn
     if (idle_ms)
         pg_sql_add (self, "SET LOCAL " S_IDLE_LIMIT " = %d", s_setting_ms (idle_ms));
     pg_sql_add (self, "SET txcoord.committed = '%s'", name);
-    if (branch->markers)
-        pg_sql_add (self, "LOCK txcoord.enlisted IN ROW EXCLUSIVE MODE");
+    pg_sql_add (self, "LOCK txcoord.enlisted IN ROW EXCLUSIVE MODE");
     pg_sql_add (self, "SHOW role");
 }
 
 void pg_sql_test_branch (pg_sql_t *self, const pg_sql_branch_t *branch)
 {
-    pg_sql_add (self, "SELECT " PG_SQL_GUARDED (PG_SQL_HAS_GID ("'%s'") "%s", "true"), branch->gid,
-                branch->markers ? " OR " PG_SQL_IS_RESET_BRANCH : "");
+    pg_sql_add (self,
+                "SELECT " PG_SQL_GUARDED (PG_SQL_HAS_GID ("'%s'") " OR " PG_SQL_IS_RESET_BRANCH, "true"),
+                branch->gid);
 }
 
 void pg_sql_test_not_committed (pg_sql_t *self, const pg_sql_branch_t *branch)
@@ -103,28 +103,12 @@ static void s_quote_role (const char *role, char text[S_PIECE_SIZE])
     strcpy (text, "'");
 }
 
-/* Does the same as txcoord.mark_enlisted_branch, but inserts no marker. */
-static void s_end_without_marker (pg_sql_t *self, const pg_sql_branch_t *branch, const char *owner)
-{
-    pg_sql_test_branch (self, branch);
-    pg_sql_add (self, PG_SQL_RUN_DEFERRED);
-    pg_sql_add (self, PG_SQL_LOGIN_ROLE);
-    pg_sql_add (self,
-                "SELECT " PG_SQL_NO_MARK (S_INT8) ", " PG_SQL_DURABLE (
-                    PG_SQL_SYNC_RESTORED) ", pg_catalog.set_config('role', %s, true)",
-                (int64_t) branch->lock, owner);
-}
-
 void pg_sql_mark (pg_sql_t *self, const pg_sql_branch_t *branch, pg_sql_marker_t marker)
 {
     const txc_rm_key_t *key = &branch->key;
     char owner[S_PIECE_SIZE] = "session_user";
     if (branch->owner)
         s_quote_role (branch->owner, owner);
-    if (!branch->markers) {
-        s_end_without_marker (self, branch, owner);
-        return;
-    }
     pg_sql_add (self,
                 "SELECT txcoord.mark_enlisted_branch('%s', %s, " S_INT8 ", " S_INT8 ", " S_INT8 ", " S_INT8
                 ", " S_INT8 ", '%c', " S_INT8 ", %s, %s)",

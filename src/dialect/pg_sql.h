@@ -11,9 +11,9 @@
  * work.  The statement that marks fails unless the open transaction is still the
  * branch.  After such an error, PostgreSQL neither prepares nor commits.
  *
- * With markers, that statement calls a function which txctl setup has built from
+ * That statement calls a function which txctl setup has built from
  * the same macros.  A session keeps the plans of a function, and planning costs
- * more than running.  A database without markers may have no such functions.
+ * more than running.
  *
  * The clients recognize BEGIN, PREPARE, COMMIT, ROLLBACK, SELECT and SHOW at the
  * start of a statement, because some drivers need other calls for them.
@@ -74,11 +74,6 @@
  * prepared a branch can finish it. */
 #define PG_SQL_IS_EXECUTED(gid, role) PG_SQL_HAS_GID (gid) " AND current_user OPERATOR(pg_catalog.=) " role
 
-/* Takes the place of txcoord.mark in a database without markers.  True if the branch has written. */
-#define PG_SQL_NO_MARK(lock)                                                                                 \
-    "CASE WHEN " PG_SQL_IS_SERVED (lock) " THEN " PG_SQL_WROTE                                               \
-                                         " ELSE " PG_SQL_RAISE (PG_SQL_NOT_SERVED) " END"
-
 /* Runs the deferred triggers, so that no code of the application runs after the marker. */
 #define PG_SQL_RUN_DEFERRED "SET CONSTRAINTS ALL IMMEDIATE"
 
@@ -119,16 +114,10 @@
     " AND pg_catalog.has_schema_privilege(session_user, pronamespace, 'USAGE'))"
 
 /* A regular expression for the texts with which an enlisted branch prepares or commits. */
-#define PG_SQL_ENDS_BRANCH                                                                                   \
-    "^(PREPARE TRANSACTION|COMMIT|SELECT txcoord.mark_enlisted)|; " PG_SQL_RUN_DEFERRED                      \
-    "; " PG_SQL_LOGIN_ROLE ";"
+#define PG_SQL_ENDS_BRANCH "^(PREPARE TRANSACTION|COMMIT|SELECT txcoord.mark_enlisted)"
 
-/* The number that identifies the database, with markers and without them. */
+/* The number that identifies the database. */
 #define PG_SQL_DATABASE "SELECT database FROM txcoord.identity"
-#define PG_SQL_DATABASE_DIGEST                                                                               \
-    "SELECT pg_catalog.hashtextextended(pg_catalog.concat(system_identifier, '/', oid), 0) | 1"              \
-    " FROM pg_catalog.pg_control_system(), pg_catalog.pg_database"                                           \
-    " WHERE datname = pg_catalog.current_database()"
 
 /* The FROM clause of the session that holds this advisory lock: `holder` is its row of pg_stat_activity. */
 #define PG_SQL_HOLDER(lock)                                                                                  \
@@ -153,7 +142,6 @@ typedef struct pg_sql_branch {
     txc_rm_key_t key;
     proof_key_t session_key;
     uint64_t lock;     /* of the agent */
-    bool markers;      /* the database has markers */
     const char *owner; /* the role that will own the prepared branch; NULL: the one that has logged in */
 } pg_sql_branch_t;
 

@@ -189,7 +189,7 @@ static void s_coordinators (const agentd_t *self, agent_config_t *config)
 static agent_rm_t s_describe (const served_t *served)
 {
     const txc_rm_switch_t *plugin = served->target.plugin;
-    agent_rm_t rm = {.markers = served->target.markers != NULL,
+    agent_rm_t rm = {.markers = served->target.plugin->markers != NULL,
                      .sessions = plugin->sessions != NULL,
                      .detaches = plugin->detaches,
                      .last_resource = served->target.last_resource,

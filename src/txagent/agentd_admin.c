@@ -179,7 +179,7 @@ static json_t *s_restore (const marker_t *note)
 static json_t *s_database (const served_t *rm, const database_view_t *view)
 {
     return json_pack ("{s:s, s:b, s:b, s:s, s:o, s:b, s:I, s:I, s:I, s:I, s:o}", "rm", rm->target.name,
-                      "markers", rm->target.markers != NULL, "attached", view->attached, "rm_state",
+                      "markers", rm->target.plugin->markers != NULL, "attached", view->attached, "rm_state",
                       rm_state_name ((rm_state_t) view->rm_state), "last_error", any_text (view->last_error),
                       "gap", view->cursor.gap, "swept_slot", (json_int_t) view->cursor.slot, "n_lost",
                       (json_int_t) watch_count (view->lost, MARKER_LOST), "n_unsure",
@@ -518,7 +518,7 @@ static json_t *s_lost (agentd_t *self, const request_t *request)
     /* No list will come while another agent has the database, or while the log lacks its cursor. */
     bool is_hopeless =
         rm->watch.is_locked_out || (view.rm_state == RM_STATE_REJECTED && view.swept_ms == UINT64_MAX);
-    bool looking = rm->target.markers && is_old && !is_hopeless;
+    bool looking = rm->target.plugin->markers && is_old && !is_hopeless;
     json_t *answer = s_merge (s_database (rm, &view),
                               json_pack ("{s:b, s:b, s:b, s:b, s:o, s:o}", "ok", 1, "served", is_served,
                                          "looking", looking, "truncated", view.truncated, "lost",
@@ -562,7 +562,7 @@ static json_t *s_committed (agentd_t *self, const request_t *request)
         return s_no (TXC_EINVAL, "the gtrid does not have the form txc-CLUSTER.SESSION.NMODE");
     database_view_t view;
     agent_database (self->agent, index, &view);
-    if (!view.attached || !self->served.items[index].target.markers)
+    if (!view.attached || !self->served.items[index].target.plugin->markers)
         return json_pack ("{s:b, s:[], s:b}", "ok", 1, "tokens", "complete", 0);
     pool_list_markers (self->served.items[index].pool, &gtrid, (uint8_t) index, request->route);
     return NULL;

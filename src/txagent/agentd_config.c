@@ -41,7 +41,6 @@ const config_key_t agent_keys[] = {
     {"rm/?/connections", KEY_INT, 0, "64", 1, 5000, NULL},
     {"rm/?/service_connections", KEY_INT, 0, "4", 1, 100, NULL},
     {"rm/?/max_branches", KEY_INT, 0, NULL, 1, 100000, NULL},
-    {"rm/?/markers", KEY_BOOL, 0, "1", 0, 0, "branches insert commit markers, if the plugin has them"},
     {"rm/?/last_resource", KEY_BOOL, 0, "0", 0, 0, "takes part without preparing, as the last resource"},
     {"rm/?/early_prepare", KEY_BOOL, 0, "1", 0, 0, "a branch is prepared together with its last statement"},
     {"rm/?/lock_timeout", KEY_DURATION, 0, "10s", 0, 3600000, NULL},
@@ -97,13 +96,12 @@ static bool s_is_plugins (const txc_rm_switch_t *plugin, const char *key)
     return *at != NULL;
 }
 
-/* Gives a plugin the value of one of its own keys, or of a common key.  The common booleans are "0" or "1".
- */
+/* Gives a plugin the value of one of its own keys, or of a common key.  last_resource is "0" or "1". */
 static const char *s_value (void *arg, const char *key)
 {
     const section_t *section = arg;
     char path[128];
-    if (strcmp (key, "markers") == 0 || strcmp (key, "last_resource") == 0)
+    if (strcmp (key, "last_resource") == 0)
         return s_int (section, key) ? "1" : "0";
     return config_string (section->config, s_path (section, key, path));
 }
@@ -113,6 +111,11 @@ static int s_check_keys (const section_t *section, const txc_rm_switch_t *plugin
 {
     char path[128];
     snprintf (path, sizeof path, "rm/%.31s", section->rm);
+    if (s_is_given (section, "markers"))
+        return error_set (error, TXC_ECONFIG,
+                          "%s/markers: markers can no longer be turned off. Remove the key, and run txctl "
+                          "setup if it was 0",
+                          path);
     const char *key;
     for (size_t i = 0; (key = config_child (section->config, path, i)); i++)
         if (!s_is_common (key) && !s_is_plugins (plugin, key)) {
@@ -249,30 +252,19 @@ static void s_limits (served_t *self, const section_t *section)
     target->result_size = (size_t) s_int (section, "result_size");
 }
 
-/* Reads markers and last_resource.  Refuses these and early_prepare if the plugin cannot obey them. */
+/* Reads last_resource.  Refuses this key and early_prepare if the plugin cannot obey them. */
 static int s_read_commit_keys (target_t *target, const section_t *section, errinfo_t *error)
 {
     const txc_rm_switch_t *plugin = target->plugin;
-    bool wants_markers = s_int (section, "markers") != 0;
-    target->markers = wants_markers ? plugin->markers : NULL;
     target->last_resource = s_int (section, "last_resource") != 0;
-    if (wants_markers && !plugin->markers && s_is_given (section, "markers"))
-        return error_set (error, TXC_ECONFIG,
-                          "rm/%s/markers: the plugin '%s' has no commit markers; remove the key", section->rm,
-                          plugin->name);
     if (plugin->is_service && !s_int (section, "early_prepare"))
         return error_set (error, TXC_ECONFIG,
                           "rm/%s/early_prepare: the call of a service is its prepare; remove the key",
                           section->rm);
-    if (target->last_resource && !plugin->can_be_last)
+    if (target->last_resource && !(plugin->can_be_last && plugin->markers))
         return error_set (error, TXC_ECONFIG,
                           "rm/%s/last_resource: the plugin '%s' cannot be a last resource", section->rm,
                           plugin->name);
-    if (target->last_resource && !target->markers)
-        return error_set (error, TXC_ECONFIG,
-                          "rm/%s/last_resource needs markers = 1, because only a marker tells whether a last "
-                          "resource has committed",
-                          section->rm);
     return TXC_OK;
 }
 

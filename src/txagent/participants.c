@@ -41,7 +41,7 @@ txc_rm_status_t participants_read (job_t *job)
 {
     buffer_t rows = {0};
     txc_rm_status_t status =
-        job->target->markers->read_participants (job->conn, s_add_row, &rows, &job->error);
+        job->target->plugin->markers->read_participants (job->conn, s_add_row, &rows, &job->error);
     job->item->done.body = participant_rows_finish (&rows);
     return status;
 }
@@ -75,7 +75,7 @@ txc_rm_status_t participants_write (job_t *job)
                                           .roster_size = row.roster_size}};
         buffer_add (&changes, &change, sizeof change);
     }
-    txc_rm_status_t status = job->target->markers->write_participants (
+    txc_rm_status_t status = job->target->plugin->markers->write_participants (
         job->conn, ARRAY_COUNT (txc_rm_change_t, changes), ARRAY_OF (txc_rm_change_t, changes), &job->error);
     free (changes.bytes);
     return status;

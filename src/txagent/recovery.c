@@ -104,7 +104,7 @@ static bool s_is_in_session (const item_t *item)
 
 static txc_rm_status_t s_ask_marker (job_t *job, bool refuse)
 {
-    const txc_rm_markers_t *markers = job->target->markers;
+    const txc_rm_markers_t *markers = job->target->plugin->markers;
     txc_rm_status_t status =
         markers ? markers->settle (job->conn, &job->xid->key, refuse, &job->error) : TXC_RM_UNKNOWN;
     job->item->done.marked = status == TXC_RM_OK || status == TXC_RM_HELD;
@@ -142,7 +142,7 @@ static txc_rm_status_t s_settle_quickly (job_t *job)
  * could be missed in one list before it enters, and in the other one after it has left. */
 txc_rm_status_t recovery_settle (job_t *job)
 {
-    txc_rm_status_t status = job->target->markers ? s_settle_quickly (job) : TXC_RM_UNKNOWN;
+    txc_rm_status_t status = job->target->plugin->markers ? s_settle_quickly (job) : TXC_RM_UNKNOWN;
     if (status != TXC_RM_UNKNOWN)
         return status;
     job->item->done.marked = false; /* the quick attempt must leave no trace in the answer */
@@ -200,11 +200,11 @@ static void s_add_marker (void *arg, const txc_rm_marker_t *found)
 static txc_rm_status_t s_list_markers (job_t *job)
 {
     item_t *item = job->item;
-    if (!job->target->markers || !s_cluster (item))
+    if (!job->target->plugin->markers || !s_cluster (item))
         return TXC_RM_OK;
     reader_t reader = {.item = item};
     txc_rm_cursor_t cursor = {0};
-    txc_rm_status_t status = job->target->markers->list_markers (
+    txc_rm_status_t status = job->target->plugin->markers->list_markers (
         job->conn, rm_key (s_cluster (item), job->target->name), &cursor, MARKERS_MAX + 1,
         item->work.read_markers ? s_add_marker : NULL, &reader, &job->error);
     item->done.scan.cursor = (cursor_t){
@@ -239,7 +239,7 @@ static txc_rm_status_t s_find_marker (job_t *job, const found_t *branch, const c
     const gtrid_t *gtrid = &branch->gtrid;
     txc_rm_key_t key = {rm_key (gtrid->cluster, rm), gtrid->session, gtrid->n, branch->token,
                         gtrid_letter (gtrid)};
-    txc_rm_status_t status = job->target->markers->settle (job->conn, &key, false, &job->error);
+    txc_rm_status_t status = job->target->plugin->markers->settle (job->conn, &key, false, &job->error);
     s_pass_block (job, status);
     if (status == TXC_RM_RETRY)
         return TXC_RM_BLOCKED;
@@ -269,7 +269,7 @@ static txc_rm_status_t s_find_branches (job_t *job)
     for (uint32_t i = 0; i < ARRAY_COUNT (suspect_t, item->suspects) && marker != TXC_RM_LOST; i++) {
         const suspect_t *suspect = &ARRAY_OF (suspect_t, item->suspects)[i];
         found_t found = suspect->found;
-        if (job->target->markers) {
+        if (job->target->plugin->markers) {
             marker = s_find_marker (job, &found, job->target->name);
             found.is_unverified = marker != TXC_RM_HELD || !token_fits (&found.gtrid, found.token);
         }
@@ -315,7 +315,7 @@ txc_rm_status_t recovery_scan (job_t *job)
         status = s_pass_block (job, s_list_sessions (job));
     if (status == TXC_RM_OK)
         status = s_find_branches (job);
-    if (status == TXC_RM_OK && identity.lists_server && job->target->markers)
+    if (status == TXC_RM_OK && identity.lists_server && job->target->plugin->markers)
         status = s_drop_neighbours (job);
     if (status != TXC_RM_OK) {
         *scan = (scan_t){0};
@@ -359,7 +359,7 @@ static txc_rm_cursor_t s_cursor (const cursor_t *cursor)
 txc_rm_status_t recovery_sweep (job_t *job)
 {
     const work_t *work = &job->item->work;
-    if (!job->target->markers)
+    if (!job->target->plugin->markers)
         return TXC_RM_OK;
     ASSERT (markers_are_valid (work->body));
     uint64_t rm = rm_key (s_cluster (job->item), job->target->name);
@@ -372,7 +372,8 @@ txc_rm_status_t recovery_sweep (job_t *job)
                 (txc_rm_marker_t){{rm, one.session, one.n, one.token, one.letter}, s_swept_as[one.kind]};
     }
     txc_rm_cursor_t from = s_cursor (&work->from), to = s_cursor (&work->to);
-    txc_rm_status_t status = job->target->markers->sweep (job->conn, rm, &from, &to, n, markers, &job->error);
+    txc_rm_status_t status =
+        job->target->plugin->markers->sweep (job->conn, rm, &from, &to, n, markers, &job->error);
     free (markers);
     return status;
 }

@@ -70,9 +70,9 @@ static int s_check (const target_t *target, const s_point_t *point, txc_rm_conn_
         status = calls->check (*conn, target->instance, random64(), s_warn, (char *) target->name, &why);
     if (status == TXC_RM_OK)
         status = calls->identify (*conn, &identity, &why);
-    if (status == TXC_RM_OK && target->markers)
-        status = target->markers->list_markers (*conn, rm_key (point->cluster, target->name), &cursor, 0,
-                                                NULL, NULL, &why);
+    if (status == TXC_RM_OK && target->plugin->markers)
+        status = target->plugin->markers->list_markers (*conn, rm_key (point->cluster, target->name), &cursor,
+                                                        0, NULL, NULL, &why);
     if (status != TXC_RM_OK)
         return s_fail (target, &why, error);
 
@@ -87,7 +87,8 @@ static int s_check (const target_t *target, const s_point_t *point, txc_rm_conn_
         return error_set (error, TXC_EINVAL,
                           "%s is newer than the point, or an agent has already served it: restore it again",
                           target->name);
-    if (target->markers && cursor.slot < (uint64_t) json_integer_value (json_object_get (database, "swept")))
+    if (target->plugin->markers &&
+        cursor.slot < (uint64_t) json_integer_value (json_object_get (database, "swept")))
         return error_set (error, TXC_EINVAL,
                           "%s is older than the point: restore it again, and replay its log up to the point",
                           target->name);
@@ -164,7 +165,7 @@ static void s_add_marker (void *arg, const txc_rm_marker_t *marker)
 static int s_leave_note (const target_t *target, const s_point_t *point, txc_rm_conn_t *conn,
                          errinfo_t *error)
 {
-    const txc_rm_markers_t *markers = target->markers;
+    const txc_rm_markers_t *markers = target->plugin->markers;
     uint64_t rm = rm_key (point->cluster, target->name);
     txc_rm_marker_t note = {{rm, RESTORE_NOTE_SESSION, point->time_s, clock_wall_ms() / 1000, MODE_2PC},
                             TXC_RM_MARKER_COMMITTED};
@@ -205,7 +206,7 @@ int restored_roll_back (const served_list_t *served, const char *path, errinfo_t
         const target_t *target = &served->items[i].target;
         if (conns[i] && rc == TXC_OK)
             rc = s_roll_back (target, &point, conns[i], error);
-        if (conns[i] && rc == TXC_OK && target->markers && point.time_s)
+        if (conns[i] && rc == TXC_OK && target->plugin->markers && point.time_s)
             rc = s_leave_note (target, &point, conns[i], error);
         if (conns[i])
             target->plugin->connection->disconnect (&conns[i]);

@@ -16,8 +16,6 @@ typedef struct senders {
 /* Nothing in here changes while the agent runs, so any thread can read it. */
 typedef struct target {
     const txc_rm_switch_t *plugin;
-    const txc_rm_markers_t
-        *markers; /* NULL: the plugin has no markers, or the configuration turns them off */
     txc_rm_t *rm;
     char name[RM_NAME_MAX + 1];
     char instance[AGENT_NAME_MAX + 1]; /* the agent's name */

@@ -16,6 +16,13 @@ tests_lib_mem_txc_rm_mem_la_SOURCES = \
 tests_lib_mem_txc_rm_mem_la_LIBADD = src/base/libbase.la
 tests_lib_mem_txc_rm_mem_la_LDFLAGS = $(AM_LDFLAGS) -module -avoid-version -shared -rpath /nowhere
 
+# The same resource manager without markers, like an XA switch.
+check_LTLIBRARIES += tests/lib/mem/txc_rm_unmarked.la
+tests_lib_mem_txc_rm_unmarked_la_SOURCES = $(tests_lib_mem_txc_rm_mem_la_SOURCES)
+tests_lib_mem_txc_rm_unmarked_la_CPPFLAGS = $(AM_CPPFLAGS) -DMEM_HAS_MARKERS=0
+tests_lib_mem_txc_rm_unmarked_la_LIBADD = $(tests_lib_mem_txc_rm_mem_la_LIBADD)
+tests_lib_mem_txc_rm_unmarked_la_LDFLAGS = $(tests_lib_mem_txc_rm_mem_la_LDFLAGS)
+
 EXTRA_DIST += tests/lib/control.h tests/lib/mode.h tests/lib/pace.h
 
 # A vendor's XA switch, as tests want it.

@@ -578,8 +578,7 @@ typedef struct txc_rm_switch {
     const txc_rm_connection_t *connection;
     const txc_rm_branch_t *branch;
     const txc_rm_recovery_t *recovery;
-    /* NULL: there are no markers, so a branch that is missing at its commit counts as committed.  A plugin
-     * with this group must insert no markers if its configuration has markers = 0. */
+    /* NULL: there are no markers, so a branch that is missing at its commit counts as committed. */
     const txc_rm_markers_t *markers;
     const txc_rm_sessions_t *sessions; /* NULL: the agent sees no sessions */
     txc_rm_setup_fn *setup;            /* NULL: `txctl setup` cannot prepare this kind of resource manager */

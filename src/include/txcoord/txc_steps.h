@@ -38,7 +38,7 @@ extern "C" {
 typedef enum txc_dialect {
     TXC_DIALECT_POSTGRESQL = 1,
     TXC_DIALECT_MARIADB = 2, /* also MySQL */
-    /* The steps are calls of XA.  They insert no marker, so the resource manager must have markers = 0. */
+    /* The steps are calls of XA.  They insert no marker, so only the plugin xa can serve such a branch. */
     TXC_DIALECT_XA = 3,
     /* The same for Java's XAResource, where XAER_RMERR can stand for any failure. */
     TXC_DIALECT_JTA = 4

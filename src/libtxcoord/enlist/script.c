@@ -154,5 +154,5 @@ bool script_probably_reads (const script_t *self)
 {
     if (self->connection.dialect == TXC_DIALECT_POSTGRESQL)
         return self->connection.read_only || self->pg.habit == HABIT_READS;
-    return self->connection.dialect == TXC_DIALECT_MARIADB && self->markers && !self->my.marked;
+    return self->connection.dialect == TXC_DIALECT_MARIADB && !self->my.marked;
 }

@@ -228,20 +228,12 @@ static void s_ask_server (script_t *self)
     script_add (self, "SELECT IS_USED_LOCK(" MY_SERVER_LOCK ") IS NOT NULL", (int64_t) self->lock);
 }
 
-/* Without markers, the answer decides whether the branch may begin.  With markers, the procedure has tested
- * the lock itself, and the answer only explains why the procedure could not be called. */
+/* The answer only explains why the procedure could not be called. */
 static void s_server_answered (script_t *self, const txc_sql_reply_t *reply)
 {
-    bool is_served = script_ok (reply) && s_is_true (reply, 0);
-    if (!self->markers && is_served) {
-        s_begun (self, false);
-        return;
-    }
     if (!script_ok (reply))
         script_set_reason (self, TXC_ERM, reply, NULL);
-    else if (!self->markers)
-        script_set_reason (self, TXC_ENOTREADY, NULL, s_not_served);
-    else if (is_served)
+    else if (s_is_true (reply, 0))
         script_set_reason (self, TXC_ECONFIG, NULL, s_lacks_setup);
     else
         script_set_reason (self, TXC_EINVAL, NULL, s_other_database);
@@ -268,15 +260,14 @@ static void s_send_start (script_t *self)
     if (self->connection.read_only)
         my_sql_read_only (&steps);
     my_sql_start (&steps, self->my.xid, (int) self->connection.isolation);
-    if (self->markers)
-        my_sql_mark (&steps, &marking, false);
+    my_sql_mark (&steps, &marking, false);
     s_send (self, STEP_START, &steps);
-    self->step.is_last = self->markers;
+    self->step.is_last = true;
 }
 
 static void s_start (script_t *self)
 {
-    if (self->markers && strcmp (self->my.schema, "``") == 0)
+    if (strcmp (self->my.schema, "``") == 0)
         script_refuse (self, TXC_EINVAL, NULL,
                        "the resource manager is no database of MariaDB or MySQL: check the name that the "
                        "connection is enlisted under");
@@ -300,9 +291,7 @@ static void s_started (script_t *self, const txc_sql_reply_t *reply)
              self->my.is_mariadb) { /* the connection may lead to a server of MySQL */
         self->my.is_mariadb = false;
         s_start (self);
-    } else if (script_ok (reply) && !self->markers)
-        s_ask_server (self);
-    else
+    } else
         s_marked (self, reply);
 }
 
@@ -312,17 +301,15 @@ static void s_begin (script_t *self, const txc_sql_reply_t *reply)
         s_start (self);
     else if (self->state == STEP_START)
         s_started (self, reply);
-    else if (self->state == STEP_SERVER)
-        s_server_answered (self, reply);
     else
-        s_marked (self, reply);
+        s_server_answered (self, reply);
 }
 
 /* --- preparing, and committing in one phase ------------------------------------------------------ */
 
 static bool s_is_read_only (const script_t *self)
 {
-    return self->markers && !self->my.marked;
+    return !self->my.marked;
 }
 
 /* Sends a prepare or a one-phase commit. */
@@ -428,11 +415,16 @@ static void s_finish_open (script_t *self, const txc_sql_reply_t *reply)
 static void s_send_finish (script_t *self, bool commit)
 {
     s_send_xa (self, STEP_VERB, commit ? "COMMIT" : "ROLLBACK", "");
-    if (self->my.is_mariadb || !self->my.marked)
+    if (self->my.is_mariadb)
         return;
     my_steps_t steps = {0};
     my_sql_verify (&steps, self->my.schema, &self->key, commit);
     script_add (self, "%s", steps.sqls[0]);
+}
+
+static bool s_is_absent (const txc_sql_reply_t *reply)
+{
+    return reply->native == XA_NOTA || reply->native == XA_RBROLLBACK || reply->native == MY_NO_MARKER;
 }
 
 /* A statement that is killed in its last moment answers with an error although it was done.  The next try
@@ -442,9 +434,7 @@ static void s_finish_prepared (script_t *self, const txc_sql_reply_t *reply)
     bool commit = self->op == WORK_COMMIT;
     if (reply && script_ok (reply))
         script_end_reusable (self, WORK_OK);
-    else if (reply && reply->native == XA_RBROLLBACK) /* the server drops a branch that changed nothing */
-        script_end_reusable (self, self->my.marked ? WORK_ABSENT : WORK_OK);
-    else if (reply && (reply->native == XA_NOTA || reply->native == MY_NO_MARKER))
+    else if (reply && s_is_absent (reply))
         script_end_reusable (self, WORK_ABSENT);
     else if (reply && reply->native == SERVER_READ_ONLY)
         s_end_session (self, reply);

@@ -39,7 +39,6 @@ typedef enum state {
     STEP_PREPARE,
     STEP_MARK_AND_PREPARE,
     STEP_UNDO_PREPARE,
-    STEP_COMMIT,
     STEP_MARK_AND_COMMIT,
     STEP_END_READ_ONLY,
     STEP_TEST_AND_ROLL_BACK, /* fails unless the open transaction is the branch */
@@ -59,13 +58,13 @@ static void s_list (const script_t *self, state_t state, const pg_sql_branch_t *
         pg_sql_check (sql, branch);
         break;
     case STEP_IDENTIFY:
-        pg_sql_add (sql, self->markers ? PG_SQL_DATABASE : PG_SQL_DATABASE_DIGEST);
+        pg_sql_add (sql, PG_SQL_DATABASE);
         break;
     case STEP_BEGIN:
         pg_sql_begin (sql, branch, &connection, self->pg.has_idle_limit ? 0 : self->left_ms + LATE_MS);
         break;
     case STEP_MARK:
-        pg_sql_mark (sql, branch, self->op == WORK_PREPARE ? PG_SQL_IF_WRITTEN : PG_SQL_ONE_PHASE);
+        pg_sql_mark (sql, branch, PG_SQL_IF_WRITTEN);
         break;
     case STEP_MARK_AND_PREPARE:
         pg_sql_mark (sql, branch, PG_SQL_ALWAYS);
@@ -78,7 +77,6 @@ static void s_list (const script_t *self, state_t state, const pg_sql_branch_t *
         pg_sql_mark (sql, branch, PG_SQL_ONE_PHASE);
         pg_sql_add (sql, "COMMIT");
         break;
-    case STEP_COMMIT:
     case STEP_END_READ_ONLY:
         pg_sql_add (sql, "COMMIT");
         break;
@@ -111,7 +109,6 @@ static void s_send (script_t *self, state_t state)
                  [STEP_IDENTIFY] = {.needs_autocommit = true},
                  [STEP_BEGIN] = {.needs_autocommit = true, .is_last = true},
                  [STEP_UNDO_PREPARE] = {.needs_autocommit = true},
-                 [STEP_COMMIT] = {.is_last = true},
                  [STEP_MARK_AND_COMMIT] = {.is_last = true},
                  [STEP_END_READ_ONLY] = {.is_last = true},
                  [STEP_FIND_PREPARED] = {.needs_autocommit = true},
@@ -122,7 +119,6 @@ static void s_send (script_t *self, state_t state)
                                     .key = self->key,
                                     .session_key = self->session_key,
                                     .lock = self->lock,
-                                    .markers = self->markers,
                                     .owner = self->pg.role[0] ? self->pg.role : NULL};
     pg_sql_t sql;
     sql.n = 0;
@@ -178,7 +174,7 @@ static bool s_refuse_role (script_t *self, const txc_sql_reply_t *reply)
     const char *problem = NULL;
     if (!s_is_true (reply, PG_CHECK_IS_MEMBER))
         problem = "the agent cannot finish the branches of this connection's role";
-    else if (self->markers && !s_is_true (reply, PG_CHECK_MAY_MARK))
+    else if (!s_is_true (reply, PG_CHECK_MAY_MARK))
         problem = "this connection's role may not call txcoord.mark";
     if (!problem)
         return false;
@@ -233,8 +229,7 @@ static void s_begun (script_t *self, const txc_sql_reply_t *reply)
     script_end (self, WORK_OK);
 }
 
-/* The agent's database has txcoord.identity if it has markers.  So a database without this table is another
- * one. */
+/* The agent's database has txcoord.identity, so a database without this table is another one. */
 static bool s_is_other_database (const script_t *self, const txc_sql_reply_t *reply)
 {
     if (!script_ok (reply))
@@ -364,25 +359,23 @@ static void s_end_failed (script_t *self, const txc_sql_reply_t *reply)
 /* --- prepare, and commit in one phase ------------------------------------------------------------ */
 
 /* From now on, a lost connection no longer proves a rollback. */
-static void s_send_commit (script_t *self, state_t state)
+static void s_send_commit (script_t *self)
 {
     self->doubtful = true;
-    self->done.marked = self->markers;
+    self->done.marked = true;
     self->done.lock = self->lock;
-    s_send (self, state);
+    s_send (self, STEP_MARK_AND_COMMIT);
 }
 
 /* One step is enough in two cases.  If the session's last branch has written, this one probably has, too, and
- * at worst is prepared in vain.  And with markers, the agent can tell later how a lost COMMIT has ended. */
+ * at worst is prepared in vain.  And the marker tells the agent later how a lost COMMIT has ended. */
 static void s_send_end (script_t *self)
 {
     bool probably_writes = self->pg.habit == HABIT_WRITES && !self->connection.read_only;
     if (self->op == WORK_PREPARE)
         s_send (self, probably_writes ? STEP_MARK_AND_PREPARE : STEP_MARK);
-    else if (self->markers)
-        s_send_commit (self, STEP_MARK_AND_COMMIT);
     else
-        s_send (self, STEP_MARK);
+        s_send_commit (self);
 }
 
 static void s_note_habit (script_t *self, const txc_sql_reply_t *marked)
@@ -397,8 +390,6 @@ static void s_marked (script_t *self, const txc_sql_reply_t *reply)
     s_note_habit (self, reply);
     if (!script_ok (reply))
         s_end_failed (self, reply);
-    else if (self->op == WORK_COMMIT_ONE_PHASE)
-        s_send_commit (self, STEP_COMMIT);
     else if (has_only_read)
         script_end (self, WORK_READ_ONLY);
     else
@@ -432,7 +423,7 @@ static void s_prepared (script_t *self, const txc_sql_reply_t *reply)
                            "the synchronous standby did not confirm the branch, which a failover could lose");
         s_send (self, STEP_UNDO_PREPARE);
     } else {
-        self->done.marked = self->markers;
+        self->done.marked = true;
         self->done.lock = self->lock;
         script_end_reusable (self, WORK_OK);
     }
@@ -513,7 +504,6 @@ static void s_handle (script_t *self, const txc_sql_reply_t *reply)
     case STEP_UNDO_PREPARE:
         script_end_reusable (self, script_ok (reply) ? WORK_ROLLED_BACK : WORK_LOST);
         break;
-    case STEP_COMMIT:
     case STEP_MARK_AND_COMMIT:
         s_committed (self, reply);
         break;

@@ -218,8 +218,8 @@ static void s_first_step (script_t *self)
 {
     if (self->op == SCRIPT_BEGIN && self->markers) /* a commit without a marker would look like a rollback */
         script_refuse (self, TXC_ECONFIG, NULL,
-                       "this driver cannot insert commit markers: enlist a connection that runs SQL, or set "
-                       "markers = 0 for this resource manager in txagent.cfg");
+                       "this driver cannot insert commit markers, which this resource manager needs: enlist "
+                       "a connection that runs SQL");
     else if (self->op == SCRIPT_BEGIN)
         s_call (self, STEP_START);
     else if (self->op == WORK_PREPARE || self->op == WORK_COMMIT_ONE_PHASE)

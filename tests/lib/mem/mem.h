@@ -144,7 +144,6 @@ struct txc_rm {
     hash_t rows, branches, markers;
     hash_t participants; /* mem_row_t */
     list_t cursors;
-    bool has_markers; /* the configuration does not turn them off */
     mem_fault_t faults[MEM_POINTS];
     list_t connections;
     const txc_rm_conn_t *checker; /* the connection that holds the agent's lock */

@@ -77,7 +77,7 @@ void mem_markers_free (txc_rm_t *rm)
 
 static bool s_enter (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
-    ASSERT (conn->account == TXC_RM_RECOVERY && conn->rm->has_markers);
+    ASSERT (conn->account == TXC_RM_RECOVERY);
     return mem_enter (conn, error);
 }
 

@@ -19,6 +19,10 @@
 
 enum { LOCK_TIMEOUT_MS = 10000 };
 
+#ifndef MEM_HAS_MARKERS
+#define MEM_HAS_MARKERS 1
+#endif
+
 static const char *const s_keys[] = {"file",           "fault_execute", "fault_prepare", "fault_commit",
                                      "fault_rollback", "fault_recover", "fault_connect", NULL};
 
@@ -89,8 +93,7 @@ static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void 
     rc = rc ? rc : pthread_mutex_init (&rm->mutex, NULL);
     ASSERT (rc == 0);
     pthread_condattr_destroy (&attributes);
-    const char *path = config (arg, "file"), *markers = config (arg, "markers");
-    rm->has_markers = !markers || strcmp (markers, "0") != 0;
+    const char *path = config (arg, "file");
     rm->path = path ? mem_strdup (path) : NULL;
     bool good = getrandom (&rm->id, sizeof rm->id, 0) == (ssize_t) sizeof rm->id;
     char text[256] = "no random number for the store's id";
@@ -332,7 +335,7 @@ static txc_rm_status_t s_mark (txc_rm_conn_t *conn, mem_mark_t state, txc_rm_err
         return TXC_RM_OK;
     if (rm->lock == 0 || conn->lock != rm->lock)
         return s_roll_back (conn, error, "55000", "the agent does not serve this database");
-    if (!rm->has_markers)
+    if (!MEM_HAS_MARKERS)
         return TXC_RM_OK;
     if (mem_marker_find (rm, &branch->key))
         return s_roll_back (conn, error, "23505", "the branch already has a marker");
@@ -597,13 +600,13 @@ static const txc_rm_recovery_t s_recovery = {
     .list_prepared = s_list_prepared, .finish = s_finish, .forget = s_forget};
 
 static const txc_rm_switch_t s_switch = {.abi = TXC_RM_ABI,
-                                         .name = "mem",
+                                         .name = MEM_HAS_MARKERS ? "mem" : "unmarked",
                                          .keys = s_keys,
                                          .detaches = true,
                                          .connection = &s_connection,
                                          .branch = &s_branch,
                                          .recovery = &s_recovery,
-                                         .markers = &mem_markers,
+                                         .markers = MEM_HAS_MARKERS ? &mem_markers : NULL,
                                          .sessions = &mem_sessions};
 
 __attribute__ ((visibility ("default"))) const txc_rm_switch_t *txc_rm_switch (void)

@@ -48,7 +48,7 @@ static const dialect_t s_dialects[] = {
 static const dialect_t *dialect;
 static const txc_rm_switch_t *plugin;
 static char **settings;
-static bool markers_are_on;
+static bool has_markers;
 
 /* --- an agent ------------------------------------------------------------------------------------ */
 
@@ -86,12 +86,10 @@ static void s_pause (uint64_t until_ms, const char *condition)
     nanosleep (&(struct timespec){.tv_nsec = 20000000}, NULL);
 }
 
-/* If arg is not NULL, markers are on, whatever the command line says. */
 static const char *s_setting (void *arg, const char *key)
 {
     size_t size = strlen (key);
-    if (strcmp (key, "markers") == 0)
-        return arg || markers_are_on ? "1" : "0";
+    (void) arg;
     if (strcmp (key, "last_resource") == 0)
         return "0";
     for (char **at = settings; *at; at++)
@@ -130,11 +128,10 @@ static txc_rm_status_t s_take_lock (agent_t *self, const char *name)
 }
 
 /* The server may need a moment to notice that the last holder of the lock is gone. */
-static void s_start (agent_t *self, bool force_markers)
+static void s_start (agent_t *self)
 {
     *self = (agent_t){0};
-    EXPECT (plugin->connection->open (RM_NAME, s_setting, force_markers ? self : NULL, &self->rm, &error),
-            TXC_RM_OK);
+    EXPECT (plugin->connection->open (RM_NAME, s_setting, NULL, &self->rm, &error), TXC_RM_OK);
     WHILE (s_take_lock (self, "agent1") != TXC_RM_OK)
     {
         assert_int_not_equal (error.code, TXC_ECONFIG);
@@ -307,7 +304,7 @@ static branch_t *s_prepared (uint64_t session, uint64_t n)
 static txc_rm_status_t s_finish (branch_t *self, bool commit)
 {
     txc_rm_status_t status;
-    if (self->conn && !markers_are_on && !plugin->detaches && plugin->connection->fence)
+    if (self->conn && !has_markers && !plugin->detaches && plugin->connection->fence)
         EXPECT (plugin->connection->fence (a.recovery, *self->conn, &error), TXC_RM_OK);
     if (self->conn)
         s_disconnect (self->conn);
@@ -401,7 +398,7 @@ static int s_setup (void **state)
     (void) state;
     cluster = random64() | 1;
     n_branches = 0;
-    s_start (&a, false);
+    s_start (&a);
     return 0;
 }
 
@@ -420,7 +417,7 @@ static void every_connection_names_the_same_database (void **state)
     txc_rm_identity_t first = {0}, second = {0};
     EXPECT (plugin->connection->identify (a.keeper, &first, &error), TXC_RM_OK);
     s_stop (&a);
-    s_start (&a, false);
+    s_start (&a);
     EXPECT (plugin->connection->identify (a.keeper, &second, &error), TXC_RM_OK);
     assert_int_not_equal (first.database, 0);
     assert_int_equal (first.database, second.database);
@@ -526,7 +523,7 @@ static void a_branch_that_only_reads_is_not_prepared (void **state)
     EXPECT (plugin->branch->prepare (*branch->conn, &branch->xid, &error), TXC_RM_READ_ONLY);
     assert_false (s_is_listed (branch));
     EXPECT (s_end (branch, TXC_RM_END_READ_ONLY), TXC_RM_OK);
-    if (markers_are_on)
+    if (has_markers)
         EXPECT (plugin->markers->settle (a.recovery, &branch->xid.key, false, &error), TXC_RM_ABSENT);
 }
 
@@ -559,7 +556,7 @@ static void no_branch_commits_where_the_lock_is_not_held (void **state)
     EXPECT (plugin->branch->prepare (*two_phase->conn, &two_phase->xid, &error), TXC_RM_ROLLED_BACK);
     EXPECT (s_end (one_phase, TXC_RM_END_ONE_PHASE), TXC_RM_ROLLED_BACK);
     s_stop (&a);
-    s_start (&a, false);
+    s_start (&a);
     assert_false (s_is_listed (two_phase));
     assert_false (s_has_work (one_phase));
 }
@@ -630,7 +627,7 @@ static void the_next_agent_reads_the_participants (void **state)
     EXPECT (s_write_rows (1, &changes[1]), TXC_RM_OK);
 
     s_stop (&a);
-    s_start (&a, false);
+    s_start (&a);
     txc_rm_participant_state_t stored = s_stored (1);
     assert_true (stored.elected == 513 && stored.attempt == 513);
     assert_true (stored.attempted == TXC_RM_COMMIT && stored.outcome == TXC_RM_ABORT);
@@ -663,7 +660,7 @@ static void no_participant_is_written_where_the_lock_is_not_held (void **state)
     txc_rm_change_t change = s_change (TXC_RM_INSERT, 1, 0, 256);
     EXPECT (s_write_rows (1, &change), TXC_RM_RETRY);
     s_stop (&a);
-    s_start (&a, false);
+    s_start (&a);
     assert_int_equal (s_stored (1).elected, 0);
 }
 
@@ -777,7 +774,7 @@ static void the_next_agent_finds_and_finishes_prepared_branches (void **state)
     branch_t *committed = s_prepared (1, 1), *rolled_back = s_prepared (1, 2);
     s_stop (&a);
     committed->conn = rolled_back->conn = NULL;
-    s_start (&a, false);
+    s_start (&a);
     assert_true (s_is_listed (committed) && s_is_listed (rolled_back));
     EXPECT (s_finish (committed, true), TXC_RM_OK);
     assert_true (!s_is_listed (committed) && s_is_listed (rolled_back));
@@ -1017,16 +1014,6 @@ static void a_short_list_has_the_commits_first (void **state)
                       TXC_RM_MARKER_COMMITTED + TXC_RM_MARKER_ONE_PHASE);
 }
 
-static void no_marker_is_inserted_if_they_are_turned_off (void **state)
-{
-    (void) state;
-    s_committed (1, 1);
-    s_committed_in_one_phase (1, 2);
-    s_stop (&a);
-    s_start (&a, true);
-    assert_int_equal (s_read_table().n, 0);
-}
-
 /* --- sessions ---------------------------------------------------------------------------------------- */
 
 typedef struct waits {
@@ -1186,9 +1173,7 @@ int main (int argc, char **argv)
     }
     plugin = module.plugin;
     settings = argv + 3;
-    markers_are_on = plugin->markers != NULL;
-    for (char **at = settings; *at; at++)
-        markers_are_on = markers_are_on && strcmp (*at, "markers=0") != 0;
+    has_markers = plugin->markers != NULL;
 
     /* A service and an XA switch have no lock for the agent, and run no branch of several statements. */
     bool has_sql = dialect->read != NULL;
@@ -1218,17 +1203,16 @@ int main (int argc, char **argv)
         {TEST (a_service_that_does_not_confirm_is_not_absent), plugin->is_service},
         {TEST (a_rollback_stops_a_call_that_arrives_later), plugin->is_service},
         {TEST (another_connection_finishes_a_branch_that_detaches), plugin->detaches},
-        {TEST (a_marker_tells_how_its_branch_has_ended), markers_are_on},
-        {TEST (a_refused_branch_cannot_commit_late), markers_are_on},
-        {TEST (a_sweep_names_exactly_the_missing_commits), markers_are_on},
-        {TEST (a_repeated_sweep_changes_nothing), markers_are_on},
-        {TEST (a_prepared_branch_stops_only_a_sweep_that_lists_it), markers_are_on},
-        {TEST (one_phase_markers_stay_until_their_session_has_passed_them), markers_are_on},
-        {TEST (a_short_list_has_the_commits_first), markers_are_on},
-        {TEST (the_next_agent_reads_the_participants), markers_are_on},
-        {TEST (a_change_of_a_participant_requires_its_former_state), markers_are_on},
-        {TEST (no_participant_is_written_where_the_lock_is_not_held), markers_are_on},
-        {TEST (no_marker_is_inserted_if_they_are_turned_off), plugin->markers && !markers_are_on},
+        {TEST (a_marker_tells_how_its_branch_has_ended), has_markers},
+        {TEST (a_refused_branch_cannot_commit_late), has_markers},
+        {TEST (a_sweep_names_exactly_the_missing_commits), has_markers},
+        {TEST (a_repeated_sweep_changes_nothing), has_markers},
+        {TEST (a_prepared_branch_stops_only_a_sweep_that_lists_it), has_markers},
+        {TEST (one_phase_markers_stay_until_their_session_has_passed_them), has_markers},
+        {TEST (a_short_list_has_the_commits_first), has_markers},
+        {TEST (the_next_agent_reads_the_participants), has_markers},
+        {TEST (a_change_of_a_participant_requires_its_former_state), has_markers},
+        {TEST (no_participant_is_written_where_the_lock_is_not_held), has_markers},
         {TEST (a_wait_names_the_waiter_and_the_blocker), plugin->sessions != NULL},
         {TEST (the_sessions_of_other_branches_are_left_alone), plugin->sessions != NULL},
     };

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the contract of txc_rm.h (rm_contract.c) against every plugin, with and without markers."""
+"""Runs the contract of txc_rm.h (rm_contract.c) against every plugin."""
 import os
 import sys
 
@@ -13,14 +13,13 @@ from programs import run_cmocka
 from shop import EXAMPLES, TOKEN, listens
 
 pytestmark = [pytest.mark.quick, pytest.mark.asan]
-with_and_without_markers = pytest.mark.parametrize("markers", [1, 0])
 
 COUNTERS = ("CREATE TABLE counter (id int PRIMARY KEY, n int NOT NULL); INSERT INTO counter VALUES "
             + ", ".join(f"({number}, 0)" for number in range(1, 300)))
 
 
 def contract(plugin, **settings):
-    directory = os.path.abspath("tests/lib/mem/.libs" if plugin == "mem" else f"plugins/{plugin}/.libs")
+    directory = os.path.abspath("tests/lib/mem/.libs" if plugin in ("mem", "unmarked") else f"plugins/{plugin}/.libs")
     pairs = [f"{key}={value}" for key, value in settings.items()]
     run_cmocka("tests/plugins/contract/rm_contract", directory, plugin, *pairs)
 
@@ -39,29 +38,27 @@ def postgres(cluster):
     return server
 
 
-@with_and_without_markers
-def test_mem(tmp_path, markers):
-    contract("mem", file=tmp_path / "store", markers=markers)
+@pytest.mark.parametrize("plugin", ["mem", "unmarked"])
+def test_mem(tmp_path, plugin):
+    contract(plugin, file=tmp_path / "store")
 
 
 def test_xa(cluster):
     contract("xa", switch=os.path.abspath("tests/lib/.libs/txc_file_xa.so"), symbol="file_xa", open_info=cluster.folder)
 
 
-@with_and_without_markers
-def test_pgsql(postgres, markers):
+def test_pgsql(postgres):
     postgres.install()
     postgres.psql("-c", f"{COUNTERS}; GRANT ALL ON counter TO txagent")
-    contract("pgsql", conninfo=postgres.conninfo(user="txagent"), markers=markers)
+    contract("pgsql", conninfo=postgres.conninfo(user="txagent"))
 
 
-@with_and_without_markers
-def test_mysql(cluster, markers):
+def test_mysql(cluster):
     server = cluster.mariadb = MariaDb(cluster.path("my"), template="mariadb")
     server.start()
     server.sql(f"CREATE DATABASE bank; USE bank; {COUNTERS}", database=None)
     server.install()
-    contract("mysql", socket=server.socket, user="txagent", database="bank", markers=markers)
+    contract("mysql", socket=server.socket, user="txagent", database="bank")
 
 
 def test_http(cluster, postgres):

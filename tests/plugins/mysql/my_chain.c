@@ -76,12 +76,12 @@ static void *s_relay (void *arg)
     return NULL;
 }
 
-static void s_relay_begin (s_relay_t *self, fx_branch_t *branch, const char *markers)
+static void s_relay_begin (s_relay_t *self, fx_branch_t *branch)
 {
     *self = (s_relay_t){.listener = socket (AF_UNIX, SOCK_STREAM, 0), .address.sun_family = AF_UNIX};
     char *path = self->address.sun_path;
     snprintf (path, sizeof self->address.sun_path, "%.90s/relay", getenv ("TXC_TEST_SERVER"));
-    self->rm = fx_open_with ("bank", (const char *[]){"socket", path, "markers", markers, NULL});
+    self->rm = fx_open_with ("bank", (const char *[]){"socket", path, NULL});
 
     /* The relay takes only one connection, so the plugin reads its secret beforehand. */
     unlink (path);
@@ -213,21 +213,19 @@ static void chain_reaches_from_start_to_prepare (void **state)
     fx_needs_mariadb();
     s_relay_t relay;
     fx_branch_t branch;
-    for (int markers = 0; markers < 2; markers++) {
-        s_relay_begin (&relay, &branch, markers ? "1" : "0");
-        s_warm_up (&branch);
-        for (int n = 1; n <= 256; n *= 16) {
-            txc_rm_key_t key = branch.id.xid.key;
-            relay.requests = 0;
-            for (int i = 0; i < n; i++)
-                s_push (s_add, "1", "0");
-            s_commit (&branch);
-            assert_int_equal (relay.requests, 2);
-            assert_string_equal (fx_marker (&key), markers ? "committed" : "");
-        }
-        s_relay_end (&relay, &branch);
+    s_relay_begin (&relay, &branch);
+    s_warm_up (&branch);
+    for (int n = 1; n <= 256; n *= 16) {
+        txc_rm_key_t key = branch.id.xid.key;
+        relay.requests = 0;
+        for (int i = 0; i < n; i++)
+            s_push (s_add, "1", "0");
+        s_commit (&branch);
+        assert_int_equal (relay.requests, 2);
+        assert_string_equal (fx_marker (&key), "committed");
     }
-    assert_balance (0, "646");
+    s_relay_end (&relay, &branch);
+    assert_balance (0, "373");
 }
 
 static void chain_of_a_transfer_has_six_statements (void **state)
@@ -258,7 +256,7 @@ static void chain_of_new_texts_is_one_request (void **state)
     s_relay_t relay;
     fx_branch_t branch;
     char sqls[40][80];
-    s_relay_begin (&relay, &branch, "1");
+    s_relay_begin (&relay, &branch);
     s_warm_up (&branch);
     relay.requests = 0;
     for (int i = 0; i < 80; i++) { /* the session has fewer names than there are texts */
@@ -544,7 +542,7 @@ static void failed_branch_is_not_prepared_when_its_answers_are_lost (void **stat
         s_relay_t relay;
         fx_branch_t branch;
         txc_rm_status_t vote;
-        s_relay_begin (&relay, &branch, "1");
+        s_relay_begin (&relay, &branch);
         s_warm_up (&branch);
         for (int i = 0; i < 3; i++)
             s_push (s_add, i == failing ? "-500" : "1", ids[i]);
@@ -568,7 +566,7 @@ static void write_without_transactions_is_not_prepared_when_its_answer_is_lost (
     s_relay_t relay;
     fx_branch_t branch;
     txc_rm_status_t vote;
-    s_relay_begin (&relay, &branch, "1");
+    s_relay_begin (&relay, &branch);
     for (int loses = 0; loses < 2; loses++) {
         s_warm_up (&branch);
         s_push (s_add, "1", "0");
@@ -628,25 +626,6 @@ static void list_is_not_prepared_without_its_marker (void **state)
     fx_end (&branch);
 }
 
-/* Without markers, a SELECT tests the agent's lock.  The server does not compute a row that it will not send.
- */
-static void select_limit_does_not_hide_a_lost_lock (void **state)
-{
-    (void) state;
-    s_relay_t relay;
-    fx_branch_t branch;
-    txc_rm_status_t vote;
-    s_relay_begin (&relay, &branch, "0");
-    s_warm_up (&branch);
-    fx_hold_lock (false);
-    s_push ("SET sql_select_limit = 0", NULL, NULL);
-    s_push (s_add, "1", "0");
-    assert_status (s_run (&branch, &vote), TXC_RM_OK);
-    assert_status (vote, TXC_RM_ROLLED_BACK);
-    assert_int_equal (branch.error.code, TXC_ENOTREADY);
-    s_relay_end (&relay, &branch);
-}
-
 /* --- sessions --------------------------------------------------------------------------------- */
 
 static void procedure_cannot_replace_a_statement_of_a_list (void **state)
@@ -702,7 +681,6 @@ int my_chain_tests (void)
         cmocka_unit_test_setup (write_without_transactions_is_not_prepared_when_its_answer_is_lost, s_setup),
         cmocka_unit_test_setup (table_that_has_lost_its_transactions_votes_no, s_setup),
         cmocka_unit_test_setup (list_is_not_prepared_without_its_marker, s_setup),
-        cmocka_unit_test_setup (select_limit_does_not_hide_a_lost_lock, s_setup),
         cmocka_unit_test_setup (procedure_cannot_replace_a_statement_of_a_list, s_setup),
         cmocka_unit_test_setup (list_leaves_a_clean_session, s_setup),
     };

@@ -184,13 +184,7 @@ static void branch_does_not_begin_or_commit_without_the_agents_lock (void **stat
     app.script.connection.read_only = 0;
     app.script.database++;
     s_expect_no_begin (&app, TXC_EINVAL);
-    app.script.markers = false;
-    s_expect_no_begin (&app, TXC_ENOTREADY);
     fx_hold_lock (true);
-    assert_int_equal (s_script (&app, SCRIPT_BEGIN, false), WORK_OK);
-    assert_int_equal (s_script (&app, WORK_PREPARE, false), WORK_OK);
-    assert_false (app.script.done.marked);
-    assert_int_equal (s_script (&app, WORK_COMMIT, true), WORK_OK);
     mysql_close (app.my);
     fx_admin ("DROP DATABASE another");
 }

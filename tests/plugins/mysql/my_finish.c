@@ -65,28 +65,6 @@ static void connection_with_a_branch_is_retry (void **state)
     fx_end (&own);
 }
 
-/* Without a marker, the server forgets a branch that changed nothing when its session ends (1402). */
-static void unmodified_branch_is_no_heuristic_rollback (void **state)
-{
-    (void) state;
-    fx_needs_mariadb();
-    fx_branch_t branch;
-    txc_rm_t *rm = fx_open ("bank", "markers", "0");
-    txc_rm_conn_t *other = fx_recovery (rm);
-    for (int commit = 0; commit < 2; commit++) {
-        fx_begin (&branch, fx_connect (rm));
-        assert_status (fx_exec (&branch, "SELECT * FROM acct WHERE id = 0 FOR UPDATE"), TXC_RM_OK);
-        assert_status (fx_prepare (&branch), TXC_RM_OK);
-        assert_true (fx_listed (&branch));
-        fx_end (&branch);
-        assert_status (commit ? fx_commit_detached (other, &branch) : fx_rollback_detached (other, &branch),
-                       TXC_RM_OK);
-        assert_status (fx_commit_from (other, &branch), TXC_RM_ABSENT);
-    }
-    fx_disconnect (&other);
-    fx_rm->connection->close (&rm);
-}
-
 /* Another program's XIDs hold any bytes: skipped, while ours beside them are found. */
 static void foreign_branches_are_skipped (void **state)
 {
@@ -305,9 +283,7 @@ typedef struct s_late {
 
 static void s_lose_prepare (s_late_t *late)
 {
-    /* MySQL gets XA PREPARE only after the marker, which would wait for the lock instead. */
-    late->rm = fx_open_with (
-        "bank", (const char *[]){"read_timeout", "3s", "markers", fx_is_mysql ? "0" : "1", NULL});
+    late->rm = fx_open ("bank", "read_timeout", "3s");
     fx_begin (&late->branch, fx_connect (late->rm));
     late->cable = dup (s_newest_socket());
     assert_true (late->cable >= 0);
@@ -330,6 +306,7 @@ static void s_late_end (s_late_t *late)
 static void late_prepare_appears_after_absent (void **state)
 {
     (void) state;
+    fx_needs_mariadb(); /* MySQL gets XA PREPARE only after the marker, which waits for the lock instead. */
     s_late_t late;
     txc_rm_conn_t *other = fx_recovery (fx_bank);
     s_lose_prepare (&late);
@@ -397,7 +374,6 @@ int my_finish_tests (void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup (held_by_its_owner_is_not_absent, fx_fresh),
         cmocka_unit_test_setup (connection_with_a_branch_is_retry, fx_fresh),
-        cmocka_unit_test_setup (unmodified_branch_is_no_heuristic_rollback, fx_fresh),
         cmocka_unit_test_setup (foreign_branches_are_skipped, fx_fresh),
         cmocka_unit_test_setup (prepare_under_read_lock_is_rolled_back, fx_fresh),
         cmocka_unit_test_setup (commit_under_read_lock_stays_prepared, fx_fresh),

@@ -146,33 +146,15 @@ static void branch_does_not_end_where_the_agent_has_no_lock (void **state)
 {
     (void) state;
     fx_branch_t branch;
-    for (int i = 0; i < 4; i++) {
-        txc_rm_t *rm = fx_open ("bank", "markers", i < 2 ? "1" : "0");
-        s_written (&branch, fx_connect (rm));
+    for (int i = 0; i < 2; i++) {
+        s_written (&branch, fx_connect (fx_bank));
         fx_hold_lock (false);
         s_expect_no_end (&branch, i % 2);
         assert_int_equal (branch.error.code, TXC_ENOTREADY);
         assert_status (fx_rm->connection->ping (branch.conn, FX_LOCK, &branch.error), TXC_RM_ERROR);
         fx_hold_lock (true);
         fx_end (&branch);
-        fx_rm->connection->close (&rm);
     }
-}
-
-static void without_markers_no_row_is_inserted (void **state)
-{
-    (void) state;
-    fx_branch_t branch;
-    txc_rm_t *rm = fx_open ("bank", "markers", "0");
-    s_written (&branch, fx_connect (rm));
-    assert_status (fx_prepare (&branch), TXC_RM_OK);
-    assert_status (fx_commit (&branch), TXC_RM_OK);
-    s_written (&branch, branch.conn);
-    assert_status (fx_commit_one_phase (&branch), TXC_RM_OK);
-    assert_balance (0, "102");
-    assert_string_equal (s_table(), "");
-    fx_end (&branch);
-    fx_rm->connection->close (&rm);
 }
 
 static void missing_procedure_is_a_no_that_names_the_script (void **state)
@@ -394,7 +376,6 @@ int my_marker_tests (void)
         cmocka_unit_test_setup (one_phase_commit_has_a_marker_exactly_if_it_wrote, fx_fresh),
         cmocka_unit_test_setup (refused_branch_is_neither_prepared_nor_committed_later, fx_fresh),
         cmocka_unit_test_setup (branch_does_not_end_where_the_agent_has_no_lock, fx_fresh),
-        cmocka_unit_test_setup (without_markers_no_row_is_inserted, fx_fresh),
         cmocka_unit_test_setup (missing_procedure_is_a_no_that_names_the_script, fx_fresh),
         cmocka_unit_test_setup (first_marker_does_not_lock_out_the_others, fx_fresh),
         cmocka_unit_test_setup (lost_markers_do_not_hide_committed_ones, fx_fresh),

@@ -20,7 +20,7 @@
 /* An application's connection, with its current branch. */
 typedef struct app {
     PGconn *pg;
-    bool several, markers;
+    bool several;
     txc_connection_t connection;
     int round_trips;           /* of the latest script */
     int statements;            /* that the connection has run */
@@ -93,7 +93,6 @@ static void s_connect_to (app_t *app, const char *user, const char *database, bo
     snprintf (conninfo, sizeof conninfo, "host=%s user=%s dbname=%s", cluster(), user, database);
     *app = (app_t){.pg = PQconnectdb (conninfo),
                    .several = several,
-                   .markers = true,
                    .connection = {.dialect = TXC_DIALECT_POSTGRESQL, .session = ++number}};
     assert_int_equal (PQstatus (app->pg), CONNECTION_OK);
 }
@@ -146,15 +145,13 @@ static work_status_t s_try_begin (app_t *app)
 {
     identify (&app->id);
     script_t *self = &app->script;
-    *self = (script_t){
-        .rm = "bank_pg",
-        .connection = app->connection,
-        .key = app->id.xid.key,
-        .lock = AGENT_LOCK,
-        .session_key = session_key_of (&app->id.xid.key),
-        .database = (uint64_t) atoll (admin_value (app->markers ? PG_SQL_DATABASE : PG_SQL_DATABASE_DIGEST)),
-        .markers = app->markers,
-        .left_ms = 60000};
+    *self = (script_t){.rm = "bank_pg",
+                       .connection = app->connection,
+                       .key = app->id.xid.key,
+                       .lock = AGENT_LOCK,
+                       .session_key = session_key_of (&app->id.xid.key),
+                       .database = (uint64_t) atoll (admin_value (PG_SQL_DATABASE)),
+                       .left_ms = 60000};
     copy_text (self->gtrid, sizeof self->gtrid, app->gtrid ? app->gtrid : app->id.gtrid);
     copy_text (self->bqual, sizeof self->bqual, app->bqual ? app->bqual : app->id.bqual);
     session_cache_recall (s_cache, self);
@@ -322,13 +319,12 @@ static void test_an_enlisted_write_before_read_only_is_not_lost_by_a_read_only_v
 static void test_no_enlisted_branch_commits_where_the_agent_has_lost_its_lock (void **state)
 {
     (void) state;
-    for (int i = 0; i < 4 * WAYS; i++) {
+    for (int i = 0; i < 2 * WAYS; i++) {
         app_t app;
-        s_begin_for (&app, i / 4);
-        app.script.markers = i % 2;
+        s_begin_for (&app, i / 2);
         s_sql (&app, DEBIT);
         serve (false);
-        assert_int_equal (s_script (&app, i % 4 < 2 ? WORK_PREPARE : WORK_COMMIT_ONE_PHASE, false),
+        assert_int_equal (s_script (&app, i % 2 ? WORK_PREPARE : WORK_COMMIT_ONE_PHASE, false),
                           WORK_ROLLED_BACK);
         assert_int_equal (app.script.done.error.code, TXC_EBRANCH);
         assert_string_equal (app.script.done.error.sqlstate, "");
@@ -342,13 +338,12 @@ static void test_no_enlisted_branch_commits_where_the_agent_has_lost_its_lock (v
 static void test_a_reader_fails_on_a_server_without_the_agents_lock (void **state)
 {
     (void) state;
-    for (int i = 0; i < 8; i++) {
+    for (int i = 0; i < 4; i++) {
         app_t app;
-        s_begin_for (&app, i < 4 ? IN_TWO_TEXTS : IN_ONE_TEXT);
-        app.script.markers = i % 2;
+        s_begin_for (&app, i < 2 ? IN_TWO_TEXTS : IN_ONE_TEXT);
         s_sql (&app, "SET TRANSACTION READ ONLY; SELECT bal FROM acct");
         serve (false);
-        work_status_t status = s_script (&app, i % 4 < 2 ? WORK_PREPARE : WORK_COMMIT_ONE_PHASE, false);
+        work_status_t status = s_script (&app, i % 2 ? WORK_PREPARE : WORK_COMMIT_ONE_PHASE, false);
         serve (true);
         PQfinish (app.pg);
         assert_int_equal (status, WORK_ROLLED_BACK);
@@ -425,18 +420,15 @@ static void test_the_applications_own_end_of_its_branch_leaves_no_marker_and_is_
 static void test_the_applications_own_commit_is_told_also_with_the_longest_gid (void **state)
 {
     (void) state;
-    for (int markers = 0; markers < 2; markers++) {
-        app_t app;
-        s_connect (&app, true);
-        app.markers = markers;
-        app.gtrid = "txc-00000000000000aa.ffffffffffffffff.ffffffffffffffffp";
-        app.bqual = "a_name_with_thirty_one_letters_.ffffffffffffffff";
-        s_begin (&app);
-        s_sql (&app, DEBIT "; COMMIT AND CHAIN");
-        assert_int_equal (s_script (&app, WORK_ROLLBACK, false), WORK_HEURISTIC);
-        assert_int_equal (app.script.done.heur, HEUR_MIXED);
-        PQfinish (app.pg);
-    }
+    app_t app;
+    s_connect (&app, true);
+    app.gtrid = "txc-00000000000000aa.ffffffffffffffff.ffffffffffffffffp";
+    app.bqual = "a_name_with_thirty_one_letters_.ffffffffffffffff";
+    s_begin (&app);
+    s_sql (&app, DEBIT "; COMMIT AND CHAIN");
+    assert_int_equal (s_script (&app, WORK_ROLLBACK, false), WORK_HEURISTIC);
+    assert_int_equal (app.script.done.heur, HEUR_MIXED);
+    PQfinish (app.pg);
 }
 
 /* Pools reset a session between its transactions. */
@@ -468,20 +460,6 @@ static void test_a_branch_whose_mark_was_reset_is_known_by_its_lock (void **stat
         assert_string_equal (markers(), "committed");
         PQfinish (app.pg);
     }
-}
-
-static void test_a_branch_without_markers_whose_mark_was_reset_is_a_hazard (void **state)
-{
-    (void) state;
-    app_t app;
-    s_connect (&app, true);
-    app.markers = false;
-    s_begin (&app);
-    s_sql (&app, DEBIT "; RESET ALL");
-    assert_int_equal (s_prepare (&app), WORK_HEURISTIC);
-    assert_int_equal (app.script.done.heur, HEUR_HAZARD);
-    assert_balance ("1000");
-    PQfinish (app.pg);
 }
 
 /* The role has no privilege to mark.  Its name needs quotes. */
@@ -584,16 +562,14 @@ static void test_another_database_is_told_from_an_agent_that_is_away (void **sta
 {
     (void) state;
     install ("postgres", "postgres", "");
-    for (int i = 0; i < 4; i++) {
+    for (int i = 0; i < 2; i++) {
         app_t app;
         for (int installed = 0; installed < 2; installed++) {
-            s_connect_to (&app, "shop", installed ? "postgres" : "template1", i % 2);
-            app.markers = i < 2;
+            s_connect_to (&app, "shop", installed ? "postgres" : "template1", i);
             s_assert_refused (&app, TXC_EINVAL, "another database");
             PQfinish (app.pg);
         }
-        s_connect (&app, i % 2);
-        app.markers = i < 2;
+        s_connect (&app, i);
         for (int checked = 0; checked < 2; checked++) {
             serve (false);
             if (checked) { /* the cached check lets one branch begin, which cannot commit */
@@ -603,7 +579,7 @@ static void test_another_database_is_told_from_an_agent_that_is_away (void **sta
             s_assert_refused (&app, TXC_ENOTREADY, "does not serve");
             serve (true);
             s_debit (&app);
-            assert_status (settle (&app.id, false), app.markers ? TXC_RM_OK : TXC_RM_ABSENT);
+            assert_status (settle (&app.id, false), TXC_RM_OK);
         }
         PQfinish (app.pg);
     }
@@ -630,11 +606,11 @@ static void test_a_transaction_of_the_application_is_neither_taken_nor_ended (vo
     }
 }
 
-static void s_assert_settings_of_a_branch (bool markers)
+static void test_an_idle_session_outlives_its_transaction_by_ten_seconds (void **state)
 {
+    (void) state;
     app_t app;
     s_connect (&app, true);
-    app.markers = markers;
     s_begin (&app);
     assert_int_equal (strncmp (s_sql (&app, "SHOW application_name"), "txc:", 4), 0);
     assert_string_equal (s_sql (&app, "SHOW idle_in_transaction_session_timeout"), "70s");
@@ -652,20 +628,12 @@ static void s_assert_settings_of_a_branch (bool markers)
     PQfinish (app.pg);
 }
 
-static void test_an_idle_session_outlives_its_transaction_by_ten_seconds (void **state)
-{
-    (void) state;
-    s_assert_settings_of_a_branch (true);
-    s_assert_settings_of_a_branch (false);
-}
-
 static void test_the_beginning_takes_no_snapshot (void **state)
 {
     (void) state;
-    for (int i = 0; i < 4; i++) {
+    for (int i = 0; i < 2; i++) {
         app_t app;
-        s_connect (&app, i % 2);
-        app.markers = i < 2;
+        s_connect (&app, i);
         admin ("UPDATE acct SET bal = 1000", NULL);
         s_begin (&app);
         s_sql (&app, "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ");
@@ -866,20 +834,20 @@ static void test_the_statements_that_mark_raise_synchronous_commit_and_never_low
                  {"remote_write", "DEFAULT", "on"},
                  {"off", "remote_apply", "remote_apply"},
                  {"remote_apply", "off", "remote_apply"}};
-    for (size_t i = 0; i < 2 * sizeof cases / sizeof *cases; i++) {
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         char role[128];
-        snprintf (role, sizeof role, "shop options=--synchronous_commit=%s", cases[i / 2].of_role);
+        snprintf (role, sizeof role, "shop options=--synchronous_commit=%s", cases[i].of_role);
         app_t app;
         s_connect_to (&app, role, "bank", false);
-        pg_sql_branch_t branch = {.gid = "g:b", .key = {.mode = 'p'}, .lock = AGENT_LOCK, .markers = i % 2};
+        pg_sql_branch_t branch = {.gid = "g:b", .key = {.mode = 'p'}, .lock = AGENT_LOCK};
         branch.session_key = session_key_of (&branch.key);
         pg_sql_t begin = {0}, mark = {0};
         pg_sql_begin (&begin, &branch, &app.connection, 60000);
-        pg_sql_add (&mark, "SET LOCAL synchronous_commit = %s", cases[i / 2].of_branch);
+        pg_sql_add (&mark, "SET LOCAL synchronous_commit = %s", cases[i].of_branch);
         pg_sql_mark (&mark, &branch, PG_SQL_ALWAYS);
         for (int k = 0; k < begin.n + mark.n; k++)
             s_sql (&app, k < begin.n ? begin.statements[k] : mark.statements[k - begin.n]);
-        assert_string_equal (s_sql (&app, "SHOW synchronous_commit"), cases[i / 2].wanted);
+        assert_string_equal (s_sql (&app, "SHOW synchronous_commit"), cases[i].wanted);
         s_sql (&app, "ROLLBACK");
         PQfinish (app.pg);
     }
@@ -924,7 +892,6 @@ const struct CMUnitTest pgsql_enlisted_tests[] = {
     TEST (test_the_applications_own_commit_is_told_also_with_the_longest_gid),
     TEST (test_a_rollback_in_a_session_that_was_reset_is_no_hazard),
     TEST (test_a_branch_whose_mark_was_reset_is_known_by_its_lock),
-    TEST (test_a_branch_without_markers_whose_mark_was_reset_is_a_hazard),
     TEST (test_set_role_leaves_a_branch_with_a_marker_that_can_be_finished),
     TEST (test_the_functions_that_mark_use_nothing_from_the_callers_search_path),
     TEST (test_a_connection_that_the_agent_could_not_recover_is_not_enlisted),

@@ -133,7 +133,7 @@ static void test_the_sql_of_a_branch_cannot_insert_a_huge_marker (void **state)
 static void test_no_branch_commits_where_its_agent_has_lost_the_lock (void **state)
 {
     (void) state;
-    static const config_t settings[][2] = {{{"markers", "1"}}, {{"markers", "0"}}, {{"last_resource", "1"}}};
+    static const config_t settings[][2] = {{{"last_resource", "0"}}, {{"last_resource", "1"}}};
     for (size_t i = 0; i < 2 * sizeof settings / sizeof *settings; i++) {
         configure (settings[i / 2]);
         branch_t b;
@@ -147,20 +147,6 @@ static void test_no_branch_commits_where_its_agent_has_lost_the_lock (void **sta
         done (&b);
     }
     assert_balance ("1000");
-}
-
-static void test_without_markers_no_row_is_inserted (void **state)
-{
-    (void) state;
-    configure ((config_t[]){{"markers", "0"}, {NULL, NULL}});
-    branch_t b;
-    s_commit (&b);
-    begin (&b);
-    assert_status (run (&b, DEBIT), TXC_RM_OK);
-    assert_status (end (&b, TXC_RM_END_ONE_PHASE), TXC_RM_OK);
-    assert_balance ("995");
-    assert_string_equal (markers(), "");
-    done (&b);
 }
 
 static void test_a_marker_that_cannot_be_inserted_names_the_script (void **state)
@@ -428,7 +414,6 @@ const struct CMUnitTest pgsql_markers_tests[] = {
     TEST (test_the_sql_of_a_branch_cannot_keep_its_marker_out),
     TEST (test_the_sql_of_a_branch_cannot_insert_a_huge_marker),
     TEST (test_no_branch_commits_where_its_agent_has_lost_the_lock),
-    TEST (test_without_markers_no_row_is_inserted),
     TEST (test_a_marker_that_cannot_be_inserted_names_the_script),
     TEST (test_a_late_commit_cannot_follow_a_refusal),
     TEST (test_a_mere_question_leaves_no_row_and_stops_no_branch),

@@ -32,7 +32,6 @@ static void test_a_wrong_configuration_is_refused_with_its_key (void **state)
         {{{"fence_timeout", "5000"}}, "with its unit (ms, s, m or h) from 1ms to 10m"},
         {{{"takeover", "2s"}}, "from 3s to 24h"},
         {{{"fence_timeout", ""}}, "fence_timeout"},
-        {{{"last_resource", "1"}, {"markers", "0"}}, "markers = 1"},
         {{{"conninfo", "service=bank"}}, "recovery_user"},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
@@ -312,11 +311,11 @@ static void test_the_check_spares_the_agents_of_other_databases_and_resource_man
     }
 }
 
-static uint64_t s_identity (const char *database, const char *markers_key)
+static uint64_t s_identity (const char *database)
 {
     char conninfo[256];
     snprintf (conninfo, sizeof conninfo, "host=%s user=txagent dbname=%s", cluster(), database);
-    configure ((config_t[]){{"conninfo", conninfo}, {"markers", markers_key}, {NULL, NULL}});
+    configure ((config_t[]){{"conninfo", conninfo}, {NULL, NULL}});
     txc_rm_conn_t *conn = recovering();
     txc_rm_identity_t identity;
     txc_rm_error_t error;
@@ -329,15 +328,11 @@ static uint64_t s_identity (const char *database, const char *markers_key)
 static void test_each_database_has_an_identity_that_the_script_keeps (void **state)
 {
     (void) state;
-    uint64_t bank = s_identity ("bank", "1");
+    uint64_t bank = s_identity ("bank");
     install ("bank", "postgres", "");
     install ("postgres", "postgres", "");
-    assert_int_equal (s_identity ("bank", "1"), bank);
-    assert_int_not_equal (s_identity ("postgres", "1"), bank);
-    assert_int_not_equal (s_identity ("postgres", "0"), s_identity ("bank", "0"));
-    admin ("REVOKE EXECUTE ON FUNCTION pg_control_system FROM PUBLIC", NULL);
-    assert_int_equal (s_identity ("bank", "0"), s_identity ("bank", "0"));
-    admin ("GRANT EXECUTE ON FUNCTION pg_control_system TO PUBLIC", NULL);
+    assert_int_equal (s_identity ("bank"), bank);
+    assert_int_not_equal (s_identity ("postgres"), bank);
 }
 
 /* The administrator of a managed service may create roles, and owns the database. */

@@ -99,24 +99,6 @@ static void mariadb_begins_with_one_statement (void **state)
     s_over (&self, WORK_OK);
 }
 
-static void branch_without_markers_needs_the_agents_lock (void **state)
-{
-    (void) state;
-    script_t self = s_new (true);
-    self.markers = false;
-    s_run (&self, SCRIPT_BEGIN, false);
-    s_ok (&self, START);
-    s_served (&self, false);
-    s_ok (&self, END);
-    s_ok (&self, ROLLBACK);
-    s_over (&self, WORK_ERROR);
-    assert_int_equal (self.done.error.code, TXC_ENOTREADY);
-    s_run (&self, SCRIPT_BEGIN, false);
-    s_ok (&self, START);
-    s_served (&self, true);
-    s_over (&self, WORK_OK);
-}
-
 static void missing_procedure_is_told_from_a_wrong_server (void **state)
 {
     (void) state;
@@ -141,11 +123,6 @@ static void resource_manager_of_another_kind_is_refused_before_any_statement (vo
     s_over (&self, WORK_ERROR);
     assert_int_equal (self.done.error.code, TXC_EINVAL);
     assert_non_null (strstr (self.done.error.text, "no database of MariaDB or MySQL"));
-    self.markers = false; /* such a branch calls no procedure */
-    s_run (&self, SCRIPT_BEGIN, false);
-    s_ok (&self, START);
-    s_served (&self, true);
-    s_over (&self, WORK_OK);
 }
 
 static void database_that_moved_to_mysql_gets_single_statements (void **state)
@@ -416,7 +393,6 @@ int main (void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test (mariadb_begins_with_one_statement),
-        cmocka_unit_test (branch_without_markers_needs_the_agents_lock),
         cmocka_unit_test (missing_procedure_is_told_from_a_wrong_server),
         cmocka_unit_test (resource_manager_of_another_kind_is_refused_before_any_statement),
         cmocka_unit_test (database_that_moved_to_mysql_gets_single_statements),

@@ -95,17 +95,6 @@ static void a_lost_connection_leaves_the_outcome_open_only_after_commit_was_sent
     s_reply (&self, "; COMMIT", (txc_sql_reply_t){.sqlstate = "23505"});
     s_reply (&self, "ROLLBACK", s_lost);
     s_over (&self, WORK_LOST); /* an error that ends the session can have any SQLSTATE */
-    /* Without markers nobody could tell later, so the connection is tested first. */
-    self.markers = false;
-    script_start (&self, WORK_COMMIT_ONE_PHASE, false);
-    assert_string_not_equal (self.step.sqls[self.step.n_sqls - 1], "COMMIT");
-    s_reply (&self, "advisory", s_lost);
-    s_over (&self, WORK_ERROR);
-    script_start (&self, WORK_COMMIT_ONE_PHASE, false);
-    s_reply (&self, "advisory", s_wrote);
-    s_reply (&self, "COMMIT", s_lost);
-    s_over (&self, WORK_LOST);
-    assert_false (self.done.marked);
 }
 
 static void a_branch_that_is_gone_is_never_called_rolled_back (void **state)
@@ -226,30 +215,27 @@ static void the_name_of_a_session_holds_every_key (void **state)
 static void the_longest_names_fit_into_every_statement (void **state)
 {
     (void) state;
-    for (int markers = 0; markers < 2; markers++) {
-        script_t self = s_new();
-        uint64_t longest = UINT64_C (1) << 63;
-        self.key = (txc_rm_key_t){longest, longest, longest, longest, 'p'};
-        self.lock = longest;
-        self.left_ms = UINT32_MAX;
-        self.connection.isolation = TXC_ISOLATION_REPEATABLE_READ;
-        self.markers = markers;
-        memset (self.gtrid, 'g', GTRID_MAX);
-        memset (self.bqual, 'b', BQUAL_MAX);
-        txc_sql_reply_t begun = {.n_values = 1};
-        memset (begun.values[0], '\'', sizeof self.pg.role - 1);
-        script_start (&self, SCRIPT_BEGIN, false);
-        s_reply (&self, "pg_has_role",
-                 (txc_sql_reply_t){.n_values = PG_CHECK_VALUES,
-                                   .values = {"agent", "t", "f", "t", "app", "none", "f"}});
-        s_reply (&self, "BEGIN", begun);
-        s_over (&self, WORK_OK);
-        self.pg.habit = HABIT_WRITES;
-        script_start (&self, WORK_PREPARE, false);
-        s_reply (&self, "PREPARE TRANSACTION", (txc_sql_reply_t){.sqlstate = "40001"});
-        s_roll_back (&self, false);
-        s_over (&self, WORK_ROLLED_BACK);
-    }
+    script_t self = s_new();
+    uint64_t longest = UINT64_C (1) << 63;
+    self.key = (txc_rm_key_t){longest, longest, longest, longest, 'p'};
+    self.lock = longest;
+    self.left_ms = UINT32_MAX;
+    self.connection.isolation = TXC_ISOLATION_REPEATABLE_READ;
+    memset (self.gtrid, 'g', GTRID_MAX);
+    memset (self.bqual, 'b', BQUAL_MAX);
+    txc_sql_reply_t begun = {.n_values = 1};
+    memset (begun.values[0], '\'', sizeof self.pg.role - 1);
+    script_start (&self, SCRIPT_BEGIN, false);
+    s_reply (&self, "pg_has_role",
+             (txc_sql_reply_t){.n_values = PG_CHECK_VALUES,
+                               .values = {"agent", "t", "f", "t", "app", "none", "f"}});
+    s_reply (&self, "BEGIN", begun);
+    s_over (&self, WORK_OK);
+    self.pg.habit = HABIT_WRITES;
+    script_start (&self, WORK_PREPARE, false);
+    s_reply (&self, "PREPARE TRANSACTION", (txc_sql_reply_t){.sqlstate = "40001"});
+    s_roll_back (&self, false);
+    s_over (&self, WORK_ROLLED_BACK);
 }
 
 int main (void)

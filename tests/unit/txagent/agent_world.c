@@ -44,9 +44,9 @@ void world_open (world_t *self, world_config_t config)
         "agent\n    name = agent1\n    listen = tcp://127.0.0.1:*\n    insecure = 1\n    coordinator = %s\n"
         "    plugins = %s\n    heartbeat = 50ms\n    inquiry = 50ms\n    sweep = 50ms\n    scan = 200ms\n"
         "    terminate = 300ms\n    drain_timeout = 5s\n%s"
-        "rm\n    mem1\n        plugin = mem\n        file = %s/store\n        connections = 4\n%s",
+        "rm\n    mem1\n        plugin = %s\n        file = %s/store\n        connections = 4\n%s",
         net_endpoint (self->net, 0), TEST_PLUGINS "/mem/.libs", config.agent ? config.agent : "",
-        self->folder, config.rm ? config.rm : "");
+        config.plugin ? config.plugin : "mem", self->folder, config.rm ? config.rm : "");
     assert_int_equal (fclose (file), 0);
 }
 

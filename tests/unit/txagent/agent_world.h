@@ -48,6 +48,7 @@ typedef struct world {
 /* The variable parts of the agent's configuration. Each line must include indentation and a newline. */
 typedef struct world_config {
     const char *agent, *rm; /* further lines for these sections; NULL: none */
+    const char *plugin;     /* NULL: mem */
 } world_config_t;
 
 void world_open (world_t *self, world_config_t config);

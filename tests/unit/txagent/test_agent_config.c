@@ -119,13 +119,10 @@ static void test_markers_are_on_where_the_plugin_has_them (void **state)
     static served_list_t served;
     errinfo_t error;
     assert_int_equal (s_serve ("plugin = mem", &served, &error), TXC_OK);
-    assert_non_null (served.items[0].target.markers);
+    assert_non_null (served.items[0].target.plugin->markers);
     served_close (&served);
-    assert_int_equal (s_serve ("plugin = mem\n        markers = 0", &served, &error), TXC_OK);
-    assert_null (served.items[0].target.markers);
-    served_close (&served);
-    assert_int_equal (s_serve ("plugin = xa\n        markers = 1", &served, &error), TXC_ECONFIG);
-    assert_non_null (strstr (error.text, "has no commit markers"));
+    assert_int_equal (s_serve ("plugin = mem\n        markers = 0", &served, &error), TXC_ECONFIG);
+    assert_non_null (strstr (error.text, "can no longer be turned off"));
     assert_int_equal (s_serve ("plugin = mem\n        last_resource = 1", &served, &error), TXC_ECONFIG);
     assert_non_null (strstr (error.text, "cannot be a last resource"));
 }

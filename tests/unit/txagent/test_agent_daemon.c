@@ -394,7 +394,7 @@ static void test_a_database_without_markers_refuses_three_phase_commit (void **s
     (void) state;
     for (int markers = 0; markers < 2; markers++) {
         world_t w;
-        world_open (&w, (world_config_t){.rm = markers ? "" : "        markers = 0\n"});
+        world_open (&w, (world_config_t){.plugin = markers ? "mem" : "unmarked"});
         world_start (&w, NULL);
         assert_true (world_ready (&w));
         w.mode = MODE_3PC;

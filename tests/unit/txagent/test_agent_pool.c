@@ -42,7 +42,6 @@ static txc_rm_connection_t connection;
 static txc_rm_branch_t branches;
 static txc_rm_recovery_t recovery;
 
-static bool has_markers;
 static uint64_t lock; /* the one that the work items name */
 
 static int s_setup (void **state)
@@ -55,15 +54,14 @@ static int s_setup (void **state)
     plugin.connection = &connection;
     plugin.branch = &branches;
     plugin.recovery = &recovery;
-    has_markers = true;
     lock = 100;
     return 0;
 }
 
 static const char *s_value (void *arg, const char *key)
 {
-    (void) arg;
-    return strcmp (key, "markers") == 0 && !has_markers ? "0" : NULL;
+    (void) arg, (void) key;
+    return NULL;
 }
 
 static int s_run (fixture_t *f, work_op_t op, uint64_t branch);
@@ -75,7 +73,6 @@ static void s_open (fixture_t *f, uint32_t connections)
     assert_int_equal (connection.open ("mem1", s_value, NULL, &f->rm, &error), TXC_RM_OK);
     f->loop = loop_new();
     f->target = (target_t){.plugin = &plugin,
-                           .markers = has_markers ? plugin.markers : NULL,
                            .rm = f->rm,
                            .name = "mem1",
                            .instance = "agent1",
@@ -637,7 +634,7 @@ static void test_nothing_is_settled_until_the_lost_session_is_gone (void **state
 {
     (void) state;
     fixture_t f;
-    has_markers = false;
+    plugin.markers = NULL;
     connection.fence = s_fence_fails_once;
     s_open (&f, 1);
     assert_int_equal (s_run_sql (&f, 1, "set x 5", true), WORK_OK);

@@ -20,7 +20,7 @@ from enlisted import accounts
 pytestmark = pytest.mark.damages
 
 # Each of these resource managers has a database of its own for txcoord's procedures.
-SCHEMAS = {"unmarked": "unmarked", "backticks": "a`b``c %s", "longest": "ä" * 64, "accented": "bänk"}
+SCHEMAS = {"backticks": "a`b``c %s", "longest": "ä" * 64, "accented": "bänk"}
 
 
 def add_database(cluster, rm, schema):
@@ -32,7 +32,6 @@ def add_database(cluster, rm, schema):
         socket = "{cluster.mariadb.socket}"
         user = txagent
         database = "{schema}"
-        markers = {int(rm != "unmarked")}
 """
 
 
@@ -63,8 +62,7 @@ def run(connection, sql):
         return cursor.fetchone()
 
 
-@pytest.mark.parametrize("rm", ["bank_my", "unmarked"])
-def test_the_first_transaction_sees_the_writer_that_it_has_waited_for(cluster, client, rm):
+def test_the_first_transaction_sees_the_writer_that_it_has_waited_for(cluster, client):
     """In MySQL, the library's query of information_schema once fixed the snapshot before the program's first lock."""
     read, lock = "SELECT bal FROM acct WHERE id = 4", "SELECT bal FROM acct WHERE id = 3 FOR UPDATE"
     waiting = f"SELECT 1 FROM information_schema.PROCESSLIST WHERE INFO = '{lock}'"
@@ -77,7 +75,7 @@ def test_the_first_transaction_sees_the_writer_that_it_has_waited_for(cluster, c
         run(writer, "UPDATE acct SET bal = bal + 1 WHERE id IN (3, 4)")
         written = run(writer, read)
         with client.begin() as tx:
-            tx.enlist(rm, reader)
+            tx.enlist("bank_my", reader)
             committed = pool.submit(commit_when_awaited)
             run(reader, lock)
             committed.result()

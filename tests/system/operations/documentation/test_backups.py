@@ -195,7 +195,7 @@ def test_a_live_database_is_not_rolled_back_right_after_the_point(site):
         poll(cluster.postgres.prepared, 60, "the branch is prepared")
         site.do("point", "stop")
         site.refuses(PROCEDURES["roll-back"], 1, "is newer than the point")
-        # Without markers, no sweep tells.  But a dump, whose point has no positions, has no prepared branches.
+        # A dump, whose point has no positions, has no prepared branches.
         site.refuses("""jq '.slot = 1000000000 | del(.databases[].position)' "$POINT" | txagent --restored-to -""", 1,
                      "was not loaded from the dump")
         assert cluster.postgres.prepared() == 1
