@@ -27,7 +27,7 @@ pkgconfigdir = $(libdir)/pkgconfig
 pkgconfig_DATA =
 
 # Every program links these.
-program_libs = src/config/libconfig.la src/cli/libcli.la src/os/libos.la
+program_libs = src/status/libstatus.la src/config/libconfig.la src/cli/libcli.la src/os/libos.la
 
 include src/base/local.mk
 include src/os/local.mk
@@ -37,6 +37,7 @@ include src/core/local.mk
 include src/wire/local.mk
 include src/log/local.mk
 include src/net/local.mk
+include src/status/local.mk
 include src/daemon/local.mk
 include src/plugin/local.mk
 include src/txcoord/local.mk

@@ -107,6 +107,12 @@ static bool s_ends_branch (const char *sql)
     return false;
 }
 
+/* The server has one number for all options that prevent a statement. */
+static bool s_is_read_only (unsigned int number, const char *text)
+{
+    return number == S_OPTION_PREVENTS && strstr (text, "read-only");
+}
+
 /* Returns a better text for errors where the server's text does not say what to do.  A statement that ends a
  * branch waits only for locks on the whole server. */
 static const char *s_explain (unsigned int number, const char *text, const char *context)
@@ -118,7 +124,7 @@ static const char *s_explain (unsigned int number, const char *text, const char 
     if (number == MY_LOCK_WAIT_TIMEOUT)
         return "another session, probably a backup, locks the whole server (FLUSH TABLES WITH READ LOCK or "
                "BACKUP STAGE): let it end, or KILL it";
-    if (number == S_OPTION_PREVENTS && strstr (text, "read-only"))
+    if (s_is_read_only (number, text))
         return "the server is read-only: run SET GLOBAL read_only=0, or let the agent connect to the primary";
     return text;
 }
@@ -140,6 +146,10 @@ int my_take_error (txc_rm_conn_t *conn, unsigned int number, const char *sqlstat
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
     bool lost = number == 0 || s_is_lost (number);
     *error = (txc_rm_error_t){.code = lost ? TXC_ERMFAIL : TXC_ERM, .native = (int) number};
+    /* s_explain replaces the server's text, so the standard SQLSTATE must say that another try can succeed.
+     */
+    if (s_ends_branch (context) && s_is_read_only (number, text))
+        sqlstate = "25006";
     copy_text (error->sqlstate, sizeof error->sqlstate, sqlstate);
     snprintf (error->text, sizeof error->text, "%.*s%s%s", s_context_size (context), context,
               *context ? ": " : "", s_explain (number, text, context));

@@ -55,10 +55,10 @@
     " WHERE NOT " S_IS_OURS
 /* clang-format on */
 
-static void s_refuse_if (administrator_t *self, bool is_refused, const char *why)
+static void s_refuse_if (administrator_t *self, bool is_refused, int code, const char *why)
 {
     if (is_refused && !administrator_failed (self))
-        my_fail (self->error, TXC_RM_ERROR, TXC_ERM, "%s", why);
+        my_fail (self->error, TXC_RM_ERROR, code, "%s", why);
 }
 
 static bool s_finds (administrator_t *self, const char *table, const char *condition)
@@ -131,15 +131,15 @@ void administrator_require_new (administrator_t *self)
     bool is_set_up =
         administrator_ask (self, "SELECT COUNT(*) FROM information_schema.TABLES "
                                  "WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME = 'txcoord_branch'");
-    s_refuse_if (self, is_set_up || !is_alone, REMOVAL_IS_NEEDED);
+    s_refuse_if (self, is_set_up || !is_alone, TXC_ECONFLICT, REMOVAL_IS_NEEDED);
 }
 
 void administrator_remove (administrator_t *self)
 {
     bool has_agent = administrator_ask (self, "SELECT COUNT(*) > 0 FROM " MY_AGENTS " AND DB = DATABASE()");
-    s_refuse_if (self, s_has_branch (self), REMOVAL_HAS_BRANCH);
-    s_refuse_if (self, has_agent, REMOVAL_HAS_AGENT);
-    s_refuse_if (self, !self->request->force && s_has_evidence (self), REMOVAL_HAS_EVIDENCE);
+    s_refuse_if (self, s_has_branch (self), TXC_ENOTREADY, REMOVAL_HAS_BRANCH);
+    s_refuse_if (self, has_agent, TXC_ELOCKED, REMOVAL_HAS_AGENT);
+    s_refuse_if (self, !self->request->force && s_has_evidence (self), TXC_ERM, REMOVAL_HAS_EVIDENCE);
     s_remove_accounts (self);
     administrator_change (
         self, "DROP TABLE IF EXISTS txcoord_branch, txcoord_swept, txcoord_participant, txcoord_database");

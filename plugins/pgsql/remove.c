@@ -57,10 +57,10 @@ static const char s_revokes[] =
     " WHERE schema IS DISTINCT FROM 'txcoord' ORDER BY 1";
 /* clang-format on */
 
-static void s_refuse_if (administrator_t *self, bool is_refused, const char *why)
+static void s_refuse_if (administrator_t *self, bool is_refused, int code, const char *why)
 {
     if (is_refused && !administrator_failed (self))
-        pg_fail (self->error, TXC_RM_ERROR, TXC_ERM, "%s", why);
+        pg_fail (self->error, TXC_RM_ERROR, code, "%s", why);
 }
 
 /* The marker of a one-phase commit concerns no other database. */
@@ -127,18 +127,18 @@ void administrator_require_new (administrator_t *self)
                        NULL);
     bool is_set_up =
         administrator_ask (self, "SELECT EXISTS (SELECT FROM pg_namespace WHERE nspname = 'txcoord')", NULL);
-    s_refuse_if (self, is_set_up, REMOVAL_IS_NEEDED);
+    s_refuse_if (self, is_set_up, TXC_ECONFLICT, REMOVAL_IS_NEEDED);
 }
 
 /* An agent must read the identity before it serves the database, so the lock keeps a starting agent away. */
 void administrator_remove (administrator_t *self)
 {
-    s_refuse_if (self, administrator_ask (self, s_has_branch, NULL), REMOVAL_HAS_BRANCH);
+    s_refuse_if (self, administrator_ask (self, s_has_branch, NULL), TXC_ENOTREADY, REMOVAL_HAS_BRANCH);
     administrator_change (self, "SET LOCAL lock_timeout = '5s'");
     if (administrator_ask (self, "SELECT to_regclass('txcoord.identity') IS NOT NULL", NULL))
         administrator_change (self, "LOCK txcoord.identity");
-    s_refuse_if (self, administrator_ask (self, s_has_agent, NULL), REMOVAL_HAS_AGENT);
-    s_refuse_if (self, !self->request->force && s_has_evidence (self), REMOVAL_HAS_EVIDENCE);
+    s_refuse_if (self, administrator_ask (self, s_has_agent, NULL), TXC_ELOCKED, REMOVAL_HAS_AGENT);
+    s_refuse_if (self, !self->request->force && s_has_evidence (self), TXC_ERM, REMOVAL_HAS_EVIDENCE);
     PGresult *roles = administrator_query (self, "*inBBB", s_roles, 0, NULL);
     s_drop_objects (self);
     for (int row = 0; row < PQntuples (roles); row++)

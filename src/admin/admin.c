@@ -12,6 +12,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "net/calls.h"
+#include "status/status.h"
 
 enum {
     LOOK_MS = 20,     /* how often to check the handshakes of connections with keys */
@@ -219,6 +220,14 @@ static void s_set_silent (const s_asking_t *self, errinfo_t *error)
                keys ? ", and is there a key for it (TXCOORD_KEY)" : "");
 }
 
+static void s_set_network_error (const s_asking_t *self, errinfo_t *error)
+{
+    error_set (error, TXC_ECONN, "%s", net_last_error (self->net));
+    for (uint32_t i = 0; i < self->n; i++)
+        if (net_is_refused (self->net, self->places[i].route))
+            error_set (error, TXC_EPERM, "%s", net_last_error_of (self->net, self->places[i].route));
+}
+
 /* Asks one daemon after the other until one gives a final answer, and returns its place.  After the time-out,
  * returns the place of the last refusal, or NULL.  A silent daemon gets a share of the time before the next
  * one is asked, and its late answer still counts. */
@@ -239,7 +248,7 @@ static s_place_t *s_follow (s_asking_t *self, uint32_t timeout_ms, errinfo_t *er
         place = who ? s_next (self, who) : &self->places[(uint32_t) (place - self->places + 1) % self->n];
     }
     if (!refusal && *net_last_error (self->net))
-        error_set (error, TXC_ECONN, "%s", net_last_error (self->net));
+        s_set_network_error (self, error);
     else if (!refusal)
         s_set_silent (self, error);
     return refusal;
@@ -260,15 +269,38 @@ static int s_explain (const json_t *refusal, errinfo_t *error)
                       "\"txctl status\" shows which ones answer");
 }
 
-/* Turns an answer that says no into an error. */
-static int s_check (const json_t *answer, errinfo_t *error)
+/* In these answers, an absent field would be read as "nothing is lost" or "nothing is damaged".  The answer
+ * to "status" is not among them, because survey.c reads it, and reports such a field as a finding. */
+static int s_check_fields (const char *command, const json_t *answer, errinfo_t *error)
+{
+    static const struct {
+        const char *command;
+        fields_t (*fields) (void);
+    } tables[] = {{"agents", status_directory_fields},
+                  {"lost", status_losses_fields},
+                  {"repaired", status_losses_fields}};
+    region_t region = {0};
+    const char *wrong;
+    int rc = TXC_OK;
+    for (size_t i = 0; i < sizeof tables / sizeof *tables; i++)
+        if (strcmp (command, tables[i].command) == 0 &&
+            !fields_read (tables[i].fields(), answer, &region, &wrong))
+            rc = error_set (error, TXC_EPROTO,
+                            "the answer has no valid field \"%s\": use the tools of the daemon's version",
+                            wrong);
+    region_clear (&region);
+    return rc;
+}
+
+/* Turns an answer that says no, or is incomplete, into an error. */
+static int s_check (const json_t *request, const json_t *answer, errinfo_t *error)
 {
     if (!json_is_object (answer))
         return error_set (error, TXC_EPROTO,
                           "the answer is not valid: the endpoint belongs to another program, or to another "
                           "version of txcoord");
     if (admin_bool (answer, "ok"))
-        return TXC_OK;
+        return s_check_fields (admin_text (request, "command"), answer, error);
     const char *text = admin_text (answer, "error");
     int code = (int) admin_int (answer, "code");
     return error_set (error, code < 0 ? code : TXC_EINVAL, "%s",
@@ -291,7 +323,7 @@ json_t *admin_ask (const char *endpoints, const json_t *request, uint32_t timeou
     s_place_t *place = rc == TXC_OK ? s_follow (asking, timeout_ms, error) : NULL;
     if (place && s_is_elsewhere (place->answer))
         s_explain (place->answer, error);
-    else if (place && s_check (place->answer, error) == TXC_OK)
+    else if (place && s_check (request, place->answer, error) == TXC_OK)
         answer = json_incref (place->answer);
     s_end (asking);
     return answer;

@@ -9,10 +9,10 @@
 
 /* Asks the daemons at endpoints (separated by commas) until one answers, and follows a redirection to the
  * leader, all within timeout_ms.  The caller owns the answer.  On failure, returns NULL and sets *error:
- * TXC_ECONFIG for an invalid endpoint; TXC_ECONN if no daemon answered; TXC_ENOTLEADER or TXC_ENOTREADY if no
- * leader is ready; TXC_EPROTO if the answer is not JSON; or the daemon's own code if the answer lacks
- * "ok":true.  A request without an answer is sent again only if it has a "request_id", because otherwise
- * the command could run twice. */
+ * TXC_ECONFIG for an invalid endpoint; TXC_ECONN if no daemon answered; TXC_EPERM if a keyring lacks our key;
+ * TXC_ENOTLEADER or TXC_ENOTREADY if no leader is ready; TXC_EPROTO if the answer is not JSON, or lacks a
+ * field; or the daemon's own code if the answer lacks "ok":true.  A request without an answer is sent again
+ * only if it has a "request_id", because otherwise the command could run twice. */
 json_t *admin_ask (const char *endpoints, const json_t *request, uint32_t timeout_ms, errinfo_t *error);
 
 /* Sends the request to the "endpoint" of every element of list at the same time, to at most AGENTS_MAX.

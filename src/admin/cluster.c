@@ -11,6 +11,7 @@
 
 #include "os/system.h"
 #include "admin/admin.h"
+#include "status/status.h"
 
 enum {
     OTHERS_MS = 1000 /* the longest wait for agents and other replicas */
@@ -39,48 +40,52 @@ bool cluster_wait (const cluster_t *self, uint64_t since_ms)
 
 /* --- keys --------------------------------------------------------------------- */
 
-static bool s_has_key (void)
+bool cluster_may_lack_key (const char *endpoint)
 {
     const char *key = getenv ("TXCOORD_KEY");
-    return key && *key;
+    return strncmp (endpoint, "tcp:", 4) == 0 && !(key && *key);
 }
 
 const char *cluster_key_hint (const char *endpoint)
 {
-    return strncmp (endpoint, "tcp:", 4) != 0 || s_has_key() ? ""
-                                                             : " (if it uses keys, set TXCOORD_KEY to yours)";
+    return cluster_may_lack_key (endpoint) ? " (if it uses keys, set TXCOORD_KEY to yours)" : "";
 }
 
-/* A daemon that uses keys is silent to a program without a key.  Such silence says nothing about the group.
- */
-static const char *s_lacks_key (const json_t *status, const errinfo_t *error)
+/* --- resource managers -------------------------------------------------------- */
+
+const json_t *cluster_find_rm (const json_t *answer, const char *rm)
 {
-    if (s_has_key())
-        return NULL;
-    const char *keyring = admin_text (status, "keyring");
-    if (*keyring && strncmp (keyring, "none", 4) != 0)
-        return "the cluster uses keys, and TXCOORD_KEY is not set";
-    if (!*keyring && error && strstr (error->text, "tcp://"))
-        return "TXCOORD_KEY is not set, and the coordinator is silent: it needs a key, or it does not run";
+    size_t index;
+    json_t *one;
+    json_array_foreach (admin_list (answer, "rms"), index, one)
+    {
+        if (strcmp (admin_text (one, "rm"), rm) == 0)
+            return one;
+    }
     return NULL;
 }
 
-const char *cluster_key_problem (const json_t *status, const errinfo_t *error)
+/* True if "rms" names this agent as the one that serves a resource manager. */
+static bool s_agent_serves (const json_t *answer, const char *agent)
 {
-    if (error &&
-        (error->code == TXC_EPERM || error->code == TXC_ECONFIG || strstr (error->text, " refuses the key ")))
-        return error->text;
     size_t index;
-    json_t *replica;
-    bool is_any_unheard = error && !status;
-    json_array_foreach (admin_list (status, "replicas"), index, replica)
+    json_t *rm;
+    json_array_foreach (admin_list (answer, "rms"), index, rm)
     {
-        if (*admin_text (replica, "error"))
-            return admin_text (replica, "error");
-        is_any_unheard |= !json_object_get (replica, "applied_slot") &&
-                          *cluster_key_hint (admin_text (replica, "endpoint"));
+        if (strcmp (admin_text (rm, "agent"), agent) == 0)
+            return true;
     }
-    return is_any_unheard ? s_lacks_key (status, error) : NULL;
+    return false;
+}
+
+const char *cluster_restored_point (const json_t *rm)
+{
+    return admin_text (json_object_get (rm, "restore"), "point");
+}
+
+bool cluster_has_rm_state (const json_t *rm, rm_state_t rm_state)
+{
+    return strcmp (admin_text (rm, "rm_state"), rm_state_names[rm_state]) == 0;
 }
 
 /* --- choosing ----------------------------------------------------------------- */
@@ -218,7 +223,7 @@ static void s_add_answers (s_found_t *self, const json_t *agents, const json_t *
     json_array_foreach (answers, index, answer)
     {
         json_t *agent = json_array_get (agents, index);
-        if (json_is_null (answer) && cluster_agent_serves (self->known, admin_text (agent, "agent")))
+        if (json_is_null (answer) && s_agent_serves (self->known, admin_text (agent, "agent")))
             json_array_append (self->silent, agent);
         s_add_branches (self, agent, answer);
         s_add_unserved (self, agent, answer);
@@ -254,7 +259,7 @@ static void s_add_rm_states (s_found_t *self)
     {
         if (*admin_text (rm, "objection"))
             json_array_append (self->rejected, rm);
-        if (!cluster_has_rm_state (rm, "checking"))
+        if (!cluster_has_rm_state (rm, RM_STATE_CHECKING))
             continue;
         if (s_is_listed (self->unserved, "rm", rm) || s_is_listed (self->silent, "agent", rm))
             continue;

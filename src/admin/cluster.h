@@ -33,10 +33,8 @@ json_t *cluster_ask (const cluster_t *self, const char *command, const char *gtr
  * else "". */
 const char *cluster_key_hint (const char *endpoint);
 
-/* Says why this program's key, or the lack of one, keeps it from asking the replicas.  status: the answer to
- * "status", or NULL.  error: of a request that has failed, or NULL.  Returns NULL if the key is not the
- * cause; otherwise a text that is valid as long as the arguments are. */
-const char *cluster_key_problem (const json_t *status, const errinfo_t *error);
+/* True if this program has no key, and a daemon at this endpoint may demand one. */
+bool cluster_may_lack_key (const char *endpoint);
 
 typedef enum cluster_which {
     CLUSTER_IN_DOUBT, /* branches that have voted, or are being ended, and wait */
@@ -76,52 +74,14 @@ int cluster_add_clients (const cluster_t *self, json_t *list, errinfo_t *error);
 /* Adds "waits" (the waits for locks), "unable" (resource managers that cannot list waits), and "silent". */
 int cluster_add_waits (const cluster_t *self, json_t *answer, errinfo_t *error);
 
-/* Asks every replica for its status, and adds the results to `status` as "replicas".  The lists of resource
- * managers and agents are replaced with the leader's, which are the current ones. */
-void cluster_add_replicas (const cluster_t *self, json_t *status);
-
-/* Like cluster_add_replicas, for a caller that has the answer of each of these members already. */
-void cluster_set_replicas (json_t *status, const json_t *members, const json_t *answers);
-
-/* Returns the number of the leader, or 0.  A follower's opinion counts only if the others were not asked. */
-long long cluster_leader (const json_t *status);
-
-/* Returns how many entries of the list "replicas" have told their state. */
-size_t cluster_count_answers (const json_t *replicas);
-
-/* Copies the facts that only the agent has from its entry `own`, which may be NULL, to the leader's entry. */
-void cluster_set_agent_view (json_t *rm, const json_t *own);
-
-/* Does for one resource manager what cluster_add_warnings does, with this answer of its agent, or null. */
-void cluster_set_agent_answer (json_t *rm, const json_t *answer);
-
-/* Asks the agents of the resource managers in "rms" that are up.  Adds to each of these the "keyring" of its
- * agent, "n_lost", "n_unsure", and its "warnings".  If the agent does not tell them, "warnings" says so, and
- * "refusal" has the agent's reason, if it gave one. */
-void cluster_add_warnings (const cluster_t *self, const json_t *status);
-
-/* Asks the daemons in status, after cluster_add_replicas, about the last ten minutes.  Needs no leader. Adds:
- *   "activity"   {"now_ms", "step_ms", "latency_bounds_ms", "steps": [{"time_ms", "commits", "rollbacks",
- *                "latency_sum_ms", "latencies"}]}, oldest first, from the earliest time that a replica knows
- *   "rollbacks"  the newest ones, first to last: [{"gtrid", "time_ms", "label", "reason", "rm", "sqlstate"}]
- */
-void cluster_add_activity (const cluster_t *self, const json_t *status, json_t *answer);
-
 /* Returns the element of "rms" with this name, or NULL. */
 const json_t *cluster_find_rm (const json_t *answer, const char *rm);
-
-/* True if "rms" names this agent as the one that serves a resource manager. */
-bool cluster_agent_serves (const json_t *answer, const char *agent);
 
 /* Returns the time of the point to which this database was restored, by its agent's answer; "": there is no
  * such restore, or an operator has acknowledged it. */
 const char *cluster_restored_point (const json_t *rm);
 
-/* True if the element of "rms" has this rm_state: "standby", "checking", "accepted", "questioned", "blocked"
- * or "rejected". */
-bool cluster_has_rm_state (const json_t *rm, const char *rm_state);
-
-/* Adds "state" to each resource manager in "rms": a word or a sentence for operators. */
-void cluster_explain_rms (const json_t *answer);
+/* True if the element of "rms" has this rm_state. */
+bool cluster_has_rm_state (const json_t *rm, rm_state_t rm_state);
 
 #endif

@@ -19,12 +19,14 @@
 #ifndef ADMIN_HEALTH_H
 #define ADMIN_HEALTH_H
 
-#include <jansson.h>
+#include "admin/survey.h"
 
 /* The fixed part of a finding.  The word NAME in the remedy or a command stands for the subject's last word.
  */
 typedef struct finding_kind {
-    const char *check, *result, *consequence, *remedy;
+    const char *check;
+    status_result_t result;
+    const char *consequence, *remedy;
     const char *commands[3];
 } finding_kind_t;
 
@@ -32,12 +34,14 @@ typedef struct finding_kind {
 void health_add (json_t *findings, const finding_kind_t *kind, const char *subject, const char *format, ...)
     __attribute__ ((format (printf, 4, 5)));
 
-/* Returns the findings in the status of a replica or an agent; the list is the caller's.  The status has been
- * through cluster_explain_rms.  The answers of other daemons count if cluster_add_replicas and
- * cluster_add_warnings have added them. */
-json_t *health_judge (const json_t *status);
+/* Returns all findings in the survey; the list is the caller's.  The cluster is healthy if it is empty. */
+json_t *health_judge (const survey_t *survey);
 
-/* Appends the findings about the agent itself that its status shows.  A replica's status has none. */
-void health_judge_agent (json_t *findings, const json_t *status);
+/* The same without the plugins' checks of the databases, and without the agents that could not be asked for
+ * them.  The doctor has these checks done anew. */
+json_t *health_judge_without_checks (const survey_t *survey);
+
+/* Appends the findings about an agent itself, which must have REPLY_STATUS. */
+void health_judge_agent (json_t *findings, const survey_daemon_t *agent);
 
 #endif

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "daemon/any_text.h"
+#include "status/any_text.h"
 
 typedef struct step {
     uint64_t time_ms; /* at which the step begins */

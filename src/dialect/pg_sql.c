@@ -167,12 +167,9 @@ pg_sql_failure_t pg_sql_failure (const char *sqlstate, const char *text)
         const char *sqlstate, *text;
         pg_sql_failure_t failure;
     } known[] = {
-        {"22P02", PG_SQL_NOT_BRANCH, PG_SQL_IS_NOT_BRANCH},
-        {"22P02", PG_SQL_NOT_SERVED, PG_SQL_IS_NOT_SERVED},
-        {"TXC01", "", PG_SQL_IS_NOT_SERVED},
-        {"TXC02", "", PG_SQL_IS_READ_ONLY},
-        {"TXC03", "", PG_SQL_IS_NOT_BRANCH},
-        {"23505", "txcoord_marker", PG_SQL_IS_REFUSED},
+        {"22P02", "TXC03", PG_SQL_IS_NOT_BRANCH}, /* from PG_SQL_RAISE */
+        {"TXC01", "", PG_SQL_IS_NOT_SERVED},      {"TXC02", "", PG_SQL_IS_READ_ONLY},
+        {"TXC03", "", PG_SQL_IS_NOT_BRANCH},      {"23505", "txcoord_marker", PG_SQL_IS_REFUSED},
         {"3F000", "", PG_SQL_IS_NOT_SET_UP}, /* no such schema */
         {"42P01", "", PG_SQL_IS_NOT_SET_UP}, /* no such table */
         {"42883", "", PG_SQL_IS_NOT_SET_UP}, /* no such function */

@@ -41,9 +41,9 @@
 #define PG_SQL_REFUSED_TEXT                                                                                  \
     "the commit came too late, after the agent had ruled it out: run the transaction again"
 
-/* Fails with this text.  Plain SQL cannot raise an error, but a cast can.  concat delays it until it is run.
- */
-#define PG_SQL_RAISE(text) "pg_catalog.concat('" text "')::pg_catalog.bool"
+/* Fails with this text.  Plain SQL cannot raise an error, but a cast can; concat delays the cast until it is
+ * run. The error has the SQLSTATE of a wrong cast, so the intended one is a part of the text. */
+#define PG_SQL_RAISE(sqlstate, text) "pg_catalog.concat('" sqlstate " " text "')::pg_catalog.bool"
 
 /* True if the transaction has written.  READ ONLY proves nothing, since it can be declared after a write. */
 #define PG_SQL_WROTE "pg_catalog.pg_current_xact_id_if_assigned() IS NOT NULL"
@@ -68,7 +68,7 @@
     " AND l.mode OPERATOR(pg_catalog.=) 'RowExclusiveLock')"
 
 #define PG_SQL_GUARDED(is_branch, value)                                                                     \
-    "CASE WHEN " is_branch " THEN " value " ELSE " PG_SQL_RAISE (PG_SQL_NOT_BRANCH) " END"
+    "CASE WHEN " is_branch " THEN " value " ELSE " PG_SQL_RAISE ("TXC03", PG_SQL_NOT_BRANCH) " END"
 
 /* The test for a branch that the agent executes.  The role is a part of it, because only the role that has
  * prepared a branch can finish it. */

@@ -22,13 +22,27 @@ static int s_sqlstate_is_retryable (const char *sqlstate)
     return strncmp (sqlstate, "08", 2) == 0 && strcmp (sqlstate, "08P01") != 0;
 }
 
-/* MariaDB and MySQL: lock time-out, deadlock, record changed since last read, too many connections, server
- * shutdown, session killed, no server at the socket or the address, server gone, connection lost; an XA
- * branch that the server rolled back for no reason that it tells, a time-out, a deadlock. */
+/* The error numbers of MariaDB and MySQL.  The library is built without their headers. */
+enum { ER_OPTION_PREVENTS_STATEMENT = 1290, ER_READ_ONLY_MODE = 1836 };
+
 static int s_native_is_retryable (int native)
 {
-    static const int list[] = {1205, 1213, 1020, 1040, 1053, 1927, 2002,
-                               2003, 2006, 2013, 2055, 1402, 1613, 1614};
+    static const int list[] = {
+        1020, /* ER_CHECKREAD: the row has changed since it was read */
+        1040, /* ER_CON_COUNT_ERROR: too many connections */
+        1053, /* ER_SERVER_SHUTDOWN */
+        1205, /* ER_LOCK_WAIT_TIMEOUT */
+        1213, /* ER_LOCK_DEADLOCK */
+        1402, /* ER_XA_RBROLLBACK: the server has rolled the branch back */
+        1613, /* ER_XA_RBTIMEOUT */
+        1614, /* ER_XA_RBDEADLOCK */
+        1927, /* ER_CONNECTION_KILLED */
+        2002, /* CR_CONNECTION_ERROR: no server at the socket */
+        2003, /* CR_CONN_HOST_ERROR: no server at the address */
+        2006, /* CR_SERVER_GONE_ERROR */
+        2013, /* CR_SERVER_LOST */
+        2055, /* CR_SERVER_LOST_EXTENDED */
+    };
     for (size_t i = 0; i < sizeof list / sizeof *list; i++)
         if (native == list[i])
             return 1;
@@ -45,8 +59,9 @@ static int s_says (const txc_error_info_t *error, const char *words)
  * target_session_attrs finds only standbys. */
 static int s_is_read_only (const txc_error_info_t *error)
 {
-    int is_refused_by_option = error->native == 1290 && s_says (error, "read-only");
-    return error->native == 1836 || is_refused_by_option || s_says (error, "failed: session is read-only");
+    int is_refused_by_option = error->native == ER_OPTION_PREVENTS_STATEMENT && s_says (error, "read-only");
+    return error->native == ER_READ_ONLY_MODE || is_refused_by_option ||
+           s_says (error, "failed: session is read-only");
 }
 
 /* PostgreSQL: true if a table has changed since the driver prepared the statement.  The driver prepares it

@@ -490,7 +490,7 @@ static void s_tell_changes (agentd_t *self)
     if (up == self->n_up)
         return;
     self->n_up = up;
-    report_line (REPORT_INFO, NULL, "serving %u of %u resource managers", up, self->served.n);
+    report_line (REPORT_NOTICE, NULL, "serving %u of %u resource managers", up, self->served.n);
     notify ("STATUS=serving %u of %u resource managers", up, self->served.n);
 }
 

@@ -15,8 +15,9 @@
 #include "base/mem.h"
 #include "daemon/report.h"
 #include "os/system.h"
-#include "daemon/any_text.h"
+#include "status/any_text.h"
 #include "net/roles.h"
+#include "status/status.h"
 
 /* These limits bound the size of an answer, and the time to read a request. */
 enum { LISTED_MAX = 20000, REQUEST_MAX = 4096 };
@@ -77,35 +78,40 @@ static bool s_is_accepted (const agentd_t *self, const served_t *rm, const findi
     return false;
 }
 
-static json_t *s_finding (const agentd_t *self, const served_t *rm, const finding_t *finding)
+static status_finding_t s_finding (const agentd_t *self, const served_t *rm, const finding_t *finding)
 {
-    static const char *const results[] = {[TXC_RM_FINE] = "ok",
-                                          [TXC_RM_NOTE] = "note",
-                                          [TXC_RM_WARNING] = "warning",
-                                          [TXC_RM_RISK] = "failed",
-                                          [TXC_RM_FAILURE] = "failed"};
-    return json_pack ("{s:o, s:s, s:o, s:o, s:o}", "check", any_text (finding->check), "result",
-                      s_is_accepted (self, rm, finding) ? "accepted" : results[finding->result], "text",
-                      any_text (finding->text), "consequence", any_text (finding->consequence), "remedy",
-                      any_text (finding->remedy));
+    static const status_result_t results[] = {[TXC_RM_FINE] = RESULT_OK,
+                                              [TXC_RM_NOTE] = RESULT_NOTE,
+                                              [TXC_RM_WARNING] = RESULT_WARNING,
+                                              [TXC_RM_RISK] = RESULT_FAILED,
+                                              [TXC_RM_FAILURE] = RESULT_FAILED};
+    return (status_finding_t){.check = finding->check,
+                              .result = s_is_accepted (self, rm, finding) ? RESULT_ACCEPTED
+                                                                          : results[finding->result],
+                              .text = finding->text,
+                              .consequence = finding->consequence,
+                              .remedy = finding->remedy};
 }
 
 /* Lists the findings whose result is at least this bad.  If failover is not NULL, it gets the sentence that
  * says what a failover can lose. */
-static json_t *s_findings (const agentd_t *self, const served_t *rm, txc_rm_result_t least,
-                           const char **failover)
+static status_finding_list_t s_findings (const agentd_t *self, const served_t *rm, txc_rm_result_t least,
+                                         const char **failover, region_t *region)
 {
-    json_t *list = json_array();
     const buffer_t *scopes = pool_findings (rm->pool)->findings;
+    size_t n_all = 0, n = 0;
+    for (int scope = 0; scope < SCOPES; scope++)
+        n_all += ARRAY_COUNT (finding_t, scopes[scope]);
+    status_finding_t *items = region_alloc (region, n_all, sizeof *items);
     for (int scope = 0; scope < SCOPES; scope++)
         for (uint32_t i = 0; i < ARRAY_COUNT (finding_t, scopes[scope]); i++) {
             const finding_t *finding = &ARRAY_OF (finding_t, scopes[scope])[i];
             if (finding->result >= least)
-                json_array_append_new (list, s_finding (self, rm, finding));
+                items[n++] = s_finding (self, rm, finding);
             if (failover && finding->failover[0])
                 *failover = finding->failover;
         }
-    return list;
+    return (status_finding_list_t){items, n};
 }
 
 /* Adds a note for each name in `accept` that no finding has, because the name may be misspelt. */
@@ -147,7 +153,10 @@ static json_t *s_examine (agentd_t *self, const request_t *request)
         bool is_old = rm->target.plugin->connection->examine &&
                       (seen->began_ms == 0 || clock_ms() - seen->began_ms > within_ms);
         const char *failover = "";
-        json_t *findings = s_findings (self, rm, TXC_RM_FINE, &failover);
+        region_t region = {0};
+        status_finding_list_t list = s_findings (self, rm, TXC_RM_FINE, &failover, &region);
+        json_t *findings = fields_write_list (status_finding_fields(), list.items, list.n);
+        region_clear (&region);
         s_note_unused_accepts (self, rm, findings);
         json_array_append_new (rms, json_pack ("{s:s, s:b, s:o, s:o, s:o}", "rm", rm->target.name, "looking",
                                                is_old, "error", any_text (seen->error), "findings", findings,
@@ -160,39 +169,32 @@ static json_t *s_examine (agentd_t *self, const request_t *request)
 
 /* --- status ------------------------------------------------------------------------ */
 
-static json_t *s_time (uint64_t seconds)
+static const char *s_time (uint64_t seconds, region_t *region)
 {
     char text[40] = "";
     struct tm parts;
     if (gmtime_r (&(time_t){(time_t) seconds}, &parts))
         strftime (text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", &parts);
-    return json_string (text);
+    return region_text (region, text);
 }
 
-static json_t *s_restore (const marker_t *note)
+static const status_restore_t *s_restore (const marker_t *note, region_t *region)
 {
-    return note->kind ? json_pack ("{s:o, s:o}", "point", s_time (note->n), "time", s_time (note->token))
-                      : json_null();
+    if (!note->kind)
+        return NULL;
+    status_restore_t *restore = region_alloc (region, 1, sizeof *restore);
+    *restore = (status_restore_t){.point = s_time (note->n, region), .time = s_time (note->token, region)};
+    return restore;
 }
 
-/* Returns what "status" and "lost" both say about a database. */
-static json_t *s_database (const served_t *rm, const database_view_t *view)
+static const status_forged_t *s_forged (const suspect_t *suspect, region_t *region)
 {
-    return json_pack ("{s:s, s:b, s:b, s:s, s:o, s:b, s:I, s:I, s:I, s:I, s:o}", "rm", rm->target.name,
-                      "markers", rm->target.plugin->markers != NULL, "attached", view->attached, "rm_state",
-                      rm_state_name ((rm_state_t) view->rm_state), "last_error", any_text (view->last_error),
-                      "gap", view->cursor.gap, "swept_slot", (json_int_t) view->cursor.slot, "n_lost",
-                      (json_int_t) watch_count (view->lost, MARKER_LOST), "n_unsure",
-                      (json_int_t) watch_count (view->lost, MARKER_UNSURE), "n_unlogged",
-                      (json_int_t) markers_count (view->unlogged), "restore", s_restore (&view->restore));
-}
-
-/* Adds the members of `more` to the object, and releases `more`.  Returns the object. */
-static json_t *s_merge (json_t *object, json_t *more)
-{
-    json_object_update (object, more);
-    json_decref (more);
-    return object;
+    if (!suspect)
+        return NULL;
+    status_forged_t *forged = region_alloc (region, 1, sizeof *forged);
+    *forged =
+        (status_forged_t){.gtrid = region_gtrid (region, &suspect->found.gtrid), .remedy = suspect->remedy};
+    return forged;
 }
 
 typedef struct stuck {
@@ -214,18 +216,19 @@ static bool s_count_stuck (void *arg, const branch_view_t *view)
     return true;
 }
 
-/* Returns an object with a gtrid for each other name under which this cluster has branches prepared here. */
-static json_t *s_other_names (const watch_t *watch)
+static field_pairs_t s_other_names (const watch_t *watch, region_t *region)
 {
-    json_t *names = json_object();
     const listed_t *branches = ARRAY_OF (listed_t, watch->others);
-    for (uint32_t i = 0; i < ARRAY_COUNT (listed_t, watch->others); i++)
-        json_object_set_new (names, branches[i].rm, s_gtrid (&branches[i].found.gtrid));
-    return names;
+    size_t n = ARRAY_COUNT (listed_t, watch->others);
+    field_pair_t *items = region_alloc (region, n, sizeof *items);
+    for (size_t i = 0; i < n; i++)
+        items[i] = (field_pair_t){branches[i].rm, region_gtrid (region, &branches[i].found.gtrid)};
+    return (field_pairs_t){items, n};
 }
 
-/* looks: check the rights of the accounts.  "looking" then tells the caller to ask again. */
-static json_t *s_rm (agentd_t *self, uint32_t index, uint64_t incarnation, bool looks)
+/* looks: check the rights of the accounts. */
+static status_database_t s_database (agentd_t *self, uint32_t index, uint64_t incarnation, bool looks,
+                                     region_t *region)
 {
     const served_t *rm = &self->served.items[index];
     pool_status_t pool;
@@ -234,90 +237,110 @@ static json_t *s_rm (agentd_t *self, uint32_t index, uint64_t incarnation, bool 
     pool_status (rm->pool, &pool);
     agent_database (self->agent, index, &view);
     agent_each (self->agent, s_count_stuck, &stuck);
-    json_t *answer = s_merge (
-        s_database (rm, &view),
-        json_pack ("{s:s, s:s, s:o, s:b, s:i, s:i, s:i, s:i, s:i, s:i, s:o, s:o}", "plugin",
-                   rm->module.plugin->name, "agent", self->name, "incarnation", s_hex (incarnation), "up",
-                   agent_rm_is_up (self->agent, index), "connections", (int) pool.connections, "pinned",
-                   (int) pool.pinned, "waiting", (int) pool.waiting, "lost", (int) pool.lost, "max_branches",
-                   (int) rm->max_branches, "foreign", (int) ARRAY_COUNT (listed_t, rm->watch.foreign),
-                   "connection_error", any_text (pool.last_error), "warnings",
-                   view.attached ? s_findings (self, rm, TXC_RM_WARNING, NULL) : json_array()));
-    const suspect_t *forged = rm->watch.forged;
-    if (forged)
-        json_object_set_new (answer, "forged",
-                             json_pack ("{s:o, s:o}", "gtrid", s_gtrid (&forged->found.gtrid), "remedy",
-                                        any_text (forged->remedy)));
-    bool is_looking = looks && view.attached && pool_examine_rights (rm->pool);
-    return s_merge (answer, json_pack ("{s:i, s:o, s:o, s:b}", "n_stuck", (int) stuck.count, "oldest_stuck",
-                                       s_gtrid (&stuck.oldest), "other_names", s_other_names (&rm->watch),
-                                       "looking", is_looking));
+    status_database_t database = {.rm = rm->target.name,
+                                  .markers = rm->target.plugin->markers != NULL,
+                                  .attached = view.attached,
+                                  .locked_out = view.locked_out,
+                                  .rm_state = view.rm_state,
+                                  .last_error = region_text (region, view.last_error),
+                                  .gap = view.cursor.gap,
+                                  .swept_slot = view.cursor.slot,
+                                  .n_lost = watch_count (view.lost, MARKER_LOST),
+                                  .n_unsure = watch_count (view.lost, MARKER_UNSURE),
+                                  .n_unlogged = markers_count (view.unlogged),
+                                  .restore = s_restore (&view.restore, region),
+                                  .plugin = rm->module.plugin->name,
+                                  .agent = self->name,
+                                  .incarnation = incarnation,
+                                  .up = agent_rm_is_up (self->agent, index),
+                                  .connections = pool.connections,
+                                  .pinned = pool.pinned,
+                                  .waiting = pool.waiting,
+                                  .lost = pool.lost,
+                                  .max_branches = rm->max_branches,
+                                  .foreign = ARRAY_COUNT (listed_t, rm->watch.foreign),
+                                  .connection_error = region_text (region, pool.last_error),
+                                  .forged = s_forged (rm->watch.forged, region),
+                                  .n_stuck = stuck.count,
+                                  .oldest_stuck = region_gtrid (region, &stuck.oldest),
+                                  .other_names = s_other_names (&rm->watch, region)};
+    if (view.attached) {
+        database.looking = looks && pool_examine_rights (rm->pool);
+        database.warnings = s_findings (self, rm, TXC_RM_WARNING, NULL, region);
+    }
+    return database;
 }
 
-static json_t *s_counters (agentd_t *self, const agent_status_t *status)
+static status_agent_counters_t s_counters (agentd_t *self, const agent_status_t *status)
 {
     net_counters_t net;
     net_counters (self->net, &net);
-    return json_pack (
-        "{s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "denied",
-        (json_int_t) (status->denied + net.refused), "commits", (json_int_t) status->commits, "rollbacks",
-        (json_int_t) status->rollbacks, "inquiries", (json_int_t) status->inquiries, "heuristics",
-        (json_int_t) status->heuristics, "terminations", (json_int_t) status->terminations, "refused",
-        (json_int_t) (status->dropped + self->misplaced + net.refused), "messages_in",
-        (json_int_t) net.messages_in, "messages_out", (json_int_t) net.messages_out, "malformed",
-        (json_int_t) net.malformed, "dropped", (json_int_t) net.dropped, "peers", (json_int_t) net.routes,
-        "active", (json_int_t) status->active, "prepared", (json_int_t) status->prepared);
+    return (status_agent_counters_t){.denied = status->denied + net.refused,
+                                     .commits = status->commits,
+                                     .rollbacks = status->rollbacks,
+                                     .inquiries = status->inquiries,
+                                     .heuristics = status->heuristics,
+                                     .terminations = status->terminations,
+                                     .refused = status->dropped + self->misplaced + net.refused,
+                                     .messages_in = net.messages_in,
+                                     .messages_out = net.messages_out,
+                                     .malformed = net.malformed,
+                                     .dropped = net.dropped,
+                                     .peers = net.routes,
+                                     .active = status->active,
+                                     .prepared = status->prepared};
 }
 
-static json_t *s_keyring (const agentd_t *self)
-{
-    uint64_t keyring = net_keyring (self->net, NULL);
-    return keyring ? s_hex (keyring)
-                   : json_string (config_bool (self->config, "agent/insecure") ? "none: insecure = 1"
-                                                                               : "none: ipc only");
-}
-
-/* Returns why the agent could not serve all its databases now, or JSON's null.  A standby is ready. */
-static json_t *s_not_ready (const agentd_t *self, const agent_status_t *status)
+/* Returns why the agent could not serve all its databases now, or NULL.  A standby is ready. */
+static const char *s_not_ready (const agentd_t *self, const status_agent_t *status, region_t *region)
 {
     if (status->draining)
-        return json_string ("the agent is stopping");
+        return "the agent is stopping";
     if (*agent_refusal (self->agent))
-        return json_string (agent_refusal (self->agent));
+        return agent_refusal (self->agent);
     if (!status->registered)
-        return json_string ("the agent is not registered with a leader");
-    for (uint32_t i = 0; i < self->served.n; i++) {
-        database_view_t view;
-        agent_database (self->agent, i, &view);
-        bool is_usable = view.attached && view.rm_state != RM_STATE_REJECTED;
-        if (is_usable || view.locked_out)
-            continue;
-        char text[RM_NAME_MAX + TEXT_MAX + 3];
-        snprintf (text, sizeof text, "%s: %s", self->served.items[i].target.name,
-                  *view.last_error ? view.last_error : "not served yet");
-        return any_text (text);
+        return "the agent is not registered with a leader";
+    for (size_t i = 0; i < status->rms.n; i++) {
+        const status_database_t *database = &status->rms.items[i];
+        bool is_usable = database->attached && database->rm_state != RM_STATE_REJECTED;
+        if (!is_usable && !database->locked_out)
+            return region_printf (region, "%s: %s", database->rm,
+                                  *database->last_error ? database->last_error : "not served yet");
     }
-    return json_null();
+    return NULL;
 }
 
 static json_t *s_status (agentd_t *self, const request_t *request)
 {
     bool looks = json_is_true (json_object_get (request->json, "look"));
+    region_t region = {0};
     agent_status_t status;
     agent_status (self->agent, &status);
-    json_t *rms = json_array();
+    status_database_t *rms = region_alloc (&region, self->served.n, sizeof *rms);
     for (uint32_t i = 0; i < self->served.n; i++)
-        json_array_append_new (rms, s_rm (self, i, status.incarnation, looks));
-    json_t *answer = json_pack (
-        "{s:b, s:s, s:s, s:s, s:i, s:o, s:o, s:s, s:{s:I, s:i}, s:b, s:b, s:i, s:i, s:o, s:o, s:o, s:I}",
-        "ok", 1, "role", "txagent", "name", self->name, "version", PACKAGE_VERSION, "pid", (int) getpid(),
-        "incarnation", s_hex (status.incarnation), "cluster", s_hex (status.cluster), "coordinator",
-        agent_leader (self->agent), "epoch", "round", (json_int_t) status.epoch.round, "replica",
-        (int) status.epoch.replica, "registered", status.registered, "draining", status.draining,
-        "quarantined", (int) status.quarantined, "ended", (int) status.ended, "rms", rms, "keyring",
-        s_keyring (self), "counters", s_counters (self, &status), "time_ms", (json_int_t) clock_wall_ms());
-    json_object_set_new (answer, "not_ready", s_not_ready (self, &status));
-    return answer;
+        rms[i] = s_database (self, i, status.incarnation, looks, &region);
+    status_agent_t answer = {
+        .ok = true,
+        .role = STATUS_OF_AGENT,
+        .name = self->name,
+        .version = PACKAGE_VERSION,
+        .pid = (uint64_t) getpid(),
+        .incarnation = status.incarnation,
+        .cluster = status.cluster,
+        .coordinator = agent_leader (self->agent),
+        .epoch = {status.epoch.round, status.epoch.replica},
+        .registered = status.registered,
+        .draining = status.draining,
+        .quarantined = status.quarantined,
+        .ended = status.ended,
+        .rms = {rms, self->served.n},
+        .keyring = status_keys (net_keyring (self->net, NULL), config_bool (self->config, "agent/insecure")),
+        .counters = s_counters (self, &status),
+        .time_ms = clock_wall_ms()};
+    answer.not_ready = s_not_ready (self, &answer, &region);
+    json_t *json = fields_write (status_agent_fields(), &answer);
+    region_clear (&region);
+    return json;
 }
 
 static json_t *s_activity (agentd_t *self, const request_t *request)
@@ -490,17 +513,18 @@ static uint32_t s_requested_rm (const agentd_t *self, const request_t *request)
     return index;
 }
 
-static json_t *s_markers (const blob_t *markers, uint64_t cluster)
+static status_marker_list_t s_markers (const blob_t *markers, uint64_t cluster, region_t *region)
 {
-    json_t *list = json_array();
-    for (size_t i = 0; i < markers_count (markers) && i < LOST_LISTED_MAX; i++) {
+    size_t n = markers_count (markers) < LOST_LISTED_MAX ? markers_count (markers) : LOST_LISTED_MAX;
+    status_marker_t *items = region_alloc (region, n, sizeof *items);
+    for (size_t i = 0; i < n; i++) {
         marker_t marker = markers_at (markers, i);
         gtrid_t gtrid = marker_gtrid (&marker, cluster);
-        json_array_append_new (list,
-                               json_pack ("{s:o, s:o, s:b}", "gtrid", s_gtrid (&gtrid), "token",
-                                          s_hex (marker.token), "unsure", marker.kind == MARKER_UNSURE));
+        items[i] = (status_marker_t){.gtrid = region_gtrid (region, &gtrid),
+                                     .token = marker.token,
+                                     .unsure = marker.kind == MARKER_UNSURE};
     }
-    return list;
+    return (status_marker_list_t){items, n};
 }
 
 static json_t *s_lost (agentd_t *self, const request_t *request)
@@ -519,11 +543,27 @@ static json_t *s_lost (agentd_t *self, const request_t *request)
     bool is_hopeless =
         rm->watch.is_locked_out || (view.rm_state == RM_STATE_REJECTED && view.swept_ms == UINT64_MAX);
     bool looking = rm->target.plugin->markers && is_old && !is_hopeless;
-    json_t *answer = s_merge (s_database (rm, &view),
-                              json_pack ("{s:b, s:b, s:b, s:b, s:o, s:o}", "ok", 1, "served", is_served,
-                                         "looking", looking, "truncated", view.truncated, "lost",
-                                         s_markers (view.lost, status.cluster), "unlogged",
-                                         s_markers (view.unlogged, status.cluster)));
+    region_t region = {0};
+    status_database_t database = s_database (self, index, status.incarnation, false, &region);
+    status_losses_t losses = {.rm = database.rm,
+                              .markers = database.markers,
+                              .attached = database.attached,
+                              .rm_state = database.rm_state,
+                              .last_error = database.last_error,
+                              .gap = database.gap,
+                              .swept_slot = database.swept_slot,
+                              .n_lost = database.n_lost,
+                              .n_unsure = database.n_unsure,
+                              .n_unlogged = database.n_unlogged,
+                              .restore = database.restore,
+                              .ok = true,
+                              .served = is_served,
+                              .looking = looking,
+                              .truncated = view.truncated,
+                              .lost = s_markers (view.lost, status.cluster, &region),
+                              .unlogged = s_markers (view.unlogged, status.cluster, &region)};
+    json_t *answer = fields_write (status_losses_fields(), &losses);
+    region_clear (&region);
     if (looking && is_served)
         s_look (self);
     return answer;
@@ -547,7 +587,9 @@ static json_t *s_repaired (agentd_t *self, const request_t *request)
     report_line (REPORT_WARNING, NULL,
                  "operator %.64s has repaired what was lost in %s: the list begins anew",
                  s_text (request->json, "operator"), self->served.items[index].target.name);
-    return s_merge (s_lost (self, request), json_pack ("{s:I}", "deleted", (json_int_t) deleted));
+    json_t *answer = s_lost (self, request);
+    json_object_set_new (answer, "deleted", json_integer ((json_int_t) deleted));
+    return answer;
 }
 
 /* Returns NULL if the pool reads the markers; then agentd_markers_listed answers. */

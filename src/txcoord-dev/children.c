@@ -120,13 +120,20 @@ static bool s_read_line (const child_t *child, char line[LINE_SIZE])
     return fgets (line, LINE_SIZE, child->messages) != NULL;
 }
 
+/* A line begins with the time, the daemon and the level (daemon/report.h). */
+static bool s_is_notable (const char *line)
+{
+    char level[16] = "";
+    sscanf (line, "%*s %*s %15[a-z]:", level);
+    return strcmp (level, "info") != 0 && strcmp (level, "debug") != 0;
+}
+
 void children_read_logs (bool prints)
 {
     char line[LINE_SIZE];
     for (size_t i = 0; i < s_n_daemons; i++)
         while (s_read_line (&s_daemons[i], line))
-            if (prints && (strstr (line, " warning: ") || strstr (line, " error: ") ||
-                           strstr (line, " info: serving ")))
+            if (prints && s_is_notable (line))
                 fputs (line, stderr);
 }
 

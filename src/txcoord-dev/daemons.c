@@ -15,7 +15,7 @@
 #include "os/program.h"
 #include "os/system.h"
 #include "admin/admin.h"
-#include "admin/cluster.h"
+#include "admin/survey.h"
 #include "txcoord-dev/dev.h"
 
 enum {
@@ -99,46 +99,48 @@ static void s_start_gate (instance_t *self)
 
 /* --- waiting for the databases -------------------------------------------------------------- */
 
-/* Returns the coordinator's answer, which the caller releases, or NULL. */
-static json_t *s_ask (const instance_t *self, const char *command)
-{
-    errinfo_t error;
-    json_t *request = json_pack ("{s:s, s:s}", "command", command, "agent", AGENT_NAME);
-    json_t *answer = admin_ask (self->endpoint, request, ASK_MS, &error);
-    json_decref (request);
-    return answer;
-}
+/* What the daemons say about a database.  All is zero while they are still starting. */
+typedef struct progress {
+    bool is_served; /* the coordinator lets applications use the database */
+    bool needs_consent, is_locked_out;
+    char error[TEXT_MAX + 1];
+} progress_t;
 
-/* True if the coordinator lets applications use the database.  Otherwise `error` is what the agent reports,
- * or "" while the agent is still starting. */
-static bool s_is_served (const instance_t *self, const database_t *database, char error[TEXT_MAX + 1])
+static progress_t s_ask_progress (const instance_t *self, const database_t *database)
 {
-    json_t *status = s_ask (self, "status");
-    const json_t *rm = cluster_find_rm (status, database->name);
-    bool is_served = admin_bool (rm, "up") && cluster_has_rm_state (rm, "accepted");
-    bool is_registered = *admin_text (rm, "endpoint") != '\0';
-    snprintf (error, TEXT_MAX + 1, "%s", is_registered ? admin_text (rm, "error") : "");
-    json_decref (status);
-    return is_served;
+    const cluster_t cluster = {.endpoints = self->endpoint, .timeout_ms = ASK_MS};
+    errinfo_t error;
+    progress_t progress = {0};
+    survey_t *survey = survey_new (&cluster, &error);
+    if (!survey)
+        return progress;
+    survey_ask_agents (survey, &cluster, SURVEY_ALL, ASK_MS);
+    const survey_rm_t *rm = survey_find_rm (survey, database->name);
+    if (rm && *rm->entry.endpoint) {
+        progress.is_served = rm->entry.up && rm->entry.rm_state == RM_STATE_ACCEPTED;
+        progress.needs_consent = rm->entry.needs_consent;
+        progress.is_locked_out = rm->own && rm->own->locked_out;
+        snprintf (progress.error, sizeof progress.error, "%s", rm->entry.error);
+    }
+    survey_destroy (&survey);
+    return progress;
 }
 
 /* For an agent that runs, agent-forget releases only the databases that it no longer has. */
 static void s_release_forgotten (const instance_t *self)
 {
-    json_t *status = s_ask (self, "status");
-    if (json_array_size (admin_list (status, "rms")) > self->n_databases)
-        json_decref (s_ask (self, "agent-forget"));
-    json_decref (status);
+    errinfo_t error;
+    survey_t *survey = survey_new (&(cluster_t){.endpoints = self->endpoint, .timeout_ms = ASK_MS}, &error);
+    json_t *request = json_pack ("{s:s, s:s}", "command", "agent-forget", "agent", AGENT_NAME);
+    if (survey && survey->rms.n > self->n_databases)
+        json_decref (admin_ask (self->endpoint, request, ASK_MS, &error));
+    json_decref (request);
+    survey_destroy (&survey);
 }
 
 /* A developer often drops a database, and creates it again.  The URL that was given for it is the consent. */
 static void s_accept_new_database (const instance_t *self, const database_t *database)
 {
-    json_t *status = s_ask (self, "status");
-    bool needs_consent = admin_bool (cluster_find_rm (status, database->name), "needs_consent");
-    json_decref (status);
-    if (!needs_consent)
-        return;
     errinfo_t error;
     json_t *request = json_pack ("{s:s, s:s, s:s, s:s}", "command", "accept-database", "rm", database->name,
                                  "agent", AGENT_NAME, "operator", "txcoord dev");
@@ -181,19 +183,21 @@ static _Noreturn void s_refuse_standby (const instance_t *self, const database_t
 /* A database of an earlier start may be gone for good, so its errors do not stop the start. */
 static void s_await (const instance_t *self, const database_t *database)
 {
-    char why[TEXT_MAX + 1];
     uint64_t began_ms = clock_ms(), fine_ms = began_ms;
     bool has_told = false;
-    while (!s_is_served (self, database, why)) {
+    for (;;) {
+        progress_t progress = s_ask_progress (self, database);
+        if (progress.is_served)
+            return;
+        const char *why = progress.error;
         uint64_t now_ms = clock_ms();
         fine_ms = *why ? fine_ms : now_ms;
         s_refuse_peer_authentication (self, database, why);
-        if (database->url)
+        if (database->url && progress.needs_consent)
             s_accept_new_database (self, database);
-        bool is_locked_out = strstr (why, "another agent serves") || strstr (why, "unless it is an agent");
-        if (is_locked_out && now_ms - fine_ms > LOCKED_MS)
+        if (progress.is_locked_out && now_ms - fine_ms > LOCKED_MS)
             s_refuse_standby (self, database);
-        if (!database->url && !is_locked_out && now_ms - fine_ms > PROGRESS_MS)
+        if (!database->url && !progress.is_locked_out && now_ms - fine_ms > PROGRESS_MS)
             return;
         if (now_ms - fine_ms > ERROR_MS)
             dev_fail (DEV_FAILED, "the agent cannot serve %s: %s", database->name, why);

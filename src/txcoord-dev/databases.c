@@ -183,6 +183,7 @@ typedef struct run {
     const char *tasks; /* lines for the user */
     bool has_new_account;
     const char *failure; /* a message for the user; NULL: the setup has succeeded */
+    int code;            /* of that failure */
 } run_t;
 
 static const char *s_login (void *arg, txc_rm_account_t account, const char *user, bool is_new,
@@ -296,6 +297,7 @@ static run_t s_try_setup (const instance_t *self, database_t *database, job_t jo
             return run;
         if (error.code == TXC_EPERM && s_ask_password (self, database))
             continue;
+        run.code = error.code;
         run.failure = text_of ("%s: %s%s%s", s_label (self, database), error.text, run.tasks,
                                s_login_advice (database, &error));
         return run;
@@ -505,7 +507,7 @@ void databases_prepare (instance_t *self)
         database_t *database = &self->databases[i];
         run_t run = s_try_setup (self, database, SET_UP, false);
         /* A failed setup can leave a part behind, unless another process has set the database up first. */
-        database->is_changed = !run.failure || !strstr (run.failure, "is already set up");
+        database->is_changed = run.code != TXC_ECONFLICT;
         if (run.failure)
             dev_fail (DEV_FAILED, "%s", run.failure);
         if (*run.tasks && !self->is_temporary)
@@ -517,14 +519,14 @@ void databases_prepare (instance_t *self)
 
 /* --- the end of a temporary instance -------------------------------------------------------- */
 
-/* Repeats a removal while its failure names this obstacle.  Returns the last failure, or NULL. */
-static const char *s_retry_removal (const instance_t *self, database_t *database, bool dry_run,
-                                    const char *obstacle, uint64_t deadline_ms)
+/* Repeats a removal while it fails with the code `obstacle`.  Returns the last failure, or NULL. */
+static const char *s_retry_removal (const instance_t *self, database_t *database, bool dry_run, int obstacle,
+                                    uint64_t deadline_ms)
 {
     for (;;) {
-        const char *failure = s_try_setup (self, database, REMOVE, dry_run).failure;
-        if (!failure || !strstr (failure, obstacle) || clock_ms() >= deadline_ms)
-            return failure;
+        run_t run = s_try_setup (self, database, REMOVE, dry_run);
+        if (run.code != obstacle || clock_ms() >= deadline_ms)
+            return run.failure;
         poll (NULL, 0, PAUSE_MS);
     }
 }
@@ -533,7 +535,7 @@ void databases_await_branches (instance_t *self)
 {
     uint64_t deadline_ms = clock_ms() + BRANCHES_MS;
     for (size_t i = 0; i < self->n_databases; i++)
-        s_retry_removal (self, &self->databases[i], true, "a branch is open or prepared", deadline_ms);
+        s_retry_removal (self, &self->databases[i], true, TXC_ENOTREADY, deadline_ms);
 }
 
 bool databases_remove (instance_t *self)
@@ -544,8 +546,7 @@ bool databases_remove (instance_t *self)
         if (!database->is_changed)
             continue;
         database->is_changed = false; /* dev_fail would come here again */
-        const char *failure =
-            s_retry_removal (self, database, false, "an agent serves", clock_ms() + SESSIONS_MS);
+        const char *failure = s_retry_removal (self, database, false, TXC_ELOCKED, clock_ms() + SESSIONS_MS);
         if (failure)
             dev_say ("cannot undo the setup of %s", failure);
         is_clean &= !failure;

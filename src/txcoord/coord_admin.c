@@ -30,22 +30,8 @@
  * The code -27 (TXC_ENOTREADY) means: ask again later.  A replica that does not lead names the leader:
  *   {"ok": false, "code": -18, "error": ..., "leader": {"replica": ID, "endpoint": TEXT} or null}
  *
- * The answer to status has these fields, among others:
- *   "role"                   "txcoord"
- *   "state"                  "leading", "following", "looking for a leader", "not a member" or "starting"
- *   "not_ready"              the reason that txctl ready prints, or null
- *   "leader"                 {"replica", "endpoint"} or null
- *   "epoch", "promised"      {"round", "replica"}
- *   "members"                as in member-list
- *   "damage"                 [{"number", "kind", "gtrid", "rm", "since_ms", "time_ms", "text"}, ...]
- *   "replica", "leading", "lease", "voter", "proposed_slot", "applied_slot"
- *
- * The answer to member-list has the lists "members" and "joining" (replicas that ask to become members).
- * Each element has:
- *   "replica", "endpoint"
- *   "leader", "self", "connected"   BOOL
- *   "disk"                          HEX or null
- *   "heard_ms"                      the time since the last message from that replica, or null
+ * status/status.h has the answers to status and agents.  The answer to member-list has two lists of
+ * status_member_t: "members", and "joining" (replicas that ask to become members).
  */
 #include "config.h"
 
@@ -62,277 +48,9 @@
 #include "net/roles.h"
 #include "txcoord/coord_answer.h"
 #include "txcoord/coord_damage.h"
+#include "txcoord/coord_status.h"
 
 enum { REQUEST_MAX = 4096, TRANSACTIONS_SHOWN = 10000, CACHE_WAITS_SHOWN = 100, ACQUISITIONS_SHOWN = 10000 };
-
-/* --- status ----------------------------------------------------------------------------- */
-
-static json_t *s_standbys (const coord_t *self, const char *rm)
-{
-    json_t *list = json_array();
-    static rm_entry_t entries[AGENTS_MAX];
-    uint32_t count = replica_standbys (self->replica, rm, entries, AGENTS_MAX);
-    for (uint32_t i = 0; i < count; i++)
-        if (!entries[i].silent_ms)
-            json_array_append_new (list, json_pack ("{s:s, s:s, s:b, s:b, s:s}", "agent", entries[i].agent,
-                                                    "endpoint", entries[i].endpoint, "needs_consent",
-                                                    entries[i].needs_consent, "misconfigured",
-                                                    entries[i].code == TXC_ECONFIG, "error",
-                                                    entries[i].last_error));
-    return list;
-}
-
-static json_t *s_rm (const coord_t *self, const rm_entry_t *entry)
-{
-    rm_view_t view;
-    replica_rm (self->replica, entry->rm, &view);
-    json_t *rm =
-        json_pack ("{s:s, s:s, s:s, s:o, s:b, s:s, s:I, s:I}", "rm", entry->rm, "agent", entry->agent,
-                   "endpoint", entry->endpoint, "incarnation", coord_answer_hex (entry->incarnation), "up",
-                   entry->up && !entry->silent_ms, "error", entry->last_error, "error_ms",
-                   (json_int_t) entry->last_error_ms, "silent_ms", (json_int_t) entry->silent_ms);
-    json_object_set_new (
-        rm, "rm_state",
-        json_string (view.rm_state == RM_STATE_STANDBY ? "" : rm_state_name ((rm_state_t) view.rm_state)));
-    json_object_set_new (rm, "needs_consent", json_boolean (entry->needs_consent));
-    json_object_set_new (rm, "objection", json_string (view.why));
-    json_object_set_new (rm, "unexplained", coord_answer_gtrid (&view.unexplained));
-    json_object_set_new (rm, "is_mysql", json_boolean (entry->schema[0] && !entry->is_mariadb));
-    json_object_set_new (rm, "markers", json_boolean (entry->markers));
-    json_object_set_new (rm, "gap", json_boolean (view.gap));
-    json_object_set_new (rm, "swept_slot", coord_answer_u64 (view.swept_slot));
-    json_object_set_new (rm, "unswept", coord_answer_u64 (view.unswept));
-    json_object_set_new (rm, "foreign", json_integer (entry->foreign));
-    json_object_set_new (rm, "standby", s_standbys (self, entry->rm));
-    return rm;
-}
-
-static json_t *s_directory (const coord_t *self)
-{
-    json_t *list = json_array();
-    enum { MAX = AGENTS_MAX * RMS_MAX };
-    rm_entry_t *entries = mem_alloc (MAX * sizeof *entries);
-    uint32_t count = replica_directory (self->replica, entries, MAX);
-    for (uint32_t i = 0; i < count; i++)
-        json_array_append_new (list, s_rm (self, &entries[i]));
-    free (entries);
-    return list;
-}
-
-static json_t *s_agents (const coord_t *self)
-{
-    json_t *list = json_array();
-    static rm_entry_t entries[AGENTS_MAX];
-    uint32_t count = replica_agents (self->replica, entries, AGENTS_MAX);
-    for (uint32_t i = 0; i < count; i++)
-        json_array_append_new (list, json_pack ("{s:s, s:s, s:I}", "agent", entries[i].agent, "endpoint",
-                                                entries[i].endpoint, "silent_ms",
-                                                (json_int_t) entries[i].silent_ms));
-    return list;
-}
-
-/* A restore point needs the cluster and the slot from the leader, because other replicas lag. */
-static json_t *s_list_agents (const coord_t *self, const json_t *request)
-{
-    (void) request;
-    replica_status_t status;
-    replica_status (self->replica, &status);
-    return json_pack ("{s:b, s:o, s:o, s:o, s:o, s:o}", "ok", 1, "agents", s_agents (self), "damage",
-                      coord_damage_list (self), "rms", s_directory (self), "cluster",
-                      coord_answer_hex (status.cluster), "applied_slot",
-                      coord_answer_u64 (status.applied_slot));
-}
-
-static json_t *s_refusals (const coord_t *self)
-{
-    json_t *list = json_array();
-    const refusal_t *refusal;
-    for (uint32_t i = 0; (refusal = replica_refusal (self->replica, &i));)
-        json_array_append_new (list,
-                               json_pack ("{s:s, s:s}", "agent", refusal->agent, "error", refusal->text));
-    return list;
-}
-
-static json_t *s_counters (const coord_t *self, const replica_status_t *status)
-{
-    net_counters_t net;
-    net_counters (self->net, &net);
-    return json_pack ("{s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "denied",
-                      (json_int_t) (self->denied + net.refused), "commits", (json_int_t) status->commits,
-                      "aborts", (json_int_t) status->aborts, "ends", (json_int_t) status->ends, "heuristics",
-                      (json_int_t) status->heuristics, "voids", (json_int_t) status->voids, "refused",
-                      (json_int_t) status->refused, "dropped", (json_int_t) self->refused, "messages_in",
-                      (json_int_t) net.messages_in, "messages_out", (json_int_t) net.messages_out,
-                      "frames_in", (json_int_t) net.frames_in, "frames_out", (json_int_t) net.frames_out,
-                      "frames_malformed", (json_int_t) net.malformed, "messages_undelivered",
-                      (json_int_t) net.dropped, "messages_refused", (json_int_t) net.refused);
-}
-
-/* Returns the numbers of commits and aborts for each commit protocol. */
-static json_t *s_modes (const replica_status_t *status)
-{
-    json_t *list = json_array();
-    for (unsigned i = 0; i < MODES; i++)
-        json_array_append_new (list, json_pack ("{s:s, s:o, s:o}", "mode", mode_name (MODE_2PC + i),
-                                                "commits", coord_answer_u64 (status->commits_of[i]), "aborts",
-                                                coord_answer_u64 (status->aborts_of[i])));
-    return list;
-}
-
-static json_t *s_latencies (const coord_t *self)
-{
-    static const char *const phases[PHASES] = {[PHASE_DECIDED] = "decided", [PHASE_ENDED] = "ended"};
-    json_t *list = json_array();
-    for (phase_t phase = 0; phase < PHASES; phase++) {
-        const latency_t *latency = replica_latency (self->replica, phase);
-        json_t *counts = json_array(), *bounds = json_array();
-        for (uint32_t i = 0; i <= LATENCIES; i++)
-            json_array_append_new (counts, coord_answer_u64 (latency->counts[i]));
-        for (uint32_t i = 0; i < LATENCIES; i++)
-            json_array_append_new (bounds, json_integer (latency_bounds_ms[i]));
-        json_array_append_new (list,
-                               json_pack ("{s:s, s:o, s:o, s:o}", "phase", phases[phase], "bounds_ms", bounds,
-                                          "counts", counts, "sum_ms", coord_answer_u64 (latency->sum_ms)));
-    }
-    return list;
-}
-
-static json_t *s_log (const coord_t *self)
-{
-    log_stats_t stats;
-    log_stats (self->log, &stats);
-    return json_pack ("{s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "entries", (json_int_t) stats.entries, "bytes",
-                      (json_int_t) stats.bytes, "groups", (json_int_t) stats.groups, "forced",
-                      (json_int_t) stats.forced, "checkpoints", (json_int_t) stats.checkpoints, "segments",
-                      (json_int_t) stats.segments, "free_bytes", (json_int_t) stats.free_bytes);
-}
-
-typedef struct s_waiting {
-    uint64_t acquisitions, locks;
-    const char *counted; /* the lock that was counted last, so that no lock counts twice */
-} s_waiting_t;
-
-static bool s_count_waiting (void *arg, const acquisition_view_t *view)
-{
-    s_waiting_t *waiting = arg;
-    waiting->acquisitions += view->sequencer == 0;
-    if (view->released && strcmp (view->lock, waiting->counted) != 0) {
-        waiting->counted = view->lock;
-        waiting->locks++;
-    }
-    return true;
-}
-
-static json_t *s_names (const coord_t *self)
-{
-    kv_server_counts_t server;
-    const kv_t *names = replica_kv (self->replica, &server);
-    kv_counts_t counts = kv_counts (names);
-    s_waiting_t waiting = {.counted = ""};
-    kv_each_acquisition (names, s_count_waiting, &waiting);
-    return json_pack ("{s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "nodes", (json_int_t) counts.nodes, "locks",
-                      (json_int_t) counts.locks, "lock_waiters", (json_int_t) waiting.acquisitions,
-                      "locks_obstructed", (json_int_t) waiting.locks, "watches", (json_int_t) server.watches,
-                      "cached_copies", (json_int_t) server.copies, "changes_waiting",
-                      (json_int_t) server.waiting);
-}
-
-static json_t *s_snapshots (const cut_view_t *cuts)
-{
-    return json_pack ("{s:I, s:I, s:I, s:I, s:I, s:I, s:I}", "whole", (json_int_t) cuts->whole, "void",
-                      (json_int_t) cuts->voided, "pauses", (json_int_t) cuts->pauses, "paused_ms",
-                      (json_int_t) cuts->paused_ms, "longest_pause_ms", (json_int_t) cuts->longest_ms,
-                      "held_commits", (json_int_t) cuts->held, "readers", (json_int_t) cuts->readers);
-}
-
-/* Adds the names of the recorded resource managers whose databases have not yet accepted this leader's
- * log. */
-static void s_set_awaited (const coord_t *self, json_t *answer)
-{
-    char names[256] = "";
-    size_t size = 0;
-    const char *name;
-    for (uint32_t i = 0; (name = replica_awaited (self->replica, &i)) && size < sizeof names;)
-        size += (size_t) snprintf (names + size, sizeof names - size, "%s%s", size ? ", " : "", name);
-    if (size)
-        json_object_set_new (answer, "awaited_rms", json_string (names));
-}
-
-/* Returns why the group should not count on this replica now, or JSON's null. */
-static json_t *s_not_ready (const coord_t *self, const replica_status_t *status)
-{
-    if (self->stop_until_ms)
-        return json_string ("the replica is stopping");
-    if (status->leading)
-        return json_null();
-    bool follows = status->voter && status->leader && status->leader != status->id;
-    if (!follows)
-        return json_sprintf ("the replica is %s", coord_group_state (status));
-    if (status->lag > 0)
-        return json_sprintf ("the replica is %" PRIu64 " slots behind the leader", status->lag);
-    return json_null();
-}
-
-static bool s_count_stuck (void *arg, const gtx_view_t *view)
-{
-    json_t *answer = arg;
-    json_object_set_new (answer, "n_stuck",
-                         json_integer (json_integer_value (json_object_get (answer, "n_stuck")) + 1));
-    json_object_set_new (answer, "one_stuck", coord_answer_gtrid (&view->gtrid));
-    return true;
-}
-
-static json_t *s_status (const coord_t *self, const json_t *request)
-{
-    (void) request;
-    replica_status_t status;
-    replica_status (self->replica, &status);
-    json_t *answer =
-        json_pack ("{s:b, s:s, s:s, s:i, s:i, s:o, s:b, s:b, s:b, s:{s:o, s:i}}", "ok", 1, "role", "txcoord",
-                   "version", PACKAGE_VERSION, "pid", (int) getpid(), "replica", (int) status.id, "cluster",
-                   coord_answer_hex (status.cluster), "leading", status.leading, "draining", status.draining,
-                   "space_low", status.space_low, "epoch", "round", coord_answer_u64 (status.epoch.round),
-                   "replica", (int) status.epoch.replica);
-    json_object_set_new (answer, "state", json_string (coord_group_state (&status)));
-    json_object_set_new (answer, "not_ready", s_not_ready (self, &status));
-    json_object_set_new (answer, "lease", json_boolean (status.has_lease));
-    json_object_set_new (answer, "voter", json_boolean (status.voter));
-    json_object_set_new (answer, "disk", coord_answer_hex (status.disk));
-    json_object_set_new (answer, "leader", coord_group_leader (&status));
-    json_object_set_new (answer, "members", coord_group_members (self, &status));
-    json_object_set_new (answer, "promised",
-                         json_pack ("{s:o, s:i}", "round", coord_answer_u64 (status.promised.round),
-                                    "replica", (int) status.promised.replica));
-    json_object_set_new (answer, "proposed_slot", coord_answer_u64 (status.proposed_slot));
-    json_object_set_new (answer, "applied_slot", coord_answer_u64 (status.applied_slot));
-    json_object_set_new (answer, "sessions", coord_answer_u64 (status.sessions));
-    json_object_set_new (answer, "transactions", coord_answer_u64 (status.transactions));
-    json_object_set_new (answer, "outcomes", coord_answer_u64 (status.outcomes));
-    json_object_set_new (answer, "history", coord_answer_u64 (status.history));
-    if (status.leading)
-        s_set_awaited (self, answer);
-    json_object_set_new (answer, "counters", s_counters (self, &status));
-    uint64_t keyring = net_keyring (self->net, NULL);
-    json_object_set_new (answer, "keyring",
-                         keyring ? coord_answer_hex (keyring)
-                                 : json_string (config_bool (self->config, "coordinator/insecure")
-                                                    ? "none: insecure = 1"
-                                                    : "none: ipc only"));
-    json_object_set_new (answer, "time_ms", coord_answer_u64 (clock_wall_ms()));
-    json_object_set_new (answer, "elections", json_integer (status.elections));
-    json_object_set_new (answer, "witnesses", json_integer (status.witnesses));
-    json_object_set_new (answer, "modes", s_modes (&status));
-    json_object_set_new (answer, "latencies", s_latencies (self));
-    json_object_set_new (answer, "log", s_log (self));
-    json_object_set_new (answer, "names", s_names (self));
-    json_object_set_new (answer, "snapshots", s_snapshots (&status.cuts));
-    json_object_set_new (answer, "rms", s_directory (self));
-    json_object_set_new (answer, "agents", s_agents (self));
-    json_object_set_new (answer, "refused_agents", s_refusals (self));
-    json_object_set_new (answer, "damage", coord_damage_list (self));
-    replica_each_running (self->replica, STUCK_MS, s_count_stuck, answer);
-    return answer;
-}
 
 /* --- transactions ------------------------------------------------------------------------- */
 
@@ -739,8 +457,7 @@ static json_t *s_list_in_doubt (const coord_t *self, const json_t *request)
 {
     (void) request;
     json_t *answer = s_list (self, true);
-    s_set_awaited (self, answer);
-    json_object_set_new (answer, "rms", s_directory (self));
+    coord_status_add_rms (self, answer);
     return answer;
 }
 
@@ -754,14 +471,14 @@ typedef struct command {
 } command_t;
 
 static const command_t s_commands[] = {
-    {"status", .read = s_status, .on_followers = true},
+    {"status", .read = coord_status, .on_followers = true},
     {"activity", .read = s_activity, .on_followers = true},
     {"member-list", .read = s_list_members, .on_followers = true},
     {"list", .read = s_list_all},
     {"in-doubt", .read = s_list_in_doubt},
     {"show", .read = s_show},
     {"outcome", .read = s_outcome},
-    {"agents", .read = s_list_agents},
+    {"agents", .read = coord_status_directory},
     {"clients", .read = s_clients},
     {"lock-list", .read = s_list_locks},
     {"resolve", .change = s_resolve},

@@ -62,11 +62,29 @@ json_t *coord_answer_u64 (uint64_t number)
     return json_integer ((json_int_t) number);
 }
 
+bool coord_answer_find_leader (const replica_status_t *status, status_leader_t *leader)
+{
+    for (uint32_t i = 0; i < status->n_members; i++) {
+        *leader =
+            (status_leader_t){.replica = status->members[i].id, .endpoint = status->members[i].endpoint};
+        if (leader->replica == status->leader)
+            return true;
+    }
+    return false;
+}
+
+json_t *coord_answer_leader (const replica_status_t *status)
+{
+    status_leader_t leader;
+    return coord_answer_find_leader (status, &leader) ? fields_write (status_leader_fields(), &leader)
+                                                      : json_null();
+}
+
 json_t *coord_answer_not_leader (const replica_status_t *status)
 {
     json_t *answer = coord_answer_error (TXC_ENOTLEADER, txc_strerror (TXC_ENOTLEADER));
     json_object_set_new (answer, "leader",
-                         status->leader == status->id ? json_null() : coord_group_leader (status));
+                         status->leader == status->id ? json_null() : coord_answer_leader (status));
     return answer;
 }
 

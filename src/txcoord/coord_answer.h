@@ -7,6 +7,7 @@
 
 #include <jansson.h>
 
+#include "status/status.h"
 #include "txcoord/coord.h"
 
 /* --- coord_answer.c */
@@ -28,16 +29,19 @@ json_t *coord_answer_busy (void);
 /* Makes the error TXC_ENOTLEADER, with the leader's endpoint if that is known. */
 json_t *coord_answer_not_leader (const replica_status_t *status);
 
+/* Returns false if no leader is known.  *leader borrows from the status. */
+bool coord_answer_find_leader (const replica_status_t *status, status_leader_t *leader);
+/* Returns the leader's number and endpoint, or JSON's null if no leader is known. */
+json_t *coord_answer_leader (const replica_status_t *status);
+
 json_t *coord_answer_hex (uint64_t number);
 json_t *coord_answer_gtrid (const gtrid_t *gtrid); /* "" if it is none */
 json_t *coord_answer_u64 (uint64_t number);
 
 /* --- coord_group.c */
 
-const char *coord_group_state (const replica_status_t *status);
-/* Returns the leader's number and endpoint, or JSON's null if no leader is known. */
-json_t *coord_group_leader (const replica_status_t *status);
-json_t *coord_group_members (const coord_t *self, const replica_status_t *status);
+status_member_list_t coord_group_members (const coord_t *self, const replica_status_t *status,
+                                          region_t *region);
 /* Answers member-list. */
 json_t *coord_group_list (const coord_t *self);
 /* Carries out leader-transfer or a member-... command, and answers it. */

@@ -35,58 +35,59 @@ static const char *s_databases (const coord_t *self, char text[NAMES_SIZE])
     return count ? text : "all databases";
 }
 
-static json_t *s_text (const coord_t *self, const damage_t *damage)
+static const char *s_text (const coord_t *self, const damage_t *damage, region_t *region)
 {
     char gtrid[GTRID_MAX + 1], first[TIME_SIZE], last[TIME_SIZE], names[NAMES_SIZE];
     const char *since = s_time (damage->since_ms, first), *until = s_time (damage->time_ms, last);
     switch (damage->kind) {
     case DAMAGE_MIXED:
-        return json_sprintf ("%s is mixed: its branch in %s has ended against its outcome (found at %s)",
-                             gtrid_format (&damage->gtrid, gtrid), damage->rm, until);
+        return region_printf (region,
+                              "%s is mixed: its branch in %s has ended against its outcome (found at %s)",
+                              gtrid_format (&damage->gtrid, gtrid), damage->rm, until);
     case DAMAGE_HAZARD:
-        return json_sprintf ("%s may be mixed: it is not known whether all its branches have ended like the "
-                             "one in %s (found at %s)",
-                             gtrid_format (&damage->gtrid, gtrid), damage->rm, until);
+        return region_printf (region,
+                              "%s may be mixed: it is not known whether all its branches have ended like the "
+                              "one in %s (found at %s)",
+                              gtrid_format (&damage->gtrid, gtrid), damage->rm, until);
     case DAMAGE_UNLISTED:
-        return json_sprintf (
+        return region_printf (
+            region,
             "further transactions are or may be mixed; the coordinator's messages from %s to %s name them",
             since, until);
     case DAMAGE_OLD_LOG:
-        return json_sprintf ("an older copy of the log was accepted: transactions from %s to %s may be torn "
-                             "in %s, and cannot be named",
-                             since, until, s_databases (self, names));
+        return region_printf (region,
+                              "an older copy of the log was accepted: transactions from %s to %s may be torn "
+                              "in %s, and cannot be named",
+                              since, until, s_databases (self, names));
     case DAMAGE_NEW_GROUP:
-        return json_sprintf ("a new group was forced: transactions from about %s until the old group stopped "
-                             "may be torn in %s, and cannot be named",
-                             since, s_databases (self, names));
+        return region_printf (
+            region,
+            "a new group was forced: transactions from about %s until the old group stopped "
+            "may be torn in %s, and cannot be named",
+            since, s_databases (self, names));
     default:
-        return json_sprintf (
+        return region_printf (
+            region,
             "%s had two writable copies at %s, of which agent %s has reached the one that is not served: "
             "stop that copy, because what was written to only one of them is missing in the other",
             damage->rm, until, damage->agent);
     }
 }
 
-json_t *coord_damage_list (const coord_t *self)
+status_damage_list_t coord_damage_list (const coord_t *self, region_t *region)
 {
-    static const char *const kinds[DAMAGE_KINDS] = {
-        [DAMAGE_NONE] = "",           [DAMAGE_MIXED] = "mixed",
-        [DAMAGE_HAZARD] = "hazard",   [DAMAGE_UNLISTED] = "unlisted",
-        [DAMAGE_OLD_LOG] = "old_log", [DAMAGE_NEW_GROUP] = "new_group",
-        [DAMAGE_COPY] = "copy"};
-    uint32_t count;
-    const damage_t *all = replica_damage (self->replica, &count);
-    json_t *list = json_array();
-    for (uint32_t i = 0; i < count; i++) {
-        const damage_t *damage = &all[i];
-        json_array_append_new (list,
-                               json_pack ("{s:o, s:s, s:o, s:s, s:o, s:o, s:o}", "number",
-                                          coord_answer_u64 (damage->number), "kind", kinds[damage->kind],
-                                          "gtrid", coord_answer_gtrid (&damage->gtrid), "rm", damage->rm,
-                                          "since_ms", coord_answer_u64 (damage->since_ms), "time_ms",
-                                          coord_answer_u64 (damage->time_ms), "text", s_text (self, damage)));
-    }
-    return list;
+    uint32_t n;
+    const damage_t *all = replica_damage (self->replica, &n);
+    status_damage_t *items = region_alloc (region, n, sizeof *items);
+    for (uint32_t i = 0; i < n; i++)
+        items[i] = (status_damage_t){.number = all[i].number,
+                                     .kind = all[i].kind,
+                                     .gtrid = region_gtrid (region, &all[i].gtrid),
+                                     .rm = all[i].rm,
+                                     .since_ms = all[i].since_ms,
+                                     .time_ms = all[i].time_ms,
+                                     .text = s_text (self, &all[i], region)};
+    return (status_damage_list_t){items, n};
 }
 
 void coord_damage_acknowledge (coord_t *self, uint64_t route, const json_t *request)

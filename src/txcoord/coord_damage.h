@@ -8,7 +8,7 @@
 #include "txcoord/coord_answer.h"
 
 /* Returns the list "damage" of a status. */
-json_t *coord_damage_list (const coord_t *self);
+status_damage_list_t coord_damage_list (const coord_t *self, region_t *region);
 
 /* Carries out the command "acknowledge", and answers it. */
 void coord_damage_acknowledge (coord_t *self, uint64_t route, const json_t *request);

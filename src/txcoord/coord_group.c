@@ -11,17 +11,6 @@
 
 /* --- the group ---------------------------------------------------------------------------- */
 
-const char *coord_group_state (const replica_status_t *status)
-{
-    if (status->leading)
-        return "leading";
-    if (!status->voter)
-        return "not a member";
-    if (status->leader == status->id)
-        return "starting";
-    return status->leader ? "following" : "looking for a leader";
-}
-
 static const member_t *s_member (const replica_status_t *status, uint32_t id)
 {
     for (uint32_t i = 0; i < status->n_members; i++)
@@ -30,50 +19,54 @@ static const member_t *s_member (const replica_status_t *status, uint32_t id)
     return NULL;
 }
 
-json_t *coord_group_leader (const replica_status_t *status)
-{
-    const member_t *leader = s_member (status, status->leader);
-    if (!leader)
-        return json_null();
-    return json_pack ("{s:i, s:s}", "replica", (int) leader->id, "endpoint", leader->endpoint);
-}
-
-static json_t *s_replica (const coord_t *self, const replica_status_t *status, uint32_t id,
-                          const char *endpoint, uint64_t disk)
+static status_member_t s_replica (const coord_t *self, const replica_status_t *status, uint32_t id,
+                                  const char *endpoint, uint64_t disk, region_t *region)
 {
     const coord_peer_t *peer = coord_peers_find (self, id);
-    uint64_t now_ms = clock_ms();
-    bool heard = peer && peer->heard_ms;
-    return json_pack ("{s:i, s:s, s:b, s:b, s:o, s:o, s:b}", "replica", (int) id, "endpoint", endpoint,
-                      "leader", id == status->leader, "self", id == status->id, "disk",
-                      disk ? coord_answer_hex (disk) : json_null(), "heard_ms",
-                      heard ? coord_answer_u64 (now_ms - peer->heard_ms) : json_null(), "connected",
-                      peer && net_is_connected (self->net, peer->route));
+    uint64_t *heard_ms = NULL;
+    if (peer && peer->heard_ms) {
+        heard_ms = region_alloc (region, 1, sizeof *heard_ms);
+        *heard_ms = clock_ms() - peer->heard_ms;
+    }
+    return (status_member_t){.replica = id,
+                             .endpoint = endpoint,
+                             .leader = id == status->leader,
+                             .self = id == status->id,
+                             .disk = disk,
+                             .heard_ms = heard_ms,
+                             .connected = peer && net_is_connected (self->net, peer->route)};
 }
 
-json_t *coord_group_members (const coord_t *self, const replica_status_t *status)
+status_member_list_t coord_group_members (const coord_t *self, const replica_status_t *status,
+                                          region_t *region)
 {
-    json_t *list = json_array();
+    status_member_t *items = region_alloc (region, status->n_members, sizeof *items);
     for (uint32_t i = 0; i < status->n_members; i++) {
         const member_t *member = &status->members[i];
-        json_array_append_new (list, s_replica (self, status, member->id, member->endpoint, member->disk));
+        items[i] = s_replica (self, status, member->id, member->endpoint, member->disk, region);
     }
-    return list;
+    return (status_member_list_t){items, status->n_members};
 }
 
 json_t *coord_group_list (const coord_t *self)
 {
+    region_t region = {0};
     replica_status_t status;
     replica_status (self->replica, &status);
-    json_t *joining = json_array();
+    status_member_list_t members = coord_group_members (self, &status, &region);
+    status_member_t *joining = region_alloc (&region, self->n_peers, sizeof *joining);
+    size_t n_joining = 0;
     for (size_t i = 0; i < self->n_peers; i++) {
         const coord_peer_t *peer = &self->peers[i];
         if (peer->disk && !s_member (&status, peer->id))
-            json_array_append_new (joining, s_replica (self, &status, peer->id, peer->endpoint, peer->disk));
+            joining[n_joining++] = s_replica (self, &status, peer->id, peer->endpoint, peer->disk, &region);
     }
-    return json_pack ("{s:b, s:i, s:o, s:o, s:o}", "ok", 1, "replica", (int) status.id, "leader",
-                      coord_group_leader (&status), "members", coord_group_members (self, &status), "joining",
-                      joining);
+    json_t *answer = json_pack ("{s:b, s:i, s:o, s:o, s:o}", "ok", 1, "replica", (int) status.id, "leader",
+                                coord_answer_leader (&status), "members",
+                                fields_write_list (status_member_fields(), members.items, members.n),
+                                "joining", fields_write_list (status_member_fields(), joining, n_joining));
+    region_clear (&region);
+    return answer;
 }
 
 /* --- changing the group ------------------------------------------------------------------------- */

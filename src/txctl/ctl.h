@@ -11,7 +11,7 @@
 
 #include "core/protocol/message.h"
 #include "plugin/setup.h"
-#include "admin/cluster.h"
+#include "admin/survey.h"
 
 typedef enum ctl_status {
     CTL_OK = 0,
@@ -172,12 +172,12 @@ ctl_status_t ctl_status_show (const ctl_options_t *options, int n, char **words)
 ctl_status_t ctl_ready (const ctl_options_t *options, int n, char **words);
 ctl_status_t ctl_alive (const ctl_options_t *options, int n, char **words);
 
-/* ctl_health.c: adds "healthy", "findings" and "problems", a list of sentences, to the answer of "status".
+/* ctl_health.c: adds "healthy", "findings" and "problems", a list of sentences, to `status`.
  * Returns true if there is no problem. */
-bool ctl_health_judge (json_t *status);
+bool ctl_health_judge (const survey_t *survey, json_t *status);
 
 /* Prints the verdict and a summary in at most ten lines, or with all problems. */
-void ctl_health_print (const json_t *status, bool all);
+void ctl_health_print (const survey_t *survey, const json_t *problems, bool all);
 
 /* ctl_group.c: the replicas of the coordinator. */
 ctl_status_t ctl_leader (const ctl_options_t *options, int n, char **words);

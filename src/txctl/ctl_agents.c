@@ -125,7 +125,7 @@ static void s_print_rejected (const json_t *answer)
     json_t *rm;
     json_array_foreach (admin_list (answer, "rejected"), index, rm)
     {
-        const char *verb = cluster_has_rm_state (rm, "rejected") ? "rejects" : "questions";
+        const char *verb = cluster_has_rm_state (rm, RM_STATE_REJECTED) ? "rejects" : "questions";
         printf ("%s %s the coordinator's log: %s\nIf a newer log exists, bring it back. Otherwise:\n",
                 admin_text (rm, "rm"), verb, admin_text (rm, "objection"));
         if (*admin_text (rm, "unexplained"))

@@ -2,6 +2,7 @@
 /* ctl_health.c - status: whether all is well, and the summary of ten lines. */
 #include "config.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -12,16 +13,6 @@
 #include "admin/health.h"
 
 enum { PROBLEM_LINES = 5, NAMES_SHOWN = 4 }; /* with the verdict and four lines of summary: ten lines */
-
-static bool s_is_agent (const json_t *status)
-{
-    return strcmp (admin_text (status, "role"), "txagent") == 0;
-}
-
-static bool s_has_state (const json_t *object, const char *state)
-{
-    return strcmp (admin_text (object, "state"), state) == 0;
-}
 
 /* --- problems ---------------------------------------------------------------------- */
 
@@ -37,9 +28,9 @@ static json_t *s_problem (const json_t *finding)
     return json_sprintf ("%s: %s; %s", subject, text, remedy);
 }
 
-bool ctl_health_judge (json_t *status)
+bool ctl_health_judge (const survey_t *survey, json_t *status)
 {
-    json_t *findings = health_judge (status), *problems = json_array();
+    json_t *findings = health_judge (survey), *problems = json_array();
     for (size_t i = 0; i < json_array_size (findings); i++)
         json_array_append_new (problems, s_problem (json_array_get (findings, i)));
     json_object_set_new (status, "findings", findings);
@@ -56,82 +47,74 @@ static void s_print_label (const char *label, tool_colour_t colour)
     printf ("%s%-14s%s", tool_colour (stdout, colour), label, tool_colour (stdout, TOOL_PLAIN));
 }
 
-static void s_print_agent (const json_t *status)
+static void s_print_agent (const status_agent_t *status)
 {
-    const json_t *counters = json_object_get (status, "counters");
+    const status_agent_counters_t *counters = &status->counters;
     s_print_label ("agent", TOOL_BOLD);
-    printf ("%s, version %s; coordinator %s\n", admin_text (status, "name"), admin_text (status, "version"),
-            admin_text (status, "coordinator"));
+    printf ("%s, version %s; coordinator %s\n", status->name, status->version, status->coordinator);
     s_print_label ("branches", TOOL_BOLD);
-    printf ("%lld active, %lld prepared; %lld committed, %lld rolled back\n", admin_int (counters, "active"),
-            admin_int (counters, "prepared"), admin_int (counters, "commits"),
-            admin_int (counters, "rollbacks"));
+    printf ("%" PRIu64 " active, %" PRIu64 " prepared; %" PRIu64 " committed, %" PRIu64 " rolled back\n",
+            counters->active, counters->prepared, counters->commits, counters->rollbacks);
 }
 
 /* Prints nothing until somebody has asked for a snapshot. */
-static void s_print_snapshots (const json_t *snapshots)
+static void s_print_snapshots (const status_snapshots_t *snapshots)
 {
-    long long whole = admin_int (snapshots, "whole"), voided = admin_int (snapshots, "void"),
-              readers = admin_int (snapshots, "readers"), pauses = admin_int (snapshots, "pauses");
     char total[DURATION_SIZE], longest[DURATION_SIZE];
-    if (whole + voided + readers + pauses == 0)
+    if (snapshots->whole + snapshots->voided + snapshots->readers + snapshots->pauses == 0)
         return;
     s_print_label ("snapshots", TOOL_BOLD);
-    printf ("%lld taken, %lld tried again, %lld waiting; commits paused for %s, at most %s at a time\n",
-            whole, voided, readers, duration_format ((uint64_t) admin_int (snapshots, "paused_ms"), total),
-            duration_format ((uint64_t) admin_int (snapshots, "longest_pause_ms"), longest));
+    printf ("%" PRIu64 " taken, %" PRIu64 " tried again, %" PRIu64
+            " waiting; commits paused for %s, at most %s at a time\n",
+            snapshots->whole, snapshots->voided, snapshots->readers,
+            duration_format (snapshots->paused_ms, total),
+            duration_format (snapshots->longest_pause_ms, longest));
 }
 
-static void s_print_coordinator (const json_t *status)
+static void s_print_coordinator (const survey_t *survey)
 {
-    const json_t *replicas = admin_list (status, "replicas"),
-                 *counters = json_object_get (status, "counters");
-    size_t n_members = json_array_size (admin_list (status, "members"));
+    const status_replica_t *status = survey->first.replica;
     s_print_label ("coordinator", TOOL_BOLD);
-    if (cluster_leader (status))
-        printf ("replica %lld leads; ", cluster_leader (status));
-    if (replicas)
-        printf ("%zu of %zu replicas answer; ", cluster_count_answers (replicas), json_array_size (replicas));
-    else if (n_members > 1)
-        printf ("only 1 of %zu replicas was asked; ", n_members);
-    if (n_members == 2) /* as between txctl replace and txctl member add */
+    if (survey_leader (survey))
+        printf ("replica %" PRIu64 " leads; ", survey_leader (survey));
+    if (survey->replicas.n > 0)
+        printf ("%zu of %zu replicas answer; ", survey_count_statuses (survey->replicas), survey->replicas.n);
+    else if (status->members.n > 1)
+        printf ("only 1 of %zu replicas was asked; ", status->members.n);
+    if (status->members.n == 2) /* as between txctl replace and txctl member add */
         fputs ("a group of 2 survives no failure; ", stdout);
-    printf ("version %s\n", admin_text (status, "version"));
+    printf ("version %s\n", status->version);
     s_print_label ("transactions", TOOL_BOLD);
-    printf ("%lld running; decided: %lld commits, %lld rollbacks\n", admin_int (status, "transactions"),
-            admin_int (counters, "commits"), admin_int (counters, "aborts"));
+    printf ("%" PRIu64 " running; decided: %" PRIu64 " commits, %" PRIu64 " rollbacks\n",
+            status->transactions, status->counters.commits, status->counters.aborts);
 }
 
-static size_t s_count_unaccepted (const json_t *warnings)
+static size_t s_count_unaccepted (status_finding_list_t warnings)
 {
     size_t n = 0;
-    for (size_t i = 0; i < json_array_size (warnings); i++)
-        n += strcmp (admin_text (json_array_get (warnings, i), "result"), "warning") == 0;
+    for (size_t i = 0; i < warnings.n; i++)
+        n += warnings.items[i].result == RESULT_WARNING;
     return n;
 }
 
-static void s_print_databases (const json_t *status)
+static void s_print_databases (const survey_t *survey)
 {
-    const json_t *rms = admin_list (status, "rms");
-    size_t index, n = json_array_size (rms), up = 0, warnings = 0, shown = 0;
-    json_t *rm;
-    json_array_foreach (rms, index, rm)
-    {
-        up += s_has_state (rm, "up");
-        warnings += s_count_unaccepted (admin_list (rm, "warnings"));
+    const survey_rm_t *rms = survey->rms.items;
+    size_t n = survey->rms.n, up = 0, warnings = 0, shown = 0;
+    for (size_t i = 0; i < n; i++) {
+        up += rms[i].condition == CONDITION_UP;
+        warnings += s_count_unaccepted (survey_warnings (&rms[i]));
     }
     s_print_label ("databases", TOOL_BOLD);
     if (n > 0)
         printf ("%zu of %zu up", up, n);
-    else if (cluster_leader (status) && (admin_bool (status, "leading") || admin_list (status, "replicas")))
+    else if (survey->coordinator && survey->coordinator->leading)
         fputs ("none: no agent has registered a database", stdout);
     else
         fputs ("not known: only the leader knows them", stdout);
-    json_array_foreach (rms, index, rm)
-    {
-        if (s_has_state (rm, "up") && shown++ < NAMES_SHOWN)
-            printf ("%s%s", shown == 1 ? ": " : ", ", admin_text (rm, "rm"));
-    }
+    for (size_t i = 0; i < n; i++)
+        if (rms[i].condition == CONDITION_UP && shown++ < NAMES_SHOWN)
+            printf ("%s%s", shown == 1 ? ": " : ", ", rms[i].entry.rm);
     puts (shown > NAMES_SHOWN ? ", ..." : "");
     if (warnings == 0)
         return;
@@ -139,9 +122,9 @@ static void s_print_databases (const json_t *status)
     printf ("%zu about the databases: see txctl doctor\n", warnings);
 }
 
-void ctl_health_print (const json_t *status, bool all)
+void ctl_health_print (const survey_t *survey, const json_t *problems, bool all)
 {
-    const json_t *problems = admin_list (status, "problems");
+    const survey_daemon_t *first = &survey->first;
     size_t n = json_array_size (problems), shown = all || n <= PROBLEM_LINES ? n : PROBLEM_LINES - 1;
     fputs (tool_colour (stdout, n ? TOOL_RED : TOOL_GREEN), stdout);
     if (n == 0)
@@ -149,13 +132,15 @@ void ctl_health_print (const json_t *status, bool all)
     else
         printf ("not healthy: %zu problem%s", n, n == 1 ? "" : "s");
     puts (tool_colour (stdout, TOOL_PLAIN));
-    if (s_is_agent (status))
-        s_print_agent (status);
-    else
-        s_print_coordinator (status);
-    if (all || n < PROBLEM_LINES) /* otherwise the problems need this line */
-        s_print_snapshots (json_object_get (status, "snapshots"));
-    s_print_databases (status);
+    if (first->agent)
+        s_print_agent (first->agent);
+    if (first->replica) {
+        s_print_coordinator (survey);
+        if (all || n < PROBLEM_LINES) /* otherwise the problems need this line */
+            s_print_snapshots (&first->replica->snapshots);
+    }
+    if (first->reply == REPLY_STATUS)
+        s_print_databases (survey);
     for (size_t i = 0; i < shown; i++) {
         s_print_label ("problem", TOOL_RED);
         ctl_print_advice (stdout, json_string_value (json_array_get (problems, i)));

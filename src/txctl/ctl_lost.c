@@ -192,7 +192,7 @@ static void s_print_restore (const ctl_options_t *options, const json_t *answer)
 /* Returns why more commits may be lost than the agent lists, or NULL if the list is complete. */
 static const char *s_why_incomplete (const json_t *answer)
 {
-    if (cluster_has_rm_state (answer, "rejected"))
+    if (cluster_has_rm_state (answer, RM_STATE_REJECTED))
         return "the database rejects the coordinator's log, so it is not compared with the log before txctl "
                "accept-log";
     if (!admin_bool (answer, "served"))
@@ -313,7 +313,7 @@ static void s_print (const ctl_options_t *options, const json_t *answer)
     else
         s_print_lists (options, answer);
     if (options->agent || s_advise_resolve (options, answer, stdout) ||
-        !cluster_has_rm_state (answer, "accepted"))
+        !cluster_has_rm_state (answer, RM_STATE_ACCEPTED))
         return;
     if (s_count (answer) > 0 || admin_bool (answer, "gap") || is_restored) {
         puts (is_restored ? "if the databases agree, and you need this list no longer:"

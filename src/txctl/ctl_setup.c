@@ -26,7 +26,8 @@ ctl_status_t ctl_setup_database (setup_options_t *setup)
     if (rc == TXC_OK)
         return n_tasks > 0 ? CTL_FOUND : CTL_OK;
     fprintf (stderr, "txctl: %s\n", error.text);
-    return rc == TXC_ERM ? CTL_REFUSED : CTL_USAGE;
+    bool is_in_use = rc == TXC_ENOTREADY || rc == TXC_ELOCKED;
+    return rc == TXC_ERM || is_in_use ? CTL_REFUSED : CTL_USAGE;
 }
 
 ctl_status_t ctl_setup (const ctl_options_t *options, int n, char **words)

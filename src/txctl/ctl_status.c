@@ -2,7 +2,6 @@
 /* ctl_status.c - status: of an agent, of a coordinator, of the whole group. */
 #include "config.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -40,76 +39,49 @@ static void s_print_members (const json_t *object, const char *prefix)
 /* --- resource managers ------------------------------------------------------------ */
 
 /* Prints the facts about a resource manager that are neither problems nor in its line of the table. */
-static void s_print_notes (const json_t *rm)
+static void s_print_notes (const survey_rm_t *rm)
 {
-    const char *name = admin_text (rm, "rm");
-    size_t index;
-    json_t *agent, *warning;
-    json_array_foreach (admin_list (rm, "warnings"), index, warning)
-    {
-        printf ("%s: %s: %s: %s (see txctl doctor)\n", name, admin_text (warning, "result"),
-                admin_text (warning, "text"), admin_text (warning, "consequence"));
+    status_finding_list_t warnings = survey_warnings (rm);
+    for (size_t i = 0; i < warnings.n; i++) {
+        const status_finding_t *warning = &warnings.items[i];
+        printf ("%s: %s: %s: %s (see txctl doctor)\n", rm->entry.rm, status_result_names[warning->result],
+                warning->text, warning->consequence);
     }
-    json_array_foreach (admin_list (rm, "standby"), index, agent)
-    {
-        if (!admin_bool (agent, "misconfigured"))
-            printf ("%s has the standby agent %s at %s\n", name, admin_text (agent, "agent"),
-                    admin_text (agent, "endpoint"));
+    for (size_t i = 0; i < rm->entry.standby.n; i++) {
+        const status_standby_t *standby = &rm->entry.standby.items[i];
+        if (!standby->misconfigured)
+            printf ("%s has the standby agent %s at %s\n", rm->entry.rm, standby->agent, standby->endpoint);
     }
 }
 
-static void s_print_rms (const json_t *answer)
+static void s_print_rms (const survey_t *survey, const json_t *answer)
 {
     static const ctl_column_t columns[] = {
         {"rm", "rm"}, {"agent", "agent"}, {"endpoint", "endpoint"}, {"state", "state"}};
-    const json_t *rms = admin_list (answer, "rms");
-    size_t index;
-    json_t *one;
-    if (json_array_size (rms) > 0) {
+    if (survey->rms.n > 0) {
         putchar ('\n');
-        ctl_print_list (rms, columns, sizeof columns / sizeof *columns);
+        ctl_print_list (admin_list (answer, "rms"), columns, sizeof columns / sizeof *columns);
     }
-    json_array_foreach (rms, index, one)
-    {
-        s_print_notes (one);
-    }
+    for (size_t i = 0; i < survey->rms.n; i++)
+        s_print_notes (&survey->rms.items[i]);
 }
 
 /* --- keyrings --------------------------------------------------------------------------- */
 
-/* Adds the digest of a daemon's keyring to `keyrings`, under the name `who`.  Without a digest, prints the
- * error. */
-static void s_note (json_t *keyrings, const char *who, const json_t *answer, const char *error)
+static void s_note (json_t *keyrings, const char *who, uint64_t digest)
 {
-    if (*admin_text (answer, "keyring"))
-        json_object_set (keyrings, who, json_object_get (answer, "keyring"));
-    else if (*error)
-        fprintf (stderr, "txctl: %s cannot be asked: %s\n", who, error);
+    json_object_set_new (keyrings, who, json_integer ((json_int_t) digest));
 }
 
-static void s_note_replicas (json_t *keyrings, const json_t *status)
+/* Adds the digest of each daemon's keyring to `keyrings`, or prints the daemon's refusal. */
+static void s_note_daemons (json_t *keyrings, survey_daemons_t daemons)
 {
-    char who[32];
-    size_t index;
-    json_t *replica;
-    json_array_foreach (admin_list (status, "replicas"), index, replica)
-    {
-        snprintf (who, sizeof who, "replica %lld", admin_int (replica, "replica"));
-        s_note (keyrings, who, replica, admin_text (replica, "error"));
-    }
-    if (!admin_list (status, "replicas"))
-        s_note (keyrings, "the coordinator", status, "");
-}
-
-static void s_note_agents (json_t *keyrings, const json_t *rms)
-{
-    char who[AGENT_NAME_MAX + 8];
-    json_t *rm;
-    size_t index;
-    json_array_foreach (rms, index, rm)
-    {
-        snprintf (who, sizeof who, "agent %s", admin_text (rm, "agent"));
-        s_note (keyrings, who, rm, admin_text (rm, "refusal"));
+    for (size_t i = 0; i < daemons.n; i++) {
+        const survey_daemon_t *daemon = &daemons.items[i];
+        if (daemon->reply == REPLY_STATUS)
+            s_note (keyrings, daemon->subject, survey_keys (daemon).digest);
+        else if (daemon->reply == REPLY_REFUSAL)
+            fprintf (stderr, "txctl: %s cannot be asked: %s\n", daemon->subject, daemon->error);
     }
 }
 
@@ -118,7 +90,7 @@ static void s_note_own (json_t *keyrings)
     errinfo_t error;
     net_t *net = net_new (NULL);
     if (net && net_use_client_key (net, NULL, NULL, &error) == TXC_OK && net_keyring (net, NULL))
-        json_object_set_new (keyrings, "this txctl", json_sprintf ("%016" PRIx64, net_keyring (net, NULL)));
+        s_note (keyrings, "this txctl", net_keyring (net, NULL));
     net_destroy (&net);
 }
 
@@ -132,14 +104,16 @@ static size_t s_count (json_t *keyrings, const json_t *digest)
 }
 
 /* Names those whose keyring is not the one that most have. */
-static void s_compare_keyrings (const json_t *status)
+static void s_compare_keyrings (const survey_t *survey)
 {
-    if (strncmp (admin_text (status, "keyring"), "none", 4) == 0)
+    if (survey->first.replica->keyring.use != KEYS_KEYRING)
         return;
     json_t *keyrings = json_object(), *digest, *usual = NULL;
     const char *who;
-    s_note_replicas (keyrings, status);
-    s_note_agents (keyrings, admin_list (status, "rms"));
+    if (survey->replicas.n == 0)
+        s_note (keyrings, "the coordinator", survey->first.replica->keyring.digest);
+    s_note_daemons (keyrings, survey->replicas);
+    s_note_daemons (keyrings, survey->agents);
     s_note_own (keyrings);
     json_object_foreach (keyrings, who, digest)
     {
@@ -159,22 +133,15 @@ static void s_compare_keyrings (const json_t *status)
 /* --- the whole ------------------------------------------------------------------------- */
 
 /* Returns why a replica refuses to tell its state, if no other one says that it leads; otherwise NULL. */
-static const char *s_refusal (const json_t *replicas)
+static const char *s_refusal (const survey_t *survey)
 {
-    size_t index;
-    json_t *replica;
-    const char *refusal = NULL;
-    json_array_foreach (replicas, index, replica)
-    {
-        if (admin_bool (replica, "leading"))
-            return NULL;
-        if (json_object_get (replica, "error"))
-            refusal = admin_text (replica, "error");
-    }
-    return refusal;
+    for (size_t i = 0; !survey_leader (survey) && i < survey->replicas.n; i++)
+        if (survey->replicas.items[i].reply == REPLY_REFUSAL)
+            return survey->replicas.items[i].error;
+    return NULL;
 }
 
-static void s_print_details (const json_t *answer)
+static void s_print_details (const survey_t *survey, const json_t *answer)
 {
     static const ctl_column_t replicas[] = {
         {"replica", "replica"},   {"endpoint", "endpoint"}, {"state", "state"},    {"epoch", "epoch"},
@@ -185,46 +152,47 @@ static void s_print_details (const json_t *answer)
         putchar ('\n');
         ctl_print_list (admin_list (answer, "replicas"), replicas, sizeof replicas / sizeof *replicas);
     }
-    s_print_rms (answer);
+    s_print_rms (survey, answer);
 }
 
-/* Where keys are used, the other daemons do not answer without one. */
-static bool s_may_ask_others (const json_t *answer)
+static void s_ask_others (survey_t *survey, const cluster_t *cluster)
 {
+    const status_replica_t *first = survey->first.replica;
     const char *key = getenv ("TXCOORD_KEY");
-    return (key && *key) || strncmp (admin_text (answer, "keyring"), "none", 4) == 0;
+    if (first->keyring.use == KEYS_KEYRING && !(key && *key)) { /* The others would not answer. */
+        fputs ("txctl: this shows one daemon: to ask the others, set TXCOORD_KEY to your key\n", stderr);
+        return;
+    }
+    if (first->members.n > 1)
+        survey_ask_replicas (survey, cluster_others_ms (cluster));
+    const char *refusal = s_refusal (survey);
+    if (refusal)
+        fprintf (stderr, "txctl: replicas refuse to tell their state: %s\n", refusal);
+    survey_ask_agents (survey, cluster, SURVEY_SERVING, cluster_others_ms (cluster));
+    s_compare_keyrings (survey);
 }
 
 ctl_status_t ctl_status_show (const ctl_options_t *options, int n, char **words)
 {
     (void) n, (void) words;
-    json_t *answer, *request = json_pack ("{s:s}", "command", "status");
-    ctl_status_t status = ctl_ask (options, request, &answer);
-    json_decref (request);
-    if (status != CTL_OK)
-        return status;
+    errinfo_t error;
     cluster_t cluster = ctl_cluster (options);
-    bool asks_others = s_may_ask_others (answer);
-    if (!asks_others)
-        fputs ("txctl: this shows one daemon: to ask the others, set TXCOORD_KEY to your key\n", stderr);
-    else if (json_array_size (admin_list (answer, "members")) > 1)
-        cluster_add_replicas (&cluster, answer);
-    const char *refusal = s_refusal (admin_list (answer, "replicas"));
-    if (refusal)
-        fprintf (stderr, "txctl: replicas refuse to tell their state: %s\n", refusal);
-    if (asks_others && !options->agent) {
-        cluster_add_warnings (&cluster, answer);
-        s_compare_keyrings (answer);
-    }
-    cluster_explain_rms (answer);
-    bool is_healthy = ctl_health_judge (answer);
+    survey_t *survey = survey_new (&cluster, &error);
+    if (!survey)
+        return ctl_told (error.code, &error);
+    if (survey->first.replica)
+        s_ask_others (survey, &cluster);
+    json_t *answer = survey_to_json (survey);
+    ctl_status_t status = ctl_health_judge (survey, answer) ? CTL_OK : CTL_FOUND;
     if (options->json)
         ctl_print_json (answer);
     else
-        ctl_health_print (answer, options->verbose);
+        ctl_health_print (survey, admin_list (answer, "problems"), options->verbose);
     if (options->verbose && !options->json)
-        s_print_details (answer);
-    status = refusal ? CTL_REFUSED : is_healthy ? CTL_OK : CTL_FOUND;
+        s_print_details (survey, answer);
+    if (s_refusal (survey))
+        status = CTL_REFUSED;
     json_decref (answer);
+    survey_destroy (&survey);
     return status;
 }

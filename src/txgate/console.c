@@ -60,26 +60,20 @@ static char *s_text (json_t *answer, size_t *size)
 
 /* Returns the endpoints at which the leader is found without a wait for dead replicas.  NULL: no replica that
  * answers is the leader.  A single replica need not advertise an endpoint. */
-static const char *s_leader (const cluster_t *cluster, const json_t *status)
+static const char *s_leader (const cluster_t *cluster, const survey_t *survey)
 {
-    const json_t *replicas = admin_list (status, "replicas");
-    if (json_array_size (replicas) < 2)
+    if (survey->replicas.n < 2)
         return cluster->endpoints;
-    size_t index;
-    json_t *replica;
-    json_array_foreach (replicas, index, replica)
-    {
-        if (admin_bool (replica, "leading"))
-            return admin_text (replica, "endpoint");
-    }
+    for (size_t i = 0; i < survey->replicas.n; i++)
+        if (survey->replicas.items[i].number == survey_leader (survey))
+            return survey->replicas.items[i].endpoint;
     return NULL;
 }
 
 /* Transactions, branches and waits, for which a leader is needed. */
-static int s_add_work (const cluster_t *group, json_t *answer, errinfo_t *error)
+static int s_add_work (const cluster_t *group, const survey_t *survey, json_t *answer, errinfo_t *error)
 {
-    const cluster_t leader = {.endpoints = s_leader (group, json_object_get (answer, "status")),
-                              .timeout_ms = ASK_MS};
+    const cluster_t leader = {.endpoints = s_leader (group, survey), .timeout_ms = ASK_MS};
     if (!leader.endpoints)
         return error_set (error, TXC_ENOTLEADER, "A majority of the replicas must run and reach each other.");
     json_t *list = cluster_ask (&leader, "list", NULL, error);
@@ -104,21 +98,21 @@ char *console_state (const char *endpoints, size_t *size)
     json_t *answer =
         json_pack ("{s:[], s:[], s:[], s:[], s:[], s:[], s:[], s:[], s:[], s:[]}", "transactions", "open",
                    "waits", "unable", "branches", "silent", "rejected", "foreign", "unserved", "rollbacks");
-    json_t *status = cluster_ask (&cluster, "status", NULL, &error);
-    if (status) {
-        cluster_add_replicas (&cluster, status);
-        cluster_add_warnings (&cluster, status);
-        cluster_explain_rms (status);
-        cluster_add_activity (&cluster, status, answer);
+    survey_t *survey = survey_new (&cluster, &error);
+    if (survey) {
+        survey_ask_replicas (survey, cluster_others_ms (&cluster));
+        survey_ask_agents (survey, &cluster, SURVEY_SERVING, cluster_others_ms (&cluster));
+        survey_add_activity (survey, &cluster, answer);
     }
-    json_object_set_new (answer, "findings", status ? health_judge (status) : json_array());
-    json_object_set_new (answer, "status", status ? status : json_object());
-    bool has_failed = !status || s_add_work (&cluster, answer, &error) != TXC_OK;
+    json_object_set_new (answer, "findings", survey ? health_judge (survey) : json_array());
+    json_object_set_new (answer, "status", survey ? survey_to_json (survey) : json_object());
+    bool has_failed = !survey || s_add_work (&cluster, survey, answer, &error) != TXC_OK;
     if (has_failed)
         json_object_set_new (answer, "error", json_string (error.text));
-    const char *key_problem = cluster_key_problem (status, has_failed ? &error : NULL);
+    const char *key_problem = survey_key_problem (survey, &cluster, has_failed ? &error : NULL);
     if (key_problem)
         json_object_set_new (answer, "key_problem", json_string (key_problem));
+    survey_destroy (&survey);
     return s_text (answer, size);
 }
 

@@ -3,7 +3,9 @@
 
 #include "txgate/metrics.h"
 
+#include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
@@ -56,176 +58,159 @@ static void s_sample (family_t *self, const char *key, const char *value, const 
     fprintf (self->out, "%s %.17g\n", key ? "}" : "", number);
 }
 
-/* A sample for each element of a list: the element's number at a path of one or two keys, under its name. */
+/* A family whose samples are one member of structs of the same type. */
 typedef struct column {
     const char *name, *type, *help;
-    const char *group, *key; /* group: the member of the element that has key; NULL: itself */
+    size_t offset;
+    bool is_flag; /* the member is a bool; otherwise a uint64_t */
     double unit;
 } column_t;
 
-static double s_number (const json_t *element, const column_t *column)
-{
-    const json_t *object = column->group ? json_object_get (element, column->group) : element;
-    const json_t *value = json_object_get (object, column->key);
-    return json_is_boolean (value) ? json_is_true (value)
-                                   : (double) json_integer_value (value) * column->unit;
-}
+#define AT(type, member)                                                                                     \
+    offsetof (type, member), _Generic(((type *) 0)->member, bool : true, uint64_t : false)
+#define COLUMNS(columns) columns, sizeof columns / sizeof *columns
 
-static void s_columns (FILE *out, const json_t *list, const char *label, const char *key,
-                       const column_t *columns, size_t n)
+/* One of these structs, with the value of its label.  A row without a struct gives no sample. */
+typedef struct row {
+    const char *name;
+    const void *values;
+} row_t;
+
+static void s_columns (FILE *out, const char *label, const row_t *rows, size_t n_rows,
+                       const column_t *columns, size_t n_columns)
 {
-    for (size_t i = 0; i < n; i++) {
-        family_t family = {out, columns[i].name, columns[i].type, columns[i].help, false};
-        size_t index;
-        json_t *element;
-        json_array_foreach (list, index, element)
-        {
-            const json_t *name = json_object_get (element, key);
-            char number[24];
-            snprintf (number, sizeof number, "%lld", json_integer_value (name));
-            s_sample (&family, label, json_is_string (name) ? json_string_value (name) : number, NULL, NULL,
-                      s_number (element, &columns[i]));
+    for (const column_t *column = columns; column < columns + n_columns; column++) {
+        family_t family = {out, column->name, column->type, column->help, false};
+        for (size_t i = 0; i < n_rows; i++) {
+            if (!rows[i].values)
+                continue;
+            const void *member = (const char *) rows[i].values + column->offset;
+            uint64_t value = column->is_flag ? *(const bool *) member : *(const uint64_t *) member;
+            s_sample (&family, label, rows[i].name, NULL, NULL, (double) value * column->unit);
         }
     }
 }
 
-#define COLUMNS(columns) columns, sizeof columns / sizeof *columns
+/* --- the daemons -------------------------------------------------------------------------- */
 
-/* --- asking ------------------------------------------------------------------------------ */
-
-static json_t *s_ask (const char *endpoints, const char *command)
+/* Prints whether each daemon is up, and these columns of its status. */
+static void s_print_daemons (family_t up, const char *label, survey_daemons_t daemons,
+                             const column_t *columns, size_t n_columns)
 {
-    errinfo_t error;
-    json_t *request = json_pack ("{s:s}", "command", command);
-    json_t *answer = admin_ask (endpoints, request, ASK_MS, &error);
-    json_decref (request);
-    return answer;
-}
-
-/* The answers of all in list, which has their endpoints; null for who is silent. */
-static json_t *s_ask_all (const json_t *list, const char *command)
-{
-    json_t *request = json_pack ("{s:s, s:b}", "command", command, "look", 1);
-    json_t *answers = admin_ask_all (list, request, OTHERS_MS);
-    json_decref (request);
-    return answers;
-}
-
-/* --- what is told -------------------------------------------------------------------------- */
-
-static void s_print_up (FILE *out, const char *name, const char *help, const json_t *list, const char *label,
-                        const char *key, const json_t *answers)
-{
-    family_t family = {out, name, "gauge", help, false};
-    for (size_t i = 0; i < json_array_size (answers); i++) {
-        const json_t *who = json_object_get (json_array_get (list, i), key);
-        char number[24];
-        snprintf (number, sizeof number, "%lld", json_integer_value (who));
-        s_sample (&family, label, json_is_string (who) ? json_string_value (who) : number, NULL, NULL,
-                  !json_is_null (json_array_get (answers, i)));
+    row_t *rows = mem_calloc (daemons.n + 1, sizeof *rows);
+    for (size_t i = 0; i < daemons.n; i++) {
+        const survey_daemon_t *daemon = &daemons.items[i];
+        rows[i] = (row_t){daemon->name, daemon->replica ? (const void *) daemon->replica : daemon->agent};
+        s_sample (&up, label, daemon->name, NULL, NULL, daemon->reply == REPLY_STATUS);
     }
+    s_columns (up.out, label, rows, daemons.n, columns, n_columns);
+    free (rows);
 }
 
-/* The list without those who are silent. */
-static json_t *s_present (const json_t *answers)
-{
-    json_t *present = json_array(), *answer;
-    size_t index;
-    json_array_foreach (answers, index, answer)
-    {
-        if (json_is_object (answer))
-            json_array_append (present, answer);
-    }
-    return present;
-}
-
-/* The leader's status, which is the caller's; NULL: nobody leads. */
-static json_t *s_print_replicas (FILE *out, json_t *status)
+static void s_print_replicas (FILE *out, survey_daemons_t replicas)
 {
     static const column_t columns[] = {
-        {"txcoord_replica_leads", "gauge", "1: this replica leads.", NULL, "leading", 1},
-        {"txcoord_replica_has_lease", "gauge", "1: this leader answers without asking the others.", NULL,
-         "lease", 1},
-        {"txcoord_replica_elections_total", "counter", "Elections that the replica has won.", NULL,
-         "elections", 1},
-        {"txcoord_replica_applied_slot", "gauge", "How far the replica has applied the log.", NULL,
-         "applied_slot", 1},
-        {"txcoord_log_forced_writes_total", "counter", "Forced writes of the log.", "log", "forced", 1},
-        {"txcoord_log_entries_total", "counter", "Entries written to the log.", "log", "entries", 1},
-        {"txcoord_log_free_bytes", "gauge", "Free space for the log.", "log", "free_bytes", 1},
-        {"txcoord_log_space_low", "gauge", "1: the disk of the log is nearly full.", NULL, "space_low", 1},
-        {"txcoord_snapshots_total", "counter", "Snapshots that the replica has confirmed.", "snapshots",
-         "whole", 1},
+        {"txcoord_replica_leads", "gauge", "1: this replica leads.", AT (status_replica_t, leading), 1},
+        {"txcoord_replica_has_lease", "gauge", "1: this leader answers without asking the others.",
+         AT (status_replica_t, lease), 1},
+        {"txcoord_replica_elections_total", "counter", "Elections that the replica has won.",
+         AT (status_replica_t, elections), 1},
+        {"txcoord_replica_applied_slot", "gauge", "How far the replica has applied the log.",
+         AT (status_replica_t, applied_slot), 1},
+        {"txcoord_log_forced_writes_total", "counter", "Forced writes of the log.",
+         AT (status_replica_t, log.forced), 1},
+        {"txcoord_log_entries_total", "counter", "Entries written to the log.",
+         AT (status_replica_t, log.entries), 1},
+        {"txcoord_log_free_bytes", "gauge", "Free space for the log.", AT (status_replica_t, log.free_bytes),
+         1},
+        {"txcoord_log_space_low", "gauge", "1: the disk of the log is nearly full.",
+         AT (status_replica_t, space_low), 1},
+        {"txcoord_snapshots_total", "counter", "Snapshots that the replica has confirmed.",
+         AT (status_replica_t, snapshots.whole), 1},
         {"txcoord_snapshots_void_total", "counter", "Attempts at a snapshot that had to be repeated.",
-         "snapshots", "void", 1},
-        {"txcoord_snapshot_pauses_total", "counter", "Pauses of commits for snapshots.", "snapshots",
-         "pauses", 1},
+         AT (status_replica_t, snapshots.voided), 1},
+        {"txcoord_snapshot_pauses_total", "counter", "Pauses of commits for snapshots.",
+         AT (status_replica_t, snapshots.pauses), 1},
         {"txcoord_snapshot_paused_seconds_total", "counter", "How long commits have paused for snapshots.",
-         "snapshots", "paused_ms", 0.001},
+         AT (status_replica_t, snapshots.paused_ms), 0.001},
         {"txcoord_snapshot_longest_pause_seconds", "gauge", "The longest pause since the process started.",
-         "snapshots", "longest_pause_ms", 0.001},
+         AT (status_replica_t, snapshots.longest_pause_ms), 0.001},
         {"txcoord_snapshot_held_commits_total", "counter", "Commits that had to wait for the end of a pause.",
-         "snapshots", "held_commits", 1},
+         AT (status_replica_t, snapshots.held_commits), 1},
         {"txcoord_snapshot_readers", "gauge", "Readers that wait for a snapshot, or are taking it.",
-         "snapshots", "readers", 1},
-        {"txcoord_messages_received_total", "counter", "Messages that the replica has received.", "counters",
-         "messages_in", 1},
-        {"txcoord_messages_refused_total", "counter", "Messages that the replica has refused.", "counters",
-         "refused", 1}};
-    const json_t *members = admin_list (status, "members");
-    json_t *answers = s_ask_all (members, "status"), *present = s_present (answers);
-    s_print_up (out, "txcoord_replica_up", "1: the replica answers.", members, "replica", "replica", answers);
-    s_columns (out, present, "replica", "replica", COLUMNS (columns));
-    cluster_set_replicas (status, members, answers);
-    json_t *answer, *leader = NULL;
-    size_t index;
-    json_array_foreach (present, index, answer)
-    {
-        if (!leader && admin_bool (answer, "leading") && admin_bool (answer, "lease"))
-            leader = json_incref (answer);
-    }
-    json_decref (present);
-    json_decref (answers);
-    return leader;
+         AT (status_replica_t, snapshots.readers), 1},
+        {"txcoord_messages_received_total", "counter", "Messages that the replica has received.",
+         AT (status_replica_t, counters.messages_in), 1},
+        {"txcoord_messages_refused_total", "counter", "Messages that the replica has refused.",
+         AT (status_replica_t, counters.refused), 1}};
+    family_t up = {out, "txcoord_replica_up", "gauge", "1: the replica answers.", false};
+    s_print_daemons (up, "replica", replicas, COLUMNS (columns));
+}
+
+static void s_print_agents (FILE *out, survey_daemons_t agents)
+{
+    static const column_t columns[] = {
+        {"txcoord_agent_branches_committed_total", "counter", "Branches that the agent has seen committed.",
+         AT (status_agent_t, counters.commits), 1},
+        {"txcoord_agent_branches_rolled_back_total", "counter",
+         "Branches that the agent has seen rolled back.", AT (status_agent_t, counters.rollbacks), 1},
+        {"txcoord_agent_branches_active", "gauge", "Branches that have not voted.",
+         AT (status_agent_t, counters.active), 1},
+        {"txcoord_agent_branches_prepared", "gauge", "Branches that have voted.",
+         AT (status_agent_t, counters.prepared), 1}};
+    family_t up = {out, "txcoord_agent_up", "gauge", "1: the agent answers.", false};
+    s_print_daemons (up, "agent", agents, COLUMNS (columns));
 }
 
 /* Prints the metrics of the whole group, from the leader's status. */
-static void s_print_transactions (FILE *out, const json_t *leader)
+static void s_print_transactions (FILE *out, const status_replica_t *leader)
 {
     static const column_t columns[] = {
         {"txcoord_heuristics_total", "counter", "Branches that did not end as decided, or may not have.",
-         "counters", "heuristics", 1},
+         AT (status_replica_t, counters.heuristics), 1},
         {"txcoord_transactions_running", "gauge",
-         "Transactions from the request for their commit until all has ended.", NULL, "transactions", 1},
-        {"txcoord_sessions", "gauge", "Open sessions of applications.", NULL, "sessions", 1},
+         "Transactions from the request for their commit until all has ended.",
+         AT (status_replica_t, transactions), 1},
+        {"txcoord_sessions", "gauge", "Open sessions of applications.", AT (status_replica_t, sessions), 1},
         {"txcoord_outcomes_unconfirmed", "gauge",
-         "Outcomes that an agent or application has not confirmed yet.", NULL, "outcomes", 1},
-        {"txcoord_nodes", "gauge", "Nodes that exist.", "names", "nodes", 1},
-        {"txcoord_locks", "gauge", "Named locks that are not free.", "names", "locks", 1},
-        {"txcoord_lock_waiters", "gauge", "Requests that wait for a named lock.", "names", "lock_waiters", 1},
+         "Outcomes that an agent or application has not confirmed yet.", AT (status_replica_t, outcomes), 1},
+        {"txcoord_nodes", "gauge", "Nodes that exist.", AT (status_replica_t, names.nodes), 1},
+        {"txcoord_locks", "gauge", "Named locks that are not free.", AT (status_replica_t, names.locks), 1},
+        {"txcoord_lock_waiters", "gauge", "Requests that wait for a named lock.",
+         AT (status_replica_t, names.lock_waiters), 1},
         {"txcoord_locks_obstructed", "gauge",
-         "Named locks that were released, and wait for the end of a guarded transaction.", "names",
-         "locks_obstructed", 1},
-        {"txcoord_watches", "gauge", "Watches that wait for a change of a node.", "names", "watches", 1},
+         "Named locks that were released, and wait for the end of a guarded transaction.",
+         AT (status_replica_t, names.locks_obstructed), 1},
+        {"txcoord_watches", "gauge", "Watches that wait for a change of a node.",
+         AT (status_replica_t, names.watches), 1},
         {"txcoord_node_changes_waiting", "gauge",
-         "Changes of nodes that wait for the caches of applications.", "names", "changes_waiting", 1}};
+         "Changes of nodes that wait for the caches of applications.",
+         AT (status_replica_t, names.changes_waiting), 1}};
     family_t decided = {out, "txcoord_transactions_total", "counter",
                         "Transactions that were decided in the log.", false};
-    size_t index;
-    json_t *mode;
-    json_array_foreach (admin_list (leader, "modes"), index, mode)
-    {
-        const char *name = admin_text (mode, "mode");
-        s_sample (&decided, "outcome", "committed", "mode", name, (double) admin_int (mode, "commits"));
-        s_sample (&decided, "outcome", "rolled back", "mode", name, (double) admin_int (mode, "aborts"));
+    for (size_t i = 0; i < leader->modes.n; i++) {
+        const status_mode_t *mode = &leader->modes.items[i];
+        s_sample (&decided, "outcome", "committed", "mode", mode->mode, (double) mode->commits);
+        s_sample (&decided, "outcome", "rolled back", "mode", mode->mode, (double) mode->aborts);
     }
-    for (size_t i = 0; i < sizeof columns / sizeof *columns; i++) {
-        family_t family = {out, columns[i].name, columns[i].type, columns[i].help, false};
-        s_sample (&family, NULL, NULL, NULL, NULL, s_number (leader, &columns[i]));
-    }
+    s_columns (out, NULL, &(row_t){"", leader}, 1, COLUMNS (columns));
 }
 
-static void s_print_latencies (FILE *out, const json_t *leader)
+static void s_print_histogram (FILE *out, const char *name, const status_latency_t *latency)
+{
+    uint64_t sum = 0;
+    for (size_t i = 0; i < latency->counts.n; i++) {
+        char bound[32] = "+Inf";
+        if (i < latency->bounds_ms.n)
+            snprintf (bound, sizeof bound, "%g", (double) latency->bounds_ms.items[i] / 1000);
+        sum += latency->counts.items[i];
+        fprintf (out, "%s_bucket{phase=\"%s\",le=\"%s\"} %" PRIu64 "\n", name, latency->phase, bound, sum);
+    }
+    fprintf (out, "%s_sum{phase=\"%s\"} %g\n", name, latency->phase, (double) latency->sum_ms / 1000);
+    fprintf (out, "%s_count{phase=\"%s\"} %" PRIu64 "\n", name, latency->phase, sum);
+}
+
+static void s_print_latencies (FILE *out, const status_replica_t *leader)
 {
     static const char name[] = "txcoord_commit_seconds";
     fprintf (
@@ -233,154 +218,22 @@ static void s_print_latencies (FILE *out, const json_t *leader)
         "# HELP %s How long commits take from their request until they are decided, and until all branches "
         "have ended.\n# TYPE %s histogram\n",
         name, name);
-    size_t index, i;
-    json_t *latency, *count;
-    json_array_foreach (admin_list (leader, "latencies"), index, latency)
-    {
-        const char *phase = admin_text (latency, "phase");
-        const json_t *bounds = admin_list (latency, "bounds_ms");
-        long long sum = 0;
-        json_array_foreach (admin_list (latency, "counts"), i, count)
-        {
-            const json_t *bound = json_array_get (bounds, i);
-            sum += json_integer_value (count);
-            fprintf (out, "%s_bucket{phase=\"%s\",le=\"", name, phase);
-            fprintf (out, bound ? "%g" : "+Inf", (double) json_integer_value (bound) / 1000);
-            fprintf (out, "\"} %lld\n", sum);
-        }
-        fprintf (out, "%s_sum{phase=\"%s\"} %g\n%s_count{phase=\"%s\"} %lld\n", name, phase,
-                 (double) admin_int (latency, "sum_ms") / 1000, name, phase, sum);
-    }
+    for (size_t i = 0; i < leader->latencies.n; i++)
+        s_print_histogram (out, name, &leader->latencies.items[i]);
 }
 
-static void s_print_refused (FILE *out, const json_t *leader)
+static void s_print_refused (FILE *out, const status_replica_t *leader)
 {
     family_t family = {out, "txcoord_agents_refused", "gauge",
                        "Agents that run, and may not serve their databases.", false};
-    s_sample (&family, NULL, NULL, NULL, NULL,
-              (double) json_array_size (admin_list (leader, "refused_agents")));
-}
-
-static unsigned s_count_standbys (const json_t *rm)
-{
-    unsigned count = 0;
-    size_t index;
-    json_t *agent;
-    json_array_foreach (admin_list (rm, "standby"), index, agent)
-    {
-        count += !admin_bool (agent, "misconfigured");
-    }
-    return count;
-}
-
-static void s_print_rms (FILE *out, const json_t *leader)
-{
-    static const column_t columns[] = {
-        {"txcoord_rm_up", "gauge", "1: the resource manager is served.", NULL, "up", 1},
-        {"txcoord_rm_agent_silent_seconds", "gauge", "For how long its agent has been unreachable.", NULL,
-         "silent_ms", 0.001},
-        {"txcoord_rm_trouble_seconds", "gauge",
-         "For how long its agent has reported an error of the database.", NULL, "error_ms", 0.001},
-        {"txcoord_rm_foreign_branches", "gauge", "Prepared branches of other clusters, which hold locks.",
-         NULL, "foreign", 1},
-        {"txcoord_rm_unswept_commits", "gauge",
-         "Commits whose markers the agent has not checked and deleted yet.", NULL, "unswept", 1},
-        {"txcoord_rm_gap", "gauge",
-         "1: the database was restored from a copy that is older than the log's history.", NULL, "gap", 1}};
-    const json_t *rms = admin_list (leader, "rms");
-    s_columns (out, rms, "rm", "rm", COLUMNS (columns));
-    family_t rejects = {out, "txcoord_rm_rejects_log", "gauge",
-                        "1: the database shows commits that the coordinator's log lacks.", false};
-    family_t standby = {out, "txcoord_rm_standby_agents", "gauge", "Agents that can take the database over.",
-                        false};
-    size_t index;
-    json_t *rm;
-    json_array_foreach (rms, index, rm)
-    {
-        s_sample (&rejects, "rm", admin_text (rm, "rm"), NULL, NULL, *admin_text (rm, "objection") != '\0');
-    }
-    json_array_foreach (rms, index, rm)
-    {
-        s_sample (&standby, "rm", admin_text (rm, "rm"), NULL, NULL, s_count_standbys (rm));
-    }
-}
-
-static void s_print_warnings (FILE *out, const json_t *rms, bool accepted, const char *name, const char *help)
-{
-    family_t family = {out, name, "gauge", help, false};
-    size_t index, i;
-    json_t *rm, *warning;
-    json_array_foreach (rms, index, rm)
-    {
-        unsigned count = 0;
-        json_array_foreach (admin_list (rm, "warnings"), i, warning)
-        {
-            count += (strcmp (admin_text (warning, "result"), "accepted") == 0) == accepted;
-        }
-        s_sample (&family, "rm", admin_text (rm, "rm"), NULL, NULL, count);
-    }
-}
-
-/* Prints what the agents know of the resource managers that they serve.  A standby agent is left out, because
- * Prometheus refuses two samples with the same labels. */
-static void s_print_databases (FILE *out, const json_t *leader, const json_t *agents)
-{
-    static const column_t columns[] = {
-        {"txcoord_rm_connections", "gauge", "Open connections of the agent to the database.", NULL,
-         "connections", 1},
-        {"txcoord_rm_connections_used", "gauge", "Connections that have a branch.", NULL, "pinned", 1},
-        {"txcoord_rm_connections_lost_total", "counter", "Connections that broke, and were made anew.", NULL,
-         "lost", 1},
-        {"txcoord_rm_requests_waiting", "gauge", "Requests that wait for a connection.", NULL, "waiting", 1},
-        {"txcoord_rm_lost_commits", "gauge", "Committed transactions that the database lacks.", NULL,
-         "n_lost", 1},
-        {"txcoord_rm_perhaps_lost_commits", "gauge", "Committed transactions that the database may lack.",
-         NULL, "n_unsure", 1},
-        {"txcoord_rm_unlogged_commits", "gauge", "Commits in the database for which the log has no outcome.",
-         NULL, "n_unlogged", 1}};
-    json_t *rms = json_array(), *agent, *rm;
-    size_t index, i;
-    json_array_foreach (agents, index, agent)
-    {
-        json_array_foreach (admin_list (agent, "rms"), i, rm)
-        {
-            const json_t *chosen = cluster_find_rm (leader, admin_text (rm, "rm"));
-            if (strcmp (admin_text (chosen, "agent"), admin_text (agent, "name")) == 0)
-                json_array_append (rms, rm);
-        }
-    }
-    s_columns (out, rms, "rm", "rm", COLUMNS (columns));
-    s_print_warnings (out, rms, false, "txcoord_rm_warnings",
-                      "Checks of txctl doctor that the database does not pass, without the accepted ones.");
-    s_print_warnings (out, rms, true, "txcoord_rm_accepted_warnings",
-                      "Warnings that an operator has accepted.");
-    json_decref (rms);
-}
-
-/* Completes the leader's resource managers for health_judge. */
-static void s_take_agent_answers (const json_t *leader, const json_t *agents)
-{
-    size_t index, i;
-    json_t *rm, *agent;
-    json_array_foreach (admin_list (leader, "rms"), index, rm)
-    {
-        const json_t *answer = NULL;
-        json_array_foreach (agents, i, agent)
-        {
-            if (strcmp (admin_text (rm, "agent"), admin_text (agent, "name")) == 0)
-                answer = agent;
-        }
-        if (admin_bool (rm, "up"))
-            cluster_set_agent_answer (rm, answer);
-    }
+    s_sample (&family, NULL, NULL, NULL, NULL, (double) leader->refused_agents.n);
 }
 
 /* Prints the findings of txctl status.  Prometheus refuses two samples with the same labels, so equal ones
  * are counted. */
-static void s_print_health (FILE *out, const json_t *status)
+static void s_print_health (FILE *out, const survey_t *survey)
 {
-    cluster_explain_rms (status);
-    json_t *findings = health_judge (status), *checks = json_object(), *finding, *subjects, *count;
+    json_t *findings = health_judge (survey), *checks = json_object(), *finding, *subjects, *count;
     size_t index;
     json_array_foreach (findings, index, finding)
     {
@@ -405,61 +258,129 @@ static void s_print_health (FILE *out, const json_t *status)
     json_decref (findings);
 }
 
-/* Returns those that answer; the caller's. */
-static json_t *s_print_agents (FILE *out, const json_t *leader)
+/* --- resource managers -------------------------------------------------------------------- */
+
+static unsigned s_count_standbys (const status_rm_t *rm)
+{
+    unsigned count = 0;
+    for (size_t i = 0; i < rm->standby.n; i++)
+        count += !rm->standby.items[i].misconfigured;
+    return count;
+}
+
+static void s_print_rms (FILE *out, status_rm_list_t rms)
 {
     static const column_t columns[] = {
-        {"txcoord_agent_branches_committed_total", "counter", "Branches that the agent has seen committed.",
-         "counters", "commits", 1},
-        {"txcoord_agent_branches_rolled_back_total", "counter",
-         "Branches that the agent has seen rolled back.", "counters", "rollbacks", 1},
-        {"txcoord_agent_branches_active", "gauge", "Branches that have not voted.", "counters", "active", 1},
-        {"txcoord_agent_branches_prepared", "gauge", "Branches that have voted.", "counters", "prepared", 1}};
-    const json_t *list = admin_list (leader, "agents");
-    json_t *answers = s_ask_all (list, "status"), *present = s_present (answers);
-    s_print_up (out, "txcoord_agent_up", "1: the agent answers.", list, "agent", "agent", answers);
-    s_columns (out, present, "agent", "name", COLUMNS (columns));
-    s_print_databases (out, leader, present);
-    s_take_agent_answers (leader, present);
-    json_t *reached = json_array();
-    for (size_t i = 0; i < json_array_size (answers); i++)
-        if (json_is_object (json_array_get (answers, i)))
-            json_array_append (reached, json_array_get (list, i));
-    json_decref (present);
-    json_decref (answers);
-    return reached;
+        {"txcoord_rm_up", "gauge", "1: the resource manager is served.", AT (status_rm_t, up), 1},
+        {"txcoord_rm_agent_silent_seconds", "gauge", "For how long its agent has been unreachable.",
+         AT (status_rm_t, silent_ms), 0.001},
+        {"txcoord_rm_trouble_seconds", "gauge",
+         "For how long its agent has reported an error of the database.", AT (status_rm_t, error_ms), 0.001},
+        {"txcoord_rm_foreign_branches", "gauge", "Prepared branches of other clusters, which hold locks.",
+         AT (status_rm_t, foreign), 1},
+        {"txcoord_rm_unswept_commits", "gauge",
+         "Commits whose markers the agent has not checked and deleted yet.", AT (status_rm_t, unswept), 1},
+        {"txcoord_rm_gap", "gauge",
+         "1: the database was restored from a copy that is older than the log's history.",
+         AT (status_rm_t, gap), 1}};
+    row_t *rows = mem_calloc (rms.n + 1, sizeof *rows);
+    for (size_t i = 0; i < rms.n; i++)
+        rows[i] = (row_t){rms.items[i].rm, &rms.items[i]};
+    s_columns (out, "rm", rows, rms.n, COLUMNS (columns));
+    free (rows);
+    family_t rejects = {out, "txcoord_rm_rejects_log", "gauge",
+                        "1: the database shows commits that the coordinator's log lacks.", false};
+    family_t standby = {out, "txcoord_rm_standby_agents", "gauge", "Agents that can take the database over.",
+                        false};
+    for (size_t i = 0; i < rms.n; i++)
+        s_sample (&rejects, "rm", rms.items[i].rm, NULL, NULL, *rms.items[i].objection != '\0');
+    for (size_t i = 0; i < rms.n; i++)
+        s_sample (&standby, "rm", rms.items[i].rm, NULL, NULL, s_count_standbys (&rms.items[i]));
 }
 
-/* Returns the entry of `rms` that counts a resource manager's branches, and creates a missing entry. */
-static json_t *s_branches_of (json_t *rms, const char *rm)
+static void s_print_warnings (FILE *out, const survey_t *survey, bool accepted, const char *name,
+                              const char *help)
 {
-    json_t *one = json_object_get (rms, rm);
-    if (!one) {
-        one = json_pack ("{s:s, s:i, s:i, s:i, s:{}}", "rm", rm, "n", 0, "oldest_ms", 0, "open_ms", 0,
-                         "gtrids");
-        json_object_set_new (rms, rm, one);
+    family_t family = {out, name, "gauge", help, false};
+    for (size_t i = 0; i < survey->rms.n; i++) {
+        const status_database_t *own = survey->rms.items[i].own;
+        if (!own)
+            continue;
+        unsigned count = 0;
+        for (size_t k = 0; k < own->warnings.n; k++)
+            count += (own->warnings.items[k].result == RESULT_ACCEPTED) == accepted;
+        s_sample (&family, "rm", own->rm, NULL, NULL, count);
     }
-    return one;
 }
 
-static void s_raise (json_t *object, const char *key, long long value)
+/* Prints what the agents know of the resource managers that they serve. */
+static void s_print_databases (FILE *out, const survey_t *survey)
 {
-    if (value > admin_int (object, key))
-        json_object_set_new (object, key, json_integer (value));
+    static const column_t columns[] = {
+        {"txcoord_rm_connections", "gauge", "Open connections of the agent to the database.",
+         AT (status_database_t, connections), 1},
+        {"txcoord_rm_connections_used", "gauge", "Connections that have a branch.",
+         AT (status_database_t, pinned), 1},
+        {"txcoord_rm_connections_lost_total", "counter", "Connections that broke, and were made anew.",
+         AT (status_database_t, lost), 1},
+        {"txcoord_rm_requests_waiting", "gauge", "Requests that wait for a connection.",
+         AT (status_database_t, waiting), 1},
+        {"txcoord_rm_lost_commits", "gauge", "Committed transactions that the database lacks.",
+         AT (status_database_t, n_lost), 1},
+        {"txcoord_rm_perhaps_lost_commits", "gauge", "Committed transactions that the database may lack.",
+         AT (status_database_t, n_unsure), 1},
+        {"txcoord_rm_unlogged_commits", "gauge", "Commits in the database for which the log has no outcome.",
+         AT (status_database_t, n_unlogged), 1}};
+    row_t *rows = mem_calloc (survey->rms.n + 1, sizeof *rows);
+    for (size_t i = 0; i < survey->rms.n; i++)
+        rows[i] = (row_t){survey->rms.items[i].entry.rm, survey->rms.items[i].own};
+    s_columns (out, "rm", rows, survey->rms.n, COLUMNS (columns));
+    free (rows);
+    s_print_warnings (out, survey, false, "txcoord_rm_warnings",
+                      "Checks of txctl doctor that the database does not pass, without the accepted ones.");
+    s_print_warnings (out, survey, true, "txcoord_rm_accepted_warnings",
+                      "Warnings that an operator has accepted.");
 }
 
-/* Counts a branch in doubt.  The gtrid prevents a double count if both the coordinator and the agent report
- * the branch. */
-static void s_add_in_doubt (json_t *rms, const char *rm, const char *gtrid, long long waits_ms)
+/* --- branches and lock waits --------------------------------------------------------------- */
+
+/* The branches and lock waits of one resource manager. */
+typedef struct tally {
+    const char *rm;
+    json_t *gtrids; /* the branches in doubt, as keys, because both the leader and an agent can list one */
+    uint64_t n_in_doubt, oldest_in_doubt_ms, oldest_open_ms;
+    uint64_t n_waits, longest_wait_ms;
+} tally_t;
+
+/* Returns the element of `tallies` for this name, and adds a missing one.  It is valid until the next call.
+ */
+static tally_t *s_tally_of (buffer_t *tallies, const char *rm)
 {
-    json_t *one = s_branches_of (rms, rm), *gtrids = json_object_get (one, "gtrids");
-    json_object_set_new (gtrids, gtrid, json_true());
-    json_object_set_new (one, "n", json_integer ((json_int_t) json_object_size (gtrids)));
-    s_raise (one, "oldest_ms", waits_ms);
+    tally_t *all = (void *) tallies->bytes;
+    for (size_t i = 0; i < tallies->size / sizeof *all; i++)
+        if (strcmp (all[i].rm, rm) == 0)
+            return &all[i];
+    tally_t *added = (void *) buffer_extend (tallies, sizeof *added);
+    *added = (tally_t){.rm = rm, .gtrids = json_object()};
+    return added;
+}
+
+static void s_raise (uint64_t *maximum, long long value)
+{
+    if (value > (long long) *maximum)
+        *maximum = (uint64_t) value;
+}
+
+static void s_add_in_doubt (buffer_t *tallies, const char *rm, const char *gtrid, long long waits_ms)
+{
+    tally_t *tally = s_tally_of (tallies, rm);
+    json_object_set_new (tally->gtrids, gtrid, json_true());
+    tally->n_in_doubt = json_object_size (tally->gtrids);
+    s_raise (&tally->oldest_in_doubt_ms, waits_ms);
 }
 
 /* Counts the branches in an agent's answer. */
-static void s_add_branches (json_t *rms, const json_t *answer)
+static void s_add_branches (buffer_t *tallies, const json_t *answer)
 {
     size_t index;
     json_t *branch;
@@ -468,14 +389,15 @@ static void s_add_branches (json_t *rms, const json_t *answer)
         long long waits_ms = admin_int (branch, "waits_ms");
         bool active = strcmp (admin_text (branch, "phase"), "active") == 0;
         if (active)
-            s_raise (s_branches_of (rms, admin_text (branch, "rm")), "open_ms", admin_int (branch, "age_ms"));
+            s_raise (&s_tally_of (tallies, admin_text (branch, "rm"))->oldest_open_ms,
+                     admin_int (branch, "age_ms"));
         if (admin_bool (branch, "quarantined") || (!active && waits_ms >= IN_DOUBT_MS))
-            s_add_in_doubt (rms, admin_text (branch, "rm"), admin_text (branch, "gtrid"), waits_ms);
+            s_add_in_doubt (tallies, admin_text (branch, "rm"), admin_text (branch, "gtrid"), waits_ms);
     }
 }
 
-/* As the leader knows them. */
-static void s_add_transactions (json_t *rms, const json_t *answer)
+/* Counts the branches in the leader's answer. */
+static void s_add_transactions (buffer_t *tallies, const json_t *answer)
 {
     size_t index, number;
     json_t *transaction, *branch;
@@ -487,99 +409,115 @@ static void s_add_transactions (json_t *rms, const json_t *answer)
         json_array_foreach (admin_list (transaction, "branches"), number, branch)
         {
             if (*admin_text (branch, "waits"))
-                s_add_in_doubt (rms, admin_text (branch, "rm"), admin_text (transaction, "gtrid"), age_ms);
+                s_add_in_doubt (tallies, admin_text (branch, "rm"), admin_text (transaction, "gtrid"),
+                                age_ms);
         }
     }
 }
 
-static void s_print_in_doubt (FILE *out, const char *endpoints, const json_t *leader, const json_t *agents)
+static void s_add_waits (buffer_t *tallies, const json_t *answer)
+{
+    size_t index;
+    json_t *wait;
+    json_array_foreach (admin_list (answer, "waits"), index, wait)
+    {
+        tally_t *tally = s_tally_of (tallies, admin_text (wait, "rm"));
+        tally->n_waits++;
+        s_raise (&tally->longest_wait_ms, admin_int (wait, "waits_ms"));
+    }
+}
+
+/* Prints the tallies, and frees them. */
+static void s_print_tallies (FILE *out, buffer_t tallies)
 {
     static const column_t columns[] = {
         {"txcoord_rm_branches_in_doubt", "gauge",
-         "Branches that have waited for three seconds to end, or wait for an operator.", NULL, "n", 1},
-        {"txcoord_rm_oldest_in_doubt_seconds", "gauge", "For how long the oldest of them has waited.", NULL,
-         "oldest_ms", 0.001},
+         "Branches that have waited for three seconds to end, or wait for an operator.",
+         AT (tally_t, n_in_doubt), 1},
+        {"txcoord_rm_oldest_in_doubt_seconds", "gauge", "For how long the oldest of them has waited.",
+         AT (tally_t, oldest_in_doubt_ms), 0.001},
         {"txcoord_rm_oldest_open_seconds", "gauge",
-         "For how long the oldest branch is open that has not voted, and holds locks.", NULL, "open_ms",
-         0.001}};
-    json_t *answers = s_ask_all (agents, "branches"), *transactions = s_ask (endpoints, "in-doubt");
-    json_t *rms = json_object(), *list = json_array(), *one;
-    size_t index;
-    const char *name;
-    json_array_foreach (admin_list (leader, "rms"), index, one)
-    {
-        s_branches_of (rms, admin_text (one, "rm"));
+         "For how long the oldest branch is open that has not voted, and holds locks.",
+         AT (tally_t, oldest_open_ms), 0.001},
+        {"txcoord_rm_lock_waits", "gauge",
+         "Sessions that wait for a lock, if a global transaction is involved.", AT (tally_t, n_waits), 1},
+        {"txcoord_rm_longest_lock_wait_seconds", "gauge", "For how long the one that waits longest does.",
+         AT (tally_t, longest_wait_ms), 0.001}};
+    tally_t *all = (void *) tallies.bytes;
+    size_t n = tallies.size / sizeof *all;
+    row_t *rows = mem_calloc (n + 1, sizeof *rows);
+    for (size_t i = 0; i < n; i++) {
+        rows[i] = (row_t){all[i].rm, &all[i]};
+        json_decref (all[i].gtrids);
     }
-    json_array_foreach (answers, index, one)
-    {
-        s_add_branches (rms, one);
-    }
-    s_add_transactions (rms, transactions);
-    json_object_foreach (rms, name, one)
-    {
-        json_array_append (list, one);
-    }
-    s_columns (out, list, "rm", "rm", COLUMNS (columns));
-    json_decref (list);
-    json_decref (rms);
-    json_decref (transactions);
-    json_decref (answers);
+    s_columns (out, "rm", rows, n, COLUMNS (columns));
+    free (rows);
+    free (all);
 }
 
-/* Lock waits of the agents' transactions and of others, in each database. */
-static void s_print_waits (FILE *out, const char *endpoints, const json_t *leader)
+/* Asks only the agents that have given their status, so that a silent one costs no further time. */
+static json_t *s_ask_for_branches (survey_daemons_t agents)
 {
-    static const column_t columns[] = {
-        {"txcoord_rm_lock_waits", "gauge",
-         "Sessions that wait for a lock, if a global transaction is involved.", NULL, "n", 1},
-        {"txcoord_rm_longest_lock_wait_seconds", "gauge", "For how long the one that waits longest does.",
-         NULL, "oldest_ms", 0.001}};
-    const cluster_t cluster = {.endpoints = endpoints, .timeout_ms = ASK_MS};
-    errinfo_t error;
-    json_t *answer = json_object(), *list = json_array(), *rm, *wait;
-    cluster_add_waits (&cluster, answer, &error);
-    size_t index, i;
-    json_array_foreach (admin_list (leader, "rms"), index, rm)
-    {
-        long long n = 0;
-        json_t *one = json_pack ("{s:s, s:i}", "rm", admin_text (rm, "rm"), "oldest_ms", 0);
-        json_array_foreach (admin_list (answer, "waits"), i, wait)
-        {
-            if (strcmp (admin_text (wait, "rm"), admin_text (rm, "rm")) != 0)
-                continue;
-            n++;
-            s_raise (one, "oldest_ms", admin_int (wait, "waits_ms"));
-        }
-        json_object_set_new (one, "n", json_integer (n));
-        json_array_append_new (list, one);
-    }
-    s_columns (out, list, "rm", "rm", COLUMNS (columns));
-    json_decref (list);
-    json_decref (answer);
+    json_t *request = json_pack ("{s:s}", "command", "branches"), *reached = json_array();
+    for (size_t i = 0; i < agents.n; i++)
+        if (agents.items[i].reply == REPLY_STATUS)
+            json_array_append_new (reached, json_pack ("{s:s}", "endpoint", agents.items[i].endpoint));
+    json_t *answers = admin_ask_all (reached, request, OTHERS_MS);
+    json_decref (reached);
+    json_decref (request);
+    return answers;
 }
+
+static void s_print_branches (FILE *out, const cluster_t *cluster, const survey_t *survey)
+{
+    errinfo_t error;
+    json_t *branches = s_ask_for_branches (survey->agents);
+    json_t *transactions = cluster_ask (cluster, "in-doubt", NULL, &error), *waits = json_object();
+    cluster_add_waits (cluster, waits, &error);
+    buffer_t tallies = {0};
+    for (size_t i = 0; i < survey->rms.n; i++)
+        s_tally_of (&tallies, survey->rms.items[i].entry.rm);
+    for (size_t i = 0; i < json_array_size (branches); i++)
+        s_add_branches (&tallies, json_array_get (branches, i));
+    s_add_transactions (&tallies, transactions);
+    s_add_waits (&tallies, waits);
+    s_print_tallies (out, tallies);
+    json_decref (waits);
+    json_decref (transactions);
+    json_decref (branches);
+}
+
+/* --- the answers --------------------------------------------------------------------------- */
 
 char *metrics_text (const char *endpoints, size_t *size)
 {
+    const cluster_t cluster = {.endpoints = endpoints, .timeout_ms = ASK_MS};
+    errinfo_t error;
     char *text = NULL;
     FILE *out = open_memstream (&text, size);
     ASSERT (out != NULL);
-    json_t *status = s_ask (endpoints, "status"), *leader = status ? s_print_replicas (out, status) : NULL;
-    family_t family = {out, "txcoord_has_leader", "gauge", "1: a leader serves the group.", false};
-    s_sample (&family, NULL, NULL, NULL, NULL, leader != NULL);
-    if (leader) {
-        s_print_transactions (out, leader);
-        s_print_latencies (out, leader);
-        s_print_refused (out, leader);
-        s_print_rms (out, leader);
-        json_t *agents = s_print_agents (out, leader);
-        s_print_in_doubt (out, endpoints, leader, agents);
-        s_print_waits (out, endpoints, leader);
-        json_decref (agents);
+    survey_t *survey = survey_new (&cluster, &error);
+    bool has_leader = false;
+    if (survey) {
+        survey_ask_replicas (survey, OTHERS_MS);
+        if (survey_leader (survey))
+            survey_ask_agents (survey, &cluster, SURVEY_ALL, OTHERS_MS);
+        has_leader = survey_leader (survey) && survey->coordinator->lease;
+        s_print_replicas (out, survey->replicas);
+        s_print_health (out, survey);
     }
-    if (status)
-        s_print_health (out, status);
-    json_decref (leader);
-    json_decref (status);
+    family_t family = {out, "txcoord_has_leader", "gauge", "1: a leader serves the group.", false};
+    s_sample (&family, NULL, NULL, NULL, NULL, has_leader);
+    if (has_leader) {
+        s_print_transactions (out, survey->coordinator);
+        s_print_latencies (out, survey->coordinator);
+        s_print_refused (out, survey->coordinator);
+        s_print_rms (out, survey->coordinator->rms);
+        s_print_agents (out, survey->agents);
+        s_print_databases (out, survey);
+        s_print_branches (out, &cluster, survey);
+    }
+    survey_destroy (&survey);
     fclose (out);
     return text;
 }
@@ -588,9 +526,9 @@ char *metrics_readiness (const char *endpoints, size_t *size)
 {
     const cluster_t cluster = {.endpoints = endpoints, .timeout_ms = ASK_MS};
     errinfo_t error;
-    char text[TEXT_MAX + 64] = "ok\n";
+    char text[TEXT_MAX + 64] = "";
     json_t *answer = cluster_ask (&cluster, "agents", NULL, &error); /* only a leader answers this */
-    const char *key_problem = answer ? NULL : cluster_key_problem (NULL, &error);
+    const char *key_problem = answer ? NULL : survey_key_problem (NULL, &cluster, &error);
     if (key_problem)
         snprintf (text, sizeof text, "txgate has no valid monitor key: %s\n", key_problem);
     else if (!answer)

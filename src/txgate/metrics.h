@@ -11,7 +11,7 @@
  * caller's; with no coordinator it says only that. */
 char *metrics_text (const char *endpoints, size_t *size);
 
-/* Returns "ok\n" if a leader serves, or else the reason.  The caller frees the text. */
+/* Returns why no leader serves, or an empty text if one does.  The caller frees the text. */
 char *metrics_readiness (const char *endpoints, size_t *size);
 
 #endif

@@ -321,8 +321,11 @@ static enum MHD_Result s_serve_readiness (struct MHD_Connection *connection)
 {
     size_t size;
     char *text = s_share (&s_readiness, &size);
-    unsigned status = strcmp (text, "ok\n") == 0 ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE;
-    return s_give (connection, status, s_plain, text, size);
+    if (size > 0)
+        return s_give (connection, MHD_HTTP_SERVICE_UNAVAILABLE, s_plain, text, size);
+    free (text);
+    text = mem_strdup ("ok\n");
+    return s_give (connection, MHD_HTTP_OK, s_plain, text, strlen (text));
 }
 
 static enum MHD_Result s_serve_metrics (struct MHD_Connection *connection)

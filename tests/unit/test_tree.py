@@ -70,16 +70,36 @@ def unwritten_keys(code):
                if re.fullmatch("json_pack|json_object_set(_new)?|s_set_epoch|setting", call)}
     for columns in re.findall(r"names\[COLUMNS\] = \{.*?\}", code, re.DOTALL):  # A plugin's rows become JSON objects.
         written.update(re.findall(r'"(\w+)"', columns))
+    written.update(re.findall(r"X \(\w+, (\w+),", code))  # the tables of status.h
     return read - written
+
+
+def c_code():
+    files = [path for name in ("src", "plugins") for path in Path(TOP, name).rglob("*.[ch]")]
+    return "".join(path.read_text(encoding="utf-8") for path in files)
 
 
 @pytest.mark.quick
 def test_each_json_key_that_is_read_is_written():
-    files = [path for name in ("src", "plugins") for path in Path(TOP, name).rglob("*.[ch]")]
-    code = "".join(path.read_text(encoding="utf-8") for path in files)
+    code = c_code()
     assert unwritten_keys(code) == set()
     assert unwritten_keys(code + 'admin_int (f (x), "planted"); json_object_get (x, "planted");') == {"planted"}
-    assert unwritten_keys(code.replace('"space_low",', '"renamed",')) == {"space_low"}
+    assert unwritten_keys(code.replace("COUNT, n_unsure,", "COUNT, renamed,")) == {"n_unsure"}
+
+
+def own_words_searched(code):
+    """Returns the phrases for which this code searches a text, and which it also writes itself."""
+    strings = set(strings_in_calls(re.sub(r'"\s*\\?\n\s*"', "", code)))
+    searches = {(call, text) for call, text in strings if re.fullmatch("str(case)?str|memmem|s_says", call)}
+    written = "\n".join(text for _, text in strings - searches)
+    return {text for _, text in searches if re.search("[a-z] [a-z]", text) and text in written}
+
+
+def test_no_code_searches_a_sentence_of_txcoord():
+    """Such a search stops working, silently, when somebody improves the sentence.  A cause needs a code."""
+    code = c_code()
+    assert own_words_searched(code) == set()
+    assert own_words_searched(code + 'strstr (error->text, " refuses the key ");') == {" refuses the key "}
 
 
 def test_wrong_documentation_is_found(copy):

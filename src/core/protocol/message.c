@@ -127,12 +127,3 @@ void msg_strip (msg_t *self)
     self->error = NULL;
     self->body = NULL;
 }
-
-const char *rm_state_name (rm_state_t rm_state)
-{
-    static const char *const names[] = {
-        [RM_STATE_STANDBY] = "standby",       [RM_STATE_CHECKING] = "checking",
-        [RM_STATE_ACCEPTED] = "accepted",     [RM_STATE_REJECTED] = "rejected",
-        [RM_STATE_QUESTIONED] = "questioned", [RM_STATE_BLOCKED] = "blocked"};
-    return names[rm_state];
-}

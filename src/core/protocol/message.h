@@ -76,9 +76,6 @@ typedef enum rm_state {
     RM_STATE_BLOCKED
 } rm_state_t;
 
-/* Returns "standby", "checking", "accepted", "rejected", "questioned" or "blocked". */
-const char *rm_state_name (rm_state_t rm_state);
-
 /* True if the leader sends orders to the agent, and counts its answers. */
 static inline bool rm_state_gets_orders (unsigned rm_state)
 {

@@ -544,7 +544,9 @@ typedef struct txc_rm_setup {
 
 /* Connects as an administrator, and creates the agent's accounts, their grants, and the tables of the
  * markers. Can be repeated at any time.  OK, or ERROR with TXC_EINVAL or TXC_ECONFIG (the request), TXC_EPERM
- * (a password could help), TXC_ERMFAIL (no connection), or TXC_ERM (the server has refused a statement). */
+ * (a password could help), TXC_ERMFAIL (no connection), or TXC_ERM (the server has refused a statement).
+ * After these errors nothing was changed: TXC_ECONFLICT (must_be_new does not hold), and for a removal
+ * TXC_ENOTREADY (a branch is open or prepared) and TXC_ELOCKED (an agent serves the database). */
 typedef txc_rm_status_t (txc_rm_setup_fn) (const txc_rm_setup_t *request, txc_rm_error_t *error);
 
 /* --- the plugin ------------------------------------------------------------------------------------------

@@ -11,7 +11,7 @@
 #include "dialect/pg_sql.h"
 
 static const txc_sql_reply_t s_lost = {.lost = 1},
-                             s_not_branch = {.sqlstate = "22P02", .text = PG_SQL_NOT_BRANCH},
+                             s_not_branch = {.sqlstate = "22P02", .text = "TXC03 " PG_SQL_NOT_BRANCH},
                              s_wrote = {.n_values = 1, .values = {"t"}};
 
 /* A branch that has begun. */

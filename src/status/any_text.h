@@ -2,8 +2,8 @@
 /*
  * any_text.h - texts of databases and applications in the answers to operators.
  */
-#ifndef DAEMON_ANY_TEXT_H
-#define DAEMON_ANY_TEXT_H
+#ifndef STATUS_ANY_TEXT_H
+#define STATUS_ANY_TEXT_H
 
 #include <jansson.h>
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cluster_activity.c - puts together the commits and rollbacks that the daemons have seen
+/* survey_activity.c - puts together the commits and rollbacks that the daemons have seen
  * (daemon/activity.h). */
 #include "config.h"
 
-#include "admin/cluster.h"
+#include "admin/survey.h"
 
 #include <stdlib.h>
 
@@ -145,31 +145,29 @@ static json_t *s_activity (const s_merged_t *self, long long now_ms)
 
 /* Returns the daemons that are known to answer, the replicas first, so that no time is lost with the others.
  */
-static json_t *s_daemons (const json_t *status, size_t *n_replicas)
+static json_t *s_daemons (const survey_t *self, size_t *n_replicas)
 {
-    size_t index;
-    json_t *daemons = json_array(), *one;
-    json_array_foreach (admin_list (status, "replicas"), index, one)
-    {
-        if (json_object_get (one, "applied_slot") && json_array_size (admin_list (status, "members")) > 1)
-            json_array_append (daemons, one);
-    }
+    json_t *daemons = json_array();
+    for (size_t i = 0; self->replicas.n > 1 && i < self->replicas.n; i++)
+        if (self->replicas.items[i].reply == REPLY_STATUS)
+            json_array_append_new (daemons,
+                                   json_pack ("{s:s}", "endpoint", self->replicas.items[i].endpoint));
     *n_replicas = json_array_size (daemons);
-    json_array_foreach (admin_list (status, "agents"), index, one)
-    {
-        if (*admin_text (one, "endpoint") && !admin_int (one, "silent_ms"))
-            json_array_append (daemons, one);
+    for (size_t i = 0; self->coordinator && i < self->coordinator->agents.n; i++) {
+        const status_known_agent_t *agent = &self->coordinator->agents.items[i];
+        if (*agent->endpoint && !agent->silent_ms)
+            json_array_append_new (daemons, json_pack ("{s:s}", "endpoint", agent->endpoint));
     }
     return daemons;
 }
 
-void cluster_add_activity (const cluster_t *self, const json_t *status, json_t *answer)
+void survey_add_activity (const survey_t *self, const cluster_t *cluster, json_t *answer)
 {
     size_t index, n_replicas;
-    json_t *request = json_pack ("{s:s}", "command", "activity"), *daemons = s_daemons (status, &n_replicas);
-    json_t *answers = admin_ask_all (daemons, request, cluster_others_ms (self)), *one;
+    json_t *request = json_pack ("{s:s}", "command", "activity"), *daemons = s_daemons (self, &n_replicas);
+    json_t *answers = admin_ask_all (daemons, request, cluster_others_ms (cluster)), *one;
     errinfo_t error; /* A single replica need not advertise an endpoint. */
-    json_t *only = n_replicas == 0 ? cluster_ask (self, "activity", NULL, &error) : NULL;
+    json_t *only = n_replicas == 0 ? cluster_ask (cluster, "activity", NULL, &error) : NULL;
 
     long long now_ms = (long long) clock_wall_ms();
     s_merged_t *merged = mem_calloc (1, sizeof *merged);

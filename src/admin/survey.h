@@ -1,0 +1,122 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * survey.h - the statuses of the daemons of one cluster.
+ *
+ * A survey begins with the status of one daemon.  If that daemon is a replica, the caller can then ask all
+ * replicas, and after them the agents.  The survey records for each daemon whether it was asked and how it
+ * has answered, so that silence is never taken for good news.  health.h judges the result.
+ *
+ * Callers only read the structs.  The survey owns all that they point to, and belongs to one thread.
+ */
+#ifndef ADMIN_SURVEY_H
+#define ADMIN_SURVEY_H
+
+#include "admin/cluster.h"
+#include "status/status.h"
+
+typedef enum survey_reply {
+    REPLY_NONE,      /* the daemon has not answered in time */
+    REPLY_REFUSAL,   /* the daemon has refused, or a key has prevented the request */
+    REPLY_MALFORMED, /* a field of its status is absent or wrong */
+    REPLY_STATUS
+} survey_reply_t;
+
+/* A daemon that was asked. */
+typedef struct survey_daemon {
+    const char *name;    /* a replica's number, or an agent's name */
+    const char *subject; /* for findings: "replica 2", "agent pg" */
+    const char *endpoint;
+    uint64_t number;                /* of a replica */
+    uint64_t asked_ms, answered_ms; /* since 1970; the daemon has made its answer between these times */
+    survey_reply_t reply;
+    const char *error; /* describes a refusal or a malformed status; otherwise "" */
+    json_t *json;      /* the answer as it came */
+
+    /* With REPLY_STATUS, one of these two is set.  Otherwise both are NULL. */
+    const status_replica_t *replica;
+    const status_agent_t *agent;
+} survey_daemon_t;
+
+typedef FIELD_LIST_OF (survey_daemon_t) survey_daemons_t;
+
+/* The first of these conditions that applies to a resource manager. */
+typedef enum survey_condition {
+    CONDITION_AGENT_SILENT,
+    CONDITION_LOG_REJECTED,
+    CONDITION_ERROR,
+    CONDITION_CHECKING, /* its markers are being compared with the log */
+    CONDITION_STANDBY,  /* only in the survey of an agent: this agent is not the chosen one */
+    CONDITION_UP,
+    CONDITION_NOT_SERVED
+} survey_condition_t;
+
+typedef struct survey_rm {
+    status_rm_t
+        entry; /* the coordinator's view; in the survey of an agent, as much of it as the agent knows */
+    survey_condition_t condition;
+    const char *state;            /* the condition, in words for operators */
+    const survey_daemon_t *agent; /* NULL: its agent was not asked */
+    const status_database_t *own; /* the agent's view; NULL: the agent has not told it */
+} survey_rm_t;
+
+typedef struct survey {
+    survey_daemon_t first;
+    survey_daemons_t replicas, agents; /* empty until they are asked */
+
+    /* The status of the leader if that has answered, and otherwise first.replica, which can be NULL. */
+    const status_replica_t *coordinator;
+    FIELD_LIST_OF (survey_rm_t) rms; /* those of `coordinator`, or of first.agent */
+
+    region_t region;
+    json_t *answers; /* keeps the texts of all statuses alive */
+} survey_t;
+
+/* Asks one of the cluster's endpoints.  Returns NULL, with the *error of admin_ask, if none answers. */
+survey_t *survey_new (const cluster_t *cluster, errinfo_t *error);
+void survey_destroy (survey_t **self_p);
+
+/* Asks all members of the group, and waits for at most timeout_ms. */
+void survey_ask_replicas (survey_t *self, uint32_t timeout_ms);
+
+typedef enum survey_which {
+    SURVEY_SERVING, /* the agents of resource managers that are up */
+    SURVEY_ALL
+} survey_which_t;
+
+/* Asks these agents of `coordinator`, and waits for at most timeout_ms.  The request makes an agent check the
+ * rights of its accounts.  The function asks again until that is done, within the cluster's look_ms. */
+void survey_ask_agents (survey_t *self, const cluster_t *cluster, survey_which_t which, uint32_t timeout_ms);
+
+/* Returns the number of the leader, or 0.  A follower's opinion counts only if the others were not asked. */
+uint64_t survey_leader (const survey_t *self);
+
+/* Returns how many of these daemons have given their status. */
+size_t survey_count_statuses (survey_daemons_t daemons);
+
+/* Returns the resource manager with this name, or NULL. */
+const survey_rm_t *survey_find_rm (const survey_t *self, const char *name);
+
+/* Returns the checks that the database does not pass, as far as its agent was asked about it. */
+status_finding_list_t survey_warnings (const survey_rm_t *rm);
+
+/* The daemon must have REPLY_STATUS. */
+field_keys_t survey_keys (const survey_daemon_t *daemon);
+
+/* Says why this program's key, or the lack of one, keeps it from asking the replicas.  self may be NULL.
+ * error: of a request that has failed, or NULL.  Returns NULL if the key is not the cause; otherwise a text
+ * that is valid as long as the arguments are. */
+const char *survey_key_problem (const survey_t *self, const cluster_t *cluster, const errinfo_t *error);
+
+/* Returns the survey as `txctl status --json` prints it; the caller owns the object.  This is the first
+ * answer, with the leader's lists in place of its own, a line for each replica in "replicas", and the agents'
+ * facts in "rms". */
+json_t *survey_to_json (const survey_t *self);
+
+/* Asks the daemons about the last ten minutes, after survey_ask_replicas.  Needs no leader.  Adds to
+ * `answer`: "activity"   {"now_ms", "step_ms", "latency_bounds_ms", "steps": [{"time_ms", "commits",
+ * "rollbacks", "latency_sum_ms", "latencies"}]}, oldest first, from the earliest time that a replica knows
+ *   "rollbacks"  the newest ones, first to last: [{"gtrid", "time_ms", "label", "reason", "rm", "sqlstate"}]
+ */
+void survey_add_activity (const survey_t *self, const cluster_t *cluster, json_t *answer);
+
+#endif

@@ -1,0 +1,151 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * fields.h - converts between a struct and a JSON object, by a table of the struct's fields.
+ *
+ * A table is a macro with a line X (KIND, name, detail) for each field.  The name is both the member of the
+ * struct and the key in JSON.  All fields are required, so an absent key can never be taken for 0 or "".
+ * The reader ignores keys that are not in the table.
+ *
+ *   KIND           detail               in C                        in JSON
+ *   FLAG                                bool                        true or false
+ *   COUNT                               uint64_t                    a number
+ *   COUNT_AS       the key              uint64_t                    the same, for a key that is a keyword of
+ * C COUNT_OR_NULL                       const uint64_t *            a number or null HEX uint64_t 16
+ * hexadecimal digits HEX_OR_NULL                         uint64_t                    the same, but null for 0
+ *   TEXT                                const char *, never NULL    a string
+ *   TEXT_OR_NULL                        const char *                a string or null
+ *   CHOICE         an enum, without _t  this enum                   a string of the array detail_names
+ *   KEYS                                field_keys_t                a digest, or why there is no keyring
+ *   PART           a struct, without _t this struct                 an object
+ *   PART_OR_NULL   the same             a pointer to it             an object or null
+ *   LIST           the same             detail_list_t               an array of objects
+ *   COUNTS                              field_counts_t              an array of numbers
+ *   PAIRS                               field_pairs_t               an object of strings, with any keys
+ *
+ * Any thread may call these functions.
+ */
+#ifndef STATUS_FIELDS_H
+#define STATUS_FIELDS_H
+
+#include <jansson.h>
+
+#include "status/region.h"
+
+/* How a daemon tells its peers from strangers. */
+typedef struct field_keys {
+    enum { KEYS_IPC_ONLY, KEYS_INSECURE, KEYS_KEYRING } use;
+    uint64_t digest; /* of the keyring, or 0 */
+} field_keys_t;
+
+#define FIELD_LIST_OF(type)                                                                                  \
+    struct {                                                                                                 \
+        const type *items;                                                                                   \
+        size_t n;                                                                                            \
+    }
+
+typedef struct field_pair {
+    const char *key, *value;
+} field_pair_t;
+
+typedef FIELD_LIST_OF (uint64_t) field_counts_t;
+typedef FIELD_LIST_OF (field_pair_t) field_pairs_t;
+
+typedef enum field_kind {
+    FIELD_FLAG,
+    FIELD_COUNT,
+    FIELD_COUNT_AS,
+    FIELD_COUNT_OR_NULL,
+    FIELD_HEX,
+    FIELD_HEX_OR_NULL,
+    FIELD_TEXT,
+    FIELD_TEXT_OR_NULL,
+    FIELD_CHOICE,
+    FIELD_KEYS,
+    FIELD_PART,
+    FIELD_PART_OR_NULL,
+    FIELD_LIST,
+    FIELD_COUNTS,
+    FIELD_PAIRS
+} field_kind_t;
+
+typedef struct fields fields_t;
+
+typedef struct field {
+    const char *name_in_c;
+    const char *other_key; /* NULL: the key is the name */
+    field_kind_t kind;
+    size_t offset;
+    fields_t (*fields) (void); /* of a part, or of the elements of a list */
+    const char *const *names;  /* of a choice, with NULL at the end */
+} field_t;
+
+struct fields {
+    const field_t *items; /* the last one has no name */
+    size_t struct_size;
+};
+
+/* Returns the struct as an object, which the caller owns. */
+json_t *fields_write (fields_t fields, const void *from);
+
+/* Returns n structs as an array, which the caller owns. */
+json_t *fields_write_list (fields_t fields, const void *items, size_t n);
+
+/* Returns a new struct in the region, whose texts are borrowed from `object`.  Returns NULL if a field is
+ * absent or has a wrong value.  *wrong is then the path of that field, such as "rms.gap". */
+const void *fields_read (fields_t fields, const json_t *object, region_t *region, const char **wrong);
+
+/* Declares the struct name_t, its list name_list_t, and the function name_fields, which returns its fields.
+ */
+/* clang-format off */
+#define FIELDS_DECLARE(name, TABLE)                        \
+    typedef struct name { TABLE (FIELD_MEMBER) } name##_t; \
+    typedef FIELD_LIST_OF (name##_t) name##_list_t;        \
+    fields_t name##_fields (void)
+
+/* Defines name_fields. */
+#define FIELDS_DEFINE(name, TABLE)                                \
+    fields_t name##_fields (void)                                 \
+    {                                                             \
+        typedef name##_t owner_t;                                 \
+        static const field_t items[] = {TABLE (FIELD_ENTRY) {0}}; \
+        return (fields_t){items, sizeof (owner_t)};               \
+    }
+
+#define FIELD_MEMBER(KIND, name, detail) FIELD_TYPE_##KIND (detail) name;
+#define FIELD_ENTRY(KIND, name, detail) \
+    {.name_in_c = #name, .kind = FIELD_##KIND, .offset = offsetof (owner_t, name), FIELD_DETAIL_##KIND (detail)},
+
+#define FIELD_TYPE_FLAG(detail)          bool
+#define FIELD_TYPE_COUNT(detail)         uint64_t
+#define FIELD_TYPE_COUNT_AS(detail)      uint64_t
+#define FIELD_TYPE_COUNT_OR_NULL(detail) const uint64_t *
+#define FIELD_TYPE_HEX(detail)           uint64_t
+#define FIELD_TYPE_HEX_OR_NULL(detail)   uint64_t
+#define FIELD_TYPE_TEXT(detail)          const char *
+#define FIELD_TYPE_TEXT_OR_NULL(detail)  const char *
+#define FIELD_TYPE_CHOICE(detail)        detail##_t
+#define FIELD_TYPE_KEYS(detail)          field_keys_t
+#define FIELD_TYPE_PART(detail)          detail##_t
+#define FIELD_TYPE_PART_OR_NULL(detail)  const detail##_t *
+#define FIELD_TYPE_LIST(detail)          detail##_list_t
+#define FIELD_TYPE_COUNTS(detail)        field_counts_t
+#define FIELD_TYPE_PAIRS(detail)         field_pairs_t
+
+#define FIELD_DETAIL_FLAG(detail)
+#define FIELD_DETAIL_COUNT(detail)
+#define FIELD_DETAIL_COUNT_OR_NULL(detail)
+#define FIELD_DETAIL_HEX(detail)
+#define FIELD_DETAIL_HEX_OR_NULL(detail)
+#define FIELD_DETAIL_TEXT(detail)
+#define FIELD_DETAIL_TEXT_OR_NULL(detail)
+#define FIELD_DETAIL_KEYS(detail)
+#define FIELD_DETAIL_COUNTS(detail)
+#define FIELD_DETAIL_PAIRS(detail)
+#define FIELD_DETAIL_COUNT_AS(detail)      .other_key = (detail)
+#define FIELD_DETAIL_CHOICE(detail)        .names = detail##_names
+#define FIELD_DETAIL_PART(detail)          .fields = detail##_fields
+#define FIELD_DETAIL_PART_OR_NULL(detail)  .fields = detail##_fields
+#define FIELD_DETAIL_LIST(detail)          .fields = detail##_fields
+/* clang-format on */
+
+#endif

@@ -1,0 +1,325 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
+#include "txcoord/coord_status.h"
+
+#include <inttypes.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "os/system.h"
+#include "status/status.h"
+#include "txcoord/coord_answer.h"
+#include "txcoord/coord_damage.h"
+
+/* --- resource managers and agents ---------------------------------------------------------------- */
+
+static status_standby_list_t s_standbys (const coord_t *self, const char *rm, region_t *region)
+{
+    static rm_entry_t entries[AGENTS_MAX];
+    uint32_t count = replica_standbys (self->replica, rm, entries, AGENTS_MAX), n = 0;
+    status_standby_t *items = region_alloc (region, count, sizeof *items);
+    for (const rm_entry_t *entry = entries; entry < entries + count; entry++)
+        if (!entry->silent_ms)
+            items[n++] = (status_standby_t){.agent = region_text (region, entry->agent),
+                                            .endpoint = region_text (region, entry->endpoint),
+                                            .needs_consent = entry->needs_consent,
+                                            .misconfigured = entry->code == TXC_ECONFIG,
+                                            .error = region_text (region, entry->last_error)};
+    return (status_standby_list_t){items, n};
+}
+
+static status_rm_t s_rm (const coord_t *self, const rm_entry_t *entry, region_t *region)
+{
+    rm_view_t view;
+    replica_rm (self->replica, entry->rm, &view);
+    return (status_rm_t){.rm = region_text (region, entry->rm),
+                         .agent = region_text (region, entry->agent),
+                         .endpoint = region_text (region, entry->endpoint),
+                         .incarnation = entry->incarnation,
+                         .up = entry->up && !entry->silent_ms,
+                         .error = region_text (region, entry->last_error),
+                         .error_ms = entry->last_error_ms,
+                         .silent_ms = entry->silent_ms,
+                         .rm_state = view.rm_state,
+                         .needs_consent = entry->needs_consent,
+                         .objection = region_text (region, view.why),
+                         .unexplained = region_gtrid (region, &view.unexplained),
+                         .is_mysql = entry->schema[0] && !entry->is_mariadb,
+                         .markers = entry->markers,
+                         .gap = view.gap,
+                         .swept_slot = view.swept_slot,
+                         .unswept = view.unswept,
+                         .foreign = entry->foreign,
+                         .standby = s_standbys (self, entry->rm, region)};
+}
+
+static status_rm_list_t s_rms (const coord_t *self, region_t *region)
+{
+    static rm_entry_t entries[AGENTS_MAX * RMS_MAX];
+    uint32_t n = replica_directory (self->replica, entries, sizeof entries / sizeof *entries);
+    status_rm_t *items = region_alloc (region, n, sizeof *items);
+    for (uint32_t i = 0; i < n; i++)
+        items[i] = s_rm (self, &entries[i], region);
+    return (status_rm_list_t){items, n};
+}
+
+static status_known_agent_list_t s_agents (const coord_t *self, region_t *region)
+{
+    static rm_entry_t entries[AGENTS_MAX];
+    uint32_t n = replica_agents (self->replica, entries, AGENTS_MAX);
+    status_known_agent_t *items = region_alloc (region, n, sizeof *items);
+    for (uint32_t i = 0; i < n; i++)
+        items[i] = (status_known_agent_t){.agent = region_text (region, entries[i].agent),
+                                          .endpoint = region_text (region, entries[i].endpoint),
+                                          .silent_ms = entries[i].silent_ms};
+    return (status_known_agent_list_t){items, n};
+}
+
+static status_refused_agent_list_t s_refused_agents (const coord_t *self, region_t *region)
+{
+    status_refused_agent_t *items = region_alloc (region, AGENTS_MAX, sizeof *items);
+    const refusal_t *refusal;
+    size_t n = 0;
+    for (uint32_t i = 0; n < AGENTS_MAX && (refusal = replica_refusal (self->replica, &i));)
+        items[n++] = (status_refused_agent_t){.agent = refusal->agent, .error = refusal->text};
+    return (status_refused_agent_list_t){items, n};
+}
+
+static const char *s_awaited_rms (const coord_t *self, region_t *region)
+{
+    const char *names = "", *name;
+    for (uint32_t i = 0; strlen (names) < TEXT_MAX && (name = replica_awaited (self->replica, &i));)
+        names = region_printf (region, "%s%s%s", names, *names ? ", " : "", name);
+    return names;
+}
+
+/* --- counters ------------------------------------------------------------------------------------ */
+
+static status_replica_counters_t s_counters (const coord_t *self, const replica_status_t *status)
+{
+    net_counters_t net;
+    net_counters (self->net, &net);
+    return (status_replica_counters_t){.denied = self->denied + net.refused,
+                                       .commits = status->commits,
+                                       .aborts = status->aborts,
+                                       .ends = status->ends,
+                                       .heuristics = status->heuristics,
+                                       .voids = status->voids,
+                                       .refused = status->refused,
+                                       .dropped = self->refused,
+                                       .messages_in = net.messages_in,
+                                       .messages_out = net.messages_out,
+                                       .frames_in = net.frames_in,
+                                       .frames_out = net.frames_out,
+                                       .frames_malformed = net.malformed,
+                                       .messages_undelivered = net.dropped,
+                                       .messages_refused = net.refused};
+}
+
+static status_mode_list_t s_modes (const replica_status_t *status, region_t *region)
+{
+    status_mode_t *items = region_alloc (region, MODES, sizeof *items);
+    for (unsigned i = 0; i < MODES; i++)
+        items[i] = (status_mode_t){.mode = mode_name (MODE_2PC + i),
+                                   .commits = status->commits_of[i],
+                                   .aborts = status->aborts_of[i]};
+    return (status_mode_list_t){items, MODES};
+}
+
+static status_latency_list_t s_latencies (const coord_t *self, region_t *region)
+{
+    static const char *const phases[PHASES] = {[PHASE_DECIDED] = "decided", [PHASE_ENDED] = "ended"};
+    uint64_t *bounds = region_alloc (region, LATENCIES, sizeof *bounds);
+    for (size_t i = 0; i < LATENCIES; i++)
+        bounds[i] = latency_bounds_ms[i];
+    status_latency_t *items = region_alloc (region, PHASES, sizeof *items);
+    for (phase_t phase = 0; phase < PHASES; phase++) {
+        const latency_t *latency = replica_latency (self->replica, phase);
+        items[phase] = (status_latency_t){.phase = phases[phase],
+                                          .bounds_ms = {bounds, LATENCIES},
+                                          .counts = {latency->counts, LATENCIES + 1},
+                                          .sum_ms = latency->sum_ms};
+    }
+    return (status_latency_list_t){items, PHASES};
+}
+
+static status_log_t s_log (const coord_t *self)
+{
+    log_stats_t stats;
+    log_stats (self->log, &stats);
+    return (status_log_t){.entries = stats.entries,
+                          .bytes = stats.bytes,
+                          .groups = stats.groups,
+                          .forced = stats.forced,
+                          .checkpoints = stats.checkpoints,
+                          .segments = stats.segments,
+                          .free_bytes = stats.free_bytes};
+}
+
+typedef struct s_waiting {
+    uint64_t acquisitions, locks;
+    const char *counted; /* the lock that was counted last, so that no lock counts twice */
+} s_waiting_t;
+
+static bool s_count_waiting (void *arg, const acquisition_view_t *view)
+{
+    s_waiting_t *waiting = arg;
+    waiting->acquisitions += view->sequencer == 0;
+    if (view->released && strcmp (view->lock, waiting->counted) != 0) {
+        waiting->counted = view->lock;
+        waiting->locks++;
+    }
+    return true;
+}
+
+static status_names_t s_names (const coord_t *self)
+{
+    kv_server_counts_t server;
+    const kv_t *names = replica_kv (self->replica, &server);
+    kv_counts_t counts = kv_counts (names);
+    s_waiting_t waiting = {.counted = ""};
+    kv_each_acquisition (names, s_count_waiting, &waiting);
+    return (status_names_t){.nodes = counts.nodes,
+                            .locks = counts.locks,
+                            .lock_waiters = waiting.acquisitions,
+                            .locks_obstructed = waiting.locks,
+                            .watches = server.watches,
+                            .cached_copies = server.copies,
+                            .changes_waiting = server.waiting};
+}
+
+static status_snapshots_t s_snapshots (const cut_view_t *cuts)
+{
+    return (status_snapshots_t){.whole = cuts->whole,
+                                .voided = cuts->voided,
+                                .pauses = cuts->pauses,
+                                .paused_ms = cuts->paused_ms,
+                                .longest_pause_ms = cuts->longest_ms,
+                                .held_commits = cuts->held,
+                                .readers = cuts->readers};
+}
+
+/* --- the answers --------------------------------------------------------------------------------- */
+
+static status_state_t s_state (const replica_status_t *status)
+{
+    if (status->leading)
+        return STATUS_LEADING;
+    if (!status->voter)
+        return STATUS_OUTSIDE;
+    if (status->leader == status->id)
+        return STATUS_STARTING;
+    return status->leader ? STATUS_FOLLOWING : STATUS_LEADERLESS;
+}
+
+/* Returns why the group should not count on this replica now, or NULL. */
+static const char *s_not_ready (const coord_t *self, const replica_status_t *status, region_t *region)
+{
+    status_state_t state = s_state (status);
+    if (self->stop_until_ms)
+        return "the replica is stopping";
+    if (state == STATUS_LEADING)
+        return NULL;
+    if (state != STATUS_FOLLOWING)
+        return region_printf (region, "the replica is %s", status_state_names[state]);
+    if (status->lag > 0)
+        return region_printf (region, "the replica is %" PRIu64 " slots behind the leader", status->lag);
+    return NULL;
+}
+
+typedef struct stuck {
+    uint64_t count;
+    gtrid_t one;
+} stuck_t;
+
+static bool s_count_stuck (void *arg, const gtx_view_t *view)
+{
+    stuck_t *stuck = arg;
+    stuck->count++;
+    stuck->one = view->gtrid;
+    return true;
+}
+
+json_t *coord_status (const coord_t *self, const json_t *request)
+{
+    (void) request;
+    region_t region = {0};
+    stuck_t stuck = {0};
+    replica_status_t status;
+    replica_status (self->replica, &status);
+    replica_each_running (self->replica, STUCK_MS, s_count_stuck, &stuck);
+    status_leader_t leader;
+    status_replica_t answer = {.ok = true,
+                               .role = STATUS_OF_REPLICA,
+                               .version = PACKAGE_VERSION,
+                               .pid = (uint64_t) getpid(),
+                               .replica = status.id,
+                               .cluster = status.cluster,
+                               .leading = status.leading,
+                               .draining = status.draining,
+                               .space_low = status.space_low,
+                               .epoch = {status.epoch.round, status.epoch.replica},
+                               .state = s_state (&status),
+                               .not_ready = s_not_ready (self, &status, &region),
+                               .lease = status.has_lease,
+                               .voter = status.voter,
+                               .disk = status.disk,
+                               .leader = coord_answer_find_leader (&status, &leader) ? &leader : NULL,
+                               .members = coord_group_members (self, &status, &region),
+                               .promised = {status.promised.round, status.promised.replica},
+                               .proposed_slot = status.proposed_slot,
+                               .applied_slot = status.applied_slot,
+                               .sessions = status.sessions,
+                               .transactions = status.transactions,
+                               .outcomes = status.outcomes,
+                               .history = status.history,
+                               .counters = s_counters (self, &status),
+                               .keyring = status_keys (net_keyring (self->net, NULL),
+                                                       config_bool (self->config, "coordinator/insecure")),
+                               .time_ms = clock_wall_ms(),
+                               .elections = status.elections,
+                               .witnesses = status.witnesses,
+                               .modes = s_modes (&status, &region),
+                               .latencies = s_latencies (self, &region),
+                               .log = s_log (self),
+                               .names = s_names (self),
+                               .snapshots = s_snapshots (&status.cuts),
+                               .awaited_rms = status.leading ? s_awaited_rms (self, &region) : "",
+                               .rms = s_rms (self, &region),
+                               .agents = s_agents (self, &region),
+                               .refused_agents = s_refused_agents (self, &region),
+                               .damage = coord_damage_list (self, &region),
+                               .n_stuck = stuck.count,
+                               .one_stuck = region_gtrid (&region, &stuck.one)};
+    json_t *json = fields_write (status_replica_fields(), &answer);
+    region_clear (&region);
+    return json;
+}
+
+/* A restore point needs the cluster and the slot from the leader, because other replicas lag. */
+json_t *coord_status_directory (const coord_t *self, const json_t *request)
+{
+    (void) request;
+    region_t region = {0};
+    replica_status_t status;
+    replica_status (self->replica, &status);
+    status_directory_t answer = {.ok = true,
+                                 .agents = s_agents (self, &region),
+                                 .damage = coord_damage_list (self, &region),
+                                 .rms = s_rms (self, &region),
+                                 .cluster = status.cluster,
+                                 .applied_slot = status.applied_slot};
+    json_t *json = fields_write (status_directory_fields(), &answer);
+    region_clear (&region);
+    return json;
+}
+
+void coord_status_add_rms (const coord_t *self, json_t *answer)
+{
+    region_t region = {0};
+    status_rm_list_t rms = s_rms (self, &region);
+    json_object_set_new (answer, "awaited_rms", json_string (s_awaited_rms (self, &region)));
+    json_object_set_new (answer, "rms", fields_write_list (status_rm_fields(), rms.items, rms.n));
+    region_clear (&region);
+}
