@@ -228,13 +228,14 @@ int coord_log_open (coord_t *self, bool init, errinfo_t *error)
     s_replay_t replay = {.replica = self->replica};
     error_set (error, TXC_OK, "%s", "");
     int rc = log_replay (self->log, s_replay_entry, &replay, error);
+    bool has_outdated_checkpoint = rc == TXC_EVERSION && !error->text[0];
     if (rc == TXC_ECONFIG && !error->text[0])
         error_set (error, rc, "%.120s: this log belongs to another replica, not to number %u", directory,
                    self->group.id);
     if (rc && !error->text[0])
         error_set (error, rc, "%.120s: the log cannot be read after slot %llu: %s", directory,
                    (unsigned long long) replay.slot, txc_strerror (rc));
-    if (replica_log_is_outdated (self->replica))
+    if (has_outdated_checkpoint || replica_log_is_outdated (self->replica))
         rc = error_set (error, TXC_ECONFIG,
                         "%.120s: this log was written by version 0.3, which is no longer supported: see "
                         "\"Upgrading from 0.4\" in CHANGELOG.md",

@@ -265,5 +265,7 @@ int state_restore (state_t *self, const void *data, size_t size)
     self->ends = header.ends;
     self->heuristics = header.heuristics;
     self->voids = header.voids;
-    return rc;
+    /* The reserved counters were those of a removed mode, whose records cannot be decoded. */
+    bool has_removed_mode = header.reserved_commits > 0 || header.reserved_aborts > 0;
+    return rc == TXC_ECORRUPT && has_removed_mode ? TXC_EVERSION : rc;
 }
