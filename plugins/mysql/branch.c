@@ -79,7 +79,8 @@ static int s_front_answer (txc_rm_conn_t *conn, const s_front_t *front, const in
     for (int i = 0; i < front->n; i++) {
         if (front->sqls[i] == front->start) {
             conn->phase = rcs[i] == 0 ? MY_ACTIVE : MY_BROKEN;
-            conn->reports = conn->used = true;
+            conn->reports = true;
+            my_session_enter (conn, MY_SESSION_IN_USE);
             conn->isolates &= failed != 0;
             conn->dirty = false; /* the plugin itself has made all changes that were reported so far */
         }

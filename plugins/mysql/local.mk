@@ -7,6 +7,7 @@ plugins_mysql_txc_rm_mysql_la_SOURCES = \
 	plugins/mysql/chain.c \
 	plugins/mysql/check.c \
 	plugins/mysql/conn.c \
+	plugins/mysql/session.c \
 	plugins/mysql/deadline.c \
 	plugins/mysql/kill.c \
 	plugins/mysql/examine.c plugins/shared/findings.c plugins/shared/findings.h \
@@ -29,6 +30,7 @@ plugins_mysql_txc_rm_mysql_la_SOURCES = \
 	plugins/mysql/snapshot.c plugins/shared/position.h \
 	plugins/mysql/stmt.c \
 	plugins/mysql/switch.c \
+	plugins/mysql/config.c \
 	src/dialect/my_url.c src/dialect/my_url.h \
 	plugins/shared/waiting.c plugins/shared/waiting.h \
 	plugins/shared/numbers.c plugins/shared/numbers.h \

@@ -145,6 +145,15 @@ typedef enum my_phase {
     MY_BROKEN    /* XA START failed: only the session is to be cleaned */
 } my_phase_t;
 
+/* Each branch takes its session once through these states.  Only my_session_enter changes the state. */
+typedef enum my_session_state {
+    MY_SESSION_READY,    /* nothing of an earlier branch is left */
+    MY_SESSION_IN_USE,   /* the current branch has run a statement */
+    MY_SESSION_CLEANING, /* the branch has ended; the query that cleans up was sent, and its answer is unread
+                          */
+    MY_SESSION_LEFT      /* the branch has ended, and no answer is unread; my_session_renew is due */
+} my_session_state_t;
+
 typedef enum my_kind {
     MY_REFUSED,
     MY_READS,    /* only a stored function in it could write */
@@ -190,13 +199,11 @@ struct txc_rm_conn {
     uint64_t lock;                 /* the number of the agent's lock, from ping or check */
 
     /* the session */
+    my_session_state_t session_state;
     bool autocommit;
     uint32_t lock_timeout_s; /* as set; MY_LOCK_TIMEOUT_UNSET: the server's own */
     bool reports;            /* the server reports changes of the session's state */
     bool isolates;           /* a snapshot has set innodb_snapshot_isolation */
-    bool used;               /* the current branch has run a statement in the session */
-    bool left;               /* a branch has ended, and my_session_renew has not run since */
-    bool asked;              /* S_CLEAN (conn.c) was sent after that branch, and the answer is still unread */
     bool dirty;              /* a branch has changed the session, so the session must be reset */
 
     /* Digests of the SQL texts that have left the session clean, and of this branch's new texts. */
@@ -297,13 +304,23 @@ int my_value (txc_rm_conn_t *conn, const char *sql, char *value, size_t size, tx
 /* Takes in what the server reported about the transaction along with an answer. */
 void my_note_state (txc_rm_conn_t *conn);
 
-/* --- conn.c ----------------------------------------------------------- */
-
 /* Registers the calling thread with the client library.  Call this before any other use of the library. */
 void my_thread_begin (void);
 
 /* Returns the login of a key's account, or NULL for the agent's two accounts. */
 const txc_rm_login_t *my_login (const txc_rm_t *rm, txc_rm_account_t account);
+
+/* Changes the state of the session.  Reads the unread answer first, if the state was MY_SESSION_CLEANING. */
+void my_session_enter (txc_rm_conn_t *conn, my_session_state_t state);
+
+/* --- config.c ----------------------------------------------------------- */
+
+txc_rm_status_t my_open (const char *name, txc_rm_config_fn *config, void *arg, txc_rm_t **rm_p,
+                         txc_rm_error_t *error);
+void my_close (txc_rm_t **rm_p);
+txc_rm_status_t my_set_logins (txc_rm_t *rm, uint32_t n, const txc_rm_login_t *logins, txc_rm_error_t *error);
+
+/* --- conn.c ----------------------------------------------------------- */
 
 txc_rm_status_t my_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_t **conn,
                             txc_rm_error_t *error);
@@ -311,14 +328,18 @@ void my_disconnect (txc_rm_conn_t **conn_p);
 txc_rm_status_t my_ping (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *error);
 void my_cancel (txc_rm_conn_t *conn);
 void my_cut_off (txc_rm_conn_t *conn, txc_rm_cut_t when);
-/* The client library has closed a lost connection: the server is to notice, though we still have a
- * descriptor. */
-void my_let_go (txc_rm_conn_t *conn);
 bool my_is_alive (const txc_rm_conn_t *conn);
 bool my_is_bloated (const txc_rm_conn_t *conn);
 /* Returns the version as one number: 101119 for 10.11.19. */
 unsigned long my_server_version (const txc_rm_conn_t *conn);
 
+/* True if this session of conn's server belongs to a connection of conn's resource manager. */
+bool my_is_own_session (const txc_rm_conn_t *conn, unsigned long session);
+
+/* --- session.c ---------------------------------------------------------- */
+
+/* Gives a new or a reset session the settings for branches.  0, an error number, or MY_LOST. */
+int my_session_begin (txc_rm_conn_t *conn, txc_rm_error_t *error);
 /* Sets autocommit and the lock time-out where they differ from what the session has.  0, number, MY_LOST.
  */
 int my_session_set (txc_rm_conn_t *conn, bool autocommit, uint32_t lock_timeout_s, txc_rm_error_t *error);
@@ -335,8 +356,6 @@ void my_session_over (txc_rm_conn_t *conn);
 bool my_session_reset (txc_rm_conn_t *conn);
 /* Before the session is used again: makes it as new. */
 void my_session_renew (txc_rm_conn_t *conn);
-/* True if this session of conn's server belongs to a connection of conn's resource manager. */
-bool my_is_own_session (const txc_rm_conn_t *conn, unsigned long session);
 
 /* --- sql_filter.c ---------------------------------------------------------- */
 

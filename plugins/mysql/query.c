@@ -4,9 +4,11 @@
  */
 #include "config.h"
 
+#include <fcntl.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -26,6 +28,33 @@ enum {
 static const char s_new_columns[] = "the columns of the result have changed since the statement was prepared "
                                     "(ALTER TABLE): run the transaction again";
 
+/* --- threads ------------------------------------------------------------------------- */
+
+/* The library keeps memory for each thread that used it; it is given back when the thread ends. */
+static pthread_once_t s_key_once = PTHREAD_ONCE_INIT;
+static pthread_key_t s_key;
+
+static void s_thread_end (void *used)
+{
+    (void) used;
+    mysql_thread_end();
+}
+
+static void s_key_new (void)
+{
+    int rc = pthread_key_create (&s_key, s_thread_end);
+    ASSERT (rc == 0);
+}
+
+void my_thread_begin (void)
+{
+    pthread_once (&s_key_once, s_key_new);
+    if (!pthread_getspecific (s_key)) {
+        mysql_thread_init();
+        pthread_setspecific (s_key, &s_key);
+    }
+}
+
 /* --- errors -------------------------------------------------------------------- */
 
 txc_rm_status_t my_fail (txc_rm_error_t *error, txc_rm_status_t status, int code, const char *format, ...)
@@ -41,6 +70,12 @@ txc_rm_status_t my_fail (txc_rm_error_t *error, txc_rm_status_t status, int code
 txc_rm_status_t my_fail_lost (txc_rm_error_t *error)
 {
     return my_fail (error, TXC_RM_LOST, TXC_ERMFAIL, "the connection to the server was already lost");
+}
+
+const txc_rm_login_t *my_login (const txc_rm_t *rm, txc_rm_account_t account)
+{
+    ASSERT (account < TXC_RM_FIRST_KEY + rm->n_logins);
+    return account < TXC_RM_FIRST_KEY ? NULL : &rm->logins[account - TXC_RM_FIRST_KEY];
 }
 
 txc_rm_status_t my_status (const txc_rm_conn_t *conn, int rc, txc_rm_error_t *error)
@@ -140,6 +175,18 @@ static int s_context_size (const char *context)
     return size < CONTEXT_MAX ? (int) size : CONTEXT_MAX;
 }
 
+/* Releases the socket of a lost connection.  cut_off may be using the descriptor `wire`, so that is not
+ * closed, but redirected to /dev/null. */
+static void s_let_go (txc_rm_conn_t *conn)
+{
+    int nowhere =
+        conn->wire >= 0 && my_info (conn->my).socket < 0 ? open ("/dev/null", O_RDONLY | O_CLOEXEC) : -1;
+    if (nowhere < 0)
+        return;
+    dup3 (nowhere, conn->wire, O_CLOEXEC);
+    close (nowhere);
+}
+
 int my_take_error (txc_rm_conn_t *conn, unsigned int number, const char *sqlstate, const char *text,
                    const char *context, txc_rm_error_t *error)
 {
@@ -156,7 +203,7 @@ int my_take_error (txc_rm_conn_t *conn, unsigned int number, const char *sqlstat
     if (!lost)
         return (int) number;
     conn->lost = true;
-    my_let_go (conn);
+    s_let_go (conn);
     return MY_LOST;
 }
 
@@ -189,6 +236,23 @@ void my_note_state (txc_rm_conn_t *conn)
 
 /* --- one statement ------------------------------------------------------------------ */
 
+/* The query that cleans a session fails if it finds something that it cannot remove (session.c). */
+static void s_read_cleaning (txc_rm_conn_t *conn)
+{
+    txc_rm_error_t error;
+    bool has_failed = my_read (conn, "", &error) != 0;
+    conn->dirty |= has_failed;
+    for (uint32_t i = 0; !conn->dirty && i < conn->n_texts; i++)
+        conn->harmless[conn->texts[i] % MY_TEXTS_MAX] = conn->texts[i];
+}
+
+void my_session_enter (txc_rm_conn_t *conn, my_session_state_t state)
+{
+    if (conn->session_state == MY_SESSION_CLEANING && !conn->lost)
+        s_read_cleaning (conn);
+    conn->session_state = state;
+}
+
 int my_send (txc_rm_conn_t *conn, const char *sql, size_t size, txc_rm_error_t *error)
 {
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
@@ -197,7 +261,9 @@ int my_send (txc_rm_conn_t *conn, const char *sql, size_t size, txc_rm_error_t *
         return MY_LOST;
     }
     my_thread_begin();
-    my_session_renew (conn);
+    if (conn->session_state ==
+        MY_SESSION_CLEANING) /* Answers come in order, so that one must be read first. */
+        my_session_enter (conn, MY_SESSION_LEFT);
     if (!conn->lost && mysql_send_query (conn->my, sql, (unsigned long) size) == 0)
         return 0;
     my_error (conn, "", error);

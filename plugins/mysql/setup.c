@@ -1109,13 +1109,11 @@ static const char *s_config (void *arg, const char *key)
 
 txc_rm_status_t my_setup (const txc_rm_setup_t *request, txc_rm_error_t *error)
 {
-    const txc_rm_connection_t *connection = txc_rm_switch()->connection;
     administrator_t self = {.request = request, .error = error};
     txc_rm_t *rm = NULL;
     *error = (txc_rm_error_t){0};
     s_check_request (&self);
-    if (!administrator_failed (&self) &&
-        connection->open ("setup", s_config, &self, &rm, error) == TXC_RM_OK) {
+    if (!administrator_failed (&self) && my_open ("setup", s_config, &self, &rm, error) == TXC_RM_OK) {
         rm->is_administrator = true;
         rm->password = request->password ? request->password : my_url_value (&self.url, "password");
         if (my_connect (rm, TXC_RM_WORK, &self.conn, error) == TXC_RM_OK) {
@@ -1125,7 +1123,7 @@ txc_rm_status_t my_setup (const txc_rm_setup_t *request, txc_rm_error_t *error)
             error->code = TXC_EPERM;
     }
     my_disconnect (&self.conn);
-    connection->close (&rm);
+    my_close (&rm);
     free (self.url.text);
     return administrator_failed (&self) ? TXC_RM_ERROR : TXC_RM_OK;
 }

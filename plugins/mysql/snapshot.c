@@ -112,7 +112,7 @@ static txc_rm_status_t s_take (txc_rm_conn_t *conn, const txc_rm_sink_t *sink, t
     s_taken_t taken = {.is_served = false};
     int rc = s_run (conn, sink != NULL, &taken, error);
     conn->phase = MY_SNAPSHOT;
-    conn->used = true;
+    my_session_enter (conn, MY_SESSION_IN_USE);
     conn->dirty = false; /* the plugin itself has made all changes that were reported so far */
 
     txc_rm_status_t status = TXC_RM_OK;

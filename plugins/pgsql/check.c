@@ -174,9 +174,17 @@ static txc_rm_status_t s_check_role (txc_rm_t *rm, txc_rm_account_t account, con
     return status == TXC_RM_LOST ? TXC_RM_RETRY : status; /* the caller's connection is not lost */
 }
 
-txc_rm_status_t pg_check_key_role (txc_rm_conn_t *conn, txc_rm_error_t *error)
+txc_rm_status_t pg_connect_checked (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_t **conn,
+                                    txc_rm_error_t *error)
 {
-    return s_check_session (conn, NULL, error);
+    txc_rm_error_t ignored;
+    txc_rm_status_t status = pg_connect (rm, account, conn, error);
+    if (status != TXC_RM_OK || account < TXC_RM_FIRST_KEY)
+        return status;
+    if (s_check_session (*conn, NULL, error ? error : &ignored) == TXC_RM_OK)
+        return TXC_RM_OK;
+    pg_disconnect (conn);
+    return TXC_RM_LOST;
 }
 
 static txc_rm_status_t s_check_tables (txc_rm_conn_t *conn, txc_rm_error_t *error)

@@ -215,8 +215,6 @@ txc_rm_status_t pg_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_
         status = s_fail_connect (conn, error);
     else
         status = s_greet (conn, error);
-    if (status == TXC_RM_OK && account >= TXC_RM_FIRST_KEY && pg_check_key_role (conn, error) != TXC_RM_OK)
-        status = TXC_RM_LOST;
     if (status == TXC_RM_OK && (conn->wire = fcntl (PQsocket (pg), F_DUPFD_CLOEXEC, 0)) < 0)
         status = pg_fail (error, TXC_RM_LOST, TXC_EIO, "too many open files: raise the limit of open files");
     if (status != TXC_RM_OK) {
@@ -245,28 +243,3 @@ void pg_disconnect (txc_rm_conn_t **conn_p)
 }
 
 /* --- health -------------------------------------------------------------- */
-
-/* The descriptor stays, since cut_off may be using it, but leads nowhere. */
-void pg_let_go (txc_rm_conn_t *conn)
-{
-    int nowhere = conn->wire >= 0 && PQsocket (conn->pg) < 0 ? open ("/dev/null", O_RDONLY | O_CLOEXEC) : -1;
-    if (nowhere < 0)
-        return;
-    dup3 (nowhere, conn->wire, O_CLOEXEC);
-    close (nowhere);
-}
-
-bool pg_is_alive (const txc_rm_conn_t *conn)
-{
-    MAGIC_CHECK (conn, PG_CONN_MAGIC);
-    return !conn->lost && PQstatus (conn->pg) == CONNECTION_OK;
-}
-
-txc_rm_status_t pg_require_idle (txc_rm_conn_t *conn, txc_rm_error_t *error)
-{
-    if (!pg_is_alive (conn))
-        return pg_fail_lost (conn, error);
-    if (conn->phase != PG_IDLE || PQtransactionStatus (conn->pg) != PQTRANS_IDLE)
-        return pg_fail (error, TXC_RM_RETRY, TXC_EPROTO, "the connection has an open branch");
-    return TXC_RM_OK;
-}

@@ -5,6 +5,7 @@ endif
 plugins_pgsql_txc_rm_pgsql_la_SOURCES = \
 	plugins/pgsql/pg.h \
 	plugins/pgsql/side_connection.c \
+	plugins/pgsql/deadline.c \
 	plugins/pgsql/branch.c \
 	plugins/pgsql/cache.c \
 	plugins/pgsql/check.c \

@@ -199,12 +199,7 @@ struct txc_rm_conn {
 txc_rm_status_t pg_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_t **conn,
                             txc_rm_error_t *error);
 void pg_disconnect (txc_rm_conn_t **conn_p);
-bool pg_is_alive (const txc_rm_conn_t *conn);
 bool pg_is_bloated (const txc_rm_conn_t *conn);
-/* OK if conn works and has no branch; else LOST or RETRY. */
-txc_rm_status_t pg_require_idle (txc_rm_conn_t *conn, txc_rm_error_t *error);
-/* If libpq has closed a lost connection the server is to notice, though we still have a descriptor. */
-void pg_let_go (txc_rm_conn_t *conn);
 /* A session with our settings, made by PQconnectdbParams, or begun by PQconnectStartParams.  NULL with error:
  * it was not tried.  first_host: the position in conninfo of the host to begin with. */
 typedef PGconn *(pg_dial_fn) (const char *const *keys, const char *const *values, int expand);
@@ -224,14 +219,19 @@ void pg_prefer_host (txc_rm_conn_t *conn);
 /* Undoes pg_prefer_host, if that was called for this connection, which is now lost or closed. */
 void pg_forget_host (txc_rm_conn_t *conn);
 
-/* --- side_connection.c -------------------------------------------------------- */
+/* --- deadline.c -------------------------------------------------------- */
 
 void pg_sleep_ms (uint32_t ms);
+/* Waits for these events of poll on the socket.  False: the time is over. */
+bool pg_wait (PGconn *pg, short events, uint64_t until_ms);
 /* Waits until the next result can be read without waiting; false: not in time, or the connection is lost.
  * until_ms UINT64_MAX: no limit. */
 bool pg_answers (PGconn *pg, uint64_t until_ms);
 /* Takes the place of PQgetResult, which would block the agent's loop.  A failure marks conn as lost. */
 PGresult *pg_next_result (txc_rm_conn_t *conn);
+
+/* --- side_connection.c -------------------------------------------------- */
+
 void pg_cancel (txc_rm_conn_t *conn);
 void pg_cut_off (txc_rm_conn_t *conn, txc_rm_cut_t when);
 
@@ -307,6 +307,12 @@ txc_rm_status_t pg_fail_result (txc_rm_error_t *error, txc_rm_status_t status, i
  */
 txc_rm_status_t pg_fail_own (txc_rm_error_t *error, txc_rm_status_t status, const PGresult *result);
 txc_rm_status_t pg_fail_lost (txc_rm_conn_t *conn, txc_rm_error_t *error);
+
+bool pg_is_alive (const txc_rm_conn_t *conn);
+/* OK if conn works and has no branch; else LOST or RETRY. */
+txc_rm_status_t pg_require_idle (txc_rm_conn_t *conn, txc_rm_error_t *error);
+/* If libpq has closed a lost connection the server is to notice, though we still have a descriptor. */
+void pg_let_go (txc_rm_conn_t *conn);
 
 /* --- sql.c ---------------------------------------------------------- */
 
@@ -457,8 +463,10 @@ txc_rm_status_t pg_write_participants (txc_rm_conn_t *conn, uint32_t n, const tx
 
 txc_rm_status_t pg_check (txc_rm_conn_t *conn, const char *instance, uint64_t lock, txc_rm_warn_fn *warn,
                           void *arg, txc_rm_error_t *error);
-/* Checks the settings and privileges of a new session with a key's role: OK, ERROR, RETRY, LOST. */
-txc_rm_status_t pg_check_key_role (txc_rm_conn_t *conn, txc_rm_error_t *error);
+/* Does what pg_connect does.  For the role of a key, also checks the new session's settings and privileges.
+ */
+txc_rm_status_t pg_connect_checked (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_t **conn,
+                                    txc_rm_error_t *error);
 /* `examine` for TXC_RM_ACCOUNTS. */
 txc_rm_status_t pg_examine_roles (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error);
 

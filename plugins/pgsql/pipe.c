@@ -9,10 +9,12 @@
 #include "pg.h"
 
 #include <inttypes.h>
+#include <fcntl.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/check.h"
 #include "base/id.h"
@@ -431,4 +433,31 @@ txc_rm_status_t pg_fail_lost (txc_rm_conn_t *conn, txc_rm_error_t *error)
     int length = (int) strcspn (text, "\n");
     return pg_fail (error, TXC_RM_LOST, TXC_ERMFAIL, "the connection to PostgreSQL was lost%s%.*s",
                     length ? ": " : "", length, text);
+}
+
+/* --- lost connections --------------------------------------------------- */
+
+/* The descriptor stays, since cut_off may be using it, but leads nowhere. */
+void pg_let_go (txc_rm_conn_t *conn)
+{
+    int nowhere = conn->wire >= 0 && PQsocket (conn->pg) < 0 ? open ("/dev/null", O_RDONLY | O_CLOEXEC) : -1;
+    if (nowhere < 0)
+        return;
+    dup3 (nowhere, conn->wire, O_CLOEXEC);
+    close (nowhere);
+}
+
+bool pg_is_alive (const txc_rm_conn_t *conn)
+{
+    MAGIC_CHECK (conn, PG_CONN_MAGIC);
+    return !conn->lost && PQstatus (conn->pg) == CONNECTION_OK;
+}
+
+txc_rm_status_t pg_require_idle (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    if (!pg_is_alive (conn))
+        return pg_fail_lost (conn, error);
+    if (conn->phase != PG_IDLE || PQtransactionStatus (conn->pg) != PQTRANS_IDLE)
+        return pg_fail (error, TXC_RM_RETRY, TXC_EPROTO, "the connection has an open branch");
+    return TXC_RM_OK;
 }

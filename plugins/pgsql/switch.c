@@ -200,7 +200,7 @@ __attribute__ ((visibility ("default"))) const txc_rm_switch_t *txc_rm_switch (v
         .open = s_open,
         .close = s_close,
         .set_logins = s_set_logins,
-        .connect = pg_connect,
+        .connect = pg_connect_checked,
         .disconnect = pg_disconnect,
         .is_alive = pg_is_alive,
         .is_bloated = pg_is_bloated,

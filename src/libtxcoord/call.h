@@ -13,7 +13,7 @@
 #include "base/list.h"
 #include "core/client/session.h"
 
-typedef struct call {
+typedef struct session_call {
     /* The caller sets either `waiter`, or `on_done` and `arg`. */
     struct waiter *waiter;       /* is woken when the call is done */
     void (*on_done) (void *arg); /* runs under the loop's lock, and may free the call */
@@ -25,6 +25,6 @@ typedef struct call {
     errinfo_t error;
     uint64_t number;
     blob_t *body; /* the caller frees it */
-} call_t;
+} session_call_t;
 
 #endif

@@ -60,7 +60,7 @@ static void s_name_process (char *text, size_t size)
 int engine_open (engine_t *self, const char *endpoints, uint32_t timeout_ms, errinfo_t *error)
 {
     MAGIC_CHECK (self, ENGINE_MAGIC);
-    call_t call;
+    session_call_t call;
     session_event_t event = {.op = OP_OPEN, .timeout_ms = timeout_ms};
     loop_run (&self->loop, &event, &call, NULL);
     int rc = call.code;
@@ -145,7 +145,7 @@ void engine_unref (engine_t **self_p)
 int engine_run (engine_t *self, session_event_t *event, engine_answer_t *answer, errinfo_t *error)
 {
     MAGIC_CHECK (self, ENGINE_MAGIC);
-    call_t call;
+    session_call_t call;
     uint64_t tx = 0;
     loop_run (&self->loop, event, &call, &tx);
     *error = call.error;

@@ -3,24 +3,13 @@
 
 #include <ctype.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
-#include "base/check.h"
 #include "libtxcoord/transaction.h"
 
 enum { SAVEPOINT_NAME_MAX = 63 };
 
 /* --- statements -------------------------------------------------------------------- */
-
-/* A statement that was sent, or a list of them, whose result the program does not have yet. */
-typedef struct tx_statement {
-    list_t link;
-    call_t call;
-    txc_result_t **result; /* the program's variable, or NULL */
-    int64_t *affected;     /* for a list: the program's variable, or NULL */
-    int n;                 /* the length of that list */
-} tx_statement_t;
 
 static int s_enter (txc_tx_t *self)
 {
@@ -33,20 +22,6 @@ static int s_enter (txc_tx_t *self)
                  "a transaction with the option ordered runs its statements only with txc_tx_oneshot");
         return tx_refuse (self);
     }
-    return TXC_OK;
-}
-
-/* Sends a body, and appends a copy of `wanted` to the transaction's statements. */
-static int s_send (txc_tx_t *self, const char *rm, blob_t *body, uint32_t flags, const tx_statement_t *wanted)
-{
-    tx_statement_t *statement = malloc (sizeof *statement);
-    if (!statement)
-        return error_no_memory (&self->error);
-    *statement = *wanted;
-    statement->call.waiter = &self->waiter;
-    list_append (&self->statements, &statement->link);
-    session_event_t event = {.op = OP_EXEC, .tx = self->handle, .rm = rm, .flags = flags, .body = body};
-    loop_begin (&self->engine->loop, &event, &statement->call);
     return TXC_OK;
 }
 
@@ -63,95 +38,10 @@ static int s_start (txc_tx_t *self, const txc_statement_t *statement, unsigned f
     else
         rc = statement_encode (statement, &body, &self->error);
     if (rc == TXC_OK)
-        rc = s_send (self, statement->rm, body, flags ? FLAG_LAST : 0, &(tx_statement_t){.result = result});
+        rc = tx_send_statement (self, statement->rm, body, flags ? FLAG_LAST : 0,
+                                &(tx_statement_t){.result = result});
     blob_destroy (&body);
     return rc == TXC_OK ? TXC_OK : tx_refuse (self);
-}
-
-static int s_add_affected (const tx_statement_t *statement)
-{
-    txc_result_t **results = malloc ((size_t) statement->n * sizeof *results);
-    int rc = results ? results_new (statement->call.body, statement->n, results) : TXC_ENOMEM;
-    for (int i = 0; rc == TXC_OK && i < statement->n; i++) {
-        int64_t rows = txc_result_affected (results[i]);
-        *statement->affected += rows > 0 ? rows : 0;
-        txc_result_destroy (&results[i]);
-    }
-    free (results);
-    return rc;
-}
-
-static void s_drop (tx_statement_t *statement)
-{
-    list_remove (&statement->link);
-    blob_destroy (&statement->call.body);
-    free (statement);
-}
-
-/* Gives the program the result of a statement that is done, and frees the statement. */
-static int s_deliver (txc_tx_t *self, tx_statement_t *statement)
-{
-    int rc = tx_take (self, &statement->call), read = TXC_OK;
-    if (rc == TXC_OK && statement->result)
-        read = results_new (statement->call.body, 1, statement->result);
-    else if (rc == TXC_OK && statement->affected)
-        read = s_add_affected (statement);
-    if (read != TXC_OK)
-        rc = error_set (&self->error, read, "the statement ran, but its result cannot be read: %s",
-                        txc_strerror (read));
-    s_drop (statement);
-    if (rc != TXC_OK)
-        tx_refuse (self);
-    return rc;
-}
-
-int tx_collect_statements (txc_tx_t *self)
-{
-    /* The newest statement usually ends last. */
-    for (list_t *link = self->statements.prev; link != &self->statements; link = link->prev)
-        if (!CONTAINER (link, tx_statement_t, link)->call.done)
-            return TX_WAITS;
-    int first = TXC_OK;
-    errinfo_t error = {0};
-    LIST_EACH (&self->statements, link) {
-        int rc = s_deliver (self, CONTAINER (link, tx_statement_t, link));
-        if (first == TXC_OK && rc != TXC_OK) {
-            first = rc;
-            error = self->error;
-        }
-    }
-    self->error = error;
-    return first;
-}
-
-void tx_forget_results (txc_tx_t *self)
-{
-    LIST_EACH (&self->statements, link) {
-        tx_statement_t *statement = CONTAINER (link, tx_statement_t, link);
-        statement->result = NULL;
-        statement->affected = NULL;
-    }
-}
-
-void tx_drop_ended_statements (txc_tx_t *self)
-{
-    LIST_EACH (&self->statements, link) {
-        tx_statement_t *statement = CONTAINER (link, tx_statement_t, link);
-        if (statement->call.done)
-            s_drop (statement);
-    }
-}
-
-void tx_drop_statements (txc_tx_t *self)
-{
-    LIST_EACH (&self->statements, link)
-        s_drop (CONTAINER (link, tx_statement_t, link));
-}
-
-int tx_advance_exec (txc_tx_t *self)
-{
-    tx_statement_t *newest = CONTAINER (self->statements.prev, tx_statement_t, link);
-    return newest->call.done ? s_deliver (self, newest) : TX_WAITS;
 }
 
 static int s_exec (txc_tx_t *self, const txc_statement_t *statement, unsigned flags, txc_result_t **result)
@@ -203,7 +93,8 @@ int txc_tx_exec_many_sized (txc_tx_t *self, int n, const txc_statement_t *statem
     if (rc == TXC_OK && set.n_rms > 1)
         rc = tx_fail (self, TXC_EINVAL, "txc_tx_exec_many takes the statements of one resource manager");
     if (rc == TXC_OK)
-        rc = s_send (self, set.rms[0], set.bodies[0], 0, &(tx_statement_t){.affected = affected, .n = n});
+        rc = tx_send_statement (self, set.rms[0], set.bodies[0], 0,
+                                &(tx_statement_t){.affected = affected, .n = n});
     statement_set_fini (&set);
     return rc == TXC_OK ? tx_operate (self, TX_STATE_EXECUTING) : tx_refuse (self);
 }

@@ -75,7 +75,7 @@ void loop_wake (loop_t *self, waiter_t *waiter)
 static void s_announce (loop_t *self)
 {
     for (list_t *node; (node = list_take_first (&self->runner.done)) != NULL;) {
-        call_t *call = CONTAINER (node, call_t, completed);
+        session_call_t *call = CONTAINER (node, session_call_t, completed);
         waiter_t *waiter = call->waiter;
         call->done = true; /* the waiter's owner may free the call from now on */
         if (waiter)
@@ -331,18 +331,18 @@ void loop_detach (loop_t *self, waiter_t *waiter)
     sem_destroy (&waiter->wake);
 }
 
-void loop_begin (loop_t *self, session_event_t *event, call_t *call)
+void loop_begin (loop_t *self, session_event_t *event, session_call_t *call)
 {
     loop_lock (self);
     runner_begin (&self->runner, event, call, NULL);
     loop_unlock (self);
 }
 
-void loop_run (loop_t *self, session_event_t *event, call_t *call, uint64_t *tx)
+void loop_run (loop_t *self, session_event_t *event, session_call_t *call, uint64_t *tx)
 {
     waiter_t waiter;
     s_waiter_init (&waiter);
-    *call = (call_t){.waiter = &waiter};
+    *call = (session_call_t){.waiter = &waiter};
     loop_lock (self);
     runner_begin (&self->runner, event, call, tx);
     s_wait (self, &waiter);

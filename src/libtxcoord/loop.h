@@ -98,10 +98,10 @@ int loop_init (loop_t *self, session_t *session, link_t *link, errinfo_t *error)
 void loop_fini (loop_t *self);
 
 /* Begins a call, and returns.  event->operation and event->now_ms are filled in. */
-void loop_begin (loop_t *self, session_event_t *event, call_t *call);
+void loop_begin (loop_t *self, session_event_t *event, session_call_t *call);
 
 /* Initializes and begins a call, and waits until it is done.  *tx as in session_step. */
-void loop_run (loop_t *self, session_event_t *event, call_t *call, uint64_t *tx);
+void loop_run (loop_t *self, session_event_t *event, session_call_t *call, uint64_t *tx);
 
 /* Waits until the waiter is woken, or until this time, which can be NEVER_MS. */
 void loop_wait (loop_t *self, waiter_t *waiter, uint64_t until_ms);

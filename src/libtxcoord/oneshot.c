@@ -2,7 +2,6 @@
 /* oneshot.c - txc_tx_oneshot.  shots.c does the work. */
 #include "config.h"
 
-#include <sched.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -64,46 +63,6 @@ int txc_tx_oneshot_sized (txc_tx_t *self, int n, const txc_statement_t *statemen
         return tx_refuse (self);
     tx_set_limit (self, TXC_DEFAULT_WAIT);
     return tx_operate (self, TX_STATE_ONESHOT);
-}
-
-/* The callers of the last batch have just been woken.  If they still wait for a processor, they go first, so
- * that their next calls join this batch. */
-static void s_yield_before_leading (loop_t *loop, const shot_t *shot)
-{
-    bool has_got_turn = shot->state == SHOT_AWAITS_BATCH && shot->batch.state == BATCH_LEADS;
-    if (!has_got_turn || shot->batch.is_alone || shot->options.nonblocking)
-        return;
-    loop_unlock (loop);
-    sched_yield();
-    loop_lock (loop);
-}
-
-bool tx_advance_shot (txc_tx_t *self, uint64_t *until_ms)
-{
-    loop_t *loop = &self->engine->loop;
-    loop_lock (loop);
-    s_yield_before_leading (loop, self->shot);
-    *until_ms = shots_advance (&self->engine->shots, self->shot);
-    bool is_done = self->shot->state == SHOT_DONE;
-    loop_unlock (loop);
-    if (is_done)
-        self->error = self->shot->error;
-    return is_done;
-}
-
-void tx_end_shot (txc_tx_t *self, int outcome)
-{
-    shot_t *shot = self->shot;
-    if (self->options.batch)
-        memcpy (self->gtrid, shot->gtrid, sizeof self->gtrid);
-    else if (outcome == TXC_ROLLED_BACK)
-        shots_blame (1, &shot, &self->error);
-    self->failed_statement = shot->set.failed;
-    for (int i = 0; outcome == TXC_OK && shot->results && i < shot->set.n; i++) {
-        self->results[i] = shot->results[i];
-        shot->results[i] = NULL;
-    }
-    shot_destroy (&self->shot);
 }
 
 int txc_tx_failed_statement (const txc_tx_t *self)

@@ -53,7 +53,7 @@ static const char *s_refusal (const runner_t *self)
 }
 
 /* Core sees only that a peer is silent.  The keys can be the reason, or this process's lack of resources. */
-static void s_explain_silence (const runner_t *self, call_t *call)
+static void s_explain_silence (const runner_t *self, session_call_t *call)
 {
     errinfo_t *error = &call->error;
     if (error->code != TXC_UNKNOWN && error->code != TXC_ETIMEDOUT)
@@ -76,7 +76,7 @@ static void s_explain_silence (const runner_t *self, call_t *call)
  * address. */
 static void s_complete (runner_t *self, completion_t *completion)
 {
-    call_t *call = (call_t *) (uintptr_t) completion->operation;
+    session_call_t *call = (session_call_t *) (uintptr_t) completion->operation;
     ASSERT (!call->done);
     call->code = completion->code;
     call->error = completion->error;
@@ -108,7 +108,7 @@ static void s_carry_out (runner_t *self)
     update_clear (update);
 }
 
-void runner_begin (runner_t *self, session_event_t *event, call_t *call, uint64_t *tx)
+void runner_begin (runner_t *self, session_event_t *event, session_call_t *call, uint64_t *tx)
 {
     event->now_ms = runner_now_ms();
     event->operation = (uint64_t) (uintptr_t) call;

@@ -24,7 +24,7 @@ bool runner_init (runner_t *self, session_t *session, link_t *link);
 void runner_fini (runner_t *self);
 
 /* Begins a call.  Its messages are queued; runner_turn sends them.  call NULL: nobody needs the result. */
-void runner_begin (runner_t *self, session_event_t *event, call_t *call, uint64_t *tx);
+void runner_begin (runner_t *self, session_event_t *event, session_call_t *call, uint64_t *tx);
 
 /* Sends, receives and ticks until there is nothing more to do now. */
 void runner_turn (runner_t *self);

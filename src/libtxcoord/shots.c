@@ -24,8 +24,8 @@ typedef struct run {
     uint64_t tx;                /* the session's handle; 0: the batch has not begun */
     uint64_t deadline_ms;
     int n_sent, n_answered; /* resource managers */
-    call_t call;            /* begins or commits the transaction */
-    call_t execs[];         /* one for each resource manager */
+    session_call_t call;    /* begins or commits the transaction */
+    session_call_t execs[]; /* one for each resource manager */
 } run_t;
 
 void shots_init (shots_t *self, loop_t *loop, const txc_client_options_t *options)
@@ -89,10 +89,10 @@ static void s_leave_queues (shots_t *self, shot_t *shot)
 
 /* --- the end of a run ---------------------------------------------------------------- */
 
-static void s_call (run_t *run, session_event_t event, call_t *call, void (*on_done) (void *))
+static void s_call (run_t *run, session_event_t event, session_call_t *call, void (*on_done) (void *))
 {
     if (call)
-        *call = (call_t){.on_done = on_done, .arg = run};
+        *call = (session_call_t){.on_done = on_done, .arg = run};
     runner_begin (&run->all->loop->runner, &event, call, event.op == OP_BEGIN ? &run->tx : NULL);
 }
 
@@ -189,7 +189,7 @@ static void s_commit (run_t *run)
 {
     shot_t *leader = run->shots[0];
     for (int rm = 0; rm < run->n_sent; rm++) {
-        call_t *exec = &run->execs[rm];
+        session_call_t *exec = &run->execs[rm];
         if (exec->code == TXC_OK && (exec->code = s_take_results (run, rm)) != TXC_OK)
             error_set (&exec->error, exec->code, "the statements ran, but their results cannot be read: %s",
                        txc_strerror (exec->code));

@@ -6,7 +6,6 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "base/sized.h"
 #include "libtxcoord/transaction.h"
 #include "dialect/my_sql.h"
 #include "dialect/pg_sql.h"
@@ -62,40 +61,6 @@ static int s_describe (txc_tx_t *tx)
     }
     loop_unlock (&tx->engine->loop);
     return rc;
-}
-
-/* Checks those options of txc_tx_begin that mean nothing to the session. */
-static int s_check_options (txc_tx_t *self, const txc_snapshot_options_t *options)
-{
-    if (self->options.nonblocking && options->during)
-        return tx_fail (self, TXC_EINVAL,
-                        "the option during needs a transaction without the option nonblocking");
-    if (self->options.ordered)
-        return tx_fail (self, TXC_EINVAL, "a snapshot takes no locks: begin it without the option ordered");
-    if (self->options.isolation != TXC_ISOLATION_DEFAULT &&
-        self->options.isolation != TXC_ISOLATION_REPEATABLE_READ)
-        return tx_fail (self, TXC_EINVAL,
-                        "a snapshot is always REPEATABLE READ: begin it without another isolation");
-    return TXC_OK;
-}
-
-int txc_tx_snapshot_sized (txc_tx_t *self, const char *rms, const txc_snapshot_options_t *given, size_t size)
-{
-    int rc = tx_enter (self);
-    if (rc != TXC_OK)
-        return rc;
-    txc_snapshot_options_t options;
-    if (sized_copy (&options, sizeof options, given, size, &self->error) != TXC_OK ||
-        s_check_options (self, &options) != TXC_OK)
-        return tx_refuse (self);
-    session_event_t event = {.op = OP_SNAPSHOT,
-                             .rm = rms,
-                             .timeout_ms = options.wait_ms,
-                             .pause_ms = options.pause_ms,
-                             .flags = (options.during ? FLAG_DURING : 0u) |
-                                      (options.positions ? FLAG_POSITIONS : 0u)};
-    tx_begin_call (self, event);
-    return tx_operate (self, TX_STATE_SNAPSHOT);
 }
 
 int tx_advance_snapshot (txc_tx_t *self)

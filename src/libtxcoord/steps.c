@@ -10,6 +10,7 @@
  */
 #include "config.h"
 
+#include <sched.h>
 #include <string.h>
 
 #include "base/check.h"
@@ -52,33 +53,56 @@ static session_event_t s_event (const txc_tx_t *self)
     return (session_event_t){.op = OP_ENLIST, .rm = script->rm, .lock = script->lock};
 }
 
-void tx_begin_call (txc_tx_t *self, session_event_t event)
-{
-    ASSERT (!self->call.waiter);
-    loop_t *loop = &self->engine->loop;
-    self->call = (call_t){.waiter = &self->waiter};
-    event.tx = self->handle;
-    loop_lock (loop);
-    if (event.op == OP_COMMIT)
-        loop_forbid_cancel (loop, &self->cancel);
-    runner_begin (&loop->runner, &event, &self->call, NULL);
-    loop_unlock (loop);
-}
-
-int tx_end_call (txc_tx_t *self)
-{
-    if (!self->call.done)
-        return TX_WAITS;
-    self->call.waiter = NULL;
-    return tx_take (self, &self->call);
-}
-
 /* Makes or continues the operation's call of the session, which keeps the limit by itself. */
 static int s_call_session (txc_tx_t *self)
 {
     if (!self->call.waiter)
         tx_begin_call (self, s_event (self));
     return tx_end_call (self);
+}
+
+/* --- one shot ------------------------------------------------------------------------------------ */
+
+/* The callers of the last batch have just been woken.  If they still wait for a processor, they go first, so
+ * that their next calls join this batch. */
+static void s_yield_before_leading (loop_t *loop, const shot_t *shot)
+{
+    bool has_got_turn = shot->state == SHOT_AWAITS_BATCH && shot->batch.state == BATCH_LEADS;
+    if (!has_got_turn || shot->batch.is_alone || shot->options.nonblocking)
+        return;
+    loop_unlock (loop);
+    sched_yield();
+    loop_lock (loop);
+}
+
+/* True if self->shot is done; its error is then the last error.  Otherwise sets when to call again. */
+static bool s_advance_shot (txc_tx_t *self, uint64_t *until_ms)
+{
+    loop_t *loop = &self->engine->loop;
+    loop_lock (loop);
+    s_yield_before_leading (loop, self->shot);
+    *until_ms = shots_advance (&self->engine->shots, self->shot);
+    bool is_done = self->shot->state == SHOT_DONE;
+    loop_unlock (loop);
+    if (is_done)
+        self->error = self->shot->error;
+    return is_done;
+}
+
+/* Gives the application the results of self->shot, and frees it. */
+static void s_end_shot (txc_tx_t *self, int outcome)
+{
+    shot_t *shot = self->shot;
+    if (self->options.batch)
+        memcpy (self->gtrid, shot->gtrid, sizeof self->gtrid);
+    else if (outcome == TXC_ROLLED_BACK)
+        shots_blame (1, &shot, &self->error);
+    self->failed_statement = shot->set.failed;
+    for (int i = 0; outcome == TXC_OK && shot->results && i < shot->set.n; i++) {
+        self->results[i] = shot->results[i];
+        shot->results[i] = NULL;
+    }
+    shot_destroy (&self->shot);
 }
 
 /* --- the results --------------------------------------------------------------------------------- */
@@ -116,7 +140,7 @@ static int s_commit_result (txc_tx_t *self, int rc)
     if (rc == TXC_OK)
         memset (&self->error, 0, sizeof self->error);
     if (self->shot)
-        tx_end_shot (self, rc);
+        s_end_shot (self, rc);
     if (rc == TXC_EATTACHED) /* the session has not taken the commit */
         self->cancel.state = CANCEL_POSSIBLE;
     if (self->options.batch)
@@ -242,7 +266,7 @@ static int s_advance_rollback (txc_tx_t *self, wait_t *wait)
 
 static int s_advance_oneshot (txc_tx_t *self, wait_t *wait)
 {
-    if (!tx_advance_shot (self, &wait->until_ms))
+    if (!s_advance_shot (self, &wait->until_ms))
         return TX_WAITS;
     int rc = self->shot->code;
     if (self->options.batch)
@@ -415,6 +439,42 @@ txc_tx_t *txc_client_ready (txc_client_t *client)
     waiter_t *waiter = engine ? loop_next_ready (&engine->loop) : NULL;
     engine_unref (&engine);
     return waiter ? CONTAINER (waiter, txc_tx_t, waiter) : NULL;
+}
+
+/* --- snapshots ----------------------------------------------------------------------------------- */
+
+/* Checks those options of txc_tx_begin that mean nothing to the session. */
+static int s_check_snapshot_options (txc_tx_t *self, const txc_snapshot_options_t *options)
+{
+    if (self->options.nonblocking && options->during)
+        return tx_fail (self, TXC_EINVAL,
+                        "the option during needs a transaction without the option nonblocking");
+    if (self->options.ordered)
+        return tx_fail (self, TXC_EINVAL, "a snapshot takes no locks: begin it without the option ordered");
+    if (self->options.isolation != TXC_ISOLATION_DEFAULT &&
+        self->options.isolation != TXC_ISOLATION_REPEATABLE_READ)
+        return tx_fail (self, TXC_EINVAL,
+                        "a snapshot is always REPEATABLE READ: begin it without another isolation");
+    return TXC_OK;
+}
+
+int txc_tx_snapshot_sized (txc_tx_t *self, const char *rms, const txc_snapshot_options_t *given, size_t size)
+{
+    int rc = tx_enter (self);
+    if (rc != TXC_OK)
+        return rc;
+    txc_snapshot_options_t options;
+    if (sized_copy (&options, sizeof options, given, size, &self->error) != TXC_OK ||
+        s_check_snapshot_options (self, &options) != TXC_OK)
+        return tx_refuse (self);
+    session_event_t event = {.op = OP_SNAPSHOT,
+                             .rm = rms,
+                             .timeout_ms = options.wait_ms,
+                             .pause_ms = options.pause_ms,
+                             .flags = (options.during ? FLAG_DURING : 0u) |
+                                      (options.positions ? FLAG_POSITIONS : 0u)};
+    tx_begin_call (self, event);
+    return tx_operate (self, TX_STATE_SNAPSHOT);
 }
 
 /* --- enlist -------------------------------------------------------------------------------------- */

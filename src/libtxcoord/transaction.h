@@ -2,13 +2,18 @@
 /*
  * transaction.h - a transaction's handle, as the library's files share it.
  *
- *   transaction.c  life and errors
+ * Each file calls only those above it:
+ *
+ *   transaction.c  errors, and calls of the session
+ *   pending.c      the statements that wait for their results
+ *   snapshot.c     the facts of a transaction that reads a cut
  *   steps.c        the course of each operation, and its waits
  *   exec.c         statements and savepoints
- *   commit.c       the calls that commit and roll back, and txc_run
  *   oneshot.c      all statements and the commit in one call
- *   snapshot.c     transactions that read a cut
+ *   commit.c       the calls that commit and roll back
+ *   life.c         begin and destroy
  *   share.c        one transaction in several processes
+ *   run.c          txc_run
  *
  * Each function that can wait starts an operation, and calls tx_operate.  The code of an operation never
  * waits: it returns TX_WAITS, and is called again later.
@@ -23,7 +28,7 @@
 #include "libtxcoord/engine.h"
 #include "libtxcoord/enlist/enlist.h"
 
-enum { TX_WAITS = 200 };
+enum { TX_MAGIC = 0x7c07a5ac, TX_WAITS = 200 };
 
 typedef enum tx_state {
     TX_STATE_OPEN,
@@ -41,6 +46,15 @@ typedef enum tx_state {
 } tx_state_t;
 
 typedef struct tx_snapshot tx_snapshot_t;
+
+/* A statement that was sent, or a list of them, whose result the program does not have yet. */
+typedef struct tx_statement {
+    list_t link;
+    session_call_t call;
+    txc_result_t **result; /* the program's variable, or NULL */
+    int64_t *affected;     /* for a list: the program's variable, or NULL */
+    int n;                 /* the length of that list */
+} tx_statement_t;
 
 struct txc_tx {
     unsigned magic;
@@ -61,9 +75,9 @@ struct txc_tx {
     bool is_shared;          /* the transaction was exported or joined */
     bool has_statements;     /* a function that runs statements was called */
     /* The started operation */
-    call_t call;       /* call.waiter is NULL unless the call has begun, and its result was not taken */
-    uint32_t wait_ms;  /* the argument of tx_set_limit */
-    uint64_t limit_ms; /* when an enlist, a commit or a rollback stops waiting */
+    session_call_t call; /* call.waiter is NULL unless the call has begun, and its result was not taken */
+    uint32_t wait_ms;    /* the argument of tx_set_limit */
+    uint64_t limit_ms;   /* when an enlist, a commit or a rollback stops waiting */
     waiter_t waiter;
     bool is_armed; /* loop_disarm is due */
     cancel_t cancel;
@@ -93,7 +107,7 @@ int tx_fail (txc_tx_t *self, int code, const char *text);
 int tx_refuse (txc_tx_t *self);
 
 /* Stores the result of a call as the transaction's last error, and returns the code. */
-int tx_take (txc_tx_t *self, const call_t *call);
+int tx_take (txc_tx_t *self, const session_call_t *call);
 
 /* Runs an operation that the session completes at once; returns its code.  *body, if not NULL, becomes the
  * caller's. */
@@ -124,6 +138,10 @@ void tx_disarm (txc_tx_t *self);
  * nothing without enlisted branches, because the agents report their own.  Call it before enlist_release. */
 void tx_report_rollback (txc_tx_t *self);
 
+/* Sends a body, and appends a copy of `wanted` to the transaction's statements. */
+int tx_send_statement (txc_tx_t *self, const char *rm, blob_t *body, uint32_t flags,
+                       const tx_statement_t *wanted);
+
 /* Each continues an operation, and returns its result or TX_WAITS. */
 int tx_advance_exec (txc_tx_t *self);
 int tx_advance_snapshot (txc_tx_t *self);
@@ -137,12 +155,6 @@ void tx_drop_statements (txc_tx_t *self);
 
 /* Frees the statements that have ended, without giving the program their results. */
 void tx_drop_ended_statements (txc_tx_t *self);
-
-/* True if self->shot is done; its error is then the last error.  Otherwise sets when to call again. */
-bool tx_advance_shot (txc_tx_t *self, uint64_t *until_ms);
-
-/* Gives the application the results of self->shot, and frees it. */
-void tx_end_shot (txc_tx_t *self, int outcome);
 
 void tx_snapshot_destroy (tx_snapshot_t **self_p);
 

@@ -12,4 +12,5 @@ src_log_liblog_la_SOURCES = \
 	src/log/recover.c src/log/recover.h src/log/replay.c \
 	src/log/segment.c src/log/segment.h \
 	src/log/store.c src/log/store.h src/log/store_impl.h \
+	src/log/store_group.c \
 	src/log/store_checkpoint.c src/log/store_open.c src/log/store_space.c

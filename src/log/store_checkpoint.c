@@ -32,15 +32,10 @@ bool store_is_checkpointing (const store_t *self)
     return self->checkpoint.active;
 }
 
-static bool s_is_complete (const checkpointing_t *checkpoint)
-{
-    return checkpoint->started && checkpoint->done == checkpoint->size;
-}
-
 bool store_is_stepping (const store_t *self)
 {
     MAGIC_CHECK (self, STORE_MAGIC);
-    return self->checkpoint.active && !s_is_complete (&self->checkpoint);
+    return self->checkpoint.active && !checkpointing_is_complete (&self->checkpoint);
 }
 
 int store_checkpoint (store_t *self, uint32_t kind, const parts_t *parts, uint64_t keep)
@@ -131,15 +126,6 @@ int store_checkpoint_step (store_t *self)
     while (left > PIECE_HEADERS && rc == TXC_OK && store_is_stepping (self))
         rc = s_put_piece (self, &left);
     return rc;
-}
-
-void store_checkpoint_sealed (store_t *self)
-{
-    checkpointing_t *checkpoint = &self->checkpoint;
-    if (!checkpoint->active || checkpoint->sealed || !s_is_complete (checkpoint))
-        return;
-    checkpoint->sealed = true;
-    checkpoint->last_group = self->number - 1;
 }
 
 /* Returns the index of the used segment with this lap. */

@@ -2,7 +2,8 @@
 /*
  * store_impl.h - internal interface of the store, shared by its source files.
  *
- *   store.c             entries and groups: append, write, sync
+ *   store.c             entries: append, write, sync
+ *   store_group.c       groups of records
  *   store_open.c        open, replay, close
  *   store_space.c       segments: reserve, switch, recycle, free space
  *   store_checkpoint.c  checkpoints
@@ -94,9 +95,6 @@ int store_seal (store_t *self);
 /* Called after a sync: the running checkpoint may have become durable. */
 void store_checkpoint_synced (store_t *self);
 
-/* Called after a group was written. */
-void store_checkpoint_sealed (store_t *self);
-
 static inline segment_t *store_segment (const store_t *self)
 {
     return self->segments.at[self->current];
@@ -110,6 +108,11 @@ static inline uint64_t store_room (const store_t *self)
 static inline bool store_has_reserve (const store_t *self)
 {
     return self->current + 1 < self->segments.count;
+}
+
+static inline bool checkpointing_is_complete (const checkpointing_t *checkpoint)
+{
+    return checkpoint->started && checkpoint->done == checkpoint->size;
 }
 
 #endif

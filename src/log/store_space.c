@@ -15,6 +15,13 @@
 
 enum { ZERO_SLICE = 1 << 20 };
 
+int store_fail (store_t *self, const char *what, const char *name, int rc)
+{
+    if (self->error.code == TXC_OK)
+        disk_error (self->disk, what, name, rc, &self->error);
+    return self->error.code;
+}
+
 void store_drop_making (store_t *self)
 {
     char name[SEGMENT_NAME];

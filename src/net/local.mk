@@ -6,6 +6,7 @@ src_net_libnet_la_SOURCES = \
 	src/net/host.c src/net/host.h \
 	src/net/keyring.c src/net/keyring.h \
 	src/net/net.c src/net/net.h \
+	src/net/net_send.c \
 	src/net/net_impl.h src/net/net_keys.c src/net/net_peers.c \
 	src/net/send_quota.c src/net/send_quota.h \
 	src/net/roles.c src/net/roles.h \

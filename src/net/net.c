@@ -6,8 +6,6 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <poll.h>
-#include <stdarg.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
@@ -17,12 +15,6 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "net/roles.h"
-
-enum {
-    WAIT_MS = 20,            /* the longest delay of a message that may wait for others */
-    REPORTS_IN_WINDOW = 5,   /* the most reports about bad peers in one window */
-    REPORT_WINDOW_MS = 10000 /* the length of this window */
-};
 
 /* creating and destroying */
 
@@ -80,7 +72,7 @@ static void s_free (net_t *self)
 
 static void s_close_call (const net_t *self, route_t *route)
 {
-    call_t *call = route->call;
+    outgoing_t *call = route->call;
     socket_t *socket = route->socket;
     host_t *host = route->host;
     host_destroy (&host);
@@ -107,77 +99,11 @@ void net_destroy (net_t **self_p)
     *self_p = NULL;
 }
 
-uint64_t net_now_ms (void)
-{
-    struct timespec now;
-    clock_gettime (CLOCK_MONOTONIC, &now);
-    return (uint64_t) now.tv_sec * 1000 + (uint64_t) now.tv_nsec / 1000000;
-}
-
-/* --- reports ---------------------------------------------------------------- */
-
-/* Begins a new window if the present one is over, and says how many reports that one has left out. */
-static void s_renew_window (net_t *self)
-{
-    uint64_t now_ms = net_now_ms();
-    if (now_ms < self->report_window_ms + REPORT_WINDOW_MS)
-        return;
-    if (self->reports > REPORTS_IN_WINDOW) {
-        char line[80];
-        snprintf (line, sizeof line, "%u more refusals or errors of peers were not reported",
-                  self->reports - REPORTS_IN_WINDOW);
-        self->config.report (self->config.arg, line);
-    }
-    self->report_window_ms = now_ms;
-    self->reports = 0;
-}
-
-void net_report (net_t *self, const char *format, ...)
-{
-    if (!self->config.report)
-        return;
-    s_renew_window (self);
-    if (++self->reports > REPORTS_IN_WINDOW)
-        return;
-    char line[2 * TEXT_MAX];
-    va_list args;
-    va_start (args, format);
-    vsnprintf (line, sizeof line, format, args);
-    va_end (args);
-    self->config.report (self->config.arg, line);
-}
-
 /* --- endpoints -------------------------------------------------------------- */
-
-static int s_bind_error (const char *endpoint, errinfo_t *error)
-{
-    switch (errno) {
-    case EADDRINUSE:
-        return error_set (error, TXC_ELOCKED, "%s: another process is listening there", endpoint);
-    case EADDRNOTAVAIL:
-    case ENODEV:
-        return error_set (error, TXC_ECONFIG, "%s: this machine does not have this address", endpoint);
-    case EACCES:
-        return error_set (error, TXC_EIO, "%s: no permission to listen on this endpoint", endpoint);
-    case ENOENT:
-        return error_set (error, TXC_EIO, "%s: the directory does not exist", endpoint);
-    default:
-        return error_set (error, TXC_EIO, "%s: %s", endpoint, zmq_strerror (errno));
-    }
-}
 
 int net_check_endpoint (const char *endpoint, bool to_bind, errinfo_t *error)
 {
     return endpoint_parse (endpoint, to_bind, NULL, error);
-}
-
-int net_listen (net_t *self, const char *endpoint, const endpoint_t *parsed, errinfo_t *error)
-{
-    int rc = secure_listen (self->secure, self->context, &self->config, self->listener, !parsed->ipc, error);
-    if (rc)
-        return rc;
-    socket_set_int (self->listener, ZMQ_IPV6, parsed->ipv6);
-    return zmq_bind (self->listener->zmq, endpoint) == 0 ? TXC_OK : s_bind_error (endpoint, error);
 }
 
 int net_bind (net_t *self, const char *endpoint, bool insecure, errinfo_t *error)
@@ -226,41 +152,8 @@ const char *net_endpoint (const net_t *self, size_t index)
     return index < self->n_endpoints ? self->endpoints[index] : NULL;
 }
 
-static void s_set_fresh (socket_t *socket)
-{
-    socket_set_int (socket, ZMQ_IMMEDIATE, 1);
-    socket_set_int (socket, ZMQ_TCP_MAXRT, 2000);
-    socket_set_int (socket, ZMQ_RECONNECT_IVL_MAX, 100);
-    socket_set_int (socket, ZMQ_CONNECT_TIMEOUT, 1000);
-}
-
-/* Opens a socket to an endpoint.  call: NULL without keys; owner: of the key that is expected there; NULL:
- * the socket leads nowhere for now. */
-socket_t *net_open (net_t *self, const char *endpoint, bool fresh, call_t *call, const principal_t *owner,
-                    errinfo_t *error)
-{
-    endpoint_t parsed;
-    if (endpoint_parse (endpoint, false, &parsed, error))
-        return NULL;
-    socket_t *socket = socket_new (self->context, ZMQ_DEALER, &self->config, error);
-    if (!socket)
-        return NULL;
-    socket_set_int (socket, ZMQ_IPV6, parsed.ipv6);
-    if (fresh)
-        s_set_fresh (socket);
-    if (owner)
-        call->monitor = secure_connect (self->secure, self->context, socket, owner->key);
-    if (!parsed.is_named && (!call || owner) && zmq_connect (socket->zmq, endpoint) != 0) {
-        error_set (error, TXC_ECONFIG, "%s: %s", endpoint, zmq_strerror (errno));
-        if (owner)
-            secure_unwatch (socket, call->monitor);
-        socket_destroy (&socket, 0);
-    }
-    return socket;
-}
-
 /* Makes the route for a new socket, and takes socket and call.  NULL: there is no memory. */
-static route_t *s_add_call (net_t *self, const char *endpoint, socket_t *socket, call_t *call)
+static route_t *s_add_call (net_t *self, const char *endpoint, socket_t *socket, outgoing_t *call)
 {
     endpoint_t parsed;
     bool is_named = endpoint_parse (endpoint, false, &parsed, NULL) == TXC_OK && parsed.is_named;
@@ -286,7 +179,7 @@ static uint64_t s_connect (net_t *self, const char *endpoint, bool fresh, errinf
     errinfo_t unused = {0};
     error = error ? error : &unused;
     const principal_t *owner = NULL;
-    call_t *call = NULL;
+    outgoing_t *call = NULL;
     if (self->secure && strncmp (endpoint, "tcp://", 6) == 0) {
         owner = net_expect (self, endpoint, 0, error);
         if (!owner)
@@ -330,33 +223,6 @@ uint64_t net_connect_fresh (net_t *self, const char *endpoint, errinfo_t *error)
 
 /* --- routes ---------------------------------------------------------------- */
 
-/* Removes the frame from a route, so that it can be used for another one. */
-static void s_give_frame_back (net_t *self, route_t *route)
-{
-    frame_t *frame = route->frame;
-    route->frame = NULL;
-    list_remove (&route->pending);
-    frame_reset (frame);
-    if (self->n_spare < SPARE_FRAMES)
-        self->spare[self->n_spare++] = frame;
-    else
-        frame_destroy (&frame);
-}
-
-void net_drop_frame (net_t *self, route_t *route)
-{
-    if (route->frame) {
-        self->counters.dropped += frame_count (route->frame);
-        s_give_frame_back (self, route);
-    }
-}
-
-void net_forget (net_t *self, route_t *route)
-{
-    net_drop_frame (self, route);
-    routes_remove (&self->routes, route);
-}
-
 bool net_is_connected (const net_t *self, uint64_t number)
 {
     MAGIC_CHECK (self, MAGIC);
@@ -388,88 +254,6 @@ void net_disconnect (net_t *self, uint64_t number)
 }
 
 /* --- sending --------------------------------------------------------------- */
-
-/* Gives a route's frame to ZeroMQ, or drops it.  True if the peer is gone, and the route is useless. */
-static bool s_send_frame (net_t *self, route_t *route)
-{
-    size_t size, count = frame_count (route->frame);
-    const void *bytes = frame_data (route->frame, &size);
-    socket_t *socket = route->socket ? route->socket : self->listener;
-    errno = EAGAIN;
-    bool sent = send_quota_has_room (route->send_quota, size) &&
-                (route->socket || socket_send (socket, route->identity, route->identity_size, true));
-    sent = sent && send_quota_send (&route->send_quota, socket, bytes, size);
-    bool gone = !sent && errno == EHOSTUNREACH;
-    if (!sent) {
-        self->counters.dropped += count;
-        self->counters.no_memory += errno == ENOMEM;
-    } else {
-        self->counters.frames_out++;
-        self->counters.messages_out += count;
-    }
-    s_give_frame_back (self, route);
-    return gone;
-}
-
-/* False: there is no memory for a frame. */
-static bool s_begin_frame (net_t *self, route_t *route)
-{
-    if (route->frame)
-        return true;
-    route->frame = self->n_spare ? self->spare[--self->n_spare] : frame_new();
-    if (!route->frame)
-        return false;
-    route->may_wait = true;
-    route->due_ms = 0;
-    list_append (&self->pending, &route->pending);
-    return true;
-}
-
-bool net_probe (net_t *self, route_t *route)
-{
-    bool is_gone = s_begin_frame (self, route) && s_send_frame (self, route);
-    if (is_gone)
-        net_forget (self, route);
-    return !is_gone;
-}
-
-int net_send (net_t *self, uint64_t number, const msg_t *message)
-{
-    MAGIC_CHECK (self, MAGIC);
-    route_t *route = routes_find (&self->routes, number);
-    if (!route) {
-        self->counters.dropped++;
-        return TXC_ECONN;
-    }
-    if (message->body && !send_quota_has_room (route->send_quota, blob_size (message->body))) {
-        self->counters.dropped++; /* now, not after it was encoded */
-        return TXC_OK;
-    }
-    for (int attempt = 0;; attempt++) {
-        if (!s_begin_frame (self, route)) {
-            self->counters.dropped++;
-            return TXC_ENOMEM;
-        }
-        route->may_wait = route->may_wait && message->may_wait;
-        int rc = frame_add (route->frame, message);
-        if (rc == TXC_OK)
-            return TXC_OK;
-        /* If the frame is full, it is sent first.  A message that does not fit into an empty frame is too
-         * large. */
-        bool was_empty = frame_count (route->frame) == 0;
-        if (was_empty)
-            s_give_frame_back (self, route);
-        if (was_empty || rc != TXC_ELIMIT || attempt > 0) {
-            self->counters.dropped++;
-            return rc;
-        }
-        if (s_send_frame (self, route)) {
-            net_forget (self, route);
-            self->counters.dropped++;
-            return TXC_ECONN;
-        }
-    }
-}
 
 static void s_look_at_hosts (net_t *self, uint64_t now_ms)
 {
@@ -506,14 +290,14 @@ void net_flush_due (net_t *self, uint64_t now_ms)
     if (self->hosts_due_ms <= now_ms)
         s_look_at_hosts (self, now_ms);
     if (self->reports > REPORTS_IN_WINDOW)
-        s_renew_window (self);
+        net_renew_window (self);
     LIST_EACH (&self->pending, node) {
         route_t *route = CONTAINER (node, route_t, pending);
         if (s_awaits_connection (route))
             continue;
         if (route->may_wait && !route->due_ms)
             route->due_ms = now_ms + WAIT_MS;
-        if ((!route->may_wait || route->due_ms <= now_ms) && s_send_frame (self, route))
+        if ((!route->may_wait || route->due_ms <= now_ms) && net_send_frame (self, route))
             net_forget (self, route);
     }
 }

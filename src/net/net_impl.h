@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * net_impl.h - what net.c (frames and sockets), net_keys.c (the keyring, and
+ * net_impl.h - what net.c (connections and receiving), net_send.c (sockets and frames),
+ * net_keys.c (the keyring, and
  * outgoing connections with keys) and net_peers.c (incoming connections) share.
  */
 #ifndef NET_NET_IMPL_H
@@ -20,7 +21,7 @@ enum {
 };
 
 /* A connection with keys, which is made anew when a handshake fails. */
-typedef struct call {
+typedef struct outgoing {
     char endpoint[ENDPOINT_MAX + 1];
     unsigned turn; /* of the keys that the keyring has for the endpoint */
     void *monitor;
@@ -30,7 +31,7 @@ typedef struct call {
     uint64_t look_ms;              /* when the monitor is read next */
     bool refused;                  /* its last handshake failed, because the peer does not know this key */
     char last_error[TEXT_MAX + 1]; /* the reason why the last handshake failed, or "" */
-} call_t;
+} outgoing_t;
 
 struct net {
     uint32_t magic;
@@ -61,7 +62,19 @@ struct net {
     char last_error[TEXT_MAX + 1];
 };
 
-/* --- net.c */
+/* --- net_send.c */
+
+enum {
+    WAIT_MS = 20,            /* the longest delay of a message that may wait for others */
+    REPORTS_IN_WINDOW = 5,   /* the most reports about bad peers in one window */
+    REPORT_WINDOW_MS = 10000 /* the length of this window */
+};
+
+/* Begins a new window if the present one is over, and says how many reports that one has left out. */
+void net_renew_window (net_t *self);
+
+/* Gives a route's frame to ZeroMQ, or drops it.  True if the peer is gone, and the route is useless. */
+bool net_send_frame (net_t *self, route_t *route);
 
 uint64_t net_now_ms (void);
 
@@ -84,7 +97,7 @@ int net_listen (net_t *self, const char *endpoint, const endpoint_t *parsed, err
 /* Opens a socket to an endpoint.  call: NULL without keys; owner: of the key that is expected there; NULL:
  * the socket leads nowhere for now.  A socket for a host name is connected by host_use.  NULL with error set.
  */
-socket_t *net_open (net_t *self, const char *endpoint, bool fresh, call_t *call, const principal_t *owner,
+socket_t *net_open (net_t *self, const char *endpoint, bool fresh, outgoing_t *call, const principal_t *owner,
                     errinfo_t *error);
 
 /* --- net_keys.c */

@@ -114,7 +114,7 @@ const principal_t *net_owner (const net_t *self, const char *key)
  * lost. */
 static void s_call_again (net_t *self, route_t *route)
 {
-    call_t *call = route->call;
+    outgoing_t *call = route->call;
     errinfo_t error;
     void *monitor = call->monitor;
     if (self->secure->follow)
@@ -144,7 +144,7 @@ static void s_call_again (net_t *self, route_t *route)
 
 static void s_look (net_t *self, route_t *route, uint64_t now_ms)
 {
-    call_t *call = route->call;
+    outgoing_t *call = route->call;
     if (call->due_ms && call->due_ms <= now_ms) {
         s_call_again (self, route);
         return;
@@ -182,7 +182,7 @@ void net_look_at_calls (net_t *self)
 {
     uint64_t now_ms = net_now_ms();
     for (size_t i = 0; i < self->n_calls; i++) {
-        call_t *call = self->calls[i]->call;
+        outgoing_t *call = self->calls[i]->call;
         if (!call || now_ms < call->look_ms)
             continue;
         s_look (self, self->calls[i], now_ms);
@@ -223,7 +223,7 @@ int net_reload_keyring (net_t *self, errinfo_t *error)
     secure->keyring = fresh;
     s_know_role (secure);
     for (size_t i = 0; i < self->n_calls; i++) {
-        call_t *call = self->calls[i]->call;
+        outgoing_t *call = self->calls[i]->call;
         const char *key = self->calls[i]->key;
         if (call && keyring_find (old, key) && !keyring_find (fresh, key))
             call->due_ms = 1; /* now; but not while messages are received */
@@ -293,7 +293,7 @@ const char *net_last_error_of (const net_t *self, uint64_t number)
 {
     MAGIC_CHECK (self, MAGIC);
     const route_t *route = routes_find (&self->routes, number);
-    const call_t *call = route ? route->call : NULL;
+    const outgoing_t *call = route ? route->call : NULL;
     return call ? call->last_error : "";
 }
 
@@ -301,7 +301,7 @@ bool net_is_accepted (const net_t *self, uint64_t number)
 {
     MAGIC_CHECK (self, MAGIC);
     const route_t *route = routes_find (&self->routes, number);
-    const call_t *call = route ? route->call : NULL;
+    const outgoing_t *call = route ? route->call : NULL;
     return route && (!call || call->accepted);
 }
 
@@ -309,7 +309,7 @@ bool net_is_refused (const net_t *self, uint64_t number)
 {
     MAGIC_CHECK (self, MAGIC);
     const route_t *route = routes_find (&self->routes, number);
-    const call_t *call = route ? route->call : NULL;
+    const outgoing_t *call = route ? route->call : NULL;
     return call && call->refused;
 }
 

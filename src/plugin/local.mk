@@ -2,4 +2,5 @@
 noinst_LTLIBRARIES += src/plugin/libplugin.la
 src_plugin_libplugin_la_SOURCES = \
 	src/plugin/module.c src/plugin/module.h \
-	src/plugin/setup.c src/plugin/setup.h
+	src/plugin/setup.c src/plugin/setup.h \
+	src/plugin/url.c src/plugin/url.h

@@ -16,6 +16,7 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "plugin/module.h"
+#include "plugin/url.h"
 #include "os/secret.h"
 
 enum { NAME_SIZE = 256, RANDOM_BYTES = 16, ACCOUNTS = TXC_RM_FIRST_KEY + 1 };
@@ -221,27 +222,6 @@ static int s_refuse_value (setup_t *self, errinfo_t *error)
 
 /* --- the run ------------------------------------------------------------------------------ */
 
-static const char *s_plugin_of (const char *url)
-{
-    static const struct {
-        const char *scheme, *plugin;
-    } schemes[] = {
-        {"postgres://", "pgsql"}, {"postgresql://", "pgsql"}, {"mysql://", "mysql"}, {"mariadb://", "mysql"}};
-    for (size_t i = 0; i < sizeof schemes / sizeof *schemes; i++)
-        if (strncmp (url, schemes[i].scheme, strlen (schemes[i].scheme)) == 0)
-            return schemes[i].plugin;
-    return NULL;
-}
-
-bool setup_url_is_ambiguous (const char *url)
-{
-    const char *address = strstr (url, "://");
-    ASSERT (address);
-    address += strlen ("://");
-    const char *last = strrchr (address, '@');
-    return last && last != address + strcspn (address, "@/?");
-}
-
 /* A name becomes a part of one line in txagent.cfg. */
 static bool s_is_name (const char *name)
 {
@@ -251,7 +231,7 @@ static bool s_is_name (const char *name)
     return *name && strlen (name) < NAME_SIZE;
 }
 
-static int s_check_options (const setup_options_t *options, errinfo_t *error)
+static int s_check_options (const setup_options_t *options, url_t *url, errinfo_t *error)
 {
     const txc_rm_setup_t *database = &options->database;
     const char *names[] = {database->work, database->recovery, database->account, database->app};
@@ -269,10 +249,10 @@ static int s_check_options (const setup_options_t *options, errinfo_t *error)
     if (options->rm && !name_is_valid (options->rm))
         return error_set (error, TXC_EINVAL, "\"%.64s\" is not a valid name of a resource manager",
                           options->rm);
-    if (!s_plugin_of (database->url))
-        return error_set (error, TXC_EINVAL, "the URL must begin with postgres://, mariadb:// or mysql://");
-    if (setup_url_is_ambiguous (database->url))
-        return error_set (error, TXC_EINVAL, "the URL is ambiguous: %s", SETUP_URL_REMEDY);
+    if (!url_split (database->url, url) || *url->driver)
+        return error_set (error, TXC_EINVAL, URL_SCHEME_REMEDY);
+    if (url->is_ambiguous)
+        return error_set (error, TXC_EINVAL, "the URL is ambiguous: %s", URL_AMBIGUITY_REMEDY);
     return TXC_OK;
 }
 
@@ -309,9 +289,10 @@ int setup_run (const setup_options_t *options, uint32_t *n_tasks, errinfo_t *err
 {
     module_t module = {0};
     setup_t self = {.options = options, .is_writable = true};
-    int rc = s_check_options (options, error);
+    url_t url = {0};
+    int rc = s_check_options (options, &url, error);
     if (rc == TXC_OK)
-        rc = module_load (&module, options->plugins, s_plugin_of (options->database.url), error);
+        rc = module_load (&module, options->plugins, url.plugin, error);
     if (rc == TXC_OK)
         rc = s_call (&self, module.plugin, error);
     explicit_bzero (self.password, sizeof self.password);

@@ -27,11 +27,6 @@ typedef struct setup_options {
     FILE *notes; /* gets what the administrator should know or do */
 } setup_options_t;
 
-/* True if a parser could take a part of the URL's password for a host or a database, and show it in an error.
- */
-bool setup_url_is_ambiguous (const char *url);
-#define SETUP_URL_REMEDY "in a name, a password or a parameter, write @ as %40, / as %2F and ? as %3F"
-
 /* Returns TXC_OK, and in *n_tasks how many things the administrator must still do.  Otherwise sets error:
  * TXC_EINVAL or TXC_ECONFIG (the options), TXC_EVERSION, TXC_EIO, or a code of txc_rm_setup_fn. */
 int setup_run (const setup_options_t *options, uint32_t *n_tasks, errinfo_t *error);

@@ -224,12 +224,12 @@ static void s_make_agent (agentd_t *self)
 
 static int s_start_pools (agentd_t *self, errinfo_t *error)
 {
-    self->loop = loop_new();
-    if (!self->loop)
+    self->scheduler = scheduler_new();
+    if (!self->scheduler)
         return error_set (error, TXC_EIO, "cannot create an eventfd: raise the limit of open files");
     for (uint32_t i = 0; i < self->served.n; i++) {
         served_t *rm = &self->served.items[i];
-        rm->pool = pool_new (&rm->target, self->loop);
+        rm->pool = pool_new (&rm->target, self->scheduler);
         watch_init (&rm->watch, rm->target.name);
     }
     return TXC_OK;
@@ -277,8 +277,8 @@ bool agentd_destroy (agentd_t **self_p)
         net_destroy (&self->net);
     if (!clean)
         return false; /* a thread still uses the remaining objects */
-    if (self->loop)
-        loop_destroy (&self->loop);
+    if (self->scheduler)
+        scheduler_destroy (&self->scheduler);
     free (self->peers.bytes);
     free (self->polled.bytes);
     served_close (&self->served);
@@ -498,7 +498,7 @@ static void s_tell_changes (agentd_t *self)
 static void s_turn (agentd_t *self)
 {
     net_receive (self->net, agentd_received, self, FRAMES_A_TURN);
-    loop_run (self->loop);
+    scheduler_run (self->scheduler);
     self->now_ms = clock_ms();
     while (s_results (self))
         continue; /* the pool answers some of the new work at once */
@@ -556,7 +556,7 @@ static void s_round (agentd_t *self)
     struct pollfd *polled = ARRAY_OF (struct pollfd, self->polled);
     polled[SIGNALS] = (struct pollfd){.fd = self->signals, .events = POLLIN};
     net_fds (self->net, polled + NET, n_net);
-    loop_poll (self->loop, polled, NET + n_net, self->unfinished ? 0 : s_next_ms (self));
+    scheduler_poll (self->scheduler, polled, NET + n_net, self->unfinished ? 0 : s_next_ms (self));
     self->now_ms = clock_ms();
     net_polled (self->net, polled + NET, n_net);
     if (polled[SIGNALS].revents)

@@ -8,7 +8,8 @@
  * It never waits for a database.
  *
  *   agentd.c         start, signals, and the loop
- *   agentd_update.c  messages and updates
+ *   agentd_update.c  events and updates
+ *   agentd_receive.c received messages
  *   agentd_admin.c   the commands of operators
  */
 #ifndef TXAGENT_AGENTD_H
@@ -33,7 +34,7 @@ typedef struct agentd {
     agent_t *agent;
     update_t update;
     activity_t *activity; /* for the console */
-    loop_t *loop;
+    scheduler_t *scheduler;
     int signals;
     uint64_t now_ms; /* of this turn */
     bool unfinished; /* the loop's last turn has left work, so the loop must not wait */
@@ -73,6 +74,9 @@ bool agentd_destroy (agentd_t **self_p);
 
 /* Gives an event to the core, and carries out the update.  Sets event->now_ms. */
 int agentd_step (agentd_t *self, agent_event_t *event);
+
+/* True if this route is a connection that the agent has made to another agent. */
+bool agentd_is_peer (const agentd_t *self, uint64_t route);
 
 /* Processes a received message. */
 void agentd_received (void *arg, const msg_t *message);

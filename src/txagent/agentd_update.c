@@ -93,7 +93,7 @@ static uint64_t s_peer_route (agentd_t *self, const char *endpoint)
     return peer.route;
 }
 
-static bool s_is_peer (const agentd_t *self, uint64_t route)
+bool agentd_is_peer (const agentd_t *self, uint64_t route)
 {
     for (uint32_t i = 0; i < ARRAY_COUNT (peer_t, self->peers); i++)
         if (ARRAY_OF (peer_t, self->peers)[i].route == route)
@@ -174,64 +174,4 @@ void agentd_close_others (agentd_t *self)
         self->peers.size -= sizeof *peers;
         peers[i] = peers[ARRAY_COUNT (peer_t, self->peers)];
     }
-}
-
-/* --- messages that come in ---------------------------------------------------------------- */
-
-/* True for the messages that only a coordinator may send, on a connection that this agent has made. */
-static bool s_is_of_coordinator (msg_type_t type)
-{
-    return (msg_receivers (type) & PROCESS_AGENT) && msg_senders (type) == PROCESS_REPLICA;
-}
-
-/* True for the messages between the participants of a three-phase commit: the leader and the agents. */
-static bool s_is_of_participant (msg_type_t type)
-{
-    return (msg_receivers (type) & PROCESS_AGENT) && (msg_senders (type) & PROCESS_AGENT);
-}
-
-/* True if the sender may send this message.  Among participants, only the leader has an epoch.  Another agent
- * to which this one has connected may send only the messages of participants. */
-static bool s_is_in_place (const agentd_t *self, const msg_t *message, bool coordinator)
-{
-    msg_type_t type = (msg_type_t) message->type;
-    if (s_is_of_participant (type))
-        return coordinator == (message->epoch.round != 0);
-    return coordinator == s_is_of_coordinator (type) && !s_is_peer (self, message->route);
-}
-
-static void s_refuse (agentd_t *self, const msg_t *message)
-{
-    static report_limit_t limit;
-    self->misplaced++;
-    report_limited (&limit, REPORT_WARNING, &message->gtrid,
-                    "refused %s: its sender may not send this message",
-                    msg_name ((msg_type_t) message->type));
-}
-
-void agentd_received (void *arg, const msg_t *message)
-{
-    static report_limit_t limit;
-    agentd_t *self = arg;
-    const char *coordinator = calls_endpoint (&self->coordinators, message->route);
-    if (!s_is_in_place (self, message, coordinator != NULL)) {
-        s_refuse (self, message);
-        return;
-    }
-    if (message->type == MSG_ADMIN) {
-        agentd_admin (self, message);
-        return;
-    }
-    if (message->type == MSG_AGENT_WELCOME && message->agent_welcome.code != TXC_OK)
-        report_limited (&limit, REPORT_ERROR, NULL, "the coordinator refuses this agent: %s",
-                        message->error ? message->error->text : txc_strerror (message->agent_welcome.code));
-    msg_t copy;
-    if (coordinator) { /* any replica: the core recognises the leader by its epoch */
-        copy = *message;
-        copy.route = ROUTE_LEADER;
-        message = &copy;
-    }
-    agent_event_t event = {.type = AGENT_MESSAGE, .message = message, .from = coordinator};
-    if (agentd_step (self, &event) != TXC_OK)
-        s_refuse (self, message);
 }

@@ -55,7 +55,7 @@ typedef struct context {
     void *sanitizer;
 } context_t;
 
-struct loop {
+struct scheduler {
     context_t context;
     list_t ready, waiting;
     int returned;    /* an eventfd, to which a thread writes when its call has returned */
@@ -65,7 +65,7 @@ struct loop {
 struct fiber {
     list_t node;
     state_t state;
-    loop_t *loop;
+    scheduler_t *scheduler;
     fiber_fn *run;
     void *arg;
     bool keeps_thread;
@@ -112,11 +112,11 @@ static void s_suspend (fiber_t *self, state_t state, list_t *list)
     self->state = state;
     if (list)
         list_append (list, &self->node);
-    s_switch (&self->context, &self->loop->context, state == ENDED);
+    s_switch (&self->context, &self->scheduler->context, state == ENDED);
     errno = saved_errno;
 }
 
-static void s_resume (loop_t *self, fiber_t *fiber)
+static void s_resume (scheduler_t *self, fiber_t *fiber)
 {
     ASSERT (fiber->state == READY && !s_running);
     fiber->state = RUNNING;
@@ -129,7 +129,7 @@ static void s_resume (loop_t *self, fiber_t *fiber)
 static void s_make_ready (fiber_t *self)
 {
     list_remove (&self->node);
-    list_append (&self->loop->ready, &self->node);
+    list_append (&self->scheduler->ready, &self->node);
     self->state = READY;
 }
 
@@ -157,14 +157,14 @@ static bool s_wait (int fd, short events, int timeout_ms)
     }
     self->awaited = awaited;
     self->until_ms = timeout_ms < 0 ? UINT64_MAX : clock_ms() + (uint64_t) timeout_ms + 1; /* rounded up */
-    s_suspend (self, WAITING, &self->loop->waiting);
+    s_suspend (self, WAITING, &self->scheduler->waiting);
     return self->awaited.revents != 0;
 }
 
 static void s_yield (void)
 {
     if (s_running && clock_us() >= s_running->yield_us)
-        s_suspend (s_running, READY, &s_running->loop->ready);
+        s_suspend (s_running, READY, &s_running->scheduler->ready);
 }
 
 /* --- calls that block ----------------------------------------------------------------------- */
@@ -179,7 +179,7 @@ static void *s_thread (void *arg)
         if (self->call)
             self->call (self->call_arg);
         atomic_store (&self->has_returned, true);
-        eventfd_write (self->loop->returned, 1);
+        eventfd_write (self->scheduler->returned, 1);
     }
     return NULL;
 }
@@ -212,7 +212,7 @@ void fiber_block (fiber_fn *call, void *arg)
     self->until_ms = UINT64_MAX;
     atomic_store (&self->has_returned, false);
     sem_post (&self->ordered);
-    s_suspend (self, BLOCKED, &self->loop->waiting);
+    s_suspend (self, BLOCKED, &self->scheduler->waiting);
     self->has_thread = call && self->keeps_thread;
     if (!self->has_thread)
         pthread_join (self->thread, NULL);
@@ -231,8 +231,8 @@ const txc_rm_loop_t fiber_waiting = {.wait = s_wait, .yield = s_yield, .block = 
 static void s_begin (void)
 {
     fiber_t *self = s_running;
-    WITH_ASAN (
-        __sanitizer_finish_switch_fiber (NULL, &self->loop->context.stack, &self->loop->context.stack_size));
+    WITH_ASAN (__sanitizer_finish_switch_fiber (NULL, &self->scheduler->context.stack,
+                                                &self->scheduler->context.stack_size));
     self->run (self->arg);
     fiber_end_thread();
     s_suspend (self, ENDED, NULL);
@@ -248,13 +248,14 @@ static void s_make_context (context_t *self, char *stack)
     WITH_TSAN (self->sanitizer = __tsan_create_fiber (0));
 }
 
-fiber_t *fiber_new (loop_t *loop, fiber_fn *run, void *arg, bool keeps_thread)
+fiber_t *fiber_new (scheduler_t *scheduler, fiber_fn *run, void *arg, bool keeps_thread)
 {
     char *memory = mmap (NULL, GUARD + STACK, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_STACK, -1, 0);
     int rc = memory == MAP_FAILED ? -1 : mprotect (memory + GUARD, STACK, PROT_READ | PROT_WRITE);
     ASSERT (rc == 0); /* like mem_alloc, this ends a process that has no memory left */
     fiber_t *self = mem_alloc (sizeof *self);
-    *self = (fiber_t){.loop = loop, .run = run, .arg = arg, .keeps_thread = keeps_thread, .memory = memory};
+    *self = (fiber_t){
+        .scheduler = scheduler, .run = run, .arg = arg, .keeps_thread = keeps_thread, .memory = memory};
     rc = sem_init (&self->ordered, 0, 0);
     ASSERT (rc == 0);
     s_make_context (&self->context, memory + GUARD);
@@ -282,12 +283,12 @@ void fiber_destroy (fiber_t **self_p)
 
 /* --- the loop ------------------------------------------------------------------------------- */
 
-loop_t *loop_new (void)
+scheduler_t *scheduler_new (void)
 {
     int returned = eventfd (0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (returned < 0)
         return NULL;
-    loop_t *self = mem_calloc (1, sizeof *self);
+    scheduler_t *self = mem_calloc (1, sizeof *self);
     self->returned = returned;
     list_init (&self->ready);
     list_init (&self->waiting);
@@ -295,9 +296,9 @@ loop_t *loop_new (void)
     return self;
 }
 
-void loop_destroy (loop_t **self_p)
+void scheduler_destroy (scheduler_t **self_p)
 {
-    loop_t *self = *self_p;
+    scheduler_t *self = *self_p;
     *self_p = NULL;
     ASSERT (list_is_empty (&self->ready) && list_is_empty (&self->waiting));
     close (self->returned);
@@ -305,7 +306,7 @@ void loop_destroy (loop_t **self_p)
     free (self);
 }
 
-void loop_run (loop_t *self)
+void scheduler_run (scheduler_t *self)
 {
     list_t turn;
     list_init (&turn);
@@ -315,7 +316,7 @@ void loop_run (loop_t *self)
 }
 
 /* Adds the descriptors of the waiting fibers to self->polled.  Returns the time-out for poll(2). */
-static int s_add_awaited (loop_t *self, uint64_t until_ms)
+static int s_add_awaited (scheduler_t *self, uint64_t until_ms)
 {
     LIST_EACH (&self->waiting, node) {
         const fiber_t *fiber = CONTAINER (node, fiber_t, node);
@@ -331,7 +332,7 @@ static int s_add_awaited (loop_t *self, uint64_t until_ms)
 }
 
 /* The time is that before the poll, so an answer that came while the agent was stopped is not overlooked. */
-static void s_end_waits (loop_t *self, const struct pollfd *awaited, uint64_t polled_ms)
+static void s_end_waits (scheduler_t *self, const struct pollfd *awaited, uint64_t polled_ms)
 {
     LIST_EACH (&self->waiting, node) {
         fiber_t *fiber = CONTAINER (node, fiber_t, node);
@@ -343,7 +344,7 @@ static void s_end_waits (loop_t *self, const struct pollfd *awaited, uint64_t po
     }
 }
 
-void loop_poll (loop_t *self, struct pollfd *fds, size_t n, uint64_t until_ms)
+void scheduler_poll (scheduler_t *self, struct pollfd *fds, size_t n, uint64_t until_ms)
 {
     self->polled.size = 0;
     buffer_add (&self->polled, &(struct pollfd){.fd = self->returned, .events = POLLIN}, sizeof *fds);

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * fiber.h - coroutines on the agent's thread, and the loop that runs them.
+ * fiber.h - coroutines on the agent's thread, and the scheduler that runs them.
  *
  * A fiber runs until it sleeps, waits or blocks.  So fibers need no mutex for
  * the data that they share with each other and with the rest of the agent.
- * Only the loop's thread calls these functions, unless a comment says otherwise.
+ * Only the scheduler's thread calls these functions, unless a comment says otherwise.
  */
 #ifndef TXAGENT_FIBER_H
 #define TXAGENT_FIBER_H
@@ -13,24 +13,24 @@
 
 #include <txcoord/txc_rm.h>
 
-typedef struct loop loop_t;
+typedef struct scheduler scheduler_t;
 typedef struct fiber fiber_t;
 typedef void (fiber_fn) (void *arg);
 
 /* Returns NULL if the system gives no file descriptor. */
-loop_t *loop_new (void);
-void loop_destroy (loop_t **self_p);
+scheduler_t *scheduler_new (void);
+void scheduler_destroy (scheduler_t **self_p);
 
 /* Waits until a fiber can run, one of the caller's n descriptors is ready, or until_ms (clock_ms) has come.
  * Sets the revents of these descriptors. */
-void loop_poll (loop_t *self, struct pollfd *fds, size_t n, uint64_t until_ms);
+void scheduler_poll (scheduler_t *self, struct pollfd *fds, size_t n, uint64_t until_ms);
 
 /* Runs each fiber that can run now, once. */
-void loop_run (loop_t *self);
+void scheduler_run (scheduler_t *self);
 
 /* Returns a fiber that will call run (arg).  keeps_thread: all its calls of fiber_block share one thread,
  * which ends with the fiber. */
-fiber_t *fiber_new (loop_t *loop, fiber_fn *run, void *arg, bool keeps_thread);
+fiber_t *fiber_new (scheduler_t *scheduler, fiber_fn *run, void *arg, bool keeps_thread);
 
 /* True if the fiber's function has returned.  Only then can the fiber be destroyed. */
 bool fiber_has_ended (const fiber_t *self);

@@ -3,6 +3,7 @@ noinst_LTLIBRARIES += src/txagent/libtxagent.la
 src_txagent_libtxagent_la_SOURCES = \
 	src/txagent/agentd.c src/txagent/agentd.h \
 	src/txagent/agentd_admin.c src/txagent/agentd_update.c \
+	src/txagent/agentd_receive.c \
 	src/txagent/fiber.c src/txagent/fiber.h \
 	src/txagent/item.c src/txagent/item.h \
 	src/txagent/participants.c src/txagent/participants.h \

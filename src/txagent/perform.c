@@ -88,7 +88,7 @@ static txc_rm_status_t s_snapshot (job_t *job)
 /* --- statements ------------------------------------------------------------- */
 
 /* The statements of an EXEC in the form that plugins take, with a builder for each result. */
-typedef struct call {
+typedef struct execution {
     int n;
     txc_rm_statement_t *statements;
     txc_rm_param_t *params; /* of all statements */
@@ -96,18 +96,18 @@ typedef struct call {
     rows_builder_t **results;
     size_t results_size;
     bool expects_rows; /* of any statement */
-} call_t;
+} execution_t;
 
-static void s_call_init (call_t *self, const statement_list_t *list, size_t result_size)
+static void s_call_init (execution_t *self, const statement_list_t *list, size_t result_size)
 {
     size_t n = (size_t) list->n, n_params = 0;
     for (size_t i = 0; i < n; i++)
         n_params += list->statements[i].n_params;
-    *self = (call_t){.n = list->n,
-                     .statements = mem_calloc (n, sizeof *self->statements),
-                     .params = mem_calloc (n_params, sizeof *self->params),
-                     .sinks = mem_calloc (n, sizeof *self->sinks),
-                     .results = mem_calloc (n, sizeof *self->results)};
+    *self = (execution_t){.n = list->n,
+                          .statements = mem_calloc (n, sizeof *self->statements),
+                          .params = mem_calloc (n_params, sizeof *self->params),
+                          .sinks = mem_calloc (n, sizeof *self->sinks),
+                          .results = mem_calloc (n, sizeof *self->results)};
     txc_rm_param_t *param = self->params;
     for (size_t i = 0; i < n; i++) {
         const statement_t *statement = &list->statements[i];
@@ -124,7 +124,7 @@ static void s_call_init (call_t *self, const statement_list_t *list, size_t resu
     }
 }
 
-static void s_call_fini (call_t *self)
+static void s_call_fini (execution_t *self)
 {
     for (int i = 0; i < self->n; i++)
         rows_builder_destroy (&self->results[i]);
@@ -136,7 +136,7 @@ static void s_call_fini (call_t *self)
 
 /* Returns the index of the first of n statements with an unexpected number of rows, and sets *error.  Returns
  * n if there is none. */
-static int s_check_rows (const statement_list_t *list, const call_t *call, int n, txc_rm_error_t *error)
+static int s_check_rows (const statement_list_t *list, const execution_t *call, int n, txc_rm_error_t *error)
 {
     for (int i = 0; i < n; i++) {
         int64_t expected = list->statements[i].rows, count = rows_builder_count (call->results[i]);
@@ -155,7 +155,7 @@ static int s_check_rows (const statement_list_t *list, const call_t *call, int n
     return n;
 }
 
-static txc_rm_status_t s_exec_list (job_t *job, const statement_list_t *list, const call_t *call)
+static txc_rm_status_t s_exec_list (job_t *job, const statement_list_t *list, const execution_t *call)
 {
     const txc_rm_branch_t *branch = job->target->plugin->branch;
     const work_t *work = &job->item->work;
@@ -208,7 +208,7 @@ static txc_rm_status_t s_exec (job_t *job)
         return job_fail (job, TXC_RM_ERROR, rc,
                          rc == TXC_ELIMIT ? "the statement is larger than the agent's statement_size"
                                           : "the statement cannot be read");
-    call_t call;
+    execution_t call;
     txc_rm_status_t status;
     s_call_init (&call, list, job->target->result_size);
     if (job->target->plugin->is_service && (call.n > 1 || call.expects_rows))

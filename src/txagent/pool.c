@@ -661,14 +661,14 @@ void pool_tick (pool_t *self, uint64_t now_ms)
 
 /* --- life -------------------------------------------------------------------------------------- */
 
-pool_t *pool_new (const target_t *target, loop_t *loop)
+pool_t *pool_new (const target_t *target, scheduler_t *scheduler)
 {
     ASSERT (target->connections > 0 && target->service_connections > 0);
     pool_t *self = mem_calloc (1, sizeof *self);
     MAGIC_SET (self, POOL_MAGIC);
     if (target->plugin->use_loop)
         target->plugin->use_loop (&fiber_waiting);
-    worker_group_init (&self->group, target, loop);
+    worker_group_init (&self->group, target, scheduler);
     for (int kind = 0; kind < WORKER_KINDS; kind++) {
         list_init (&self->idle[kind]);
         list_init (&self->waiting[kind]);
@@ -705,7 +705,7 @@ static void s_discard_items_and_lost (pool_t *self)
 /* Returns true if all workers have ended in time. */
 static bool s_stop_workers (pool_t *self, uint64_t deadline_ms)
 {
-    for (uint64_t cancel_ms = 0; !worker_group_stop (&self->group); loop_run (self->group.loop)) {
+    for (uint64_t cancel_ms = 0; !worker_group_stop (&self->group); scheduler_run (self->group.scheduler)) {
         uint64_t now_ms = clock_ms();
         if (now_ms >= deadline_ms)
             return false;
@@ -717,7 +717,7 @@ static bool s_stop_workers (pool_t *self, uint64_t deadline_ms)
                     s_cancel (self, worker->item, now_ms);
             }
         }
-        loop_poll (self->group.loop, NULL, 0, cancel_ms);
+        scheduler_poll (self->group.scheduler, NULL, 0, cancel_ms);
     }
     return true;
 }

@@ -30,7 +30,7 @@
 typedef struct pool pool_t;
 
 /* target and loop belong to the caller, and must outlive the pool. */
-pool_t *pool_new (const target_t *target, loop_t *loop);
+pool_t *pool_new (const target_t *target, scheduler_t *scheduler);
 
 /* Cancels the running items, and runs the loop for up to timeout_ms, until the workers end.  If one does not
  * end, returns false and frees nothing; then the process must exit at once. */

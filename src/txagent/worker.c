@@ -61,7 +61,7 @@ static bool s_backs_off (const outage_t *outage, txc_rm_error_t *error)
 
 /* The arguments and the result of a call that may run on another thread.  That thread touches nothing else.
  */
-typedef struct call {
+typedef struct plugin_call {
     enum { CONNECT, DISCONNECT, CANCEL, CUT_OFF, PING, EXAMINE, PERFORM } function;
     const target_t *target;
     txc_rm_conn_t *conn;
@@ -70,11 +70,11 @@ typedef struct call {
     txc_rm_cut_t when;
     txc_rm_error_t *error;
     txc_rm_status_t status;
-} call_t;
+} plugin_call_t;
 
 static void s_make (void *arg)
 {
-    call_t *call = arg;
+    plugin_call_t *call = arg;
     const target_t *target = call->target;
     const txc_rm_connection_t *calls = target->plugin->connection;
     if (call->function == CONNECT)
@@ -99,7 +99,7 @@ static bool s_runs_on_loop (const worker_t *self)
 }
 
 /* Makes a call on the worker's connection and for its item: on the loop if the plugin allows that. */
-static txc_rm_status_t s_call (const worker_t *self, call_t call)
+static txc_rm_status_t s_call (const worker_t *self, plugin_call_t call)
 {
     call.target = self->group->target;
     call.conn = self->conn;
@@ -114,7 +114,8 @@ static txc_rm_status_t s_call (const worker_t *self, call_t call)
 /* Returns a new connection, or NULL with error set. */
 static txc_rm_conn_t *s_dial (const worker_t *self, txc_rm_account_t account, txc_rm_error_t *error)
 {
-    call_t call = {.function = CONNECT, .target = self->group->target, .account = account, .error = error};
+    plugin_call_t call = {
+        .function = CONNECT, .target = self->group->target, .account = account, .error = error};
     fiber_block (s_make, &call);
     return call.status == TXC_RM_OK ? call.conn : NULL;
 }
@@ -122,7 +123,8 @@ static txc_rm_conn_t *s_dial (const worker_t *self, txc_rm_account_t account, tx
 static void s_disconnect (const worker_t *self, txc_rm_conn_t *conn)
 {
     if (conn)
-        fiber_block (s_make, &(call_t){.function = DISCONNECT, .target = self->group->target, .conn = conn});
+        fiber_block (s_make,
+                     &(plugin_call_t){.function = DISCONNECT, .target = self->group->target, .conn = conn});
 }
 
 /* --- connections ------------------------------------------------------------------- */
@@ -185,7 +187,7 @@ static bool s_connect (worker_t *self, txc_rm_error_t *error)
 static txc_rm_status_t s_ping (worker_t *self, txc_rm_error_t *error)
 {
     uint32_t losses = self->group->losses;
-    txc_rm_status_t status = s_call (self, (call_t){.function = PING, .error = error});
+    txc_rm_status_t status = s_call (self, (plugin_call_t){.function = PING, .error = error});
     if (status == TXC_RM_OK) {
         self->lock = self->item->work.lock;
         self->seen_losses = losses;
@@ -306,7 +308,7 @@ static void s_run (worker_t *self, item_t *item)
     else if (work->op == WORK_EXEC && item->canceled_ms != 0)
         target_fail (target, item, TXC_RM_ERROR, TXC_ECANCELED, txc_strerror (TXC_ECANCELED));
     else
-        s_call (self, (call_t){.function = PERFORM});
+        s_call (self, (plugin_call_t){.function = PERFORM});
     self->used_ms = clock_ms();
     if (item->done.connection_lost)
         s_connection_lost (self, item);
@@ -350,7 +352,7 @@ static void s_recover (worker_t *self, item_t *item)
         return;
     }
     item->dead = self->recovery_worker.lost;
-    s_call (self, (call_t){.function = PERFORM});
+    s_call (self, (plugin_call_t){.function = PERFORM});
     self->recovery_worker.lost = item->dead;
     item->dead = NULL;
     if (item->done.status != WORK_OK)
@@ -379,12 +381,12 @@ static void s_keep (worker_t *self, item_t *item)
         s_lose (self, item,
                 "new connections reach another server than the one on which the agent holds its lock");
     else {
-        s_call (self, (call_t){.function = PERFORM});
+        s_call (self, (plugin_call_t){.function = PERFORM});
         /* If this loses the connection, the next item reports it. */
         if (work->op == WORK_SCAN && done->status == WORK_OK &&
             clock_ms() >= self->recovery_worker.examine_ms) {
             self->recovery_worker.examine_ms = clock_ms() + WORKER_EXAMINE_MS;
-            s_call (self, (call_t){.function = EXAMINE});
+            s_call (self, (plugin_call_t){.function = EXAMINE});
         }
     }
 
@@ -407,11 +409,11 @@ static void s_interrupt (worker_t *worker)
     txc_rm_cut_t when = worker->kind == WORKER_RECOVERY ? TXC_RM_CUT_UNLESS_WORKING : TXC_RM_CUT_IF_LOST;
     worker->is_interrupted = true;
     if (is_canceled && can_cut_off && clock_ms() >= canceled_ms + WORKER_OBEY_MS)
-        s_call (worker, (call_t){.function = CUT_OFF, .when = TXC_RM_CUT_ALWAYS});
+        s_call (worker, (plugin_call_t){.function = CUT_OFF, .when = TXC_RM_CUT_ALWAYS});
     else if (is_canceled)
-        s_call (worker, (call_t){.function = CANCEL});
+        s_call (worker, (plugin_call_t){.function = CANCEL});
     else if (can_cut_off)
-        s_call (worker, (call_t){.function = CUT_OFF, .when = when});
+        s_call (worker, (plugin_call_t){.function = CUT_OFF, .when = when});
     worker->is_interrupted = false;
     fiber_wake (worker->fiber);
 }
@@ -439,7 +441,7 @@ void worker_interrupt (worker_t *self)
         return;
     list_append (&canceler->orders, &self->order);
     if (s_reap (&canceler->fiber))
-        canceler->fiber = fiber_new (self->group->loop, s_canceler, canceler, false);
+        canceler->fiber = fiber_new (self->group->scheduler, s_canceler, canceler, false);
 }
 
 /* --- life ---------------------------------------------------------------------------------------- */
@@ -492,7 +494,7 @@ void worker_post (worker_t *self, item_t *item)
     }
     /* MySQL's client library has state for each thread, and XA ties a connection to its thread. */
     bool keeps_thread = !s_runs_on_loop (self);
-    self->fiber = fiber_new (self->group->loop, s_worker, self, keeps_thread);
+    self->fiber = fiber_new (self->group->scheduler, s_worker, self, keeps_thread);
 }
 
 void worker_reap (worker_t *self)
@@ -501,9 +503,9 @@ void worker_reap (worker_t *self)
     s_reap (&self->fiber);
 }
 
-void worker_group_init (worker_group_t *self, const target_t *target, loop_t *loop)
+void worker_group_init (worker_group_t *self, const target_t *target, scheduler_t *scheduler)
 {
-    *self = (worker_group_t){.target = target, .loop = loop};
+    *self = (worker_group_t){.target = target, .scheduler = scheduler};
     list_init (&self->finished);
     self->outages = mem_calloc (s_n_outages (self), sizeof *self->outages);
     list_init (&self->workers);

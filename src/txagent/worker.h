@@ -55,7 +55,7 @@ typedef struct canceler {
 /* The state that the workers of one resource manager share. */
 typedef struct worker_group {
     const target_t *target;
-    loop_t *loop;
+    scheduler_t *scheduler;
     list_t workers; /* by their node `owned` */
     bool stop;
     list_t finished;      /* items, by their node `back` */
@@ -101,7 +101,7 @@ typedef struct worker {
     } recovery_worker;
 } worker_t;
 
-void worker_group_init (worker_group_t *self, const target_t *target, loop_t *loop);
+void worker_group_init (worker_group_t *self, const target_t *target, scheduler_t *scheduler);
 
 /* Tells the workers to finish their items, close their connections and end.  Returns true if all have ended.
  * Only then can worker_group_fini follow, which frees them. */

@@ -28,6 +28,7 @@
 #include "plugin/setup.h"
 #include "admin/admin.h"
 #include "cli/terminal.h"
+#include "plugin/url.h"
 #include "txcoord-dev/dev.h"
 
 enum {
@@ -65,23 +66,20 @@ void databases_add (instance_t *self, const char *argument)
             dev_fail (DEV_USAGE, "the NAME of database %zu must have 1 to %d characters of a-z, 0-9, _ and -",
                       number, RM_NAME_MAX);
     }
-    const char *address = strstr (argument, "://"), *driver = argument + strcspn (argument, "+:");
-    const char *scheme = text_of ("%.*s", (int) (driver - argument), argument);
-    if (address && (strcmp (scheme, "postgresql") == 0 || strcmp (scheme, "postgres") == 0)) {
-        database->plugin = "pgsql";
-        database->driver =
-            strstr (driver, "+psycopg:") == driver ? "postgresql+psycopg" : "postgresql+psycopg2";
-    } else if (address && (strcmp (scheme, "mysql") == 0 || strcmp (scheme, "mariadb") == 0)) {
-        database->plugin = "mysql";
-        database->driver = strstr (driver, "+mysqldb:") == driver ? "mysql+mysqldb" : "mysql+pymysql";
-    } else
+    url_t url;
+    if (!url_split (argument, &url))
         dev_fail (
             DEV_USAGE,
             "the URL of database %zu must begin with postgresql://, postgres://, mysql:// or mariadb://",
             number);
-    if (setup_url_is_ambiguous (argument))
-        dev_fail (DEV_USAGE, "the URL of database %zu is ambiguous: %s", number, SETUP_URL_REMEDY);
-    database->url = text_of ("%s%s", scheme, address);
+    if (url.is_ambiguous)
+        dev_fail (DEV_USAGE, "the URL of database %zu is ambiguous: %s", number, URL_AMBIGUITY_REMEDY);
+    database->url = text_of ("%s://%s", url.scheme, url.address);
+    database->plugin = url.plugin;
+    if (s_is_postgresql (database))
+        database->driver = strcmp (url.driver, "psycopg") == 0 ? "postgresql+psycopg" : "postgresql+psycopg2";
+    else
+        database->driver = strcmp (url.driver, "mysqldb") == 0 ? "mysql+mysqldb" : "mysql+pymysql";
 }
 
 /* --- where a database is -------------------------------------------------------------------- */

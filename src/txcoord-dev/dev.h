@@ -54,17 +54,19 @@ typedef struct instance {
     size_t n_databases;
 } instance_t;
 
-/* --- txcoord-dev.c --- */
-
-/* Cleans up, and ends the program.  The daemons must have ended. */
-_Noreturn void dev_exit (int status);
-
 /* --- text.c --- */
 
 /* Prints "txcoord dev: ..." on stderr. */
 void dev_say (const char *format, ...) __attribute__ ((format (printf, 1, 2)));
 
-/* Prints the same, stops the children, and ends the program with this status. */
+/* Sets the function that dev_exit calls.  That function gets the exit status, and returns the one to use. */
+typedef int (dev_cleanup_fn) (int status);
+void dev_set_cleanup (dev_cleanup_fn *cleanup);
+
+/* Stops the children, cleans up, and ends the program. */
+_Noreturn void dev_exit (int status);
+
+/* Calls dev_say and dev_exit. */
 _Noreturn void dev_fail (int status, const char *format, ...) __attribute__ ((format (printf, 2, 3)));
 
 /* Takes over an allocated text, or NULL, and returns it.  It stays valid until the program ends. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * text.c - messages, and texts that live as long as the program.
+ * text.c - messages, the end of the program, and texts that live until then.
  */
 #include "config.h"
 
@@ -19,6 +19,8 @@
 static char **s_texts;
 static size_t s_n_texts;
 
+static dev_cleanup_fn *s_cleanup;
+
 __attribute__ ((format (printf, 1, 0))) static void s_say (const char *format, va_list args)
 {
     fflush (stdout);
@@ -35,13 +37,22 @@ void dev_say (const char *format, ...)
     va_end (args);
 }
 
+void dev_set_cleanup (dev_cleanup_fn *cleanup)
+{
+    s_cleanup = cleanup;
+}
+
+void dev_exit (int status)
+{
+    exit (s_cleanup (status));
+}
+
 void dev_fail (int status, const char *format, ...)
 {
     va_list args;
     va_start (args, format);
     s_say (format, args);
     va_end (args);
-    children_stop();
     dev_exit (status);
 }
 

@@ -85,20 +85,21 @@ static void s_explain_leftovers (const instance_t *self)
 }
 
 /* This cannot be a handler of atexit, because the drivers' own handlers would run before it. */
-void dev_exit (int status)
+static int s_clean_up (int status)
 {
     instance_t *self = &s_instance;
+    children_stop();
     if (!self->endpoint) /* the directory is not open */
-        exit (status);
+        return status;
     if (self->is_temporary && !databases_remove (self)) {
         s_explain_leftovers (self);
-        exit (DEV_FAILED);
+        return DEV_FAILED;
     }
     if (directory_is_deleted (self)) /* A daemon can notice the deletion first, and die of it. */
         dev_say ("stopped, because %s was deleted with the log of the decisions", self->shown);
     else
         directory_close (self);
-    exit (status);
+    return status;
 }
 
 /* The cleanup must go on after the tests were interrupted or killed together with their process group. */
@@ -115,13 +116,13 @@ static _Noreturn void s_serve_tests (instance_t *self)
     welcome_print_variables (self);
     children_await_end_of_input();
     databases_await_branches (self);
-    children_stop();
     dev_exit (EXIT_SUCCESS);
 }
 
 int main (int argc, char **argv)
 {
     instance_t *self = &s_instance;
+    dev_set_cleanup (s_clean_up);
     standard_files_reserve();
     umask (077); /* the sockets need no keys, and some files have passwords */
     setvbuf (stdout, NULL, _IOLBF, 0);
@@ -150,6 +151,5 @@ int main (int argc, char **argv)
         children_watch();
         children_read_logs (true);
     }
-    children_stop();
     dev_exit (DEV_FAILED);
 }

@@ -6,11 +6,13 @@
  *   coord_config.c    the configuration's keys, the crash points
  *   coord_log.c       core's entries in the durable log; checkpoints
  *   coord_peers.c     the other replicas, and the connections to them
- *   coord_loop.c      the main loop: passes events to the core, and carries out its updates
+ *   coord_loop.c      the main loop
+ *   coord_step.c      passes events to the core, and carries out its updates
  *   coord_report.c    reports to the system log and to the service manager
  *   coord_activity.c  recent commits and rollbacks, for the console
  *   coord_stop.c      orderly stop: hands leadership over, or lets transactions end
  *   coord_admin.c     the commands of operators
+ *   coord_status.c    the answers to "status" and "agents"
  *   coord_group.c     the commands that show or change the group
  *   coord_answer.c    the answers to these commands
  *
@@ -175,9 +177,6 @@ void coord_log_fini (coord_t *self);
 /* Opens and closes connections after the members have changed.  Must not be called from within
  * net_receive. */
 void coord_peers_update (coord_t *self, const replica_status_t *status);
-
-/* If this replica leads and its endpoint has changed, proposes the new endpoint to the group. */
-void coord_peers_advertise (coord_t *self, const replica_status_t *status);
 
 /* Notes that a message from another replica has arrived.  Returns false if the message must be dropped, for
  * example because the sender belongs to another group or has different settings. */

@@ -9,68 +9,16 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "base/mem.h"
+
 #include "core/paxos/paxos.h"
 #include "daemon/notify.h"
 #include "daemon/report.h"
 #include "os/system.h"
 #include "daemon/resources.h"
 #include "txcoord/coord.h"
-#include "wire/codec.h"
 
-enum { FRAMES_A_ROUND = 256, IDLE_MS = 1000, RETRY_MS = 5 };
-
-/* --- carrying out an update ---------------------------------------------------------- */
-
-static bool s_is_for_replica (uint64_t route)
-{
-    return route >> 63 && route != ROUTE_ALL;
-}
-
-/* Appends the entries and then sends the messages, as core/protocol/update.h requires.  No message of an
- * update depends on an entry of the same update, so the messages need not wait for the disk. */
-void coord_carry_out (coord_t *self)
-{
-    const update_t *update = &self->update;
-    for (uint32_t i = 0; i < update->n_entries; i++) {
-        coord_report_entry (&update->entries[i]);
-        coord_log_append (self, &update->entries[i]);
-    }
-    for (uint32_t i = 0; i < update->n_messages; i++) {
-        const msg_t *message = &update->messages[i];
-        if (message->type == MSG_NONE)
-            continue; /* coord_admin.c has taken this message out of the update */
-        coord_report_message (message);
-        coord_activity_sent (self, message);
-        crash_send (msg_name (message->type));
-        if (s_is_for_replica (message->route))
-            coord_peers_send (self, message);
-        else
-            net_send (self->net, message->route, message);
-    }
-    if (update->checkpoint) {
-        self->checkpoint_wanted = true;
-        report_line (REPORT_NOTICE, NULL,
-                     "this replica was far behind, and has received a checkpoint from another replica");
-    }
-    update_clear (&self->update);
-}
-
-int coord_feed (coord_t *self, event_t *event)
-{
-    /* Read the clock for each event.  The time at the start of the round can be earlier than the arrival of a
-     * message, and the core's leases require a time after the arrival. */
-    self->now_ms = clock_ms();
-    event->now_ms = self->now_ms;
-    event->wall_ms = clock_wall_ms();
-    return replica_step (self->replica, event, &self->update);
-}
-
-int coord_step (coord_t *self, event_t *event)
-{
-    int rc = coord_feed (self, event);
-    coord_carry_out (self);
-    return rc;
-}
+enum { FRAMES_A_ROUND = 256, IDLE_MS = 1000, RETRY_MS = 5, ADVERTISE_MS = 1000 };
 
 /* --- events ----------------------------------------------------------------------------- */
 
@@ -161,6 +109,23 @@ static void s_signals (coord_t *self)
             self->hurry = true;
         else
             coord_stop_begin (self);
+    }
+}
+
+/* If this replica leads and its endpoint has changed, proposes the new endpoint to the group.
+ * A follower with a new endpoint asks the leader to record it
+ * (paxos_join_tick). */
+static void s_advertise (coord_t *self, const replica_status_t *status)
+{
+    if (!status->leading || !self->group.endpoint[0] || self->now_ms < self->advertise_due_ms)
+        return;
+    for (uint32_t i = 0; i < status->n_members; i++) {
+        member_t me = status->members[i];
+        if (me.id != self->group.id || strcmp (me.endpoint, self->group.endpoint) == 0)
+            continue;
+        self->advertise_due_ms = self->now_ms + ADVERTISE_MS;
+        copy_text (me.endpoint, sizeof me.endpoint, self->group.endpoint);
+        coord_step (self, &(event_t){.type = EVENT_MEMBER_MOVE, .member = &me});
     }
 }
 
@@ -294,7 +259,7 @@ int coord_loop_run (coord_t *self, bool once, errinfo_t *error)
             return TXC_OK;
         if (!once) {
             coord_peers_update (self, &status);
-            coord_peers_advertise (self, &status);
+            s_advertise (self, &status);
         }
         coord_report_state (self, &status);
         coord_activity_round (self, &status);

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <txcoord/txc_names.h>
 
+#include "cli/table.h"
 #include "core/protocol/message.h"
 #include "plugin/setup.h"
 #include "admin/survey.h"
@@ -69,8 +70,9 @@ void ctl_operator (char *text, size_t size);
 /* True if the operator agrees at a terminal, or has given --yes. */
 bool ctl_confirm (const ctl_options_t *options, const char *question);
 
-/* Notes the option --coordinator, which the commands that txctl prints need, too. */
-void ctl_advice_init (const char *coordinator);
+/* Notes the option --coordinator, which the commands that txctl prints need, too.  needs_coordinator
+ * tells whether a text begins with the name of such a command. */
+void ctl_advice_init (const char *coordinator, bool (*needs_coordinator) (const char *text));
 
 /* Prints a text on one line, without the newline.  Each command in it can be pasted as it is. */
 void ctl_print_advice (FILE *out, const char *text);
@@ -88,6 +90,12 @@ ctl_status_t ctl_do (const ctl_options_t *options, json_t *request);
 typedef struct ctl_column {
     const char *heading, *key;
 } ctl_column_t;
+
+/* Makes a table with these headings.  ctl_table_add adds a cell, and ctl_table_print prints and destroys it.
+ */
+tool_table_t *ctl_table_new (const ctl_column_t *columns, int n);
+void ctl_table_add (tool_table_t *table, const json_t *object, const char *key);
+void ctl_table_print (tool_table_t **table_p);
 
 /* Prints every element of a list of objects, a line each. */
 void ctl_print_list (const json_t *list, const ctl_column_t *columns, int n);

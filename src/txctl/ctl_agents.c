@@ -2,34 +2,22 @@
 /* ctl_agents.c - prints the branches that hold locks, and what an operator should know of their agents. */
 #include "config.h"
 
-#include <ctype.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "os/system.h"
 #include "txctl/ctl.h"
-#include "txctl/ctl_commands.h"
 #include "admin/admin.h"
 
 /* --- commands that can be pasted ------------------------------------------------- */
 
 static const char *s_coordinator; /* the argument of --coordinator, or NULL */
+static bool (*s_needs_coordinator) (const char *text);
 
-void ctl_advice_init (const char *coordinator)
+void ctl_advice_init (const char *coordinator, bool (*needs_coordinator) (const char *text))
 {
+    s_needs_coordinator = needs_coordinator;
     s_coordinator = coordinator && !strchr (coordinator, '\'') ? coordinator : NULL;
-}
-
-/* True if the text begins with the name of a command that asks the coordinator. */
-static bool s_needs_coordinator (const char *text)
-{
-    for (const ctl_command_t *command = ctl_commands; command->name; command++) {
-        size_t size = strlen (command->name);
-        if (strncmp (text, command->name, size) == 0 && !isalnum ((unsigned char) text[size]))
-            return !command->is_local;
-    }
-    return false;
 }
 
 /* A database's error can have several lines. */

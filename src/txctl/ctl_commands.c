@@ -172,7 +172,7 @@ const ctl_command_t ctl_commands[] = {
      "It removes the replica from the group, gives the host a new number in the\n"
      "directory of \"init\", and prints the remaining commands.\n" CONFIRMS,
      "replace cluster m3"},
-    {"help", "[COMMAND]...", LOCAL, ctl_help, NULL,
+    {"help", "[COMMAND]...", LOCAL, NULL, NULL,
      "explain a command, with an example", NULL,
      "help member remove"},
     {0}};

@@ -18,6 +18,7 @@
 #include "base/mem.h"
 #include "cli/output.h"
 #include "txctl/ctl.h"
+#include "plugin/url.h"
 #include "txctl/init.h"
 
 /* --- machines ------------------------------------------------------------------------------- */
@@ -60,24 +61,6 @@ static bool s_take_hosts (init_t *self, const char *list, machine_set_t *set)
 
 /* --- databases ------------------------------------------------------------------------------ */
 
-/* Returns the "HOST:PORT/DATABASE?OPTIONS" of a URL.  The plugins parse the URL, and say what is wrong. */
-static const char *s_server (const char *url)
-{
-    const char *authority = strstr (url, "://") + 3;
-    const char *at = memrchr (authority, '@', strcspn (authority, "/?"));
-    return at ? at + 1 : authority;
-}
-
-static bool s_is_local (const char *url)
-{
-    static const char *const beginnings[] = {"/",    "?",     ":",          "%2F",
-                                             "127.", "[::1]", "localhost/", "localhost:"};
-    for (size_t i = 0; i < sizeof beginnings / sizeof *beginnings; i++)
-        if (strncasecmp (s_server (url), beginnings[i], strlen (beginnings[i])) == 0)
-            return true;
-    return false;
-}
-
 /* No error shows the URL, because it can contain a password. */
 static bool s_take_database (init_t *self, const char *word, machine_set_t replicas)
 {
@@ -92,6 +75,9 @@ static bool s_take_database (init_t *self, const char *word, machine_set_t repli
     if (name_size > RM_NAME_MAX || !name_is_valid (database->name))
         return ctl_refuse ("the name of a database must have 1 to 31 characters of a-z, 0-9, '_' and '-'");
     database->url = word + head_size + 1;
+    url_t url;
+    if (!url_split (database->url, &url))
+        return ctl_refuse ("%s: " URL_SCHEME_REMEDY, database->name);
     for (unsigned i = 0; i < self->n_databases; i++) {
         if (strcmp (self->databases[i].name, database->name) == 0)
             return ctl_refuse ("two databases have the name %s", database->name);
@@ -99,7 +85,7 @@ static bool s_take_database (init_t *self, const char *word, machine_set_t repli
     if (word[name_size] == '@') {
         if (!s_take_hosts (self, word + name_size + 1, &database->agents))
             return false;
-    } else if (self->n_replicas > 1 && s_is_local (database->url))
+    } else if (self->n_replicas > 1 && url.is_local)
         return ctl_refuse (
             "%s: agents on other machines cannot use this URL: write the server's address into it, "
             "or name this machine with %s@HOST=URL",

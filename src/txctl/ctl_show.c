@@ -3,79 +3,11 @@
 #include "config.h"
 
 #include <stdio.h>
-#include <string.h>
 
 #include "base/duration.h"
 #include "txctl/ctl.h"
 #include "admin/admin.h"
 #include "cli/table.h"
-
-/* A value of any type as text. */
-static void s_add_value (tool_table_t *table, const json_t *value)
-{
-    if (json_is_string (value))
-        tool_table_add (table, json_string_value (value));
-    else if (json_is_integer (value))
-        tool_table_addf (table, "%lld", json_integer_value (value));
-    else if (json_is_boolean (value))
-        tool_table_add (table, json_is_true (value) ? "yes" : "no");
-    else
-        tool_table_add (table, "");
-}
-
-static void s_add_age (tool_table_t *table, const json_t *value)
-{
-    char text[DURATION_SIZE];
-    tool_table_add (table, duration_format ((uint64_t) json_integer_value (value), text));
-}
-
-static void s_add (tool_table_t *table, const json_t *object, const char *key)
-{
-    const json_t *value = json_object_get (object, key);
-    size_t size = strlen (key);
-    bool is_time = size > 3 && strcmp (key + size - 3, "_ms") == 0;
-    if (is_time && json_is_integer (value))
-        s_add_age (table, value);
-    else
-        s_add_value (table, value);
-}
-
-static tool_table_t *s_table (const ctl_column_t *columns, int n)
-{
-    tool_table_t *table = tool_table_new (n);
-    for (int i = 0; i < n; i++)
-        tool_table_add (table, columns[i].heading);
-    return table;
-}
-
-static void s_print (tool_table_t **table_p)
-{
-    tool_table_print (*table_p, TOOL_ALIGNED, "", stdout);
-    tool_table_destroy (table_p);
-}
-
-void ctl_print_list (const json_t *list, const ctl_column_t *columns, int n)
-{
-    tool_table_t *table = s_table (columns, n);
-    size_t index;
-    json_t *element;
-    json_array_foreach (list, index, element)
-    {
-        for (int i = 0; i < n; i++)
-            s_add (table, element, columns[i].key);
-    }
-    s_print (&table);
-}
-
-ctl_status_t ctl_look (const ctl_options_t *options, const char *command, const char *gtrid, json_t **answer)
-{
-    json_t *request = json_pack ("{s:s, s:s*}", "command", command, "gtrid", gtrid);
-    ctl_status_t status = ctl_ask (options, request, answer);
-    json_decref (request);
-    if (status == CTL_OK && options->json)
-        ctl_print_json (*answer);
-    return status;
-}
 
 /* --- transactions ------------------------------------------------------------------- */
 
@@ -119,17 +51,17 @@ static void s_print_transactions (const json_t *answer)
     static const ctl_column_t columns[] = {{"gtrid", "gtrid"}, {"state", "state"},   {"outcome", "outcome"},
                                            {"age", "age_ms"},  {"client", "client"}, {"waits for", NULL}};
     enum { N = sizeof columns / sizeof *columns };
-    tool_table_t *table = s_table (columns, N);
+    tool_table_t *table = ctl_table_new (columns, N);
     size_t index;
     json_t *transaction;
     s_add_labels (admin_list (answer, "transactions"));
     json_array_foreach (admin_list (answer, "transactions"), index, transaction)
     {
         for (int i = 0; i < N - 1; i++)
-            s_add (table, transaction, columns[i].key);
+            ctl_table_add (table, transaction, columns[i].key);
         s_add_waits (table, transaction);
     }
-    s_print (&table);
+    ctl_table_print (&table);
 }
 
 static size_t s_count (const json_t *answer, const char *key)

@@ -19,6 +19,7 @@
 #include "base/mem.h"
 #include "os/secret.h"
 #include "dialect/my_url.h"
+#include "plugin/url.h"
 #include "txctl/ctl.h"
 
 enum { ARGUMENTS_MAX = 24, LINE_SIZE = 1024 };
@@ -97,13 +98,6 @@ static bool s_read_mariadb (dumper_t *self)
     return s_read_password (self);
 }
 
-/* An '@' behind a ':' also counts, because a password can have a stray '/' or '?'. */
-static bool s_has_password (const char *url)
-{
-    const char *user = strstr (url, "://") + 3, *end = user + strcspn (user, ":@/?");
-    return (*end == ':' && strchr (end, '@')) || strstr (user, "password=");
-}
-
 static bool s_read_word (dumper_t *self, const char *word)
 {
     size_t size = strcspn (word, "=");
@@ -111,10 +105,11 @@ static bool s_read_word (dumper_t *self, const char *word)
     if (!word[size] || size > RM_NAME_MAX || !name_is_valid (self->rm))
         return ctl_refuse ("write each database as NAME=URL, with the name that txctl status shows");
     self->url = word + size + 1;
-    bool is_postgresql = s_begins (self->url, "postgres://") || s_begins (self->url, "postgresql://");
-    if (!is_postgresql && !s_begins (self->url, "mariadb://") && !s_begins (self->url, "mysql://"))
-        return ctl_refuse ("%s: the URL must begin with postgres://, mariadb:// or mysql://", self->rm);
-    if (s_has_password (self->url))
+    url_t url;
+    if (!url_split (self->url, &url) || *url.driver)
+        return ctl_refuse ("%s: " URL_SCHEME_REMEDY, self->rm);
+    bool is_postgresql = strcmp (url.plugin, "pgsql") == 0;
+    if (url.has_password)
         return ctl_refuse ("%s: all users of this machine could read a password in the URL: %s", self->rm,
                            is_postgresql ? "put it into ~/.pgpass" : "write ?password_file=FILE");
     return is_postgresql || s_read_mariadb (self);

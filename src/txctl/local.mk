@@ -1,11 +1,13 @@
 # src/txctl: what operators ask and tell the daemons.
 bin_PROGRAMS += src/txctl/txctl
 src_txctl_txctl_SOURCES = src/txctl/txctl.c src/txctl/ctl.h src/txctl/ctl_agents.c src/txctl/ctl_dump.c \
+	src/txctl/ctl.c \
 	src/txctl/ctl_commands.c src/txctl/ctl_commands.h src/txctl/ctl_doctor.c src/txctl/ctl_health.c src/txctl/ctl_help.c \
 	src/txctl/ctl_group.c src/txctl/ctl_history.c src/txctl/ctl_key.c src/txctl/ctl_lock.c \
 	src/txctl/ctl_lock_run.c src/txctl/ctl_lost.c src/txctl/ctl_node.c src/txctl/ctl_probe.c src/txctl/ctl_setup.c \
 	src/txctl/ctl_resolve.c \
-	src/txctl/ctl_consent.c src/txctl/ctl_show.c src/txctl/ctl_status.c src/txctl/ctl_waits.c
+	src/txctl/ctl_consent.c src/txctl/ctl_show.c src/txctl/ctl_status.c src/txctl/ctl_waits.c \
+	src/txctl/ctl_table.c
 src_txctl_txctl_SOURCES += src/txctl/ctl_init.c src/txctl/ctl_replace.c src/txctl/files.c src/txctl/files.h \
 	src/txctl/log_history.c src/txctl/log_history.h src/txctl/log_json.c src/txctl/log_json.h \
 	src/txctl/init.h src/txctl/init_write.c

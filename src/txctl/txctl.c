@@ -4,8 +4,8 @@
  */
 #include "config.h"
 
+#include <ctype.h>
 #include <locale.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,67 +14,12 @@
 #include "os/system.h"
 #include "cli/usage.h"
 #include "config/value.h"
-#include "admin/admin.h"
 #include "admin/endpoint.h"
 #include "cli/output.h"
 #include "cli/terminal.h"
 #include "txctl/ctl_commands.h"
 
 enum { TIMEOUT_MS = 5000, TIMEOUT_MAX_MS = 600000, OLDER_MS = 3000 };
-
-bool ctl_refuse (const char *format, ...)
-{
-    va_list args;
-    va_start (args, format);
-    fputs ("txctl: ", stderr);
-    vfprintf (stderr, format, args);
-    fputs ("\n", stderr);
-    va_end (args);
-    return false;
-}
-
-ctl_status_t ctl_told (int rc, const errinfo_t *error)
-{
-    if (rc == TXC_OK)
-        return CTL_OK;
-    fprintf (stderr, "txctl: %s [%s]\n", error->text, txc_code_name (rc));
-    return rc == TXC_ECONN || rc == TXC_ECONFIG ? CTL_USAGE : CTL_REFUSED;
-}
-
-ctl_status_t ctl_ask (const ctl_options_t *options, json_t *request, json_t **answer)
-{
-    errinfo_t error;
-    *answer = admin_ask (options->endpoints, request, options->timeout_ms, &error);
-    return ctl_told (*answer ? TXC_OK : error.code, &error);
-}
-
-txc_client_t *ctl_client (const ctl_options_t *options)
-{
-    return txc_client_new (options->endpoints,
-                           &(txc_client_options_t){.connect_timeout_ms = options->timeout_ms,
-                                                   .request_timeout_ms = options->request_ms});
-}
-
-ctl_status_t ctl_library_told (int rc)
-{
-    if (rc == TXC_OK)
-        return CTL_OK;
-    fprintf (stderr, "txctl: %s [%s]\n", txc_last_error().text, txc_code_name (rc));
-    bool silent = rc == TXC_ECONN || rc == TXC_ETIMEDOUT || rc == TXC_UNKNOWN;
-    return silent || rc == TXC_ECONFIG || rc == TXC_EINVAL ? CTL_USAGE : CTL_REFUSED;
-}
-
-cluster_t ctl_cluster (const ctl_options_t *options)
-{
-    return (cluster_t){
-        .endpoints = options->endpoints, .timeout_ms = options->timeout_ms, .look_ms = options->timeout_ms};
-}
-
-void ctl_print_json (const json_t *answer)
-{
-    json_dumpf (answer, stdout, JSON_INDENT (2));
-    putchar ('\n');
-}
 
 /* --- the command line --------------------------------------------------------------- */
 
@@ -212,6 +157,17 @@ static bool s_takes (const ctl_command_t *command, int n)
     return n >= min && (n <= max || strstr (command->arguments, "..."));
 }
 
+/* True if the text begins with the name of a command that asks the coordinator. */
+static bool s_needs_coordinator (const char *text)
+{
+    for (const ctl_command_t *command = ctl_commands; command->name; command++) {
+        size_t size = strlen (command->name);
+        if (strncmp (text, command->name, size) == 0 && !isalnum ((unsigned char) text[size]))
+            return !command->is_local;
+    }
+    return false;
+}
+
 static ctl_status_t s_run (s_command_line_t *self)
 {
     ctl_options_t *options = &self->options;
@@ -228,6 +184,8 @@ static ctl_status_t s_run (s_command_line_t *self)
         return ctl_command_usage (command);
     if (!s_check_options (self, command))
         return CTL_USAGE;
+    if (!command->run)
+        return ctl_help (options, self->n - 1, self->words + 1);
 
     errinfo_t error;
     if (!command->is_local && tool_endpoint_keys (&error) == TXC_OK)
@@ -237,7 +195,7 @@ static ctl_status_t s_run (s_command_line_t *self)
         fprintf (stderr, "txctl: %s\n", error.text);
         return CTL_USAGE;
     }
-    ctl_advice_init (options->coordinator);
+    ctl_advice_init (options->coordinator, s_needs_coordinator);
     tool_progress_start (command->progress);
     ctl_status_t status = command->run (options, self->n - 1, self->words + 1);
     tool_progress_stop();

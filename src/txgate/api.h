@@ -3,6 +3,7 @@
  * api.h - the internal interface of the files that serve transactions over HTTP (/v1).
  *
  *   api.c           routes each request to an operation
+ *   problem.c       the answers for requests that have failed
  *   clients.c       keys, and the sessions that txgate opens with them
  *   transactions.c  the table of transactions, and the operations
  *   oneshot.c       a whole transaction in one request
@@ -75,7 +76,9 @@ void api_count (unsigned status);
 /* Prints txgate's own metrics. */
 void api_print_metrics (FILE *out);
 
-/* True if it is valid UTF-8. */
+/* --- problem.c */
+
+/* True if the text is valid UTF-8. */
 bool api_is_text (const char *text);
 /* code: a TXC_ code. */
 answer_t api_problem (unsigned status, int code, retry_t retry, const char *format, ...)

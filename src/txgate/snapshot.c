@@ -46,16 +46,10 @@ static answer_t s_failed (txc_tx_t *tx)
 answer_t snapshot_take (const caller_t *caller, txc_tx_t *tx, const json_t *rms)
 {
     char names[NAMES_SIZE] = "";
-    oneshot_place_t place = {.tx = tx};
-    list_init (&place.link);
     answer_t problem = s_read_names (caller, rms, names);
-    if (!problem.status)
-        problem = transactions_enter (caller, &place);
     if (problem.status)
         return problem;
-    int rc = txc_tx_snapshot (tx, names, NULL);
-    transactions_leave (&place);
-    if (rc != TXC_OK)
+    if (txc_tx_snapshot (tx, names, NULL) != TXC_OK)
         return s_failed (tx);
     return (answer_t){0};
 }

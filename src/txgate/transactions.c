@@ -558,6 +558,19 @@ static answer_t s_add (transaction_t *self, const char *base)
     return s_no_room();
 }
 
+/* A snapshot can wait, so it needs a place before its transaction is in the table. */
+static answer_t s_take_snapshot (const caller_t *caller, txc_tx_t *tx, const json_t *rms)
+{
+    oneshot_place_t place = {.tx = tx};
+    list_init (&place.link);
+    answer_t problem = transactions_enter (caller, &place);
+    if (problem.status)
+        return problem;
+    problem = snapshot_take (caller, tx, rms);
+    transactions_leave (&place);
+    return problem;
+}
+
 /* snapshot: the databases of a snapshot; NULL for an ordinary transaction. */
 static answer_t s_begin (const api_request_t *request, json_t *body, const json_t *snapshot, bool recorded)
 {
@@ -585,7 +598,7 @@ static answer_t s_begin (const api_request_t *request, json_t *body, const json_
     list_init (&self->fresh);
     list_init (&self->place.link);
     if (snapshot)
-        answer = snapshot_take (caller, tx, snapshot);
+        answer = s_take_snapshot (caller, tx, snapshot);
     if (!answer.status)
         return s_add (self, request->base);
     s_destroy (self);

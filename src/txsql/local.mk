@@ -4,6 +4,7 @@ src_txsql_libtxsql_la_SOURCES = \
 	src/txsql/sql_command.c src/txsql/sql_command.h \
 	src/txsql/sql_interrupt.c src/txsql/sql_interrupt.h \
 	src/txsql/sql_shell.c src/txsql/sql_shell.h \
+	src/txsql/sql_run.c \
 	src/txsql/sql_split.c src/txsql/sql_split.h
 src_txsql_libtxsql_la_CFLAGS = $(AM_CFLAGS) $(JANSSON_CFLAGS)
 

@@ -38,6 +38,9 @@ typedef struct sql_shell {
  * errors. */
 sql_status_t sql_shell_run (sql_shell_t *self, const char *text);
 
+/* Raises self->status to this status, and returns the argument. */
+sql_status_t sql_shell_note (sql_shell_t *self, sql_status_t status);
+
 /* Destroys the open transaction. */
 void sql_shell_drop (sql_shell_t *self);
 

@@ -91,8 +91,8 @@ def own_words_searched(code):
     """Returns the phrases for which this code searches a text, and which it also writes itself."""
     strings = set(strings_in_calls(re.sub(r'"\s*\\?\n\s*"', "", code)))
     searches = {(call, text) for call, text in strings if re.fullmatch("str(case)?str|memmem|s_says", call)}
-    written = "\n".join(text for _, text in strings - searches)
-    return {text for _, text in searches if re.search("[a-z] [a-z]", text) and text in written}
+    written = {text for _, text in strings} - {text for _, text in searches}
+    return {text for _, text in searches if re.search("[a-z] [a-z]", text) and text in "\n".join(written)}
 
 
 def test_no_code_searches_a_sentence_of_txcoord():

@@ -6,7 +6,8 @@
  * reads the step's reply, and then makes the next step or ends.  Hosts pass the codes
  * of a database on unchanged.  The scripts judge them, for all languages.
  *
- *   script.c      the parts that all dialects share
+ *   script.c      runs the script of the connection's dialect
+ *   script_step.c the parts that all dialects share
  *   script_pg.c   PostgreSQL
  *   script_my.c   MariaDB and MySQL
  *   script_xa.c   XA switches and Java's XAResource

@@ -285,7 +285,7 @@ static void s_stop (void)
 
 static int s_run (op_t op)
 {
-    call_t call;
+    session_call_t call;
     session_event_t event = {.op = (uint8_t) op};
     loop_run (&s_loop, &event, &call, NULL);
     int rc = call.done ? call.code : TXC_PENDING;
@@ -300,7 +300,7 @@ static void s_run_armed (op_t op, bool beside)
     loop_lock (&s_loop);
     assert_true (loop_attach (&s_loop, &waiter));
     loop_unlock (&s_loop);
-    call_t call = {.waiter = &waiter};
+    session_call_t call = {.waiter = &waiter};
     loop_begin (&s_loop, &(session_event_t){.op = (uint8_t) op}, &call);
     loop_arm (&s_loop, &waiter, NEVER_MS, NULL, 0);
     if (beside)

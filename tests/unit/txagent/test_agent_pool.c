@@ -32,7 +32,7 @@ static module_t module;
 typedef struct fixture {
     txc_rm_t *rm;
     target_t target;
-    loop_t *loop;
+    scheduler_t *scheduler;
     pool_t *pool;
 } fixture_t;
 
@@ -71,7 +71,7 @@ static void s_open (fixture_t *f, uint32_t connections)
 {
     txc_rm_error_t error = {0};
     assert_int_equal (connection.open ("mem1", s_value, NULL, &f->rm, &error), TXC_RM_OK);
-    f->loop = loop_new();
+    f->scheduler = scheduler_new();
     f->target = (target_t){.plugin = &plugin,
                            .rm = f->rm,
                            .name = "mem1",
@@ -81,14 +81,14 @@ static void s_open (fixture_t *f, uint32_t connections)
                            .lock_timeout_ms = 60000,
                            .result_size = 1 << 16,
                            .statement_size = 1 << 20};
-    f->pool = pool_new (&f->target, f->loop);
+    f->pool = pool_new (&f->target, f->scheduler);
     assert_int_equal (s_run (f, WORK_RECOVER, 0), WORK_OK);
 }
 
 static void s_close (fixture_t *f)
 {
     assert_true (pool_destroy (&f->pool, 60000));
-    loop_destroy (&f->loop);
+    scheduler_destroy (&f->scheduler);
     connection.close (&f->rm);
 }
 
@@ -138,8 +138,8 @@ static void s_forget (void)
 static void s_turn (fixture_t *f, uint64_t until_ms)
 {
     pool_tick (f->pool, clock_ms());
-    loop_poll (f->loop, NULL, 0, until_ms);
-    loop_run (f->loop);
+    scheduler_poll (f->scheduler, NULL, 0, until_ms);
+    scheduler_run (f->scheduler);
 }
 
 /* Waits for the next item that is not the pool's own. */
@@ -974,7 +974,7 @@ static txc_rm_status_t s_start_that_only_yields (txc_rm_conn_t *conn, const txc_
     sem_post (&started);
     errno = xid->key.n == 1 ? EDOM : ERANGE;
     while (xid->key.n == 1 && !may_end)
-        loop->yield();
+        scheduler->yield();
     has_errno = errno == EDOM;
     bool is_on_loop = pthread_equal (pthread_self(), loop_thread);
     return is_on_loop ? module.plugin->branch->start (conn, xid, options, error) : TXC_RM_LOST;

@@ -1,0 +1,101 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* run.c - txc_run: repeats a transaction until it has committed, or cannot succeed. */
+#include "config.h"
+
+#include <errno.h>
+#include <string.h>
+#include <time.h>
+
+#include "libtxcoord/client.h"
+#include "libtxcoord/options.h"
+#include "libtxcoord/transaction.h"
+#include "os/guest.h"
+
+enum { FIRST_PAUSE_US = 10000, PAUSE_DOUBLINGS = 6 };
+
+/* Ends the transaction after the work has returned this code.  Returns the outcome. */
+static int s_end_work (txc_tx_t *tx, int code)
+{
+    if (tx->state == TX_STATE_OVER) /* A later call of the work has only been told that it is too late. */
+        tx->error = tx->reason;
+    if (tx->outcome != TXC_PENDING)
+        return tx->outcome;
+    tx_forget_results (tx); /* their variables were probably on the stack of the work */
+    if (tx->options.batch)  /* the work has not run txc_tx_oneshot, so there is no transaction */
+        return code == TXC_OK ? TXC_OK : tx_fail (tx, TXC_ROLLED_BACK, "the program's work has failed");
+    if (code == TXC_OK)
+        return txc_tx_commit (tx);
+    errinfo_t reason = tx->error;
+    /* The session keeps an earlier reason, such as a deadlock. */
+    error_set (&tx->error, TXC_ECANCELED, "the program's work has returned %d", code);
+    if (reason.code == TXC_OK)
+        reason = tx->error;
+    tx_refuse (tx);
+    int rc = txc_tx_rollback (tx);
+    if (tx->outcome != TXC_PENDING)
+        return tx->outcome;
+    if (rc != TXC_ETIMEDOUT)
+        return tx->error.code = TXC_UNKNOWN;
+    /* The rollback is not confirmed yet, but nobody has requested a commit. */
+    tx->error = reason;
+    return TXC_ROLLED_BACK;
+}
+
+/* Runs the transaction once, and sets the last error.  Returns the outcome, and whether another try can help.
+ */
+static int s_try (txc_client_t *client, const txc_tx_options_t *options, txc_work_fn *work, void *arg,
+                  bool *is_retryable)
+{
+    *is_retryable = false;
+    txc_tx_t *tx = txc_tx_begin (client, options);
+    if (!tx)
+        return txc_last_error().code;
+    int outcome = s_end_work (tx, work (tx, arg));
+    if (outcome == TXC_OK)
+        memset (&tx->error, 0, sizeof tx->error);
+    else if (tx->error.code == TXC_OK)
+        tx->error.code = outcome;
+    txc_error_info_t error = txc_tx_error (tx);
+    if (outcome == TXC_ROLLED_BACK && tx->cancel.state != CANCEL_REQUESTED)
+        *is_retryable = txc_error_is_retryable (&error);
+    client_set_last_error (&tx->error);
+    client_set_last_gtrid (tx->gtrid);
+    txc_tx_destroy (&tx);
+    return outcome;
+}
+
+/* The gtrid differs for each try of each program, and so serves as the random number. */
+static void s_pause (uint32_t tries)
+{
+    const char *gtrid = txc_last_error().gtrid;
+    uint64_t bound_us = (uint64_t) FIRST_PAUSE_US << (tries <= PAUSE_DOUBLINGS ? tries - 1 : PAUSE_DOUBLINGS);
+    uint64_t random = mix64 (digest64 (runner_now_ms(), gtrid, strlen (gtrid)));
+    struct timespec left = {.tv_nsec = (long) (random % bound_us) * 1000};
+    while (nanosleep (&left, &left) != 0 && errno == EINTR)
+        continue;
+}
+
+int txc_run_sized (txc_client_t *client, const txc_tx_options_t *given, txc_work_fn *work, void *arg,
+                   size_t size)
+{
+    errinfo_t error;
+    txc_tx_options_t options;
+    int rc = options_read (&options, given, size, &error);
+    if (rc == TXC_OK && (!work || options.nonblocking))
+        rc = error_set (&error, TXC_EINVAL,
+                        "txc_run needs a function, and does not take the option nonblocking");
+    if (rc != TXC_OK) {
+        client_set_last_error (&error);
+        return rc;
+    }
+    int guest_state = guest_enter();
+    for (uint32_t tries = 1;; tries++) {
+        bool is_retryable;
+        rc = s_try (client, &options, work, arg, &is_retryable);
+        if (!is_retryable || tries == options.tries)
+            break;
+        s_pause (tries);
+    }
+    guest_leave (guest_state);
+    return rc;
+}

@@ -1,0 +1,59 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* coord_step.c - passes one event to the core, and carries out its update. */
+#include "config.h"
+
+#include "base/check.h"
+#include "daemon/report.h"
+#include "os/system.h"
+#include "txcoord/coord.h"
+
+static bool s_is_for_replica (uint64_t route)
+{
+    return route >> 63 && route != ROUTE_ALL;
+}
+
+/* Appends the entries and then sends the messages, as core/protocol/update.h requires.  No message of an
+ * update depends on an entry of the same update, so the messages need not wait for the disk. */
+void coord_carry_out (coord_t *self)
+{
+    const update_t *update = &self->update;
+    for (uint32_t i = 0; i < update->n_entries; i++) {
+        coord_report_entry (&update->entries[i]);
+        coord_log_append (self, &update->entries[i]);
+    }
+    for (uint32_t i = 0; i < update->n_messages; i++) {
+        const msg_t *message = &update->messages[i];
+        if (message->type == MSG_NONE)
+            continue; /* coord_admin.c has taken this message out of the update */
+        coord_report_message (message);
+        coord_activity_sent (self, message);
+        crash_send (msg_name (message->type));
+        if (s_is_for_replica (message->route))
+            coord_peers_send (self, message);
+        else
+            net_send (self->net, message->route, message);
+    }
+    if (update->checkpoint) {
+        self->checkpoint_wanted = true;
+        report_line (REPORT_NOTICE, NULL,
+                     "this replica was far behind, and has received a checkpoint from another replica");
+    }
+    update_clear (&self->update);
+}
+
+int coord_feed (coord_t *self, event_t *event)
+{
+    /* Read the clock for each event.  The time at the start of the round can be earlier than the arrival of a
+     * message, and the core's leases require a time after the arrival. */
+    self->now_ms = clock_ms();
+    event->now_ms = self->now_ms;
+    event->wall_ms = clock_wall_ms();
+    return replica_step (self->replica, event, &self->update);
+}
+
+int coord_step (coord_t *self, event_t *event)
+{
+    int rc = coord_feed (self, event);
+    coord_carry_out (self);
+    return rc;
+}

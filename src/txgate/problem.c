@@ -1,0 +1,62 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* problem.c - the answers for requests that have failed. */
+#include "config.h"
+
+#include <stdarg.h>
+#include <string.h>
+
+#include "txgate/api.h"
+
+bool api_is_text (const char *text)
+{
+    json_t *json = json_string (text);
+    json_decref (json);
+    return json != NULL;
+}
+
+/* A database may have cut its text in the middle of a character, or use another encoding. */
+static json_t *s_text (const char *text)
+{
+    char ascii[512];
+    for (size_t cut = 0; cut < 4 && cut <= strlen (text); cut++) {
+        json_t *json = json_stringn (text, strlen (text) - cut);
+        if (json)
+            return json;
+    }
+    snprintf (ascii, sizeof ascii, "%s", text);
+    for (char *at = ascii; *at; at++)
+        if (*at & 0x80)
+            *at = '?';
+    return json_string (ascii);
+}
+
+answer_t api_error (unsigned status, const txc_error_info_t *error, retry_t retry)
+{
+    static const char *const retries[] = {"no", "request", "transaction"};
+    json_t *body =
+        json_pack ("{ss si ss so ss}", "title", txc_strerror (error->code), "status", (int) status, "code",
+                   txc_code_name (error->code), "detail", s_text (error->text), "retry", retries[retry]);
+    if (error->rm && error->rm[0])
+        json_object_set_new (body, "rm", s_text (error->rm));
+    if (error->sqlstate && error->sqlstate[0])
+        json_object_set_new (body, "sqlstate", s_text (error->sqlstate));
+    if (error->native)
+        json_object_set_new (body, "number", json_integer (error->native));
+    return (answer_t){status, body};
+}
+
+answer_t api_problem (unsigned status, int code, retry_t retry, const char *format, ...)
+{
+    char text[400];
+    va_list args;
+    va_start (args, format);
+    vsnprintf (text, sizeof text, format, args);
+    va_end (args);
+    return api_error (status, &(txc_error_info_t){.code = code, .text = text}, retry);
+}
+
+answer_t api_invalid (const json_error_t *error)
+{
+    return api_problem (400, TXC_EINVAL, RETRY_NO, "the body is not as /v1/openapi.json describes it: %s",
+                        error->text);
+}
