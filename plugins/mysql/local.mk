@@ -2,42 +2,24 @@
 if HAVE_MYSQL
 plugin_LTLIBRARIES += plugins/mysql/txc_rm_mysql.la
 plugins_mysql_txc_rm_mysql_la_SOURCES = \
-	plugins/mysql/my.h \
-	plugins/mysql/branch.c \
-	plugins/mysql/chain.c \
-	plugins/mysql/check.c \
-	plugins/mysql/conn.c \
-	plugins/mysql/session.c \
-	plugins/mysql/deadline.c \
-	plugins/mysql/kill.c \
-	plugins/mysql/examine.c plugins/shared/findings.c plugins/shared/findings.h \
-	plugins/mysql/finish.c \
-	plugins/mysql/lock.c \
-	plugins/mysql/markers.c \
-	plugins/mysql/participants.c plugins/shared/directions.h plugins/shared/refusals.h \
-	plugins/mysql/param.c \
-	plugins/mysql/prepare.c \
-	plugins/mysql/proof.c \
-	plugins/mysql/query.c \
-	plugins/mysql/recover.c \
-	plugins/mysql/result.c \
-	plugins/mysql/sql_filter.c \
-	plugins/mysql/sessions.c \
-	plugins/mysql/setup.c plugins/mysql/administrator.c plugins/mysql/administrator.h \
-	plugins/mysql/remove.c plugins/shared/removal.h \
-	plugins/mysql/jobs.c \
-	plugins/mysql/live.c plugins/shared/cursor.h \
-	plugins/mysql/snapshot.c plugins/shared/position.h \
-	plugins/mysql/stmt.c \
-	plugins/mysql/switch.c \
-	plugins/mysql/config.c \
-	src/dialect/my_url.c src/dialect/my_url.h \
-	plugins/shared/waiting.c plugins/shared/waiting.h \
-	plugins/shared/numbers.c plugins/shared/numbers.h \
-	plugins/shared/secret.h plugins/shared/shape.c plugins/shared/shape.h \
-	src/dialect/my_sql.c src/dialect/my_sql.h \
-	src/dialect/my_info.h src/dialect/my_tls.c src/dialect/my_tls.h
-plugins_mysql_txc_rm_mysql_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins/mysql -I$(top_srcdir)/plugins
+	plugins/mysql/switch.c plugins/mysql/connection/connection.h plugins/mysql/connection/config.c \
+	plugins/mysql/connection/conn.c plugins/mysql/connection/session.c plugins/mysql/connection/deadline.c \
+	plugins/mysql/connection/query.c plugins/mysql/connection/stmt.c plugins/mysql/connection/sql_filter.c \
+	plugins/mysql/connection/lock.c plugins/mysql/connection/kill.c plugins/mysql/connection/param.c \
+	plugins/mysql/recovery/recovery.h plugins/mysql/recovery/finish.c plugins/mysql/recovery/recover.c \
+	plugins/mysql/recovery/markers.c plugins/mysql/recovery/live.c plugins/mysql/recovery/participants.c \
+	plugins/mysql/recovery/proof.c plugins/mysql/recovery/sessions.c plugins/mysql/branch/branch.h \
+	plugins/mysql/branch/branch.c plugins/mysql/branch/chain.c plugins/mysql/branch/result.c \
+	plugins/mysql/branch/snapshot.c plugins/mysql/branch/prepare.c plugins/mysql/admin/admin.h \
+	plugins/mysql/admin/check.c plugins/mysql/admin/examine.c plugins/mysql/admin/jobs.c \
+	plugins/mysql/admin/setup.c plugins/mysql/admin/remove.c plugins/mysql/admin/administrator.c \
+	plugins/mysql/admin/administrator.h plugins/shared/cursor.h plugins/shared/directions.h \
+	plugins/shared/findings.c plugins/shared/findings.h plugins/shared/numbers.c plugins/shared/numbers.h \
+	plugins/shared/position.h plugins/shared/refusals.h plugins/shared/removal.h plugins/shared/secret.h \
+	plugins/shared/shape.c plugins/shared/shape.h plugins/shared/waiting.c plugins/shared/waiting.h \
+	src/dialect/my_info.h src/dialect/my_sql.c src/dialect/my_sql.h src/dialect/my_tls.c src/dialect/my_tls.h \
+	src/dialect/my_url.c src/dialect/my_url.h
+plugins_mysql_txc_rm_mysql_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins
 plugins_mysql_txc_rm_mysql_la_CFLAGS = $(AM_CFLAGS) $(MYSQL_CFLAGS) $(SODIUM_CFLAGS) $(CRYPTO_CFLAGS)
 plugins_mysql_txc_rm_mysql_la_LIBADD = src/os/libsecret.la src/base/libbase.la $(MYSQL_LIBS) $(SODIUM_LIBS) \
 	$(CRYPTO_LIBS)

@@ -1,12 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * switch.c - the table that the agent loads; configuration.
+ * switch.c - the table that the agent loads.
+ *
+ * The plugin has four parts, each with one header.  A part calls only those before it in this list:
+ * connection, recovery, branch, admin.
  */
 #include "config.h"
 
 #include "base/check.h"
 
-#include "my.h"
+#include "mysql/admin/admin.h"
+#include "mysql/branch/branch.h"
+#include "mysql/recovery/recovery.h"
 
 /* Passwords have no key: they come from password_file, or from default_file. */
 static const char *const s_keys[] = {"socket",

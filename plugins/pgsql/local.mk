@@ -3,36 +3,21 @@ if HAVE_PGSQL
 plugin_LTLIBRARIES += plugins/pgsql/txc_rm_pgsql.la
 endif
 plugins_pgsql_txc_rm_pgsql_la_SOURCES = \
-	plugins/pgsql/pg.h \
-	plugins/pgsql/side_connection.c \
-	plugins/pgsql/deadline.c \
-	plugins/pgsql/branch.c \
-	plugins/pgsql/cache.c \
-	plugins/pgsql/check.c \
-	plugins/pgsql/conn.c \
-	plugins/pgsql/examine.c plugins/shared/findings.c plugins/shared/findings.h \
-	plugins/pgsql/fence.c \
-	plugins/pgsql/finish.c \
-	plugins/pgsql/hosts.c \
-	plugins/pgsql/lock.c \
-	plugins/pgsql/markers.c plugins/shared/cursor.h \
-	plugins/pgsql/participants.c plugins/shared/directions.h plugins/shared/refusals.h \
-	plugins/pgsql/pipe.c \
-	plugins/pgsql/prepare.c \
-	plugins/pgsql/result.c \
-	plugins/pgsql/session.c \
-	plugins/pgsql/setup.c plugins/pgsql/administrator.c plugins/pgsql/administrator.h \
-	plugins/pgsql/remove.c plugins/shared/removal.h \
-	plugins/pgsql/jobs.c \
-	plugins/pgsql/snapshot.c plugins/shared/position.h \
-	plugins/pgsql/sql.c \
-	plugins/pgsql/switch.c \
-	plugins/pgsql/waits.c \
-	plugins/shared/waiting.c plugins/shared/waiting.h \
-	plugins/shared/numbers.c plugins/shared/numbers.h \
-	plugins/shared/secret.h plugins/shared/shape.c plugins/shared/shape.h \
-	src/dialect/pg_sql.c src/dialect/pg_sql.h \
-	src/dialect/pg_tls.c src/dialect/pg_tls.h
+	plugins/pgsql/switch.c plugins/pgsql/connection/connection.h plugins/pgsql/connection/conn.c \
+	plugins/pgsql/connection/hosts.c plugins/pgsql/connection/deadline.c \
+	plugins/pgsql/connection/side_connection.c plugins/pgsql/connection/pipe.c plugins/pgsql/connection/cache.c \
+	plugins/pgsql/connection/sql_filter.c plugins/pgsql/connection/session.c plugins/pgsql/connection/lock.c \
+	plugins/pgsql/connection/fence.c plugins/pgsql/recovery/recovery.h plugins/pgsql/recovery/finish.c \
+	plugins/pgsql/recovery/markers.c plugins/pgsql/recovery/participants.c plugins/pgsql/recovery/waits.c \
+	plugins/pgsql/branch/branch.h plugins/pgsql/branch/branch.c plugins/pgsql/branch/prepare.c \
+	plugins/pgsql/branch/snapshot.c plugins/pgsql/branch/result.c plugins/pgsql/admin/admin.h \
+	plugins/pgsql/admin/check.c plugins/pgsql/admin/examine.c plugins/pgsql/admin/jobs.c \
+	plugins/pgsql/admin/setup.c plugins/pgsql/admin/remove.c plugins/pgsql/admin/administrator.c \
+	plugins/pgsql/admin/administrator.h plugins/shared/cursor.h plugins/shared/directions.h \
+	plugins/shared/findings.c plugins/shared/findings.h plugins/shared/numbers.c plugins/shared/numbers.h \
+	plugins/shared/position.h plugins/shared/refusals.h plugins/shared/removal.h plugins/shared/secret.h \
+	plugins/shared/shape.c plugins/shared/shape.h plugins/shared/waiting.c plugins/shared/waiting.h \
+	src/dialect/pg_sql.c src/dialect/pg_sql.h src/dialect/pg_tls.c src/dialect/pg_tls.h
 plugins_pgsql_txc_rm_pgsql_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins $(LIBPQ_CFLAGS) $(OPENSSL_CFLAGS)
 # nodelete: libpq's TLS library leaves destructors in the threads that used it.
 plugins_pgsql_txc_rm_pgsql_la_LDFLAGS = $(AM_LDFLAGS) -module -avoid-version -shared \

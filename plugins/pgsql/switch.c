@@ -1,8 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * switch.c - the plugin's table, and the configuration of a resource manager.
+ *
+ * The plugin has four parts, each with one header.  A part calls only those before it in this list:
+ * connection, recovery, branch, admin.
  */
-#include "pg.h"
+#include "pgsql/admin/admin.h"
+#include "pgsql/branch/branch.h"
+#include "pgsql/recovery/recovery.h"
 
 #include <inttypes.h>
 #include <stdio.h>

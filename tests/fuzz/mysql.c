@@ -4,7 +4,7 @@
  */
 #include "config.h"
 
-#include "mysql/my.h"
+#include "mysql/connection/connection.h"
 #include "screen.h"
 
 static bool s_is_refused (const char *sql, size_t size)

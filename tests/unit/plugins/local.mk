@@ -8,8 +8,9 @@ check_PROGRAMS += tests/unit/plugins/test_mysql_sql_filter
 endif
 endif
 
-tests_unit_plugins_test_mysql_sql_filter_SOURCES = tests/unit/plugins/test_mysql_sql_filter.c plugins/mysql/sql_filter.c
-tests_unit_plugins_test_mysql_sql_filter_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins/mysql -I$(top_srcdir)/plugins
+tests_unit_plugins_test_mysql_sql_filter_SOURCES = tests/unit/plugins/test_mysql_sql_filter.c \
+	plugins/mysql/connection/sql_filter.c
+tests_unit_plugins_test_mysql_sql_filter_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins
 tests_unit_plugins_test_mysql_sql_filter_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS) $(MYSQL_CFLAGS)
 tests_unit_plugins_test_mysql_sql_filter_LDADD = $(CMOCKA_LIBS)
 

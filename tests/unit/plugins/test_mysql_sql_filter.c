@@ -16,7 +16,7 @@
 
 #include <cmocka.h>
 
-#include "my.h"
+#include "mysql/connection/connection.h"
 
 static my_verdict_t s_screen (const char *sql)
 {

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * admin.h - checks, sets up and removes what txcoord needs in the database.
+ *
+ *     check.c          checks the server and the accounts, and identifies the database
+ *     examine.c        reports the settings that can lose data
+ *     jobs.c           reports the administrator's jobs that two-phase commit affects
+ *     setup.c          creates the accounts, the grants and the markers' tables
+ *     remove.c         removes them again
+ *     administrator.c  runs the statements of these two
+ */
+#ifndef MYSQL_ADMIN_H
+#define MYSQL_ADMIN_H
+
+#include "mysql/connection/connection.h"
+#include "shared/findings.h"
+
+/* --- setup.c ------------------------------------------------------------------- */
+
+txc_rm_setup_fn my_setup;
+
+/* --- jobs.c --------------------------------------------------------------------- */
+
+/* Works before and after the setup, with the privilege PROCESS.  Returns 0, or MY_LOST. */
+int my_examine_jobs (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error);
+
+/* --- check.c ---------------------------------------------------------------- */
+
+txc_rm_status_t my_check (txc_rm_conn_t *conn, const char *instance, uint64_t lock, txc_rm_warn_fn *warn,
+                          void *arg, txc_rm_error_t *error);
+txc_rm_status_t my_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error);
+/* `examine` for TXC_RM_ACCOUNTS. */
+txc_rm_status_t my_examine_accounts (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error);
+txc_rm_status_t my_examine_rights (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error);
+
+/* --- examine.c -------------------------------------------------------------- */
+
+txc_rm_status_t my_examine (txc_rm_conn_t *conn, txc_rm_scope_t scope, txc_rm_finding_fn *found, void *arg,
+                            txc_rm_error_t *error);
+
+#endif

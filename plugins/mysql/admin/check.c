@@ -1,0 +1,461 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * check.c - refuses a server that would lose data, examines the accounts, and
+ * identifies the database.
+ */
+#include "config.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "base/id.h"
+#include "base/mem.h"
+
+#include "mysql/admin/admin.h"
+#include "mysql/recovery/recovery.h"
+
+enum { S_VALUE_SIZE = 256 };
+
+typedef struct s_checking {
+    txc_rm_conn_t *conn;
+    const findings_t *findings; /* only for the functions s_examine_* */
+    txc_rm_error_t *error;
+} s_checking_t;
+
+static txc_rm_status_t s_refuse (const s_checking_t *checking, const char *text)
+{
+    return my_fail (checking->error, TXC_RM_ERROR, TXC_ECONFIG, "%s", text);
+}
+
+/* --- versions --------------------------------------------------------------------------- */
+
+static txc_rm_status_t s_check_version (const s_checking_t *checking)
+{
+    unsigned long version = my_server_version (checking->conn);
+    if (!checking->conn->mariadb && version < 80030)
+        return s_refuse (checking, "this version of MySQL can lose prepared branches in a crash if its "
+                                   "binary log is on: use 8.0.30 or later");
+    if (checking->conn->mariadb && version < 100500)
+        return s_refuse (checking, "this version of MariaDB rolls prepared branches back when their "
+                                   "connection ends (MDEV-742): use 10.5 or later");
+    return TXC_RM_OK;
+}
+
+/* --- settings ------------------------------------------------------------------------------ */
+
+typedef enum s_family { S_BOTH, S_MARIADB, S_MYSQL } s_family_t;
+
+/* A question to the server, asked as one that is answered with 1 where something is wrong. */
+typedef struct s_rule {
+    s_family_t family;
+    /* TXC_ERMFAIL: the server is not the primary, which is normal during a failover, so that transactions can
+     * be tried again. */
+    int refusal;
+    const char *question, *text;
+} s_rule_t;
+
+#define S_IN_GROUP "LENGTH(@@group_replication_group_name) > 0"
+
+static const s_rule_t s_rules[] = {
+    /* With wsrep_on=OFF a node accepts XA, and silently differs from its cluster. */
+    {S_BOTH, TXC_ECONFIG, "SELECT @@wsrep_provider <> 'none' AND LENGTH(@@wsrep_provider) > 0",
+     "the server is a node of Galera (wsrep_provider is set), which cannot replicate XA transactions "
+     "(MDEV-26575): move the database to a server outside of the cluster; see doc/operations/topologies.md"},
+    /* The agent's lock exists on one server only, so each primary could have an agent of its own. */
+    {S_MYSQL, TXC_ECONFIG, "SELECT " S_IN_GROUP " AND NOT @@group_replication_single_primary_mode",
+     "Group Replication runs with several primaries: run SELECT "
+     "group_replication_switch_to_single_primary_mode()"},
+    /* A member that has not joined its group can be writable. */
+    {S_MYSQL, TXC_ERMFAIL,
+     "SELECT " S_IN_GROUP " AND NOT EXISTS (SELECT 1 FROM performance_schema.replication_group_members"
+     " WHERE MEMBER_ID = @@server_uuid AND MEMBER_STATE = 'ONLINE' AND MEMBER_ROLE = 'PRIMARY')",
+     "the server belongs to a group of Group Replication, and is not its primary: configure an address that "
+     "follows the primary, or run START GROUP_REPLICATION if the server has left the group"},
+    {S_BOTH, TXC_ERMFAIL, "SELECT @@read_only",
+     "the server is read-only: configure the primary, or run SET GLOBAL read_only=0"},
+    /* The first of them is that of the unnamed connection alone, and off while its primary is not reached. */
+    {S_MARIADB, TXC_ERMFAIL,
+     "SELECT COUNT(*) > 0 FROM information_schema.GLOBAL_STATUS WHERE"
+     " (VARIABLE_NAME = 'SLAVE_RUNNING' AND VARIABLE_VALUE = 'ON')"
+     " OR (VARIABLE_NAME = 'SLAVES_RUNNING' AND VARIABLE_VALUE > 0)",
+     "the server is a replica, and would differ from its primary: configure the primary, or run STOP ALL "
+     "SLAVES if this server is the new primary"},
+    {S_MYSQL, TXC_ERMFAIL,
+     "SELECT COUNT(*) > 0 FROM performance_schema.replication_connection_status WHERE SERVICE_STATE <> 'OFF'"
+     " AND CHANNEL_NAME NOT IN ('group_replication_applier', 'group_replication_recovery')",
+     "the server is a replica, and would differ from its primary: configure the primary, or run STOP REPLICA "
+     "if "
+     "this server is the new primary"},
+};
+
+static txc_rm_status_t s_check_rule (const s_checking_t *checking, const s_rule_t *rule)
+{
+    char value[S_VALUE_SIZE];
+    int rc = my_value (checking->conn, rule->question, value, sizeof value, checking->error);
+    if (rc == MY_LOST)
+        return TXC_RM_LOST;
+    if (rc != 0 || strcmp (value, "1") != 0)
+        return TXC_RM_OK; /* a setting that the server lacks or hides does not count as wrong */
+    return my_fail (checking->error, TXC_RM_ERROR, rule->refusal, "%s", rule->text);
+}
+
+static txc_rm_status_t s_check_settings (const s_checking_t *checking)
+{
+    s_family_t family = checking->conn->mariadb ? S_MARIADB : S_MYSQL;
+    for (size_t i = 0; i < sizeof s_rules / sizeof *s_rules; i++) {
+        txc_rm_status_t status = TXC_RM_OK;
+        if (s_rules[i].family == S_BOTH || s_rules[i].family == family)
+            status = s_check_rule (checking, &s_rules[i]);
+        if (status != TXC_RM_OK)
+            return status;
+    }
+    return TXC_RM_OK;
+}
+
+/* Tables of the branch's database whose engine cannot roll back. */
+static txc_rm_status_t s_examine_engines (const s_checking_t *checking)
+{
+    char value[S_VALUE_SIZE], text[S_VALUE_SIZE + 160];
+    int rc =
+        my_value (checking->conn,
+                  "SELECT GROUP_CONCAT(T.TABLE_NAME ORDER BY T.TABLE_NAME SEPARATOR ', ')"
+                  " FROM information_schema.TABLES T JOIN information_schema.ENGINES E ON E.ENGINE = T.ENGINE"
+                  " WHERE T.TABLE_SCHEMA = DATABASE() AND E.TRANSACTIONS <> 'YES'"
+                  " AND T.TABLE_TYPE = 'BASE TABLE'",
+                  value, sizeof value, checking->error);
+    if (rc == MY_LOST)
+        return TXC_RM_LOST;
+    snprintf (text, sizeof text, "the engines of these tables have no transactions: %s", value);
+    findings_judge (checking->findings, rc == 0 && *value, "all tables have transactions",
+                    &(txc_rm_finding_t){.check = "tables",
+                                        .result = TXC_RM_WARNING,
+                                        .text = text,
+                                        .consequence = "branches cannot write to them",
+                                        .remedy = "ALTER TABLE ... ENGINE=InnoDB"});
+    return TXC_RM_OK;
+}
+
+/* --- privileges --------------------------------------------------------------------------- */
+
+/* Without its privilege MySQL says only XAER_RMERR. */
+static txc_rm_status_t s_check_recover (const s_checking_t *checking)
+{
+    int rc = checking->conn->mariadb ? 0 : my_run (checking->conn, checking->error, "XA RECOVER");
+    if (rc == MY_XA_RMERR)
+        return s_refuse (checking,
+                         "an account of the agent may not list prepared branches (XA_RECOVER_ADMIN): run "
+                         "txctl setup");
+    return rc == MY_LOST ? TXC_RM_LOST : TXC_RM_OK;
+}
+
+static void s_ignore (void *arg, const txc_rm_wait_t *wait)
+{
+    (void) arg, (void) wait;
+}
+
+static txc_rm_status_t s_examine_waits (const s_checking_t *checking)
+{
+    txc_rm_status_t status = my_lock_waits (checking->conn, false, s_ignore, NULL, checking->error);
+    bool mariadb = checking->conn->mariadb;
+    findings_judge (
+        checking->findings, status == TXC_RM_UNKNOWN, "the agent sees who waits for locks",
+        &(txc_rm_finding_t){
+            .check = "lock_waits",
+            .result = TXC_RM_WARNING,
+            .text = "the recovery account may not see other sessions",
+            .consequence = mariadb
+                               ? "deadlocks with transactions in other databases are not found, replicas are "
+                                 "not seen, and a prepared branch can stay locked after its session has ended"
+                               : "deadlocks with transactions in other databases are not found, and replicas "
+                                 "are not seen",
+            .remedy = mariadb ? "GRANT PROCESS ON *.* TO the agent's recovery account"
+                              : "GRANT PROCESS ON *.* and SELECT ON performance_schema.* TO the agent's "
+                                "recovery account"});
+    return status == TXC_RM_LOST ? status : TXC_RM_OK;
+}
+
+/* --- the objects of txctl setup --------------------------------------------------------- */
+
+/* As my_status, but something that only an operator can repair is an ERROR. */
+static txc_rm_status_t s_setup_status (const s_checking_t *checking, int rc)
+{
+    txc_rm_status_t status = my_status (checking->conn, rc, checking->error);
+    return status == TXC_RM_RETRY && checking->error->code == TXC_ECONFIG ? TXC_RM_ERROR : status;
+}
+
+/* Reads a positive number from a row that txctl setup inserts. */
+static txc_rm_status_t s_read_row (const s_checking_t *checking, const char *sql, const char *what,
+                                   uint64_t *number)
+{
+    char value[24];
+    txc_rm_status_t status =
+        s_setup_status (checking, my_value (checking->conn, sql, value, sizeof value, checking->error));
+    *number = strtoull (value, NULL, 10);
+    if (status != TXC_RM_OK || *number != 0)
+        return status;
+    return my_fail (checking->error, TXC_RM_ERROR, TXC_ECONFIG, "%s is missing: run txctl setup", what);
+}
+
+static txc_rm_status_t s_read_identity (const s_checking_t *checking, uint64_t *identity)
+{
+    return s_read_row (checking, "SELECT id FROM txcoord_database WHERE one = TRUE AND secret_0 IS NOT NULL",
+                       "the row of txcoord_database", identity);
+}
+
+/* The server checks the privileges for a statement when it prepares the statement. */
+static txc_rm_status_t s_check_tables (const s_checking_t *checking)
+{
+    static const char *const statements[] = {
+        "INSERT INTO txcoord_branch (n) VALUES (0) ON DUPLICATE KEY UPDATE n = n",
+        "DELETE FROM txcoord_branch WHERE rm = 0",
+        "SELECT n FROM txcoord_branch FORCE INDEX (stamp)",
+        "INSERT INTO txcoord_participant (n) VALUES (0) ON DUPLICATE KEY UPDATE n = n",
+        "DELETE FROM txcoord_participant WHERE n = 0",
+        "INSERT INTO txcoord_swept VALUES (0, 0, 0, 0, 0) ON DUPLICATE KEY UPDATE slot = slot"};
+    uint64_t number;
+    txc_rm_status_t status = s_read_identity (checking, &number);
+    if (status == TXC_RM_OK) /* In an empty table, the marker of one branch can lock out all others. */
+        status = s_read_row (checking, "SELECT COUNT(*) FROM txcoord_branch WHERE rm = 0",
+                             "the permanent row of txcoord_branch", &number);
+    for (size_t i = 0; i < sizeof statements / sizeof *statements && status == TXC_RM_OK; i++)
+        status = s_setup_status (
+            checking, my_run (checking->conn, checking->error, "PREPARE txc FROM '%s'", statements[i]));
+    if (status == TXC_RM_OK)
+        status = s_setup_status (checking, my_read_secret (checking->conn, checking->error));
+
+    /* Maintenance may wait for a branch that only this agent can end.  The check "rights" repeats these
+     * tests. */
+    return status == TXC_RM_RETRY && checking->error->native == MY_LOCK_WAIT_TIMEOUT ? TXC_RM_OK : status;
+}
+
+/* No agent has the lock 0, and no database has the identity 0.  So a procedure that works refuses this call.
+ */
+static txc_rm_status_t s_check_procedure (const s_checking_t *checking)
+{
+    my_steps_t steps = {0};
+    my_sql_mark (&steps, &(my_marking_t){.schema = checking->conn->schema, .key.mode = 'p'}, false);
+    int rc = my_run (checking->conn, checking->error, "%s", steps.sqls[0]);
+    return s_setup_status (checking, rc == MY_OTHER_DATABASE ? 0 : rc);
+}
+
+/* --- check -------------------------------------------------------------------------------- */
+
+static txc_rm_status_t s_check_server (const s_checking_t *checking)
+{
+    txc_rm_conn_t *conn = checking->conn;
+    txc_rm_status_t status = s_check_version (checking);
+    if (status == TXC_RM_OK)
+        status = s_check_settings (checking);
+    if (status == TXC_RM_OK)
+        status = s_check_recover (checking);
+    if (status != TXC_RM_OK)
+        return status;
+    if (!my_info (conn->my).database)
+        return s_refuse (checking, "txcoord's tables need a database: set the key database");
+    return s_check_tables (checking);
+}
+
+/* An account sees a table only if it has a privilege on this table, or on the whole database. */
+static txc_rm_status_t s_examine_markers_are_hidden (const s_checking_t *checking)
+{
+    char account[S_VALUE_SIZE], text[S_VALUE_SIZE + 200];
+    int rc = my_value (checking->conn,
+                       "SELECT CURRENT_USER() FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE()"
+                       " AND TABLE_NAME IN " MY_TABLES " LIMIT 1",
+                       account, sizeof account, checking->error);
+    if (rc == MY_LOST)
+        return TXC_RM_LOST;
+    bool is_wrong = rc == 0 && *account;
+    snprintf (text, sizeof text, "the account %s may%s use the tables of the markers",
+              is_wrong ? account : my_info (checking->conn->my).user, is_wrong ? "" : " not");
+    findings_judge (
+        checking->findings, is_wrong, text,
+        &(txc_rm_finding_t){.check = "work_account",
+                            .result = TXC_RM_WARNING,
+                            .text = text,
+                            .consequence = "clients can harm each other",
+                            .remedy = "run txctl setup for it again, and revoke its global privileges"});
+    return TXC_RM_OK;
+}
+
+/* Checks the work account, or the account of a key. */
+static txc_rm_status_t s_check_work_account (const s_checking_t *checking)
+{
+    txc_rm_status_t status = s_check_recover (checking);
+    return status == TXC_RM_OK ? s_check_procedure (checking) : status;
+}
+
+/* The work account can end its own sessions without a privilege. */
+static txc_rm_status_t s_take_over_work (const s_checking_t *checking, uint64_t lock)
+{
+    txc_rm_status_t status = my_test_lock (checking->conn, lock, checking->error);
+    if (status == TXC_RM_ERROR) /* the two connections lead to different servers, or the lock is lost */
+        return TXC_RM_RETRY;
+    return status == TXC_RM_OK ? my_end_other_agents (checking->conn, checking->error) : status;
+}
+
+txc_rm_status_t my_check (txc_rm_conn_t *conn, const char *instance, uint64_t lock, txc_rm_warn_fn *warn,
+                          void *arg, txc_rm_error_t *error)
+{
+    MAGIC_CHECK (conn, MY_CONN_MAGIC);
+    (void) warn, (void) arg;
+    s_checking_t recovery = {.conn = conn, .error = error}, work = {.error = error};
+    txc_rm_status_t status = s_check_server (&recovery);
+    if (status != TXC_RM_OK)
+        return status;
+    if (my_connect (conn->rm, TXC_RM_WORK, &work.conn, error) != TXC_RM_OK)
+        return error->code == TXC_ECONFIG ? TXC_RM_ERROR : TXC_RM_RETRY;
+    if (strcmp (my_info (work.conn->my).user, my_info (conn->my).user) == 0)
+        status =
+            s_refuse (&work, "the statements of applications would run with the recovery account: create two "
+                             "accounts with txctl setup, and correct user or recovery_user");
+    if (status == TXC_RM_OK)
+        status = s_check_work_account (&work);
+    if (status == TXC_RM_OK)
+        status = my_lock (conn, instance, lock, error);
+    if (status == TXC_RM_OK)
+        status = s_take_over_work (&work, lock);
+    if (status == TXC_RM_OK)
+        status = my_end_other_agents (conn, error);
+    my_disconnect (&work.conn);
+    return status == TXC_RM_LOST && !conn->lost ? TXC_RM_RETRY : status;
+}
+
+/* --- examine ------------------------------------------------------------------------------ */
+
+/* Examines the work account or that of a key, in a session of its own: OK, ERROR, RETRY. */
+static txc_rm_status_t s_examine_account (txc_rm_t *rm, txc_rm_account_t account, const findings_t *findings,
+                                          txc_rm_error_t *error)
+{
+    s_checking_t work = {NULL, findings, error};
+    txc_rm_status_t status = my_connect (rm, account, &work.conn, error);
+    if (status == TXC_RM_OK)
+        status = s_check_work_account (&work);
+
+    /* information_schema would wait for an ALTER TABLE, which may wait for a branch.  With this
+     * setting, it skips that table. */
+    if (status == TXC_RM_OK)
+        status = my_status (work.conn, my_run (work.conn, error, "SET SESSION lock_wait_timeout = 0"), error);
+    if (status == TXC_RM_OK)
+        status = s_examine_markers_are_hidden (&work);
+    if (status == TXC_RM_OK && account == TXC_RM_WORK) /* the recovery account does not see the tables */
+        status = s_examine_engines (&work);
+    my_disconnect (&work.conn);
+    return status == TXC_RM_LOST ? TXC_RM_RETRY : status;
+}
+
+/* Only enlisted connections need a way to end sessions, so its absence is a warning only if one is
+ * configured. */
+static txc_rm_status_t s_examine_ending (const s_checking_t *checking)
+{
+    my_kill_method_t ending;
+    int rc = my_find_kill_method (checking->conn, &ending, checking->error);
+    if (rc != 0)
+        return rc == MY_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
+    const char *procedure = checking->conn->rm->kill_procedure;
+    char delay[128];
+    snprintf (delay, sizeof delay,
+              "a stopped application keeps its locks until its enlisted session has been idle for %" PRIu32
+              " s",
+              ending.idle_s);
+    findings_judge (
+        checking->findings, ending.way == MY_ENDS_BY_IDLE_LIMIT || ending.way == MY_ENDS_NEVER,
+        ending.way == MY_ENDS_BY_KILL
+            ? "the agent may end the sessions of stopped applications"
+            : "the agent ends the sessions of stopped applications with kill_procedure",
+        &(txc_rm_finding_t){
+            .check = "end_sessions",
+            .result = procedure ? TXC_RM_WARNING : TXC_RM_NOTE,
+            .text = procedure ? "kill_procedure does not exist, or the recovery account may not call it"
+                              : "the agent may not end the sessions of applications",
+            .consequence =
+                ending.way == MY_ENDS_NEVER ? "applications cannot enlist their own connections" : delay,
+            .remedy = "if applications enlist connections, run txctl setup --app ACCOUNT URL; it "
+                      "grants CONNECTION ADMIN or names another way"});
+    return TXC_RM_OK;
+}
+
+txc_rm_status_t my_examine_rights (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error)
+{
+    s_checking_t recovery = {.conn = conn, .error = error}, work = {.error = error};
+    txc_rm_status_t status = s_check_server (&recovery);
+    if (status == TXC_RM_OK)
+        status = my_connect (conn->rm, TXC_RM_WORK, &work.conn, error);
+    if (status == TXC_RM_OK)
+        status = s_check_work_account (&work);
+    my_disconnect (&work.conn);
+    if (status != TXC_RM_OK && error->code != TXC_ECONFIG)
+        return conn->lost ? TXC_RM_LOST : TXC_RM_RETRY;
+    findings_rights (findings, status == TXC_RM_OK ? NULL : error->text);
+    return TXC_RM_OK;
+}
+
+txc_rm_status_t my_examine_accounts (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error)
+{
+    txc_rm_t *rm = conn->rm;
+    s_checking_t recovery = {conn, findings, error};
+    txc_rm_status_t status = s_examine_account (rm, TXC_RM_WORK, findings, error);
+    if (status != TXC_RM_OK && error->code != TXC_ECONFIG)
+        return TXC_RM_RETRY;
+
+    /* A client can change the password of its account, which must not stop the other clients. */
+    for (uint32_t i = 0; i < rm->n_logins; i++) {
+        txc_rm_error_t own = {0};
+        status = s_examine_account (rm, TXC_RM_FIRST_KEY + i, findings, &own);
+        findings_key (findings, rm->logins[i].key, status == TXC_RM_OK ? NULL : own.text);
+        /* The server would end the session that holds the lock, if it were idle during many checks. */
+        if (my_run (conn, error, "DO 0") == MY_LOST)
+            return TXC_RM_LOST;
+    }
+    status = my_examine_jobs (conn, findings, error) == 0 ? s_examine_waits (&recovery) : TXC_RM_LOST;
+    return status == TXC_RM_OK ? s_examine_ending (&recovery) : status;
+}
+
+/* --- identify ----------------------------------------------------------------------------- */
+
+static int s_describe_server (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error)
+{
+    char has_log[8] = "";
+    uint64_t max_connections, n_agents;
+    int rc = my_count_agents (conn, &max_connections, &n_agents, error);
+    if (rc == 0)
+        rc = my_value (conn, "SELECT @@log_bin", has_log, sizeof has_log, error);
+    identity->connections = findings_connection_share (max_connections, n_agents);
+    identity->logs_prepares = strcmp (has_log, "1") == 0;
+    identity->lists_server = true;
+
+    /* With a binary log, MariaDB answers XA COMMIT ... ONE PHASE when InnoDB has only flushed the branch as
+     * prepared.  Unlike a plain COMMIT, its recovery after a crash does not complete that commit. */
+    identity->needs_prepare = conn->mariadb && identity->logs_prepares;
+    return rc;
+}
+
+txc_rm_status_t my_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error)
+{
+    MAGIC_CHECK (conn, MY_CONN_MAGIC);
+    s_checking_t checking = {.conn = conn, .error = error};
+    *identity = (txc_rm_identity_t){0};
+    /* A primary that becomes a replica keeps its sessions, and so the agent's locks. */
+    txc_rm_status_t status = s_check_settings (&checking);
+    if (status == TXC_RM_OK)
+        status = s_read_identity (&checking, &identity->database);
+    if (status == TXC_RM_OK)
+        status = my_status (conn, my_read_row_secret (conn, error), error);
+
+    /* The agent can end branches without this secret.  The check of the rights reports if it cannot be read.
+     */
+    if (status == TXC_RM_OK && my_read_secret (conn, error) == MY_LOST)
+        return TXC_RM_LOST;
+    shared_secret_tell (&conn->rm->secret, identity);
+    if (status != TXC_RM_OK)
+        return status == TXC_RM_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
+    memcpy (identity->schema, conn->schema, sizeof identity->schema);
+    identity->is_mariadb = conn->mariadb;
+    my_kill_method_t ending;
+    int rc = my_find_kill_method (conn, &ending, error);
+    identity->ends_sessions = ending.way != MY_ENDS_NEVER;
+    return my_status (conn, rc ? rc : s_describe_server (conn, identity, error), error);
+}

@@ -1,0 +1,121 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * jobs.c - reports the administrator's jobs that two-phase commit affects (doc/operations/dba.md).  txctl
+ * setup says the same beforehand.
+ *
+ * The tables come from InnoDB's own catalog.  It also shows those on which the account has no privilege, and
+ * reading it waits for no lock.
+ */
+#include "config.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "mysql/admin/admin.h"
+
+enum { S_TEXT_SIZE = 400 };
+
+/* InnoDB spells a name like that of a file.  Its codes for characters beyond ASCII are not computed here. */
+static void s_append_database (buffer_t *pattern, const char *name)
+{
+    for (; *name; name++) {
+        if ((unsigned char) *name > 127)
+            my_append (pattern, "%%");
+        else if (strchr ("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789", *name))
+            my_append (pattern, "%c", *name);
+        else if (*name == '_')
+            my_append (pattern, "|_");
+        else
+            my_append (pattern, "@%04x", (unsigned) *name);
+    }
+}
+
+/* Reports `wrong`, with the names of the database's tables whose index i and entry t meet the condition.
+ * Without the privilege PROCESS nothing is reported, which the check "lock_waits" explains. */
+static int s_judge_tables (txc_rm_conn_t *conn, const findings_t *findings, const char *condition,
+                           const char *fine, txc_rm_finding_t wrong, txc_rm_error_t *error)
+{
+    const char *catalog = conn->mariadb ? "information_schema.INNODB_SYS" : "information_schema.INNODB";
+    char text[S_TEXT_SIZE];
+    buffer_t sql = {0};
+    my_append (&sql,
+               "SELECT CONCAT('%s: ', GROUP_CONCAT(DISTINCT SUBSTRING_INDEX(t.NAME, '/', -1) SEPARATOR ', '))"
+               " FROM %s_TABLES t JOIN %s_INDEXES i USING (TABLE_ID) WHERE %s AND t.NAME LIKE '",
+               wrong.text, catalog, catalog, condition);
+    s_append_database (&sql, my_info (conn->my).database);
+    my_append (&sql, "/%%' ESCAPE '|'");
+    txc_rm_error_t cause;
+    int rc = my_value (conn, (const char *) sql.bytes, text, sizeof text, &cause);
+    free (sql.bytes);
+    wrong.text = text;
+    if (rc == 0)
+        findings_judge (findings, text[0] != '\0', fine, &wrong);
+    if (rc != MY_LOST)
+        return 0;
+    *error = cause;
+    return MY_LOST;
+}
+
+static const txc_rm_finding_t s_keyless = {
+    .check = "primary_keys",
+    .result = TXC_RM_RISK,
+    .text = "the binary log is on, and these tables have no primary key",
+    .consequence = "if branches write to them, a replica or a restore from this log can stop for good",
+    .remedy = "add the keys, or accept this check if no branch writes to these tables. Then check again: "
+              "txctl doctor"};
+
+static const txc_rm_finding_t s_schema_change = {
+    .check = "schema_change",
+    .result = TXC_RM_WARNING,
+    .text = "pt-online-schema-change or gh-ost is at work, or has left these tables",
+    .consequence =
+        "the new table can lack committed rows; with gh-ost it can also get rows that were rolled back",
+    .remedy = "stop the tool before it swaps the tables, unless it is pt-online-schema-change with txcoord's "
+              "--plugin (doc/operations/dba.md)"};
+
+static const txc_rm_finding_t s_online_tools = {
+    .check = "online_tools",
+    .result = TXC_RM_NOTE,
+    .text = "tools for online schema changes do not know of prepared branches",
+    .consequence = "pt-online-schema-change and gh-ost can lose rows while applications commit",
+    .remedy = "use ALTER TABLE, or pt-online-schema-change with txcoord's --plugin (doc/operations/dba.md)"};
+
+static const txc_rm_finding_t s_own_tables = {
+    .check = "own_tables",
+    .result = TXC_RM_NOTE,
+    .text = "txcoord keeps four tables txcoord_* in this database",
+    .consequence = "Alembic's autogenerate proposes to drop them, and a cleaner that empties them stops all "
+                   "transactions. For Flyway, the database is no longer empty",
+    .remedy = "exclude them from these tools, and run Flyway's first migration before the setup "
+              "(doc/operations/dba.md)"};
+
+static const txc_rm_finding_t s_seeding = {
+    .check = "seeding",
+    .result = TXC_RM_NOTE,
+    .text = "a dump lacks the branches that are prepared at its position in the binary log",
+    .consequence = "a replica that is seeded from a dump can stop with error 1397",
+    .remedy = "seed it from a physical backup (mariadb-backup; in MySQL: CLONE), or stop the applications "
+              "until the dump has begun (doc/operations/dba.md)"};
+
+int my_examine_jobs (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error)
+{
+    char has_log[8];
+    if (!my_info (conn->my).database)
+        return 0;
+    if (my_value (conn, "SELECT @@log_bin", has_log, sizeof has_log, error) == MY_LOST)
+        return MY_LOST;
+    findings_add (findings, &s_own_tables);
+    findings_restore (findings);
+    findings_judge (findings, strcmp (has_log, "1") == 0, "the binary log is off", &s_seeding);
+    findings_add (findings, &s_online_tools);
+    int rc = s_judge_tables (conn, findings, "t.NAME REGEXP '/_.+_(new|gho)(#|$)'",
+                             "no online schema change is running", s_schema_change, error);
+
+    /* InnoDB generates this index for a table that has no unique key without NULLs.  A sequence of MariaDB
+     * has it, too, but also has the flags of a table without transactions. */
+    return rc ? rc
+              : s_judge_tables (conn, findings,
+                                "@@log_bin AND i.NAME = 'GEN_CLUST_INDEX' AND t.FLAG & 0x3000 = 0",
+                                "the binary log is off, or each table has a primary key", s_keyless, error);
+}

@@ -1,0 +1,493 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * branch.c - start and execute.
+ */
+#include "config.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+
+#include "mysql/branch/branch.h"
+
+/* --- start --------------------------------------------------------------------------- */
+
+txc_rm_status_t my_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
+                          const txc_rm_branch_options_t *options, txc_rm_error_t *error)
+{
+    MAGIC_CHECK (conn, MY_CONN_MAGIC);
+    if (conn->lost)
+        return my_fail_lost (error);
+    if (conn->phase != MY_IDLE)
+        return my_fail (error, TXC_RM_ERROR, TXC_EPROTO, "the connection still has a branch");
+    if (conn->account == TXC_RM_RECOVERY)
+        return my_fail (error, TXC_RM_ERROR, TXC_EPROTO, "the recovery account must not run a branch");
+    my_sql_xid (xid->format_id, xid->gtrid, xid->bqual, conn->xid);
+    conn->key = xid->key;
+    conn->phase = MY_STARTED;
+    conn->isolation = options->isolation;
+    conn->wanted_lock_timeout_s = options->lock_timeout_ms / 1000 + (options->lock_timeout_ms % 1000 != 0);
+    conn->failed = conn->wrote = conn->opened_to_write = conn->wrote_untransactional = conn->state_seen =
+        conn->unreported = false;
+    return TXC_RM_OK;
+}
+
+/* --- the front: the statements that are sent before a statement of the application ----- */
+
+enum { S_FRONT_MAX = 5 };
+enum { S_WRONG_ARGUMENTS = 1210 }; /* ER_WRONG_ARGUMENTS */
+
+typedef struct s_front {
+    int n;
+    const char *sqls[S_FRONT_MAX];
+    my_steps_t begin;
+    const char *start; /* XA START; NULL: the branch has begun */
+    char savepoint[64];
+} s_front_t;
+
+static void s_front_init (s_front_t *front, const txc_rm_conn_t *conn, my_kind_t kind)
+{
+    front->n = front->begin.n = 0;
+    front->start = NULL;
+    if (conn->phase == MY_STARTED) {
+        if (!conn->reports)
+            front->sqls[front->n++] = MY_REPORTS_ON;
+        if (conn->isolates)
+            front->sqls[front->n++] = "SET SESSION innodb_snapshot_isolation=DEFAULT";
+        my_sql_start (&front->begin, conn->xid, conn->isolation);
+        for (int i = 0; i < front->begin.n; i++)
+            front->sqls[front->n++] = front->begin.sqls[i];
+        front->start = front->sqls[front->n - 1];
+    }
+    /* A procedure can end the branch and start another one with the same XID, and no answer of the server
+     * shows this.  A savepoint disappears with its transaction, so s_guard_check can detect the case. */
+    if (kind == MY_CALLS) {
+        snprintf (front->savepoint, sizeof front->savepoint, "SAVEPOINT %s", conn->guard);
+        front->sqls[front->n++] = front->savepoint;
+    }
+}
+
+/* Takes the answers to the front.  Returns 0, or the first failure, after which the branch can only be rolled
+ * back. */
+static int s_front_answer (txc_rm_conn_t *conn, const s_front_t *front, const int *rcs)
+{
+    int failed = 0;
+    for (int i = 0; i < front->n; i++) {
+        if (front->sqls[i] == front->start) {
+            conn->phase = rcs[i] == 0 ? MY_ACTIVE : MY_BROKEN;
+            conn->reports = true;
+            my_session_enter (conn, MY_SESSION_IN_USE);
+            conn->isolates &= failed != 0;
+            conn->dirty = false; /* the plugin itself has made all changes that were reported so far */
+        }
+        if (rcs[i] != 0 && failed == 0)
+            failed = rcs[i];
+    }
+    if (failed)
+        conn->failed = true;
+    return failed;
+}
+
+static int s_front_send (txc_rm_conn_t *conn, const s_front_t *front, txc_rm_error_t *error)
+{
+    for (int i = 0; i < front->n; i++)
+        if (my_send (conn, front->sqls[i], strlen (front->sqls[i]), error) != 0)
+            return MY_LOST;
+    return 0;
+}
+
+static int s_front_read (txc_rm_conn_t *conn, const s_front_t *front, txc_rm_error_t *error)
+{
+    int rcs[S_FRONT_MAX] = {0};
+    if (my_read_all (conn, front->n, front->sqls, rcs, error) != 0)
+        return MY_LOST;
+    return s_front_answer (conn, front, rcs);
+}
+
+static int s_front_run (txc_rm_conn_t *conn, const s_front_t *front, txc_rm_error_t *error)
+{
+    int rcs[S_FRONT_MAX] = {0};
+    if (front->n == 0)
+        return 0;
+    if (my_batch (conn, front->n, front->sqls, rcs, error) != 0)
+        return MY_LOST;
+    return s_front_answer (conn, front, rcs);
+}
+
+/* --- execute ------------------------------------------------------------------------------- */
+
+static my_outcome_t s_failed (int rc)
+{
+    return (my_outcome_t){.rc = rc};
+}
+
+/* Runs a statement without parameters as text, if possible in one round trip with the front. */
+static my_outcome_t s_execute_text (txc_rm_conn_t *conn, const s_front_t *front, const my_verdict_t *verdict,
+                                    const txc_rm_statement_t *statement, const txc_rm_sink_t *sink,
+                                    txc_rm_error_t *error)
+{
+    /* After a chain, the server would run whatever follows a semicolon as another statement. */
+    int rc = memchr (statement->sql, ';', statement->size) ? my_allow_chains (conn, false, error) : 0;
+    if (rc != 0)
+        return s_failed (rc);
+    /* A CALL waits for the answer to the front.  If the front failed, the procedure would run outside of the
+     * branch, where it could commit.  No other statement can commit, so the others share a round trip with
+     * the front. */
+    bool together = MY_PIPELINE && verdict->kind != MY_CALLS;
+    if (!together && (rc = s_front_run (conn, front, error)) != 0)
+        return s_failed (rc);
+    if (together && s_front_send (conn, front, error) != 0)
+        return s_failed (MY_LOST);
+    if (my_send (conn, statement->sql, statement->size, error) != 0)
+        return s_failed (MY_LOST);
+    if (together && (rc = s_front_read (conn, front, error)) == MY_LOST)
+        return s_failed (rc);
+    if (rc != 0) {
+        /* The front has failed, so the statement ran outside of the branch.  Discard the answer. */
+        txc_rm_error_t ignored;
+        return s_failed (my_read (conn, "", &ignored) == MY_LOST ? MY_LOST : rc);
+    }
+    return my_result_text (conn, verdict, sink, error);
+}
+
+static bool s_check_count (MYSQL_STMT *stmt, const txc_rm_statement_t *statement, txc_rm_error_t *error)
+{
+    unsigned long wanted = mysql_stmt_param_count (stmt);
+    if (wanted == (unsigned long) statement->n_params)
+        return true;
+    my_fail (error, TXC_RM_ERROR, TXC_EINVAL, "the statement needs %lu parameters, but got %d", wanted,
+             statement->n_params);
+    return false;
+}
+
+static my_outcome_t s_execute_prepared (txc_rm_conn_t *conn, const s_front_t *front,
+                                        const my_verdict_t *verdict, const txc_rm_statement_t *statement,
+                                        const txc_rm_sink_t *sink, txc_rm_error_t *error)
+{
+    int rc = s_front_run (conn, front, error);
+    MYSQL_STMT *stmt = rc == 0 ? my_cache_get (conn, statement, &rc, error) : NULL;
+    if (!stmt)
+        return s_failed (rc);
+    if (!s_check_count (stmt, statement, error))
+        return (my_outcome_t){.refused = true};
+    my_outcome_t outcome = my_result_prepared (conn, stmt, verdict, statement, sink, error);
+    if (outcome.rc != 0)
+        my_cache_drop (conn->cache, stmt);
+    return outcome;
+}
+
+/* Checks after a CALL that the procedure has not ended the branch.  Returns 0, the server's error number, or
+ * MY_LOST. */
+static int s_guard_check (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    int rc = my_run (conn, error, "RELEASE SAVEPOINT %s", conn->guard);
+    if (rc > 0)
+        my_fail (error, TXC_RM_ERROR, TXC_EREFUSED,
+                 "the procedure ended the branch: a procedure must not run XA statements; what it has "
+                 "committed stays committed");
+    return rc;
+}
+
+/* A write to a table without transactions cannot be rolled back.  The statement then fails with an
+ * explanation, so that the branch votes no. */
+static bool s_check_engines (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    if (!conn->wrote_untransactional)
+        return true;
+    my_fail (error, TXC_RM_ERROR, TXC_EBRANCH,
+             "the statement writes to a table without transactions (MyISAM, Aria, MEMORY), which cannot be "
+             "rolled back: run ALTER TABLE ... ENGINE=InnoDB");
+    error->native = 1196; /* ER_WARNING_NOT_COMPLETE_ROLLBACK */
+    return false;
+}
+
+/* txctl setup grants the tables and routines one by one, so the account lacks those that were made later.
+ * The server gives the same error for a name that does not exist. */
+static void s_explain_denial (const txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    txc_rm_error_t cause = *error;
+    snprintf (error->text, sizeof error->text, "%.160s; if it exists and is new, run txctl setup again%s",
+              cause.text, my_login (conn->rm, conn->account) ? " with --account" : "");
+}
+
+/* Updates the branch's state with the outcome of a statement. */
+static txc_rm_status_t s_settle (txc_rm_conn_t *conn, my_kind_t kind, const my_outcome_t *outcome,
+                                 txc_rm_error_t *error)
+{
+    if (conn->lost || outcome->rc == MY_LOST)
+        return TXC_RM_LOST;
+    if (kind != MY_READS && outcome->changed > 0)
+        conn->wrote = true;
+    if (kind == MY_WRITES && outcome->returned > 0)
+        conn->wrote = true;
+    conn->unreported |= outcome->rows;
+    conn->doubtful |= mysql_insert_id (conn->my) != 0;
+    if (outcome->rc == MY_TABLE_DENIED || outcome->rc == MY_ROUTINE_DENIED)
+        s_explain_denial (conn, error);
+    bool good = outcome->rc == 0 && !outcome->refused;
+    if (good && kind == MY_CALLS) {
+        int rc = s_guard_check (conn, error);
+        if (rc == MY_LOST)
+            return TXC_RM_LOST;
+        good = rc == 0;
+    }
+    if (good)
+        good = s_check_engines (conn, error);
+    if (good)
+        return TXC_RM_OK;
+    conn->failed = true;
+    /* A failed statement may have stopped before it changed the session.  So a clean session must not mark
+     * this branch's SQL texts as harmless. */
+    conn->n_texts = 0;
+    return TXC_RM_ERROR;
+}
+
+/* May a statement run in this branch now? */
+static txc_rm_status_t s_admit (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    if (conn->lost)
+        return my_fail_lost (error);
+    if (conn->failed)
+        return my_fail (error, TXC_RM_ERROR, TXC_EBRANCH,
+                        "an earlier statement failed: the branch can only be rolled back");
+    if (conn->phase != MY_STARTED && conn->phase != MY_ACTIVE && conn->phase != MY_SNAPSHOT)
+        return my_fail (error, TXC_RM_ERROR, TXC_EPROTO,
+                        "the connection has no branch in which the statement could run");
+    return TXC_RM_OK;
+}
+
+/* Before the first statement of a branch, sets the session up. */
+static txc_rm_status_t s_set_up (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    if (conn->phase != MY_STARTED)
+        return TXC_RM_OK;
+    my_session_renew (conn);
+    int rc = my_session_set (conn, false, conn->wanted_lock_timeout_s, error);
+    if (rc == 0)
+        return conn->lost ? my_fail_lost (error) : TXC_RM_OK;
+    conn->failed = true;
+    return rc == MY_LOST ? TXC_RM_LOST : TXC_RM_ERROR;
+}
+
+/* The arguments of execute, and how far it has come. */
+typedef struct s_work {
+    int n, n_done;
+    const txc_rm_statement_t *statements;
+    const txc_rm_sink_t *sinks;
+    bool prepares; /* the branch is still to be prepared after the last statement */
+    txc_rm_status_t vote;
+} s_work_t;
+
+static const txc_rm_sink_t *s_sink (const s_work_t *work)
+{
+    return work->sinks ? &work->sinks[work->n_done] : &my_no_sink;
+}
+
+/* A text with a semicolon can need my_allow_chains first, which would reset ROW_COUNT(). */
+static bool s_runs_as_text (const txc_rm_statement_t *statement)
+{
+    return statement->n_params == 0 && !(memchr (statement->sql, ';', statement->size) &&
+                                         my_contains (statement->sql, statement->size, "ROW_COUNT"));
+}
+
+static txc_rm_status_t s_run_alone (txc_rm_conn_t *conn, s_work_t *work, txc_rm_error_t *error)
+{
+    const txc_rm_statement_t *statement = &work->statements[work->n_done];
+    const txc_rm_sink_t *sink = s_sink (work);
+    my_verdict_t verdict = my_sql_filter (statement->sql, statement->size);
+    if (verdict.kind == MY_REFUSED)
+        return my_fail (error, TXC_RM_ERROR, TXC_EREFUSED, "refused: %s", verdict.why);
+    if (verdict.kind == MY_CALLS) /* a procedure can PREPARE another text under one of these names */
+        my_cache_forget_names (conn->cache);
+    my_session_note (conn, statement, verdict.kind);
+    s_front_t front;
+    s_front_init (&front, conn, verdict.kind);
+    my_outcome_t outcome = s_runs_as_text (statement)
+                               ? s_execute_text (conn, &front, &verdict, statement, sink, error)
+                               : s_execute_prepared (conn, &front, &verdict, statement, sink, error);
+    txc_rm_status_t status = s_settle (conn, verdict.kind, &outcome, error);
+    work->n_done += status == TXC_RM_OK;
+    return status;
+}
+
+static txc_rm_status_t s_run_in_snapshot (txc_rm_conn_t *conn, s_work_t *work, txc_rm_error_t *error)
+{
+    const txc_rm_statement_t *statement = &work->statements[work->n_done];
+    if (!my_fits_snapshot (statement->sql, statement->size))
+        return my_fail (error, TXC_RM_ERROR, TXC_EREFUSED,
+                        "refused: a snapshot runs only SELECT, WITH, VALUES, SHOW and EXPLAIN, without FOR "
+                        "SHARE, LOCK IN SHARE MODE and executable comments, and not on txcoord's own tables");
+    txc_rm_status_t status = s_run_alone (conn, work, error);
+    if (status != TXC_RM_OK || (my_info (conn->my).status & SERVER_STATUS_IN_TRANS))
+        return status;
+    work->n_done--;
+    conn->failed = true; /* the next statement would begin another snapshot */
+    return my_fail (error, TXC_RM_ERROR, TXC_EBRANCH,
+                    "the server has ended the snapshot: run the transaction again");
+}
+
+/* --- chains -------------------------------------------------------------------------------------- */
+
+/* True if the chain for the next n statements may also prepare the branch.  The server stops at its own
+ * errors, but only the plugin refuses a write to a table without transactions.  So each text must have
+ * succeeded before, and no earlier statement may have hidden the server's report.
+ *
+ * A table can still lose its transactions between two uses of a text.  If the answer is lost too, the branch
+ * stays prepared, like any branch whose answer is lost.  That is safe: the server has run every statement, so
+ * a commit would be complete, and no rollback could have undone that write. */
+static bool s_may_prepare (const txc_rm_conn_t *conn, const s_work_t *work, int n)
+{
+    bool may = work->prepares && work->n_done + n == work->n && !conn->unreported;
+    for (int i = work->n_done; may && i < work->n; i++)
+        may = my_session_knows (conn, &work->statements[i]);
+    return may;
+}
+
+static int s_read_front (txc_rm_conn_t *conn, my_chain_t *chain, const s_front_t *front,
+                         txc_rm_error_t *error)
+{
+    int rcs[S_FRONT_MAX] = {0}, rc = 0;
+    for (int i = 0; i < front->n; i++) {
+        if (rc == 0 && (rc = my_chain_read (conn, chain, front->sqls[i], error)) == 0)
+            my_note_state (conn);
+        rcs[i] = rc;
+    }
+    return rc == MY_LOST ? rc : s_front_answer (conn, front, rcs);
+}
+
+/* Reads the answers for the chain's statement i.  The report of a PREPARE is ignored, because it is the
+ * plugin's own change of the session. */
+static int s_read_chained (txc_rm_conn_t *conn, my_chain_t *chain, int i, txc_rm_error_t *error)
+{
+    int rc = chain->prepares[i] ? my_chain_read (conn, chain, "", error) : 0;
+    return rc ? rc : my_chain_read (conn, chain, "", error);
+}
+
+/* EXECUTE does not say that the number of values is wrong, so the text is prepared again to count them. */
+static void s_explain_arguments (txc_rm_conn_t *conn, const txc_rm_statement_t *statement,
+                                 txc_rm_error_t *error)
+{
+    txc_rm_error_t ignored;
+    int rc;
+    MYSQL_STMT *stmt = my_cache_get (conn, statement, &rc, &ignored);
+    if (stmt)
+        s_check_count (stmt, statement, error);
+}
+
+/* Reads the answers to the marker and the XA statements.  Their reports are ignored, because the server calls
+ * the marker unsafe to repeat, and that would make the plugin clean the session after every branch. */
+static int s_read_steps (txc_rm_conn_t *conn, my_chain_t *chain, const my_steps_t *steps,
+                         txc_rm_error_t *error)
+{
+    int rc = 0;
+    for (int i = 0; i < steps->n && rc == 0; i++)
+        rc = my_chain_read (conn, chain, steps->sqls[i], error);
+    return rc;
+}
+
+/* The plugin has refused statement i, but the server has gone on.  If the chain has steps, a table has lost
+ * its transactions since the text last ran, and the branch may be prepared: my_vote rolls it back. */
+static txc_rm_status_t s_skip_rest (txc_rm_conn_t *conn, my_chain_t *chain, int i, const my_steps_t *steps)
+{
+    txc_rm_error_t ignored;
+    int rc = 0;
+    ASSERT (conn->wrote_untransactional);
+    while (rc == 0 && ++i < chain->n)
+        rc = s_read_chained (conn, chain, i, &ignored);
+    if (rc == 0)
+        rc = s_read_steps (conn, chain, steps, &ignored);
+    if (steps->n > 0)
+        my_vote (conn, rc, &ignored);
+    return conn->lost ? TXC_RM_LOST : TXC_RM_ERROR;
+}
+
+static txc_rm_status_t s_read_statements (txc_rm_conn_t *conn, s_work_t *work, my_chain_t *chain,
+                                          const my_steps_t *steps, txc_rm_error_t *error)
+{
+    for (int i = 0; i < chain->n; i++, work->n_done++) {
+        const txc_rm_statement_t *statement = &work->statements[work->n_done];
+        int rc = s_read_chained (conn, chain, i, error);
+        if (rc == S_WRONG_ARGUMENTS)
+            s_explain_arguments (conn, statement, error);
+        my_outcome_t outcome = rc == 0 ? my_result_chained (conn, statement, s_sink (work)) : s_failed (rc);
+        txc_rm_status_t status = s_settle (conn, MY_WRITES, &outcome, error);
+        if (status != TXC_RM_OK)
+            return rc == 0 ? s_skip_rest (conn, chain, i, steps) : status;
+    }
+    return TXC_RM_OK;
+}
+
+/* Sends the chain, which has the front and the next statements, if possible with the prepare at its end. */
+static txc_rm_status_t s_run_chain (txc_rm_conn_t *conn, s_work_t *work, my_chain_t *chain,
+                                    const s_front_t *front, txc_rm_error_t *error)
+{
+    my_steps_t steps;
+    steps.n = 0;
+    if (s_may_prepare (conn, work, chain->n))
+        my_prepare_steps (conn, &steps);
+    for (int i = 0; i < steps.n; i++)
+        my_chain_add_own (chain, steps.sqls[i]);
+    for (int i = 0; i < chain->n; i++)
+        my_session_note (conn, &work->statements[work->n_done + i], MY_WRITES);
+
+    int rc = my_chain_send (conn, chain, error);
+    if (rc == 0)
+        rc = s_read_front (conn, chain, front, error);
+    if (rc != 0)
+        return s_settle (conn, MY_WRITES, &(my_outcome_t){.rc = rc}, error);
+    txc_rm_status_t status = s_read_statements (conn, work, chain, &steps, error);
+    if (status == TXC_RM_OK && steps.n > 0) {
+        work->prepares = false;
+        work->vote = my_vote (conn, s_read_steps (conn, chain, &steps, error), error);
+    }
+    return status;
+}
+
+/* Runs the next statement, or as many as fit into a chain. */
+static txc_rm_status_t s_run_next (txc_rm_conn_t *conn, s_work_t *work, txc_rm_error_t *error)
+{
+    if (conn->phase == MY_SNAPSHOT)
+        return s_run_in_snapshot (conn, work, error);
+    bool is_single = work->n == 1 && !s_may_prepare (conn, work, 1);
+    if (is_single) /* a chain would save no round trip */
+        return s_run_alone (conn, work, error);
+    my_chain_t chain = {0};
+    s_front_t front;
+    s_front_init (&front, conn, MY_WRITES);
+    for (int i = 0; i < front.n; i++)
+        my_chain_add_own (&chain, front.sqls[i]);
+    for (int i = work->n_done; i < work->n; i++)
+        if (!my_chain_add (conn, &chain, &work->statements[i]))
+            break;
+    txc_rm_status_t status =
+        chain.n > 0 ? s_run_chain (conn, work, &chain, &front, error) : s_run_alone (conn, work, error);
+    free (chain.sql.bytes);
+    return status;
+}
+
+txc_rm_status_t my_execute (txc_rm_conn_t *conn, int n, const txc_rm_statement_t *statements,
+                            const txc_rm_sink_t *sinks, int *n_done, txc_rm_status_t *prepare_status,
+                            txc_rm_error_t *error)
+{
+    MAGIC_CHECK (conn, MY_CONN_MAGIC);
+    s_work_t work = {.n = n,
+                     .statements = statements,
+                     .sinks = sinks,
+                     .prepares = prepare_status != NULL,
+                     .vote = TXC_RM_LOST}; /* the vote is unknown until the prepare has run */
+    txc_rm_status_t status = s_admit (conn, error);
+    if (status == TXC_RM_OK)
+        status = s_set_up (conn, error);
+    while (status == TXC_RM_OK && work.n_done < n)
+        status = s_run_next (conn, &work, error);
+    if (status == TXC_RM_OK && work.prepares)
+        work.vote = my_prepare (conn, NULL, error);
+    *n_done = work.n_done;
+    if (prepare_status)
+        *prepare_status = work.vote;
+    return status;
+}

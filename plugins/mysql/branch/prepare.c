@@ -1,0 +1,422 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * prepare.c - the vote, and the ends of a branch that is not prepared.
+ */
+#include "config.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+
+#include "mysql/branch/branch.h"
+
+enum { S_ROLLBACK_TRIES = 3 }; /* a cancel that comes late may hit one of them (1317) */
+
+/* The branch of this connection is over. */
+static void s_over (txc_rm_conn_t *conn)
+{
+    conn->phase = MY_IDLE;
+    my_session_over (conn);
+}
+
+/* --- rolling back -------------------------------------------------------------------- */
+
+/* Cleans up when the session's transaction is not the branch, or the server has refused XA ROLLBACK.  Returns
+ * true if it is certain that nothing of the branch remains.  If XA START had failed, the XID may belong to
+ * another session's branch, which is left alone. */
+static bool s_sweep (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    if (my_run (conn, error, "ROLLBACK") != 0)
+        return false;
+    if (conn->phase == MY_BROKEN || conn->phase == MY_SNAPSHOT)
+        return true;
+    /* With autocommit off the server does not look for branches outside of the session. */
+    if (my_run (conn, error, "SET SESSION autocommit=1") != 0)
+        return false;
+    conn->autocommit = true;
+    int rc = my_run (conn, error, "XA ROLLBACK %s", conn->xid);
+    return rc == 0 || rc == MY_XA_NOTA || rc == MY_XA_RBROLLBACK;
+}
+
+/* XA END and XA ROLLBACK in one round trip; XA END may fail (a deadlock has ended the branch already). */
+static bool s_end_and_roll_back (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    char end[MY_SQL_SIZE], rollback[MY_SQL_SIZE];
+    snprintf (end, sizeof end, "XA END %s", conn->xid);
+    snprintf (rollback, sizeof rollback, "XA ROLLBACK %s", conn->xid);
+    const char *sqls[] = {end, rollback};
+    int rcs[2];
+    if (my_session_end (conn, 2, sqls, rcs, error) != 0)
+        return false;
+    return rcs[1] == 0 || my_run (conn, error, "%s", rollback) == 0;
+}
+
+/* Rolls back whatever the connection has of its branch.  OK: it is rolled back for sure.  LOST. */
+static txc_rm_status_t s_roll_back (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    bool good = conn->phase == MY_STARTED;
+    for (int i = 0; i < S_ROLLBACK_TRIES && !good && !conn->lost; i++) {
+        good = conn->phase == MY_ACTIVE && s_end_and_roll_back (conn, error);
+        good = good || (!conn->lost && s_sweep (conn, error));
+    }
+    if (!good) {
+        conn->lost = true; /* closing the connection will roll the branch back */
+        return TXC_RM_LOST;
+    }
+    s_over (conn);
+    return TXC_RM_OK;
+}
+
+/* The vote is no: rolls back, and keeps the error that tells why. */
+static txc_rm_status_t s_vote_no (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    txc_rm_error_t ignored;
+    return s_roll_back (conn, error->code ? &ignored : error) == TXC_RM_OK ? TXC_RM_ROLLED_BACK : TXC_RM_LOST;
+}
+
+/* Votes no for a branch that has written to a table without transactions.  These writes stay despite the
+ * rollback. */
+static txc_rm_status_t s_vote_no_for_good (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    my_fail (error, TXC_RM_ERROR, TXC_EBRANCH, "the branch wrote to a table without transactions");
+    return s_vote_no (conn, error);
+}
+
+/* --- did it write? -------------------------------------------------------------------- */
+
+/* These two statements ask whether the branch has opened tables for writing.  A change of
+ * session_track_transaction_info makes the server report the transaction's state, including the writes of
+ * statements that returned rows.  The first statement also turns session_track_state_change off, so that it
+ * does not count as a change of the session; a pending report still arrives with its answer.  It fails (2 is
+ * not a valid value) if a function has already turned these reports off. */
+#define S_ASK_FIRST                                                                                          \
+    "SET SESSION session_track_state_change=IF(@@session_track_state_change, 0, 2),"                         \
+    " session_track_transaction_info='CHARACTERISTICS'"
+#define S_ASK_THEN "SET SESSION session_track_transaction_info='STATE'"
+
+static int s_ask_state (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    static const char *const sqls[] = {S_ASK_FIRST, S_ASK_THEN};
+    int rcs[2];
+    conn->reports = false;
+    if (my_batch (conn, 2, sqls, rcs, error) != 0)
+        return MY_LOST;
+    conn->dirty |= rcs[0] != 0;
+    return rcs[0] ? rcs[0] : rcs[1];
+}
+
+/* An answer with rows carries no report of the session's changes, so this asks for it.
+ * Otherwise it would mix with that of the marker (my_read), and the
+ * session would need a reset.  Returns 0, or MY_LOST. */
+static int s_catch_up (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    if (!conn->unreported)
+        return 0;
+    conn->doubtful = true; /* the server never reports the user variables and locks of such a statement */
+    int rc = s_ask_state (conn, error);
+    if (rc == 0) /* MySQL can answer without a report, and the question must not be asked twice */
+        conn->unreported = false;
+    return rc == MY_LOST ? MY_LOST : 0;
+}
+
+typedef enum s_change { S_CHANGED, S_UNCHANGED, S_CHANGE_LOST } s_change_t;
+
+/* Finds out whether the branch has written.  A count of zero changed rows is no proof, because triggers and
+ * functions can write too.  If the server does not say, the branch counts as changed. */
+static s_change_t s_change (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    if (conn->wrote || conn->opened_to_write)
+        return S_CHANGED;
+    int rc = s_ask_state (conn, error);
+    if (rc == MY_LOST)
+        return S_CHANGE_LOST;
+    return rc == 0 && conn->state_seen && !conn->opened_to_write && !conn->wrote_untransactional ? S_UNCHANGED
+                                                                                                 : S_CHANGED;
+}
+
+/* --- the marker ------------------------------------------------------------------------- */
+
+/* The statements that mark a branch and end it, as they are sent. */
+typedef struct s_ending {
+    my_steps_t steps;
+    char joined[MY_JOINED_SIZE];
+    int n;
+    const char *sqls[2];
+} s_ending_t;
+
+/* Begins the statements with the marker.  The database's identity only selects the procedure's error, and
+ * s_explain_mark replaces both errors. */
+static void s_add_mark (const txc_rm_conn_t *conn, my_steps_t *steps, bool one_phase)
+{
+    my_marking_t marking = {.schema = conn->schema,
+                            .lock = conn->lock,
+                            .key = conn->key,
+                            .session_key = shared_secret_session_key (&conn->rm->secret, &conn->key)};
+    my_sql_mark (steps, &marking, one_phase);
+}
+
+/* If rc is an error of the marker's statement, replaces error by a better one, and returns true. */
+static bool s_explain_mark (const txc_rm_conn_t *conn, int rc, txc_rm_error_t *error)
+{
+    if (rc == MY_NOT_SERVED || rc == MY_OTHER_DATABASE) {
+        my_fail (
+            error, TXC_RM_ERROR, TXC_ENOTREADY,
+            "the agent has lost its lock on the database while the branch ran: run the transaction again");
+        return true;
+    }
+    if (!my_sql_lacks_setup (rc))
+        return false;
+    my_status (conn, rc, error);
+    return true;
+}
+
+/* The server reports the marker as a statement that is not safe to repeat, which would make the plugin clean
+ * the session after every branch.  Returns true if such a report can only be the marker's, and so can be
+ * ignored. */
+static bool s_is_harmless (const txc_rm_conn_t *conn)
+{
+    return !conn->doubtful && !conn->unreported;
+}
+
+/* The server ends a branch as it is told, also after the marker has failed.  So in MariaDB all steps
+ * become one statement.  In MySQL the marker runs now, and only the XA statements are left to send.  Returns
+ * 0, the marker's error number, or MY_LOST. */
+static int s_arrange (txc_rm_conn_t *conn, s_ending_t *ending, txc_rm_error_t *error)
+{
+    const my_steps_t *steps = &ending->steps;
+    if (conn->mariadb) {
+        my_sql_join (steps, ending->joined);
+        ending->n = 1;
+        ending->sqls[0] = ending->joined;
+        return 0;
+    }
+    ending->n = 2;
+    ending->sqls[0] = steps->sqls[steps->n - 2];
+    ending->sqls[1] = steps->sqls[steps->n - 1];
+    return steps->n > 2 ? my_run (conn, error, "%s", steps->sqls[0]) : 0;
+}
+
+/* Rolls the branch back if it is still active, which shows that its marker has failed.  The usual reason is a
+ * backup that locks the server, and then XA ROLLBACK would wait too.  A reset of the session does not wait.
+ */
+static bool s_drop_if_active (txc_rm_conn_t *conn)
+{
+    txc_rm_error_t ignored;
+    if (my_run (conn, &ignored, "XA END %s", conn->xid) != 0 || !my_session_reset (conn))
+        return false;
+    conn->phase = MY_IDLE;
+    return true;
+}
+
+/* The vote is no, because the marker or a statement after it has failed. */
+static txc_rm_status_t s_give_up (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    return s_drop_if_active (conn) ? TXC_RM_ROLLED_BACK : s_vote_no (conn, error);
+}
+
+/* --- prepare ---------------------------------------------------------------------------- */
+
+void my_prepare_steps (const txc_rm_conn_t *conn, my_steps_t *steps)
+{
+    steps->n = 0;
+    s_add_mark (conn, steps, false);
+    my_sql_prepare (steps, conn->xid);
+}
+
+txc_rm_status_t my_vote (txc_rm_conn_t *conn, int rc, txc_rm_error_t *error)
+{
+    if (rc == MY_LOST)
+        return TXC_RM_LOST;
+    if (conn->wrote_untransactional)
+        return s_vote_no_for_good (conn, error);
+    if (rc != 0) {
+        s_explain_mark (conn, rc, error);
+        return s_give_up (conn, error);
+    }
+    conn->phase = MY_PREPARED;
+    return TXC_RM_OK;
+}
+
+/* If XA END fails, XA PREPARE fails too (1399), so they can share a round trip.  If a statement has returned
+ * rows, the server has not reported its tables yet.  Then the question about them goes first. */
+static txc_rm_status_t s_mark_and_prepare (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    s_ending_t ending;
+    const char *sqls[4];
+    int n = 0, rcs[4] = {0};
+    bool harmless = s_is_harmless (conn);
+    if (!conn->mariadb && s_catch_up (conn, error) == MY_LOST)
+        return TXC_RM_LOST;
+    bool asks = conn->unreported;
+    if (asks) {
+        conn->doubtful = true;
+        conn->reports = false;
+        sqls[n++] = S_ASK_FIRST;
+        sqls[n++] = S_ASK_THEN;
+    }
+    my_prepare_steps (conn, &ending.steps);
+    int rc = s_arrange (conn, &ending, error);
+    for (int i = 0; i < ending.n; i++)
+        sqls[n++] = ending.sqls[i];
+    if (rc == 0)
+        rc = my_batch (conn, n, sqls, rcs, error);
+    conn->dirty |= asks && rcs[0] != 0;
+    for (int i = 0; i < n && rc == 0; i++)
+        rc = rcs[i];
+    txc_rm_status_t vote = my_vote (conn, rc, error);
+    if (vote == TXC_RM_OK)
+        conn->doubtful &= !harmless;
+    return vote;
+}
+
+txc_rm_status_t my_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
+{
+    MAGIC_CHECK (conn, MY_CONN_MAGIC);
+    (void) xid; /* a connection has one branch */
+    if (conn->lost)
+        return my_fail_lost (error);
+    if (conn->phase == MY_PREPARED)
+        return TXC_RM_OK;
+    if (conn->phase == MY_IDLE)
+        return my_fail (error, TXC_RM_ROLLED_BACK, TXC_EBRANCH, "the branch is already rolled back");
+    if (conn->phase == MY_STARTED && !conn->failed)
+        return TXC_RM_READ_ONLY; /* the branch has run no statement */
+    *error = (txc_rm_error_t){0};
+    if (conn->failed) {
+        my_fail (error, TXC_RM_ERROR, TXC_EBRANCH, "a statement of the branch failed");
+        return s_vote_no (conn, error);
+    }
+    switch (s_change (conn, error)) {
+    case S_UNCHANGED:
+        return TXC_RM_READ_ONLY;
+    case S_CHANGE_LOST:
+        return TXC_RM_LOST;
+    case S_CHANGED:
+        break;
+    }
+    if (conn->wrote_untransactional)
+        return s_vote_no_for_good (conn, error);
+    return s_mark_and_prepare (conn, error);
+}
+
+/* --- the ends of a branch that is not prepared ---------------------------------------------- */
+
+/* Rolls the branch back by its XID after a failed commit.  Success proves that the branch had not committed.
+ * With `end`, XA END is repeated first.  There are several attempts, because a KILL can interrupt each of
+ * them. */
+static bool s_is_rolled_back (txc_rm_conn_t *conn, bool end)
+{
+    txc_rm_error_t ignored;
+    int rc = MY_XA_NOTA;
+    for (int i = 0; i < S_ROLLBACK_TRIES; i++) {
+        if (end && my_run (conn, &ignored, "XA END %s", conn->xid) == MY_LOST)
+            return false;
+        rc = my_run (conn, &ignored, "XA ROLLBACK %s", conn->xid);
+        if (rc == 0 || rc == MY_LOST || rc == MY_XA_NOTA)
+            break;
+    }
+    return rc == 0;
+}
+
+static void s_see_reason (void *arg, char **values, const unsigned long *sizes)
+{
+    bool *rolled_back = arg;
+    (void) sizes;
+    *rolled_back |= values[1] && atoi (values[1]) == MY_XA_RBROLLBACK;
+}
+
+/* The error of a killed commit says only that it was killed.  SHOW WARNINGS tells whether the server has also
+ * rolled the branch back. */
+static bool s_says_rolled_back (txc_rm_conn_t *conn)
+{
+    txc_rm_error_t ignored;
+    bool rolled_back = false;
+    return my_query (conn, "SHOW WARNINGS", "*TI", s_see_reason, &rolled_back, &ignored) == 0 && rolled_back;
+}
+
+/* Runs XA COMMIT ... ONE PHASE.  After an error, the branch counts as rolled back only if the server says so,
+ * or if the branch still exists and can be rolled back.  Otherwise the outcome is unknown. */
+static txc_rm_status_t s_commit_in_one (txc_rm_conn_t *conn, bool wrote, txc_rm_error_t *error)
+{
+    s_ending_t ending;
+    int rcs[2];
+    bool harmless = s_is_harmless (conn);
+    if (wrote && s_catch_up (conn, error) == MY_LOST)
+        return TXC_RM_LOST;
+    ending.steps.n = 0;
+    if (wrote)
+        s_add_mark (conn, &ending.steps, true);
+    my_sql_commit_one_phase (&ending.steps, conn->xid);
+    int rc = s_arrange (conn, &ending, error);
+    if (rc != 0) { /* the commit was not sent */
+        s_explain_mark (conn, rc, error);
+        return rc == MY_LOST ? TXC_RM_LOST : s_give_up (conn, error);
+    }
+    conn->doubtful &= !harmless;
+    if (my_session_end (conn, ending.n, ending.sqls, rcs, error) != 0)
+        return TXC_RM_LOST;
+    rc = rcs[ending.n - 1];
+    if (rc == 0) {
+        /* The commit has succeeded.  An error of XA END does not matter: a KILL can arrive after the work is
+         * done. */
+        s_over (conn);
+        return TXC_RM_OK;
+    }
+    if (s_explain_mark (conn, rc, error))
+        return s_give_up (conn, error);
+    /* A lock time-out also proves a rollback: a commit waits only for a global read lock, and does so before
+     * it changes anything. */
+    bool named = rc == MY_XA_RBROLLBACK || rc == MY_XA_RBTIMEOUT || rc == MY_XA_RBDEADLOCK ||
+                 rc == MY_LOCK_WAIT_TIMEOUT || s_says_rolled_back (conn);
+    if (named)
+        return s_give_up (conn, error);
+    if (s_drop_if_active (conn))
+        return TXC_RM_ROLLED_BACK;
+    if (s_is_rolled_back (conn, rcs[0] != 0)) {
+        s_over (conn);
+        return TXC_RM_ROLLED_BACK;
+    }
+    conn->lost = true; /* the branch may have committed, so the outcome is unknown */
+    return TXC_RM_LOST;
+}
+
+/* voted_read_only: prepare has already found that the branch wrote nothing. */
+static txc_rm_status_t s_commit (txc_rm_conn_t *conn, bool voted_read_only, txc_rm_error_t *error)
+{
+    if (conn->phase == MY_STARTED && !conn->failed) {
+        s_over (conn);
+        return TXC_RM_OK; /* the branch has run no statement */
+    }
+    if (conn->phase == MY_IDLE || conn->phase == MY_PREPARED)
+        return my_fail (error, TXC_RM_LOST, TXC_EPROTO,
+                        "the connection has no branch to commit in one phase");
+    *error = (txc_rm_error_t){0};
+    if (conn->failed) {
+        my_fail (error, TXC_RM_ERROR, TXC_EBRANCH, "a statement of the branch failed");
+        return s_vote_no (conn, error);
+    }
+    s_change_t change = voted_read_only ? S_UNCHANGED : s_change (conn, error);
+    if (change == S_CHANGE_LOST)
+        return TXC_RM_LOST;
+    return s_commit_in_one (conn, change == S_CHANGED, error);
+}
+
+txc_rm_status_t my_end (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_end_t how, txc_rm_error_t *error)
+{
+    MAGIC_CHECK (conn, MY_CONN_MAGIC);
+    (void) xid; /* a connection has one branch */
+    if (conn->lost)
+        return my_fail_lost (error);
+    if (how == TXC_RM_END_ONE_PHASE)
+        return s_commit (conn, false, error);
+    if (how == TXC_RM_END_READ_ONLY) { /* such a branch wrote nothing, so a rollback is as good as a commit */
+        txc_rm_status_t status = s_commit (conn, true, error);
+        return status == TXC_RM_ROLLED_BACK ? TXC_RM_OK : status;
+    }
+    if (conn->phase == MY_IDLE)
+        return TXC_RM_OK;
+    ASSERT (conn->phase != MY_PREPARED);
+    return s_roll_back (conn, error);
+}

@@ -1,0 +1,444 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * connection.h - the state of a resource manager and of a connection, and the running of statements.
+ *
+ *     config.c      the values of its section in txagent.cfg
+ *     conn.c        connect, ping, cancel and cut off
+ *     session.c     cleans the session after each branch
+ *     deadline.c    a time limit for a connection's first statements, and for a ping
+ *     query.c       statements of our own, pipelined; errors
+ *     stmt.c        prepared statements, cached by text
+ *     sql_filter.c  refuses SQL that would end a branch by mistake
+ *     lock.c        the locks that let only one agent serve a database
+ *     kill.c        ends the session of another account
+ *     param.c       parameters of a statement
+ *
+ * All calls of the client library block, so the agent gives each connection a thread.
+ *
+ * A branch runs with autocommit off.  XA START and the first statement are sent together.  If XA START fails,
+ * the statement has run in an ordinary transaction.  The plugin rolls this back, so nothing is committed.
+ * Where MariaDB can save a round trip, the statements are a chain, which can reach from XA START to XA
+ * PREPARE.
+ */
+#ifndef MYSQL_CONNECTION_H
+#define MYSQL_CONNECTION_H
+
+#include <pthread.h>
+#include <semaphore.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <mysql.h>
+
+#include "base/bounds.h"
+#include "base/buffer.h"
+#include "shared/secret.h"
+#include "shared/shape.h"
+#include "dialect/my_info.h"
+#include "dialect/my_sql.h"
+#include "dialect/my_tls.h"
+#include "shared/waiting.h"
+#include <txcoord/txc_rm.h>
+
+/* MariaDB's client sends a statement while the answers to earlier ones are still to come; MySQL's own does
+ * not. */
+#ifndef MY_PIPELINE
+#ifdef MARIADB_PACKAGE_VERSION
+#define MY_PIPELINE 1
+#else
+#define MY_PIPELINE 0
+#endif
+#endif
+
+/* MySQL 8 dropped my_bool. */
+#if defined(MARIADB_PACKAGE_VERSION) || MYSQL_VERSION_ID < 80000
+typedef my_bool my_bool_t;
+#else
+typedef bool my_bool_t;
+#endif
+
+#define MY_RM_MAGIC   0x74786d31u
+#define MY_CONN_MAGIC 0x74786d32u
+
+enum {
+    MY_SQL_SIZE = MY_XID_SIZE + 64,
+    MY_GUARD_SIZE = 24,
+    MY_LOCK_NAME_SIZE = 65,
+    MY_LOCK_TIMEOUT_UNSET = 0,
+    MY_TEXTS_MAX = 256,
+    MY_NEW_TEXTS_MAX = 16
+};
+
+/* The server's error numbers that are told apart; mysqld_error.h differs between the two families. */
+enum {
+    MY_ACCESS_DENIED = 1045,
+    MY_NO_SUCH_THREAD = 1094,
+    MY_KILL_DENIED = 1095,
+    MY_TABLE_DENIED = 1142,
+    MY_LOCK_WAIT_TIMEOUT = 1205,
+    MY_DEADLOCK = 1213,
+    MY_ROUTINE_DENIED = 1370,
+    MY_XA_NOTA = 1397,
+    MY_XA_OUTSIDE = 1400,
+    MY_XA_RMERR = 1401,
+    MY_XA_RBROLLBACK = 1402,
+    MY_XA_RBTIMEOUT = 1613,
+    MY_XA_RBDEADLOCK = 1614,
+    MY_TLS_REQUIRED = 3159,
+    MY_LOCK_NOWAIT = 3572 /* MySQL */
+};
+
+#define MY_REPORTS_ON "SET SESSION session_track_state_change=1"
+
+/* Answers of a statement of our own: 0, the server's error number, or this. */
+enum { MY_LOST = -1 };
+
+struct txc_rm {
+    uint32_t magic;
+    char name[RM_NAME_MAX + 1];
+    char *host, *socket, *user, *password_file, *database; /* NULL: the client library's own */
+    char *recovery_user, *recovery_password_file;
+    const txc_rm_login_t *logins; /* the accounts of keys; borrowed */
+    uint32_t n_logins;
+    char *kill_procedure; /* ends the session of another account; NULL: there is none */
+    char *default_file, *default_group;
+    char *ssl_ca, *ssl_cert, *ssl_key;
+    my_tls_t tls;
+    uint32_t port;
+    uint32_t connect_timeout_ms, read_timeout_ms, fence_timeout_ms, takeover_ms;
+    uint32_t statement_cache;
+
+    bool is_administrator; /* `setup` has opened it, so `user` is not an account of the agent */
+    const char *password;  /* of this administrator; borrowed */
+
+    shared_secret_t secret;     /* for the proofs of markers */
+    shared_secret_t row_secret; /* for the proofs of the participants' rows */
+
+    pthread_mutex_t lock;
+    txc_rm_conn_t *conns; /* the open connections; protected by lock */
+};
+
+typedef enum my_phase {
+    MY_IDLE,    /* no branch */
+    MY_STARTED, /* XA START goes out with the first statement */
+    MY_ACTIVE,
+    MY_SNAPSHOT, /* an ordinary transaction that only reads */
+    MY_PREPARED, /* attached to this connection until it ends */
+    MY_BROKEN    /* XA START failed: only the session is to be cleaned */
+} my_phase_t;
+
+/* Each branch takes its session once through these states.  Only my_session_enter changes the state. */
+typedef enum my_session_state {
+    MY_SESSION_READY,    /* nothing of an earlier branch is left */
+    MY_SESSION_IN_USE,   /* the current branch has run a statement */
+    MY_SESSION_CLEANING, /* the branch has ended; the query that cleans up was sent, and its answer is unread
+                          */
+    MY_SESSION_LEFT      /* the branch has ended, and no answer is unread; my_session_renew is due */
+} my_session_state_t;
+
+typedef enum my_kind {
+    MY_REFUSED,
+    MY_READS,    /* only a stored function in it could write */
+    MY_WRITES,   /* changes rows, and may return them */
+    MY_CONTROLS, /* all else: savepoints, session state, temporary tables, ANALYZE */
+    MY_CALLS     /* runs a stored procedure, which may try to end the branch */
+} my_kind_t;
+
+typedef struct my_cache my_cache_t;
+
+/* The stamps that the markers in the table can have, as far as one connection knows (live.c). */
+typedef struct my_live {
+    uint64_t floor;         /* all stamps from here on; 0: nothing is known */
+    buffer_t below;         /* and these, as uint64_t */
+    uint64_t next_floor;    /* a stamp that was drawn at the beginning of `rounds` */
+    uint32_t rounds;        /* calls of my_live_advance since then that were about a second apart, or more */
+    uint64_t round_ms;      /* when the last of them was */
+    txc_rm_cursor_t cursor; /* that was read last */
+} my_live_t;
+
+struct txc_rm_conn {
+    uint32_t magic;
+    txc_rm_t *rm;
+    txc_rm_conn_t *next; /* in rm->conns */
+    txc_rm_account_t account;
+    MYSQL *my;
+    int wire; /* a descriptor of the socket that stays open until disconnect, for cut_off in any thread */
+    /* The server's id of the session; constant, because cancel reads it from other threads. */
+    unsigned long session;
+    uint64_t server_start; /* when the server was started, by its own clock: numbers repeat after a restart */
+    bool mariadb;          /* else MySQL */
+    char schema[SCHEMA_MAX + 1]; /* the database with the procedures; its name needs no quotes */
+    my_live_t live;
+    bool detaches;     /* XA PREPARE detaches the branch from the session (MySQL's xa_detach_on_prepare) */
+    bool lost;         /* the connection is unusable */
+    bool is_bloated;   /* see txc_rm_connection_t */
+    bool takes_chains; /* the server accepts several statements in one request */
+    char guard[MY_GUARD_SIZE]; /* name of the savepoint around a CALL */
+
+    /* the locks; see lock.c */
+    char scope[MY_LOCK_NAME_SIZE]; /* the name of the lock that keeps other agents away */
+    char tag[MY_LOCK_NAME_SIZE];   /* the name of the lock that shows this session to the next agent */
+    uint64_t lock;                 /* the number of the agent's lock, from ping or check */
+
+    /* the session */
+    my_session_state_t session_state;
+    bool autocommit;
+    uint32_t lock_timeout_s; /* as set; MY_LOCK_TIMEOUT_UNSET: the server's own */
+    bool reports;            /* the server reports changes of the session's state */
+    bool isolates;           /* a snapshot has set innodb_snapshot_isolation */
+    bool dirty;              /* a branch has changed the session, so the session must be reset */
+
+    /* Digests of the SQL texts that have left the session clean, and of this branch's new texts. */
+    uint64_t harmless[MY_TEXTS_MAX];
+    uint64_t texts[MY_NEW_TEXTS_MAX];
+    uint32_t n_texts, trusted; /* trusted: branches since S_CLEAN last ran */
+    bool doubtful;             /* the branch ran something that is not known to be harmless */
+    my_cache_t *cache;
+
+    /* the branch */
+    my_phase_t phase;
+    char xid[MY_XID_SIZE];
+    txc_rm_key_t key;
+    int isolation;
+    uint32_t wanted_lock_timeout_s;
+    bool failed;                /* a statement has failed, so the branch votes no */
+    bool wrote;                 /* the server reported changed rows */
+    bool opened_to_write;       /* the server reported a table opened for writing */
+    bool wrote_untransactional; /* the server reported a write to a table that cannot roll back */
+    bool state_seen; /* the server has reported the transaction's state, so the last two are valid */
+    bool unreported; /* a statement has returned rows since then; such answers carry no report */
+};
+
+/* --- deadline.c ------------------------------------------------------- */
+
+/* Ends a connection whose statements, which wait for no lock, take longer than connect_timeout. */
+typedef struct my_deadline {
+    txc_rm_conn_t *conn;
+    pthread_t thread;
+    sem_t done; /* posted when the statements have returned */
+    bool has_passed;
+} my_deadline_t;
+
+/* Returns false, with error, if the system gives no thread.  Otherwise the caller must call my_deadline_end.
+ */
+bool my_deadline_begin (my_deadline_t *self, txc_rm_conn_t *conn, txc_rm_error_t *error);
+/* Returns false, with error, if the deadline has passed.  The connection is then lost. */
+bool my_deadline_end (my_deadline_t *self, txc_rm_error_t *error);
+
+/* --- query.c ---------------------------------------------------------- */
+
+/* Fills error; code may be one of TXC_E*.  Returns status, so that a failure is one line. */
+txc_rm_status_t my_fail (txc_rm_error_t *error, txc_rm_status_t status, int code, const char *format, ...)
+    __attribute__ ((format (printf, 4, 5)));
+txc_rm_status_t my_fail_lost (txc_rm_error_t *error);
+
+/* Returns the status of an operation of the recovery account whose statements have answered rc: OK, LOST, or
+ * RETRY.  If something of txctl setup is missing, error gets TXC_ECONFIG and says so. */
+txc_rm_status_t my_status (const txc_rm_conn_t *conn, int rc, txc_rm_error_t *error);
+
+/* The same for statements that wait for no row.  A lock time-out is then BLOCKED. */
+txc_rm_status_t my_status_of_table (const txc_rm_conn_t *conn, int rc, txc_rm_error_t *error);
+
+/* Fills error from the client library's last error, and notes a lost connection.  context names the failed
+ * action.  Returns the server's error number, or MY_LOST. */
+int my_take_error (txc_rm_conn_t *conn, unsigned int number, const char *sqlstate, const char *text,
+                   const char *context, txc_rm_error_t *error);
+int my_error (txc_rm_conn_t *conn, const char *context, txc_rm_error_t *error);
+
+/* Sends a statement without waiting; its answer is read by my_read, or by the result code.  0 or
+ * MY_LOST. */
+int my_send (txc_rm_conn_t *conn, const char *sql, size_t size, txc_rm_error_t *error);
+/* Reads the answer to the oldest statement that was sent, rows and all.  0, an error number, MY_LOST. */
+int my_read (txc_rm_conn_t *conn, const char *context, txc_rm_error_t *error);
+/* The same, of several: see my_batch. */
+int my_read_all (txc_rm_conn_t *conn, int n, const char *const *sqls, int *rcs, txc_rm_error_t *error);
+/* Sends a statement and reads its answer. */
+int my_run (txc_rm_conn_t *conn, txc_rm_error_t *error, const char *format, ...)
+    __attribute__ ((format (printf, 3, 4)));
+
+/* Runs several, in one round trip if the client library can.  rcs[i] is what the i-th answered; one that was
+ * not sent because an earlier one failed repeats that number.  error is the first failure's.  MY_LOST if
+ * the connection was lost, else 0. */
+int my_batch (txc_rm_conn_t *conn, int n, const char *const *sqls, int *rcs, txc_rm_error_t *error);
+
+/* The same; ahead: another one behind them, sqls[n], is sent along, and its answer left to be read. */
+int my_batch_ahead (txc_rm_conn_t *conn, int n, bool ahead, const char *const *sqls, int *rcs,
+                    txc_rm_error_t *error);
+
+typedef void (my_row_fn) (void *arg, char **values, const unsigned long *sizes);
+/* Hands each of these stored rows to row, if the result has this shape (shared/shape.h).  0, MY_LOST. */
+int my_take_rows (txc_rm_conn_t *conn, MYSQL_RES *rows, const char *shape, my_row_fn *row, void *arg,
+                  txc_rm_error_t *error);
+/* Runs a query, and passes its result to my_take_rows.  0, an error number, MY_LOST. */
+int my_query (txc_rm_conn_t *conn, const char *sql, const char *shape, my_row_fn *row, void *arg,
+              txc_rm_error_t *error);
+/* The same with a format. */
+int my_queryf (txc_rm_conn_t *conn, const char *shape, my_row_fn *row, void *arg, txc_rm_error_t *error,
+               const char *format, ...) __attribute__ ((format (printf, 6, 7)));
+/* Adds to a statement that is being built.  sql->bytes is always a string; the caller frees it. */
+void my_append (buffer_t *sql, const char *format, ...) __attribute__ ((format (printf, 2, 3)));
+/* The same for a text of any length, and for bytes as X'...'. */
+void my_append_text (buffer_t *sql, const char *text);
+void my_append_hex (buffer_t *sql, const char *bytes, size_t size);
+/* The first column of the first row; "" for NULL or no row. */
+int my_value (txc_rm_conn_t *conn, const char *sql, char *value, size_t size, txc_rm_error_t *error);
+
+/* Takes in what the server reported about the transaction along with an answer. */
+void my_note_state (txc_rm_conn_t *conn);
+
+/* Registers the calling thread with the client library.  Call this before any other use of the library. */
+void my_thread_begin (void);
+
+/* Returns the login of a key's account, or NULL for the agent's two accounts. */
+const txc_rm_login_t *my_login (const txc_rm_t *rm, txc_rm_account_t account);
+
+/* Changes the state of the session.  Reads the unread answer first, if the state was MY_SESSION_CLEANING. */
+void my_session_enter (txc_rm_conn_t *conn, my_session_state_t state);
+
+/* --- config.c ----------------------------------------------------------- */
+
+txc_rm_status_t my_open (const char *name, txc_rm_config_fn *config, void *arg, txc_rm_t **rm_p,
+                         txc_rm_error_t *error);
+void my_close (txc_rm_t **rm_p);
+txc_rm_status_t my_set_logins (txc_rm_t *rm, uint32_t n, const txc_rm_login_t *logins, txc_rm_error_t *error);
+
+/* --- conn.c ----------------------------------------------------------- */
+
+txc_rm_status_t my_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_t **conn,
+                            txc_rm_error_t *error);
+void my_disconnect (txc_rm_conn_t **conn_p);
+txc_rm_status_t my_ping (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *error);
+void my_cancel (txc_rm_conn_t *conn);
+void my_cut_off (txc_rm_conn_t *conn, txc_rm_cut_t when);
+bool my_is_alive (const txc_rm_conn_t *conn);
+bool my_is_bloated (const txc_rm_conn_t *conn);
+/* Returns the version as one number: 101119 for 10.11.19. */
+unsigned long my_server_version (const txc_rm_conn_t *conn);
+
+/* True if this session of conn's server belongs to a connection of conn's resource manager. */
+bool my_is_own_session (const txc_rm_conn_t *conn, unsigned long session);
+
+/* --- session.c ---------------------------------------------------------- */
+
+/* Gives a new or a reset session the settings for branches.  0, an error number, or MY_LOST. */
+int my_session_begin (txc_rm_conn_t *conn, txc_rm_error_t *error);
+/* Sets autocommit and the lock time-out where they differ from what the session has.  0, number, MY_LOST.
+ */
+int my_session_set (txc_rm_conn_t *conn, bool autocommit, uint32_t lock_timeout_s, txc_rm_error_t *error);
+/* Runs the statements that end a branch, the last of which tells whether it did, and has the server clean up
+ * behind them.  As my_batch. */
+int my_session_end (txc_rm_conn_t *conn, int n, const char *const *sqls, int *rcs, txc_rm_error_t *error);
+/* True if this text has run on the connection before, has succeeded, and has left the session clean. */
+bool my_session_knows (const txc_rm_conn_t *conn, const txc_rm_statement_t *statement);
+/* A statement is about to run: may it leave something? */
+void my_session_note (txc_rm_conn_t *conn, const txc_rm_statement_t *statement, my_kind_t kind);
+/* Behind a branch that ended in another way. */
+void my_session_over (txc_rm_conn_t *conn);
+/* Resets the session, which rolls back a branch that is not prepared.  False: the connection is lost. */
+bool my_session_reset (txc_rm_conn_t *conn);
+/* Before the session is used again: makes it as new. */
+void my_session_renew (txc_rm_conn_t *conn);
+
+/* --- sql_filter.c ---------------------------------------------------------- */
+
+typedef struct my_verdict {
+    my_kind_t kind;
+    const char *why; /* refused: static text */
+    bool updates;    /* the statement is an UPDATE, or begins with WITH and so can be one */
+    bool is_query;   /* the statement is a SELECT, SHOW or similar */
+} my_verdict_t;
+
+/* Classifies a statement by the text alone.  A statement of an unknown kind is refused. */
+my_verdict_t my_sql_filter (const char *sql, size_t size);
+/* True for a query that locks no rows.  Other statements could end a snapshot, or read newer rows. */
+bool my_fits_snapshot (const char *sql, size_t size);
+/* True if the word is anywhere in the text, in any case, also as a part of another word. */
+bool my_contains (const char *text, size_t size, const char *word);
+
+/* --- stmt.c ------------------------------------------------------------ */
+
+my_cache_t *my_cache_new (uint32_t capacity);
+/* Closes every statement. */
+void my_cache_clear (my_cache_t *self);
+void my_cache_destroy (my_cache_t **self_p);
+/* The statement prepared from this text, from the cache or fresh; NULL if the server refused it (*rc, error).
+ * It belongs to the cache. */
+MYSQL_STMT *my_cache_get (txc_rm_conn_t *conn, const txc_rm_statement_t *statement, int *rc,
+                          txc_rm_error_t *error);
+/* Gives up a statement that failed. */
+void my_cache_drop (my_cache_t *self, MYSQL_STMT *stmt);
+/* Returns the number in the name by which a chain executes this text.  *is_new: the chain must PREPARE it. */
+int my_cache_name (my_cache_t *self, const char *sql, size_t size, bool *is_new);
+/* Call this if the server may have other texts under these names. */
+void my_cache_forget_names (my_cache_t *self);
+
+/* --- param.c ------------------------------------------------------------ */
+
+/* Holds a parameter's converted value, for a MYSQL_BIND that cannot point to the parameter's text. */
+typedef union my_value {
+    long long integer;
+    double real;
+    signed char boolean;
+    MYSQL_TIME time;
+} my_value_t;
+
+/* Makes bind, which is zeroed, the parameter with the index i; both value and param must last until the
+ * statement was sent.  May ask the server.  0, a number, MY_LOST. */
+int my_bind_param (txc_rm_conn_t *conn, int i, const txc_rm_param_t *param, MYSQL_BIND *bind,
+                   my_value_t *value, txc_rm_error_t *error);
+/* Returns the type with which the server gets the parameter: an integer beyond 64 bits is a TXC_DECIMAL. */
+txc_type_t my_bound_type (const txc_rm_param_t *param);
+/* Appends a literal that gives EXECUTE ... USING the same type and value.  False if there is none, or if the
+ * parameter is wrong. */
+bool my_print_param (buffer_t *sql, const txc_rm_param_t *param);
+
+/* --- lock.c --------------------------------------------------------------- */
+
+/* The sessions that hold the lock of an agent, in any database of the server. */
+#define MY_AGENTS "information_schema.PROCESSLIST WHERE IS_USED_LOCK(CONCAT('txcoord.agent.', ID)) = ID"
+
+/* Reads the server's max_connections, and how many agents it has.  Returns 0, an error number, or MY_LOST. */
+int my_count_agents (txc_rm_conn_t *conn, uint64_t *max_connections, uint64_t *n_agents,
+                     txc_rm_error_t *error);
+
+/* Sets conn->scope and conn->tag.  database: the name of the session's default database. */
+void my_name_locks (txc_rm_conn_t *conn, const char *database);
+
+/* Takes the agent's locks, for as long as conn lives: OK, ERROR (TXC_ELOCKED: another agent has them), RETRY,
+ * LOST. */
+txc_rm_status_t my_lock (txc_rm_conn_t *conn, const char *instance, uint64_t lock, txc_rm_error_t *error);
+
+/* Tags the session, and tests that the agent's lock is held: OK, ERROR, LOST. */
+txc_rm_status_t my_test_lock (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *error);
+
+txc_rm_status_t my_evict (txc_rm_conn_t *conn, txc_rm_error_t *error);
+
+/* --- kill.c ---------------------------------------------------------------- */
+
+/* A longer idle limit does not count as a way to end a session. */
+enum { MY_IDLE_LIMIT_MAX_S = 600 };
+
+/* How the session of a stopped application ends. */
+typedef struct my_kill_method {
+    enum { MY_ENDS_BY_KILL, MY_ENDS_BY_PROCEDURE, MY_ENDS_BY_IDLE_LIMIT, MY_ENDS_NEVER } way;
+    uint32_t idle_s; /* the server's idle limit; only for the last two ways */
+} my_kill_method_t;
+
+/* These three return 0, an error number, or MY_LOST. */
+int my_find_kill_method (txc_rm_conn_t *conn, my_kill_method_t *ending, txc_rm_error_t *error);
+/* Reads after how many seconds the server ends a session that is idle in a branch. */
+int my_read_idle_limit (txc_rm_conn_t *conn, uint32_t *idle_s, txc_rm_error_t *error);
+/* An account sees a procedure only if it has a privilege for it.  name must pass my_is_procedure_name. */
+int my_sees_procedure (txc_rm_conn_t *conn, const char *name, bool *sees, txc_rm_error_t *error);
+
+/* True if name is DATABASE.PROCEDURE, and needs no quotes. */
+bool my_is_procedure_name (const char *name);
+/* A my_row_fn for SHOW GRANTS.  Sets the bool at arg if the row has a privilege to end the sessions of other
+ * accounts. */
+void my_kill_grant_row (void *arg, char **values, const unsigned long *sizes);
+
+/* Ends a session, and waits until it is gone: OK, RETRY, LOST.  ABSENT: there was no such session. */
+txc_rm_status_t my_kill (txc_rm_conn_t *conn, unsigned long session, txc_rm_error_t *error);
+
+#endif

@@ -1,0 +1,188 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* session.c - the settings of a session, and its cleaning after each branch. */
+#include "config.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "base/id.h"
+#include "base/mem.h"
+
+#include "mysql/connection/connection.h"
+
+enum { S_ENDS_MAX = 2, S_CLEAN_SIZE = 384, S_TRUSTED_MAX = 64 };
+
+/* Sets up a session for branches.  The server's idle time-outs are turned off, because they would end a
+ * branch that waits for the coordinator.  max_delayed_threads=0 makes INSERT DELAYED an ordinary insert;
+ * otherwise another thread would write rows that no rollback removes.  SPACE(0) is the empty string even with
+ * the sql_mode EMPTY_STRING_IS_NULL. */
+int my_session_begin (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    const char *sqls[] = {"SET NAMES utf8mb4",
+                          conn->mariadb
+                              ? "SET SESSION autocommit=1, completion_type=0, wait_timeout=31536000, "
+                                "session_track_transaction_info='STATE', session_track_state_change=1, "
+                                "session_track_system_variables=SPACE(0), max_delayed_threads=0, "
+                                "idle_transaction_timeout=0, "
+                                "idle_readonly_transaction_timeout=0, idle_write_transaction_timeout=0"
+                              : "SET SESSION autocommit=1, completion_type=0, wait_timeout=31536000, "
+                                "session_track_transaction_info='STATE', session_track_state_change=1"};
+    int rcs[2];
+    conn->autocommit = true;
+    conn->isolates = false;
+    conn->lock_timeout_s = MY_LOCK_TIMEOUT_UNSET;
+    if (my_batch (conn, 2, sqls, rcs, error) != 0)
+        return MY_LOST;
+    conn->reports = true;
+    conn->dirty = false;
+    my_session_enter (conn, MY_SESSION_READY);
+    return rcs[0] ? rcs[0] : rcs[1];
+}
+
+int my_session_set (txc_rm_conn_t *conn, bool autocommit, uint32_t lock_timeout_s, txc_rm_error_t *error)
+{
+    ASSERT (conn->phase == MY_IDLE || conn->phase == MY_STARTED);
+    if (conn->autocommit == autocommit && conn->lock_timeout_s == lock_timeout_s)
+        return 0;
+    /* SET autocommit=1 would commit an open transaction.  None should be open here, but roll back to be
+     * sure. */
+    if (my_info (conn->my).status & SERVER_STATUS_IN_TRANS) {
+        int rc = my_run (conn, error, "ROLLBACK");
+        if (rc != 0)
+            return rc;
+    }
+    char timeout[16] = "DEFAULT";
+    if (lock_timeout_s != MY_LOCK_TIMEOUT_UNSET)
+        snprintf (timeout, sizeof timeout, "%" PRIu32, lock_timeout_s);
+    bool dirty = conn->dirty;
+    int rc =
+        my_run (conn, error, "SET SESSION autocommit=%d, innodb_lock_wait_timeout=%s, lock_wait_timeout=%s",
+                autocommit, timeout, timeout);
+    conn->dirty = dirty; /* that was our own change */
+    if (rc == 0) {
+        conn->autocommit = autocommit;
+        conn->lock_timeout_s = lock_timeout_s;
+    }
+    return rc;
+}
+
+/* Functions, triggers and procedures can change a session in ways that the SQL text does not show.  The
+ * server reports changes of system variables, temporary tables, prepared statements and the role.  It does
+ * not report named locks (GET_LOCK), LAST_INSERT_ID or user variables.  This query releases the locks and
+ * clears LAST_INSERT_ID.  It fails, with EXP out of range, if there were locks, if there are user variables,
+ * or if the reports were turned off.  The session's tag is also a lock, so the query takes it again. */
+#define S_CLEAN                                                                                              \
+    "SELECT LAST_INSERT_ID(0), EXP(1000 * (ABS(RELEASE_ALL_LOCKS() - GET_LOCK('%s', 0)) + COUNT(*)%s%s"
+#define S_REPORTS " + 1 - @@session_track_state_change"
+#define S_MARIADB ")) FROM information_schema.USER_VARIABLES"
+#define S_MYSQL                                                                                              \
+    " + 1 - @@performance_schema)) FROM performance_schema.user_variables_by_thread WHERE THREAD_ID = "      \
+    "PS_CURRENT_THREAD_ID()"
+
+static const char *s_clean (const txc_rm_conn_t *conn, char sql[S_CLEAN_SIZE])
+{
+    int size = snprintf (sql, S_CLEAN_SIZE, S_CLEAN, conn->tag, conn->reports ? S_REPORTS : "",
+                         conn->mariadb ? S_MARIADB : S_MYSQL);
+    ASSERT (size < S_CLEAN_SIZE);
+    return sql;
+}
+
+/* True if S_CLEAN must run after this branch.  S_CLEAN costs as much as a statement of the branch, so it is
+ * skipped if all statements have left the session clean before.  It still runs for every S_TRUSTED_MAX-th
+ * branch, because the functions and triggers behind a statement can change. */
+static bool s_is_doubtful (txc_rm_conn_t *conn)
+{
+    if (conn->doubtful || conn->unreported || ++conn->trusted == S_TRUSTED_MAX) {
+        conn->trusted = 0;
+        return true;
+    }
+    return false;
+}
+
+bool my_session_knows (const txc_rm_conn_t *conn, const txc_rm_statement_t *statement)
+{
+    uint64_t text = digest64 (0, statement->sql, statement->size);
+    return conn->harmless[text % MY_TEXTS_MAX] == text;
+}
+
+void my_session_note (txc_rm_conn_t *conn, const txc_rm_statement_t *statement, my_kind_t kind)
+{
+    uint64_t text = digest64 (0, statement->sql, statement->size);
+    bool sets = kind == MY_CALLS || memchr (statement->sql, '@', statement->size) != NULL;
+    if (!sets && conn->harmless[text % MY_TEXTS_MAX] == text)
+        return;
+    conn->doubtful = true;
+    for (uint32_t i = 0; i < conn->n_texts; i++)
+        if (conn->texts[i] == text)
+            return;
+    if (!sets && conn->n_texts < MY_NEW_TEXTS_MAX)
+        conn->texts[conn->n_texts++] = text;
+}
+
+int my_session_end (txc_rm_conn_t *conn, int n, const char *const *sqls, int *rcs, txc_rm_error_t *error)
+{
+    const char *all[S_ENDS_MAX + 1];
+    ASSERT (n > 0 && n <= S_ENDS_MAX);
+    memcpy (all, sqls, (size_t) n * sizeof *all);
+    char clean[S_CLEAN_SIZE];
+    bool asked = MY_PIPELINE && s_is_doubtful (conn);
+    all[n] = asked ? s_clean (conn, clean) : NULL;
+    if (my_batch_ahead (conn, n, asked, all, rcs, error) != 0)
+        return MY_LOST;
+    my_session_enter (conn, asked ? MY_SESSION_CLEANING : MY_SESSION_LEFT);
+    if (rcs[n - 1] != 0) {
+        /* The branch has not ended, so the server has refused S_CLEAN too.  That does not make the session
+         * dirty. */
+        bool dirty = conn->dirty;
+        my_session_enter (conn, MY_SESSION_IN_USE);
+        conn->dirty = dirty;
+    }
+    return conn->lost ? MY_LOST : 0;
+}
+
+void my_session_over (txc_rm_conn_t *conn)
+{
+    txc_rm_error_t error;
+    char sql[S_CLEAN_SIZE];
+    if (conn->session_state != MY_SESSION_IN_USE || conn->lost)
+        return;
+    s_clean (conn, sql);
+    bool is_sent = MY_PIPELINE && my_send (conn, sql, strlen (sql), &error) == 0;
+    my_session_enter (conn, is_sent ? MY_SESSION_CLEANING : MY_SESSION_LEFT);
+}
+
+bool my_session_reset (txc_rm_conn_t *conn)
+{
+    txc_rm_error_t error;
+    conn->n_texts = 0;
+    conn->doubtful = false;
+    my_cache_clear (conn->cache); /* the reset drops them at the server */
+    /* The reset sets character_set_database to the server's default.  Selecting the database again corrects
+     * this. */
+    const char *selected = my_info (conn->my).database;
+    char *database = selected ? mem_strdup (selected) : NULL;
+    bool good = mysql_reset_connection (conn->my) == 0;
+    if (good && database)
+        good = mysql_select_db (conn->my, database) == 0;
+    if (good)
+        good = my_session_begin (conn, &error) == 0;
+    if (good)
+        good = my_run (conn, &error, "DO GET_LOCK('%s', 0)", conn->tag) == 0;
+    free (database);
+    conn->lost |= !good;
+    return good;
+}
+
+void my_session_renew (txc_rm_conn_t *conn)
+{
+    if (conn->session_state == MY_SESSION_READY || conn->session_state == MY_SESSION_IN_USE)
+        return;
+    my_session_enter (conn, MY_SESSION_READY);
+    conn->n_texts = 0;
+    conn->doubtful = false;
+    if ((conn->dirty || !MY_PIPELINE) && !conn->lost)
+        my_session_reset (conn);
+}

@@ -1,0 +1,366 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sql_filter.c - the screen, which refuses SQL that a branch must not run.
+ *
+ * The screen guards against mistakes, such as a COMMIT in a branch.  It is not
+ * a security boundary: a stored procedure gets around it, and the server may
+ * read a text differently.  Only the privileges of the database's account limit
+ * a client.  The screen needs linear time and constant memory, however deep or
+ * long a statement is.
+ *
+ * The first words tell the kind of a statement, because the server never takes a
+ * client's text as several statements.  A list has the first words that may run.  All others are
+ * refused: XA, BEGIN, COMMIT, LOCK, DDL, compound statements, KILL, USE, HANDLER,
+ * LOAD DATA, PREPARE and EXECUTE, and any statement that a later server adds.
+ *
+ * The words are read as the server reads them: plain comments count as space.
+ * The server's version decides whether an executable comment (slash, star, exclamation mark) runs.  So such a
+ * comment is refused among the deciding words, and so is a byte that cannot begin a word (a byte order mark,
+ * NUL).
+ */
+#include "config.h"
+
+#include <string.h>
+#include <strings.h>
+
+#include "mysql/connection/connection.h"
+
+/* --- tokens ----------------------------------------------------------------------- */
+
+typedef struct s_token {
+    char type; /* 'w': a word; 0: the end; '?': ambiguous text, which is refused; else the character */
+    const char *text;
+    size_t size;
+} s_token_t;
+
+typedef struct s_scan {
+    const char *at, *end;
+} s_scan_t;
+
+static bool s_is_space (char c)
+{
+    return c == ' ' || (c >= '\t' && c <= '\r');
+}
+
+static bool s_is_word (char c)
+{
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_' ||
+           c == '$' || (unsigned char) c >= 0x80;
+}
+
+static bool s_begins (const s_scan_t *scan, const char *text)
+{
+    size_t size = strlen (text);
+    return (size_t) (scan->end - scan->at) >= size && memcmp (scan->at, text, size) == 0;
+}
+
+/* Two dashes open a comment only in front of white space or at the end. */
+static bool s_at_dash_comment (const s_scan_t *scan)
+{
+    return s_begins (scan, "--") &&
+           (scan->at + 2 == scan->end || s_is_space (scan->at[2]) || (scan->at[2] > 0 && scan->at[2] < ' '));
+}
+
+/* Skips space and plain comments.  False at an executable or unfinished comment. */
+static bool s_skip (s_scan_t *scan)
+{
+    while (scan->at < scan->end) {
+        if (s_is_space (*scan->at)) {
+            scan->at++;
+        } else if (*scan->at == '#' || s_at_dash_comment (scan)) {
+            while (scan->at < scan->end && *scan->at != '\n')
+                scan->at++;
+        } else if (s_begins (scan, "/*")) {
+            if (s_begins (scan, "/*!") || s_begins (scan, "/*M!"))
+                return false;
+            const char *close = memmem (scan->at + 2, (size_t) (scan->end - scan->at) - 2, "*/", 2);
+            if (!close)
+                return false;
+            scan->at = close + 2;
+        } else {
+            return true;
+        }
+    }
+    return true;
+}
+
+/* Steps over a quoted text; scan is at its quote.  False if it does not end.  Backslashes escape, as
+ * they do without NO_BACKSLASH_ESCAPES. */
+static bool s_skip_quoted (s_scan_t *scan)
+{
+    char quote = *scan->at++;
+    while (scan->at < scan->end) {
+        if (*scan->at == '\\' && quote != '`' && scan->at + 1 < scan->end)
+            scan->at++;
+        else if (*scan->at == quote) {
+            scan->at++;
+            return true;
+        }
+        scan->at++;
+    }
+    return false;
+}
+
+static s_token_t s_next (s_scan_t *scan)
+{
+    s_token_t token = {'?', scan->at, 0};
+    if (!s_skip (scan))
+        return token;
+    token.text = scan->at;
+    if (scan->at == scan->end) {
+        token.type = '\0';
+        return token;
+    }
+    char c = *scan->at;
+    if (s_is_word (c)) {
+        token.type = 'w';
+        while (scan->at < scan->end && s_is_word (*scan->at))
+            scan->at++;
+    } else if (c == '\'' || c == '"' || c == '`') {
+        token.type = s_skip_quoted (scan) ? c : '?';
+    } else {
+        token.type = c > ' ' ? c : '?';
+        scan->at++;
+    }
+    token.size = (size_t) (scan->at - token.text);
+    return token;
+}
+
+static bool s_is (const s_token_t *token, const char *word)
+{
+    return token->type == 'w' && strlen (word) == token->size &&
+           strncasecmp (token->text, word, token->size) == 0;
+}
+
+static bool s_is_one_of (const s_token_t *token, const char *const *words)
+{
+    while (*words)
+        if (s_is (token, *words++))
+            return true;
+    return false;
+}
+
+bool my_contains (const char *text, size_t size, const char *word)
+{
+    size_t length = strlen (word);
+    for (size_t i = 0; i + length <= size; i++)
+        if ((text[i] | 0x20) == (*word | 0x20) && strncasecmp (text + i, word, length) == 0)
+            return true;
+    return false;
+}
+
+/* --- verdicts --------------------------------------------------------------------------- */
+
+static const char s_why_unknown[] =
+    "a branch cannot run this kind of statement: no statements that begin or end a transaction, and no DDL, "
+    "LOCK, USE, LOAD, PREPARE, EXECUTE, KILL or compound statements";
+static const char s_why_comment[] =
+    "the statement begins with an executable or unfinished comment, or with a byte that is not SQL";
+static const char s_why_set[] =
+    "a branch cannot SET autocommit, a global or replication variable, a password, a role, the transaction's "
+    "properties, or a variable that the agent needs";
+static const char s_why_rollback[] =
+    "ROLLBACK without TO SAVEPOINT would end the branch: roll the global transaction back";
+static const char s_why_own_table[] =
+    "only the agent may use txcoord_branch, txcoord_participant, txcoord_swept and txcoord_database: "
+    "if the name is only a part of a value, pass this value as a parameter";
+static const char s_why_set_statement[] = "each value of SET STATEMENT must be a word, a variable, a string "
+                                          "without backslashes, or decimal numbers with "
+                                          "+ - * /, and a space must stand before FOR";
+static const char s_why_temporary[] = "a branch can create and drop only temporary tables";
+
+static my_verdict_t s_refuse (const s_token_t *token, const char *why)
+{
+    return (my_verdict_t){.kind = MY_REFUSED, .why = token->type == '?' ? s_why_comment : why};
+}
+
+static my_verdict_t s_allow (my_kind_t kind)
+{
+    return (my_verdict_t){.kind = kind};
+}
+
+static bool s_is_arithmetic (const s_token_t *token)
+{
+    if (token->type != 'w')
+        return token->type != '\0' && strchr (".+-*/", token->type);
+    for (size_t i = 0; i < token->size; i++)
+        if (token->text[i] < '0' || token->text[i] > '9')
+            return false;
+    return true;
+}
+
+/* Steps over a value of SET STATEMENT, and returns the token after it.  Only simple values pass, because FOR
+ * can be a part of an expression, and because the server splits 9e0FOR into a number and a keyword. */
+static s_token_t s_after_value (s_scan_t *scan)
+{
+    s_token_t token = s_next (scan);
+    if (s_is_arithmetic (&token)) {
+        while (s_is_arithmetic (&token))
+            token = s_next (scan);
+        return token;
+    }
+    while (token.type == '@')
+        token = s_next (scan);
+    bool is_word = token.type == 'w' && (*token.text < '0' || *token.text > '9');
+    bool is_string = (token.type == '\'' || token.type == '"') && !memchr (token.text, '\\', token.size);
+    return is_word || is_string ? s_next (scan) : token;
+}
+
+/* Steps over "variable = value, ... FOR".  Returns false if the text has another form. */
+static bool s_skip_statement_variables (s_scan_t *scan)
+{
+    s_token_t token;
+    do {
+        s_next (scan);
+        if (s_next (scan).type != '=')
+            return false;
+        token = s_after_value (scan);
+    } while (token.type == ',');
+    return s_is (&token, "FOR");
+}
+
+/* Variables whose change would let the branch end, escape the binary log or blind us.  They are looked for in
+ * the whole text, as parts of words, so that no spelling (@@session., quoted names, several assignments)
+ * hides one. */
+static const char *const s_forbidden_variables[] = {
+    "autocommit", "global",        "persist",      "session_track", "completion_type", "sql_log_bin",
+    "gtid_",      "pseudo_",       "wsrep",        "skip_repl",     "server_id",       "binlog_",
+    "xa_detach",  "character_set", "max_prepared", "proxy_",        "resource group",  "delayed",
+    NULL};
+
+/* No assignment of a SET may begin with one of these words, not even a later one: SET @a = 1, NAMES
+ * latin1. */
+static const char *const s_barred[] = {"PASSWORD", "ROLE",      "DEFAULT", "TRANSACTION", "GLOBAL", "PERSIST",
+                                       "NAMES",    "CHARACTER", "CHARSET", "CHAR",        NULL};
+
+static bool s_has_forbidden_variable (s_scan_t scan)
+{
+    for (const char *const *name = s_forbidden_variables; *name; name++)
+        if (my_contains (scan.at, (size_t) (scan.end - scan.at), *name))
+            return true;
+    return false;
+}
+
+static my_verdict_t s_assignments (s_scan_t scan)
+{
+    int parentheses = 0;
+    bool begins = true;
+    for (s_token_t token = s_next (&scan); token.type != '\0'; token = s_next (&scan)) {
+        if (token.type == '?' || (begins && s_is_one_of (&token, s_barred)))
+            return s_refuse (&token, s_why_set);
+        parentheses += token.type == '(' ? 1 : token.type == ')' ? -1 : 0;
+        begins = token.type == ',' && parentheses == 0;
+    }
+    return s_allow (MY_CONTROLS);
+}
+
+/* ROLLBACK [WORK] TO [SAVEPOINT] name */
+static my_verdict_t s_rollback (s_scan_t scan)
+{
+    s_token_t token = s_next (&scan);
+    if (s_is (&token, "WORK"))
+        token = s_next (&scan);
+    return s_is (&token, "TO") ? s_allow (MY_CONTROLS) : s_refuse (&token, s_why_rollback);
+}
+
+/* CREATE [OR REPLACE] TEMPORARY, DROP TEMPORARY: no implicit commit goes with these. */
+static my_verdict_t s_create_or_drop (s_scan_t scan)
+{
+    s_token_t token = s_next (&scan);
+    if (s_is (&token, "OR")) {
+        token = s_next (&scan);
+        if (!s_is (&token, "REPLACE"))
+            return s_refuse (&token, s_why_temporary);
+        token = s_next (&scan);
+    }
+    return s_is (&token, "TEMPORARY") ? s_allow (MY_CONTROLS) : s_refuse (&token, s_why_temporary);
+}
+
+/* ANALYZE runs the statement behind it and reports; ANALYZE TABLE commits. */
+static my_verdict_t s_analyze (s_scan_t scan)
+{
+    static const char *const tables[] = {"TABLE", "TABLES", "LOCAL", "NO_WRITE_TO_BINLOG", NULL};
+    s_token_t token = s_next (&scan);
+    if (token.type != 'w' || s_is_one_of (&token, tables))
+        return s_refuse (&token, s_why_unknown);
+    return s_allow (MY_CONTROLS);
+}
+
+/* Judges a statement other than SET. */
+static my_verdict_t s_screen (s_scan_t scan)
+{
+    static const char *const reads[] = {"SELECT",   "WITH", "VALUES", "SHOW", "EXPLAIN",
+                                        "DESCRIBE", "DESC", "HELP",   NULL};
+    static const char *const writes[] = {"INSERT", "UPDATE", "DELETE", "REPLACE", NULL};
+    s_token_t token = s_next (&scan);
+    while (token.type == '(')
+        token = s_next (&scan);
+    if (s_is_one_of (&token, reads))
+        return (my_verdict_t){.kind = MY_READS, .updates = s_is (&token, "WITH"), .is_query = true};
+    if (s_is_one_of (&token, writes))
+        return (my_verdict_t){.kind = MY_WRITES, .updates = s_is (&token, "UPDATE")};
+    if (s_is (&token, "CALL"))
+        return s_allow (MY_CALLS);
+    if (s_is (&token, "DO"))
+        return s_allow (MY_READS);
+    if (s_is (&token, "SAVEPOINT") || s_is (&token, "RELEASE"))
+        return s_allow (MY_CONTROLS);
+    if (s_is (&token, "ROLLBACK"))
+        return s_rollback (scan);
+    if (s_is (&token, "CREATE") || s_is (&token, "DROP"))
+        return s_create_or_drop (scan);
+    if (s_is (&token, "ANALYZE"))
+        return s_analyze (scan);
+    return s_refuse (&token, s_why_unknown);
+}
+
+static my_verdict_t s_set (s_scan_t scan)
+{
+    if (s_has_forbidden_variable (scan))
+        return (my_verdict_t){.kind = MY_REFUSED, .why = s_why_set};
+    s_scan_t rest = scan;
+    s_token_t token = s_next (&rest);
+    if (!s_is (&token, "STATEMENT"))
+        return s_assignments (scan);
+    return s_skip_statement_variables (&rest)
+               ? s_screen (rest)
+               : (my_verdict_t){.kind = MY_REFUSED, .why = s_why_set_statement};
+}
+
+/* An account with privileges on the whole database could empty these tables by mistake, for example in a loop
+ * over all tables. */
+static bool s_names_own_table (const char *sql, size_t size)
+{
+    if (!my_contains (sql, size, "txcoord_"))
+        return false;
+    return my_contains (sql, size, "txcoord_branch") || my_contains (sql, size, "txcoord_swept") ||
+           my_contains (sql, size, "txcoord_database") || my_contains (sql, size, "txcoord_participant");
+}
+
+my_verdict_t my_sql_filter (const char *sql, size_t size)
+{
+    if (s_names_own_table (sql, size))
+        return (my_verdict_t){.kind = MY_REFUSED, .why = s_why_own_table};
+    s_scan_t scan = {sql, sql + size}, rest = scan;
+    s_token_t token;
+    while ((token = s_next (&rest)).type == ';')
+        scan = rest;
+    return s_is (&token, "SET") ? s_set (rest) : s_screen (scan);
+}
+
+/* The server itself refuses FOR UPDATE in a transaction that only reads.  Ambiguous text could hide a clause.
+ * A parameter has the same type of token, but hides nothing. */
+bool my_fits_snapshot (const char *sql, size_t size)
+{
+    s_scan_t scan = {sql, sql + size};
+    s_token_t previous = {0}, token = s_next (&scan);
+    for (; token.type != '\0'; previous = token, token = s_next (&scan)) {
+        if (token.type == '?' && (token.size != 1 || *token.text != '?'))
+            return false;
+        if (s_is (&previous, "FOR") && s_is (&token, "SHARE"))
+            return false;
+        if (s_is (&previous, "LOCK") && s_is (&token, "IN"))
+            return false;
+    }
+    return my_sql_filter (sql, size).is_query;
+}

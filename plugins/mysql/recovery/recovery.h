@@ -1,0 +1,121 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * recovery.h - prepared branches and their markers, from any connection.
+ *
+ *     finish.c        the ends of a prepared branch
+ *     recover.c       lists prepared branches, and ends the sessions of agents
+ *     markers.c       settles branches by their markers, lists and sweeps markers
+ *     live.c          finds the markers that exist, without reading the deleted ones
+ *     participants.c  the rows of three-phase commits
+ *     proof.c         tells the markers of the agent's branches from forged ones
+ *     sessions.c      the sessions of applications, and lock waits
+ */
+#ifndef MYSQL_RECOVERY_H
+#define MYSQL_RECOVERY_H
+
+#include "mysql/connection/connection.h"
+
+/* --- finish.c ------------------------------------------------------------- */
+
+txc_rm_status_t my_finish (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool commit, txc_rm_error_t *error);
+
+/* --- recover.c ------------------------------------------------------------- */
+
+/* Calls found for each branch that XA RECOVER lists, also on a read-only server: OK, RETRY, LOST. */
+txc_rm_status_t my_xa_recover (txc_rm_conn_t *conn, txc_rm_found_fn *found, void *arg, txc_rm_error_t *error);
+
+/* Tells whether the branch is prepared: OK, ABSENT, RETRY, LOST. */
+txc_rm_status_t my_is_listed (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
+
+txc_rm_status_t my_list_prepared (txc_rm_conn_t *conn, txc_rm_found_fn *found, void *arg,
+                                  txc_rm_error_t *error);
+txc_rm_status_t my_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, txc_rm_error_t *error);
+
+/* Ends the sessions of other agents for this resource manager, as far as conn's account sees them: OK, RETRY,
+ * LOST. */
+txc_rm_status_t my_end_other_agents (txc_rm_conn_t *conn, txc_rm_error_t *error);
+
+/* --- markers.c --------------------------------------------------------------- */
+
+/* The tables of txcoord, as a list in SQL. */
+#define MY_TABLES "('txcoord_branch', 'txcoord_swept', 'txcoord_participant', 'txcoord_database')"
+
+/* The condition for one marker, and its arguments. */
+#define MY_KEY_IS   "rm = %" PRId64 " AND session = %" PRId64 " AND n = %" PRId64 " AND token = %" PRId64
+#define MY_KEY(key) (int64_t) (key)->rm, (int64_t) (key)->session, (int64_t) (key)->n, (int64_t) (key)->token
+
+/* Reads a key from the columns session, n, token and mode. */
+txc_rm_key_t my_key_of_row (uint64_t rm, char **values);
+
+txc_rm_status_t my_settle (txc_rm_conn_t *conn, const txc_rm_key_t *key, bool refuse, txc_rm_error_t *error);
+txc_rm_status_t my_list_markers (txc_rm_conn_t *conn, uint64_t rm, txc_rm_cursor_t *cursor, uint32_t max,
+                                 txc_rm_marker_fn *found, void *arg, txc_rm_error_t *error);
+txc_rm_status_t my_sweep (txc_rm_conn_t *conn, uint64_t rm, const txc_rm_cursor_t *from,
+                          const txc_rm_cursor_t *to, uint32_t n, const txc_rm_marker_t *markers,
+                          txc_rm_error_t *error);
+
+/* Runs a statement that was built with my_append, and frees it.  mysql_affected_rows then has its count.
+ * what: names the statement in an error. */
+int my_run_built (txc_rm_conn_t *conn, buffer_t *sql, const char *what, txc_rm_error_t *error);
+
+/* Rolls a transaction of the plugin itself back, if status says that it has failed.  Returns status, or LOST.
+ */
+txc_rm_status_t my_end_own (txc_rm_conn_t *conn, txc_rm_status_t status);
+
+/* --- live.c --------------------------------------------------------------------- */
+
+/* Appends "FROM txcoord_branch WHERE ...", with a condition that all markers of this rm (txc_rm_key_t) meet.
+ */
+void my_live_append (const txc_rm_conn_t *conn, buffer_t *sql, uint64_t rm);
+
+/* Narrows that condition from time to time.  Call this before each use.  0, an error number, or MY_LOST. */
+int my_live_advance (txc_rm_conn_t *conn, txc_rm_error_t *error);
+
+/* Call this with each cursor that was read. */
+void my_live_take_cursor (txc_rm_conn_t *conn, const txc_rm_cursor_t *cursor);
+
+/* As my_query, but the query also sees the rows of open and prepared transactions. */
+int my_query_uncommitted (txc_rm_conn_t *conn, const char *sql, const char *shape, my_row_fn *row, void *arg,
+                          txc_rm_error_t *error);
+
+/* --- participants.c ------------------------------------------------------------- */
+
+txc_rm_status_t my_read_participants (txc_rm_conn_t *conn, txc_rm_participant_fn *found, void *arg,
+                                      txc_rm_error_t *error);
+txc_rm_status_t my_write_participants (txc_rm_conn_t *conn, uint32_t n, const txc_rm_change_t *changes,
+                                       txc_rm_error_t *error);
+
+/* --- proof.c -------------------------------------------------------------------- */
+
+/* Returns the proof for a participant's row in this state.  Any thread. */
+uint64_t my_participant_proof (const txc_rm_t *rm, const txc_rm_participant_t *row,
+                               const txc_rm_participant_state_t *state);
+
+/* These read rm->row_secret and rm->secret, with the recovery account.  They return 0, an error number, or
+ * MY_LOST. */
+int my_read_row_secret (txc_rm_conn_t *conn, txc_rm_error_t *error);
+int my_read_secret (txc_rm_conn_t *conn, txc_rm_error_t *error);
+
+/* --- sessions.c ----------------------------------------------------------------- */
+
+/* Finds the session that has inserted this marker, committed or not.  *holder is 0 if there is no such
+ * marker, or if it was inserted on another server or before a restart.  Returns 0, an error number, or
+ * MY_LOST. */
+int my_find_holder (txc_rm_conn_t *conn, const txc_rm_key_t *key, unsigned long *holder,
+                    txc_rm_error_t *error);
+
+/* Lists the sessions, with their numbers in the first column.  information_schema.PROCESSLIST costs MariaDB
+ * nine times as much, because each query of it creates a temporary table on disk. */
+#define MY_LIST_SESSIONS  "SHOW PROCESSLIST"
+#define MY_SESSIONS_SHAPE "*iTTTTTTT"
+enum { MY_SESSION_SECONDS = 5, MY_SESSION_STATE, MY_SESSION_STATEMENT }; /* further columns */
+
+uint64_t my_session (const txc_rm_conn_t *conn);
+txc_rm_status_t my_list_sessions (txc_rm_conn_t *conn, uint64_t rm, txc_rm_session_fn *found, void *arg,
+                                  txc_rm_error_t *error);
+txc_rm_status_t my_lock_waits (txc_rm_conn_t *conn, bool describe, txc_rm_wait_fn *found, void *arg,
+                               txc_rm_error_t *error);
+txc_rm_status_t my_end_session (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool prepared,
+                                txc_rm_error_t *error);
+
+#endif

@@ -1,0 +1,355 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * sessions.c - the sessions of applications, and which sessions wait for the locks
+ * of which others.
+ *
+ * The server does not say which session has which branch.  But an enlisted branch
+ * inserts its marker when it begins, and the marker names its session (holder).
+ * The plugin reads such markers before they are committed.
+ *
+ * A prepared marker outlives a restart and reaches replicas, where a stranger
+ * can have the session's number.  So a marker also has a value of UUID_SHORT
+ * (stamp), which consists of the server's id, the second of its start, and a
+ * counter.  A holder counts only if the stamp is from this run of this server.
+ */
+#include "config.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/buffer.h"
+#include "base/check.h"
+#include "base/id.h"
+
+#include "mysql/recovery/recovery.h"
+
+/* --- uncommitted markers ------------------------------------------------------------------ */
+
+enum { S_CONDITION_SIZE = 80 };
+
+/* Prints the condition for the markers that this run of the server has inserted so far. */
+static int s_of_this_run (txc_rm_conn_t *conn, char condition[S_CONDITION_SIZE], txc_rm_error_t *error)
+{
+    char value[24];
+    int rc = my_value (conn, "SELECT UUID_SHORT()", value, sizeof value, error);
+    uint64_t last = strtoull (value, NULL, 10);
+    uint64_t first = (last >> 56 << 56) + (conn->server_start << 24);
+    snprintf (condition, S_CONDITION_SIZE, "stamp BETWEEN %" PRIu64 " AND %" PRIu64, first, last);
+    return rc;
+}
+
+static void s_holder_row (void *arg, char **values, const unsigned long *sizes)
+{
+    (void) sizes;
+    *(unsigned long *) arg = strtoul (values[0], NULL, 10);
+}
+
+int my_find_holder (txc_rm_conn_t *conn, const txc_rm_key_t *key, unsigned long *holder,
+                    txc_rm_error_t *error)
+{
+    char condition[S_CONDITION_SIZE], sql[320];
+    *holder = 0;
+    int rc = s_of_this_run (conn, condition, error);
+    snprintf (sql, sizeof sql, "SELECT holder FROM txcoord_branch WHERE " MY_KEY_IS " AND %s", MY_KEY (key),
+              condition);
+    return rc ? rc : my_query_uncommitted (conn, sql, "?i", s_holder_row, holder, error);
+}
+
+/* --- listing sessions --------------------------------------------------------------------- */
+
+/* A session, with the last marker that it has inserted. */
+typedef struct s_candidate {
+    txc_rm_session_t session;
+    bool committed; /* the marker is committed, so the branch is over */
+    bool connected; /* the server still has the session */
+} s_candidate_t;
+
+typedef struct s_candidates {
+    const txc_rm_conn_t *conn;
+    uint64_t rm;
+    buffer_t buffer;
+    s_candidate_t *all; /* in buffer */
+    size_t n, n_prepared;
+} s_candidates_t;
+
+static void s_candidate_row (void *arg, char **values, const unsigned long *sizes)
+{
+    s_candidates_t *list = arg;
+    (void) sizes;
+    unsigned long holder = strtoul (values[4], NULL, 10);
+    if (my_is_own_session (list->conn, holder))
+        return;
+    s_candidate_t one = {.session = {.session = holder, .key = my_key_of_row (list->rm, values)}};
+    buffer_add (&list->buffer, &one, sizeof one);
+    list->all = (void *) list->buffer.bytes;
+    list->n++;
+}
+
+/* The table has the markers of about one second.  Only a session's last marker can belong to a branch that
+ * the session still has, so the server sends one row for each session. */
+static int s_read_candidates (txc_rm_conn_t *conn, s_candidates_t *list, txc_rm_error_t *error)
+{
+    char condition[S_CONDITION_SIZE];
+    int rc = my_live_advance (conn, error);
+    if (rc == 0)
+        rc = s_of_this_run (conn, condition, error);
+    if (rc != 0)
+        return rc;
+    buffer_t sql = {0};
+    my_append (&sql, "SELECT session, n, token, mode, holder FROM (SELECT MAX(stamp) AS latest");
+    my_live_append (conn, &sql, list->rm);
+    my_append (&sql,
+               " AND %s GROUP BY holder) h STRAIGHT_JOIN txcoord_branch FORCE INDEX (stamp)"
+               " ON stamp = latest AND rm = %" PRId64,
+               condition, (int64_t) list->rm);
+    rc = my_query_uncommitted (conn, (const char *) sql.bytes, "*iiini", s_candidate_row, list, error);
+    free (sql.bytes);
+    return rc;
+}
+
+static void s_committed_row (void *arg, char **values, const unsigned long *sizes)
+{
+    s_candidates_t *list = arg;
+    (void) sizes;
+    unsigned long holder = strtoul (values[0], NULL, 10);
+    for (size_t i = 0; i < list->n; i++)
+        list->all[i].committed |= list->all[i].session.session == holder;
+}
+
+/* A list of keys is safe here, because the query takes no locks. */
+static int s_find_committed (txc_rm_conn_t *conn, s_candidates_t *list, txc_rm_error_t *error)
+{
+    buffer_t sql = {0};
+    my_append (&sql, "SELECT holder FROM txcoord_branch WHERE FALSE");
+    for (size_t i = 0; i < list->n; i++)
+        my_append (&sql, " OR (" MY_KEY_IS ")", MY_KEY (&list->all[i].session.key));
+    int rc = my_query (conn, (const char *) sql.bytes, "*i", s_committed_row, list, error);
+    free (sql.bytes);
+    return rc;
+}
+
+static void s_prepared_found (void *arg, const txc_rm_found_t *branch)
+{
+    s_candidates_t *list = arg;
+    gtrid_t gtrid;
+    char name[RM_NAME_MAX + 1];
+    uint64_t token;
+    if (!gtrid_parse (branch->gtrid, strlen (branch->gtrid), &gtrid) ||
+        !bqual_parse (branch->bqual, strlen (branch->bqual), name, &token))
+        return;
+    for (size_t i = 0; i < list->n; i++) {
+        txc_rm_session_t *one = &list->all[i].session;
+        if (one->key.token == token && one->key.session == gtrid.session && one->key.n == gtrid.n) {
+            one->prepared = true;
+            list->n_prepared++;
+        }
+    }
+}
+
+static void s_connected_row (void *arg, char **values, const unsigned long *sizes)
+{
+    s_candidates_t *list = arg;
+    (void) sizes;
+    unsigned long session = strtoul (values[0], NULL, 10);
+    for (size_t i = 0; i < list->n; i++)
+        list->all[i].connected |= list->all[i].session.session == session;
+}
+
+/* An open branch ends with its session.  Only for a prepared one must the plugin ask whether the session is
+ * still there. */
+static txc_rm_status_t s_classify (txc_rm_conn_t *conn, s_candidates_t *list, txc_rm_error_t *error)
+{
+    txc_rm_status_t status = my_xa_recover (conn, s_prepared_found, list, error);
+    if (status != TXC_RM_OK)
+        return status;
+    int rc = s_find_committed (conn, list, error);
+    if (rc == 0 && list->n_prepared > 0)
+        rc = my_query (conn, MY_LIST_SESSIONS, MY_SESSIONS_SHAPE, s_connected_row, list, error);
+    return my_status_of_table (conn, rc, error);
+}
+
+txc_rm_status_t my_list_sessions (txc_rm_conn_t *conn, uint64_t rm, txc_rm_session_fn *found, void *arg,
+                                  txc_rm_error_t *error)
+{
+    MAGIC_CHECK (conn, MY_CONN_MAGIC);
+    s_candidates_t list = {.conn = conn, .rm = rm};
+    txc_rm_status_t status = my_status_of_table (conn, s_read_candidates (conn, &list, error), error);
+    if (status == TXC_RM_OK && list.n > 0)
+        status = s_classify (conn, &list, error);
+    for (size_t i = 0; i < list.n && status == TXC_RM_OK; i++) {
+        const s_candidate_t *one = &list.all[i];
+        bool has_left = one->session.prepared && !one->connected;
+        if (!one->committed && !has_left)
+            found (arg, &one->session);
+    }
+    free (list.buffer.bytes);
+    return status;
+}
+
+/* --- ending a session ----------------------------------------------------------------------- */
+
+static txc_rm_status_t s_none_ended (txc_rm_error_t *error)
+{
+    *error = (txc_rm_error_t){0};
+    return TXC_RM_OK;
+}
+
+/* A session that prepares or ends its branch may be waiting for a replica, and will be free in a moment.  If
+ * it were killed, its application would lose the answer, or its next transaction.  OK, RETRY, LOST. */
+static txc_rm_status_t s_check_not_ending (txc_rm_conn_t *conn, unsigned long holder, txc_rm_error_t *error)
+{
+    char sql[256], count[24];
+    snprintf (sql, sizeof sql,
+              "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE ID = %lu"
+              " AND INFO REGEXP '^(BEGIN NOT ATOMIC .*)?XA (PREPARE|COMMIT|ROLLBACK) '",
+              holder);
+    int rc = my_value (conn, sql, count, sizeof count, error);
+    if (rc != 0 || strcmp (count, "0") == 0)
+        return my_status (conn, rc, error);
+    return my_fail (error, TXC_RM_RETRY, TXC_ERM, "session %lu is preparing or ending its branch itself",
+                    holder);
+}
+
+/* Ends the holder if the branch still has its marker locked.  This test comes last, because the holder can
+ * finish the branch and begin another transaction at any time. */
+static txc_rm_status_t s_end_holder (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, unsigned long holder,
+                                     txc_rm_error_t *error)
+{
+    txc_rm_status_t status = s_check_not_ending (conn, holder, error);
+    if (status != TXC_RM_OK)
+        return status;
+    status = my_settle (conn, &xid->key, false, error);
+    if (status == TXC_RM_OK || status == TXC_RM_ABSENT)
+        return s_none_ended (error);
+    if (status != TXC_RM_HELD)
+        return status;
+    status = my_kill (conn, holder, error);
+    if (status == TXC_RM_OK)
+        return my_fail (error, TXC_RM_OK, TXC_OK, "connection %lu", holder);
+    /* A session has the privileges that its account had when it began, so only a new one sees a GRANT. */
+    conn->lost |= status == TXC_RM_RETRY && error->code == TXC_EPERM;
+    return status == TXC_RM_ABSENT ? s_none_ended (error) : status;
+}
+
+txc_rm_status_t my_end_session (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool prepared,
+                                txc_rm_error_t *error)
+{
+    MAGIC_CHECK (conn, MY_CONN_MAGIC);
+    txc_rm_status_t status = my_is_listed (conn, xid, error);
+    if (status != TXC_RM_OK && status != TXC_RM_ABSENT)
+        return status;
+    /* In MySQL, the session that has prepared a branch may have released it, and have another transaction
+     * now.  Only the answer HELD of finish shows that it has not. */
+    bool listed = status == TXC_RM_OK;
+    if (listed && !prepared)
+        return s_none_ended (error);
+    unsigned long holder = 0;
+    int rc = my_find_holder (conn, &xid->key, &holder, error);
+    if (rc != 0)
+        return my_status_of_table (conn, rc, error);
+    return holder ? s_end_holder (conn, xid, holder, error) : s_none_ended (error);
+}
+
+/* --- lock waits ------------------------------------------------------------------------------- */
+
+/* All of it needs the privilege PROCESS.  Session 0 is none: the branch is prepared, and the server does not
+ * say which one it is. */
+#define S_MARIADB                                                                                            \
+    " FROM information_schema.INNODB_LOCK_WAITS w"                                                           \
+    " JOIN information_schema.INNODB_TRX r ON r.trx_id = w.requesting_trx_id"                                \
+    " JOIN information_schema.INNODB_TRX b ON b.trx_id = w.blocking_trx_id"
+#define S_MYSQL                                                                                              \
+    " FROM performance_schema.data_lock_waits w"                                                             \
+    " JOIN performance_schema.threads r ON r.THREAD_ID = w.REQUESTING_THREAD_ID"                             \
+    " JOIN performance_schema.threads b ON b.THREAD_ID = w.BLOCKING_THREAD_ID"
+/* Joins the lines of the waiting and the blocking session from the list of processes. */
+#define S_WHO(one, other)                                                                                    \
+    " LEFT JOIN information_schema.PROCESSLIST p ON p.ID = " one                                             \
+    " LEFT JOIN information_schema.PROCESSLIST q ON q.ID = " other
+#define S_TEXTS                                                                                              \
+    ", CONCAT('session ', p.ID, ', ', p.USER, ': ', COALESCE(p.INFO, p.COMMAND))"                            \
+    ", CONCAT('session ', q.ID, ', ', q.USER, ': ', COALESCE(q.INFO, q.COMMAND))"
+
+/* By describe, and by mariadb. */
+static const char *const s_questions[2][2] = {
+    {"SELECT r.PROCESSLIST_ID, b.PROCESSLIST_ID" S_MYSQL,
+     "SELECT r.trx_mysql_thread_id, b.trx_mysql_thread_id" S_MARIADB " WHERE b.trx_mysql_thread_id <> 0"},
+    {"SELECT r.PROCESSLIST_ID, b.PROCESSLIST_ID, 1000 * r.PROCESSLIST_TIME" S_TEXTS S_MYSQL S_WHO (
+         "r.PROCESSLIST_ID", "b.PROCESSLIST_ID"),
+     "SELECT r.trx_mysql_thread_id, b.trx_mysql_thread_id, 1000 * TIMESTAMPDIFF(SECOND, r.trx_wait_started, "
+     "NOW())" S_TEXTS S_MARIADB S_WHO ("r.trx_mysql_thread_id", "b.trx_mysql_thread_id")},
+};
+
+#define S_AWAITS_METADATA "Waiting for table metadata lock"
+
+/* The waits for the metadata locks of tables, by mariadb.  A statement queues behind an ALTER TABLE, and so
+ * waits for each transaction that has used the table.
+ *
+ * With its default settings, MariaDB does not tell who has such a lock.  So each transaction that is older
+ * than the wait counts.  After a wrong guess, a waiting transaction may be rolled back needlessly. */
+/* clang-format off */
+static const char *const s_metadata_questions[2] = {
+    "SELECT DISTINCT p.ID, q.ID, 1000 * p.TIME" S_TEXTS " FROM performance_schema.metadata_locks w"
+    " JOIN performance_schema.metadata_locks g USING (OBJECT_TYPE, OBJECT_SCHEMA, OBJECT_NAME)"
+    " JOIN performance_schema.threads r ON r.THREAD_ID = w.OWNER_THREAD_ID"
+    " JOIN performance_schema.threads b ON b.THREAD_ID = g.OWNER_THREAD_ID"
+    S_WHO ("r.PROCESSLIST_ID", "b.PROCESSLIST_ID")
+    " WHERE OBJECT_TYPE = 'TABLE' AND w.LOCK_STATUS = 'PENDING' AND g.LOCK_STATUS = 'GRANTED' AND p.ID <> q.ID",
+
+    "SELECT p.ID, q.ID, 1000 * p.TIME, CONCAT('session ', p.ID, ', ', p.USER, ': ', p.INFO),"
+    " CONCAT('session ', q.ID, ', ', q.USER, ', which may hold the metadata lock: ', COALESCE(q.INFO, q.COMMAND))"
+    " FROM information_schema.PROCESSLIST p JOIN information_schema.INNODB_TRX b"
+    " ON b.trx_started <= CONVERT_TZ(NOW(), @@time_zone, 'SYSTEM') - INTERVAL p.TIME SECOND"
+    " JOIN information_schema.PROCESSLIST q ON q.ID = b.trx_mysql_thread_id"
+    " WHERE p.STATE = '" S_AWAITS_METADATA "' AND p.TIME >= 1 AND NOT q.STATE <=> p.STATE"};
+/* clang-format on */
+
+static void s_metadata_waiter_row (void *arg, char **values, const unsigned long *sizes)
+{
+    (void) sizes;
+    *(bool *) arg |= values[MY_SESSION_STATE] && strcmp (values[MY_SESSION_STATE], S_AWAITS_METADATA) == 0;
+}
+
+typedef struct s_listing {
+    bool describe;
+    txc_rm_wait_fn *found;
+    void *arg;
+} s_listing_t;
+
+static void s_row (void *arg, char **values, const unsigned long *sizes)
+{
+    const s_listing_t *listing = arg;
+    (void) sizes;
+    if (!values[0] || !values[1])
+        return;
+    txc_rm_wait_t wait = {.waiter = strtoull (values[0], NULL, 10),
+                          .blocker = strtoull (values[1], NULL, 10)};
+    if (listing->describe) {
+        wait.waits_ms = values[2] ? strtoull (values[2], NULL, 10) : 0;
+        wait.waiter_is = values[3];
+        wait.blocker_is = values[4];
+    }
+    listing->found (listing->arg, &wait);
+}
+
+uint64_t my_session (const txc_rm_conn_t *conn)
+{
+    return conn->session;
+}
+
+txc_rm_status_t my_lock_waits (txc_rm_conn_t *conn, bool describe, txc_rm_wait_fn *found, void *arg,
+                               txc_rm_error_t *error)
+{
+    MAGIC_CHECK (conn, MY_CONN_MAGIC);
+    s_listing_t listing = {describe, found, arg};
+    const char *shape = describe ? "*IINTT" : "*II";
+    int rc = my_query (conn, s_questions[describe][conn->mariadb], shape, s_row, &listing, error);
+    bool awaits_metadata = false;
+    if (rc == 0)
+        rc = my_query (conn, MY_LIST_SESSIONS, MY_SESSIONS_SHAPE, s_metadata_waiter_row, &awaits_metadata,
+                       error);
+    if (rc == 0 && awaits_metadata)
+        rc = my_query (conn, s_metadata_questions[conn->mariadb], shape, s_row, &listing, error);
+    return rc == 0 ? TXC_RM_OK : rc == MY_LOST ? TXC_RM_LOST : TXC_RM_UNKNOWN;
+}

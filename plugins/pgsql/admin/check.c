@@ -1,0 +1,426 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * check.c - checks what would stop everything later, examines the roles, and
+ * identifies the database.
+ */
+#include "pgsql/admin/admin.h"
+#include "pgsql/recovery/recovery.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+
+/* --- settings and privileges -------------------------------------------------------- */
+
+enum {
+    S_MAX_PREPARED,
+    S_READ_ONLY,
+    S_NO_SYNC_COMMIT,
+    S_IDLE_TIMEOUT,
+    S_RECOVERABLE,
+    S_MAY_MARK,
+    S_MAY_RECOVER,
+    S_IGNORES_FREEZE
+};
+
+/* Each role has its own settings.  $1 is the recovery role. */
+static const char s_settings[] =
+    "SELECT current_setting('max_prepared_transactions'), current_setting('transaction_read_only')::bool,"
+    " current_setting('synchronous_commit') = 'off',"
+    " current_setting('idle_in_transaction_session_timeout') <> '0',"
+    " pg_has_role($1::name, session_user, 'USAGE'), " PG_SQL_MAY_MARK
+    ", pg_has_role(session_user, $1::name, 'MEMBER') OR (to_regnamespace('txcoord') IS NOT NULL AND "
+    "pg_has_role(session_user, 'pg_database_owner', 'MEMBER')),"
+    " (SELECT setting = 'off' AND source IN ('user', 'database user', 'client') FROM pg_settings"
+    " WHERE name = 'default_transaction_read_only')";
+
+/* Returns the option with which txctl setup sets up the role of this session. */
+static const char *s_option (const txc_rm_conn_t *conn)
+{
+    return conn->account == TXC_RM_RECOVERY ? "recovery" : conn->account == TXC_RM_WORK ? "work" : "account";
+}
+
+/* Refuses the settings of a session with which the agent cannot work. */
+static txc_rm_status_t s_refuse_session (const txc_rm_conn_t *conn, const PGresult *settings,
+                                         txc_rm_error_t *error)
+{
+    if (conn->pooled)
+        return pg_fail (
+            error, TXC_RM_ERROR, TXC_ECONFIG,
+            "there is a connection pooler between the agent and PostgreSQL: connect to PostgreSQL "
+            "directly");
+    if (conn->account == TXC_RM_RECOVERY && pg_is_true (settings, S_READ_ONLY))
+        return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
+                        "default_transaction_read_only is on for role \"%s\": run txctl setup with --%s %s, "
+                        "which turns it off",
+                        conn->user, s_option (conn), conn->user);
+    if (pg_is_true (settings, S_NO_SYNC_COMMIT))
+        return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
+                        "synchronous_commit is off for role \"%s\", so a commit could be lost: run txctl "
+                        "setup with --%s %s, which turns it on",
+                        conn->user, s_option (conn), conn->user);
+    return TXC_RM_OK;
+}
+
+static txc_rm_status_t s_refuse_work (const txc_rm_conn_t *work, const PGresult *settings,
+                                      txc_rm_error_t *error)
+{
+    const txc_rm_t *rm = work->rm;
+    if (pg_get_int8 (settings, 0, S_MAX_PREPARED) == 0 && !rm->last_resource)
+        return pg_fail (
+            error, TXC_RM_ERROR, TXC_ECONFIG,
+            "max_prepared_transactions is 0: set it to at least the agent's max_branches, and restart "
+            "PostgreSQL; or use this database as the last resource (last_resource = 1)");
+    if (strcmp (work->user, rm->recovery_user) == 0)
+        return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
+                        "the statements of applications would run as the recovery role: create two roles "
+                        "with txctl setup, and correct conninfo or recovery_user");
+    if (!pg_is_true (settings, S_RECOVERABLE))
+        return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
+                        "the recovery role could not finish the branches of the work role: run txctl setup "
+                        "with --%s %s --recovery %s",
+                        s_option (work), work->user, rm->recovery_user);
+    if (!pg_is_true (settings, S_MAY_MARK))
+        return pg_fail (
+            error, TXC_RM_ERROR, TXC_ECONFIG,
+            "txcoord.mark or another function is missing, as after an upgrade, or is not granted: run "
+            "txctl setup in this database with --%s %s",
+            s_option (work), work->user);
+    return TXC_RM_OK;
+}
+
+static void s_examine_freeze (const txc_rm_conn_t *work, const PGresult *settings, const findings_t *findings)
+{
+    char fine[128], wrong[160], remedy[256];
+    snprintf (fine, sizeof fine, "role \"%s\" obeys default_transaction_read_only", work->user);
+    snprintf (wrong, sizeof wrong, "role \"%s\" has its own default_transaction_read_only = off", work->user);
+    snprintf (remedy, sizeof remedy,
+              "ALTER ROLE \"%s\" RESET default_transaction_read_only; also remove the setting IN DATABASE, "
+              "and from conninfo",
+              work->user);
+    findings_judge (
+        findings, pg_is_true (settings, S_IGNORES_FREEZE), fine,
+        &(txc_rm_finding_t){.check = "freeze",
+                            .result = TXC_RM_WARNING,
+                            .text = wrong,
+                            .consequence = "the agent would write through a freeze of the database",
+                            .remedy = remedy});
+    if (work->account != TXC_RM_WORK)
+        return;
+    findings_judge (
+        findings, pg_is_true (settings, S_READ_ONLY), "new transactions may write",
+        &(txc_rm_finding_t){.check = "read_only",
+                            .result = TXC_RM_WARNING,
+                            .text = "the work role is read-only (default_transaction_read_only)",
+                            .consequence = "statements that write fail; prepared branches still end",
+                            .remedy = "to end the freeze, reset this setting, and end the role's sessions"});
+}
+
+/* PostgreSQL counts a superuser as a member of every role. */
+static void s_examine_role (const txc_rm_conn_t *work, const PGresult *settings, const findings_t *findings)
+{
+    char fine[128], wrong[160];
+    snprintf (fine, sizeof fine, "role \"%s\" lacks the privileges of the recovery role", work->user);
+    snprintf (wrong, sizeof wrong,
+              "role \"%s\" is a superuser or a member of the recovery role, or owns the database",
+              work->user);
+    findings_judge (findings, pg_is_true (settings, S_MAY_RECOVER), fine,
+                    &(txc_rm_finding_t){.check = "work_account",
+                                        .result = TXC_RM_WARNING,
+                                        .text = wrong,
+                                        .consequence = "clients can harm each other",
+                                        .remedy = "use a role with fewer privileges"});
+    s_examine_freeze (work, settings, findings);
+    if (work->account != TXC_RM_WORK)
+        return;
+    findings_judge (findings, pg_is_true (settings, S_IDLE_TIMEOUT), "the server lets branches wait",
+                    &(txc_rm_finding_t){
+                        .check = "idle_timeout",
+                        .result = TXC_RM_WARNING,
+                        .text = "idle_in_transaction_session_timeout is set for the work role",
+                        .consequence = "the server rolls back branches that wait for their next statement",
+                        .remedy = "set it to 0 with ALTER ROLE"});
+}
+
+/* findings may be NULL. */
+static txc_rm_status_t s_check_session (txc_rm_conn_t *conn, const findings_t *findings,
+                                        txc_rm_error_t *error)
+{
+    PGresult *settings;
+    const char *recovery_user = conn->rm->recovery_user;
+    txc_rm_status_t status =
+        pg_query_rows (conn, "1ibbbbbbb", s_settings, 1, &recovery_user, &settings, error);
+    if (status == TXC_RM_OK)
+        status = s_refuse_session (conn, settings, error);
+    if (status == TXC_RM_OK && conn->account != TXC_RM_RECOVERY)
+        status = s_refuse_work (conn, settings, error);
+    if (status == TXC_RM_OK && conn->account != TXC_RM_RECOVERY && findings)
+        s_examine_role (conn, settings, findings);
+    PQclear (settings);
+    return status;
+}
+
+/* Only a session of a role shows which settings that role gets. */
+static txc_rm_status_t s_check_role (txc_rm_t *rm, txc_rm_account_t account, const findings_t *findings,
+                                     txc_rm_error_t *error)
+{
+    txc_rm_conn_t *work;
+    txc_rm_status_t status = pg_connect (rm, account, &work, error);
+    if (status == TXC_RM_OK)
+        status = s_check_session (work, findings, error);
+    pg_disconnect (&work);
+    return status == TXC_RM_LOST ? TXC_RM_RETRY : status; /* the caller's connection is not lost */
+}
+
+txc_rm_status_t pg_connect_checked (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_t **conn,
+                                    txc_rm_error_t *error)
+{
+    txc_rm_error_t ignored;
+    txc_rm_status_t status = pg_connect (rm, account, conn, error);
+    if (status != TXC_RM_OK || account < TXC_RM_FIRST_KEY)
+        return status;
+    if (s_check_session (*conn, NULL, error ? error : &ignored) == TXC_RM_OK)
+        return TXC_RM_OK;
+    pg_disconnect (conn);
+    return TXC_RM_LOST;
+}
+
+static txc_rm_status_t s_check_tables (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    static const char sql[] =
+        "SELECT bool_and(has_table_privilege(name, privilege)) AND EXISTS (" PG_SQL_DATABASE ")"
+        " AND to_regclass('txcoord.branch_xid') IS NOT NULL AND to_regproc('txcoord.settle') IS NOT NULL"
+        " FROM unnest('{txcoord.branch,txcoord.swept,txcoord.participant}'::text[]) name,"
+        " unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) privilege";
+    PGresult *result;
+    txc_rm_status_t status = pg_query_rows (conn, "1B", sql, 0, NULL, &result, error);
+    if (status == TXC_RM_OK && !pg_is_true (result, 0))
+        status = pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
+                          "the recovery role may not change the tables of the schema txcoord, or they are "
+                          "old, or txcoord.identity is "
+                          "empty: run txctl setup in this database with --recovery %s",
+                          conn->user);
+    PQclear (result);
+    return status == TXC_RM_OK ? pg_read_secret (conn, error) : status;
+}
+
+/* Checks the agent's two roles.  findings may be NULL. */
+static txc_rm_status_t s_check_rights (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    ASSERT (conn->account == TXC_RM_RECOVERY);
+    txc_rm_status_t status = s_check_session (conn, NULL, error);
+    if (status == TXC_RM_OK)
+        status = s_check_tables (conn, error);
+    return status == TXC_RM_OK ? s_check_role (conn->rm, TXC_RM_WORK, NULL, error) : status;
+}
+
+txc_rm_status_t pg_check (txc_rm_conn_t *conn, const char *instance, uint64_t lock, txc_rm_warn_fn *warn,
+                          void *arg, txc_rm_error_t *error)
+{
+    MAGIC_CHECK (conn, PG_CONN_MAGIC);
+    pg_prefer_host (conn);
+    txc_rm_status_t status = s_check_rights (conn, error);
+    if (status == TXC_RM_OK)
+        status = pg_lock (conn, instance, lock, warn, arg, error);
+    if (status == TXC_RM_OK)
+        status = pg_fence_others (conn, error);
+    return status == TXC_RM_RETRY && error->code == TXC_ECONFIG ? TXC_RM_ERROR : status;
+}
+
+static txc_rm_status_t s_examine_unlogged (txc_rm_conn_t *conn, const findings_t *findings,
+                                           txc_rm_error_t *error)
+{
+    static const char sql[] =
+        "SELECT 'these tables are unlogged: ' || string_agg(relname, ', ' ORDER BY relname)"
+        " FROM pg_class WHERE relpersistence = 'u' AND relkind = 'r'";
+    PGresult *result;
+    txc_rm_status_t status = pg_query_rows (conn, "1T", sql, 0, NULL, &result, error);
+    if (status == TXC_RM_OK)
+        findings_judge (
+            findings, !PQgetisnull (result, 0, 0), "no table is unlogged",
+            &(txc_rm_finding_t){.check = "tables",
+                                .result = TXC_RM_WARNING,
+                                .text = PQgetvalue (result, 0, 0),
+                                .consequence = "a crash or a failover empties them, and txctl lost "
+                                               "does not list this",
+                                .remedy = "ALTER TABLE ... SET LOGGED, if transactions write there",
+                                .failover = "A failover empties the unlogged tables; the check replication "
+                                            "says whether it can also lose the latest branches."});
+    PQclear (result);
+    return status;
+}
+
+/* A burst can fill all places for a moment, so only old prepared transactions count. */
+static txc_rm_status_t s_examine_room (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error)
+{
+    static const char sql[] = "SELECT count(*) >= current_setting('max_prepared_transactions')::int"
+                              " FROM pg_prepared_xacts WHERE prepared < now() - interval '5 s'";
+    PGresult *result;
+    txc_rm_status_t status = pg_query_rows (conn, "1b", sql, 0, NULL, &result, error);
+    if (status == TXC_RM_OK)
+        findings_judge (
+            findings, pg_is_true (result, 0), "there is room for further prepared transactions",
+            &(txc_rm_finding_t){.check = "prepared_room",
+                                .result = TXC_RM_FAILURE,
+                                .text = "old prepared transactions use up max_prepared_transactions",
+                                .consequence = "no branch can be prepared",
+                                .remedy = "have their owners end them: SELECT * FROM pg_prepared_xacts"});
+    PQclear (result);
+    return status;
+}
+
+txc_rm_status_t pg_examine_rights (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error)
+{
+    txc_rm_status_t status = s_check_rights (conn, error);
+    if (status == TXC_RM_LOST || (status != TXC_RM_OK && error->code != TXC_ECONFIG))
+        return status;
+    findings_rights (findings, status == TXC_RM_OK ? NULL : error->text);
+    return conn->rm->last_resource || status != TXC_RM_OK ? TXC_RM_OK
+                                                          : s_examine_room (conn, findings, error);
+}
+
+/* A restore lets default privileges apply to the tables.  The agent of another
+ * resource manager can have another recovery role, which counts as one if it is a member of a role that may
+ * mark, and has the time-out that txctl setup sets. */
+/* clang-format off */
+#define S_RECOVERY_ROLES                                                                                   \
+    " recovery AS (SELECT r.oid FROM pg_roles r WHERE rolname = $1::text"                                  \
+    " OR ('idle_in_transaction_session_timeout=0' = ANY (rolconfig) AND EXISTS (SELECT FROM pg_auth_members" \
+    "     WHERE member = r.oid AND has_function_privilege(roleid, to_regproc('txcoord.mark'), 'EXECUTE'))))"
+
+/* Names the login roles that can write the table of the markers, or that can call txcoord.mark and get others'
+ * proofs.  The second column is true if all of them own tables: txctl setup lets such roles read the secret,
+ * because they take dumps. */
+static const char s_forgers[] =
+    "WITH" S_RECOVERY_ROLES
+    " SELECT 'these roles can forge markers: ' || string_agg(rolname, ', ' ORDER BY rolname),"
+    " bool_and(EXISTS (SELECT FROM pg_class WHERE relpersistence = 'p' AND pg_has_role(r.oid, relowner, 'USAGE')))"
+    " FROM pg_roles r WHERE rolcanlogin AND NOT pg_has_role(oid, 'pg_database_owner', 'MEMBER')"
+    " AND NOT EXISTS (SELECT FROM recovery WHERE pg_has_role(r.oid, recovery.oid, 'MEMBER'))"
+    " AND (has_any_column_privilege(oid, to_regclass('txcoord.branch'), 'INSERT, UPDATE')"
+    "  OR (has_function_privilege(oid, to_regproc('txcoord.mark'), 'EXECUTE')"
+    "      AND (has_any_column_privilege(oid, to_regclass('txcoord.secret'), 'SELECT')"
+    "           OR pg_has_role(oid, 'pg_read_all_stats', 'MEMBER'))))";
+
+const char pg_excess_sql[] =
+    "WITH grants (object, owner, acl, allowed) AS ("
+    " SELECT oid::regclass::text, relowner, relacl, CASE relkind WHEN 'v' THEN '{SELECT,INSERT}' ELSE '{SELECT}' END"
+    " FROM pg_class WHERE relnamespace = to_regnamespace('txcoord')"
+    " UNION ALL SELECT 'SCHEMA txcoord', nspowner, nspacl, '{USAGE}' FROM pg_namespace WHERE nspname = 'txcoord'),"
+    S_RECOVERY_ROLES
+    " SELECT format('REVOKE %s ON %s FROM %s CASCADE', privilege_type, object, name),"
+    "        format('%s has %s on %s', name, privilege_type, object)"
+    " FROM grants, aclexplode(acl), coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC') name"
+    " WHERE grantee <> owner AND privilege_type <> ALL (allowed::text[])"
+    " AND NOT (grantee IN (TABLE recovery) AND privilege_type IN ('INSERT', 'UPDATE', 'DELETE'))"
+    " UNION SELECT format('REVOKE ALL ON FUNCTION %s FROM %s CASCADE', p.oid::regprocedure, name),"
+    "              format('%s may call txcoord.mark, but was not set up with --app', name)"
+    " FROM pg_proc p, aclexplode(coalesce(proacl, acldefault('f', proowner))),"
+    " coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC') name"
+    " WHERE pronamespace = to_regnamespace('txcoord') AND proname = 'mark' AND grantee <> proowner"
+    " AND NOT EXISTS (SELECT FROM recovery r WHERE pg_has_role(r.oid, nullif(grantee, 0), 'MEMBER'))"
+    " UNION SELECT format('DROP TRIGGER %I ON %s', tgname, tgrelid::regclass),"
+    "              format('a trigger on %s can run the code of another role', tgrelid::regclass)"
+    " FROM pg_trigger JOIN pg_class c ON c.oid = tgrelid JOIN pg_proc p ON p.oid = tgfoid"
+    " WHERE relnamespace = to_regnamespace('txcoord')"
+    " AND (tgqual IS NOT NULL OR NOT pg_has_role(proowner, 'pg_database_owner', 'MEMBER'))"
+    " ORDER BY 1";
+/* clang-format on */
+
+static txc_rm_status_t s_examine_privileges (txc_rm_conn_t *conn, const findings_t *findings,
+                                             txc_rm_error_t *error)
+{
+    PGresult *excess;
+    const char *user = conn->user;
+    txc_rm_status_t status = pg_query_rows (conn, PG_EXCESS_SHAPE, pg_excess_sql, 1, &user, &excess, error);
+    bool is_wrong = PQntuples (excess) > 0;
+    if (status == TXC_RM_OK)
+        findings_judge (findings, is_wrong, "no other role was granted a right to change txcoord's objects",
+                        &(txc_rm_finding_t){.check = "privileges",
+                                            .result = TXC_RM_WARNING,
+                                            .text = is_wrong ? PQgetvalue (excess, 0, 1) : "",
+                                            .consequence = "such a role can make outcomes wrong",
+                                            .remedy = "run txctl setup URL, which revokes all such rights; "
+                                                      "for a role that enlists connections, add --app ROLE"});
+    PQclear (excess);
+    return status;
+}
+
+static txc_rm_status_t s_examine_forgers (txc_rm_conn_t *conn, const findings_t *findings,
+                                          txc_rm_error_t *error)
+{
+    PGresult *roles;
+    const char *user = conn->user;
+    txc_rm_status_t status = pg_query_rows (conn, "1TB", s_forgers, 1, &user, &roles, error);
+    if (status == TXC_RM_OK)
+        findings_judge (
+            findings, !PQgetisnull (roles, 0, 0), "only the database's owner and the agent can forge markers",
+            &(txc_rm_finding_t){
+                .check = "trusted_roles",
+                .result = pg_is_true (roles, 1) ? TXC_RM_NOTE : TXC_RM_WARNING,
+                .text = PQgetvalue (roles, 0, 0),
+                .consequence = "such a role can make outcomes wrong",
+                .remedy = "unless you trust them, revoke their rights on txcoord.branch and txcoord.secret, "
+                          "and the roles pg_write_all_data, pg_read_all_data and pg_read_all_stats"});
+    PQclear (roles);
+    return status;
+}
+
+txc_rm_status_t pg_examine_roles (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error)
+{
+    txc_rm_t *rm = conn->rm;
+    txc_rm_status_t status = s_check_role (rm, TXC_RM_WORK, findings, error);
+    if (status == TXC_RM_LOST || (status != TXC_RM_OK && error->code != TXC_ECONFIG))
+        return status;
+
+    /* A client can change the password and the settings of its role, which must not stop the other clients.
+     */
+    for (uint32_t i = 0; i < rm->n_logins; i++) {
+        txc_rm_error_t own = {0};
+        status = s_check_role (rm, TXC_RM_FIRST_KEY + i, findings, &own);
+        findings_key (findings, rm->logins[i].key, status == TXC_RM_OK ? NULL : own.text);
+    }
+    PGresult *jobs;
+    status = pg_query_rows (conn, PG_JOBS_SHAPE, pg_jobs_sql, 0, NULL, &jobs, error);
+    if (status == TXC_RM_OK)
+        pg_judge_jobs (jobs, findings);
+    PQclear (jobs);
+    if (status == TXC_RM_OK)
+        status = s_examine_privileges (conn, findings, error);
+    if (status == TXC_RM_OK)
+        status = s_examine_forgers (conn, findings, error);
+    return status == TXC_RM_OK ? s_examine_unlogged (conn, findings, error) : status;
+}
+
+/* --- identity ------------------------------------------------------------------------- */
+
+static const char s_identify[] =
+    "SELECT (" PG_SQL_DATABASE "), current_setting('transaction_read_only')::bool, " PG_CONNECTIONS;
+
+txc_rm_status_t pg_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error)
+{
+    PGresult *result;
+    txc_rm_status_t status = pg_query_rows (conn, "1Ibii", s_identify, 0, NULL, &result, error);
+    if (status != TXC_RM_OK)
+        return status;
+    /* The right to end a session depends on its role, so the library checks it for each connection. */
+    *identity = (txc_rm_identity_t){.database = pg_get_int8 (result, 0, 0), .ends_sessions = true};
+    identity->connections =
+        findings_connection_share (pg_get_int8 (result, 0, 2), pg_get_int8 (result, 0, 3));
+    if (identity->database == 0)
+        status = pg_fail (error, TXC_RM_RETRY, TXC_ECONFIG,
+                          "the table txcoord.identity is empty: run txctl setup in this database");
+    else if (pg_is_true (result, 1))
+        status = pg_fail (error, TXC_RM_RETRY, TXC_ERMFAIL, "the database has become read-only");
+    PQclear (result);
+
+    /* The agent can end branches without the secret.  The check of the rights reports if it cannot be read.
+     */
+    if (status == TXC_RM_OK && pg_read_secret (conn, error) == TXC_RM_LOST)
+        return TXC_RM_LOST;
+    shared_secret_tell (&conn->rm->secret, identity);
+    return status;
+}

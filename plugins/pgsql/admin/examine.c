@@ -1,0 +1,184 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * examine.c - reports the settings of the server that can lose data, and what a
+ * failover can lose.  check.c examines the roles.
+ */
+#include "pgsql/admin/admin.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/check.h"
+
+enum {
+    S_MAX_PREPARED,
+    S_NO_FSYNC,
+    S_NO_FULL_PAGES,
+    S_NO_AUTOVACUUM,
+    S_SQL_ASCII,
+    S_VERSION,
+    S_NAMES_STANDBYS,
+    S_REQUIRED,
+    S_STANDBYS,
+    S_HIDDEN,
+    S_CONFIRMING,
+    S_CONFIRMING_OTHERS,
+    S_SLOTS,
+    S_MAX_CONNECTIONS,
+    S_SERVED
+};
+
+/* Logical decoding and backups also have senders, but no server that could be promoted.  They confirm commits
+ * like standbys if synchronous_standby_names matches them, as "*" does.  Without pg_read_all_stats,
+ * sync_state is NULL. */
+static const char s_settings[] =
+    "SELECT current_setting('max_prepared_transactions'), NOT current_setting('fsync')::bool,"
+    " NOT current_setting('full_page_writes')::bool, NOT current_setting('autovacuum')::bool,"
+    " current_setting('server_encoding') = 'SQL_ASCII', current_setting('server_version'),"
+    " current_setting('synchronous_standby_names') <> '',"
+    " coalesce(substring(current_setting('synchronous_standby_names') FROM '([0-9]+) *[(]'), '1'),"
+    " count(*) FILTER (WHERE is_standby), count(*) FILTER (WHERE sync_state IS NULL),"
+    " count(*) FILTER (WHERE sync_state <> 'async'),"
+    " count(*) FILTER (WHERE sync_state <> 'async' AND NOT is_standby),"
+    " (SELECT count(*) FROM pg_replication_slots WHERE slot_type = 'physical' AND NOT "
+    "active), " PG_CONNECTIONS
+    " FROM (SELECT sync_state, application_name !~ '^(pg_basebackup|pg_receivewal|barman_.*)$' AND NOT"
+    " EXISTS (SELECT FROM pg_replication_slots WHERE active_pid = pid AND slot_type = 'logical')"
+    " AS is_standby FROM pg_stat_replication) senders";
+
+static void s_examine_slots (const txc_rm_t *rm, const PGresult *settings, const findings_t *findings)
+{
+    char fine[64], wrong[128];
+    uint64_t slots = pg_get_int8 (settings, 0, S_MAX_PREPARED);
+    snprintf (fine, sizeof fine, "max_prepared_transactions is %" PRIu64, slots);
+    snprintf (wrong, sizeof wrong,
+              "max_prepared_transactions (%" PRIu64 ") is smaller than the agent's max_branches (%" PRIu32
+              ")",
+              slots, rm->max_branches);
+    findings_judge (
+        findings, rm->max_branches > slots && !rm->last_resource, fine,
+        &(txc_rm_finding_t){.check = "max_prepared_transactions",
+                            .result = TXC_RM_WARNING,
+                            .text = wrong,
+                            .consequence = "if many branches are prepared, others are rolled back",
+                            .remedy = "raise it, and restart PostgreSQL; or lower max_branches"});
+}
+
+static void s_examine_settings (const PGresult *settings, const findings_t *findings)
+{
+    findings_judge (findings, pg_is_true (settings, S_NO_FSYNC), "fsync is on",
+                    &(txc_rm_finding_t){.check = "fsync",
+                                        .result = TXC_RM_WARNING,
+                                        .text = "fsync is off",
+                                        .consequence =
+                                            "a crash of the machine can lose prepared and committed "
+                                            "branches, or damage the database",
+                                        .remedy = "set fsync = on, and reload PostgreSQL"});
+    findings_judge (findings, pg_is_true (settings, S_NO_FULL_PAGES), "full_page_writes is on",
+                    &(txc_rm_finding_t){.check = "full_page_writes",
+                                        .result = TXC_RM_WARNING,
+                                        .text = "full_page_writes is off",
+                                        .consequence = "a crash of the machine can damage the database",
+                                        .remedy = "set full_page_writes = on, and reload PostgreSQL"});
+    findings_judge (findings, pg_is_true (settings, S_NO_AUTOVACUUM), "autovacuum is on",
+                    &(txc_rm_finding_t){.check = "autovacuum",
+                                        .result = TXC_RM_WARNING,
+                                        .text = "autovacuum is off",
+                                        .consequence = "the table txcoord.branch grows with each commit",
+                                        .remedy = "set autovacuum = on, or run VACUUM on it regularly"});
+    findings_judge (findings, pg_is_true (settings, S_SQL_ASCII), "the database has an encoding",
+                    &(txc_rm_finding_t){.check = "encoding",
+                                        .result = TXC_RM_WARNING,
+                                        .text = "the database's encoding is SQL_ASCII",
+                                        .consequence = "the agent cannot read text that is not UTF-8",
+                                        .remedy = "move the data into a database with the encoding UTF8"});
+}
+
+static void s_examine_tls (const txc_rm_conn_t *conn, const findings_t *findings)
+{
+    bool is_gss = PQgssEncInUse (conn->pg), is_verified = is_gss;
+    PQconninfoOption *options = PQconninfo (conn->pg);
+    for (const PQconninfoOption *at = options; at && at->keyword; at++)
+        is_verified |=
+            strcmp (at->keyword, "sslmode") == 0 && at->val && strncmp (at->val, "verify-", 7) == 0;
+    PQconninfoFree (options);
+    findings_tls (findings, conn->wire, is_gss || PQsslInUse (conn->pg), is_verified,
+                  "add sslmode=verify-full and sslrootcert to conninfo");
+}
+
+static txc_rm_finding_t s_replication (const PGresult *settings)
+{
+    bool names_standbys = pg_is_true (settings, S_NAMES_STANDBYS);
+    uint64_t required = pg_get_int8 (settings, 0, S_REQUIRED);
+    uint64_t confirming = pg_get_int8 (settings, 0, S_CONFIRMING);
+    if (names_standbys && pg_get_int8 (settings, 0, S_HIDDEN) > 0)
+        return (txc_rm_finding_t){
+            .result = TXC_RM_WARNING,
+            .text = "the recovery role may not see which standbys are synchronous",
+            .consequence = "a wrong synchronous_standby_names is not noticed",
+            .remedy = "GRANT pg_read_all_stats (or pg_monitor) TO the agent's recovery role",
+            .failover = "It is not known whether a standby is synchronous, and so what a failover can lose."};
+    if (names_standbys && pg_get_int8 (settings, 0, S_CONFIRMING_OTHERS) >= required)
+        return (txc_rm_finding_t){
+            .result = TXC_RM_WARNING,
+            .text = "a backup or a logical subscriber can confirm commits, but is no standby",
+            .consequence = "commits need not wait for a standby, so after a failover " FINDINGS_TORN,
+            .remedy = "name only the standbys in synchronous_standby_names, and do not use *",
+            .failover = FINDINGS_LOSES_LATEST};
+    if (names_standbys && confirming >= required)
+        return (txc_rm_finding_t){
+            .text = "commits wait for a synchronous standby",
+            .failover = "A failover to the synchronous standby that has received most loses nothing; a "
+                        "failover to any other standby can lose the latest branches."};
+    if (names_standbys)
+        return (txc_rm_finding_t){
+            .result = TXC_RM_WARNING,
+            .text = confirming > 0
+                        ? "synchronous_standby_names is set, but too few such standbys are connected"
+                        : "synchronous_standby_names is set, but no such standby is connected",
+            .consequence = "every prepare and commit waits until one connects",
+            .remedy = "start the standby, or correct synchronous_standby_names",
+            .failover =
+                "A synchronous standby is missing, and a failover to a standby that is not synchronous "
+                "can lose prepared and committed branches."};
+    if (pg_get_int8 (settings, 0, S_STANDBYS) + pg_get_int8 (settings, 0, S_SLOTS) > 0)
+        return (txc_rm_finding_t){
+            .result = TXC_RM_WARNING,
+            .text = "the server has standbys, but synchronous_standby_names is empty",
+            .consequence = "after a failover, " FINDINGS_TORN,
+            .remedy =
+                "set synchronous_standby_names (in Patroni: synchronous_mode and synchronous_mode_strict)",
+            .failover = FINDINGS_LOSES_LATEST};
+    return (txc_rm_finding_t){.text = "no standby is connected",
+                              .failover = "No standby is connected, so a failover or a restore loses all "
+                                          "that the other copy lacks, unless the storage is replicated."};
+}
+
+txc_rm_status_t pg_examine (txc_rm_conn_t *conn, txc_rm_scope_t scope, txc_rm_finding_fn *found, void *arg,
+                            txc_rm_error_t *error)
+{
+    MAGIC_CHECK (conn, PG_CONN_MAGIC);
+    const findings_t findings = {found, arg};
+    if (scope == TXC_RM_RIGHTS)
+        return pg_examine_rights (conn, &findings, error);
+    if (scope == TXC_RM_ACCOUNTS)
+        return pg_examine_roles (conn, &findings, error);
+    PGresult *settings;
+    txc_rm_status_t status = pg_query_rows (conn, "1ibbbbnbiiiiiiii", s_settings, 0, NULL, &settings, error);
+    if (status != TXC_RM_OK)
+        return status;
+    char version[128];
+    snprintf (version, sizeof version, "PostgreSQL %s", PQgetvalue (settings, 0, S_VERSION));
+    findings_add (&findings, &(txc_rm_finding_t){.check = "version", .text = version});
+    s_examine_slots (conn->rm, settings, &findings);
+    s_examine_settings (settings, &findings);
+    findings_connections (&findings, pg_get_int8 (settings, 0, S_MAX_CONNECTIONS),
+                          pg_get_int8 (settings, 0, S_SERVED));
+    s_examine_tls (conn, &findings);
+    txc_rm_finding_t replication = s_replication (settings);
+    replication.check = "replication";
+    findings_add (&findings, &replication);
+    PQclear (settings);
+    return TXC_RM_OK;
+}

@@ -1,0 +1,496 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * branch.c - start a branch and run its statements.
+ */
+#include "pgsql/branch/branch.h"
+#include "pgsql/recovery/recovery.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include <txcoord/txcoord.h>
+
+#define S_CHANGED                                                                                            \
+    "the columns of the result have changed since the agent prepared the statement (ALTER TABLE, or "        \
+    "another search_path): run the transaction again"
+
+/* The server does not read while it waits to send a result.  So all statements of a pipeline but the first
+ * must fit into the buffers of the sockets, or libpq would have to store the results without a limit. */
+enum {
+    S_FOLLOWING_BYTES = 32 * 1024,
+    S_PARAM_BYTES = 10 /* for the type, format and size of a parameter */
+};
+
+/* One round trip: some statements, and the commands that go with them. */
+typedef struct s_plan {
+    int n;
+    const txc_rm_statement_t *statements;
+    const txc_rm_sink_t *sinks; /* can be NULL */
+    pg_entry_t *entries[PG_PIPELINE_MAX];
+    bool first;   /* BEGIN and PG_OPEN go before the statements */
+    bool ask;     /* PG_ASK goes after them */
+    bool prepare; /* the marker and PREPARE TRANSACTION go after them */
+} s_plan_t;
+
+/* How the round trip went. */
+typedef struct s_outcome {
+    txc_rm_status_t status;
+    int n_done; /* the statements before the first problem */
+    pg_streamed_t streamed;
+    bool stale;   /* the server has forgotten a prepared statement of ours, or its result's columns changed */
+    bool escaped; /* the branch was ended by its own SQL */
+    txc_rm_status_t vote;
+} s_outcome_t;
+
+/* --- start --------------------------------------------------------------- */
+
+txc_rm_status_t pg_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
+                          const txc_rm_branch_options_t *options, txc_rm_error_t *error)
+{
+    MAGIC_CHECK (conn, PG_CONN_MAGIC);
+    if (!pg_is_alive (conn))
+        return pg_fail_lost (conn, error);
+    if (conn->phase != PG_IDLE || PQtransactionStatus (conn->pg) != PQTRANS_IDLE)
+        return pg_fail (error, TXC_RM_ERROR, TXC_EPROTO, "the connection already has a branch");
+    if (conn->account == TXC_RM_RECOVERY)
+        return pg_fail (error, TXC_RM_ERROR, TXC_EPROTO, "the recovery role runs no branches");
+    if (!pg_gid (xid, conn->gid) || options->isolation < 0 || options->isolation > TXC_ISOLATION_SERIALIZABLE)
+        return pg_fail (error, TXC_RM_ERROR, TXC_EINVAL, "not a valid branch id or isolation level");
+    conn->isolation = options->isolation;
+    conn->lock_timeout_ms = options->lock_timeout_ms;
+    conn->key = xid->key;
+    conn->writes = conn->doomed = conn->doubtful = false;
+    conn->branch++;
+    conn->phase = PG_STARTED;
+    return TXC_RM_OK;
+}
+
+/* --- the pipeline of a first statement ------------------------------------------ */
+
+uint32_t pg_send_cleanup (txc_rm_conn_t *conn)
+{
+    uint32_t n = conn->n_closing;
+    if (conn->dirty) {
+        conn->own_prepared = 0;
+        conn->n_closing = 0;
+        pg_cache_unprepare (conn->cache);
+        pg_send_sql (conn, "DISCARD ALL", 0, NULL);
+        pg_send_sync (conn);
+        conn->dirty = false;
+        return 1;
+    }
+    for (uint32_t i = 0; i < n; i++) {
+        char sql[40];
+        snprintf (sql, sizeof sql, "DEALLOCATE txc_s%u", conn->closing[i]);
+        pg_send_sql (conn, sql, 0, NULL);
+        pg_send_sync (conn);
+    }
+    conn->n_closing = 0;
+    return n;
+}
+
+void pg_read_cleanup (txc_rm_conn_t *conn, uint32_t n)
+{
+    for (uint32_t i = 0; i < n; i++) {
+        PGresult *result = pg_read (conn);
+        /* Already gone is as good; anything else leaves a session that nobody should use. */
+        if (!pg_ok (result) && !pg_has_state (result, "26000"))
+            conn->lost = true;
+        PQclear (result);
+        pg_read_sync (conn);
+    }
+}
+
+/* For operators, the name of the session gets the gtrid without "txc-" and the cluster. */
+void pg_send_open (txc_rm_conn_t *conn, unsigned begin)
+{
+    enum { PREFIX = sizeof "txc-0123456789abcdef-" - 1 };
+    char timeout[PG_NUMBER_SIZE], name[PG_AGENT_NAME + 1 + GTRID_MAX + 1];
+    int size = (int) strcspn (conn->gid, ":"), skipped = size < PREFIX ? size : PREFIX;
+    snprintf (name, sizeof name, "%s %.*s", conn->rm->application, size - skipped, conn->gid + skipped);
+    const char *params[] = {conn->gid, name, pg_int8 (conn->lock_timeout_ms, timeout)};
+    pg_send_own (conn, begin, 0, NULL);
+    if (conn->lock_timeout_ms)
+        pg_send_own (conn, PG_OPEN_WITH_TIMEOUT, 3, params);
+    else
+        pg_send_own (conn, PG_OPEN, 2, params);
+}
+
+/* Returns the first error of BEGIN and PG_OPEN, or NULL.  The caller clears it. */
+static PGresult *s_read_open (txc_rm_conn_t *conn)
+{
+    PGresult *begun = pg_read (conn), *opened = pg_read (conn);
+    bool begun_ok = pg_ok (begun), opened_ok = pg_ok (opened);
+    PGresult *failed = !begun_ok ? begun : !opened_ok ? opened : NULL;
+    if (failed != begun)
+        PQclear (begun);
+    if (failed != opened)
+        PQclear (opened);
+    return failed;
+}
+
+/* --- a statement --------------------------------------------------------- */
+
+/* pg_type.dat */
+enum {
+    S_INFERRED = 0,
+    S_BOOL = 16,
+    S_BYTEA = 17,
+    S_INT8 = 20,
+    S_INT4 = 23,
+    S_DATE = 1082,
+    S_TIMESTAMP = 1114,
+    S_TIMESTAMPTZ = 1184,
+    S_NUMERIC = 1700
+};
+
+/* Returns the size of the name with which a TXC_ARRAY begins; 0 if the server is to infer the type. */
+static size_t s_element_size (const txc_rm_param_t *array)
+{
+    return strspn (array->value, "abcdefghijklmnopqrstuvwxyz0123456789");
+}
+
+static bool s_has_unknown_elements (const txc_rm_param_t *param)
+{
+    if (param->type != TXC_ARRAY || !param->value)
+        return false;
+    size_t size = s_element_size (param);
+    return size > 0 && pg_array_type (param->value, size) == 0;
+}
+
+/* The type that the value has where it stands in the statement itself: an inferred one would be that of the
+ * column beside it, into which a larger number does not fit. */
+static Oid s_type_of (const txc_rm_param_t *param)
+{
+    if (!param->value)
+        return S_INFERRED;
+    switch (param->type) {
+    case TXC_INTEGER: {
+        errno = 0;
+        long long value = strtoll (param->value, NULL, 10);
+        return errno ? S_NUMERIC : value == (int32_t) value ? S_INT4 : S_INT8;
+    }
+    case TXC_DECIMAL:
+    case TXC_DOUBLE: /* exact until it meets another one */
+        return S_NUMERIC;
+    case TXC_BOOLEAN:
+        return S_BOOL;
+    case TXC_BYTES:
+        return S_BYTEA;
+    case TXC_DATE:
+        return S_DATE;
+    case TXC_DATETIME: { /* text after the time is an offset from UTC, or the name of a zone */
+        const char *time = strpbrk (param->value, " T");
+        return time && time[1 + strspn (time + 1, "0123456789:.")] ? S_TIMESTAMPTZ : S_TIMESTAMP;
+    }
+    case TXC_ARRAY:
+        return pg_array_type (param->value, s_element_size (param));
+    default: /* a TIME may be an interval, too */
+        return S_INFERRED;
+    }
+}
+
+static void s_params_init (pg_params_t *params, const txc_rm_statement_t *statement)
+{
+    size_t n = (size_t) statement->n_params;
+    *params = (pg_params_t){.n = statement->n_params,
+                            .values = mem_calloc (n, sizeof *params->values),
+                            .types = mem_calloc (n, sizeof *params->types),
+                            .sizes = mem_calloc (n, sizeof *params->sizes),
+                            .formats = mem_calloc (n, sizeof *params->formats)};
+    for (size_t i = 0; i < n; i++) {
+        const txc_rm_param_t *param = &statement->params[i];
+        params->values[i] = param->value;
+        if (param->type == TXC_ARRAY && param->value)
+            params->values[i] += s_element_size (param);
+        params->types[i] = s_type_of (param);
+        params->sizes[i] = (int) param->size;
+        params->formats[i] = param->type == TXC_BYTES; /* binary; else text */
+    }
+}
+
+static void s_params_fini (pg_params_t *params)
+{
+    free (params->values);
+    free (params->types);
+    free (params->sizes);
+    free (params->formats);
+}
+
+/* The first parameter that text cannot hold, from 1; 0: there is none. */
+static int s_find_nul (const txc_rm_statement_t *statement)
+{
+    for (int i = 0; i < statement->n_params; i++) {
+        const txc_rm_param_t *param = &statement->params[i];
+        if (param->type != TXC_BYTES && param->size && memchr (param->value, 0, param->size))
+            return i + 1;
+    }
+    return 0;
+}
+
+/* --- a round trip -------------------------------------------------------- */
+
+static void s_send (txc_rm_conn_t *conn, const s_plan_t *plan)
+{
+    if (plan->first)
+        pg_send_open (conn, PG_BEGIN + (unsigned) conn->isolation);
+    for (int i = 0; i < plan->n; i++) {
+        pg_params_t params;
+        s_params_init (&params, &plan->statements[i]);
+        pg_send_entry (conn, plan->entries[i], plan->statements[i].sql, &params);
+        s_params_fini (&params);
+    }
+    if (plan->ask)
+        pg_send_ask (conn);
+    if (plan->prepare)
+        pg_send_prepare (conn);
+    pg_send_sync (conn);
+}
+
+static void s_read_statement (txc_rm_conn_t *conn, const s_plan_t *plan, int i, s_outcome_t *outcome,
+                              txc_rm_error_t *error)
+{
+    PGresult *failed;
+    if (outcome->status != TXC_RM_OK) {
+        /* The server has skipped the statement, unless the problem was a result that the sink refused. */
+        pg_stream (conn, NULL, &outcome->streamed, &failed, NULL);
+        PQclear (failed);
+        return;
+    }
+    outcome->status =
+        pg_stream (conn, plan->sinks ? &plan->sinks[i] : NULL, &outcome->streamed, &failed, error);
+    outcome->n_done += outcome->status == TXC_RM_OK;
+    outcome->stale = pg_is_stale (conn, failed);
+    if (pg_has_changed (conn, plan->entries[i], failed)) {
+        outcome->stale = true;
+        pg_fail (error, TXC_RM_ERROR, TXC_EBRANCH, S_CHANGED);
+    }
+    PQclear (failed);
+}
+
+/* Reads what s_send sent.  The vote counts only if status is OK. */
+static s_outcome_t s_read (txc_rm_conn_t *conn, const s_plan_t *plan, txc_rm_error_t *error)
+{
+    s_outcome_t outcome = {.status = TXC_RM_OK, .vote = TXC_RM_ERROR};
+    PGresult *failed = plan->first ? s_read_open (conn) : NULL;
+    if (failed) {
+        outcome.status = pg_fail_result (error, TXC_RM_ERROR, TXC_ERM, failed);
+        outcome.stale = pg_is_stale (conn, failed);
+        PQclear (failed);
+    }
+    for (int i = 0; i < plan->n; i++)
+        s_read_statement (conn, plan, i, &outcome, error);
+    if (plan->ask) {
+        PGresult *asked = pg_read (conn);
+        if (outcome.status == TXC_RM_OK && asked && !pg_ok (asked)) {
+            outcome.stale = pg_is_stale (conn, asked);
+            outcome.escaped = pg_failure (asked) == PG_SQL_IS_NOT_BRANCH;
+            outcome.status = pg_fail_result (error, TXC_RM_ERROR, TXC_EBRANCH, asked);
+        } else if (pg_is_true (asked, 0))
+            conn->writes = true;
+        else if (pg_ok (asked))
+            outcome.vote = TXC_RM_READ_ONLY;
+        PQclear (asked);
+    }
+    if (plan->prepare) {
+        /* An error of the statement stays the one that is told. */
+        txc_rm_error_t *vote_error = outcome.status == TXC_RM_OK ? error : NULL;
+        outcome.vote = pg_read_vote (conn, vote_error);
+    } else
+        pg_read_sync (conn);
+    if (conn->lost && outcome.status == TXC_RM_OK && !plan->prepare)
+        outcome.status = pg_fail_lost (conn, error);
+    return outcome;
+}
+
+/* A statement that the server no longer has fails before it did anything: once, while nothing but BEGIN lies
+ * behind us, the pipeline may run again in a cleaned session. */
+static bool s_may_repeat (txc_rm_conn_t *conn, const s_plan_t *plan, const s_outcome_t *outcome)
+{
+    if (!outcome->stale || !plan->first || outcome->streamed.started || conn->lost)
+        return false;
+    if (PQtransactionStatus (conn->pg) != PQTRANS_IDLE)
+        pg_roll_back (conn);
+    return pg_is_alive (conn);
+}
+
+/* Brings the branch's state in line with the outcome, and completes the outcome. */
+static void s_conclude (txc_rm_conn_t *conn, s_outcome_t *outcome, txc_rm_error_t *error)
+{
+    if (conn->lost) {
+        conn->phase = PG_IDLE;
+        return;
+    }
+    if (outcome->streamed.refused)
+        conn->doomed = true;
+    if (outcome->escaped)
+        pg_fail (error, TXC_RM_ERROR, TXC_EBRANCH,
+                 "the statement ended its branch or changed its role; what it has committed stays committed");
+    if (outcome->status == TXC_RM_ERROR && outcome->vote == TXC_RM_OK) {
+        /* Prepared in spite of a result that was cut off: it must not stay so. */
+        txc_rm_status_t undone = pg_undo_prepared (conn, NULL);
+        outcome->vote = undone == TXC_RM_OK ? TXC_RM_ROLLED_BACK : TXC_RM_LOST;
+        if (undone != TXC_RM_OK)
+            outcome->status = pg_fail_lost (conn, error);
+    }
+}
+
+static s_outcome_t s_attempt (txc_rm_conn_t *conn, const s_plan_t *plan, txc_rm_error_t *error)
+{
+    uint32_t cleanup = plan->first ? pg_send_cleanup (conn) : 0;
+    s_send (conn, plan);
+    conn->phase = PG_ACTIVE;
+    pg_read_cleanup (conn, cleanup);
+    return s_read (conn, plan, error);
+}
+
+/* Runs the plan, and repeats it once if the server had forgotten a prepared statement. */
+static s_outcome_t s_carry_out (txc_rm_conn_t *conn, const s_plan_t *plan, txc_rm_error_t *error)
+{
+    s_outcome_t outcome = s_attempt (conn, plan, error);
+    if (s_may_repeat (conn, plan, &outcome))
+        outcome = s_attempt (conn, plan, error);
+    s_conclude (conn, &outcome, error);
+    if (outcome.status != TXC_RM_OK && outcome.n_done == plan->n)
+        outcome.n_done--; /* the last statement stands for the commands after it */
+    for (int i = outcome.n_done; i < plan->n; i++)
+        plan->entries[i]->branch = 0; /* a statement that has failed has not shown that it is harmless */
+    return outcome;
+}
+
+/* --- planning -------------------------------------------------------------- */
+
+/* OK if the branch can take a statement. */
+static txc_rm_status_t s_precheck (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    if (!pg_is_alive (conn))
+        return pg_fail_lost (conn, error);
+    /* Outside of a transaction a statement would commit by itself: nothing runs there, whatever ended the
+     * branch. */
+    bool ended = conn->phase == PG_ACTIVE && PQtransactionStatus (conn->pg) == PQTRANS_IDLE;
+    if (conn->phase == PG_IDLE || conn->doomed || ended)
+        return pg_fail (error, TXC_RM_ERROR, TXC_EBRANCH, "the branch can only be rolled back");
+    return TXC_RM_OK;
+}
+
+static txc_rm_status_t s_check_params (const txc_rm_statement_t *statement, txc_rm_error_t *error)
+{
+    if (statement->n_params < 0 || statement->n_params > PG_PARAMS_MAX)
+        return pg_fail (error, TXC_RM_ERROR, TXC_EINVAL, "a statement can have at most %d parameters",
+                        PG_PARAMS_MAX);
+    int nul = s_find_nul (statement);
+    if (nul)
+        return pg_fail (error, TXC_RM_ERROR, TXC_EINVAL, "parameter %d contains a NUL byte", nul);
+    for (int i = 0; i < statement->n_params; i++)
+        if (s_has_unknown_elements (&statement->params[i]))
+            return pg_fail (
+                error, TXC_RM_ERROR, TXC_EINVAL,
+                "parameter %d is an array of an unknown type: write it as \"text {a,b}\", and cast it "
+                "in the statement",
+                i + 1);
+    return TXC_RM_OK;
+}
+
+/* Judges a statement.  Returns its entry of the cache, or NULL if the statement is refused. */
+static pg_entry_t *s_admit (txc_rm_conn_t *conn, const txc_rm_statement_t *statement, txc_rm_error_t *error)
+{
+    if (s_check_params (statement, error) != TXC_RM_OK)
+        return NULL;
+    uint32_t dropped;
+    pg_entry_t *entry = pg_cache_find (conn->cache, statement->sql, statement->size, &dropped);
+    if (dropped && conn->n_closing < PG_CLOSING_MAX)
+        conn->closing[conn->n_closing++] = dropped;
+    else if (dropped)
+        conn->dirty = true;
+    if (entry->verdict.refused) {
+        pg_fail (error, TXC_RM_ERROR, TXC_EREFUSED, "%s", entry->verdict.refused);
+        return NULL;
+    }
+    if (statement->n_params > entry->verdict.params) { /* the server would let one pass whose type is given */
+        pg_fail (error, TXC_RM_ERROR, TXC_EINVAL,
+                 "the statement needs %d parameters, but got %d (they are written $1, $2, ...)",
+                 entry->verdict.params, statement->n_params);
+        return NULL;
+    }
+    entry->branch = conn->branch;
+    conn->doubtful |= !entry->harmless;
+    return entry;
+}
+
+/* Returns how many of these statements fit into one pipeline.  They must also fit into the cache together,
+ * because the pipeline uses their entries. */
+static int s_count_fitting (const txc_rm_conn_t *conn, int n, const txc_rm_statement_t *statements)
+{
+    uint32_t cache = conn->rm->statement_cache;
+    int most = cache > 0 && cache < PG_PIPELINE_MAX ? (int) cache : PG_PIPELINE_MAX, fitting = 1;
+    for (size_t bytes = 0; fitting < n && fitting < most; fitting++) {
+        const txc_rm_statement_t *statement = &statements[fitting];
+        bytes += statement->size;
+        for (int i = 0; i < statement->n_params; i++)
+            bytes += statement->params[i].size + S_PARAM_BYTES;
+        if (bytes > S_FOLLOWING_BYTES)
+            break;
+    }
+    return fitting;
+}
+
+/* Puts as many of the n statements into the plan as fit, and chooses the commands that go with them.  A
+ * refused statement ends the plan, so that a problem of an earlier one is told first.  Returns false if the
+ * first is refused. */
+static bool s_make_plan (txc_rm_conn_t *conn, int n, bool ends_branch, s_plan_t *plan, txc_rm_error_t *error)
+{
+    plan->first = conn->phase == PG_STARTED;
+    bool writes = conn->writes, only_reads = true;
+    for (int fitting = s_count_fitting (conn, n, plan->statements); plan->n < fitting; plan->n++) {
+        pg_entry_t *entry = s_admit (conn, &plan->statements[plan->n], plan->n == 0 ? error : NULL);
+        if (!entry)
+            break;
+        plan->entries[plan->n] = entry;
+        /* A statement that writes by its text spares the question whether the branch has written.  If it
+         * changes no row, the branch is prepared in vain, which costs less than another round trip for all.
+         */
+        writes |= entry->verdict.kind == PG_WRITES;
+        only_reads &= entry->verdict.kind == PG_READS;
+        conn->writes |= plan->first && plan->n == 0 && writes;
+    }
+    bool last = ends_branch && plan->n == n;
+    plan->prepare = last && writes && !conn->rm->last_resource;
+    bool may_have_written = !conn->writes && (last || !only_reads);
+    /* If a statement had ended the branch in spite of the screen, the Sync would commit those after it.  So
+     * several statements are always followed by a command that fails outside of the branch. */
+    plan->ask = !plan->prepare && (may_have_written || plan->n > 1);
+    return plan->n > 0;
+}
+
+/* Runs as many of these n statements as fit into one round trip. */
+static s_outcome_t s_run_some (txc_rm_conn_t *conn, int n, const txc_rm_statement_t *statements,
+                               const txc_rm_sink_t *sinks, bool ends_branch, txc_rm_error_t *error)
+{
+    s_plan_t plan = {.statements = statements, .sinks = sinks};
+    txc_rm_status_t status = s_precheck (conn, error);
+    if (status == TXC_RM_OK && s_make_plan (conn, n, ends_branch, &plan, error))
+        return s_carry_out (conn, &plan, error);
+    return (s_outcome_t){.status = status == TXC_RM_OK ? TXC_RM_ERROR : status, .vote = TXC_RM_ERROR};
+}
+
+txc_rm_status_t pg_execute (txc_rm_conn_t *conn, int n, const txc_rm_statement_t *statements,
+                            const txc_rm_sink_t *sinks, int *n_done, txc_rm_status_t *prepare_status,
+                            txc_rm_error_t *error)
+{
+    MAGIC_CHECK (conn, PG_CONN_MAGIC);
+    s_outcome_t outcome = {.status = TXC_RM_OK, .vote = TXC_RM_ERROR};
+    for (*n_done = 0; *n_done < n && outcome.status == TXC_RM_OK; *n_done += outcome.n_done)
+        outcome = s_run_some (conn, n - *n_done, statements + *n_done, sinks ? sinks + *n_done : NULL,
+                              prepare_status != NULL, error);
+    if (prepare_status == NULL)
+        return outcome.status;
+    *prepare_status = outcome.status == TXC_RM_LOST ? TXC_RM_LOST : outcome.vote;
+    if (outcome.status == TXC_RM_OK &&
+        outcome.vote == TXC_RM_ERROR) /* the branch has written, and is not prepared yet */
+        *prepare_status = pg_prepare (conn, NULL, error);
+    return outcome.status;
+}

@@ -1,0 +1,245 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * conn.c - connect and disconnect.
+ */
+#include <config.h>
+
+#include "pgsql/connection/connection.h"
+
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "os/secret.h"
+
+enum { S_PASSWORD_MAX = 1024 };
+
+/* --- connecting -------------------------------------------------------------- */
+
+/* The server must notice the death of this machine within a minute, not after two hours.  It must not end
+ * sessions that wait for their next branch. */
+#define S_SERVER_OPTIONS                                                                                     \
+    "-c tcp_keepalives_idle=30 -c tcp_keepalives_interval=10 -c tcp_keepalives_count=3 -c "                  \
+    "tcp_user_timeout=60000 -c idle_session_timeout=0"
+
+/* The recovery role has the privileges of all applications.  So it must never find a function or an operator
+ * that one of them has put into a schema.  S_RECOVERY_SETTINGS repeats this, in case conninfo has options. */
+#define S_RECOVERY_PATH " -c search_path=pg_catalog,pg_temp"
+
+/* Returns the login of a key's role, or NULL for the agent's two roles. */
+static const txc_rm_login_t *s_login (const txc_rm_t *rm, txc_rm_account_t account)
+{
+    ASSERT (account < TXC_RM_FIRST_KEY + rm->n_logins);
+    return account < TXC_RM_FIRST_KEY ? NULL : &rm->logins[account - TXC_RM_FIRST_KEY];
+}
+
+/* libpq takes the last value of a key that is not NULL.  So conninfo can override the keys before it, but not
+ * those after it.  The server must read statements in UTF-8, as our parser does. */
+PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg_dial_fn *dial,
+                 txc_rm_error_t *error)
+{
+    bool recovers = account == TXC_RM_RECOVERY;
+    char password[S_PASSWORD_MAX] = "";
+    const txc_rm_login_t *login = s_login (rm, account);
+    const char *user = login ? login->user : recovers ? rm->recovery_user : NULL;
+    const char *file = login ? login->password_file : rm->password_files[account];
+    const char *why = file ? secret_read_line (file, password, sizeof password) : NULL;
+    if (why) {
+        pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "%spassword_file %s: %s", recovers ? "recovery_" : "",
+                 file, why);
+        return NULL;
+    }
+    char *hosts[PG_HOST_LISTS];
+    for (int i = 0; i < PG_HOST_LISTS; i++)
+        hosts[i] = pg_rotate_hosts (rm->hosts[i], first_host);
+    /* A machine that is silent for 5 s counts as gone, because a failover takes hardly longer.  Its kernel
+     * answers the probes however busy the server is. */
+    const char *const options[][2] = {
+        {"connect_timeout", pg_searches_hosts (rm, first_host) ? "2" : "10"}, /* for each host */
+        {"keepalives_idle", "2"},
+        {"keepalives_interval", "1"},
+        {"keepalives_count", "3"},
+        {"tcp_user_timeout", "5000"},
+        {"options", recovers ? S_SERVER_OPTIONS S_RECOVERY_PATH : S_SERVER_OPTIONS},
+        {"dbname", rm->conninfo}, /* libpq expands the first dbname */
+        {"dbname", rm->database},
+        {"host", hosts[PG_HOST]},
+        {"hostaddr", hosts[PG_HOSTADDR]},
+        {"port", hosts[PG_PORT]},
+        {"user", user},
+        {"password", password[0] ? password : NULL},
+        {"application_name", rm->application},
+        {"client_encoding", "UTF8"},
+    };
+    enum { N = sizeof options / sizeof *options };
+    const char *keys[N + 1] = {NULL}, *values[N + 1] = {NULL};
+    for (size_t i = 0; i < N; i++) {
+        keys[i] = options[i][0];
+        values[i] = options[i][1];
+    }
+    PGconn *pg = dial (keys, values, 1);
+    explicit_bzero (password, sizeof password);
+    for (int i = 0; i < PG_HOST_LISTS; i++)
+        free (hosts[i]);
+    if (pg == NULL)
+        pg_fail (error, TXC_RM_LOST, TXC_ENOMEM, "out of memory for a connection");
+    return pg;
+}
+
+/* A cancelled wait for synchronous replication is the one notice that matters: the command is done here, but
+ * its standby may not have it. */
+static void s_notice (void *arg, const PGresult *notice)
+{
+    txc_rm_conn_t *conn = arg;
+    const char *file = PQresultErrorField (notice, PG_DIAG_SOURCE_FILE);
+    const char *severity = PQresultErrorField (notice, PG_DIAG_SEVERITY_NONLOCALIZED);
+    if (severity && strcmp (severity, "WARNING") == 0 && (file == NULL || strcmp (file, "syncrep.c") == 0))
+        conn->warned = true;
+    conn->is_bloated |= PQresultMemorySize (notice) > TXC_RM_LARGE_ROW;
+}
+
+enum { S_STANDBY, S_PID, S_USER, S_STARTED };
+
+#define S_GREETING                                                                                           \
+    "SELECT pg_catalog.pg_is_in_recovery(), pid, session_user,"                                              \
+    " (extract(epoch FROM backend_start) * 1000000)::int8"                                                   \
+    " FROM pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid())"
+
+/* A sweep must see the markers that commit while it runs.  Our queries are too small to gain from
+ * compilation.  A session that waits for a table does not notice its agent's death, and would keep the
+ * agent's lock: lock_timeout ends that. */
+#define S_RECOVERY_SETTINGS                                                                                  \
+    "SELECT pg_catalog.set_config('search_path', 'pg_catalog, pg_temp', false),"                             \
+    " pg_catalog.set_config('default_transaction_isolation', 'read committed', false),"                      \
+    " pg_catalog.set_config('statement_timeout', '0', false),"                                               \
+    " pg_catalog.set_config('lock_timeout', '5s', false),"                                                   \
+    " pg_catalog.set_config('jit', 'off', false)"
+
+static txc_rm_status_t s_greet (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    int version = PQserverVersion (conn->pg);
+    if (version < 140000)
+        return pg_fail (error, TXC_RM_LOST, TXC_ECONFIG, "PostgreSQL %d is too old: 14 or newer is needed",
+                        version / 10000);
+    PGresult *result = NULL;
+    if (conn->account == TXC_RM_RECOVERY) {
+        result = pg_run_in_time (conn, NULL, S_RECOVERY_SETTINGS, 0, NULL);
+        conn->lost = !pg_ok (result);
+        PQclear (result);
+    }
+    result = pg_run_in_time (conn, "1binI", S_GREETING, 0, NULL);
+    if (result == NULL)
+        return pg_fail_lost (conn, error);
+    txc_rm_status_t status = TXC_RM_OK;
+    if (PQntuples (result) != 1)
+        status = pg_fail_result (error, TXC_RM_LOST, TXC_ERMFAIL, result);
+    else if (pg_is_true (result, S_STANDBY))
+        status = pg_fail (error, TXC_RM_LOST, TXC_ERMFAIL,
+                          "the server is a standby: write the primary into conninfo, or all hosts and "
+                          "target_session_attrs=primary");
+    else {
+        copy_text (conn->pid, sizeof conn->pid, PQgetvalue (result, 0, S_PID));
+        copy_text (conn->started_us, sizeof conn->started_us, PQgetvalue (result, 0, S_STARTED));
+        copy_text (conn->user, sizeof conn->user, PQgetvalue (result, 0, S_USER));
+        conn->pooled = atoi (conn->pid) != PQbackendPID (conn->pg);
+    }
+    PQclear (result);
+    return status;
+}
+
+/* Returns the server's words if it has refused the role or the database, or NULL.  libpq has no SQLSTATE for
+ * a failed connection.  In another language, a refusal counts as an error that can go away. */
+static const char *s_refusal (const char *text)
+{
+    static const char *const words[] = {"authentication failed", "pg_hba.conf", "\" does not exist",
+                                        "not permitted to log in", "permission denied for database"};
+    static const char severity[] = "FATAL:  ";
+    for (const char *at = text; (at = strstr (at, severity)) != NULL;) {
+        at += sizeof severity - 1;
+        for (size_t i = 0; i < sizeof words / sizeof *words; i++)
+            if (memmem (at, strcspn (at, "\n"), words[i], strlen (words[i])))
+                return at;
+    }
+    return NULL;
+}
+
+static txc_rm_status_t s_fail_connect (const txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    const char *text = PQerrorMessage (conn->pg);
+    const char *refusal =
+        PQconnectionNeedsPassword (conn->pg) ? "the role needs a password" : s_refusal (text);
+    if (!refusal)
+        return pg_fail (error, TXC_RM_LOST, TXC_ERMFAIL, "cannot connect: %.*s", (int) strcspn (text, "\n"),
+                        text);
+    const txc_rm_login_t *login = s_login (conn->rm, conn->account);
+    if (login)
+        return pg_fail (error, TXC_RM_LOST, TXC_ECONFIG,
+                        "cannot connect: %.*s: run txctl setup with --account %s, and check pg_hba.conf and "
+                        "accounts/%s/password_file",
+                        (int) strcspn (refusal, "\n"), refusal, login->user, login->key);
+    return pg_fail (error, TXC_RM_LOST, TXC_ECONFIG,
+                    "cannot connect: %.*s: run txctl setup, and check pg_hba.conf, %s",
+                    (int) strcspn (refusal, "\n"), refusal,
+                    conn->account == TXC_RM_RECOVERY ? "conninfo, recovery_user and recovery_password_file"
+                                                     : "conninfo and password_file");
+}
+
+txc_rm_status_t pg_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_t **conn_p,
+                            txc_rm_error_t *error)
+{
+    MAGIC_CHECK (rm, PG_RM_MAGIC);
+    *conn_p = NULL;
+    txc_rm_error_t local = {0};
+    error = error ? error : &local;
+    PGconn *pg = pg_dial (rm, account, atomic_load (&rm->first_host), PQconnectdbParams, error);
+    if (pg == NULL)
+        return TXC_RM_LOST;
+    txc_rm_conn_t *conn = mem_calloc (1, sizeof *conn);
+    MAGIC_SET (conn, PG_CONN_MAGIC);
+    conn->rm = rm;
+    conn->pg = pg;
+    conn->account = account;
+    conn->host = pg_host_of (rm, pg);
+    conn->wire = -1;
+    conn->cache = pg_cache_new (rm->statement_cache);
+    PQsetNoticeReceiver (pg, s_notice, conn);
+    const char *weak = pg_tls_check (pg);
+    txc_rm_status_t status;
+    if (weak)
+        status = pg_fail (error, TXC_RM_LOST, TXC_ECONFIG, "cannot connect: %s", weak);
+    else if (PQstatus (pg) != CONNECTION_OK || PQsetnonblocking (pg, 1) != 0 || !PQenterPipelineMode (pg))
+        status = s_fail_connect (conn, error);
+    else
+        status = s_greet (conn, error);
+    if (status == TXC_RM_OK && (conn->wire = fcntl (PQsocket (pg), F_DUPFD_CLOEXEC, 0)) < 0)
+        status = pg_fail (error, TXC_RM_LOST, TXC_EIO, "too many open files: raise the limit of open files");
+    if (status != TXC_RM_OK) {
+        pg_disconnect (&conn);
+        return status;
+    }
+    *conn_p = conn;
+    return TXC_RM_OK;
+}
+
+void pg_disconnect (txc_rm_conn_t **conn_p)
+{
+    txc_rm_conn_t *conn = *conn_p;
+    if (conn == NULL)
+        return;
+    MAGIC_CHECK (conn, PG_CONN_MAGIC);
+    MAGIC_CLEAR (conn, PG_CONN_MAGIC);
+    pg_forget_host (conn);
+    PQfinish (conn->pg);
+    if (conn->wire >= 0)
+        close (conn->wire);
+    pg_cache_destroy (&conn->cache);
+    free (conn->live_below);
+    free (conn);
+    *conn_p = NULL;
+}
+
+/* --- health -------------------------------------------------------------- */

@@ -1,0 +1,381 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * connection.h - the state of a resource manager and of a connection, and the running of statements.
+ *
+ *     conn.c             connect and disconnect
+ *     hosts.c            the order in which the hosts of a conninfo are tried
+ *     deadline.c         waits for the server within a time limit
+ *     side_connection.c  cancel and cut off a session, over another connection
+ *     pipe.c             commands in libpq's pipeline, and their errors
+ *     cache.c            verdicts and prepared statements, by their text
+ *     sql_filter.c       refuses SQL that would end a branch by mistake
+ *     session.c          resets the session after each branch
+ *     lock.c             the agent's locks
+ *     fence.c            find and end sessions
+ *
+ * A connection stays in libpq's pipeline mode.  The statements of one call are
+ * sent together: a branch's first ones with BEGIN, and its last ones with the
+ * marker and PREPARE TRANSACTION, under one Sync.  When a command fails, the
+ * server skips the rest up to the Sync.  So a branch is never prepared without
+ * its marker, or after a statement has failed.
+ */
+#ifndef PGSQL_CONNECTION_H
+#define PGSQL_CONNECTION_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include <libpq-fe.h>
+
+#include "base/bounds.h"
+#include "shared/secret.h"
+#include "shared/shape.h"
+#include "dialect/pg_sql.h"
+#include "dialect/pg_tls.h"
+#include "shared/waiting.h"
+#include <txcoord/txc_rm.h>
+
+#define PG_RM_MAGIC   0x74786331u
+#define PG_CONN_MAGIC 0x74786332u
+
+enum {
+    PG_GID_SIZE = GTRID_MAX + 1 + BQUAL_MAX + 1, /* gtrid ":" bqual; PostgreSQL takes 199 bytes */
+    PG_USER_SIZE = 64,                           /* NAMEDATALEN */
+    PG_NUMBER_SIZE = 24,                         /* an int8 as text */
+    PG_AGENT_NAME = 28,                          /* bytes of txc_rm.application */
+    PG_RM_NAME = 16,    /* its first bytes, which all agents of the resource manager share */
+    PG_HEARD_SIZE = 48, /* a time stamp as text */
+    PG_TAKEOVER_MIN_MS = 3000,
+    PG_CLOSING_MAX = 32,
+    PG_CHANGING_MAX = 4096,
+    PG_PIPELINE_MAX = 64, /* statements of the application in one round trip */
+    PG_EXPECT_MAX = 2 * PG_CLOSING_MAX + 2 * PG_PIPELINE_MAX + 32
+};
+
+/* The keywords of libpq that can have a list, with one item for each host. */
+enum { PG_HOST, PG_HOSTADDR, PG_PORT, PG_HOST_LISTS };
+
+#define PG_ANY_HOST UINT32_MAX /* instead of the position of a host: the primary is not known */
+
+typedef struct pg_cache pg_cache_t;
+typedef struct pg_entry pg_entry_t;
+
+enum { PG_SETTLING = 64 };
+
+struct txc_rm {
+    uint32_t magic;
+    char name[RM_NAME_MAX + 1];
+    /* The application_name of all sessions: "txagent/", a digest of name, and a random number. */
+    char application[PG_AGENT_NAME + 1];
+    char *conninfo;
+    char *database; /* NULL: libpq finds its name */
+    char *recovery_user;
+    char *password_files[TXC_RM_FIRST_KEY]; /* by txc_rm_account_t; NULL: libpq's own mechanisms */
+    const txc_rm_login_t *logins;           /* the roles of keys; borrowed */
+    uint32_t n_logins;
+    uint32_t statement_cache;
+    uint32_t fence_timeout_ms;
+    uint32_t takeover_ms;
+    uint32_t max_branches; /* 0: not configured */
+    bool last_resource;    /* branches commit with their marker instead of preparing */
+    shared_secret_t secret;
+    pthread_mutex_t settling[PG_SETTLING]; /* by the token; see pg_settle */
+
+    /* The hashes of texts whose result has changed its columns, after a migration or with a schema for each
+     * tenant.  No connection prepares these texts any more. */
+    _Atomic uint64_t changing[PG_CHANGING_MAX / 64];
+
+    /* How often a session may have ended with changes that a synchronous standby lacks, and this count when
+     * the standby last had all changes. */
+    _Atomic uint32_t sessions_ended, sessions_awaited;
+
+    char *hosts[PG_HOST_LISTS];  /* NULL: unknown, or not set */
+    _Atomic uint32_t first_host; /* the position of the host that new connections try first, or PG_ANY_HOST */
+
+    /* Another agent that holds the lock.  Only `check` uses these. */
+    char holder_heard[PG_HEARD_SIZE]; /* when the server last heard that agent, by the server's clock */
+    uint64_t holder_since_ms;         /* since when this time has not changed, by our clock */
+};
+
+/* The plugin's own statements, which are prepared once on each connection. */
+typedef enum pg_own {
+    PG_BEGIN,               /* + txc_isolation_t */
+    PG_OPEN = PG_BEGIN + 4, /* sets the branch's gid and settings */
+    PG_OPEN_WITH_TIMEOUT,   /* also sets lock_timeout */
+    PG_ASK,   /* true if the branch has written; fails if the open transaction is not the branch */
+    PG_MARK,  /* inserts the marker, and makes the end of the branch durable */
+    PG_RESET, /* resets all settings */
+    PG_CLEAN, /* see session.c */
+    PG_CLEAN_DOUBTFUL,
+    PG_CLEAN_COMMITTED,
+    PG_SEQUENCES, /* resets currval and lastval */
+    PG_BEGIN_SNAPSHOT,
+    PG_SERVED, /* true if the agent's lock is held */
+    PG_OWNS
+} pg_own_t;
+
+typedef enum pg_phase {
+    PG_IDLE,    /* no branch, or a prepared one that is no longer this connection's */
+    PG_STARTED, /* BEGIN goes out with the first statement */
+    PG_ACTIVE
+} pg_phase_t;
+
+/* A message whose answer has not been read yet. */
+typedef struct pg_expected {
+    uint8_t what;
+    uint8_t own;       /* of a Parse: the pg_own_t, unless entry is set */
+    pg_entry_t *entry; /* of a Parse: the cached statement, borrowed until the answer is read */
+    const char *shape; /* of a command whose rows the plugin reads; else NULL */
+} pg_expected_t;
+
+struct txc_rm_conn {
+    uint32_t magic;
+    txc_rm_t *rm;
+    PGconn *pg;
+    txc_rm_account_t account;
+    int wire; /* a second descriptor of the socket, which stays open until disconnect, for cut_off */
+    /* The session at the server.  Its start tells it from a later session with the same pid. */
+    char pid[PG_NUMBER_SIZE], started_us[PG_NUMBER_SIZE];
+    char user[PG_USER_SIZE];
+    bool lost;           /* the connection is unusable */
+    bool misshapen;      /* an answer of a wrong shape has set `lost` */
+    bool is_bloated;     /* see txc_rm_connection_t */
+    bool pooled;         /* a pooler between the agent and the server changes the sessions */
+    uint64_t lock;       /* the agent's lock, once `ping` or `check` has succeeded; else 0 */
+    bool holds_lock;     /* this session holds the agent's lock */
+    uint32_t host;       /* the position of its host in conninfo */
+    bool set_first_host; /* pg_prefer_host has made its host rm->first_host */
+
+    /* The transactions whose markers can still exist (markers.c), as the parameters of a query. */
+    char live_from[PG_NUMBER_SIZE]; /* all with at least this id */
+    char *live_below;               /* and those in this array; NULL: all markers must be read */
+    txc_rm_cursor_t cursor;         /* that was read last */
+
+    /* the branch */
+    pg_phase_t phase;
+    int isolation;
+    uint32_t lock_timeout_ms;
+    bool doomed; /* a result was cut off: may only be rolled back */
+    char gid[PG_GID_SIZE];
+    txc_rm_key_t key;
+    bool unconfirmed; /* COMMIT was sent, and has not ended with the confirmation of the standbys */
+    bool writes;      /* the branch has written, or has begun with a statement that writes */
+
+    uint32_t branch; /* a number for it */
+    bool doubtful;   /* a text of it is not known to be harmless */
+
+    /* statements prepared on the server */
+    uint32_t own_prepared; /* bits by pg_own_t */
+    pg_cache_t *cache;
+    bool dirty; /* the session has something of an earlier branch still: DISCARD ALL before the next one */
+    uint32_t trusted;                            /* so many branches were not asked about */
+    uint32_t closing[PG_CLOSING_MAX], n_closing; /* statements that the cache gave up */
+
+    /* results to come, oldest first */
+    pg_expected_t expect[PG_EXPECT_MAX];
+    uint32_t n_expect, expect_head;
+    bool warned; /* a wait for synchronous replication was given up, since last cleared */
+};
+
+/* --- conn.c --------------------------------------------------------- */
+
+txc_rm_status_t pg_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_t **conn,
+                            txc_rm_error_t *error);
+void pg_disconnect (txc_rm_conn_t **conn_p);
+bool pg_is_bloated (const txc_rm_conn_t *conn);
+/* A session with our settings, made by PQconnectdbParams, or begun by PQconnectStartParams.  NULL with error:
+ * it was not tried.  first_host: the position in conninfo of the host to begin with. */
+typedef PGconn *(pg_dial_fn) (const char *const *keys, const char *const *values, int expand);
+PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg_dial_fn *dial,
+                 txc_rm_error_t *error);
+
+/* --- hosts.c -------------------------------------------------------- */
+
+/* True if a connection must search several hosts for the primary. */
+bool pg_searches_hosts (const txc_rm_t *rm, uint32_t first_host);
+/* Returns the position in conninfo of the host that an open connection has reached. */
+uint32_t pg_host_of (const txc_rm_t *rm, const PGconn *pg);
+/* Returns a copy of one of rm->hosts that begins with the item `first`, or NULL if nothing would change. */
+char *pg_rotate_hosts (const char *list, uint32_t first);
+/* Makes new connections try the host of this one first. */
+void pg_prefer_host (txc_rm_conn_t *conn);
+/* Undoes pg_prefer_host, if that was called for this connection, which is now lost or closed. */
+void pg_forget_host (txc_rm_conn_t *conn);
+
+/* --- deadline.c -------------------------------------------------------- */
+
+void pg_sleep_ms (uint32_t ms);
+/* Waits for these events of poll on the socket.  False: the time is over. */
+bool pg_wait (PGconn *pg, short events, uint64_t until_ms);
+/* Waits until the next result can be read without waiting; false: not in time, or the connection is lost.
+ * until_ms UINT64_MAX: no limit. */
+bool pg_answers (PGconn *pg, uint64_t until_ms);
+/* Takes the place of PQgetResult, which would block the agent's loop.  A failure marks conn as lost. */
+PGresult *pg_next_result (txc_rm_conn_t *conn);
+
+/* --- side_connection.c -------------------------------------------------- */
+
+void pg_cancel (txc_rm_conn_t *conn);
+void pg_cut_off (txc_rm_conn_t *conn, txc_rm_cut_t when);
+
+/* --- pipe.c --------------------------------------------------------- */
+
+/* Each puts one command into the pipeline.  A failure marks the connection as lost; it shows when results are
+ * read.  A command whose rows the caller reads must have a shape (shared/shape.h). */
+void pg_send_query (txc_rm_conn_t *conn, const char *shape, const char *sql, int n,
+                    const char *const *params);
+void pg_send_sql (txc_rm_conn_t *conn, const char *sql, int n, const char *const *params);
+void pg_send_own (txc_rm_conn_t *conn, unsigned own, int n, const char *const *params);
+typedef struct pg_params {
+    int n;
+    const char **values;
+    Oid *types; /* 0: the server infers it */
+    int *sizes, *formats;
+} pg_params_t;
+void pg_send_entry (txc_rm_conn_t *conn, pg_entry_t *entry, const char *sql, const pg_params_t *params);
+void pg_send_sync (txc_rm_conn_t *conn);
+
+/* The result of the oldest command; NULL once the connection is lost.  The caller clears it. */
+PGresult *pg_read (txc_rm_conn_t *conn);
+/* Reads the results of n commands.  Returns the first that has failed, or else the last; NULL if the
+ * connection is lost.  The caller clears it. */
+PGresult *pg_read_all (txc_rm_conn_t *conn, int n);
+/* Reads over the Parse in front of the oldest command.  If it failed its result is returned (the caller
+ * clears it), and the command itself, which the server skipped, is read over too. */
+PGresult *pg_read_parse (txc_rm_conn_t *conn);
+/* Counts the oldest command as read; its results were taken from libpq directly. */
+void pg_read_done (txc_rm_conn_t *conn);
+/* Reads over the oldest Sync.  False: the connection is lost. */
+bool pg_read_sync (txc_rm_conn_t *conn);
+
+/* One command in a Sync of its own, whose rows the caller ignores.  NULL if the connection is lost. */
+PGresult *pg_run (txc_rm_conn_t *conn, const char *sql, int n, const char *const *params);
+/* The same for a query.  The connection counts as lost if the server does not answer within ten seconds. */
+PGresult *pg_run_in_time (txc_rm_conn_t *conn, const char *shape, const char *sql, int n,
+                          const char *const *params);
+/* pg_run for a query of the plugin, on a connection without a branch: OK and *result, which the caller
+ * clears; else LOST or RETRY, and *result is NULL. */
+txc_rm_status_t pg_query_rows (txc_rm_conn_t *conn, const char *shape, const char *sql, int n,
+                               const char *const *params, PGresult **result, txc_rm_error_t *error);
+
+bool pg_has_shape (const PGresult *result, const char *shape);
+
+#define PG_LOCK_TIMEOUT "55P03" /* an SQLSTATE */
+
+/* A number of 64 bits as the text of an int8 with the same bits, and back.  pg_int8 returns text. */
+const char *pg_int8 (uint64_t number, char text[PG_NUMBER_SIZE]);
+uint64_t pg_get_int8 (const PGresult *result, int row, int column);
+/* True if this column of the first row is true. */
+bool pg_is_true (const PGresult *result, int column);
+
+bool pg_ok (const PGresult *result);
+pg_sql_failure_t pg_failure (const PGresult *result);
+bool pg_has_state (const PGresult *result, const char *sqlstate);
+/* True if result (may be NULL) means that the connection is gone or going; marks it. */
+bool pg_is_lost (txc_rm_conn_t *conn, const PGresult *result);
+
+/* True if result says that the server no longer has a statement as we prepared it; the session is then
+ * cleaned before its next branch. */
+bool pg_is_stale (txc_rm_conn_t *conn, const PGresult *result);
+/* True if result says that the columns of a prepared statement's result are others than before; from then on
+ * nobody prepares it. */
+bool pg_has_changed (txc_rm_conn_t *conn, const pg_entry_t *entry, const PGresult *result);
+
+/* Fill error (may be NULL); each returns status. */
+txc_rm_status_t pg_fail (txc_rm_error_t *error, txc_rm_status_t status, int code, const char *format, ...)
+    __attribute__ ((format (printf, 4, 5)));
+txc_rm_status_t pg_fail_result (txc_rm_error_t *error, txc_rm_status_t status, int code,
+                                const PGresult *result);
+/* For a statement of the plugin itself: TXC_ECONFIG if it has missed an object of txctl setup, else TXC_ERM.
+ */
+txc_rm_status_t pg_fail_own (txc_rm_error_t *error, txc_rm_status_t status, const PGresult *result);
+txc_rm_status_t pg_fail_lost (txc_rm_conn_t *conn, txc_rm_error_t *error);
+
+bool pg_is_alive (const txc_rm_conn_t *conn);
+/* OK if conn works and has no branch; else LOST or RETRY. */
+txc_rm_status_t pg_require_idle (txc_rm_conn_t *conn, txc_rm_error_t *error);
+/* If libpq has closed a lost connection the server is to notice, though we still have a descriptor. */
+void pg_let_go (txc_rm_conn_t *conn);
+
+/* --- sql_filter.c --------------------------------------------------- */
+
+typedef enum pg_kind {
+    PG_READS, /* the text shows no write */
+    PG_MAY_WRITE,
+    PG_WRITES
+} pg_kind_t;
+
+enum { PG_PARAMS_MAX = 65535 }; /* of PostgreSQL's Bind message */
+
+typedef struct pg_verdict {
+    pg_kind_t kind;
+    const char *refused; /* the reason of a refusal, static; NULL: the statement may run */
+    int params;          /* the highest of $1, $2, ... */
+} pg_verdict_t;
+
+/* Judges a statement (sql ends with NUL).  Any thread may call it.  It needs linear time and no heap. */
+pg_verdict_t pg_judge (const char *sql, size_t size);
+
+/* --- cache.c -------------------------------------------------------- */
+
+struct pg_entry {
+    pg_verdict_t verdict;
+    uint64_t hash;
+    uint32_t number; /* its name on the server is txc_s<number> */
+    uint32_t uses;
+    uint32_t branch; /* the last one that it ran in */
+    bool prepared;
+    bool parsing;   /* its Parse is in the pipeline, and has not been answered */
+    uint64_t types; /* prepared or parsing: a digest of its parameters' types */
+    bool harmless;  /* the text has run without leaving a prepared statement */
+};
+
+pg_cache_t *pg_cache_new (uint32_t limit);
+void pg_cache_destroy (pg_cache_t **self_p);
+/* The entry of a text, judged; it may push out the one used longest ago.  So the entries of the last `limit`
+ * calls are valid.  All texts that are not kept share one entry, which has the verdict of the latest.
+ * dropped: the number of a prepared statement that was pushed out, 0: none. */
+pg_entry_t *pg_cache_find (pg_cache_t *self, const char *sql, size_t size, uint32_t *dropped);
+/* Notes that all texts of this branch are harmless. */
+void pg_cache_trust (pg_cache_t *self, uint32_t branch);
+/* The server has forgotten every prepared statement. */
+void pg_cache_unprepare (pg_cache_t *self);
+
+/* --- session.c ------------------------------------------------------ */
+
+/* Puts the commands that reset the session into the pipeline, after the one that ends or prepares a branch.
+ */
+void pg_send_clean (txc_rm_conn_t *conn, bool committed);
+void pg_read_clean (txc_rm_conn_t *conn);
+
+/* --- lock.c --------------------------------------------------------- */
+
+/* Takes both locks of `check`: OK, ERROR (TXC_ELOCKED: another agent that is alive holds them), RETRY, LOST.
+ */
+txc_rm_status_t pg_lock (txc_rm_conn_t *conn, const char *instance, uint64_t lock, txc_rm_warn_fn *warn,
+                         void *arg, txc_rm_error_t *error);
+txc_rm_status_t pg_evict (txc_rm_conn_t *conn, txc_rm_error_t *error);
+txc_rm_status_t pg_ping (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *error);
+
+/* --- fence.c -------------------------------------------------------- */
+
+/* Waits until the synchronous standbys have all that this server has written: OK, RETRY, LOST. */
+txc_rm_status_t pg_await_standby (txc_rm_conn_t *conn, txc_rm_error_t *error);
+/* Ends the sessions of pg_stat_activity for which `where` holds, and waits until they are gone: OK, RETRY,
+ * LOST.  With OK, error.text names one of them, or is empty if there was none. */
+txc_rm_status_t pg_end_sessions (txc_rm_conn_t *conn, const char *where, int n, const char *const *params,
+                                 txc_rm_error_t *error);
+/* Ends the sessions that other agents and earlier runs have for this resource manager. */
+txc_rm_status_t pg_fence_others (txc_rm_conn_t *conn, txc_rm_error_t *error);
+txc_rm_status_t pg_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, txc_rm_error_t *error);
+txc_rm_status_t pg_list_sessions (txc_rm_conn_t *conn, uint64_t rm, txc_rm_session_fn *found, void *arg,
+                                  txc_rm_error_t *error);
+txc_rm_status_t pg_end_session (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool prepared,
+                                txc_rm_error_t *error);
+
+/* The condition for the session of a connection, whose pid and started_us are $1 and $2. */
+#define PG_IS_SESSION "pid = $1::int4 AND (extract(epoch FROM backend_start) * 1000000)::int8 = $2::int8"
+
+#endif

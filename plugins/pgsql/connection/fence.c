@@ -1,0 +1,157 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * fence.c - find and end sessions: those of earlier agents, of lost connections,
+ * and of applications with enlisted branches.
+ */
+#include "pgsql/connection/connection.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/check.h"
+
+enum { S_SQL_SIZE = 768, S_PAUSE_MAX_MS = 64 };
+
+/* --- ending sessions --------------------------------------------------------------- */
+
+/* A commit of our own waits until the standby has everything before it. */
+txc_rm_status_t pg_await_standby (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    conn->warned = false;
+    PGresult *result;
+    txc_rm_status_t status = pg_query_rows (
+        conn, NULL,
+        "SELECT pg_logical_emit_message(true, 'txcoord', 'fence'), " PG_SQL_DURABLE (PG_SQL_SYNC_NOW), 0,
+        NULL, &result, error);
+    PQclear (result);
+    if (status == TXC_RM_OK && conn->warned)
+        return pg_fail (error, TXC_RM_RETRY, TXC_ERM, "the wait for the synchronous standby was cancelled");
+    return status;
+}
+
+/* A session that was ended while it waited for a synchronous standby has prepared, or committed, on this
+ * server only, and a failover would lose that. */
+static txc_rm_status_t s_await_ended (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    txc_rm_t *rm = conn->rm;
+    uint32_t ended = atomic_load (&rm->sessions_ended);
+    if (ended == atomic_load (&rm->sessions_awaited))
+        return TXC_RM_OK;
+    txc_rm_status_t status = pg_await_standby (conn, error);
+    if (status == TXC_RM_OK)
+        atomic_store (&rm->sessions_awaited, ended);
+    return status;
+}
+
+/* pg_terminate_backend can wait by itself, but for one session after the other, and 100 ms at least. */
+txc_rm_status_t pg_end_sessions (txc_rm_conn_t *conn, const char *where, int n, const char *const *params,
+                                 txc_rm_error_t *error)
+{
+    char sql[S_SQL_SIZE];
+    int size = snprintf (sql, sizeof sql,
+                         "SELECT pid, pg_terminate_backend(pid) FROM pg_stat_activity"
+                         " WHERE datname = current_database() AND pid <> pg_backend_pid() AND %s",
+                         where);
+    ASSERT (size < S_SQL_SIZE);
+    pg_fail (error, TXC_RM_OK, TXC_OK, "%s", "");
+    uint64_t until_ms = waiting_now_ms() + conn->rm->fence_timeout_ms;
+    for (uint32_t pause_ms = 1;; pause_ms = pause_ms < S_PAUSE_MAX_MS ? 2 * pause_ms : pause_ms) {
+        PGresult *result;
+        txc_rm_status_t status = pg_query_rows (conn, "*i", sql, n, params, &result, error);
+        uint64_t pid = PQntuples (result) > 0 ? pg_get_int8 (result, 0, 0) : 0;
+        PQclear (result);
+        if (status != TXC_RM_OK)
+            return status;
+        if (pid == 0)
+            return s_await_ended (conn, error);
+        atomic_fetch_add (&conn->rm->sessions_ended, 1);
+        if (waiting_now_ms() >= until_ms)
+            return pg_fail (error, TXC_RM_RETRY, TXC_ERM,
+                            "process %" PRIu64 " did not end within %" PRIu32 " ms", pid,
+                            conn->rm->fence_timeout_ms);
+        pg_fail (error, TXC_RM_OK, TXC_OK, "process %" PRIu64, pid);
+        pg_sleep_ms (pause_ms);
+    }
+}
+
+/* --- the sessions of agents ---------------------------------------------------------- */
+
+/* Any program can choose the name of an agent.  So sessions of roles that we have no part in are left alone.
+ */
+txc_rm_status_t pg_fence_others (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    char shared[PG_RM_NAME + 1];
+    snprintf (shared, sizeof shared, "%.*s", PG_RM_NAME, conn->rm->application);
+    const char *params[] = {shared, conn->rm->application};
+    return pg_end_sessions (conn,
+                            "starts_with(application_name, $1) AND NOT starts_with(application_name, $2)"
+                            " AND pg_has_role(usesysid, 'USAGE')",
+                            2, params, error);
+}
+
+txc_rm_status_t pg_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, txc_rm_error_t *error)
+{
+    MAGIC_CHECK (dead, PG_CONN_MAGIC);
+    if (dead->unconfirmed) /* an administrator or a crash may have ended the session already */
+        atomic_fetch_add (&conn->rm->sessions_ended, 1);
+    const char *params[] = {dead->pid, dead->started_us};
+    return pg_end_sessions (conn, PG_IS_SESSION, 2, params, error);
+}
+
+/* --- the sessions of applications ----------------------------------------------------- */
+
+/* Any role can copy the name of a branch.  But the library enlists only the sessions that the agent may end.
+ */
+#define S_MAY_ENLIST "pg_has_role(usesysid, 'USAGE')"
+
+/* A session has the name of a branch until the branch is prepared or has ended.  This query runs every
+ * second, so it avoids the joins of pg_stat_activity. */
+static const char s_named[] = "SELECT pid, application_name FROM pg_stat_get_activity(NULL)"
+                              " WHERE starts_with(application_name, $1) AND " S_MAY_ENLIST
+                              " AND datid = (SELECT oid FROM pg_database WHERE datname = current_database())";
+
+txc_rm_status_t pg_list_sessions (txc_rm_conn_t *conn, uint64_t rm, txc_rm_session_fn *found, void *arg,
+                                  txc_rm_error_t *error)
+{
+    char prefix[PG_SQL_NAME_SIZE];
+    pg_sql_name (&(txc_rm_key_t){.rm = rm}, (proof_key_t){0}, prefix);
+    prefix[PG_SQL_NAME_PREFIX] = '\0';
+    const char *params[] = {prefix};
+    PGresult *result;
+    txc_rm_status_t status = pg_query_rows (conn, "*in", s_named, 1, params, &result, error);
+    for (int row = 0; row < PQntuples (result); row++) {
+        txc_rm_session_t session = {.session = pg_get_int8 (result, row, 0)};
+        if (pg_sql_name_parse (PQgetvalue (result, row, 1), shared_secret_get (&conn->rm->secret),
+                               &session.key))
+            found (arg, &session);
+    }
+    PQclear (result);
+    return status;
+}
+
+/* The session is preparing or committing its branch.  Ending it would lose the answer, and would cut short
+ * the wait for a synchronous standby.  But a deferred trigger that waits for a lock can be a part of a
+ * deadlock. */
+#define S_IS_ENDING                                                                                          \
+    "(state = 'active' AND wait_event_type IS DISTINCT FROM 'Lock' AND query ~* '" PG_SQL_ENDS_BRANCH "')"
+
+txc_rm_status_t pg_end_session (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool prepared,
+                                txc_rm_error_t *error)
+{
+    (void) prepared; /* a prepared branch has no session */
+    char name[PG_SQL_NAME_SIZE];
+    pg_sql_name (&xid->key, shared_secret_session_key (&conn->rm->secret, &xid->key), name);
+    const char *params[] = {name};
+    txc_rm_status_t status = pg_end_sessions (
+        conn, "application_name = $1 AND " S_MAY_ENLIST " AND " S_IS_ENDING " IS NOT TRUE", 1, params, error);
+    if (status != TXC_RM_OK)
+        return status;
+    PGresult *left;
+    status = pg_query_rows (conn, "*in", s_named, 1, params, &left, error);
+    if (PQntuples (left) > 0)
+        status = pg_fail (error, TXC_RM_RETRY, TXC_ERM, "process %s is preparing or committing the branch",
+                          PQgetvalue (left, 0, 0));
+    PQclear (left);
+    return status;
+}

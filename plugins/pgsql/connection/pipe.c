@@ -1,0 +1,465 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * pipe.c - commands through libpq's pipeline, and what their errors mean.
+ *
+ * The connection remembers what it sent: Parse messages, commands, Syncs.  A
+ * reader asks for the result of the oldest command and need not know whether
+ * a Parse went in front of it.
+ */
+#include "config.h"
+
+#include "pgsql/connection/connection.h"
+
+#include <inttypes.h>
+#include <fcntl.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/check.h"
+#include "base/id.h"
+#include "base/mem.h"
+
+enum { S_PARSE, S_COMMAND, S_SYNC };
+enum { S_ANSWER_MS = 10000 };
+
+/* Names are qualified, because a branch may set its search_path.
+ *
+ * Dates and numbers get the forms of txc_types.h, whatever the settings of the role or the database are.  The
+ * order of day and month in input stays theirs. */
+#define S_OPEN                                                                                               \
+    "SELECT pg_catalog.set_config('txcoord.branch', $1, true), pg_catalog.set_config('datestyle', 'ISO', "   \
+    "true),"                                                                                                 \
+    " pg_catalog.set_config('extra_float_digits', '1', true), pg_catalog.set_config('application_name', "    \
+    "$2, true)"
+
+/* The last column: something is left that only DISCARD ALL takes away.  Cursors WITH HOLD, LISTEN and
+ * temporary objects come with a plain COMMIT only.  A temporary schema stays for as long as its session. */
+#define S_CLEAN                                                                                              \
+    "SELECT pg_catalog.pg_advisory_unlock_all(), pg_catalog.setseed($1),"                                    \
+    " pg_catalog.current_setting('role') OPERATOR(pg_catalog.<>) 'none'"
+#define S_PREPARED                                                                                           \
+    " OR EXISTS (SELECT FROM pg_catalog.pg_prepared_statement() AS p"                                        \
+    " WHERE p.from_sql)" /* ours come by the protocol */
+#define S_COMMITTED                                                                                          \
+    " OR pg_catalog.pg_my_temp_schema() OPERATOR(pg_catalog.<>) 0::pg_catalog.oid"                           \
+    " OR EXISTS (SELECT FROM pg_catalog.pg_cursor() AS c WHERE c.is_holdable)"                               \
+    " OR EXISTS (SELECT FROM pg_catalog.pg_listening_channels())"
+
+static const char *const s_own[PG_OWNS] = {
+    [PG_OPEN] = S_OPEN,
+    [PG_OPEN_WITH_TIMEOUT] = S_OPEN ", pg_catalog.set_config('lock_timeout', $3, true)",
+    [PG_ASK] = "SELECT " PG_SQL_GUARDED (PG_SQL_IS_EXECUTED ("$1", "$2"), PG_SQL_WROTE),
+    [PG_MARK] = "SELECT txcoord.mark_executed($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)",
+    [PG_RESET] = "RESET ALL",
+    [PG_CLEAN] = S_CLEAN,
+    [PG_CLEAN_DOUBTFUL] = S_CLEAN S_PREPARED,
+    [PG_CLEAN_COMMITTED] = S_CLEAN S_PREPARED S_COMMITTED,
+    [PG_SEQUENCES] = "DISCARD SEQUENCES",
+    [PG_BEGIN_SNAPSHOT] = PG_SQL_BEGIN_SNAPSHOT,
+    [PG_SERVED] = "SELECT " PG_SQL_IS_SERVED ("$1"),
+};
+
+static const char *const s_own_shapes[PG_OWNS] = {[PG_ASK] = "1b",
+                                                  [PG_MARK] = "1b",
+                                                  [PG_CLEAN] = "1TTb",
+                                                  [PG_CLEAN_DOUBTFUL] = "1TTb",
+                                                  [PG_CLEAN_COMMITTED] = "1TTb",
+                                                  [PG_SERVED] = "1b"};
+
+/* --- sending ------------------------------------------------------------- */
+
+static void s_sent (txc_rm_conn_t *conn, int sent, pg_expected_t expected)
+{
+    if (!sent) {
+        conn->lost = true;
+        return;
+    }
+    ASSERT (conn->n_expect < PG_EXPECT_MAX);
+    conn->expect[(conn->expect_head + conn->n_expect++) % PG_EXPECT_MAX] = expected;
+}
+
+static const pg_expected_t s_command = {.what = S_COMMAND};
+
+void pg_send_query (txc_rm_conn_t *conn, const char *shape, const char *sql, int n, const char *const *params)
+{
+    pg_expected_t query = {.what = S_COMMAND, .shape = shape};
+    if (!conn->lost)
+        s_sent (conn, PQsendQueryParams (conn->pg, sql, n, NULL, params, NULL, NULL, 0), query);
+}
+
+void pg_send_sql (txc_rm_conn_t *conn, const char *sql, int n, const char *const *params)
+{
+    pg_send_query (conn, NULL, sql, n, params);
+}
+
+void pg_send_own (txc_rm_conn_t *conn, unsigned own, int n, const char *const *params)
+{
+    ASSERT (own < PG_OWNS);
+    const char *sql = own < PG_OPEN ? pg_sql_begin_text ((int) (own - PG_BEGIN)) : s_own[own];
+    char name[16];
+    snprintf (name, sizeof name, "txc_o%u", own);
+    if (!conn->lost && !(conn->own_prepared & 1u << own)) {
+        pg_expected_t parse = {.what = S_PARSE, .own = (uint8_t) own};
+        s_sent (conn, PQsendPrepare (conn->pg, name, sql, 0, NULL), parse);
+    }
+    pg_expected_t query = {.what = S_COMMAND, .shape = s_own_shapes[own]};
+    if (!conn->lost)
+        s_sent (conn, PQsendQueryPrepared (conn->pg, name, n, params, NULL, NULL, 0), query);
+}
+
+static bool s_is_changing (const txc_rm_t *rm, const pg_entry_t *entry)
+{
+    uint64_t bit = entry->hash % PG_CHANGING_MAX;
+    return rm->changing[bit / 64] >> bit % 64 & 1;
+}
+
+void pg_send_entry (txc_rm_conn_t *conn, pg_entry_t *entry, const char *sql, const pg_params_t *params)
+{
+    uint64_t types = digest64 (0, params->types, (size_t) params->n * sizeof *params->types);
+    char name[24];
+    snprintf (name, sizeof name, "txc_s%u", entry->number);
+    if (conn->lost)
+        return;
+    /* A text that is seen once is not worth a name on the server; and a name is for one list of types. */
+    bool is_named = entry->prepared || entry->parsing;
+    bool deserves_name = entry->number != 0 && entry->uses >= 2 && !s_is_changing (conn->rm, entry);
+    if (!deserves_name || (is_named && entry->types != types)) {
+        s_sent (conn,
+                PQsendQueryParams (conn->pg, sql, params->n, params->types, params->values, params->sizes,
+                                   params->formats, 0),
+                s_command);
+        return;
+    }
+    if (!is_named) {
+        pg_expected_t parse = {.what = S_PARSE, .entry = entry};
+        entry->types = types;
+        entry->parsing = true;
+        s_sent (conn, PQsendPrepare (conn->pg, name, sql, params->n, params->types), parse);
+    }
+    if (!conn->lost)
+        s_sent (conn,
+                PQsendQueryPrepared (conn->pg, name, params->n, params->values, params->sizes,
+                                     params->formats, 0),
+                s_command);
+}
+
+void pg_send_sync (txc_rm_conn_t *conn)
+{
+    if (!conn->lost)
+        s_sent (conn, PQpipelineSync (conn->pg), (pg_expected_t){.what = S_SYNC});
+}
+
+/* --- reading ------------------------------------------------------------- */
+
+static pg_expected_t s_pop (txc_rm_conn_t *conn, uint8_t what)
+{
+    ASSERT (conn->n_expect > 0);
+    pg_expected_t expected = conn->expect[conn->expect_head];
+    ASSERT (expected.what == what);
+    conn->expect_head = (conn->expect_head + 1) % PG_EXPECT_MAX;
+    conn->n_expect--;
+    return expected;
+}
+
+/* Reads all results of the oldest message, and returns the last one. */
+static PGresult *s_one (txc_rm_conn_t *conn)
+{
+    PGresult *last = NULL, *next;
+    while (!conn->lost && (next = pg_next_result (conn)) != NULL) {
+        PQclear (last);
+        last = next;
+        if (PQresultStatus (next) == PGRES_PIPELINE_SYNC || pg_is_lost (conn, next))
+            break;
+    }
+    if (PQstatus (conn->pg) != CONNECTION_OK)
+        conn->lost = true;
+    return last;
+}
+
+PGresult *pg_read_parse (txc_rm_conn_t *conn)
+{
+    if (conn->lost || conn->expect[conn->expect_head].what != S_PARSE)
+        return NULL;
+    pg_expected_t parse = s_pop (conn, S_PARSE);
+    PGresult *parsed = s_one (conn);
+    if (parse.entry)
+        parse.entry->parsing = false;
+    if (pg_ok (parsed)) {
+        /* Only now is it known to be there: a Parse behind an error is skipped. */
+        if (parse.entry)
+            parse.entry->prepared = true;
+        else
+            conn->own_prepared |= 1u << parse.own;
+        PQclear (parsed);
+        return NULL;
+    }
+    if (!conn->lost) {
+        s_pop (conn, S_COMMAND);
+        PQclear (s_one (conn));
+    }
+    return parsed;
+}
+
+void pg_read_done (txc_rm_conn_t *conn)
+{
+    if (!conn->lost)
+        s_pop (conn, S_COMMAND);
+}
+
+PGresult *pg_read (txc_rm_conn_t *conn)
+{
+    PGresult *result = pg_read_parse (conn);
+    if (result == NULL && !conn->lost) {
+        const char *shape = s_pop (conn, S_COMMAND).shape;
+        result = s_one (conn);
+        if (shape && pg_ok (result) && !pg_has_shape (result, shape))
+            conn->lost = conn->misshapen = true;
+    }
+    if (conn->lost) {
+        /* Keep the server's last words for the error's text only. */
+        PQclear (result);
+        return NULL;
+    }
+    return result;
+}
+
+PGresult *pg_read_all (txc_rm_conn_t *conn, int n)
+{
+    PGresult *kept = pg_read (conn);
+    while (--n > 0) {
+        conn->warned = false; /* only a warning of the last command counts */
+        PGresult *next = pg_read (conn);
+        if (pg_ok (kept)) {
+            PQclear (kept);
+            kept = next;
+        } else
+            PQclear (next);
+    }
+    return kept;
+}
+
+bool pg_read_sync (txc_rm_conn_t *conn)
+{
+    if (conn->lost)
+        return false;
+    s_pop (conn, S_SYNC);
+    PGresult *result = s_one (conn);
+    if (PQresultStatus (result) != PGRES_PIPELINE_SYNC)
+        conn->lost = true;
+    PQclear (result);
+    return !conn->lost;
+}
+
+/* Reads the result of a command that has a Sync of its own. */
+static PGresult *s_read_alone (txc_rm_conn_t *conn)
+{
+    PGresult *result = pg_read (conn);
+    if (!pg_read_sync (conn)) {
+        PQclear (result);
+        return NULL;
+    }
+    return result;
+}
+
+PGresult *pg_run (txc_rm_conn_t *conn, const char *sql, int n, const char *const *params)
+{
+    pg_send_sql (conn, sql, n, params);
+    pg_send_sync (conn);
+    return s_read_alone (conn);
+}
+
+PGresult *pg_run_in_time (txc_rm_conn_t *conn, const char *shape, const char *sql, int n,
+                          const char *const *params)
+{
+    pg_send_query (conn, shape, sql, n, params);
+    pg_send_sync (conn);
+    if (!conn->lost && !pg_answers (conn->pg, waiting_now_ms() + S_ANSWER_MS))
+        conn->lost = true;
+    return s_read_alone (conn);
+}
+
+txc_rm_status_t pg_query_rows (txc_rm_conn_t *conn, const char *shape, const char *sql, int n,
+                               const char *const *params, PGresult **result, txc_rm_error_t *error)
+{
+    *result = NULL;
+    txc_rm_status_t status = pg_require_idle (conn, error);
+    if (status != TXC_RM_OK)
+        return status;
+    pg_send_query (conn, shape, sql, n, params);
+    pg_send_sync (conn);
+    PGresult *rows = s_read_alone (conn);
+    if (rows == NULL)
+        return pg_fail_lost (conn, error);
+    if (!pg_ok (rows)) {
+        status = pg_fail_own (error, TXC_RM_RETRY, rows);
+        PQclear (rows);
+        return status;
+    }
+    *result = rows;
+    return TXC_RM_OK;
+}
+
+/* --- what results mean ------------------------------------------------------ */
+
+bool pg_has_shape (const PGresult *result, const char *shape)
+{
+    if (!shape_allows_counts (shape, (size_t) PQntuples (result), (size_t) PQnfields (result)))
+        return false;
+    int n_columns = (int) shape_columns (shape);
+    for (int row = 0; row < PQntuples (result); row++)
+        for (int i = 0; i < n_columns; i++) {
+            const char *value = PQgetisnull (result, row, i) ? NULL : PQgetvalue (result, row, i);
+            if (!shape_allows_value (shape, (size_t) i, value, (size_t) PQgetlength (result, row, i)))
+                return false;
+        }
+    return true;
+}
+
+const char *pg_int8 (uint64_t number, char text[PG_NUMBER_SIZE])
+{
+    snprintf (text, PG_NUMBER_SIZE, "%" PRId64, (int64_t) number);
+    return text;
+}
+
+uint64_t pg_get_int8 (const PGresult *result, int row, int column)
+{
+    return (uint64_t) strtoll (PQgetvalue (result, row, column), NULL, 10);
+}
+
+bool pg_is_true (const PGresult *result, int column)
+{
+    return PQntuples (result) > 0 && PQgetvalue (result, 0, column)[0] == 't';
+}
+
+pg_sql_failure_t pg_failure (const PGresult *result)
+{
+    return pg_sql_failure (PQresultErrorField (result, PG_DIAG_SQLSTATE),
+                           PQresultErrorField (result, PG_DIAG_MESSAGE_PRIMARY));
+}
+
+bool pg_ok (const PGresult *result)
+{
+    ExecStatusType status = PQresultStatus (result);
+    return status == PGRES_COMMAND_OK || status == PGRES_TUPLES_OK || status == PGRES_EMPTY_QUERY;
+}
+
+bool pg_has_state (const PGresult *result, const char *sqlstate)
+{
+    const char *state = result ? PQresultErrorField (result, PG_DIAG_SQLSTATE) : NULL;
+    return state && strncmp (state, sqlstate, strlen (sqlstate)) == 0;
+}
+
+bool pg_is_lost (txc_rm_conn_t *conn, const PGresult *result)
+{
+    if (conn->lost || PQstatus (conn->pg) != CONNECTION_OK)
+        return conn->lost = true;
+    ExecStatusType status = PQresultStatus (result);
+    if (status == PGRES_COPY_IN || status == PGRES_COPY_OUT || status == PGRES_COPY_BOTH ||
+        status == PGRES_BAD_RESPONSE)
+        return conn->lost = true; /* another protocol from here on: no way back into step */
+    if (status != PGRES_FATAL_ERROR)
+        return false;
+    /* An error without SQLSTATE is libpq's own: the protocol is out of step.  FATAL ends the session,
+     * whatever it had been doing.  Any other error is an answer: even one of class 08 may be a foreign
+     * server's. */
+    const char *state = PQresultErrorField (result, PG_DIAG_SQLSTATE);
+    const char *severity = PQresultErrorField (result, PG_DIAG_SEVERITY_NONLOCALIZED);
+    if (state == NULL || (severity && (strcmp (severity, "FATAL") == 0 || strcmp (severity, "PANIC") == 0)))
+        conn->lost = true;
+    return conn->lost;
+}
+
+bool pg_is_stale (txc_rm_conn_t *conn, const PGresult *result)
+{
+    /* No such statement; one of that name already. */
+    bool stale = pg_has_state (result, "26000") || pg_has_state (result, "42P05");
+    conn->dirty |= stale;
+    return stale;
+}
+
+bool pg_has_changed (txc_rm_conn_t *conn, const pg_entry_t *entry, const PGresult *result)
+{
+    const char *function = result ? PQresultErrorField (result, PG_DIAG_SOURCE_FUNCTION) : NULL;
+    if (!pg_has_state (result, "0A000") || !function || strcmp (function, "RevalidateCachedQuery") != 0)
+        return false;
+    uint64_t bit = entry->hash % PG_CHANGING_MAX;
+    conn->rm->changing[bit / 64] |= UINT64_C (1) << bit % 64;
+    return true;
+}
+
+txc_rm_status_t pg_fail (txc_rm_error_t *error, txc_rm_status_t status, int code, const char *format, ...)
+{
+    if (error) {
+        *error = (txc_rm_error_t){.code = code};
+        va_list args;
+        va_start (args, format);
+        vsnprintf (error->text, sizeof error->text, format, args);
+        va_end (args);
+    }
+    return status;
+}
+
+txc_rm_status_t pg_fail_result (txc_rm_error_t *error, txc_rm_status_t status, int code,
+                                const PGresult *result)
+{
+    const char *text = PQresultErrorField (result, PG_DIAG_MESSAGE_PRIMARY);
+    const char *detail = PQresultErrorField (result, PG_DIAG_MESSAGE_DETAIL);
+    pg_fail (error, status, code, "%s%s%s", text ? text : "PostgreSQL gave no error text", detail ? ": " : "",
+             detail ? detail : "");
+    if (error)
+        copy_text (error->sqlstate, sizeof error->sqlstate, PQresultErrorField (result, PG_DIAG_SQLSTATE));
+    return status;
+}
+
+txc_rm_status_t pg_fail_own (txc_rm_error_t *error, txc_rm_status_t status, const PGresult *result)
+{
+    if (pg_has_state (result, PG_LOCK_TIMEOUT))
+        return pg_fail (error, status, TXC_ERM,
+                        "another session has or waits for a lock in the schema txcoord, as REINDEX and "
+                        "VACUUM FULL do: if this lasts, find it in pg_stat_activity, and cancel it");
+    if (pg_failure (result) != PG_SQL_IS_NOT_SET_UP && !pg_has_state (result, "42501"))
+        return pg_fail_result (error, status, TXC_ERM, result);
+    return pg_fail (error, status, TXC_ECONFIG, "%.150s: run txctl setup in this database",
+                    PQresultErrorField (result, PG_DIAG_MESSAGE_PRIMARY));
+}
+
+txc_rm_status_t pg_fail_lost (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    conn->lost = true;
+    pg_let_go (conn);
+    pg_forget_host (conn);
+    const char *text = conn->misshapen ? SHAPE_WRONG_TEXT : PQerrorMessage (conn->pg);
+    int length = (int) strcspn (text, "\n");
+    return pg_fail (error, TXC_RM_LOST, TXC_ERMFAIL, "the connection to PostgreSQL was lost%s%.*s",
+                    length ? ": " : "", length, text);
+}
+
+/* --- lost connections --------------------------------------------------- */
+
+/* The descriptor stays, since cut_off may be using it, but leads nowhere. */
+void pg_let_go (txc_rm_conn_t *conn)
+{
+    int nowhere = conn->wire >= 0 && PQsocket (conn->pg) < 0 ? open ("/dev/null", O_RDONLY | O_CLOEXEC) : -1;
+    if (nowhere < 0)
+        return;
+    dup3 (nowhere, conn->wire, O_CLOEXEC);
+    close (nowhere);
+}
+
+bool pg_is_alive (const txc_rm_conn_t *conn)
+{
+    MAGIC_CHECK (conn, PG_CONN_MAGIC);
+    return !conn->lost && PQstatus (conn->pg) == CONNECTION_OK;
+}
+
+txc_rm_status_t pg_require_idle (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    if (!pg_is_alive (conn))
+        return pg_fail_lost (conn, error);
+    if (conn->phase != PG_IDLE || PQtransactionStatus (conn->pg) != PQTRANS_IDLE)
+        return pg_fail (error, TXC_RM_RETRY, TXC_EPROTO, "the connection has an open branch");
+    return TXC_RM_OK;
+}

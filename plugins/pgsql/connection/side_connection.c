@@ -1,0 +1,90 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * side_connection.c - questions about a session, asked over another connection.
+ *
+ * Any thread asks them while the session's own connection is in use, and may
+ * be silent.  So nothing here waits for longer than S_SIDE_MS, whatever a
+ * server or a proxy in front of it does.  (PQcancel has no such limit.)
+ */
+#include <config.h>
+
+#include "pgsql/connection/connection.h"
+
+#include <sys/socket.h>
+
+#include "base/check.h"
+
+enum { S_SIDE_MS = 5000 };
+
+static bool s_connects (PGconn *pg, uint64_t until_ms)
+{
+    PostgresPollingStatusType state = PGRES_POLLING_WRITING;
+    while (state == PGRES_POLLING_WRITING || state == PGRES_POLLING_READING) {
+        if (!pg_wait (pg, state == PGRES_POLLING_READING ? POLLIN : POLLOUT, until_ms))
+            return false;
+        state = PQconnectPoll (pg);
+    }
+    return state == PGRES_POLLING_OK;
+}
+
+/* --- asking ------------------------------------------------------------------------- */
+
+/* A query about conn's session, whose pid and start are $1 and $2.  The first column of the answer: 't', 'f',
+ * or 0 if the server has no such session.  False: the server does not tell. */
+static bool s_ask (const txc_rm_conn_t *conn, const char *sql, char *answer)
+{
+    uint64_t until_ms = waiting_now_ms() + S_SIDE_MS;
+    txc_rm_error_t ignored;
+    const char *params[] = {conn->pid, conn->started_us};
+    /* A client must not escape a cancel by changing the password or the settings of its own role. */
+    txc_rm_account_t account = conn->account < TXC_RM_FIRST_KEY ? conn->account : TXC_RM_RECOVERY;
+    PGconn *pg = pg_dial (conn->rm, account, conn->host, PQconnectStartParams, &ignored);
+    PGresult *result = NULL;
+    if (pg && s_connects (pg, until_ms) && PQsendQueryParams (pg, sql, 2, NULL, params, NULL, NULL, 0) &&
+        pg_answers (pg, until_ms))
+        result = PQgetResult (pg);
+    bool told = PQresultStatus (result) == PGRES_TUPLES_OK && pg_has_shape (result, "?B");
+    if (told)
+        *answer = PQntuples (result) == 1 ? PQgetvalue (result, 0, 0)[0] : '\0';
+    PQclear (result);
+    PQfinish (pg);
+    return told;
+}
+
+#define S_SESSION " FROM pg_catalog.pg_stat_activity WHERE " PG_IS_SESSION
+
+static void s_cancel (void *conn)
+{
+    char ignored;
+    s_ask (conn, "SELECT pg_catalog.pg_cancel_backend(pid)" S_SESSION, &ignored);
+}
+
+void pg_cancel (txc_rm_conn_t *conn)
+{
+    MAGIC_CHECK (conn, PG_CONN_MAGIC);
+    waiting_block (s_cancel, conn); /* a branch cancels its own statement if the result is too large */
+}
+
+/* True if the session has answered: it waits for the next statement, or has waited a minute for the agent to
+ * read the result.  An answer that was sent just now can still arrive. */
+#define S_HAS_ANSWERED                                                                                       \
+    "SELECT (state LIKE 'idle%' AND state_change < clock_timestamp() - interval '2 s')"                      \
+    " OR (state = 'active' AND wait_event = 'ClientWrite'"                                                   \
+    " AND state_change < clock_timestamp() - interval '1 min')"
+
+static bool s_must_cut_off (txc_rm_conn_t *conn, txc_rm_cut_t when)
+{
+    if (when == TXC_RM_CUT_ALWAYS)
+        return true;
+    char answered;
+    if (!s_ask (conn, S_HAS_ANSWERED S_SESSION, &answered))
+        return when == TXC_RM_CUT_UNLESS_WORKING;
+    return answered == 't' || answered == '\0';
+}
+
+void pg_cut_off (txc_rm_conn_t *conn, txc_rm_cut_t when)
+{
+    MAGIC_CHECK (conn, PG_CONN_MAGIC);
+    if (s_must_cut_off (conn, when))
+        shutdown (conn->wire, SHUT_RDWR);
+}

@@ -1,0 +1,63 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * recovery.h - prepared branches and their markers, from any connection.
+ *
+ *     finish.c        list and finish prepared branches
+ *     markers.c       settle, list and sweep markers
+ *     participants.c  the rows of three-phase commits
+ *     waits.c         sessions that wait for locks
+ */
+#ifndef PGSQL_RECOVERY_H
+#define PGSQL_RECOVERY_H
+
+#include "pgsql/connection/connection.h"
+
+/* --- finish.c ------------------------------------------------------- */
+
+txc_rm_status_t pg_list_prepared (txc_rm_conn_t *conn, txc_rm_found_fn *found, void *arg,
+                                  txc_rm_error_t *error);
+txc_rm_status_t pg_finish (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool commit, txc_rm_error_t *error);
+/* gtrid ":" bqual.  False if they are not as the ABI says. */
+bool pg_gid (const txc_rm_xid_t *xid, char gid[PG_GID_SIZE]);
+/* Splits gtrid ":" bqual.  False: the gid has another form. */
+bool pg_gid_parse (const char *gid, txc_rm_found_t *found);
+
+/* --- markers.c ------------------------------------------------------ */
+
+txc_rm_status_t pg_settle (txc_rm_conn_t *conn, const txc_rm_key_t *key, bool refuse, txc_rm_error_t *error);
+txc_rm_status_t pg_list_markers (txc_rm_conn_t *conn, uint64_t rm, txc_rm_cursor_t *cursor, uint32_t max,
+                                 txc_rm_marker_fn *found, void *arg, txc_rm_error_t *error);
+txc_rm_status_t pg_sweep (txc_rm_conn_t *conn, uint64_t rm, const txc_rm_cursor_t *from,
+                          const txc_rm_cursor_t *to, uint32_t n, const txc_rm_marker_t *markers,
+                          txc_rm_error_t *error);
+
+/* Ends a transaction of the plugin itself, and returns status unless that fails.  It reports a connection
+ * that was lost earlier in the transaction. */
+txc_rm_status_t pg_end_own (txc_rm_conn_t *conn, bool commit, txc_rm_status_t status, txc_rm_error_t *error);
+
+/* A key as the parameters rm, session, n, token and mode. */
+enum { PG_KEY_PARAMS = 5 };
+typedef struct pg_key_text {
+    char values[PG_KEY_PARAMS][PG_NUMBER_SIZE];
+} pg_key_text_t;
+/* Fills text, and points params to its values. */
+void pg_key_params (const txc_rm_key_t *key, pg_key_text_t *text, const char *params[PG_KEY_PARAMS]);
+
+/* Reads rm->secret: OK, RETRY, LOST.  If maintenance locks the table, the result is OK, and the value stays.
+ */
+txc_rm_status_t pg_read_secret (txc_rm_conn_t *conn, txc_rm_error_t *error);
+
+/* --- participants.c ------------------------------------------------- */
+
+txc_rm_status_t pg_read_participants (txc_rm_conn_t *conn, txc_rm_participant_fn *found, void *arg,
+                                      txc_rm_error_t *error);
+txc_rm_status_t pg_write_participants (txc_rm_conn_t *conn, uint32_t n, const txc_rm_change_t *changes,
+                                       txc_rm_error_t *error);
+
+/* --- waits.c -------------------------------------------------------- */
+
+uint64_t pg_session (const txc_rm_conn_t *conn);
+txc_rm_status_t pg_lock_waits (txc_rm_conn_t *conn, bool describe, txc_rm_wait_fn *found, void *arg,
+                               txc_rm_error_t *error);
+
+#endif
