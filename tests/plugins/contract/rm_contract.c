@@ -42,6 +42,7 @@ static const dialect_t s_dialects[] = {
     {"pgsql", SQL_ADD, SQL_READ, SQL_FAIL, "SELECT pg_sleep (600) FROM counter WHERE id = #"},
     {"mysql", SQL_ADD, SQL_READ, SQL_FAIL, "SELECT n FROM counter WHERE id >= # AND SLEEP (600) = 0"},
     {"mem", "add k# 1", "get k#", "fail", "sleep 600000"},
+    {"unmarked", "add k# 1", "get k#", "fail", "sleep 600000"},
     {"http", "charge", NULL, NULL, NULL},
     {"xa", NULL, NULL, NULL, NULL}};
 
@@ -49,6 +50,11 @@ static const dialect_t *dialect;
 static const txc_rm_switch_t *plugin;
 static char **settings;
 static bool has_markers;
+
+static bool s_is_in_memory (void)
+{
+    return strcmp (plugin->name, "mem") == 0 || strcmp (plugin->name, "unmarked") == 0;
+}
 
 /* --- an agent ------------------------------------------------------------------------------------ */
 
@@ -439,7 +445,7 @@ static void ping_finds_only_a_lock_that_is_held (void **state)
 static void a_second_agent_waits_and_then_ends_the_sessions_of_the_first (void **state)
 {
     (void) state;
-    bool has_server = strcmp (plugin->name, "mem") != 0;
+    bool has_server = !s_is_in_memory();
     agent_t second = {.rm = a.rm};
     if (has_server)
         EXPECT (plugin->connection->open (RM_NAME, s_setting, NULL, &second.rm, &error), TXC_RM_OK);
@@ -1197,7 +1203,7 @@ int main (int argc, char **argv)
         {TEST (only_a_take_fixes_the_snapshot), has_snapshots},
         {TEST (a_snapshot_does_not_write_but_the_next_branch_does), has_snapshots},
         {TEST (no_snapshot_is_taken_where_the_lock_is_not_held), has_snapshots},
-        {TEST (a_take_is_one_request), has_snapshots && strcmp (dialect->plugin, "mem") != 0},
+        {TEST (a_take_is_one_request), has_snapshots && !s_is_in_memory()},
         {TEST (the_next_agent_finds_and_finishes_prepared_branches), true},
         {TEST (a_branch_that_has_ended_is_absent), !plugin->is_service},
         {TEST (a_service_that_does_not_confirm_is_not_absent), plugin->is_service},

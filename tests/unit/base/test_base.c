@@ -62,7 +62,7 @@ static void s_gtrid_survives_the_round_trip (void **state)
         gtrid_t gtrid = {.cluster = test_random() | 1,
                          .session = (test_random() >> shift) | 1,
                          .n = (test_random() >> (63 - shift)) | 1,
-                         .mode = (uint8_t) (MODE_2PC + test_below (3)),
+                         .mode = (uint8_t) (MODE_2PC + test_below (MODES)),
                          .recorded = test_below (2)},
                 back;
         size_t size = strlen (gtrid_format (&gtrid, text));

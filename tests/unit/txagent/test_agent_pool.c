@@ -974,7 +974,7 @@ static txc_rm_status_t s_start_that_only_yields (txc_rm_conn_t *conn, const txc_
     sem_post (&started);
     errno = xid->key.n == 1 ? EDOM : ERANGE;
     while (xid->key.n == 1 && !may_end)
-        scheduler->yield();
+        loop->yield();
     has_errno = errno == EDOM;
     bool is_on_loop = pthread_equal (pthread_self(), loop_thread);
     return is_on_loop ? module.plugin->branch->start (conn, xid, options, error) : TXC_RM_LOST;
