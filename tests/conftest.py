@@ -218,7 +218,7 @@ def module_environment(request):
     build = request.config.getoption("build")
     if request.node.get_closest_marker("asan"):
         build = request.config.getoption("asan_build") or build
-    Group.election = None if request.node.get_closest_marker("shipped_timers") else PATIENT_ELECTION
+    Group.election = None if request.node.get_closest_marker("timing") else PATIENT_ELECTION
     handlers = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM, signal.SIGUSR1)}
     with unittest.mock.patch.dict(os.environ, SANITIZER_OPTIONS, TXC_BUILD=build):
         os.chdir(build)

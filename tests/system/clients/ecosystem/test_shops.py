@@ -22,7 +22,7 @@ from processes import Failure, Process, poll
 from programs import run_tests
 from shop import Gate, listens
 
-pytestmark = [pytest.mark.long, pytest.mark.ecosystem, pytest.mark.shipped_timers]
+pytestmark = [pytest.mark.long, pytest.mark.ecosystem, pytest.mark.timing]
 
 ORDERS, CUSTOMERS, BALANCE = 2000, 100, 1_000_000
 VICTIMS = ["program", "agent", "leader"] * 3

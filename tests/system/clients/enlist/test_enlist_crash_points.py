@@ -18,7 +18,7 @@ from enlisted import EnlistBank, accounts
 from members import NotHit
 from processes import is_stopped
 
-pytestmark = [pytest.mark.matrices, pytest.mark.shipped_timers]
+pytestmark = [pytest.mark.matrices, pytest.mark.timing]
 
 THREADS = 6
 HIT_WITHIN = 60

@@ -19,7 +19,7 @@ from outages import (BINARY_LOG, INSERT, LAST, MY, NODES, PATHS, PG, SERVER_OF, 
                      query, through_agents)
 from programs import from_conda, mariadb_of_debian
 
-pytestmark = [pytest.mark.long, pytest.mark.durability, pytest.mark.shipped_timers]
+pytestmark = [pytest.mark.long, pytest.mark.durability, pytest.mark.timing]
 
 SERVERS = {"mariadb_10_11": lambda: mariadb_of_debian("bookworm"),
            "mariadb_11_8": lambda: mariadb_of_debian("trixie"),

@@ -20,7 +20,7 @@ import network
 from cluster import Failure, poll
 from enlisted import LOADS
 
-pytestmark = [pytest.mark.matrices, pytest.mark.shipped_timers]
+pytestmark = [pytest.mark.matrices, pytest.mark.timing]
 
 PROGRESS = 30  # transfers that tell that the group is at work: more than there are threads
 LEASE = 0.3  # group/election
