@@ -12,7 +12,7 @@
 #include "dialect/exact_json.h"
 #include "os/secret.h"
 
-enum { ANSWER_MAX = 1 << 20, URL_SIZE = 1024, TOKEN_SIZE = 4096 };
+enum { ANSWER_MAX = 1 << 20, URL_SIZE = 1024 };
 
 txc_rm_status_t http_fail (txc_rm_error_t *error, txc_rm_status_t status, int code, const char *format, ...)
 {
@@ -38,8 +38,8 @@ static size_t s_collect (char *bytes, size_t one, size_t size, void *arg)
  * why it cannot be read. */
 static const char *s_set_token (txc_rm_conn_t *conn)
 {
-    char token[TOKEN_SIZE];
-    const char *why = secret_read_line (conn->rm->token_file, token, sizeof token);
+    char token[SECRET_SIZE];
+    const char *why = secret_read_line (conn->rm->token_file, token);
     curl_easy_setopt (conn->curl, CURLOPT_HTTPAUTH, CURLAUTH_BEARER);
     curl_easy_setopt (conn->curl, CURLOPT_XOAUTH2_BEARER, token);
     explicit_bzero (token, sizeof token);

@@ -16,8 +16,6 @@
 #include "dialect/my_info.h"
 #include "dialect/my_tls.h"
 
-enum { PASSWORD_MAX = 256 };
-
 /* These errors of the client library and of the server mean that the session is gone. */
 enum {
     SERVER_GONE = 2006,
@@ -67,15 +65,14 @@ static bool s_settle (MYSQL *mysql, const txc_xopen_rm_t *rm)
 static bool s_connect (opened_t *self, const txc_xopen_rm_t *rm, char *error)
 {
     MYSQL *mysql = &self->mysql;
-    char password[PASSWORD_MAX];
+    char password[SECRET_SIZE];
     self->connected = false;
     if (!mysql_init (mysql)) {
         snprintf (error, TXC_TX_ERROR_SIZE, "%s: out of memory", rm->name);
         return false;
     }
     s_options (mysql, rm);
-    const char *why =
-        rm->password_file ? secret_read_line (rm->password_file, password, sizeof password) : NULL;
+    const char *why = rm->password_file ? secret_read_line (rm->password_file, password) : NULL;
     if (why) {
         snprintf (error, TXC_TX_ERROR_SIZE, "%s: password_file %.100s: %s", rm->name, rm->password_file, why);
         return false;

@@ -33,17 +33,38 @@ const char *secret_open (const char *path, int *fd)
     return why;
 }
 
-const char *secret_read_line (const char *path, char *line, size_t size)
+/* Reads up to SECRET_SIZE bytes, and ends them after the first line.  Returns NULL, or the reason of a
+ * failure. */
+static const char *s_read_line (int fd, char line[SECRET_SIZE])
+{
+    size_t n_read = 0, size = 0;
+    ssize_t got;
+    while ((got = read (fd, line + n_read, SECRET_SIZE - n_read)) > 0)
+        n_read += (size_t) got;
+    if (got < 0)
+        return strerror (errno);
+    while (size < n_read && line[size] != '\r' && line[size] != '\n')
+        size++;
+
+    /* A secret that was cut would only show later, as a wrong password. */
+    _Static_assert(SECRET_MAX == 16384, "the error has this number");
+    if (size > SECRET_MAX)
+        return "its first line has more than 16384 bytes: use a shorter secret";
+    if (memchr (line, '\0', size))
+        return "its first line has a zero byte: save it as UTF-8 text";
+    line[size] = '\0';
+    return size == 0 ? "its first line is empty" : NULL;
+}
+
+const char *secret_read_line (const char *path, char line[SECRET_SIZE])
 {
     int fd;
-    line[0] = '\0';
     const char *why = secret_open (path, &fd);
+    if (!why) {
+        why = s_read_line (fd, line);
+        close (fd);
+    }
     if (why)
-        return why;
-    ssize_t got = read (fd, line, size - 1);
-    why = got < 0 ? strerror (errno) : NULL;
-    close (fd);
-    line[got > 0 ? got : 0] = '\0';
-    line[strcspn (line, "\r\n")] = '\0';
-    return why || line[0] ? why : "its first line is empty";
+        explicit_bzero (line, SECRET_SIZE);
+    return why;
 }

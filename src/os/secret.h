@@ -10,13 +10,14 @@
 #ifndef OS_SECRET_H
 #define OS_SECRET_H
 
-#include <stddef.h>
+/* The longest password or token, in bytes.  The tokens of login services have up to a few thousand. */
+enum { SECRET_MAX = 16384, SECRET_SIZE = SECRET_MAX + 1 };
 
 /* Opens a file that obeys the rule.  Returns NULL, or the reason of a failure; *fd is then -1. */
 const char *secret_open (const char *path, int *fd);
 
-/* Reads the first line of such a file, which must not be empty.  Returns NULL, or the reason of a failure;
- * line is then "". */
-const char *secret_read_line (const char *path, char *line, size_t size);
+/* Reads the first line of such a file, which must have 1 to SECRET_MAX bytes.  Returns NULL, or the reason of
+ * a failure; line is then "".  The caller should erase the line after use. */
+const char *secret_read_line (const char *path, char line[SECRET_SIZE]);
 
 #endif

@@ -30,7 +30,7 @@ typedef struct setup {
     const setup_options_t *options;
     FILE *settings; /* collects the plugin's lines of the section */
     login_t logins[ACCOUNTS];
-    char password[SETUP_PASSWORD_SIZE];
+    char password[SECRET_SIZE];
     uint32_t n_tasks;
     bool is_writable; /* txagent.cfg can hold every value so far */
 } setup_t;
@@ -90,7 +90,7 @@ static const char *s_use_file (setup_t *self, login_t *login, bool is_new)
         !s_name_file (options->passwords, login->user, login->file))
         return strerror (errno);
     if (access (login->file, F_OK) == 0)
-        return is_new ? secret_read_line (login->file, self->password, sizeof self->password) : NULL;
+        return is_new ? secret_read_line (login->file, self->password) : NULL;
     if (errno != ENOENT)
         return strerror (errno);
     if (!is_new && options->passwords_as)

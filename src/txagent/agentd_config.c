@@ -200,12 +200,13 @@ static int s_read_accounts (target_t *target, const section_t *section, errinfo_
 /* is_line: the secret is the first line of the file. */
 static int s_check_secret (const section_t *section, const char *key, bool is_line, errinfo_t *error)
 {
-    char path[128], start[2];
+    char path[128], line[SECRET_SIZE];
     const char *file = config_string (section->config, s_path (section, key, path));
     if (!file || !*file)
         return TXC_OK;
     int fd = -1;
-    const char *why = is_line ? secret_read_line (file, start, sizeof start) : secret_open (file, &fd);
+    const char *why = is_line ? secret_read_line (file, line) : secret_open (file, &fd);
+    explicit_bzero (line, sizeof line);
     if (fd >= 0)
         close (fd);
     return why ? error_set (error, TXC_ECONFIG, "%.70s: %.100s: %s", path, file, why) : TXC_OK;

@@ -61,11 +61,11 @@ void directory_write (const instance_t *self, const char *name, const char *text
 /* Returns the line in a file.  A file that does not exist yet gets the line `first`. */
 static const char *s_keep (const instance_t *self, const char *name, const char *first)
 {
-    char line[LINE_SIZE];
+    char line[SECRET_SIZE];
     const char *path = directory_path (self, name);
     if (access (path, F_OK) != 0)
         directory_write (self, name, text_of ("%s\n", first));
-    const char *why = secret_read_line (path, line, sizeof line);
+    const char *why = secret_read_line (path, line);
     if (why)
         dev_fail (DEV_FAILED, "cannot read %s: %s", path, why);
     return text_of ("%s", line);

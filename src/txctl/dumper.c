@@ -41,11 +41,11 @@ struct dumper {
     const char *url;
     my_url_t my;                /* text NULL: the database is a PostgreSQL */
     char *login[ARGUMENTS_MAX]; /* the options with which MariaDB's programs connect, and NULL */
-    char password[288];         /* "MYSQL_PWD=...", or "" */
-    int file;                   /* -1: the dump has not been created */
-    pid_t pid;                  /* 0: no program runs */
-    int messages;               /* the program's stderr, while it runs */
-    char line[LINE_SIZE];       /* the part of a message that has been read */
+    char password[sizeof "MYSQL_PWD=" + SECRET_MAX]; /* "MYSQL_PWD=...", or "" */
+    int file;                                        /* -1: the dump has not been created */
+    pid_t pid;                                       /* 0: no program runs */
+    int messages;                                    /* the program's stderr, while it runs */
+    char line[LINE_SIZE];                            /* the part of a message that has been read */
     size_t line_size;
     char table[128];
 };
@@ -70,7 +70,7 @@ static bool s_read_password (dumper_t *self)
     if (!file)
         return true;
     char *value = stpcpy (self->password, "MYSQL_PWD=");
-    const char *why = secret_read_line (file, value, sizeof self->password - strlen (self->password));
+    const char *why = secret_read_line (file, value);
     return !why || ctl_refuse ("%s: %s", file, why);
 }
 

@@ -18,6 +18,7 @@
 #include "base/check.h"
 #include "base/id.h"
 #include "base/mem.h"
+#include "os/secret.h"
 #include "shared/refusals.h"
 
 #include "administrator.h"
@@ -400,9 +401,8 @@ static void s_set_password (administrator_t *self, const account_t *account, boo
         return;
     }
     const char *verb = is_new ? "CREATE USER" : "ALTER USER";
-    char escaped[2 * ACCOUNT_NAME_SIZE], hash[S_HASH_SIZE] = "",
-                                         sql[sizeof account->sql + sizeof escaped + 160];
-    ASSERT (strlen (password) < ACCOUNT_NAME_SIZE);
+    char escaped[2 * SECRET_SIZE], hash[S_HASH_SIZE] = "", sql[sizeof account->sql + sizeof escaped + 160];
+    ASSERT (strlen (password) <= SECRET_MAX);
     mysql_real_escape_string (self->conn->my, escaped, password, (unsigned long) strlen (password));
     if (self->conn->mariadb && administrator_ask (self, "SELECT COUNT(*) = 0 FROM information_schema.PLUGINS"
                                                         " WHERE PLUGIN_TYPE = 'PASSWORD VALIDATION'"))

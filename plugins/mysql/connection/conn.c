@@ -24,8 +24,6 @@
 
 #include "mysql/connection/connection.h"
 
-enum { S_PASSWORD_MAX = 256 };
-
 /* The recovery account waits so long for a lock on a table or the server, such as that of a backup. */
 enum { S_RECOVERY_WAIT_S = 2 };
 
@@ -235,8 +233,8 @@ static MYSQL *s_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t read_time
     const char *password_file = login      ? login->password_file
                                 : recovery ? rm->recovery_password_file
                                            : rm->password_file;
-    char password[S_PASSWORD_MAX];
-    const char *why = password_file ? secret_read_line (password_file, password, sizeof password) : NULL;
+    char password[SECRET_SIZE];
+    const char *why = password_file ? secret_read_line (password_file, password) : NULL;
     if (why) {
         my_fail (error, TXC_RM_LOST, TXC_ECONFIG, "%s %.120s: %s",
                  recovery ? "recovery_password_file" : "password_file", password_file, why);

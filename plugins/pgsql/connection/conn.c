@@ -16,8 +16,6 @@
 #include "base/mem.h"
 #include "os/secret.h"
 
-enum { S_PASSWORD_MAX = 1024 };
-
 /* --- connecting -------------------------------------------------------------- */
 
 /* The server must notice the death of this machine within a minute, not after two hours.  It must not end
@@ -43,11 +41,11 @@ PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg
                  txc_rm_error_t *error)
 {
     bool recovers = account == TXC_RM_RECOVERY;
-    char password[S_PASSWORD_MAX] = "";
+    char password[SECRET_SIZE] = "";
     const txc_rm_login_t *login = s_login (rm, account);
     const char *user = login ? login->user : recovers ? rm->recovery_user : NULL;
     const char *file = login ? login->password_file : rm->password_files[account];
-    const char *why = file ? secret_read_line (file, password, sizeof password) : NULL;
+    const char *why = file ? secret_read_line (file, password) : NULL;
     if (why) {
         pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "%spassword_file %s: %s", recovers ? "recovery_" : "",
                  file, why);

@@ -117,6 +117,10 @@ def test_passwords_tokens_and_tls_keys(cluster, plugin, key):
     for text, says in ((None, "No such file"), ("", "is empty")):
         mount(cluster, text)
         expect(cluster, says, plugin, setting, agent)
+    if key != "ssl_key":
+        for text, says in ("x" * 16385, "more than 16384 bytes"), ("open\0sesame", "a zero byte"):
+            mount(cluster, text)
+            expect(cluster, says, plugin, setting, agent)
 
 
 def test_the_key_of_a_daemon(cluster):
