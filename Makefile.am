@@ -1,7 +1,7 @@
 # One makefile for the tree; each directory adds its own part in a local.mk.
 ACLOCAL_AMFLAGS = -I m4
 AM_CPPFLAGS = -I$(top_srcdir)/src -I$(top_srcdir)/src/include -I$(top_builddir)/src -I$(top_builddir) \
-	-DPLUGIN_DIR='"$(plugindir)"' -DSYSCONF_DIR='"$(sysconfdir)/txcoord"'
+	-DPLUGIN_DIR='"$(plugindir)"' -DSYSCONF_DIR='"$(sysconfdir)/txcoord"' -DTOP_SOURCE_DIR='"$(top_srcdir)"'
 AM_CFLAGS = $(TXC_CFLAGS) $(HARDENING_CFLAGS)
 AM_LDFLAGS = $(TXC_LDFLAGS) $(HARDENING_LDFLAGS)
 

@@ -18,7 +18,9 @@ plugins_mysql_txc_rm_mysql_la_SOURCES = \
 	plugins/shared/position.h plugins/shared/refusals.h plugins/shared/removal.h plugins/shared/secret.h \
 	plugins/shared/shape.c plugins/shared/shape.h plugins/shared/waiting.c plugins/shared/waiting.h \
 	src/dialect/my_info.h src/dialect/my_sql.c src/dialect/my_sql.h src/dialect/my_tls.c src/dialect/my_tls.h \
-	src/dialect/my_url.c src/dialect/my_url.h
+	src/dialect/my_url.c src/dialect/my_url.h \
+	plugins/shared/schema.h
+$(plugins_mysql_txc_rm_mysql_la_OBJECTS): sql/mariadb/tables.sql sql/mariadb/procedures.sql
 plugins_mysql_txc_rm_mysql_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins
 plugins_mysql_txc_rm_mysql_la_CFLAGS = $(AM_CFLAGS) $(MYSQL_CFLAGS) $(SODIUM_CFLAGS) $(CRYPTO_CFLAGS)
 plugins_mysql_txc_rm_mysql_la_LIBADD = src/os/libsecret.la src/base/libbase.la $(MYSQL_LIBS) $(SODIUM_LIBS) \

@@ -17,7 +17,9 @@ plugins_pgsql_txc_rm_pgsql_la_SOURCES = \
 	plugins/shared/findings.c plugins/shared/findings.h plugins/shared/numbers.c plugins/shared/numbers.h \
 	plugins/shared/position.h plugins/shared/refusals.h plugins/shared/removal.h plugins/shared/secret.h \
 	plugins/shared/shape.c plugins/shared/shape.h plugins/shared/waiting.c plugins/shared/waiting.h \
-	src/dialect/pg_sql.c src/dialect/pg_sql.h src/dialect/pg_tls.c src/dialect/pg_tls.h
+	src/dialect/pg_sql.c src/dialect/pg_sql.h src/dialect/pg_tls.c src/dialect/pg_tls.h \
+	plugins/shared/schema.h
+$(plugins_pgsql_txc_rm_pgsql_la_OBJECTS): sql/postgresql/schema.sql
 plugins_pgsql_txc_rm_pgsql_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins $(LIBPQ_CFLAGS) $(OPENSSL_CFLAGS)
 # nodelete: libpq's TLS library leaves destructors in the threads that used it.
 plugins_pgsql_txc_rm_pgsql_la_LDFLAGS = $(AM_LDFLAGS) -module -avoid-version -shared \

@@ -10,15 +10,6 @@
 
 #include <txcoord/txc_rm.h>
 
-/* The reason why `txctl setup` does not add the table of participants. */
-#define THREE_PHASE_WITHOUT_TABLE                                                                            \
-    "a three-phase commit is prepared, and its table was dropped: end the branch in the database, as txctl " \
-    "show says"
-
-#define SETUP_IS_OUTDATED                                                                                    \
-    "this database was set up by version 0.3, which is no longer supported: run txctl setup of version 0.4 " \
-    "first"
-
 /* Sets the error for a run that lacks `option`, although the database is set up for the accounts `others`.
  * spelling: words that tell how to write an account, or "". */
 static inline void refuse_default_account (txc_rm_error_t *error, const char *others, const char *option,

@@ -14,8 +14,6 @@
 
 #include "base/proof.h"
 
-#define WRONG_PROOF_TEXT "txcoord: the proof of the marker is wrong"
-
 typedef struct shared_secret {
     _Atomic uint64_t high, low;
 } shared_secret_t;

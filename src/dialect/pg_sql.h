@@ -11,8 +11,8 @@
  * work.  The statement that marks fails unless the open transaction is still the
  * branch.  After such an error, PostgreSQL neither prepares nor commits.
  *
- * That statement calls a function which txctl setup has built from
- * the same macros.  A session keeps the plans of a function, and planning costs
+ * That statement calls a function of sql/postgresql/schema.sql.
+ *  A session keeps the plans of a function, and planning costs
  * more than running.
  *
  * The clients recognize BEGIN, PREPARE, COMMIT, ROLLBACK, SELECT and SHOW at the
@@ -37,7 +37,6 @@
     "txcoord: this is not the transaction of the branch. If the program has run COMMIT, that part stays "    \
     "committed"
 #define PG_SQL_NOT_SERVED_TEXT "the agent does not serve this database now: run the transaction again"
-#define PG_SQL_NOT_SERVED      "txcoord: " PG_SQL_NOT_SERVED_TEXT
 #define PG_SQL_REFUSED_TEXT                                                                                  \
     "the commit came too late, after the agent had ruled it out: run the transaction again"
 
@@ -74,33 +73,15 @@
  * prepared a branch can finish it. */
 #define PG_SQL_IS_EXECUTED(gid, role) PG_SQL_HAS_GID (gid) " AND current_user OPERATOR(pg_catalog.=) " role
 
-/* Runs the deferred triggers, so that no code of the application runs after the marker. */
-#define PG_SQL_RUN_DEFERRED "SET CONSTRAINTS ALL IMMEDIATE"
-
-/* Only the role that has logged in needs the privilege to mark, whatever role the application has set. */
-#define PG_SQL_LOGIN_ROLE "SET LOCAL ROLE NONE"
-
-#define PG_SQL_SYNC_NOW "pg_catalog.current_setting('synchronous_commit')"
-
-/* Restores the default of synchronous_commit for this transaction, and is that value.  remote_apply stays. */
-#define PG_SQL_SYNC_RESTORED                                                                                 \
-    "CASE WHEN " PG_SQL_SYNC_NOW " OPERATOR(pg_catalog.=) 'remote_apply' THEN 'remote_apply'"                \
-    " ELSE pg_catalog.set_config('synchronous_commit', NULL, true) END"
-
-/* True if the transaction's end would not wait for the disk and for synchronous standbys.  sync is one of the
- * two expressions above. */
-#define PG_SQL_IS_HASTY(sync) sync " OPERATOR(pg_catalog.<>) ALL ('{on,remote_apply}')"
-
-/* True if the server would send no warning.  A cancelled wait for a standby shows only in a warning. */
-#define PG_SQL_IS_SILENT                                                                                     \
-    "pg_catalog.current_setting('client_min_messages') OPERATOR(pg_catalog.=) ANY ('{error,fatal,panic}')"
-
-/* Two columns that correct both. */
-#define PG_SQL_DURABLE(sync)                                                                                 \
-    "CASE WHEN " PG_SQL_IS_HASTY (                                                                           \
-        sync) " THEN pg_catalog.set_config('synchronous_commit', 'on', true) END,"                           \
-              " CASE WHEN " PG_SQL_IS_SILENT                                                                 \
-              " THEN pg_catalog.set_config('client_min_messages', 'warning', true) END"
+/* Two columns that make the transaction's end wait for the disk and for synchronous standbys.  A cancelled
+ * wait shows only in a warning, so the server must send warnings. */
+#define PG_SQL_DURABLE                                                                                       \
+    "CASE WHEN pg_catalog.current_setting('synchronous_commit')"                                             \
+    " OPERATOR(pg_catalog.<>) ALL ('{on,remote_apply}')"                                                     \
+    " THEN pg_catalog.set_config('synchronous_commit', 'on', true) END,"                                     \
+    " CASE WHEN pg_catalog.current_setting('client_min_messages')"                                           \
+    " OPERATOR(pg_catalog.=) ANY ('{error,fatal,panic}')"                                                    \
+    " THEN pg_catalog.set_config('client_min_messages', 'warning', true) END"
 
 /* A format, for the gid. */
 #define PG_SQL_PREPARE "PREPARE TRANSACTION '%s'"

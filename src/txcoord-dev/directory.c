@@ -29,8 +29,7 @@
 #include "txcoord-dev/dev.h"
 
 enum {
-    CONNECTIONS = 16, /* so that several databases fit into PostgreSQL's default of 100 connections */
-    LINE_SIZE = 256
+    CONNECTIONS = 16 /* so that several databases fit into PostgreSQL's default of 100 connections */
 };
 
 static const char s_daemons_lock[] = "txcoord-dev.lock";

@@ -10,6 +10,7 @@
 #include "admin/cluster.h"
 #include "admin/doctor.h"
 #include "admin/health.h"
+#include "os/embed.h"
 
 enum {
     ASK_MS = 2000,      /* how long txgate looks for a coordinator */
@@ -20,26 +21,18 @@ enum {
 
 /* --- files -------------------------------------------------------------------------------- */
 
-/* The assembler takes them in as they are. */
-#define FILE_OF(name, path)                                                                                  \
-    __asm__(".section .rodata\n"                                                                             \
-            "console_" #name "_begin: .incbin \"" path "\"\n"                                                \
-            "console_" #name "_end: .byte 0\n"                                                               \
-            ".previous\n");                                                                                  \
-    extern const char console_##name##_begin[], console_##name##_end[]
-
-FILE_OF (html, CONSOLE_DIRECTORY "/index.html");
-FILE_OF (css, CONSOLE_DIRECTORY "/console.css");
-FILE_OF (js, CONSOLE_DIRECTORY "/console.js");
-FILE_OF (openapi, CONSOLE_DIRECTORY "/../openapi.json");
+EMBED_FILE (console_html, "src/txgate/console/index.html");
+EMBED_FILE (console_css, "src/txgate/console/console.css");
+EMBED_FILE (console_js, "src/txgate/console/console.js");
+EMBED_FILE (console_openapi, "src/txgate/openapi.json");
 
 const console_file_t *console_file (const char *path)
 {
     static const console_file_t files[] = {
-        {"/", "text/html; charset=utf-8", console_html_begin, console_html_end},
-        {"/console.css", "text/css; charset=utf-8", console_css_begin, console_css_end},
-        {"/console.js", "text/javascript; charset=utf-8", console_js_begin, console_js_end},
-        {"/v1/openapi.json", "application/json", console_openapi_begin, console_openapi_end}};
+        {"/", "text/html; charset=utf-8", console_html, console_html_end},
+        {"/console.css", "text/css; charset=utf-8", console_css, console_css_end},
+        {"/console.js", "text/javascript; charset=utf-8", console_js, console_js_end},
+        {"/v1/openapi.json", "application/json", console_openapi, console_openapi_end}};
     for (size_t i = 0; i < sizeof files / sizeof *files; i++)
         if (strcmp (files[i].path, path) == 0)
             return &files[i];

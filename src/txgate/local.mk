@@ -14,6 +14,6 @@ CONSOLE = src/txgate/console/index.html src/txgate/console/console.css src/txgat
 	src/txgate/openapi.json
 EXTRA_DIST += $(CONSOLE)
 src/txgate/txgate-console.$(OBJEXT): $(CONSOLE)
-src_txgate_txgate_CFLAGS = $(AM_CFLAGS) -DCONSOLE_DIRECTORY='"$(srcdir)/src/txgate/console"' $(MICROHTTPD_CFLAGS) $(JANSSON_CFLAGS)
+src_txgate_txgate_CFLAGS = $(AM_CFLAGS) $(MICROHTTPD_CFLAGS) $(JANSSON_CFLAGS)
 src_txgate_txgate_LDADD = src/admin/libadmin.la src/libtxcoord/libtxcoord.la src/daemon/libdaemon.la $(program_libs) \
 	src/net/libnet.la src/wire/libwire.la src/core/libcore.la src/base/libbase.la $(MICROHTTPD_LIBS) $(JANSSON_LIBS)

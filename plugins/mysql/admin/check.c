@@ -13,6 +13,7 @@
 #include "base/check.h"
 #include "base/id.h"
 #include "base/mem.h"
+#include "shared/schema.h"
 
 #include "mysql/admin/admin.h"
 #include "mysql/recovery/recovery.h"
@@ -201,6 +202,13 @@ static txc_rm_status_t s_read_row (const s_checking_t *checking, const char *sql
 
 static txc_rm_status_t s_read_identity (const s_checking_t *checking, uint64_t *identity)
 {
+    uint64_t version;
+    txc_rm_status_t status = s_read_row (checking, "SELECT version FROM txcoord_database WHERE one = TRUE",
+                                         "the version in txcoord_database", &version);
+    if (status != TXC_RM_OK)
+        return status;
+    if (!schema_is_served (version, checking->error))
+        return TXC_RM_ERROR;
     return s_read_row (checking, "SELECT id FROM txcoord_database WHERE one = TRUE AND secret_0 IS NOT NULL",
                        "the row of txcoord_database", identity);
 }

@@ -18,199 +18,21 @@
 #include "base/check.h"
 #include "base/id.h"
 #include "base/mem.h"
+#include "os/embed.h"
 #include "os/secret.h"
 #include "shared/refusals.h"
+#include "shared/schema.h"
 
 #include "administrator.h"
 #include "mysql/recovery/recovery.h"
 
 enum { S_DATABASE_DENIED = 1044, S_NO_SUCH_GRANT = 1141, S_PRIVILEGE_DENIED = 1227 };
 
-/* --- the objects ---------------------------------------------------------------------------- */
+/* In these files, each statement is one paragraph.  dialect/my_sql.h has the procedures' error numbers. */
+EMBED_FILE (my_tables_sql, "sql/mariadb/tables.sql");
+EMBED_FILE (my_procedures_sql, "sql/mariadb/procedures.sql");
 
-/* The tables are in the application's database, so that every dump and every replica of it has the markers
- * that belong to its data.  Random numbers are drawn into variables, because a replica could compute others
- * from the statement. */
 /* clang-format off */
-static const char *const s_tables[] = {
-    /* The markers.  holder is the session that has inserted one, and stamp tells in which run of which server. */
-    "CREATE TABLE IF NOT EXISTS txcoord_branch (\n"
-    "    rm      BIGINT NOT NULL,\n"
-    "    session BIGINT NOT NULL,\n"
-    "    n       BIGINT NOT NULL,\n"
-    "    token   BIGINT NOT NULL,\n"
-    "    mode    CHAR(1) NOT NULL,\n"
-    "    state   VARCHAR(9) NOT NULL,\n" /* committed, one-phase, refused, lost, unsure */
-    "    holder  BIGINT UNSIGNED NOT NULL DEFAULT 0,\n"
-    "    stamp   BIGINT UNSIGNED NOT NULL DEFAULT 0,\n"
-    "    PRIMARY KEY (rm, session, n, token),\n"
-    "    INDEX stamp (stamp)\n"          /* see live.c */
-    ") ENGINE = InnoDB CHARACTER SET ascii",
-
-    /* This row must stay.  In an empty table, MariaDB can lock the whole table for one INSERT.  The agent
-     * also changes the row when it must wait for the disk (markers.c). */
-    "INSERT IGNORE INTO txcoord_branch (rm, session, n, token, mode, state) VALUES (0, 0, 0, 0, '', 'permanent')",
-
-    /* How far the agent has checked and deleted the markers. */
-    "CREATE TABLE IF NOT EXISTS txcoord_swept (\n"
-    "    rm      BIGINT NOT NULL PRIMARY KEY,\n"
-    "    round   BIGINT NOT NULL,\n"
-    "    replica BIGINT NOT NULL,\n"
-    "    slot    BIGINT NOT NULL,\n"
-    "    gap     BOOL NOT NULL\n"
-    ") ENGINE = InnoDB",
-
-    /* This database as a participant of three-phase commits.  The columns are those of PostgreSQL's table. */
-    "CREATE TABLE IF NOT EXISTS txcoord_participant (\n"
-    "    rm        VARCHAR(31) NOT NULL,\n"
-    "    cluster   BIGINT NOT NULL,\n"
-    "    session   BIGINT NOT NULL,\n"
-    "    n         BIGINT NOT NULL,\n"
-    "    token     BIGINT NOT NULL,\n"
-    "    mode      CHAR(1) NOT NULL,\n"
-    "    elected   BIGINT NOT NULL,\n"
-    "    attempt   BIGINT NOT NULL,\n"
-    "    attempted VARCHAR(7) NOT NULL,\n"
-    "    outcome   VARCHAR(7) NOT NULL,\n"
-    "    readers   BIGINT NOT NULL,\n"
-    "    roster    TEXT NOT NULL,\n"
-    "    proof     BIGINT NOT NULL,\n"           /* shows that an agent has written these values */
-    "    readings  BIGINT NOT NULL DEFAULT 0,\n" /* see my_read_participants */
-    "    PRIMARY KEY (rm, cluster, session, n, token)\n"
-    ") ENGINE = InnoDB CHARACTER SET ascii",
-
-    /* id is the same in this database and in all replicas and backups.  The agent computes the proofs of the
-     * participants' rows from the secret. */
-    "CREATE TABLE IF NOT EXISTS txcoord_database (\n"
-    "    one      BOOL NOT NULL PRIMARY KEY,\n"
-    "    id       BIGINT NOT NULL,\n"
-    "    secret_0 BIGINT UNSIGNED,\n"
-    "    secret_1 BIGINT UNSIGNED\n"
-    ") ENGINE = InnoDB",
-    "INSERT IGNORE INTO txcoord_database (one, id) VALUES (TRUE, @id)",
-};
-
-/* The procedures have a database of their own.  In the application's database, its owner could neither dump nor
- * load them, because they have another definer.  In their texts, $D stands for the quoted name of the
- * application's database, $C for the CRC32 of that name, and $S for a new secret. */
-#define S_IS_NOT_SERVED "IS_USED_LOCK(CONCAT('txcoord.', agent, '.$C')) IS NULL"
-#define S_KEY "database_id BIGINT, agent BIGINT,\n    rm_id BIGINT, session_id BIGINT, number BIGINT, token_id BIGINT, proof BIGINT"
-
-/* A nested call costs more than the test, so txcoord_check only chooses the error. */
-#define S_REQUIRE_AGENT                                  \
-    "    IF " S_IS_NOT_SERVED " THEN\n"                  \
-    "        CALL txcoord_check (database_id, agent);\n" \
-    "    END IF;\n"
-
-/* Computes proof_of_marker in hexadecimal digits. */
-#define S_HEX(number) "LPAD(HEX(" number "), 16, '0')"
-#define S_DIGEST(key, a, b, size) "LEFT(SHA2(UNHEX(CONCAT(" key ",\n        " S_HEX (a) ", " S_HEX (b) ")), 256), " size ")"
-#define S_PROOF S_DIGEST (S_DIGEST ("digits", "rm_id", "session_id", "32"), "number", "token_id", "16")
-#define S_DECLARE_DIGITS "    DECLARE digits BINARY(32);\n"
-#define S_REQUIRE_PROOF                                                                                 \
-    "    CALL txcoord_secret (digits);\n"                                                               \
-    "    IF (UNHEX(" S_PROOF ") = UNHEX(" S_HEX ("proof") ")) IS NOT TRUE THEN\n"                       \
-    "        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 31001, MESSAGE_TEXT = '" WRONG_PROOF_TEXT "';\n" \
-    "    END IF;\n"
-
-#define S_RESTORE_SESSION "SET SESSION lock_wait_timeout = former_timeout; ROLLBACK AND NO CHAIN NO RELEASE;"
-
-/* s_make_definer grants what the procedures need.  dialect/my_sql.h has their error numbers. */
-static const char *const s_procedures[] = {
-    /* The secret is in a procedure, because any caller can put a temporary table in the place of a table.  In MariaDB,
-     * RENAME TABLE does that even in a database where the caller has no privilege. */
-    "txcoord_secret (OUT digits BINARY(32))\n"
-    "NO SQL SQL SECURITY DEFINER\n"
-    "BEGIN\n"
-    "    SET digits = '$S';\n"
-    "END",
-
-    /* Returns the secret as a row.  An OUT parameter would need a user variable, which MySQL's work account can read. */
-    "txcoord_tell_secret ()\n"
-    "CONTAINS SQL SQL SECURITY DEFINER\n"
-    "BEGIN\n"
-    S_DECLARE_DIGITS
-    "    CALL txcoord_secret (digits);\n"
-    "    SELECT CONV(LEFT(digits, 16), 16, 10), CONV(RIGHT(digits, 16), 16, 10);\n"
-    "END",
-
-    /* Fails unless the agent with this lock serves this database on this server. */
-    "txcoord_check (database_id BIGINT, agent BIGINT)\n"
-    "READS SQL DATA SQL SECURITY DEFINER\n"
-    "BEGIN\n"
-    "    IF " S_IS_NOT_SERVED " THEN\n"
-    "        IF NOT EXISTS (SELECT 1 FROM $D.txcoord_database WHERE id = database_id) THEN\n"
-    "            SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 31002,\n"
-    "                MESSAGE_TEXT = 'txcoord: this is not the database of the resource manager';\n"
-    "        END IF;\n"
-    "        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 31001,\n"
-    "            MESSAGE_TEXT = 'txcoord: the agent does not serve this database on this server now';\n"
-    "    END IF;\n"
-    "END",
-
-    /* Inserts the marker of the caller's branch.  A client's SQL can call this, too, but the proof keeps it from marking
-     * another client's branch.
-     *
-     * A replica would stop when the agent deletes a marker that the replica never got.  Only MariaDB has
-     * skip_replication, and runs the comment with it. */
-    "txcoord_mark (" S_KEY ", letter CHAR(1), one_phase BOOL)\n"
-    "MODIFIES SQL DATA SQL SECURITY DEFINER\n"
-    "BEGIN\n"
-    "    DECLARE this_run BIGINT UNSIGNED DEFAULT UUID_SHORT();\n"
-    S_DECLARE_DIGITS
-    S_REQUIRE_AGENT
-    "    IF @@log_bin AND (NOT @@sql_log_bin /*M! OR @@skip_replication */) THEN\n"
-    "        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 31003,\n"
-    "            MESSAGE_TEXT = 'txcoord: a branch must not run with sql_log_bin = 0 or skip_replication = 1';\n"
-    "    END IF;\n"
-    S_REQUIRE_PROOF
-    "    INSERT INTO $D.txcoord_branch (rm, session, n, token, mode, state, holder, stamp)\n"
-    "    VALUES (rm_id, session_id, number, token_id, letter, IF(one_phase, 'one-phase', 'committed'),\n"
-    "        CONNECTION_ID(), this_run);\n"
-    "END",
-
-    /* Changes the marker of the caller's open branch, because the branch will commit in one phase.  The library
-     * of version 0.4 does not know `needs_prepare`, and must fail instead of losing commits. */
-    "txcoord_one_phase (" S_KEY ")\n"
-    "MODIFIES SQL DATA SQL SECURITY DEFINER\n"
-    "BEGIN\n"
-    S_DECLARE_DIGITS
-    S_REQUIRE_AGENT
-    S_REQUIRE_PROOF
-    "    UPDATE $D.txcoord_branch SET state = 'one-phase'\n"
-    "    WHERE rm = rm_id AND session = session_id AND n = number AND token = token_id AND state = 'committed'\n"
-    "      AND holder = CONNECTION_ID();\n"
-    "    IF ROW_COUNT() <> 1 THEN\n"
-    "        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 31004,\n"
-    "            MESSAGE_TEXT = 'txcoord: the open transaction does not have the marker of this branch';\n"
-    "    END IF;\n"
-    "    IF FALSE /*M! OR @@log_bin */ THEN\n"
-    "        SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT =\n"
-    "            'txcoord: with a binary log, a crash can undo a commit in one phase: upgrade the library of this program';\n"
-    "    END IF;\n"
-    "END",
-
-    /* Fails unless the marker shows that a prepared branch has ended in this way: see my_sql_verify.  In a session
-     * without autocommit, the query begins a transaction, which must not stay open.  Maintenance on the table must
-     * not hold the caller for the default lock_wait_timeout, which is a year. */
-    "txcoord_verify (rm_id BIGINT, session_id BIGINT, number BIGINT, token_id BIGINT, is_commit BOOL)\n"
-    "READS SQL DATA SQL SECURITY DEFINER\n"
-    "BEGIN\n"
-    "    DECLARE markers INT;\n"
-    "    DECLARE former_timeout INT DEFAULT @@lock_wait_timeout;\n"
-    "    DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN " S_RESTORE_SESSION " RESIGNAL; END;\n"
-    "    SET SESSION lock_wait_timeout = 1;\n"
-    "    SELECT COUNT(*) INTO markers FROM $D.txcoord_branch\n"
-    "    WHERE rm = rm_id AND session = session_id AND n = number AND token = token_id AND state = 'committed'\n"
-    "    LIMIT 1;\n"
-    "    IF markers <> is_commit THEN\n"
-    "        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 31004,\n"
-    "            MESSAGE_TEXT = 'txcoord: the prepared transaction of this name was not the branch';\n"
-    "    END IF;\n"
-    "    " S_RESTORE_SESSION "\n"
-    "END",
-};
-
 /* Lists the accounts that can replace an object which the procedures use. */
 static const char s_replacers[] =
     "SELECT DISTINCT GRANTEE, TABLE_SCHEMA FROM information_schema.SCHEMA_PRIVILEGES"
@@ -520,6 +342,45 @@ static void s_make_accounts (administrator_t *self)
 
 /* --- objects and grants ----------------------------------------------------------------------- */
 
+typedef struct s_statement {
+    char *comment; /* the lines before the statement, or "" */
+    char *sql;     /* without its semicolon */
+} s_statement_t;
+
+static void s_each_statement (administrator_t *self, const char *script,
+                              void (*run) (administrator_t *self, const s_statement_t *statement))
+{
+    while (*script) {
+        const char *sql = script;
+        while (*sql == '\n' || strncmp (sql, "--", 2) == 0)
+            sql = strchr (sql, '\n') + 1;
+        const char *end = strstr (sql, ";\n\n");
+        if (!end)
+            end = strrchr (sql, ';');
+        ASSERT (end);
+        s_statement_t statement = {strndup (script, (size_t) (sql - script)),
+                                   strndup (sql, (size_t) (end - sql))};
+        ASSERT (statement.comment && statement.sql);
+        run (self, &statement);
+        free (statement.comment);
+        free (statement.sql);
+        script = end + strlen (";\n");
+    }
+}
+
+static void s_print_comment (const administrator_t *self, const s_statement_t *statement)
+{
+    int size = (int) strlen (statement->comment) - 1; /* without the last newline */
+    if (self->request->dry_run && size > 0)
+        administrator_say (self, TXC_RM_SAY_SQL, "%.*s", size, statement->comment);
+}
+
+static void s_run_statement (administrator_t *self, const s_statement_t *statement)
+{
+    s_print_comment (self, statement);
+    administrator_change (self, "%s", statement->sql);
+}
+
 /* A statement on a view can run the code of the view's creator with the administrator's privileges. */
 static void s_refuse_views (administrator_t *self)
 {
@@ -549,7 +410,16 @@ static void s_refuse_branches_without_rows (administrator_t *self)
         return;
     if (my_list_prepared (self->conn, s_note_three_phase, &is_prepared, self->error) == TXC_RM_OK &&
         is_prepared)
-        my_fail (self->error, TXC_RM_ERROR, TXC_ERM, THREE_PHASE_WITHOUT_TABLE);
+        my_fail (self->error, TXC_RM_ERROR, TXC_ERM,
+                 "a three-phase commit is prepared, and its table was dropped: end the branch in the "
+                 "database, as txctl show says");
+}
+
+static uint64_t s_draw_identity (void)
+{
+    uint64_t random;
+    randombytes_buf (&random, sizeof random);
+    return random >> 1 | 1; /* a positive BIGINT */
 }
 
 /* A missing marker proves a lost commit only in tables that have never been dropped.  So new
@@ -560,14 +430,32 @@ static void s_renew_identity (administrator_t *self)
                       administrator_has_table (self, "txcoord_branch") &&
                       administrator_ask (self, "SELECT COUNT(*) > 0 FROM txcoord_branch WHERE rm = 0");
     if (!are_intact && administrator_has_table (self, "txcoord_database"))
-        administrator_change (self, "UPDATE txcoord_database SET id = @id");
+        administrator_change (self, "UPDATE txcoord_database SET id = %" PRIu64, s_draw_identity());
 }
 
-static void s_refuse_outdated (administrator_t *self)
+/* True if txcoord_database exists without this column. */
+static bool s_lacks_column (administrator_t *self, const char *column)
 {
-    if (administrator_ask (self, "SELECT MIN(COLUMN_NAME <> 'secret_0') FROM information_schema.COLUMNS"
-                                 " WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME = 'txcoord_database'"))
-        my_fail (self->error, TXC_RM_ERROR, TXC_ERM, SETUP_IS_OUTDATED);
+    char sql[192];
+    snprintf (sql, sizeof sql,
+              "SELECT MIN(COLUMN_NAME <> '%s') FROM information_schema.COLUMNS"
+              " WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME = 'txcoord_database'",
+              column);
+    return administrator_ask (self, sql);
+}
+
+static void s_refuse_unknown_schema (administrator_t *self)
+{
+    if (s_lacks_column (self, "secret_0"))
+        my_fail (self->error, TXC_RM_ERROR, TXC_ERM,
+                 "this database was set up by version 0.3, which is no longer supported: run txctl setup of "
+                 "version 0.4 first");
+    char version[24] = "";
+    if (!s_lacks_column (self, "version") && administrator_has_table (self, "txcoord_database"))
+        my_value (self->conn, "SELECT MAX(version) FROM txcoord_database", version, sizeof version,
+                  self->error);
+    if (strtoull (version, NULL, 10) > SCHEMA_VERSION)
+        schema_refuse (strtoull (version, NULL, 10), self->error);
 }
 
 enum { S_SECRET_SIZE = 16 };
@@ -581,11 +469,10 @@ static const char *s_draw_secret (char digits[2 * S_SECRET_SIZE + 1])
 
 static void s_make_tables (administrator_t *self)
 {
-    administrator_change (
-        self, "SET @id = 1 + CAST(CONV(LEFT(SHA2(CONCAT(UUID(), RAND()), 256), 15), 16, 10) AS SIGNED)");
     s_renew_identity (self);
-    for (size_t i = 0; i < sizeof s_tables / sizeof *s_tables; i++)
-        administrator_change (self, "%s", s_tables[i]);
+    if (s_lacks_column (self, "version")) /* The table is from txcoord 0.4. */
+        administrator_change (self, "ALTER TABLE txcoord_database ADD version INT NOT NULL DEFAULT 0");
+    s_each_statement (self, my_tables_sql, s_run_statement);
     char secret[2 * S_SECRET_SIZE + 1];
     s_draw_secret (secret);
     administrator_change (
@@ -680,7 +567,7 @@ static void s_let_call (administrator_t *self, const char *name, const char *acc
     administrator_change (self, "GRANT EXECUTE ON PROCEDURE %s.%s TO %s", self->conn->schema, name, accounts);
 }
 
-/* Returns the text with $D, $C and $S filled in.  The caller frees it. */
+/* Returns the text with the placeholders of procedures.sql filled in.  The caller frees it. */
 static char *s_fill (administrator_t *self, const char *text)
 {
     char database[ACCOUNT_QUOTED_SIZE], checksum[16] = "", secret[2 * S_SECRET_SIZE + 1];
@@ -688,11 +575,15 @@ static char *s_fill (administrator_t *self, const char *text)
     if (!administrator_failed (self))
         my_value (self->conn, "SELECT CRC32(DATABASE())", checksum, sizeof checksum, self->error);
     buffer_t filled = {0};
-    for (const char *place; (place = strchr (text, '$')) != NULL; text = place + 2) {
+    const struct {
+        const char *name, *value;
+    } places[] = {
+        {"${database}", database}, {"${database_crc}", checksum}, {"${secret}", s_draw_secret (secret)}};
+    for (const char *place; (place = strstr (text, "${")) != NULL; text = strchr (place, '}') + 1) {
         buffer_add (&filled, text, (size_t) (place - text));
-        my_append_text (&filled, place[1] == 'D'   ? database
-                                 : place[1] == 'C' ? checksum
-                                                   : s_draw_secret (secret));
+        for (size_t i = 0; i < sizeof places / sizeof *places; i++)
+            if (strncmp (place, places[i].name, strlen (places[i].name)) == 0)
+                my_append_text (&filled, places[i].value);
     }
     my_append_text (&filled, text);
     return (char *) filled.bytes;
@@ -718,24 +609,24 @@ static void s_replace_procedure (administrator_t *self, const char *name, const 
 }
 
 /* A current procedure stays, because an agent may be calling it. */
-static void s_make_procedures (administrator_t *self)
+static void s_make_procedure (administrator_t *self, const s_statement_t *statement)
 {
     char locked[ACCOUNT_NAME_SIZE + 16];
     snprintf (locked, sizeof locked, "'%s@localhost'", self->definer.user);
-    for (size_t i = 0; i < sizeof s_procedures / sizeof *s_procedures; i++) {
-        const char *text = s_procedures[i];
-        char name[32];
-        snprintf (name, sizeof name, "%.*s", (int) strcspn (text, " "), text);
-        bool is_current = self->has_definer && s_is_current (self, name, text, locked);
-        if (!is_current && !self->may_name_definer) {
-            self->runs_as_administrator = true;
-            is_current = s_is_current (self, name, text, "CURRENT_USER()");
-        }
-        if (!is_current)
-            s_replace_procedure (self, name, text);
-        if (self->has_definer)
-            s_let_call (self, name, self->definer.sql);
+    const char *text = statement->sql + strlen ("CREATE PROCEDURE ");
+    char name[32];
+    snprintf (name, sizeof name, "%.*s", (int) strcspn (text, " "), text);
+    bool is_current = self->has_definer && s_is_current (self, name, text, locked);
+    if (!is_current && !self->may_name_definer) {
+        self->runs_as_administrator = true;
+        is_current = s_is_current (self, name, text, "CURRENT_USER()");
     }
+    if (!is_current) {
+        s_print_comment (self, statement);
+        s_replace_procedure (self, name, text);
+    }
+    if (self->has_definer)
+        s_let_call (self, name, self->definer.sql);
 }
 
 static void s_let_mark (administrator_t *self, const char *account)
@@ -1065,12 +956,12 @@ static void s_set_up (administrator_t *self)
     s_name_accounts (self);
     if (request->keeps_accounts)
         s_refuse_defaults (self);
-    s_refuse_outdated (self);
     s_refuse_branches_without_rows (self);
     s_make_accounts (self);
     s_make_tables (self);
     s_make_definer (self);
-    s_make_procedures (self);
+    s_each_statement (self, my_procedures_sql, s_make_procedure);
+    administrator_change (self, "UPDATE txcoord_database SET version = %d", SCHEMA_VERSION);
     if (request->extra_sql)
         administrator_change (self, "%s", request->extra_sql);
     s_grant_runner (self);
@@ -1092,6 +983,7 @@ static void s_run (administrator_t *self)
 {
     s_begin (self);
     s_refuse_views (self);
+    s_refuse_unknown_schema (self);
     if (self->request->must_be_new)
         administrator_require_new (self);
     if (self->request->remove)

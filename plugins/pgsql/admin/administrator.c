@@ -35,12 +35,9 @@ void administrator_say (const administrator_t *self, txc_rm_say_t kind, const ch
     free (text);
 }
 
-PGresult *administrator_query (administrator_t *self, const char *shape, const char *sql, int n,
-                               const char *const *params)
+/* Returns the result of a statement that has succeeded.  Otherwise sets the error, and returns NULL. */
+static PGresult *s_check (administrator_t *self, const char *shape, PGresult *result)
 {
-    if (administrator_failed (self))
-        return NULL;
-    PGresult *result = PQexecParams (self->pg, sql, n, NULL, params, NULL, NULL, 0);
     if (shape && pg_ok (result) && !pg_has_shape (result, shape)) {
         pg_fail (self->error, TXC_RM_ERROR, TXC_ERM, SHAPE_WRONG_TEXT "; nothing was changed");
         PQclear (result);
@@ -61,6 +58,22 @@ PGresult *administrator_query (administrator_t *self, const char *shape, const c
                                                 : "");
     PQclear (result);
     return NULL;
+}
+
+PGresult *administrator_query (administrator_t *self, const char *shape, const char *sql, int n,
+                               const char *const *params)
+{
+    if (administrator_failed (self))
+        return NULL;
+    return s_check (self, shape, PQexecParams (self->pg, sql, n, NULL, params, NULL, NULL, 0));
+}
+
+void administrator_run_script (administrator_t *self, const char *script)
+{
+    if (self->request->dry_run)
+        administrator_say (self, TXC_RM_SAY_SQL, "\n%s", script);
+    else if (!administrator_failed (self))
+        PQclear (s_check (self, NULL, PQexec (self->pg, script)));
 }
 
 void administrator_change (administrator_t *self, const char *format, ...)

@@ -54,6 +54,9 @@ bool administrator_ask (administrator_t *self, const char *sql, const char *para
 void administrator_change (administrator_t *self, const char *format, ...)
     __attribute__ ((format (printf, 2, 3)));
 
+/* The same for several statements, each with its semicolon. */
+void administrator_run_script (administrator_t *self, const char *script);
+
 /* True if one of txcoord's tables exists, and has a row in which the column has none of the `harmless`
  * values. That list ends with NULL. */
 bool administrator_finds (administrator_t *self, const char *table, const char *column,

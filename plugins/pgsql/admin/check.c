@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "shared/schema.h"
 
 /* --- settings and privileges -------------------------------------------------------- */
 
@@ -207,11 +208,23 @@ static txc_rm_status_t s_check_tables (txc_rm_conn_t *conn, txc_rm_error_t *erro
     return status == TXC_RM_OK ? pg_read_secret (conn, error) : status;
 }
 
+static txc_rm_status_t s_check_schema_version (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    PGresult *result;
+    txc_rm_status_t status = pg_query_rows (conn, "1I", "SELECT txcoord.version()", 0, NULL, &result, error);
+    if (status == TXC_RM_OK && !schema_is_served (pg_get_int8 (result, 0, 0), error))
+        status = TXC_RM_ERROR;
+    PQclear (result);
+    return status;
+}
+
 /* Checks the agent's two roles.  findings may be NULL. */
 static txc_rm_status_t s_check_rights (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     ASSERT (conn->account == TXC_RM_RECOVERY);
     txc_rm_status_t status = s_check_session (conn, NULL, error);
+    if (status == TXC_RM_OK)
+        status = s_check_schema_version (conn, error);
     if (status == TXC_RM_OK)
         status = s_check_tables (conn, error);
     return status == TXC_RM_OK ? s_check_role (conn->rm, TXC_RM_WORK, NULL, error) : status;
@@ -398,19 +411,22 @@ txc_rm_status_t pg_examine_roles (txc_rm_conn_t *conn, const findings_t *finding
 /* --- identity ------------------------------------------------------------------------- */
 
 static const char s_identify[] =
-    "SELECT (" PG_SQL_DATABASE "), current_setting('transaction_read_only')::bool, " PG_CONNECTIONS;
+    "SELECT (" PG_SQL_DATABASE "), current_setting('transaction_read_only')::bool, " PG_CONNECTIONS
+    ", txcoord.version()";
 
 txc_rm_status_t pg_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error)
 {
     PGresult *result;
-    txc_rm_status_t status = pg_query_rows (conn, "1Ibii", s_identify, 0, NULL, &result, error);
+    txc_rm_status_t status = pg_query_rows (conn, "1IbiiI", s_identify, 0, NULL, &result, error);
     if (status != TXC_RM_OK)
         return status;
     /* The right to end a session depends on its role, so the library checks it for each connection. */
     *identity = (txc_rm_identity_t){.database = pg_get_int8 (result, 0, 0), .ends_sessions = true};
     identity->connections =
         findings_connection_share (pg_get_int8 (result, 0, 2), pg_get_int8 (result, 0, 3));
-    if (identity->database == 0)
+    if (!schema_is_served (pg_get_int8 (result, 0, 4), error))
+        status = TXC_RM_RETRY;
+    else if (identity->database == 0)
         status = pg_fail (error, TXC_RM_RETRY, TXC_ECONFIG,
                           "the table txcoord.identity is empty: run txctl setup in this database");
     else if (pg_is_true (result, 1))

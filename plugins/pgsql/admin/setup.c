@@ -20,288 +20,15 @@
 
 #include "base/buffer.h"
 #include "base/check.h"
+#include "os/embed.h"
 #include "shared/refusals.h"
+#include "shared/schema.h"
 
 enum { S_CONNECTIONS = 64 }; /* the agent's default */
 
-/* --- the objects ---------------------------------------------------------------------------- */
+EMBED_FILE (pg_schema_sql, "sql/postgresql/schema.sql");
 
 /* clang-format off */
-#define S_RAISE_NOT_BRANCH "RAISE '" PG_SQL_NOT_BRANCH "' USING ERRCODE = 'TXC03';\n"
-
-/* PL/pgSQL sets each expression up again in each transaction, but only if it runs.  So the usual case has only one.
- * The parentheses hide a THEN in the condition from IF. */
-#define S_MAKE_DURABLE(sync)                                              \
-    "    IF (" PG_SQL_IS_HASTY (sync) " OR " PG_SQL_IS_SILENT ") THEN\n"  \
-    "        PERFORM " PG_SQL_DURABLE (PG_SQL_SYNC_NOW) ";\n"             \
-    "    END IF;\n"
-
-/* The rows of two tables live for about a second.  So autovacuum must come at every opportunity, clean the index
- * each time, and not pause. */
-#define S_VACUUM_OFTEN                                                                 \
-    "SET (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 1000,\n"   \
-    "    autovacuum_vacuum_cost_delay = 0, vacuum_index_cleanup = on)"
-
-static const char *const s_schema[] = {
-    "DO $$BEGIN\n"
-    "    IF to_regproc('txcoord.mark_enlisted') IS NOT NULL THEN\n"
-    "        RAISE '" SETUP_IS_OUTDATED "';\n"
-    "    END IF;\n"
-    "END$$",
-    "CREATE SCHEMA IF NOT EXISTS txcoord AUTHORIZATION pg_database_owner",
-
-    /* The owner of a table can attach code to it, which the agent would run.  pg_restore --no-owner leaves the
-     * objects to the administrator. */
-    "DO $$\n"
-    "DECLARE\n"
-    "    object record;\n"
-    "BEGIN\n"
-    "    FOR object IN SELECT * FROM (\n"
-    "        SELECT 1, 'SCHEMA txcoord', nspowner FROM pg_namespace WHERE nspname = 'txcoord'\n"
-    "        UNION SELECT 2, 'TABLE ' || oid::regclass, relowner FROM pg_class\n"
-    "              WHERE relnamespace = 'txcoord'::regnamespace AND relkind <> 'i'\n"
-    "        UNION SELECT 3, 'ROUTINE ' || oid::regprocedure, proowner FROM pg_proc\n"
-    "              WHERE pronamespace = 'txcoord'::regnamespace) objects (step, name, owner)\n"
-    "        WHERE owner <> 'pg_database_owner'::regrole ORDER BY step\n"
-    "    LOOP\n"
-    "        IF NOT pg_has_role(object.owner, 'pg_database_owner', 'MEMBER') THEN\n"
-    "            RAISE 'role % owns the schema txcoord or a part of it, but not the database: '\n"
-    "                  'if you trust it, run ALTER DATABASE ... OWNER TO this role', object.owner::regrole;\n"
-    "        END IF;\n"
-    "        EXECUTE format('ALTER %s OWNER TO pg_database_owner', object.name);\n"
-    "    END LOOP;\n"
-    "END\n"
-    "$$",
-    "GRANT USAGE ON SCHEMA txcoord TO PUBLIC",
-    NULL};
-
-#define S_RANDOM "('x' || encode(sha256(uuid_send(gen_random_uuid())), 'hex'))::bit(64)::int8"
-
-/* A random number identifies the database.  Its replicas and backups have the same number. */
-static const char *const s_identity[] = {
-    "CREATE TABLE txcoord.identity (\n"
-    "    only_row bool PRIMARY KEY DEFAULT true CHECK (only_row),\n"
-    "    database int8 NOT NULL CHECK (database <> 0)\n"
-    ")",
-    "INSERT INTO txcoord.identity (database)\n"
-    "VALUES (" S_RANDOM " | 1)",
-    NULL};
-
-/* With this secret, txcoord.mark checks proofs.  No stored value depends on it, so it can be replaced. */
-static const char *const s_secret[] = {
-    "DROP TABLE IF EXISTS txcoord.secret",
-    ("CREATE TABLE txcoord.secret (\n"
-     "    only_row bool PRIMARY KEY DEFAULT true CHECK (only_row),\n"
-     "    high     int8 NOT NULL DEFAULT " S_RANDOM ",\n"
-     "    low      int8 NOT NULL DEFAULT " S_RANDOM "\n"
-     ")"),
-    "INSERT INTO txcoord.secret DEFAULT VALUES",
-    NULL};
-
-/* Computes proof_of_marker from the row of txcoord.secret and the arguments of txcoord.mark.  The secret must
- * never be in a variable: any caller can see those in the plan, with debug_print_plan. */
-#define S_BYTES(a, b) "pg_catalog.int8send(" a ") OPERATOR(pg_catalog.||) pg_catalog.int8send(" b ")"
-#define S_DIGEST(key, numbers, size) \
-    "pg_catalog.substr(pg_catalog.sha256(" key "\n        OPERATOR(pg_catalog.||) " numbers "), 1, " size ")"
-#define S_PROOF S_DIGEST (S_DIGEST (S_BYTES ("high", "low"), S_BYTES ("rm", "session"), "16"), S_BYTES ("n", "token"), "8")
-
-static const char *const s_objects[] = {
-    /* A branch that writes also inserts a row here: its marker.  So a copy of the database has the marker
-     * exactly if it has the branch's work.  The agent deletes it soon after the transaction has ended. */
-    "CREATE TABLE IF NOT EXISTS txcoord.branch (\n"
-    "    rm      int8,\n"                /* stands for the cluster and the name of the resource manager */
-    "    session int8,\n"                /* session, n and mode are the parts of the gtrid */
-    "    n       int8,\n"
-    "    token   int8,\n"                /* the end of the bqual */
-    "    mode    varchar(1) NOT NULL,\n" /* any caller of mark chooses it, and the agent reads all rows */
-    "    state   text NOT NULL,\n"       /* committed, one-phase, refused, lost, unsure */
-    "    xid     xid8 DEFAULT pg_current_xact_id(),\n"
-    "    CONSTRAINT txcoord_marker PRIMARY KEY (rm, session, n, token)\n"
-    ")",
-
-    /* By the inserting transaction, the agent finds the new markers among the deleted ones (markers.c).  Even with
-     * IF NOT EXISTS, this statement would wait for all branches. */
-    "DO $$BEGIN\n"
-    "    IF to_regclass('txcoord.branch_xid') IS NULL THEN\n"
-    "        CREATE INDEX branch_xid ON txcoord.branch (xid);\n"
-    "    END IF;\n"
-    "END$$",
-
-    /* The position in the coordinator's log up to which the agent has deleted the markers. */
-    "CREATE TABLE IF NOT EXISTS txcoord.swept (\n"
-    "    rm      int8 PRIMARY KEY,\n"
-    "    round   int8 NOT NULL DEFAULT 0,\n"
-    "    replica int8 NOT NULL DEFAULT 0,\n"
-    "    slot    int8 NOT NULL DEFAULT 0,\n"
-    "    gap     bool NOT NULL DEFAULT false\n" /* the log had forgotten commits that were never checked */
-    ")",
-
-    /* A new table would lack the row with the vote of a prepared three-phase commit, so the agent would refuse
-     * this branch falsely. */
-    "DO $$BEGIN\n"
-    "    IF to_regclass('txcoord.participant') IS NULL AND EXISTS (SELECT FROM pg_prepared_xacts\n"
-    "        WHERE database = current_database() AND gid ~ '^txc-[0-9a-f.]+[qt]:') THEN\n"
-    "        RAISE '" THREE_PHASE_WITHOUT_TABLE "';\n"
-    "    END IF;\n"
-    "END$$",
-
-    /* This database as a participant of three-phase commits. */
-    "CREATE TABLE IF NOT EXISTS txcoord.participant (\n"
-    "    rm        text,\n"                /* the name, because an agent without a coordinator knows no cluster */
-    "    cluster   int8,\n"
-    "    session   int8,\n"
-    "    n         int8,\n"
-    "    token     int8,\n"
-    "    mode      varchar(1) NOT NULL,\n"
-    "    elected   int8 NOT NULL,\n"       /* the highest number of a terminator that it has elected */
-    "    attempt   int8 NOT NULL,\n"       /* the number of the last PreCommit or PreAbort that it has taken */
-    "    attempted text NOT NULL,\n"       /* empty, commit, abort */
-    "    outcome   text NOT NULL,\n"       /* empty, commit, abort, refused */
-    "    readers   int8 NOT NULL,\n"       /* one bit for each branch that has only read */
-    "    roster    text NOT NULL,\n"       /* all branches, and their agents */
-    "    PRIMARY KEY (rm, cluster, session, n, token)\n"
-    ")",
-
-    /* Each enlisted branch locks this view, and is recognized by that lock after RESET ALL.  No reader takes
-     * a lock of that mode, and VACUUM FULL skips views.  The privilege INSERT allows this lock, but no stronger one.
-     * CREATE OR REPLACE would wait for all branches. */
-    "DO $$BEGIN\n"
-    "    IF to_regclass('txcoord.enlisted') IS NULL THEN\n"
-    "        CREATE VIEW txcoord.enlisted AS SELECT true AS unused;\n"
-    "    END IF;\n"
-    "END$$",
-    "GRANT SELECT, INSERT ON txcoord.enlisted TO PUBLIC",
-
-    "ALTER TABLE txcoord.branch " S_VACUUM_OFTEN,
-    "ALTER TABLE txcoord.participant " S_VACUUM_OFTEN,
-    "ALTER TABLE txcoord.swept SET (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 1000)",
-
-    /* A branch calls this function just before PREPARE TRANSACTION or COMMIT.  It returns true if the branch
-     * has written.  A branch that has not written gets a marker only with `always`, which means that it will
-     * be prepared in any case.
-     *
-     * The agent holds the advisory lock `agent_lock` on the server that it serves.  The test of this lock
-     * keeps a branch from committing in a clone or in a former primary, where the agent would never look.
-     * A branch that has only read there fails, too, because its data may be old.
-     *
-     * A client's SQL can call this function, too.  The proof keeps it from marking another client's branch.
-     *
-     * The function runs with the privileges of its owner and the caller's search_path, because setting the
-     * path would cost as much as the INSERT.  So it MUST name the schema of each function, type and operator. */
-    "CREATE OR REPLACE FUNCTION txcoord.mark(agent_lock int8, rm int8, session int8, n int8, token int8,\n"
-    "                                        mode text, proof int8, one_phase bool, always bool) RETURNS bool\n"
-    "    LANGUAGE plpgsql SECURITY DEFINER\n"
-    "    AS $$\n"
-    "DECLARE\n"
-    "    wrote pg_catalog.bool := " PG_SQL_WROTE ";\n"
-    "BEGIN\n"
-    "    IF pg_catalog.pg_try_advisory_xact_lock_shared(agent_lock) THEN\n"
-    "        RAISE '" PG_SQL_NOT_SERVED "' USING ERRCODE = 'TXC01';\n"
-    "    END IF;\n"
-    "    IF NOT wrote THEN\n"
-    "        IF NOT always THEN\n"
-    "            RETURN false;\n"
-    "        ELSIF pg_catalog.current_setting('transaction_read_only')::pg_catalog.bool THEN\n"
-    "            RAISE 'txcoord: a READ ONLY transaction cannot be prepared as a branch' USING ERRCODE = 'TXC02';\n"
-    "        END IF;\n"
-    "    END IF;\n"
-    "    INSERT INTO txcoord.branch\n"
-    "    SELECT rm, session, n, token, mode, CASE WHEN one_phase THEN 'one-phase' ELSE 'committed' END\n"
-    /* Without the LIMIT, the planner expects many secrets, and therefore plans each call anew. */
-    "    FROM (TABLE txcoord.secret LIMIT 1) secret WHERE pg_catalog.int8send(proof) OPERATOR(pg_catalog.=)\n"
-    "        " S_PROOF ";\n"
-    "    IF NOT FOUND THEN\n"
-    "        RAISE '" WRONG_PROOF_TEXT "' USING ERRCODE = 'TXC01';\n"
-    "    END IF;\n"
-    "    RETURN wrote;\n"
-    "END\n"
-    "$$",
-
-    "REVOKE ALL ON FUNCTION txcoord.mark FROM PUBLIC",
-
-    /* Returns the state of a marker to the agent, or 'held' or 'absent' (markers.c).  Each scan asks this about each
-     * prepared branch, so the time-out is caught here, and does not reach the server's log.
-     *
-     * The time-out can also end a wait for the table to grow, and then the result is NULL.  Only a wait for a row has
-     * the row's position in its context: two numbers, in every language. */
-    "CREATE OR REPLACE FUNCTION txcoord.settle(int8, int8, int8, int8, text, refuse bool) RETURNS text\n"
-    "    LANGUAGE plpgsql SET lock_timeout = 1000 SET enable_seqscan = off\n"
-    "    AS $$\n"
-    "DECLARE\n"
-    "    context text;\n"
-    "BEGIN\n"
-    "    IF NOT refuse THEN\n"
-    "        SET LOCAL synchronous_commit = off;\n"
-    "    END IF;\n"
-    "    LOCK txcoord.branch IN ROW EXCLUSIVE MODE;\n"
-    "    BEGIN\n"
-    "        SET LOCAL lock_timeout = 1;\n"
-    "        INSERT INTO txcoord.branch VALUES ($1, $2, $3, $4, $5, 'refused') ON CONFLICT DO NOTHING;\n"
-    "        IF FOUND AND NOT refuse THEN\n"
-    "            RAISE no_data_found;\n"
-    "        END IF;\n"
-    "    EXCEPTION\n"
-    "        WHEN lock_not_available THEN\n"
-    "            GET STACKED DIAGNOSTICS context = PG_EXCEPTION_CONTEXT;\n"
-    "            RETURN CASE WHEN split_part(context, chr(10), 1) ~ '[0-9][^0-9$]{1,3}[0-9]' THEN 'held' END;\n"
-    "        WHEN no_data_found THEN RETURN 'absent';\n"
-    "    END;\n"
-    "    RETURN (SELECT state FROM txcoord.branch WHERE (rm, session, n, token) = ($1, $2, $3, $4));\n"
-    "END\n"
-    "$$",
-
-    /* Each of the next two functions does all that a branch needs before PREPARE TRANSACTION or COMMIT.  They run
-     * the application's deferred triggers, so they must have only the privileges of their caller.  This one is for
-     * the agent's own sessions: see s_send_marker. */
-    "CREATE OR REPLACE FUNCTION txcoord.mark_executed(gid text, owner name, agent_lock int8,\n"
-    "    rm int8, session int8, n int8, token int8, mode text, proof int8, one_phase bool) RETURNS bool\n"
-    "    LANGUAGE plpgsql\n"
-    "    AS $$\n"
-    "DECLARE\n"
-    "    wrote pg_catalog.bool;\n"
-    "BEGIN\n"
-    "    " PG_SQL_RUN_DEFERRED ";\n"
-    "    IF (" PG_SQL_IS_EXECUTED ("gid", "owner") ") IS NOT TRUE THEN\n"
-    "        " S_RAISE_NOT_BRANCH
-    "    END IF;\n"
-    "    wrote := txcoord.mark(agent_lock, rm, session, n, token, mode, proof, one_phase, NOT one_phase);\n"
-    "    RESET ALL;\n"
-    S_MAKE_DURABLE (PG_SQL_SYNC_NOW)
-    "    RETURN wrote;\n"
-    "END\n"
-    "$$",
-
-    /* This one is for the sessions of applications.  The arguments are those of pg_sql_branch_t. */
-    "CREATE OR REPLACE FUNCTION txcoord.mark_enlisted_branch(gid text, owner name, agent_lock int8,\n"
-    "    rm int8, session int8, n int8, token int8, mode text, proof int8, one_phase bool, always bool) RETURNS bool\n"
-    "    LANGUAGE plpgsql\n"
-    "    AS $$\n"
-    "DECLARE\n"
-    "    wrote pg_catalog.bool;\n"
-    "BEGIN\n"
-    "    IF (" PG_SQL_HAS_GID ("gid") ") IS NOT TRUE THEN\n"
-    "        IF (" PG_SQL_IS_RESET_BRANCH ") IS NOT TRUE THEN\n"
-    "            " S_RAISE_NOT_BRANCH
-    "        END IF;\n"
-    "    END IF;\n"
-    "    " PG_SQL_RUN_DEFERRED ";\n"
-    "    IF current_user OPERATOR(pg_catalog.<>) session_user THEN\n"
-    "        " PG_SQL_LOGIN_ROLE ";\n"
-    "    END IF;\n"
-    "    wrote := txcoord.mark(agent_lock, rm, session, n, token, mode, proof, one_phase, always);\n"
-    S_MAKE_DURABLE (PG_SQL_SYNC_RESTORED)
-    "    IF current_user OPERATOR(pg_catalog.<>) owner THEN\n"
-    "        PERFORM pg_catalog.set_config('role', owner::pg_catalog.text, true);\n"
-    "    END IF;\n"
-    "    RETURN wrote;\n"
-    "END\n"
-    "$$",
-
-    "GRANT EXECUTE ON FUNCTION txcoord.mark_executed, txcoord.mark_enlisted_branch, txcoord.settle TO PUBLIC",
-    "REVOKE ALL ON txcoord.identity, txcoord.secret, txcoord.branch, txcoord.swept, txcoord.participant FROM PUBLIC",
-    "GRANT SELECT ON txcoord.identity TO PUBLIC",
-    NULL};
-
 /* Lists the statements that let the role $1 use the schemas $2 (separated by commas).  The other columns: the
  * role that may run the statement, whether the administrator has its privileges, and whether $1 can do without
  * the statement.  Tables that the present owners create later get default privileges.  If $3 is true, so do
@@ -889,32 +616,31 @@ static void s_begin (administrator_t *self)
     }
 }
 
-static void s_change_all (administrator_t *self, const char *const *statements)
+/* The function's source is read, because a call could run the code of the database's owner. */
+static void s_refuse_newer_schema (administrator_t *self)
 {
-    for (; *statements; statements++)
-        administrator_change (self, "%s", *statements);
+    PGresult *result = administrator_query (
+        self, "?I",
+        "SELECT substring(prosrc FROM '[0-9]+')::int FROM pg_proc WHERE oid = to_regproc('txcoord.version')",
+        0, NULL);
+    if (PQntuples (result) > 0 && pg_get_int8 (result, 0, 0) > SCHEMA_VERSION)
+        schema_refuse (pg_get_int8 (result, 0, 0), self->error);
+    PQclear (result);
 }
 
-/* A missing marker proves a lost commit only in tables that have never been dropped.  So new tables get a new
- * identity.  They are created as pg_database_owner, so that the administrator's default privileges do not
- * apply. */
+/* The script fills these tables only when it creates them, because plain SQL cannot read them safely. */
+static void s_drop_if_empty (administrator_t *self, const char *table)
+{
+    bool exists = administrator_ask (self, "SELECT to_regclass($1) IS NOT NULL", table);
+    if (exists && !administrator_finds (self, table, "only_row", (const char *const[]){NULL}))
+        administrator_change (self, "DROP TABLE %s", table);
+}
+
 static void s_make_objects (administrator_t *self)
 {
-    s_change_all (self, s_schema);
-    bool is_intact =
-        administrator_ask (
-            self, "SELECT (to_regclass('txcoord.branch'), to_regclass('txcoord.swept')) IS NOT NULL", NULL) &&
-        administrator_finds (self, "txcoord.identity", "database", (const char *const[]){NULL});
-    bool has_secret = administrator_finds (self, "txcoord.secret", "only_row", (const char *const[]){NULL});
-    administrator_change (self, "SET LOCAL ROLE pg_database_owner");
-    if (!has_secret)
-        s_change_all (self, s_secret);
-    if (!is_intact && administrator_ask (self, "SELECT to_regclass('txcoord.identity') IS NOT NULL", NULL))
-        administrator_change (self, "DROP TABLE txcoord.identity");
-    if (!is_intact)
-        s_change_all (self, s_identity);
-    s_change_all (self, s_objects);
-    administrator_change (self, "RESET ROLE");
+    s_drop_if_empty (self, "txcoord.identity");
+    s_drop_if_empty (self, "txcoord.secret");
+    administrator_run_script (self, pg_schema_sql);
 }
 
 static void s_set_up (administrator_t *self)
@@ -944,6 +670,7 @@ txc_rm_status_t pg_setup (const txc_rm_setup_t *request, txc_rm_error_t *error)
                  "--kill-procedure is only for MariaDB and MySQL: leave it out");
     s_connect (&self);
     s_begin (&self);
+    s_refuse_newer_schema (&self);
     s_name_roles (&self);
     if (request->must_be_new)
         administrator_require_new (&self);

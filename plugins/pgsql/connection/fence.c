@@ -21,9 +21,8 @@ txc_rm_status_t pg_await_standby (txc_rm_conn_t *conn, txc_rm_error_t *error)
     conn->warned = false;
     PGresult *result;
     txc_rm_status_t status = pg_query_rows (
-        conn, NULL,
-        "SELECT pg_logical_emit_message(true, 'txcoord', 'fence'), " PG_SQL_DURABLE (PG_SQL_SYNC_NOW), 0,
-        NULL, &result, error);
+        conn, NULL, "SELECT pg_logical_emit_message(true, 'txcoord', 'fence'), " PG_SQL_DURABLE, 0, NULL,
+        &result, error);
     PQclear (result);
     if (status == TXC_RM_OK && conn->warned)
         return pg_fail (error, TXC_RM_RETRY, TXC_ERM, "the wait for the synchronous standby was cancelled");

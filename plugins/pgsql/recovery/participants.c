@@ -34,7 +34,7 @@ static txc_rm_status_t s_end (txc_rm_conn_t *conn, txc_rm_status_t status, txc_r
 }
 
 /* Makes the commit wait for the disk and for synchronous standbys, and report a cancelled wait. */
-#define S_DURABLE PG_SQL_DURABLE (PG_SQL_SYNC_NOW)
+#define S_DURABLE PG_SQL_DURABLE
 
 /* --- reading ---------------------------------------------------------------------------- */
 

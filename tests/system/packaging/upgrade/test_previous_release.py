@@ -35,6 +35,10 @@ class Site(Cluster):
     def wait_ready(self):
         poll(lambda: self.txctl("status")[0] == 0 and len(self.rms()) == 2, 60, "the cluster is healthy")
 
+    def identities_and_cursors(self):
+        return (self.postgres.rows("SELECT database, swept.* FROM txcoord.identity, txcoord.swept"),
+                self.mariadb.rows("SELECT id, txcoord_swept.* FROM txcoord_database, txcoord_swept"))
+
     def transfer(self, mode):
         """Returns the gtrid."""
         status, out, errors = self.txsql(f"\\begin {mode}", "@bank_pg UPDATE acct SET bal = bal - 1 WHERE id = 1;",
@@ -67,8 +71,10 @@ def test_a_drained_cluster_keeps_its_outcomes_and_goes_on(old_build, replicas):
             assert process.stop() == 0
 
         site.build = os.environ["TXC_BUILD"] = os.getcwd()
+        before = site.identities_and_cursors()
         site.postgres.install(app="app")
         site.mariadb.install(app="app", whole_database=False)
+        assert all(before) and site.identities_and_cursors() == before
         site.start_daemons()
         new = [site.transfer(mode) for mode in ("3pc", "2pc")]
         with txcoord.Client(site.endpoint) as client:

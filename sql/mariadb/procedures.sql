@@ -1,0 +1,136 @@
+-- SPDX-License-Identifier: Apache-2.0
+-- The procedures of txcoord in MariaDB and MySQL.  tables.sql explains the terms.
+--
+-- The procedures have a database of their own.  In the application's database, its owner could neither dump nor load
+-- them, because they have another definer: a locked account that has no privileges on the application's tables.
+--
+-- This file is a template.  "txctl setup" adds that database and that definer to each CREATE PROCEDURE, and fills in:
+--   ${database}      the quoted name of the application's database
+--   ${database_crc}  the CRC32 of that name
+--   ${secret}        32 random hexadecimal digits
+-- "txctl setup --dry-run" prints the result, for each procedure that is missing or differs.
+
+-- With this secret, txcoord_mark tells real markers from forged ones.  The secret is in a procedure, because any
+-- caller can put a temporary table in the place of a table.  In MariaDB, RENAME TABLE does that even in a database
+-- where the caller has no privilege.
+CREATE PROCEDURE txcoord_secret (OUT digits BINARY(32))
+NO SQL SQL SECURITY DEFINER
+BEGIN
+    SET digits = '${secret}';
+END;
+
+-- Tells the agent the secret, as a row.  An OUT parameter would need a user variable, which other accounts can read in
+-- MySQL's performance schema.
+CREATE PROCEDURE txcoord_tell_secret ()
+CONTAINS SQL SQL SECURITY DEFINER
+BEGIN
+    DECLARE digits BINARY(32);
+    CALL txcoord_secret (digits);
+    SELECT CONV(LEFT(digits, 16), 16, 10), CONV(RIGHT(digits, 16), 16, 10);
+END;
+
+-- Fails unless the agent holds its lock for this database on this server.  A branch must not commit in a clone or in a
+-- former primary, where the agent would never look.  A call costs more than the test of the lock, so the next two
+-- procedures make this test themselves, and call this one only to choose the error.
+CREATE PROCEDURE txcoord_check (database_id BIGINT, agent BIGINT)
+READS SQL DATA SQL SECURITY DEFINER
+BEGIN
+    IF IS_USED_LOCK(CONCAT('txcoord.', agent, '.${database_crc}')) IS NULL THEN
+        IF NOT EXISTS (SELECT 1 FROM ${database}.txcoord_database WHERE id = database_id) THEN
+            SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 31002,
+                MESSAGE_TEXT = 'txcoord: this is not the database of the resource manager';
+        END IF;
+        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 31001,
+            MESSAGE_TEXT = 'txcoord: the agent does not serve this database on this server now';
+    END IF;
+END;
+
+-- Inserts the marker of the caller's branch.
+--
+-- The proof keeps a client from marking another client's branch.  Its inner digest is a key that only this client's
+-- session has got.
+--
+-- The marker must reach the replicas, or they would stop when the agent deletes it.  Only MariaDB has skip_replication,
+-- and only MariaDB runs a comment that begins with M!.
+CREATE PROCEDURE txcoord_mark (database_id BIGINT, agent BIGINT,
+    rm_id BIGINT, session_id BIGINT, number BIGINT, token_id BIGINT, proof BIGINT, letter CHAR(1), one_phase BOOL)
+MODIFIES SQL DATA SQL SECURITY DEFINER
+BEGIN
+    DECLARE this_run BIGINT UNSIGNED DEFAULT UUID_SHORT();
+    DECLARE digits BINARY(32);
+    IF IS_USED_LOCK(CONCAT('txcoord.', agent, '.${database_crc}')) IS NULL THEN
+        CALL txcoord_check (database_id, agent);
+    END IF;
+    IF @@log_bin AND (NOT @@sql_log_bin /*M! OR @@skip_replication */) THEN
+        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 31003,
+            MESSAGE_TEXT = 'txcoord: a branch must not run with sql_log_bin = 0 or skip_replication = 1';
+    END IF;
+    CALL txcoord_secret (digits);
+    IF (UNHEX(LPAD(HEX(proof), 16, '0')) = UNHEX(LEFT(SHA2(UNHEX(CONCAT(
+        LEFT(SHA2(UNHEX(CONCAT(digits, LPAD(HEX(rm_id), 16, '0'), LPAD(HEX(session_id), 16, '0'))), 256), 32),
+        LPAD(HEX(number), 16, '0'), LPAD(HEX(token_id), 16, '0'))), 256), 16))) IS NOT TRUE
+    THEN
+        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 31001, MESSAGE_TEXT = 'txcoord: the proof of the marker is wrong';
+    END IF;
+    INSERT INTO ${database}.txcoord_branch (rm, session, n, token, mode, state, holder, stamp)
+    VALUES (rm_id, session_id, number, token_id, letter, IF(one_phase, 'one-phase', 'committed'),
+        CONNECTION_ID(), this_run);
+END;
+
+-- Changes the marker of the caller's open branch, because the branch will commit in one phase.  In MariaDB with a
+-- binary log, a crash can undo such a commit.  The library of version 0.4 does not know this, so it gets an error.
+CREATE PROCEDURE txcoord_one_phase (database_id BIGINT, agent BIGINT,
+    rm_id BIGINT, session_id BIGINT, number BIGINT, token_id BIGINT, proof BIGINT)
+MODIFIES SQL DATA SQL SECURITY DEFINER
+BEGIN
+    DECLARE digits BINARY(32);
+    IF IS_USED_LOCK(CONCAT('txcoord.', agent, '.${database_crc}')) IS NULL THEN
+        CALL txcoord_check (database_id, agent);
+    END IF;
+    CALL txcoord_secret (digits);
+    IF (UNHEX(LPAD(HEX(proof), 16, '0')) = UNHEX(LEFT(SHA2(UNHEX(CONCAT(
+        LEFT(SHA2(UNHEX(CONCAT(digits, LPAD(HEX(rm_id), 16, '0'), LPAD(HEX(session_id), 16, '0'))), 256), 32),
+        LPAD(HEX(number), 16, '0'), LPAD(HEX(token_id), 16, '0'))), 256), 16))) IS NOT TRUE
+    THEN
+        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 31001, MESSAGE_TEXT = 'txcoord: the proof of the marker is wrong';
+    END IF;
+    UPDATE ${database}.txcoord_branch SET state = 'one-phase'
+    WHERE rm = rm_id AND session = session_id AND n = number AND token = token_id AND state = 'committed'
+      AND holder = CONNECTION_ID();
+    IF ROW_COUNT() <> 1 THEN
+        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 31004,
+            MESSAGE_TEXT = 'txcoord: the open transaction does not have the marker of this branch';
+    END IF;
+    IF FALSE /*M! OR @@log_bin */ THEN
+        SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT =
+            'txcoord: with a binary log, a crash can undo a commit in one phase: upgrade the library of this program';
+    END IF;
+END;
+
+-- Fails unless the marker shows that a prepared branch has ended as the caller has ordered.  Another account could
+-- have ended the branch first, and prepared a transaction of its own under the same name.
+--
+-- In a session without autocommit, the query begins a transaction, which must not stay open.  Maintenance on the table
+-- must not hold the caller for the default lock_wait_timeout, which can be a year.
+CREATE PROCEDURE txcoord_verify (rm_id BIGINT, session_id BIGINT, number BIGINT, token_id BIGINT, is_commit BOOL)
+READS SQL DATA SQL SECURITY DEFINER
+BEGIN
+    DECLARE markers INT;
+    DECLARE former_timeout INT DEFAULT @@lock_wait_timeout;
+    DECLARE EXIT HANDLER FOR SQLEXCEPTION
+    BEGIN
+        SET SESSION lock_wait_timeout = former_timeout;
+        ROLLBACK AND NO CHAIN NO RELEASE;
+        RESIGNAL;
+    END;
+    SET SESSION lock_wait_timeout = 1;
+    SELECT COUNT(*) INTO markers FROM ${database}.txcoord_branch
+    WHERE rm = rm_id AND session = session_id AND n = number AND token = token_id AND state = 'committed'
+    LIMIT 1;
+    IF markers <> is_commit THEN
+        SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 31004,
+            MESSAGE_TEXT = 'txcoord: the prepared transaction of this name was not the branch';
+    END IF;
+    SET SESSION lock_wait_timeout = former_timeout;
+    ROLLBACK AND NO CHAIN NO RELEASE;
+END;

@@ -1,0 +1,344 @@
+-- SPDX-License-Identifier: Apache-2.0
+-- The tables and functions of txcoord in PostgreSQL.
+--
+-- "txctl setup" runs this file, and adds the roles and their grants.  "txctl setup --dry-run" prints all of that.
+-- The file must run in one transaction (psql -1), as the owner of the database or as a superuser.  It can be repeated
+-- at any time, and changes nothing outside the schema txcoord.
+--
+-- A branch is the part of a global transaction in one database.  The agent is txcoord's daemon for this database.
+
+-- With this path, no user of the database can make the administrator call one of that user's functions.
+SET LOCAL search_path = pg_catalog, pg_temp;
+
+-- The owner of the database can attach code to each object of txcoord, and that code would run with the
+-- administrator's privileges.  So this file never reads an existing table, and never calls an existing function.
+DO $$
+BEGIN
+    IF (SELECT substring(prosrc FROM '[0-9]+')::int FROM pg_proc WHERE oid = to_regproc('txcoord.version')) > 1 THEN
+        RAISE 'the schema txcoord is newer than this script: use the script of a later release';
+    END IF;
+    IF to_regproc('txcoord.mark_enlisted') IS NOT NULL THEN
+        RAISE 'this database was set up by version 0.3, which is no longer supported: '
+              'run txctl setup of version 0.4 first';
+    END IF;
+
+    -- A new table would lack the vote of a prepared three-phase commit, so the agent would refuse that branch falsely.
+    IF to_regclass('txcoord.participant') IS NULL AND EXISTS (
+        SELECT FROM pg_prepared_xacts WHERE database = current_database() AND gid ~ '^txc-[0-9a-f.]+[qt]:')
+    THEN
+        RAISE 'a three-phase commit is prepared, and its table was dropped: '
+              'end the branch in the database, as txctl show says';
+    END IF;
+END
+$$;
+
+-- The schema -----------------------------------------------------------------------------------------------------
+
+CREATE SCHEMA IF NOT EXISTS txcoord AUTHORIZATION pg_database_owner;
+
+-- All objects belong to the owner of the database, because an owner can make the agent run code.  After
+-- pg_restore --no-owner, they belong to the role that has restored them.
+DO $$
+DECLARE
+    object record;
+BEGIN
+    FOR object IN SELECT * FROM (
+        SELECT 1, 'SCHEMA txcoord', nspowner FROM pg_namespace WHERE nspname = 'txcoord'
+        UNION SELECT 2, 'TABLE ' || oid::regclass, relowner FROM pg_class
+              WHERE relnamespace = 'txcoord'::regnamespace AND relkind <> 'i'
+        UNION SELECT 3, 'ROUTINE ' || oid::regprocedure, proowner FROM pg_proc
+              WHERE pronamespace = 'txcoord'::regnamespace) objects (step, name, owner)
+        WHERE owner <> 'pg_database_owner'::regrole ORDER BY step
+    LOOP
+        IF NOT pg_has_role(object.owner, 'pg_database_owner', 'MEMBER') THEN
+            RAISE 'role % owns the schema txcoord or a part of it, but not the database: '
+                  'if you trust it, run ALTER DATABASE ... OWNER TO this role', object.owner::regrole;
+        END IF;
+        EXECUTE format('ALTER %s OWNER TO pg_database_owner', object.name);
+    END LOOP;
+END
+$$;
+
+GRANT USAGE ON SCHEMA txcoord TO PUBLIC;
+
+-- With this role, the administrator's default privileges do not apply to the new objects.
+SET LOCAL ROLE pg_database_owner;
+
+-- An agent refuses a version that it does not know.
+CREATE OR REPLACE FUNCTION txcoord.version() RETURNS int LANGUAGE sql AS 'SELECT 1';
+
+-- Tables ---------------------------------------------------------------------------------------------------------
+
+-- A random number identifies the database.  Its replicas and backups have the same number.
+-- A missing marker (see below) proves a lost commit only if its table was never dropped.  So a database whose tables
+-- are created again gets a new number.
+DO $$
+BEGIN
+    IF (to_regclass('txcoord.identity'), to_regclass('txcoord.branch'), to_regclass('txcoord.swept')) IS NOT NULL THEN
+        RETURN;
+    END IF;
+    DROP TABLE IF EXISTS txcoord.identity;
+    CREATE TABLE txcoord.identity (
+        only_row bool PRIMARY KEY DEFAULT true CHECK (only_row),
+        database int8 NOT NULL CHECK (database <> 0)
+    );
+    INSERT INTO txcoord.identity (database)
+    VALUES (('x' || encode(sha256(uuid_send(gen_random_uuid())), 'hex'))::bit(64)::int8 | 1);
+END
+$$;
+
+-- With this secret, txcoord.mark tells real markers from forged ones.  The server draws it.  No stored value depends
+-- on it, so it can be replaced.
+DO $$
+BEGIN
+    IF to_regclass('txcoord.secret') IS NOT NULL THEN
+        RETURN;
+    END IF;
+    CREATE TABLE txcoord.secret (
+        only_row bool PRIMARY KEY DEFAULT true CHECK (only_row),
+        high     int8 NOT NULL DEFAULT ('x' || encode(sha256(uuid_send(gen_random_uuid())), 'hex'))::bit(64)::int8,
+        low      int8 NOT NULL DEFAULT ('x' || encode(sha256(uuid_send(gen_random_uuid())), 'hex'))::bit(64)::int8
+    );
+    INSERT INTO txcoord.secret DEFAULT VALUES;
+END
+$$;
+
+-- A branch that writes also inserts a row here: its marker.  So a copy of the database has the marker exactly if it
+-- has the branch's work.  The agent deletes the marker soon after the transaction has ended.
+CREATE TABLE IF NOT EXISTS txcoord.branch (
+    rm      int8,                -- stands for the cluster, and for this database's name in it
+    session int8,                -- session, n and mode are the id of the global transaction
+    n       int8,
+    token   int8,                -- the random id of the branch
+    mode    varchar(1) NOT NULL, -- has a limit, because the caller of txcoord.mark chooses it
+    state   text NOT NULL,       -- committed, one-phase, refused, lost or unsure
+    xid     xid8 DEFAULT pg_current_xact_id(),
+    CONSTRAINT txcoord_marker PRIMARY KEY (rm, session, n, token)
+);
+
+-- The position in the coordinator's log up to which the agent has checked and deleted the markers.
+CREATE TABLE IF NOT EXISTS txcoord.swept (
+    rm      int8 PRIMARY KEY,
+    round   int8 NOT NULL DEFAULT 0,
+    replica int8 NOT NULL DEFAULT 0,
+    slot    int8 NOT NULL DEFAULT 0,
+    gap     bool NOT NULL DEFAULT false -- the log has forgotten commits that were never checked
+);
+
+-- The state of each running three-phase commit.  With these rows, agents can end it without the coordinator.
+CREATE TABLE IF NOT EXISTS txcoord.participant (
+    rm        text,          -- the database's name in the cluster
+    cluster   int8,
+    session   int8,
+    n         int8,
+    token     int8,
+    mode      varchar(1) NOT NULL,
+    elected   int8 NOT NULL, -- the highest attempt to end the transaction that this database has allowed
+    attempt   int8 NOT NULL, -- the last attempt whose proposal it has accepted
+    attempted text NOT NULL, -- that proposal: empty, commit or abort
+    outcome   text NOT NULL, -- empty, commit, abort or refused
+    readers   int8 NOT NULL, -- one bit for each branch that has only read
+    roster    text NOT NULL, -- all branches, and their agents
+    PRIMARY KEY (rm, cluster, session, n, token)
+);
+
+-- IF NOT EXISTS and OR REPLACE would make these two statements wait for all open branches.
+DO $$
+BEGIN
+    -- With this index, the agent finds the new markers without reading the deleted ones.
+    IF to_regclass('txcoord.branch_xid') IS NULL THEN
+        CREATE INDEX branch_xid ON txcoord.branch (xid);
+    END IF;
+
+    -- Each branch on an application's own connection locks this view, and is recognized by that lock after RESET ALL.
+    -- It is a view because VACUUM FULL skips views.
+    IF to_regclass('txcoord.enlisted') IS NULL THEN
+        CREATE VIEW txcoord.enlisted AS SELECT true AS unused;
+    END IF;
+END
+$$;
+
+-- Most rows live for about a second.  So autovacuum must come often, clean the indexes each time, and not pause.
+ALTER TABLE txcoord.branch SET (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 1000,
+    autovacuum_vacuum_cost_delay = 0, vacuum_index_cleanup = on);
+ALTER TABLE txcoord.participant SET (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 1000,
+    autovacuum_vacuum_cost_delay = 0, vacuum_index_cleanup = on);
+ALTER TABLE txcoord.swept SET (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 1000);
+
+-- Functions ------------------------------------------------------------------------------------------------------
+
+-- Inserts the marker of the caller's branch, just before PREPARE TRANSACTION or COMMIT.  Returns true if the branch has
+-- written.  A branch that has not written gets a marker only with "always", because it will be prepared in any case.
+--
+-- This is the only function that runs with its owner's privileges.  It keeps the caller's search_path, because setting
+-- the path would cost as much as the INSERT.  So it MUST name the schema of each function, type and operator.
+CREATE OR REPLACE FUNCTION txcoord.mark(agent_lock int8, rm int8, session int8, n int8, token int8,
+                                        mode text, proof int8, one_phase bool, always bool) RETURNS bool
+    LANGUAGE plpgsql SECURITY DEFINER
+    AS $$
+DECLARE
+    wrote pg_catalog.bool := pg_catalog.pg_current_xact_id_if_assigned() IS NOT NULL;
+BEGIN
+    -- The agent holds this lock on the server that it serves.  A branch must not commit in a clone or in a former
+    -- primary, where the agent would never look.  A branch that has only read there may have seen old data.
+    IF pg_catalog.pg_try_advisory_xact_lock_shared(agent_lock) THEN
+        RAISE 'txcoord: the agent does not serve this database now: run the transaction again' USING ERRCODE = 'TXC01';
+    END IF;
+    IF NOT wrote THEN
+        IF NOT always THEN
+            RETURN false;
+        ELSIF pg_catalog.current_setting('transaction_read_only')::pg_catalog.bool THEN
+            RAISE 'txcoord: a READ ONLY transaction cannot be prepared as a branch' USING ERRCODE = 'TXC02';
+        END IF;
+    END IF;
+
+    -- The proof keeps a client from marking another client's branch.  The inner digest is a key that only this
+    -- client's session has got.  The secret must never be in a variable, because debug_print_plan would show it.
+    -- Without the LIMIT, the planner expects many secrets, and therefore plans each call anew.
+    INSERT INTO txcoord.branch
+    SELECT rm, session, n, token, mode, CASE WHEN one_phase THEN 'one-phase' ELSE 'committed' END
+    FROM (TABLE txcoord.secret LIMIT 1) secret
+    WHERE pg_catalog.int8send(proof) OPERATOR(pg_catalog.=) pg_catalog.substr(pg_catalog.sha256(
+        pg_catalog.substr(pg_catalog.sha256(
+            pg_catalog.int8send(high) OPERATOR(pg_catalog.||) pg_catalog.int8send(low) OPERATOR(pg_catalog.||)
+            pg_catalog.int8send(rm) OPERATOR(pg_catalog.||) pg_catalog.int8send(session)), 1, 16)
+        OPERATOR(pg_catalog.||) pg_catalog.int8send(n) OPERATOR(pg_catalog.||) pg_catalog.int8send(token)), 1, 8);
+    IF NOT FOUND THEN
+        RAISE 'txcoord: the proof of the marker is wrong' USING ERRCODE = 'TXC01';
+    END IF;
+    RETURN wrote;
+END
+$$;
+
+-- Each of the next two functions does all that a branch needs before PREPARE TRANSACTION or COMMIT:
+--   - It fails unless the open transaction is still the branch.
+--   - It runs the deferred triggers, so that no code of the application runs after the marker.
+--   - It calls txcoord.mark.
+--   - It makes the end wait for the disk and for synchronous standbys.  A cancelled wait shows only in a warning.
+-- They run the application's triggers, so they must have only their caller's privileges.
+
+-- This function is for the branches whose statements the agent runs.
+CREATE OR REPLACE FUNCTION txcoord.mark_executed(gid text, owner name, agent_lock int8,
+    rm int8, session int8, n int8, token int8, mode text, proof int8, one_phase bool) RETURNS bool
+    LANGUAGE plpgsql
+    AS $$
+DECLARE
+    wrote pg_catalog.bool;
+BEGIN
+    SET CONSTRAINTS ALL IMMEDIATE;
+    IF (pg_catalog.current_setting('txcoord.branch', true) OPERATOR(pg_catalog.=) gid
+        AND current_user OPERATOR(pg_catalog.=) owner) IS NOT TRUE
+    THEN
+        RAISE 'txcoord: this is not the transaction of the branch. '
+              'If the program has run COMMIT, that part stays committed' USING ERRCODE = 'TXC03';
+    END IF;
+    wrote := txcoord.mark(agent_lock, rm, session, n, token, mode, proof, one_phase, NOT one_phase);
+    RESET ALL;
+
+    -- PL/pgSQL sets an expression up again in each transaction that runs it.  So the usual case has only one test.
+    IF pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.<>) ALL ('{on,remote_apply}')
+        OR pg_catalog.current_setting('client_min_messages') OPERATOR(pg_catalog.=) ANY ('{error,fatal,panic}')
+    THEN
+        PERFORM pg_catalog.set_config('synchronous_commit', 'on', true)
+        WHERE pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.<>) 'remote_apply';
+        PERFORM pg_catalog.set_config('client_min_messages', 'warning', true)
+        WHERE pg_catalog.current_setting('client_min_messages') OPERATOR(pg_catalog.=) ANY ('{error,fatal,panic}');
+    END IF;
+    RETURN wrote;
+END
+$$;
+
+-- This function is for the branches on an application's own connection.  "owner" will own the prepared branch.
+CREATE OR REPLACE FUNCTION txcoord.mark_enlisted_branch(gid text, owner name, agent_lock int8,
+    rm int8, session int8, n int8, token int8, mode text, proof int8, one_phase bool, always bool) RETURNS bool
+    LANGUAGE plpgsql
+    AS $$
+DECLARE
+    wrote pg_catalog.bool;
+BEGIN
+    -- RESET ALL empties the setting, but the branch keeps its lock.  Reading all locks is slow, so it comes second.
+    IF (pg_catalog.current_setting('txcoord.branch', true) OPERATOR(pg_catalog.=) gid) IS NOT TRUE THEN
+        IF (pg_catalog.current_setting('txcoord.branch', true) OPERATOR(pg_catalog.=) '' AND EXISTS (
+            SELECT FROM pg_catalog.pg_lock_status() l
+            WHERE l.pid OPERATOR(pg_catalog.=) pg_catalog.pg_backend_pid()
+              AND l.relation OPERATOR(pg_catalog.=) pg_catalog.to_regclass('txcoord.enlisted')
+              AND l.mode OPERATOR(pg_catalog.=) 'RowExclusiveLock')) IS NOT TRUE
+        THEN
+            RAISE 'txcoord: this is not the transaction of the branch. '
+                  'If the program has run COMMIT, that part stays committed' USING ERRCODE = 'TXC03';
+        END IF;
+    END IF;
+    SET CONSTRAINTS ALL IMMEDIATE;
+
+    -- Only the role that has logged in needs the privilege to mark, whatever role the application has set.
+    IF current_user OPERATOR(pg_catalog.<>) session_user THEN
+        SET LOCAL ROLE NONE;
+    END IF;
+    wrote := txcoord.mark(agent_lock, rm, session, n, token, mode, proof, one_phase, always);
+
+    -- The session's default replaces the application's synchronous_commit, because that default may be remote_apply.
+    IF (CASE WHEN pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.=) 'remote_apply'
+             THEN 'remote_apply' ELSE pg_catalog.set_config('synchronous_commit', NULL, true)
+        END) OPERATOR(pg_catalog.<>) ALL ('{on,remote_apply}')
+        OR pg_catalog.current_setting('client_min_messages') OPERATOR(pg_catalog.=) ANY ('{error,fatal,panic}')
+    THEN
+        PERFORM pg_catalog.set_config('synchronous_commit', 'on', true)
+        WHERE pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.<>) 'remote_apply';
+        PERFORM pg_catalog.set_config('client_min_messages', 'warning', true)
+        WHERE pg_catalog.current_setting('client_min_messages') OPERATOR(pg_catalog.=) ANY ('{error,fatal,panic}');
+    END IF;
+    IF current_user OPERATOR(pg_catalog.<>) owner THEN
+        PERFORM pg_catalog.set_config('role', owner::pg_catalog.text, true);
+    END IF;
+    RETURN wrote;
+END
+$$;
+
+-- Tells the agent the state of a marker; or 'held' if its branch is open or prepared; or 'absent'.  With "refuse", an
+-- absent marker is inserted as 'refused', so that its branch can never commit.  The first five arguments are the first
+-- five columns of txcoord.branch.
+--
+-- Only an INSERT notices an uncommitted row, by waiting for it.  The time-out of this wait is caught, so that it does
+-- not fill the server's log.
+CREATE OR REPLACE FUNCTION txcoord.settle(int8, int8, int8, int8, text, refuse bool) RETURNS text
+    LANGUAGE plpgsql SET lock_timeout = 1000 SET enable_seqscan = off
+    AS $$
+DECLARE
+    context text;
+BEGIN
+    IF NOT refuse THEN
+        SET LOCAL synchronous_commit = off;
+    END IF;
+    LOCK txcoord.branch IN ROW EXCLUSIVE MODE;
+    BEGIN
+        SET LOCAL lock_timeout = 1;
+        INSERT INTO txcoord.branch VALUES ($1, $2, $3, $4, $5, 'refused') ON CONFLICT DO NOTHING;
+        IF FOUND AND NOT refuse THEN
+            RAISE no_data_found; -- This undoes the INSERT.
+        END IF;
+    EXCEPTION
+        WHEN lock_not_available THEN
+            -- The time-out can also end a wait for the table to grow, and then the result is NULL.  Only a wait for a
+            -- row has the row's position in its context: two numbers, in every language.
+            GET STACKED DIAGNOSTICS context = PG_EXCEPTION_CONTEXT;
+            RETURN CASE WHEN split_part(context, chr(10), 1) ~ '[0-9][^0-9$]{1,3}[0-9]' THEN 'held' END;
+        WHEN no_data_found THEN RETURN 'absent';
+    END;
+    RETURN (SELECT state FROM txcoord.branch WHERE (rm, session, n, token) = ($1, $2, $3, $4));
+END
+$$;
+
+-- What every role may do -----------------------------------------------------------------------------------------
+
+REVOKE ALL ON FUNCTION txcoord.mark FROM PUBLIC;
+REVOKE ALL ON txcoord.identity, txcoord.secret, txcoord.branch, txcoord.swept, txcoord.participant FROM PUBLIC;
+
+-- These functions have only their caller's privileges.
+GRANT EXECUTE ON FUNCTION txcoord.version, txcoord.mark_executed, txcoord.mark_enlisted_branch, txcoord.settle
+    TO PUBLIC;
+GRANT SELECT ON txcoord.identity TO PUBLIC;
+
+-- The view takes no rows.  INSERT only allows the lock that a branch needs, and no stronger one.
+GRANT SELECT, INSERT ON txcoord.enlisted TO PUBLIC;
+
+RESET ROLE;

@@ -1,0 +1,90 @@
+# SPDX-License-Identifier: Apache-2.0
+"""txcoord's own schema: the files in sql/ are what txctl setup runs, and a database stores their version."""
+import re
+from pathlib import Path
+
+import pytest
+
+from cluster import Cluster, Failure, poll
+from databases import set_up
+from paths import TOP
+
+FILES = {"pg": ["postgresql/schema.sql"], "my": ["mariadb/tables.sql", "mariadb/procedures.sql"]}
+SET_VERSION = {"pg": "CREATE OR REPLACE FUNCTION txcoord.version() RETURNS int LANGUAGE sql AS 'SELECT {}'",
+               "my": "UPDATE txcoord_database SET version = {}"}
+DROP_VERSION = {"pg": "DROP FUNCTION txcoord.version", "my": "ALTER TABLE txcoord_database DROP version"}
+IDENTITY_AND_CURSOR = {"pg": "SELECT database, slot FROM txcoord.identity, txcoord.swept",
+                       "my": "SELECT id, slot FROM txcoord_database, txcoord_swept"}
+
+each_kind = pytest.mark.parametrize("kind", FILES)
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    with Cluster() as cluster:
+        cluster.start_databases(rows=1)
+        cluster.start_daemons()
+        yield cluster
+
+
+@pytest.fixture
+def server(cluster, kind):
+    return cluster.postgres if kind == "pg" else cluster.mariadb
+
+
+def await_refusal(cluster, kind, words):
+    def is_refused():
+        rms = cluster.ask_agent(kind, "status").get("rms", ())
+        return any(words in rm["last_error"] and not rm["up"] for rm in rms)
+
+    poll(is_refused, 30, f"the agent says: {words}")
+    assert cluster.txsql(f"@bank_{kind} UPDATE acct SET bal = bal;")[0] != 0
+
+
+@each_kind
+def test_the_printed_script_has_the_comments_of_the_files(server, kind):
+    server.rows("CREATE DATABASE paper")
+    script = set_up(server.url(database="paper"), "--dry-run")
+    for name in FILES[kind]:
+        comments = re.findall(r"-- [^$\n]+$", Path(TOP, "sql", name).read_text(), re.MULTILINE)
+        assert comments and [comment for comment in comments if comment not in script] == []
+
+
+@each_kind
+def test_a_database_without_a_version_is_refused_until_the_setup_has_run(cluster, server, kind):
+    poll(lambda: server.rows(IDENTITY_AND_CURSOR[kind]), 30, "the database has a cursor")
+    cluster.processes[f"agent_{kind}"].stop()
+    before = server.rows(IDENTITY_AND_CURSOR[kind])
+    server.rows(DROP_VERSION[kind])
+    cluster.start_agent(kind)
+    await_refusal(cluster, kind, "run txctl setup")
+    cluster.processes[f"agent_{kind}"].stop()
+    server.install()
+    assert server.rows(IDENTITY_AND_CURSOR[kind]) == before
+    cluster.start_agent(kind)
+    cluster.wait_ready()
+
+
+@each_kind
+def test_nobody_uses_or_changes_a_newer_schema(cluster, server, kind):
+    server.rows(SET_VERSION[kind].format(12))
+    await_refusal(cluster, kind, "has version 12")
+    for options in [], ["--dry-run"], ["--remove", "--force"]:
+        with pytest.raises(Failure, match="has version 12"):
+            set_up(server.url(), *options)
+    cluster.start_agent(kind)
+    await_refusal(cluster, kind, "has version 12")
+    server.rows(SET_VERSION[kind].format(1))
+    cluster.wait_ready()
+
+
+def test_psql_can_repeat_the_file_but_not_on_a_newer_schema(cluster):
+    def psql(*arguments):
+        return cluster.postgres.psql(*arguments, database="migrated")
+
+    cluster.postgres.rows("CREATE DATABASE migrated")
+    install = "-1", "-f", f"{TOP}/sql/postgresql/schema.sql", "-c", "SELECT * FROM txcoord.identity, txcoord.secret"
+    assert psql(*install) == psql(*install) != ""
+    psql("-c", SET_VERSION["pg"].format(2))
+    with pytest.raises(Failure, match="newer"):
+        psql(*install)
