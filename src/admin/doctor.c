@@ -232,6 +232,9 @@ static void s_check_daemons (s_doctor_t *self)
         s_check_replica (self, &survey->replicas.items[i]);
     for (size_t i = 0; i < survey->agents.n; i++)
         s_check_agent (self, &survey->agents.items[i]);
+    /* No check of the whole cluster has passed if a status could not be read. */
+    if (survey_has_malformed (survey->replicas) || survey_has_malformed (survey->agents))
+        return;
     char leads[48], reaches[96], clocks[96];
     snprintf (leads, sizeof leads, "replica %" PRIu64 " leads", survey_leader (survey));
     snprintf (reaches, sizeof reaches, "%s reaches all daemons, and the daemons reach the replicas",
@@ -244,7 +247,8 @@ static void s_check_daemons (s_doctor_t *self)
     s_pass (self, "cluster", "keys", "no daemon is insecure, and no keyring differs");
     s_pass (self, "cluster", "clocks", clocks);
     s_pass (self, "cluster", "log_space", "the disks of the logs have free space");
-    s_pass (self, "cluster", "damage", "no damage is open");
+    if (survey_leader (survey))
+        s_pass (self, "cluster", "damage", "no damage is open");
 }
 
 /* --- the databases ------------------------------------------------------------------ */

@@ -129,11 +129,12 @@ static void s_judge_group (json_t *findings, const survey_t *survey)
 {
     size_t n = survey->replicas.n;
     bool has_leader = survey_leader (survey) != 0;
-    if (!has_leader && n > 0)
+    bool may_have_leader = has_leader || survey_has_malformed (survey->replicas);
+    if (!may_have_leader && n > 0)
         health_add (findings, &s_no_leader, "cluster",
                     "no replica leads: %zu of %zu answer, and at least %zu must run",
-                    survey_count_statuses (survey->replicas), n, n / 2 + 1);
-    else if (!has_leader)
+                    survey_count_answers (survey->replicas), n, n / 2 + 1);
+    else if (!may_have_leader)
         health_add (findings, &s_no_leader, "cluster", "no replica leads: this one is %s",
                     status_state_names[survey->coordinator->state]);
     if (n == 0)
@@ -372,7 +373,6 @@ static void s_judge_standby (json_t *findings, const char *name, const status_st
 
 static void s_judge_rm (json_t *findings, const survey_t *survey, const survey_rm_t *rm)
 {
-    s_judge_served (findings, survey, rm);
     if (*s_restored_point (rm))
         s_add_restore (findings, survey, rm);
     else
@@ -509,7 +509,7 @@ static void s_judge_agents (json_t *findings, const status_replica_t *status)
 /* --- the whole ----------------------------------------------------------------------- */
 
 /* txctl status shows only the first findings, so causes come before their effects. */
-json_t *health_judge_without_checks (const survey_t *survey)
+static json_t *s_judge (const survey_t *survey, bool with_checks)
 {
     const status_replica_t *coordinator = survey->coordinator;
     json_t *findings = json_array();
@@ -522,8 +522,12 @@ json_t *health_judge_without_checks (const survey_t *survey)
         s_judge_group (findings, survey);
         s_judge_damage (findings, coordinator->damage);
     }
-    for (size_t i = 0; i < survey->rms.n; i++)
+    for (size_t i = 0; i < survey->rms.n; i++) {
+        s_judge_served (findings, survey, &survey->rms.items[i]);
+        if (with_checks)
+            s_judge_checks (findings, &survey->rms.items[i]);
         s_judge_rm (findings, survey, &survey->rms.items[i]);
+    }
     if (coordinator) {
         s_judge_agents (findings, coordinator);
         s_judge_progress (findings, coordinator);
@@ -533,8 +537,10 @@ json_t *health_judge_without_checks (const survey_t *survey)
 
 json_t *health_judge (const survey_t *survey)
 {
-    json_t *findings = health_judge_without_checks (survey);
-    for (size_t i = 0; i < survey->rms.n; i++)
-        s_judge_checks (findings, &survey->rms.items[i]);
-    return findings;
+    return s_judge (survey, true);
+}
+
+json_t *health_judge_without_checks (const survey_t *survey)
+{
+    return s_judge (survey, false);
 }

@@ -101,6 +101,23 @@ static survey_rm_t s_rm_of_agent (const survey_t *self, const status_database_t 
     return (survey_rm_t){.entry = entry, .agent = &self->first, .own = own};
 }
 
+/* Silence must not look like a database without warnings.  A malformed status is a finding of its own. */
+static status_finding_list_t s_warnings (region_t *region, const survey_rm_t *rm)
+{
+    if (rm->own)
+        return rm->own->warnings;
+    if (!rm->agent || rm->agent->reply == REPLY_MALFORMED || !rm->entry.up)
+        return (status_finding_list_t){0};
+    status_finding_t *unknown = region_alloc (region, 1, sizeof *unknown);
+    *unknown = (status_finding_t){
+        .check = "examination",
+        .result = RESULT_WARNING,
+        .text = region_printf (region, "its agent cannot be asked at %s", rm->entry.endpoint),
+        .consequence = "the warnings about this database are not known",
+        .remedy = "check the agent, the network and your key"};
+    return (status_finding_list_t){unknown, 1};
+}
+
 /* Makes self->rms anew from the answers so far. */
 static void s_list_rms (survey_t *self)
 {
@@ -114,6 +131,7 @@ static void s_list_rms (survey_t *self)
                        : s_rm_of_coordinator (self, &self->coordinator->rms.items[i]);
         rms[i].condition = s_condition (self, &rms[i].entry);
         rms[i].state = s_describe (&self->region, &rms[i].entry, rms[i].condition);
+        rms[i].warnings = s_warnings (&self->region, &rms[i]);
     }
     self->rms.items = rms;
     self->rms.n = n;
@@ -125,18 +143,6 @@ const survey_rm_t *survey_find_rm (const survey_t *self, const char *name)
         if (strcmp (self->rms.items[i].entry.rm, name) == 0)
             return &self->rms.items[i];
     return NULL;
-}
-
-status_finding_list_t survey_warnings (const survey_rm_t *rm)
-{
-    static const status_finding_t unknown = {.check = "examination",
-                                             .result = RESULT_WARNING,
-                                             .text = "its agent cannot be asked",
-                                             .consequence = "the warnings about this database are not known",
-                                             .remedy = "check the agent, the network and your key"};
-    if (rm->own)
-        return rm->own->warnings;
-    return (status_finding_list_t){&unknown, rm->agent && rm->entry.up ? 1 : 0};
 }
 
 /* --- asking -------------------------------------------------------------------------------------- */
@@ -301,12 +307,20 @@ uint64_t survey_leader (const survey_t *self)
     return best->leader ? best->leader->replica : 0;
 }
 
-size_t survey_count_statuses (survey_daemons_t daemons)
+size_t survey_count_answers (survey_daemons_t daemons)
 {
     size_t n = 0;
     for (size_t i = 0; i < daemons.n; i++)
-        n += daemons.items[i].reply == REPLY_STATUS;
+        n += daemons.items[i].reply == REPLY_STATUS || daemons.items[i].reply == REPLY_MALFORMED;
     return n;
+}
+
+bool survey_has_malformed (survey_daemons_t daemons)
+{
+    for (size_t i = 0; i < daemons.n; i++)
+        if (daemons.items[i].reply == REPLY_MALFORMED)
+            return true;
+    return false;
 }
 
 /* --- keys ---------------------------------------------------------------------------------------- */

@@ -51,12 +51,14 @@ typedef enum survey_condition {
 } survey_condition_t;
 
 typedef struct survey_rm {
-    status_rm_t
-        entry; /* the coordinator's view; in the survey of an agent, as much of it as the agent knows */
+    /* The coordinator's view.  The survey of an agent has those fields that the agent knows. */
+    status_rm_t entry;
     survey_condition_t condition;
     const char *state;            /* the condition, in words for operators */
     const survey_daemon_t *agent; /* NULL: its agent was not asked */
-    const status_database_t *own; /* the agent's view; NULL: the agent has not told it */
+    const status_database_t *own; /* the agent's view; NULL: the agent has not reported this database */
+    /* The checks that the database does not pass.  An agent that cannot be asked counts as one. */
+    status_finding_list_t warnings;
 } survey_rm_t;
 
 typedef struct survey {
@@ -83,21 +85,21 @@ typedef enum survey_which {
     SURVEY_ALL
 } survey_which_t;
 
-/* Asks these agents of `coordinator`, and waits for at most timeout_ms.  The request makes an agent check the
- * rights of its accounts.  The function asks again until that is done, within the cluster's look_ms. */
+/* Asks the agents that `which` selects, and waits for at most timeout_ms.  The request makes an agent check
+ * the rights of its accounts.  The function asks again until that is done, within the cluster's look_ms. */
 void survey_ask_agents (survey_t *self, const cluster_t *cluster, survey_which_t which, uint32_t timeout_ms);
 
 /* Returns the number of the leader, or 0.  A follower's opinion counts only if the others were not asked. */
 uint64_t survey_leader (const survey_t *self);
 
-/* Returns how many of these daemons have given their status. */
-size_t survey_count_statuses (survey_daemons_t daemons);
+/* Returns how many of these daemons have answered with a status, even a malformed one. */
+size_t survey_count_answers (survey_daemons_t daemons);
 
 /* Returns the resource manager with this name, or NULL. */
 const survey_rm_t *survey_find_rm (const survey_t *self, const char *name);
 
-/* Returns the checks that the database does not pass, as far as its agent was asked about it. */
-status_finding_list_t survey_warnings (const survey_rm_t *rm);
+/* True if one of these daemons has answered with a status that this program cannot read. */
+bool survey_has_malformed (survey_daemons_t daemons);
 
 /* The daemon must have REPLY_STATUS. */
 field_keys_t survey_keys (const survey_daemon_t *daemon);
@@ -112,10 +114,11 @@ const char *survey_key_problem (const survey_t *self, const cluster_t *cluster, 
  * facts in "rms". */
 json_t *survey_to_json (const survey_t *self);
 
-/* Asks the daemons about the last ten minutes, after survey_ask_replicas.  Needs no leader.  Adds to
- * `answer`: "activity"   {"now_ms", "step_ms", "latency_bounds_ms", "steps": [{"time_ms", "commits",
- * "rollbacks", "latency_sum_ms", "latencies"}]}, oldest first, from the earliest time that a replica knows
- *   "rollbacks"  the newest ones, first to last: [{"gtrid", "time_ms", "label", "reason", "rm", "sqlstate"}]
+/* Asks the daemons about the last ten minutes.  Call survey_ask_replicas first; no leader is needed.
+ * Adds these members to `answer`:
+ *   "activity"   {"now_ms", "step_ms", "latency_bounds_ms", "steps": [{"time_ms", "commits", "rollbacks",
+ *                "latency_sum_ms", "latencies"}]}, oldest first
+ *   "rollbacks"  [{"gtrid", "time_ms", "label", "reason", "rm", "sqlstate"}], newest first
  */
 void survey_add_activity (const survey_t *self, const cluster_t *cluster, json_t *answer);
 

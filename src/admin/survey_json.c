@@ -56,7 +56,7 @@ static void s_add_agent_view (json_t *entry, const survey_rm_t *rm)
                                        "other_names", "foreign",  "restore",    "forged",  NULL};
     if (rm->own)
         s_move (entry, fields_write (status_database_fields(), rm->own), keys);
-    status_finding_list_t warnings = survey_warnings (rm);
+    status_finding_list_t warnings = rm->warnings;
     json_object_set_new (entry, "warnings",
                          fields_write_list (status_finding_fields(), warnings.items, warnings.n));
     json_t *keyring = json_object_get (rm->agent->json, "keyring");

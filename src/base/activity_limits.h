@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * activity_limits.h - how much a daemon remembers of recent commits and rollbacks.  The daemons record
- * them (daemon/activity.h), and txgate puts their answers together (admin/cluster_activity.c).
+ * them (daemon/activity.h), and txgate puts their answers together (admin/survey_activity.c).
  */
 #ifndef BASE_ACTIVITY_LIMITS_H
 #define BASE_ACTIVITY_LIMITS_H

@@ -4,7 +4,7 @@
  *
  * No daemon sees every transaction: a commit in one database, and most rollbacks,
  * never reach the coordinator.  So each daemon records its own part, and
- * admin/cluster_activity.c puts the parts together.
+ * admin/survey_activity.c puts the parts together.
  *
  * Times are times of day in milliseconds.  The memory is of a fixed size.  One
  * thread at a time.

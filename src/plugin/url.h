@@ -19,8 +19,8 @@ typedef struct url {
     const char *address; /* all that follows "://"; borrowed from the text */
     bool is_local;       /* the host is this machine, or is not named */
     bool has_password;   /* also true if the URL is ambiguous, and may have one */
-    bool is_ambiguous; /* a stray '@' could make a driver take a part of the password for the host, and print
-                          it */
+    /* A stray '@' could make a driver take a part of the password for the host, and print it. */
+    bool is_ambiguous;
 } url_t;
 
 #define URL_SCHEME_REMEDY    "the URL must begin with postgres://, mariadb:// or mysql://"

@@ -9,9 +9,10 @@
  *   KIND           detail               in C                        in JSON
  *   FLAG                                bool                        true or false
  *   COUNT                               uint64_t                    a number
- *   COUNT_AS       the key              uint64_t                    the same, for a key that is a keyword of
- * C COUNT_OR_NULL                       const uint64_t *            a number or null HEX uint64_t 16
- * hexadecimal digits HEX_OR_NULL                         uint64_t                    the same, but null for 0
+ *   COUNT_AS       the key              uint64_t                    the same, if the key is a keyword
+ *   COUNT_OR_NULL                       const uint64_t *            a number or null
+ *   HEX                                 uint64_t                    16 hexadecimal digits
+ *   HEX_OR_NULL                         uint64_t                    the same, but null for 0
  *   TEXT                                const char *, never NULL    a string
  *   TEXT_OR_NULL                        const char *                a string or null
  *   CHOICE         an enum, without _t  this enum                   a string of the array detail_names

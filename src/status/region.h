@@ -22,7 +22,7 @@ const char *region_text (region_t *self, const char *text);
 
 const char *region_printf (region_t *self, const char *format, ...) __attribute__ ((format (printf, 2, 3)));
 
-/* Returns the gtrid as text, or "" if it is none. */
+/* Returns the gtrid as text, or "" if the gtrid is all zero. */
 const char *region_gtrid (region_t *self, const gtrid_t *gtrid);
 
 /* Frees all that the functions above have returned. */

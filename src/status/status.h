@@ -2,9 +2,11 @@
 /*
  * status.h - the answers in which replicas and agents describe themselves.
  *
- * Each table gives a struct, and its form in JSON (fields.h).  The daemons fill these structs, and the tools
- * read them, so the compiler checks the names on both sides.  Scripts and the console read the JSON, so do
- * not rename or remove a field.
+ * Each table gives a struct, and its form in JSON (fields.h).  The daemons fill these structs.  The tools
+ * read the answers to "status" into the same structs, and check the other answers against their tables.
+ *
+ * Scripts and the console read the JSON, so do not rename or remove a field.  During a rolling upgrade, the
+ * tools also meet daemons of the previous release, whose status is unreadable if it lacks a new field.
  */
 #ifndef STATUS_STATUS_H
 #define STATUS_STATUS_H
@@ -30,12 +32,14 @@ typedef enum status_result {
     RESULT_FAILED
 } status_result_t;
 
-/* At the coordinator, RM_STATE_STANDBY means that no agent is chosen.  Its name there is "". */
+/* In a replica's status, RM_STATE_STANDBY means that no agent is chosen, and is an empty string. */
 typedef rm_state_t status_rm_state_t;
 
 /* The names of the values in JSON. */
-extern const char *const status_role_names[], *const status_state_names[], *const status_result_names[],
-                                                                               *const rm_state_names[];
+extern const char *const status_role_names[];
+extern const char *const status_state_names[];
+extern const char *const status_result_names[];
+extern const char *const rm_state_names[];
 
 /* digest: of the daemon's keyring, or 0 if it has none. */
 field_keys_t status_keys (uint64_t digest, bool is_insecure);
@@ -138,19 +142,19 @@ FIELDS_DECLARE (status_standby, STATUS_STANDBY);
 #define STATUS_RM(X)                                                                                         \
     X (TEXT, rm, )                                                                                           \
     X (TEXT, agent, )                                                                                        \
-    X (TEXT, endpoint, ) /* "": its agent does not offer it now */                                           \
+    X (TEXT, endpoint, ) /* "": the agent does not offer this database now */                                \
     X (HEX, incarnation, )                                                                                   \
     X (FLAG, up, )                                                                                           \
     X (TEXT, error, )                                                                                        \
     X (COUNT, error_ms, )  /* how long the error has lasted */                                               \
-    X (COUNT, silent_ms, ) /* 0: its agent is heard */                                                       \
+    X (COUNT, silent_ms, ) /* 0: the agent is not silent */                                                  \
     X (CHOICE, rm_state, status_rm_state)                                                                    \
     X (FLAG, needs_consent, ) /* the agent has reached another database than the log names */                \
     X (TEXT, objection, )     /* why the database rejects or questions the log */                            \
     X (TEXT, unexplained, )   /* the gtrid of a marker that the log cannot explain */                        \
     X (FLAG, is_mysql, )                                                                                     \
     X (FLAG, markers, )                                                                                      \
-    X (FLAG, gap, ) /* it was restored from a copy that is older than the log's history */                   \
+    X (FLAG, gap, ) /* the database's copy is older than the log's history */                                \
     X (COUNT, swept_slot, )                                                                                  \
     X (COUNT, unswept, )                                                                                     \
     X (COUNT, foreign, ) /* prepared branches of other clusters */                                           \
@@ -256,14 +260,14 @@ FIELDS_DECLARE (status_restore, STATUS_RESTORE);
     X (TEXT, remedy, )
 FIELDS_DECLARE (status_forged, STATUS_FORGED);
 
-/* A resource manager, as its agent sees it. */
+/* The agent's view of a resource manager. */
 #define STATUS_DATABASE(X)                                                                                   \
     X (TEXT, rm, )                                                                                           \
     X (FLAG, markers, )                                                                                      \
     X (FLAG, attached, )   /* the agent holds its lock there */                                              \
     X (FLAG, locked_out, ) /* somebody else holds this lock */                                               \
     X (CHOICE, rm_state, rm_state)                                                                           \
-    X (TEXT, last_error, ) /* what keeps branches from beginning or ending */                                \
+    X (TEXT, last_error, ) /* the reason why branches cannot begin or end */                                 \
     X (FLAG, gap, )                                                                                          \
     X (COUNT, swept_slot, )                                                                                  \
     X (COUNT, n_lost, )     /* commits that the database lacks */                                            \

@@ -14,6 +14,7 @@
  *   coord_admin.c     the commands of operators
  *   coord_status.c    the answers to "status" and "agents"
  *   coord_group.c     the commands that show or change the group
+ *   coord_damage.c    lists and acknowledges damage
  *   coord_answer.c    the answers to these commands
  *
  * All this code runs in one thread.  Only the log and ZeroMQ have threads of their own.
@@ -198,9 +199,13 @@ void coord_report_message (const msg_t *message);
  * manager. */
 void coord_report_state (coord_t *self, const replica_status_t *status);
 
+/* --- coord_loop.c */
+
 /* Runs the replica until a signal or an error stops it.  With `once`, returns as soon as a new log is
  * formatted.  Returns TXC_OK, or an error with its text. */
 int coord_loop_run (coord_t *self, bool once, errinfo_t *error);
+
+/* --- coord_step.c */
 
 /* Runs one step of the core.  The resulting actions stay in self->update until coord_carry_out performs
  * them. */

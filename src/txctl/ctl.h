@@ -196,6 +196,8 @@ ctl_status_t ctl_log (const ctl_options_t *options, int n, char **words);
 
 /* ctl_history.c */
 ctl_status_t ctl_history (const ctl_options_t *options, int n, char **words);
+
+/* ctl_key.c */
 ctl_status_t ctl_key (const ctl_options_t *options, int n, char **words);
 
 #endif

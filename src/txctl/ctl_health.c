@@ -78,7 +78,7 @@ static void s_print_coordinator (const survey_t *survey)
     if (survey_leader (survey))
         printf ("replica %" PRIu64 " leads; ", survey_leader (survey));
     if (survey->replicas.n > 0)
-        printf ("%zu of %zu replicas answer; ", survey_count_statuses (survey->replicas), survey->replicas.n);
+        printf ("%zu of %zu replicas answer; ", survey_count_answers (survey->replicas), survey->replicas.n);
     else if (status->members.n > 1)
         printf ("only 1 of %zu replicas was asked; ", status->members.n);
     if (status->members.n == 2) /* as between txctl replace and txctl member add */
@@ -103,7 +103,7 @@ static void s_print_databases (const survey_t *survey)
     size_t n = survey->rms.n, up = 0, warnings = 0, shown = 0;
     for (size_t i = 0; i < n; i++) {
         up += rms[i].condition == CONDITION_UP;
-        warnings += s_count_unaccepted (survey_warnings (&rms[i]));
+        warnings += s_count_unaccepted (rms[i].warnings);
     }
     s_print_label ("databases", TOOL_BOLD);
     if (n > 0)

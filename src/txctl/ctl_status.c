@@ -41,7 +41,7 @@ static void s_print_members (const json_t *object, const char *prefix)
 /* Prints the facts about a resource manager that are neither problems nor in its line of the table. */
 static void s_print_notes (const survey_rm_t *rm)
 {
-    status_finding_list_t warnings = survey_warnings (rm);
+    status_finding_list_t warnings = rm->warnings;
     for (size_t i = 0; i < warnings.n; i++) {
         const status_finding_t *warning = &warnings.items[i];
         printf ("%s: %s: %s: %s (see txctl doctor)\n", rm->entry.rm, status_result_names[warning->result],

@@ -507,7 +507,10 @@ char *metrics_text (const char *endpoints, size_t *size)
         s_print_health (out, survey);
     }
     family_t family = {out, "txcoord_has_leader", "gauge", "1: a leader serves the group.", false};
-    s_sample (&family, NULL, NULL, NULL, NULL, has_leader);
+    /* An unreadable status may be the leader's.  txcoord_problems reports that status. */
+    bool is_unknown = survey && (!survey->coordinator || survey_has_malformed (survey->replicas));
+    if (has_leader || !is_unknown)
+        s_sample (&family, NULL, NULL, NULL, NULL, has_leader);
     if (has_leader) {
         s_print_transactions (out, survey->coordinator);
         s_print_latencies (out, survey->coordinator);

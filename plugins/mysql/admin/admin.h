@@ -7,7 +7,7 @@
  *     jobs.c           reports the administrator's jobs that two-phase commit affects
  *     setup.c          creates the accounts, the grants and the markers' tables
  *     remove.c         removes them again
- *     administrator.c  runs the statements of these two
+ *     administrator.c  runs the statements of setup.c and remove.c
  */
 #ifndef MYSQL_ADMIN_H
 #define MYSQL_ADMIN_H

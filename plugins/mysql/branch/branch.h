@@ -6,7 +6,7 @@
  *     chain.c     several statements in one request, which stops at the first error
  *     result.c    a statement's result into the agent's sink
  *     snapshot.c  branches that only read, from a snapshot
- *     prepare.c   the vote, and the ends of a branch that is not prepared
+ *     prepare.c   prepares a branch, or ends it without preparing
  */
 #ifndef MYSQL_BRANCH_H
 #define MYSQL_BRANCH_H
@@ -14,6 +14,8 @@
 #include "mysql/connection/connection.h"
 
 /* --- result.c ----------------------------------------------------------- */
+
+bool my_is_bloated (const txc_rm_conn_t *conn);
 
 typedef struct my_outcome {
     int rc;       /* 0, the server's error number, MY_LOST */

@@ -2,7 +2,7 @@
 /*
  * connection.h - the state of a resource manager and of a connection, and the running of statements.
  *
- *     config.c      the values of its section in txagent.cfg
+ *     config.c      the values of the resource manager's section in txagent.cfg
  *     conn.c        connect, ping, cancel and cut off
  *     session.c     cleans the session after each branch
  *     deadline.c    a time limit for a connection's first statements, and for a ping
@@ -132,8 +132,7 @@ typedef enum my_phase {
 typedef enum my_session_state {
     MY_SESSION_READY,    /* nothing of an earlier branch is left */
     MY_SESSION_IN_USE,   /* the current branch has run a statement */
-    MY_SESSION_CLEANING, /* the branch has ended; the query that cleans up was sent, and its answer is unread
-                          */
+    MY_SESSION_CLEANING, /* the branch has ended; the answer to the cleaning query is unread */
     MY_SESSION_LEFT      /* the branch has ended, and no answer is unread; my_session_renew is due */
 } my_session_state_t;
 
@@ -312,7 +311,6 @@ txc_rm_status_t my_ping (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *err
 void my_cancel (txc_rm_conn_t *conn);
 void my_cut_off (txc_rm_conn_t *conn, txc_rm_cut_t when);
 bool my_is_alive (const txc_rm_conn_t *conn);
-bool my_is_bloated (const txc_rm_conn_t *conn);
 /* Returns the version as one number: 101119 for 10.11.19. */
 unsigned long my_server_version (const txc_rm_conn_t *conn);
 

@@ -2,7 +2,7 @@
 /*
  * recovery.h - prepared branches and their markers, from any connection.
  *
- *     finish.c        the ends of a prepared branch
+ *     finish.c        commits or rolls back a prepared branch
  *     recover.c       lists prepared branches, and ends the sessions of agents
  *     markers.c       settles branches by their markers, lists and sweeps markers
  *     live.c          finds the markers that exist, without reading the deleted ones

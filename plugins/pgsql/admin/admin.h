@@ -7,7 +7,7 @@
  *     jobs.c           reports the administrator's jobs that txcoord's tables affect
  *     setup.c          creates the roles, the grants and the markers' tables
  *     remove.c         removes them again
- *     administrator.c  runs the statements of these two
+ *     administrator.c  runs the statements of setup.c and remove.c
  */
 #ifndef PGSQL_ADMIN_H
 #define PGSQL_ADMIN_H

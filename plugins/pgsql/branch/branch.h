@@ -14,6 +14,8 @@
 
 /* --- result.c ------------------------------------------------------- */
 
+bool pg_is_bloated (const txc_rm_conn_t *conn);
+
 /* Returns the type of an array whose elements have the type with this name; 0 if the name is not known. */
 Oid pg_array_type (const char *element, size_t size);
 

@@ -184,7 +184,6 @@ struct txc_rm_conn {
 txc_rm_status_t pg_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_t **conn,
                             txc_rm_error_t *error);
 void pg_disconnect (txc_rm_conn_t **conn_p);
-bool pg_is_bloated (const txc_rm_conn_t *conn);
 /* A session with our settings, made by PQconnectdbParams, or begun by PQconnectStartParams.  NULL with error:
  * it was not tried.  first_host: the position in conninfo of the host to begin with. */
 typedef PGconn *(pg_dial_fn) (const char *const *keys, const char *const *values, int expand);

@@ -33,9 +33,6 @@ static txc_rm_status_t s_end (txc_rm_conn_t *conn, txc_rm_status_t status, txc_r
     return status;
 }
 
-/* Makes the commit wait for the disk and for synchronous standbys, and report a cancelled wait. */
-#define S_DURABLE PG_SQL_DURABLE
-
 /* --- reading ---------------------------------------------------------------------------- */
 
 enum {
@@ -81,7 +78,7 @@ txc_rm_status_t pg_read_participants (txc_rm_conn_t *conn, txc_rm_participant_fn
         return status;
     const char *name = conn->rm->name;
     s_send_begin (conn);
-    pg_send_sql (conn, "SELECT " S_DURABLE, 0, NULL);
+    pg_send_sql (conn, "SELECT " PG_SQL_DURABLE, 0, NULL);
     pg_send_query (conn, "*iiiiiiinnnt", s_rewrite, 1, &name);
     pg_send_sync (conn);
     PGresult *rows = pg_read_all (conn, S_BEGIN_COMMANDS + 2);
@@ -183,7 +180,7 @@ txc_rm_status_t pg_write_participants (txc_rm_conn_t *conn, uint32_t n, const tx
     s_send_begin (conn);
     for (uint32_t i = 0; i < n; i++)
         s_send_change (conn, &changes[i]);
-    pg_send_query (conn, "1b", "SELECT " PG_SQL_IS_SERVED ("$1") ", " S_DURABLE, 1, &lock);
+    pg_send_query (conn, "1b", "SELECT " PG_SQL_IS_SERVED ("$1") ", " PG_SQL_DURABLE, 1, &lock);
     pg_send_sync (conn);
 
     s_take (pg_read_all (conn, S_BEGIN_COMMANDS), NULL, &status, error);

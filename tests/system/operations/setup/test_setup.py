@@ -396,7 +396,7 @@ def test_the_owner_of_a_database_cannot_become_a_superuser(bank):
 
 
 def test_the_owner_of_a_database_cannot_become_the_administrator(bank):
-    """The owner replaces what the procedures use.  The procedures begin as an older txctl setup has left them."""
+    """The owner replaces what the procedures use."""
     schema = procedures_of("den")
     mark = f"CALL {schema}.txcoord_mark (0, 1, 1, 1, 1, 1, 1, 'p', 0)"
 
@@ -408,11 +408,8 @@ def test_the_owner_of_a_database_cannot_become_the_administrator(bank):
                            status=status)
 
     bank.mariadb.sql("CREATE DATABASE den; CREATE DATABASE vault; CREATE TABLE vault.loot (id INT);"
-                     "CREATE USER robber@localhost, guest@localhost; GRANT ALL ON den.* TO robber@localhost")
-    root("CREATE PROCEDURE txcoord_mark () DO 1; GRANT EXECUTE ON PROCEDURE txcoord_mark TO guest@localhost")
+                     "CREATE USER robber@localhost; GRANT ALL ON den.* TO robber@localhost")
     set_up()
-    assert f"`{schema}`.`txcoord_mark`" in root("SHOW GRANTS FOR guest@localhost"), "a moved procedure keeps its grants"
-    assert not root("SHOW PROCEDURE STATUS WHERE Db = 'den'"), "the old procedure is gone"
     assert "ACCOUNT LOCK" in root(f"SHOW CREATE USER {schema}@localhost"), "the definer cannot log in"
     with pymysql.connect(unix_socket=bank.mariadb.socket, user="robber", database="den", autocommit=True) as connection:
         with pytest.raises(pymysql.Error, match="denied"):

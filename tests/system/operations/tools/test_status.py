@@ -126,6 +126,13 @@ def test_a_wrong_value_is_not_healthy(replay, command, path, value):
     assert status == 3 and "its status has no valid field" in said
 
 
+@pytest.mark.parametrize("command", ["status", "doctor"])
+def test_an_unreadable_leader_is_neither_absent_nor_fine(replay, command):
+    status, said = replay.txctl(replay.changed({"leader.damage": None}), "follower", command)
+    assert status == 3 and "no valid field" in said
+    assert "no replica leads" not in said and "no damage" not in said
+
+
 def test_an_incomplete_answer_does_not_say_that_nothing_is_lost(replay):
     answers = replay.changed({"leader": replay.recorded["agents"], "agent": replay.recorded["lost"]})
     assert replay.txctl(answers, "leader", "lost", "mem_a")[0] == 0
