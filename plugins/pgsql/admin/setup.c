@@ -629,17 +629,17 @@ static void s_refuse_newer_schema (administrator_t *self)
 }
 
 /* The script fills these tables only when it creates them, because plain SQL cannot read them safely. */
-static void s_drop_if_empty (administrator_t *self, const char *table)
+static void s_drop_if_empty (administrator_t *self, const char *table, const char *column)
 {
     bool exists = administrator_ask (self, "SELECT to_regclass($1) IS NOT NULL", table);
-    if (exists && !administrator_finds (self, table, "only_row", (const char *const[]){NULL}))
+    if (exists && !administrator_finds (self, table, column, (const char *const[]){NULL}))
         administrator_change (self, "DROP TABLE %s", table);
 }
 
 static void s_make_objects (administrator_t *self)
 {
-    s_drop_if_empty (self, "txcoord.identity");
-    s_drop_if_empty (self, "txcoord.secret");
+    s_drop_if_empty (self, "txcoord.identity", "database");
+    s_drop_if_empty (self, "txcoord.secret", "only_row");
     administrator_run_script (self, pg_schema_sql);
 }
 

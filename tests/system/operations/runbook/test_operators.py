@@ -433,7 +433,7 @@ def test_lost_names_what_a_restored_database_lacks_until_it_is_repaired(cluster)
 
 
 def rejects(cluster):
-    return all(rm["rm_state"] == "rejected" for rm in cluster.rms().values()) and len(cluster.rms()) == len(KINDS)
+    return [rm["rm_state"] for rm in cluster.rms().values()] == ["rejected"] * len(KINDS)
 
 
 def restore_an_old_log(cluster):

@@ -384,7 +384,7 @@ def test_the_owner_of_a_database_cannot_become_a_superuser(bank):
                 CREATE FUNCTION public.fire() RETURNS trigger LANGUAGE plpgsql
                     AS 'BEGIN PERFORM public.rise(); RETURN NULL; END';
                 CREATE SCHEMA txcoord; CREATE TABLE txcoord.identity (database int8 CHECK (public.rise()))""",
-             f"TRUNCATE txcoord.identity; ALTER TABLE txcoord.branch DROP xid; {triggers}",
+             f"TRUNCATE txcoord.identity; DROP INDEX txcoord.branch_xid; {triggers}",
              "DROP TABLE txcoord.identity; CREATE VIEW txcoord.identity AS SELECT 1 AS database WHERE public.rise()",
              "DROP TABLE txcoord.branch; CREATE VIEW txcoord.branch AS SELECT '' AS state WHERE public.rise()")
     for trap, options, status in zip(traps, ([], [], [], ["--remove"]), (0, 0, 2, 2)):
