@@ -21,9 +21,11 @@ EXCUSED = {
     "makecontextCalled": "glibc keeps the functions for coroutines",
     "resourceLeak:*/xa/java_xa.c": "a JVM cannot be unloaded",
     "leakReturnValNotUsed:*/os/system.c": "the standard descriptors must stay open",
-    "uninitvar:*/pgsql/markers.c": "pg_int8 only writes to its buffer",
-    "arrayIndexOutOfBoundsCond:*/pgsql/pipe.c": "the assertion before the access checks the index",
+    "uninitvar:*/pgsql/recovery/markers.c": "pg_int8 only writes to its buffer",
+    "arrayIndexOutOfBoundsCond:*/pgsql/connection/pipe.c": "the assertion before the access checks the index",
     "returnDanglingLifetime:*/txgate/api.c": "an answer does not point into its operation",
+    "returnDanglingLifetime:*/admin/survey.c": "the parameter is a view of an array that lives on",
+    "nullPointer:*/txgate/metrics.c": "_Generic does not evaluate its first operand",
     "ctunullpointer:*/txgate/metrics.c": "a sample without a value has no key either",
 }
 
