@@ -448,6 +448,18 @@ def test_an_idle_session_that_ended_is_worth_another_try(cluster, client):
     assert balances(cluster, 8) == (moved[0] + 8, moved[1] + 8), "moved"
 
 
+@pytest.mark.parametrize("connect", [psycopg_connection, pymysql_connection])
+def test_each_error_of_a_lost_connection_is_retryable(cluster, connect):
+    """Only the first error has the server's code.  The second one is the driver's own."""
+    connection = connect(cluster)
+    cluster.postgres.end_sessions("app")
+    cluster.mariadb.end_sessions("USER = 'app'")
+    for _ in range(2):
+        with pytest.raises(connection.Error) as caught:
+            change(connection, 0, 8)
+        assert txcoord.is_retryable(caught.value)
+
+
 def test_a_function_rides_through_a_restart(cluster, client):
     """It connects in vain first; then its session ends in the middle of its work."""
     def work(tx):
