@@ -31,7 +31,6 @@ services:
     environment:
       POSTGRES_DB: bank
       POSTGRES_PASSWORD: *root-password
-      BANK_PASSWORD: *password
     command: [postgres, -c, max_prepared_transactions=100]
     healthcheck: {test: [CMD, pg_isready, -h, 127.0.0.1], interval: 2s, retries: 60}
     volumes:
@@ -43,23 +42,50 @@ services:
     image: mariadb:10.11
     environment:
       MARIADB_ROOT_PASSWORD: *root-password
-      BANK_PASSWORD: *password
     healthcheck: {test: [CMD, mariadb-admin, ping, -h, 127.0.0.1], interval: 2s, retries: 60}
     volumes:
       - mariadb:/var/lib/mysql
       - ../../sql:/sql:ro
       - ./mariadb.sh:/docker-entrypoint-initdb.d/bank.sh:ro
 
-  # Makes the grants and the tables of the markers. It runs at each start, and then ends.
+  # Makes the agents' accounts and the tables of the markers. It runs at each start, and then ends.
   setup:
     <<: *txcoord
-    command: [sh, -ec, 'txctl setup postgres://postgres@postgres/bank; txctl setup mariadb://root@mariadb/bank']
+    command:
+      - sh
+      - -ec
+      - |
+        umask 077
+        files=$$(mktemp -d -p /dev/shm)
+        for account in txagent txagent_recovery; do printenv BANK_PASSWORD >$$files/$$account.password; done
+        txctl setup --work txagent --passwords $$files postgres://postgres@postgres/bank
+        txctl setup --work txagent --passwords $$files mariadb://root@mariadb/bank
+        rm -r $$files
     environment:
+      BANK_PASSWORD: *password
       PGPASSWORD: *root-password
       MYSQL_PWD: *root-password
     depends_on:
       postgres: {condition: service_healthy}
       mariadb: {condition: service_healthy}
+
+  # The administrator decides which tables the agents may use.
+  grant-pg:
+    image: postgres:15
+    command: [psql, -U, postgres, bank, -c, "GRANT SELECT, INSERT, UPDATE, DELETE ON acct, ledger TO txagent"]
+    environment: {PGHOST: postgres, PGPASSWORD: *root-password}
+    depends_on: &after-setup
+      setup: {condition: service_completed_successfully}
+
+  grant-my:
+    image: mariadb:10.11
+    command:
+      - mariadb
+      - --user=root
+      - --execute=GRANT SELECT, INSERT, UPDATE, DELETE ON bank.acct TO txagent;
+        GRANT SELECT, INSERT, UPDATE, DELETE ON bank.ledger TO txagent
+    environment: {MYSQL_HOST: mariadb, MYSQL_PWD: *root-password}
+    depends_on: *after-setup
 
   # A replica never creates its log by itself: an empty directory can also be a volume that was lost.
   init:

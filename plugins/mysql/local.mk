@@ -15,11 +15,12 @@ plugins_mysql_txc_rm_mysql_la_SOURCES = \
 	plugins/mysql/admin/setup.c plugins/mysql/admin/remove.c plugins/mysql/admin/administrator.c \
 	plugins/mysql/admin/administrator.h plugins/shared/cursor.h plugins/shared/directions.h \
 	plugins/shared/findings.c plugins/shared/findings.h plugins/shared/numbers.c plugins/shared/numbers.h \
-	plugins/shared/position.h plugins/shared/refusals.h plugins/shared/removal.h plugins/shared/secret.h \
+	plugins/shared/position.h plugins/shared/removal.h plugins/shared/secret.h \
 	plugins/shared/shape.c plugins/shared/shape.h plugins/shared/waiting.c plugins/shared/waiting.h \
 	src/dialect/my_info.h src/dialect/my_sql.c src/dialect/my_sql.h src/dialect/my_tls.c src/dialect/my_tls.h \
 	src/dialect/my_url.c src/dialect/my_url.h \
-	plugins/shared/schema.h
+	plugins/mysql/admin/logins.c plugins/mysql/admin/grants.c plugins/mysql/admin/rights.c \
+	plugins/shared/accounts.c plugins/shared/accounts.h plugins/shared/schema.h
 $(plugins_mysql_txc_rm_mysql_la_OBJECTS): sql/mariadb/tables.sql sql/mariadb/procedures.sql
 plugins_mysql_txc_rm_mysql_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins
 plugins_mysql_txc_rm_mysql_la_CFLAGS = $(AM_CFLAGS) $(MYSQL_CFLAGS) $(SODIUM_CFLAGS) $(CRYPTO_CFLAGS)

@@ -15,10 +15,11 @@ plugins_pgsql_txc_rm_pgsql_la_SOURCES = \
 	plugins/pgsql/admin/setup.c plugins/pgsql/admin/remove.c plugins/pgsql/admin/administrator.c \
 	plugins/pgsql/admin/administrator.h plugins/shared/cursor.h plugins/shared/directions.h \
 	plugins/shared/findings.c plugins/shared/findings.h plugins/shared/numbers.c plugins/shared/numbers.h \
-	plugins/shared/position.h plugins/shared/refusals.h plugins/shared/removal.h plugins/shared/secret.h \
+	plugins/shared/position.h plugins/shared/removal.h plugins/shared/secret.h \
 	plugins/shared/shape.c plugins/shared/shape.h plugins/shared/waiting.c plugins/shared/waiting.h \
 	src/dialect/pg_sql.c src/dialect/pg_sql.h src/dialect/pg_tls.c src/dialect/pg_tls.h \
-	plugins/shared/schema.h
+	plugins/pgsql/admin/logins.c plugins/pgsql/admin/grants.c plugins/pgsql/admin/rights.c \
+	plugins/shared/accounts.c plugins/shared/accounts.h plugins/shared/schema.h
 $(plugins_pgsql_txc_rm_pgsql_la_OBJECTS): sql/postgresql/schema.sql
 plugins_pgsql_txc_rm_pgsql_la_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/plugins $(LIBPQ_CFLAGS) $(OPENSSL_CFLAGS)
 # nodelete: libpq's TLS library leaves destructors in the threads that used it.

@@ -91,6 +91,17 @@ static char *s_option (const char *conninfo, const char *keyword)
     return value;
 }
 
+/* libpq's default, which is the system's user, does not count. */
+static bool s_names_user (const char *conninfo)
+{
+    bool names = getenv ("PGUSER") != NULL;
+    PQconninfoOption *options = PQconninfoParse (conninfo, NULL);
+    for (const PQconninfoOption *at = options; at && at->keyword; at++)
+        names |= strcmp (at->keyword, "user") == 0 && at->val != NULL;
+    PQconninfoFree (options);
+    return names;
+}
+
 static char *s_copy (const char *text)
 {
     return text ? mem_strdup (text) : NULL;
@@ -109,6 +120,7 @@ static bool s_read_conninfo (txc_rm_t *rm, txc_rm_config_fn *config, void *arg, 
         snprintf (name, sizeof name, "%s_recovery", user);
         rm->recovery_user = mem_strdup (name);
     }
+    rm->has_work_account = s_names_user (rm->conninfo) || service || !config (arg, "recovery_user");
     if (!database && !service)
         rm->database = s_copy (user);
     rm->password_files[TXC_RM_WORK] = s_copy (config (arg, "password_file"));

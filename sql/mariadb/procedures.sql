@@ -5,9 +5,9 @@
 -- them, because they have another definer: a locked account that has no privileges on the application's tables.
 --
 -- This file is a template.  "txctl setup" adds that database and that definer to each CREATE PROCEDURE, and fills in:
---   ${database}      the quoted name of the application's database
---   ${database_crc}  the CRC32 of that name
---   ${secret}        32 random hexadecimal digits
+--   {database}        the quoted name of the application's database
+--   {database_bytes}  the same name as a hexadecimal constant
+--   {secret}          32 random hexadecimal digits
 -- "txctl setup --dry-run" prints the result, for each procedure that is missing or differs.
 
 -- With this secret, txcoord_mark tells real markers from forged ones.  The secret is in a procedure, because any
@@ -16,7 +16,7 @@
 CREATE PROCEDURE txcoord_secret (OUT digits BINARY(32))
 NO SQL SQL SECURITY DEFINER
 BEGIN
-    SET digits = '${secret}';
+    SET digits = '{secret}';
 END;
 
 -- Tells the agent the secret, as a row.  An OUT parameter would need a user variable, which other accounts can read in
@@ -35,8 +35,8 @@ END;
 CREATE PROCEDURE txcoord_check (database_id BIGINT, agent BIGINT)
 READS SQL DATA SQL SECURITY DEFINER
 BEGIN
-    IF IS_USED_LOCK(CONCAT('txcoord.', agent, '.${database_crc}')) IS NULL THEN
-        IF NOT EXISTS (SELECT 1 FROM ${database}.txcoord_database WHERE id = database_id) THEN
+    IF IS_USED_LOCK(CONCAT('txcoord.', agent, '.', CRC32({database_bytes}))) IS NULL THEN
+        IF NOT EXISTS (SELECT 1 FROM {database}.txcoord_database WHERE id = database_id) THEN
             SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 31002,
                 MESSAGE_TEXT = 'txcoord: this is not the database of the resource manager';
         END IF;
@@ -58,7 +58,7 @@ MODIFIES SQL DATA SQL SECURITY DEFINER
 BEGIN
     DECLARE this_run BIGINT UNSIGNED DEFAULT UUID_SHORT();
     DECLARE digits BINARY(32);
-    IF IS_USED_LOCK(CONCAT('txcoord.', agent, '.${database_crc}')) IS NULL THEN
+    IF IS_USED_LOCK(CONCAT('txcoord.', agent, '.', CRC32({database_bytes}))) IS NULL THEN
         CALL txcoord_check (database_id, agent);
     END IF;
     IF @@log_bin AND (NOT @@sql_log_bin /*M! OR @@skip_replication */) THEN
@@ -72,7 +72,7 @@ BEGIN
     THEN
         SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 31001, MESSAGE_TEXT = 'txcoord: the proof of the marker is wrong';
     END IF;
-    INSERT INTO ${database}.txcoord_branch (rm, session, n, token, mode, state, holder, stamp)
+    INSERT INTO {database}.txcoord_branch (rm, session, n, token, mode, state, holder, stamp)
     VALUES (rm_id, session_id, number, token_id, letter, IF(one_phase, 'one-phase', 'committed'),
         CONNECTION_ID(), this_run);
 END;
@@ -84,7 +84,7 @@ CREATE PROCEDURE txcoord_one_phase (database_id BIGINT, agent BIGINT,
 MODIFIES SQL DATA SQL SECURITY DEFINER
 BEGIN
     DECLARE digits BINARY(32);
-    IF IS_USED_LOCK(CONCAT('txcoord.', agent, '.${database_crc}')) IS NULL THEN
+    IF IS_USED_LOCK(CONCAT('txcoord.', agent, '.', CRC32({database_bytes}))) IS NULL THEN
         CALL txcoord_check (database_id, agent);
     END IF;
     CALL txcoord_secret (digits);
@@ -94,7 +94,7 @@ BEGIN
     THEN
         SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 31001, MESSAGE_TEXT = 'txcoord: the proof of the marker is wrong';
     END IF;
-    UPDATE ${database}.txcoord_branch SET state = 'one-phase'
+    UPDATE {database}.txcoord_branch SET state = 'one-phase'
     WHERE rm = rm_id AND session = session_id AND n = number AND token = token_id AND state = 'committed'
       AND holder = CONNECTION_ID();
     IF ROW_COUNT() <> 1 THEN
@@ -124,7 +124,7 @@ BEGIN
         RESIGNAL;
     END;
     SET SESSION lock_wait_timeout = 1;
-    SELECT COUNT(*) INTO markers FROM ${database}.txcoord_branch
+    SELECT COUNT(*) INTO markers FROM {database}.txcoord_branch
     WHERE rm = rm_id AND session = session_id AND n = number AND token = token_id AND state = 'committed'
     LIMIT 1;
     IF markers <> is_commit THEN

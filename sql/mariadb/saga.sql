@@ -2,7 +2,7 @@
 --
 --     mariadb bank < saga.sql
 --
--- The agent's account needs SELECT, INSERT, UPDATE and DELETE on it: run txctl setup again afterwards.
+-- The agent's account needs SELECT, INSERT, UPDATE and DELETE on it.
 -- Times are milliseconds since 1970, by the clock of this database.
 CREATE TABLE IF NOT EXISTS txcoord_saga (
     name     VARCHAR(128) NOT NULL,

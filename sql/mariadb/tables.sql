@@ -9,6 +9,8 @@
 
 -- A branch that writes also inserts a row here: its marker.  So a copy of the database has the marker exactly if it
 -- has the branch's work.  The agent deletes the marker soon after the transaction has ended.
+-- The agent also writes rows: 'refused' keeps a late branch from committing, and 'lost' and 'unsure' list the commits
+-- that this copy lacks, or may lack.
 CREATE TABLE IF NOT EXISTS txcoord_branch (
     rm      BIGINT NOT NULL,                    -- stands for the cluster, and for the name of this database in it
     session BIGINT NOT NULL,                    -- session, n and mode are the id of the global transaction

@@ -2,8 +2,8 @@
 -- The tables and functions of txcoord in PostgreSQL.
 --
 -- "txctl setup" runs this file, and adds the roles and their grants.  "txctl setup --dry-run" prints all of that.
--- The file must run in one transaction (psql -1), as the owner of the database or as a superuser.  It can be repeated
--- at any time, and changes nothing outside the schema txcoord.
+-- The file must run in one transaction (psql -1), as the owner of the database or as a superuser.  Without the roles,
+-- it can be repeated at any time, and changes nothing outside the schema txcoord.
 --
 -- A branch is the part of a global transaction in one database.  The agent is txcoord's daemon for this database.
 
@@ -36,7 +36,7 @@ $$;
 
 CREATE SCHEMA IF NOT EXISTS txcoord AUTHORIZATION pg_database_owner;
 
--- All objects belong to the owner of the database, because an owner can make the agent run code.  After
+-- Whoever owns one of these objects can make the agent run code.  So they all belong to the database's owner.  After
 -- pg_restore --no-owner, they belong to the role that has restored them.
 DO $$
 DECLARE
@@ -58,8 +58,6 @@ BEGIN
     END LOOP;
 END
 $$;
-
-GRANT USAGE ON SCHEMA txcoord TO PUBLIC;
 
 -- With this role, the administrator's default privileges do not apply to the new objects.
 SET LOCAL ROLE pg_database_owner;
@@ -105,6 +103,9 @@ $$;
 
 -- A branch that writes also inserts a row here: its marker.  So a copy of the database has the marker exactly if it
 -- has the branch's work.  The agent deletes the marker soon after the transaction has ended.
+-- The agent also writes rows: 'refused' keeps a late branch from committing, and 'lost' and 'unsure' list the commits
+-- that this copy lacks, or may lack.
+-- Most rows live for about a second.  So autovacuum must come often, clean the indexes each time, and not pause.
 CREATE TABLE IF NOT EXISTS txcoord.branch (
     rm      int8,                -- stands for the cluster, and for this database's name in it
     session int8,                -- session, n and mode are the id of the global transaction
@@ -114,7 +115,8 @@ CREATE TABLE IF NOT EXISTS txcoord.branch (
     state   text NOT NULL,       -- committed, one-phase, refused, lost or unsure
     xid     xid8 DEFAULT pg_current_xact_id(),
     CONSTRAINT txcoord_marker PRIMARY KEY (rm, session, n, token)
-);
+) WITH (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 1000,
+        autovacuum_vacuum_cost_delay = 0, vacuum_index_cleanup = on);
 
 -- The position in the coordinator's log up to which the agent has checked and deleted the markers.
 CREATE TABLE IF NOT EXISTS txcoord.swept (
@@ -123,7 +125,7 @@ CREATE TABLE IF NOT EXISTS txcoord.swept (
     replica int8 NOT NULL DEFAULT 0,
     slot    int8 NOT NULL DEFAULT 0,
     gap     bool NOT NULL DEFAULT false -- the log has forgotten commits that were never checked
-);
+) WITH (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 1000);
 
 -- The state of each running three-phase commit.  With these rows, agents can end it without the coordinator.
 CREATE TABLE IF NOT EXISTS txcoord.participant (
@@ -140,7 +142,8 @@ CREATE TABLE IF NOT EXISTS txcoord.participant (
     readers   int8 NOT NULL, -- one bit for each branch that has only read
     roster    text NOT NULL, -- all branches, and their agents
     PRIMARY KEY (rm, cluster, session, n, token)
-);
+) WITH (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 1000,
+        autovacuum_vacuum_cost_delay = 0, vacuum_index_cleanup = on);
 
 -- IF NOT EXISTS and OR REPLACE would make these two statements wait for all open branches.
 DO $$
@@ -157,13 +160,6 @@ BEGIN
     END IF;
 END
 $$;
-
--- Most rows live for about a second.  So autovacuum must come often, clean the indexes each time, and not pause.
-ALTER TABLE txcoord.branch SET (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 1000,
-    autovacuum_vacuum_cost_delay = 0, vacuum_index_cleanup = on);
-ALTER TABLE txcoord.participant SET (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 1000,
-    autovacuum_vacuum_cost_delay = 0, vacuum_index_cleanup = on);
-ALTER TABLE txcoord.swept SET (autovacuum_vacuum_scale_factor = 0, autovacuum_vacuum_threshold = 1000);
 
 -- Functions ------------------------------------------------------------------------------------------------------
 
@@ -248,13 +244,23 @@ BEGIN
 END
 $$;
 
--- This function is for the branches on an application's own connection.  "owner" will own the prepared branch.
-CREATE OR REPLACE FUNCTION txcoord.mark_enlisted_branch(gid text, owner name, agent_lock int8,
+-- txcoord 0.4 had this function with other parameters.
+DROP FUNCTION IF EXISTS txcoord.mark_enlisted_branch(text, name, int8, int8, int8, int8, int8, text, int8, bool, bool);
+
+-- This function is for the branches on an application's own connection.  Only the role that has prepared a branch can
+-- end it.  So the branch is prepared as "owner": a group of which both the application and the agent are members.
+--
+-- If the current role equals the parameter "restorable", the session also keeps the group after the prepare.  The
+-- library then ends the branch, and restores the former role.  Behind a pooler, this parameter is NULL, because the
+-- session's next client would get the group.
+CREATE OR REPLACE FUNCTION txcoord.mark_enlisted_branch(gid text, owner name, restorable text, agent_lock int8,
     rm int8, session int8, n int8, token int8, mode text, proof int8, one_phase bool, always bool) RETURNS bool
     LANGUAGE plpgsql
     AS $$
 DECLARE
     wrote pg_catalog.bool;
+    former pg_catalog.text;
+    unused pg_catalog.text; -- An assignment is cheaper than PERFORM.
 BEGIN
     -- RESET ALL empties the setting, but the branch keeps its lock.  Reading all locks is slow, so it comes second.
     IF (pg_catalog.current_setting('txcoord.branch', true) OPERATOR(pg_catalog.=) gid) IS NOT TRUE THEN
@@ -270,10 +276,8 @@ BEGIN
     END IF;
     SET CONSTRAINTS ALL IMMEDIATE;
 
-    -- Only the role that has logged in needs the privilege to mark, whatever role the application has set.
-    IF current_user OPERATOR(pg_catalog.<>) session_user THEN
-        SET LOCAL ROLE NONE;
-    END IF;
+    former := pg_catalog.current_setting('role');
+    unused := pg_catalog.set_config('role', owner::pg_catalog.text, true);
     wrote := txcoord.mark(agent_lock, rm, session, n, token, mode, proof, one_phase, always);
 
     -- The session's default replaces the application's synchronous_commit, because that default may be remote_apply.
@@ -287,8 +291,12 @@ BEGIN
         PERFORM pg_catalog.set_config('client_min_messages', 'warning', true)
         WHERE pg_catalog.current_setting('client_min_messages') OPERATOR(pg_catalog.=) ANY ('{error,fatal,panic}');
     END IF;
-    IF current_user OPERATOR(pg_catalog.<>) owner THEN
-        PERFORM pg_catalog.set_config('role', owner::pg_catalog.text, true);
+
+    -- A branch that is not prepared gets its role back, because COMMIT runs the queries of holdable cursors.
+    IF one_phase OR NOT (wrote OR always) THEN
+        unused := pg_catalog.set_config('role', former, true);
+    ELSIF former OPERATOR(pg_catalog.=) restorable THEN
+        unused := pg_catalog.set_config('role', owner::pg_catalog.text, false);
     END IF;
     RETURN wrote;
 END
@@ -330,15 +338,25 @@ $$;
 
 -- What every role may do -----------------------------------------------------------------------------------------
 
-REVOKE ALL ON FUNCTION txcoord.mark FROM PUBLIC;
-REVOKE ALL ON txcoord.identity, txcoord.secret, txcoord.branch, txcoord.swept, txcoord.participant FROM PUBLIC;
+-- Each statement runs only while nobody has granted or revoked anything on its object, so later changes stay.  The
+-- other functions remain open to all, because they have only their caller's privileges.
+DO $$
+BEGIN
+    IF (SELECT nspacl FROM pg_namespace WHERE nspname = 'txcoord') IS NULL THEN
+        GRANT USAGE ON SCHEMA txcoord TO PUBLIC;
+    END IF;
+    IF (SELECT proacl FROM pg_proc WHERE oid = 'txcoord.mark'::regproc) IS NULL THEN
+        REVOKE ALL ON FUNCTION txcoord.mark FROM PUBLIC;
+    END IF;
+    IF (SELECT relacl FROM pg_class WHERE oid = 'txcoord.identity'::regclass) IS NULL THEN
+        GRANT SELECT ON txcoord.identity TO PUBLIC;
+    END IF;
 
--- These functions have only their caller's privileges.
-GRANT EXECUTE ON FUNCTION txcoord.version, txcoord.mark_executed, txcoord.mark_enlisted_branch, txcoord.settle
-    TO PUBLIC;
-GRANT SELECT ON txcoord.identity TO PUBLIC;
-
--- The view takes no rows.  INSERT only allows the lock that a branch needs, and no stronger one.
-GRANT SELECT, INSERT ON txcoord.enlisted TO PUBLIC;
+    -- The view takes no rows.  INSERT only allows the lock that a branch needs, and no stronger one.
+    IF (SELECT relacl FROM pg_class WHERE oid = 'txcoord.enlisted'::regclass) IS NULL THEN
+        GRANT SELECT, INSERT ON txcoord.enlisted TO PUBLIC;
+    END IF;
+END
+$$;
 
 RESET ROLE;

@@ -106,14 +106,15 @@ static void s_quote_role (const char *role, char text[S_PIECE_SIZE])
 void pg_sql_mark (pg_sql_t *self, const pg_sql_branch_t *branch, pg_sql_marker_t marker)
 {
     const txc_rm_key_t *key = &branch->key;
-    char owner[S_PIECE_SIZE] = "session_user";
-    if (branch->owner)
-        s_quote_role (branch->owner, owner);
+    char owner[S_PIECE_SIZE], restorable[S_PIECE_SIZE] = "NULL";
+    s_quote_role (branch->owner, owner);
+    if (branch->restorable)
+        s_quote_role (branch->restorable, restorable);
     pg_sql_add (self,
-                "SELECT txcoord.mark_enlisted_branch('%s', %s, " S_INT8 ", " S_INT8 ", " S_INT8 ", " S_INT8
-                ", " S_INT8 ", '%c', " S_INT8 ", %s, %s)",
-                branch->gid, owner, (int64_t) branch->lock, (int64_t) key->rm, (int64_t) key->session,
-                (int64_t) key->n, (int64_t) key->token, key->mode,
+                "SELECT txcoord.mark_enlisted_branch('%s', %s, %s, " S_INT8 ", " S_INT8 ", " S_INT8
+                ", " S_INT8 ", " S_INT8 ", '%c', " S_INT8 ", %s, %s)",
+                branch->gid, owner, restorable, (int64_t) branch->lock, (int64_t) key->rm,
+                (int64_t) key->session, (int64_t) key->n, (int64_t) key->token, key->mode,
                 (int64_t) proof_of_marker (branch->session_key, key->n, key->token),
                 marker == PG_SQL_ONE_PHASE ? "true" : "false", marker == PG_SQL_ALWAYS ? "true" : "false");
 }
@@ -121,6 +122,27 @@ void pg_sql_mark (pg_sql_t *self, const pg_sql_branch_t *branch, pg_sql_marker_t
 void pg_sql_prepare (pg_sql_t *self, const char *gid)
 {
     pg_sql_add (self, PG_SQL_PREPARE, gid);
+}
+
+void pg_sql_take_role (pg_sql_t *self, const pg_sql_branch_t *branch)
+{
+    char owner[S_PIECE_SIZE];
+    s_quote_role (branch->owner, owner);
+    pg_sql_add (self,
+                "SELECT former, pg_catalog.set_config('role', %s, false)"
+                " FROM pg_catalog.current_setting('role') former",
+                owner);
+}
+
+void pg_sql_restore_role (pg_sql_t *self, const pg_sql_branch_t *branch, const char *role)
+{
+    char owner[S_PIECE_SIZE], restorable[S_PIECE_SIZE];
+    s_quote_role (branch->owner, owner);
+    s_quote_role (role, restorable);
+    pg_sql_add (self,
+                "SELECT CASE WHEN current_user OPERATOR(pg_catalog.=) %s THEN pg_catalog.set_config('role', "
+                "%s, false) END",
+                owner, restorable);
 }
 
 void pg_sql_snapshot (pg_sql_t *self, uint64_t lock)
@@ -136,13 +158,35 @@ void pg_sql_snapshot (pg_sql_t *self, uint64_t lock)
     " JOIN pg_catalog.pg_roles login ON login.oid = me.usesysid"                                             \
     " LEFT JOIN pg_catalog.pg_roles agent ON agent.oid = (SELECT holder.usesysid" PG_SQL_HOLDER (S_INT8) ")"
 
+/* clang-format off */
+/* Joins the best owner for the session's branches.  The role that has logged in is the best, because it needs no
+ * change of the role.  From PostgreSQL 16, a member can take a role only with the option SET. */
+#define S_OWNER                                                                                                 \
+    " LEFT JOIN LATERAL (SELECT r.rolname, pg_catalog.pg_has_role(session_user, r.oid, how) AS can_take,"       \
+    "  (r.oid, login.oid) IN (SELECT roleid, member FROM pg_catalog.pg_auth_members) AS is_granted"             \
+    " FROM pg_catalog.pg_proc p, pg_catalog.aclexplode(proacl), pg_catalog.pg_roles r,"                         \
+    "  (SELECT CASE WHEN pg_catalog.current_setting('server_version_num')::int < 160000"                        \
+    "   THEN 'MEMBER' ELSE 'SET' END AS how) version"                                                           \
+    " WHERE proname = 'mark' AND pronamespace = pg_catalog.to_regnamespace('txcoord')"                          \
+    "  AND r.oid = grantee AND r.oid <> proowner AND pg_catalog.pg_has_role(agent.oid, r.oid, how)"             \
+    " ORDER BY can_take DESC, r.oid <> login.oid, r.rolcanlogin, is_granted DESC, r.oid LIMIT 1) owner ON true"
+
+/* A superuser can take every role, but no agent can end its session.  So it needs an explicit grant. */
+#define S_VERDICT                                                                                               \
+    "CASE WHEN owner.can_take IS NOT TRUE AND NOT login.rolsuper THEN '" PG_VERDICT_STRANGER "'"                \
+    " WHEN login.rolsuper THEN CASE WHEN owner.can_take AND (owner.is_granted OR agent.rolsuper)"               \
+    "  THEN '" PG_VERDICT_OK "' ELSE '" PG_VERDICT_SUPERUSER "' END"                                            \
+    " WHEN pg_catalog.pg_has_role(agent.oid, 'pg_signal_backend', 'USAGE')"                                     \
+    "  OR pg_catalog.pg_has_role(agent.oid, login.oid, 'USAGE') THEN '" PG_VERDICT_OK "'"                       \
+    " ELSE '" PG_VERDICT_NO_SIGNAL "' END"
+/* clang-format on */
+
 void pg_sql_check (pg_sql_t *self, const pg_sql_branch_t *branch)
 {
     pg_sql_add (self,
-                "SELECT agent.rolname, pg_catalog.pg_has_role(agent.oid, login.oid, 'USAGE'),"
-                " login.rolsuper AND NOT agent.rolsuper, " PG_SQL_MAY_MARK ", session_user,"
+                "SELECT agent.rolname, " S_VERDICT ", owner.rolname, me.pid, session_user,"
                 " pg_catalog.current_setting('role'), pg_catalog.current_setting('" S_IDLE_LIMIT "') <> '0',"
-                " pg_catalog.current_setting('default_transaction_deferrable') = 'on'" S_ROLES,
+                " pg_catalog.current_setting('default_transaction_deferrable') = 'on'" S_ROLES S_OWNER,
                 (int64_t) branch->lock);
 }
 

@@ -11,9 +11,8 @@
  * work.  The statement that marks fails unless the open transaction is still the
  * branch.  After such an error, PostgreSQL neither prepares nor commits.
  *
- * That statement calls a function of sql/postgresql/schema.sql.
- *  A session keeps the plans of a function, and planning costs
- * more than running.
+ * That statement calls a function of sql/postgresql/schema.sql.  A session keeps the
+ * plans of a function, and planning costs more than running.
  *
  * The clients recognize BEGIN, PREPARE, COMMIT, ROLLBACK, SELECT and SHOW at the
  * start of a statement, because some drivers need other calls for them.
@@ -109,7 +108,7 @@
 
 /* --- whole statements ---------------------------------------------------------------------------- */
 
-enum { PG_SQL_STATEMENTS = 7, PG_SQL_STATEMENT_SIZE = 1280 };
+enum { PG_SQL_STATEMENTS = 7, PG_SQL_STATEMENT_SIZE = 2048 };
 
 /* A list of statements.  Begin with n = 0; each function below appends to it. */
 typedef struct pg_sql {
@@ -123,7 +122,9 @@ typedef struct pg_sql_branch {
     txc_rm_key_t key;
     proof_key_t session_key;
     uint64_t lock;     /* of the agent */
-    const char *owner; /* the role that will own the prepared branch; NULL: the one that has logged in */
+    const char *owner; /* the role that will own the prepared branch */
+    /* If the session has this value of `role`, it keeps the owner after the prepare.  NULL: it never does. */
+    const char *restorable;
 } pg_sql_branch_t;
 
 typedef enum pg_sql_marker {
@@ -140,16 +141,21 @@ const char *pg_sql_begin_text (int isolation);
 /* Asks whether the agent can finish the branches of this session, and end the session.  Returns one row. */
 void pg_sql_check (pg_sql_t *self, const pg_sql_branch_t *branch);
 enum {
-    PG_CHECK_AGENT,        /* the agent's recovery role; NULL: the agent's lock is not held */
-    PG_CHECK_IS_MEMBER,    /* that role has the privileges of the role that has logged in */
-    PG_CHECK_IS_SUPERUSER, /* only the role that has logged in is a superuser */
-    PG_CHECK_MAY_MARK,
+    PG_CHECK_AGENT,   /* the agent's recovery role; NULL: the agent's lock is not held */
+    PG_CHECK_VERDICT, /* one of PG_VERDICT_* */
+    PG_CHECK_OWNER,   /* a role that may mark, and that the agent can take; preferably one of the session */
+    PG_CHECK_PID,
     PG_CHECK_LOGIN,
     PG_CHECK_ROLE, /* of SET ROLE, or "none" */
     PG_CHECK_HAS_IDLE_LIMIT,
     PG_CHECK_IS_DEFERRABLE,
     PG_CHECK_VALUES
 };
+
+#define PG_VERDICT_OK        "ok"
+#define PG_VERDICT_STRANGER  "stranger"  /* The session cannot take the role of PG_CHECK_OWNER. */
+#define PG_VERDICT_SUPERUSER "superuser" /* A superuser has logged in, who was not granted that role. */
+#define PG_VERDICT_NO_SIGNAL "no signal" /* The agent lacks pg_signal_backend. */
 
 /* Begins the branch, and names its session for the agent.  No statement takes a snapshot.  The last one
  * returns the role of SET ROLE, or "none".  idle_ms: the server ends the session if it is idle for this time
@@ -173,6 +179,12 @@ void pg_sql_find_prepared (pg_sql_t *self, uint64_t age_ms);
 void pg_sql_mark (pg_sql_t *self, const pg_sql_branch_t *branch, pg_sql_marker_t marker);
 
 void pg_sql_prepare (pg_sql_t *self, const char *gid);
+
+/* Gives the session the owner's role.  Returns its former value of `role`. */
+void pg_sql_take_role (pg_sql_t *self, const pg_sql_branch_t *branch);
+
+/* Gives the session this value of `role`, if it has the owner's role. */
+void pg_sql_restore_role (pg_sql_t *self, const pg_sql_branch_t *branch, const char *role);
 
 /* Begins a transaction that only reads, and fixes its snapshot.  The last statement returns 1 if the agent's
  * lock is held in this database, and otherwise 0, as on a standby. */

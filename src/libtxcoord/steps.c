@@ -519,9 +519,11 @@ static int s_start_with_driver (txc_tx_t *self, const char *rm, const txc_enlist
     if (rc != TXC_OK || s_check_driver (self, driver) != TXC_OK)
         return tx_refuse (self);
     uint64_t session = driver->session ? driver->session (arg) : 0;
+    if (session) /* The upper half is the server's pid, which must stay. */
+        session ^= (uint32_t) digest64 (0, &arg, sizeof arg);
     txc_connection_t connection = {.dialect = driver->dialect,
                                    .in_transaction = driver->in_transaction && driver->in_transaction (arg),
-                                   .session = session ? digest64 (session, &arg, sizeof arg) : 0};
+                                   .session = session};
     rc = txc_tx_enlist_start (self, rm, &connection);
     if (rc != TXC_OK)
         return rc;

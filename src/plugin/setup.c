@@ -28,6 +28,7 @@ typedef struct login {
 
 typedef struct setup {
     const setup_options_t *options;
+    FILE *section;  /* gets the section for txagent.cfg */
     FILE *settings; /* collects the plugin's lines of the section */
     login_t logins[ACCOUNTS];
     char password[SECRET_SIZE];
@@ -183,12 +184,12 @@ static void s_setting (void *arg, const char *key, const char *value)
 static void s_print_password_file (setup_t *self, int depth, const char *key, const login_t *login)
 {
     if (self->options->passwords_as)
-        fprintf (self->options->out, "%*s%s = %s%s\n", 4 * depth, "", key, self->options->passwords_as,
+        fprintf (self->section, "%*s%s = %s%s\n", 4 * depth, "", key, self->options->passwords_as,
                  strrchr (login->file, '/'));
     else if (login->file[0])
-        s_print_line (self, self->options->out, depth, key, login->file);
+        s_print_line (self, self->section, depth, key, login->file);
     else
-        fprintf (self->options->out, "%*s# %s = FILE\n", 4 * depth, "", key);
+        fprintf (self->section, "%*s# %s = FILE\n", 4 * depth, "", key);
 }
 
 static void s_print_section (setup_t *self, const char *plugin, const char *settings)
@@ -197,15 +198,16 @@ static void s_print_section (setup_t *self, const char *plugin, const char *sett
     const login_t *recovery = &self->logins[TXC_RM_RECOVERY], *key = &self->logins[TXC_RM_FIRST_KEY];
     if (!options->passwords_as)
         fprintf (options->notes, "These lines belong below \"rm\" in txagent.cfg:\n");
-    fprintf (options->out, "    %s\n        plugin = %s\n%s", options->rm ? options->rm : plugin, plugin,
+    fprintf (self->section, "    %s\n        plugin = %s\n%s", options->rm ? options->rm : plugin, plugin,
              settings);
-    s_print_password_file (self, 2, "password_file", &self->logins[TXC_RM_WORK]);
-    s_print_line (self, options->out, 2, "recovery_user", recovery->user);
+    if (self->logins[TXC_RM_WORK].user[0])
+        s_print_password_file (self, 2, "password_file", &self->logins[TXC_RM_WORK]);
+    s_print_line (self, self->section, 2, "recovery_user", recovery->user);
     s_print_password_file (self, 2, "recovery_password_file", recovery);
     if (!key->user[0])
         return;
-    fprintf (options->out, "        accounts\n            KEY    # the name of the key in the keyring\n");
-    s_print_line (self, options->out, 4, "user", key->user);
+    fprintf (self->section, "        accounts\n            KEY    # the name of the key in the keyring\n");
+    s_print_line (self, self->section, 4, "user", key->user);
     s_print_password_file (self, 4, "password_file", key);
 }
 
@@ -234,7 +236,7 @@ static bool s_is_name (const char *name)
 static int s_check_options (const setup_options_t *options, url_t *url, errinfo_t *error)
 {
     const txc_rm_setup_t *database = &options->database;
-    const char *names[] = {database->work, database->recovery, database->account, database->app};
+    const char *names[] = {database->work, database->recovery, database->account, database->group};
     for (size_t i = 0; i < sizeof names / sizeof *names; i++)
         if (names[i] && !s_is_name (names[i]))
             return error_set (error, TXC_EINVAL,
@@ -242,10 +244,10 @@ static int s_check_options (const setup_options_t *options, url_t *url, errinfo_
                               NAME_SIZE - 1);
     if (database->force && !database->remove)
         return error_set (error, TXC_EINVAL, "--force needs --remove");
-    if (database->remove && (database->account || database->app || database->schemas))
+    if (database->remove && (database->account || database->group || database->is_offline))
         return error_set (
             error, TXC_EINVAL,
-            "--remove removes all of txcoord from the database: leave --account, --app and --schemas out");
+            "--remove removes all of txcoord from the database: leave --account, --group and --script out");
     if (options->rm && !name_is_valid (options->rm))
         return error_set (error, TXC_EINVAL, "\"%.64s\" is not a valid name of a resource manager",
                           options->rm);
@@ -275,9 +277,9 @@ static int s_call (setup_t *self, const txc_rm_switch_t *plugin, errinfo_t *erro
     fclose (self->settings);
     if (status == TXC_RM_OK && database.remove && !database.dry_run)
         s_say (self, TXC_RM_SAY_NOTE,
-               "txcoord is removed from this database. If an agent has served it, and not only the original "
-               "of this copy, take it out of each txagent.cfg, and run txctl agent forget for that agent.");
-    else if (status == TXC_RM_OK && !database.dry_run)
+               "txcoord is removed from this database. Unless it is only a clone, take it out of each "
+               "txagent.cfg, and run txctl agent forget for the agent that has served it.");
+    else if (status == TXC_RM_OK && !database.remove)
         s_print_section (self, plugin->name, settings);
     free (settings);
     if (status != TXC_RM_OK)
@@ -289,6 +291,7 @@ int setup_run (const setup_options_t *options, uint32_t *n_tasks, errinfo_t *err
 {
     module_t module = {0};
     setup_t self = {.options = options, .is_writable = true};
+    self.section = options->database.dry_run ? options->notes : options->out;
     url_t url = {0};
     int rc = s_check_options (options, &url, error);
     if (rc == TXC_OK)

@@ -24,7 +24,7 @@ typedef struct setup_options {
      * Every account must then have a file.  NULL: the administrator does both. */
     const char *passwords_as;
     FILE *out;   /* gets the section for txagent.cfg, or the SQL of a dry run */
-    FILE *notes; /* gets what the administrator should know or do */
+    FILE *notes; /* gets what the administrator should know or do, and a dry run's section */
 } setup_options_t;
 
 /* Returns TXC_OK, and in *n_tasks how many things the administrator must still do.  Otherwise sets error:

@@ -236,6 +236,8 @@ static bool s_have_connection (worker_t *self, const work_t *work, txc_rm_error_
     if (work->op == WORK_EXEC && s_outage (self)->lock == work->lock && s_backs_off (s_outage (self), error))
         return false;
     bool is_connected = s_connect_and_ping (self, work->lock, error);
+    if (!is_connected && error->code == TXC_EPERM)
+        return false; /* The agent is meant to have no work account, so this is no outage. */
     s_outage (self)->lock = work->lock;
     const char *text = is_connected ? "" : error->text[0] ? error->text : "cannot connect";
     if (s_set_outage (s_outage (self), text) && !is_connected)

@@ -280,6 +280,8 @@ static run_t s_try_setup (const instance_t *self, database_t *database, job_t jo
         txc_rm_setup_t request = {.url = database->url,
                                   .password = database->password,
                                   .work = database->accounts[TXC_RM_WORK],
+                                  .recovery = database->accounts[TXC_RM_RECOVERY],
+                                  .grants_tables = true,
                                   .dry_run = dry_run,
                                   .remove = job == REMOVE,
                                   .force = job == REMOVE,
@@ -382,7 +384,8 @@ static void s_reach_all (instance_t *self)
     for (size_t i = 0; i < self->n_databases; i++) {
         database_t *database = &self->databases[i];
         database->settings = json_object();
-        database->accounts[TXC_RM_WORK] = "txdev";
+        database->accounts[TXC_RM_WORK] = "txdev_placeholder";
+        database->accounts[TXC_RM_RECOVERY] = "txdev_placeholder_recovery";
         database->passwords[TXC_RM_WORK] = database->passwords[TXC_RM_RECOVERY] = "";
         const char *failure = s_try_setup (self, database, SET_UP, true).failure;
         if (failure)
@@ -456,8 +459,8 @@ static bool s_print_plan (const instance_t *self)
             "%s"
             "  - its account, which may read and change your tables;\n"
             "  - a second account (..._recovery), which finishes transactions after a crash and may end "
-            "sessions.\n"
-            "    In PostgreSQL it has the rights of the URL's account, so it can be a superuser.\n"
+            "sessions;\n"
+            "  - a role (txcoord_...), whose members may use txcoord on their own connections.\n"
             "Your data is not changed. The SQL is in %s/databases/NAME.sql.\n",
             self->tutorial ? "  - the table tutorial_account with one row, for the examples;\n" : "",
             self->shown);

@@ -41,6 +41,7 @@ typedef struct ctl_options {
     uint64_t expected;                     /* node put, node delete: the version */
     const char *replicas, *gates;          /* init: hosts, separated by commas */
     setup_options_t setup;
+    bool no_grants;
     uint32_t timeout_ms;
     uint32_t request_ms; /* the same, for the library; 0: it was not given */
     uint32_t older_ms;   /* in-doubt: branches that have waited for less are not shown */

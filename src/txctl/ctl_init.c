@@ -131,7 +131,10 @@ static ctl_status_t s_set_up (init_t *self, const ctl_options_t *options, init_d
     snprintf (passwords_as, sizeof passwords_as, "${CONFIG_DIR}/" INIT_PASSWORDS "/%s", database->name);
     setup_options_t setup = options->setup;
     setup.database.url = database->url;
+    if (!setup.database.work)
+        setup.database.work = "txagent";
     setup.database.needs_own_accounts = true;
+    setup.database.grants_tables = !options->no_grants;
     setup.rm = database->name;
     setup.passwords = files_path (&self->files, INIT_PASSWORDS, database->name);
     setup.passwords_as = passwords_as;

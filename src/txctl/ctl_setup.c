@@ -12,8 +12,6 @@
 ctl_status_t ctl_setup_database (setup_options_t *setup)
 {
     setup->notes = stderr;
-    if (!setup->database.work)
-        setup->database.work = "txagent";
     errinfo_t error;
     uint32_t n_tasks;
     int rc = setup_run (setup, &n_tasks, &error);
@@ -36,8 +34,7 @@ ctl_status_t ctl_setup (const ctl_options_t *options, int n, char **words)
     setup_options_t setup = options->setup;
     setup.database.url = words[0];
     setup.database.force = options->force;
-    setup.database.needs_own_accounts = !setup.database.work;
-    setup.database.keeps_accounts = true;
+    setup.database.dry_run |= setup.database.is_offline;
     setup.rm = options->rm;
     setup.out = stdout;
     return ctl_setup_database (&setup);

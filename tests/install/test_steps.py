@@ -10,6 +10,7 @@ import glob
 import json
 import os
 import re
+import shlex
 import shutil
 import subprocess
 import tempfile
@@ -200,7 +201,7 @@ BANK = """
 runuser -u postgres -- psql -d bank -v agent=txagent -v rows=10 -v balance=1000 \
     -f /usr/share/txcoord/sql/postgresql/bank.sql
 mariadb < /usr/share/txcoord/sql/mariadb/bank.sql; mariadb -e 'CALL bank.bank_fill (10, 1000)'
-txctl setup mariadb:///bank
+mariadb -e 'GRANT SELECT, UPDATE ON bank.acct TO txagent@localhost'
 """
 
 
@@ -235,9 +236,8 @@ def test_the_compose_file_runs(systems):
     image, user = systems.stage("image"), next(words[1] for words in stages()["image"] if words[0] == "USER")
     options = [f"--bind-ro={TOP}/sql:/sql", f"--bind-ro={CONTAINER}:/scripts", "--private-network"]
     with booted(systems, *options) as (root, shell), contextlib.ExitStack() as stack:
-        password, root_password = (services["postgres"]["environment"][name]
-                                   for name in ("BANK_PASSWORD", "POSTGRES_PASSWORD"))
-        shell(f"""export BANK_PASSWORD={password} MARIADB_ROOT_PASSWORD=
+        root_password = services["postgres"]["environment"]["POSTGRES_PASSWORD"]
+        shell(f"""export MARIADB_ROOT_PASSWORD=
                   runuser -u postgres -- createdb bank
                   runuser -u postgres -- psql -c 'ALTER SYSTEM SET {services["postgres"]["command"][-1]}'
                   systemctl restart postgresql; runuser -u postgres -- /scripts/postgres.sh; /scripts/mariadb.sh
@@ -252,7 +252,8 @@ def test_the_compose_file_runs(systems):
         def command(name, *instead):
             service, mounts = services[name], [f"mount --bind -o ro {image} {image}",
                                                f"mount --bind {root}/hosts {image}/etc/hosts",
-                                               f"mount --bind /dev {image}/dev", f"mount -t proc proc {image}/proc"]
+                                               f"mount --bind /dev {image}/dev", f"mount -t proc proc {image}/proc",
+                                               f"mount -t tmpfs shm {image}/dev/shm"]
             for source, target, *_ in (volume.split(":") for volume in service.get("volumes", ())):
                 folder = os.path.join(CONTAINER if source.startswith(".") else root, source)
                 os.makedirs(image + target, exist_ok=True)
@@ -269,6 +270,8 @@ def test_the_compose_file_runs(systems):
 
         call(*command("init"))
         call(*command("setup"))
+        shell("runuser -u postgres -- " + shlex.join(services["grant-pg"]["command"]))
+        shell(shlex.join(services["grant-my"]["command"]))
         daemons = {name: Process(command(name), f"{root}/{name}.log") for name, service in services.items()
                    if "restart" in service}
         for daemon in daemons.values():

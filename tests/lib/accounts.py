@@ -28,8 +28,8 @@ class Bank(Cluster):
         for name in OWN_ACCOUNT:
             self.postgres.install(account=f"txagent_{name}")
             self.postgres.psql("-c", f"GRANT SELECT, UPDATE ON acct TO txagent_{name}")
-            self.mariadb.sql(f"CREATE USER txagent_{name}@localhost IDENTIFIED BY '{PASSWORD}'")
             self.mariadb.install(account=f"txagent_{name}", whole_database=False)
+            self.mariadb.sql(f"ALTER USER txagent_{name}@localhost IDENTIFIED BY '{PASSWORD}'")
 
     def agent_config(self, kind):
         return super().agent_config(kind) + "        accounts\n" + "".join(f"""            {name}

@@ -46,13 +46,27 @@ def setup_command(url, *options):
 
 
 def set_up(url, *options, **named):
-    """Runs txctl setup, and returns the lines for txagent.cfg.  named: options with values; None leaves one out."""
+    """Runs txctl setup, and returns the ended process.  named: options with values; None leaves one out."""
     options += tuple(f"--{name}={value}" for name, value in named.items() if value)
     done = subprocess.run(setup_command(url, *options), stdin=subprocess.DEVNULL, capture_output=True, text=True,
                           check=False)
     if done.returncode not in (0, 3):  # 3: the server needs a restart, as one without prepared transactions does
         raise Failure(f"txctl setup: {done.stderr}")
-    return done.stdout
+    return done
+
+
+def printed_sql(notes, **names):
+    """Returns the statements in the notes of txctl setup.  With application="x", for example, these are the ones for
+    your_application.  Without a name, they are the ones that need none: the repairs."""
+    lines = re.findall(r"^    ([A-Z]+ .*;)$", notes, re.MULTILINE)
+    if not names:
+        return "".join(line for line in lines if "your_" not in line)
+    return "".join(line.replace(f"your_{kind}", name) for kind, name in names.items() for line in lines
+                   if f"your_{kind}" in line)
+
+
+def missing_grants(notes):
+    return "".join(re.findall(r"^    (GRANT (?!.*your_).*;)$", notes, re.MULTILINE))
 
 
 def fill(data, make, template):
@@ -139,15 +153,21 @@ class Postgres:
 
     def install(self, database="bank", agent="txagent", app=None, managed=False, account=None):
         """Runs txctl setup in this database.  app: an existing role that may enlist its connections.  managed: as the
-        administrator of a managed service, who is no superuser.  account: the role of a key, to set up instead of
-        agent."""
+        administrator of a managed service, who is no superuser.  account: the role of a key.  The rights that the
+        command reports as missing are granted."""
         if managed:
             self.psql("-c", "CREATE ROLE administrator LOGIN CREATEROLE", "-c",
                       f"ALTER DATABASE {database} OWNER TO administrator")
         owner = self.psql("-c", f"SELECT datdba::regrole FROM pg_database WHERE datname = '{database}'",
                           database=database)
-        set_up(self.url("administrator" if owner == "administrator" else "postgres", database), "--no-grants",
-               work=agent, app=app, account=account)
+        notes = set_up(self.url("administrator" if owner == "administrator" else "postgres", database), work=agent,
+                       account=account).stderr
+        if sql := missing_grants(notes) + (printed_sql(notes, application=app) if app else ""):
+            self.psql("-c", sql, database=database)
+
+    def grant_tables(self, role="txagent", database="bank"):
+        self.psql("-c", f"""GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO {role};
+            GRANT USAGE ON ALL SEQUENCES IN SCHEMA public TO {role}""", database=database)
 
     def url(self, user="postgres", database="bank"):
         return f"postgres://{user}@/{database}?host={urllib.parse.quote(self.folder)}"
@@ -316,16 +336,37 @@ class MariaDb:
     # --- txcoord's accounts and markers
 
     def install(self, database="bank", agent="txagent", app=None, host="localhost", account=None, whole_database=True):
-        """Runs txctl setup in this database.  The agent's two accounts get no passwords, unless they exist already.
-        app: an existing account that may enlist its connections.  account: that of a key, to set up instead of agent.
-        whole_database: the work account also gets the tables that a test creates later, and so those of the markers.
-        It may also enlist."""
-        work, recovery = f"{agent}@'{host}'", f"{agent}_recovery@'{host}'"
-        self.sql(f"CREATE USER IF NOT EXISTS {work}, {recovery}", database=database)
-        set_up(self.url(database=database), work=f"{agent}@{host}", app=app and f"{app}@{host}", account=account)
+        """Runs txctl setup in this database, and then the administrator's grants.  New accounts get no passwords.
+        app: an existing account that may enlist its connections.  account: that of a key.  whole_database: the work
+        account also gets the tables that a test creates later, and so those of the markers.  It may also enlist."""
+        notes = set_up(self.url(database=database), work=f"{agent}@{host}", account=account).stderr
+        work = f"{agent}@'{host}'"
+        sql = missing_grants(notes) + "".join(f"ALTER USER {user}@'{host}' IDENTIFIED BY '';"
+                                              for user in re.findall(r"password of (\w+), which", notes))
         if whole_database:
-            self.sql(f"GRANT SELECT, INSERT, UPDATE, DELETE, EXECUTE ON * TO {work}; "
-                     f"GRANT EXECUTE ON {procedures_of(database)}.* TO {work}", database=database)
+            sql += f"""GRANT SELECT, INSERT, UPDATE, DELETE, EXECUTE ON * TO {work};
+                GRANT EXECUTE ON {procedures_of(database)}.* TO {work};"""
+        if sql:
+            self.sql(sql, database=database)
+        if account or not whole_database:
+            self.grant_tables(f"{account or agent}@'{host}'", database)
+        if app:
+            self.grant_group(notes, app, host)
+
+    def grant_group(self, notes, app, host="localhost"):
+        """In MariaDB an account has only one default role, so that one gets the groups of all databases."""
+        group, roles = re.search(r"GRANT (\S+) TO your_application", notes)[1], f"{app}_roles"
+        self.sql(f"""CREATE ROLE IF NOT EXISTS {roles}; GRANT {group} TO {roles}; GRANT {roles} TO {app}@'{host}';
+            SET DEFAULT ROLE {roles} {"TO" if self.is_mysql else "FOR"} {app}@'{host}';""", database=None)
+
+    def grant_tables(self, account="txagent@localhost", database="bank"):
+        """Grants the application's tables and routines, one by one."""
+        rights = self.sql("""SELECT CONCAT('SELECT, INSERT, UPDATE, DELETE ON `', REPLACE(TABLE_NAME, '`', '``'), '`')
+            FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE()
+            AND TABLE_NAME NOT REGEXP '^txcoord_(branch|swept|participant|database)$'
+            UNION SELECT CONCAT('EXECUTE ON ', ROUTINE_TYPE, ' ', ROUTINE_NAME)
+            FROM information_schema.ROUTINES WHERE ROUTINE_SCHEMA = DATABASE()""", database=database)
+        self.sql("DO 0;" + "".join(f"GRANT {right} TO {account};" for right in rights.splitlines()), database=database)
 
     def url(self, user="root", database="bank"):
         return f"mariadb://{user}@/{database}?socket={urllib.parse.quote(self.socket)}"

@@ -81,8 +81,12 @@ class Owned(Cluster):
         return done
 
     def section(self, kind, database="bank", name="bank", status=0):
-        return self.setup(kind, f"--rm={name}_{kind}", f"--passwords={self.path(f'passwords_{kind}')}",
-                          database=database, status=status).stdout
+        """Sets a database up with a work account, which gets the tables."""
+        work = database.replace("bank", "txagent")
+        done = self.setup(kind, f"--rm={name}_{kind}", f"--work={work}",
+                          f"--passwords={self.path(f'passwords_{kind}')}", database=database, status=status)
+        self.server(kind).grant_tables(work if kind == "pg" else f"{work}@localhost", database)
+        return done.stdout
 
     def adopt(self, status=0):
         self.sections |= {kind: self.section(kind, status=status) for kind in KINDS}

@@ -17,7 +17,7 @@ from typing import Any, TypeVar
 
 from .codes import Code, Isolation
 from .drivers import (IN_TRANSACTION, POSTGRESQL, STANDBY_FILE, Adapter, Driver, MySql, Psycopg3, Reply, after_begin,
-                      is_driver, last_reply, refuse_closed)
+                      is_driver, last_reply, refuse_closed, session_of)
 from .enlist import RefusesEnd
 from .native import ConnectionInfo, plain_error
 
@@ -108,7 +108,7 @@ class _Asyncpg(_OnLoop):
 
     def describe(self) -> ConnectionInfo:
         user = getattr(self.connection.get_settings(), "session_authorization", "")
-        return ConnectionInfo(self.dialect, session=hash((self.connection.get_server_pid(), user)))
+        return ConnectionInfo(self.dialect, session=session_of(self.connection.get_server_pid(), user))
 
     def _is_returned(self) -> bool:
         """To its pool, which rolls back what is open, and lends it to others."""

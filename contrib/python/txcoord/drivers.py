@@ -58,8 +58,8 @@ class Driver(Protocol):
     commit or rollback; end.  Each may come from another thread, but never two at the same time.
 
     A driver may also have discard (), which is called before end if the connection is lost or may still have a
-    transaction.  It must end the session.  A driver of PostgreSQL saves a round trip with backend_pid (), which returns
-    the pid of the server process.
+    transaction.  It must end the session.  A driver of PostgreSQL is faster with backend_pid (), which returns the pid
+    that the driver got at its login.  The result of a query is wrong here, because it would hide a pooler.
     """
 
     dialect: int
@@ -153,7 +153,7 @@ class _Foreign(Adapter):
 
     def describe(self) -> ConnectionInfo:
         pid = self._driver.backend_pid() if hasattr(self._driver, "backend_pid") else 0
-        return ConnectionInfo(self.dialect, session=pid and hash((id(self.connection), pid)))
+        return ConnectionInfo(self.dialect, session=pid and session_of(pid, id(self.connection)))
 
     def run(self, sql: str) -> Reply:
         return self._driver.run(sql)  # type: ignore[no-any-return]
@@ -167,6 +167,11 @@ class _Foreign(Adapter):
 
 
 # --- PostgreSQL
+
+
+def session_of(pid: int, *identity: object) -> int:
+    """Returns the number by which the library knows a session.  Its upper half must be the pid from the login."""
+    return (pid & 0xffffffff) << 32 | hash(identity) & 0xffffffff
 
 
 def after_begin(sql: str) -> str:
@@ -188,7 +193,7 @@ class Psycopg(Adapter):
 
     def _describe(self, isolation: int, read_only: Optional[bool]) -> ConnectionInfo:
         info = self.connection.info
-        session = hash((id(self.connection), info.backend_pid, info.parameter_status("session_authorization")))
+        session = session_of(info.backend_pid, id(self.connection), info.parameter_status("session_authorization"))
         return ConnectionInfo(self.dialect, isolation=isolation, read_only=bool(read_only),
                               deferrable=bool(self.connection.deferrable), session=session)
 

@@ -5,15 +5,42 @@
  *     check.c          checks the server and the accounts, and identifies the database
  *     examine.c        reports the settings that can lose data
  *     jobs.c           reports the administrator's jobs that two-phase commit affects
- *     setup.c          creates the accounts, the grants and the markers' tables
- *     remove.c         removes them again
- *     administrator.c  runs the statements of setup.c and remove.c
+ *     rights.c         lists the rights that txcoord's accounts need
+ *     setup.c          runs txctl setup, and creates the tables and the procedures
+ *     logins.c         creates the accounts
+ *     grants.c         grants the rights
+ *     remove.c         removes all that again
+ *     administrator.c  runs the statements of these four files
  */
 #ifndef MYSQL_ADMIN_H
 #define MYSQL_ADMIN_H
 
 #include "mysql/connection/connection.h"
+#include "shared/accounts.h"
 #include "shared/findings.h"
+
+/* --- rights.c ------------------------------------------------------------------ */
+
+typedef enum my_level {
+    MY_ON_DATABASE,    /* the application's */
+    MY_ON_TABLE,       /* of that database */
+    MY_ON_PROCEDURE,   /* of txcoord's own database */
+    MY_ON_PERFORMANCE, /* a table of performance_schema, or "*" */
+    MY_ON_SERVER
+} my_level_t;
+
+typedef struct my_right {
+    unsigned kinds; /* FOR_RECOVERY and so on */
+    const char *privileges;
+    my_level_t level;
+    const char *object;
+    bool is_mysql_only;
+    /* The agent prepares these statements to test the right, because it may not read the grants. */
+    const char *probes[4];
+} my_right_t;
+
+/* The last element has no kinds. */
+extern const my_right_t my_rights[];
 
 /* --- setup.c ------------------------------------------------------------------- */
 

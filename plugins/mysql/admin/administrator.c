@@ -15,6 +15,22 @@ bool administrator_failed (const administrator_t *self)
     return self->error->code != TXC_OK;
 }
 
+bool administrator_is_online (const administrator_t *self)
+{
+    return self->conn && !administrator_failed (self);
+}
+
+literal_t administrator_literal (const char *name)
+{
+    literal_t literal;
+    buffer_t sql = {0};
+    my_append_hex (&sql, name, strlen (name));
+    ASSERT (sql.size < sizeof literal.sql);
+    memcpy (literal.sql, sql.bytes, sql.size + 1);
+    free (sql.bytes);
+    return literal;
+}
+
 /* Returns the text, which the caller frees. */
 __attribute__ ((format (printf, 1, 0))) static char *s_print (const char *format, va_list args)
 {
@@ -44,6 +60,12 @@ void administrator_send (administrator_t *self, const char *sql, const char *sho
         my_read (self->conn, shown, self->error);
 }
 
+void administrator_comment (const administrator_t *self, const char *text)
+{
+    if (self->request->dry_run)
+        administrator_say (self, TXC_RM_SAY_SQL, "\n-- %s", text);
+}
+
 void administrator_change (administrator_t *self, const char *format, ...)
 {
     va_list args;
@@ -54,31 +76,32 @@ void administrator_change (administrator_t *self, const char *format, ...)
     free (sql);
 }
 
-bool administrator_ask (administrator_t *self, const char *sql)
+bool administrator_ask (administrator_t *self, const char *format, ...)
 {
-    char value[8];
-    return !administrator_failed (self) &&
-           my_value (self->conn, sql, value, sizeof value, self->error) == 0 && strcmp (value, "1") == 0;
+    va_list args;
+    va_start (args, format);
+    char *sql = s_print (format, args), value[8] = "";
+    va_end (args);
+    if (administrator_is_online (self))
+        my_value (self->conn, sql, value, sizeof value, self->error);
+    free (sql);
+    return strcmp (value, "1") == 0;
 }
 
 bool administrator_has_table (administrator_t *self, const char *name)
 {
-    char sql[160];
-    snprintf (sql, sizeof sql,
-              "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE()"
-              " AND TABLE_NAME = '%s'",
-              name);
-    return administrator_ask (self, sql);
+    return administrator_ask (self,
+                              "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_SCHEMA = "
+                              "DATABASE() AND TABLE_NAME = '%s'",
+                              name);
 }
 
 bool administrator_has_own_table (administrator_t *self, const char *name)
 {
-    char sql[SCHEMA_MAX + 160];
-    snprintf (
-        sql, sizeof sql,
+    return administrator_ask (
+        self,
         "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_SCHEMA = '%s' AND TABLE_NAME = '%s'",
-        self->conn->schema, name);
-    return administrator_ask (self, sql);
+        self->schema, name);
 }
 
 void administrator_each (administrator_t *self, const char *shape, my_row_fn *row, const char *format, ...)
@@ -87,7 +110,7 @@ void administrator_each (administrator_t *self, const char *shape, my_row_fn *ro
     va_start (args, format);
     char *sql = s_print (format, args);
     va_end (args);
-    if (!administrator_failed (self))
+    if (administrator_is_online (self))
         my_query (self->conn, sql, shape, row, self, self->error);
     free (sql);
 }

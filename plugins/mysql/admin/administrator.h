@@ -10,37 +10,44 @@
 #include "mysql/admin/admin.h"
 #include "dialect/my_url.h"
 
-enum { ACCOUNT_NAME_SIZE = 272, ACCOUNT_QUOTED_SIZE = 2 * ACCOUNT_NAME_SIZE + 2 };
-
-/* The arguments of a CONCAT that quotes the value of a column, or the account in a row of a table of grants.
- */
+/* The arguments of a CONCAT that quotes the value of a column. */
 #define SQL_QUOTED(column) "'`', REPLACE(" column ", '`', '``'), '`'"
-#define SQL_ACCOUNT        SQL_QUOTED ("User") ", '@', " SQL_QUOTED ("Host")
 
-#define SQL_MARKING "('txcoord_mark')"
-
-typedef struct account {
-    char user[ACCOUNT_NAME_SIZE], host[ACCOUNT_NAME_SIZE];
-    char sql[2 * ACCOUNT_QUOTED_SIZE];
-} account_t;
+/* The account in a row of a table of grants, as in `sql` of account_t. */
+#define SQL_ACCOUNT "CONCAT(" SQL_QUOTED ("User") ", IF(Host = '', '', CONCAT('@', " SQL_QUOTED ("Host") ")))"
 
 typedef struct administrator {
     const txc_rm_setup_t *request;
     my_url_t url;
-    txc_rm_conn_t *conn;
-    account_t work, recovery, app;
-    account_t runner;           /* the work account, or the account of a key */
-    account_t definer;          /* the locked account as which the procedures run */
+    txc_rm_conn_t *conn; /* NULL: the request is offline, and no query finds anything */
+    bool is_mariadb;
+    char database[ACCOUNT_NAME_SIZE];
+    char schema[SCHEMA_MAX +
+                1]; /* the name of the procedures' database, and of the locked account that runs them */
+    accounts_t accounts;
     bool may_name_definer;      /* the administrator may create a procedure for another account */
-    bool has_definer;           /* the locked account exists, from this run or an earlier one */
+    account_t *definer;         /* the locked account, or NULL */
     bool runs_as_administrator; /* at least one procedure has the administrator as its definer */
     txc_rm_error_t *error;      /* its code is TXC_OK until a step fails */
 } administrator_t;
+
+/* A name as a constant of SQL.  Hexadecimal digits mean the same in every sql_mode. */
+typedef struct literal {
+    char sql[4 * ACCOUNT_QUOTED_SIZE + 4];
+} literal_t;
+
+literal_t administrator_literal (const char *name);
+
+/* True if queries can be run. */
+bool administrator_is_online (const administrator_t *self);
 
 bool administrator_failed (const administrator_t *self);
 
 void administrator_say (const administrator_t *self, txc_rm_say_t kind, const char *format, ...)
     __attribute__ ((format (printf, 3, 4)));
+
+/* In a dry run, prints a comment of one line. */
+void administrator_comment (const administrator_t *self, const char *text);
 
 /* Runs a statement that changes something.  A dry run prints it instead. */
 void administrator_change (administrator_t *self, const char *format, ...)
@@ -50,7 +57,8 @@ void administrator_change (administrator_t *self, const char *format, ...)
 void administrator_send (administrator_t *self, const char *sql, const char *shown);
 
 /* True if the query selects 1. */
-bool administrator_ask (administrator_t *self, const char *sql);
+bool administrator_ask (administrator_t *self, const char *format, ...)
+    __attribute__ ((format (printf, 2, 3)));
 
 /* True if the application's database has this table. */
 bool administrator_has_table (administrator_t *self, const char *name);
@@ -65,7 +73,25 @@ void administrator_each (administrator_t *self, const char *shape, my_row_fn *ro
 /* For administrator_each: the first column is a statement for administrator_change. */
 my_row_fn administrator_change_row;
 
-/* Undoes the setup (remove.c). */
+/* --- logins.c --- */
+
+/* Fills self->accounts with the server's accounts. */
+void administrator_read_accounts (administrator_t *self);
+
+/* Chooses the accounts, and creates those that are new.  is_former: the tables are those of txcoord 0.4. */
+void administrator_make_logins (administrator_t *self, bool is_former);
+
+/* --- grants.c --- */
+
+/* Grants the rights on one procedure.  is_new: it did not exist before this run. */
+void administrator_grant_procedure (administrator_t *self, const char *name, bool is_new);
+
+/* Grants all other rights. */
+void administrator_grant (administrator_t *self);
+
+/* --- remove.c --- */
+
+/* Undoes the setup. */
 void administrator_remove (administrator_t *self);
 
 /* Fails if the database is already set up. */

@@ -216,21 +216,15 @@ static txc_rm_status_t s_read_identity (const s_checking_t *checking, uint64_t *
 /* The server checks the privileges for a statement when it prepares the statement. */
 static txc_rm_status_t s_check_tables (const s_checking_t *checking)
 {
-    static const char *const statements[] = {
-        "INSERT INTO txcoord_branch (n) VALUES (0) ON DUPLICATE KEY UPDATE n = n",
-        "DELETE FROM txcoord_branch WHERE rm = 0",
-        "SELECT n FROM txcoord_branch FORCE INDEX (stamp)",
-        "INSERT INTO txcoord_participant (n) VALUES (0) ON DUPLICATE KEY UPDATE n = n",
-        "DELETE FROM txcoord_participant WHERE n = 0",
-        "INSERT INTO txcoord_swept VALUES (0, 0, 0, 0, 0) ON DUPLICATE KEY UPDATE slot = slot"};
     uint64_t number;
     txc_rm_status_t status = s_read_identity (checking, &number);
     if (status == TXC_RM_OK) /* In an empty table, the marker of one branch can lock out all others. */
         status = s_read_row (checking, "SELECT COUNT(*) FROM txcoord_branch WHERE rm = 0",
                              "the permanent row of txcoord_branch", &number);
-    for (size_t i = 0; i < sizeof statements / sizeof *statements && status == TXC_RM_OK; i++)
-        status = s_setup_status (
-            checking, my_run (checking->conn, checking->error, "PREPARE txc FROM '%s'", statements[i]));
+    for (const my_right_t *right = my_rights; right->kinds; right++)
+        for (const char *const *probe = right->probes; *probe && status == TXC_RM_OK; probe++)
+            status = s_setup_status (
+                checking, my_run (checking->conn, checking->error, "PREPARE txc FROM '%s'", *probe));
     if (status == TXC_RM_OK)
         status = s_setup_status (checking, my_read_secret (checking->conn, checking->error));
 
@@ -281,11 +275,12 @@ static txc_rm_status_t s_examine_markers_are_hidden (const s_checking_t *checkin
               is_wrong ? account : my_info (checking->conn->my).user, is_wrong ? "" : " not");
     findings_judge (
         checking->findings, is_wrong, text,
-        &(txc_rm_finding_t){.check = "work_account",
-                            .result = TXC_RM_WARNING,
-                            .text = text,
-                            .consequence = "clients can harm each other",
-                            .remedy = "run txctl setup for it again, and revoke its global privileges"});
+        &(txc_rm_finding_t){
+            .check = "work_account",
+            .result = TXC_RM_WARNING,
+            .text = text,
+            .consequence = "clients can harm each other",
+            .remedy = "revoke its privileges on the whole database and on *.*, and grant single tables"});
     return TXC_RM_OK;
 }
 
@@ -314,17 +309,17 @@ txc_rm_status_t my_check (txc_rm_conn_t *conn, const char *instance, uint64_t lo
     txc_rm_status_t status = s_check_server (&recovery);
     if (status != TXC_RM_OK)
         return status;
-    if (my_connect (conn->rm, TXC_RM_WORK, &work.conn, error) != TXC_RM_OK)
+    if (conn->rm->has_work_account && my_connect (conn->rm, TXC_RM_WORK, &work.conn, error) != TXC_RM_OK)
         return error->code == TXC_ECONFIG ? TXC_RM_ERROR : TXC_RM_RETRY;
-    if (strcmp (my_info (work.conn->my).user, my_info (conn->my).user) == 0)
+    if (work.conn && strcmp (my_info (work.conn->my).user, my_info (conn->my).user) == 0)
         status =
             s_refuse (&work, "the statements of applications would run with the recovery account: create two "
                              "accounts with txctl setup, and correct user or recovery_user");
-    if (status == TXC_RM_OK)
+    if (status == TXC_RM_OK && work.conn)
         status = s_check_work_account (&work);
     if (status == TXC_RM_OK)
         status = my_lock (conn, instance, lock, error);
-    if (status == TXC_RM_OK)
+    if (status == TXC_RM_OK && work.conn)
         status = s_take_over_work (&work, lock);
     if (status == TXC_RM_OK)
         status = my_end_other_agents (conn, error);
@@ -381,8 +376,8 @@ static txc_rm_status_t s_examine_ending (const s_checking_t *checking)
                               : "the agent may not end the sessions of applications",
             .consequence =
                 ending.way == MY_ENDS_NEVER ? "applications cannot enlist their own connections" : delay,
-            .remedy = "if applications enlist connections, run txctl setup --app ACCOUNT URL; it "
-                      "grants CONNECTION ADMIN or names another way"});
+            .remedy = "if applications enlist connections, run txctl setup URL; it says how to grant "
+                      "CONNECTION ADMIN, or names another way"});
     return TXC_RM_OK;
 }
 
@@ -390,9 +385,9 @@ txc_rm_status_t my_examine_rights (txc_rm_conn_t *conn, const findings_t *findin
 {
     s_checking_t recovery = {.conn = conn, .error = error}, work = {.error = error};
     txc_rm_status_t status = s_check_server (&recovery);
-    if (status == TXC_RM_OK)
+    if (status == TXC_RM_OK && conn->rm->has_work_account)
         status = my_connect (conn->rm, TXC_RM_WORK, &work.conn, error);
-    if (status == TXC_RM_OK)
+    if (work.conn)
         status = s_check_work_account (&work);
     my_disconnect (&work.conn);
     if (status != TXC_RM_OK && error->code != TXC_ECONFIG)
@@ -405,7 +400,8 @@ txc_rm_status_t my_examine_accounts (txc_rm_conn_t *conn, const findings_t *find
 {
     txc_rm_t *rm = conn->rm;
     s_checking_t recovery = {conn, findings, error};
-    txc_rm_status_t status = s_examine_account (rm, TXC_RM_WORK, findings, error);
+    txc_rm_status_t status =
+        rm->has_work_account ? s_examine_account (rm, TXC_RM_WORK, findings, error) : TXC_RM_OK;
     if (status != TXC_RM_OK && error->code != TXC_ECONFIG)
         return TXC_RM_RETRY;
 

@@ -205,13 +205,12 @@ static bool s_check_engines (txc_rm_conn_t *conn, txc_rm_error_t *error)
     return false;
 }
 
-/* txctl setup grants the tables and routines one by one, so the account lacks those that were made later.
- * The server gives the same error for a name that does not exist. */
-static void s_explain_denial (const txc_rm_conn_t *conn, txc_rm_error_t *error)
+/* The server gives the same error for a name that does not exist. */
+static void s_explain_denial (txc_rm_error_t *error)
 {
     txc_rm_error_t cause = *error;
-    snprintf (error->text, sizeof error->text, "%.160s; if it exists and is new, run txctl setup again%s",
-              cause.text, my_login (conn->rm, conn->account) ? " with --account" : "");
+    snprintf (error->text, sizeof error->text,
+              "%.160s; if it exists, an administrator must grant it to this account", cause.text);
 }
 
 /* Updates the branch's state with the outcome of a statement. */
@@ -227,7 +226,7 @@ static txc_rm_status_t s_settle (txc_rm_conn_t *conn, my_kind_t kind, const my_o
     conn->unreported |= outcome->rows;
     conn->doubtful |= mysql_insert_id (conn->my) != 0;
     if (outcome->rc == MY_TABLE_DENIED || outcome->rc == MY_ROUTINE_DENIED)
-        s_explain_denial (conn, error);
+        s_explain_denial (error);
     bool good = outcome->rc == 0 && !outcome->refused;
     if (good && kind == MY_CALLS) {
         int rc = s_guard_check (conn, error);

@@ -124,6 +124,8 @@ txc_rm_status_t my_open (const char *name, txc_rm_config_fn *config, void *arg, 
     rm->database = s_text (config, arg, "database");
     rm->default_file = s_text (config, arg, "default_file");
     rm->default_group = s_text (config, arg, "default_group");
+    bool has_option_file = rm->default_file || rm->default_group;
+    rm->has_work_account = rm->user || has_option_file || !rm->recovery_user;
     rm->kill_procedure = s_text (config, arg, "kill_procedure");
     rm->ssl_ca = s_text (config, arg, "ssl_ca");
     rm->ssl_cert = s_text (config, arg, "ssl_cert");

@@ -21,6 +21,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "os/secret.h"
+#include "shared/accounts.h"
 
 #include "mysql/connection/connection.h"
 
@@ -302,13 +303,12 @@ static bool s_number (MYSQL *my, const char *sql, uint64_t *number)
 
 /* A database's name can be too long for a suffix, and can be spelt differently in each character set.  In
  * SQL, the result is CONCAT('txcoord_', LEFT(SHA2(DATABASE(), 256), 16)). */
-static void s_name_schema (txc_rm_conn_t *conn, const char *database)
+void my_name_schema (char schema[SCHEMA_MAX + 1], const char *database)
 {
     uint8_t digest[crypto_hash_sha256_BYTES];
     char hex[17];
     crypto_hash_sha256 (digest, (const uint8_t *) database, strlen (database));
-    snprintf (conn->schema, sizeof conn->schema, "txcoord_%s",
-              sodium_bin2hex (hex, sizeof hex, digest, sizeof hex / 2));
+    snprintf (schema, SCHEMA_MAX + 1, "txcoord_%s", sodium_bin2hex (hex, sizeof hex, digest, sizeof hex / 2));
 }
 
 /* The recovery account never waits for a row; MySQL raises this time-out to one second.  With binlog_format =
@@ -339,7 +339,7 @@ static int s_greet (txc_rm_conn_t *conn, txc_rm_error_t *error)
     if (rc == 0)
         rc = my_value (conn, "SELECT DATABASE()", database, sizeof database, error);
     my_name_locks (conn, database);
-    s_name_schema (conn, database);
+    my_name_schema (conn->schema, database);
     if (rc != 0 || conn->mariadb)
         return rc;
     /* Before 8.0.29, MySQL has no such variable, so only a lost connection is an error. */
@@ -367,6 +367,8 @@ txc_rm_status_t my_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_
 {
     MAGIC_CHECK (rm, MY_RM_MAGIC);
     *conn_p = NULL;
+    if (account == TXC_RM_WORK && !rm->has_work_account && !rm->is_administrator)
+        return my_fail (error, TXC_RM_LOST, TXC_EPERM, ACCOUNT_NO_WORK);
     MYSQL *my = s_dial (rm, account, rm->read_timeout_ms, error);
     if (!my)
         return TXC_RM_LOST;

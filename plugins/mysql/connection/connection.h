@@ -99,6 +99,7 @@ struct txc_rm {
     char name[RM_NAME_MAX + 1];
     char *host, *socket, *user, *password_file, *database; /* NULL: the client library's own */
     char *recovery_user, *recovery_password_file;
+    bool has_work_account;        /* false: the configuration names only the recovery account */
     const txc_rm_login_t *logins; /* the accounts of keys; borrowed */
     uint32_t n_logins;
     char *kill_procedure; /* ends the session of another account; NULL: there is none */
@@ -307,6 +308,9 @@ txc_rm_status_t my_set_logins (txc_rm_t *rm, uint32_t n, const txc_rm_login_t *l
 txc_rm_status_t my_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_t **conn,
                             txc_rm_error_t *error);
 void my_disconnect (txc_rm_conn_t **conn_p);
+
+/* Writes the name of the database that has the procedures for this database. */
+void my_name_schema (char schema[SCHEMA_MAX + 1], const char *database);
 txc_rm_status_t my_ping (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *error);
 void my_cancel (txc_rm_conn_t *conn);
 void my_cut_off (txc_rm_conn_t *conn, txc_rm_cut_t when);

@@ -5,15 +5,50 @@
  *     check.c          checks the server and the roles, and identifies the database
  *     examine.c        reports the settings that can lose data
  *     jobs.c           reports the administrator's jobs that txcoord's tables affect
- *     setup.c          creates the roles, the grants and the markers' tables
- *     remove.c         removes them again
- *     administrator.c  runs the statements of setup.c and remove.c
+ *     rights.c         lists the rights that txcoord's roles need
+ *     setup.c          runs txctl setup, and creates the schema
+ *     logins.c         creates the roles
+ *     grants.c         grants the rights
+ *     remove.c         removes all that again
+ *     administrator.c  runs the statements of these four files
  */
 #ifndef PGSQL_ADMIN_H
 #define PGSQL_ADMIN_H
 
 #include "pgsql/connection/connection.h"
+#include "shared/accounts.h"
 #include "shared/findings.h"
+
+/* --- rights.c ------------------------------------------------------- */
+
+/* A role's label (accounts.h) is its comment, such as: txctl setup --recovery {bank} */
+#define PG_LABEL_PREFIX "txctl setup --"
+
+/* These two expressions read the label of the row r of pg_roles.  They are NULL for a role without a label.
+ */
+#define PG_LABEL_PART(pattern)                                                                               \
+    "substring(shobj_description(r.oid, 'pg_authid') FROM '^" PG_LABEL_PREFIX pattern "$')"
+#define PG_LABEL_KIND      PG_LABEL_PART ("([a-z]+) [{].*[}]")
+#define PG_LABEL_DATABASES PG_LABEL_PART ("[a-z]+ ([{].*[}])") "::name[]"
+
+typedef struct pg_right {
+    unsigned kinds;         /* FOR_RECOVERY and so on */
+    const char *privileges; /* or the name of a predefined role */
+    const char *type;       /* TABLE, FUNCTION, DATABASE or ROLE */
+    const char *object;     /* only for a table and a function */
+    const char *loss;       /* what happens without this right; NULL: the agent cannot work */
+} pg_right_t;
+
+enum { PG_RIGHTS = 8 };
+extern const pg_right_t pg_rights[PG_RIGHTS];
+
+/* Returns a query with one row for each of pg_rights, which the caller frees.  $1 is an existing role. */
+char *pg_rights_query (void);
+#define PG_RIGHTS_SHAPE "*bb"
+enum {
+    PG_RIGHT_IS_HELD,
+    PG_RIGHT_IS_UNDECIDED /* The object is missing, or nobody has ever granted or revoked anything on it. */
+};
 
 /* --- check.c -------------------------------------------------------- */
 
@@ -26,7 +61,7 @@ txc_rm_status_t pg_connect_checked (txc_rm_t *rm, txc_rm_account_t account, txc_
 /* `examine` for TXC_RM_ACCOUNTS. */
 txc_rm_status_t pg_examine_roles (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error);
 
-/* Lists the ways to change txcoord's objects that txctl setup does not give.  The columns are a statement
+/* Lists the dangerous rights that txctl setup does not give.  The columns are a statement
  * that removes one, and its description.  $1 is the recovery role. */
 extern const char pg_excess_sql[];
 #define PG_EXCESS_SHAPE "*tt"
@@ -49,10 +84,6 @@ txc_rm_status_t pg_examine (txc_rm_conn_t *conn, txc_rm_scope_t scope, txc_rm_fi
 extern const char pg_jobs_sql[];
 #define PG_JOBS_SHAPE "1TT"
 void pg_judge_jobs (const PGresult *jobs, const findings_t *findings);
-
-/* Lists the roles that own a table, and could dump the database without txcoord's tables, but not with them.
- */
-extern const char pg_dumping_owners_sql[];
 
 /* --- setup.c -------------------------------------------------------- */
 

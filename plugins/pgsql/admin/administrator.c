@@ -63,7 +63,7 @@ static PGresult *s_check (administrator_t *self, const char *shape, PGresult *re
 PGresult *administrator_query (administrator_t *self, const char *shape, const char *sql, int n,
                                const char *const *params)
 {
-    if (administrator_failed (self))
+    if (administrator_failed (self) || !self->pg)
         return NULL;
     return s_check (self, shape, PQexecParams (self->pg, sql, n, NULL, params, NULL, NULL, 0));
 }
@@ -74,6 +74,12 @@ void administrator_run_script (administrator_t *self, const char *script)
         administrator_say (self, TXC_RM_SAY_SQL, "\n%s", script);
     else if (!administrator_failed (self))
         PQclear (s_check (self, NULL, PQexec (self->pg, script)));
+}
+
+void administrator_comment (const administrator_t *self, const char *text)
+{
+    if (self->request->dry_run)
+        administrator_say (self, TXC_RM_SAY_SQL, "\n-- %s", text);
 }
 
 void administrator_change (administrator_t *self, const char *format, ...)

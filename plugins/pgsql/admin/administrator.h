@@ -13,27 +13,11 @@
 
 #include "pgsql/admin/admin.h"
 
-enum {
-    ROLE_NAME_MAX = 63, /* the server would cut a longer name */
-    ROLE_QUOTED_SIZE = 2 * ROLE_NAME_MAX + 3
-};
-
-/* The comments by which a removal knows the roles whose privileges all come from txctl setup. */
-#define ROLE_CREATED "'txctl setup has created this role'"
-#define ROLE_ADOPTED "'txctl setup has found this role without privileges'"
-
-typedef struct role {
-    const char *name;
-    char sql[ROLE_QUOTED_SIZE];
-} role_t;
-
 typedef struct administrator {
     const txc_rm_setup_t *request;
-    PGconn *pg;
-    role_t runner; /* the work role, or the role of a key */
-    role_t recovery, app;
-    char work[ROLE_NAME_MAX + 8];
-    char default_recovery[ROLE_NAME_MAX + 16];
+    PGconn *pg; /* NULL: the request is offline, and no query finds anything */
+    char database[ACCOUNT_NAME_SIZE];
+    accounts_t accounts;
     txc_rm_error_t *error; /* its code is TXC_OK until a step fails */
 } administrator_t;
 
@@ -50,6 +34,9 @@ PGresult *administrator_query (administrator_t *self, const char *shape, const c
 /* Returns the boolean that the query selects.  param may be NULL. */
 bool administrator_ask (administrator_t *self, const char *sql, const char *param);
 
+/* In a dry run, prints a comment of one line. */
+void administrator_comment (const administrator_t *self, const char *text);
+
 /* Runs a statement that changes something.  A dry run prints it instead. */
 void administrator_change (administrator_t *self, const char *format, ...)
     __attribute__ ((format (printf, 2, 3)));
@@ -61,6 +48,22 @@ void administrator_run_script (administrator_t *self, const char *script);
  * values. That list ends with NULL. */
 bool administrator_finds (administrator_t *self, const char *table, const char *column,
                           const char *const *harmless);
+
+/* Chooses the roles, and creates those that are new (logins.c). */
+void administrator_make_logins (administrator_t *self);
+
+/* Adds this database to the role's label, or takes it out. */
+void administrator_label (administrator_t *self, const char *role, const char *kind, bool adds);
+
+/* What the database was like before this run has created the schema. */
+typedef struct earlier {
+    bool has_schema;
+    bool is_undecided[PG_RIGHTS]; /* see PG_RIGHT_IS_UNDECIDED */
+} earlier_t;
+
+/* These two are in grants.c. */
+earlier_t administrator_read_earlier (administrator_t *self);
+void administrator_grant (administrator_t *self, const earlier_t *earlier);
 
 /* Undoes the setup, in the open transaction (remove.c). */
 void administrator_remove (administrator_t *self);

@@ -38,12 +38,6 @@ static const char s_settings[] =
     " (SELECT setting = 'off' AND source IN ('user', 'database user', 'client') FROM pg_settings"
     " WHERE name = 'default_transaction_read_only')";
 
-/* Returns the option with which txctl setup sets up the role of this session. */
-static const char *s_option (const txc_rm_conn_t *conn)
-{
-    return conn->account == TXC_RM_RECOVERY ? "recovery" : conn->account == TXC_RM_WORK ? "work" : "account";
-}
-
 /* Refuses the settings of a session with which the agent cannot work. */
 static txc_rm_status_t s_refuse_session (const txc_rm_conn_t *conn, const PGresult *settings,
                                          txc_rm_error_t *error)
@@ -53,16 +47,21 @@ static txc_rm_status_t s_refuse_session (const txc_rm_conn_t *conn, const PGresu
             error, TXC_RM_ERROR, TXC_ECONFIG,
             "there is a connection pooler between the agent and PostgreSQL: connect to PostgreSQL "
             "directly");
+    if (pg_get_int8 (settings, 0, S_MAX_PREPARED) == 0 && !conn->rm->last_resource)
+        return pg_fail (
+            error, TXC_RM_ERROR, TXC_ECONFIG,
+            "max_prepared_transactions is 0: set it to at least the agent's max_branches, and restart "
+            "PostgreSQL; or use this database as the last resource (last_resource = 1)");
     if (conn->account == TXC_RM_RECOVERY && pg_is_true (settings, S_READ_ONLY))
         return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
-                        "default_transaction_read_only is on for role \"%s\": run txctl setup with --%s %s, "
-                        "which turns it off",
-                        conn->user, s_option (conn), conn->user);
+                        "default_transaction_read_only is on for the recovery role: run ALTER ROLE \"%s\" "
+                        "SET default_transaction_read_only = off",
+                        conn->user);
     if (pg_is_true (settings, S_NO_SYNC_COMMIT))
         return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
-                        "synchronous_commit is off for role \"%s\", so a commit could be lost: run txctl "
-                        "setup with --%s %s, which turns it on",
-                        conn->user, s_option (conn), conn->user);
+                        "synchronous_commit is off, so a commit could be lost: run ALTER ROLE \"%s\" SET "
+                        "synchronous_commit = on",
+                        conn->user);
     return TXC_RM_OK;
 }
 
@@ -70,26 +69,21 @@ static txc_rm_status_t s_refuse_work (const txc_rm_conn_t *work, const PGresult 
                                       txc_rm_error_t *error)
 {
     const txc_rm_t *rm = work->rm;
-    if (pg_get_int8 (settings, 0, S_MAX_PREPARED) == 0 && !rm->last_resource)
-        return pg_fail (
-            error, TXC_RM_ERROR, TXC_ECONFIG,
-            "max_prepared_transactions is 0: set it to at least the agent's max_branches, and restart "
-            "PostgreSQL; or use this database as the last resource (last_resource = 1)");
     if (strcmp (work->user, rm->recovery_user) == 0)
         return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
                         "the statements of applications would run as the recovery role: create two roles "
                         "with txctl setup, and correct conninfo or recovery_user");
     if (!pg_is_true (settings, S_RECOVERABLE))
-        return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
-                        "the recovery role could not finish the branches of the work role: run txctl setup "
-                        "with --%s %s --recovery %s",
-                        s_option (work), work->user, rm->recovery_user);
+        return pg_fail (
+            error, TXC_RM_ERROR, TXC_ECONFIG,
+            "the recovery role could not finish the branches of the work role: run GRANT \"%s\" TO \"%s\"",
+            work->user, rm->recovery_user);
     if (!pg_is_true (settings, S_MAY_MARK))
         return pg_fail (
             error, TXC_RM_ERROR, TXC_ECONFIG,
             "txcoord.mark or another function is missing, as after an upgrade, or is not granted: run "
             "txctl setup in this database with --%s %s",
-            s_option (work), work->user);
+            work->account == TXC_RM_WORK ? "work" : "account", work->user);
     return TXC_RM_OK;
 }
 
@@ -168,6 +162,8 @@ static txc_rm_status_t s_check_session (txc_rm_conn_t *conn, const findings_t *f
 static txc_rm_status_t s_check_role (txc_rm_t *rm, txc_rm_account_t account, const findings_t *findings,
                                      txc_rm_error_t *error)
 {
+    if (account == TXC_RM_WORK && !rm->has_work_account)
+        return TXC_RM_OK;
     txc_rm_conn_t *work;
     txc_rm_status_t status = pg_connect (rm, account, &work, error);
     if (status == TXC_RM_OK)
@@ -192,19 +188,35 @@ txc_rm_status_t pg_connect_checked (txc_rm_t *rm, txc_rm_account_t account, txc_
 static txc_rm_status_t s_check_tables (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     static const char sql[] =
-        "SELECT bool_and(has_table_privilege(name, privilege)) AND EXISTS (" PG_SQL_DATABASE ")"
-        " AND to_regclass('txcoord.branch_xid') IS NOT NULL AND to_regproc('txcoord.settle') IS NOT NULL"
-        " FROM unnest('{txcoord.branch,txcoord.swept,txcoord.participant}'::text[]) name,"
-        " unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) privilege";
+        "SELECT bool_and(to_regclass('txcoord.' || name) IS NOT NULL) AND EXISTS (" PG_SQL_DATABASE ")"
+        " AND to_regproc('txcoord.settle') IS NOT NULL"
+        " FROM unnest('{branch,branch_xid,swept,participant,secret}'::text[]) name";
     PGresult *result;
     txc_rm_status_t status = pg_query_rows (conn, "1B", sql, 0, NULL, &result, error);
     if (status == TXC_RM_OK && !pg_is_true (result, 0))
         status = pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
-                          "the recovery role may not change the tables of the schema txcoord, or they are "
-                          "old, or txcoord.identity is "
-                          "empty: run txctl setup in this database with --recovery %s",
-                          conn->user);
+                          "the schema txcoord is incomplete, or txcoord.identity is empty: run txctl setup "
+                          "in this database");
     PQclear (result);
+    return status;
+}
+
+static txc_rm_status_t s_check_table_rights (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    char *sql = pg_rights_query();
+    const char *user = conn->user;
+    PGresult *held;
+    txc_rm_status_t status = pg_query_rows (conn, PG_RIGHTS_SHAPE, sql, 1, &user, &held, error);
+    for (int i = 0; status == TXC_RM_OK && i < PG_RIGHTS && i < PQntuples (held); i++) {
+        const pg_right_t *right = &pg_rights[i];
+        if (strcmp (right->type, "TABLE") == 0 && *PQgetvalue (held, i, PG_RIGHT_IS_HELD) != 't')
+            status = pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
+                              "the recovery role lacks a right: run GRANT %s ON %s TO \"%s\"; txctl setup "
+                              "lists all that are missing",
+                              right->privileges, right->object, user);
+    }
+    PQclear (held);
+    free (sql);
     return status == TXC_RM_OK ? pg_read_secret (conn, error) : status;
 }
 
@@ -218,7 +230,7 @@ static txc_rm_status_t s_check_schema_version (txc_rm_conn_t *conn, txc_rm_error
     return status;
 }
 
-/* Checks the agent's two roles.  findings may be NULL. */
+/* Checks the agent's own roles. */
 static txc_rm_status_t s_check_rights (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     ASSERT (conn->account == TXC_RM_RECOVERY);
@@ -227,6 +239,8 @@ static txc_rm_status_t s_check_rights (txc_rm_conn_t *conn, txc_rm_error_t *erro
         status = s_check_schema_version (conn, error);
     if (status == TXC_RM_OK)
         status = s_check_tables (conn, error);
+    if (status == TXC_RM_OK)
+        status = s_check_table_rights (conn, error);
     return status == TXC_RM_OK ? s_check_role (conn->rm, TXC_RM_WORK, NULL, error) : status;
 }
 
@@ -295,18 +309,15 @@ txc_rm_status_t pg_examine_rights (txc_rm_conn_t *conn, const findings_t *findin
                                                           : s_examine_room (conn, findings, error);
 }
 
-/* A restore lets default privileges apply to the tables.  The agent of another
- * resource manager can have another recovery role, which counts as one if it is a member of a role that may
- * mark, and has the time-out that txctl setup sets. */
 /* clang-format off */
-#define S_RECOVERY_ROLES                                                                                   \
-    " recovery AS (SELECT r.oid FROM pg_roles r WHERE rolname = $1::text"                                  \
-    " OR ('idle_in_transaction_session_timeout=0' = ANY (rolconfig) AND EXISTS (SELECT FROM pg_auth_members" \
-    "     WHERE member = r.oid AND has_function_privilege(roleid, to_regproc('txcoord.mark'), 'EXECUTE'))))"
+/* The agent of another resource manager in this database can have another recovery role than $1. */
+#define S_RECOVERY_ROLES                                                           \
+    " recovery AS (SELECT r.oid, rolsuper FROM pg_roles r WHERE rolname = $1::text" \
+    " OR (" PG_LABEL_KIND " = 'recovery' AND current_database() = ANY (" PG_LABEL_DATABASES ")))"
 
 /* Names the login roles that can write the table of the markers, or that can call txcoord.mark and get others'
- * proofs.  The second column is true if all of them own tables: txctl setup lets such roles read the secret,
- * because they take dumps. */
+ * proofs.  The second column is true if all of them own tables: such roles often read the secret because they
+ * take dumps. */
 static const char s_forgers[] =
     "WITH" S_RECOVERY_ROLES
     " SELECT 'these roles can forge markers: ' || string_agg(rolname, ', ' ORDER BY rolname),"
@@ -328,13 +339,22 @@ const char pg_excess_sql[] =
     "        format('%s has %s on %s', name, privilege_type, object)"
     " FROM grants, aclexplode(acl), coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC') name"
     " WHERE grantee <> owner AND privilege_type <> ALL (allowed::text[])"
-    " AND NOT (grantee IN (TABLE recovery) AND privilege_type IN ('INSERT', 'UPDATE', 'DELETE'))"
+    " AND NOT (grantee IN (SELECT oid FROM recovery) AND privilege_type IN ('INSERT', 'UPDATE', 'DELETE'))"
     " UNION SELECT format('REVOKE ALL ON FUNCTION %s FROM %s CASCADE', p.oid::regprocedure, name),"
-    "              format('%s may call txcoord.mark, but was not set up with --app', name)"
+    "              format('%s may call txcoord.mark, but is no group or work role of this agent', name)"
     " FROM pg_proc p, aclexplode(coalesce(proacl, acldefault('f', proowner))),"
     " coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC') name"
     " WHERE pronamespace = to_regnamespace('txcoord') AND proname = 'mark' AND grantee <> proowner"
     " AND NOT EXISTS (SELECT FROM recovery r WHERE pg_has_role(r.oid, nullif(grantee, 0), 'MEMBER'))"
+    " UNION SELECT format('REVOKE %s FROM %s', roleid::regrole, member::regrole),"
+    "              format('the agent has all rights of %s', roleid::regrole)"
+    " FROM pg_auth_members JOIN pg_roles r ON r.oid = roleid WHERE " PG_LABEL_KIND " IS NULL"
+    " AND EXISTS (SELECT FROM recovery WHERE NOT rolsuper AND pg_has_role(recovery.oid, member, 'MEMBER'))"
+    " AND (has_function_privilege(roleid, to_regproc('txcoord.mark'), 'EXECUTE')"
+    "      OR roleid IN (SELECT relowner FROM pg_class))"
+    " UNION SELECT format('ALTER ROLE %s NOSUPERUSER', oid::regrole),"
+    "              format('%s is a superuser, and runs code of the database''s owner', oid::regrole)"
+    " FROM recovery WHERE rolsuper"
     " UNION SELECT format('DROP TRIGGER %I ON %s', tgname, tgrelid::regclass),"
     "              format('a trigger on %s can run the code of another role', tgrelid::regclass)"
     " FROM pg_trigger JOIN pg_class c ON c.oid = tgrelid JOIN pg_proc p ON p.oid = tgfoid"
@@ -351,13 +371,14 @@ static txc_rm_status_t s_examine_privileges (txc_rm_conn_t *conn, const findings
     txc_rm_status_t status = pg_query_rows (conn, PG_EXCESS_SHAPE, pg_excess_sql, 1, &user, &excess, error);
     bool is_wrong = PQntuples (excess) > 0;
     if (status == TXC_RM_OK)
-        findings_judge (findings, is_wrong, "no other role was granted a right to change txcoord's objects",
-                        &(txc_rm_finding_t){.check = "privileges",
-                                            .result = TXC_RM_WARNING,
-                                            .text = is_wrong ? PQgetvalue (excess, 0, 1) : "",
-                                            .consequence = "such a role can make outcomes wrong",
-                                            .remedy = "run txctl setup URL, which revokes all such rights; "
-                                                      "for a role that enlists connections, add --app ROLE"});
+        findings_judge (
+            findings, is_wrong, "no role has a dangerous right that txctl setup does not give",
+            &(txc_rm_finding_t){.check = "privileges",
+                                .result = TXC_RM_WARNING,
+                                .text = is_wrong ? PQgetvalue (excess, 0, 1) : "",
+                                .consequence =
+                                    "this right can be used to make outcomes wrong, or to reach other data",
+                                .remedy = is_wrong ? PQgetvalue (excess, 0, 0) : ""});
     PQclear (excess);
     return status;
 }

@@ -20,17 +20,14 @@ enum { S_PUBLICATIONS, S_DUMPERS };
     " AND has_table_privilege(r.oid, to_regclass('txcoord.secret'), 'SELECT') IS NOT TRUE"                      \
     " AND NOT EXISTS (SELECT FROM tables t WHERE NOT has_table_privilege(r.oid, t.oid, 'SELECT'))"
 
-const char pg_dumping_owners_sql[] =
-    S_TABLES " SELECT rolname, quote_ident(rolname)" S_READERS " AND r.oid IN (SELECT relowner FROM tables)";
-
-/* A role that may call txcoord.mark belongs to an application, and so is not expected to make dumps. */
+/* A role that may call txcoord.mark belongs to an application.  It is expected to make dumps only if it owns tables. */
 const char pg_jobs_sql[] =
     S_TABLES " SELECT"
     " (SELECT 'these publications are FOR ALL TABLES, and so include the schema txcoord: '"
     "         || string_agg(pubname, ', ' ORDER BY pubname) FROM pg_publication WHERE puballtables),"
     " (SELECT 'these roles can read all tables but those of txcoord: ' || string_agg(rolname, ', ' ORDER BY rolname)"
-    S_READERS " AND rolcanlogin AND r.oid NOT IN (SELECT relowner FROM tables)"
-    " AND has_function_privilege(r.oid, to_regproc('txcoord.mark'), 'EXECUTE') IS NOT TRUE)";
+    S_READERS " AND rolcanlogin AND (r.oid IN (SELECT relowner FROM tables)"
+    " OR has_function_privilege(r.oid, to_regproc('txcoord.mark'), 'EXECUTE') IS NOT TRUE))";
 /* clang-format on */
 
 void pg_judge_jobs (const PGresult *jobs, const findings_t *findings)

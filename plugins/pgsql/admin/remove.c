@@ -29,18 +29,19 @@ static const char s_has_agent[] =
     "(deptype = 'a' AND ((classid = 'pg_database'::regclass AND objid = " S_DATABASE ") OR (dbid = " S_DATABASE \
     " AND classid = ANY ('{pg_class,pg_namespace,pg_proc,pg_default_acl}'::regclass[]))))"
 
-enum { S_OID, S_NAME, S_IS_OURS, S_IS_CREATED, S_IS_USED };
+enum { S_OID, S_NAME, S_SQL, S_KIND, S_IS_USED };
 
-/* The roles of txctl setup that have privileges here, and the other roles that it has allowed to mark. */
+/* Lists the roles whose label names this database.  In a clone, it lists those of the original. */
 static const char s_roles[] =
-    "SELECT r.oid, quote_ident(rolname), is_ours, note = " ROLE_CREATED ","
+    "SELECT r.oid, rolname, quote_ident(rolname), " PG_LABEL_KIND ","
     " EXISTS (SELECT FROM pg_shdepend d WHERE refobjid = r.oid AND NOT " S_IS_PRIVILEGE_HERE ")"
-    " OR (r.oid IN (SELECT member FROM pg_auth_members)" /* txctl setup makes only the recovery role a member */
-    "     AND NOT has_table_privilege(r.oid, to_regclass('txcoord.swept'), 'DELETE'))"
-    " FROM pg_roles r, shobj_description(r.oid, 'pg_authid') note,"
-    " LATERAL (SELECT note IN (" ROLE_CREATED ", " ROLE_ADOPTED ") AS is_ours) o"
-    " WHERE EXISTS (SELECT FROM pg_shdepend d WHERE refobjid = r.oid AND " S_IS_PRIVILEGE_HERE
-    "     AND (is_ours OR objid IN (to_regproc('txcoord.mark')::oid, to_regclass('txcoord.swept')::oid)))"
+    " OR r.oid IN (SELECT member FROM pg_auth_members JOIN pg_roles r ON r.oid = roleid"
+    "     WHERE " PG_LABEL_KIND " IS NULL AND rolname NOT IN ('pg_signal_backend', 'pg_read_all_stats'))"
+    " OR EXISTS (SELECT FROM pg_database WHERE datname <> current_database()"
+    "            AND datname = ANY (" PG_LABEL_DATABASES "))"
+    " FROM pg_roles r WHERE " PG_LABEL_KIND " IS NOT NULL AND (current_database() = ANY (" PG_LABEL_DATABASES ")"
+    "     OR EXISTS (SELECT FROM pg_shdepend WHERE refobjid = r.oid AND dbid = " S_DATABASE
+    "                AND objid IN (to_regproc('txcoord.mark')::oid, to_regclass('txcoord.swept')::oid)))"
     " ORDER BY rolname";
 
 /* Lists the statements that revoke the privileges of the role $1 in this database. */
@@ -97,28 +98,15 @@ static void s_drop_objects (administrator_t *self)
 
 static void s_remove_role (administrator_t *self, const PGresult *roles, int row)
 {
-    const char *oid = PQgetvalue (roles, row, S_OID), *name = PQgetvalue (roles, row, S_NAME);
-    if (*PQgetvalue (roles, row, S_IS_OURS) != 't') {
-        administrator_say (
-            self, TXC_RM_SAY_NOTE,
-            "The role %s keeps its other privileges and its settings, because it may have had them before.",
-            name);
+    const char *role = PQgetvalue (roles, row, S_SQL);
+    s_change_each (self, s_revokes, PQgetvalue (roles, row, S_OID), role);
+    if (*PQgetvalue (roles, row, S_IS_USED) != 't') {
+        administrator_change (self, "DROP ROLE %s", role);
         return;
     }
-    s_change_each (self, s_revokes, oid, name);
-    if (*PQgetvalue (roles, row, S_IS_USED) == 't')
-        administrator_say (self, TXC_RM_SAY_NOTE,
-                           "The role %s stays, because it owns something, or has privileges elsewhere.",
-                           name);
-    else if (*PQgetvalue (roles, row, S_IS_CREATED) == 't')
-        administrator_change (self, "DROP ROLE %s", name);
-    else {
-        s_change_each (self,
-                       "SELECT 'REVOKE ' || roleid::regrole FROM pg_auth_members WHERE member = $1::oid", oid,
-                       name);
-        administrator_change (self, "ALTER ROLE %s RESET ALL", name);
-        administrator_change (self, "COMMENT ON ROLE %s IS NULL", name);
-    }
+    administrator_say (self, TXC_RM_SAY_NOTE,
+                       "The role %s stays, because it owns something, or has privileges elsewhere.", role);
+    administrator_label (self, PQgetvalue (roles, row, S_NAME), PQgetvalue (roles, row, S_KIND), false);
 }
 
 /* Of two setups that start together, the lock lets only one find the database new. */
@@ -140,7 +128,7 @@ void administrator_remove (administrator_t *self)
         administrator_change (self, "LOCK txcoord.identity");
     s_refuse_if (self, administrator_ask (self, s_has_agent, NULL), TXC_ELOCKED, REMOVAL_HAS_AGENT);
     s_refuse_if (self, !self->request->force && s_has_evidence (self), TXC_ERM, REMOVAL_HAS_EVIDENCE);
-    PGresult *roles = administrator_query (self, "*inBBB", s_roles, 0, NULL);
+    PGresult *roles = administrator_query (self, "*inttb", s_roles, 0, NULL);
     s_drop_objects (self);
     for (int row = 0; row < PQntuples (roles); row++)
         s_remove_role (self, roles, row);

@@ -15,6 +15,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "os/secret.h"
+#include "shared/accounts.h"
 
 /* --- connecting -------------------------------------------------------------- */
 
@@ -24,8 +25,9 @@
     "-c tcp_keepalives_idle=30 -c tcp_keepalives_interval=10 -c tcp_keepalives_count=3 -c "                  \
     "tcp_user_timeout=60000 -c idle_session_timeout=0"
 
-/* The recovery role has the privileges of all applications.  So it must never find a function or an operator
- * that one of them has put into a schema.  S_RECOVERY_SETTINGS repeats this, in case conninfo has options. */
+/* The recovery role can change markers.  So it must never find a function or an operator
+ * that an application has put into a schema.  S_RECOVERY_SETTINGS repeats this, in case conninfo has options.
+ */
 #define S_RECOVERY_PATH " -c search_path=pg_catalog,pg_temp"
 
 /* Returns the login of a key's role, or NULL for the agent's two roles. */
@@ -193,6 +195,8 @@ txc_rm_status_t pg_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_
     *conn_p = NULL;
     txc_rm_error_t local = {0};
     error = error ? error : &local;
+    if (account == TXC_RM_WORK && !rm->has_work_account)
+        return pg_fail (error, TXC_RM_LOST, TXC_EPERM, ACCOUNT_NO_WORK);
     PGconn *pg = pg_dial (rm, account, atomic_load (&rm->first_host), PQconnectdbParams, error);
     if (pg == NULL)
         return TXC_RM_LOST;

@@ -72,6 +72,7 @@ struct txc_rm {
     char *conninfo;
     char *database; /* NULL: libpq finds its name */
     char *recovery_user;
+    bool has_work_account;                  /* false: the configuration names only the recovery role */
     char *password_files[TXC_RM_FIRST_KEY]; /* by txc_rm_account_t; NULL: libpq's own mechanisms */
     const txc_rm_login_t *logins;           /* the roles of keys; borrowed */
     uint32_t n_logins;

@@ -11,7 +11,7 @@
 
 #include "base/check.h"
 
-enum { S_SQL_SIZE = 768, S_PAUSE_MAX_MS = 64 };
+enum { S_SQL_SIZE = 1024, S_PAUSE_MAX_MS = 64 };
 
 /* --- ending sessions --------------------------------------------------------------- */
 
@@ -100,9 +100,15 @@ txc_rm_status_t pg_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, txc_rm_error
 
 /* --- the sessions of applications ----------------------------------------------------- */
 
-/* Any role can copy the name of a branch.  But the library enlists only the sessions that the agent may end.
- */
-#define S_MAY_ENLIST "pg_has_role(usesysid, 'USAGE')"
+/* True for a session that the agent can end, and whose role may enlist or was dropped.  Other roles can copy
+ * the name of a branch, and must not delay the agent with it. */
+/* clang-format off */
+#define S_MAY_ENLIST                                                                                    \
+    "(pg_has_role(usesysid, 'USAGE') OR (pg_has_role('pg_signal_backend', 'USAGE')"                     \
+    " AND NOT EXISTS (SELECT FROM pg_roles r WHERE r.oid = usesysid AND (rolsuper OR NOT EXISTS ("      \
+    "     SELECT FROM pg_proc p, aclexplode(proacl) WHERE p.oid = to_regproc('txcoord.mark')"           \
+    "     AND pg_has_role(r.oid, grantee, 'MEMBER'))))))"
+/* clang-format on */
 
 /* A session has the name of a branch until the branch is prepared or has ended.  This query runs every
  * second, so it avoids the joins of pg_stat_activity. */

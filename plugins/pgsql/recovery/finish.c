@@ -105,11 +105,10 @@ static txc_rm_status_t s_run_as_owner (txc_rm_conn_t *conn, const char *gid, boo
                           "the role of this branch was dropped: a superuser must run %s PREPARED '%s'",
                           commit ? "COMMIT" : "ROLLBACK", gid);
     else if (!pg_is_true (owner, 0))
-        status =
-            pg_fail (error, TXC_RM_RETRY, TXC_ECONFIG,
-                     "role \"%s\" may not finish this branch of another role: run txctl setup with --app %s, "
-                     "or let a superuser run %s PREPARED '%s'",
-                     conn->user, PQgetvalue (owner, 0, 1), commit ? "COMMIT" : "ROLLBACK", gid);
+        status = pg_fail (
+            error, TXC_RM_RETRY, TXC_ECONFIG,
+            "role \"%s\" may not finish this branch: as the role %s, or as a superuser, run %s PREPARED '%s'",
+            conn->user, PQgetvalue (owner, 0, 1), commit ? "COMMIT" : "ROLLBACK", gid);
     else {
         status = s_run (conn, gid, commit, error);
         PGresult *reset = pg_run (conn, "RESET ROLE", 0, NULL);

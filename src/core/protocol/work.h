@@ -190,6 +190,8 @@ typedef struct work_done {
     errinfo_t error;      /* RECOVER, SCAN, SWEEP: TXC_ECONFIG if only an operator can remove the cause */
     blob_t *body;         /* EXEC: the result; LOCK_WAITS; READ_ROWS.  The core releases this reference */
     scan_t scan;
+    /* An enlisted branch is prepared, but a failover could lose it.  So its transaction must roll back. */
+    bool is_unconfirmed;
 } work_done_t;
 
 #endif

@@ -36,7 +36,7 @@
 extern "C" {
 #endif
 
-#define TXC_RM_ABI 21
+#define TXC_RM_ABI 22
 
 typedef struct txc_rm txc_rm_t;           /* a configured resource manager; defined by the plugin */
 typedef struct txc_rm_conn txc_rm_conn_t; /* a connection; defined by the plugin */
@@ -171,7 +171,8 @@ typedef struct txc_rm_connection {
                                    txc_rm_error_t *error);
 
     /* Makes a connection: OK or LOST.  error.code is TXC_ECONFIG if the server refuses the account or has no
-     * such database, and TXC_ERMFAIL if a later attempt can succeed. */
+     * such database, and TXC_ERMFAIL if a later attempt can succeed.  TXC_EPERM: the configuration has no
+     * work account. */
     txc_rm_status_t (*connect) (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_t **conn,
                                 txc_rm_error_t *error);
     void (*disconnect) (txc_rm_conn_t **conn_p);
@@ -512,18 +513,16 @@ typedef enum txc_rm_say {
 typedef struct txc_rm_setup {
     const char *url;      /* of the database, with the administrator's account */
     const char *password; /* of the administrator; NULL: the URL or the client library has it */
-    const char *work;     /* never NULL */
-    /* If other databases of the server use `work`, the plugin appends a number to it, from 2 on.  A database
-     * keeps the account that it has. */
+    const char *work, *recovery, *account, *group;
+    const char *kill_procedure;
+    /* If `work` is taken by anybody but this database, the plugin appends a number to it, from 2 on.  The
+     * work account also gets a recovery account of its own. */
     bool needs_own_accounts;
-    /* An agent may already be configured for this database.  The plugin then refuses to put an account with a
-     * default name in the place of the one that the database has. */
-    bool keeps_accounts;
-    const char *recovery, *account, *app;
-    const char *schemas, *kill_procedure;
-    bool no_grants, dry_run;
-    bool remove; /* undo the setup */
-    bool force;  /* with remove: also if the tables have rows that a coordinator or an operator may need */
+    bool grants_tables; /* A new work account gets the application's tables, and `say` shows these grants. */
+    bool dry_run;
+    bool is_offline; /* with dry_run: do not connect, and assume that nothing of txcoord exists */
+    bool remove;     /* undo the setup */
+    bool force; /* with remove: also if the tables have rows that a coordinator or an operator may need */
     /* The request comes from `txcoord dev`, which owns the agent's accounts.  Existing accounts also get the
      * passwords that `login` returns, the work account may use tables that are created later, and the
      * administrator may enlist its own connections. */

@@ -55,7 +55,11 @@ typedef struct txc_connection {
     int read_only;
     int deferrable;
     /* Identifies the session among those of this client, and changes with a new session or user.  It saves a
-     * round trip to PostgreSQL, because the library then remembers its check of the session. */
+     * round trip to PostgreSQL, because the library then remembers its check of the session.
+     *
+     * The upper 32 bits should be the pid that the driver got at its login (PQbackendPID), never one from a
+     * query.  The library then sees that no pooler is in between, and commits the prepared branch itself.
+     * Otherwise the agent does that, which is slower. */
     uint64_t session;
 } txc_connection_t;
 

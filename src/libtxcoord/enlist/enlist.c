@@ -154,9 +154,10 @@ bool enlist_start_cleanup (txc_tx_t *tx)
     bool has_started = false;
     for (enlisted_t *one = tx->enlisted; one; one = one->next) {
         bool is_open = one->script.op == SCRIPT_BEGIN || one->script.done.status == WORK_READ_ONLY;
-        if (!s_is_held (one) || !is_open)
+        bool needs_cleanup = is_open || one->script.must_restore_role;
+        if (!s_is_held (one) || !needs_cleanup)
             continue;
-        script_start (&one->script, WORK_ROLLBACK, false);
+        script_start (&one->script, is_open ? WORK_ROLLBACK : SCRIPT_RESTORE, false);
         one->state = CONNECTION_DUE;
         has_started = true;
     }
@@ -250,7 +251,7 @@ txc_step_t *enlist_advance (txc_tx_t *tx)
             continue;
         one->state = CONNECTION_IDLE;
         session_cache_save (tx->engine->session_cache, &one->script);
-        if (one->script.op != SCRIPT_BEGIN)
+        if (one->script.op != SCRIPT_BEGIN && one->script.op != SCRIPT_RESTORE)
             s_report (tx, &one->script);
     }
     return NULL;

@@ -55,7 +55,8 @@ int enlist_give_up (txc_tx_t *tx);
 void enlist_start_work (txc_tx_t *tx);
 
 /* Starts to roll back the branches that are still open after the outcome, because the session has stopped
- * waiting for them.  False: there are none. */
+ * waiting for them.  Also restores the roles that prepared branches have left.  False: there is nothing to
+ * do. */
 bool enlist_start_cleanup (txc_tx_t *tx);
 
 /* Reads the replies to the last steps, and runs the steps of connections with callbacks.  Returns the steps

@@ -28,8 +28,11 @@ enum { SCRIPT_SQLS = PG_SQL_STATEMENTS, SCRIPT_TEXT_SIZE = 4096, SCRIPT_ROLE_SIZ
 
 #define SCRIPT_IS_BUSY "the connection is in a transaction of its own: commit or roll it back first"
 
-/* This script enlists a connection.  Any other script is named by the work_op_t that the session requests. */
-enum { SCRIPT_BEGIN = WORK_EXEC };
+/* The session does not request these two scripts.  Any other one is named by the requested work_op_t. */
+enum {
+    SCRIPT_BEGIN = WORK_EXEC,  /* enlists a connection */
+    SCRIPT_RESTORE = WORK_NONE /* restores the role of a session whose prepared branch is left to the agent */
+};
 
 typedef enum habit { HABIT_UNKNOWN, HABIT_READS, HABIT_WRITES } habit_t;
 
@@ -38,10 +41,14 @@ typedef enum habit { HABIT_UNKNOWN, HABIT_READS, HABIT_WRITES } habit_t;
 typedef struct pg_session {
     uint64_t checked_lock; /* the agent with this lock can finish the session's branches; 0: not checked */
     uint64_t checked_ms;
-    bool has_idle_limit;         /* the session has its own idle_in_transaction_session_timeout */
-    bool is_deferrable;          /* its default_transaction_deferrable */
-    uint8_t habit;               /* habit_t: whether the session's last branch has written */
-    char role[SCRIPT_ROLE_SIZE]; /* of SET ROLE; "": none */
+    bool has_idle_limit;          /* the session has its own idle_in_transaction_session_timeout */
+    bool is_deferrable;           /* its default_transaction_deferrable */
+    uint8_t habit;                /* habit_t: whether the session's last branch has written */
+    bool is_direct;               /* No pooler can pass the session on, so the library may set its role. */
+    bool changes_role;            /* The application has changed the role inside a branch. */
+    bool is_owner;                /* The session has logged in as `owner`. */
+    char owner[SCRIPT_ROLE_SIZE]; /* the role as which its branches are prepared */
+    char role[SCRIPT_ROLE_SIZE];  /* of SET ROLE, or "none" */
 } pg_session_t;
 
 /* The state of a branch in MariaDB or MySQL. */
@@ -72,9 +79,11 @@ typedef struct script {
 
     /* The connection has no transaction and no branch of the library, so the application can use it again. */
     bool is_reusable;
+    /* The session of PostgreSQL has kept the owner's role after the prepare, and needs its own one back. */
+    bool must_restore_role;
 
     /* The script that runs, or has run last. */
-    uint8_t op;       /* work_op_t, or SCRIPT_BEGIN */
+    uint8_t op;       /* work_op_t, SCRIPT_BEGIN or SCRIPT_RESTORE */
     bool prepared;    /* the branch was prepared before this script */
     bool doubtful;    /* the script has sent a statement that may have prepared or committed the branch */
     bool gone;        /* the script has found that the branch is no longer the connection's transaction */

@@ -64,8 +64,9 @@ static const char s_not_served[] = "the agent does not serve the database on the
 static const char s_other_database[] =
     "the connection leads to another database than the resource manager's: "
     "connect to the server of the agent";
-static const char s_lacks_setup[] = "the account cannot call txcoord's procedures in the resource manager's "
-                                    "database: run txctl setup with --app and this account";
+static const char s_lacks_setup[] =
+    "the account cannot call txcoord's procedures in the resource manager's "
+    "database: grant it the role that txctl setup prints, make this a default role, and connect again";
 
 static bool s_is_true (const txc_sql_reply_t *reply, int column)
 {

@@ -8,6 +8,10 @@
  * Behind a pooler, each transaction can have another session.  So the check only gives
  * early errors, and the statement that marks tests the agent's lock again.
  *
+ * A branch is prepared as a group, so that the agent needs none of the application's
+ * rights.  To end the branch itself, the library lets the session keep that role, and
+ * restores the former one afterwards.  Behind a pooler, the agent ends the branch.
+ *
  * The application's own SQL can end the branch.  The statement that marks notices this,
  * and so does a test before each rollback.  The setting txcoord.committed then tells more:
  * the branch sets it to its own name, and only a commit or a prepare makes this value stay.
@@ -38,13 +42,14 @@ typedef enum state {
     STEP_MARK,    /* marks the branch if it has written */
     STEP_PREPARE,
     STEP_MARK_AND_PREPARE,
-    STEP_UNDO_PREPARE,
     STEP_MARK_AND_COMMIT,
     STEP_END_READ_ONLY,
     STEP_TEST_AND_ROLL_BACK, /* fails unless the open transaction is the branch */
     STEP_ROLL_BACK,          /* follows an error, and fails if the application has committed the branch */
     STEP_FIND_PREPARED,      /* has the application only prepared the branch? */
-    STEP_FINISH              /* ends a prepared branch */
+    STEP_TAKE_ROLE,          /* only if the session has not kept the owner's role from the prepare */
+    STEP_FINISH,             /* ends a prepared branch */
+    STEP_RESTORE_ROLE        /* The result of the script is already in done.status. */
 } state_t;
 
 /* --- the statements of each step ----------------------------------------------------------------- */
@@ -94,11 +99,29 @@ static void s_list (const script_t *self, state_t state, const pg_sql_branch_t *
     case STEP_FIND_PREPARED:
         pg_sql_find_prepared (sql, self->now_ms - self->began_ms + TRAVEL_MS);
         break;
-    case STEP_UNDO_PREPARE:
+    case STEP_TAKE_ROLE:
+        pg_sql_take_role (sql, branch);
+        break;
     case STEP_FINISH:
         pg_sql_add (sql, "%s PREPARED '%s'", self->op == WORK_COMMIT ? "COMMIT" : "ROLLBACK", branch->gid);
         break;
+    case STEP_RESTORE_ROLE:
+        pg_sql_restore_role (sql, branch, self->pg.role);
+        break;
     }
+}
+
+/* True if the session had the owner's role already when the branch began. */
+static bool s_is_owner (const script_t *self)
+{
+    return strcmp (self->pg.role, "none") == 0 ? self->pg.is_owner
+                                               : strcmp (self->pg.role, self->pg.owner) == 0;
+}
+
+/* True if the session is to keep the owner's role after the prepare. */
+static bool s_borrows_role (const script_t *self)
+{
+    return self->pg.is_direct && !self->pg.changes_role && !s_is_owner (self);
 }
 
 static void s_send (script_t *self, state_t state)
@@ -108,25 +131,27 @@ static void s_send (script_t *self, state_t state)
     } kinds[] = {[STEP_CHECK] = {.needs_autocommit = true},
                  [STEP_IDENTIFY] = {.needs_autocommit = true},
                  [STEP_BEGIN] = {.needs_autocommit = true, .is_last = true},
-                 [STEP_UNDO_PREPARE] = {.needs_autocommit = true},
+                 [STEP_TAKE_ROLE] = {.needs_autocommit = true},
                  [STEP_MARK_AND_COMMIT] = {.is_last = true},
                  [STEP_END_READ_ONLY] = {.is_last = true},
                  [STEP_FIND_PREPARED] = {.needs_autocommit = true},
-                 [STEP_FINISH] = {.needs_autocommit = true, .is_last = true}};
+                 [STEP_FINISH] = {.needs_autocommit = true, .is_last = true},
+                 [STEP_RESTORE_ROLE] = {.needs_autocommit = true}};
     char gid[GTRID_MAX + BQUAL_MAX + 2];
     snprintf (gid, sizeof gid, "%s:%s", self->gtrid, self->bqual);
     const pg_sql_branch_t branch = {.gid = gid,
                                     .key = self->key,
                                     .session_key = self->session_key,
                                     .lock = self->lock,
-                                    .owner = self->pg.role[0] ? self->pg.role : NULL};
+                                    .owner = self->pg.owner,
+                                    .restorable = s_borrows_role (self) ? self->pg.role : NULL};
     pg_sql_t sql;
     sql.n = 0;
     s_list (self, state, &branch, &sql);
 
     script_step (self, (int) state);
     self->step.needs_autocommit = kinds[state].needs_autocommit;
-    self->step.is_last = kinds[state].is_last;
+    self->step.is_last = kinds[state].is_last && !self->must_restore_role;
     for (int i = 0; i < sql.n; i++)
         script_add (self, "%s", sql.statements[i]);
 }
@@ -164,30 +189,36 @@ static bool s_refuse_busy (script_t *self, const txc_sql_reply_t *reply)
 /* Ends the script if the agent could not finish this session's branches, or end the session. */
 static bool s_refuse_role (script_t *self, const txc_sql_reply_t *reply)
 {
-    if (s_is_true (reply, PG_CHECK_IS_SUPERUSER)) {
-        script_refuse (
-            self, TXC_EPERM, NULL,
-            "the agent could not end this session if the application stopped, because a superuser has "
-            "opened it: connect as a role without SUPERUSER (SET SESSION AUTHORIZATION is not enough)");
-        return true;
-    }
-    const char *problem = NULL;
-    if (!s_is_true (reply, PG_CHECK_IS_MEMBER))
-        problem = "the agent cannot finish the branches of this connection's role";
-    else if (!s_is_true (reply, PG_CHECK_MAY_MARK))
-        problem = "this connection's role may not call txcoord.mark";
-    if (!problem)
+    const char *verdict = reply->values[PG_CHECK_VERDICT], *owner = reply->values[PG_CHECK_OWNER];
+    errinfo_t why;
+    if (strcmp (verdict, PG_VERDICT_OK) == 0)
         return false;
-    char text[TEXT_MAX + 1];
-    snprintf (text, sizeof text, "%s: run txctl setup with --app %.63s --recovery %.63s", problem,
-              reply->values[PG_CHECK_LOGIN], reply->values[PG_CHECK_AGENT]);
-    script_refuse (self, TXC_ECONFIG, NULL, text);
+    if (!*owner)
+        error_set (&why, TXC_ECONFIG,
+                   "the agent is a member of no group that may call txcoord.mark: run txctl setup in this "
+                   "database, and the grants that it prints");
+    else if (strcmp (verdict, PG_VERDICT_SUPERUSER) == 0)
+        error_set (
+            &why, TXC_EPERM,
+            "the agent could not end this session if the application stopped, because a superuser has opened "
+            "it: connect as a role without SUPERUSER (SET SESSION AUTHORIZATION is not enough)");
+    else if (strcmp (verdict, PG_VERDICT_NO_SIGNAL) == 0)
+        error_set (&why, TXC_EPERM,
+                   "the agent could not end this session if the application stopped: an administrator must "
+                   "run GRANT pg_signal_backend TO \"%.63s\"",
+                   reply->values[PG_CHECK_AGENT]);
+    else
+        error_set (
+            &why, TXC_ECONFIG,
+            "this connection's role may not enlist: an administrator must run GRANT \"%.63s\" TO \"%.63s\"",
+            owner, reply->values[PG_CHECK_LOGIN]);
+    script_refuse (self, why.code, NULL, why.text);
     return true;
 }
 
 static void s_keep_role (script_t *self, const char *role)
 {
-    copy_text (self->pg.role, sizeof self->pg.role, strcmp (role, "none") == 0 ? "" : role);
+    copy_text (self->pg.role, sizeof self->pg.role, role);
 }
 
 static void s_checked (script_t *self, const txc_sql_reply_t *reply)
@@ -208,6 +239,11 @@ static void s_checked (script_t *self, const txc_sql_reply_t *reply)
     self->pg.checked_ms = self->began_ms;
     self->pg.has_idle_limit = s_is_true (reply, PG_CHECK_HAS_IDLE_LIMIT);
     self->pg.is_deferrable = s_is_true (reply, PG_CHECK_IS_DEFERRABLE);
+    /* A pooler tells the driver another pid than that of the server's process. */
+    self->pg.is_direct = strtoull (reply->values[PG_CHECK_PID], NULL, 10) == self->connection.session >> 32;
+    self->pg.changes_role &= self->pg.is_direct;
+    self->pg.is_owner = strcmp (reply->values[PG_CHECK_LOGIN], reply->values[PG_CHECK_OWNER]) == 0;
+    copy_text (self->pg.owner, sizeof self->pg.owner, reply->values[PG_CHECK_OWNER]);
     /* Some hosts pass no row of a joined step, so only this reset corrects their habit. */
     self->pg.habit = HABIT_UNKNOWN;
     s_keep_role (self, reply->values[PG_CHECK_ROLE]);
@@ -267,6 +303,7 @@ static void s_end_hazard (script_t *self)
 /* The connection takes no more statements.  The agent ends the session if that still has the branch. */
 static void s_lose (script_t *self, const txc_sql_reply_t *reply)
 {
+    self->must_restore_role = false;
     if (self->gone)
         s_end_hazard (self);
     else
@@ -336,10 +373,10 @@ static void s_end_failed (script_t *self, const txc_sql_reply_t *reply)
         script_set_reason (self, TXC_EBRANCH, NULL, PG_SQL_REFUSED_TEXT);
         break;
     case PG_SQL_IS_NOT_SET_UP:
-        script_set_reason (
-            self, TXC_ECONFIG, NULL,
-            "the branch cannot insert its marker: run txctl setup in this database, with --app and "
-            "the role of this connection");
+        script_set_reason (self, TXC_ECONFIG, NULL,
+                           "the branch cannot insert its marker: run txctl setup in this database, and the "
+                           "grants that it prints");
+        self->pg.checked_lock = 0;
         break;
     default:
         if (script_ok (reply))
@@ -354,6 +391,65 @@ static void s_end_failed (script_t *self, const txc_sql_reply_t *reply)
             script_set_reason (self, TXC_EBRANCH, reply, NULL);
     }
     s_send (self, STEP_ROLL_BACK);
+}
+
+/* --- finishing a prepared branch ----------------------------------------------------------------- */
+
+/* With WORK_LOST, the library asks the leader at once to let the agent finish the branch. */
+static void s_start_finish (script_t *self)
+{
+    if (self->pg.changes_role)
+        s_send (self, STEP_TAKE_ROLE);
+    else if (self->must_restore_role || s_is_owner (self))
+        s_send (self, STEP_FINISH);
+    else
+        script_end_reusable (self, WORK_LOST);
+}
+
+static void s_took_role (script_t *self, const txc_sql_reply_t *reply)
+{
+    if (!script_ok (reply))
+        script_end_reusable (self, WORK_LOST);
+    else if (reply->n_values == 0) /* The former role is not known, so the connection must be discarded. */
+        script_end (self, WORK_LOST);
+    else {
+        if (strcmp (reply->values[0], self->pg.owner) !=
+            0) /* The owner's role may be left from the prepare. */
+            s_keep_role (self, reply->values[0]);
+        self->must_restore_role = true;
+        s_send (self, STEP_FINISH);
+    }
+}
+
+static void s_end_finish (script_t *self, work_status_t status)
+{
+    if (!self->must_restore_role) {
+        script_end_reusable (self, status);
+        return;
+    }
+    self->must_restore_role = false;
+    self->done.status = (uint8_t) status;
+    s_send (self, STEP_RESTORE_ROLE);
+}
+
+/* After any other result than OK, the agent finishes the branch, or tells from its marker how it has ended.
+ */
+static void s_finished (script_t *self, const txc_sql_reply_t *reply)
+{
+    bool may_take_role = self->pg.is_direct && !self->pg.changes_role;
+    if (script_ok (reply))
+        s_end_finish (self, WORK_OK);
+    else if (s_has_state (reply, "42704"))
+        s_end_finish (self, WORK_ABSENT);
+    else if (s_has_state (reply, "42501") && may_take_role) {
+        /* The application has changed the role inside the branch, so the session has not kept the owner. */
+        self->must_restore_role = false;
+        self->pg.changes_role = true;
+        s_send (self, STEP_TAKE_ROLE);
+    } else {
+        script_set_reason (self, TXC_ERM, reply, NULL);
+        s_end_finish (self, WORK_LOST);
+    }
 }
 
 /* --- prepare, and commit in one phase ------------------------------------------------------------ */
@@ -418,14 +514,13 @@ static void s_prepared (script_t *self, const txc_sql_reply_t *reply)
         script_end (self, WORK_READ_ONLY);
     } else if (!s_is_done (reply))
         s_end_failed (self, reply);
-    else if (reply->warned) {
-        script_set_reason (self, TXC_EBRANCH, NULL,
-                           "the synchronous standby did not confirm the branch, which a failover could lose");
-        s_send (self, STEP_UNDO_PREPARE);
-    } else {
+    else {
+        self->done.is_unconfirmed = reply->warned;
         self->done.marked = true;
         self->done.lock = self->lock;
-        script_end_reusable (self, WORK_OK);
+        self->must_restore_role = s_borrows_role (self);
+        self->is_reusable = !self->must_restore_role;
+        script_end (self, WORK_OK);
     }
 }
 
@@ -442,22 +537,6 @@ static void s_committed (script_t *self, const txc_sql_reply_t *reply)
         script_end_reusable (self, WORK_OK);
 }
 
-/* --- finishing a prepared branch ----------------------------------------------------------------- */
-
-/* After any other result than OK, the agent finishes the branch, or tells from its marker how it has ended.
- * This includes a session that has set another role than the branch's owner since the branch began. */
-static void s_finished (script_t *self, const txc_sql_reply_t *reply)
-{
-    if (script_ok (reply))
-        script_end_reusable (self, WORK_OK);
-    else if (s_has_state (reply, "42704"))
-        script_end_reusable (self, WORK_ABSENT);
-    else {
-        script_set_reason (self, TXC_ERM, reply, NULL);
-        script_end_reusable (self, WORK_LOST);
-    }
-}
-
 /* --- the scripts --------------------------------------------------------------------------------- */
 
 static bool s_is_checked (const script_t *self)
@@ -472,8 +551,10 @@ static void s_first_step (script_t *self)
         s_send (self, s_is_checked (self) ? STEP_BEGIN : STEP_CHECK);
     else if (self->op == WORK_PREPARE || self->op == WORK_COMMIT_ONE_PHASE)
         s_send_end (self);
+    else if (self->op == SCRIPT_RESTORE)
+        s_end_finish (self, WORK_OK);
     else if (self->prepared)
-        s_send (self, STEP_FINISH);
+        s_start_finish (self);
     else
         s_send (self, self->op == WORK_COMMIT ? STEP_END_READ_ONLY : STEP_TEST_AND_ROLL_BACK);
 }
@@ -501,9 +582,6 @@ static void s_handle (script_t *self, const txc_sql_reply_t *reply)
     case STEP_MARK_AND_PREPARE:
         s_prepared (self, reply);
         break;
-    case STEP_UNDO_PREPARE:
-        script_end_reusable (self, script_ok (reply) ? WORK_ROLLED_BACK : WORK_LOST);
-        break;
     case STEP_MARK_AND_COMMIT:
         s_committed (self, reply);
         break;
@@ -520,8 +598,15 @@ static void s_handle (script_t *self, const txc_sql_reply_t *reply)
     case STEP_FIND_PREPARED:
         s_found_prepared (self, reply);
         break;
+    case STEP_TAKE_ROLE:
+        s_took_role (self, reply);
+        break;
     case STEP_FINISH:
         s_finished (self, reply);
+        break;
+    case STEP_RESTORE_ROLE:
+        self->is_reusable = script_ok (reply) && !reply->lost;
+        script_end (self, (work_status_t) self->done.status);
         break;
     }
 }
@@ -530,7 +615,7 @@ void script_pg (script_t *self, const txc_sql_reply_t *reply)
 {
     if (!reply)
         s_first_step (self);
-    else if (s_is_lost (reply))
+    else if (s_is_lost (reply) && self->state != STEP_RESTORE_ROLE)
         s_lose (self, reply);
     else
         s_handle (self, reply);

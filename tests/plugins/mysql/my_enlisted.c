@@ -193,7 +193,7 @@ static void account_without_the_grant_is_told_the_script (void **state)
 {
     (void) state;
     s_app_t app;
-    fx_admin ("REVOKE EXECUTE ON PROCEDURE " FX_PROCEDURES ".txcoord_mark FROM app@localhost");
+    fx_admin ("REVOKE EXECUTE ON PROCEDURE " FX_PROCEDURES ".txcoord_mark FROM txcoord_bank");
     s_name (&app, fx_app_connection());
     work_status_t status = s_script (&app, SCRIPT_BEGIN, false);
     mysql_close (app.my);

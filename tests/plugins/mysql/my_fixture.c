@@ -192,18 +192,22 @@ void fx_expect_ended (unsigned long session)
     fx_wait_gone (session);
 }
 
+static void s_grant (const char *sql)
+{
+    fx_admin ("%s", sql);
+}
+
 void fx_install (const char *database)
 {
     char command[1024];
     snprintf (command, sizeof command,
-              "'%s' setup --plugins \"${TXC_TEST_PLUGIN%%/*}\" --work txagent --app app "
+              "'%s' setup --plugins \"${TXC_TEST_PLUGIN%%/*}\" --work txagent "
               "'mariadb://root@/%s?socket=%s/sock' "
-              ">/dev/null",
+              "2>&1 >/dev/null",
               s_env ("TXC_TEST_TXCTL"), database, s_env ("TXC_TEST_SERVER"));
-    int status = system (command); /* 3: the binary log has its default format, or a table has no key */
-    if (!WIFEXITED (status) || (WEXITSTATUS (status) != 0 && WEXITSTATUS (status) != 3))
-        fail_msg ("%s failed", command);
+    assert_true (control_set_up (command, s_grant));
     fx_admin ("GRANT SELECT, INSERT, UPDATE, DELETE, EXECUTE ON %s.* TO txagent@localhost", database);
+    fx_admin ("GRANT txcoord_%s TO app_roles", database);
 }
 
 void fx_server (const char *request)
@@ -304,6 +308,9 @@ static void s_make_schema (void)
     fx_admin ("ALTER USER 'txagent_recovery'@'localhost' IDENTIFIED BY \"a 'quoted' secret\"");
     fx_admin ("CREATE USER app@localhost");
     fx_admin ("GRANT SELECT, UPDATE ON bank.acct TO app@localhost");
+    fx_admin ("CREATE ROLE app_roles");
+    fx_admin ("GRANT app_roles TO app@localhost");
+    fx_admin ("SET DEFAULT ROLE app_roles %s app@localhost", fx_is_mysql ? "TO" : "FOR");
     fx_install ("bank");
     fx_admin ("CREATE TABLE bank.notes (id INT PRIMARY KEY, text VARCHAR(100)) ENGINE=InnoDB");
     fx_admin ("CREATE TABLE bank.plain (id INT) ENGINE=MyISAM");

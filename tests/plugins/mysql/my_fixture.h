@@ -97,7 +97,7 @@ extern bool fx_detaches;
     } while (0)
 /* Takes FX_LOCK for the database bank, or releases it.  Each test begins with the lock held. */
 void fx_hold_lock (bool held);
-/* Runs txctl setup in this database, with --app app.  The work account also gets the whole
+/* Runs txctl setup in this database, and lets app enlist.  The work account also gets the whole
  * database, because tests create tables later. */
 void fx_install (const char *database);
 /* A connection of the account app, without a default database; the caller closes it. */

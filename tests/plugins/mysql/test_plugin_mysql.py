@@ -36,7 +36,7 @@ def test_the_plugin(kind):
         server = cluster.mariadb = MariaDb(cluster.path("my"), options, template="mariadb")
         server.start()
         server.sql(Path(TOP, "sql/mariadb/bank.sql").read_text(), database=None)
-        set_up(server.url())
+        set_up(server.url(), work="txagent")
         if not MYSQLD:
             server.sql(Path(TOP, "sql/mariadb/in_doubt.sql").read_text())
         run_cmocka_with_server(

@@ -39,7 +39,7 @@ static int s_setup (void **state)
         return 0;
     admin ("CREATE ROLE shop LOGIN", "CREATE ROLE \"ten'ant\\\" ROLE shop", "CREATE ROLE stranger LOGIN",
            "GRANT ALL ON acct TO PUBLIC", NULL);
-    install ("bank", "postgres", "--app shop");
+    admin ("GRANT txcoord_bank TO shop", NULL);
     return 0;
 }
 
@@ -95,6 +95,7 @@ static void s_connect_to (app_t *app, const char *user, const char *database, bo
                    .several = several,
                    .connection = {.dialect = TXC_DIALECT_POSTGRESQL, .session = ++number}};
     assert_int_equal (PQstatus (app->pg), CONNECTION_OK);
+    app->connection.session |= (uint64_t) PQbackendPID (app->pg) << 32;
 }
 
 static void s_connect (app_t *app, bool several)
@@ -217,17 +218,22 @@ static void test_an_enlisted_branch_is_prepared_with_its_marker (void **state)
         assert_true (app.script.done.marked);
         assert_int_equal (app.script.done.lock, AGENT_LOCK);
         assert_status (settle (&app.id, false), TXC_RM_HELD);
+        assert_false (app.script.is_reusable); /* The session has the group's role. */
+        script_t prepared = app.script;
         assert_int_equal (s_script (&app, WORK_COMMIT, true), WORK_OK);
+        assert_int_equal (app.round_trips, 2);
         assert_status (settle (&app.id, false), TXC_RM_OK);
+        app.script = prepared;
         assert_int_equal (s_script (&app, WORK_COMMIT, true), WORK_ABSENT);
+        app.script = prepared;
         assert_int_equal (s_script (&app, WORK_ROLLBACK, true), WORK_ABSENT);
         assert_balance ("995");
         PQfinish (app.pg);
     }
 }
 
-/* Seven to begin, the application's statement, the marker, PREPARE and COMMIT PREPARED. */
-static void test_an_enlisted_transfer_costs_eleven_statements (void **state)
+/* Seven to begin, the application's statement, the marker, PREPARE, COMMIT PREPARED, and the role. */
+static void test_an_enlisted_transfer_costs_twelve_statements (void **state)
 {
     (void) state;
     for (int several = 0; several < 2; several++) {
@@ -236,7 +242,7 @@ static void test_an_enlisted_transfer_costs_eleven_statements (void **state)
         s_debit (&app);
         app.statements = 0;
         s_debit (&app);
-        assert_int_equal (app.statements, 11);
+        assert_int_equal (app.statements, 12);
         PQfinish (app.pg);
     }
 }
@@ -258,7 +264,7 @@ static void test_a_connection_is_not_checked_again_in_another_thread (void **sta
     app.statements = 0;
     assert_int_equal (pthread_create (&thread, NULL, s_debit_in_thread, &app), 0);
     assert_int_equal (pthread_join (thread, NULL), 0);
-    assert_int_equal (app.statements, 11);
+    assert_int_equal (app.statements, 12);
     PQfinish (app.pg);
 }
 
@@ -465,29 +471,52 @@ static void test_a_branch_whose_mark_was_reset_is_known_by_its_lock (void **stat
 /* The role has no privilege to mark.  Its name needs quotes. */
 #define TENANT "\"ten'ant\\\""
 
+static void s_let_agent_commit (app_t *app, const char *role_afterwards)
+{
+    assert_true (app->script.is_reusable);
+    assert_string_equal (s_sql (app, "SELECT current_user"), role_afterwards);
+    app->id.conn = recovering();
+    assert_status (commit_prepared (&app->id), TXC_RM_OK);
+    done (&app->id);
+}
+
 static void test_set_role_leaves_a_branch_with_a_marker_that_can_be_finished (void **state)
 {
     (void) state;
     for (int way = 0; way < WAYS; way++) {
         app_t app;
         s_begin_for (&app, way);
-        s_sql (&app, "SET LOCAL ROLE " TENANT);
-        s_sql (&app, DEBIT);
-        assert_int_equal (s_prepare (&app), WORK_OK);
-        assert_int_equal (s_script (&app, WORK_COMMIT, true), WORK_OK);
-        /* The session keeps this role, so only the agent can finish the branch. */
-        s_begin (&app);
-        s_sql (&app, "SET ROLE " TENANT);
-        s_sql (&app, DEBIT);
-        assert_int_equal (s_prepare (&app), WORK_OK);
-        assert_int_equal (s_script (&app, WORK_COMMIT, true), WORK_LOST);
-        app.id.conn = recovering();
-        assert_status (commit_prepared (&app.id), TXC_RM_OK);
-        done (&app.id);
-        /* The next branch belongs to the session's role from its beginning. */
+        for (int is_local = 1; is_local >= 0; is_local--) {
+            s_sql (&app, is_local ? "SET LOCAL ROLE " TENANT : "SET ROLE " TENANT);
+            s_sql (&app, DEBIT);
+            assert_int_equal (s_prepare (&app), WORK_OK);
+            assert_int_equal (s_script (&app, WORK_COMMIT, true), WORK_OK);
+            assert_string_equal (s_sql (&app, "SELECT current_user"), is_local ? "shop" : "ten'ant\\");
+            if (is_local)
+                s_begin (&app);
+        }
         s_debit (&app);
         assert_string_equal (s_sql (&app, "SELECT current_user"), "ten'ant\\");
         assert_string_equal (markers(), "committed committed committed");
+        PQfinish (app.pg);
+    }
+}
+
+/* Either the library does not learn the decision, or the driver's pid shows a pooler. */
+static void test_a_branch_that_is_left_to_the_agent_leaves_no_role (void **state)
+{
+    (void) state;
+    for (unsigned is_pooled = 0; is_pooled < 2; is_pooled++) {
+        app_t app;
+        s_connect (&app, true);
+        app.connection.session += (uint64_t) is_pooled << 32;
+        s_begin (&app);
+        s_sql (&app, DEBIT);
+        assert_int_equal (s_prepare (&app), WORK_OK);
+        assert_string_equal (s_sql (&app, "SELECT current_user"), is_pooled ? "shop" : "txcoord_bank");
+        s_script (&app, is_pooled ? WORK_COMMIT : SCRIPT_RESTORE, is_pooled);
+        assert_int_equal (app.round_trips, !is_pooled);
+        s_let_agent_commit (&app, "shop");
         PQfinish (app.pg);
     }
 }
@@ -546,10 +575,7 @@ static void test_a_connection_that_the_agent_could_not_recover_is_not_enlisted (
     for (int several = 0; several < 2; several++) {
         app_t app;
         s_connect_to (&app, "stranger", "bank", several);
-        s_assert_refused (&app, TXC_ECONFIG, "txctl setup with --app stranger");
-        admin ("GRANT stranger TO txagent_recovery", NULL);
-        s_assert_refused (&app, TXC_ECONFIG, "txcoord.mark");
-        admin ("REVOKE stranger FROM txagent_recovery", NULL);
+        s_assert_refused (&app, TXC_ECONFIG, "GRANT \"txcoord_bank\" TO \"stranger\"");
         PQfinish (app.pg);
         s_connect_to (&app, "postgres", "bank", several);
         s_sql (&app, "SET SESSION AUTHORIZATION shop");
@@ -812,11 +838,13 @@ static void test_no_setting_of_an_application_spares_its_branch_the_standby (voi
         assert_int_equal (pthread_create (&thread, NULL, s_conclude, &app), 0);
         cancel_wait_for_standby();
         assert_int_equal (pthread_join (thread, NULL), 0);
-        assert_int_equal (app.script.done.status, prepares ? WORK_ROLLED_BACK : WORK_LOST);
-        assert_int_equal (prepared(), 0);
+        assert_int_equal (app.script.done.status, prepares ? WORK_OK : WORK_LOST);
+        assert_int_equal (app.script.done.is_unconfirmed, prepares);
         if (!prepares)
             s_assert_unconfirmed (&app.id);
         await_standby (false);
+        if (prepares)
+            assert_int_equal (s_script (&app, WORK_ROLLBACK, true), WORK_OK);
         assert_status (settle (&app.id, false), prepares ? TXC_RM_ABSENT : TXC_RM_OK);
         assert_string_equal (s_sql (&app, "SHOW synchronous_commit"), "off");
         PQfinish (app.pg);
@@ -839,7 +867,8 @@ static void test_the_statements_that_mark_raise_synchronous_commit_and_never_low
         snprintf (role, sizeof role, "shop options=--synchronous_commit=%s", cases[i].of_role);
         app_t app;
         s_connect_to (&app, role, "bank", false);
-        pg_sql_branch_t branch = {.gid = "g:b", .key = {.mode = 'p'}, .lock = AGENT_LOCK};
+        pg_sql_branch_t branch = {
+            .gid = "g:b", .key = {.mode = 'p'}, .lock = AGENT_LOCK, .owner = "txcoord_bank"};
         branch.session_key = session_key_of (&branch.key);
         pg_sql_t begin = {0}, mark = {0};
         pg_sql_begin (&begin, &branch, &app.connection, 60000);
@@ -880,7 +909,7 @@ static void test_a_session_is_ended_while_a_deferred_constraint_waits_for_a_lock
 const struct CMUnitTest pgsql_enlisted_tests[] = {
 #define TEST(name) cmocka_unit_test_setup_teardown (name, s_setup, s_teardown)
     TEST (test_an_enlisted_branch_is_prepared_with_its_marker),
-    TEST (test_an_enlisted_transfer_costs_eleven_statements),
+    TEST (test_an_enlisted_transfer_costs_twelve_statements),
     TEST (test_a_connection_is_not_checked_again_in_another_thread),
     TEST (test_an_enlisted_one_phase_commit_has_a_marker_unless_it_was_refused),
     TEST (test_an_enlisted_branch_that_only_reads_is_never_prepared_without_a_marker),
@@ -892,6 +921,7 @@ const struct CMUnitTest pgsql_enlisted_tests[] = {
     TEST (test_the_applications_own_commit_is_told_also_with_the_longest_gid),
     TEST (test_a_rollback_in_a_session_that_was_reset_is_no_hazard),
     TEST (test_a_branch_whose_mark_was_reset_is_known_by_its_lock),
+    TEST (test_a_branch_that_is_left_to_the_agent_leaves_no_role),
     TEST (test_set_role_leaves_a_branch_with_a_marker_that_can_be_finished),
     TEST (test_the_functions_that_mark_use_nothing_from_the_callers_search_path),
     TEST (test_a_connection_that_the_agent_could_not_recover_is_not_enlisted),

@@ -114,15 +114,19 @@ const char *markers (void)
     return s_value ("SELECT string_agg(state, ' ' ORDER BY n) FROM txcoord.branch");
 }
 
+static void s_grant (const char *sql)
+{
+    admin (sql, NULL);
+}
+
 void install (const char *database, const char *user, const char *arguments)
 {
     char command[1024];
     snprintf (command, sizeof command,
-              "'%s' setup --plugins \"${TXC_TEST_PLUGIN%%/*}\" --no-grants %s 'postgres://%s@/%s?host=%s' "
-              ">/dev/null",
+              "'%s' setup --plugins \"${TXC_TEST_PLUGIN%%/*}\" %s 'postgres://%s@/%s?host=%s' "
+              "2>&1 >/dev/null",
               s_env ("TXC_TEST_TXCTL"), arguments, user, database, cluster());
-    if (system (command) != 0)
-        fail_msg ("failed: %s", command);
+    assert_true (control_set_up (command, s_grant));
 }
 
 /* Makes commits wait for a standby that does not exist, or stops that. Sessions show the new setting a moment

@@ -314,7 +314,7 @@ static void test_a_branch_of_another_role_is_not_taken_for_absent (void **state)
     admin ("BEGIN", "SELECT pg_current_xact_id()", "PREPARE TRANSACTION 'txc-x:foreign'", NULL);
     assert_status (s_finish (&xid, true, &error), TXC_RM_RETRY);
     assert_int_equal (error.code, TXC_ECONFIG);
-    assert_non_null (strstr (error.text, "txctl setup with --app postgres"));
+    assert_non_null (strstr (error.text, "as the role postgres"));
     admin ("ROLLBACK PREPARED 'txc-x:foreign'", NULL);
     assert_status (s_finish (&xid, true, &error), TXC_RM_ABSENT);
 }
@@ -325,8 +325,7 @@ static void test_the_recovery_role_finishes_as_the_owner_and_does_not_keep_that_
     txc_rm_conn_t *conn = recovering();
     txc_rm_xid_t xid = {.gtrid = "txc-x", .bqual = "shop", .key.mode = 'p'};
     txc_rm_error_t error = {0};
-    admin ("CREATE ROLE \"the Shop\"", NULL);
-    install ("bank", "postgres", "--app 'the Shop'");
+    install ("bank", "postgres", "--group 'the Shop'");
     for (int commit = 0; commit < 2; commit++) {
         admin ("SET ROLE \"the Shop\"", "BEGIN", "SELECT pg_current_xact_id()",
                "PREPARE TRANSACTION 'txc-x:shop'", NULL);

@@ -69,18 +69,20 @@ static void the_tag_of_a_rollback_is_no_yes (void **state)
     s_over (&self, WORK_ROLLED_BACK);
 }
 
-static void a_branch_that_its_standby_has_not_confirmed_is_undone (void **state)
+static void a_lost_connection_does_not_undo_a_commit_before_the_role_is_restored (void **state)
 {
     (void) state;
-    for (int undone = 0; undone < 2; undone++) {
-        script_t self = s_new();
-        script_start (&self, WORK_PREPARE, false);
-        s_reply (&self, "txcoord.mark", s_wrote);
-        s_reply (&self, "PREPARE TRANSACTION", (txc_sql_reply_t){.tag = "PREPARE TRANSACTION", .warned = 1});
-        s_reply (&self, "ROLLBACK PREPARED 'g:b'",
-                 undone ? (txc_sql_reply_t){0} : (txc_sql_reply_t){.sqlstate = "55000"});
-        s_over (&self, undone ? WORK_ROLLED_BACK : WORK_LOST);
-    }
+    script_t self = s_new();
+    self.pg = (pg_session_t){.is_direct = true, .owner = "group", .role = "none"};
+    script_start (&self, WORK_PREPARE, false);
+    s_reply (&self, "txcoord.mark", s_wrote);
+    s_reply (&self, "PREPARE TRANSACTION", (txc_sql_reply_t){0});
+    script_start (&self, WORK_COMMIT, true);
+    assert_false (self.step.is_last);
+    s_reply (&self, "COMMIT PREPARED 'g:b'", (txc_sql_reply_t){0});
+    s_reply (&self, "'role', E'none'", s_lost);
+    s_over (&self, WORK_OK);
+    assert_false (self.is_reusable);
 }
 
 static void a_lost_connection_leaves_the_outcome_open_only_after_commit_was_sent (void **state)
@@ -228,7 +230,8 @@ static void the_longest_names_fit_into_every_statement (void **state)
     script_start (&self, SCRIPT_BEGIN, false);
     s_reply (&self, "pg_has_role",
              (txc_sql_reply_t){.n_values = PG_CHECK_VALUES,
-                               .values = {"agent", "t", "f", "t", "app", "none", "f"}});
+                               .values = {"agent", PG_VERDICT_OK, "group", "0", "app", "none", "f"}});
+    memset (self.pg.owner, '\\', sizeof self.pg.owner - 1);
     s_reply (&self, "BEGIN", begun);
     s_over (&self, WORK_OK);
     self.pg.habit = HABIT_WRITES;
@@ -242,7 +245,7 @@ int main (void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test (the_tag_of_a_rollback_is_no_yes),
-        cmocka_unit_test (a_branch_that_its_standby_has_not_confirmed_is_undone),
+        cmocka_unit_test (a_lost_connection_does_not_undo_a_commit_before_the_role_is_restored),
         cmocka_unit_test (a_lost_connection_leaves_the_outcome_open_only_after_commit_was_sent),
         cmocka_unit_test (a_branch_that_is_gone_is_never_called_rolled_back),
         cmocka_unit_test (a_failed_transaction_does_not_hide_the_commit_of_the_branch),

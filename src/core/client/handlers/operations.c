@@ -264,6 +264,15 @@ void operations_work_done (client_parts_t *self, const session_event_t *event)
     client_branch_t *branch = tx ? client_tx_branch (tx, event->rm) : NULL;
     bool is_taken = branch && enlisted_take_result (self, tx, branch, event->done);
     context_complete (self->context, event->operation, is_taken ? TXC_OK : TXC_EPROTO, NULL);
-    if (is_taken)
-        client_commit_advance (self, tx);
+    if (!is_taken)
+        return;
+    if (event->done->is_unconfirmed && tx->state == CLIENT_TX_PREPARING) {
+        errinfo_t error;
+        error_set (&error, TXC_EBRANCH,
+                   "the synchronous standby did not confirm the branch, which a failover could lose");
+        copy_text (error.rm, sizeof error.rm, event->rm);
+        client_tx_set_reason (tx, TXC_EBRANCH, &error, NULL);
+        client_commit_enter_rollback (self, tx);
+    }
+    client_commit_advance (self, tx);
 }

@@ -263,7 +263,7 @@ static int s_obstacle (const client_parts_t *self, const client_branch_t *branch
     if (entry->up && !entry->ends_sessions)
         return error_set (error, TXC_EPERM,
                           "the agent of \"%s\" could not end this session if the application stopped: run "
-                          "txctl setup with --app, which grants CONNECTION ADMIN or names another way",
+                          "txctl setup, which says how to grant CONNECTION ADMIN, or names another way",
                           rm);
     if (entry->up && entry->lock == branch->enlisted.lock &&
         self->context->now_ms >= branch->enlisted.since_ms + STALE_LOCK_MS)

@@ -27,15 +27,17 @@ LOADS = {"both": {"pg": WRITE, "my": WRITE}, "only_pg": {"pg": WRITE}, "only_my"
 FSYNCS = {"both": 5, "only_pg": 1, "only_my": 1, "read_pg": 0, "read_pg_write_my": 1, "read_only": 0}
 
 # The round trips to PostgreSQL and to MariaDB, and for how many of them the program waits in turn.
-LEAST = {"both": (4, 4, 6), "only_pg": (3, 0, 3), "only_my": (0, 3, 3)}
+LEAST = {"both": (5, 4, 7), "only_pg": (3, 0, 3), "only_my": (0, 3, 3)}
+BY_AGENT = LEAST | {"both": (3, 4, 6)}  # txgate cannot rule out a pooler, so the agent commits in PostgreSQL.
 TRIPS = {
     "libpq_libmariadb": LEAST, "jdbc": LEAST, "psycopg_mysqlclient": LEAST, "psycopg_aiomysql": LEAST,
-    "go_pq": LEAST, "go_pgx": LEAST,
-    "sqlalchemy": {"both": (7, 6, 13), "only_pg": (5, 0, 5), "only_my": (0, 5, 5)},
-    "django": {"both": (7, 4, 11), "only_pg": (5, 0, 5), "only_my": (4, 3, 7)},
+    "go_pq": BY_AGENT, "go_pgx": BY_AGENT,
+    "sqlalchemy": {"both": (8, 6, 14), "only_pg": (5, 0, 5), "only_my": (0, 5, 5)},
+    "django": {"both": (8, 4, 12), "only_pg": (5, 0, 5), "only_my": (4, 3, 7)},
 }
 # MySQL cannot join statements.  It also needs a check of the marker after the commit of a prepared branch.
 MORE_IN_MYSQL = {"both": 3, "only_pg": 0, "only_my": 3}
+PREPARES = re.compile(rb"PREPARE TRANSACTION|XA PREPARE")
 PHASES = re.compile(rb"PREPARE TRANSACTION|COMMIT PREPARED|XA PREPARE|XA COMMIT")
 
 
@@ -50,7 +52,7 @@ class Counter(socketserver.ThreadingTCPServer):
     def __init__(self, target):
         super().__init__(("127.0.0.1", 0), None)
         self.target, self.port = target, self.server_address[1]
-        self.requests, self.barrier, self.meetings = [], None, 0
+        self.requests, self.barrier, self.meetings, self.phases = [], None, 0, PHASES
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def __exit__(self, *_):
@@ -70,7 +72,7 @@ class Counter(socketserver.ThreadingTCPServer):
 
     def note(self, request):
         self.requests.append(request[:60])
-        if self.barrier and PHASES.search(request):
+        if self.barrier and self.phases.search(request):
             with contextlib.suppress(threading.BrokenBarrierError):
                 self.barrier.wait(20)
                 self.meetings += 1
@@ -130,6 +132,7 @@ def test_round_trips_and_waits(cluster, puppet, client, load):
     pg, my = cluster.counters.values()
     warm_up(puppet, load)
     counts = []
+    my.phases = PREPARES if client in GO else PHASES
     pg.barrier = my.barrier = threading.Barrier(2) if most_waits < most_pg + most_my else None
     try:
         for _ in range(3):  # The library repeats its check of a session from time to time.
@@ -158,7 +161,7 @@ def test_fsyncs(cluster, puppet, load):
 
 
 @pytest.mark.parametrize("client", TRIPS)
-def test_no_commit_leaves_an_error_in_a_log_or_needs_the_agent(cluster, puppet):
+def test_no_commit_leaves_an_error_in_a_log_and_only_go_needs_the_agent(cluster, puppet, client):
     with new_lines(cluster) as lines:
         warm_up(puppet, "both")
         for load in LOADS:
@@ -166,4 +169,5 @@ def test_no_commit_leaves_an_error_in_a_log_or_needs_the_agent(cluster, puppet):
             commit(puppet, LOADS["both"])
         warm_up(puppet, "read_only")
     assert [line for line in lines if re.search(r"\b(ERROR|WARNING)[]:]", line)] == []
-    assert {line.split()[0] for line in lines if "COMMIT PREPARED" in line} == {"app"}
+    committers = {line.split()[0] for line in lines if "COMMIT PREPARED" in line}
+    assert committers == {"txagent_recovery" if client in GO else "app"}

@@ -259,7 +259,7 @@ static void s_strangers (void)
     txc_tx_t *tx = s_begin (TXC_COMPLETED);
     int rc = txc_tx_enlist_pg (tx, "bank_pg", conn);
     fixture_check ("a role whose branches the agent could not finish is refused",
-                   rc == TXC_ECONFIG && strstr (txc_tx_error (tx).text, "txctl setup") != NULL, tx);
+                   rc == TXC_ECONFIG && strstr (txc_tx_error (tx).text, "GRANT") != NULL, tx);
     txc_tx_destroy (&tx);
     fixture_check ("and keeps its connection as it was",
                    PQtransactionStatus (conn) == PQTRANS_IDLE && fixture_pg (conn, "SELECT 1"), NULL);
@@ -305,7 +305,6 @@ static bool s_works_as (const char *user, const char *role)
     return ok;
 }
 
-/* If the session keeps a role that it has set in the branch, it cannot finish the branch: the agent does. */
 static void s_taken_roles (void)
 {
     const char *user = PQuser (fixture.pg);

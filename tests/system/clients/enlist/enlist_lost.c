@@ -55,7 +55,8 @@ static void s_run_my (void *arg, const char *sql, txc_sql_reply_t *reply)
     s_is_lost (sql, socket, reply);
 }
 
-static const txc_enlist_driver_t s_losing_pg = {.dialect = TXC_DIALECT_POSTGRESQL, .run = s_run_pg};
+static const txc_enlist_driver_t s_losing_pg = {
+    .dialect = TXC_DIALECT_POSTGRESQL, .run = s_run_pg, .session = enlist_driver_session_pg};
 static const txc_enlist_driver_t s_losing_my = {.dialect = TXC_DIALECT_MARIADB, .run = s_run_my};
 
 /* --- pieces ----------------------------------------------------------------------------- */
@@ -207,7 +208,7 @@ static void s_run_contradicted_pg (void *arg, const char *sql, txc_sql_reply_t *
     const char *rest = strstr (sql, " PREPARED '");
     if (rest) {
         snprintf (opposite, sizeof opposite, "%s%s", sql[0] == 'C' ? "ROLLBACK" : "COMMIT", rest);
-        fixture_pg (fixture.pg2, opposite);
+        fixture_pg (arg, opposite); /* This session has the role of the branch's owner. */
     }
     enlist_driver_run_pg (arg, sql, reply);
 }
@@ -242,8 +243,8 @@ static void s_run_contradicted_my (void *arg, const char *sql, txc_sql_reply_t *
     enlist_driver_run_my (arg, sql, reply);
 }
 
-static const txc_enlist_driver_t s_contradicted_pg = {.dialect = TXC_DIALECT_POSTGRESQL,
-                                                      .run = s_run_contradicted_pg};
+static const txc_enlist_driver_t s_contradicted_pg = {
+    .dialect = TXC_DIALECT_POSTGRESQL, .run = s_run_contradicted_pg, .session = enlist_driver_session_pg};
 static const txc_enlist_driver_t s_contradicted_my = {.dialect = TXC_DIALECT_MARIADB,
                                                       .run = s_run_contradicted_my};
 

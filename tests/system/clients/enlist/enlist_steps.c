@@ -114,6 +114,8 @@ static int s_start_enlist (int database, bool read_only)
 {
     txc_connection_t connection = {.dialect = database == PG ? TXC_DIALECT_POSTGRESQL : TXC_DIALECT_MARIADB,
                                    .read_only = read_only};
+    static uint32_t n_sessions; /* Each enlist counts as a new session, so the library remembers nothing. */
+    connection.session = (uint64_t) PQbackendPID (fixture.pg) << 32 | ++n_sessions;
     return txc_tx_enlist_start (s_tx, s_rm (database), &connection);
 }
 

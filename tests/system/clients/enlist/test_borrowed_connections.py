@@ -26,7 +26,8 @@ SCHEMAS = {"backticks": "a`b``c %s", "longest": "ä" * 64, "accented": "bänk"}
 def add_database(cluster, rm, schema):
     """Sets a database up, and returns its section of the agent's configuration."""
     cluster.mariadb.sql(f"SET NAMES utf8mb4; CREATE DATABASE `{schema.replace('`', '``')}`")
-    set_up(cluster.mariadb.url(database=urllib.parse.quote(schema)), work="txagent@localhost", app="app@localhost")
+    done = set_up(cluster.mariadb.url(database=urllib.parse.quote(schema)), work="txagent@localhost")
+    cluster.mariadb.grant_group(done.stderr, "app")
     return f"""    {rm}
         plugin = mysql
         socket = "{cluster.mariadb.socket}"

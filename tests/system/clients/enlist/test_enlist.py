@@ -56,7 +56,7 @@ def test_no_connection_is_enlisted_whose_session_the_agent_may_not_end(cluster):
 
     for advice, run, right, account in (
             ("CONNECTION ADMIN", cluster.mariadb.sql, "CONNECTION ADMIN ON *.*", "txagent_recovery@localhost"),
-            ("txctl setup", cluster.postgres.rows, "member", "txagent_recovery")):
+            ("pg_signal_backend", cluster.postgres.rows, "pg_signal_backend", "txagent_recovery")):
         run(f"REVOKE {right} FROM {account}")
         poll(lambda: advice in says(), 20, f"without {right}, the connection is refused")
         run(f"GRANT {right} TO {account}")

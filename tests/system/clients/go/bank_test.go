@@ -133,7 +133,7 @@ func (b *bank) onStep(sql string, hook func() error, then roundTripper) {
 }
 
 // These statements show the last step of the prepare, and the decision.
-const prepares, commits = "PREPARE TRANSACTION", "COMMIT PREPARED"
+const prepares, commits = "PREPARE TRANSACTION", "XA COMMIT"
 
 func keepAnswer() error { return nil }
 func loseAnswer() error { return errLost }

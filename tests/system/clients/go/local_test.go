@@ -115,8 +115,8 @@ func TestSessionsSurviveARollback(t *testing.T) {
 	})
 }
 
-// The agent steps in if a busy machine delays the program, so one quiet commit is enough.
-func TestACommitLogsNoErrorAndGivesTheAgentNoWork(t *testing.T) {
+// In PostgreSQL the agent commits, so the program must not try that, too.
+func TestACommitLogsNoError(t *testing.T) {
 	each(t, func(b *bank) {
 		b.setInPostgreSQL("log_line_prefix", "<%u> ")
 		b.setInPostgreSQL("log_statement", "all")
@@ -132,13 +132,12 @@ func TestACommitLogsNoErrorAndGivesTheAgentNoWork(t *testing.T) {
 			b.must(b.book(background, func(tx *txcoord.Tx, _, _ *txcoord.Conn) error { id = tx.ID(); return nil }))
 			b.await("the coordinator knows the end", func() bool { return b.state(id) == "committed" })
 			log := readLog()[start:]
-			ofOthers := regexp.MustCompile(`<app> LOG: .*`).ReplaceAllString(log, "")
-			found = regexp.MustCompile(`.*(ERROR: |`+id+`).*`).FindAllString(ofOthers, -1)
-			if found == nil && strings.Contains(log, "<app> LOG:  statement: COMMIT PREPARED '"+id) {
+			found = regexp.MustCompile(`.*(ERROR: |<app> .*COMMIT PREPARED).*`).FindAllString(log, -1)
+			if found == nil && strings.Contains(log, "COMMIT PREPARED '"+id) {
 				return
 			}
 		}
-		b.Fatalf("the log has %q, or lacks the program's commit", found)
+		b.Fatalf("the log has %q, or lacks the agent's commit", found)
 	})
 }
 

@@ -69,7 +69,7 @@ def test_the_node_program_transfers_on_its_own_connections(shop):
                  "MYSQL_URL": f"mysql://app@localhost/bank?socketPath={shop.mariadb.socket}"}
     assert moves(shop, 7, *command, "7", **variables) == "moved 7", "committed"
     assert "constraint" in moves(shop, 0, *command, "9000000", **variables), "PostgreSQL refuses"
-    assert "--app stranger" in moves(shop, 0, *command, "7", **variables | {"PGUSER": "stranger"}), \
+    assert "may not enlist" in moves(shop, 0, *command, "7", **variables | {"PGUSER": "stranger"}), \
         "a role that the agent lacks"
     transfer = examples.runner(shop, *command, **variables, **shop.gate.environment())
     examples.check_refusals(shop, transfer)

@@ -96,9 +96,10 @@ class Own(contextlib.ExitStack):
         self.callback(close, self.connections[rm])
         return self.operate("PUT", f"/connections/{rm}", **{"dialect": DIALECTS[rm]} | body)
 
-    def transfer(self, account=1, rms=tuple(BANKS)):
+    def transfer(self, account=1, rms=tuple(BANKS), role="app"):
+        """The role txagent owns its branches in PostgreSQL, so it commits them itself.  For app, the agent does."""
         for rm in rms:
-            ok(self.enlist(rm))
+            ok(self.enlist(rm, connect(self.shop, rm, role if rm == "bank_pg" else "app")))
             self.sql(rm, f"UPDATE acct SET bal = bal {'-' if rm == 'bank_pg' else '+'} 5 WHERE id = {account}")
         return self
 
@@ -147,7 +148,7 @@ def test_own_connections_commit_beside_a_service(shop):
 
 def test_a_program_reads_its_own_writes(shop):
     pg, my = balances(shop, 5)
-    with Own(shop).transfer(5) as own:
+    with Own(shop).transfer(5, role="txagent") as own:
         last = own.decide()
         assert (last.body["phase"], last.body["last"]) == ("commit", True)
         own.run(last)
@@ -185,7 +186,7 @@ def test_with_keys_a_commit_does_not_wait_for_the_programs_own_part():
 @pytest.mark.parametrize("rm", BANKS)
 def test_one_database_commits_in_one_phase_unless_it_is_recorded(shop, rm):
     for options, phases in (({}, {"prepare", "commit"}), ({"recorded": False}, {"one_phase"})):
-        with Own(shop, **options).transfer(8, [rm]) as own:
+        with Own(shop, **options).transfer(8, [rm], role="txagent") as own:
             ok(own.commit())
             assert set(own.phases) == {"begin"} | phases
 
@@ -233,7 +234,7 @@ def test_begin_fails_in_a_transaction_that_was_left_open(shop, isolation, rm):
 
 def test_begin_fails_where_the_agent_could_not_end_the_branch(shop):
     for rm, user, database, why in (("bank_pg", "app", "postgres", "another database"),
-                                    ("bank_pg", "stranger", "bank", "--app stranger"),
+                                    ("bank_pg", "stranger", "bank", "may not enlist"),
                                     ("bank_my", "app", "bank", "no database of MariaDB")):
         with Own(shop) as own:
             answer = own.enlist("bank_pg", connect(shop, rm, user, database), dialect=DIALECTS[rm])
@@ -342,7 +343,7 @@ def test_the_agents_finish_commit_steps_without_a_reply(shop, has_run):
         if has_run:
             own.run(last)
         own.claim(last, {})
-    assert own.outcome() == {"state": "committed", "pending": [], "reusable": []}
+    assert own.outcome() == {"state": "committed", "pending": [], "reusable": ["bank_pg"]}
     assert balances(shop) == (pg - 5, my + 5)
 
 
@@ -371,7 +372,7 @@ def test_a_prepare_after_the_end_is_rolled_back(shop):
 
 def test_a_program_that_ends_after_its_last_steps_keeps_no_place(shop):
     gate = Gate(shop, "--max-transactions", "1", name="small", keys=shop.gate).start()
-    with Own(shop, gate).transfer(9) as own:
+    with Own(shop, gate).transfer(9, role="txagent") as own:
         own.run(own.decide())
         ok(Tx(gate).commit())
     assert shop.processes["small"].stop() == 0

@@ -177,7 +177,7 @@ def test_the_example_runs(cluster):
 def test_a_role_that_the_agent_could_not_finish_for_is_told(cluster):
     cluster.mariadb.sql("CREATE USER stranger@localhost; GRANT ALL ON bank.* TO stranger@localhost", database=None)
     code, said = program(cluster, "doc/examples/tx_connections", **configuration(cluster, user="stranger"))
-    assert code == 1 and "tx_begin: -7: bank_pg: " in said and "--app stranger" in said, f"tx_begin fails: {said}"
+    assert code == 1 and "tx_begin: -7: bank_pg: " in said and "may not enlist" in said, f"tx_begin fails: {said}"
 
 
 def test_a_password_comes_from_a_file(cluster):

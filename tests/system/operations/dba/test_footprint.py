@@ -167,13 +167,12 @@ def test_a_dump_from_before_the_setup_is_noticed_in_an_empty_database(site):
         await_problem(site, f"bank_{kind}: .*another database")
 
 
-def test_other_roles_that_dump_are_served_or_named(site):
+def test_other_roles_that_dump_are_named(site):
     site.start_servers()
     site.postgres.psql("-c", "ALTER DATABASE bank OWNER TO postgres; CREATE ROLE backup LOGIN; GRANT SELECT ON acct, "
                        "ledger TO backup")
-    assert "but those of txcoord: backup [" in site.setup("pg", "--dry-run").stderr
+    assert "but those of txcoord: backup, owner [" in site.setup("pg", "--dry-run").stderr
     site.setup("pg")
-    site.shell("pg_dump", "owner")
     assert "permission denied" in site.shell("pg_dump -U backup", status=1)
     site.shell(PROCEDURES["dump-role"] + "pg_dump -U backup", ROLE="backup")
 
@@ -240,19 +239,16 @@ def test_a_restore_of_everything_is_reported_as_that(site):
 # --- removal
 
 
-@pytest.mark.parametrize("accounts", ["new", "made by hand"])
-def test_the_removal_leaves_nothing(site, accounts):
+def test_the_removal_leaves_nothing(site):
     site.start_servers().create("bank2")
-    if accounts == "made by hand":
-        site.postgres.psql("-c", "CREATE ROLE txagent LOGIN; CREATE ROLE txagent_recovery LOGIN")
-        site.mariadb.sql("CREATE USER txagent@localhost, txagent_recovery@localhost")
     before = site.definitions()
     for kind in KINDS:
         site.section(kind)
         site.setup(kind, "--work=txagent", database="bank2")
     site.adopt()
     for kind in KINDS:
-        site.setup(kind, "--app=owner", "--account=anna")
+        site.setup(kind, "--account=anna")
+        site.server(kind).rows("GRANT txcoord_bank TO " + ("owner" if kind == "pg" else "owner@localhost"))
         assert "stays" in site.setup(kind, "--remove", database="bank2").stderr, "the other database needs the accounts"
     site.start_agents()
     assert site.transfer()
@@ -270,7 +266,7 @@ def test_the_removal_leaves_nothing(site, accounts):
 def test_the_removal_keeps_an_account_that_has_got_other_privileges(site, grant):
     site.start_servers().create("bank2")
     for kind in KINDS:
-        site.setup(kind)
+        site.section(kind)
     site.postgres.rows("CREATE ROLE staff; GRANT staff TO txagent")
     site.mariadb.sql(f"{grant} TO txagent@localhost")
     for kind in KINDS:

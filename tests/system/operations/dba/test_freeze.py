@@ -67,6 +67,7 @@ def test_agents_write_nothing_new_and_end_what_is_prepared(cluster, rm):
 def test_setup_removes_the_setting_with_which_version_0_4_ignored_a_freeze(cluster):
     cluster.postgres.psql("-c", "ALTER ROLE txagent SET default_transaction_read_only = off")
     assert "would write through a freeze" in cluster.txctl("doctor")[1]
+    cluster.postgres.psql("-c", "COMMENT ON ROLE txagent IS 'txctl setup has created this role'")
     cluster.postgres.install()
     assert "would write through a freeze" not in cluster.txctl("doctor")[1]
 

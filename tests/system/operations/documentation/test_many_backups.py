@@ -42,21 +42,24 @@ def test_dumps_under_load(site):
 
 
 def test_a_dump_is_restored_on_servers_without_its_accounts(site):
-    """The test's agent has no passwords.  PostgreSQL trusts it, and MariaDB's two accounts only lose their grants."""
+    """The test's agent has no passwords.  PostgreSQL trusts it, and MariaDB's new accounts lose theirs."""
     cluster = site.cluster
     before = site.commit()
     site.do("dump")
     after = site.commit()
     site.follow("""until txctl in-doubt --older 0; do sleep 1; done; systemctl stop txagent
-                   dropdb --force bank; psql -d postgres -c 'DROP ROLE txagent_recovery, txagent'""")
+                   dropdb --force bank; psql -d postgres -c 'DROP ROLE txagent_recovery, txagent, txcoord_bank'""")
     for (definer,) in cluster.mariadb.rows("SELECT DISTINCT definer FROM mysql.proc WHERE definer LIKE 'txcoord%'"):
         cluster.mariadb.sql(f"DROP USER {definer}")
     accounts = "txagent@localhost, txagent_recovery@localhost"
-    cluster.mariadb.sql(f"DROP DATABASE bank; DROP USER {accounts}; CREATE USER {accounts}", database=None)
+    cluster.mariadb.sql(f"DROP DATABASE bank; DROP USER {accounts}; DROP ROLE txcoord_bank", database=None)
+    grants = cluster.write("grants.sql", """GRANT SELECT, INSERT, UPDATE ON acct TO txagent@localhost;
+        GRANT SELECT, INSERT ON ledger TO txagent@localhost;
+        ALTER USER txagent@localhost IDENTIFIED BY '', txagent_recovery@localhost IDENTIFIED BY '';""")
     site.program("txctl", f'[ "$1" != setup ] || {{ shift; exec {shlex.join(setup_command("")[:-1])} "$@"; }}\n'
                           f'exec {cluster.program("txctl")} "$@"')
     site.follow(f"PASSWORDS={cluster.path('passwords')}; mkdir -p $PASSWORDS/bank_pg $PASSWORDS/bank_my; "
-                "systemctl start txagent\n"
+                f"GRANTS={grants}; systemctl start txagent\n"
                 + PROCEDURES["dump-restore-new"] + PROCEDURES["start"])
     site.assert_whole(has=[before], lacks=[after])
     site.commit()

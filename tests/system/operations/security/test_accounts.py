@@ -16,8 +16,7 @@ import pytest
 
 import txcoord
 from accounts import BALANCE, OWN_ACCOUNT, PASSWORD, Bank, ask
-from cluster import Failure, balances, poll
-from databases import set_up
+from cluster import balances, poll
 from keys import Keyed
 from paths import TOP
 
@@ -359,22 +358,22 @@ def test_a_client_that_ruins_its_account_stops_only_itself(bank):
         bank.restart_agents()
         for kind in bank.agents:
             log = bank.tail(f"agent_{kind}", 20)
-            assert "key mallory" in log and "txctl setup" in log, f"the agent warns at its start: {log}"
+            assert "key mallory" in log and " run " in log, f"the agent warns at its start: {log}"
         with bank.client("mallory") as mallory, bank.client("alice") as alice:
             for rm in SESSION:
                 for _ in range(4):
                     with pytest.raises(txcoord.Error) as caught:
                         ask(mallory, rm, "SELECT 1")
                     error = caught.value
-                assert "txctl setup" in str(error), f"the error says what to run: {error}"
+                assert " run " in str(error), f"the error says what to run: {error}"
                 assert ask(alice, rm, "SELECT 1") == 1, "another key gets a new connection at once"
     finally:
-        bank.postgres.install(account="txagent_mallory")
+        bank.postgres.rows("ALTER ROLE txagent_mallory SET synchronous_commit = on")
         bank.mariadb.sql(f"ALTER USER txagent_mallory@localhost IDENTIFIED BY '{PASSWORD}'")
         bank.restart_agents()
 
 
-def test_the_script_grants_new_tables_and_revokes_the_whole_database(bank):
+def test_a_missing_grant_and_a_grant_on_the_whole_database_are_named(bank):
     bank.mariadb.sql("CREATE TABLE `new ``one` (id INT); CREATE VIEW seen AS SELECT 7; "
                      "CREATE FUNCTION seven () RETURNS INT NO SQL RETURN 7")
     with open(os.path.join(TOP, "sql/mariadb/saga.sql"), encoding="utf-8") as file:
@@ -386,30 +385,19 @@ def test_the_script_grants_new_tables_and_revokes_the_whole_database(bank):
             with pytest.raises(txcoord.Error) as caught:
                 ask(alice, "bank_my", sql)
             error = caught.value
-            assert "txctl setup again" in str(error), f"the error says what to run: {error}"
+            assert "must grant it" in str(error), f"the error says what to run: {error}"
     warning = "may use the tables of the markers"
     assert warning not in bank.tail("agent_my", 1000), "the agent has not warned"
     bank.mariadb.sql("GRANT ALL ON bank.* TO txagent@localhost")
     bank.restart_agents()
     assert warning in bank.tail("agent_my", 20), \
         f"the agent warns of a privilege on the whole database: {bank.tail('agent_my', 20)}"
+    bank.mariadb.sql("REVOKE ALL ON bank.* FROM txagent@localhost")
     bank.mariadb.install(whole_database=False)
     bank.restart_agents()
     with bank.client("alice") as alice:
         assert [ask(alice, "bank_my", sql) for sql in statements] == [0, 7, 7, 0], "the new objects are granted"
     test_a_client_cannot_change_markers(bank)
-
-
-def test_the_script_for_a_key_creates_no_second_recovery_account(bank):
-    """The administrator forgets the variables of the first run, or gives others."""
-    with pytest.raises(Failure) as caught:
-        bank.postgres.install(agent="other", account="txagent_new")
-    error = caught.value
-    assert "as in the first run" in str(error), f"PostgreSQL says why: {error}"
-    with pytest.raises(Failure) as caught:
-        set_up(bank.mariadb.url(), work="other", account="txagent_new")
-    error = caught.value
-    assert "as in the first run" in str(error), f"MariaDB says why: {error}"
 
 
 def test_a_new_agent_trusts_the_markers_of_the_old_one(bank):

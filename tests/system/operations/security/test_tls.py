@@ -176,8 +176,8 @@ def tls_servers(cluster):
             server.options = ["--skip-networking=0", "--skip-name-resolve", f"--bind-address={ADDRESS}",
                               f"--port={server.port}", f"--ssl-cert={certificate}", f"--ssl-key={key}"]
         server.start()
-    cluster.mariadb.sql("CREATE USER txagent@'%', txagent_recovery@'%' REQUIRE SSL", database=None)
     cluster.mariadb.install(host="%")
+    cluster.mariadb.sql("ALTER USER txagent@'%', txagent_recovery@'%' REQUIRE SSL")
 
 
 def use(cluster, authority):

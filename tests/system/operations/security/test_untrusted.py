@@ -15,7 +15,7 @@ import pytest
 import txcoord
 from advice import await_problem
 from cluster import Failure, poll
-from databases import setup_command
+from databases import printed_sql, setup_command
 from owned import KINDS, Owned
 
 
@@ -135,7 +135,10 @@ def test_setup_gives_exact_rights_and_doctor_compares_them(site):
         assert not site.doctor("privileges")
         site.postgres.rows(change)
         assert site.doctor("privileges"), change
-        site.setup("pg")
+        changed = rights()
+        notes = site.setup("pg").stderr
+        assert rights() == changed
+        site.postgres.rows(printed_sql(notes))
         assert rights() == exact
 
 

@@ -273,7 +273,7 @@ def test_a_url_cannot_add_lines_to_a_configuration_and_printed_paths_are_quoted(
             "bank=postgres://postgres@10.77.0.1/bank")
     assert "control character" in site.refused(f"{init}%0Anote")
     assert os.listdir(f"{site.home}/{directory}") == ["passwords"]
-    copy, _, export, _ = re.findall(r"^    (.*)$", site.must(init), re.MULTILINE)
+    copy, _, export, _ = re.findall(r"^    (?!GRANT)(.*)$", site.must(init), re.MULTILINE)
     assert shlex.split(copy)[2] == f"{directory}/10.77.0.1"
     site.must(f'{export}; test -f "$TXCOORD_CONFIG"')
 

@@ -152,12 +152,14 @@ def test_a_database_that_is_refused(cluster):
 
 
 def test_an_agent_that_may_not_end_sessions(cluster):
-    with changed(cluster, "bank_my", "SET GLOBAL idle_transaction_timeout = 345",
-                 "SET GLOBAL idle_transaction_timeout = 0"):
-        notes = [one["consequence"] for one in finds(cluster)["checks"] if one["check"] == "end_sessions"]
-        assert "idle for 345 s" in notes[0], f"doctor states the delay: {notes}"
-    with configured(cluster, "my", "plugin = mysql", "plugin = mysql\n        kill_procedure = mysql.rds_kill"):
-        says(finds(cluster, "bank_my end_sessions"), "end_sessions", "kill_procedure does not exist")
+    with changed(cluster, "bank_my", "REVOKE CONNECTION ADMIN ON *.* FROM txagent_recovery@localhost",
+                 "GRANT CONNECTION ADMIN ON *.* TO txagent_recovery@localhost"):
+        with changed(cluster, "bank_my", "SET GLOBAL idle_transaction_timeout = 345",
+                     "SET GLOBAL idle_transaction_timeout = 0"):
+            notes = [one["consequence"] for one in finds(cluster)["checks"] if one["check"] == "end_sessions"]
+            assert "idle for 345 s" in notes[0], f"doctor states the delay: {notes}"
+        with configured(cluster, "my", "plugin = mysql", "plugin = mysql\n        kill_procedure = mysql.rds_kill"):
+            says(finds(cluster, "bank_my end_sessions"), "end_sessions", "kill_procedure does not exist")
 
 
 def test_a_connection_without_tls(cluster):

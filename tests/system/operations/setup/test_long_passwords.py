@@ -28,7 +28,8 @@ def test_setup_and_agents_use_the_whole_password(cluster, size):
     for name in user, f"{user}_recovery":
         os.chmod(cluster.write(f"{name}.password", password + "\r\n"), 0o600)
     for kind, server in ("pg", cluster.postgres), ("my", cluster.mariadb):
-        section = set_up(server.url(), work=user, passwords=cluster.folder, rm=f"bank_{kind}")
+        section = set_up(server.url(), work=user, recovery=f"{user}_recovery", passwords=cluster.folder,
+                         rm=f"bank_{kind}").stdout
         cluster.sections[kind] = section.removeprefix("rm\n")
         cluster.start_agent(kind)
     cluster.wait_ready(30)

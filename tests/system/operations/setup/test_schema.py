@@ -44,7 +44,7 @@ def await_refusal(cluster, kind, words):
 @each_kind
 def test_the_printed_script_has_the_comments_of_the_files(server, kind):
     server.rows("CREATE DATABASE paper")
-    script = set_up(server.url(database="paper"), "--dry-run")
+    script = set_up(server.url(database="paper"), "--dry-run").stdout
     for name in FILES[kind]:
         comments = re.findall(r"-- [^$\n]+$", Path(TOP, "sql", name).read_text(), re.MULTILINE)
         assert comments and [comment for comment in comments if comment not in script] == []

@@ -23,7 +23,7 @@ import own_connections
 import txcoord
 from address import Address
 from cluster import Cluster, Failure, Process, balances, poll
-from databases import MYSQLD, MariaDb, Postgres, procedures_of, setup_command
+from databases import MYSQLD, MariaDb, Postgres, printed_sql, procedures_of, set_up, setup_command
 from paths import PYTHONPATH, TOP
 
 BALANCE = 1000
@@ -96,8 +96,8 @@ class Managed(Cluster):
 
     def configure(self, kind, status=0):
         """Sets the bank up, and starts its agent with the printed lines."""
-        done = self.set_up(kind, f"--rm=bank_{kind}", "--app=shop", f"--passwords={self.path(f'passwords_{kind}')}",
-                           status=status)
+        done = self.set_up(kind, f"--rm=bank_{kind}", "--work=txagent",
+                           f"--passwords={self.path(f'passwords_{kind}')}", status=status)
         self.sections[kind] = done.stdout
         self.start_agent(kind)
         return done
@@ -117,8 +117,11 @@ class Managed(Cluster):
                     f"CALL bank_fill (20, {BALANCE}); {numbered}; CREATE USER shop@localhost IDENTIFIED BY 'shop';"
                     "GRANT SELECT, UPDATE ON acct TO shop@localhost")
         self.group.start_all()
-        self.configure("pg")
-        self.configure("my", status=3)
+        for kind, shop in ("pg", "shop"), ("my", "shop@localhost"):
+            notes = self.configure(kind).stderr
+            tables = ["acct", "ledger", "orders"] + ["ids"] * (kind == "my" and not MYSQLD)
+            self.master(kind, printed_sql(notes, application=shop, sequence="orders_id_seq")
+                        + "".join(printed_sql(notes, table=table) for table in tables))
         self.wait_ready()
 
     def state(self, kind, database, users):
@@ -160,7 +163,8 @@ def test_a_dry_run_changes_nothing_and_prints_what_a_run_does(bank):
         assert "clerk_recovery" in str(after) and "swept" in str(after), \
             f"its SQL creates the accounts and the tables: {after}"
         bank.set_up(kind, "--work=clerk", database="paper")
-        assert state() == after, f"a run finds nothing more to do: {(after, state())}"
+        if not MYSQLD:  # MySQL cannot draw the secret.
+            assert state() == after, f"a run finds nothing more to do: {(after, state())}"
 
 
 def test_a_second_run_keeps_passwords_and_markers(bank):
@@ -173,7 +177,7 @@ def test_a_second_run_keeps_passwords_and_markers(bank):
                 bank.master(kind, f"SELECT * FROM {table}"), bank.sections[kind]
 
         before = state()
-        done = bank.configure(kind, status=3 if kind == "my" else 0)
+        done = bank.configure(kind)
         assert state() == before, f"nothing has changed: {(before, state())}"
         logs = subprocess.check_output(f"cat {bank.path('my')}/data/bin.0* {bank.folder}/*.log",
                                        shell=True) + (done.stdout + done.stderr).encode()
@@ -181,88 +185,46 @@ def test_a_second_run_keeps_passwords_and_markers(bank):
     bank.wait_ready()
 
 
-def test_privileges_on_the_whole_database_are_revoked(bank):
-    before = bank.master("my", "SHOW GRANTS FOR txagent@localhost")
-    bank.master("my", "GRANT SELECT, DELETE ON bank.* TO txagent@localhost")
-    bank.set_up("my")
-    after = bank.master("my", "SHOW GRANTS FOR txagent@localhost")
-    assert sorted(after.splitlines()) == sorted(before.splitlines()), f"the account has its former privileges: {after}"
-    if not MYSQLD:
-        bank.mariadb.sql("GRANT ALL ON bank.* TO txagent@localhost")
-        bank.mariadb.install(whole_database=False)
-        after = bank.master("my", "SHOW GRANTS FOR txagent@localhost")
-        assert "DELETE HISTORY" not in after, f"a superuser also revokes DELETE HISTORY: {after}"
-
-
-def test_a_later_run_in_postgresql_grants_tables_only_if_asked(bank):
-    may = "SELECT has_table_privilege('txagent', 'ledger', 'DELETE')"
-    bank.master("pg", "REVOKE DELETE ON ledger FROM txagent")
-    bank.set_up("pg", "--app=shop")
-    assert bank.master("pg", may) == "f", "the privilege stays revoked"
-    bank.set_up("pg", "--schemas=public,missing", status=1)
-    bank.set_up("pg", "--schemas=public")
-    assert bank.master("pg", may) == "t", "it is granted again"
-
-
 @pytest.mark.parametrize("kind", ["pg", "my"])
-@pytest.mark.parametrize("database, first, later, missing", [
-    ("named", ["--work=coord"], [], "--work"),
-    ("half_named", ["--work=half"], ["--recovery=half_recovery"], "--work"),
-    ("rescued", ["--recovery=rescuer"], [], "--recovery"),
-    ("paired", ["--recovery=second", "--work=first"], ["--work=first"], "--recovery")],
-    ids=["no_option", "only_recovery", "other_recovery", "only_work"])
-def test_a_later_run_adds_no_default_account(bank, kind, database, first, later, missing):
+@pytest.mark.parametrize("database, first, later", [
+    ("unnamed", [], []),
+    ("named", ["--work=coord", "--group=crew"], []),
+    ("half_named", ["--work=half"], ["--recovery=half_recovery"]),
+    ("paired", ["--recovery=second", "--work=first"], ["--work=first"])],
+    ids=["defaults", "no_option", "only_recovery", "only_work"])
+def test_a_later_run_finds_the_accounts_of_the_first(bank, kind, database, first, later):
     """The tools print remedies without the options of the first run."""
     bank.master(kind, f"CREATE DATABASE {database}", None)
-    bank.master(kind, "CREATE TABLE notes (id SERIAL)", database)
-    bank.set_up(kind, *first, database=database)
+    section = bank.set_up(kind, *first, database=database).stdout
+    assert "txagent_recovery" not in section, "that account belongs to another database"
     before = bank.state(kind, database, ["txagent"])
-    said = bank.set_up(kind, *later, database=database, status=1).stderr
-    assert missing in said and first[0].partition("=")[2] in said, f"the error names the option and the account: {said}"
+    assert bank.set_up(kind, *later, database=database).stdout == section
     assert bank.state(kind, database, ["txagent"]) == before
-    bank.set_up(kind, *first, database=database)
-    bank.set_up(kind, f"--work={database}_successor", database=database)
-
-
-@pytest.mark.parametrize("kind, user", [("pg", r"user=(\w+)"), ("my", r"\buser = (\w+)")], ids=["pg", "my"])
-def test_another_database_gets_its_own_work_account_also_with_a_named_recovery_account(bank, kind, user):
-    bank.master(kind, "CREATE DATABASE neighbour", None)
-    section = bank.set_up(kind, "--recovery=watchman", database="neighbour").stdout
-    assert re.fullmatch(r"txagent\d+", re.search(user, section)[1]), section
-
-
-@pytest.mark.parametrize("kind, may_read", [
-    ("pg", "SELECT count(*) FROM information_schema.table_privileges WHERE grantee = 'modest' AND table_name = 'pay'"),
-    ("my", "SELECT count(*) FROM mysql.tables_priv WHERE User = 'modest' AND Table_name = 'pay'")], ids=["pg", "my"])
-def test_a_later_run_does_not_undo_no_grants(bank, kind, may_read):
-    bank.master(kind, "CREATE DATABASE salaries", None)
-    bank.master(kind, "CREATE TABLE pay (id SERIAL)", "salaries")
-    bank.set_up(kind, "--work=modest", "--no-grants", database="salaries")
-    assert "pay" not in bank.set_up(kind, "--work=modest", "--dry-run", database="salaries").stdout
-    said = bank.set_up(kind, "--work=modest", database="salaries").stderr
-    assert bank.master(kind, may_read, "salaries") == "0"
-    if kind == "my":
-        bank.set_up(kind, "--work=modest@%", database="salaries")
-        assert bank.master(kind, may_read, "salaries") == "0", "the option holds for each host"
-        bank.master(kind, re.search(r"DELETE FROM .*", said)[0])
-        bank.set_up(kind, "--work=modest", database="salaries")
-        assert bank.master(kind, may_read, "salaries") == "1", "the printed statement undoes the option"
 
 
 def test_the_owner_of_a_database_cannot_take_the_work_role_of_another(bank):
     bank.master("pg", "CREATE DATABASE envious", None)
-    own = re.search(r"user=(\w+)", bank.set_up("pg", "--recovery=puppet", database="envious").stdout)[1]
-    bank.master("pg", "GRANT EXECUTE ON FUNCTION txcoord.mark TO txagent;"
-                      f"REVOKE EXECUTE ON FUNCTION txcoord.mark FROM {own}", "envious")
-    assert "another database" in bank.set_up("pg", "--recovery=puppet", database="envious", status=1).stderr
+    bank.set_up("pg", "--recovery=puppet", database="envious")
+    bank.master("pg", "GRANT EXECUTE ON FUNCTION txcoord.mark TO txagent", "envious")
+    assert "txagent" not in bank.set_up("pg", database="envious").stdout
     assert bank.postgres.psql("-c", "SELECT pg_has_role('puppet', 'txagent', 'MEMBER')") == "f"
 
 
-def test_a_superuser_is_refused_as_an_application(bank):
-    """The recovery role would become a member of the superuser's role, and still could not end its sessions."""
-    said = bank.set_up("pg", "--app=postgres", url=bank.postgres.url(), status=1).stderr
-    assert "without SUPERUSER" in said, said
-    assert bank.postgres.psql("-c", "SELECT pg_has_role('txagent_recovery', 'postgres', 'MEMBER')") == "f"
+@pytest.mark.parametrize("kind", ["pg", "my"])
+@pytest.mark.parametrize("by_script", [False, True])
+def test_the_administrator_sets_up_and_removes(bank, kind, by_script):
+    def run(*options):
+        done = bank.set_up(kind, *options, *["--dry-run"] * by_script, database=database)
+        if by_script:
+            bank.master(kind, done.stdout, database)
+
+    database = f"brief_{by_script:d}"
+    bank.master(kind, f"CREATE DATABASE {database}", None)
+    before = bank.state(kind, database, [])
+    run("--work=visitor")
+    assert bank.state(kind, database, []) != before
+    run("--remove")
+    assert bank.state(kind, database, []) == before
 
 
 def test_names_and_passwords_are_quoted(bank):
@@ -277,6 +239,9 @@ def test_names_and_passwords_are_quoted(bank):
         done = bank.set_up(kind, f"--work={user}", "--recovery=odd", f"--passwords={bank.path('odd')}",
                            database=database, status=3)
         assert "both kinds of quotes" in done.stderr, f"no section can have this name: {done.stderr}"
+        bank.master(kind, printed_sql(done.stderr, table='"t"";`"' if kind == "pg" else '`t";```',
+                                      sequence='"t"";`_id_seq"'), database)
+        assert "recovery_user = odd" in bank.set_up(kind, database=database, status=3).stdout
     with contextlib.closing(psycopg2.connect(host=bank.postgres.folder, user=user, password=secret,
                                              dbname=database)) as postgres:
         postgres.cursor().execute('INSERT INTO "t"";`" DEFAULT VALUES')
@@ -335,8 +300,8 @@ def test_the_administrators_password_is_asked_for_at_a_terminal(bank):
 
 def test_wrong_requests_are_refused(bank):
     for kind in "pg", "my":
-        for option, says in ("--app=nobody", "does not exist"), ("--recovery=txagent",
-                                                                 "a name of its own"), ("--work=a\nb", "control"):
+        for option, says in (("--work=shop", "lacks the label"), ("--recovery=txagent", "a name of its own"),
+                             ("--work=a\nb", "control")):
             assert says in bank.set_up(kind, option, status=1).stderr, f"{option} is refused"
         said = bank.set_up(kind, f"--passwords={__file__}", status=1).stderr
         assert "cannot keep the password" in said, \
@@ -348,16 +313,6 @@ def test_wrong_requests_are_refused(bank):
                       ("mysql://master@localhost:1/bank", "127.0.0.1"), ("mysql://master@:1/bank", "127.0.0.1"),
                       ("mysql://%/bank", "escape"), ("oracle://host/bank", "must begin with")):
         assert says in bank.set_up("my", url=url, status=1).stderr, f"{url} is refused"
-
-
-def test_a_role_of_another_creator_needs_the_admin_option(bank):
-    """From PostgreSQL 16, CREATEROLE is not enough.  After an upgrade, this holds for all older roles."""
-    if int(bank.postgres.psql("-c", "CREATE ROLE elder LOGIN", "-c", "SHOW server_version_num")) >= 160000:
-        said = bank.set_up("pg", "--app=elder", status=2).stderr
-        assert 'ADMIN option on role "elder"' in said and "owns the database" not in said, \
-            f"the missing right is named: {said}"
-        bank.postgres.psql("-c", "GRANT elder TO master WITH ADMIN OPTION")
-    bank.set_up("pg", "--app=elder")
 
 
 def test_objects_of_another_role_are_refused(bank):
@@ -440,7 +395,7 @@ def test_the_owner_of_a_database_cannot_become_the_administrator(bank):
 
 def test_a_name_is_no_privilege(bank):
     bank.master("my", "CREATE DATABASE SUPERMARKET", None)
-    said = bank.set_up("my", "--work=grocer", "--app=shop", database="SUPERMARKET", status=3).stderr
+    said = bank.set_up("my", "--work=grocer", database="SUPERMARKET").stderr
     assert "may not end sessions" in said, f"the recovery account does not seem to have SUPER: {said}"
 
 
@@ -459,22 +414,15 @@ def test_what_is_left_to_do_is_named(bank):
         assert "No setting of the server needs a restart" in says(0), "nothing is left"
     finally:
         server.stop()
-    bank.postgres.psql("-c", "CREATE TABLE foreign_table (id int)")
-    said = bank.set_up("pg", "--schemas=public", status=3).stderr
-    bank.postgres.psql("-c", "DROP TABLE foreign_table")
-    assert "postgres must run: GRANT SELECT, INSERT, UPDATE, DELETE ON public.foreign_table" in said, \
-        f"the table of another owner is named: {said}"
 
 
 # --- the agents
 
 
 def test_transfers_and_sequences_work(bank):
-    bank.master("pg", "CREATE TABLE later (id serial)")
     code, _, errors = bank.txsql("\\begin", "@bank_pg UPDATE acct SET bal = bal - 5 WHERE id = 1;",
                                  "@bank_my UPDATE acct SET bal = bal + 5 WHERE id = 1;",
                                  "@bank_pg INSERT INTO orders DEFAULT VALUES;",
-                                 "@bank_pg INSERT INTO later DEFAULT VALUES;",
                                  "@bank_my INSERT INTO orders VALUES ();", "\\commit")
     assert code == 0 and is_transferred(bank, 1), f"the transfer commits: {errors}"
 
@@ -526,7 +474,7 @@ def stopped_applications_lose_their_locks(bank, open_account, prepared_account):
 
 
 def test_an_idle_limit_lets_applications_enlist(bank):
-    said = bank.set_up("my", "--app=shop", status=3).stderr
+    said = bank.set_up("my").stderr
     assert IDLE_LIMIT in said, f"txctl setup names the setting: {said}"
     with pytest.raises(txcoord.Error) as caught:
         own_connections.transfer(bank.endpoint, bank.postgres.folder, bank.address.path, 2)
@@ -535,7 +483,7 @@ def test_an_idle_limit_lets_applications_enlist(bank):
         f"without it, enlisting is refused: {error}"
     bank.mariadb.sql(f"SET GLOBAL {IDLE_LIMIT} = {IDLE_LIMIT_S}")
     try:
-        said = bank.set_up("my", "--app=shop").stderr
+        said = bank.set_up("my").stderr
         assert f"after {IDLE_LIMIT_S} s" in said, f"txctl setup states the delay: {said}"
         enlist(bank, 2)
         poll(lambda: f"{IDLE_LIMIT_S} s" in bank.txctl("doctor")[1], 60, "txctl doctor states the delay")
@@ -546,6 +494,8 @@ def test_an_idle_limit_lets_applications_enlist(bank):
 
 def offer_procedure(bank):
     bank.mariadb.sql("CREATE PROCEDURE IF NOT EXISTS mysql.rds_kill (thread BIGINT) SQL SECURITY DEFINER KILL thread")
+    administrator = bank.url("my", user=f"master:{urllib.parse.quote(PASSWORD)}")
+    bank.master("my", printed_sql(set_up(administrator).stderr))
     assert "kill_procedure = mysql.rds_kill" in bank.configure("my").stdout, "txctl setup finds the procedure"
     bank.wait_ready()
 

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from databases import Postgres
+from databases import Postgres, printed_sql, set_up
 from dev import ENCODED_PASSWORD, PASSWORD, Dev, two_servers
 from paths import TOP
 from processes import poll
@@ -120,6 +120,8 @@ def test_first_and_second_start(servers, start, tmp_path):
     assert paste_example(dev) == ["shop", "billing"]
     assert not servers.my("SELECT User FROM mysql.user WHERE User LIKE 'txdev%' AND Host = '%'"), \
         "only this machine can log in"
+    assert not servers.pg("SELECT rolname FROM pg_roles WHERE rolname ~ 'txdev' "
+                          "AND pg_has_role(oid, 'postgres', 'MEMBER')"), "the agent runs code of the database's owner"
 
     before = counters(servers)
     assert transfer(dev, servers.pg_url, servers.my_url) == 0, \
@@ -264,17 +266,13 @@ def test_urls_as_people_write_them_in_a_deep_directory_with_a_busy_port(servers,
     assert not sockets.exists()
 
 
-def test_the_manual_says_how_another_account_can_enlist(servers, start, tmp_path):
+def test_the_manual_says_how_another_account_can_enlist(servers, start):
     servers.pg(f"CREATE ROLE app LOGIN PASSWORD '{PASSWORD}'; GRANT ALL ON counter TO app")
     servers.my(f"CREATE USER app IDENTIFIED BY '{PASSWORD}'; GRANT ALL ON counter TO app")
     urls = {"shop": servers.pg_url, "billing": servers.my_url}
     assert start("--yes", *urls.values()).ready().stop() == 0
-    command = re.search(r"^txctl (setup .*)", Path(TOP, "doc/man/txcoord-dev.1").read_text().replace("\\-", "-"),
-                        re.MULTILINE)[1]
-    for name, url in urls.items():
-        filled = command.replace("NAME", name).replace("ACCOUNT", "app").replace("URL", shlex.quote(url))
-        plugins = f"--plugins={BUILD}/plugins/pgsql/.libs:{BUILD}/plugins/mysql/.libs"
-        subprocess.run(f"{BUILD}/src/txctl/txctl {filled} {plugins}", shell=True, cwd=tmp_path, check=True)
+    for run, url in (servers.pg, servers.pg_url), (servers.my, servers.my_url):
+        run(printed_sql(set_up(url).stderr, application="app"))
     dev = start(*urls.values()).ready()
     assert transfer(dev, servers.pg_url.replace("//postgres:", "//app:"),
                     servers.my_url.replace("//admin:", "//app:")) == 0

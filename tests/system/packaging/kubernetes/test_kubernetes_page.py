@@ -154,6 +154,8 @@ def site():
         os.symlink(f"{TOP}/contrib", site.path("contrib"))
         site.write("values.yaml", blocks("Install", "yaml") + f"dnsCacheSeconds: {DNS_CACHE_SECONDS + 2}\n")
         site.must(blocks("Install"))
+        site.postgres.grant_tables()
+        site.mariadb.grant_tables("txagent")
         site.endpoint = site.must("kubectl get configmap txcoord -o jsonpath={.data.endpoints}")
         site.variables = {"TXCOORD_KEY": site.path("keys/shop.key"), "TXCOORD_KEYRING": site.path("keyring")}
         site.group = Replicas(site, 3)

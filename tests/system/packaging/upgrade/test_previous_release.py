@@ -10,8 +10,8 @@ import pytest
 
 import txcoord
 import txcoord.psycopg2
-from cluster import Cluster, await_nothing_in_doubt, balances, poll
-from enlisted import accounts
+from cluster import Cluster, Failure, await_nothing_in_doubt, balances, poll
+from databases import printed_sql, set_up
 from paths import TOP
 from programs import NICE, downloads, run
 
@@ -61,7 +61,10 @@ def test_a_drained_cluster_keeps_its_outcomes_and_goes_on(old_build, replicas):
     with Site(build=old_build, replicas=replicas, settings={"whole_database": False}) as site:
         assert "0.4.0" in site.tool("txctl", "--version")[1]
         site.start_databases(rows=10, balance=100)
-        accounts(site)
+        site.postgres.rows("CREATE ROLE app LOGIN; GRANT ALL ON acct TO app")
+        site.mariadb.sql("CREATE USER app@localhost; GRANT SELECT, UPDATE ON acct TO app@localhost")
+        for server in site.postgres, site.mariadb:
+            set_up(server.url(), app="app")
         site.start_daemons()
         old = [site.transfer(mode) for mode in ("3pc", "2pc")]
         assert site.txctl("node", "put", "/setting", "kept")[0] == 0
@@ -72,8 +75,12 @@ def test_a_drained_cluster_keeps_its_outcomes_and_goes_on(old_build, replicas):
 
         site.build = os.environ["TXC_BUILD"] = os.getcwd()
         before = site.identities_and_cursors()
-        site.postgres.install(app="app")
-        site.mariadb.install(app="app", whole_database=False)
+        for server, app in (site.postgres, "app"), (site.mariadb, "app@localhost"):
+            with pytest.raises(Failure, match="give --work and --recovery"):
+                set_up(server.url())
+            notes = set_up(server.url(), work="txagent", recovery="txagent_recovery").stderr
+            server.rows(printed_sql(notes, application=app) + printed_sql(notes))
+        assert site.postgres.psql("-c", "SELECT pg_has_role('txagent_recovery', 'app', 'MEMBER')") == "f"
         assert all(before) and site.identities_and_cursors() == before
         site.start_daemons()
         new = [site.transfer(mode) for mode in ("3pc", "2pc")]

@@ -366,7 +366,6 @@ def test_a_planned_switchover_of_mariadb_takes_prepared_branches_along(cluster, 
 def test_an_enlisted_branch_that_the_replica_of_mariadb_lacks_is_told(cluster, pair):
     """The application has prepared it, and the primary dies before it hears XA COMMIT."""
     primary = cluster.mariadb
-    primary.sql("GRANT CONNECTION ADMIN ON *.* TO txagent_recovery@localhost", database=None)
     replica = primary.replica(cluster.path("my3"))
     cluster.others += [primary, replica]
     serves(cluster)

@@ -183,7 +183,6 @@ def second_server(cluster):
 
 def prepare(cluster):
     cluster.start_databases(rows=10, balance=1000)
-    cluster.mariadb.sql("GRANT CONNECTION ADMIN ON *.* TO txagent_recovery@localhost", database=None)
     cluster.postgres.psql("-c", "CREATE DATABASE other OWNER txagent", database="postgres")
     cluster.postgres.install("other")
     cluster.postgres.psql("-c", "CREATE TABLE other AS SELECT 0 AS a; ALTER TABLE other OWNER TO txagent",

@@ -209,8 +209,8 @@ def test_mariadb_is_unreachable(cluster):
 
 def test_wrong_password_for_postgresql(cluster):
     cluster.postgres.psql("-c", "CREATE DATABASE guests", database="postgres")
-    cluster.postgres.psql("-c", "CREATE ROLE guest LOGIN PASSWORD 'open sesame'", database="postgres")
     cluster.postgres.install("guests", agent="guest")
+    cluster.postgres.psql("-c", "ALTER ROLE guest PASSWORD 'open sesame'")
     hba = os.path.join(cluster.postgres.data, "pg_hba.conf")
     with open(hba, encoding="utf-8") as file:
         rest = file.read()
@@ -224,9 +224,9 @@ def test_wrong_password_for_postgresql(cluster):
 
 
 def test_wrong_password_for_mariadb(cluster):
-    cluster.mariadb.sql("CREATE DATABASE guests; CREATE USER guest@localhost IDENTIFIED BY 'open sesame'",
-                        database=None)
+    cluster.mariadb.sql("CREATE DATABASE guests")
     cluster.mariadb.install("guests", agent="guest")
+    cluster.mariadb.sql("ALTER USER guest@localhost IDENTIFIED BY 'open sesame'")
     wrong_password(cluster, "my", {"user = txagent": "user = guest", "database = bank": "database = guests"},
                    {"error": "Access denied"})
 

@@ -1,0 +1,43 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * rights.c - the rights of txcoord's accounts.  txctl setup grants them, and the agent checks its own.
+ *
+ * The recovery account also needs a way to end sessions.  Services offer different ones: see grants.c.
+ */
+#include "config.h"
+
+#include "mysql/admin/admin.h"
+
+/* clang-format off */
+const my_right_t my_rights[] = {
+    {FOR_GROUP | FOR_WORK | FOR_DEFINER, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_mark"},
+    {FOR_GROUP | FOR_WORK | FOR_DEFINER, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_verify"},
+    {FOR_GROUP | FOR_DEFINER, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_one_phase"},
+    {FOR_DEFINER, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_secret"},
+    {FOR_DEFINER, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_check"},
+    {FOR_DEFINER, "SELECT, INSERT, UPDATE", MY_ON_TABLE, .object = "txcoord_branch"},
+
+    /* An account can connect to a database only if it has a privilege there. */
+    {FOR_WORK, "CREATE TEMPORARY TABLES", MY_ON_DATABASE, .object = "*"},
+
+    /* The agent looks whether a branch has left user variables in its session. */
+    {FOR_WORK, "SELECT", MY_ON_PERFORMANCE, "user_variables_by_thread", .is_mysql_only = true},
+    {FOR_WORK | FOR_RECOVERY, "XA_RECOVER_ADMIN", MY_ON_SERVER, "*", .is_mysql_only = true},
+
+    {FOR_RECOVERY, "SELECT, INSERT, UPDATE, DELETE", MY_ON_TABLE, "txcoord_branch",
+     .probes = {"INSERT INTO txcoord_branch (n) VALUES (0) ON DUPLICATE KEY UPDATE n = n",
+                "DELETE FROM txcoord_branch WHERE rm = 0", "SELECT n FROM txcoord_branch FORCE INDEX (stamp)"}},
+    {FOR_RECOVERY, "SELECT, INSERT, UPDATE, DELETE", MY_ON_TABLE, "txcoord_participant",
+     .probes = {"INSERT INTO txcoord_participant (n) VALUES (0) ON DUPLICATE KEY UPDATE n = n",
+                "DELETE FROM txcoord_participant WHERE n = 0"}},
+    {FOR_RECOVERY, "SELECT, INSERT, UPDATE", MY_ON_TABLE, "txcoord_swept",
+     .probes = {"INSERT INTO txcoord_swept VALUES (0, 0, 0, 0, 0) ON DUPLICATE KEY UPDATE slot = slot"}},
+    {FOR_RECOVERY | FOR_DEFINER, "SELECT", MY_ON_TABLE, .object = "txcoord_database"},
+    {FOR_RECOVERY | FOR_DEFINER, "EXECUTE", MY_ON_PROCEDURE, .object = "txcoord_tell_secret"},
+
+    /* With these two, the agent sees the sessions of applications, and who waits for whose locks.  It also sees that
+     * a session is gone before it ends the session's prepared branch. */
+    {FOR_RECOVERY, "PROCESS", MY_ON_SERVER, .object = "*"},
+    {FOR_RECOVERY, "SELECT", MY_ON_PERFORMANCE, "*", .is_mysql_only = true},
+    {0}};
+/* clang-format on */

@@ -1,0 +1,217 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * grants.c - grants the rights of rights.c, and tells the administrator which grants are left.
+ *
+ * A right is granted only if its role or its object is new.  Otherwise the administrator may have revoked it
+ * on purpose, so a missing right is only reported.
+ */
+#include <config.h>
+
+#include "administrator.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* --- the rights of txcoord's roles ------------------------------------------------------------ */
+
+static PGresult *s_read_rights (administrator_t *self, const char *role)
+{
+    char *sql = pg_rights_query();
+    PGresult *rights = administrator_query (self, PG_RIGHTS_SHAPE, sql, 1, &role);
+    free (sql);
+    return rights;
+}
+
+static bool s_is_true (const PGresult *rights, int row, int column)
+{
+    return row < PQntuples (rights) && *PQgetvalue (rights, row, column) == 't';
+}
+
+earlier_t administrator_read_earlier (administrator_t *self)
+{
+    earlier_t earlier = {.has_schema =
+                             administrator_ask (self, "SELECT to_regnamespace('txcoord') IS NOT NULL", NULL)};
+    PGresult *rights = s_read_rights (self, "pg_database_owner");
+    for (int i = 0; i < PG_RIGHTS; i++)
+        earlier.is_undecided[i] = s_is_true (rights, i, PG_RIGHT_IS_UNDECIDED);
+    PQclear (rights);
+    return earlier;
+}
+
+/* From version 16, CREATEROLE is not enough to grant a predefined role. */
+static bool s_may_grant (administrator_t *self, const pg_right_t *right)
+{
+    static const char is_denied[] = "SELECT current_setting('server_version_num')::int >= 160000"
+                                    " AND NOT pg_has_role($1::name, 'MEMBER WITH ADMIN OPTION')";
+    return strcmp (right->type, "ROLE") != 0 || !administrator_ask (self, is_denied, right->privileges);
+}
+
+static void s_tell_missing (const administrator_t *self, const char *what, const account_t *role,
+                            const char *loss)
+{
+    if (loss)
+        administrator_say (self, TXC_RM_SAY_NOTE, "Without the next grant, %s:\n    GRANT %s TO %s;", loss,
+                           what, role->sql);
+    else
+        administrator_say (self, TXC_RM_SAY_TASK, ACCOUNT_LACKS_RIGHT, what, role->sql);
+}
+
+static void s_grant_rights (administrator_t *self, const account_t *role, const earlier_t *earlier)
+{
+    char database[ACCOUNT_QUOTED_SIZE], what[ACCOUNT_QUOTED_SIZE + 64];
+    account_quote (database, self->database, '"');
+    PGresult *held = role->state == ACCOUNT_NEW ? NULL : s_read_rights (self, role->name);
+    for (int i = 0; i < PG_RIGHTS; i++) {
+        const pg_right_t *right = &pg_rights[i];
+        if (!account_is_among (role, right->kinds))
+            continue;
+        bool is_role = strcmp (right->type, "ROLE") == 0;
+        if (is_role)
+            snprintf (what, sizeof what, "%s", right->privileges);
+        else
+            snprintf (what, sizeof what, "%s ON %s %s", right->privileges, right->type,
+                      *right->object ? right->object : database);
+        bool is_new =
+            is_role ? account_is_first_run (role) : account_is_arriving (role) || earlier->is_undecided[i];
+        if (is_new && s_may_grant (self, right))
+            administrator_change (self, "GRANT %s TO %s", what, role->sql);
+        else if (!s_is_true (held, i, PG_RIGHT_IS_HELD))
+            s_tell_missing (self, what, role, right->loss);
+    }
+    PQclear (held);
+}
+
+static bool s_is_member (administrator_t *self, const account_t *member, const account_t *role)
+{
+    const char *names[] = {member->name, role->name};
+    PGresult *result =
+        administrator_query (self, "1b", "SELECT pg_has_role($1::name, $2::name, 'USAGE')", 2, names);
+    bool is_member = pg_is_true (result, 0);
+    PQclear (result);
+    return is_member;
+}
+
+static void s_grant_memberships (administrator_t *self, const account_t *recovery)
+{
+    for (const account_t *role = self->accounts.all; role; role = role->next) {
+        if (!account_is_among (role, FOR_GROUP | FOR_WORK))
+            continue;
+        /* Two roles that were both here, or both elsewhere, may have been separated on purpose. */
+        if (account_is_first_run (recovery) || recovery->state != role->state)
+            administrator_change (self, "GRANT %s TO %s", role->sql, recovery->sql);
+        else if (!s_is_member (self, recovery, role))
+            s_tell_missing (self, role->sql, recovery, NULL);
+    }
+}
+
+/* schema.sql grants these rights to PUBLIC.  A restore with default privileges can lose them. */
+static void s_tell_missing_public (administrator_t *self)
+{
+    /* clang-format off */
+    static const char sql[] =
+        "SELECT what FROM (VALUES"
+        " ('USAGE ON SCHEMA txcoord', has_schema_privilege('public', to_regnamespace('txcoord'), 'USAGE')),"
+        " ('SELECT ON txcoord.identity', has_table_privilege('public', to_regclass('txcoord.identity'), 'SELECT')),"
+        " ('SELECT, INSERT ON txcoord.enlisted',"
+        "  has_table_privilege('public', to_regclass('txcoord.enlisted'), 'INSERT'))"
+        " UNION ALL SELECT format('EXECUTE ON FUNCTION txcoord.%I', proname),"
+        "     has_function_privilege('public', oid, 'EXECUTE')"
+        " FROM pg_proc WHERE pronamespace = to_regnamespace('txcoord')"
+        " AND proname IN ('version', 'settle', 'mark_executed', 'mark_enlisted_branch')"
+        ") rights (what, is_held) WHERE NOT is_held";
+    /* clang-format on */
+    PGresult *missing = administrator_query (self, "*t", sql, 0, NULL);
+    for (int row = 0; row < PQntuples (missing); row++)
+        administrator_say (self, TXC_RM_SAY_TASK, ACCOUNT_LACKS_RIGHT, PQgetvalue (missing, row, 0),
+                           "PUBLIC");
+    PQclear (missing);
+}
+
+static void s_tell_excess (administrator_t *self)
+{
+    const char *recovery = self->accounts.chosen[ACCOUNT_RECOVERY]->name;
+    PGresult *excess = administrator_query (self, PG_EXCESS_SHAPE, pg_excess_sql, 1, &recovery);
+    for (int row = 0; row < PQntuples (excess); row++)
+        administrator_say (self, TXC_RM_SAY_NOTE, "Warning: %s. Unless you want that, run:\n    %s;",
+                           PQgetvalue (excess, row, 1), PQgetvalue (excess, row, 0));
+    PQclear (excess);
+}
+
+/* --- the application's tables and roles ------------------------------------------------------- */
+
+/* clang-format off */
+/* Lists the statements that let the role $1 use the schema public, each with whether the administrator may run it.
+ * Partitions and other children are left out, because the row security of their parent does not hold for them.
+ * If $2 is true, the statements also cover the tables that the present owners create later. */
+static const char s_table_grants[] =
+    "WITH relations AS (SELECT c.oid, relowner, relkind FROM pg_class c"
+    "     WHERE relnamespace = to_regnamespace('public') AND relkind IN ('r', 'p', 'v', 'm', 'f', 'S')"
+    "     AND c.oid NOT IN (SELECT inhrelid FROM pg_inherits)"
+    "     AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = c.tableoid AND objid = c.oid AND deptype = 'e')),"
+    " creators (owner) AS (SELECT relowner FROM relations"
+    "     UNION SELECT datdba FROM pg_database WHERE datname = current_database()"
+    "     UNION SELECT oid FROM pg_roles WHERE rolname = current_user),"
+    " grants (sql, owner) AS ("
+    "  SELECT 'GRANT USAGE ON SCHEMA public', nspowner FROM pg_namespace"
+    "  WHERE nspname = 'public' AND NOT has_schema_privilege('public', oid, 'USAGE')"
+    "  UNION ALL"
+    "  SELECT format('GRANT %s %s', CASE relkind WHEN 'S' THEN 'USAGE, SELECT ON SEQUENCE'"
+    "                               ELSE 'SELECT, INSERT, UPDATE, DELETE ON' END, oid::regclass), relowner"
+    "  FROM relations"
+    "  UNION ALL"
+    "  SELECT format('ALTER DEFAULT PRIVILEGES FOR ROLE %s IN SCHEMA public GRANT %s', owner::regrole, what), owner"
+    "  FROM creators, unnest(ARRAY['SELECT, INSERT, UPDATE, DELETE ON TABLES', 'USAGE, SELECT ON SEQUENCES']) what"
+    "  WHERE $2::bool AND pg_has_role(owner, 'USAGE') AND to_regnamespace('public') IS NOT NULL)"
+    " SELECT format('%s TO %I', sql, $1::text), pg_has_role(owner, 'USAGE') FROM grants ORDER BY sql";
+/* clang-format on */
+
+static void s_grant_tables (administrator_t *self, const account_t *work)
+{
+    const char *params[] = {work->name, self->request->is_development ? "true" : "false"};
+    PGresult *grants = administrator_query (self, "*tB", s_table_grants, 2, params);
+    for (int row = 0; row < PQntuples (grants); row++) {
+        const char *sql = PQgetvalue (grants, row, 0);
+        if (s_is_true (grants, row, 1)) {
+            administrator_say (self, TXC_RM_SAY_NOTE, "Running: %s;", sql);
+            administrator_change (self, "%s", sql);
+        } else
+            administrator_say (self, TXC_RM_SAY_TASK,
+                               "if transactions use this object, its owner must run: %s;", sql);
+    }
+    PQclear (grants);
+    if (self->request->is_development)
+        administrator_change (self, "GRANT %s TO SESSION_USER", self->accounts.chosen[ACCOUNT_GROUP]->sql);
+}
+
+static void s_tell_grants (const administrator_t *self)
+{
+    account_t *const *chosen = self->accounts.chosen;
+    const account_t *runner = chosen[ACCOUNT_KEY] ? chosen[ACCOUNT_KEY] : chosen[ACCOUNT_WORK];
+    administrator_say (self, TXC_RM_SAY_NOTE, ACCOUNT_GRANT_GROUP "\n    GRANT %s TO your_application;",
+                       chosen[ACCOUNT_GROUP]->sql);
+    if (runner)
+        administrator_say (self, TXC_RM_SAY_NOTE,
+                           ACCOUNT_GRANT_TABLES "\n    GRANT USAGE ON SEQUENCE your_sequence TO %s;",
+                           runner->sql, runner->sql);
+    else
+        administrator_say (self, TXC_RM_SAY_NOTE, ACCOUNT_NO_WORK);
+}
+
+void administrator_grant (administrator_t *self, const earlier_t *earlier)
+{
+    administrator_comment (
+        self, "The rights of txcoord's roles.  Only the role that has prepared a branch can end it.");
+    for (const account_t *role = self->accounts.all; role; role = role->next) {
+        if (account_is_among (role, FOR_RECOVERY | FOR_WORK | FOR_GROUP))
+            s_grant_rights (self, role, earlier);
+        if (account_is_among (role, FOR_RECOVERY))
+            s_grant_memberships (self, role);
+    }
+    const account_t *work = self->accounts.chosen[ACCOUNT_WORK];
+    if (self->request->grants_tables && (account_is_arriving (work) || !earlier->has_schema))
+        s_grant_tables (self, work);
+    s_tell_missing_public (self);
+    s_tell_excess (self);
+    s_tell_grants (self);
+}
