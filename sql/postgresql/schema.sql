@@ -82,6 +82,7 @@ BEGIN
     );
     INSERT INTO txcoord.identity (database)
     VALUES (('x' || encode(sha256(uuid_send(gen_random_uuid())), 'hex'))::bit(64)::int8 | 1);
+    GRANT SELECT ON txcoord.identity TO PUBLIC;
 END
 $$;
 
@@ -157,6 +158,8 @@ BEGIN
     -- It is a view because VACUUM FULL skips views.
     IF to_regclass('txcoord.enlisted') IS NULL THEN
         CREATE VIEW txcoord.enlisted AS SELECT true AS unused;
+        -- The view takes no rows.  INSERT only allows the lock that a branch needs, and no stronger one.
+        GRANT SELECT, INSERT ON txcoord.enlisted TO PUBLIC;
     END IF;
 END
 $$;
@@ -338,23 +341,17 @@ $$;
 
 -- What every role may do -----------------------------------------------------------------------------------------
 
--- Each statement runs only while nobody has granted or revoked anything on its object, so later changes stay.  The
+-- These statements run only for objects that are new or were restored without privileges, so later changes stay.  The
 -- other functions remain open to all, because they have only their caller's privileges.
 DO $$
 BEGIN
     IF (SELECT nspacl FROM pg_namespace WHERE nspname = 'txcoord') IS NULL THEN
         GRANT USAGE ON SCHEMA txcoord TO PUBLIC;
+        GRANT SELECT ON txcoord.identity TO PUBLIC;
+        GRANT SELECT, INSERT ON txcoord.enlisted TO PUBLIC;
     END IF;
     IF (SELECT proacl FROM pg_proc WHERE oid = 'txcoord.mark'::regproc) IS NULL THEN
         REVOKE ALL ON FUNCTION txcoord.mark FROM PUBLIC;
-    END IF;
-    IF (SELECT relacl FROM pg_class WHERE oid = 'txcoord.identity'::regclass) IS NULL THEN
-        GRANT SELECT ON txcoord.identity TO PUBLIC;
-    END IF;
-
-    -- The view takes no rows.  INSERT only allows the lock that a branch needs, and no stronger one.
-    IF (SELECT relacl FROM pg_class WHERE oid = 'txcoord.enlisted'::regclass) IS NULL THEN
-        GRANT SELECT, INSERT ON txcoord.enlisted TO PUBLIC;
     END IF;
 END
 $$;

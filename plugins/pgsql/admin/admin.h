@@ -47,7 +47,7 @@ char *pg_rights_query (void);
 #define PG_RIGHTS_SHAPE "*bb"
 enum {
     PG_RIGHT_IS_HELD,
-    PG_RIGHT_IS_UNDECIDED /* The object is missing, or nobody has ever granted or revoked anything on it. */
+    PG_RIGHT_IS_UNDECIDED /* The object is missing, or was restored without privileges. */
 };
 
 /* --- check.c -------------------------------------------------------- */

@@ -33,9 +33,11 @@ static const char s_columns[] =
     "  WHEN 'DATABASE' THEN has_database_privilege($1::name, current_database(), privileges)"
     "  ELSE pg_has_role($1::name, privileges::name, 'USAGE') END) IS TRUE,"
     " CASE type"
-    "  WHEN 'TABLE' THEN (SELECT relacl FROM pg_class WHERE oid = to_regclass(object)) IS NULL"
+    "  WHEN 'TABLE' THEN to_regclass(object) IS NULL"
+    "                    OR (SELECT nspacl FROM pg_namespace WHERE nspname = 'txcoord') IS NULL"
     "  WHEN 'FUNCTION' THEN (SELECT proacl FROM pg_proc WHERE oid = to_regproc(object)) IS NULL"
-    "  WHEN 'DATABASE' THEN (SELECT datacl FROM pg_database WHERE datname = current_database()) IS NULL"
+    "  WHEN 'DATABASE' THEN to_regnamespace('txcoord') IS NULL"
+    "                    AND (SELECT datacl FROM pg_database WHERE datname = current_database()) IS NULL"
     "  ELSE false END";
 /* clang-format on */
 
