@@ -269,10 +269,14 @@ def test_the_databases_are_restored_renamed_moved_and_given_up(site):
         {MY_SHELL} -e 'CREATE DATABASE bank_new'; {MY_SHELL} bank_new <../bank.sql""", OWNER)
     site.sections |= {kind: site.section(kind, "bank_new") for kind in KINDS}
     site.start_agents()
-    assert all(site.txsql(f"@bank_{kind} UPDATE acct SET bal = bal + 1;")[0] == 0 for kind in KINDS)
+    assert all(site.txsql(f"@bank_{kind} UPDATE acct SET bal = bal;")[0] == 0 for kind in KINDS)
     site.await_health()
 
-    for victim in site.processes["agent_pg"], site.processes["agent_my"], site.postgres, site.mariadb:
+    # With a binary log, the coordinator has a record of that commit.  It would miss the commit in the older dump.
+    for kind in KINDS:
+        site.processes[f"agent_{kind}"].stop(60)
+    site.shell(f"{MY_DUMP} --routines bank_new >../bank.sql", OWNER)
+    for victim in site.postgres, site.mariadb:
         victim.kill()
     site.shell("rm -r ../pg ../my")
     site.postgres, site.mariadb = Postgres(site.path("pg"),

@@ -10,6 +10,7 @@ import signal
 import socket
 import subprocess
 import sys
+import urllib.parse
 import urllib.request
 from pathlib import Path
 
@@ -271,8 +272,11 @@ def test_the_manual_says_how_another_account_can_enlist(servers, start):
     servers.my(f"CREATE USER app IDENTIFIED BY '{PASSWORD}'; GRANT ALL ON counter TO app")
     urls = {"shop": servers.pg_url, "billing": servers.my_url}
     assert start("--yes", *urls.values()).ready().stop() == 0
-    for run, url in (servers.pg, servers.pg_url), (servers.my, servers.my_url):
-        run(printed_sql(set_up(url).stderr, application="app"))
+    servers.pg(printed_sql(set_up(servers.pg_url).stderr, application="app"))
+    creator = urllib.parse.urlsplit(servers.my_url)  # In MariaDB, only the group's creator can grant it.
+    subprocess.run(["mariadb", "--no-defaults", "--host=127.0.0.1", f"--port={creator.port}", "--user=admin",
+                    f"--password={PASSWORD}", "-e", printed_sql(set_up(servers.my_url).stderr, application="app")],
+                   check=True)
     dev = start(*urls.values()).ready()
     assert transfer(dev, servers.pg_url.replace("//postgres:", "//app:"),
                     servers.my_url.replace("//admin:", "//app:")) == 0
