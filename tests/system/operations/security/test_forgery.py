@@ -49,7 +49,9 @@ class Site(Bank):
                     if branch["gtrid"] == gtrid]
         return int(poll(find, 30, "the agent knows the branch")[0], 16)
 
-    def restart_and_wait(self, name):
+    def restart_and_wait(self, name, branch_timeout="60s"):
+        """A restarted agent applies its branch_timeout to each prepared branch that it finds."""
+        self.settings["agent"] = f"    branch_timeout = {branch_timeout}"
         self.restart(name)
         self.wait_ready(30)
 
@@ -60,7 +62,7 @@ def site():
     for name in "shop", "mallory", "anna":
         keys.new("operator" if name == "anna" else "client", name, "--rm", "bank_pg,bank_my")
     keys.write()
-    settings = {"connections": 4, "whole_database": False, "lease": "60s", "agent": "    branch_timeout = 1s"}
+    settings = {"connections": 4, "whole_database": False, "lease": "60s"}
     with Site(network=keys, settings=settings) as site:
         site.variables = {"TXCOORD_KEY": keys.key("anna"), "TXCOORD_KEYRING": keys.keyring}
         site.start_databases(100)
@@ -289,7 +291,7 @@ def test_a_transaction_under_a_clients_id_does_not_roll_it_back(site, shop, kind
     with shop.begin(timeout=60) as tx:
         prepare_as_guest(site, kind, name_of(kind, tx.gtrid, 7))
         await_remedy(site, kind)
-        site.restart_and_wait(f"agent_{kind}")
+        site.restart_and_wait(f"agent_{kind}", branch_timeout="100ms")
         move(tx, next(site.accounts))
     follow_remedy(site, kind)
 
