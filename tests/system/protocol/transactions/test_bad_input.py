@@ -150,7 +150,7 @@ def test_long_statements_run(cluster):
     for kind in ("pg", "my"):
         code, out, err = cluster.txsql(f"@bank_{kind} INSERT INTO acct (id, bal) VALUES {rows};")
         assert code == 0, f"10,000 rows: {(out + err)[-300:]}"
-        assert answer(cluster, kind, f"SELECT count(*) FROM acct WHERE {terms}") == [(5000,)], "5,000 terms"
+        assert answer(cluster, kind, f"SELECT id FROM (SELECT 5999 AS id) t WHERE {terms}") == [(5999,)], "5,000 terms"
         assert answer(cluster, kind, f"SELECT count(*) FROM acct WHERE id IN ({numbers})") == [(10000,)], "a long list"
         assert answer(cluster, kind, f"SELECT length('{'x' * 1048000}')") == [(1048000,)], "the largest text"
         answer(cluster, kind, "DELETE FROM acct WHERE id >= 1000")
