@@ -11,7 +11,7 @@ nobase_dist_doc_DATA = doc/README.md doc/guide/c.md doc/guide/coming-from.md doc
 	doc/guide/differences.md doc/guide/glossary.md doc/guide/go.md doc/guide/http.md doc/guide/isolation.md \
 	doc/guide/java.md doc/guide/java-xa.md doc/guide/limits.md doc/guide/modes.md doc/guide/names.md \
 	doc/guide/oneshot.md doc/guide/outbox.md doc/guide/outcomes.md doc/guide/python.md doc/guide/sagas.md \
-	doc/guide/services.md doc/guide/shops.md doc/guide/snapshots.md doc/guide/tutorial.md doc/guide/xopen.md \
+	doc/guide/services.md doc/guide/shops.md doc/guide/snapshots.md doc/guide/tutorial.md doc/guide/waiting.md doc/guide/xopen.md \
 	doc/internals/architecture.md doc/internals/bank.md doc/internals/clients.md doc/internals/found-bugs.md \
 	doc/internals/durability.md \
 	doc/internals/model.md doc/internals/protocols.md doc/internals/simulator.md doc/operations/backups.md \
@@ -45,5 +45,6 @@ clean-site:
 	-rm -rf doc/html
 
 imagesdir = $(docdir)/doc/images
-dist_images_DATA = doc/images/benchmarks.svg doc/images/commit.svg doc/images/lock-waits.png doc/images/overview.png
+dist_images_DATA = doc/images/benchmarks.svg doc/images/commit.svg doc/images/lock-waits.png doc/images/overview.png \
+	doc/images/overload.svg
 dist_images_DATA += doc/images/soak.png

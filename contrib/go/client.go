@@ -22,9 +22,9 @@ import (
 
 const (
 	maxAttempts       = 10
-	defaultTimeout    = 30 * time.Second
+	defaultTimeout    = 60 * time.Second
 	keepAliveInterval = 3 * time.Second  // txgate rolls back after 10 s without a request.
-	requestTimeout    = 15 * time.Second // txgate answers within 10 s.
+	requestTimeout    = 15 * time.Second // A request that waits for longer may be lost, and is repeated.
 	rollbackTimeout   = 5 * time.Second  // txgate also rolls back without being asked.
 )
 
@@ -32,7 +32,7 @@ const (
 type Client struct {
 	URL       string        // of txgate, such as "http://127.0.0.1:7480"
 	Key       string        // the last line of the client's key file
-	Timeout   time.Duration // for the work of one attempt, and again for its commit; 0 means 30 s
+	Timeout   time.Duration // for the waits and the work of all attempts, and again for a commit; 0 means 60 s
 	Isolation string        // "read committed", "repeatable read" or "serializable"; "" means each database's default
 	ReadOnly  bool          // The transactions only read. They then write no marker, and cost no fsync.
 	Recorded  bool          // Resolve can always tell the outcome. A single database then commits in two phases, too.
@@ -53,8 +53,9 @@ func (c Client) Run(ctx context.Context, work func(*Tx) error) error {
 	if c.Timeout == 0 {
 		c.Timeout = defaultTimeout
 	}
+	deadline := time.Now().Add(c.Timeout)
 	for attempt := 1; ; attempt++ {
-		tx, err := c.begin(ctx)
+		tx, err := c.begin(ctx, deadline)
 		if err != nil {
 			return err
 		}
@@ -65,6 +66,9 @@ func (c Client) Run(ctx context.Context, work func(*Tx) error) error {
 		}
 		if !pause(ctx, attempt) {
 			return interrupted(ctx, err)
+		}
+		if !time.Now().Before(deadline) {
+			return err
 		}
 	}
 }
@@ -136,7 +140,11 @@ func (c Client) check() error {
 }
 
 func (c Client) send(ctx context.Context, method, url string, body any, got *answer) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	limit := requestTimeout
+	if options, ok := body.(beginOptions); ok { // A repeated begin would lose its turn in txgate's queue.
+		limit += time.Until(options.deadline) / 2
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	var text []byte
 	if body != nil {

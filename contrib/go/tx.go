@@ -4,6 +4,7 @@ package txcoord
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -32,16 +33,26 @@ type Tx struct {
 // ID returns the id of the transaction (its gtrid). Each attempt has a new one.
 func (tx *Tx) ID() string { return tx.id }
 
-func (c Client) begin(ctx context.Context) (*Tx, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
-	options := struct {
+// beginOptions is the body of a begin.
+type beginOptions struct {
+	client   Client
+	deadline time.Time
+}
+
+// MarshalJSON gives each repetition of the request the time that is left.
+func (o beginOptions) MarshalJSON() ([]byte, error) {
+	return json.Marshal(struct {
 		Timeout   int    `json:"timeout"`
 		Isolation string `json:"isolation,omitempty"`
 		Recorded  bool   `json:"recorded"`
-	}{int(math.Ceil(c.Timeout.Seconds())), c.Isolation, c.Recorded}
-	got, err := c.request(ctx, http.MethodPost, c.URL+"/v1/transactions", options)
-	deadline := time.Now().Add(c.Timeout)
+	}{int(math.Max(1, math.Ceil(time.Until(o.deadline).Seconds()))), o.client.Isolation, o.client.Recorded})
+}
+
+func (c Client) begin(ctx context.Context, deadline time.Time) (*Tx, error) {
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	earliest, _ := ctx.Deadline()
+	got, err := c.request(ctx, http.MethodPost, c.URL+"/v1/transactions", beginOptions{c, earliest})
 	return &Tx{client: c, id: got.ID, url: got.URL, deadline: deadline, branches: map[string]*branch{}}, err
 }
 

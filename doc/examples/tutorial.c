@@ -35,8 +35,7 @@ int main (int argc, char **argv)
     if (argc != 4)
         errx (2, "usage: tutorial ENDPOINT FROM TO");
     txc_client_t *client = txc_client_new (argv[1], NULL);
-    /* With `ordered`, all transfers lock the databases in the same order, and so cannot deadlock. */
-    txc_tx_options_t options = {.timeout_ms = 10000, .ordered = 1};
+    txc_tx_options_t options = {.timeout_ms = 10000};
     txc_tx_t *tx = client ? txc_tx_begin (client, &options) : NULL;
     if (!tx)
         errx (1, "%s", txc_last_error().text);

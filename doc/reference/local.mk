@@ -23,7 +23,7 @@ TXC_RESULT_LINKS = doc/man/links/txc_result_destroy.3 doc/man/links/txc_result_r
 	doc/man/links/txc_result_tag.3 doc/man/links/txc_result_insert_id.3 doc/man/links/txc_result_values.3 \
 	doc/man/links/txc_result_int.3 doc/man/links/txc_result_double.3 doc/man/links/txc_result_bool.3
 TXC_TX_COMMIT_LINKS = doc/man/links/txc_tx_commit_within.3 doc/man/links/txc_tx_progress.3
-TXC_TX_POLL_LINKS = doc/man/links/txc_client_fd.3 doc/man/links/txc_client_ready.3 \
+TXC_TX_POLL_LINKS = doc/man/links/txc_client_fd.3 doc/man/links/txc_client_ready.3 doc/man/links/txc_client_pause_results.3 \
 	doc/man/links/txc_tx_set_data.3 doc/man/links/txc_tx_data.3
 TXC_TX_ENLIST_LINKS = doc/man/links/txc_tx_enlist_cb.3 doc/man/links/txc_tx_enlist_failed.3 doc/man/links/txc_tx_enlist_mysql.3 \
 	doc/man/links/txc_tx_enlist_pg.3 doc/man/links/txc_tx_must_discard.3 doc/man/links/txc_pg_notice.3

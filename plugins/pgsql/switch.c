@@ -42,8 +42,7 @@ static bool s_numbers (txc_rm_t *rm, txc_rm_config_fn *config, void *arg, txc_rm
                                  {"takeover", UNIT_MS, PG_TAKEOVER_MIN_MS, 86400000, &rm->takeover_ms},
                                  /* The agent's own keys are compared with max_prepared_transactions.  The
                                     second overrides the first. */
-                                 {"connections", UNIT_NONE, 0, UINT32_MAX, &rm->max_branches},
-                                 {"max_branches", UNIT_NONE, 0, UINT32_MAX, &rm->max_branches},
+                                 {"connections", UNIT_NONE, 0, UINT32_MAX, &rm->connections},
                                  {0}};
     return numbers_read (keys, config, arg, error);
 }

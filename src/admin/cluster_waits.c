@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cluster_waits.c - collects the waits for locks in all databases. */
+/* cluster_waits.c - collects the waits for locks and connections in all databases. */
 #include "config.h"
 
 #include "admin/cluster.h"
@@ -10,11 +10,12 @@
 #include "os/system.h"
 #include "admin/admin.h"
 
-/* Merges the agents' answers into "waits", "unable" and "silent".  Returns true if an agent is still waiting
- * for its database, so that the caller should ask again. */
+/* Merges the agents' answers into "waits", "queues", "unable" and "silent".  Returns true if an agent is
+ * still waiting for its database, so that the caller should ask again. */
 static bool s_ask (const cluster_t *self, const json_t *agents, uint64_t since_ms, json_t *answer)
 {
-    json_t *waits = json_array(), *unable = json_array(), *silent = json_array(), *one;
+    json_t *waits = json_array(), *queues = json_array(), *unable = json_array(), *silent = json_array(),
+           *one;
     size_t index;
     bool looking = false;
     json_t *request =
@@ -26,11 +27,13 @@ static bool s_ask (const cluster_t *self, const json_t *agents, uint64_t since_m
         if (json_is_null (one))
             json_array_append (silent, json_array_get (agents, index));
         json_array_extend (waits, json_object_get (one, "waits"));
+        json_array_extend (queues, json_object_get (one, "queues"));
         json_array_extend (unable, json_object_get (one, "unable"));
         looking |= admin_bool (one, "looking");
     }
     json_decref (answers);
     json_object_set_new (answer, "waits", waits);
+    json_object_set_new (answer, "queues", queues);
     json_object_set_new (answer, "unable", unable);
     json_object_set_new (answer, "silent", silent);
     return looking;
@@ -98,5 +101,8 @@ int cluster_add_waits (const cluster_t *self, json_t *answer, errinfo_t *error)
     json_t *waits = json_object_get (answer, "waits");
     s_add_remedies (waits);
     int rc = s_add_clients (self, waits, "waiter", "client", error);
+    const json_t *queues = admin_list (answer, "queues");
+    for (size_t i = 0; rc == TXC_OK && i < json_array_size (queues); i++)
+        rc = cluster_add_clients (self, json_object_get (json_array_get (queues, i), "oldest"), error);
     return rc == TXC_OK ? s_add_clients (self, waits, "blocker", "blocker_client", error) : rc;
 }

@@ -32,7 +32,7 @@ extern "C" {
     X (TXC_ECONN, -4, "no connection to the peer")                                                   \
     X (TXC_ENOTA, -5, "no such branch or transaction (XAER_NOTA)")                                   \
     X (TXC_EPROTO, -6, "the function cannot be called in this state (XAER_PROTO)")                   \
-    X (TXC_EOVERLOAD, -7, "overloaded: try again later")                                             \
+    X (TXC_EOVERLOAD, -7, "overloaded"                 )                                             \
     X (TXC_ELIMIT, -8, "a limit was reached")                                                        \
     X (TXC_ERM, -9, "the resource manager refused the statement")                                    \
     X (TXC_EBRANCH, -10, "the branch can only be rolled back")                                       \
@@ -62,7 +62,8 @@ extern "C" {
     X (TXC_ELOST, -34, "the lock is no longer held")                                             \
     X (TXC_EROWS, -35, "a statement had another number of rows than expected")                       \
     X (TXC_ENULL, -36, "the value is NULL")                                                          \
-    X (TXC_ETYPE, -37, "the value does not fit the type")
+    X (TXC_ETYPE, -37, "the value does not fit the type")                                            \
+    X (TXC_EDOWN, -38, "the resource manager is down")
 /* clang-format on */
 
 #define TXC_CODE_ENUM(name, value, text) name = (value),

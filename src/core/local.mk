@@ -87,6 +87,7 @@ agent_sources = \
 	src/core/agent/db_sessions.h src/core/agent/open.c src/core/agent/open.h \
 	src/core/agent/owners.c src/core/agent/owners.h src/core/agent/registration.c \
 	src/core/agent/registration.h src/core/agent/resolve.c src/core/agent/resolve.h src/core/agent/settings.h \
+	src/core/agent/places.c src/core/agent/places.h src/core/agent/stop.c src/core/agent/stop.h \
 	src/core/agent/statements.c src/core/agent/statements.h src/core/agent/view.h \
 	src/core/agent/three_phase/participant.c src/core/agent/three_phase/participant.h \
 	src/core/agent/three_phase/peers.c src/core/agent/three_phase/peers.h src/core/agent/three_phase/terminate.c \
@@ -108,6 +109,7 @@ client_sources = \
 	src/core/client/protocols/queries.h src/core/client/protocols/queues.c src/core/client/protocols/queues.h \
 	src/core/client/protocols/snapshot.c src/core/client/protocols/snapshot.h src/core/client/tables/cache.c \
 	src/core/client/tables/cache.h src/core/client/tables/directory.c src/core/client/tables/directory.h \
+	src/core/client/tables/leases.c src/core/client/tables/leases.h \
 	src/core/client/tables/lease.c src/core/client/tables/lease.h src/core/client/tables/transaction.c \
 	src/core/client/tables/transaction.h src/core/client/tables/tx_table.c src/core/client/tables/tx_table.h
 src_core_client_libclient_la_SOURCES = $(client_sources)

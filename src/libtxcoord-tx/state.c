@@ -106,6 +106,7 @@ int xo_of_error (int code)
     case TXC_EOVERLOAD:
     case TXC_ELIMIT:
     case TXC_ERMFAIL:
+    case TXC_EDOWN:
     case TXC_ESESSION:
     case TXC_ENOSPACE:
     case TXC_ENOTLEADER:

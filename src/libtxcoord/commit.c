@@ -4,8 +4,6 @@
 
 #include "libtxcoord/transaction.h"
 
-/* The pause of txc_run is random.  Its bound begins with this value, and doubles so many times. */
-
 static int s_enter_commit (txc_tx_t *self)
 {
     return tx_is_in (self, TX_STATE_SUSPENDED) ? TXC_OK : tx_enter (self);
@@ -27,6 +25,8 @@ int txc_tx_commit_start (txc_tx_t *self, uint32_t wait_ms)
     int rc = s_enter_commit (self);
     if (rc != TXC_OK)
         return rc;
+    if (self->state == TX_STATE_OPEN)
+        tx_find_cause (self, true);
     tx_set_limit (self, wait_ms);
     self->state = TX_STATE_COMMITTING;
     return TXC_OK;
@@ -62,6 +62,7 @@ int txc_tx_rollback_start (txc_tx_t *self)
     int rc = tx_enter (self);
     if (rc != TXC_OK)
         return rc;
+    tx_find_cause (self, false);
     tx_set_limit (self, TXC_DEFAULT_WAIT);
     self->state = TX_STATE_ROLLING_BACK;
     return TXC_OK;

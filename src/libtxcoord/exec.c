@@ -17,9 +17,9 @@ static int s_enter (txc_tx_t *self)
     if (rc != TXC_OK)
         return rc;
     self->has_statements = true;
-    if (self->options.ordered) {
+    if (self->options.parallel) {
         tx_fail (self, TXC_EPROTO,
-                 "a transaction with the option ordered runs its statements only with txc_tx_oneshot");
+                 "a transaction with the option parallel runs its statements only with txc_tx_oneshot");
         return tx_refuse (self);
     }
     return TXC_OK;

@@ -65,7 +65,7 @@ static engine_t *s_begin (txc_client_t *client, const txc_tx_options_t *options,
     }
     int rc = client_run (client, &event, answer, &engine, error);
     session_event_t wait = {.op = OP_AWAIT_WINDOW, .timeout_ms = options->timeout_ms};
-    while (rc == TXC_EOVERLOAD && client_run (client, &wait, NULL, NULL, error) == TXC_OK)
+    while (rc == TXC_ENOTREADY && client_run (client, &wait, NULL, NULL, error) == TXC_OK)
         rc = client_run (client, &event, answer, &engine, error);
     return engine;
 }

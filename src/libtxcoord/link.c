@@ -118,17 +118,31 @@ void link_send (link_t *self, const char *endpoint, const msg_t *message)
         s_note_no_memory (self);
 }
 
+static void s_close_agent (link_t *self, int i)
+{
+    net_disconnect (self->net, self->agents[i].route);
+    self->agents[i] = self->agents[--self->n_agents];
+    self->version++;
+}
+
+void link_visit_refusals (link_t *self, link_refusal_fn *visit, void *arg)
+{
+    MAGIC_CHECK (self, LINK_MAGIC);
+    for (int i = self->n_agents; i-- > 0;) {
+        uint64_t route = self->agents[i].route;
+        if (net_is_refused (self->net, route) &&
+            visit (arg, self->agents[i].number, net_last_error_of (self->net, route)))
+            s_close_agent (self, i);
+    }
+}
+
 void link_close_others (link_t *self, const session_t *session)
 {
     MAGIC_CHECK (self, LINK_MAGIC);
     calls_close_others (&self->coordinators, self->net, s_nth, session);
-    for (int i = self->n_agents; i-- > 0;) {
-        if (!net_is_blocked (self->net, self->agents[i].route))
-            continue;
-        net_disconnect (self->net, self->agents[i].route);
-        self->agents[i] = self->agents[--self->n_agents];
-        self->version++;
-    }
+    for (int i = self->n_agents; i-- > 0;)
+        if (net_is_blocked (self->net, self->agents[i].route))
+            s_close_agent (self, i);
 }
 
 void link_flush (link_t *self, uint64_t now_ms)

@@ -60,4 +60,9 @@ const char *link_last_error (const link_t *self);
  * key in its keyring; otherwise NULL.  leader NULL: any replica. */
 const char *link_refusal (const link_t *self, const char *leader);
 
+/* Visits each agent that refuses this process's key.  agent: the session's route.  If `visit` returns true,
+ * the connection is closed, so that the next statement asks the agent anew. */
+typedef bool link_refusal_fn (void *arg, uint64_t agent, const char *why);
+void link_visit_refusals (link_t *self, link_refusal_fn *visit, void *arg);
+
 #endif

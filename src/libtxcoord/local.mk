@@ -12,7 +12,7 @@ library_ldflags = $(AM_LDFLAGS) -version-info 1:0:0 -no-undefined -Wl,-z,nodelet
 # All of it, for the shared library and for tests that look inside.
 noinst_LTLIBRARIES += src/libtxcoord/libclient.la
 src_libtxcoord_libclient_la_SOURCES = \
-	src/libtxcoord/batch.c src/libtxcoord/batch.h src/libtxcoord/admission.c src/libtxcoord/admission.h \
+	src/libtxcoord/batch.c src/libtxcoord/batch.h \
 	src/libtxcoord/oneshot.c src/libtxcoord/shots.c src/libtxcoord/shots.h \
 	src/libtxcoord/call.h src/libtxcoord/options.c src/libtxcoord/options.h src/os/guest.h \
 	src/libtxcoord/resources.c src/libtxcoord/resources.h src/libtxcoord/statements.c src/libtxcoord/statements.h \

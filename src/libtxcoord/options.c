@@ -6,7 +6,7 @@
 #include "base/sized.h"
 #include "libtxcoord/runner.h"
 
-enum { TX_NAME_MAX = 32, DEFAULT_TRIES = 5 };
+enum { TX_NAME_MAX = 32, DEFAULT_TRIES = 10 };
 
 static bool s_is_name (const char *text)
 {
@@ -35,8 +35,6 @@ static bool s_options_are_valid (const txc_tx_options_t *options, errinfo_t *err
     else if (options->batch && options->recorded)
         error_set (error, TXC_EINVAL,
                    "recorded and batch exclude each other, because a batch has no id before it runs");
-    else if (options->reserved)
-        error_set (error, TXC_EVERSION, "the option reserved must be 0 in this version of libtxcoord");
     else
         return true;
     return false;

@@ -99,10 +99,8 @@ int txc_error_is_retryable (const txc_error_info_t *error)
         /* Without a reason the branch was lost, and a new attempt can succeed.  Otherwise the prepare failed,
          * for example on a deferred constraint, and the reason decides. */
         return !s_has_reason (error) || s_reason_is_retryable (error);
-    case TXC_ETIMEDOUT:
     case TXC_ECONN:
     case TXC_ENOTA: /* the agent no longer has the branch */
-    case TXC_EOVERLOAD:
     case TXC_ERMFAIL:
     case TXC_ESESSION:
     case TXC_ENOTLEADER:

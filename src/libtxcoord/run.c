@@ -11,7 +11,11 @@
 #include "libtxcoord/transaction.h"
 #include "os/guest.h"
 
+/* The pause is random.  Its bound begins with this value, and doubles so many times. */
 enum { FIRST_PAUSE_US = 10000, PAUSE_DOUBLINGS = 6 };
+
+/* A try with less time would only replace the real error with a time-out. */
+enum { LEAST_TRY_MS = 10 };
 
 /* Ends the transaction after the work has returned this code.  Returns the outcome. */
 static int s_end_work (txc_tx_t *tx, int code)
@@ -25,6 +29,7 @@ static int s_end_work (txc_tx_t *tx, int code)
         return code == TXC_OK ? TXC_OK : tx_fail (tx, TXC_ROLLED_BACK, "the program's work has failed");
     if (code == TXC_OK)
         return txc_tx_commit (tx);
+    tx_find_cause (tx, false);
     errinfo_t reason = tx->error;
     /* The session keeps an earlier reason, such as a deadlock. */
     error_set (&tx->error, TXC_ECANCELED, "the program's work has returned %d", code);
@@ -65,12 +70,17 @@ static int s_try (txc_client_t *client, const txc_tx_options_t *options, txc_wor
 }
 
 /* The gtrid differs for each try of each program, and so serves as the random number. */
-static void s_pause (uint32_t tries)
+static uint64_t s_pause_us (uint32_t tries)
 {
     const char *gtrid = txc_last_error().gtrid;
     uint64_t bound_us = (uint64_t) FIRST_PAUSE_US << (tries <= PAUSE_DOUBLINGS ? tries - 1 : PAUSE_DOUBLINGS);
     uint64_t random = mix64 (digest64 (runner_now_ms(), gtrid, strlen (gtrid)));
-    struct timespec left = {.tv_nsec = (long) (random % bound_us) * 1000};
+    return random % bound_us;
+}
+
+static void s_sleep (uint64_t pause_us)
+{
+    struct timespec left = {.tv_nsec = (long) pause_us * 1000};
     while (nanosleep (&left, &left) != 0 && errno == EINTR)
         continue;
 }
@@ -89,12 +99,17 @@ int txc_run_sized (txc_client_t *client, const txc_tx_options_t *given, txc_work
         return rc;
     }
     int guest_state = guest_enter();
+    uint64_t deadline_ms = runner_now_ms() + options.timeout_ms;
     for (uint32_t tries = 1;; tries++) {
         bool is_retryable;
         rc = s_try (client, &options, work, arg, &is_retryable);
         if (!is_retryable || tries == options.tries)
             break;
-        s_pause (tries);
+        uint64_t pause_us = s_pause_us (tries);
+        if (runner_now_ms() + pause_us / 1000 + LEAST_TRY_MS >= deadline_ms)
+            break;
+        s_sleep (pause_us);
+        options.timeout_ms = runner_left_ms (deadline_ms);
     }
     guest_leave (guest_state);
     return rc;

@@ -65,7 +65,6 @@ static void s_explain_silence (const runner_t *self, session_call_t *call)
     snprintf (text, sizeof text, "%s; %s", last_error, error->text);
     copy_text (error->text, sizeof error->text, text);
 
-    /* A time-out is retryable, but another try with a refused key would fail in the same way. */
     if (refusal && error->code == TXC_ETIMEDOUT)
         error->code = TXC_EPERM;
     if (refusal && call->code == TXC_ETIMEDOUT)
@@ -124,6 +123,17 @@ static void s_take_message (void *arg, const msg_t *message)
     s_carry_out (self);
 }
 
+static bool s_take_refusal (void *arg, uint64_t agent, const char *why)
+{
+    runner_t *self = arg;
+    errinfo_t error;
+    error_set (&error, TXC_EPERM, "%s", why);
+    session_event_t event = {.op = OP_REFUSED, .now_ms = runner_now_ms(), .route = agent, .error = &error};
+    int rc = session_step (self->session, &event, NULL, &self->update);
+    s_carry_out (self);
+    return rc == TXC_OK;
+}
+
 static void s_tick (runner_t *self)
 {
     uint64_t now_ms = runner_now_ms();
@@ -132,6 +142,7 @@ static void s_tick (runner_t *self)
     session_event_t event = {.op = OP_TICK, .now_ms = now_ms};
     session_step (self->session, &event, NULL, &self->update);
     s_carry_out (self);
+    link_visit_refusals (self->link, s_take_refusal, self);
     link_close_others (self->link, self->session); /* every keepalive is a tick */
 }
 

@@ -13,8 +13,6 @@
 _Static_assert((int) BATCH_STATEMENTS <= (int) STATEMENT_LIST_MAX && (int) BATCH_BYTES <= (int) STATEMENT_MAX,
                "a batch fits into one EXEC");
 
-enum { DEFAULT_BRANCHES = 64 }; /* the default number of an agent's connections */
-
 /* The transaction of one shot, or of a batch.  All its shots have the same resource managers. */
 typedef struct run {
     list_t link;
@@ -28,12 +26,10 @@ typedef struct run {
     session_call_t execs[]; /* one for each resource manager */
 } run_t;
 
-void shots_init (shots_t *self, loop_t *loop, const txc_client_options_t *options)
+void shots_init (shots_t *self, loop_t *loop)
 {
     self->loop = loop;
     batches_init (&self->batches);
-    admission_init (&self->admission, options->max_branches ? options->max_branches : DEFAULT_BRANCHES,
-                    options->max_transactions ? options->max_transactions : DEFAULT_TRANSACTIONS);
     list_init (&self->runs);
 }
 
@@ -73,18 +69,13 @@ static void s_pass_turn (shots_t *self, shot_t *leader)
         loop_wake (self->loop, CONTAINER (next, shot_t, batch)->owner->waiter);
 }
 
-/* Gives up the shot's turn and its place, or its wait for them, and wakes the shots that get these. */
-static void s_leave_queues (shots_t *self, shot_t *shot)
+/* Gives up the shot's turn, or its wait for it. */
+static void s_leave_queue (shots_t *self, shot_t *shot)
 {
     if (shot->batch.state == BATCH_LEADS)
         s_pass_turn (self, shot);
     else if (shot->batch.lane)
         batches_leave (&self->batches, &shot->batch);
-    if (!shot->place.queue)
-        return;
-    admission_leave (&self->admission, &shot->place);
-    for (place_t *place; (place = admission_grant (&self->admission)) != NULL;)
-        loop_wake (self->loop, CONTAINER (place, shot_t, place)->owner->waiter);
 }
 
 /* --- the end of a run ---------------------------------------------------------------- */
@@ -98,7 +89,7 @@ static void s_call (run_t *run, session_event_t event, session_call_t *call, voi
 
 static void s_run_free (run_t *run)
 {
-    s_leave_queues (run->all, run->shots[0]);
+    s_leave_queue (run->all, run->shots[0]);
     for (int rm = 0; rm < run->n_sent; rm++)
         blob_destroy (&run->execs[rm].body);
     for (int i = 0; i < run->n; i++)
@@ -206,6 +197,15 @@ static void s_commit (run_t *run)
 
 static void s_on_exec (void *arg);
 
+/* With this digest, an agent keeps connections for other shots while those with a slow database pile up. */
+static uint32_t s_databases (const statement_set_t *set)
+{
+    uint64_t digest = 0;
+    for (int rm = 0; rm < set->n_rms; rm++)
+        digest = digest64 (digest, set->rms[rm], strlen (set->rms[rm]));
+    return (uint32_t) mix64 (digest);
+}
+
 /* Sends the statements of the next resource manager.  False: there is no memory for them. */
 static bool s_send_next (run_t *run)
 {
@@ -224,6 +224,7 @@ static bool s_send_next (run_t *run)
                              .tx = run->tx,
                              .rm = set->rms[rm],
                              .flags = set->n_rms > 1 ? FLAG_LAST : 0,
+                             .databases = s_databases (set),
                              .body = body};
     s_call (run, event, &run->execs[run->n_sent++], s_on_exec);
     blob_destroy (&body);
@@ -235,7 +236,7 @@ static void s_execute (run_t *run)
 {
     const shot_t *leader = run->shots[0];
     /* The calls of a failed batch often need the same rows. */
-    bool is_ordered = leader->options.ordered || leader->batch.is_alone;
+    bool is_ordered = !leader->options.parallel || leader->batch.is_alone;
     while (run->n_sent < leader->set.n_rms && s_send_next (run))
         if (is_ordered)
             break;
@@ -265,7 +266,7 @@ static void s_on_begin (void *arg)
     session_event_t wait = {.op = OP_AWAIT_WINDOW, .timeout_ms = runner_left_ms (run->deadline_ms)};
     if (run->call.code == TXC_OK)
         s_execute (run);
-    else if (run->call.code == TXC_EOVERLOAD || run->call.code == TXC_ESESSION)
+    else if (run->call.code == TXC_ENOTREADY || run->call.code == TXC_ESESSION)
         s_call (run, wait, &run->call, s_begin_batch);
     else
         s_finish (run);
@@ -325,8 +326,6 @@ static void s_arrive (shots_t *self, shot_t *shot, uint64_t now_ms)
                                  .state = BATCH_LEADS};
     if (shot->options.batch && shot->set.may_share)
         batches_arrive (&self->batches, &shot->batch, now_ms);
-    /* Under overload, each shot would otherwise begin just before its time-out, and none would commit. */
-    shot->place_until_ms = now_ms + runner_left_ms (shot->deadline_ms) / 2;
     shot->state = SHOT_AWAITS_BATCH;
 }
 
@@ -339,30 +338,7 @@ static int s_await_batch (shots_t *self, shot_t *shot, uint64_t now_ms, uint64_t
     if (shot->options.batch && now_ms >= shot->deadline_ms)
         return error_set (&shot->error, TXC_ETIMEDOUT,
                           "the transaction's time-out passed while it waited for a batch, or in one");
-    if (!shot->options.nonblocking) /* the number of the program's threads is the limit */
-        return s_launch (self, shot);
-    int rc = admission_arrive (&self->admission, &shot->place, shot->set.n_rms, shot->set.rms);
-    if (rc == TXC_EOVERLOAD)
-        return error_set (&shot->error, rc,
-                          "too many transactions wait for the same databases (max_transactions)");
-    if (rc != TXC_OK)
-        return error_no_memory (&shot->error);
-    shot->state = SHOT_AWAITS_PLACE;
-    return TXC_OK;
-}
-
-static int s_await_place (shots_t *self, shot_t *shot, uint64_t now_ms, uint64_t *until_ms)
-{
-    if (shot->owner->state == CANCEL_REQUESTED)
-        return error_set (&shot->error, TXC_ECANCELED, "the transaction was canceled");
-    if (shot->place.is_granted)
-        return s_launch (self, shot);
-    if (now_ms >= shot->place_until_ms)
-        return error_set (&shot->error, TXC_EOVERLOAD,
-                          "the transaction has waited for its turn for half of its time-out: earlier ones at "
-                          "its databases are slow, or too many (max_branches)");
-    *until_ms = shot->place_until_ms;
-    return TXC_OK;
+    return s_launch (self, shot);
 }
 
 uint64_t shots_advance (shots_t *self, shot_t *shot)
@@ -373,10 +349,8 @@ uint64_t shots_advance (shots_t *self, shot_t *shot)
         s_arrive (self, shot, now_ms);
     if (shot->state == SHOT_AWAITS_BATCH)
         rc = s_await_batch (self, shot, now_ms, &until_ms);
-    if (shot->state == SHOT_AWAITS_PLACE)
-        rc = s_await_place (self, shot, now_ms, &until_ms);
     if (rc != TXC_OK) {
-        s_leave_queues (self, shot);
+        s_leave_queue (self, shot);
         shot->state = SHOT_DONE;
         shot->code = SHOT_NOT_RUN;
     }
@@ -388,7 +362,7 @@ void shots_release (shots_t *self, shot_t *shot)
     shot->owner = NULL;
     if (shot->state == SHOT_RUNS)
         return;
-    s_leave_queues (self, shot);
+    s_leave_queue (self, shot);
     shot_destroy (&shot);
 }
 

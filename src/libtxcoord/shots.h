@@ -6,7 +6,6 @@
  *
  *   NEW           It has not joined a queue yet, or must run again after its batch has failed.
  *   AWAITS_BATCH  It waits until it leads a batch, or is taken into one (batch.h).
- *   AWAITS_PLACE  It waits for room at the agents (admission.h).
  *   RUNS          It is in a run, which is one transaction of the session.
  *   DONE          It has the session's answer to the commit, or the reason why it could not run.
  *
@@ -19,12 +18,11 @@
 #ifndef LIBTXCOORD_SHOTS_H
 #define LIBTXCOORD_SHOTS_H
 
-#include "libtxcoord/admission.h"
 #include "libtxcoord/batch.h"
 #include "libtxcoord/loop.h"
 #include "libtxcoord/statements.h"
 
-typedef enum shot_state { SHOT_NEW, SHOT_AWAITS_BATCH, SHOT_AWAITS_PLACE, SHOT_RUNS, SHOT_DONE } shot_state_t;
+typedef enum shot_state { SHOT_NEW, SHOT_AWAITS_BATCH, SHOT_RUNS, SHOT_DONE } shot_state_t;
 
 enum { SHOT_NOT_RUN = 201 }; /* as the answer's code: no statement of the shot has taken effect */
 
@@ -41,8 +39,6 @@ typedef struct shot {
 
     shot_state_t state;
     batch_call_t batch;
-    place_t place;
-    uint64_t place_until_ms;
 
     /* The answer.  Only with the option batch is it final; otherwise the owner continues the commit. */
     int code;
@@ -53,11 +49,10 @@ typedef struct shot {
 typedef struct shots {
     loop_t *loop;
     batches_t batches;
-    admission_t admission;
     list_t runs;
 } shots_t;
 
-void shots_init (shots_t *self, loop_t *loop, const txc_client_options_t *options);
+void shots_init (shots_t *self, loop_t *loop);
 
 /* Frees the runs of released shots.  The loop must have stopped. */
 void shots_fini (shots_t *self);

@@ -441,6 +441,14 @@ txc_tx_t *txc_client_ready (txc_client_t *client)
     return waiter ? CONTAINER (waiter, txc_tx_t, waiter) : NULL;
 }
 
+void txc_client_pause_results (txc_client_t *client, int pauses)
+{
+    engine_t *engine = client ? client_engine (client) : NULL;
+    if (engine)
+        loop_begin (&engine->loop, &(session_event_t){.op = OP_PAUSE_RESULTS, .pauses = pauses != 0}, NULL);
+    engine_unref (&engine);
+}
+
 /* --- snapshots ----------------------------------------------------------------------------------- */
 
 /* Checks those options of txc_tx_begin that mean nothing to the session. */
@@ -449,8 +457,9 @@ static int s_check_snapshot_options (txc_tx_t *self, const txc_snapshot_options_
     if (self->options.nonblocking && options->during)
         return tx_fail (self, TXC_EINVAL,
                         "the option during needs a transaction without the option nonblocking");
-    if (self->options.ordered)
-        return tx_fail (self, TXC_EINVAL, "a snapshot takes no locks: begin it without the option ordered");
+    if (self->options.parallel)
+        return tx_fail (self, TXC_EINVAL,
+                        "the option parallel is for txc_tx_oneshot: begin the snapshot without it");
     if (self->options.isolation != TXC_ISOLATION_DEFAULT &&
         self->options.isolation != TXC_ISOLATION_REPEATABLE_READ)
         return tx_fail (self, TXC_EINVAL,

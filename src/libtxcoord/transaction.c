@@ -176,11 +176,41 @@ int tx_refuse (txc_tx_t *self)
     return reason.code;
 }
 
+/* Makes the last error of an enlisted connection the reason of the rollback, if another try can help. */
+static void s_take_temporary_error (txc_tx_t *self, const enlisted_t *one, bool is_commit)
+{
+    txc_sql_reply_t reply = {0};
+    one->driver.last_error (one->arg, &reply);
+
+    /* The commit finds a lost connection itself.  And only in PostgreSQL does a failed statement stop it. */
+    if (is_commit && (reply.lost || one->driver.dialect != TXC_DIALECT_POSTGRESQL))
+        return;
+    errinfo_t cause = {.code = reply.lost ? TXC_ERMFAIL : TXC_ERM, .native = reply.native};
+    copy_text (cause.sqlstate, sizeof cause.sqlstate, reply.sqlstate);
+    copy_text (cause.rm, sizeof cause.rm, one->script.rm);
+    copy_text (cause.text, sizeof cause.text, reply.text);
+    txc_error_info_t info = client_error_info (&cause, self->gtrid);
+    if (txc_error_is_retryable (&info))
+        tx_run (self, &(session_event_t){.op = OP_SET_ROLLBACK_ONLY, .error = &cause}, NULL);
+}
+
+void tx_find_cause (txc_tx_t *self, bool is_commit)
+{
+    errinfo_t kept = self->error;
+    for (const enlisted_t *one = self->enlisted; one; one = one->next) {
+        bool is_open = one->state == CONNECTION_IDLE && one->script.op == SCRIPT_BEGIN;
+        if (is_open && one->driver.last_error)
+            s_take_temporary_error (self, one, is_commit);
+    }
+    self->error = kept;
+}
+
 int txc_tx_set_rollback_only (txc_tx_t *self, const char *reason)
 {
     int rc = tx_enter (self);
     if (rc != TXC_OK)
         return rc;
+    tx_find_cause (self, false);
     errinfo_t error; /* TXC_EPROTO is not retryable, because the program would decide the same again */
     error_set (&error, TXC_EPROTO, "%s",
                reason ? reason : "the program has set the transaction to rollback-only");

@@ -106,6 +106,10 @@ int tx_fail (txc_tx_t *self, int code, const char *text);
  * program that overlooks a refused call must not commit the rest of its work. */
 int tx_refuse (txc_tx_t *self);
 
+/* The program gives the transaction up, or commits it.  If a deadlock or a lost session on one of its own
+ * connections has caused that, this becomes the reason, so that txc_run tries again. */
+void tx_find_cause (txc_tx_t *self, bool is_commit);
+
 /* Stores the result of a call as the transaction's last error, and returns the code. */
 int tx_take (txc_tx_t *self, const session_call_t *call);
 

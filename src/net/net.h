@@ -132,6 +132,12 @@ void net_disconnect (net_t *self, uint64_t route);
  * counted as dropped); TXC_ELIMIT: the message is too large; TXC_ENOMEM. */
 int net_send (net_t *self, uint64_t route, const msg_t *message);
 
+/* Returns the bytes of the large frames that ZeroMQ has not sent to this peer yet (send_quota.h). */
+size_t net_unsent (net_t *self, uint64_t route);
+
+/* False if the route has been forgotten. */
+bool net_has_route (const net_t *self, uint64_t route);
+
 /* Gives all collected frames to ZeroMQ.  Never waits: if ZeroMQ's queue is full, a frame is dropped and
  * counted. */
 void net_flush (net_t *self);

@@ -216,3 +216,16 @@ int net_send (net_t *self, uint64_t number, const msg_t *message)
         }
     }
 }
+
+size_t net_unsent (net_t *self, uint64_t number)
+{
+    MAGIC_CHECK (self, MAGIC);
+    const route_t *route = routes_find (&self->routes, number);
+    return route ? send_quota_used (route->send_quota) : 0;
+}
+
+bool net_has_route (const net_t *self, uint64_t number)
+{
+    MAGIC_CHECK (self, MAGIC);
+    return routes_find (&self->routes, number) != NULL;
+}

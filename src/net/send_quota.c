@@ -9,10 +9,7 @@
 
 #include "base/mem.h"
 
-enum {
-    SMALL = 16 << 10,   /* smaller frames are not counted */
-    ALL_MAX = 128 << 20 /* bytes that wait for all peers */
-};
+enum { SMALL = 16 << 10 }; /* smaller frames are not counted */
 
 struct send_quota {
     atomic_uint users; /* the route, and each frame that waits */
@@ -46,7 +43,17 @@ static void s_sent (void *bytes, void *hint)
 
 bool send_quota_has_room (const send_quota_t *self, size_t size)
 {
-    return size < SMALL || !self || atomic_load (&self->bytes) + atomic_load (&s_all) < ALL_MAX;
+    return size < SMALL || !self || atomic_load (&self->bytes) + atomic_load (&s_all) < SEND_QUOTA_BYTES;
+}
+
+size_t send_quota_used (const send_quota_t *self)
+{
+    return self ? atomic_load (&self->bytes) : 0;
+}
+
+size_t send_quota_all (void)
+{
+    return atomic_load (&s_all);
 }
 
 bool send_quota_send (send_quota_t **self_p, socket_t *socket, const void *bytes, size_t size)

@@ -13,11 +13,17 @@
 
 #include "net/socket.h"
 
+enum { SEND_QUOTA_BYTES = 128 << 20 }; /* that wait for all peers */
+
 /* Counts the bytes that wait for one peer.  The route and each waiting frame keep the quota alive. */
 typedef struct send_quota send_quota_t;
 
 /* False: too much waits, so a frame of this size must be dropped.  self may be NULL. */
 bool send_quota_has_room (const send_quota_t *self, size_t size);
+
+/* Returns the bytes that wait for one peer, whose quota may be NULL, and those that wait for all peers. */
+size_t send_quota_used (const send_quota_t *self);
+size_t send_quota_all (void);
 
 /* Like socket_send, for the last part of a message.  *self_p: NULL before the first large frame. */
 bool send_quota_send (send_quota_t **self_p, socket_t *socket, const void *bytes, size_t size);

@@ -38,12 +38,23 @@ uint64_t clock_wall_ms (void)
     return s_clock (CLOCK_REALTIME, 1000);
 }
 
+/* glibc would otherwise move blocks of up to 32 MB into its heaps, and keep their memory when they are freed.
+ */
+static void s_map_large_blocks (void)
+{
+#ifdef M_MMAP_THRESHOLD
+    mallopt (M_MMAP_THRESHOLD, 2 << 20);
+#endif
+}
+
 /* malloc_trim cannot shrink the end of a heap that glibc has made for a thread. */
 void memory_use_one_heap (void)
 {
 #ifdef M_ARENA_MAX
     mallopt (M_ARENA_MAX, 1);
+    mallopt (M_TRIM_THRESHOLD, 4 << 20);
 #endif
+    s_map_large_blocks();
 }
 
 /* A small block in one of glibc's fast bins is merged with the free memory around it only later.  If that
@@ -53,6 +64,7 @@ void memory_use_thread_heaps (void)
 #ifdef M_MXFAST
     mallopt (M_MXFAST, 0);
 #endif
+    s_map_large_blocks();
 }
 
 void memory_give_back (uint64_t now_ms)

@@ -279,10 +279,14 @@ FIELDS_DECLARE (status_forged, STATUS_FORGED);
     X (HEX, incarnation, )                                                                                   \
     X (FLAG, up, )                                                                                           \
     X (COUNT, connections, )                                                                                 \
-    X (COUNT, pinned, )  /* connections that have a branch */                                                \
-    X (COUNT, waiting, ) /* requests that wait for a connection */                                           \
-    X (COUNT, lost, )    /* connections that have broken */                                                  \
-    X (COUNT, max_branches, )                                                                                \
+    X (COUNT, pinned, )          /* connections that have a branch */                                        \
+    X (COUNT, waiting, )         /* branches that wait for a connection */                                   \
+    X (COUNT, longest_wait_ms, ) /* of these */                                                              \
+    X (COUNT, n_waits, )         /* such waits that have ended */                                            \
+    X (COUNT, waited_ms, )       /* their sum */                                                             \
+    X (COUNT, n_overloads, )     /* those that have ended with TXC_EOVERLOAD */                              \
+    X (COUNT, lost, )            /* connections that have broken */                                          \
+    X (COUNT, places, )          /* how many branches can have a connection */                               \
     X (COUNT, foreign, )                                                                                     \
     X (TEXT, connection_error, )                                                                             \
     X (LIST, warnings, status_finding)                                                                       \

@@ -28,6 +28,8 @@ enum {
     LINGER_MS = 500,  /* how long the last messages may take to leave */
     PEERS_MAX = 4096, /* that can get answers at the same time */
     FRAMES_A_TURN = 256,
+    BUDGET_MS = 5,      /* between two reviews of the budget, while a large result is being read */
+    PAUSED_MS = 200,    /* a reader that pauses for this time may be in a deadlock */
     SILENCE_MS = 10000, /* a coordinator that is silent for this time is reported */
     OWN_FILES = 128     /* descriptors for connections to replicas and other agents */
 };
@@ -197,7 +199,7 @@ static agent_rm_t s_describe (const served_t *served)
                      .service = plugin->is_service,
                      .snapshots = plugin->branch->snapshot != NULL,
                      .waits_ms = plugin->sessions ? plugin->sessions->lock_waits_ms : 0,
-                     .max_branches = served->max_branches};
+                     .connections = served->target.connections};
     copy_text (rm.name, sizeof rm.name, served->target.name);
     return rm;
 }
@@ -227,9 +229,14 @@ static int s_start_pools (agentd_t *self, errinfo_t *error)
     self->scheduler = scheduler_new();
     if (!self->scheduler)
         return error_set (error, TXC_EIO, "cannot create an eventfd: raise the limit of open files");
+    size_t result_size = 0;
+    for (uint32_t i = 0; i < self->served.n; i++)
+        if (self->served.items[i].target.result_size > result_size)
+            result_size = self->served.items[i].target.result_size;
+    self->budget = budget_new (result_size);
     for (uint32_t i = 0; i < self->served.n; i++) {
         served_t *rm = &self->served.items[i];
-        rm->pool = pool_new (&rm->target, self->scheduler);
+        rm->pool = pool_new (&rm->target, self->scheduler, self->budget);
         watch_init (&rm->watch, rm->target.name);
     }
     return TXC_OK;
@@ -279,6 +286,7 @@ bool agentd_destroy (agentd_t **self_p)
         return false; /* a thread still uses the remaining objects */
     if (self->scheduler)
         scheduler_destroy (&self->scheduler);
+    budget_destroy (&self->budget);
     free (self->peers.bytes);
     free (self->polled.bytes);
     served_close (&self->served);
@@ -359,19 +367,20 @@ static void s_reload (agentd_t *self)
     notify ("READY=1");
 }
 
-/* After the first signal, the agent refuses new branches and waits for the open ones.  The second one ends
- * it. */
+/* The first signal begins the planned stop.  The second one ends the agent at once. */
 static void s_drain (agentd_t *self)
 {
-    if (self->drain_until_ms) {
+    agent_status_t status;
+    agent_status (self->agent, &status);
+    if (status.draining) {
         self->stop = true;
         return;
     }
     notify ("STOPPING=1");
-    report_line (REPORT_NOTICE, NULL, "stopping: new branches are refused, open ones can end");
-    self->drain_until_ms = self->now_ms + (uint64_t) config_int (self->config, "agent/drain_timeout");
-    agent_event_t event = {.type = AGENT_DRAIN};
-    agentd_step (self, &event);
+    report_line (REPORT_NOTICE, NULL,
+                 "stopping: the agent hands its databases over when its branches have ended");
+    uint32_t drain_ms = (uint32_t) config_int (self->config, "agent/drain_timeout");
+    agentd_step (self, &(agent_event_t){.type = AGENT_DRAIN, .drain_ms = drain_ms});
 }
 
 static void s_signals (agentd_t *self)
@@ -384,23 +393,14 @@ static void s_signals (agentd_t *self)
     }
 }
 
-/* True if the agent is stopping, and nothing runs any more or the time is up. */
-static bool s_is_drained (agentd_t *self)
+static void s_tell_stop (const agentd_t *self)
 {
-    if (!self->drain_until_ms)
-        return false;
     agent_status_t status;
     agent_status (self->agent, &status);
-    bool busy = status.active > 0;
-    for (uint32_t i = 0; i < self->served.n; i++)
-        busy |= pool_is_busy (self->served.items[i].pool);
-    if (busy && self->now_ms < self->drain_until_ms)
-        return false;
     if (status.active || status.prepared)
         report_line (REPORT_NOTICE, NULL,
-                     "stopped with %u active branches and %u branches in doubt; the next start recovers them",
+                     "stopped with %u active branches and %u branches in doubt; the next agent recovers them",
                      status.active, status.prepared);
-    return true;
 }
 
 /* --- a turn ---------------------------------------------------------------------------------------- */
@@ -504,6 +504,7 @@ static void s_turn (agentd_t *self)
         continue; /* the pool answers some of the new work at once */
     net_flush_due (self->net, self->now_ms);
     crash_sent();
+    self->reads_large = budget_review (self->budget, self->net);
     self->unfinished = net_receive (self->net, agentd_received, self, FRAMES_A_TURN) > 0;
     s_tell_changes (self);
 }
@@ -523,15 +524,31 @@ static uint64_t s_next_ms (const agentd_t *self)
     s_sooner (&next, net_next_ms (self->net));
     for (uint32_t i = 0; i < self->served.n; i++)
         s_sooner (&next, pool_next_ms (self->served.items[i].pool));
+    if (self->reads_large)
+        s_sooner (&next, self->now_ms + BUDGET_MS);
     if (self->watchdog_ms)
         s_sooner (&next, self->watchdog_due_ms);
-    if (self->drain_until_ms)
-        s_sooner (&next, self->drain_until_ms);
     return next;
+}
+
+/* A paused reader holds locks, so the deadlock detector must know for whom it waits. */
+static void s_tell_paused (agentd_t *self)
+{
+    bool is_due = self->reads_large ? self->now_ms >= self->readers_ms : self->readers_ms != 0;
+    if (!is_due)
+        return;
+    self->readers_ms = self->reads_large ? self->now_ms + PAUSED_MS : 0;
+    for (uint8_t rm = 0; rm < self->served.n; rm++) {
+        buffer_t paused = {0};
+        budget_list_paused (self->budget, rm, self->now_ms - PAUSED_MS, &paused);
+        agentd_step (self, &(agent_event_t){.type = AGENT_PAUSED, .id.rm = rm, .paused = &paused});
+        free (paused.bytes);
+    }
 }
 
 static void s_ticks (agentd_t *self)
 {
+    s_tell_paused (self);
     if (agent_next_ms (self->agent) <= self->now_ms) {
         agent_event_t event = {.type = AGENT_TICK};
         agentd_step (self, &event);
@@ -590,8 +607,10 @@ int agentd_run (agentd_t *self)
                  net_endpoint (self->net, 0), config_nth (self->config, "agent/coordinator", 0),
                  config_nth (self->config, "agent/coordinator", 1) ? ", ..." : "");
     notify ("READY=1");
-    while (!self->stop && !s_is_drained (self))
+    while (!self->stop && !agent_has_stopped (self->agent))
         s_round (self);
+    net_flush (self->net);
+    s_tell_stop (self);
     report_set_label (NULL);
     return self->refused ? EXIT_CONFIG : EXIT_SUCCESS;
 }

@@ -35,12 +35,14 @@ typedef struct agentd {
     update_t update;
     activity_t *activity; /* for the console */
     scheduler_t *scheduler;
+    budget_t *budget;
+    bool reads_large;    /* a large result is being read */
+    uint64_t readers_ms; /* when the core is next told of paused readers; 0: it knows that there are none */
     int signals;
     uint64_t now_ms; /* of this turn */
     bool unfinished; /* the loop's last turn has left work, so the loop must not wait */
     buffer_t polled; /* struct pollfd */
 
-    uint64_t drain_until_ms; /* 0: the agent is not stopping */
     bool stop;
     bool watches_keyring; /* agent/watch_keyring */
     bool refused;         /* the agent ends because of `strict` */

@@ -216,6 +216,29 @@ static bool s_count_stuck (void *arg, const branch_view_t *view)
     return true;
 }
 
+/* The branches that wait for a connection to one resource manager. */
+typedef struct queue {
+    uint8_t rm;
+    uint32_t count;
+    uint64_t longest_ms;
+    json_t *oldest; /* receives the first few; NULL: they are only counted */
+} queue_t;
+
+static bool s_count_queued (void *arg, const branch_view_t *view)
+{
+    enum { SHOWN_MAX = 20 };
+    queue_t *queue = arg;
+    if (view->id.rm != queue->rm || !view->is_queued)
+        return true;
+    if (view->age_ms > queue->longest_ms)
+        queue->longest_ms = view->age_ms;
+    if (queue->count++ < SHOWN_MAX && queue->oldest)
+        json_array_append_new (queue->oldest,
+                               json_pack ("{s:o, s:o, s:I}", "gtrid", s_gtrid (&view->id.gtrid), "label",
+                                          any_text (view->label), "waits_ms", (json_int_t) view->age_ms));
+    return true;
+}
+
 static field_pairs_t s_other_names (const watch_t *watch, region_t *region)
 {
     const listed_t *branches = ARRAY_OF (listed_t, watch->others);
@@ -234,6 +257,8 @@ static status_database_t s_database (agentd_t *self, uint32_t index, uint64_t in
     pool_status_t pool;
     database_view_t view;
     stuck_t stuck = {.rm = (uint8_t) index};
+    queue_t queue = {.rm = (uint8_t) index};
+    agent_each (self->agent, s_count_queued, &queue);
     pool_status (rm->pool, &pool);
     agent_database (self->agent, index, &view);
     agent_each (self->agent, s_count_stuck, &stuck);
@@ -255,9 +280,13 @@ static status_database_t s_database (agentd_t *self, uint32_t index, uint64_t in
                                   .up = agent_rm_is_up (self->agent, index),
                                   .connections = pool.connections,
                                   .pinned = pool.pinned,
-                                  .waiting = pool.waiting,
+                                  .waiting = queue.count,
+                                  .longest_wait_ms = queue.longest_ms,
+                                  .n_waits = view.queue.n_waits,
+                                  .waited_ms = view.queue.waited_ms,
+                                  .n_overloads = view.queue.n_refused,
                                   .lost = pool.lost,
-                                  .max_branches = rm->max_branches,
+                                  .places = view.places,
                                   .foreign = ARRAY_COUNT (listed_t, rm->watch.foreign),
                                   .connection_error = region_text (region, pool.last_error),
                                   .forged = s_forged (rm->watch.forged, region),
@@ -474,6 +503,23 @@ static void s_add_waits (json_t *list, const served_t *rm, const described_t *se
                              any_text (texts[i].blocker_is)));
 }
 
+static json_t *s_queues (const agentd_t *self)
+{
+    json_t *list = json_array();
+    for (uint8_t rm = 0; rm < self->served.n; rm++) {
+        database_view_t view;
+        queue_t queue = {.rm = rm, .oldest = json_array()};
+        agent_database (self->agent, rm, &view);
+        agent_each (self->agent, s_count_queued, &queue);
+        if (queue.count > 0)
+            json_array_append_new (
+                list, json_pack ("{s:s, s:i, s:i, s:O}", "rm", self->served.items[rm].target.name, "places",
+                                 (int) view.places, "waiting", (int) queue.count, "oldest", queue.oldest));
+        json_decref (queue.oldest);
+    }
+    return list;
+}
+
 /* Answers with the waits that were read last.  If they are too old, the database is asked again, and
  * "looking" tells the caller to repeat the request. */
 static json_t *s_lock_waits (agentd_t *self, const request_t *request)
@@ -496,7 +542,8 @@ static json_t *s_lock_waits (agentd_t *self, const request_t *request)
         looking |= is_old;
         s_add_waits (list, rm, seen);
     }
-    return json_pack ("{s:b, s:b, s:o, s:o}", "ok", 1, "looking", looking, "waits", list, "unable", unable);
+    return json_pack ("{s:b, s:b, s:o, s:o, s:o}", "ok", 1, "looking", looking, "waits", list, "unable",
+                      unable, "queues", s_queues (self));
 }
 
 /* --- commits that a database lacks --------------------------------------------------------- */

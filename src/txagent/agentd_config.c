@@ -34,13 +34,12 @@ const config_key_t agent_keys[] = {
     {"agent/socket_group", KEY_STRING, 0, NULL, 0, 0, NULL},
     {"agent/plugins", KEY_STRING, 0, NULL, 0, 0, "directories, separated by ':'"},
     {"agent/strict", KEY_BOOL, 0, "0", 0, 0, NULL},
-    {"agent/drain_timeout", KEY_DURATION, KEY_RELOADABLE, "10s", 0, 3600000, NULL},
+    {"agent/drain_timeout", KEY_DURATION, KEY_RELOADABLE, "60s", 0, 3600000, NULL},
     AGENT_SETTINGS (CONFIG_KEY) /* see core/agent/settings.h */
     {"report/level", KEY_CHOICE, KEY_RELOADABLE, "info", 0, 0, "error|warning|notice|info|debug"},
     {"rm/?/plugin", KEY_NAME, KEY_REQUIRED, NULL, 0, 0, NULL},
     {"rm/?/connections", KEY_INT, 0, "64", 1, 5000, NULL},
     {"rm/?/service_connections", KEY_INT, 0, "4", 1, 100, NULL},
-    {"rm/?/max_branches", KEY_INT, 0, NULL, 1, 100000, NULL},
     {"rm/?/last_resource", KEY_BOOL, 0, "0", 0, 0, "takes part without preparing, as the last resource"},
     {"rm/?/early_prepare", KEY_BOOL, 0, "1", 0, 0, "a branch is prepared together with its last statement"},
     {"rm/?/lock_timeout", KEY_DURATION, 0, "10s", 0, 3600000, NULL},
@@ -242,9 +241,7 @@ static void s_limits (served_t *self, const section_t *section)
     target_t *target = &self->target;
     target->connections = (uint32_t) s_int (section, "connections");
     target->service_connections = (uint32_t) s_int (section, "service_connections");
-    bool given = s_is_given (section, "max_branches");
-    self->max_branches = given ? (uint32_t) s_int (section, "max_branches") : target->connections;
-    target->shares_connections = !given && !s_is_given (section, "connections");
+    target->shares_connections = !s_is_given (section, "connections");
     self->early_prepare = EARLY_PREPARE_UNLESS_LOGGED;
     if (s_is_given (section, "early_prepare"))
         self->early_prepare = s_int (section, "early_prepare") ? EARLY_PREPARE_ALWAYS : EARLY_PREPARE_NEVER;

@@ -16,7 +16,6 @@ extern const config_key_t agent_keys[];
 
 typedef struct served {
     module_t module;
-    uint32_t max_branches;
     early_prepare_t early_prepare;
     target_t target;
     pool_t *pool; /* NULL until the agent runs */

@@ -55,6 +55,8 @@ void agentd_received (void *arg, const msg_t *message)
     if (message->type == MSG_AGENT_WELCOME && message->agent_welcome.code != TXC_OK)
         report_limited (&limit, REPORT_ERROR, NULL, "the coordinator refuses this agent: %s",
                         message->error ? message->error->text : txc_strerror (message->agent_welcome.code));
+    if (message->type == MSG_EXEC)
+        budget_hold_back (self->budget, message->route, message->exec.pauses_results);
     msg_t copy;
     if (coordinator) { /* any replica: the core recognises the leader by its epoch */
         copy = *message;

@@ -92,6 +92,7 @@ typedef struct item {
     uint64_t canceled_ms;  /* when the core or the time-out first cancelled it, or 0 */
     uint64_t due_ms;       /* when the pool looks after it next; UINT64_MAX: never */
     bool unconnected;      /* its worker could not connect, so the item has not run */
+    struct reader *reader; /* of its worker */
     struct worker *worker; /* NULL: the item waits, or the pool has answered it */
 
     char foreign_rm[RM_NAME_MAX + 1]; /* ITEM_FOREIGN: the name in the branch's XID */

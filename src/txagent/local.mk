@@ -4,6 +4,7 @@ src_txagent_libtxagent_la_SOURCES = \
 	src/txagent/agentd.c src/txagent/agentd.h \
 	src/txagent/agentd_admin.c src/txagent/agentd_update.c \
 	src/txagent/agentd_receive.c \
+	src/txagent/budget.c src/txagent/budget.h \
 	src/txagent/fiber.c src/txagent/fiber.h \
 	src/txagent/item.c src/txagent/item.h \
 	src/txagent/participants.c src/txagent/participants.h \

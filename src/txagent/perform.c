@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "daemon/crash.h"
 #include "daemon/report.h"
+#include "txagent/budget.h"
 #include "txagent/participants.h"
 #include "txagent/recovery.h"
 #include "wire/rows.h"
@@ -98,7 +99,7 @@ typedef struct execution {
     bool expects_rows; /* of any statement */
 } execution_t;
 
-static void s_call_init (execution_t *self, const statement_list_t *list, size_t result_size)
+static void s_call_init (execution_t *self, const statement_list_t *list, const job_t *job)
 {
     size_t n = (size_t) list->n, n_params = 0;
     for (size_t i = 0; i < n; i++)
@@ -116,10 +117,12 @@ static void s_call_init (execution_t *self, const statement_list_t *list, size_t
         for (const value_t *value = statement->params; value < statement->params + statement->n_params;
              value++)
             *param++ = (txc_rm_param_t){value->data, value->size, value->type};
-        self->results[i] = rows_builder_new (result_size);
+        self->results[i] = rows_builder_new (job->target->result_size);
+        rows_builder_pace (self->results[i], (rows_pacer_t){job->item->reader, reader_grow, reader_expect});
         rows_builder_share (self->results[i], &self->results_size);
-        self->sinks[i] = (txc_rm_sink_t){self->results[i],  rows_builder_columns,   rows_builder_row,
-                                         rows_builder_done, rows_builder_insert_id, rows_builder_matched};
+        self->sinks[i] = (txc_rm_sink_t){self->results[i],   rows_builder_columns,   rows_builder_row,
+                                         rows_builder_done,  rows_builder_insert_id, rows_builder_matched,
+                                         rows_builder_expect};
         self->expects_rows |= statement->rows != ANY_ROWS;
     }
 }
@@ -210,7 +213,7 @@ static txc_rm_status_t s_exec (job_t *job)
                                           : "the statement cannot be read");
     execution_t call;
     txc_rm_status_t status;
-    s_call_init (&call, list, job->target->result_size);
+    s_call_init (&call, list, job);
     if (job->target->plugin->is_service && (call.n > 1 || call.expects_rows))
         status = job_fail (job, TXC_RM_ERROR, TXC_EINVAL,
                            "a service takes one call in a transaction, without an expected number of rows");

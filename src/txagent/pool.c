@@ -254,6 +254,12 @@ static void s_fence (pool_t *self, lost_t *lost)
     s_run_unpinned (self, item);
 }
 
+static bool s_is_bloated (const pool_t *self, const worker_t *worker)
+{
+    const txc_rm_connection_t *calls = self->group.target->plugin->connection;
+    return worker->conn && calls->is_bloated && calls->is_bloated (worker->conn);
+}
+
 /* A connection that still has a prepared branch is closed, so that other connections can finish this branch.
  */
 static void s_unpin (pool_t *self, worker_t *worker)
@@ -261,9 +267,7 @@ static void s_unpin (pool_t *self, worker_t *worker)
     ASSERT (!worker->item);
     hash_remove (&self->pinned, &worker->pin);
     worker->branch = 0;
-    const txc_rm_connection_t *calls = self->group.target->plugin->connection;
-    bool is_bloated = worker->conn && calls->is_bloated && calls->is_bloated (worker->conn);
-    if (worker->holds_prepared || is_bloated)
+    if (worker->holds_prepared || s_is_bloated (self, worker))
         s_post (self, worker, s_item_new (self, ITEM_CLOSE, &(work_t){0}));
     else
         s_release (self, worker);
@@ -275,6 +279,7 @@ static void s_cancel (pool_t *self, item_t *item, uint64_t now_ms)
     if (item->canceled_ms == 0)
         item->canceled_ms = now_ms;
     if (item->worker) {
+        reader_cancel (item->reader);
         worker_interrupt (item->worker);
         item->due_ms = s_schedule (self, now_ms + CANCEL_AGAIN_MS);
         return;
@@ -542,6 +547,7 @@ static void s_take_dead (pool_t *self, item_t *item)
 static void s_take_worker (pool_t *self, worker_t *worker, item_t *item)
 {
     worker_reap (worker);
+    reader_end (worker->reader, blob_size (item->done.body), s_is_bloated (self, worker));
     if (worker->branch) {
         worker->holds_prepared = !item->done.connection_lost && s_leaves_prepared (self->group.target, item);
         if (item->done.connection_lost)
@@ -561,6 +567,15 @@ static void s_take_share (pool_t *self, uint32_t share)
     list_t *idle = &self->idle[WORKER_BRANCH];
     for (uint32_t n = self->n_of_kind[WORKER_BRANCH]; n > self->connections && !list_is_empty (idle); n--)
         s_retire (self, s_take_idle (idle->prev));
+}
+
+static void s_close_idle (pool_t *self, uint64_t spared_sender)
+{
+    LIST_EACH (&self->idle[WORKER_BRANCH], node) {
+        const worker_t *worker = CONTAINER (node, worker_t, node);
+        if (worker->conn && worker->sender != spared_sender)
+            s_post (self, s_take_idle (node), s_item_new (self, ITEM_CLOSE, &(work_t){0}));
+    }
 }
 
 /* Takes an item back from its worker.  Returns false if the item concerns only the pool. */
@@ -585,6 +600,9 @@ static bool s_finished (pool_t *self, item_t *item)
         s_take_worker (self, worker, item);
     if (item->dead || item->purpose == ITEM_FENCE)
         s_take_dead (self, item);
+
+    if (item->done.is_server_full) /* Idle connections of other keys may be what fills the server. */
+        s_close_idle (self, item->work.sender);
 
     /* The server may have no room for another work connection, because all of them wait for this very commit.
      */
@@ -645,7 +663,8 @@ void pool_tick (pool_t *self, uint64_t now_ms)
         else if (item->canceled_ms != 0 || item->deadline_ms <= now_ms)
             s_cancel (self, item, now_ms);
         else {
-            worker_interrupt (item->worker);
+            if (!reader_is_paused (item->reader)) /* Otherwise an idle server does not mean a lost answer. */
+                worker_interrupt (item->worker);
             s_look_later (self, item, now_ms);
         }
     }
@@ -661,14 +680,14 @@ void pool_tick (pool_t *self, uint64_t now_ms)
 
 /* --- life -------------------------------------------------------------------------------------- */
 
-pool_t *pool_new (const target_t *target, scheduler_t *scheduler)
+pool_t *pool_new (const target_t *target, scheduler_t *scheduler, budget_t *budget)
 {
     ASSERT (target->connections > 0 && target->service_connections > 0);
     pool_t *self = mem_calloc (1, sizeof *self);
     MAGIC_SET (self, POOL_MAGIC);
     if (target->plugin->use_loop)
         target->plugin->use_loop (&fiber_waiting);
-    worker_group_init (&self->group, target, scheduler);
+    worker_group_init (&self->group, target, scheduler, budget);
     for (int kind = 0; kind < WORKER_KINDS; kind++) {
         list_init (&self->idle[kind]);
         list_init (&self->waiting[kind]);
@@ -753,8 +772,5 @@ void pool_status (pool_t *self, pool_status_t *status)
     *status = (pool_status_t){.connections = self->group.connections,
                               .pinned = (uint32_t) self->pinned.count,
                               .lost = self->group.losses};
-    LIST_EACH (&self->items, node) {
-        status->waiting += !list_is_empty (&CONTAINER (node, item_t, owned)->node);
-    }
     copy_text (status->last_error, sizeof status->last_error, worker_group_error (&self->group));
 }

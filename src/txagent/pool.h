@@ -29,8 +29,8 @@
 
 typedef struct pool pool_t;
 
-/* target and loop belong to the caller, and must outlive the pool. */
-pool_t *pool_new (const target_t *target, scheduler_t *scheduler);
+/* The arguments belong to the caller, and must outlive the pool. */
+pool_t *pool_new (const target_t *target, scheduler_t *scheduler, budget_t *budget);
 
 /* Cancels the running items, and runs the loop for up to timeout_ms, until the workers end.  If one does not
  * end, returns false and frees nothing; then the process must exit at once. */
@@ -96,7 +96,7 @@ bool pool_is_busy (const pool_t *self);
 
 typedef struct pool_status {
     uint32_t connections; /* that are open */
-    uint32_t pinned, waiting;
+    uint32_t pinned;
     uint32_t lost;                 /* connections, since the start */
     char last_error[TEXT_MAX + 1]; /* why workers have no connection, or "" */
 } pool_status_t;

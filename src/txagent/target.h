@@ -24,7 +24,7 @@ typedef struct target {
     txc_rm_login_t *logins;       /* owns its texts */
     senders_t *senders;           /* for each login */
     uint32_t connections;         /* for branches */
-    bool shares_connections;      /* the server's limit can lower `connections` and `max_branches` */
+    bool shares_connections;      /* the server's limit can lower `connections` */
     uint32_t service_connections; /* with the recovery account, without the one that holds the lock */
     uint32_t lock_timeout_ms;     /* of a branch */
     size_t result_size;           /* the limit in bytes */

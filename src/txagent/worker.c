@@ -242,6 +242,8 @@ static bool s_have_connection (worker_t *self, const work_t *work, txc_rm_error_
     const char *text = is_connected ? "" : error->text[0] ? error->text : "cannot connect";
     if (s_set_outage (s_outage (self), text) && !is_connected)
         report_line (REPORT_ERROR, NULL, "resource manager %s: %s", group->target->name, text);
+    if (!is_connected && error->code == TXC_EOVERLOAD)
+        s_outage (self)->retry_ms = 0; /* The core lets new branches wait, and decides when to try again. */
     return is_connected;
 }
 
@@ -300,6 +302,7 @@ static void s_run (worker_t *self, item_t *item)
     if (!has_branch && !s_have_connection (self, work, &error)) {
         target_answer (target, item, TXC_RM_LOST, &error);
         item->unconnected = true;
+        item->done.is_server_full = error.code == TXC_EOVERLOAD;
         return;
     }
     ASSERT (self->conn != NULL);
@@ -478,6 +481,7 @@ worker_t *worker_new (worker_group_t *group, worker_kind_t kind)
     MAGIC_SET (self, WORKER_MAGIC);
     self->kind = kind;
     self->group = group;
+    self->reader = reader_new (group->budget);
     list_append (&group->workers, &self->owned);
     list_init (&self->node);
     list_init (&self->order);
@@ -489,6 +493,8 @@ void worker_post (worker_t *self, item_t *item)
     MAGIC_CHECK (self, WORKER_MAGIC);
     ASSERT (!self->group->stop && !self->item);
     item->worker = self;
+    item->reader = self->reader;
+    reader_begin (self->reader, &item->work);
     self->item = item;
     if (!s_reap (&self->fiber)) {
         fiber_wake (self->fiber);
@@ -505,9 +511,10 @@ void worker_reap (worker_t *self)
     s_reap (&self->fiber);
 }
 
-void worker_group_init (worker_group_t *self, const target_t *target, scheduler_t *scheduler)
+void worker_group_init (worker_group_t *self, const target_t *target, scheduler_t *scheduler,
+                        budget_t *budget)
 {
-    *self = (worker_group_t){.target = target, .scheduler = scheduler};
+    *self = (worker_group_t){.target = target, .scheduler = scheduler, .budget = budget};
     list_init (&self->finished);
     self->outages = mem_calloc (s_n_outages (self), sizeof *self->outages);
     list_init (&self->workers);
@@ -536,6 +543,7 @@ void worker_group_fini (worker_group_t *self)
         worker_t *worker = CONTAINER (node, worker_t, owned);
         MAGIC_CLEAR (worker, WORKER_MAGIC);
         ASSERT (!worker->fiber);
+        reader_destroy (&worker->reader);
         free (worker);
     }
     free (self->outages);

@@ -13,6 +13,7 @@
 #define TXAGENT_WORKER_H
 
 #include "base/hash.h"
+#include "txagent/budget.h"
 #include "txagent/fiber.h"
 #include "txagent/perform.h"
 
@@ -56,6 +57,7 @@ typedef struct canceler {
 typedef struct worker_group {
     const target_t *target;
     scheduler_t *scheduler;
+    budget_t *budget;
     list_t workers; /* by their node `owned` */
     bool stop;
     list_t finished;      /* items, by their node `back` */
@@ -89,6 +91,7 @@ typedef struct worker {
     bool is_interrupted; /* the canceler uses conn, so conn must stay open and the item must not end */
 
     txc_rm_conn_t *conn;
+    reader_t *reader;
     uint64_t session;     /* the server's number for conn; 0: none */
     uint64_t lock;        /* the lock that conn holds (recovery worker), or has seen on its server; 0: none */
     uint64_t sender;      /* the client for which a branch worker has opened conn */
@@ -101,7 +104,8 @@ typedef struct worker {
     } recovery_worker;
 } worker_t;
 
-void worker_group_init (worker_group_t *self, const target_t *target, scheduler_t *scheduler);
+void worker_group_init (worker_group_t *self, const target_t *target, scheduler_t *scheduler,
+                        budget_t *budget);
 
 /* Tells the workers to finish their items, close their connections and end.  Returns true if all have ended.
  * Only then can worker_group_fini follow, which frees them. */

@@ -17,6 +17,21 @@ static void s_print_party (const json_t *wait, const char *heading, const char *
             *text ? text : "a prepared branch");
 }
 
+static void s_print_queue (const json_t *queue)
+{
+    printf ("%s: %d transactions wait for one of the agent's %d connections; the oldest:\n",
+            admin_text (queue, "rm"), (int) admin_int (queue, "waiting"), (int) admin_int (queue, "places"));
+    size_t index;
+    json_t *one;
+    json_array_foreach (admin_list (queue, "oldest"), index, one)
+    {
+        char text[DURATION_SIZE];
+        const char *client = admin_text (one, "client"), *label = admin_text (one, "label");
+        printf ("    for %-10s%s%s%s%s%s\n", duration_format ((uint64_t) admin_int (one, "waits_ms"), text),
+                admin_text (one, "gtrid"), *client ? " of " : "", client, *label ? "; " : "", label);
+    }
+}
+
 static void s_print (const json_t *answer)
 {
     size_t index;
@@ -32,6 +47,10 @@ static void s_print (const json_t *answer)
             printf ("    %-14s%s\n", "remedy:", admin_text (one, "remedy"));
     }
     printf ("%zu waits for locks\n", json_array_size (admin_list (answer, "waits")));
+    json_array_foreach (admin_list (answer, "queues"), index, one)
+    {
+        s_print_queue (one);
+    }
     json_array_foreach (admin_list (answer, "unable"), index, one)
     {
         printf ("%s is not listed: %s\n", admin_text (one, "rm"), admin_text (one, "error"));

@@ -192,10 +192,12 @@ void api_print_metrics (FILE *out)
     fprintf (out,
              "# HELP txgate_open_transactions Transactions over HTTP that have not ended, at this txgate.\n"
              "# TYPE txgate_open_transactions gauge\ntxgate_open_transactions %u\n"
+             "# HELP txgate_waiting_transactions Transactions that wait to begin (--max-transactions).\n"
+             "# TYPE txgate_waiting_transactions gauge\ntxgate_waiting_transactions %u\n"
              "# HELP txgate_requests_total Requests for transactions at this txgate, by the status of the "
              "answer.\n"
              "# TYPE txgate_requests_total counter\n",
-             transactions_open());
+             transactions_open(), transactions_waiting());
     for (unsigned status = 0; status < STATUSES; status++)
         if (s_answers[status] || status == 200)
             fprintf (out, "txgate_requests_total{status=\"%u\"} %llu\n", status,

@@ -25,6 +25,7 @@
 #include <txcoord/txc_enlist.h>
 
 #include "base/bounds.h"
+#include "base/drain.h"
 #include "base/list.h"
 #include "net/keyring.h"
 
@@ -39,10 +40,21 @@ typedef struct answer {
 /* After an error, the caller may repeat nothing, the request, or the whole transaction. */
 typedef enum retry { RETRY_NO, RETRY_REQUEST, RETRY_TRANSACTION } retry_t;
 
+enum { API_LARGE_RESULT = 256 << 10 }; /* bytes, as values_size counts them */
+
+/* The share of one request in the memory for results.  It begins with zeros. */
+typedef struct claim {
+    list_t link;
+    const txc_client_t *client; /* is only compared */
+    size_t size;                /* 0: the request has no share */
+} claim_t;
+
 /* The sender of a request. */
 typedef struct caller {
     key_pair_t key;
     principal_t principal; /* without endpoints */
+    int socket;            /* of the request; it is open until the request has its answer */
+    claim_t *claim;        /* of the request */
 } caller_t;
 
 /* --- api.c */
@@ -75,6 +87,12 @@ answer_t api_serve (const api_request_t *request);
 void api_count (unsigned status);
 /* Prints txgate's own metrics. */
 void api_print_metrics (FILE *out);
+
+/* --- budget.c */
+
+/* Waits until there is memory to convert and send a result of this size (values_size). */
+void budget_claim (claim_t *self, txc_client_t *client, size_t size);
+void budget_release (claim_t *self);
 
 /* --- problem.c */
 
@@ -126,27 +144,38 @@ void clients_sweep (void);
 /* --- transactions.c */
 
 void transactions_start (const api_config_t *config);
+/* Takes one step of the planned stop, and is repeated until it returns true: no transaction is open any more,
+ * and none will begin. */
+bool transactions_drain (const drain_t *drain);
+
 /* Cancels all whose commit was not requested, with their statements. */
 void transactions_interrupt (void);
 void transactions_stop (void);
 unsigned transactions_open (void);
 
+/* Returns how many transactions wait for a place. */
+unsigned transactions_waiting (void);
+
 /* One of the places that --max-transactions limits. */
 typedef struct place {
-    list_t link;    /* empty while the place is not taken */
-    uint64_t owner; /* principal_t.id */
+    list_t link;       /* empty while the place is not taken */
+    uint64_t owner;    /* principal_t.id */
+    uint64_t begun_ms; /* of its transaction */
+    uint32_t timeout_ms;
+    uint64_t taken_ms; /* when the transaction first got a place; 0: it has not */
 } place_t;
 
-/* A one-shot transaction, or a snapshot that is being taken, is not in the table, because no other request
+/* A one-shot transaction, or one that is just beginning, is not in the table, because no other request
  * works on it.  But it counts as open, and transactions_interrupt cancels it. */
 typedef struct oneshot_place {
     list_t link;
     place_t place;
     txc_tx_t *tx;
+    int socket; /* of its caller */
 } oneshot_place_t;
 
-/* Status 0: there was room, and transactions_leave must follow. */
-answer_t transactions_enter (const caller_t *caller, oneshot_place_t *place);
+/* Waits for a place, for half of the transaction's time-out.  Status 0: transactions_leave must follow. */
+answer_t transactions_enter (const caller_t *caller, uint32_t timeout_ms, oneshot_place_t *place);
 void transactions_leave (oneshot_place_t *place);
 
 /* Adds the options of a request to *options, which then points into the request and the body.  Status 0: they
@@ -220,6 +249,9 @@ bool values_have_fraction (const json_t *json);
 /* Converts an element of "params".  The parameter points into json, or to *owned, which the caller frees.
  * False: it is not valid. */
 bool values_param (const json_t *json, txc_param_t *param, char **owned);
+/* Returns about how many bytes values_result needs for this result. */
+size_t values_size (const txc_result_t *result);
+
 /* Returns {"columns", "rows", "affected"}; NULL: a text is not UTF-8. */
 json_t *values_result (const txc_result_t *result);
 

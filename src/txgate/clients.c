@@ -27,9 +27,7 @@
 #include "txgate/api.h"
 
 enum {
-    /* A session can begin only 65,535 transactions after its oldest open one.  It is replaced well before
-     * that, so that one long transaction does not block new ones. */
-    USES_MAX = 30000,
+    HANDLES_MAX = 30000, /* of one key; those without work have no place, and so no other limit */
     IDLE_MS = 600000,
     KEYRING_COPY_MAX = 1 << 30 /* more than keyring_load accepts */
 };
@@ -40,7 +38,7 @@ struct gate_client {
     client_use_t use;
     int key_fd; /* the library reads keys from files */
     txc_client_t *library;
-    unsigned users, uses;
+    unsigned users;
     bool retired; /* the session is older than the last reload, and takes no new work */
     uint64_t used_ms;
 };
@@ -242,10 +240,10 @@ static gate_client_t *s_new (const caller_t *caller, client_use_t use, answer_t 
     snprintf (file, sizeof file, "/proc/self/fd/%d", self->key_fd);
     snprintf (keyring, sizeof keyring, "/proc/self/fd/%d", s.copy_fd);
     if (fchmod (self->key_fd, 0600) != 0 || write (self->key_fd, self->key.secret_key, KEY_TEXT) != KEY_TEXT)
-        *problem = api_problem (503, TXC_EOVERLOAD, RETRY_REQUEST, "txgate has too many open files");
+        *problem = api_problem (503, TXC_ENOTREADY, RETRY_REQUEST, "txgate has too many open files");
     else if ((self->library = txc_client_new (
                   s.config.endpoints,
-                  &(txc_client_options_t){.key = file, .keyring = keyring, .max_transactions = USES_MAX})))
+                  &(txc_client_options_t){.key = file, .keyring = keyring, .max_transactions = HANDLES_MAX})))
         return self;
     else {
         txc_error_info_t error = txc_last_error();
@@ -255,25 +253,18 @@ static gate_client_t *s_new (const caller_t *caller, client_use_t use, answer_t 
     return NULL;
 }
 
-static bool s_is_used_up (const gate_client_t *self)
-{
-    return self->retired || (self->use == FOR_TRANSACTIONS && self->uses >= USES_MAX);
-}
-
 static gate_client_t *s_take_open (const caller_t *caller, client_use_t use)
 {
     gate_client_t *found = NULL;
     pthread_mutex_lock (&s.lock);
     LIST_EACH (&s.clients, link) {
         gate_client_t *client = CONTAINER (link, gate_client_t, link);
-        if (client->use == use && !s_is_used_up (client) &&
+        if (client->use == use && !client->retired &&
             strcmp (client->key.public_key, caller->key.public_key) == 0)
             found = client;
     }
-    if (found) {
+    if (found)
         found->users++;
-        found->uses++;
-    }
     pthread_mutex_unlock (&s.lock);
     return found;
 }
@@ -342,7 +333,7 @@ static void s_close_unused (uint64_t idle_ms)
     pthread_mutex_lock (&s.lock);
     LIST_EACH (&s.clients, link) {
         const gate_client_t *client = CONTAINER (link, gate_client_t, link);
-        if (client->users == 0 && (s_is_used_up (client) || clock_ms() - client->used_ms >= idle_ms)) {
+        if (client->users == 0 && (client->retired || clock_ms() - client->used_ms >= idle_ms)) {
             list_remove (link);
             list_append (&unused, link);
         }

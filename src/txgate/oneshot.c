@@ -35,10 +35,10 @@ static answer_t s_with_statement (answer_t problem, int index)
 
 static answer_t s_read_options (oneshot_t *self, const api_request_t *request, json_t *body)
 {
-    static const char *const own_members[] = {"statements", "ordered", "batch", "wait"};
+    static const char *const own_members[] = {"statements", "parallel", "batch", "wait"};
     int waits = true;
     json_error_t error;
-    if (json_unpack_ex (body, &error, 0, "{s?b s?b s?b}", "ordered", &self->options.ordered, "batch",
+    if (json_unpack_ex (body, &error, 0, "{s?b s?b s?b}", "parallel", &self->options.parallel, "batch",
                         &self->options.batch, "wait", &waits))
         return api_invalid (&error);
     self->options.commit_return = waits ? TXC_COMPLETED : TXC_DECISION_LOGGED;
@@ -116,7 +116,7 @@ static int64_t s_expected_rows (int64_t rows)
     return rows < 0 ? TXC_ANY_ROWS : TXC_ROWS (rows);
 }
 
-static answer_t s_execute (const oneshot_t *self, txc_tx_t *tx)
+static answer_t s_execute (const oneshot_t *self, txc_client_t *client, txc_tx_t *tx, claim_t *claim)
 {
     txc_statement_t *statements = mem_calloc ((size_t) self->n, sizeof *statements);
     txc_result_t **results = mem_calloc ((size_t) self->n, sizeof *results);
@@ -129,6 +129,10 @@ static answer_t s_execute (const oneshot_t *self, txc_tx_t *tx)
                                           .rows = s_expected_rows (one->rows)};
     }
     int rc = txc_tx_oneshot (tx, self->n, statements, results);
+    size_t size = 0;
+    for (int i = 0; rc == TXC_OK && i < self->n; i++)
+        size += values_size (results[i]);
+    budget_claim (claim, client, size);
     answer_t answer = rc == TXC_OK ? s_committed (self, results) : s_not_committed (tx, rc);
     if (txc_tx_gtrid (tx)[0]) /* a request with "batch" has no id until it runs */
         json_object_set_new (answer.body, "id", json_string (txc_tx_gtrid (tx)));
@@ -147,9 +151,9 @@ static answer_t s_run (const oneshot_t *self, const caller_t *caller)
     if (!place.tx)
         return answer;
     list_init (&place.link);
-    answer = transactions_enter (caller, &place);
+    answer = transactions_enter (caller, self->options.timeout_ms, &place);
     if (!answer.status) {
-        answer = s_execute (self, place.tx);
+        answer = s_execute (self, client_library (client), place.tx, caller->claim);
         transactions_leave (&place);
     }
     txc_tx_destroy (&place.tx);

@@ -32,7 +32,8 @@ enum { BODY_MAX = 4 << 20, SMALL_BODY = 16 << 10, UPLOADED_MAX = 32 << 20, NAME_
 static const char s_plain[] = "text/plain; charset=utf-8", s_json[] = "application/json";
 
 static const server_config_t *s_config;
-static _Atomic unsigned s_connections;
+static _Atomic unsigned s_connections, s_requests;
+static _Atomic bool s_is_draining;
 static _Atomic size_t s_uploaded; /* bytes in the bodies of running requests */
 
 /* --- connections ----------------------------------------------------------------------- */
@@ -113,7 +114,7 @@ static const char *s_header (struct MHD_Connection *connection, const char *name
 static bool s_must_close (struct MHD_Connection *connection)
 {
     /* Idle connections must leave room for the requests that end transactions. */
-    if (s_connections > s_config->max_connections / 2)
+    if (s_connections > s_config->max_connections / 2 || s_is_draining)
         return true;
     /* libmicrohttpd accepts malformed chunks that framing_fault cannot see, and a proxy has faults of its
      * own. So the bytes that follow may be a request that the proxy has not checked. */
@@ -319,6 +320,8 @@ static char *s_share (shared_t *self, size_t *size)
 
 static enum MHD_Result s_serve_readiness (struct MHD_Connection *connection)
 {
+    if (s_is_draining)
+        return s_say (connection, MHD_HTTP_SERVICE_UNAVAILABLE, "txgate is stopping\n");
     size_t size;
     char *text = s_share (&s_readiness, &size);
     if (size > 0)
@@ -389,6 +392,7 @@ typedef struct upload {
     answer_t refusal; /* status 0: none */
     bool has_caller;
     caller_t caller;
+    claim_t claim;
     char base[NAME_SIZE + 16];
     char *body;
     size_t size;
@@ -419,6 +423,9 @@ static upload_t *s_upload_new (struct MHD_Connection *connection, const char *fr
         snprintf (self->base, sizeof self->base, "http%s://%s", s_config->tls ? "s" : "", host ? host : "");
     answer_t unknown = caller_find (s_header (connection, MHD_HTTP_HEADER_AUTHORIZATION), &self->caller);
     self->has_caller = !unknown.status;
+    self->caller.socket = MHD_get_connection_info (connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+    self->caller.claim = &self->claim;
+    s_requests += self->has_caller;
     self->refusal = framing ? s_malformed (connection, framing) : s_check_origin (connection, self->base);
     if (self->refusal.status)
         json_decref (unknown.body);
@@ -439,7 +446,7 @@ static void s_upload_add (upload_t *self, const char *data, size_t size)
             api_problem (413, TXC_ELIMIT, RETRY_NO, "the body is larger than %d MiB", BODY_MAX >> 20);
     if (!self->refusal.status && self->size + size > SMALL_BODY && s_uploaded > UPLOADED_MAX)
         self->refusal =
-            api_problem (503, TXC_EOVERLOAD, RETRY_REQUEST, "too many large requests are running");
+            api_problem (503, TXC_ENOTREADY, RETRY_REQUEST, "too many large requests are running");
     if (self->refusal.status)
         return;
     s_uploaded += size;
@@ -457,6 +464,8 @@ static void s_upload_destroy (void *arg, struct MHD_Connection *connection, void
         return;
     json_decref (self->refusal.body);
     caller_clear (&self->caller);
+    budget_release (&self->claim);
+    s_requests -= self->has_caller;
     s_uploaded -= self->size;
     free (self->body);
     free (self);
@@ -544,6 +553,12 @@ server_t *server_start (const server_config_t *config)
         (unsigned) STRANGER_IDLE_S, MHD_OPTION_NOTIFY_COMPLETED, s_upload_destroy, NULL,
         MHD_OPTION_NOTIFY_CONNECTION, s_on_connection, NULL, MHD_OPTION_STRICT_FOR_CLIENT, 1,
         MHD_OPTION_ARRAY, config->tls ? tls : tls + 3, MHD_OPTION_END);
+}
+
+bool server_drain (void)
+{
+    s_is_draining = true;
+    return s_requests == 0;
 }
 
 void server_stop (server_t **self_p)

@@ -36,6 +36,10 @@ typedef struct MHD_Daemon server_t;
 server_t *server_start (const server_config_t *config);
 /* New connections get this certificate, and open ones keep theirs.  Takes the caller's reference. */
 void server_replace_tls (tls_t *tls);
+/* From now on /readyz fails, and each connection closes after its answer.  Returns true if no request for a
+ * transaction is running. */
+bool server_drain (void);
+
 /* Waits for the requests that are running. */
 void server_stop (server_t **self_p);
 

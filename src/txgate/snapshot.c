@@ -40,6 +40,8 @@ static answer_t s_failed (txc_tx_t *tx)
     txc_error_info_t error = txc_tx_error (tx);
     if (txc_error_is_retryable (&error) || error.code == TXC_ECANCELED) /* cancelled: txgate stops */
         return api_error (503, &error, RETRY_REQUEST);
+    if (error.code == TXC_EDOWN || error.code == TXC_EOVERLOAD || error.code == TXC_ETIMEDOUT)
+        return api_error (503, &error, RETRY_NO);
     return api_error (error.code == TXC_EPERM ? 403 : 400, &error, RETRY_NO);
 }
 

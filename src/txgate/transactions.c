@@ -13,6 +13,7 @@
  */
 #include "config.h"
 
+#include <poll.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
@@ -31,11 +32,16 @@
 enum {
     IDLE_MS = 10000, /* without a request a transaction is rolled back; one that has ended is forgotten */
     UNUSED_MS = 500, /* then a transaction without work gives up its place: the answer to begin may be lost */
-    SWEEP_S = 1,
-    REPEATED_S = 5,   /* how long a repeated request waits for the first one */
-    PENDING_MS = 500, /* how long the answer to a commit waits for services */
-    COMMIT_MS = 5000, /* how long it waits for the decision and the databases */
-    OUTCOME_MS = 200, /* how long the coordinator is asked for a state */
+    SWEEP_MS = 1000,
+    WATCH_MS = 100, /* how often txgate looks for callers that have left, while any may be waiting */
+    LEFT_MS = 1000, /* a caller whose connection has closed may repeat its first statement for this time */
+    /* More waiting begins would take the connections that other requests need to end transactions. */
+    WAITING_MAX = 512,
+    KEPT_MAX = 32 << 20, /* bytes of the results that are kept for repeated requests */
+    REPEATED_S = 5,      /* how long a repeated request waits for the first one */
+    PENDING_MS = 500,    /* how long the answer to a commit waits for services */
+    COMMIT_MS = 5000,    /* how long it waits for the decision and the databases */
+    OUTCOME_MS = 200,    /* how long the coordinator is asked for a state */
     TIMEOUT_MAX_S = 3600
 };
 
@@ -47,7 +53,10 @@ typedef struct transaction {
     list_t fresh; /* until its first work, or UNUSED_MS */
     place_t place;
     char gtrid[GTRID_MAX + 1];
-    uint64_t begun_ms, used_ms;
+    uint64_t used_ms;
+    list_t watched;     /* while its first statement runs, until another request comes */
+    int socket;         /* of that statement's caller */
+    uint64_t left_ms;   /* when that caller was found to have left; 0: it has not */
     bool held, awaited; /* by a request; at most one more waits for it */
     pthread_cond_t released;
     /* The work that requests have asked for, whether it was done or not; under the table's lock. */
@@ -57,15 +66,24 @@ typedef struct transaction {
     txc_tx_t *tx; /* NULL: it has ended */
     /* the rest belongs to the request that holds it */
     own_t own;
-    unsigned timeout_s;
     bool is_snapshot, committing;
     json_int_t statements; /* the number of the last one, */
     json_t *statement;     /* its request, */
-    json_t *result;        /* and its answer */
-    json_t *rms;           /* by name: "connection" (the program's own), "database" or "service" */
-    int outcome;           /* TXC_PENDING until it has one */
-    answer_t end;          /* then the answer to its commit */
+    json_t *result;        /* and its answer; NULL: that was too large to keep */
+    size_t result_size;
+    json_t *rms;  /* by name: "connection" (the program's own), "database" or "service" */
+    int outcome;  /* TXC_PENDING until it has one */
+    answer_t end; /* then the answer to its commit */
 } transaction_t;
+
+/* A request that waits for a place. */
+typedef struct waiter {
+    list_t link;
+    uint64_t owner;
+    pthread_cond_t turn;
+} waiter_t;
+
+static _Atomic size_t s_kept; /* the sum of all result_size */
 
 static struct {
     pthread_mutex_t lock;
@@ -73,11 +91,13 @@ static struct {
     pthread_t sweeper;
     bool stopping;
     hash_t by_gtrid;
-    list_t by_use, fresh;
+    list_t by_use, fresh, watched;
     list_t oneshots; /* of oneshot_place_t */
     list_t places;   /* of place_t; there are `open` */
-    unsigned open, max;
-    unsigned rolling_back; /* threads that do so */
+    list_t waiters;  /* of waiter_t; there are `waiting` */
+    unsigned open, waiting, max;
+    enum { ADMITS_ALL, ADMITS_BEGUN, ADMITS_NONE } admits; /* changes when txgate stops */
+    unsigned rolling_back;                                 /* threads that do so */
 } s = {.lock = PTHREAD_MUTEX_INITIALIZER, .stop = PTHREAD_COND_INITIALIZER};
 
 /* --- the table ---------------------------------------------------------------------------- */
@@ -107,21 +127,7 @@ static void s_touch (transaction_t *self)
     list_append (&s.by_use, &self->link);
 }
 
-static void s_set_taken (place_t *place, bool is_taken)
-{
-    s.open += (unsigned) is_taken - !list_is_empty (&place->link);
-    list_remove (&place->link);
-    if (is_taken)
-        list_append (&s.places, &place->link);
-}
-
-static void s_set_counted (transaction_t *self, bool counted)
-{
-    list_remove (&self->fresh);
-    s_set_taken (&self->place, counted);
-}
-
-/* As at an agent, one key leaves a quarter of the places to the others. */
+/* One key leaves a quarter of the places to the others. */
 static unsigned s_share (void)
 {
     return s.max - (s.max + 2) / 4;
@@ -136,32 +142,119 @@ static unsigned s_count_places (uint64_t owner)
     return count;
 }
 
-static bool s_has_room (uint64_t owner)
+/* Returns the first waiter for which there is a place, or NULL. */
+static waiter_t *s_next_waiter (void)
+{
+    if (s.open >= s.max)
+        return NULL;
+    const waiter_t *full = NULL;
+    LIST_EACH (&s.waiters, link) {
+        waiter_t *waiter = CONTAINER (link, waiter_t, link);
+        if ((!full || full->owner != waiter->owner) && s_count_places (waiter->owner) < s_share())
+            return waiter;
+        full = waiter;
+    }
+    return NULL;
+}
+
+static void s_wake_next (void)
+{
+    waiter_t *next = s_next_waiter();
+    if (next)
+        pthread_cond_signal (&next->turn);
+}
+
+static void s_set_taken (place_t *place, bool is_taken)
+{
+    s.open += (unsigned) is_taken - !list_is_empty (&place->link);
+    list_remove (&place->link);
+    if (is_taken)
+        list_append (&s.places, &place->link);
+    else
+        s_wake_next();
+}
+
+static void s_set_counted (transaction_t *self, bool counted)
+{
+    list_remove (&self->fresh);
+    s_set_taken (&self->place, counted);
+}
+
+static void s_free_unused_places (void)
 {
     LIST_EACH (&s.fresh, link) {
         transaction_t *oldest = CONTAINER (link, transaction_t, fresh);
-        if (clock_ms() - oldest->begun_ms < UNUSED_MS)
+        if (clock_ms() - oldest->place.taken_ms < UNUSED_MS)
             break;
         s_set_counted (oldest, false);
     }
-    return s.open < s.max && s_count_places (owner) < s_share();
 }
 
-static answer_t s_no_room (void)
+/* The caller holds the table's lock. */
+static void s_wait (pthread_cond_t *condition, uint32_t limit_ms)
 {
-    return api_problem (503, TXC_EOVERLOAD, RETRY_REQUEST,
-                        "%u transactions are open at this txgate, or %u of this key (--max-transactions)",
-                        s.max, s_share());
+    uint64_t until_ms = clock_wall_ms() + limit_ms;
+    struct timespec until = {.tv_sec = (time_t) (until_ms / 1000),
+                             .tv_nsec = (long) (until_ms % 1000) * 1000000};
+    pthread_cond_timedwait (condition, &s.lock, &until);
 }
 
-/* Makes sure that it has a place, and keeps it from now on.  False: there is none. */
-static bool s_admit (transaction_t *self)
+/* True if the caller has closed its connection. */
+static bool s_has_left (int socket)
 {
+    return poll (&(struct pollfd){.fd = socket, .events = POLLRDHUP}, 1, 0) > 0;
+}
+
+/* Returns status 0 when the waiter can have a place.  The caller holds the table's lock. */
+static answer_t s_await_turn (waiter_t *waiter, const place_t *place, const caller_t *caller)
+{
+    bool is_new = place->taken_ms == 0;
+    do {
+        if (s.admits == ADMITS_NONE || (s.admits == ADMITS_BEGUN && is_new))
+            return api_problem (503, TXC_ENOTREADY, RETRY_REQUEST, "this txgate is stopping");
+        s_free_unused_places();
+        if (s_next_waiter() == waiter)
+            return (answer_t){0};
+        if (s.waiting > WAITING_MAX && s.waiters.prev == &waiter->link)
+            return api_problem (503, TXC_ENOTREADY, RETRY_REQUEST,
+                                "too many transactions wait at this txgate");
+        if (clock_ms() >= place->begun_ms + (is_new ? place->timeout_ms / 2 : place->timeout_ms))
+            return api_problem (503, TXC_EOVERLOAD, RETRY_NO,
+                                "the transaction could not begin in half of its time-out: %u are open at "
+                                "this txgate, or %u of this key (--max-transactions)",
+                                s.max, s_share());
+        s_wait (&waiter->turn, WATCH_MS);
+    } while (!s_has_left (caller->socket));
+    return api_problem (503, TXC_ECONN, RETRY_REQUEST, "the connection was closed while the request waited");
+}
+
+/* Waits for the place, and takes it.  A transaction that has had one before goes first.  The caller holds the
+ * table's lock. */
+static answer_t s_take_place (place_t *place, const caller_t *caller)
+{
+    waiter_t waiter = {.owner = place->owner, .turn = PTHREAD_COND_INITIALIZER};
+    list_append (place->taken_ms == 0 ? &s.waiters : s.waiters.next, &waiter.link);
+    s.waiting++;
+    answer_t problem = s_await_turn (&waiter, place, caller);
+    s.waiting--;
+    list_remove (&waiter.link);
+    pthread_cond_destroy (&waiter.turn);
+    if (!problem.status)
+        s_set_taken (place, true);
+    s_wake_next();
+    return problem;
+}
+
+/* Makes sure that the transaction has a place, and keeps it from now on.  Status 0: it has. */
+static answer_t s_admit (transaction_t *self, const caller_t *caller)
+{
+    answer_t problem = {0};
     pthread_mutex_lock (&s.lock);
-    bool fits = !list_is_empty (&self->place.link) || s_has_room (self->place.owner);
-    s_set_counted (self, fits);
+    list_remove (&self->fresh);
+    if (list_is_empty (&self->place.link))
+        problem = s_take_place (&self->place, caller);
     pthread_mutex_unlock (&s.lock);
-    return fits;
+    return problem;
 }
 
 /* Returns the transaction, held.  NULL: *problem says why, or has status 0 if this txgate does not know it.
@@ -176,6 +269,8 @@ static transaction_t *s_hold (const operation_t *operation, bool cancel, answer_
         *problem = api_problem (403, TXC_EPERM, RETRY_NO, "another client has begun the transaction");
         self = NULL;
     }
+    if (self)
+        list_remove (&self->watched);
     if (self && self->held && cancel && self->tx)
         txc_tx_cancel (self->tx);
     if (self && self->held && !self->awaited) {
@@ -205,6 +300,16 @@ static answer_t s_release (transaction_t *self, answer_t answer)
     return answer;
 }
 
+static void s_keep_result (transaction_t *self, json_t *result, size_t size)
+{
+    json_decref (self->result);
+    s_kept -= self->result_size;
+    bool fits = size < API_LARGE_RESULT || s_kept + size <= KEPT_MAX;
+    self->result = fits ? json_incref (result) : NULL;
+    self->result_size = fits ? size : 0;
+    s_kept += self->result_size;
+}
+
 /* Releases the library's transaction and the session.  A commit that is still running continues without
  * txgate. */
 static void s_drop_tx (transaction_t *self)
@@ -218,8 +323,8 @@ static void s_drop_tx (transaction_t *self)
     txc_tx_destroy (&tx);
     client_give_back (&self->client);
     json_decref (self->statement);
-    json_decref (self->result);
-    self->statement = self->result = NULL;
+    self->statement = NULL;
+    s_keep_result (self, NULL, 0);
 }
 
 static void s_destroy (transaction_t *self)
@@ -361,7 +466,7 @@ static int s_outcome (const operation_t *operation, uint32_t wait_ms)
 static void *s_roll_back_silent (void *arg)
 {
     transaction_t *self = arg;
-    s_give_up (self, TXC_ETIMEDOUT, RETRY_TRANSACTION, "the transaction had no request for 10 s");
+    s_give_up (self, TXC_ECONN, RETRY_TRANSACTION, "the transaction had no request for 10 s");
     pthread_mutex_lock (&s.lock);
     self->held = false;
     s_touch (self);
@@ -412,11 +517,30 @@ static void s_sweep (uint64_t idle_ms)
         s_destroy (CONTAINER (link, transaction_t, link));
 }
 
+/* A statement whose caller has left would keep its turn at the agent, and then run for nobody.  The caller
+ * holds the table's lock. */
+static void s_cancel_abandoned (void)
+{
+    LIST_EACH (&s.oneshots, link) {
+        const oneshot_place_t *oneshot = CONTAINER (link, oneshot_place_t, link);
+        if (s_has_left (oneshot->socket))
+            txc_tx_cancel (oneshot->tx);
+    }
+    LIST_EACH (&s.watched, link) {
+        transaction_t *self = CONTAINER (link, transaction_t, watched);
+        if (self->left_ms == 0 && s_has_left (self->socket))
+            self->left_ms = clock_ms();
+        else if (self->left_ms != 0 && clock_ms() >= self->left_ms + LEFT_MS)
+            txc_tx_cancel (self->tx);
+    }
+}
+
 static void *s_sweeper (void *unused)
 {
     pthread_mutex_lock (&s.lock);
     while (!s.stopping) {
-        pthread_cond_timedwait (&s.stop, &s.lock, &(struct timespec){.tv_sec = time (NULL) + SWEEP_S + 1});
+        s_wait (&s.stop, s.open > 0 ? WATCH_MS : SWEEP_MS);
+        s_cancel_abandoned();
         pthread_mutex_unlock (&s.lock);
         s_sweep (IDLE_MS);
         clients_sweep();
@@ -436,13 +560,34 @@ void transactions_start (const api_config_t *config)
     list_init (&s.by_use);
     list_init (&s.fresh);
     list_init (&s.oneshots);
+    list_init (&s.waiters);
+    list_init (&s.watched);
     int rc = pthread_create (&s.sweeper, NULL, s_sweeper, NULL);
     ASSERT (rc == 0);
+}
+
+bool transactions_drain (const drain_t *drain)
+{
+    uint64_t oldest_ms = UINT64_MAX;
+    pthread_mutex_lock (&s.lock);
+    LIST_EACH (&s.by_use, link) {
+        const transaction_t *self = CONTAINER (link, transaction_t, link);
+        if (self->tx && self->place.taken_ms < oldest_ms)
+            oldest_ms = self->place.taken_ms;
+    }
+    LIST_EACH (&s.places, link) {
+        if (CONTAINER (link, place_t, link)->taken_ms < oldest_ms)
+            oldest_ms = CONTAINER (link, place_t, link)->taken_ms;
+    }
+    s.admits = drain_pauses (drain, oldest_ms, clock_ms()) ? ADMITS_BEGUN : ADMITS_ALL;
+    pthread_mutex_unlock (&s.lock);
+    return oldest_ms == UINT64_MAX;
 }
 
 void transactions_interrupt (void)
 {
     pthread_mutex_lock (&s.lock);
+    s.admits = ADMITS_NONE;
     LIST_EACH (&s.by_use, link) {
         const transaction_t *self = CONTAINER (link, transaction_t, link);
         if (self->tx)
@@ -473,20 +618,26 @@ unsigned transactions_open (void)
     return open;
 }
 
-answer_t transactions_enter (const caller_t *caller, oneshot_place_t *place)
+unsigned transactions_waiting (void)
 {
-    place->place.owner = caller->principal.id;
+    pthread_mutex_lock (&s.lock);
+    unsigned waiting = s.waiting;
+    pthread_mutex_unlock (&s.lock);
+    return waiting;
+}
+
+answer_t transactions_enter (const caller_t *caller, uint32_t timeout_ms, oneshot_place_t *place)
+{
+    place->place = (place_t){.owner = caller->principal.id, .begun_ms = clock_ms(), .timeout_ms = timeout_ms};
+    place->socket = caller->socket;
     list_init (&place->place.link);
     pthread_mutex_lock (&s.lock);
-    bool fits = s_has_room (place->place.owner);
-    if (fits) {
-        s_set_taken (&place->place, true);
+    answer_t problem = s_take_place (&place->place, caller);
+    place->place.taken_ms = clock_ms();
+    if (!problem.status)
         list_append (&s.oneshots, &place->link);
-    }
     pthread_mutex_unlock (&s.lock);
-    if (!fits)
-        return s_no_room();
-    return (answer_t){0};
+    return problem;
 }
 
 void transactions_leave (oneshot_place_t *place)
@@ -537,38 +688,22 @@ answer_t transaction_options (const api_request_t *request, json_t *body, txc_tx
     return (answer_t){0};
 }
 
-static answer_t s_add (transaction_t *self, const char *base)
+/* Moves a transaction into the table, with the place for which it has waited. */
+static answer_t s_add (transaction_t *self, oneshot_place_t *place, const char *base)
 {
     json_t *body = json_pack ("{ss so}", "id", self->gtrid, "url",
                               json_sprintf ("%s/v1/transactions/%s", base, self->gtrid));
     pthread_mutex_lock (&s.lock);
-    bool fits = s_has_room (self->place.owner);
-    if (fits) {
-        hash_add (&s.by_gtrid, &self->node, s_hash (self->gtrid));
-        s_touch (self);
-        s_set_counted (self, true);
-        if (!self->is_snapshot) /* a snapshot already has connections of the agents */
-            list_append (&s.fresh, &self->fresh);
-    }
+    hash_add (&s.by_gtrid, &self->node, s_hash (self->gtrid));
+    s_touch (self);
+    s_set_counted (self, true);
+    self->place.taken_ms = self->used_ms;
+    s_set_taken (&place->place, false);
+    list_remove (&place->link);
+    if (!self->is_snapshot) /* a snapshot already has connections of the agents */
+        list_append (&s.fresh, &self->fresh);
     pthread_mutex_unlock (&s.lock);
-    if (fits)
-        return (answer_t){201, body};
-    json_decref (body);
-    s_destroy (self);
-    return s_no_room();
-}
-
-/* A snapshot can wait, so it needs a place before its transaction is in the table. */
-static answer_t s_take_snapshot (const caller_t *caller, txc_tx_t *tx, const json_t *rms)
-{
-    oneshot_place_t place = {.tx = tx};
-    list_init (&place.link);
-    answer_t problem = transactions_enter (caller, &place);
-    if (problem.status)
-        return problem;
-    problem = snapshot_take (caller, tx, rms);
-    transactions_leave (&place);
-    return problem;
+    return (answer_t){201, body};
 }
 
 /* snapshot: the databases of a snapshot; NULL for an ordinary transaction. */
@@ -584,23 +719,29 @@ static answer_t s_begin (const api_request_t *request, json_t *body, const json_
         return answer;
     transaction_t *self = mem_alloc (sizeof *self);
     *self = (transaction_t){.place.owner = caller->principal.id,
-                            .begun_ms = clock_ms(),
+                            .place.begun_ms = clock_ms(),
                             .outcome = TXC_PENDING,
                             .client = client,
                             .tx = tx,
                             .is_snapshot = snapshot != NULL,
-                            .timeout_s = options.timeout_ms / 1000,
+                            .place.timeout_ms = options.timeout_ms,
                             .expected_connections = json_object(),
                             .rms = json_object()};
     copy_text (self->gtrid, sizeof self->gtrid, txc_tx_gtrid (tx));
     pthread_cond_init (&self->released, NULL);
     list_init (&self->link);
     list_init (&self->fresh);
+    list_init (&self->watched);
     list_init (&self->place.link);
-    if (snapshot)
-        answer = s_take_snapshot (caller, tx, snapshot);
+    oneshot_place_t place = {.tx = tx};
+    answer = transactions_enter (caller, options.timeout_ms, &place);
+    if (!answer.status && snapshot) {
+        answer = snapshot_take (caller, tx, snapshot);
+        if (answer.status)
+            transactions_leave (&place);
+    }
     if (!answer.status)
-        return s_add (self, request->base);
+        return s_add (self, &place, request->base);
     s_destroy (self);
     return answer;
 }
@@ -632,9 +773,11 @@ static transaction_t *s_hold_active (const operation_t *operation, answer_t *ans
     transaction_t *self = s_hold (operation, false, answer);
     if (self && !s_is_active (self))
         *answer = s_release (self, self->committing ? s_commit_was_requested() : s_again (self));
-    else if (self && !s_admit (self))
-        *answer = s_release (self, s_no_room());
-    else if (!self && !answer->status) {
+    else if (self) {
+        *answer = s_admit (self, operation->caller);
+        if (answer->status)
+            s_release (self, *answer);
+    } else if (!answer->status) {
         int outcome = s_outcome (operation, OUTCOME_MS);
         *answer = outcome == TXC_OK ? s_commit_was_requested() : answer_not_committed (outcome, NULL);
     }
@@ -667,23 +810,43 @@ static answer_t s_work_failed (transaction_t *self)
     return answer;
 }
 
-static answer_t s_execute (transaction_t *self, const statement_t *statement, json_t *request)
+/* caller NULL: ends the watch. */
+static void s_watch (transaction_t *self, const caller_t *caller)
+{
+    pthread_mutex_lock (&s.lock);
+    list_remove (&self->watched);
+    if (caller) {
+        self->socket = caller->socket;
+        list_append (&s.watched, &self->watched);
+    }
+    pthread_mutex_unlock (&s.lock);
+}
+
+static answer_t s_execute (transaction_t *self, const statement_t *statement, const operation_t *operation)
 {
     txc_result_t *result = NULL;
-    if ((statement->last || statement->call ? txc_tx_exec_last : txc_tx_exec) (
-            self->tx, statement->rm, statement->call ? statement->call : statement->sql, statement->n_params,
-            statement->params, &result) != TXC_OK)
+    s_watch (self, self->statements == 0 && self->own.rounds == 0 ? operation->caller : NULL);
+    int rc = (statement->last || statement->call ? txc_tx_exec_last : txc_tx_exec) (
+        self->tx, statement->rm, statement->call ? statement->call : statement->sql, statement->n_params,
+        statement->params, &result);
+    s_watch (self, NULL);
+    if (rc == TXC_ECANCELED && self->left_ms != 0)
+        return s_roll_back (
+            self, api_problem (409, TXC_ECONN, RETRY_TRANSACTION,
+                               "the connection was closed while the first statement waited or ran"));
+    if (rc != TXC_OK)
         return s_work_failed (self);
+    size_t size = values_size (result);
+    budget_claim (operation->caller->claim, client_library (self->client), size);
     int64_t room = API_VALUES_MAX;
     answer_t answer = statement_answer (statement, result, &room);
     txc_result_destroy (&result);
     if (answer.status != 200)
         return s_roll_back (self, answer);
     json_decref (self->statement);
-    json_decref (self->result);
     self->statements++;
-    self->statement = json_incref (request);
-    self->result = json_incref (answer.body);
+    self->statement = json_incref (operation->body);
+    s_keep_result (self, answer.body, size);
     if (!self->is_snapshot) /* the end of a snapshot waits for no database */
         json_object_set_new (self->rms, statement->rm,
                              json_string (statement->call ? "service" : "database"));
@@ -697,10 +860,15 @@ static answer_t s_execute_once (transaction_t *self, const operation_t *operatio
     json_int_t number = strtoll (operation->name, &end, 10);
     if (!*end && number == self->statements + 1) {
         s_take_replies (self, operation);
-        return s_execute (self, statement, operation->body);
+        return s_execute (self, statement, operation);
     }
-    if (!*end && number == self->statements && json_equal (self->statement, operation->body))
+    bool is_repeated = !*end && number == self->statements && json_equal (self->statement, operation->body);
+    if (is_repeated && self->result)
         return (answer_t){200, json_incref (self->result)};
+    if (is_repeated)
+        return s_roll_back (
+            self, api_problem (409, TXC_EBRANCH, RETRY_TRANSACTION,
+                               "the statement's result was lost on its way, and was too large to keep"));
     return api_problem (
         422, TXC_EPROTO, RETRY_NO,
         "the next statement has the number %lld; only the last one can be repeated, with the same body",
@@ -1008,6 +1176,8 @@ static retry_t s_retry_after (const transaction_t *self, const txc_sql_reply_t *
     if (self->own.has_read_only && strcmp (cause->sqlstate, "25006") == 0)
         return RETRY_NO;
     txc_error_info_t earlier = txc_tx_error (self->tx);
+    if (earlier.code == TXC_ETIMEDOUT || earlier.code == TXC_EDOWN)
+        return RETRY_NO;
     if (txc_error_is_retryable (&earlier) || s_is_temporary (cause, s_has_open_or_lost_connection (self)))
         return RETRY_TRANSACTION;
     return RETRY_NO;
@@ -1093,9 +1263,9 @@ answer_t transaction_state (const operation_t *operation)
         return problem.status ? problem : s_state (s_state_name (s_outcome (operation, OUTCOME_MS)));
     /* With connections of the program, the library watches the time-out.  Only the steps of a rollback can
      * then show whether the program has committed a part by itself. */
-    bool is_late = clock_ms() - self->begun_ms >= self->timeout_s * UINT64_C (1000);
+    bool is_late = clock_ms() - self->place.begun_ms >= self->place.timeout_ms;
     if (is_late && s_is_active (self) && self->own.rounds == 0)
-        s_give_up (self, TXC_ETIMEDOUT, RETRY_TRANSACTION, "the transaction's time-out has passed");
+        s_give_up (self, TXC_ETIMEDOUT, RETRY_NO, "the transaction's time-out has passed");
     return s_release (
         self, s_state (s_is_active (self) ? "active" : s_state_name (s_outcome_now (self, operation))));
 }

@@ -39,7 +39,7 @@ static const char s_usage[] =
     "                                 [$TXCOORD, client.cfg, " TOOL_DEFAULT_ENDPOINT "]\n"
     "      --keyring FILE             the public keys of clients and monitors\n"
     "                                 [$TXCOORD_KEYRING, client.cfg, " SYSCONF_DIR "/keyring]\n"
-    "      --max-transactions N       how many may be open at once [64]\n"
+    "      --max-transactions N       how many may be open at once; further ones wait [64]\n"
     "      --url URL                  where programs reach this txgate, if it is behind a proxy\n"
     "      --host NAME                a further name to which it answers; can be repeated\n"
     "      --console-key              the console always needs the key of a monitor or an operator\n"
@@ -230,6 +230,20 @@ static void s_serve_until_stopped (const options_t *self, const sigset_t *signal
     }
 }
 
+/* Lets the open transactions end.  A second signal cuts this short. */
+static void s_drain (const sigset_t *signals)
+{
+    enum { DRAIN_MS = 60000, POLL_NS = 10 * 1000 * 1000 };
+    drain_t drain = {.began_ms = clock_ms(), .until_ms = clock_ms() + DRAIN_MS};
+    server_drain();
+    report_line (REPORT_NOTICE, NULL, "stopping: open transactions have %d s to end", DRAIN_MS / 1000);
+    while (clock_ms() < drain.until_ms && !(transactions_drain (&drain) && server_drain())) {
+        int received = sigtimedwait (signals, NULL, &(struct timespec){.tv_nsec = POLL_NS});
+        if (received > 0 && received != SIGHUP)
+            return;
+    }
+}
+
 static int s_run (options_t *self)
 {
     sigset_t signals;
@@ -257,6 +271,7 @@ static int s_run (options_t *self)
                      "without --tls-cert, the network can read the keys in requests for transactions");
     s_serve_until_stopped (self, &signals);
     notify ("STOPPING=1");
+    s_drain (&signals);
     transactions_interrupt();
     server_stop (&server);
     api_stop();

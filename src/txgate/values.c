@@ -83,6 +83,15 @@ static json_t *s_value (const txc_result_t *result, int row, int column, txc_typ
     return type == TXC_BYTES ? s_hex ((const unsigned char *) value, size) : json_stringn (value, size);
 }
 
+size_t values_size (const txc_result_t *result)
+{
+    enum { VALUE_OVERHEAD = 100 };
+    const uint32_t *ends;
+    size_t n = (size_t) txc_result_rows (result) * (size_t) txc_result_columns (result);
+    txc_result_values (result, &ends);
+    return n * VALUE_OVERHEAD + (ends ? ends[n - 1] : 0);
+}
+
 json_t *values_result (const txc_result_t *result)
 {
     json_t *columns = json_array(), *rows = json_array();

@@ -58,7 +58,8 @@ SHAPE (s_rm_entry_t, rm_entry,
        {SHAPE_BOOL (is_mariadb, is_mariadb)},
        {SHAPE_SUB (cursor, cursor, cursor_t)},
        {SHAPE_SUB (secret, secret, proof_key_t)},
-       {SHAPE_BOOL (needs_prepare, needs_prepare)})
+       {SHAPE_BOOL (needs_prepare, needs_prepare)},
+       {SHAPE_U64 (left, left)})
 #undef WIRE
 #undef CORE
 
@@ -251,7 +252,10 @@ SHAPE (s_exec, exec,
        {SHAPE_U32 (acked, exec.acked)},
        {SHAPE_ENUM (isolation, exec.isolation, 0, 3)},
        {SHAPE_TEXT (label, exec.label, LABEL_MAX, PRINTABLE)},
-       {SHAPE_ENUM (snapshot, exec.snapshot, 0, 3)})
+       {SHAPE_ENUM (snapshot, exec.snapshot, 0, 3)},
+       {SHAPE_U32 (held_ms, exec.held_ms)},
+       {SHAPE_U32 (databases, exec.databases)},
+       {SHAPE_BOOL (pauses_results, exec.pauses_results)})
 #undef WIRE
 #undef CORE
 
@@ -273,7 +277,8 @@ SHAPE (s_exec_reply, exec_reply,
        {SHAPE_U64 (lock, exec_reply.lock)},
        {SHAPE_BOOL (marked, exec_reply.marked)},
        {SHAPE_U64 (era, exec_reply.era)},
-       {SHAPE_BOOL (needs_prepare, exec_reply.needs_prepare)})
+       {SHAPE_BOOL (needs_prepare, exec_reply.needs_prepare)},
+       {SHAPE_U32 (waited_ms, exec_reply.waited_ms)})
 #undef WIRE
 #undef CORE
 
@@ -774,7 +779,8 @@ SHAPE (s_decided, decided,
 SHAPE (s_lock_waits, lock_waits,
        {SHAPE_TEXT (rm, rm, RM_NAME_MAX, NAME), .required = true},
        {SHAPE_SUB (epoch, epoch, epoch_t)},
-       {SHAPE_BORROWED_LIST (waits, lock_waits.waits, lock_waits.n_waits, LOCK_WAITS_MAX, lock_wait_t)})
+       {SHAPE_BORROWED_LIST (waits, lock_waits.waits, lock_waits.n_waits, LOCK_WAITS_MAX, lock_wait_t)},
+       {SHAPE_BOOL (in_agent, lock_waits.in_agent)})
 #undef WIRE
 #undef CORE
 

@@ -34,7 +34,8 @@ struct rows_builder {
     size_t limit, used;  /* bytes; used is never less than the encoded size */
     size_t *total;       /* of `used` without OVERHEAD, over the builders that share the limit */
     size_t own_total;
-    bool has_columns; /* the statement returns rows, if only none, or rows without columns */
+    rows_pacer_t pacer; /* may be empty */
+    bool has_columns;   /* the statement returns rows, if only none, or rows without columns */
     int64_t affected, matched;
     uint64_t insert_id;
     char tag[TAG_MAX + 1];
@@ -73,6 +74,12 @@ void rows_builder_share (rows_builder_t *self, size_t *total)
     MAGIC_CHECK (self, BUILDER_MAGIC);
     ASSERT (self->used == OVERHEAD);
     self->total = total;
+}
+
+void rows_builder_pace (rows_builder_t *self, rows_pacer_t pacer)
+{
+    MAGIC_CHECK (self, BUILDER_MAGIC);
+    self->pacer = pacer;
 }
 
 void rows_builder_destroy (rows_builder_t **self_p)
@@ -131,6 +138,11 @@ int rows_builder_row (void *arg, int n, const char *const *values, const size_t 
         return self->error;
     if (n != self->n_columns)
         return self->error = TXC_EINVAL;
+    size_t row_size = 1;
+    for (int i = 0; i < n; i++)
+        row_size += values[i] ? sizes[i] : 0;
+    if (self->pacer.grow && !self->pacer.grow (self->pacer.arg, *self->total + row_size, row_size))
+        return self->error = TXC_ECANCELED;
     if (n == 0) {
         if (!s_spend (self, 0, EMPTY_ROW))
             return self->error = TXC_ELIMIT;
@@ -141,10 +153,23 @@ int rows_builder_row (void *arg, int n, const char *const *values, const size_t 
     return self->error;
 }
 
+int rows_builder_expect (void *arg, int wait_ms)
+{
+    rows_builder_t *self = arg;
+    MAGIC_CHECK (self, BUILDER_MAGIC);
+    int rc = self->pacer.expect ? self->pacer.expect (self->pacer.arg, wait_ms) : TXC_OK;
+    if (rc == TXC_ECANCELED)
+        self->error = rc;
+    return rc;
+}
+
 void rows_builder_done (void *arg, int64_t affected, const char *tag)
 {
     rows_builder_t *self = arg;
     MAGIC_CHECK (self, BUILDER_MAGIC);
+    if (self->pacer.grow &&
+        !self->pacer.grow (self->pacer.arg, *self->total + 1, 1)) /* An expected row may not have come. */
+        self->error = TXC_ECANCELED;
     self->affected = self->matched = affected;
     copy_text (self->tag, sizeof self->tag, tag);
 }

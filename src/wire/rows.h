@@ -33,12 +33,22 @@ void rows_builder_destroy (rows_builder_t **self_p);
  * them. */
 void rows_builder_share (rows_builder_t *self, size_t *total);
 
-/* These five have the form of txc_rm_sink_t's members, with the builder as arg; everything is borrowed
+/* Lets the reader of a large result wait for memory. */
+typedef struct rows_pacer {
+    void *arg;
+    /* The results grow to `size` bytes, with a row of row_size bytes.  False: the statement was canceled. */
+    bool (*grow) (void *arg, size_t size, size_t row_size);
+    int (*expect) (void *arg, int wait_ms); /* as expect_large of txc_rm_sink_t */
+} rows_pacer_t;
+void rows_builder_pace (rows_builder_t *self, rows_pacer_t pacer);
+
+/* These functions have the form of txc_rm_sink_t's members, with the builder as arg; everything is borrowed
  * during the call.  A new call of columns begins a new result in place of the old one.  columns and row
  * return 0, or an error that stays: TXC_ELIMIT (too large), TXC_ENOMEM, TXC_EINVAL (a row of another width).
  */
 int rows_builder_columns (void *self, int n, const char *const *names, const char *const *types);
 int rows_builder_row (void *self, int n, const char *const *values, const size_t *sizes);
+int rows_builder_expect (void *self, int wait_ms);
 void rows_builder_done (void *self, int64_t affected, const char *tag);
 void rows_builder_insert_id (void *self, uint64_t id);
 void rows_builder_matched (void *self, int64_t rows);

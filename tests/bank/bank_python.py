@@ -172,7 +172,7 @@ class Batch(Worker):
         return PAUSE - time.monotonic() % PAUSE
 
     def transfer(self):
-        self.oneshot(batch=True, ordered=True)
+        self.oneshot(batch=True)
 
 
 class Locks(Worker):

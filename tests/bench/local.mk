@@ -15,6 +15,9 @@ tests_bench_transfers_CPPFLAGS += -DBENCH_OWN $(LIBPQ_CFLAGS) $(MYSQL_CFLAGS)
 tests_bench_transfers_LDADD += src/libtxcoord/libtxcoord-pg.la src/libtxcoord/libtxcoord-mysql.la $(LIBPQ_LIBS) $(MYSQL_LIBS)
 endif
 endif
+EXTRA_PROGRAMS += tests/bench/arrivals
+tests_bench_arrivals_SOURCES = tests/bench/arrivals.c
+tests_bench_arrivals_LDADD = src/libtxcoord/libtxcoord.la -lm
 EXTRA_PROGRAMS += tests/bench/held
 tests_bench_held_SOURCES = tests/bench/held.c
 tests_bench_held_LDADD = src/libtxcoord/libtxcoord.la

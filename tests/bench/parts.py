@@ -28,12 +28,14 @@ WARM_UP = 0.3  # of the measured time
 DELAYS_MS = (1, 20)
 IN_FLIGHT = 1024  # decisions
 READERS = ("0", "1", "10", "100", "hostile")  # snapshots a second
+OVERLOADS = (0.5, 1, 3, 10)  # times the capacity
 PAUSE_LIMIT_MS = 50  # the default of snapshot/pause
 
 SETTINGS = {"database": "bench", "scan": "10s", "agent": f"    sweep = {SWEEP_MS}ms"}
 
 # A load is compared with the fastest of the loads that `baselines` names.
 Load = collections.namedtuple("Load", "name clients run baselines", defaults=((),))
+Call = collections.namedtuple("Call", "arrival end code")
 
 
 def database_name(pair):
@@ -279,9 +281,9 @@ def distance(options):
     return [row for delay_ms in options.delays for row in with_delay(options, delay_ms)]
 
 
-def sections(cluster, pairs, branches):
-    """The resource managers of an agent that serves so many pairs of databases, and admits so many branches in each."""
-    limits = f"        connections = 64\n        max_branches = {max(64, branches)}\n"
+def sections(cluster, pairs):
+    """The resource managers of an agent that serves so many pairs of databases."""
+    limits = "        connections = 64\n"
     return "".join(f"""    bank_pg{database.removeprefix("bench")}
         plugin = pgsql
 {limits}        conninfo = "host={cluster.path("pg")} user=txagent dbname={database}"
@@ -309,7 +311,7 @@ def databases(options):
     rows, n = [], middle(options.clients)
     for count in options.databases:
         with new_cluster(options) as cluster:
-            cluster.sections["both"] = sections(cluster, count // 2, 64)
+            cluster.sections["both"] = sections(cluster, count // 2)
             cluster.settings |= orders.DEFAULT_TIMES | {"agent": "", "mariadb": ["--max-connections=600"],
                                                         "postgres": ["max_connections=600"]}
             bank, width = Bank(cluster, options, count // 2), min(count, BRANCHES_MAX)
@@ -325,11 +327,57 @@ def clients(options):
         banks = {}
         for kind in ("oneshot", "batch"):
             cluster = stack.enter_context(new_cluster(options))
-            cluster.sections["both"] = sections(cluster, 1, 2 * options.crowds[-1])
-            cluster.settings["postgres"] = [f"max_prepared_transactions={max(64, 2 * options.crowds[-1])}"]
+            cluster.sections["both"] = sections(cluster, 1)
             banks[kind] = Bank(cluster, options)
         return alternate(options, [bank.load(f"clients/{kind}", kind, n) for n in options.crowds
                                    for kind, bank in banks.items()])
+
+
+def arrive(bank, timeout, sleep, *phases):
+    """Returns the calls of the program `arrivals`.  Each phase is a rate and its duration."""
+    numbers = [ROWS, round(1000 * timeout), sleep, *(number for phase in phases for number in phase)]
+    lines = subprocess.check_output([bank.program("arrivals"), bank.cluster.endpoint, *map(str, numbers)], text=True,
+                                    env=bank.cluster.environment()).splitlines()
+    calls = [Call(float(arrival), float(end), code) for arrival, end, code in map(str.split, lines)]
+    bank.await_sweep("bench")
+    bank.check("bench", sum(call.code == "TXC_OK" for call in calls))
+    return calls
+
+
+def median_ms(calls):
+    return 1000 * statistics.median([call.end - call.arrival for call in calls] or [0])
+
+
+def capacity_of(bank, sleep):
+    """Returns the commits a second while a burst of transfers keeps the queue full."""
+    calls = arrive(bank, 600, sleep, (1e6, (0.0008 if sleep else 0.003) * bank.options.seconds))
+    return len(calls) / max(call.end for call in calls)
+
+
+def overloaded(bank, timeout, sleep, capacity, factor):
+    """The load lasts for three time-outs, of which the last two count.  Then it falls to half of the capacity."""
+    calls = arrive(bank, timeout, sleep, (factor * capacity, 3 * timeout), (capacity / 2, 1.5 * timeout))
+    ended = [call for call in calls if timeout <= call.end < 3 * timeout]
+    useful = [call for call in ended if call.code == "TXC_OK" and call.end <= call.arrival + timeout]
+    return {"factor": factor, "capacity": capacity, "timeout_s": timeout, "sleep_s": sleep,
+            "ours": len(useful) / (2 * timeout), "p50_ms": median_ms(useful),
+            "codes": collections.Counter(call.code for call in ended),
+            "later_ms": median_ms(call for call in calls if call.arrival >= 4 * timeout),
+            "agent_mib": memory(bank.daemons("agent")[0])[1]}
+
+
+def overload(options):
+    """Open arrivals.  Transfers that sleep are limited by the agent's connections, and the others by the processor."""
+    rows, timeout = [], round(options.seconds / 0.3, 1)
+    for limit, sleep in ("connections", timeout / 10), ("processor", 0):
+        with new_cluster(options) as cluster:
+            cluster.sections["both"] = sections(cluster, 1)
+            bank = Bank(cluster, options)
+            capacity = max(capacity_of(bank, sleep) for _ in range(2))  # At first, the agent opens its connections.
+            for factor in OVERLOADS:
+                rows.append({"name": f"overload/{limit}", **overloaded(bank, timeout, sleep, capacity, factor)})
+                print(rows[-1], flush=True)
+    return rows
 
 
 def leader(options):
@@ -395,8 +443,8 @@ def snapshots(options):
                                    for readers in READERS])
 
 
-PARTS = {part.__name__: part for part in (transfers, hot, distance, databases, clients, leader, snapshots,
-                                          orders.application, orders.kills)}
+PARTS = {part.__name__: part for part in (transfers, hot, distance, databases, clients, overload, leader,
+                                          snapshots, orders.application, orders.kills)}
 
 
 def measure(part, options):

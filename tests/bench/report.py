@@ -5,6 +5,7 @@ parts.py measures.  This file has the text, and needs nothing but the rows of th
 """
 import html
 import json
+import math
 import os
 import re
 import textwrap
@@ -31,7 +32,8 @@ LOADS = {
     "transfers/threads": ("txcoord, statement by statement",
                           "the agent runs one statement after the other, and then the program commits."),
     "transfers/oneshot": ("txcoord, one shot",
-                          "one call has both statements and the commit ([oneshot.md](../guide/oneshot.md))."),
+                          "one call has both statements and the commit ([oneshot.md](../guide/oneshot.md)). "
+                          "It has the option `parallel`, and so have the batches."),
     "transfers/oneshot/3": ("txcoord, one shot, 3 replicas", "the same with three replicas of the coordinator."),
     "transfers/batch": ("txcoord, batches", "one-shot transfers that wait at the same time share one global "
                         "transaction. **The plain commits and `naive_2pc` do not batch.** A program that merges its "
@@ -257,12 +259,59 @@ def growth(figures):
                   map(changed, figures.numbers("databases/")), 0),
             "## More clients",
             wrap("**Measured.** The clients are threads of one program. The agent has 64 connections to each database, "
-                 "and its `max_branches` is raised, so that further branches wait for a connection. With the default, "
-                 "they are refused. PostgreSQL's `max_prepared_transactions` is raised with it. "
+                 "and further branches wait for one. "
                  "Memory is the peak of the resident size in a run of seconds, so it lacks the hour of outcomes."),
             table(["Load", "Clients", "Transfers/s", "Median time", "99th percentile", "Program's memory",
                    "Agent's memory", "Coordinator's memory"],
                   ([label, f"{row['clients']:,}", rate(row), *times(row), *mebibytes(row)] for label, row in crowds))]
+
+
+def overload(figures):
+    rows = [row for row in figures.rows if row["name"].startswith("overload/")]
+    return ["## Overload",
+            wrap("**Measured.** One-shot transfers arrive at random times, whether the earlier ones have ended or not. "
+                 f"Their time-out is {rows[0]['timeout_s']:g} s, and a commit counts only if it comes within this "
+                 f"time. In the first rows, each transfer sleeps for {rows[0]['sleep_s']:g} s in PostgreSQL, so the "
+                 "agent's 64 connections are the limit. In the others, the processor is. Each load lasts for three "
+                 "time-outs, and then falls to half of the capacity."),
+            "![Commits a second at 0.5 to 10 times the capacity](../images/overload.svg)",
+            table(["Limit", "Arrivals/s", "Times the capacity", "Commits/s", "Median time",
+                   "Median time, one time-out after the load", "Agent's memory"],
+                  ([row["name"].split("/")[1], f"{row['factor'] * row['capacity']:,.0f}", f"{row['factor']:g}",
+                    rate(row), f"{row['p50_ms']:,.0f} ms", f"{row['later_ms']:,.0f} ms", f"{row['agent_mib']:.0f} MiB"]
+                   for row in rows)),
+            wrap("The other calls fail with `EOVERLOAD` after [half of their time-out](../guide/waiting.md), or at "
+                 "once with `ELIMIT` while their client has 10,000 open transactions. A refused call also takes "
+                 "processor time, in the program and in the agent. So where the processor is the limit, overload "
+                 "lowers the rate of commits.")]
+
+
+def overload_plot(figures):
+    """Returns an SVG with a line for each limit: the commits as a share of their peak, over a logarithmic axis."""
+    def x(factor):
+        return round(160 + 360 * math.log10(factor))
+
+    def y(share):
+        return round(210 - 170 * share)
+
+    def line(limit, colour):
+        rows = [row for row in figures.rows if row["name"] == f"overload/{limit}"]
+        peak = max(row["ours"] for row in rows) or 1
+        points = [(x(row["factor"]), y(row["ours"] / peak)) for row in rows]
+        path = "L".join(f"{left} {top}" for left, top in points)
+        return (f'<path d="M{path}" fill="none" stroke="{colour}" stroke-width="3"/>'
+                f'<text x="530" y="{points[-1][1] + 4}" fill="{colour}">limit: {limit}</text>')
+
+    return "\n".join([
+        '<svg xmlns="http://www.w3.org/2000/svg" width="660" height="260" viewBox="0 0 660 260" '
+        'font-family="Helvetica, Arial, sans-serif" font-size="13" fill="#1f2328">',
+        '<rect width="660" height="260" fill="#fff"/>',
+        '<text x="52" y="22" font-weight="bold" font-size="15">Commits a second, as a share of their peak</text>',
+        *(f'<path d="M52 {y(n / 5)}H520" stroke="#d1d9e0"/><text x="22" y="{y(n / 5) + 4}">{n / 5:.1f}</text>'
+          for n in range(6)),
+        *(f'<text x="{x(factor)}" y="228" text-anchor="middle">{factor:g}</text>' for factor in parts.OVERLOADS),
+        '<text x="286" y="250" text-anchor="middle">arrivals, in times the capacity</text>',
+        line("connections", "#4c8fd6"), line("processor", "#cf222e"), "</svg>\n"])
 
 
 def ceilings(figures):
@@ -344,7 +393,8 @@ def sizing_page(figures):
              "[Benchmarks](benchmarks.md) explains the ways to commit, and has the other conditions. The databases "
              "usually reach their limit first: plan with the share of their plain rate that this other page gives for "
              "your kind of load."),
-        *(block for section in (processor_time, distance, growth, ceilings) for block in section(figures))]) + "\n"
+        *(block for section in (processor_time, distance, growth, overload, ceilings)
+          for block in section(figures))]) + "\n"
 
 
 def readme_lines(figures):
@@ -395,7 +445,8 @@ def write(figures, output):
     if found != 1:
         raise Failure("README.md lacks the comments that enclose its figures: see README_BLOCK in report.py")
     files = {"README.md": readme, "doc/operations/benchmarks.md": page(figures),
-             "doc/operations/sizing.md": sizing_page(figures), "doc/images/benchmarks.svg": plot(figures)}
+             "doc/operations/sizing.md": sizing_page(figures), "doc/images/benchmarks.svg": plot(figures),
+             "doc/images/overload.svg": overload_plot(figures)}
     for name, content in files.items():
         os.makedirs(os.path.dirname(os.path.join(output, name)), exist_ok=True)
         with open(os.path.join(output, name), "w", encoding="utf-8") as file:

@@ -179,7 +179,8 @@ static bool s_move (worker_t *self, int amount)
     if (options->http)
         return http_transfer (amount, s_draw (self) % options->rows, s_draw (self) % options->rows);
 #endif
-    txc_tx_options_t how = {.mode = options->mode, .ordered = options->ordered, .batch = options->batch};
+    txc_tx_options_t how = {
+        .mode = options->mode, .parallel = options->oneshot && !options->ordered, .batch = options->batch};
     txc_tx_t *tx = txc_tx_begin (self->client, &how);
     if (!tx)
         return false;

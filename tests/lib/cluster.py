@@ -190,7 +190,6 @@ class Cluster:
             rms[one] = "".join(f"""    {name}
         plugin = mem
         connections = {self.settings.get("connections", 80)}
-        max_branches = {self.settings.get("max_branches", self.settings.get("connections", 80))}
         {f'file = "{self.path(name)}.store"' if self.settings.get("durable_mem") else ""}
 """ for name in names)
         rms |= self.sections

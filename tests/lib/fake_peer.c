@@ -108,7 +108,7 @@ static void s_outcome (fake_peer_t *self, const msg_t *request, msg_type_t type)
     if (self->outcome == TXC_PENDING)
         return;
     errinfo_t error;
-    error_set (&error, TXC_ETIMEDOUT, "%s", self->text);
+    error_set (&error, TXC_EBRANCH, "%s", self->text);
     msg_t reply = {
         .type = (uint8_t) type,
         .token = request->token,

@@ -87,6 +87,11 @@ class Process:
             self.child.kill()
         self.child.wait()
 
+    def stop_at_once(self):
+        """As stop, but with a second signal, after which a daemon does not wait for its transactions."""
+        self.child.send_signal(signal.SIGINT)
+        return self.stop()
+
     def stop(self, seconds=30):
         """SIGTERM, then the end; its exit status."""
         if self.running():

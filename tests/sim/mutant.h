@@ -14,6 +14,11 @@
 
 /* clang-format off */
 #define MUTANT_MAP(X)                                                                                                \
+    X (POOL_STALLS_UNREPORTED, "the deadlock detector does not hear of waits for connections")                       \
+    X (POOL_WITHOUT_LIMIT, "a holder gets a place although none is free")                                            \
+    X (POOL_NEVER_LEFT, "a stopping agent does not say that it has left no branch")                                  \
+    X (POOL_NEVER_STOPS, "a stopping agent waits out its whole time")                                                \
+    X (POOL_COMMIT_BETWEEN_AGENTS, "an enlisted branch does not wait for the next agent")                            \
     X (SESSION_NOT_LOGGED, "a session is told to its client before SessionOpen is durable")                          \
     X (CLOSE_NOT_LOGGED, "a session is told closed before SessionClose is durable")                                  \
     X (COMMIT_BEFORE_DURABLE, "phase 2 begins before the Commit record is durable")                                  \

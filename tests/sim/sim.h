@@ -155,6 +155,7 @@ typedef struct sim_stats {
     uint64_t stopped;                                                     /* applications, with --stopped */
     uint64_t tries, repeated_calls, expired_tries;                        /* at services */
     uint64_t whole_cuts, void_cuts, failed_readers, pauses, held_commits; /* with --readers */
+    uint64_t queued, victims, planned_stops;                              /* with --crowded */
     uint64_t forged_requests, forged_markers, forged_names;               /* with --forger */
     uint64_t name_operations, cached_reads, waiting_changes, locks, broken_locks, guarded, refused, mishaps;
 } sim_stats_t;
@@ -256,6 +257,7 @@ extern uint32_t sim_replicas; /* of every seed's group; 0: drawn */
 extern bool sim_goes_back;    /* the log of each seed's coordinator is put back from an older copy */
 extern bool sim_services;     /* some resource managers are services */
 extern bool sim_with_kv;      /* applications also use nodes and locks */
+extern bool sim_crowded;      /* pools are small, servers are full at times, and agents stop as planned */
 extern bool sim_readers;      /* applications also read snapshots of several databases */
 extern bool sim_hostile;      /* applications and agents lie: no process may die of it, nothing else counts */
 extern bool sim_forger;       /* applications have a key, and so has an attacker (sim_forger.h) */

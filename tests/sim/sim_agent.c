@@ -52,6 +52,8 @@ static void s_carry_out (sim_t *sim, sim_agent_t *self)
         if (s_dies (sim, self, SIM_FAULT_CRASH_BEFORE_SEND))
             return;
         sim_check_from_agent (sim, message);
+        if (message->type == MSG_EXEC_REPLY && message->exec_reply.seq == 1)
+            sim->stats->queued += message->exec_reply.waited_ms > 0;
         const char *peer = agent_peer (self->core, message->route);
         if (peer)
             s_send_to_peer (sim, self, peer, message);
@@ -78,6 +80,36 @@ static void s_note_unlogged (sim_t *sim, const sim_agent_t *self)
     }
 }
 
+typedef struct pool_use {
+    uint32_t n_connected[SIM_RMS_MAX];
+    uint64_t longest_wait_ms;
+} pool_use_t;
+
+static bool s_count_use (void *arg, const branch_view_t *view)
+{
+    pool_use_t *use = arg;
+    use->n_connected[view->id.rm] += view->pinned;
+    if (view->is_queued && view->waits_ms > use->longest_wait_ms)
+        use->longest_wait_ms = view->waits_ms;
+    return true;
+}
+
+/* A time-out must not be what ends a wait, so the limits here are far below those of the transactions.  With
+ * faults, the checks at the end of the seed find a wait that never ends. */
+static void s_check_waits (sim_t *sim, const sim_agent_t *self)
+{
+    enum { WAIT_MAX_MS = 20000 };
+    pool_use_t use = {0};
+    agent_each (self->core, s_count_use, &use);
+    for (uint32_t rm = 0; rm < self->config.n_rms; rm++)
+        if (use.n_connected[rm] > self->config.rms[rm].connections)
+            sim_violation (sim, "pool-exceeded", "%s has more branches than connections", self->proc.name);
+    if (sim->calm && use.longest_wait_ms > WAIT_MAX_MS)
+        sim_violation (sim, "waits-for-ever", "a branch gets no connection of %s", self->proc.name);
+    if (sim->calm && sim_proc_ms (sim, &self->proc) > self->stopped_by_ms)
+        sim_violation (sim, "stops-for-ever", "%s does not get rid of its branches", self->proc.name);
+}
+
 static int s_step (sim_t *sim, sim_agent_t *self, agent_event_t *event)
 {
     agent_status_t before = {0};
@@ -91,6 +123,12 @@ static int s_step (sim_t *sim, sim_agent_t *self, agent_event_t *event)
         s_note_unlogged (sim, self);
     s_carry_out (sim, self);
     update_clear (&self->update);
+    if (self->proc.up && sim_crowded)
+        s_check_waits (sim, self);
+    if (self->proc.up && agent_has_stopped (self->core)) {
+        sim->stats->planned_stops++;
+        sim_agent_crash (sim, self, false);
+    }
     if (self->proc.up)
         sim_proc_tick_at (sim, &self->proc, agent_next_ms (self->core), s_on_tick);
     return rc;
@@ -142,6 +180,11 @@ void sim_agent_receive (sim_t *sim, sim_agent_t *self, const msg_t *message)
 {
     if (message->type == MSG_EXEC)
         s_note_statement (sim, self, message);
+    if (message->type == MSG_DEADLOCK && sim_crowded) {
+        sim_tx_t *tx = sim_tx_get (sim, &message->gtrid);
+        sim->stats->victims += !tx->is_victim;
+        tx->is_victim = true;
+    }
     agent_event_t event = {.type = AGENT_MESSAGE, .message = message};
     s_step (sim, self, &event);
 }
@@ -197,6 +240,7 @@ void sim_agent_new (sim_t *sim, uint32_t index)
         config->last_resource = rm->last;
         config->snapshots = !rm->service;
         config->service = rm->service;
+        config->connections = sim_crowded ? (uint32_t) sim_between (sim, 1, 4) : 0;
     }
 }
 
@@ -219,6 +263,7 @@ void sim_agent_start (sim_t *sim, sim_agent_t *self)
     sim_trace (sim, self->proc.name, "starts as incarnation %04x",
                (unsigned) (self->config.incarnation & 0xffff));
     sim_coordinator_endpoints (sim, self->config.coordinators, &self->config.n_coordinators);
+    self->stopped_by_ms = UINT64_MAX;
     self->core = agent_new (&self->config);
     agent_event_t event = {.type = AGENT_START};
     s_step (sim, self, &event);
@@ -234,4 +279,31 @@ void sim_agent_crash (sim_t *sim, sim_agent_t *self, bool machine)
         self->proc.powered_off_at = sim->now;
     agent_destroy (&self->core);
     sim_worker_abandon (sim, self);
+}
+
+/* Some agents get the signal together, because each could wait for the transactions that the other holds
+ * back. */
+static void s_on_stop (sim_t *sim, sim_event_t *event)
+{
+    enum { STOP_MAX_MS = 20000 };
+    (void) event;
+    for (uint32_t i = 0; i < sim->n_agents && !sim->healed; i++) {
+        sim_agent_t *self = sim->agents[i];
+        if (!self->proc.up || sim_proc_stopped (sim, &self->proc) || sim_percent (sim, 50))
+            continue;
+        sim_trace (sim, self->proc.name, "is asked to stop");
+        if (self->stopped_by_ms == UINT64_MAX)
+            self->stopped_by_ms = sim_proc_ms (sim, &self->proc) + STOP_MAX_MS;
+        s_step (sim, self,
+                &(agent_event_t){.type = AGENT_DRAIN, .drain_ms = sim->calm ? 60000 : sim_below (sim, 5000)});
+    }
+}
+
+void sim_agent_plan_stops (sim_t *sim)
+{
+    uint64_t at_us = sim_between (sim, 500, 4000) * SIM_MS;
+    for (uint32_t left = sim_below (sim, 4); left > 0; left--) {
+        sim_after (sim, at_us, NULL, 0, s_on_stop);
+        at_us += sim_between (sim, 1000, 6000) * SIM_MS;
+    }
 }

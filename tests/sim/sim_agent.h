@@ -14,7 +14,8 @@ struct sim_agent {
     agent_t *core;
     agent_config_t config;
     update_t update;
-    list_t jobs; /* work items that are under way */
+    uint64_t stopped_by_ms; /* by its own clock, the planned stop must be over; UINT64_MAX: there is none */
+    list_t jobs;            /* work items that are under way */
     sim_rm_t *rms[SIM_RMS_MAX];
     sim_link_t links[SIM_RMS_MAX]; /* the connections that hold its locks */
 };
@@ -23,6 +24,10 @@ void sim_agent_new (sim_t *sim, uint32_t index);
 void sim_agent_destroy (sim_t *sim, uint32_t index);
 void sim_agent_start (sim_t *sim, sim_agent_t *self);
 void sim_agent_crash (sim_t *sim, sim_agent_t *self, bool machine);
+
+/* Lets agents stop as planned from time to time, also in seeds without faults. */
+void sim_agent_plan_stops (sim_t *sim);
+
 void sim_agent_receive (sim_t *sim, sim_agent_t *self, const msg_t *message);
 
 /* Returns a running agent that serves this resource manager, and its index there; NULL: there is none. */

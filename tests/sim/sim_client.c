@@ -19,12 +19,13 @@ static void s_on_tick (sim_t *sim, sim_event_t *event);
 
 static const char *s_op_name (op_t op)
 {
-    static const char *const names[] = {"none",     "open",     "close",    "begin",  "await-window",
-                                        "exec",     "commit",   "rollback", "cancel", "set-rollback-only",
-                                        "outcome",  "forget",   "export",   "join",   "detach",
-                                        "reattach", "enlist",   "owned",    "change", "get",
-                                        "list",     "watch",    "release",  "await",  "interrupt",
-                                        "item",     "snapshot", "message",  "tick"};
+    static const char *const names[] = {"none",     "open",     "close",    "begin",   "await-window",
+                                        "exec",     "commit",   "rollback", "cancel",  "set-rollback-only",
+                                        "outcome",  "forget",   "export",   "join",    "detach",
+                                        "reattach", "enlist",   "owned",    "change",  "get",
+                                        "list",     "watch",    "release",  "await",   "interrupt",
+                                        "item",     "snapshot", "pause",    "refused", "message",
+                                        "tick"};
     _Static_assert(sizeof names / sizeof *names == OP_TICK + 1, "each operation has a name");
     return names[op];
 }
@@ -164,6 +165,8 @@ void sim_client_new (sim_t *sim, uint32_t index, bool auditor)
     self->config.retry_ms = (uint32_t) sim_between (sim, 20, 300);
     self->config.retry_max_ms = (uint32_t) sim_between (sim, 500, 3000);
     self->config.timeout_ms = (uint32_t) sim_between (sim, 2000, 15000);
+    if (sim_crowded)
+        self->config.max_lag = (uint32_t) sim_between (sim, 1, 8);
     if (sim->names && !sim->calm)
         self->config.request_ms = (uint32_t) sim_between (sim, 10, 30000 >> sim_below (sim, 10));
     for (uint32_t i = 0; i < SIM_SLOTS; i++)

@@ -51,7 +51,7 @@ static int s_usage (void)
            "[--group-gone] [--enlisted] [--stopped] [--goes-back] [--forgets] [--maintenance] [--hostile] "
            "[--forger] "
            "[--services] "
-           "[--names] [--readers] [--mutant NAME] [--trace] [--verbose]\n"
+           "[--names] [--readers] [--crowded] [--mutant NAME] [--trace] [--verbose]\n"
            "       txsim --list-mutants\n"
            "       txsim --seeds FIRST-LAST --members-alone [--mutant NAME] [--trace]\n"
            "       txsim --schedule partition|leader-dies [--mutant NAME] [--trace]\n"
@@ -232,6 +232,7 @@ int main (int argc, char **argv)
         OPT_SERVICES,
         OPT_NAMES,
         OPT_READERS,
+        OPT_CROWDED,
         OPT_SCHEDULE
     };
     static const struct option names[] = {{"seeds", required_argument, NULL, OPT_SEEDS},
@@ -254,6 +255,7 @@ int main (int argc, char **argv)
                                           {"services", no_argument, NULL, OPT_SERVICES},
                                           {"names", no_argument, NULL, OPT_NAMES},
                                           {"readers", no_argument, NULL, OPT_READERS},
+                                          {"crowded", no_argument, NULL, OPT_CROWDED},
                                           {"members-alone", no_argument, NULL, OPT_ALONE},
                                           {"schedule", required_argument, NULL, OPT_SCHEDULE},
                                           {NULL, 0, NULL, 0}};
@@ -315,6 +317,9 @@ int main (int argc, char **argv)
         case OPT_NAMES:
             sim_with_kv = true;
             break;
+        case OPT_CROWDED:
+            sim_crowded = true;
+            break;
         case OPT_READERS:
             sim_readers = true;
             break;
@@ -361,6 +366,10 @@ int main (int argc, char **argv)
         printf ("%" PRIu64 " applications were stopped\n", stats.stopped);
         covered = stats.stopped > 0;
     }
+    if (sim_crowded)
+        printf ("pools: %" PRIu64 " branches waited, %" PRIu64 " transactions lost a deadlock; %" PRIu64
+                " planned stops\n",
+                stats.queued, stats.victims, stats.planned_stops);
     if (sim_readers) {
         printf ("cuts: %" PRIu64 " whole, %" PRIu64 " void; %" PRIu64 " readers got none; %" PRIu64
                 " pauses held %" PRIu64 " commits\n",

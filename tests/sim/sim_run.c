@@ -34,7 +34,7 @@ enum {
 
 uint32_t sim_replicas;
 bool sim_gone, sim_enlisted, sim_stopped, sim_goes_back, sim_hostile, sim_services, sim_with_kv;
-bool sim_forger, sim_forgets, sim_maintenance, sim_readers;
+bool sim_crowded, sim_forger, sim_forgets, sim_maintenance, sim_readers;
 unsigned sim_mode = MODE_2PC;
 
 static jmp_buf s_escape;
@@ -618,6 +618,8 @@ static void s_live (sim_t *sim)
         return;
     }
     sim_faults_plan (sim, active);
+    if (sim_crowded)
+        sim_agent_plan_stops (sim);
     s_run_until (sim, active, sim_forgets ? s_never : s_clients_are_over);
     if (sim_hostile) { /* after lies, not everything can end */
         sim_faults_heal (sim);

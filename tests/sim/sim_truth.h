@@ -171,6 +171,7 @@ struct sim_tx {
     list_t branches;
     sim_issued_t issued[SIM_STATEMENTS_MAX];
     uint32_t n_issued;
+    bool is_victim;              /* the leader has chosen it to end a deadlock */
     bool planted;                /* not made by a client: foreign or forged */
     bool operated;               /* an operator has answered for one of its branches at the coordinator */
     bool operator_commit;        /* an operator's Commit record lists what the databases still showed */

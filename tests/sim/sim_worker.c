@@ -261,6 +261,11 @@ static void s_launch (sim_t *sim, s_job_t *job)
         s_free (job);
         return;
     }
+    if (sim_crowded && request->work.first && !sim->healed && sim_percent (sim, 2)) {
+        s_lose (sim, job);
+        request->result.is_server_full = true;
+        return;
+    }
     /* Scans come every second, so at the full rate no agent would keep its lock for long. */
     bool is_exposed = !s_uses_lock_connection (request->work.op) || sim_percent (sim, 30);
     if (is_exposed && sim_strikes (sim, SIM_FAULT_CONNECTION_LOST_BEFORE)) {

@@ -245,7 +245,8 @@ static void s_exec_done (sim_t *sim, sim_client_t *self, sim_slot_t *slot, const
         slot->failed = true;
         /* At first the leader has not chosen its agents, so the directory is incomplete and can change. */
         bool is_early = sim->now < 3 * SIM_S && (completion->code == TXC_ENORM || sim->has_standby);
-        if (sim->calm && !self->closing && pending->slot < SIM_SLOTS && !slot->borrowed && !is_early)
+        if (sim->calm && !self->closing && pending->slot < SIM_SLOTS && !slot->borrowed && !is_early &&
+            !tx->is_victim)
             sim_violation (sim, "needless-failure",
                            "%s: a statement fails with %s although nothing went wrong", self->proc.name,
                            txc_code_name (completion->code));
@@ -532,7 +533,7 @@ static void s_ended (sim_t *sim, sim_client_t *self, uint32_t index, const sim_p
     int reason = completion->error.code;
     bool refused = tx->refused ? reason == tx->refused : tx->items_size && reason == TXC_EMODE;
     if (sim->calm && !self->closing && pending->op == OP_COMMIT && !slot->failed && !slot->borrowed &&
-        completion->code != TXC_OK && completion->code != TXC_UNKNOWN && !refused)
+        completion->code != TXC_OK && completion->code != TXC_UNKNOWN && !refused && !tx->is_victim)
         sim_violation (sim, "needless-abort", "%s: commit answers %s (%s) although nothing went wrong",
                        self->proc.name, txc_code_name (completion->code), txc_code_name (reason));
     if (completion->code == TXC_EATTACHED && slot->asked == 0) {

@@ -12,4 +12,5 @@ include tests/system/protocol/soak/local.mk
 include tests/system/operations/tools/local.mk
 include tests/system/protocol/transactions/local.mk
 include tests/system/packaging/upgrade/local.mk
+include tests/system/protocol/waiting/local.mk
 include tests/system/clients/xopen/local.mk

@@ -98,6 +98,8 @@ spec:
 {{- define "txcoord.pod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
+{{- /* An agent or a gate gives its open transactions 60 s. */}}
+terminationGracePeriodSeconds: 90
 securityContext:
   runAsNonRoot: true
   runAsUser: {{ .user }}

@@ -130,11 +130,11 @@ class Client:
         are those that Transaction.enlist takes, and during may be a coroutine function."""
         return _snapshot(self._opened(), rms, options)
 
-    async def oneshot(self, statements: Statements, *, ordered: bool = False, batch: bool = False,
+    async def oneshot(self, statements: Statements, *, parallel: bool = False, batch: bool = False,
                       **options: Any) -> Results:
         """Runs the statements in a new transaction and commits it, as txcoord.Client.oneshot does.  A task that is
         cancelled meanwhile may have committed: Transaction.oneshot leaves the outcome in the transaction."""
-        async with self.begin(ordered=ordered, batch=batch, **options) as tx:
+        async with self.begin(parallel=parallel, batch=batch, **options) as tx:
             return await tx.oneshot(statements)
 
     async def join(self, ticket: str) -> "Transaction":
@@ -427,16 +427,16 @@ async def _snapshot(client: blocking.Client, rms: Sequence[str], options: dict[s
         yield tx
 
 
-async def run(client: Client, function: Callable[[Transaction], Awaitable[Returned]], *, tries: int = 5,
+async def run(client: Client, function: Callable[[Transaction], Awaitable[Returned]], *, tries: int = 10,
               snapshot: Union[Sequence[str], bool] = False, **options: Any) -> Returned:
     """Awaits function with a new transaction, commits it, and returns what the function gave; after an error that may
     go away again from the start, as txcoord.run does it."""
-    for i in range(tries):
-        tx = Transaction(client._opened()._begin_try(snapshot, options))
-        with blocking.attempt(tx._transaction, tries - 1 - i):
+    retries = blocking.Retries(tries, options)
+    while True:
+        tx = Transaction(client._opened()._begin_try(snapshot, retries.options))
+        with retries.attempt(tx._transaction):
             async with tx:
                 await tx._take_snapshot()
                 returned = await function(tx)
             return returned
-        await asyncio.sleep(blocking.pause(i))
-    raise ValueError("tries is to be at least 1")
+        await asyncio.sleep(retries.pause)

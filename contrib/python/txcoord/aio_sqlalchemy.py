@@ -29,7 +29,7 @@ async def begin(client: aio.Client, session: Any, engines: Mapping[Any, str], *,
 
 async def run(client: aio.Client, session: Any, engines: Mapping[Any, str],
               function: Callable[[Any], Awaitable[Returned]], *,
-              tries: int = 5, guard: Optional[Acquisition] = None, **options: Any) -> Returned:
+              tries: int = 10, guard: Optional[Acquisition] = None, **options: Any) -> Returned:
     """As txcoord.sqlalchemy.run.  The function is a coroutine function."""
     async def once(tx: aio.Transaction) -> Returned:
         async with _block(tx, session, engines, guard, options):

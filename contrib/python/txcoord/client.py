@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import random
+import time
 import weakref
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from ctypes import POINTER, byref, c_uint64, c_void_p
@@ -143,22 +144,22 @@ class Client:
     def begin(self, *, timeout: Optional[float] = None, isolation: Union[Isolation, str] = Isolation.DEFAULT,
               commit_return: CommitReturn = CommitReturn.COMPLETED, mode: Union[Mode, str] = Mode.TWO_PHASE,
               recorded: bool = False, name: Optional[str] = None, traceparent: Optional[str] = None,
-              ordered: bool = False, batch: bool = False) -> Transaction:
+              parallel: bool = False, batch: bool = False) -> Transaction:
         """Begins a transaction; costs no round trip.  timeout: seconds from here to the decision [60].  isolation: an
         Isolation, or its name: "serializable"; it holds within each database, not across them (doc/guide/isolation.md).
         mode: a Mode, or its name: "2pc" or "3pc".  recorded: outcome() shall
         tell everybody how it ended, even if it writes to one database only.  name: what it is for, at most 32
         characters;
         traceparent: of the caller's trace (W3C Trace Context).  Operators see both beside the gtrid, also in the logs.
-        ordered, batch: only for Transaction.oneshot; Client.oneshot explains them."""
+        parallel, batch: only for Transaction.oneshot; Client.oneshot explains them."""
         if isinstance(isolation, str):
             isolation = Isolation.named(isolation)
         if isinstance(mode, str):
             mode = Mode.named(mode)
         options = TxOptions(milliseconds(timeout, "timeout"), isolation, commit_return, mode, recorded,
                             None if name is None else encode(name, "name"),
-                            None if traceparent is None else encode(traceparent, "traceparent"), bool(ordered),
-                            bool(batch))
+                            None if traceparent is None else encode(traceparent, "traceparent"),
+                            batch=bool(batch), parallel=bool(parallel))
         return self._new_transaction(tx_begin, byref(options), Transaction)
 
     def snapshot(self, *rms: str, connections: Optional[Mapping[str, Any]] = None,
@@ -203,17 +204,18 @@ class Client:
             raise TypeError("snapshot is to be a list with at least one resource manager, or True for all")
         return self._new_snapshot(snapshot, **options)
 
-    def oneshot(self, statements: Statements, *, ordered: bool = False, batch: bool = False, **options: Any) -> Results:
+    def oneshot(self, statements: Statements, *, parallel: bool = False, batch: bool = False,
+                **options: Any) -> Results:
         """Runs the statements in a new transaction, commits it, and returns a Result for each (doc/guide/oneshot.md).
 
-        ordered: the databases work one after the other, by name, so that hot rows do not deadlock.  batch: the call may
+        parallel: the databases work at the same time, which is faster, but deadlocks on busy rows.  batch: the call may
         share one transaction with the calls that other threads make on this client at the same time.  options: of
         begin.
 
         Raises as Transaction.commit does; error.statement is the index of the statement that has failed.  After
         OutcomeUnknown, do not run the statements again: ask outcome with error.gtrid.
         """
-        with self.begin(ordered=ordered, batch=batch, **options) as transaction:
+        with self.begin(parallel=parallel, batch=batch, **options) as transaction:
             return transaction.oneshot(statements)
 
     @uninterrupted
@@ -312,39 +314,54 @@ def is_retryable(error: BaseException) -> bool:
     return bool(lib.txc_error_is_retryable(byref(info)))
 
 
-@contextlib.contextmanager
-def attempt(transaction: Transaction, left: int) -> Iterator[None]:
-    """Ends the block without an error if the work of the transaction can be done again from its start, and tries are
-    left."""
-    try:
-        yield
-    except Exception as error:
-        if left == 0 or transaction._may_be_committed() or not is_retryable(error):
-            raise
+class Retries:
+    """The tries of one call of run, which share one time-out."""
+
+    DEFAULT_TIMEOUT = 60
+    LEAST_TRY = 0.01  # A try with fewer seconds would only replace the real error with a time-out.
+
+    def __init__(self, tries: int, options: dict[str, Any]) -> None:
+        if tries < 1:
+            raise ValueError("tries is to be at least 1")
+        self.options = options  # for the next try
+        self.pause = 0.0  # the seconds to wait before it
+        self._tries, self._failures = tries, 0
+        self._timeout = options.get("timeout") or self.DEFAULT_TIMEOUT
+        self._began = time.monotonic()
+
+    @contextlib.contextmanager
+    def attempt(self, transaction: Transaction) -> Iterator[None]:
+        """Ends the block without an error if the transaction should be run again from its start."""
+        try:
+            yield
+        except Exception as error:
+            if transaction._may_be_committed() or not is_retryable(error):
+                raise
+            self.pause = random.uniform(0, 0.01 * 2**min(self._failures, 6))
+            self._failures += 1
+            left = self._began + self._timeout - time.monotonic() - self.pause
+            if self._failures == self._tries or left < self.LEAST_TRY:
+                raise
+            self.options = self.options | {"timeout": left}
 
 
-def pause(attempt: int) -> float:
-    """The seconds to wait after a try that failed; the first is 0."""
-    return random.uniform(0, 0.01 * 2**attempt)
-
-
-def run(client: Client, function: Callable[[Transaction], Returned], *, tries: int = 5,
+def run(client: Client, function: Callable[[Transaction], Returned], *, tries: int = 10,
         snapshot: Union[Sequence[str], bool] = False, **options: Any) -> Returned:
     """Calls function with a new transaction, commits it, and returns what the function gave; after an error that may go
     away (a deadlock, a lost agent) again from the start, tries times at most, with growing pauses.  options: of
-    Client.begin.
+    Client.begin; their timeout covers all tries together.
     snapshot: the function gets a Snapshot of these databases, or with True of all; options are then those of
     Client.snapshot.
 
     Never again where the transaction may have been committed: that is raised, as every other error is.
     """
-    for i in range(tries):
-        transaction = client._begin_try(snapshot, options)
-        with attempt(transaction, tries - 1 - i):
+    retries = Retries(tries, options)
+    while True:
+        transaction = client._begin_try(snapshot, retries.options)
+        with retries.attempt(transaction):
             with transaction:
                 if isinstance(transaction, Snapshot):
                     transaction._take()
                 returned = function(transaction)
             return returned
-        sleep(pause(i))
-    raise ValueError("tries is to be at least 1")
+        sleep(retries.pause)

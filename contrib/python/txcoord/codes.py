@@ -50,6 +50,7 @@ class Code(enum.IntEnum):
     EROWS = -35
     ENULL = -36
     ETYPE = -37
+    EDOWN = -38
 
     @classmethod
     def _missing_(cls, value: object) -> "Code":

@@ -109,7 +109,7 @@ def _atomic(client: Client, databases: Mapping[str, str], guard: Optional[Acquis
             yield outer.tx.gtrid
 
 
-def run(client: Client, databases: Mapping[str, str], function: Callable[[], Returned], *, tries: int = 5,
+def run(client: Client, databases: Mapping[str, str], function: Callable[[], Returned], *, tries: int = 10,
         guard: Optional[Acquisition] = None, **options: Any) -> Returned:
     """Calls function in a block of atomic, and returns its result.  After an error that may go away it does so again,
     as txcoord.run does.  The function must read its objects itself, because a rollback does not restore them.

@@ -23,14 +23,14 @@ CACHED, EPHEMERAL, SHARED = 1, 2, 4
 
 class ClientOptions(ctypes.Structure):
     _fields_ = [("connect_timeout_ms", c_uint32), ("max_transactions", c_uint32), ("key", c_char_p),
-                ("keyring", c_char_p), ("request_timeout_ms", c_uint32), ("max_branches", c_uint32)]
+                ("keyring", c_char_p), ("request_timeout_ms", c_uint32), ("unused", c_uint32)]
 
 
 class TxOptions(ctypes.Structure):
     _fields_ = [("timeout_ms", c_uint32), ("isolation", c_int), ("commit_return", c_int), ("mode", c_int),
-                ("recorded", c_int), ("name", c_char_p), ("traceparent", c_char_p), ("ordered", c_int),
+                ("recorded", c_int), ("name", c_char_p), ("traceparent", c_char_p), ("unused", c_int),
                 ("batch", c_int), ("nonblocking", c_int), ("grace_ms", c_uint32), ("tries", c_uint32),
-                ("reserved", c_uint32)]
+                ("parallel", c_int)]
 
 
 class SnapshotOptions(ctypes.Structure):

@@ -59,7 +59,7 @@ def begin(client: Client, session: Any, engines: Mapping[Any, str], *, guard: Op
 
 
 def run(client: Client, session: Any, engines: Mapping[Any, str], function: Callable[[Any], Returned], *,
-        tries: int = 5, guard: Optional[Acquisition] = None, **options: Any) -> Returned:
+        tries: int = 10, guard: Optional[Acquisition] = None, **options: Any) -> Returned:
     """Calls function with the session in a block of begin, and returns its result.  After an error that may go away it
     does so again, as txcoord.run does.  Each rollback expires the session's objects, and removes the new ones."""
     def once(tx: Transaction) -> Returned:

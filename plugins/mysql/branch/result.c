@@ -10,6 +10,8 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -124,6 +126,25 @@ static void s_refuse_large (txc_rm_conn_t *conn, my_outcome_t *outcome, txc_rm_e
     my_cancel (conn); /* spares the server from sending the remaining rows */
 }
 
+/* The client library reads a row as a whole, and only the types of the columns tell how large the first one
+ * can be.  Most such rows are small, so a row waits for long only if its bytes pile up in the socket. */
+static void s_expect_first (txc_rm_conn_t *conn, MYSQL_RES *rows, const txc_rm_sink_t *sink)
+{
+    enum { ARRIVAL_MS = 100, MUCH = 16 << 10 };
+    uint64_t size = 0;
+    for (unsigned int i = 0; i < mysql_num_fields (rows); i++)
+        size += mysql_fetch_field_direct (rows, i)->length;
+    if (size <= TXC_RM_LARGE_ROW || !sink->expect_large)
+        return;
+    int unread = 0, rc = sink->expect_large (sink->arg, ARRIVAL_MS);
+    if (rc == TXC_ETIMEDOUT)
+        ioctl (conn->wire, FIONREAD, &unread);
+    if (unread >= MUCH)
+        rc = sink->expect_large (sink->arg, -1);
+    if (rc == TXC_ECANCELED)
+        shutdown (conn->wire, SHUT_RDWR);
+}
+
 static void s_note_size (txc_rm_conn_t *conn, unsigned int n, const unsigned long *lengths)
 {
     size_t size = 0;
@@ -172,6 +193,7 @@ static void s_text_rows (txc_rm_conn_t *conn, MYSQL_RES *rows, const txc_rm_sink
     size_t *sizes = mem_calloc (n, sizeof *sizes);
     if (!outcome->refused && s_columns (sink, mysql_fetch_fields (rows), n) != 0)
         s_refuse_large (conn, outcome, error);
+    s_expect_first (conn, rows, sink);
     MYSQL_ROW values;
     while ((values = mysql_fetch_row (rows)) != NULL) {
         outcome->returned++;
@@ -324,6 +346,7 @@ static void s_prepared_rows (txc_rm_conn_t *conn, MYSQL_STMT *stmt, MYSQL_RES *c
     s_row_init (&row, mysql_num_fields (columns));
     if (!outcome->refused && s_columns (sink, mysql_fetch_fields (columns), row.n) != 0)
         s_refuse_large (conn, outcome, error);
+    s_expect_first (conn, columns, sink);
     int rc = mysql_stmt_bind_result (stmt, row.binds) ? 1 : 0;
     while (rc == 0 && ((rc = mysql_stmt_fetch (stmt)) == 0 || rc == MYSQL_DATA_TRUNCATED)) {
         rc = 0;

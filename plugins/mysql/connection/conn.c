@@ -195,6 +195,19 @@ static bool s_is_refused (unsigned int number)
     }
 }
 
+/* True if the server or the account has no connection left. */
+static bool s_is_full (unsigned int number)
+{
+    switch (number) {
+    case 1040: /* ER_CON_COUNT_ERROR */
+    case 1203: /* ER_TOO_MANY_USER_CONNECTIONS */
+    case 1226: /* ER_USER_LIMIT_REACHED */
+        return true;
+    default:
+        return false;
+    }
+}
+
 static void s_explain_no_connection (const txc_rm_t *rm, MYSQL *my, txc_rm_account_t account,
                                      txc_rm_error_t *error)
 {
@@ -219,7 +232,8 @@ static void s_explain_no_connection (const txc_rm_t *rm, MYSQL *my, txc_rm_accou
         my_fail (error, TXC_RM_LOST, TXC_ERMFAIL,
                  "cannot connect: the server requires TLS: give ssl_ca or ssl_verify");
     else
-        my_fail (error, TXC_RM_LOST, TXC_ERMFAIL, "cannot connect: %s", mysql_error (my));
+        my_fail (error, TXC_RM_LOST, s_is_full (mysql_errno (my)) ? TXC_EOVERLOAD : TXC_ERMFAIL,
+                 "cannot connect: %s", mysql_error (my));
     error->native = (int) mysql_errno (my);
     copy_text (error->sqlstate, sizeof error->sqlstate, mysql_sqlstate (my));
 }

@@ -50,7 +50,7 @@ static txc_rm_status_t s_refuse_session (const txc_rm_conn_t *conn, const PGresu
     if (pg_get_int8 (settings, 0, S_MAX_PREPARED) == 0 && !conn->rm->last_resource)
         return pg_fail (
             error, TXC_RM_ERROR, TXC_ECONFIG,
-            "max_prepared_transactions is 0: set it to at least the agent's max_branches, and restart "
+            "max_prepared_transactions is 0: set it to at least the agent's connections, and restart "
             "PostgreSQL; or use this database as the last resource (last_resource = 1)");
     if (conn->account == TXC_RM_RECOVERY && pg_is_true (settings, S_READ_ONLY))
         return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,

@@ -53,16 +53,15 @@ static void s_examine_slots (const txc_rm_t *rm, const PGresult *settings, const
     uint64_t slots = pg_get_int8 (settings, 0, S_MAX_PREPARED);
     snprintf (fine, sizeof fine, "max_prepared_transactions is %" PRIu64, slots);
     snprintf (wrong, sizeof wrong,
-              "max_prepared_transactions (%" PRIu64 ") is smaller than the agent's max_branches (%" PRIu32
-              ")",
-              slots, rm->max_branches);
+              "max_prepared_transactions (%" PRIu64 ") is smaller than the agent's connections (%" PRIu32 ")",
+              slots, rm->connections);
     findings_judge (
-        findings, rm->max_branches > slots && !rm->last_resource, fine,
+        findings, rm->connections > slots && !rm->last_resource, fine,
         &(txc_rm_finding_t){.check = "max_prepared_transactions",
                             .result = TXC_RM_WARNING,
                             .text = wrong,
                             .consequence = "if many branches are prepared, others are rolled back",
-                            .remedy = "raise it, and restart PostgreSQL; or lower max_branches"});
+                            .remedy = "raise it, and restart PostgreSQL; or lower connections"});
 }
 
 static void s_examine_settings (const PGresult *settings, const findings_t *findings)

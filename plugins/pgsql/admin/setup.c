@@ -54,7 +54,7 @@ static void s_tell_restart (administrator_t *self)
     else
         administrator_say (
             self, TXC_RM_SAY_TASK,
-            "max_prepared_transactions is %s. Set it to at least the agent's max_branches (%d by default), "
+            "max_prepared_transactions is %s. Set it to at least the agent's connections (%d by default), "
             "with "
             "ALTER SYSTEM or in the service's parameters, and restart PostgreSQL: first the standbys, then "
             "the primary. A last resource does not need this.",

@@ -99,7 +99,7 @@ static void s_explain_other (PGresult *result, txc_rm_error_t *error)
     if (!error || !function || strcmp (function, "MarkAsPreparing") != 0)
         return;
     if (pg_has_state (result, "55000"))
-        advice = "max_prepared_transactions is 0: set it to at least the agent's max_branches, and restart "
+        advice = "max_prepared_transactions is 0: set it to at least the agent's connections, and restart "
                  "PostgreSQL";
     else if (pg_has_state (result, "53200"))
         advice = "too many prepared transactions: raise max_prepared_transactions, and restart PostgreSQL";

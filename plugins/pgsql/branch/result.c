@@ -174,7 +174,7 @@ txc_rm_status_t pg_stream (txc_rm_conn_t *conn, const txc_rm_sink_t *sink, pg_st
         pg_read_done (conn);
         PQsetSingleRowMode (conn->pg);
         PGresult *result;
-        while (!conn->lost && (result = pg_next_result (conn)) != NULL) {
+        while (!conn->lost && (result = pg_next_row (conn, streamed->refused ? NULL : sink)) != NULL) {
             ExecStatusType status = PQresultStatus (result);
             bool good = status == PGRES_SINGLE_TUPLE || pg_ok (result);
             if (good && !streamed->refused && sink)

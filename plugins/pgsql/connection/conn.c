@@ -167,14 +167,25 @@ static const char *s_refusal (const char *text)
     return NULL;
 }
 
+/* True if the server, the database or the role has no connection left. */
+static bool s_is_full (const char *text)
+{
+    static const char *const words[] = {"too many clients", "too many connections",
+                                        "connection slots are reserved"};
+    for (size_t i = 0; i < sizeof words / sizeof *words; i++)
+        if (strstr (text, words[i]))
+            return true;
+    return false;
+}
+
 static txc_rm_status_t s_fail_connect (const txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     const char *text = PQerrorMessage (conn->pg);
     const char *refusal =
         PQconnectionNeedsPassword (conn->pg) ? "the role needs a password" : s_refusal (text);
     if (!refusal)
-        return pg_fail (error, TXC_RM_LOST, TXC_ERMFAIL, "cannot connect: %.*s", (int) strcspn (text, "\n"),
-                        text);
+        return pg_fail (error, TXC_RM_LOST, s_is_full (text) ? TXC_EOVERLOAD : TXC_ERMFAIL,
+                        "cannot connect: %.*s", (int) strcspn (text, "\n"), text);
     const txc_rm_login_t *login = s_login (conn->rm, conn->account);
     if (login)
         return pg_fail (error, TXC_RM_LOST, TXC_ECONFIG,

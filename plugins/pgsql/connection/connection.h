@@ -79,8 +79,8 @@ struct txc_rm {
     uint32_t statement_cache;
     uint32_t fence_timeout_ms;
     uint32_t takeover_ms;
-    uint32_t max_branches; /* 0: not configured */
-    bool last_resource;    /* branches commit with their marker instead of preparing */
+    uint32_t connections; /* 0: not configured */
+    bool last_resource;   /* branches commit with their marker instead of preparing */
     shared_secret_t secret;
     pthread_mutex_t settling[PG_SETTLING]; /* by the token; see pg_settle */
 
@@ -214,6 +214,8 @@ bool pg_wait (PGconn *pg, short events, uint64_t until_ms);
 bool pg_answers (PGconn *pg, uint64_t until_ms);
 /* Takes the place of PQgetResult, which would block the agent's loop.  A failure marks conn as lost. */
 PGresult *pg_next_result (txc_rm_conn_t *conn);
+/* Does the same, and tells the sink, which may be NULL, if a large row is coming. */
+PGresult *pg_next_row (txc_rm_conn_t *conn, const txc_rm_sink_t *sink);
 
 /* --- side_connection.c -------------------------------------------------- */
 

@@ -4,6 +4,8 @@
 
 #include "pgsql/connection/connection.h"
 
+#include <sys/ioctl.h>
+
 #include <openssl/ssl.h>
 
 #include "base/check.h"
@@ -21,10 +23,37 @@ bool pg_wait (PGconn *pg, short events, uint64_t until_ms)
     return waiting_for (PQsocket (pg), events, until_ms == UINT64_MAX ? -1 : (int) (until_ms - now));
 }
 
+/* The bytes that have come for one row. */
+typedef struct arrival {
+    size_t size;
+    bool has_memory; /* the agent expects a large row */
+} arrival_t;
+
+/* libpq does not tell the size of a row in advance, and one call can read all of it.  So a row may be large
+ * as soon as the server has sent one full buffer.  It waits for long only if more bytes pile up in the
+ * socket. */
+static bool s_may_read_on (PGconn *pg, const txc_rm_sink_t *sink, arrival_t *arrival)
+{
+    enum { SERVER_BUFFER = 8 << 10, MUCH = 32 << 10, ARRIVAL_MS = 20 };
+    int unread, rc = TXC_ETIMEDOUT;
+    if (arrival->has_memory || ioctl (PQsocket (pg), FIONREAD, &unread) != 0)
+        return true;
+    if (arrival->size + (size_t) unread >= SERVER_BUFFER) {
+        rc = sink->expect_large (sink->arg, ARRIVAL_MS);
+        ioctl (PQsocket (pg), FIONREAD, &unread);
+    }
+    arrival->size += (size_t) unread;
+    if (rc == TXC_ETIMEDOUT && arrival->size >= MUCH)
+        rc = sink->expect_large (sink->arg, -1);
+    arrival->has_memory = rc == TXC_OK;
+    return rc != TXC_ECANCELED;
+}
+
 /* The server may read the rest of a pipeline only after its answers were read, so this waits for both.
  * PQconsumeInput can leave a part of a large TLS record in OpenSSL. */
-bool pg_answers (PGconn *pg, uint64_t until_ms)
+static bool s_answers (PGconn *pg, uint64_t until_ms, const txc_rm_sink_t *sink)
 {
+    arrival_t arrival = {.has_memory = !sink || !sink->expect_large};
     while (PQisBusy (pg)) {
         int unsent = PQflush (pg);
         if (unsent < 0)
@@ -35,16 +64,28 @@ bool pg_answers (PGconn *pg, uint64_t until_ms)
         bool has_bytes = ssl && SSL_pending (ssl) > 0;
         if (!has_bytes && !pg_wait (pg, unsent ? POLLIN | POLLOUT : POLLIN, until_ms))
             return false;
+        if (!s_may_read_on (pg, sink, &arrival))
+            return false;
         if (!PQconsumeInput (pg))
             return false;
     }
     return true;
 }
 
+bool pg_answers (PGconn *pg, uint64_t until_ms)
+{
+    return s_answers (pg, until_ms, NULL);
+}
+
 PGresult *pg_next_result (txc_rm_conn_t *conn)
 {
+    return pg_next_row (conn, NULL);
+}
+
+PGresult *pg_next_row (txc_rm_conn_t *conn, const txc_rm_sink_t *sink)
+{
     waiting_yield();
-    if (!pg_answers (conn->pg, UINT64_MAX)) {
+    if (!s_answers (conn->pg, UINT64_MAX, sink)) {
         conn->lost = true;
         return NULL;
     }

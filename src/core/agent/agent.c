@@ -18,6 +18,7 @@
 #include "core/agent/owners.h"
 #include "core/agent/resolve.h"
 #include "core/agent/db_sessions.h"
+#include "core/agent/stop.h"
 #include "core/agent/three_phase/three_phase.h"
 #include "core/protocol/hlc.h"
 #include "core/protocol/numbers.h"
@@ -31,6 +32,7 @@ struct agent {
     context_t context;
     registration_t *registration;
     owners_t *owners;
+    stop_t *stop;
     open_t *open;
     resolve_t *resolve;
     three_phase_t *three_phase;
@@ -51,7 +53,7 @@ static void s_apply_defaults (agent_config_t *settings)
     s_default (&settings->enlisted_ms, 3000);
     s_default (&settings->max_queued, 64);
     for (uint32_t i = 0; i < settings->n_rms; i++)
-        s_default (&settings->rms[i].max_branches, 100);
+        s_default (&settings->rms[i].connections, 100);
 }
 
 agent_t *agent_new (const agent_config_t *config)
@@ -67,11 +69,13 @@ agent_t *agent_new (const agent_config_t *config)
 
     self->registration = registration_new (context);
     self->owners = owners_new (context);
+    self->stop = stop_new (context);
     self->open = open_new (context);
     self->resolve = resolve_new (context);
     self->three_phase = three_phase_new (context);
     for (uint8_t rm = 0; rm < config->n_rms; rm++) {
         ASSERT (config->rms[rm].markers || !config->rms[rm].last_resource);
+        context->places[rm] = places_new (context->config.rms[rm].connections);
         self->databases[rm] = database_new (context, rm);
         self->sessions[rm] = db_sessions_new (context, rm);
     }
@@ -92,6 +96,9 @@ void agent_destroy (agent_t **self_p)
     three_phase_destroy (&self->three_phase);
     resolve_destroy (&self->resolve);
     open_destroy (&self->open);
+    for (uint32_t rm = 0; rm < self->context.config.n_rms; rm++)
+        places_destroy (&self->context.places[rm]);
+    stop_destroy (&self->stop);
     owners_destroy (&self->owners);
     registration_destroy (&self->registration);
     free (self);
@@ -156,19 +163,6 @@ static void s_ended (agent_t *self, const branch_id_t *id, const msg_t *message)
     resolve_ended (self->resolve, id, message);
 }
 
-/* True if the statement would begin a branch, and its sender already has as many as the keyring allows.  By
- * default one key leaves a quarter of max_branches to the others. */
-static bool s_is_over_limit (const agent_t *self, const branch_id_t *id, const msg_t *exec)
-{
-    if (!exec->grant.key || id->token != 0 || open_token (self->open, id) != 0)
-        return false;
-    uint32_t all = context_max_branches (&self->context, id->rm);
-    uint32_t limit = exec->grant.branches ? exec->grant.branches : all - (all + 2) / 4;
-    return open_count_of (self->open, id->rm, exec->sender) +
-               resolve_count_of (self->resolve, id->rm, exec->sender) >=
-           limit;
-}
-
 static void s_branch_request (agent_t *self, const branch_id_t *id, const msg_t *request)
 {
     if (id->token == 0 && request->type != MSG_EXEC && request->type != MSG_BRANCH_ROLLBACK) {
@@ -177,11 +171,6 @@ static void s_branch_request (agent_t *self, const branch_id_t *id, const msg_t 
     }
     switch (request->type) {
     case MSG_EXEC:
-        if (s_is_over_limit (self, id, request)) {
-            open_refuse (self->open, request, TXC_EOVERLOAD,
-                         "this key has as many branches here as it may have (branches= in the keyring)");
-            break;
-        }
         open_exec (self->open, id, request);
         db_sessions_statement_began (self->sessions[id->rm]);
         if (request->exec.snapshot == SNAPSHOT_RESERVE)
@@ -542,20 +531,41 @@ static void s_database_done (agent_t *self, const work_done_t *result)
         registration_hurry (self->registration);
 }
 
-static void s_lock_waits_done (agent_t *self, const work_done_t *done)
+/* Turns size bytes of wait_pair_t into the waits of a report, which are allocated in the update. */
+static const lock_wait_t *s_describe_waits (agent_t *self, const uint8_t *pairs, size_t size, uint32_t *count)
 {
-    size_t count = done->status == WORK_OK ? blob_size (done->body) / sizeof (wait_pair_t) : 0;
-    if (count > LOCK_WAITS_MAX)
-        count = LOCK_WAITS_MAX;
-    lock_wait_t *waits = update_alloc (self->context.update, (count + 1) * sizeof *waits);
-    for (size_t i = 0; i < count; i++) {
+    size_t n_pairs = size / sizeof (wait_pair_t);
+    *count = n_pairs < LOCK_WAITS_MAX ? (uint32_t) n_pairs : LOCK_WAITS_MAX;
+    lock_wait_t *waits = update_alloc (self->context.update, (*count + 1) * sizeof *waits);
+    for (size_t i = 0; i < *count; i++) {
         wait_pair_t pair;
-        memcpy (&pair, blob_data (done->body) + i * sizeof pair, sizeof pair);
+        memcpy (&pair, pairs + i * sizeof pair, sizeof pair);
         waits[i].waiter = open_lock_party (self->open, &pair.waiter);
         waits[i].blocker = open_lock_party (self->open, &pair.blocker);
     }
-    db_sessions_waits_seen (self->sessions[done->id.rm], (work_status_t) done->status, waits,
-                            (uint32_t) count);
+    return waits;
+}
+
+static void s_lock_waits_done (agent_t *self, const work_done_t *done)
+{
+    uint32_t count;
+    size_t size = done->status == WORK_OK ? blob_size (done->body) : 0;
+    const lock_wait_t *waits = s_describe_waits (self, size ? blob_data (done->body) : NULL, size, &count);
+    db_sessions_waits_seen (self->sessions[done->id.rm], (work_status_t) done->status, waits, count);
+}
+
+static void s_report_stalls (agent_t *self, uint8_t rm)
+{
+    uint64_t now_ms = self->context.now_ms;
+    const buffer_t *paused = db_sessions_paused (self->sessions[rm]);
+    buffer_t pairs = {0};
+    if (paused->size > 0)
+        buffer_add (&pairs, paused->bytes, paused->size);
+    open_list_stalled (self->open, rm, now_ms - earlier_ms (now_ms, STALL_MS), &pairs);
+    uint32_t count;
+    const lock_wait_t *waits = s_describe_waits (self, pairs.bytes, pairs.size, &count);
+    db_sessions_report_stalls (self->sessions[rm], waits, count);
+    free (pairs.bytes);
 }
 
 static void s_work_done (agent_t *self, work_done_t *done)
@@ -608,6 +618,8 @@ static void s_tick (agent_t *self)
     for (uint8_t rm = 0; rm < context->config.n_rms; rm++) {
         database_tick (self->databases[rm]);
         db_sessions_t *sessions = self->sessions[rm];
+        if (db_sessions_stalls_due_ms (sessions) <= context->now_ms)
+            s_report_stalls (self, rm);
         if (db_sessions_next_ms (sessions) <= context->now_ms)
             db_sessions_tick (sessions,
                               open_oldest_statement_ms (self->open, rm, db_sessions_covered_ms (sessions)));
@@ -624,8 +636,9 @@ uint64_t agent_next_ms (const agent_t *self)
     for (uint32_t rm = 0; rm < self->context.config.n_rms; rm++) {
         next_ms = earlier_ms (next_ms, database_next_ms (self->databases[rm]));
         next_ms = earlier_ms (next_ms, db_sessions_next_ms (self->sessions[rm]));
+        next_ms = earlier_ms (next_ms, db_sessions_stalls_due_ms (self->sessions[rm]));
     }
-    return next_ms;
+    return earlier_ms (next_ms, stop_next_ms (self->stop));
 }
 
 /* --- operators ----------------------------------------------------------------------------------- */
@@ -707,11 +720,25 @@ static int s_event (agent_t *self, const agent_event_t *event)
         open_revoke (self->open, &event->id);
         return TXC_OK;
     case AGENT_DRAIN:
-        registration_drain (self->registration);
-        s_hello (self);
+        stop_begin (self->stop, event->drain_ms);
+        return TXC_OK;
+    case AGENT_PAUSED:
+        db_sessions_set_paused (self->sessions[event->id.rm], event->paused);
         return TXC_OK;
     default:
         return TXC_EINVAL;
+    }
+}
+
+static void s_advance_stop (agent_t *self)
+{
+    while (
+        stop_advance (self->stop, open_has_any (self->open), registration_has_leader (self->registration))) {
+        if (self->context.stop_state == STOP_CLOSING)
+            open_close (self->open);
+        else
+            s_hello (self);
+        s_pass_notes (self);
     }
 }
 
@@ -726,12 +753,20 @@ int agent_step (agent_t *self, const agent_event_t *event, update_t *update)
 
     int rc = s_event (self, event);
     s_pass_notes (self);
+    if (context->stop_state != STOP_SERVING)
+        s_advance_stop (self);
+    open_admit (self->open);
     three_phase_advance (self->three_phase);
     context->update = NULL;
     return rc;
 }
 
 /* --- questions ----------------------------------------------------------------------------------- */
+
+bool agent_has_stopped (const agent_t *self)
+{
+    return self->context.stop_state == STOP_STOPPED;
+}
 
 const char *agent_leader (const agent_t *self)
 {
@@ -808,6 +843,8 @@ bool agent_rm_is_up (const agent_t *self, uint32_t rm)
 static bool s_count (void *arg, const branch_view_t *view)
 {
     agent_status_t *status = arg;
+    if (view->is_queued)
+        return true;
     if (view->vote == VOTE_NONE)
         status->active++;
     else
@@ -823,7 +860,7 @@ void agent_status (const agent_t *self, agent_status_t *status)
                                .incarnation = context->config.incarnation,
                                .epoch = context->epoch,
                                .registered = context->registered,
-                               .draining = context->draining,
+                               .draining = context->stop_state != STOP_SERVING,
                                .ended = open_count_ended (self->open),
                                .commits = context->commits,
                                .rollbacks = context->rollbacks,

@@ -7,7 +7,7 @@
  * (protocol/work.h).  The agent never infers how a branch has ended: it asks the
  * database, whose markers tell (protocol/markers.h).  So it needs no disk.
  *
- * The agent consists of six machines, none of which knows another one:
+ * The agent consists of eight machines, none of which knows another one:
  *
  *   registration.h registration with the coordinator, and its epoch
  *   owners.h       the key that may use each session
@@ -16,6 +16,7 @@
  *   resolve.h      branches that may be prepared: carries out the decision
  *   db_sessions.h  database sessions: waits for locks, dead applications
  *   three_phase/   participants of three-phase commits, and their rows
+ *   stop.h         the planned stop
  *
  * agent.c routes the events, and passes the results of one machine to the next.
  *
@@ -24,6 +25,7 @@
 #ifndef CORE_AGENT_AGENT_H
 #define CORE_AGENT_AGENT_H
 
+#include "base/buffer.h"
 #include "core/agent/settings.h"
 #include "core/agent/view.h"
 #include "core/protocol/update.h"
@@ -43,7 +45,8 @@ typedef enum agent_event_type {
      * there are still in doubt */
     AGENT_REPAIRED,
     AGENT_REVOKED, /* the key that has begun the open branch id is revoked: roll the branch back */
-    AGENT_DRAIN    /* refuse new branches */
+    AGENT_PAUSED,  /* `paused`: all statements at the resource manager id.rm that wait for memory now */
+    AGENT_DRAIN    /* begin the planned stop, in which open branches have drain_ms to end */
 } agent_event_type_t;
 
 typedef struct agent_event {
@@ -54,6 +57,8 @@ typedef struct agent_event {
     const char *from;  /* MESSAGE: the coordinator's endpoint through which it came; NULL: not known */
     work_done_t *done; /* the agent takes done->body */
     branch_id_t id;
+    const buffer_t *paused; /* wait_pair_t */
+    uint32_t drain_ms;
 } agent_event_t;
 
 agent_t *agent_new (const agent_config_t *config);
@@ -64,6 +69,9 @@ int agent_step (agent_t *self, const agent_event_t *event, update_t *update);
 
 /* Returns the time at which the next TICK is due; UINT64_MAX: never. */
 uint64_t agent_next_ms (const agent_t *self);
+
+/* True if the planned stop is over, so that the caller can close its connections. */
+bool agent_has_stopped (const agent_t *self);
 
 /* The endpoints behind routes are valid until the next step. */
 

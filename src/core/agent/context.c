@@ -35,13 +35,6 @@ uint64_t context_draw (context_t *self)
     return number;
 }
 
-/* Branches that wait for connections in two databases can wait for each other, and no database sees that. */
-uint32_t context_max_branches (const context_t *self, uint8_t rm)
-{
-    uint32_t configured = self->config.rms[rm].max_branches, share = self->rms[rm].connections;
-    return share != 0 && share < configured ? share : configured;
-}
-
 uint64_t context_again_ms (const context_t *self, uint64_t since_ms, uint64_t least_ms, uint64_t most_ms)
 {
     return self->now_ms + later_ms (least_ms, earlier_ms (self->now_ms - since_ms, most_ms));

@@ -17,7 +17,9 @@
 
 #include "base/buffer.h"
 #include "base/list.h"
+#include "core/agent/places.h"
 #include "core/agent/settings.h"
+#include "core/agent/view.h"
 #include "core/protocol/update.h"
 
 enum {
@@ -50,7 +52,6 @@ typedef struct rm_facts {
     uint8_t rm_state;     /* rm_state_t */
     bool is_refused;      /* the last answer of a leader has said that the name stands for another database */
     uint64_t database;    /* the identity that the last scan has read; see rm_entry_t */
-    uint32_t connections; /* see scan_t */
     bool needs_prepare;   /* see txc_rm_identity_t */
     bool logs_prepares;   /* see txc_rm_identity_t */
     uint64_t lock;        /* the lock that the agent has taken last; 0: none yet */
@@ -62,9 +63,18 @@ typedef struct rm_facts {
     /* Written by three_phase/: */
     bool has_rows; /* the agent has read the rows of the participants under its present lock, and acts for
                       them */
-    /* Written by resolve.c: */
-    uint32_t n_prepared; /* the branches that this agent has run, and that may be prepared now */
+    /* Written by open.c: */
+    queue_totals_t queue;
 } rm_facts_t;
+
+/* stop.h explains these states. */
+typedef enum stop_state {
+    STOP_SERVING,
+    STOP_DRAINING,
+    STOP_CLOSING,
+    STOP_LEAVING,
+    STOP_STOPPED
+} stop_state_t;
 
 typedef enum note_kind {
     NOTE_REQUEST,  /* handle `request` now, which had to wait */
@@ -89,6 +99,7 @@ typedef struct handover {
     uint64_t number; /* work_t.branch */
     uint64_t sender; /* the client that owns the branch (msg_t.sender) */
     uint64_t lock;   /* under which the branch was prepared; 0: the answer of the database was lost */
+    place_t *place;  /* belongs to the receiver */
     bool pinned;     /* the branch still has its connection */
     epoch_t epoch;   /* under which the branch began */
     uint64_t began_ms, deadline_ms;
@@ -115,10 +126,14 @@ typedef struct context {
     uint64_t cluster;     /* 0: no leader has answered yet */
     epoch_t epoch;        /* of the leader that the agent obeys */
     bool registered;      /* this leader has welcomed the agent */
-    bool draining;        /* the agent is stopping */
     uint64_t welcomed_ms; /* when a leader has last welcomed the agent */
 
+    /* Facts written by stop.c: */
+    stop_state_t stop_state;
+    uint64_t paused_ms; /* since when new transactions get no places; NEVER_MS: they do */
+
     rm_facts_t rms[RMS_MAX];
+    places_t *places[RMS_MAX]; /* A branch takes its place along from open.c to resolve.c. */
 
     /* Any machine advances these: */
     uint64_t random;
@@ -139,9 +154,6 @@ bool context_find_rm (const context_t *self, const char *name, uint8_t *rm);
 
 /* Returns a random number that is not 0. */
 uint64_t context_draw (context_t *self);
-
-/* Returns how many branches this resource manager may have now. */
-uint32_t context_max_branches (const context_t *self, uint8_t rm);
 
 /* Returns when to repeat something that has been tried since since_ms.  The pause is as long as the time so
  * far, so it doubles, between least_ms and most_ms. */

@@ -463,16 +463,11 @@ void database_new_leader (database_t *self, bool new_cluster)
 static database_news_t s_detach (database_t *self, const errinfo_t *error)
 {
     const context_t *context = self->context;
-    bool is_outage = self->state == ATTACHING && self->facts->lock != 0;
     self->state = DETACHED;
     self->facts->attached = self->is_blocked = false;
     s_lose_rm_state (self);
     s_set_last_error (self, error);
 
-    /* TXC_ERMFAIL makes new statements fail at once.  They wait instead while the database may still be
-     * starting, and after one lost connection, until the agent has tried to connect again. */
-    if (!is_outage && self->facts->last_error.code == TXC_ERMFAIL)
-        self->facts->last_error.code = TXC_ENOTREADY;
     if (error->code == TXC_ELOCKED) {
         self->scan_due_ms = context->now_ms + STANDBY_POLL_MS;
         return DATABASE_TAKEN;
@@ -599,7 +594,9 @@ static database_news_t s_scanned (database_t *self, const work_done_t *done)
     self->cluster = cluster;
     self->outlived = self->scan_rival;
     self->facts->database = scan->database;
-    self->facts->connections = scan->connections;
+    uint32_t share = scan->connections ? scan->connections : UINT32_MAX;
+    places_resize (context->places[self->rm],
+                   share < self->config->connections ? share : self->config->connections);
     self->facts->logs_prepares = scan->logs_prepares;
     self->facts->needs_prepare = scan->needs_prepare;
     self->secret = scan->secret;
@@ -736,6 +733,7 @@ void database_repaired (database_t *self)
 
 void database_describe (const database_t *self, rm_entry_t *entry)
 {
+    const context_t *context = self->context;
     const rm_facts_t *facts = self->facts;
     entry->database = facts->database;
     entry->secret = self->secret;
@@ -748,8 +746,11 @@ void database_describe (const database_t *self, rm_entry_t *entry)
     entry->markers = self->config->markers;
     entry->last_resource = self->config->last_resource;
     entry->no_snapshots = !self->config->snapshots;
-    entry->up = facts->attached && !self->context->draining;
-    entry->lock = facts->attached ? facts->lock : 0;
+    entry->up = facts->attached && context->stop_state < STOP_LEAVING;
+    entry->lock = facts->attached && context->stop_state < STOP_STOPPED ? facts->lock : 0;
+    bool has_left = context->stop_state >= STOP_LEAVING && context_serves (context, self->rm);
+    if (has_left && places_oldest_ms (context->places[self->rm]) == NEVER_MS)
+        entry->left = context->config.incarnation;
     entry->cursor = self->cursor;
     bool is_lasting = facts->last_error.code == TXC_ECONFIG || facts->last_error.code == TXC_ELOCKED;
     entry->code = !facts->attached && is_lasting ? facts->last_error.code : TXC_OK;
@@ -769,7 +770,9 @@ static uint64_t s_ago_ms (const database_t *self, uint64_t then_ms)
 
 void database_view (const database_t *self, database_view_t *view)
 {
-    *view = (database_view_t){.attached = self->facts->attached,
+    *view = (database_view_t){.places = places_capacity (self->context->places[self->rm]),
+                              .queue = self->facts->queue,
+                              .attached = self->facts->attached,
                               .locked_out = self->facts->last_error.code == TXC_ELOCKED,
                               .rm_state = self->facts->rm_state,
                               .last_error = self->facts->last_error.text,

@@ -37,6 +37,10 @@ struct db_sessions {
     uint64_t poll_ms;    /* at this time a question is asked in any case */
     uint64_t due_ms;     /* when the machine next checks whether to ask; at most poll_ms */
 
+    buffer_t paused;        /* wait_pair_t */
+    bool anybody_stalls;    /* the last report of stalls was not empty */
+    uint64_t stalls_due_ms; /* no stalls are reported before this time */
+
     enlisted_branch_t *open; /* ordered by token */
     uint32_t n_open;
     uint64_t inquire_ms; /* when the leader is next asked about them */
@@ -53,6 +57,7 @@ db_sessions_t *db_sessions_new (context_t *context, uint8_t rm)
 void db_sessions_destroy (db_sessions_t **self_p)
 {
     free ((*self_p)->open);
+    free ((*self_p)->paused.bytes);
     free (*self_p);
     *self_p = NULL;
 }
@@ -117,23 +122,55 @@ static uint64_t s_pause_ms (const db_sessions_t *self, work_status_t status)
     return later_ms (pause_ms, context->config.rms[self->rm].waits_ms + PAUSE_LEAST_MS);
 }
 
+/* An empty report withdraws the one before. */
+static msg_t *s_report (db_sessions_t *self, const lock_wait_t *waits, uint32_t n_waits)
+{
+    msg_t *report =
+        context_message (self->context, MSG_LOCK_WAITS, ROUTE_LEADER, &(branch_id_t){.rm = self->rm});
+    report->lock_waits.n_waits = n_waits;
+    report->lock_waits.waits = waits;
+    return report;
+}
+
 void db_sessions_waits_seen (db_sessions_t *self, work_status_t status, const lock_wait_t *waits,
                              uint32_t n_waits)
 {
     context_t *context = self->context;
     ASSERT (self->asking);
-    if (n_waits > 0 || self->anybody_waits) { /* An empty report withdraws the one before. */
-        msg_t *report =
-            context_message (context, MSG_LOCK_WAITS, ROUTE_LEADER, &(branch_id_t){.rm = self->rm});
-        report->lock_waits.n_waits = n_waits;
-        report->lock_waits.waits = waits;
-    }
+    if (n_waits > 0 || self->anybody_waits)
+        s_report (self, waits, n_waits);
     self->asking = false;
     self->anybody_waits = n_waits > 0;
     self->allowed_ms = context->now_ms + s_pause_ms (self, status);
     self->poll_ms =
         self->anybody_waits ? self->allowed_ms : later_ms (self->allowed_ms, context->now_ms + POLL_MS);
     self->due_ms = self->allowed_ms;
+}
+
+uint64_t db_sessions_stalls_due_ms (const db_sessions_t *self)
+{
+    bool may_stall = self->paused.size > 0 || places_has_waiting_holder (self->context->places[self->rm]);
+    return may_stall || self->anybody_stalls ? self->stalls_due_ms : NEVER_MS;
+}
+
+void db_sessions_set_paused (db_sessions_t *self, const buffer_t *pairs)
+{
+    self->paused.size = 0;
+    if (pairs->size > 0)
+        buffer_add (&self->paused, pairs->bytes, pairs->size);
+}
+
+const buffer_t *db_sessions_paused (const db_sessions_t *self)
+{
+    return &self->paused;
+}
+
+void db_sessions_report_stalls (db_sessions_t *self, const lock_wait_t *waits, uint32_t n_waits)
+{
+    if (n_waits > 0 || self->anybody_stalls)
+        s_report (self, waits, n_waits)->lock_waits.in_agent = true;
+    self->anybody_stalls = n_waits > 0;
+    self->stalls_due_ms = self->context->now_ms + STALL_MS / 2;
 }
 
 void db_sessions_deadlock (db_sessions_t *self, const branch_id_t *id, const msg_t *message)

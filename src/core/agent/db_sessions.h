@@ -11,6 +11,9 @@
  * when one of the agent's statements takes long.  It also asks four times a
  * second, because it does not see the statements of enlisted branches.
  *
+ * Branches also wait inside the agent, for a connection or for memory.  These stalls
+ * have a report of their own, which needs no answer of the database.
+ *
  *   waiting   The next question is due at a known time.
  *   asking    The database has not answered yet.
  */
@@ -39,6 +42,18 @@ void db_sessions_statement_began (db_sessions_t *self);
 /* Takes the answer to LOCK_WAITS.  waits: allocated in the update. */
 void db_sessions_waits_seen (db_sessions_t *self, work_status_t status, const lock_wait_t *waits,
                              uint32_t n_waits);
+
+enum { STALL_MS = 200 }; /* A wait inside the agent is reported after this time. */
+
+/* Returns when the next report of stalls is due, or NEVER_MS. */
+uint64_t db_sessions_stalls_due_ms (const db_sessions_t *self);
+
+/* Takes the statements that wait for memory, as wait_pair_t.  They replace the former ones. */
+void db_sessions_set_paused (db_sessions_t *self, const buffer_t *pairs);
+const buffer_t *db_sessions_paused (const db_sessions_t *self);
+
+/* waits: allocated in the update. */
+void db_sessions_report_stalls (db_sessions_t *self, const lock_wait_t *waits, uint32_t n_waits);
 
 /* The leader has chosen an enlisted branch as the victim of a deadlock. */
 void db_sessions_deadlock (db_sessions_t *self, const branch_id_t *id, const msg_t *message);

@@ -18,10 +18,13 @@ enum {
     /* The victim of a deadlock is told after a random pause.  If it began again at once, both transactions
      * would meet at the same locks again. */
     VICTIM_LEAST_MS = 100,
-    VICTIM_MOST_MS = 300
+    VICTIM_MOST_MS = 300,
+    WAITING_BYTES = 1024,       /* the memory of a waiting branch, without its statement */
+    KEPT_RESULT_MAX = 256 << 10 /* bytes of a result that is kept for a repeated request */
 };
 
 typedef enum state {
+    WAITING,
     ACTIVE,
     EXECUTING,
     PREPARING,
@@ -45,16 +48,20 @@ typedef struct branch {
     uint64_t key;    /* with which its first statement came (key_grant_t.key) */
     hash_node_t node;
     list_t link;        /* in the list of the open branches, or of the ended ones */
-    list_t client_link; /* in the list of its client */
+    list_t client_link; /* in its client's list, once the branch has ended */
+    place_t *place;     /* NULL once the branch has ended */
+    uint32_t waited_ms; /* for its place */
     heap_node_t timer;
     epoch_t epoch; /* under which the branch began */
     uint64_t began_ms, deadline_ms;
-    uint64_t since_ms;   /* when the branch entered the present state, or when the running statement began */
-    uint64_t inquire_ms; /* when the leader is next asked whether the transaction is over */
-    uint64_t reply_ms;   /* the answers of a deadlock's victim are withheld until then; 0: they are not */
-    uint64_t route;      /* to the application */
-    uint32_t count;      /* statements that have succeeded */
-    uint64_t sender;     /* of the first statement (msg_t.sender) */
+    uint64_t since_ms; /* when the branch entered the present state, or when the running statement began */
+    /* WAITING: when the branch is refused.  Later: when the leader is next asked whether the transaction is
+     * over. */
+    uint64_t review_ms;
+    uint64_t reply_ms; /* the answers of a deadlock's victim are withheld until then; 0: they are not */
+    uint64_t route;    /* to the application */
+    uint32_t count;    /* statements that have succeeded */
+    uint64_t sender;   /* of the first statement (msg_t.sender) */
     statements_t statements;
     char *label;
     errinfo_t *error;                       /* why the branch must not commit; NULL: it may */
@@ -68,7 +75,7 @@ typedef struct client {
     /* The latest low-water mark, and who has sent it.  The low-water mark shuts out only this sender's late
      * statements, because a process that has joined a transaction can send a wrong one. */
     uint64_t low, low_route;
-    list_t branches;
+    list_t ended; /* branches */
 } client_t;
 
 struct open {
@@ -77,7 +84,6 @@ struct open {
     hash_t clients;     /* by the number of the session */
     list_t open, ended; /* oldest first */
     uint32_t n_ended;
-    uint32_t n_open[RMS_MAX];
     heap_t timers;
 };
 
@@ -87,12 +93,14 @@ const transitions_t *open_transitions (void)
     static _Thread_local transitions_t table = {
         .machine = "open branch",
         .n_states = STATES,
-        .names = {"active", "executing", "preparing", "read-only", "one-phase commit", "ending", "committed",
-                  "rolled back", "handed over"},
+        .names = {"waiting", "active", "executing", "preparing", "read-only", "one-phase commit", "ending",
+                  "committed", "rolled back", "handed over"},
         .allowed = {
+            [WAITING] = {[ACTIVE] = true, [ROLLED_BACK] = true},
             [ACTIVE] = {[EXECUTING] = true, [PREPARING] = true, [COMMITTING] = true, [ENDING] = true},
-            [EXECUTING] = {[ACTIVE] = true, [ENDING] = true, [ROLLED_BACK] = true},
-            [PREPARING] = {[READ_ONLY] = true,
+            [EXECUTING] = {[WAITING] = true, [ACTIVE] = true, [ENDING] = true, [ROLLED_BACK] = true},
+            [PREPARING] = {[WAITING] = true,
+                           [READ_ONLY] = true,
                            [ENDING] = true,
                            [COMMITTED] = true,
                            [ROLLED_BACK] = true,
@@ -125,6 +133,7 @@ static void s_free (open_t *self, branch_t *branch)
     hash_remove (&self->branches, &branch->node);
     list_remove (&branch->link);
     list_remove (&branch->client_link);
+    places_leave (&branch->place);
     statements_fini (&branch->statements);
     msg_destroy (&branch->leader_request);
     msg_destroy (&branch->client_request);
@@ -140,7 +149,7 @@ static void s_forget_idle_clients (open_t *self)
     for (hash_node_t *node = hash_begin (&self->clients, &cursor); node;
          node = hash_step (&self->clients, &cursor)) {
         client_t *client = CONTAINER (node, client_t, node);
-        if (!list_is_empty (&client->branches))
+        if (!list_is_empty (&client->ended))
             continue;
         hash_remove (&self->clients, &client->node);
         free (client);
@@ -187,7 +196,7 @@ static client_t *s_client (open_t *self, uint64_t session)
     if (node)
         return CONTAINER (node, client_t, node);
     client_t *client = mem_calloc (1, sizeof *client);
-    list_init (&client->branches);
+    list_init (&client->ended);
     hash_add (&self->clients, &client->node, mix64 (session));
     return client;
 }
@@ -218,9 +227,9 @@ static void s_take_mark (open_t *self, const msg_t *exec)
         return;
     client->low = exec->exec.low;
     client->low_route = exec->route;
-    LIST_EACH (&client->branches, link) {
+    LIST_EACH (&client->ended, link) {
         branch_t *branch = CONTAINER (link, branch_t, client_link);
-        if (s_has_ended (branch) && branch->id.gtrid.n < client->low)
+        if (branch->id.gtrid.n < client->low)
             s_forget (self, branch);
     }
 }
@@ -230,13 +239,14 @@ static void s_take_mark (open_t *self, const msg_t *exec)
 /* True if no request to prepare or to commit has been sent to the database, and nothing has failed. */
 static bool s_is_active (const branch_t *branch)
 {
-    return (branch->state == ACTIVE || branch->state == EXECUTING) && !branch->error;
+    return branch->state <= EXECUTING && !branch->error;
 }
 
-/* True if the branch waits for its application, or runs a statement, which may be its last one. */
+/* True if the branch waits for a place or for its application, or runs a statement, which may be its last
+ * one. */
 static bool s_is_working (const branch_t *branch)
 {
-    return branch->state == ACTIVE || statements_first (&branch->statements, STATEMENT_RUNNING) != NULL;
+    return branch->state <= ACTIVE || statements_first (&branch->statements, STATEMENT_RUNNING) != NULL;
 }
 
 static void s_set_timer (open_t *self, branch_t *branch)
@@ -245,7 +255,7 @@ static void s_set_timer (open_t *self, branch_t *branch)
     if (s_is_active (branch))
         due_ms = earlier_ms (due_ms, branch->deadline_ms);
     if (s_is_active (branch) || branch->state == READ_ONLY)
-        due_ms = earlier_ms (due_ms, branch->inquire_ms);
+        due_ms = earlier_ms (due_ms, branch->review_ms);
     heap_set (&self->timers, &branch->timer, due_ms);
 }
 
@@ -306,7 +316,14 @@ static uint32_t s_left_ms (const open_t *self, const branch_t *branch)
 
 /* --- answers to statements ----------------------------------------------------------------------- */
 
-static void s_reply (open_t *self, const branch_t *branch, const branch_statement_t *statement)
+static const errinfo_t *s_why_dropped (const branch_t *branch)
+{
+    static const errinfo_t lost = {
+        .code = TXC_EBRANCH, .text = "the statement's result was lost on its way: run the transaction again"};
+    return branch->error ? branch->error : &lost;
+}
+
+static void s_reply (open_t *self, const branch_t *branch, branch_statement_t *statement)
 {
     context_t *context = self->context;
     ASSERT (statement->state == STATEMENT_DONE);
@@ -317,10 +334,12 @@ static void s_reply (open_t *self, const branch_t *branch, const branch_statemen
     reply->exec_reply.origin = statement->origin;
     reply->exec_reply.seq = statement->seq;
     reply->exec_reply.incarnation = context->config.incarnation;
-    reply->exec_reply.code = statement->error ? statement->error->code : TXC_OK;
+    const errinfo_t *error = statement->is_dropped ? s_why_dropped (branch) : statement->error;
+    reply->exec_reply.code = error ? error->code : TXC_OK;
     reply->exec_reply.vote = statement->vote;
     reply->exec_reply.marked = statement->vote == VOTE_YES && context->config.rms[branch->id.rm].markers;
     reply->exec_reply.lock = statement->lock;
+    reply->exec_reply.waited_ms = branch->waited_ms;
     reply->exec_reply.needs_prepare = context->rms[branch->id.rm].needs_prepare;
     if (statement->snapshot == SNAPSHOT_RESERVE) {
         reply->epoch = statement->basis.epoch;
@@ -329,10 +348,15 @@ static void s_reply (open_t *self, const branch_t *branch, const branch_statemen
     }
     reply->exec_reply.has_result = statement->body != NULL;
     reply->body = blob_ref (statement->body);
-    reply->error = context_error (context, statement->error);
+    reply->error = context_error (context, error);
 
     /* The application needs both votes before it can go on, so they may as well share a frame. */
     reply->may_wait = statement->vote == VOTE_YES && open_is_preparing (self, &branch->id.gtrid);
+
+    /* Only a broken connection loses the result.  Otherwise it arrives before the answer to any repetition.
+     */
+    if (blob_size (statement->body) > KEPT_RESULT_MAX)
+        statement_drop_result (statement);
 }
 
 void open_refuse (open_t *self, const msg_t *exec, int code, const char *text)
@@ -382,7 +406,11 @@ static void s_end (open_t *self, branch_t *branch, state_t to)
     s_fail_queued_statements (self, branch);
     s_resume_requests (self, branch);
 
-    self->n_open[branch->id.rm]--;
+    /* The application may still need the result of a last statement, until the transaction is decided. */
+    if (to != HANDED_OVER)
+        statements_drop_results (&branch->statements);
+    places_leave (&branch->place);
+    list_append (&s_client (self, branch->id.gtrid.session)->ended, &branch->client_link);
     list_remove (&branch->link);
     list_append (&self->ended, &branch->link);
     if (++self->n_ended > context->config.max_ended)
@@ -396,6 +424,8 @@ static void s_hand_over (open_t *self, branch_t *branch, uint64_t lock)
     handover->number = branch->number;
     handover->sender = branch->sender;
     handover->lock = lock;
+    handover->place = branch->place;
+    branch->place = NULL;
     handover->pinned = branch->pinned;
     handover->epoch = branch->epoch;
     handover->began_ms = branch->began_ms;
@@ -416,6 +446,26 @@ static void s_roll_back (open_t *self, branch_t *branch)
         s_end (self, branch, ROLLED_BACK);
 }
 
+static void s_count_wait (open_t *self, branch_t *branch)
+{
+    ASSERT (branch->state == WAITING);
+    queue_totals_t *totals = &self->context->rms[branch->id.rm].queue;
+    uint64_t now_ms = self->context->now_ms;
+    totals->n_waits += now_ms > branch->since_ms;
+    totals->waited_ms += now_ms - branch->since_ms;
+    branch->waited_ms = (uint32_t) (now_ms - branch->began_ms);
+}
+
+/* The ended branch remembers the answer.  Otherwise a late copy of its statement would run. */
+static void s_leave_queue (open_t *self, branch_t *branch)
+{
+    branch_statement_t *statement = statements_first (&branch->statements, STATEMENT_QUEUED);
+    s_count_wait (self, branch);
+    statement_finish (statement, NULL, branch->error);
+    s_reply (self, branch, statement);
+    s_end (self, branch, ROLLED_BACK);
+}
+
 /* Rolls the branch back as soon as possible.  If it turns out to be prepared by then, it is handed over with
  * its error, and votes no. */
 static void s_give_up (open_t *self, branch_t *branch, const errinfo_t *error)
@@ -423,6 +473,10 @@ static void s_give_up (open_t *self, branch_t *branch, const errinfo_t *error)
     ASSERT (branch->state < COMMITTING);
     bool is_canceled = branch->error != NULL;
     s_set_reason (self, branch, error);
+    if (branch->state == WAITING) {
+        s_leave_queue (self, branch);
+        return;
+    }
     if (branch->state == ACTIVE || branch->state == READ_ONLY) {
         s_roll_back (self, branch);
         return;
@@ -443,10 +497,11 @@ static void s_give_up_because (open_t *self, branch_t *branch, int code, const c
  * a statement was lost or repeated. */
 static bool s_count_differs (const branch_t *branch, uint32_t expected, errinfo_t *error)
 {
-    if (branch->state != EXECUTING && branch->count == expected)
+    bool has_statement = branch->state == WAITING || branch->state == EXECUTING;
+    if (!has_statement && branch->count == expected)
         return false;
     error_set (error, TXC_ECOUNT, "the branch ran %u statements, the commit names %u",
-               branch->count + (branch->state == EXECUTING), expected);
+               branch->count + has_statement, expected);
     return true;
 }
 
@@ -508,8 +563,6 @@ static int s_check_is_ready (const open_t *self, const branch_id_t *id, errinfo_
     if (!facts->attached && facts->last_error.code == TXC_ECONFIG)
         return error_set (error, TXC_ECONFIG, "the agent may not use its database: %s",
                           facts->last_error.text);
-    if (!facts->attached && facts->last_error.code == TXC_ERMFAIL)
-        return error_set (error, TXC_ERMFAIL, "%s", facts->last_error.text);
     if (!facts->attached && facts->last_error.code != TXC_OK)
         return error_set (error, TXC_ENOTREADY, "%s", facts->last_error.text);
     if (!context->registered)
@@ -518,10 +571,6 @@ static int s_check_is_ready (const open_t *self, const branch_id_t *id, errinfo_
         return error_set (error, TXC_EFOREIGN, "the transaction belongs to another cluster");
     if (!context_serves (context, id->rm))
         return error_set (error, TXC_ENOTREADY, "the agent does not serve its database yet");
-    if (context->draining)
-        return error_set (error, TXC_EOVERLOAD, "the agent is stopping");
-    if (self->n_open[id->rm] + facts->n_prepared >= context_max_branches (context, id->rm))
-        return error_set (error, TXC_EOVERLOAD, "as many branches are open as the agent has connections");
     return TXC_OK;
 }
 
@@ -562,12 +611,56 @@ static int s_check_step (const open_t *self, const branch_id_t *id, const branch
     return TXC_OK;
 }
 
-static branch_t *s_begin (open_t *self, const branch_id_t *id, const msg_t *exec)
+/* Returns since when the statement's transaction has had a branch elsewhere.  NEVER_MS: it has none. */
+static uint64_t s_holder_since_ms (const open_t *self, const msg_t *exec)
+{
+    uint64_t now_ms = self->context->now_ms;
+    uint64_t since_ms = exec->exec.held_ms ? now_ms - earlier_ms (now_ms, exec->exec.held_ms) : NEVER_MS;
+
+    /* The agent knows its own branches exactly.  A pause must not shut out a transaction for which it waits.
+     */
+    for (const branch_t *other = NULL; (other = s_next_of (self, &exec->gtrid, other)) != NULL;)
+        if (other->state != WAITING)
+            since_ms = earlier_ms (since_ms, other->began_ms + other->waited_ms);
+    return since_ms;
+}
+
+static place_t s_place_request (const open_t *self, const branch_id_t *id, const msg_t *exec)
+{
+    uint64_t since_ms = s_holder_since_ms (self, exec);
+    return (place_t){.id = *id,
+                     .sender = exec->sender,
+                     .key_limit = exec->grant.branches,
+                     .databases = (uint8_t) exec->exec.databases,
+                     .is_holder = since_ms != NEVER_MS,
+                     .since_ms = earlier_ms (since_ms, self->context->now_ms),
+                     .size = WAITING_BYTES + blob_size (exec->body)};
+}
+
+/* A transaction that has sent first statements to several databases at once becomes a holder while it waits.
+ */
+static void s_promote (open_t *self, branch_t *branch, const msg_t *exec)
+{
+    places_t *places = self->context->places[branch->id.rm];
+    place_t request = s_place_request (self, &branch->id, exec);
+    if (request.is_holder && places_has_room (places, &request))
+        places_promote (places, branch->place, request.since_ms);
+}
+
+/* Under lasting overload, each branch would otherwise begin just before its time-out, and none would commit.
+ */
+static void s_limit_wait (open_t *self, branch_t *branch)
+{
+    branch->review_ms = branch->deadline_ms - (branch->deadline_ms - branch->began_ms) / 2;
+    s_set_timer (self, branch);
+}
+
+static branch_t *s_begin (open_t *self, const branch_id_t *id, const msg_t *exec, place_t *request)
 {
     context_t *context = self->context;
     branch_t *branch = mem_calloc (1, sizeof *branch);
     MAGIC_SET (branch, BRANCH_MAGIC);
-    branch->state = ACTIVE;
+    branch->state = WAITING;
     branch->id = *id;
     branch->id.token = token_make (&id->gtrid, context_draw (context));
     branch->sender = exec->sender;
@@ -579,13 +672,14 @@ static branch_t *s_begin (open_t *self, const branch_id_t *id, const msg_t *exec
     if (branch->key)
         timeout_ms = earlier_ms (timeout_ms, exec->grant.timeout_ms);
     branch->deadline_ms = context->now_ms + timeout_ms;
-    branch->inquire_ms = context->now_ms + OPEN_INQUIRY_MS;
     branch->label = exec->exec.label[0] ? mem_strdup (exec->exec.label) : NULL;
     statements_init (&branch->statements);
     hash_add (&self->branches, &branch->node, gtrid_hash (&id->gtrid));
     list_append (&self->open, &branch->link);
-    list_append (&s_client (self, id->gtrid.session)->branches, &branch->client_link);
-    self->n_open[id->rm]++;
+    list_init (&branch->client_link);
+    request->id = branch->id;
+    branch->place = places_request (context->places[id->rm], request);
+    s_limit_wait (self, branch);
     return branch;
 }
 
@@ -599,6 +693,7 @@ static void s_run_next_statement (open_t *self, branch_t *branch)
     s_move (self, branch, statement->last ? PREPARING : EXECUTING);
     work_t *work = s_work (self, branch, WORK_EXEC);
     work->sender = branch->sender;
+    work->route = statement->route;
     work->first = !branch->pinned;
     work->last = statement->last;
     work->snapshot = statement->snapshot;
@@ -607,6 +702,25 @@ static void s_run_next_statement (open_t *self, branch_t *branch)
     work->body = blob_ref (statement->body);
     label_traceparent (branch->label, work->traceparent);
     branch->pinned = true;
+}
+
+void open_admit (open_t *self)
+{
+    context_t *context = self->context;
+    if (context->stop_state > STOP_DRAINING)
+        return;
+    for (uint8_t rm = 0; rm < context->config.n_rms; rm++) {
+        if (!context_serves (context, rm))
+            continue;
+        for (const place_t *place;
+             (place = places_grant (context->places[rm], context->paused_ms, context->now_ms));) {
+            branch_t *branch = s_find (self, &place->id);
+            s_count_wait (self, branch);
+            branch->review_ms = context->now_ms + OPEN_INQUIRY_MS;
+            s_move (self, branch, ACTIVE);
+            s_run_next_statement (self, branch);
+        }
+    }
 }
 
 static void s_enqueue (open_t *self, branch_t *branch, const msg_t *exec)
@@ -623,7 +737,7 @@ static void s_enqueue (open_t *self, branch_t *branch, const msg_t *exec)
     branch_statement_t *statement = statements_add (
         &branch->statements, exec, exec->exec.last && may_vote_early, context->config.max_queued);
     if (!statement) {
-        open_refuse (self, exec, TXC_EOVERLOAD, "too many statements wait at this branch");
+        open_refuse (self, exec, TXC_ELIMIT, "too many statements wait at this branch");
         return;
     }
     statement->basis = context_basis (context, branch->id.rm);
@@ -644,8 +758,11 @@ static void s_exec_first (open_t *self, const branch_id_t *id, const msg_t *exec
         rc = s_check_is_ready (self, id, &error);
     if (rc == TXC_OK)
         rc = s_check_step (self, id, NULL, exec, &error);
+    place_t request = s_place_request (self, id, exec);
+    if (rc == TXC_OK && !places_has_room (self->context->places[id->rm], &request))
+        rc = error_set (&error, TXC_ENOTREADY, "too many statements of this key wait for a connection");
     if (rc == TXC_OK)
-        s_enqueue (self, s_begin (self, id, exec), exec);
+        s_enqueue (self, s_begin (self, id, exec, &request), exec);
     else
         open_refuse (self, exec, rc, error.text);
 }
@@ -667,6 +784,8 @@ void open_exec (open_t *self, const branch_id_t *id, const msg_t *exec)
         repeated->route = exec->route;
         if (repeated->state == STATEMENT_DONE)
             s_reply (self, branch, repeated);
+        else if (branch->state == WAITING && !branch->place->is_holder)
+            s_promote (self, branch, exec);
         return;
     }
 
@@ -717,7 +836,7 @@ static void s_prepare_done (open_t *self, branch_t *branch, work_status_t status
             break;
         }
         branch->vote = VOTE_READ_ONLY;
-        branch->inquire_ms = context->now_ms + context->config.inquiry_ms;
+        branch->review_ms = context->now_ms + context->config.inquiry_ms;
         s_move (self, branch, READ_ONLY);
         s_fail_queued_statements (self, branch);
         s_resume_requests (self, branch);
@@ -766,10 +885,25 @@ static void s_last_statement_done (open_t *self, branch_t *branch, branch_statem
     s_reply (self, branch, statement);
 }
 
+static void s_requeue (open_t *self, branch_t *branch, branch_statement_t *statement)
+{
+    ASSERT (branch->count == 0 && !branch->pinned);
+    statement->state = STATEMENT_QUEUED;
+    places_requeue (self->context->places[branch->id.rm], branch->place);
+    s_move (self, branch, WAITING);
+    s_limit_wait (self, branch);
+    if (branch->error)
+        s_leave_queue (self, branch);
+}
+
 static void s_exec_done (open_t *self, branch_t *branch, const work_done_t *done)
 {
     branch_statement_t *statement = statements_first (&branch->statements, STATEMENT_RUNNING);
     ASSERT (statement != NULL && branch->state == (statement->last ? PREPARING : EXECUTING));
+    if (done->is_server_full) {
+        s_requeue (self, branch, statement);
+        return;
+    }
     if (done->status != WORK_OK) {
         s_statement_failed (self, branch, statement, done);
         return;
@@ -840,6 +974,7 @@ void open_branch_rollback (open_t *self, const branch_id_t *id, const msg_t *req
         return;
     }
     switch (branch->state) {
+    case WAITING:
     case ACTIVE:
     case EXECUTING:
     case PREPARING:
@@ -895,6 +1030,7 @@ bool open_branch_commit (open_t *self, const branch_id_t *id, const msg_t *reque
     if (!branch || branch->state == HANDED_OVER)
         return false;
     switch (branch->state) {
+    case WAITING:
     case ACTIVE:
     case EXECUTING:
         s_commit_one_phase (self, branch, request);
@@ -974,6 +1110,7 @@ bool open_prepare (open_t *self, const branch_id_t *id, const msg_t *prepare)
         return true;
     }
     switch (branch->state) {
+    case WAITING:
     case ACTIVE:
     case EXECUTING:
         s_prepare_active (self, branch, prepare);
@@ -1018,6 +1155,7 @@ bool open_decide (open_t *self, const branch_id_t *id, const msg_t *order)
     if (!branch)
         return false;
     if (s_has_ended (branch)) {
+        statements_drop_results (&branch->statements);
         bool left_nothing = branch->vote == VOTE_READ_ONLY || (branch->state == ROLLED_BACK && !commit);
         if (left_nothing)
             s_acknowledge (self, branch, order);
@@ -1080,6 +1218,16 @@ void open_revoke (open_t *self, const branch_id_t *id)
         s_give_up_because (self, branch, TXC_EPERM, "the key that began the branch was revoked");
 }
 
+void open_close (open_t *self)
+{
+    LIST_EACH (&self->open, link) {
+        branch_t *branch = CONTAINER (link, branch_t, link);
+        if (branch->state != WAITING && s_is_working (branch))
+            s_give_up_because (self, branch, TXC_EBRANCH,
+                               "the agent was stopped, and the transaction has outlasted its drain_timeout");
+    }
+}
+
 void open_abandon (open_t *self, uint8_t rm, bool keeps_votes)
 {
     LIST_EACH (&self->open, link) {
@@ -1098,7 +1246,7 @@ static void s_inquire (open_t *self, branch_t *branch)
 {
     context_t *context = self->context;
     bool has_voted = branch->state == READ_ONLY;
-    branch->inquire_ms =
+    branch->review_ms =
         has_voted ? context_again_ms (context, branch->since_ms, context->config.inquiry_ms, INQUIRY_MAX_MS)
                   : context->now_ms + OPEN_INQUIRY_MS;
     s_set_timer (self, branch);
@@ -1116,10 +1264,27 @@ static void s_send_withheld_replies (open_t *self, branch_t *branch)
     branch->reply_ms = 0;
     s_set_timer (self, branch);
     LIST_EACH (&branch->statements.list, link) {
-        const branch_statement_t *statement = CONTAINER (link, branch_statement_t, link);
+        branch_statement_t *statement = CONTAINER (link, branch_statement_t, link);
         if (statement->state == STATEMENT_DONE)
             s_reply (self, branch, statement);
     }
+}
+
+/* A stopping agent lets the branch wait on, because its own pause is no overload. */
+static void s_waited_too_long (open_t *self, branch_t *branch)
+{
+    context_t *context = self->context;
+    if (context->stop_state != STOP_SERVING) {
+        branch->review_ms = NEVER_MS;
+        s_set_timer (self, branch);
+        return;
+    }
+    context->rms[branch->id.rm].queue.n_refused++;
+    s_give_up_because (self, branch, TXC_EOVERLOAD,
+                       branch->place->key_limit
+                           ? "no connection has become free in half of the time-out: see txctl waits, and "
+                             "the key's limit (branches= in the keyring)"
+                           : "no connection has become free in half of the time-out: see txctl waits");
 }
 
 uint64_t open_next_ms (const open_t *self)
@@ -1139,6 +1304,8 @@ void open_tick (open_t *self)
                                branch->key ? "the transaction's time-out, or the limit of its key (timeout= "
                                              "in the keyring), passed before it was committed"
                                            : "the transaction's time-out passed before it was committed");
+        else if (branch->state == WAITING)
+            s_waited_too_long (self, branch);
         else
             s_inquire (self, branch);
     }
@@ -1195,14 +1362,28 @@ bool open_is_active (const open_t *self, const branch_id_t *id)
     return branch && s_is_active (branch);
 }
 
-uint32_t open_count_of (open_t *self, uint8_t rm, uint64_t sender)
+bool open_has_any (const open_t *self)
 {
-    uint32_t count = 0;
+    LIST_EACH (&self->open, link)
+        if (CONTAINER (link, branch_t, link)->state != WAITING)
+            return true;
+    return false;
+}
+
+void open_list_stalled (const open_t *self, uint8_t rm, uint64_t stalled_ms, buffer_t *pairs)
+{
     LIST_EACH (&self->open, link) {
         const branch_t *branch = CONTAINER (link, branch_t, link);
-        count += branch->id.rm == rm && branch->sender == sender;
+        if (branch->id.rm != rm || branch->state != WAITING)
+            continue;
+        if (!branch->place->is_holder || branch->since_ms > stalled_ms)
+            continue;
+        if (branch->place->since_ms > self->context->paused_ms)
+            continue; /* The pause of a planned stop ends by itself if an occupant is stuck. */
+        const place_t *blocker = places_blocker (self->context->places[rm], branch->place);
+        if (blocker && blocker->granted_ms <= stalled_ms)
+            buffer_add (pairs, &(wait_pair_t){branch->id, blocker->id}, sizeof (wait_pair_t));
     }
-    return count;
 }
 
 bool open_is_preparing (const open_t *self, const gtrid_t *gtrid)
@@ -1251,7 +1432,8 @@ static void s_view (const open_t *self, const branch_t *branch, branch_view_t *v
     static const struct {
         const char *state, *waits;
         branch_phase_t phase;
-    } shown[COMMITTED] = {[ACTIVE] = {"active", "the application", BRANCH_ACTIVE},
+    } shown[COMMITTED] = {[WAITING] = {"waiting", "a connection", BRANCH_ACTIVE},
+                          [ACTIVE] = {"active", "the application", BRANCH_ACTIVE},
                           [EXECUTING] = {"active", "a statement", BRANCH_ACTIVE},
                           [PREPARING] = {"preparing", "the resource manager", BRANCH_PREPARING},
                           [READ_ONLY] = {"read-only", "the coordinator", BRANCH_READ_ONLY},
@@ -1271,7 +1453,8 @@ static void s_view (const open_t *self, const branch_t *branch, branch_view_t *v
                             .statements = branch->count,
                             .phase = (uint8_t) shown[branch->state].phase,
                             .vote = branch->vote,
-                            .pinned = branch->pinned};
+                            .pinned = branch->pinned,
+                            .is_queued = branch->state == WAITING};
     if (branch->snapshot != SNAPSHOT_NONE && view->phase == BRANCH_ACTIVE)
         view->state = "snapshot";
     bool is_ending = view->phase == BRANCH_PREPARING || view->phase == BRANCH_ENDING;

@@ -6,6 +6,8 @@
  * An open branch lives in one connection and is lost with it, or with the
  * agent.  The agent may roll it back at any time, because it has not voted yes.
  *
+ *   waiting       The first statement waits for a place (places.h).  The database
+ *                 knows nothing of the branch yet.
  *   active        The branch waits for its application.
  *   executing     A statement is running.
  *   preparing     The database has been asked to prepare the branch, perhaps
@@ -46,6 +48,12 @@ void open_tick (open_t *self);
 
 /* Takes the result of EXEC, PREPARE, COMMIT_ONE_PHASE or END. */
 void open_work_done (open_t *self, const work_done_t *done);
+
+/* Starts the branches that can have a place now.  Call it at the end of each step. */
+void open_admit (open_t *self);
+
+/* The time of a stopping agent is up: rolls back the branches that have a place, and have not voted. */
+void open_close (open_t *self);
 
 /* --- applications --- */
 
@@ -101,8 +109,12 @@ bool open_has (const open_t *self, const branch_id_t *id);
 /* True if the branch is open here, has not failed, and was not asked to prepare or to commit yet. */
 bool open_is_active (const open_t *self, const branch_id_t *id);
 
-/* Returns how many open branches the owner of a key (msg_t.sender) has at this resource manager. */
-uint32_t open_count_of (open_t *self, uint8_t rm, uint64_t sender);
+/* True if a branch is open, apart from those that wait for a place. */
+bool open_has_any (const open_t *self);
+
+/* Adds a wait_pair_t for each holder that has waited for a place since stalled_ms, without a grant to any
+ * other holder meanwhile. */
+void open_list_stalled (const open_t *self, uint8_t rm, uint64_t stalled_ms, buffer_t *pairs);
 
 /* True if a branch of this transaction is being prepared. */
 bool open_is_preparing (const open_t *self, const gtrid_t *gtrid);

@@ -61,10 +61,9 @@ void registration_hurry (registration_t *self)
     self->hello_due_ms = self->context->now_ms;
 }
 
-void registration_drain (registration_t *self)
+bool registration_has_leader (const registration_t *self)
 {
-    self->context->draining = true;
-    registration_hurry (self);
+    return self->context->registered && !s_leader_is_silent (self);
 }
 
 /* If the sessions do not fit into one heartbeat, each heartbeat continues where the last one has stopped. */
@@ -225,9 +224,8 @@ const char *registration_leader (const registration_t *self)
  * another route. */
 const char *registration_coordinator_nth (const registration_t *self, uint32_t i)
 {
-    bool has_leader = self->context->registered && !s_leader_is_silent (self);
     bool is_member = self->leader.n_members == 0 || i < self->leader.n_members;
-    if (has_leader && !is_member)
+    if (registration_has_leader (self) && !is_member)
         return NULL;
     return leader_nth (&self->leader, i);
 }

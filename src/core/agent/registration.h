@@ -37,8 +37,8 @@ uint64_t registration_next_ms (const registration_t *self);
 /* Makes the next heartbeat due now, because its contents have changed. */
 void registration_hurry (registration_t *self);
 
-/* Tells the leader that the agent is stopping. */
-void registration_drain (registration_t *self);
+/* True if a leader has answered one of the last few heartbeats. */
+bool registration_has_leader (const registration_t *self);
 
 /* Sends a heartbeat.  entries: one for each resource manager, allocated in the update.  sessions: the numbers
  * of the sessions that have branches here, which this function reorders. */

@@ -66,6 +66,7 @@ typedef struct branch {
     branch_id_t id;
     uint64_t number; /* work_t.branch */
     uint64_t sender; /* the client that owns the branch (msg_t.sender), if this agent has run the branch */
+    place_t *place;  /* NULL with CONNECTION_FOREIGN */
     hash_node_t node;
     list_t link;
     heap_node_t timer;
@@ -139,6 +140,7 @@ resolve_t *resolve_new (context_t *context)
 
 static void s_free (resolve_t *self, branch_t *branch)
 {
+    places_leave (&branch->place);
     heap_set (&self->timers, &branch->timer, NEVER_MS);
     hash_remove (&self->branches, &branch->node);
     list_remove (&branch->link);
@@ -222,13 +224,12 @@ static bool s_is_in_doubt (const branch_t *branch)
     return (branch->state == PREPARED || branch->state == QUARANTINED) && !s_is_decided (branch);
 }
 
-/* Gives up the connection.  The branch then no longer counts against max_branches. */
+/* Gives up the connection and the place. */
 static void s_disown (resolve_t *self, branch_t *branch)
 {
     if (branch->connection == CONNECTION_PINNED)
         context_work (self->context, WORK_UNPIN, &branch->id, branch->number);
-    if (branch->connection != CONNECTION_FOREIGN)
-        self->context->rms[branch->id.rm].n_prepared--;
+    places_leave (&branch->place);
     branch->connection = CONNECTION_FOREIGN;
 }
 
@@ -689,14 +690,17 @@ void resolve_adopt (resolve_t *self, const branch_id_t *id, const handover_t *ha
     bool keeps_connection = handover->pinned && handover->lock && !rm->detaches && !is_taken;
     if (handover->pinned && !keeps_connection)
         context_work (context, WORK_UNPIN, id, handover->number);
-    if (is_taken)
+    place_t *place = handover->place;
+    if (is_taken) {
+        places_leave (&place);
         return;
+    }
 
     branch_t *branch = s_add (self, id);
     branch->number = handover->number;
     branch->sender = handover->sender;
     branch->connection = keeps_connection ? CONNECTION_PINNED : CONNECTION_FREE;
-    context->rms[id->rm].n_prepared++;
+    branch->place = place;
     branch->doubt.began_ms = handover->began_ms;
     branch->doubt.deadline_ms = handover->deadline_ms;
     branch->doubt.epoch = handover->epoch;
@@ -1023,16 +1027,6 @@ bool resolve_is_in_doubt (const resolve_t *self, const branch_id_t *id)
 bool resolve_has (const resolve_t *self, const branch_id_t *id)
 {
     return s_find (self, id) != NULL;
-}
-
-uint32_t resolve_count_of (const resolve_t *self, uint8_t rm, uint64_t sender)
-{
-    uint32_t count = 0;
-    LIST_EACH (&self->all, link) {
-        const branch_t *branch = CONTAINER (link, branch_t, link);
-        count += branch->id.rm == rm && branch->connection != CONNECTION_FOREIGN && branch->sender == sender;
-    }
-    return count;
 }
 
 static const char *s_doubt_waits (const resolve_t *self, const branch_t *branch)

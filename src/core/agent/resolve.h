@@ -96,9 +96,6 @@ bool resolve_is_in_doubt (const resolve_t *self, const branch_id_t *id);
 /* True if the branch may be prepared, as far as this agent knows. */
 bool resolve_has (const resolve_t *self, const branch_id_t *id);
 
-/* Returns how many branches of this key's owner (msg_t.sender) count against the resource manager's limit. */
-uint32_t resolve_count_of (const resolve_t *self, uint8_t rm, uint64_t sender);
-
 /* Returns false if visit has stopped the iteration. */
 bool resolve_each (const resolve_t *self, branch_visit_fn *visit, void *arg);
 

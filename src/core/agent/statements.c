@@ -112,3 +112,16 @@ void statement_finish (branch_statement_t *self, blob_t *result, const errinfo_t
     self->error = mem_alloc (sizeof *error);
     *self->error = *error;
 }
+
+void statement_drop_result (branch_statement_t *self)
+{
+    ASSERT (self->state == STATEMENT_DONE);
+    self->is_dropped |= self->body != NULL;
+    blob_destroy (&self->body);
+}
+
+void statements_drop_results (statements_t *self)
+{
+    LIST_EACH (&self->list, link)
+        statement_drop_result (CONTAINER (link, branch_statement_t, link));
+}

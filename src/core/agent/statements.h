@@ -4,7 +4,7 @@
  *
  * Statements run once, in the order of their arrival.  A statement keeps its
  * answer until its sender has acknowledged it, so that a repeated request is
- * answered and not run twice.
+ * answered and not run twice.  If its result was dropped, the answer is an error.
  */
 #ifndef CORE_AGENT_STATEMENTS_H
 #define CORE_AGENT_STATEMENTS_H
@@ -26,6 +26,7 @@ typedef struct branch_statement {
     blob_t *body;     /* the statement, and then its result */
     /* The answer: */
     errinfo_t *error; /* NULL: the statement has succeeded */
+    bool is_dropped;  /* the statement has succeeded, but its result is no longer kept */
     uint8_t vote;     /* vote_t */
     uint64_t lock;    /* of the vote */
 } branch_statement_t;
@@ -62,5 +63,9 @@ branch_statement_t *statements_add (statements_t *self, const msg_t *exec, bool 
 
 /* Stores the answer, with a reference to result and a copy of error.  Either may be NULL. */
 void statement_finish (branch_statement_t *self, blob_t *result, const errinfo_t *error);
+
+/* Frees the result of a finished statement, or of all of them. */
+void statement_drop_result (branch_statement_t *self);
+void statements_drop_results (statements_t *self);
 
 #endif

@@ -35,6 +35,7 @@ typedef struct branch_view {
     uint8_t vote;     /* vote_t */
     bool quarantined; /* the leader cannot tell its outcome, so an operator must decide */
     bool pinned;      /* the branch has a connection of the agent */
+    bool is_queued;   /* the branch waits for its first connection */
 } branch_view_t;
 
 /* True if the branch has voted, and waits for an operator or has waited for too long. */
@@ -50,7 +51,15 @@ typedef bool (branch_visit_fn) (void *arg, const branch_view_t *view);
 /* An operator is shown so many markers of each of the two lists.  A repair deletes only these. */
 enum { LOST_LISTED_MAX = 20000 };
 
+/* The waits for a connection that have ended since the agent's start. */
+typedef struct queue_totals {
+    uint64_t n_waits, waited_ms;
+    uint64_t n_refused; /* of these waits, with TXC_EOVERLOAD */
+} queue_totals_t;
+
 typedef struct database_view {
+    uint32_t places; /* how many branches can have a connection now */
+    queue_totals_t queue;
     bool attached;          /* the agent holds its lock there, and has searched for prepared branches */
     bool locked_out;        /* the database answers, but another agent holds the lock */
     uint8_t rm_state;       /* rm_state_t */

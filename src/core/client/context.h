@@ -21,7 +21,8 @@ typedef struct client_context {
     uint64_t leader_heard_ms; /* when a leader was last heard */
     uint64_t doubted_ms;      /* when another replica was last tried */
     uint64_t redirected_ms;   /* when a replica last named another one as the leader */
-    int refusal; /* why there is no session yet: TXC_OK: no answer; TXC_ENOTLEADER: no leader; ... */
+    int refusal;         /* why there is no session yet: TXC_OK: no answer; TXC_ENOTLEADER: no leader; ... */
+    bool pauses_results; /* see OP_PAUSE_RESULTS */
 } client_context_t;
 
 /* Returns the time until the next repetition. */

@@ -30,6 +30,7 @@ typedef struct session_config {
     uint32_t retry_max_ms;
     uint32_t timeout_ms;       /* of transactions without their own time-out [60,000] */
     uint32_t max_transactions; /* open at the same time [10,000] */
+    uint32_t max_lag;          /* transactions that begin in a session after its oldest open one [4,096] */
     uint32_t request_ms;       /* how long a request about a node or a lock waits for the leader [30,000] */
 } session_config_t;
 
@@ -42,8 +43,8 @@ typedef enum op {
     /* timeout_ms isolation mode label flags(DECISION_LOGGED) -> tx; sends no message, and completes at once
      */
     OP_BEGIN,
-    /* timeout_ms: follows a BEGIN that has failed with EOVERLOAD or ESESSION.  Completes when BEGIN can
-       succeed, or with one of these errors if waiting does not help */
+    /* timeout_ms: follows a BEGIN that has failed with ENOTREADY or ESESSION.  Completes when BEGIN can
+       succeed, or with an error if waiting does not help */
     OP_AWAIT_WINDOW,
     /* tx rm flags(LAST) body -> body: the encoded result; the statements of a branch run in order */
     OP_EXEC,
@@ -83,6 +84,10 @@ typedef enum op {
     /* tx rm (names with commas; NULL: all databases) timeout_ms pause_ms flags(DURING, POSITIONS) -> TXC_OK:
      * the transaction reads a whole cut, and COMMIT means ROLLBACK; SESSION_DURING; or an error */
     OP_SNAPSHOT,
+    OP_PAUSE_RESULTS, /* pauses: the agents hold large results back, or go on.  It has no completion */
+    /* route error: this agent refuses the client's key, so its statements fail.  It has no completion.  The
+     * step returns TXC_ENOTA if there are none */
+    OP_REFUSED,
     OP_MESSAGE, /* message */
     OP_TICK
 } op_t;
@@ -93,13 +98,16 @@ typedef struct session_event {
     uint8_t op; /* op_t */
     uint8_t isolation;
     uint8_t mode; /* BEGIN: commit_mode_t; 0: 2pc */
+    bool pauses;
     uint32_t flags;
     /* BEGIN: the transaction's time-out; COMMIT, OUTCOME, ...: how long the caller waits, 0: default */
     uint32_t timeout_ms;
-    uint32_t pause_ms; /* SNAPSHOT: the longest pause of commits; 0: the leader's setting */
+    uint32_t pause_ms;  /* SNAPSHOT: the longest pause of commits; 0: the leader's setting */
+    uint32_t databases; /* EXEC: see Exec in txcoord.proto */
     uint64_t now_ms;
     uint64_t operation;
     uint64_t tx; /* the handle from BEGIN or JOIN, never 0 */
+    uint64_t route;
     const char *rm;
     blob_t *body; /* borrowed */
     gtrid_t gtrid;
@@ -107,7 +115,7 @@ typedef struct session_event {
     const char *label;       /* BEGIN: for logs and operators; NULL: none */
     const work_done_t *done; /* WORK_DONE: the result (session_work_t) */
     const kv_item_t *item;   /* the caller has checked the item's name and the size of the data */
-    const errinfo_t *error;  /* SET_ROLLBACK_ONLY: the reason */
+    const errinfo_t *error;  /* SET_ROLLBACK_ONLY, REFUSED: the reason */
     uint64_t lock;           /* the handle from KV_CHANGE; ENLIST: the agent's lock that was not held, or 0 */
     uint8_t seen;            /* lock_state_t */
     uint64_t caller;         /* identifies the thread, for INTERRUPT; 0: it cannot be interrupted */

@@ -17,7 +17,7 @@
 #include "core/client/protocols/queries.h"
 #include "core/client/protocols/snapshot.h"
 #include "core/client/tables/directory.h"
-#include "core/client/tables/lease.h"
+#include "core/client/tables/leases.h"
 #include "core/client/tables/transaction.h"
 #include "core/client/tables/tx_table.h"
 #include "core/protocol/hlc.h"
@@ -44,6 +44,7 @@ session_t *session_new (const session_config_t *config)
     c->retry_max_ms = c->retry_max_ms ? c->retry_max_ms : 5000;
     c->timeout_ms = c->timeout_ms ? c->timeout_ms : SESSION_TIMEOUT_MS;
     c->max_transactions = c->max_transactions ? c->max_transactions : DEFAULT_TRANSACTIONS;
+    c->max_lag = c->max_lag ? c->max_lag : 4096;
     self->context.random = config->seed ^ config->nonce;
     leader_init (&self->context.leader, (const char (*)[ENDPOINT_MAX + 1]) c->coordinators,
                  c->n_coordinators);
@@ -52,10 +53,11 @@ session_t *session_new (const session_config_t *config)
     parts->context = &self->context;
     parts->table = tx_table_new (parts->context);
     parts->directory = client_directory_new (parts->context);
-    parts->lease = lease_new (parts->context, parts->table, parts->directory);
+    parts->leases = leases_new (parts->context, parts->directory);
+    parts->first_lease = parts->leases ? leases_all (parts->leases)[0] : NULL;
     parts->queries = queries_new (parts->context, parts->table);
-    parts->kv = client_kv_new (parts->context, parts->lease);
-    bool has_tables = parts->table && parts->directory && parts->lease;
+    parts->kv = client_kv_new (parts->context, parts->first_lease);
+    bool has_tables = parts->table && parts->directory && parts->leases;
     if (!has_tables || !parts->queries || !parts->kv)
         session_destroy (&self);
     return self;
@@ -74,7 +76,7 @@ void session_destroy (session_t **self_p)
     }
     client_kv_destroy (&self->parts.kv);
     queries_destroy (&self->parts.queries);
-    lease_destroy (&self->parts.lease);
+    leases_destroy (&self->parts.leases);
     client_directory_destroy (&self->parts.directory);
     tx_table_destroy (&self->parts.table);
     MAGIC_CLEAR (self, SESSION_MAGIC);
@@ -94,19 +96,20 @@ static void s_not_leader (client_parts_t *self, const msg_t *message)
     uint64_t after_ms = context_redirect (self->context, message);
     if (after_ms == NEVER_MS)
         return;
-    lease_hurry (self->lease, after_ms);
+    LEASES_EACH (self->leases, lease)
+        lease_hurry (lease, after_ms);
     client_directory_hurry (self->directory, after_ms);
     client_commit_hurry (self, after_ms);
     queries_hurry (self->queries, after_ms);
     client_kv_hurry (self->kv, after_ms);
 }
 
-static void s_fail_active (client_parts_t *self)
+static void s_fail_active (client_parts_t *self, uint64_t session)
 {
     errinfo_t error;
     error_set (&error, TXC_ESESSION, "the coordinator closed the session: its lease lapsed");
     TX_TABLE_EACH (self->table, tx) {
-        if (tx->joined || tx->gtrid.session != lease_session (self->lease) || tx->state != CLIENT_TX_ACTIVE)
+        if (tx->joined || tx->gtrid.session != session || tx->state != CLIENT_TX_ACTIVE)
             continue;
         client_tx_set_reason (tx, TXC_ESESSION, &error, NULL);
         exec_fail_all (self, tx, TXC_ESESSION, &error);
@@ -115,20 +118,22 @@ static void s_fail_active (client_parts_t *self)
 
 /* The leader has closed the session, so its locks are lost, and its undecided transactions are rolled back.
  */
-static void s_lost (client_parts_t *self)
+static void s_lost (client_parts_t *self, lease_t *lease)
 {
-    if (lease_state (self->lease) != LEASE_CLOSING) { /* otherwise s_close has ended both */
-        client_kv_end (self->kv);
-        s_fail_active (self);
+    if (lease_state (lease) != LEASE_CLOSING) { /* otherwise s_close has ended both */
+        if (lease == self->first_lease)
+            client_kv_end (self->kv);
+        s_fail_active (self, lease_session (lease));
     }
-    lease_lost (self->lease);
+    lease_lost (lease);
 }
 
 static void s_alive (client_parts_t *self, const msg_t *message)
 {
-    int code = lease_alive (self->lease, message);
+    lease_t *lease = leases_find (self->leases, message->session_alive.session);
+    int code = lease ? lease_alive (lease, message) : TXC_ESTALE;
     if (code == TXC_ESESSION)
-        s_lost (self);
+        s_lost (self, lease);
     else if (code == TXC_OK && message->session_alive.probe)
         answers_probed (self, message);
 }
@@ -138,9 +143,13 @@ static void s_close (client_parts_t *self, const session_event_t *event)
     TX_TABLE_EACH (self->table, tx)
         if (tx->state == CLIENT_TX_ACTIVE)
             client_commit_begin_rollback (self, tx);
-    lease_close (self->lease, event);
-    if (lease_state (self->lease) ==
-        LEASE_CLOSING) /* in this step, before the leader can pass the locks on */
+    LEASES_EACH (self->leases, lease)
+        if (lease != self->first_lease)
+            lease_close (lease, &(session_event_t){.op = OP_CLOSE});
+    lease_close (self->first_lease, event);
+
+    /* The locks end in this step, before the leader can pass them on. */
+    if (lease_state (self->first_lease) == LEASE_CLOSING)
         client_kv_end (self->kv);
 }
 
@@ -155,7 +164,7 @@ static void s_directory (client_parts_t *self, const msg_t *message)
             exec_directory_changed (self, tx, &tx->branches[i]);
         client_commit_advance (self, tx);
     }
-    lease_complete_open (self->lease);
+    lease_complete_open (self->first_lease);
 }
 
 /* True for the messages to a client that only a leader sends. */
@@ -174,8 +183,9 @@ static int s_message (client_parts_t *self, const msg_t *message)
         s_not_leader (self, message);
         return TXC_OK;
     case MSG_SESSION_OPENED:
-        if (lease_opened (self->lease, message) == TXC_ESESSION)
-            s_lost (self);
+        LEASES_EACH (self->leases, lease)
+            if (lease_opened (lease, message) == TXC_ESESSION)
+                s_lost (self, lease);
         return TXC_OK;
     case MSG_SESSION_ALIVE:
         s_alive (self, message);
@@ -188,7 +198,8 @@ static int s_message (client_parts_t *self, const msg_t *message)
         return TXC_OK;
     case MSG_OUTCOME:
     case MSG_DECISION:
-        lease_note_low_water (self->lease, message->gtrid.session, message->outcome.low);
+        LEASES_EACH (self->leases, lease)
+            lease_note_low_water (lease, message->gtrid.session, message->outcome.low);
         if (epoch_compare (message->epoch, client_directory_epoch (self->directory)) > 0)
             client_directory_request (
                 self->directory); /* the votes of enlisted branches need this leader's epoch */
@@ -203,7 +214,7 @@ static int s_message (client_parts_t *self, const msg_t *message)
         return TXC_OK;
     case MSG_KV_RENEWED:
         if (!client_kv_renewed (self->kv, message))
-            s_lost (self);
+            s_lost (self, self->first_lease);
         return TXC_OK;
     case MSG_BRANCH_ENDED:
         answers_branch_ended (self, message);
@@ -213,9 +224,22 @@ static int s_message (client_parts_t *self, const msg_t *message)
     }
 }
 
+static int s_refused (client_parts_t *self, const session_event_t *event)
+{
+    int rc = TXC_ENOTA;
+    TX_TABLE_EACH (self->table, tx) {
+        if (!exec_refused (self, tx, event))
+            continue;
+        client_commit_advance (self, tx);
+        rc = TXC_OK;
+    }
+    return rc;
+}
+
 static void s_tick (client_parts_t *self)
 {
-    lease_tick (self->lease);
+    LEASES_EACH (self->leases, lease)
+        lease_tick (lease);
     client_directory_tick (self->directory);
     for (client_tx_t *tx; (tx = tx_table_take_due (self->table)) != NULL;)
         s_advance (self, exec_expire (self, tx));
@@ -227,13 +251,13 @@ static int s_event (client_parts_t *self, const session_event_t *event, uint64_t
 {
     switch (event->op) {
     case OP_OPEN:
-        lease_open (self->lease, event);
+        lease_open (self->first_lease, event);
         break;
     case OP_CLOSE:
         s_close (self, event);
         break;
     case OP_AWAIT_WINDOW:
-        lease_await_window (self->lease, event);
+        lease_await_window (leases_choose (self->leases), event);
         break;
     case OP_BEGIN:
         *handle = operations_begin (self, event);
@@ -292,6 +316,11 @@ static int s_event (client_parts_t *self, const session_event_t *event, uint64_t
     case OP_SNAPSHOT:
         s_advance (self, client_snapshot_request (self, event));
         break;
+    case OP_PAUSE_RESULTS:
+        exec_pause_results (self, event->pauses);
+        break;
+    case OP_REFUSED:
+        return s_refused (self, event);
     case OP_MESSAGE:
         return s_message (self, event->message);
     case OP_TICK:
@@ -328,7 +357,8 @@ static uint64_t s_min (uint64_t a, uint64_t b)
 uint64_t session_next_ms (const session_t *self)
 {
     uint64_t next = tx_table_next_ms (self->parts.table);
-    next = s_min (next, lease_next_ms (self->parts.lease));
+    LEASES_EACH (self->parts.leases, lease)
+        next = s_min (next, lease_next_ms (lease));
     next = s_min (next, client_directory_next_ms (self->parts.directory));
     next = s_min (next, queries_next_ms (self->parts.queries));
     return s_min (next, client_kv_next_ms (self->parts.kv));
@@ -348,9 +378,9 @@ const char *session_coordinator_nth (const session_t *self, uint32_t i)
 
 void session_status (const session_t *self, session_status_t *status)
 {
-    *status = (session_status_t){.session = lease_session (self->parts.lease),
-                                 .cluster = lease_cluster (self->parts.lease),
-                                 .open = lease_has_session (self->parts.lease)};
+    *status = (session_status_t){.session = lease_session (self->parts.first_lease),
+                                 .cluster = lease_cluster (self->parts.first_lease),
+                                 .open = lease_has_session (self->parts.first_lease)};
 }
 
 gtrid_t session_gtrid (const session_t *self, uint64_t handle)

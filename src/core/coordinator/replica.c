@@ -394,6 +394,9 @@ static void s_tick (replica_t *self)
         votes_timer (self->leadership, gtx);
     if (sessions_next_ms (self->leadership->sessions) <= self->context.now_ms)
         sessions_tick (self->leadership->sessions);
+    directory_t *directory = self->leadership->directory;
+    if (directory_next_ms (directory) <= self->context.now_ms && directory_review (directory))
+        sessions_announce_directory (self->leadership->sessions);
     if (self->age_due_ms <= self->context.now_ms)
         s_age (self);
     kv_server_tick (self->leadership->kv_server);
@@ -513,6 +516,7 @@ uint64_t replica_next_ms (const replica_t *self)
     if (!self->leadership)
         return next;
     next = s_min (next, gtx_table_next_ms (self->leadership->table));
+    next = s_min (next, directory_next_ms (self->leadership->directory));
     next = s_min (next, sessions_next_ms (self->leadership->sessions));
     next = s_min (next, kv_server_next_ms (self->leadership->kv_server));
     next = s_min (next, cut_next_ms (self->cut));

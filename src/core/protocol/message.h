@@ -115,7 +115,7 @@ typedef enum snapshot_step {
 typedef struct key_grant {
     uint64_t key;        /* digest of the key itself; msg_t.sender is the same for all keys of one owner */
     uint32_t quota;      /* of nodes and locks */
-    uint32_t branches;   /* at one resource manager; 0: three quarters of its max_branches */
+    uint32_t branches;   /* at one resource manager; 0: no limit */
     uint32_t timeout_ms; /* after this time, an agent rolls back a branch that has not voted */
     bool is_operator;    /* the key may ask for a longer pause than snapshot/pause */
 } key_grant_t;

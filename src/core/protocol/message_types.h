@@ -136,7 +136,7 @@ typedef struct cursor {
 typedef struct rm_entry {
     char rm[RM_NAME_MAX + 1];
     /* why the resource manager is not up.  -27 (TXC_ENOTREADY) passes by itself; TXC_ELOGLOSS and
-     * TXC_ECONFIG need an operator */
+     * TXC_ECONFIG need an operator; TXC_EDOWN has lasted too long to wait for */
     int32_t code;
     uint64_t incarnation;
     /* 0: the agent has none yet */
@@ -173,6 +173,7 @@ typedef struct rm_entry {
     proof_key_t secret;
     /* a crash can undo a commit in one phase on the server with this lock */
     bool needs_prepare;
+    uint64_t left;
     /* for operators: the agent has reached another database or copy than the recorded one */
     bool needs_consent;
     /* for operators: how long the agent has been unreachable, or 0 */
@@ -414,6 +415,12 @@ typedef struct msg_exec {
     char label[LABEL_MAX + 1];
     /* enum SnapshotStep.  a step has no body, and is not LAST */
     uint8_t snapshot;
+    /* for how long the transaction has had a branch elsewhere; 0: it has none */
+    uint32_t held_ms;
+    /* a digest of the names of all databases that the transaction will use; 0: not known */
+    uint32_t databases;
+    /* the agent holds back this connection's large results, until an Exec without this */
+    bool pauses_results;
 } msg_exec_t;
 
 /* EXEC_REPLY */
@@ -433,6 +440,8 @@ typedef struct msg_exec_reply {
     uint64_t era;
     /* as in RmEntry: the client must send Commit, and not BranchCommit */
     bool needs_prepare;
+    /* for how long the branch has waited for its connection */
+    uint32_t waited_ms;
 } msg_exec_reply_t;
 
 /* BRANCH_COMMIT */
@@ -626,6 +635,8 @@ typedef struct msg_lock_waits {
     uint32_t n_waits;
     /* at most 1,024; all that there are now */
     const lock_wait_t *waits;
+    /* the waits for the agent's connections and memory, which are reported apart from those for locks */
+    bool in_agent;
 } msg_lock_waits_t;
 
 /* DEADLOCK */

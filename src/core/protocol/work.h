@@ -158,6 +158,7 @@ typedef struct work {
     uint64_t branch; /* the core's number for the branch, unique in this incarnation; 0: there is none */
     uint64_t lock;   /* see rm_entry_t; RECOVER takes this lock */
     uint64_t sender; /* EXEC, and with `own`: the client that owns the branch (msg_t.sender) */
+    uint64_t route;  /* EXEC: to the client that gets the result */
     uint64_t
         take_over; /* RECOVER: if the database has this identity, first end the session that holds the lock */
     uint32_t timeout_ms; /* EXEC, PREPARE: cancel it after this time; 0: never */
@@ -187,6 +188,7 @@ typedef struct work_done {
      * succeeded, but lists no markers, and may lack open branches. */
     bool is_blocked;
     bool connection_lost; /* the branch no longer has a connection, whatever the status is */
+    bool is_server_full;  /* the server has refused another connection, so the item has not run */
     errinfo_t error;      /* RECOVER, SCAN, SWEEP: TXC_ECONFIG if only an operator can remove the cause */
     blob_t *body;         /* EXEC: the result; LOCK_WAITS; READ_ROWS.  The core releases this reference */
     scan_t scan;

@@ -38,6 +38,11 @@ int txc_client_fd (txc_client_t *client);
  * returned again.  Any thread. */
 txc_tx_t *txc_client_ready (txc_client_t *client);
 
+/* Asks the agents to hold back this client's large results (pauses = 1), or to go on (0).  So
+ * a program that passes results on can limit its memory.  Results that are on their way still arrive.  A
+ * statement that is held back keeps its locks, and its time-out runs.  Any thread. */
+void txc_client_pause_results (txc_client_t *client, int pauses);
+
 /* Continues the call that has returned TXC_PENDING, or the statements of txc_tx_exec_async, and never waits.
  * Returns TXC_PENDING, or once the result of that call.  TXC_EPROTO: nothing is pending. */
 int txc_tx_poll (txc_tx_t *tx);

@@ -77,6 +77,9 @@ typedef struct txc_enlist_driver {
     /* Returns 1 if the connection has an open or failed transaction.  Can be NULL.  PostgreSQL then notices
      * an open transaction only if it has run a query, and makes it fail. */
     int (*in_transaction) (void *arg);
+    /* Describes the failure of the program's own statement, without asking the server: sets `lost`, or
+     * sqlstate, native and text.  If nothing has failed, it leaves the reply as it is.  Can be NULL. */
+    void (*last_error) (void *arg, txc_sql_reply_t *reply);
 } txc_enlist_driver_t;
 
 /* Makes the connection that driver and arg stand for a branch of tx at the resource manager rm, and begins
@@ -98,8 +101,8 @@ static inline int txc_tx_enlist_cb (txc_tx_t *tx, const char *rm, const txc_enli
 
 /* Says that a statement of the enlisted branch has failed, so the transaction must not commit.  cause, unless
  * NULL, has the driver's sqlstate, native and text, which are copied.  txc_run needs them to try again after
- * a deadlock.  Returns TXC_OK, or TXC_ENORM: no connection is enlisted for rm; the transaction can only be
- * rolled back then, too. */
+ * a deadlock, if the driver has no last_error.  Returns TXC_OK, or TXC_ENORM: no connection is enlisted for
+ * rm; the transaction can only be rolled back then, too. */
 int txc_tx_enlist_failed (txc_tx_t *tx, const char *rm, const txc_error_info_t *cause);
 
 /* --- the binary interface: these functions pass the size of a struct, which can grow (libtxcoord(3)) --- */

@@ -36,7 +36,7 @@
 extern "C" {
 #endif
 
-#define TXC_RM_ABI 22
+#define TXC_RM_ABI 23
 
 typedef struct txc_rm txc_rm_t;           /* a configured resource manager; defined by the plugin */
 typedef struct txc_rm_conn txc_rm_conn_t; /* a connection; defined by the plugin */
@@ -120,7 +120,7 @@ typedef struct txc_rm_identity {
     bool is_mariadb;  /* the server is not MySQL */
 } txc_rm_identity_t;
 
-enum { TXC_RM_LARGE_ROW = 4 << 20 };
+enum { TXC_RM_LARGE_ROW = 1 << 20 };
 
 typedef void (txc_rm_warn_fn) (void *arg, const char *text);
 
@@ -172,7 +172,7 @@ typedef struct txc_rm_connection {
 
     /* Makes a connection: OK or LOST.  error.code is TXC_ECONFIG if the server refuses the account or has no
      * such database, and TXC_ERMFAIL if a later attempt can succeed.  TXC_EPERM: the configuration has no
-     * work account. */
+     * work account.  TXC_EOVERLOAD: the server has no free connection, so the branch waits for one. */
     txc_rm_status_t (*connect) (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_t **conn,
                                 txc_rm_error_t *error);
     void (*disconnect) (txc_rm_conn_t **conn_p);
@@ -264,6 +264,11 @@ typedef struct txc_rm_sink {
     /* Tells how many rows an UPDATE has found, if `affected` lacks some because their values stay the same.
      * The call is optional, after done.  The function can be NULL. */
     void (*matched) (void *arg, int64_t rows);
+    /* Tells that the next row may be large, before the client library reads it.  This function and `row` can
+     * wait until the agent has memory.  This one returns TXC_OK, or TXC_ETIMEDOUT after wait_ms (-1: never),
+     * or TXC_ECANCELED: the plugin should give the connection up.  The call is optional.  The function can be
+     * NULL. */
+    int (*expect_large) (void *arg, int wait_ms);
 } txc_rm_sink_t;
 
 typedef struct txc_rm_branch_options {

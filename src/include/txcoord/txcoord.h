@@ -62,8 +62,7 @@ typedef struct txc_client_options {
     const char *key; /* the file of this program's secret key, for tcp [$TXCOORD_KEY; none: without keys] */
     const char *keyring; /* the file with the public keys [$TXCOORD_KEYRING, or keyring in /etc/txcoord] */
     uint32_t request_timeout_ms; /* how long a function of txc_names.h waits for a leader, in ms [30,000] */
-    /* how many branches the non-blocking one-shot transactions may have at one resource manager [64] */
-    uint32_t max_branches;
+    uint32_t unused;             /* is ignored */
 } txc_client_options_t;
 
 typedef enum txc_isolation {
@@ -95,13 +94,12 @@ typedef struct txc_tx_options {
     const char *name; /* the purpose of the transaction: at most 32 printable ASCII characters [none] */
     const char *traceparent; /* of the caller's trace, as W3C Trace Context writes it:
                                 "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01" [none] */
-    /* A transaction with one of these two runs its statements only with txc_tx_oneshot. */
-    int ordered; /* 1: the resource managers work one after the other, in the order of their names */
-    int batch;   /* 1: it may share a global transaction with those of other threads; see txc_tx_oneshot(3) */
+    int unused;              /* is ignored */
+    int batch;         /* 1: txc_tx_oneshot may share a global transaction with those of other threads */
     int nonblocking;   /* 1: a call that would wait returns TXC_PENDING; see txc_async.h */
     uint32_t grace_ms; /* how long a commit or a rollback may wait beyond the time-out, in ms [10,000] */
-    uint32_t tries;    /* how often txc_run runs the transaction at most [5] */
-    uint32_t reserved; /* must be 0 */
+    uint32_t tries;    /* how often txc_run runs the transaction at most [10] */
+    int parallel; /* 1: txc_tx_oneshot uses its resource managers at once, not in the order of their names */
 } txc_tx_options_t;
 
 /* A parameter of a statement: $1, $2, ... in PostgreSQL, ? in MariaDB and MySQL.  Make it with txc_param and
@@ -154,8 +152,8 @@ void txc_client_destroy (txc_client_t **self_p);
 txc_error_info_t txc_last_error (void);
 
 /* Returns 1 if the same transaction can succeed when it runs again from its start: after serialization
- * failures, deadlocks, lock time-outs, lost connections or branches, and overload.  Otherwise 0.  Any
- * thread. */
+ * failures, deadlocks, lock time-outs, and lost connections or branches.  Otherwise 0, also for
+ * TXC_ETIMEDOUT, TXC_EOVERLOAD and TXC_EDOWN, for which the library has already waited.  Any thread. */
 int txc_error_is_retryable (const txc_error_info_t *error);
 
 /* --- transactions ------------------------------------------------------- */
@@ -165,9 +163,9 @@ int txc_error_is_retryable (const txc_error_info_t *error);
 typedef int txc_work_fn (txc_tx_t *tx, void *arg);
 
 /* Begins a transaction, calls work (tx, arg), commits, and destroys the transaction.  After a rollback with a
- * retryable error, it pauses and does all this again, at most options->tries times in all.  It never repeats
- * a transaction that may be committed.  options can be NULL.  Returns the same as txc_tx_commit;
- * txc_last_error has the reason and the gtrid.  Any thread. */
+ * retryable error, it pauses and does all this again, at most options->tries times in all.  The time-out
+ * covers all tries together.  It never repeats a transaction that may be committed.  options can be NULL.
+ * Returns the same as txc_tx_commit; txc_last_error has the reason and the gtrid.  Any thread. */
 static inline int txc_run (txc_client_t *client, const txc_tx_options_t *options, txc_work_fn *work,
                            void *arg);
 

@@ -153,6 +153,13 @@ static int s_receive (void *arg, txc_sql_reply_t *reply)
     return 0;
 }
 
+static void s_last_error (void *arg, txc_sql_reply_t *reply)
+{
+    const connection_t *self = arg;
+    if (mysql_errno (self->conn) != 0)
+        s_error (self->conn, reply);
+}
+
 /* An idle connection is readable only if its session has ended.  The ping then renews it, and its failure
  * shows again at XA START.  A new session would hide the loss of the application's own transaction. */
 static void s_renew (MYSQL *conn)
@@ -170,7 +177,8 @@ int txc_tx_enlist_mysql (txc_tx_t *tx, const char *rm, MYSQL *conn)
                                                .receive = s_receive,
                                                .socket = s_socket,
                                                .begun = s_forbid_reconnect,
-                                               .release = free};
+                                               .release = free,
+                                               .last_error = s_last_error};
     connection_t *self = conn ? calloc (1, sizeof *self) : NULL;
     if (!self)
         return txc_tx_enlist_cb (tx, rm, NULL, NULL);

@@ -6,7 +6,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+
+#include <libpq-events.h>
 
 #include <txcoord/txc_pg.h>
 
@@ -212,6 +215,46 @@ static int s_in_transaction (void *arg)
     return PQstatus (arg) == CONNECTION_OK && PQtransactionStatus (arg) != PQTRANS_IDLE;
 }
 
+/* Only a result has the SQLSTATE, and the program frees its results.  So this handler of libpq's events keeps
+ * the last error with the connection.  25P02 only says that an earlier statement has failed. */
+static int s_keep_error (PGEventId event, void *info, void *unused)
+{
+    (void) unused;
+    if (event == PGEVT_CONNDESTROY)
+        free (PQinstanceData (((PGEventConnDestroy *) info)->conn, s_keep_error));
+    if (event != PGEVT_RESULTCREATE)
+        return 1;
+    const PGEventResultCreate *made = info;
+    if (PQresultStatus (made->result) != PGRES_FATAL_ERROR ||
+        s_has_field (made->result, PG_DIAG_SQLSTATE, "25P02"))
+        return 1;
+    txc_sql_reply_t *kept = PQinstanceData (made->conn, s_keep_error);
+    if (!kept && (kept = calloc (1, sizeof *kept)) != NULL)
+        PQsetInstanceData (made->conn, s_keep_error, kept);
+    if (kept)
+        s_refuse (kept, PQresultErrorField (made->result, PG_DIAG_SQLSTATE),
+                  PQresultErrorField (made->result, PG_DIAG_MESSAGE_PRIMARY));
+    return 1;
+}
+
+static void s_last_error (void *arg, txc_sql_reply_t *reply)
+{
+    const txc_sql_reply_t *kept = PQinstanceData (arg, s_keep_error);
+    reply->lost = PQstatus (arg) != CONNECTION_OK;
+    if (reply->lost)
+        s_copy (reply->text, sizeof reply->text, PQerrorMessage (arg));
+    else if (kept && PQtransactionStatus (arg) != PQTRANS_INTRANS)
+        *reply = *kept;
+}
+
+/* libpq ignores a second registration. */
+static void s_begun (void *arg)
+{
+    (void) PQregisterEventProc (arg, s_keep_error, "txcoord", NULL);
+    free (PQinstanceData (arg, s_keep_error));
+    PQsetInstanceData (arg, s_keep_error, NULL);
+}
+
 int txc_tx_enlist_pg (txc_tx_t *tx, const char *rm, PGconn *conn)
 {
     static const txc_enlist_driver_t driver = {.dialect = TXC_DIALECT_POSTGRESQL,
@@ -220,7 +263,9 @@ int txc_tx_enlist_pg (txc_tx_t *tx, const char *rm, PGconn *conn)
                                                .socket = s_socket,
                                                .several = 1,
                                                .session = s_session,
-                                               .in_transaction = s_in_transaction};
+                                               .in_transaction = s_in_transaction,
+                                               .begun = s_begun,
+                                               .last_error = s_last_error};
     bool usable = conn && PQpipelineStatus (conn) == PQ_PIPELINE_OFF;
     return txc_tx_enlist_cb (tx, rm, usable ? &driver : NULL, conn);
 }

@@ -222,8 +222,7 @@ static void test_the_check_warns_of_what_may_go_wrong (void **state)
     assert_non_null (strstr (warnings.text, "fsync is off"));
     assert_non_null (strstr (warnings.text, "full_page_writes"));
     assert_non_null (strstr (warnings.text, "idle_in_transaction_session_timeout"));
-    assert_status (s_check ((config_t[]){{"connections", "200"}, {"max_branches", "100"}, {NULL, NULL}},
-                            &warnings, &error),
+    assert_status (s_check ((config_t[]){{"connections", "100"}, {NULL, NULL}}, &warnings, &error),
                    TXC_RM_OK);
     assert_int_equal (warnings.n, 0);
     char conninfo[256];

@@ -24,8 +24,7 @@ tests_unit_libtxcoord_test_client_batch_CPPFLAGS = $(tests_unit_libtxcoord_test_
 tests_unit_libtxcoord_test_client_batch_CFLAGS = $(tests_unit_libtxcoord_test_client_api_CFLAGS)
 tests_unit_libtxcoord_test_client_batch_LDADD = $(tests_unit_libtxcoord_test_client_api_LDADD)
 
-tests_unit_libtxcoord_test_client_async_SOURCES = tests/unit/libtxcoord/test_client_async.c $(client_patience)
-tests_unit_libtxcoord_test_client_async_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=session_new
+tests_unit_libtxcoord_test_client_async_SOURCES = tests/unit/libtxcoord/test_client_async.c
 tests_unit_libtxcoord_test_client_async_CPPFLAGS = $(tests_unit_libtxcoord_test_client_api_CPPFLAGS)
 tests_unit_libtxcoord_test_client_async_CFLAGS = $(tests_unit_libtxcoord_test_client_api_CFLAGS)
 tests_unit_libtxcoord_test_client_async_LDADD = $(tests_unit_libtxcoord_test_client_api_LDADD)

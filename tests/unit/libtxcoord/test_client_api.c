@@ -246,7 +246,7 @@ static void test_time_out (void **state)
     txc_tx_t *tx = txc_tx_begin (s_client, &(txc_tx_options_t){.timeout_ms = 100});
     assert_int_equal (txc_tx_exec (tx, "a", "SILENT", 0, NULL, NULL), TXC_ETIMEDOUT);
     txc_error_info_t error = txc_tx_error (tx);
-    assert_true (txc_error_is_retryable (&error));
+    assert_false (txc_error_is_retryable (&error));
     assert_int_equal (txc_tx_commit (tx), TXC_ROLLED_BACK);
     txc_tx_destroy (&tx);
 }

@@ -11,14 +11,11 @@
 #include <txcoord/txc_control.h>
 
 #include "fake_peer.h"
-#include "libtxcoord/admission.h"
-#include "patience.h"
 
 enum { LATE_MS = 600000, MANY = 200 };
 
 static const txc_tx_options_t s_options = {.timeout_ms = LATE_MS, .nonblocking = 1};
 static const txc_statement_t s_both[] = {{.rm = "b", .sql = "SELECT 1"}, {.rm = "a", .sql = "SELECT 2"}};
-static const txc_statement_t s_hanging[] = {{.rm = "a", .sql = "SELECT 1"}, {.rm = "b", .sql = "SILENT"}};
 static char s_folder[] = "/tmp/txc-async-XXXXXX", s_endpoint[64];
 static fake_peer_t *s_peer;
 static txc_client_t *s_client;
@@ -37,13 +34,6 @@ static int s_teardown (void **state)
     txc_client_destroy (&s_client);
     fake_peer_destroy (&s_peer);
     return 0;
-}
-
-static fake_counts_t s_counts (void)
-{
-    fake_counts_t counts;
-    fake_peer_counts (s_peer, &counts);
-    return counts;
 }
 
 static bool s_is_readable (int wait_ms)
@@ -156,82 +146,8 @@ static void test_many_shots_get_their_own_results (void **state)
 {
     (void) state;
     s_run_many (s_options);
-    s_run_many ((txc_tx_options_t){.timeout_ms = LATE_MS, .nonblocking = 1, .ordered = 1});
+    s_run_many ((txc_tx_options_t){.timeout_ms = LATE_MS, .nonblocking = 1, .parallel = 1});
     s_run_many ((txc_tx_options_t){.timeout_ms = LATE_MS, .nonblocking = 1, .batch = 1});
-}
-
-static void test_waiting_shots_send_nothing_and_stop_no_others (void **state)
-{
-    (void) state;
-    txc_tx_t *txs[MANY];
-    int codes[MANY];
-    for (int i = 0; i < MANY; i++) {
-        txs[i] = txc_tx_begin (s_client, &s_options);
-        txc_tx_set_data (txs[i], &codes[i]);
-        assert_int_equal (txc_tx_oneshot (txs[i], 2, s_hanging, NULL), TXC_PENDING);
-    }
-    txc_tx_t *other = txc_tx_begin (s_client, &s_options);
-    assert_int_equal (s_await (other, txc_tx_oneshot (other, 1, s_hanging, NULL)), TXC_OK);
-    txc_tx_destroy (&other);
-
-    int reason = TXC_ETIMEDOUT; /* on a busy machine, the whole time-out can pass at once */
-    for (int i = 0; i < 100 && reason == TXC_ETIMEDOUT; i++) {
-        other = txc_tx_begin (s_client, &(txc_tx_options_t){.timeout_ms = 40, .nonblocking = 1});
-        assert_int_equal (s_await (other, txc_tx_oneshot (other, 2, s_both, NULL)), TXC_ROLLED_BACK);
-        reason = txc_tx_error (other).code;
-        txc_tx_destroy (&other);
-    }
-    assert_int_equal (reason, TXC_EOVERLOAD);
-
-    assert_int_equal (txc_tx_cancel (txs[MANY - 1]), TXC_OK);
-    assert_int_equal (s_await (txs[MANY - 1], TXC_PENDING), TXC_ROLLED_BACK);
-    assert_int_equal (s_counts().statements, 2 * 32 + 1);
-    for (int i = 0; i < MANY; i++)
-        txc_tx_destroy (&txs[i]);
-    assert_int_equal (s_counts().commits, 0);
-}
-
-static void test_each_queue_takes_half_of_the_free_places (void **state)
-{
-    (void) state;
-    static const char *const rms[][2] = {{"a", "b"}, {"a", "c"}, {"a", "d"}, {"e", "f"}};
-    static const int shares[] = {8, 4, 2, 8};
-    place_t places[4][10];
-    admission_t admission;
-    admission_init (&admission, 16, 100);
-    for (int queue = 0; queue < 4; queue++)
-        for (int i = 0; i < 10; i++) {
-            assert_int_equal (admission_arrive (&admission, &places[queue][i], 2, rms[queue]), TXC_OK);
-            assert_int_equal (places[queue][i].is_granted, i < shares[queue]);
-        }
-    for (int queue = 0; queue < 4; queue++)
-        for (int i = 0; i < 10; i++) {
-            admission_leave (&admission, &places[queue][i]);
-            place_t *next = admission_grant (&admission);
-            if (queue == 0 && i == 0) /* the queue with the fewest places gets the free one */
-                assert_ptr_equal (next, &places[2][2]);
-        }
-    assert_true (list_is_empty (&admission.queues) && list_is_empty (&admission.rms));
-}
-
-static void test_a_long_queue_leaves_room_for_others (void **state)
-{
-    (void) state;
-    static const char *const rms[] = {"a", "b", "c"};
-    static const int lengths[] = {80, 16, 4};
-    place_t places[101];
-    admission_t admission;
-    admission_init (&admission, 16, 100);
-    int n = 0;
-    for (int queue = 0; queue < 3; queue++) {
-        int before = n;
-        while (admission_arrive (&admission, &places[n], 1, &rms[queue]) == TXC_OK)
-            n++;
-        assert_int_equal (n - before, lengths[queue]);
-    }
-    while (n > 0)
-        admission_leave (&admission, &places[--n]);
-    assert_true (list_is_empty (&admission.queues));
 }
 
 /* --- txc_run -------------------------------------------------------------------------- */
@@ -290,15 +206,11 @@ int main (void)
                                        WITH_PEER (test_a_pending_statement_can_be_given_up),
                                        WITH_PEER (test_only_a_commit_follows_an_unknown_outcome),
                                        WITH_PEER (test_many_shots_get_their_own_results),
-                                       WITH_PEER (test_waiting_shots_send_nothing_and_stop_no_others),
-                                       cmocka_unit_test (test_each_queue_takes_half_of_the_free_places),
-                                       cmocka_unit_test (test_a_long_queue_leaves_room_for_others),
                                        WITH_PEER (test_run_repeats_only_a_retryable_rollback)};
     if (!mkdtemp (s_folder))
         return 1;
     snprintf (s_endpoint, sizeof s_endpoint, "ipc://%s/peer", s_folder);
-    patience_ms = LATE_MS; /* no request is repeated, so the peer's counts equal the test's calls */
-    alarm (300);           /* a failure can be an endless wait */
+    alarm (300); /* a failure can be an endless wait */
     int failed = cmocka_run_group_tests (tests, NULL, NULL);
     unlink (s_endpoint + strlen ("ipc://"));
     rmdir (s_folder);

@@ -84,7 +84,7 @@ static void test_only_equal_kinds_meet (void **state)
 {
     (void) state;
     /* A new option belongs into s_options_are_equal, and into this list. */
-    _Static_assert(offsetof (txc_tx_options_t, reserved) + sizeof (int) == sizeof (txc_tx_options_t), "");
+    _Static_assert(offsetof (txc_tx_options_t, parallel) + sizeof (int) == sizeof (txc_tx_options_t), "");
     txc_tx_options_t options[] = {s_batch, s_batch, s_batch, s_batch, s_batch,
                                   s_batch, s_batch, s_batch, s_batch, s_batch};
     options[1].timeout_ms++;
@@ -93,7 +93,7 @@ static void test_only_equal_kinds_meet (void **state)
     options[4].mode = TXC_MODE_3PC;
     options[5].name = "other";
     options[6].traceparent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
-    options[7].ordered = 1;
+    options[7].parallel = 1;
     options[8].nonblocking = 1;
     options[9].grace_ms++;
     batch_call_t other = s_member();
@@ -451,7 +451,7 @@ static void *s_call_without_results (void *arg)
     bool fails = *(const bool *) arg;
     txc_statement_t statements[] = {s_good, {.rm = "b", .sql = fails ? "FAIL -9 40001 0" : "SELECT 1"}};
     for (int i = 0; i < 20; i++) {
-        txc_tx_t *tx = txc_tx_begin (s_client, &(txc_tx_options_t){.ordered = i % 2});
+        txc_tx_t *tx = txc_tx_begin (s_client, &(txc_tx_options_t){.parallel = i % 2});
         assert_int_equal (txc_tx_oneshot (tx, 2, statements, NULL), fails ? TXC_ROLLED_BACK : TXC_OK);
         txc_tx_destroy (&tx);
     }
@@ -541,7 +541,7 @@ static void test_no_option_is_silently_ignored (void **state)
     assert_int_equal (txc_tx_set_rollback_only (tx, NULL), TXC_EPROTO);
     assert_int_equal (txc_tx_oneshot (tx, 1, &s_good, NULL), TXC_EPROTO);
     txc_tx_destroy (&tx);
-    tx = txc_tx_begin (s_client, &(txc_tx_options_t){.ordered = 1});
+    tx = txc_tx_begin (s_client, &(txc_tx_options_t){.parallel = 1});
     assert_int_equal (txc_tx_exec (tx, "a", "x", 0, NULL, NULL), TXC_EPROTO);
     txc_tx_destroy (&tx);
     assert_int_equal (s_counts().statements, 0);

@@ -114,6 +114,11 @@ void link_send (link_t *self, const char *endpoint, const msg_t *message)
     self->unsent.tokens[self->unsent.n++] = message->token;
 }
 
+void link_visit_refusals (link_t *self, link_refusal_fn *visit, void *arg)
+{
+    (void) self, (void) visit, (void) arg;
+}
+
 void link_close_others (link_t *self, const session_t *session)
 {
     (void) self, (void) session;

@@ -58,9 +58,9 @@ static void test_retryable (void **state)
         {TXC_ERM, 2013, "", 1},       {TXC_ERM, 1062, "23000", 0},
         {TXC_ERM, 0, "23505", 0},     {TXC_ERM, 0, "42601", 0},
         {TXC_ERM, 0, "", 0},          {TXC_ROLLED_BACK, 0, "40001", 1},
-        {TXC_ROLLED_BACK, 0, "", 0},  {TXC_ETIMEDOUT, 0, "", 1},
+        {TXC_ROLLED_BACK, 0, "", 0},  {TXC_ETIMEDOUT, 0, "", 0},
         {TXC_ECONN, 0, "", 1},        {TXC_ERMFAIL, 0, "", 1},
-        {TXC_EBRANCH, 0, "", 1},      {TXC_EOVERLOAD, 0, "", 1},
+        {TXC_EBRANCH, 0, "", 1},      {TXC_EOVERLOAD, 0, "", 0},
         {TXC_ESESSION, 0, "", 1},     {TXC_UNKNOWN, 0, "40001", 0},
         {TXC_MIXED, 0, "40001", 0},   {TXC_HAZARD, 1213, "", 0},
         {TXC_PENDING, 0, "40001", 0}, {TXC_OK, 0, "40001", 0},
@@ -73,7 +73,7 @@ static void test_retryable (void **state)
         {TXC_EBRANCH, 1062, "", 0},   {TXC_ERM, 2055, "", 1},
         {TXC_ERM, 0, "25P03", 1},     {TXC_ERM, 0, "57P05", 1},
         {TXC_ERM, 0, "0A000", 0},     {TXC_ERM, 2002, "", 1},
-        {TXC_ERM, 2003, "", 1},
+        {TXC_ERM, 2003, "", 1},       {TXC_EDOWN, 0, "", 0},
     };
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         txc_error_info_t error = {

@@ -7,8 +7,8 @@ endif
 tests_unit_txagent_test_agent_pool_SOURCES = tests/unit/txagent/test_agent_pool.c
 tests_unit_txagent_test_agent_pool_CPPFLAGS = $(tests_unit_lib_test_mem_rm_CPPFLAGS)
 tests_unit_txagent_test_agent_pool_CFLAGS = $(tests_unit_lib_test_mem_rm_CFLAGS)
-tests_unit_txagent_test_agent_pool_LDADD = src/txagent/libtxagent.la src/daemon/libdaemon.la $(program_libs) src/wire/libwire.la \
-	src/core/libcore.la src/base/libbase.la $(CMOCKA_LIBS)
+tests_unit_txagent_test_agent_pool_LDADD = src/txagent/libtxagent.la src/daemon/libdaemon.la $(program_libs) \
+	src/net/libnet.la src/wire/libwire.la src/core/libcore.la src/base/libbase.la $(CMOCKA_LIBS)
 
 tests_unit_txagent_test_agent_daemon_SOURCES = tests/unit/txagent/test_agent_daemon.c \
 	tests/unit/txagent/agent_world.c tests/unit/txagent/agent_world.h

@@ -89,7 +89,6 @@ static void test_plugins_keys (void **state)
     static served_list_t served;
     assert_int_equal (served_open (&served, config, &error), TXC_OK);
     assert_int_equal (served.n, 1);
-    assert_int_equal (served.items[0].max_branches, 3); /* as many as connections */
     served_close (&served);
     config_destroy (&config);
     remove (path);

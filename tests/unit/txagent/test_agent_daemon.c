@@ -235,20 +235,6 @@ static void test_client_cannot_lead (void **state)
     world_close (&w);
 }
 
-static void test_more_branches_than_connections (void **state)
-{
-    (void) state;
-    world_t w;
-    world_open (&w, (world_config_t){0});
-    world_start (&w, NULL);
-    assert_true (world_ready (&w));
-    for (uint64_t n = 1; n <= 4; n++) {
-        assert_int_equal (world_begin (&w, n, "nop")->exec_reply.code, TXC_OK);
-    }
-    assert_int_equal (world_begin (&w, 5, "nop")->exec_reply.code, TXC_EOVERLOAD);
-    world_close (&w);
-}
-
 /* --- operators --------------------------------------------------------------------------------- */
 
 enum { COMMAND = 256 };
@@ -420,21 +406,11 @@ static void test_sigterm_drains (void **state)
     assert_true (world_ready (&w));
     uint64_t token = s_begin (&w, 1);
     kill (w.pid, SIGTERM);
-    for (uint64_t n = 2;; n++) { /* until the signal arrived, new branches are taken */
-        const msg_t *reply = world_begin (&w, n, "nop");
-        if (reply->exec_reply.code == TXC_EOVERLOAD)
-            break;
-        msg_t undo = world_message (&w, MSG_BRANCH_ROLLBACK, n, reply->token);
-        w.count[MSG_BRANCH_ENDED] = 0;
-        world_to_client_side (&w, &undo);
-        world_wait (&w, MSG_BRANCH_ENDED);
-    }
     assert_int_equal (s_prepare (&w, 1, token), VOTE_YES); /* the open one may end */
+    w.outcome = MSG_PHASE2_COMMIT;
     s_wait_end (&w);
     assert_true (WIFEXITED (w.status) && WEXITSTATUS (w.status) == 0);
     world_start (&w, NULL);
-    w.outcome = MSG_PHASE2_COMMIT;
-    world_wait (&w, MSG_PHASE2_DONE);
     assert_true (world_ready (&w));
     assert_string_equal (world_value (&w, 100, "x"), "1");
     world_close (&w);
@@ -592,7 +568,6 @@ int main (void)
         cmocka_unit_test (test_crash_at_every_point),
         cmocka_unit_test (test_in_doubt_after_kill),
         cmocka_unit_test (test_client_cannot_lead),
-        cmocka_unit_test (test_more_branches_than_connections),
         cmocka_unit_test (test_admin),
         cmocka_unit_test (test_an_operator_ends_what_only_read),
         cmocka_unit_test (test_a_rejected_log_is_told_once),

@@ -33,6 +33,7 @@ typedef struct fixture {
     txc_rm_t *rm;
     target_t target;
     scheduler_t *scheduler;
+    budget_t *budget;
     pool_t *pool;
 } fixture_t;
 
@@ -81,13 +82,15 @@ static void s_open (fixture_t *f, uint32_t connections)
                            .lock_timeout_ms = 60000,
                            .result_size = 1 << 16,
                            .statement_size = 1 << 20};
-    f->pool = pool_new (&f->target, f->scheduler);
+    f->budget = budget_new (f->target.result_size);
+    f->pool = pool_new (&f->target, f->scheduler, f->budget);
     assert_int_equal (s_run (f, WORK_RECOVER, 0), WORK_OK);
 }
 
 static void s_close (fixture_t *f)
 {
     assert_true (pool_destroy (&f->pool, 60000));
+    budget_destroy (&f->budget);
     scheduler_destroy (&f->scheduler);
     connection.close (&f->rm);
 }

@@ -6,7 +6,7 @@
 #include "core/client/protocols/enlisted.h"
 #include "core/client/protocols/queries.h"
 #include "core/client/protocols/tear.h"
-#include "core/client/tables/lease.h"
+#include "core/client/tables/leases.h"
 #include "core/client/tables/transaction.h"
 #include "core/client/tables/tx_table.h"
 
@@ -140,20 +140,21 @@ static void s_end_unknowable (client_parts_t *self, client_tx_t *tx)
  */
 static void s_unmarked (client_parts_t *self, client_tx_t *tx, const msg_t *message)
 {
-    if (!lease_has_session (self->lease) || tx->gtrid.session != lease_session (self->lease)) {
+    lease_t *lease = leases_find (self->leases, tx->gtrid.session);
+    if (!lease) {
         s_end_unknowable (self, tx);
         return;
     }
     s_keep_reason (tx, TXC_ROLLED_BACK, message->error);
     tx->probe_epoch = message->epoch;
-    tx->probe = lease_probe (self->lease);
+    tx->probe = lease_probe (lease);
 }
 
 void answers_probed (client_parts_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_SESSION_ALIVE && message->session_alive.code == TXC_OK);
     TX_TABLE_EACH (self->table, tx) {
-        if (tx->state != CLIENT_TX_ONE_PHASE || tx->gtrid.session != lease_session (self->lease))
+        if (tx->state != CLIENT_TX_ONE_PHASE || tx->gtrid.session != message->session_alive.session)
             continue;
         if (!tx->probe || message->session_alive.probe < tx->probe)
             continue; /* this answer is older than the agent's */

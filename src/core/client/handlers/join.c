@@ -188,13 +188,13 @@ uint64_t join_attach (client_parts_t *self, const session_event_t *event)
     ticket_t *ticket = s_read (event->body);
     uint64_t handle = 0;
     client_tx_t *tx;
-    if (!lease_has_session (self->lease))
+    if (!lease_has_session (self->first_lease))
         s_refuse (self, event, TXC_ESESSION, "no session is open");
     else if (!ticket || s_has_twins (ticket))
         s_refuse (self, event, TXC_EINVAL, "this is not a ticket");
     else if (ticket->origin != 0)
         s_refuse (self, event, TXC_EINVAL, "this is an answer from detach: join needs a ticket from export");
-    else if (ticket->gtrid.cluster != lease_cluster (self->lease))
+    else if (ticket->gtrid.cluster != lease_cluster (self->first_lease))
         s_refuse (self, event, TXC_EFOREIGN, "the ticket belongs to another cluster");
     else if (tx_table_by_gtrid (self->table, &ticket->gtrid))
         s_refuse (self, event, TXC_EPROTO, "this process takes part in the transaction already");

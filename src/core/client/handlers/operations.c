@@ -8,26 +8,25 @@
 #include "core/client/protocols/enlisted.h"
 #include "core/client/protocols/exec.h"
 #include "core/client/protocols/tear.h"
-#include "core/client/tables/lease.h"
+#include "core/client/tables/leases.h"
 #include "core/client/tables/transaction.h"
 #include "core/client/tables/tx_table.h"
 
-/* A one-phase commit holds the low-water mark until its database tells the outcome.  If half of the window
- * has passed meanwhile, and its caller has stopped waiting, the outcome is given up.  Otherwise one silent
- * database would stop all transactions. */
-static void s_give_up_old_commits (client_parts_t *self)
+/* Ends the transaction that holds a session back, if its time-out has passed and nobody waits for it.
+ * Otherwise forgotten handles, or a database that never tells how a commit has ended, would use up the
+ * sessions. */
+static void s_end_straggler (client_parts_t *self, const lease_t *lease)
 {
-    uint64_t limit = lease_old_n (self->lease);
-    if (limit == 0)
+    if (!lease_is_open (lease) || lease_lag (lease) < self->context->config.max_lag)
         return;
-    TX_TABLE_EACH (self->table, tx) {
-        if (tx->joined || tx->gtrid.session != lease_session (self->lease))
-            continue;
-        if (tx->gtrid.n > limit)
-            return;
-        bool is_awaited = !tx->released && (tx->operation || self->context->now_ms < tx->deadline_ms);
-        if (tx->state != CLIENT_TX_ONE_PHASE || is_awaited || enlisted_holds (tx))
-            continue;
+    client_tx_t *tx = lease_oldest (lease);
+    if (self->context->now_ms < tx->deadline_ms || tx->operation || enlisted_holds (tx))
+        return;
+    if (tx->state == CLIENT_TX_ACTIVE && !client_tx_is_busy (tx)) {
+        client_tx_set_reason (tx, TXC_ETIMEDOUT, NULL,
+                              "the transaction's time-out passed before it was committed");
+        client_commit_begin_rollback (self, tx);
+    } else if (tx->state == CLIENT_TX_ONE_PHASE && lease_lag (lease) >= WINDOW / 2) {
         error_set (&tx->error, TXC_UNKNOWN,
                    "the database has not told the outcome while %d later transactions began: look for the "
                    "transaction's rows",
@@ -42,25 +41,28 @@ uint64_t operations_begin (client_parts_t *self, const session_event_t *event)
     errinfo_t error;
     int code = TXC_OK;
     uint64_t n = 0;
-    s_give_up_old_commits (self);
-    if (!lease_is_open (self->lease))
+    LEASES_EACH (self->leases, each)
+        s_end_straggler (self, each);
+    lease_t *lease = leases_choose (self->leases);
+    if (!lease_is_open (lease))
         code = error_set (&error, TXC_ESESSION, "no session is open");
     else if (tx_table_is_full (self->table))
         code = error_set (&error, TXC_ELIMIT, "%u transactions are open: more than max_transactions",
                           self->context->config.max_transactions);
-    else if ((n = lease_next_n (self->lease)) == 0)
-        code = error_set (&error, TXC_EOVERLOAD, "too many transactions beyond the low-water mark on record");
+    else if ((n = lease_next_n (lease)) == 0)
+        code = error_set (&error, TXC_ENOTREADY, "too many transactions beyond the low-water mark on record");
     if (code != TXC_OK) {
         context_complete (self->context, event->operation, code, &error);
         return 0;
     }
-    gtrid_t gtrid = {lease_cluster (self->lease), lease_session (self->lease), n,
-                     event->mode ? event->mode : MODE_2PC, event->flags & FLAG_RECORDED};
+    gtrid_t gtrid = {lease_cluster (lease), lease_session (lease), n, event->mode ? event->mode : MODE_2PC,
+                     event->flags & FLAG_RECORDED};
     client_tx_t *tx = tx_table_add (self->table, &gtrid);
     if (!tx) {
         context_complete (self->context, event->operation, error_no_memory (&error), &error);
         return 0;
     }
+    lease_add (lease, tx);
     tx->isolation = event->isolation;
     copy_text (tx->label, sizeof tx->label, event->label);
     tx->decision_logged = (event->flags & FLAG_DECISION_LOGGED) != 0;

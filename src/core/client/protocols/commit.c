@@ -12,7 +12,7 @@
 #include "core/client/protocols/snapshot.h"
 #include "core/client/protocols/tear.h"
 #include "core/client/tables/directory.h"
-#include "core/client/tables/lease.h"
+#include "core/client/tables/leases.h"
 #include "core/client/tables/transaction.h"
 #include "core/client/tables/tx_table.h"
 
@@ -151,7 +151,7 @@ static const errinfo_t *s_why_unknown (const client_parts_t *self, const client_
     char since[DURATION_SIZE];
     uint64_t silent_ms = self->context->now_ms - self->context->leader_heard_ms;
     const char *endpoint = leader_endpoint (&self->context->leader);
-    if (silent_ms >= SILENT_MS + lease_duration_ms (self->lease) / 2) {
+    if (silent_ms >= SILENT_MS + lease_duration_ms (self->first_lease) / 2) {
         error_set (error, TXC_UNKNOWN,
                    "no coordinator has answered for %s; the last one that was asked is %s",
                    duration_format (silent_ms, since), endpoint ? endpoint : "the only one");
@@ -182,7 +182,8 @@ static void s_fill_commit (client_parts_t *self, const client_tx_t *tx, msg_t *m
                                       !client_tx_has_enlisted (tx, ENLISTED_PREPARED) &&
                                       !client_tx_has_enlisted (tx, ENLISTED_MISSING);
     message->commit.tell_client = !tx->exported; /* else an agent may know another process as its client */
-    message->commit.low = lease_low_water (self->lease);
+    const lease_t *lease = leases_find (self->leases, tx->gtrid.session);
+    message->commit.low = lease ? lease_low_water (lease) : 0;
     message->commit.timeout_ms = client_tx_left_ms (tx, self->context->now_ms);
     memcpy (message->commit.label, tx->label, sizeof message->commit.label);
     message->commit.branches = s_refs (self, tx);
@@ -302,7 +303,7 @@ static client_phase_t s_rollback_phase (const client_tx_t *tx, const client_bran
         return BRANCH_ACTIVE;
     if (branch->ref.vote != VOTE_NONE || tx->exported)
         return BRANCH_LEFT;
-    return branch->route ? BRANCH_CANCELING : BRANCH_ENDED; /* without a route no statement was sent */
+    return branch->route ? BRANCH_CANCELING : BRANCH_ENDED; /* without a route no statement has run */
 }
 
 void client_commit_enter_rollback (client_parts_t *self, client_tx_t *tx)
@@ -315,8 +316,9 @@ void client_commit_enter_rollback (client_parts_t *self, client_tx_t *tx)
     /* The rollback goes through the log if a branch may be prepared, or another process may work in one. */
     tx->by_leader = tx->exported || tx->state == CLIENT_TX_PREPARING;
     for (uint32_t i = 0; i < tx->n_branches; i++) {
-        tx->by_leader = tx->by_leader || tx->branches[i].last;
-        tx->branches[i].phase = (uint8_t) s_rollback_phase (tx, &tx->branches[i]);
+        client_branch_t *branch = &tx->branches[i];
+        branch->phase = (uint8_t) s_rollback_phase (tx, branch);
+        tx->by_leader |= branch->last && branch->phase != BRANCH_ENDED;
     }
     client_tx_move (tx, CLIENT_TX_ROLLING_BACK);
     tx->retry.due_ms = self->context->now_ms + GATHER_MS;
@@ -463,7 +465,7 @@ void client_commit_advance (client_parts_t *self, client_tx_t *tx)
     next = s_min (next, s_send_to_agents (self, tx));
     next = s_min (next, s_send_to_leader (self, tx));
     next = s_min (next, s_one_phase_deadline (tx));
-    if (s_watches_deadline (tx))
+    if (s_watches_deadline (tx) || enlisted_awaits_agent (self, tx))
         next = s_min (next, tx->deadline_ms);
     if (tx->operation || (tx->released && tx->wait_ms > self->context->now_ms))
         next = s_min (next, tx->wait_ms);

@@ -192,7 +192,7 @@ const client_branch_t *enlisted_torn_branch (const client_tx_t *tx)
 /* --- enlisting ------------------------------------------------------------------------ */
 
 /* Lets a waiting branch begin, if the directory offers its resource manager with a lock that may be held. */
-static bool s_try_open (client_parts_t *self, const client_tx_t *tx, client_branch_t *branch)
+static bool s_try_open (client_parts_t *self, client_tx_t *tx, client_branch_t *branch)
 {
     const rm_entry_t *entry = client_directory_entry (self->directory, branch->ref.rm);
     if (!entry || !entry->up)
@@ -208,6 +208,8 @@ static bool s_try_open (client_parts_t *self, const client_tx_t *tx, client_bran
     branch->enlisted.markers = entry->markers;
     branch->needs_prepare = entry->needs_prepare;
     branch->route = client_directory_route (self->directory, entry->endpoint);
+    branch->incarnation = entry->incarnation;
+    client_tx_hold (tx, self->context->now_ms, self->context->now_ms);
     s_move (branch, ENLISTED_OPEN);
     context_complete (self->context, branch->enlisted.operation, TXC_OK, NULL);
     return true;
@@ -227,11 +229,11 @@ void enlisted_begin (client_parts_t *self, client_tx_t *tx, client_branch_t *bra
     s_try_open (self, tx, branch);
 }
 
-uint64_t enlisted_send_due (client_parts_t *self, client_branch_t *branch)
+uint64_t enlisted_send_due (client_parts_t *self, const client_tx_t *tx, client_branch_t *branch)
 {
     ASSERT (branch->enlisted.state == ENLISTED_WAITING);
     if (branch->retry.due_ms <= self->context->now_ms) {
-        client_directory_request (self->directory);
+        client_directory_request_keys (self->directory, tx->gtrid.session);
         branch->retry.due_ms =
             self->context->now_ms + context_backoff (self->context, branch->retry.tries++ > 0);
     }
@@ -250,6 +252,8 @@ static int s_obstacle (const client_parts_t *self, const client_branch_t *branch
                           "\"%s\" is a last resource, which only its agent can commit: run the statement "
                           "with txc_tx_exec",
                           rm);
+    if (entry->code == TXC_EDOWN)
+        return client_directory_down (entry, error);
     if (entry->code == TXC_ELOGLOSS)
         return error_set (error, TXC_ELOGLOSS,
                           "the database of \"%s\" has commits that the coordinator's log lacks: an operator "
@@ -274,8 +278,7 @@ static int s_obstacle (const client_parts_t *self, const client_branch_t *branch
     return TXC_OK;
 }
 
-int enlisted_directory (client_parts_t *self, const client_tx_t *tx, client_branch_t *branch,
-                        errinfo_t *error)
+int enlisted_directory (client_parts_t *self, client_tx_t *tx, client_branch_t *branch, errinfo_t *error)
 {
     ASSERT (branch->enlisted.state == ENLISTED_WAITING);
     if (s_try_open (self, tx, branch))
@@ -426,8 +429,28 @@ static work_op_t s_work (const client_tx_t *tx, const client_branch_t *branch)
     }
 }
 
+bool enlisted_awaits_agent (const client_parts_t *self, const client_tx_t *tx)
+{
+    if (self->context->now_ms >= tx->deadline_ms)
+        return false;
+    for (uint32_t i = 0; i < tx->n_branches; i++) {
+        const client_branch_t *branch = &tx->branches[i];
+        work_op_t op = s_work (tx, branch);
+        if (op != WORK_PREPARE && op != WORK_COMMIT_ONE_PHASE)
+            continue;
+        const rm_entry_t *entry = client_directory_entry (self->directory, branch->ref.rm);
+        if (!entry || entry->code != TXC_ENOTREADY || entry->left == 0)
+            continue;
+        if (entry->left == branch->incarnation)
+            return true;
+    }
+    return false;
+}
+
 void enlisted_wake (client_parts_t *self, client_tx_t *tx)
 {
+    if (enlisted_awaits_agent (self, tx))
+        return;
     for (uint32_t i = 0; tx->operation && i < tx->n_branches; i++) {
         if (s_work (tx, &tx->branches[i]) == WORK_NONE)
             continue;

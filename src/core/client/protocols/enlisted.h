@@ -68,12 +68,11 @@ void enlisted_begin (client_parts_t *self, client_tx_t *tx, client_branch_t *bra
 
 /* Asks for the directory if that is due for a waiting branch.  Returns the next due time.
  * The leader sends a changed directory unasked, but that message can be lost. */
-uint64_t enlisted_send_due (client_parts_t *self, client_branch_t *branch);
+uint64_t enlisted_send_due (client_parts_t *self, const client_tx_t *tx, client_branch_t *branch);
 
 /* A new directory has arrived for a waiting branch, which may begin now.  Returns TXC_OK, or the reason why
  * it never can, with *error. */
-int enlisted_directory (client_parts_t *self, const client_tx_t *tx, client_branch_t *branch,
-                        errinfo_t *error);
+int enlisted_directory (client_parts_t *self, client_tx_t *tx, client_branch_t *branch, errinfo_t *error);
 
 /* Completes the ENLIST of a waiting branch with this error. */
 void enlisted_fail (client_parts_t *self, client_branch_t *branch, int code, const errinfo_t *error);
@@ -99,5 +98,9 @@ uint32_t enlisted_work (const client_parts_t *self, uint64_t handle, session_wor
 /* OP_WORK_DONE: takes the result of the caller's work.  False: this work was not requested. */
 bool enlisted_take_result (client_parts_t *self, client_tx_t *tx, client_branch_t *branch,
                            const work_done_t *done);
+
+/* True if the commit must wait, because a branch's agent has handed its database over, and the next one has
+ * no lock there yet.  The commit tests that lock, and would roll back without it. */
+bool enlisted_awaits_agent (const client_parts_t *self, const client_tx_t *tx);
 
 #endif

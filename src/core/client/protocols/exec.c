@@ -11,9 +11,13 @@
 #include "core/client/protocols/queues.h"
 #include "core/client/protocols/snapshot.h"
 #include "core/client/tables/directory.h"
-#include "core/client/tables/lease.h"
+#include "core/client/tables/leases.h"
 #include "core/client/tables/transaction.h"
 #include "core/client/tables/tx_table.h"
+
+/* A statement takes time to reach its agent.  Without this allowance its transaction would look younger than
+ * it is, and two stopping agents could each wait for a transaction that the other one has shut out. */
+enum { TRANSIT_MS = 20 };
 
 void exec_fail_all (client_parts_t *self, client_tx_t *tx, int code, const errinfo_t *error)
 {
@@ -40,7 +44,7 @@ static int s_check_work (const client_parts_t *self, const client_tx_t *tx, cons
     }
     bool is_late = tx->deadline_ms <= self->context->now_ms;
     /* The library itself begins the rollback at the time-out, which is no mistake of the caller. */
-    if (tx->state != CLIENT_TX_ACTIVE && !(is_late && tx->rollback_only && !client_tx_is_over (tx)))
+    if (tx->state != CLIENT_TX_ACTIVE && !(is_late && tx->rollback_only))
         return error_set (error, TXC_EPROTO, "the transaction is over, or being ended");
     if (tx->rollback_only) {
         *error = tx->error;
@@ -124,6 +128,7 @@ client_tx_t *exec_statement (client_parts_t *self, const session_event_t *event)
         return NULL;
     }
     client_tx_queue (tx, branch, statement);
+    tx->databases = event->databases;
     statement->operation = event->operation;
     /* In 3pc the prepare request names the participants, so a branch cannot be prepared with its statement. A
      * snapshot is never prepared. */
@@ -144,14 +149,34 @@ client_tx_t *exec_enlist (client_parts_t *self, const session_event_t *event)
     return tx;
 }
 
+/* An agent that needs an operator refuses statements with the reason.  Any other one that is not up may be
+ * replaced at any moment, and a statement that it has got could then not be sent again. */
+static bool s_takes_statements (const rm_entry_t *entry)
+{
+    if (!entry || !entry->endpoint[0])
+        return false;
+    return entry->code != TXC_ENOTREADY && entry->code != TXC_EDOWN;
+}
+
 /* Finds the branch's agent.  False if the directory has none, or only one that has refused the branch. */
-static bool s_locate (client_parts_t *self, client_branch_t *branch)
+static bool s_locate (client_parts_t *self, client_tx_t *tx, client_branch_t *branch)
 {
     if (branch->route)
         return true;
     const rm_entry_t *entry = client_directory_entry (self->directory, branch->ref.rm);
-    if (!entry || !entry->endpoint[0] ||
-        (branch->refused && client_directory_is_requested (self->directory))) {
+    branch->not_ready = entry && !s_takes_statements (entry);
+    if (branch->not_ready) {
+        error_set (&tx->waits, TXC_ENOTREADY, "%s",
+                   entry->last_error[0] ? entry->last_error
+                                        : "no agent serves the database now: see txctl status");
+        memcpy (tx->waits.rm, entry->rm, sizeof tx->waits.rm);
+    }
+    /* Many statements can wait, and the leader announces the next agent anyway.  So they ask seldom. */
+    if (entry && entry->code == TXC_ENOTREADY) {
+        client_directory_doubt_agent (self->directory);
+        return false;
+    }
+    if (!s_takes_statements (entry) || (branch->refused && client_directory_is_requested (self->directory))) {
         client_directory_request (self->directory);
         return false;
     }
@@ -161,19 +186,17 @@ static bool s_locate (client_parts_t *self, client_branch_t *branch)
     return branch->route != 0;
 }
 
-static void s_send_statement (client_parts_t *self, client_tx_t *tx, client_branch_t *branch)
+/* Another process may have a branch of a shared transaction. */
+static uint32_t s_held_ms (const client_tx_t *tx, uint64_t now_ms)
 {
-    ASSERT (tx->state == CLIENT_TX_ACTIVE && !list_is_empty (&branch->statements));
+    if (tx->holder_ms == NEVER_MS)
+        return tx->joined || tx->exported ? 1 : 0;
+    return (uint32_t) (now_ms - tx->holder_ms) + TRANSIT_MS;
+}
+
+static void s_send_exec (client_parts_t *self, const client_tx_t *tx, const client_branch_t *branch)
+{
     const client_statement_t *statement = CONTAINER (branch->statements.next, client_statement_t, link);
-    branch->retry.due_ms = self->context->now_ms + context_backoff (self->context, branch->retry.tries);
-    if (!s_locate (self, branch))
-        return;
-    if (branch->retry.tries > 0)
-        client_directory_doubt_agent (self->directory);
-    /* A statement often takes longer than a message needs.  So it is repeated late, which costs the agent
-     * little. */
-    branch->retry.due_ms = self->context->now_ms + 2 * context_backoff (self->context, branch->retry.tries++);
-    branch->sent = true;
     msg_t *message = update_message (self->context->update, MSG_EXEC, branch->route);
     message->gtrid = tx->gtrid;
     message->token = branch->ref.token;
@@ -183,20 +206,43 @@ static void s_send_statement (client_parts_t *self, client_tx_t *tx, client_bran
     message->exec.acked = branch->acked;
     message->exec.incarnation = branch->incarnation;
     message->exec.timeout_ms = client_tx_left_ms (tx, self->context->now_ms);
-    message->exec.low = tx->joined ? 0 : lease_low_water_for_agents (self->lease);
+    const lease_t *lease = tx->joined ? NULL : leases_find (self->leases, tx->gtrid.session);
+    message->exec.low = lease ? lease_low_water_for_agents (lease) : 0;
     message->exec.isolation = statement->isolation;
     message->exec.last = (statement->flags & FLAG_LAST) != 0;
     message->exec.snapshot = statement->snapshot;
     if (statement->seq == 1)
         memcpy (message->exec.label, tx->label, sizeof message->exec.label);
+    if (!branch->ref.token) {
+        message->exec.held_ms = s_held_ms (tx, self->context->now_ms);
+        message->exec.databases = tx->databases;
+    }
+    message->exec.pauses_results = self->context->pauses_results;
     message->body = blob_ref (statement->body);
+}
+
+static void s_send_statement (client_parts_t *self, client_tx_t *tx, client_branch_t *branch)
+{
+    ASSERT (tx->state == CLIENT_TX_ACTIVE && !list_is_empty (&branch->statements));
+    branch->retry.due_ms = self->context->now_ms + context_backoff (self->context, branch->retry.tries);
+    if (!s_locate (self, tx, branch))
+        return;
+    if (branch->retry.tries > 0)
+        client_directory_doubt_agent (self->directory);
+    /* A statement often takes longer than a message needs.  So it is repeated late, which costs the agent
+     * little. */
+    branch->retry.due_ms = self->context->now_ms + 2 * context_backoff (self->context, branch->retry.tries++);
+    if (!branch->sent || branch->not_ready)
+        branch->sent_ms = self->context->now_ms;
+    branch->sent = true;
+    s_send_exec (self, tx, branch);
 }
 
 /* Sends what is due for one branch.  Returns the next due time. */
 static uint64_t s_send_due (client_parts_t *self, client_tx_t *tx, client_branch_t *branch)
 {
     if (branch->enlisted.state == ENLISTED_WAITING)
-        return enlisted_send_due (self, branch);
+        return enlisted_send_due (self, tx, branch);
     if (list_is_empty (&branch->statements))
         return NEVER_MS;
     if (branch->retry.due_ms <= self->context->now_ms)
@@ -218,6 +264,46 @@ uint64_t exec_send_due (client_parts_t *self, client_tx_t *tx)
     return next;
 }
 
+static bool s_awaits_reply (const client_branch_t *branch)
+{
+    return branch->route && branch->sent && !list_is_empty (&branch->statements);
+}
+
+/* Each EXEC tells whether the client pauses.  So the running statements are repeated. */
+void exec_pause_results (client_parts_t *self, bool pauses)
+{
+    if (self->context->pauses_results == pauses)
+        return;
+    self->context->pauses_results = pauses;
+    TX_TABLE_EACH (self->table, tx) {
+        for (uint32_t i = 0; tx->state == CLIENT_TX_ACTIVE && i < tx->n_branches; i++) {
+            if (!s_awaits_reply (&tx->branches[i]))
+                continue;
+            tx->branches[i].retry.tries++;
+            s_send_exec (self, tx, &tx->branches[i]);
+        }
+    }
+}
+
+bool exec_refused (client_parts_t *self, client_tx_t *tx, const session_event_t *event)
+{
+    for (uint32_t i = 0; tx->state == CLIENT_TX_ACTIVE && i < tx->n_branches; i++) {
+        client_branch_t *branch = &tx->branches[i];
+        if (!s_awaits_reply (branch) || branch->route != event->route)
+            continue;
+        errinfo_t error = *event->error;
+        memcpy (error.rm, branch->ref.rm, sizeof error.rm);
+
+        /* The rollback cannot reach this agent either.  The agent ends the branches of a revoked key itself.
+         */
+        if (!branch->ref.token)
+            branch->route = 0;
+        s_fail (self, tx, &error);
+        return true;
+    }
+    return false;
+}
+
 /* Another incarnation of the agent may have run the first statement and prepared the branch with it.  If
  * another agent got the statement, there could be two prepared branches with the same name. */
 static bool s_may_be_prepared (const client_branch_t *branch, uint32_t tries)
@@ -228,7 +314,7 @@ static bool s_may_be_prepared (const client_branch_t *branch, uint32_t tries)
 
 /* The agent was restarted, and the branch had not begun there: the statement is sent again to the new
  * incarnation. */
-static bool s_is_renewed (client_branch_t *branch, const msg_t *message)
+static bool s_is_renewed (client_parts_t *self, client_branch_t *branch, const msg_t *message)
 {
     if (message->exec_reply.code != TXC_ENOTA || branch->ref.token || !message->exec_reply.incarnation)
         return false;
@@ -237,8 +323,12 @@ static bool s_is_renewed (client_branch_t *branch, const msg_t *message)
         branch->stale--;
         return true;
     }
-    if (same || s_may_be_prepared (branch, 1))
+    if (same)
         return false;
+    if (s_may_be_prepared (branch, 1)) { /* The directory tells whether the earlier one has left no branch. */
+        client_directory_request (self->directory);
+        return true;
+    }
     branch->incarnation = message->exec_reply.incarnation;
     branch->stale = branch->retry.tries > 0 ? branch->retry.tries - 1 : 0;
     branch->retry.due_ms = 0;
@@ -271,17 +361,18 @@ client_tx_t *exec_reply (client_parts_t *self, const msg_t *message)
     branch->not_ready = message->exec_reply.code == TXC_ENOTREADY;
     if (branch->not_ready && message->error)
         tx->waits = *message->error;
-    if (branch->not_ready || s_is_renewed (branch, message) || s_is_elsewhere (self, branch, message)) {
+    if (branch->not_ready || s_is_renewed (self, branch, message) || s_is_elsewhere (self, branch, message)) {
         return tx; /* sent again, at once or a little later */
     }
     if (branch->ref.token && message->token != branch->ref.token)
         return NULL;
-    if (!branch->ref.token && message->exec_reply.code == TXC_OK &&
-        message->exec_reply.incarnation != branch->incarnation)
+    bool has_begun = message->token != 0 || message->exec_reply.code == TXC_OK;
+    if (!branch->ref.token && has_begun && message->exec_reply.incarnation != branch->incarnation)
         return NULL; /* an earlier branch at another agent, which is no longer needed */
     if (message->exec_reply.code == TXC_OK) {
         branch->ref.token = message->token;
         branch->incarnation = message->exec_reply.incarnation;
+        client_tx_hold (tx, branch->sent_ms + message->exec_reply.waited_ms, self->context->now_ms);
         branch->ref.count++;
         branch->ref.vote = message->exec_reply.vote;
         branch->ref.vote_epoch = message->epoch;
@@ -293,6 +384,8 @@ client_tx_t *exec_reply (client_parts_t *self, const msg_t *message)
         queues_answer_first (self, branch, TXC_OK, NULL,
                              message->exec_reply.has_result ? message->body : NULL);
     } else {
+        if (!branch->ref.token && message->exec_reply.code == TXC_EOVERLOAD)
+            branch->route = 0; /* The statement will never run, so the rollback need not add to the load. */
         if (!branch->ref.token)
             branch->ref.token = message->token;
         int code = message->exec_reply.code == TXC_ENOTA ? TXC_EBRANCH : message->exec_reply.code;
@@ -312,35 +405,62 @@ static void s_follow (client_parts_t *self, client_tx_t *tx, client_branch_t *br
         branch->retry.due_ms = 0;
     }
     uint64_t route = client_directory_route (self->directory, entry->endpoint);
-    if (!route || route == branch->route)
+    bool is_other_process = route != branch->route || entry->incarnation != branch->incarnation;
+    if (!route || !is_other_process)
         return;
-    if (!list_is_empty (&branch->statements) && s_may_be_prepared (branch, 0)) {
+    if (!list_is_empty (&branch->statements) && s_may_be_prepared (branch, route == branch->route)) {
         errinfo_t error;
-        error_set (&error, TXC_EBRANCH,
-                   "the agent of \"%s\" has moved, and may have run the statement before: begin the "
-                   "transaction again",
-                   branch->ref.rm);
+        error_set (
+            &error, TXC_EBRANCH,
+            "the agent of \"%s\" has moved or restarted, and may have run the statement before: begin the "
+            "transaction again",
+            branch->ref.rm);
         s_fail (self, tx, &error);
         return;
     }
+    if (route == branch->route)
+        return; /* The new incarnation's refusal follows. */
     branch->route = route;
     branch->incarnation = branch->ref.token ? branch->incarnation : entry->incarnation;
     branch->retry = (retry_t){0};
 }
 
+/* True if the branch's first statement went to an agent that has since left without any branch.  So even a
+ * last statement can go to the next agent. */
+static bool s_was_left_behind (const client_branch_t *branch, const rm_entry_t *entry)
+{
+    if (!branch->sent || branch->ref.token)
+        return false;
+    return entry->left != 0 && entry->left == branch->incarnation;
+}
+
+static void s_start_anew (client_branch_t *branch)
+{
+    branch->stale += branch->retry.tries;
+    branch->route = 0;
+    branch->sent = false;
+    branch->retry = (retry_t){0};
+    if (branch->phase == BRANCH_CANCELING)
+        branch->phase = BRANCH_ENDED;
+}
+
 void exec_directory_changed (client_parts_t *self, client_tx_t *tx, client_branch_t *branch)
 {
     const rm_entry_t *entry = client_directory_entry (self->directory, branch->ref.rm);
+    errinfo_t error;
+    if (entry && s_was_left_behind (branch, entry))
+        s_start_anew (branch);
     if (branch->enlisted.state == ENLISTED_WAITING) {
-        errinfo_t error;
         if (enlisted_directory (self, tx, branch, &error) != TXC_OK)
             s_fail (self, tx, &error);
+    } else if (entry && entry->code == TXC_EDOWN && !list_is_empty (&branch->statements)) {
+        client_directory_down (entry, &error);
+        s_fail (self, tx, &error);
     } else if (entry && (branch->route || branch->enlisted.state != ENLISTED_NONE))
         s_follow (self, tx, branch, entry);
-    else if (entry && entry->endpoint[0])
+    else if (s_takes_statements (entry))
         branch->retry.due_ms = 0;
     else if (!entry && !branch->route && !list_is_empty (&branch->statements)) {
-        errinfo_t error;
         client_directory_unknown_rm (branch->ref.rm, &error);
         s_fail (self, tx, &error);
     }
@@ -359,6 +479,10 @@ static void s_too_late (const client_parts_t *self, const client_tx_t *tx, errin
                    "the transaction's time-out passed before an agent served the database of \"%s\" at this "
                    "connection: \"txctl status\" says why",
                    branch->ref.rm);
+    else if (branch->not_ready)
+        error_set (error, TXC_ETIMEDOUT,
+                   "the time-out passed before an agent could take the statement for \"%s\": %.150s",
+                   branch->ref.rm, tx->waits.code ? tx->waits.text : "\"txctl status\" says why");
     else if (!endpoint)
         error_set (
             error, TXC_ETIMEDOUT,
@@ -367,14 +491,11 @@ static void s_too_late (const client_parts_t *self, const client_tx_t *tx, errin
             branch->ref.rm);
     else if (branch->ref.token)
         error_set (error, TXC_ETIMEDOUT, "the transaction's time-out passed while a statement was running");
-    else if (branch->not_ready)
-        error_set (error, TXC_ETIMEDOUT, "the time-out passed before the agent at %s served its database: %s",
-                   endpoint, tx->waits.code ? tx->waits.text : "\"txctl in-doubt\" says why");
     else
         error_set (
             error, TXC_ETIMEDOUT,
             "the transaction's time-out passed, and the agent at %s has not answered: a statement may be "
-            "slow or wait for a lock, or the agent cannot be reached (\"txctl status\")",
+            "slow, or wait for a lock or a connection, or the agent cannot be reached (\"txctl status\")",
             endpoint);
     copy_text (error->rm, sizeof error->rm, branch->ref.rm);
 }

@@ -24,6 +24,12 @@ client_tx_t *exec_enlist (client_parts_t *self, const session_event_t *event);
 /* Sends the statements of an active transaction that are due.  Returns the next due time. */
 uint64_t exec_send_due (client_parts_t *self, client_tx_t *tx);
 
+/* Handles OP_PAUSE_RESULTS. */
+void exec_pause_results (client_parts_t *self, bool pauses);
+
+/* Handles OP_REFUSED for one transaction.  Returns true if a statement has failed. */
+bool exec_refused (client_parts_t *self, client_tx_t *tx, const session_event_t *event);
+
 /* Takes EXEC_REPLY. */
 client_tx_t *exec_reply (client_parts_t *self, const msg_t *message);
 

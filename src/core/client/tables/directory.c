@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/buffer.h"
 #include "base/check.h"
 #include "base/mem.h"
 #include "core/client/context.h"
@@ -13,6 +14,12 @@ enum {
     DIRECTORY_FRESH_MS =
         500 /* for this time, the directory is not asked again about an agent that does not answer */
 };
+
+typedef struct session_key {
+    uint64_t session;
+    char rm[RM_NAME_MAX + 1];
+    proof_key_t key;
+} session_key_t;
 
 struct client_directory {
     client_context_t *context;
@@ -28,9 +35,8 @@ struct client_directory {
     char (*endpoints)[ENDPOINT_MAX + 1]; /* by route, from 1 */
     uint32_t n_endpoints;
 
-    uint64_t session;      /* the client's latest one */
-    uint64_t keys_session; /* the session of the keys */
-    blob_t *keys;          /* the body of the latest DIRECTORY_REPLY */
+    uint64_t session; /* whose keys the requests ask for */
+    buffer_t keys;    /* session_key_t, from the replies with this version */
 };
 
 client_directory_t *client_directory_new (client_context_t *context)
@@ -51,7 +57,7 @@ void client_directory_destroy (client_directory_t **self_p)
         return;
     free (self->entries);
     free (self->endpoints);
-    blob_destroy (&self->keys);
+    free (self->keys.bytes);
     free (self);
 }
 
@@ -63,21 +69,30 @@ void client_directory_request (client_directory_t *self)
     update_message (self->context->update, MSG_DIRECTORY, 0)->directory.session = self->session;
 }
 
-void client_directory_open (client_directory_t *self, uint64_t session)
+void client_directory_request_keys (client_directory_t *self, uint64_t session)
 {
+    if (session != self->session)
+        self->due_ms = NEVER_MS;
     self->session = session;
-    self->due_ms = NEVER_MS;
     client_directory_request (self);
+}
+
+static session_key_t *s_find_key (const client_directory_t *self, uint64_t session, const char *rm)
+{
+    session_key_t *keys = (session_key_t *) (void *) self->keys.bytes;
+    for (size_t i = 0; i < self->keys.size / sizeof *keys; i++)
+        if (keys[i].session == session && strcmp (keys[i].rm, rm) == 0)
+            return &keys[i];
+    return NULL;
 }
 
 bool client_directory_key (const client_directory_t *self, const rm_entry_t *entry, uint64_t session,
                            proof_key_t *key)
 {
-    size_t place = 2 * (size_t) (entry - self->entries);
-    if (session != self->keys_session || place + 1 >= numbers_count (self->keys))
-        return false;
-    *key = (proof_key_t){numbers_at (self->keys, place), numbers_at (self->keys, place + 1)};
-    return true;
+    const session_key_t *known = s_find_key (self, session, entry->rm);
+    if (known)
+        *key = known->key;
+    return known != NULL;
 }
 
 void client_directory_doubt_agent (client_directory_t *self)
@@ -102,6 +117,14 @@ int client_directory_unknown_rm (const char *rm, errinfo_t *error)
                rm);
     copy_text (error->rm, sizeof error->rm, rm);
     return TXC_ENORM;
+}
+
+int client_directory_down (const rm_entry_t *entry, errinfo_t *error)
+{
+    error_set (error, TXC_EDOWN, "\"%s\" is down (see txctl status): %.190s", entry->rm,
+               entry->last_error[0] ? entry->last_error : "no agent serves it");
+    memcpy (error->rm, entry->rm, sizeof error->rm);
+    return TXC_EDOWN;
 }
 
 uint64_t client_directory_route (client_directory_t *self, const char *endpoint)
@@ -165,16 +188,41 @@ static bool s_is_outdated (const client_directory_t *self, const msg_t *message)
     return order < 0 || (order == 0 && message->directory_reply.version <= self->version);
 }
 
+static bool s_is_same_version (const client_directory_t *self, const msg_t *message)
+{
+    return epoch_compare (message->epoch, self->epoch) == 0 &&
+           message->directory_reply.version == self->version;
+}
+
+/* A key for which there is no memory is asked for again when a branch needs it. */
+static void s_take_keys (client_directory_t *self, const msg_t *message)
+{
+    const msg_directory_reply_t *reply = &message->directory_reply;
+    for (size_t i = 0; i < reply->n_entries && 2 * i + 1 < numbers_count (message->body); i++) {
+        session_key_t fresh = {
+            .session = reply->session,
+            .key = {numbers_at (message->body, 2 * i), numbers_at (message->body, 2 * i + 1)}};
+        memcpy (fresh.rm, reply->entries[i].rm, sizeof fresh.rm);
+        session_key_t *known = s_find_key (self, fresh.session, fresh.rm);
+        if (known)
+            *known = fresh;
+        else if (buffer_reserve (&self->keys, sizeof fresh))
+            buffer_add (&self->keys, &fresh, sizeof fresh);
+    }
+}
+
 bool client_directory_receive (client_directory_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_DIRECTORY_REPLY);
+    if (s_is_same_version (self, message)) /* The leader announces each version to each session. */
+        s_take_keys (self, message);
     if (s_is_outdated (self, message) || !s_take_entries (self, message))
         return false;
+    if (!s_is_same_version (self, message))
+        self->keys.size = 0;
+    s_take_keys (self, message);
     self->epoch = message->epoch;
     self->known = true;
-    self->keys_session = message->directory_reply.session;
-    blob_destroy (&self->keys);
-    self->keys = blob_ref (message->body);
     self->due_ms = NEVER_MS;
     self->heard_ms = self->context->now_ms;
     self->version = message->directory_reply.version;

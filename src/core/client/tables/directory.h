@@ -14,8 +14,8 @@ typedef struct client_directory client_directory_t;
 client_directory_t *client_directory_new (client_context_t *context);
 void client_directory_destroy (client_directory_t **self_p);
 
-/* A new session has been opened: asks for the directory with its keys. */
-void client_directory_open (client_directory_t *self, uint64_t session);
+/* Asks for the directory with the keys of this session. */
+void client_directory_request_keys (client_directory_t *self, uint64_t session);
 
 /* Finds a session's key for an entry.  False: the latest directory lacks it. */
 bool client_directory_key (const client_directory_t *self, const rm_entry_t *entry, uint64_t session,
@@ -32,6 +32,9 @@ const rm_entry_t *client_directory_entry (const client_directory_t *self, const 
 
 /* Sets the error for a resource manager that the directory lacks.  Returns TXC_ENORM. */
 int client_directory_unknown_rm (const char *rm, errinfo_t *error);
+
+/* Sets the error for an entry whose code is TXC_EDOWN, and returns this code. */
+int client_directory_down (const rm_entry_t *entry, errinfo_t *error);
 
 /* Returns the route to an agent.  0: the endpoint is empty, because the leader has not heard this agent; or
  * there is no room. */

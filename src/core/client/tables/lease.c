@@ -9,7 +9,6 @@
 #include "core/client/context.h"
 #include "core/client/tables/directory.h"
 #include "core/client/tables/transaction.h"
-#include "core/client/tables/tx_table.h"
 
 enum {
     CLOSE_TRIES = 5,
@@ -25,16 +24,16 @@ typedef struct waiter {
 
 struct lease {
     client_context_t *context;
-    const tx_table_t *table;
     client_directory_t *directory;
 
     lease_state_t state;
     uint64_t nonce, number, cluster;
     uint32_t lease_ms;
-    uint64_t next_n;    /* of the next transaction */
-    uint64_t low_water; /* the low-water mark that the leader has recorded */
-    retry_t retry;      /* of SESSION_OPEN, SESSION_KEEPALIVE or SESSION_CLOSE */
-    uint64_t probe;     /* the number that keepalives carry; it grows when a newer answer is needed */
+    list_t transactions; /* those that are not over, in the order of n */
+    uint64_t next_n;     /* of the next transaction */
+    uint64_t low_water;  /* the low-water mark that the leader has recorded */
+    retry_t retry;       /* of SESSION_OPEN, SESSION_KEEPALIVE or SESSION_CLOSE */
+    uint64_t probe;      /* the number that keepalives carry; it grows when a newer answer is needed */
     /* The callers that wait, and until when.  An operation is 0 if none waits. */
     struct {
         uint64_t operation, wait_ms;
@@ -43,15 +42,15 @@ struct lease {
     uint64_t poll_ms; /* when the waiters are looked at next */
 };
 
-lease_t *lease_new (client_context_t *context, const tx_table_t *table, client_directory_t *directory)
+lease_t *lease_new (client_context_t *context, client_directory_t *directory, uint64_t nonce)
 {
     lease_t *self = calloc (1, sizeof *self);
     if (!self)
         return NULL;
     self->context = context;
-    self->table = table;
     self->directory = directory;
-    self->nonce = context->config.nonce;
+    self->nonce = nonce;
+    list_init (&self->transactions);
     list_init (&self->waiters);
     self->next_n = self->low_water = 1;
     self->retry.due_ms = NEVER_MS;
@@ -113,29 +112,38 @@ void lease_note_low_water (lease_t *self, uint64_t session, uint64_t low)
         self->low_water = low;
 }
 
-static uint64_t s_low (const lease_t *self, bool passes_decided)
+uint64_t lease_low_water (const lease_t *self)
 {
-    TX_TABLE_EACH (self->table, tx) {
-        if (!tx->joined && tx->gtrid.session == self->number && !client_tx_is_over (tx) &&
-            !(passes_decided && tx->decision != TXC_PENDING))
+    LIST_EACH (&self->transactions, link) {
+        const client_tx_t *tx = CONTAINER (link, client_tx_t, lease_link);
+        if (tx->decision == TXC_PENDING)
             return tx->gtrid.n;
     }
     return self->next_n;
 }
 
-uint64_t lease_low_water (const lease_t *self)
+void lease_add (lease_t *self, client_tx_t *tx)
 {
-    return s_low (self, true);
+    ASSERT (tx->gtrid.session == self->number && tx->gtrid.n + 1 == self->next_n);
+    list_append (&self->transactions, &tx->lease_link);
 }
 
-uint64_t lease_old_n (const lease_t *self)
+client_tx_t *lease_oldest (const lease_t *self)
 {
-    return self->next_n >= self->low_water + WINDOW / 2 ? self->next_n - WINDOW / 2 : 0;
+    return list_is_empty (&self->transactions) ? NULL
+                                               : CONTAINER (self->transactions.next, client_tx_t, lease_link);
+}
+
+uint64_t lease_lag (const lease_t *self)
+{
+    ASSERT (lease_is_open (self));
+    return self->next_n - lease_low_water_for_agents (self);
 }
 
 uint64_t lease_low_water_for_agents (const lease_t *self)
 {
-    return s_low (self, false);
+    const client_tx_t *oldest = lease_oldest (self);
+    return oldest ? oldest->gtrid.n : self->next_n;
 }
 
 /* Sends SESSION_OPEN until the session is open, then KEEPALIVE, and CLOSE until it is closed. */
@@ -251,12 +259,14 @@ int lease_opened (lease_t *self, const msg_t *message)
         return opened->code; /* refused for now, and repeated later */
     leader_learn (&self->context->leader, opened->members, opened->n_members);
     self->state = LEASE_OPEN;
+    while (list_take_first (&self->transactions)) /* They belong to the session before. */
+        continue;
     self->number = opened->session;
     self->cluster = opened->cluster;
     self->lease_ms = opened->lease_ms ? opened->lease_ms : 10000;
     self->next_n = self->low_water = 1;
     self->retry = (retry_t){.due_ms = self->context->now_ms + self->lease_ms / KEEPALIVES};
-    client_directory_open (self->directory, self->number);
+    client_directory_request_keys (self->directory, self->number);
     lease_complete_open (self);
     return TXC_OK;
 }
@@ -332,7 +342,8 @@ static int s_check_window (const lease_t *self, const waiter_t *waiter, errinfo_
     /* The waiting thread may be the one that has to end the old transaction. */
     if (self->next_n >= lease_low_water (self) + WINDOW)
         return error_set (error, TXC_EOVERLOAD,
-                          "%d transactions have begun since the oldest open one of this client: end that one",
+                          "%d transactions have begun since the oldest open one of this client, and it gets "
+                          "no further session: end that one",
                           WINDOW);
     if (waiter->wait_ms <= self->context->now_ms)
         return error_set (

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * lease.h - the client's session at the coordinator: its opening, keepalives, low-water mark and close.
+ * lease.h - one session at the coordinator: its opening, keepalives, low-water mark and close.
  *
  *   IDLE      Nothing is sent.  lease_open leads to OPENING.
  *   OPENING   SESSION_OPEN is repeated.  lease_opened leads to OPEN, and lease_close to IDLE.
@@ -11,13 +11,13 @@
 #define CORE_CLIENT_TABLES_LEASE_H
 
 #include "core/client/tables/directory.h"
-#include "core/client/tables/tx_table.h"
+#include "core/client/tables/transaction.h"
 
 typedef struct lease lease_t;
 
 typedef enum lease_state { LEASE_IDLE, LEASE_OPENING, LEASE_OPEN, LEASE_CLOSING } lease_state_t;
 
-lease_t *lease_new (client_context_t *context, const tx_table_t *table, client_directory_t *directory);
+lease_t *lease_new (client_context_t *context, client_directory_t *directory, uint64_t nonce);
 void lease_destroy (lease_t **self_p);
 
 lease_state_t lease_state (const lease_t *self);
@@ -48,8 +48,14 @@ void lease_note_low_water (lease_t *self, uint64_t session, uint64_t low);
 /* Returns the lowest n of this session whose transaction is neither decided nor ended. */
 uint64_t lease_low_water (const lease_t *self);
 
-/* Returns the highest n that is half a window old, or 0 if the recorded low-water mark has passed it. */
-uint64_t lease_old_n (const lease_t *self);
+/* Adds the transaction that has got the latest n.  It holds the low-water mark until it is over. */
+void lease_add (lease_t *self, client_tx_t *tx);
+
+/* Returns the session's oldest transaction that is not over, or NULL. */
+client_tx_t *lease_oldest (const lease_t *self);
+
+/* Returns how many transactions have begun in this session, from the oldest one on. */
+uint64_t lease_lag (const lease_t *self);
 
 /* Returns the low-water mark for the agents.  They keep their answers for a branch until its transaction has
  * ended. */

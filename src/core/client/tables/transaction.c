@@ -7,6 +7,8 @@
 #include "base/check.h"
 #include "base/mem.h"
 
+enum { QUEUED_MS = 50 }; /* A first statement that takes longer may be waiting for a connection. */
+
 static _Thread_local uint64_t s_reached[STATES_MAX][STATES_MAX];
 
 #define STATE_NAME(name, text) text,
@@ -120,6 +122,8 @@ void client_tx_move (client_tx_t *tx, client_tx_state_t to)
     tx->retry = (retry_t){0};
     for (uint32_t i = 0; i < tx->n_branches; i++)
         tx->branches[i].retry = (retry_t){0};
+    if (client_tx_is_over (tx))
+        list_remove (&tx->lease_link);
     s_check (tx);
 }
 
@@ -170,6 +174,18 @@ void client_tx_queue (const client_tx_t *tx, client_branch_t *branch, client_sta
     statement->seq = ++branch->seq;
     statement->isolation = tx->isolation;
     list_append (&branch->statements, &statement->link);
+}
+
+void client_tx_hold (client_tx_t *tx, uint64_t since_ms, uint64_t now_ms)
+{
+    if (tx->holder_ms != NEVER_MS)
+        return;
+    tx->holder_ms = since_ms < now_ms ? since_ms : now_ms;
+
+    /* The statements that are already on their way tell their agents by a repetition. */
+    for (uint32_t i = 0; i < tx->n_branches; i++)
+        if (tx->branches[i].retry.due_ms > now_ms + QUEUED_MS)
+            tx->branches[i].retry.due_ms = now_ms + QUEUED_MS;
 }
 
 void client_tx_set_reason (client_tx_t *tx, int code, const errinfo_t *error, const char *text)

@@ -96,12 +96,13 @@ typedef struct client_branch {
     bool asked_once; /* the only BRANCH_COMMIT so far said `first` */
     /* Statements */
     list_t statements; /* the first one is running, the others wait */
+    uint64_t sent_ms;  /* when the running one was first sent to this agent */
     uint32_t seq;      /* number of the last statement that this process has sent */
     uint32_t acked;    /* number of the last statement with a reply */
     uint32_t stale;    /* copies of the first statement that were sent to an earlier incarnation */
     bool last;         /* the last statement was marked as such, so the branch may be prepared */
     bool sent;         /* the first statement in the queue was sent at least once */
-    bool not_ready;    /* the agent answers, but cannot begin a branch in its database yet */
+    bool not_ready;    /* the agent or the directory says that the branch cannot begin yet */
     bool refused;      /* the agent does not serve the resource manager, so another one is looked for */
 } client_branch_t;
 
@@ -110,7 +111,8 @@ typedef struct client_snapshot client_snapshot_t;
 typedef struct client_tx {
     hash_node_t node; /* by handle */
     hash_node_t gtrid_node;
-    list_t link; /* of the session, in the order of n */
+    list_t link;       /* in the table, oldest first */
+    list_t lease_link; /* in the list of its session, until the transaction is over or the session is lost */
     heap_node_t timer;
     uint64_t handle;
     gtrid_t gtrid;
@@ -119,7 +121,9 @@ typedef struct client_tx {
     uint8_t state, isolation;
     char label[LABEL_MAX + 1]; /* for logs and operators */
     uint64_t deadline_ms;
-    buffer_t items; /* its guards and nodes */
+    uint64_t holder_ms; /* since when the transaction has had a branch; NEVER_MS: it has none */
+    uint32_t databases; /* see Exec in txcoord.proto */
+    buffer_t items;     /* its guards and nodes */
     uint32_t n_branches;
     client_branch_t *branches;
     client_snapshot_t *snapshot; /* NULL: the transaction can write */
@@ -176,6 +180,10 @@ client_branch_t *client_tx_branch_add (client_tx_t *tx, const char *rm);
 
 /* Appends a statement from calloc to the branch's queue, which then owns it. */
 void client_tx_queue (const client_tx_t *tx, client_branch_t *branch, client_statement_t *statement);
+
+/* The transaction has got a branch at since_ms.  From then on, its first statements go ahead at the agents.
+ */
+void client_tx_hold (client_tx_t *tx, uint64_t since_ms, uint64_t now_ms);
 
 /* Makes the transaction rollback-only.  Keeps the first reason: error, or else code and text. */
 void client_tx_set_reason (client_tx_t *tx, int code, const errinfo_t *error, const char *text);

@@ -190,7 +190,7 @@ static const state_session_t *s_admit (leadership_t *self, const msg_t *message)
     else if (self->context->space_low)
         s_refuse (self, message, TXC_ENOSPACE, "the coordinator's log is full: free space on its disk");
     else if (self->context->draining)
-        s_refuse (self, message, TXC_EOVERLOAD, "the coordinator is stopping");
+        s_refuse (self, message, TXC_ENOTREADY, "the coordinator is stopping");
     else if (!gtx_table_has_room_for (self->table, gtrid->session) ||
              self->state->outcomes.count >= self->context->config.max_outcomes)
         s_refuse (self, message, TXC_EOVERLOAD, "the coordinator holds as many transactions as it may");

@@ -153,7 +153,7 @@ static const known_agent_t *s_twin (const agents_t *self, const msg_t *message)
     bool is_twin = twin && twin->n_rms > 0 && message->agent_hello.n_entries > 0 &&
                    twin->incarnation != message->agent_hello.incarnation && !agents_silent_ms (self, twin) &&
                    strcmp (twin->rms[0].endpoint, message->agent_hello.entries[0].endpoint) != 0;
-    return is_twin ? twin : NULL;
+    return is_twin && twin->rms[0].left != twin->incarnation ? twin : NULL;
 }
 
 /* For operators: why the agent is refused; text "": it no longer is.  The oldest refusal makes room for
@@ -187,16 +187,32 @@ const refusal_t *agents_refusal (const agents_t *self, uint32_t *i)
     return NULL;
 }
 
+/* All offers of a resource manager name the incarnation that has left it last.  So a client learns of a
+ * handover from any later directory, even if it has missed the one that announced it. */
+static void s_share_left (agents_t *self, rm_entry_t *offer)
+{
+    LIST_EACH (&self->registrations, link) {
+        known_agent_t *agent = CONTAINER (link, known_agent_t, link);
+        const rm_entry_t *other = agents_offer (agent, offer->rm);
+        if (other && offer->left == 0)
+            offer->left = other->left;
+        else if (other)
+            agent->rms[other - agent->rms].left = offer->left;
+    }
+}
+
 static known_agent_t *s_register (agents_t *self, known_agent_t *old, const msg_t *message)
 {
     known_agent_t *agent =
         mem_calloc (1, sizeof *agent + message->agent_hello.n_entries * sizeof agent->rms[0]);
-    if (old)
-        s_remove (old);
     copy_text (agent->name, sizeof agent->name, message->agent_hello.agent);
     agent->n_rms = message->agent_hello.n_entries;
     if (agent->n_rms > 0)
         memcpy (agent->rms, message->agent_hello.entries, agent->n_rms * sizeof agent->rms[0]);
+    for (uint32_t i = 0; i < agent->n_rms; i++)
+        s_share_left (self, &agent->rms[i]);
+    if (old)
+        s_remove (old);
     list_append (&self->registrations, &agent->link);
     return agent;
 }

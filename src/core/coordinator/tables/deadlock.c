@@ -19,10 +19,11 @@ typedef struct reported {
     uint64_t since_ms; /* when it was first reported, without a pause since */
 } reported_t;
 
-/* All waits in one resource manager. */
+/* All waits in one resource manager, or all waits for it inside its agent. */
 typedef struct rm_waits {
     list_t link;
     char rm[RM_NAME_MAX + 1];
+    bool in_agent;
     uint64_t told_ms;
     uint32_t n;
     reported_t waits[];
@@ -84,7 +85,7 @@ static void s_take (deadlock_t *self, const msg_t *message)
     rm_waits_t *before = NULL;
     LIST_EACH (&self->waits, link) {
         rm_waits_t *waits = CONTAINER (link, rm_waits_t, link);
-        if (strcmp (waits->rm, message->rm) == 0)
+        if (strcmp (waits->rm, message->rm) == 0 && waits->in_agent == message->lock_waits.in_agent)
             before = waits;
         else if (waits->told_ms + STALE_MS < self->context->now_ms)
             s_forget (waits);
@@ -94,6 +95,7 @@ static void s_take (deadlock_t *self, const msg_t *message)
         rm_waits_t *waits = mem_calloc (1, sizeof *waits + n * sizeof waits->waits[0]);
         memcpy (waits->rm, message->rm, sizeof waits->rm);
         waits->told_ms = self->context->now_ms;
+        waits->in_agent = message->lock_waits.in_agent;
         waits->n = n;
         for (uint32_t i = 0; i < n; i++) {
             waits->waits[i].wait = message->lock_waits.waits[i];

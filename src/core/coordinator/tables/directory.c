@@ -10,6 +10,14 @@
 #include "core/coordinator/tables/databases.h"
 #include "core/protocol/numbers.h"
 
+enum { REVIEW_MS = 500 };
+
+/* The result of the last review for one resource manager. */
+typedef struct outage {
+    uint64_t since_ms; /* NEVER_MS: it is served */
+    bool is_down;
+} outage_t;
+
 struct directory {
     const replica_context_t *context;
     const state_t *state;
@@ -17,6 +25,9 @@ struct directory {
     const databases_t *databases;
 
     uint64_t version;
+    outage_t *outages; /* by the number of the resource manager, from 1 */
+    uint32_t n_outages;
+    uint64_t review_ms; /* when the next review is due */
 };
 
 directory_t *directory_new (const replica_context_t *context, const agents_t *agents,
@@ -37,6 +48,7 @@ void directory_destroy (directory_t **self_p)
     *self_p = NULL;
     if (!self)
         return;
+    free (self->outages);
     free (self);
 }
 
@@ -94,6 +106,49 @@ uint32_t directory_list (const state_t *state, const agents_t *agents, const dat
     return count;
 }
 
+/* Returns the latest time from which nobody may have served the resource manager.  NEVER_MS: it is served. */
+static uint64_t s_unserved_from_ms (const directory_t *self, const char *rm)
+{
+    const replica_context_t *context = self->context;
+    const known_agent_t *agent = agents_of_rm (self->agents, rm);
+    if (agent && agents_silent_ms (self->agents, agent))
+        return agent->heard_ms > context->lead_ms ? agent->heard_ms : context->lead_ms;
+    return agent && agents_offer (agent, rm)->up ? NEVER_MS : context->now_ms;
+}
+
+/* True if nobody has served the resource manager for so long that calls should no longer wait. */
+static bool s_is_down (const directory_t *self, const char *name)
+{
+    const state_rm_t *rm = state_rm (self->state, name);
+    bool was_down = rm && rm->number <= self->n_outages && self->outages[rm->number - 1].is_down;
+    return was_down && s_unserved_from_ms (self, name) != NEVER_MS;
+}
+
+uint64_t directory_next_ms (const directory_t *self)
+{
+    return self->state->n_rms > 0 ? self->review_ms : NEVER_MS;
+}
+
+bool directory_review (directory_t *self)
+{
+    const replica_context_t *context = self->context;
+    self->outages = mem_realloc (self->outages, self->state->n_rms * sizeof *self->outages);
+    while (self->n_outages < self->state->n_rms)
+        self->outages[self->n_outages++] = (outage_t){.since_ms = NEVER_MS};
+    bool has_changed = false;
+    for (uint32_t i = 0; i < self->n_outages; i++) {
+        outage_t *outage = &self->outages[i];
+        uint64_t from_ms = s_unserved_from_ms (self, self->state->rms[i].rm);
+        if (from_ms == NEVER_MS || outage->since_ms == NEVER_MS)
+            outage->since_ms = from_ms;
+        bool is_down = from_ms != NEVER_MS && context->now_ms >= outage->since_ms + context->config.outage_ms;
+        has_changed |= is_down != outage->is_down;
+        outage->is_down = is_down;
+    }
+    self->review_ms = context->now_ms + REVIEW_MS;
+    return has_changed;
+}
+
 const rm_entry_t *directory_entries (directory_t *self, uint32_t *count)
 {
     uint32_t max = self->state->n_rms;
@@ -104,9 +159,13 @@ const rm_entry_t *directory_entries (directory_t *self, uint32_t *count)
     rm_entry_t *entries = update_alloc (self->context->update, (max + 1) * sizeof *entries);
     *count = directory_list (self->state, self->agents, self->databases, entries, max);
     for (uint32_t i = 0; i < *count; i++) {
-        /* A library keeps the directory for long, so it gets only an error that lasts until an operator
-         * acts. */
-        if (entries[i].code != TXC_ECONFIG && entries[i].code != TXC_ELOGLOSS)
+        bool needs_operator = entries[i].code == TXC_ECONFIG || entries[i].code == TXC_ELOGLOSS;
+        if (!needs_operator && s_is_down (self, entries[i].rm)) {
+            entries[i].up = false;
+            entries[i].code = TXC_EDOWN;
+        }
+        /* A library keeps the directory for long while all is up, so an error would be stale. */
+        if (entries[i].up)
             entries[i].last_error[0] = '\0';
         entries[i].last_error_ms = 0;
         entries[i].cursor = (cursor_t){.slot = 0};

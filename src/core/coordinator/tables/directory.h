@@ -35,4 +35,10 @@ const rm_entry_t *directory_entries (directory_t *self, uint32_t *count);
 void directory_send (directory_t *self, uint64_t route, uint64_t session, const rm_entry_t *entries,
                      uint32_t count);
 
+/* Returns true if a resource manager has gone down or has come back since the last call. */
+bool directory_review (directory_t *self);
+
+/* Returns when directory_review is due. */
+uint64_t directory_next_ms (const directory_t *self);
+
 #endif

@@ -166,7 +166,7 @@ static void s_time_out (bool pg, bool commit)
     int rc = commit ? txc_tx_commit (tx) : txc_tx_rollback (tx);
     txc_error_info_t error = txc_tx_error (tx);
     ok = ok && rc == (commit ? TXC_ROLLED_BACK : TXC_OK) && error.code == TXC_ETIMEDOUT &&
-         strstr (error.text, "time-out") && txc_error_is_retryable (&error);
+         strstr (error.text, "time-out") && !txc_error_is_retryable (&error);
     ok = ok && (pg ? fixture_pg (fixture.pg2, "ROLLBACK") : mysql_query (fixture.my2, "ROLLBACK") == 0);
     snprintf (name, sizeof name, "%s tells that the time-out ended the session, %s",
               commit ? "txc_tx_commit" : "txc_tx_rollback", pg ? "PostgreSQL" : "MariaDB");

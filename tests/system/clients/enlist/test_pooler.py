@@ -179,6 +179,27 @@ def test_the_next_user_of_a_session_does_not_hide_a_commit_as_sql(apart):
         pg.execute("DO $$ BEGIN RAISE SQLSTATE '40001'; END $$")
 
 
+def test_a_commit_does_not_queue_behind_those_that_wait_for_its_lock(apart):
+    """The rival gets the last session after the prepare.  The commit must return while the rival still has it."""
+    cluster, pooler = apart
+    with txcoord.Client(cluster.endpoint) as client, concurrent.futures.ThreadPoolExecutor(1) as threads, \
+            contextlib.ExitStack() as stack:
+        pg, rival, *idle = (
+            stack.enter_context(contextlib.closing(psycopg.connect(pooler.conninfo("app"), prepare_threshold=None)))
+            for _ in range(SESSIONS + 1))
+        for connection in idle:
+            connection.execute("SELECT 1")
+        rival.autocommit = True
+        with client.begin(recorded=True) as tx:
+            tx.enlist("bank_pg", pg)
+            pg.execute("UPDATE acct SET bal = bal WHERE id = 1")
+            update = threads.submit(rival.execute, "BEGIN; SET LOCAL idle_in_transaction_session_timeout = '20s'; "
+                                                   "UPDATE acct SET bal = bal WHERE id = 1")
+            poll(pooler.has_waiting_client, 20, "the rival waits for a session")
+        update.result()
+        rival.execute("COMMIT")
+
+
 def test_a_rollback_does_not_wait_for_a_second_session(apart):
     with pytest.raises(txcoord.RolledBack) as caught, last_session(*apart) as (pg, start_rival):
         pg.execute("INSERT INTO late VALUES (1), (1)")

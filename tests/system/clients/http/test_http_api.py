@@ -386,10 +386,9 @@ def test_overload_refuses_only_begin(shop):
         poll(lambda: waiting(shop) == len(others), 30, "all wait")
         for _ in range(600):
             idle.enter_context(socket.create_connection(("127.0.0.1", shop.gate.port)))
-        answer = request(shop.gate, "POST", "/v1/transactions", {})
-        refused(answer, 503, "request", code="TXC_EOVERLOAD")
-        assert (answer.headers["Retry-After"], answer.headers["Connection"]) == ("1", "close"), \
-            "it says when, and closes"
+        answer = request(shop.gate, "POST", "/v1/transactions", {"timeout": 1})
+        refused(answer, 503, "no", code="TXC_EOVERLOAD")
+        assert answer.headers["Connection"] == "close"
         ok(holder.sql("bank_my", "SELECT 1"))
         ok(holder.commit())
         for one in others:
@@ -400,7 +399,7 @@ def test_overload_refuses_only_begin(shop):
 def test_asking_does_not_prolong_the_time_out(shop):
     tx = Tx(shop.gate, timeout=1)
     poll(lambda: tx.state() == "rolled_back", 30, "it is rolled back")
-    refused(tx.commit(), 409, "transaction")
+    refused(tx.commit(), 409, "no")
 
 
 def test_a_slow_rollback_does_not_delay_that_of_others(shop):
@@ -420,16 +419,15 @@ def test_a_slow_rollback_does_not_delay_that_of_others(shop):
 
 def test_slow_programs_do_not_get_past_the_limit(shop):
     """A transaction without work gives its place up, since the answer to begin may be lost."""
-    def begin():
-        answer = request(shop.gate, "POST", "/v1/transactions", {})
-        return answer.status == 201 and f"/v1/transactions/{answer.body['id']}"
-
-    paths = [poll(begin, 30, "there is room") for _ in range(2 * MAX_TRANSACTIONS)]
-    answers = [request(shop.gate, "PUT", f"{path}/statements/1", {"rm": "bank_pg", "sql": "SELECT 1"})
-               for path in paths]
-    assert [one.status for one in answers].count(200) <= MAX_TRANSACTIONS, "no more than the limit work"
-    for path in paths:
-        ok(request(shop.gate, "DELETE", path))
+    late, *others = [Tx(shop.gate) for _ in range(MAX_TRANSACTIONS + 1)]
+    for tx in others:
+        ok(tx.sql("bank_pg", "SELECT 1"))
+    answer = threads.submit(late.sql, "bank_pg", "SELECT 1")
+    poll(lambda: b"\ntxgate_waiting_transactions 1\n" in send(shop.gate.port, "GET", "/metrics").body, 30, "it waits")
+    for tx in others:
+        ok(tx.commit())
+    ok(answer.result())
+    ok(late.commit())
 
 
 def test_peers_without_a_key_stop_nobody(shop):
@@ -507,7 +505,7 @@ def state_of(gate, gtrid):
 
 
 def test_a_one_shot_commits_with_each_option(shop):
-    for options in ({}, {"ordered": True}, {"batch": True}, {"wait": False}, {"mode": "3pc"},
+    for options in ({}, {"parallel": True}, {"batch": True}, {"wait": False}, {"mode": "3pc"},
                     {"timeout": 90, "isolation": "serializable", "name": "transfer"}):
         with moves(shop, 1, 5):
             answer = ok(oneshot(shop.gate, *transfer(1), {"rm": "bank_pg", "sql": "SELECT 7", "rows": 1}, **options))
@@ -556,8 +554,8 @@ def test_one_shots_count_as_open_and_end_when_txgate_stops(shop):
         sleeper = threads.submit(oneshot, gate, *transfer(1), {"rm": "bank_pg", "sql": "SELECT pg_sleep(600)"},
                                  timeout=600)
         poll(lambda: waiting(shop), 30, "the statement runs")
-        refused(oneshot(gate, *transfer(1)), 503, "request")
-        assert shop.processes["txgate_stops"].stop() == 0
+        refused(oneshot(gate, *transfer(1), timeout=1), 503, "no")
+        assert shop.processes["txgate_stops"].stop_at_once() == 0
         with contextlib.suppress(OSError, http.client.HTTPException):
             refused(sleeper.result(), 409, state="rolled_back")
 
@@ -717,21 +715,19 @@ def test_it_stops_while_a_statement_runs(shop):
     with moves(shop, 1, 0):
         sleeping = threads.submit(Tx(shop.gate).transfer(1).sql, "bank_pg", "SELECT pg_sleep(100)")
         poll(lambda: waiting(shop), 30, "it runs")
-        assert shop.processes["txgate"].stop() == 0, f"it stops: {shop.tail('txgate')}"
+        assert shop.processes["txgate"].stop_at_once() == 0, f"it stops: {shop.tail('txgate')}"
         sleeping.exception()
 
 
 def test_one_key_leaves_places_to_the_others(shop):
-    def take_all(key):
-        for count in range(9):
-            begun = request(gate, "POST", "/v1/transactions", {"snapshot": ["bank_pg"]}, Authorization=f"Bearer {key}")
-            if begun.status != 201:
-                return count, begun.body["code"]
-        return None
+    def begin(key, timeout):
+        return request(gate, "POST", "/v1/transactions", {"snapshot": ["bank_pg"], "timeout": timeout},
+                       Authorization=f"Bearer {key}")
 
     gate = Gate(shop, "--max-transactions", "4", name="shared", keys=shop.gate).start()
-    assert [take_all(gate.new_key("client", name, "--rm", "bank_pg")) for name in ("greedy", "late")] == [
-        (3, "TXC_EOVERLOAD"), (1, "TXC_EOVERLOAD")]
+    for key, share in zip([gate.new_key("client", name, "--rm", "bank_pg") for name in ("greedy", "late")], (3, 1)):
+        assert [begin(key, 60).status for _ in range(share)] == [201] * share
+        refused(begin(key, 1), 503, "no", code="TXC_EOVERLOAD")
     refused(request(gate, "POST", "/v1/transactions", {},
                     Authorization=f"Bearer {gate.new_key('operator', 'ungranted')}"), 403)
-    shop.processes.pop("shared").stop(30)
+    shop.processes.pop("shared").stop_at_once()

@@ -104,5 +104,5 @@ def test_a_flood_for_a_stopped_database_leaves_room_for_other_orders(cluster):
 def test_orders_end_while_their_database_is_stopped(cluster):
     with server(cluster, 1000) as (send, lines), stopped(cluster.mariadb):
         send("".join(f"{n} {n} 5\n" for n in ORDERS))
-        assert set(answers(lines).values()) <= {"retry:", "unknown:"}
+        assert set(answers(lines).values()) <= {"refused:", "unknown:"}
     assert not booked(cluster)

@@ -19,7 +19,7 @@ static void s_options (void)
     MEMBER (txc_client_options_t, key);
     MEMBER (txc_client_options_t, keyring);
     MEMBER (txc_client_options_t, request_timeout_ms);
-    MEMBER (txc_client_options_t, max_branches);
+    MEMBER (txc_client_options_t, unused);
     putchar ('\n');
     STRUCT ("TxOptions", txc_tx_options_t);
     MEMBER (txc_tx_options_t, timeout_ms);
@@ -29,12 +29,12 @@ static void s_options (void)
     MEMBER (txc_tx_options_t, recorded);
     MEMBER (txc_tx_options_t, name);
     MEMBER (txc_tx_options_t, traceparent);
-    MEMBER (txc_tx_options_t, ordered);
+    MEMBER (txc_tx_options_t, unused);
     MEMBER (txc_tx_options_t, batch);
     MEMBER (txc_tx_options_t, nonblocking);
     MEMBER (txc_tx_options_t, grace_ms);
     MEMBER (txc_tx_options_t, tries);
-    MEMBER (txc_tx_options_t, reserved);
+    MEMBER (txc_tx_options_t, parallel);
     putchar ('\n');
     STRUCT ("Param", txc_param_t);
     MEMBER (txc_param_t, value);

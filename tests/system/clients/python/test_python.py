@@ -248,13 +248,13 @@ def read_only_mariadb(cluster):
 
 
 def test_who_meets_a_read_only_server_may_try_again(cluster, client):
-    """First the server refuses the statement.  When the agent has noticed the change, it does so itself."""
+    """First the server refuses the statement.  When the agent has noticed the change, the call waits."""
     def is_refused_by_the_agent():
-        with contextlib.closing(client.begin()) as tx:
+        with contextlib.closing(client.begin(timeout=2)) as tx:
             with pytest.raises(txcoord.Error) as caught:
                 tx.execute("bank_my", GIVE, (1, 4))
             error = caught.value
-        assert error.retryable, f"the error is retryable: {error}"
+        assert error.retryable or error.code == Code.ETIMEDOUT, f"the error is retryable: {error}"
         return "configure the primary" in error.text
 
     with read_only_mariadb(cluster):
@@ -272,11 +272,11 @@ def test_a_time_out_rolls_back(cluster, client):
     with client.begin(timeout=8) as tx:
         move(tx, 4)  # within that, also on a slow machine
         error = poll(lambda: refused(tx), 30, "the time-out passes")
-        assert error.code == Code.ETIMEDOUT and error.retryable and error.gtrid == tx.gtrid, f"code: {error!r}"
+        assert error.code == Code.ETIMEDOUT and not error.retryable and error.gtrid == tx.gtrid, f"code: {error!r}"
         with pytest.raises(txcoord.RolledBack) as caught:
             tx.commit()
         error = caught.value
-        assert error.cause == Code.ETIMEDOUT and error.retryable, f"for good: {error!r}"
+        assert error.cause == Code.ETIMEDOUT and not error.retryable, f"for good: {error!r}"
     assert balances(cluster, 4) == (BALANCE, BALANCE), "nothing moved"
 
 

@@ -25,7 +25,7 @@ from txcoord import Code
 
 pytestmark = pytest.mark.damages
 
-ROWS, BALANCE, WAITERS = 61, 1000, 60
+ROWS, BALANCE, WAITERS = 61, 1000, 59
 TAKE, GIVE = "UPDATE acct SET bal = bal - $1 WHERE id = $2", "UPDATE acct SET bal = bal + ? WHERE id = ?"
 LIMIT = 400  # seconds, after which a test that waits for itself is cancelled
 

@@ -56,7 +56,7 @@ def client(cluster):
         yield client
 
 
-@pytest.mark.parametrize("options", [{}, {"ordered": True}, {"batch": True}, {"mode": "3pc", "name": "transfer"}],
+@pytest.mark.parametrize("options", [{}, {"parallel": True}, {"batch": True}, {"mode": "3pc", "name": "transfer"}],
                          ids=str)
 def test_it_commits_and_gives_a_result_for_each_statement(cluster, client, options):
     values = (decimal.Decimal("5.10"), b"\0\xff", None)

@@ -437,7 +437,7 @@ def test_a_crash_during_the_question_for_the_owner_of_a_session(cluster, name, m
 # --- limits of a key
 
 
-def begin_branch(cluster, proto, who, number, sql=b"SELECT 1", flags=0, rm=b"bank_pg"):
+def begin_branch(cluster, proto, who, number, sql=b"SELECT 1", flags=0, rm=b"bank_pg", timeout_ms=(1 << 32) - 1):
     """Sends a first statement with a time-out of 49 days, in a transaction that the session's client does not know."""
     if who not in cluster.owners:
         cluster.owners[who] = client_of(cluster, who)
@@ -449,7 +449,7 @@ def begin_branch(cluster, proto, who, number, sql=b"SELECT 1", flags=0, rm=b"ban
     gtrid = proto.Gtrid(cluster=int(cluster.group.await_status(1)["cluster"], 16), session=session, n=number,
                         mode=proto.MODE_2PC)
     fields = {"gtrid": gtrid, "rm": rm, "incarnation": entry.incarnation, "origin": 1, "seq": 1, "flags": flags,
-              "timeout_ms": (1 << 32) - 1, "body": proto.Statements(statements=[{"sql": sql}]).SerializeToString()}
+              "timeout_ms": timeout_ms, "body": proto.Statements(statements=[{"sql": sql}]).SerializeToString()}
     peer = peer_of(cluster, proto, who, "agent_both")
     if b"sleep" not in sql:
         return peer.ask("exec", "exec_reply", **fields)
@@ -463,13 +463,11 @@ def branches(cluster):
     return cluster.ask_agent("both", "branches")["branches"]
 
 
-def hoard(cluster, proto, who, **options):
-    """Begins branches until one is refused; how many it has, and the refusal."""
-    for number in range(CONNECTIONS + 1):
-        reply = begin_branch(cluster, proto, who, number + 1, **options)
-        if reply.code:
-            return number, reply
-    return CONNECTIONS + 1, None
+def hoard(cluster, proto, who, count, **options):
+    """Begins so many branches, and returns the answer to one more."""
+    for number in range(count):
+        assert begin_branch(cluster, proto, who, number + 1, **options).code == 0
+    return begin_branch(cluster, proto, who, count + 1, timeout_ms=4000, **options)
 
 
 def new_client(cluster, name, words=""):
@@ -486,9 +484,7 @@ def revoke(cluster, name):
 def test_one_key_leaves_connections_to_the_others(cluster, proto):
     new_client(cluster, "greedy")
     try:
-        count, refusal = hoard(cluster, proto, "greedy")
-        assert count == CONNECTIONS * 3 // 4, "it gets three quarters"
-        assert b"branches=" in refusal.error.text, f"the refusal names the setting: {refusal}"
+        assert hoard(cluster, proto, "greedy", CONNECTIONS * 3 // 4).code == txcoord.Code.EOVERLOAD
         with client_of(cluster, "shop") as client:
             transfer(client)
     finally:
@@ -497,11 +493,11 @@ def test_one_key_leaves_connections_to_the_others(cluster, proto):
 
 def test_prepared_branches_count_against_the_limit(cluster, proto):
     """In PostgreSQL they have no connection, but the agent counts them against its own limit."""
-    new_client(cluster, "early", "branches=2")
+    new_client(cluster, "early", "branches=3")
     insert = b"INSERT INTO acct SELECT 1000 + pg_catalog.txid_current(), 0"
-    count, refusal = hoard(cluster, proto, "early", sql=insert, flags=proto.FLAG_LAST)
     try:
-        assert count == 2 and b"branches=" in refusal.error.text, f"it gets two: {(count, refusal)}"
+        refusal = hoard(cluster, proto, "early", 2, sql=insert, flags=proto.FLAG_LAST)
+        assert b"branches=" in refusal.error.text, "the third place is for transactions with a branch elsewhere"
     finally:
         for branch in branches(cluster):
             cluster.txctl("--agent", cluster.agent_endpoint("both"), "--yes", "--force", "resolve", branch["gtrid"],

@@ -412,7 +412,7 @@ def test_an_unknown_key_is_not_retryable(cluster):
     def run_statement():
         with txcoord.Client(cluster.endpoint, key=keys.key("early")) as client:
             with pytest.raises(txcoord.Error) as caught:
-                txcoord.run(client, lambda tx: tx.execute("mem_a", "nop"), tries=1, timeout=5)
+                txcoord.run(client, lambda tx: tx.execute("mem_a", "nop"), timeout=3600)
             return caught.value
 
     keys = cluster.network

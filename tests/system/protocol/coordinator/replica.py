@@ -14,7 +14,7 @@ EXIT_IO, EXIT_CONFIG = 74, 78
 PATIENCE = 30  # seconds
 
 # The codes of txc_codes.h.  The Python package has them too, but cannot load a library that has a sanitizer.
-OK, ROLLED_BACK, EINVAL, ENOTA, EPROTO, EOVERLOAD = 0, 1, -1, -5, -6, -7
+OK, ROLLED_BACK, EINVAL, ENOTA, EPROTO, ENOTREADY = 0, 1, -1, -5, -6, -27
 ESESSION, ENOSPACE, ENOTLEADER, ENOTREADY = -13, -16, -18, -27
 
 

@@ -7,7 +7,7 @@ import signal
 import pytest
 
 from cluster import Cluster, poll
-from replica import (EINVAL, ENOSPACE, ENOTA, EOVERLOAD, EPROTO, ESESSION, EXIT_CONFIG, EXIT_IO, OK, PATIENCE,
+from replica import (EINVAL, ENOSPACE, ENOTA, ENOTREADY, EPROTO, ESESSION, EXIT_CONFIG, EXIT_IO, OK, PATIENCE,
                      ROLLED_BACK, Replica)
 
 pytestmark = pytest.mark.asan
@@ -167,7 +167,7 @@ def test_drain_is_bounded(daemon):
     poll(lambda: daemon.admin("status")["transactions"], PATIENCE, "the transaction runs")
     daemon.process.signal(signal.SIGTERM)
     daemon.await_notice("STOPPING=1")
-    assert client.ask("commit", "outcome", **commit_of(session, 2)).code == EOVERLOAD
+    assert client.ask("commit", "outcome", **commit_of(session, 2)).code == ENOTREADY
     assert daemon.await_exit() == 0
     assert "stopped with 1 running transactions" in daemon.output()
 

@@ -99,7 +99,8 @@ class Bank(Cluster):
 
     def _in_python(self, call):
         try:
-            results = self.client.oneshot(call.statements(), batch=True, ordered=call.ordered, timeout=call.timeout)
+            results = self.client.oneshot(call.statements(), batch=True, parallel=not call.ordered,
+                                          timeout=call.timeout)
         except txcoord.OutcomeUnknown as error:
             assert error.gtrid and not txcoord.is_retryable(error), f"an id, and no invitation to try again: {error}"
             return "unknown", error.gtrid
@@ -113,7 +114,7 @@ class Bank(Cluster):
     def post(self, call):
         """The answer of txgate; None if it was lost."""
         statements = [dict(zip(("rm", "sql", "params", "rows"), one)) for one in call.statements()]
-        body = {"statements": statements, "batch": True, "ordered": call.ordered, "timeout": call.timeout}
+        body = {"statements": statements, "batch": True, "parallel": not call.ordered, "timeout": call.timeout}
         with contextlib.suppress(OSError, http.client.HTTPException):
             return send(self.gate.port, "POST", "/v1/oneshot", body,
                         {"Authorization": f"Bearer {self.gate.key}", "Content-Type": "application/json"}).body

@@ -41,7 +41,7 @@ static void s_read (caller_t *self, txc_client_t *client, const json_t *request)
     txc_tx_options_t options = {.timeout_ms = 300000,
                                 .isolation = (txc_isolation_t) s_option (request, "isolation"),
                                 .mode = (txc_mode_t) s_option (request, "mode"),
-                                .ordered = s_option (request, "ordered"),
+                                .parallel = s_option (request, "parallel"),
                                 .batch = s_option (request, "batch")};
     self->tx = txc_tx_begin (client, &options);
     self->wants_results = !s_option (request, "no_results");

@@ -53,7 +53,7 @@ static int s_begin (void)
     txc_tx_destroy (&old);
     s_tx = txc_tx_begin (s_client, &(txc_tx_options_t){.timeout_ms = 300000,
                                                        .isolation = (txc_isolation_t) s_number ("isolation"),
-                                                       .ordered = s_number ("ordered"),
+                                                       .parallel = s_number ("parallel"),
                                                        .batch = s_number ("batch")});
     return s_tx ? TXC_OK : txc_last_error().code;
 }

@@ -46,10 +46,9 @@ def transfers_run(cluster):
 
 
 def unreachable(cluster, kind, server):
-    """The database is stopped: statements fail at once and say why; when it is back they run."""
+    """The database is stopped: statements wait in vain and say why; when it is back they run."""
     server.stop()
-    code, _, said = cluster.txsql(READ[kind])
-    assert code == 2 and "TXC_ERMFAIL" in said, f"a statement fails: {code} {said}"
+    poll(lambda: "cannot connect" in cluster.txsql(r"\begin 2s", READ[kind])[2], 60, "a statement says why")
     poll(lambda: "connect" in connection_error(cluster, kind), 30, "the agent's status tells why")
     server.start()
     poll(lambda: cluster.txsql(READ[kind])[0] == 0, 60, "statements run again")

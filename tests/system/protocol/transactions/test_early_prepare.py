@@ -37,7 +37,7 @@ def pay(cluster, account, end, alone=False):
 
 def fail_in_one_shot(cluster, account):
     """MariaDB runs its statement, and then PostgreSQL's finds no row.  True if the binary log has the changed row."""
-    assert run(cluster, [add("bank_my", account, 5), add("bank_pg", NOBODY, -5, 1)], ordered=1)["code"] == "TXC_EROWS"
+    assert run(cluster, [add("bank_my", account, 5), add("bank_pg", NOBODY, -5, 1)])["code"] == "TXC_EROWS"
     return is_logged(cluster, account)
 
 

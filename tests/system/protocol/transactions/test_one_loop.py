@@ -20,7 +20,7 @@ from cluster import Cluster, poll
 
 GATED = ("pg_plain", "pg_tls", "my_plain", "my_tls")
 PATIENCE = 60  # seconds
-CONNECTIONS = 8
+CONNECTIONS = 12
 READY = b"Z\0\0\0\5"  # PostgreSQL ends each answer with this and one more byte
 
 
@@ -169,7 +169,7 @@ def passes_gate(client, gate, stops, branch):
 @pytest.mark.parametrize("rm", GATED)
 def test_a_connection_that_is_not_answered(client, gates, rm):
     with contextlib.ExitStack() as stack:
-        for _ in range(CONNECTIONS - 1):  # no earlier test has left more idle connections
+        for _ in range(CONNECTIONS * 3 // 4 - 1):  # no earlier test has left more idle connections
             stack.enter_context(client.begin(timeout=600)).execute(rm, "SELECT 1")
         assert passes_gate(client, gates[rm], "connect", lambda: length_of(client, rm, 1)) == 1
 

@@ -165,7 +165,7 @@ def test_an_unknown_resource_manager(cluster):
 @pytest.mark.parametrize("mode", range(2), ids=["2pc", "3pc"])
 def test_without_results_the_commit_follows_only_after_all_statements(cluster, mode, ordered):
     """Without results, the thread that receives the last answer begins the commit."""
-    account, options = 80 + 2 * mode + ordered, {"no_results": 1, "mode": mode, "ordered": ordered}
+    account, options = 80 + 2 * mode + ordered, {"no_results": 1, "mode": mode, "parallel": 1 - ordered}
     for more, code, index in ((add("bank_my", NOBODY, 1, 1), "TXC_EROWS", 2),
                               (["bank_pg", "SELECT nothing"], "TXC_ERM", 2),
                               (ORPHAN, "TXC_EBRANCH", -1), (["bank_a", "SELECT 1"], "TXC_ENORM", -1),
@@ -186,7 +186,7 @@ def test_a_thousand_statements(cluster):
 
 
 def test_ordered_transfers_on_a_hot_row_never_deadlock(cluster):
-    with calls(cluster, [transfer(26), transfer(26)[::-1]] * 8, ordered=1) as answers:
+    with calls(cluster, [transfer(26), transfer(26)[::-1]] * 8) as answers:
         pass
     assert {verdict(answer) for answer in answers} == {COMMITTED}
     assert balances(cluster, 26) == moved(16)
@@ -194,7 +194,7 @@ def test_ordered_transfers_on_a_hot_row_never_deadlock(cluster):
 
 def test_ordered_stops_at_the_first_resource_manager_that_fails(cluster):
     cluster.postgres.psql("-c", "CREATE SEQUENCE reached", "-c", "GRANT ALL ON reached TO txagent")
-    answer = run(cluster, [["bank_pg", "SELECT nextval('reached')"], ["bank_my", "SELECT SLEEP(0.2)", 0]], ordered=1)
+    answer = run(cluster, [["bank_pg", "SELECT nextval('reached')"], ["bank_my", "SELECT SLEEP(0.2)", 0]])
     assert verdict(answer) == ("TXC_ROLLED_BACK", "TXC_EROWS", 1)
     assert cluster.postgres.psql("-c", "SELECT is_called FROM reached") == "f"
 
@@ -259,7 +259,7 @@ FAILS_IN_POSTGRESQL = [add("bank_my", 40, 5), add("bank_pg", NOBODY, -5, 1)]
 
 def test_a_branch_is_prepared_with_its_statements(cluster):
     before = prepares_of_mariadb(cluster)
-    assert run(cluster, FAILS_IN_POSTGRESQL, ordered=1)["code"] == "TXC_EROWS"
+    assert run(cluster, FAILS_IN_POSTGRESQL)["code"] == "TXC_EROWS"
     assert prepares_of_mariadb(cluster) == before + 1
 
 
@@ -267,7 +267,7 @@ def test_early_prepare_0_and_a_last_resource_are_obeyed():
     with Cluster(settings=SETTINGS | {"last_resource": True}) as cluster:
         start(cluster, "        early_prepare = 0\n")
         before = prepares_of_mariadb(cluster)
-        assert run(cluster, FAILS_IN_POSTGRESQL, ordered=1)["code"] == "TXC_EROWS"
+        assert run(cluster, FAILS_IN_POSTGRESQL)["code"] == "TXC_EROWS"
         assert prepares_of_mariadb(cluster) == before, "MariaDB is prepared only for a commit"
         late = [add("bank_pg", 40, -5, 1), ["bank_my", "SELECT SLEEP(0.2)", 0]]
         assert run(cluster, late)["code"] == "TXC_EROWS"

@@ -39,23 +39,6 @@ static void a_first_statement_is_refused_with_its_reason (void **state)
     wrong = exec;
     wrong.rm[0] = 't';
     assert_int_equal (s_refusal (rig, wrong), TXC_ENORM);
-
-    rig_event (rig, (agent_event_t){.type = AGENT_DRAIN});
-    assert_int_equal (s_refusal (rig, exec), TXC_EOVERLOAD);
-}
-
-static void prepared_branches_count_against_the_limit (void **state)
-{
-    rig_t *rig = *state;
-    rig->config.rms[0].max_branches = 2;
-    rig_serve (rig);
-    rig_active (rig, MODE_2PC);
-    branch_id_t prepared = rig_prepared (rig), third = rig_id (rig, MODE_2PC);
-    assert_int_equal (s_refusal (rig, rig_exec (rig, &third, false)), TXC_EOVERLOAD);
-
-    rig_decide (rig, &prepared, true);
-    rig_answer (rig, WORK_COMMIT, WORK_OK);
-    rig_active (rig, MODE_2PC);
 }
 
 static void a_session_belongs_to_the_key_that_the_leader_names (void **state)
@@ -140,7 +123,7 @@ static void statements_wait_in_order_up_to_a_limit (void **state)
     exec.token = id.token;
     for (exec.exec.seq = 2; exec.exec.seq <= 4; exec.exec.seq++)
         rig_deliver (rig, exec);
-    assert_int_equal (rig_expect (rig, MSG_EXEC_REPLY)->exec_reply.code, TXC_EOVERLOAD);
+    assert_int_equal (rig_expect (rig, MSG_EXEC_REPLY)->exec_reply.code, TXC_ELIMIT);
     for (uint32_t seq = 2; seq <= 3; seq++) {
         assert_false (rig_work (rig, WORK_EXEC)->first);
         rig_answer (rig, WORK_EXEC, WORK_OK);
@@ -547,7 +530,6 @@ int main (void)
 #define TEST(name) cmocka_unit_test_setup_teardown (name, rig_setup, rig_teardown)
     const struct CMUnitTest tests[] = {
         TEST (a_first_statement_is_refused_with_its_reason),
-        TEST (prepared_branches_count_against_the_limit),
         TEST (a_session_belongs_to_the_key_that_the_leader_names),
         TEST (a_repeated_statement_is_answered_and_not_run_again),
         TEST (a_forgotten_branch_does_not_begin_again),

@@ -1192,7 +1192,7 @@ static unsigned s_await_window (app_t *app)
         app_do (app, (session_event_t){.op = OP_FORGET});
         app->n_operations = n_operations;
     }
-    assert_int_equal (app_do (app, (session_event_t){.op = OP_BEGIN}), TXC_EOVERLOAD);
+    assert_int_equal (app_do (app, (session_event_t){.op = OP_BEGIN}), TXC_ENOTREADY);
     return app_start (app, (session_event_t){.op = OP_AWAIT_WINDOW, .timeout_ms = 1000});
 }
 

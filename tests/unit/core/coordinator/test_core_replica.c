@@ -103,7 +103,7 @@ static void a_full_log_and_a_drain_refuse_new_commits_only (void **state)
     assert_int_equal (world_commit (w, tx), TXC_PENDING);
     w->drop = 0;
     world_replica_event (w, (event_t){.type = EVENT_DRAIN});
-    assert_int_equal (s_commit (w, s_free_gtrid (w, 51)), TXC_EOVERLOAD);
+    assert_int_equal (s_commit (w, s_free_gtrid (w, 51)), TXC_ENOTREADY);
     world_forge (w, 'L', open);
     assert_int_equal (w->last[MSG_SESSION_OPENED].session_opened.code, TXC_EOVERLOAD);
     world_pass (w, 1000);
