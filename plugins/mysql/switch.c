@@ -83,6 +83,7 @@ static const txc_rm_sessions_t s_sessions = {
     .lock_waits = my_lock_waits,
     .end_session = my_end_session,
     .lock_waits_ms = 100,
+    .marks_at_begin = true,
 };
 
 static const txc_rm_switch_t s_switch = {

@@ -42,7 +42,7 @@ const config_key_t agent_keys[] = {
     {"rm/?/service_connections", KEY_INT, 0, "4", 1, 100, NULL},
     {"rm/?/last_resource", KEY_BOOL, 0, "0", 0, 0, "takes part without preparing, as the last resource"},
     {"rm/?/early_prepare", KEY_BOOL, 0, "1", 0, 0, "a branch is prepared together with its last statement"},
-    {"rm/?/lock_timeout", KEY_DURATION, 0, "10s", 0, 3600000, NULL},
+    {"rm/?/lock_timeout", KEY_DURATION, 0, "60s", 0, 3600000, NULL},
     {"rm/?/accept", KEY_NAME, KEY_REPEATABLE | KEY_RELOADABLE, NULL, 0, 0, "the name of a check of txctl doctor"},
     {"rm/?/statement_size", KEY_SIZE, 0, "1M", KILO, STATEMENT_MAX + KILO, NULL},
     {"rm/?/result_size", KEY_SIZE, 0, "16M", KILO, 63 * MEGA, NULL},

@@ -120,9 +120,9 @@ static void s_call_init (execution_t *self, const statement_list_t *list, const 
         self->results[i] = rows_builder_new (job->target->result_size);
         rows_builder_pace (self->results[i], (rows_pacer_t){job->item->reader, reader_grow, reader_expect});
         rows_builder_share (self->results[i], &self->results_size);
-        self->sinks[i] = (txc_rm_sink_t){self->results[i],   rows_builder_columns,   rows_builder_row,
-                                         rows_builder_done,  rows_builder_insert_id, rows_builder_matched,
-                                         rows_builder_expect};
+        self->sinks[i] = (txc_rm_sink_t){self->results[i],    rows_builder_columns,   rows_builder_row,
+                                         rows_builder_done,   rows_builder_insert_id, rows_builder_matched,
+                                         rows_builder_expect, rows_builder_stalled};
         self->expects_rows |= statement->rows != ANY_ROWS;
     }
 }

@@ -172,7 +172,7 @@ static void s_release (pool_t *self, worker_t *worker)
 }
 
 /* Runs the item on a fitting worker of this kind, or else on the one that has been idle longest.  If all are
- * busy, the item waits in the queue. */
+ * busy, the item waits in the queue.  A vote goes to the front, because its transaction can time out. */
 static void s_run_on (pool_t *self, worker_kind_t kind, list_t *queue, item_t *item)
 {
     worker_t *worker = s_fitting_worker (self, kind, item);
@@ -181,7 +181,7 @@ static void s_run_on (pool_t *self, worker_kind_t kind, list_t *queue, item_t *i
     if (worker)
         s_post (self, worker, item);
     else
-        list_append (queue, &item->node);
+        list_append (item->work.for_vote ? queue->next : queue, &item->node);
 }
 
 static bool s_is_finish (const work_t *work)

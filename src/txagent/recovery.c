@@ -134,6 +134,13 @@ static txc_rm_status_t s_settle_quickly (job_t *job)
     if (status != TXC_RM_OK)
         return status == TXC_RM_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
     status = s_is_prepared (job->item) ? s_settle_prepared (job) : s_ask_marker (job, false);
+
+    /* When questions pile up, most of their branches have ended, and their markers are swept.  If such a
+     * question were the most costly one, the agent would never catch up. */
+    const txc_rm_sessions_t *sessions = job->target->plugin->sessions;
+    bool marker_tells_all = sessions && sessions->marks_at_begin && !job->item->work.refuse;
+    if (status == TXC_RM_ABSENT && marker_tells_all)
+        return status;
     return status == TXC_RM_OK || status == TXC_RM_LOST ? status : TXC_RM_UNKNOWN;
 }
 

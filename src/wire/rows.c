@@ -163,13 +163,19 @@ int rows_builder_expect (void *arg, int wait_ms)
     return rc;
 }
 
+void rows_builder_stalled (void *arg, size_t size)
+{
+    rows_builder_t *self = arg;
+    MAGIC_CHECK (self, BUILDER_MAGIC);
+    if (self->pacer.grow && !self->pacer.grow (self->pacer.arg, *self->total + size, 0))
+        self->error = TXC_ECANCELED;
+}
+
 void rows_builder_done (void *arg, int64_t affected, const char *tag)
 {
     rows_builder_t *self = arg;
     MAGIC_CHECK (self, BUILDER_MAGIC);
-    if (self->pacer.grow &&
-        !self->pacer.grow (self->pacer.arg, *self->total + 1, 1)) /* An expected row may not have come. */
-        self->error = TXC_ECANCELED;
+    rows_builder_stalled (self, 0); /* An expected row may not have come. */
     self->affected = self->matched = affected;
     copy_text (self->tag, sizeof self->tag, tag);
 }

@@ -49,6 +49,7 @@ void rows_builder_pace (rows_builder_t *self, rows_pacer_t pacer);
 int rows_builder_columns (void *self, int n, const char *const *names, const char *const *types);
 int rows_builder_row (void *self, int n, const char *const *values, const size_t *sizes);
 int rows_builder_expect (void *self, int wait_ms);
+void rows_builder_stalled (void *self, size_t size);
 void rows_builder_done (void *self, int64_t affected, const char *tag);
 void rows_builder_insert_id (void *self, uint64_t id);
 void rows_builder_matched (void *self, int64_t rows);

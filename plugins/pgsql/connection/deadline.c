@@ -34,11 +34,11 @@ typedef struct arrival {
  * socket. */
 static bool s_may_read_on (PGconn *pg, const txc_rm_sink_t *sink, arrival_t *arrival)
 {
-    enum { SERVER_BUFFER = 8 << 10, MUCH = 32 << 10, ARRIVAL_MS = 20 };
-    int unread, rc = TXC_ETIMEDOUT;
-    if (arrival->has_memory || ioctl (PQsocket (pg), FIONREAD, &unread) != 0)
+    enum { SERVER_BUFFER = 8 << 10, MUCH = 64 << 10, ARRIVAL_MS = 20 };
+    int unread, rc = arrival->has_memory ? TXC_OK : TXC_ETIMEDOUT;
+    if (!sink || !sink->expect_large || ioctl (PQsocket (pg), FIONREAD, &unread) != 0)
         return true;
-    if (arrival->size + (size_t) unread >= SERVER_BUFFER) {
+    if (rc != TXC_OK && arrival->size + (size_t) unread >= SERVER_BUFFER) {
         rc = sink->expect_large (sink->arg, ARRIVAL_MS);
         ioctl (PQsocket (pg), FIONREAD, &unread);
     }
@@ -49,11 +49,22 @@ static bool s_may_read_on (PGconn *pg, const txc_rm_sink_t *sink, arrival_t *arr
     return rc != TXC_ECANCELED;
 }
 
+/* The server keeps the end of a row in its buffer while it computes the next one, or waits for a lock.  Other
+ * results must not wait for that.  Returns true if more bytes have come. */
+static bool s_await_rest (PGconn *pg, const txc_rm_sink_t *sink, arrival_t *arrival)
+{
+    enum { STALL_MS = 100 };
+    arrival->has_memory = waiting_for (PQsocket (pg), POLLIN, STALL_MS);
+    if (!arrival->has_memory)
+        sink->stalled (sink->arg, arrival->size);
+    return arrival->has_memory;
+}
+
 /* The server may read the rest of a pipeline only after its answers were read, so this waits for both.
  * PQconsumeInput can leave a part of a large TLS record in OpenSSL. */
 static bool s_answers (PGconn *pg, uint64_t until_ms, const txc_rm_sink_t *sink)
 {
-    arrival_t arrival = {.has_memory = !sink || !sink->expect_large};
+    arrival_t arrival = {0};
     while (PQisBusy (pg)) {
         int unsent = PQflush (pg);
         if (unsent < 0)
@@ -62,6 +73,8 @@ static bool s_answers (PGconn *pg, uint64_t until_ms, const txc_rm_sink_t *sink)
             break; /* PQflush also reads */
         const SSL *ssl = PQsslStruct (pg, "OpenSSL");
         bool has_bytes = ssl && SSL_pending (ssl) > 0;
+        if (!has_bytes && !unsent && arrival.has_memory)
+            has_bytes = s_await_rest (pg, sink, &arrival);
         if (!has_bytes && !pg_wait (pg, unsent ? POLLIN | POLLOUT : POLLIN, until_ms))
             return false;
         if (!s_may_read_on (pg, sink, &arrival))

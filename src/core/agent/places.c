@@ -224,7 +224,7 @@ void places_resize (places_t *self, uint32_t most)
 
 /* --- questions ----------------------------------------------------------------------------------- */
 
-/* The youngest holder has got what it waited for last, and usually needs no further place. */
+/* The youngest holder is chosen, because holders usually have all the places that they need. */
 const place_t *places_blocker (const places_t *self, const place_t *waiter)
 {
     ASSERT (waiter->is_holder && waiter->granted_ms == NEVER_MS);

@@ -397,6 +397,7 @@ static void s_settle (resolve_t *self, branch_t *branch)
     bool needs_final_no =
         request && (request->type == MSG_BRANCH_COMMIT || s_rm (self, branch)->last_resource);
     work_t *work = s_work (self, branch, SETTLING, WORK_SETTLE);
+    work->for_vote = request && request->type == MSG_PREPARE;
     work->refuse = needs_final_no && s_rm (self, branch)->markers;
 
     /* A branch may have been prepared before its database got markers.  But a stranger's transaction may

@@ -168,6 +168,7 @@ typedef struct work {
     bool own;            /* COMMIT, ROLLBACK: this agent has prepared the branch, with the sender's account */
     bool commit;         /* END */
     bool refuse;         /* SETTLE */
+    bool for_vote;       /* SETTLE: the leader waits for the answer, to decide the transaction */
     bool by_name;  /* SETTLE: a prepared transaction of this name is the branch, even without its marker */
     bool prepared; /* END_SESSION */
     bool read_markers; /* SCAN */

@@ -269,6 +269,9 @@ typedef struct txc_rm_sink {
      * or TXC_ECANCELED: the plugin should give the connection up.  The call is optional.  The function can be
      * NULL. */
     int (*expect_large) (void *arg, int wait_ms);
+    /* Takes expect_large back, because the server has paused after `size` bytes of the row.  The call is
+     * optional.  The function is NULL if expect_large is. */
+    void (*stalled) (void *arg, size_t size);
 } txc_rm_sink_t;
 
 typedef struct txc_rm_branch_options {
@@ -503,6 +506,10 @@ typedef struct txc_rm_sessions {
 
     /* For how long the server caches the list of waits after a query; 0: the list is always current. */
     uint32_t lock_waits_ms;
+
+    /* An enlisted branch inserts its marker when it begins.  So without a marker, no session has the branch.
+     */
+    bool marks_at_begin;
 } txc_rm_sessions_t;
 
 /* --- setup -----------------------------------------------------------------------------------------------

@@ -37,7 +37,7 @@ static void test_the_sample_is_valid (void **state)
     if (!config)
         fail_msg ("%s", error.text);
     assert_int_equal (config_int (config, "rm/bank_pg/connections"), 64);
-    assert_int_equal (config_int (config, "rm/bank_pg/lock_timeout"), 10000);
+    assert_int_equal (config_int (config, "rm/bank_pg/lock_timeout"), 60000);
     assert_string_equal (config_string (config, "rm/bank_pg/plugin"), "pgsql");
     assert_non_null (config_string (config, "rm/bank_pg/conninfo"));
     config_destroy (&config);

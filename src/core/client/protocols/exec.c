@@ -495,7 +495,8 @@ static void s_too_late (const client_parts_t *self, const client_tx_t *tx, errin
         error_set (
             error, TXC_ETIMEDOUT,
             "the transaction's time-out passed, and the agent at %s has not answered: a statement may be "
-            "slow, or wait for a lock or a connection, or the agent cannot be reached (\"txctl status\")",
+            "slow, or wait for a lock, a connection or memory, or the agent cannot be reached (\"txctl "
+            "status\")",
             endpoint);
     copy_text (error->rm, sizeof error->rm, branch->ref.rm);
 }

@@ -19,7 +19,7 @@ typedef struct reported {
     uint64_t since_ms; /* when it was first reported, without a pause since */
 } reported_t;
 
-/* All waits in one resource manager, or all waits for it inside its agent. */
+/* One report about a resource manager: the waits for locks, or the waits inside the agent. */
 typedef struct rm_waits {
     list_t link;
     char rm[RM_NAME_MAX + 1];

@@ -337,6 +337,16 @@ def test_a_small_value_of_a_wide_column_does_not_wait_for_the_budget(cluster, cl
         assert client.oneshot([("bank_my", "SELECT note FROM notes")])[0].scalar() == "short"
 
 
+def test_a_result_that_waits_for_a_lock_stops_no_others(cluster, client, threads):
+    locking = "SELECT repeat('x', 300000) FROM acct WHERE id IN (998, 999) ORDER BY id FOR UPDATE"
+    with client.begin() as owner:
+        owner.execute("bank_pg", TOUCH)
+        waiter = threads.submit(client.oneshot, [("bank_pg", locking)])
+        poll(lambda: cluster.postgres.rows("SELECT 1 FROM pg_locks WHERE NOT granted"), 30, "the second row waits")
+        owner.execute("bank_pg", "SELECT repeat('x', 300) FROM acct")
+    waiter.result()
+
+
 def test_a_deadlock_through_a_paused_reader_is_found(client, threads):
     """Transactions with large rows fill the budget, and wait for a row whose owner reads a large one, too."""
     def end(tx, sql):
