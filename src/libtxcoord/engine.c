@@ -107,7 +107,7 @@ engine_t *engine_new (const char *endpoints, const txc_client_options_t *options
     self->generation = fork_generation();
     atomic_init (&self->references, 1);
     self->session_cache = cache;
-    shots_init (&self->shots, &self->loop);
+    shots_init (&self->shots, &self->loop, options);
     if (engine_open (self, endpoints, options->connect_timeout_ms, error) != TXC_OK)
         engine_unref (&self);
     return self;

@@ -21,14 +21,17 @@ typedef struct run {
     shot_t *shots[BATCH_CALLS]; /* the leader comes first */
     uint64_t tx;                /* the session's handle; 0: the batch has not begun */
     uint64_t deadline_ms;
+    uint8_t databases;      /* see s_databases */
     int n_sent, n_answered; /* resource managers */
     session_call_t call;    /* begins or commits the transaction */
     session_call_t execs[]; /* one for each resource manager */
 } run_t;
 
-void shots_init (shots_t *self, loop_t *loop)
+void shots_init (shots_t *self, loop_t *loop, const txc_client_options_t *options)
 {
-    self->loop = loop;
+    *self = (shots_t){.loop = loop,
+                      .max_transactions =
+                          options->max_transactions ? options->max_transactions : DEFAULT_TRANSACTIONS};
     batches_init (&self->batches);
     list_init (&self->runs);
 }
@@ -96,6 +99,8 @@ static void s_run_free (run_t *run)
         if (!run->shots[i]->owner)
             shot_destroy (&run->shots[i]);
     list_remove (&run->link);
+    run->all->n_runs--;
+    run->all->n_runs_of[run->databases]--;
     free (run);
 }
 
@@ -198,12 +203,12 @@ static void s_commit (run_t *run)
 static void s_on_exec (void *arg);
 
 /* With this digest, an agent keeps connections for other shots while those with a slow database pile up. */
-static uint32_t s_databases (const statement_set_t *set)
+static uint8_t s_databases (const statement_set_t *set)
 {
     uint64_t digest = 0;
     for (int rm = 0; rm < set->n_rms; rm++)
         digest = digest64 (digest, set->rms[rm], strlen (set->rms[rm]));
-    return (uint32_t) mix64 (digest);
+    return (uint8_t) mix64 (digest);
 }
 
 /* Sends the statements of the next resource manager.  False: there is no memory for them. */
@@ -224,7 +229,7 @@ static bool s_send_next (run_t *run)
                              .tx = run->tx,
                              .rm = set->rms[rm],
                              .flags = set->n_rms > 1 ? FLAG_LAST : 0,
-                             .databases = s_databases (set),
+                             .databases = run->databases,
                              .body = body};
     s_call (run, event, &run->execs[run->n_sent++], s_on_exec);
     blob_destroy (&body);
@@ -290,6 +295,13 @@ static void s_begin_batch (void *arg)
 /* Starts the run of a shot, and of the shots that wait for the same batch. */
 static int s_launch (shots_t *self, shot_t *leader)
 {
+    /* Shots that pile up at a stopped database must leave some of the client's transactions to the others. */
+    uint8_t databases = s_databases (&leader->set);
+    if (self->n_runs + self->n_runs_of[databases] / 4 >= self->max_transactions)
+        return error_set (&leader->error, TXC_ELIMIT,
+                          "%u one-shot transactions already wait for these databases: raise "
+                          "max_transactions, or begin fewer",
+                          self->n_runs_of[databases]);
     run_t *run = calloc (1, sizeof *run + (size_t) leader->set.n_rms * sizeof *run->execs);
     if (!run)
         return error_no_memory (&leader->error);
@@ -305,6 +317,9 @@ static int s_launch (shots_t *self, shot_t *leader)
             run->deadline_ms = shot->deadline_ms;
     }
     list_append (&self->runs, &run->link);
+    run->databases = databases;
+    self->n_runs++;
+    self->n_runs_of[databases]++;
     if (leader->options.batch)
         s_begin_batch (run);
     else

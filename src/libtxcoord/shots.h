@@ -50,9 +50,11 @@ typedef struct shots {
     loop_t *loop;
     batches_t batches;
     list_t runs;
+    uint32_t max_transactions;
+    uint32_t n_runs, n_runs_of[UINT8_MAX + 1]; /* all, and by the digest of their databases */
 } shots_t;
 
-void shots_init (shots_t *self, loop_t *loop);
+void shots_init (shots_t *self, loop_t *loop, const txc_client_options_t *options);
 
 /* Frees the runs of released shots.  The loop must have stopped. */
 void shots_fini (shots_t *self);

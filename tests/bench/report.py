@@ -281,7 +281,7 @@ def overload(figures):
                     rate(row), f"{row['p50_ms']:,.0f} ms", f"{row['later_ms']:,.0f} ms", f"{row['agent_mib']:.0f} MiB"]
                    for row in rows)),
             wrap("The other calls fail with `EOVERLOAD` after [half of their time-out](../guide/waiting.md), or at "
-                 "once with `ELIMIT` while their client has 10,000 open transactions. A refused call also takes "
+                 "once with `ELIMIT` while their client has used up `max_transactions`. A refused call also takes "
                  "processor time, in the program and in the agent. So where the processor is the limit, overload "
                  "lowers the rate of commits.")]
 

@@ -189,9 +189,10 @@ int main (int argc, char **argv)
     }
     txc_client_destroy (&s_client);
     s_counts = false;
+    MUST (s_count ("/proc/self/fd") <= n_fds);
+    PQfinish (s_pg); /* The connection owns the library's copy of its last error. */
     for (int i = 0; i < BLOCKS_MAX; i++)
         MUST (s_blocks[i] == NULL);
-    MUST (s_count ("/proc/self/fd") <= n_fds);
     while (s_count ("/proc/self/task") > n_threads) /* a joined thread is listed a moment longer */
         poll (NULL, 0, 1);
     return 0;

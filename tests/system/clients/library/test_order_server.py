@@ -98,7 +98,8 @@ def test_a_flood_for_a_stopped_database_leaves_room_for_other_orders(cluster):
         sender.join()
         assert answer == "20000 committed\n"
     cluster.others[-1].kill()
-    poll(lambda: cluster.ask_agent("pg", "branches")["branches"] == [], 120, "the server's branches end")
+    poll(lambda: not any(cluster.ask_agent(kind, "branches")["branches"] for kind in ("pg", "my")), 120,
+         "the server's branches end")
 
 
 def test_orders_end_while_their_database_is_stopped(cluster):

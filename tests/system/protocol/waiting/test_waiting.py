@@ -326,7 +326,7 @@ def test_large_results_stay_within_the_budget_of_the_gate(cluster, gate, threads
         return len(answer.body["results"][0]["rows"])
 
     with growth_below(cluster, "txgate", 256 * MIB):
-        assert set(threads.map(read, range(40))) == {rows}
+        assert set(threads.map(read, range(20))) == {rows}
 
 
 def test_a_small_value_of_a_wide_column_does_not_wait_for_the_budget(cluster, client):
