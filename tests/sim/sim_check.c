@@ -607,7 +607,10 @@ static void s_refused (sim_t *sim, const msg_t *message, sim_tx_t *tx)
     const sim_branch_t *branch = s_branch (sim, message);
     if (sim_check_is_rolled_back (sim, tx) || tx->had_end)
         return; /* after End nobody is in doubt, so the question is an old one */
-    if (!branch || branch->participant_durable)
+    if (tx->operated && branch &&
+        branch->participant_durable) /* The member repeats the operator's rollback. */
+        sim_waive (sim, tx, SIM_WAIVER_OPERATOR_WORD);
+    else if (!branch || branch->participant_durable)
         sim_contradiction (sim, tx, "no-after-yes", "%s at %s refuses, although it had joined",
                            s_gtrid (&message->gtrid), message->rm);
     else if (!branch->rosters[1])

@@ -186,7 +186,8 @@ static void s_failed (sim_t *sim, sim_client_t *client, const completion_t *comp
     sim_reader_t *self = &client->reader;
     bool is_early =
         self->truth->cut.asked_at < EARLY_S * SIM_S && (completion->code == TXC_ENORM || sim->has_standby);
-    bool is_needless = sim->calm && !self->may_fail && !client->closing && !is_early;
+    bool is_needless =
+        sim->calm && !self->may_fail && !client->closing && !is_early && !self->truth->is_victim;
     if (is_needless && completion->code == TXC_ETIMEDOUT && s_has_met_unseen_session (sim, &self->truth->cut))
         sim_waive (sim, NULL, SIM_WAIVER_UNSEEN_SESSION);
     else if (is_needless)

@@ -261,7 +261,8 @@ static void s_launch (sim_t *sim, s_job_t *job)
         s_free (job);
         return;
     }
-    if (sim_crowded && request->work.first && !sim->healed && sim_percent (sim, 2)) {
+    bool needs_connection = request->work.first && !job->agent->rms[request->work.id.rm]->service;
+    if (sim_crowded && needs_connection && !sim->healed && sim_percent (sim, 2)) {
         s_lose (sim, job);
         request->result.is_server_full = true;
         return;
