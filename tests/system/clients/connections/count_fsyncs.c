@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* count_fsyncs.c - for LD_PRELOAD: each fsync only appends a byte to the file that TXC_FSYNCS names. */
+/* count_fsyncs.c - for LD_PRELOAD: each fsync only appends the first letter of the program's name to the file
+ * that TXC_FSYNCS names. */
 #include "config.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -10,7 +12,7 @@ static int s_count (void)
 {
     const char *path = getenv ("TXC_FSYNCS");
     int file = path ? open (path, O_WRONLY | O_APPEND | O_CLOEXEC) : -1;
-    if (file < 0 || write (file, ".", 1) != 1)
+    if (file < 0 || write (file, program_invocation_short_name, 1) != 1)
         abort();
     return close (file);
 }

@@ -3,6 +3,7 @@
 
 The program runs one statement in each database that it uses.  That statement counts as a round trip, too.
 """
+import collections
 import contextlib
 import os
 import re
@@ -19,6 +20,7 @@ from pathlib import Path
 import pytest
 
 from databases import MYSQLD
+from processes import poll
 from puppets import DATABASES, GO, stage
 
 WRITE, READ = "UPDATE t SET n = n + 1 WHERE id = 1", "SELECT n FROM t WHERE id = 1"
@@ -146,18 +148,34 @@ def test_round_trips_and_waits(cluster, puppet, client, load):
     assert to_pg <= most_pg and to_my <= most_my + more and 0 < waits <= most_waits + more, counts
 
 
+def is_at_rest(cluster):
+    """True if the coordinator has written the record that ends the last transaction, for which no program waits."""
+    status = cluster.group.status(1)
+    return status and status["transactions"] == 0 and status["applied_slot"] == status["proposed_slot"]
+
+
 @pytest.mark.parametrize("client, load", [(client, load) for client in TRIPS for load in LOADS
                                           # See "open" in puppets.py.
                                           if load != "read_only" or client in ("jdbc", *GO)])
 def test_fsyncs(cluster, puppet, load):
-    """Counts in both databases and all daemons.  These also write in the background, so some commits seem dearer."""
+    """Counts in both databases and all daemons.
+
+    These also write in the background, and on a busy machine one of them does so during almost every commit.  So each
+    program is judged by its own three cheapest commits.
+    """
     warm_up(puppet, load)
-    counts = []
-    while len(counts) < 40 and counts.count(FSYNCS[load]) < 3:
+    tries = []
+    for _ in range(60):
         before = cluster.fsyncs.stat().st_size
         commit(puppet, LOADS[load])
-        counts.append(cluster.fsyncs.stat().st_size - before)
-    assert counts.count(FSYNCS[load]) == 3, counts
+        tries.append(collections.Counter(cluster.fsyncs.read_text()[before:]))
+        if len(tries) < 3:
+            continue
+        cost = sum(sorted(one[program] for one in tries)[2] for program in set().union(*tries))
+        if cost <= FSYNCS[load]:
+            break
+        poll(lambda: is_at_rest(cluster), 60, "the coordinator is at rest")
+    assert cost == FSYNCS[load], tries
 
 
 @pytest.mark.parametrize("client", TRIPS)
