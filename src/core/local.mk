@@ -19,7 +19,7 @@ src_core_protocol_libprotocol_la_SOURCES = $(protocol_sources)
 # the replicated log
 noinst_LTLIBRARIES += src/core/paxos/libpaxos.la
 paxos_sources = \
-	src/core/paxos/acceptor.c src/core/paxos/catchup.c src/core/paxos/checkpoint.c src/core/paxos/election.c \
+	src/core/paxos/acceptor.c src/core/paxos/catchup.c src/core/paxos/checkpoint.c src/core/paxos/election.c src/core/paxos/handover.c \
 	src/core/paxos/learner.c src/core/paxos/members.c src/core/paxos/paxos.c src/core/paxos/paxos.h \
 	src/core/paxos/private.h src/core/paxos/proposer.c src/core/paxos/values.c src/core/paxos/values.h \
 	src/core/paxos/witnesses.c

@@ -6,6 +6,7 @@
 #include <inttypes.h>
 
 #include "base/duration.h"
+#include "core/paxos/paxos.h"
 #include "daemon/notify.h"
 #include "daemon/report.h"
 #include "txcoord/coord.h"
@@ -42,6 +43,13 @@ void coord_report_entry (const entry_t *entry)
 void coord_report_message (const msg_t *message)
 {
     static report_limit_t refused, rejected, foreign, heuristic;
+    static const char *const reasons[] = {[HANDOVER_REQUESTED] = "this was requested",
+                                          [HANDOVER_SPACE] = "the log of this replica is almost full",
+                                          [HANDOVER_DISK] = "the disk of this replica has stalled",
+                                          [HANDOVER_AGENTS] = "agents reach that replica, but not this one"};
+    if (message->type == MSG_PAXOS_TRANSFER)
+        report_line (REPORT_NOTICE, NULL, "handing leadership over to replica %" PRIu32 ": %s",
+                     (uint32_t) message->route, reasons[message->paxos.transfer.reason]);
     if (message->type == MSG_SWEEP && message->error)
         report_limited (&rejected, REPORT_ERROR, NULL, "%s; see txctl status", message->error->text);
     if (message->type == MSG_AGENT_WELCOME && message->agent_welcome.code != TXC_OK)

@@ -323,7 +323,8 @@ SHAPE (s_agent_hello, agent_hello,
        {SHAPE_BORROWED_LIST (entries, agent_hello.entries, agent_hello.n_entries, AGENTS_MAX*RMS_MAX, rm_entry_t)},
        {SHAPE_BODY (SESSIONS_NAMED*8)},
        {SHAPE_U64 (incarnation, agent_hello.incarnation)},
-       {SHAPE_TEXT (agent, agent_hello.agent, AGENT_NAME_MAX, NAME), .required = true})
+       {SHAPE_TEXT (agent, agent_hello.agent, AGENT_NAME_MAX, NAME), .required = true},
+       {SHAPE_U64 (answerers, agent_hello.answerers)})
 #undef WIRE
 #undef CORE
 
@@ -460,7 +461,8 @@ SHAPE (s_admin_reply, admin_reply,
 #define CORE msg_t
 SHAPE (s_not_leader, not_leader,
        {SHAPE_U32 (replica, not_leader.replica)},
-       {SHAPE_BORROWED_LIST (members, not_leader.members, not_leader.n_members, REPLICAS_MAX, member_t)})
+       {SHAPE_BORROWED_LIST (members, not_leader.members, not_leader.n_members, REPLICAS_MAX, member_t)},
+       {SHAPE_U32 (answerer, not_leader.answerer)})
 #undef WIRE
 #undef CORE
 
@@ -580,7 +582,8 @@ SHAPE (s_heartbeat, heartbeat,
        {SHAPE_U64 (disk, paxos.disk)},
        {SHAPE_U64 (your_disk, paxos.your_disk)},
        {SHAPE_U64 (number, paxos.heartbeat.number)},
-       {SHAPE_U64 (sent_ms, paxos.heartbeat.sent_ms)})
+       {SHAPE_U64 (sent_ms, paxos.heartbeat.sent_ms)},
+       {SHAPE_U64 (handover_round, paxos.heartbeat.handover_round)})
 #undef WIRE
 #undef CORE
 
@@ -597,7 +600,10 @@ SHAPE (s_grant, grant,
        {SHAPE_U64 (number, paxos.heartbeat.number)},
        {SHAPE_U64 (sent_ms, paxos.heartbeat.sent_ms)},
        {SHAPE_BOOL (space_low, paxos.heartbeat.space_low)},
-       {SHAPE_U64 (run, paxos.heartbeat.run)})
+       {SHAPE_U64 (run, paxos.heartbeat.run)},
+       {SHAPE_U64 (handover_round, paxos.heartbeat.handover_round)},
+       {SHAPE_BOOL (is_stalled, paxos.heartbeat.is_stalled)},
+       {SHAPE_U32 (n_databases, paxos.heartbeat.n_databases)})
 #undef WIRE
 #undef CORE
 
@@ -667,7 +673,8 @@ SHAPE (s_transfer, transfer,
        {SHAPE_U64 (chosen_slot, paxos.chosen_slot)},
        {SHAPE_U64 (settings, paxos.settings)},
        {SHAPE_U64 (disk, paxos.disk)},
-       {SHAPE_U64 (your_disk, paxos.your_disk)})
+       {SHAPE_U64 (your_disk, paxos.your_disk)},
+       {SHAPE_U32 (reason, paxos.transfer.reason)})
 #undef WIRE
 #undef CORE
 

@@ -24,7 +24,7 @@ SIM_SOURCES = \
 	tests/sim/sim_rm.c tests/sim/sim_rm.h tests/sim/sim_rm_copy.c tests/sim/sim_rm_participants.c tests/sim/sim_rm_run.c tests/sim/sim_service.c tests/sim/sim_run.c \
 	tests/sim/sim_trace.c tests/sim/sim_trace.h tests/sim/sim_truth.c tests/sim/sim_truth.h \
 	tests/sim/sim_worker.c tests/sim/sim_worker.h tests/sim/sim_workload.c \
-	tests/sim/sim_world.c tests/sim/sim_world.h
+	tests/sim/sim_lasting.c tests/sim/sim_lasting.h tests/sim/sim_world.c tests/sim/sim_world.h
 
 check_PROGRAMS += tests/sim/txsim
 tests_sim_txsim_SOURCES = $(SIM_SOURCES)

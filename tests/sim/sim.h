@@ -175,6 +175,7 @@ struct sim {
     bool enabled[SIM_FAULTS];
     bool plotted[SIM_FAULTS]; /* with --readers: the kinds that plots use (sim_plots.h) */
     uint32_t delay_us;        /* of a message, typically */
+    uint64_t latency_us;      /* is added to the delay of each message */
     uint32_t enlisting;       /* percent of the transactions that use their application's own connections */
     bool has_standby;         /* some resource manager has two agents */
     bool stable_routes;       /* a restarted agent is reached under its old route */
@@ -258,6 +259,7 @@ extern bool sim_goes_back;    /* the log of each seed's coordinator is put back 
 extern bool sim_services;     /* some resource managers are services */
 extern bool sim_with_kv;      /* applications also use nodes and locks */
 extern bool sim_crowded;      /* pools are small, servers are full at times, and agents stop as planned */
+extern bool sim_lasting;      /* disks are slow at times, and a last fault stays (sim_lasting.h) */
 extern bool sim_readers;      /* applications also read snapshots of several databases */
 extern bool sim_hostile;      /* applications and agents lie: no process may die of it, nothing else counts */
 extern bool sim_forger;       /* applications have a key, and so has an attacker (sim_forger.h) */

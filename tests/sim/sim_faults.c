@@ -22,7 +22,7 @@ void sim_faults_draw (sim_t *sim)
 {
     static const uint32_t most[] = {SIM_FAULT_MAP (FAULT_RATE)};
     uint32_t share = sim_below (sim, 5) * 20; /* of the kinds that are enabled; some seeds have none */
-    sim->calm = share == 0 && !sim_stopped;
+    sim->calm = share == 0 && !sim_stopped && !sim_lasting;
     /* Other faults mostly spoil a plot, so some seeds with readers have nothing but plots. */
     bool only_plots = sim_readers && !sim_stopped && !sim->calm && sim_percent (sim, 25);
     if (sim_stopped || only_plots)
@@ -59,6 +59,9 @@ void sim_faults_draw (sim_t *sim)
     sim->enabled[SIM_FAULT_RESTORED_BACKUP] &= !sim_gone;
     if (sim->enabled[SIM_FAULT_RESTORED_BACKUP]) /* a backup of the group has the same members and disks */
         sim->enabled[SIM_FAULT_MEMBERS_CHANGED] = sim->enabled[SIM_FAULT_DISK_LOST] = false;
+    if (sim_lasting) /* The last check needs a whole group, whose minutes are those of the world. */
+        sim->enabled[SIM_FAULT_MEMBERS_CHANGED] = sim->enabled[SIM_FAULT_DISK_LOST] =
+            sim->enabled[SIM_FAULT_CLOCK_DRIFT] = false;
     for (int i = 0; sim_readers && i < SIM_FAULTS; i++)
         sim->plotted[i] = only_plots ? sim_percent (sim, 50) : sim->enabled[i];
     sim->grows = sim->enabled[SIM_FAULT_MEMBERS_CHANGED] && sim_replicas != 1;

@@ -27,6 +27,7 @@ struct sim_log {
     fake_disk_t *disk;
     store_t *store;
     uint32_t max_segments;
+    uint64_t slow_us;
     uint64_t formats;  /* folders that were made */
     s_place_t *places; /* in the order of numbers */
     size_t n_places, max_places;
@@ -274,9 +275,14 @@ static void s_on_write (sim_t *sim, sim_event_t *event)
         if (!self->store)
             return;
     }
-    sim_after (sim, sim_between (sim, 50, sim_percent (sim, 90) ? 400 : 20 * SIM_MS), self->owner,
-               self->owner->life, s_on_forced)
+    sim_after (sim, self->slow_us + sim_between (sim, 50, sim_percent (sim, 90) ? 400 : 20 * SIM_MS),
+               self->owner, self->owner->life, s_on_forced)
         ->data = self;
+}
+
+void sim_log_slow_down (sim_log_t *self, uint64_t us)
+{
+    self->slow_us = us;
 }
 
 void sim_log_put (sim_log_t *self, const entry_t *entry)

@@ -57,6 +57,9 @@ bool sim_log_is_low (const sim_log_t *self);
 /* The disk takes no new files until it is told so again. */
 void sim_log_set_full (sim_log_t *self, bool full);
 
+/* Each sync that begins from now on takes so much longer. */
+void sim_log_slow_down (sim_log_t *self, uint64_t us);
+
 /* The process is gone.  machine: the page cache is gone, too. */
 void sim_log_crash (sim_log_t *self, bool machine);
 

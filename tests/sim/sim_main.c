@@ -51,7 +51,7 @@ static int s_usage (void)
            "[--group-gone] [--enlisted] [--stopped] [--goes-back] [--forgets] [--maintenance] [--hostile] "
            "[--forger] "
            "[--services] "
-           "[--names] [--readers] [--crowded] [--mutant NAME] [--trace] [--verbose]\n"
+           "[--names] [--readers] [--crowded] [--lasting] [--mutant NAME] [--trace] [--verbose]\n"
            "       txsim --list-mutants\n"
            "       txsim --seeds FIRST-LAST --members-alone [--mutant NAME] [--trace]\n"
            "       txsim --schedule partition|leader-dies [--mutant NAME] [--trace]\n"
@@ -233,6 +233,7 @@ int main (int argc, char **argv)
         OPT_NAMES,
         OPT_READERS,
         OPT_CROWDED,
+        OPT_LASTING,
         OPT_SCHEDULE
     };
     static const struct option names[] = {{"seeds", required_argument, NULL, OPT_SEEDS},
@@ -256,6 +257,7 @@ int main (int argc, char **argv)
                                           {"names", no_argument, NULL, OPT_NAMES},
                                           {"readers", no_argument, NULL, OPT_READERS},
                                           {"crowded", no_argument, NULL, OPT_CROWDED},
+                                          {"lasting", no_argument, NULL, OPT_LASTING},
                                           {"members-alone", no_argument, NULL, OPT_ALONE},
                                           {"schedule", required_argument, NULL, OPT_SCHEDULE},
                                           {NULL, 0, NULL, 0}};
@@ -317,6 +319,9 @@ int main (int argc, char **argv)
         case OPT_NAMES:
             sim_with_kv = true;
             break;
+        case OPT_LASTING:
+            sim_lasting = true;
+            break;
         case OPT_CROWDED:
             sim_crowded = true;
             break;
@@ -358,8 +363,8 @@ int main (int argc, char **argv)
         s_print_waivers (&stats);
     /* Other modes have fewer statements with a hint; without a group many faults have nothing to strike. */
     uint64_t enough = sim_mode == MODE_2PC ? SEEDS_FOR_COVERAGE : 10 * SEEDS_FOR_COVERAGE;
-    bool covered =
-        missing == 0 || stats.seeds < enough || sim_gone || sim_stopped || sim_hostile || sim_with_kv;
+    bool covered = missing == 0 || stats.seeds < enough || sim_gone || sim_stopped || sim_hostile ||
+                   sim_with_kv || sim_lasting;
     if (!covered)
         printf ("%u kinds of faults never struck\n", missing);
     if (sim_stopped) {

@@ -163,7 +163,7 @@ static void s_arrive (sim_t *sim, sim_event_t *event)
 static void s_launch (sim_t *sim, sim_proc_t *from, sim_proc_t *to, uint64_t route, const msg_t *message,
                       bool again)
 {
-    uint64_t delay = sim_between (sim, sim->delay_us / 4 + 1, sim->delay_us);
+    uint64_t delay = sim->latency_us + sim_between (sim, sim->delay_us / 4 + 1, sim->delay_us);
     bool late = sim_strikes (sim, SIM_FAULT_MESSAGE_DELAYED);
     if (late)
         delay += sim_percent (sim, 80) ? sim_between (sim, SIM_MS, 200 * SIM_MS)

@@ -16,6 +16,7 @@
 #include "sim_coordinator.h"
 #include "sim_faults.h"
 #include "sim_group.h"
+#include "sim_lasting.h"
 #include "sim_members.h"
 #include "sim_kv.h"
 #include "sim_operator.h"
@@ -34,7 +35,7 @@ enum {
 
 uint32_t sim_replicas;
 bool sim_gone, sim_enlisted, sim_stopped, sim_goes_back, sim_hostile, sim_services, sim_with_kv;
-bool sim_crowded, sim_forger, sim_forgets, sim_maintenance, sim_readers;
+bool sim_crowded, sim_forger, sim_forgets, sim_lasting, sim_maintenance, sim_readers;
 unsigned sim_mode = MODE_2PC;
 
 static jmp_buf s_escape;
@@ -70,7 +71,10 @@ static void s_assign_agents (sim_t *sim)
 static void s_build (sim_t *sim)
 {
     uint32_t size = sim_below (sim, 10);
-    sim->n_founders = sim->n_replicas = sim_replicas ? sim_replicas : size < 4 ? 1 : size < 8 ? 3 : 5;
+    sim->n_founders = sim->n_replicas = sim_replicas               ? sim_replicas
+                                        : size < 4 && !sim_lasting ? 1
+                                        : size < 8                 ? 3
+                                                                   : 5;
     sim->n_agents = 1 + sim_below (sim, SIM_AGENTS_MAX - 1);
     sim->n_rms = sim->n_agents + sim_below (sim, SIM_RMS_MAX - sim->n_agents + 1);
     if (sim->n_rms == 1)
@@ -618,6 +622,8 @@ static void s_live (sim_t *sim)
         return;
     }
     sim_faults_plan (sim, active);
+    if (sim_lasting)
+        sim_lasting_plan (sim);
     if (sim_crowded)
         sim_agent_plan_stops (sim);
     s_run_until (sim, active, sim_forgets ? s_never : s_clients_are_over);
@@ -626,6 +632,8 @@ static void s_live (sim_t *sim)
         s_run_until (sim, 20 * SIM_S, s_never);
     } else if (!sim->violation)
         s_come_to_rest (sim);
+    if (sim_lasting && sim->n_replicas > 1)
+        sim_lasting_check (sim);
     if (sim->lied)
         sim_waive (sim, NULL, SIM_WAIVER_HOSTILE);
     if (sim->names && !sim_hostile && !sim_kv_is_checked (sim))

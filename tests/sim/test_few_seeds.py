@@ -23,6 +23,7 @@ RUNS = [
     "--seeds 81-100 --names --goes-back",
     "--seeds 1-100 --readers --mode mixed",
     "--seeds 1-30 --readers --hostile",
+    "--seeds 1-40 --lasting --mode mixed",
     "--seeds 1-150 --crowded --mode mixed",
     *(f"--seeds 1-190 --mode {mode} --hostile" for mode in ("2pc", "3pc")),
     "--seeds 1-100 --forger --mode mixed",

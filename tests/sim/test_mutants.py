@@ -31,6 +31,7 @@ OPTIONS = {
     "--stopped": "STALLED_* TIMEOUT_ASKS_NO_ABORT",
     "--services": "LOST_TRY_* TRY_WITHOUT_* CANCEL_LEAVES_* LAPSED_IS_* ANY_ANSWER_COUNTS HEURISTIC_LET_GO",
     "--readers --mode 3pc": "CUT_NO_LEFTOVERS_EPOCH CUT_NO_ERA_FORGET",
+    "--lasting": "LEADER_NO_* LEADER_IGNORES_*",
     "--crowded": "POOL_*",
     "--readers": "CUT_*",
     "--names --mode mixed": "GUARDED_ANY_MODE",

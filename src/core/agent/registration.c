@@ -21,6 +21,7 @@ struct registration {
     uint64_t trusted_ms;  /* until then, the members named by a follower outrank those of other replicas */
     uint64_t last_named;  /* the highest session of the last heartbeat, if that had no room for all */
     errinfo_t refusal;    /* why the agent refuses the leader that answers; TXC_OK: it does not */
+    uint64_t reaches_until_ms[ANSWERER_BITS]; /* for each replica: until when its last answer counts */
 };
 
 static void s_learn_replicas (registration_t *self, const member_t *members, uint32_t n)
@@ -105,12 +106,20 @@ void registration_hello (registration_t *self, rm_entry_t *entries, buffer_t *se
     memcpy (hello->agent_hello.agent, config->name, sizeof hello->agent_hello.agent);
     hello->agent_hello.incarnation = config->incarnation;
     hello->agent_hello.cluster = context->cluster;
+    for (unsigned bit = 0; bit < ANSWERER_BITS; bit++)
+        if (context->now_ms < self->reaches_until_ms[bit])
+            hello->agent_hello.answerers |= UINT64_C (1) << bit;
     hello->agent_hello.entries = entries;
     hello->agent_hello.n_entries = config->n_rms;
     hello->body = s_pack_sessions (self, sessions);
 }
 
 /* --- answers ------------------------------------------------------------------------------------- */
+
+static void s_note_answer (registration_t *self, uint32_t replica)
+{
+    self->reaches_until_ms[replica % ANSWERER_BITS] = self->context->now_ms + REACH_MS;
+}
 
 /* Returns why the agent does not follow the sender of this welcome, or NULL if it does. */
 static const char *s_objection (const registration_t *self, const msg_t *message)
@@ -142,6 +151,7 @@ welcome_t registration_welcome (registration_t *self, const msg_t *message, cons
     ASSERT (message->type == MSG_AGENT_WELCOME);
     context_t *context = self->context;
     self->answered_ms = context->now_ms;
+    s_note_answer (self, message->epoch.replica);
     const char *objection = s_objection (self, message);
     if (objection) {
         context_drop (context, message, objection);
@@ -179,6 +189,7 @@ void registration_not_leader (registration_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_NOT_LEADER);
     const context_t *context = self->context;
+    s_note_answer (self, message->not_leader.answerer);
 
     /* A replica that knows no leader may have been removed, and then names former members. */
     bool is_follower = message->not_leader.replica != 0;

@@ -236,6 +236,12 @@ static void s_on_deposed (void *arg)
     leadership_destroy (&self->leadership);
 }
 
+static uint32_t s_count_databases (void *arg)
+{
+    const replica_t *self = arg;
+    return agents_count_reaching (self->agents);
+}
+
 static void s_on_save (void *arg, buffer_t *to, parts_t *parts)
 {
     const replica_t *self = arg;
@@ -289,6 +295,7 @@ static paxos_t *s_paxos_new (replica_t *self)
         .elected = s_on_elected,
         .deposed = s_on_deposed,
         .members = s_on_members,
+        .count_databases = s_count_databases,
         .save = s_on_save,
         .load = s_on_load,
     };
@@ -306,6 +313,7 @@ static void s_redirect (replica_t *self, const msg_t *message)
     msg_t *reply = update_message (self->context.update, MSG_NOT_LEADER, message->route);
     reply->not_leader.n_members = context_members (&self->context, &reply->not_leader.members);
     reply->not_leader.replica = leader;
+    reply->not_leader.answerer = self->context.config.id;
 }
 
 /* Rounds begin at 1 and grow slowly.  A message with a very high round is refused: no higher round would be

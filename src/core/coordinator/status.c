@@ -35,6 +35,16 @@ static const gtx_t *s_running (const replica_t *self, const gtrid_t *gtrid)
     return s_leadership (self) ? gtx_table_find (s_leadership (self)->table, gtrid) : NULL;
 }
 
+uint64_t replica_disk_wait_ms (const replica_t *self, uint64_t now_ms)
+{
+    return paxos_disk_wait_ms (s_context (self)->paxos, now_ms);
+}
+
+uint64_t replica_lag_ms (const replica_t *self, uint64_t now_ms)
+{
+    return paxos_lag_ms (s_context (self)->paxos, now_ms);
+}
+
 void replica_status (const replica_t *self, replica_status_t *status)
 {
     const replica_context_t *context = s_context (self);

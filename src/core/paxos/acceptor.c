@@ -69,6 +69,7 @@ void paxos_promise (paxos_t *self, epoch_t ballot)
     entry->epoch = ballot;
     self->promised = ballot;
     self->promised_number = entry->number;
+    self->attempts++;
     paxos_expect (self, &(paxos_pending_t){entry->number, 0, ballot, ENTRY_PROMISED});
 }
 
@@ -126,6 +127,7 @@ static void s_promise_durable (paxos_t *self, epoch_t ballot)
 {
     if (epoch_compare (ballot, self->promised) != 0)
         return; /* a higher promise was made meanwhile */
+    paxos_election_reset (self);
     if (ballot.replica == self->config.id) {
         paxos_prepare (self);
         return;

@@ -1,10 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Election: silence, pre-vote, candidacy.  Also heartbeats, the lease, and
- * handing leadership over.
+ * Election: silence, pre-vote, candidacy.  Also heartbeats and the lease.
  *
  * A replica becomes a candidate only if it has heard no leader for a random
  * time, and if a majority would promise.  This avoids endless competition.
+ *
+ * An election takes two durable writes and a round trip, which can be longer than
+ * any fixed time-out.  So a replica does not count the time of its own write, and
+ * doubles its time-out with each election that has not led to a chosen value.
  *
  * The safety of decisions does not depend on any of this, but answers from a
  * leader's memory depend on the lease.  A replica that grants it promises
@@ -15,6 +18,22 @@
 
 #include "base/check.h"
 
+/* A candidate repeats its requests, and others can outbid it, so its wait holds nobody up.  A follower may be
+ * waiting for a candidate that has died. */
+enum { CANDIDATE_DOUBLINGS = 8, FOLLOWER_DOUBLINGS = 4 };
+
+static uint64_t s_patience_ms (const paxos_t *self)
+{
+    uint32_t most = self->role == PAXOS_PREPARING ? CANDIDATE_DOUBLINGS : FOLLOWER_DOUBLINGS;
+    uint32_t failures = self->attempts > 0 ? self->attempts - 1 : 0;
+    return (uint64_t) self->config.election_ms << (failures < most ? failures : most);
+}
+
+static bool s_is_writing_promise (const paxos_t *self)
+{
+    return self->promised_number > self->durable;
+}
+
 static uint64_t s_draw (paxos_t *self)
 {
     return random_next (&self->random) % (self->config.election_ms + 1u);
@@ -22,7 +41,7 @@ static uint64_t s_draw (paxos_t *self)
 
 void paxos_election_reset (paxos_t *self)
 {
-    self->election_due_ms = self->now_ms + self->config.election_ms + s_draw (self);
+    self->election_due_ms = self->now_ms + s_patience_ms (self) + s_draw (self);
 }
 
 void paxos_follow (paxos_t *self, uint32_t leader)
@@ -50,13 +69,16 @@ void paxos_superseded (paxos_t *self, epoch_t ballot)
         paxos_follow (self, 0);
 }
 
-static void s_transfer_on (paxos_t *self);
-
 /* --- the lease --------------------------------------------------------------------------- */
 
 static uint64_t s_granted (const paxos_peer_t *peer)
 {
     return peer->granted;
+}
+
+static uint64_t s_answered (const paxos_peer_t *peer)
+{
+    return peer->answered_ms;
 }
 
 static uint64_t s_beat_of (const paxos_peer_t *peer)
@@ -117,7 +139,7 @@ bool paxos_lease_allows (const paxos_t *self, const paxos_peer_t *candidate, epo
     return handed_over || self->granted_to.replica == candidate->id;
 }
 
-static void s_heartbeats (paxos_t *self)
+void paxos_send_heartbeats (paxos_t *self)
 {
     INVARIANT (self->role >= PAXOS_RECOVERING);
     self->beats++;
@@ -131,6 +153,7 @@ static void s_heartbeats (paxos_t *self)
         message->epoch = self->ballot;
         message->paxos.heartbeat.sent_ms = self->now_ms;
         message->paxos.heartbeat.number = self->beats;
+        paxos_tell_condition (self, message);
     }
 }
 
@@ -152,7 +175,7 @@ uint64_t paxos_confirmed (const paxos_t *self)
 void paxos_ask (paxos_t *self)
 {
     if (self->role == PAXOS_LEADING && self->wanted > self->beats && paxos_confirmed (self) >= self->beats)
-        s_heartbeats (self);
+        paxos_send_heartbeats (self);
 }
 
 int paxos_on_heartbeat (paxos_t *self, paxos_peer_t *from, const msg_t *message)
@@ -160,6 +183,7 @@ int paxos_on_heartbeat (paxos_t *self, paxos_peer_t *from, const msg_t *message)
     ASSERT (message->type == MSG_PAXOS_HEARTBEAT);
     if (message->epoch.replica != from->id)
         return update_refuse (self->update, message, TXC_EPROTO, "not a ballot of its sender");
+    paxos_note_handover (self, message->paxos.heartbeat.handover_round);
     int order = epoch_compare (message->epoch, self->promised);
     if (order < 0) {
         paxos_send (self, from, MSG_PAXOS_REJECT)->epoch = self->promised;
@@ -181,7 +205,7 @@ int paxos_on_heartbeat (paxos_t *self, paxos_peer_t *from, const msg_t *message)
         msg_t *reply = paxos_send (self, from, MSG_PAXOS_GRANT);
         reply->epoch = message->epoch;
         reply->paxos.heartbeat = message->paxos.heartbeat;
-        reply->paxos.heartbeat.space_low = self->low;
+        paxos_tell_condition (self, reply);
         reply->paxos.heartbeat.run = self->run;
     }
     paxos_note_chosen (self, from, message->epoch, message->paxos.chosen_slot);
@@ -202,11 +226,7 @@ int paxos_on_grant (paxos_t *self, paxos_peer_t *from, const msg_t *message)
     if (message->paxos.chosen_slot > from->chosen)
         from->chosen = message->paxos.chosen_slot;
     paxos_note_run (self, from, message);
-    from->low = message->paxos.heartbeat.space_low;
-    if (self->low && !from->low && !self->transfer_to)
-        paxos_transfer (self,
-                        from->id); /* the log of this leader is full, but not that of the other replica */
-    s_transfer_on (self);
+    paxos_note_condition (self, from, message);
     return TXC_OK;
 }
 
@@ -239,6 +259,8 @@ int paxos_on_prevote (paxos_t *self, paxos_peer_t *from, const msg_t *message)
     /* A candidate that still needs a checkpoint is refused: it could not lead soon. */
     bool would = self->voter && message->paxos.prevote.from >= self->first &&
                  paxos_lease_allows (self, from, EPOCH_NONE);
+    if (s_is_writing_promise (self))
+        would = false; /* Another election is running, and a new one would undo it. */
     msg_t *reply = paxos_send (self, from, MSG_PAXOS_PREVOTED);
     reply->epoch = message->epoch;
     reply->paxos.prevoted.promised = self->promised;
@@ -266,13 +288,14 @@ int paxos_on_prevoted (paxos_t *self, paxos_peer_t *from, const msg_t *message)
     return TXC_OK;
 }
 
-/* A leader without a majority steps down after this time. */
+/* A leader steps down if no majority answers.  Late answers count, because a leader needs no lease to commit.
+ */
 static bool s_has_majority (const paxos_t *self)
 {
-    uint64_t heard_ms = s_granted_by_majority (self, self->now_ms);
-    if (heard_ms < self->won_ms)
-        heard_ms = self->won_ms;
-    return heard_ms + 2 * (uint64_t) self->config.election_ms > self->now_ms;
+    uint64_t heard_ms = s_of_majority (self, self->now_ms, s_answered);
+    if (heard_ms < self->majority_ms)
+        heard_ms = self->majority_ms;
+    return heard_ms + 2 * s_patience_ms (self) > self->now_ms;
 }
 
 static void s_beat (paxos_t *self)
@@ -290,7 +313,7 @@ static void s_beat (paxos_t *self)
         paxos_follow (self, 0);
         return;
     }
-    s_heartbeats (self);
+    paxos_send_heartbeats (self);
     if (self->chosen > self->hinted)
         paxos_hint (self, false);
     paxos_resend (self);
@@ -312,79 +335,15 @@ void paxos_election_tick (paxos_t *self)
         self->election_due_ms = NEVER_MS;
         return;
     }
+    if (s_is_writing_promise (self)) { /* The time-out begins when the promise is durable. */
+        self->leader = 0;
+        self->election_due_ms = NEVER_MS;
+        return;
+    }
     if (self->role == PAXOS_PREPARING)
         paxos_follow (self, 0);
     if (paxos_is_alone (self))
         paxos_campaign (self, 0);
     else
         s_prevote (self);
-}
-
-/* --- handing over -------------------------------------------------------------------------- */
-
-enum { NEARLY = 1024 /* number of slots that a new leader can easily fetch in phase 1 */ };
-
-static bool s_is_alive (const paxos_t *self, const paxos_peer_t *peer)
-{
-    return peer->granted + self->config.election_ms > self->now_ms;
-}
-
-/* Returns the replica that has come furthest.  Replicas with a full log are chosen only if there is no
- * other. */
-static paxos_peer_t *s_furthest (paxos_t *self)
-{
-    paxos_peer_t *best = NULL;
-    for (uint32_t i = 1; i < self->n_peers; i++) {
-        paxos_peer_t *peer = &self->peers[i];
-        if (self->voters & UINT32_C (1) << i && s_is_alive (self, peer) &&
-            (!best || (best->low && !peer->low) || (best->low == peer->low && peer->chosen > best->chosen)))
-            best = peer;
-    }
-    return best;
-}
-
-void paxos_space (paxos_t *self, bool low)
-{
-    self->low = low;
-}
-
-int paxos_transfer (paxos_t *self, uint32_t to)
-{
-    if (self->role != PAXOS_LEADING)
-        return TXC_ENOTLEADER;
-    const paxos_peer_t *peer = to ? paxos_peer (self, to) : s_furthest (self);
-    if (to == self->config.id || (to && (!peer || !(self->voters & paxos_bit (self, peer)))))
-        return TXC_EINVAL;
-    if (!peer)
-        return TXC_ENOTREADY;
-    self->transfer_to = peer->id;
-    self->transfer_due_ms = self->now_ms + 2 * (uint64_t) self->config.election_ms;
-    s_transfer_on (self);
-    return TXC_OK;
-}
-
-/* Gives up the lease first.  From then on, this replica answers nobody. */
-static void s_transfer_on (paxos_t *self)
-{
-    if (!self->transfer_to || self->role != PAXOS_LEADING)
-        return;
-    paxos_peer_t *peer = paxos_peer (self, self->transfer_to);
-    if (!peer || !s_is_alive (self, peer) || peer->chosen + NEARLY < self->chosen)
-        return; /* the other replica may still take over */
-    epoch_t ballot = self->ballot;
-    paxos_follow (self, peer->id);
-    INVARIANT (!paxos_has_lease (self));
-    paxos_send (self, peer, MSG_PAXOS_TRANSFER)->epoch = ballot;
-}
-
-int paxos_on_transfer (paxos_t *self, paxos_peer_t *from, const msg_t *message)
-{
-    ASSERT (message->type == MSG_PAXOS_TRANSFER);
-    if (!self->voter || message->epoch.replica != from->id ||
-        epoch_compare (message->epoch, self->promised) < 0)
-        return update_refuse (self->update, message, TXC_ESTALE,
-                              "no vote here, or the ballot is below the promise");
-    self->prior = message->epoch;
-    paxos_campaign (self, 0);
-    return TXC_OK;
 }

@@ -123,6 +123,8 @@ static void s_apply (paxos_t *self, paxos_slot_t *at)
     uint32_t size = at->size;
     at->chosen = true;
     self->chosen = slot;
+    self->attempts = 0;
+    self->majority_ms = self->now_ms;
     self->kept_bytes += sizeof *at + size;
     bool valid = self->hooks.chosen (self->hooks.arg, slot, kind, bytes, size);
     INVARIANT (self->chosen == slot);

@@ -102,7 +102,7 @@ void paxos_members_chosen (paxos_t *self, uint64_t slot, bool valid, const uint8
         return;
     }
     if (leads && self->n_members > 1 && self->heartbeat_due_ms == NEVER_MS) {
-        self->won_ms = self->now_ms; /* this replica was the only member until now */
+        self->majority_ms = self->now_ms; /* this replica was the only member until now */
         self->heartbeat_due_ms = self->now_ms;
     }
     self->hooks.members (self->hooks.arg);

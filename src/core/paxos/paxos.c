@@ -75,6 +75,20 @@ static void s_check (const paxos_t *self)
     ASSERT (!self->transfer_to || self->role == PAXOS_LEADING);
 }
 
+/* The goal stays until it is reached, so that a steady stream of new work cannot hide a delay. */
+static void s_track (paxos_backlog_t *backlog, uint64_t done, uint64_t wanted, uint64_t now_ms)
+{
+    if (done >= wanted)
+        backlog->goal = 0;
+    else if (done >= backlog->goal || wanted < backlog->goal)
+        *backlog = (paxos_backlog_t){wanted, now_ms};
+}
+
+static uint64_t s_age_ms (const paxos_backlog_t *backlog, uint64_t now_ms)
+{
+    return backlog->goal != 0 && now_ms > backlog->since_ms ? now_ms - backlog->since_ms : 0;
+}
+
 void paxos_end (paxos_t *self, bool more)
 {
     paxos_ask (self);
@@ -82,6 +96,9 @@ void paxos_end (paxos_t *self, bool more)
      * if there are many, they are sent earlier, so that the other replicas can begin to work. */
     if (self->role >= PAXOS_RECOVERING && (more ? self->unsent >= PAXOS_BATCH : paxos_flush_is_due (self)))
         paxos_flush (self);
+    s_track (&self->unwritten, self->durable, self->entries, self->now_ms);
+    s_track (&self->unchosen, self->chosen, self->role >= PAXOS_RECOVERING ? self->last : self->behind,
+             self->now_ms);
     s_check (self);
     self->update = NULL;
 }
@@ -432,6 +449,16 @@ uint64_t paxos_chosen (const paxos_t *self)
 uint64_t paxos_lag (const paxos_t *self)
 {
     return self->behind > self->chosen ? self->behind - self->chosen : 0;
+}
+
+uint64_t paxos_disk_wait_ms (const paxos_t *self, uint64_t now_ms)
+{
+    return s_age_ms (&self->unwritten, now_ms);
+}
+
+uint64_t paxos_lag_ms (const paxos_t *self, uint64_t now_ms)
+{
+    return s_age_ms (&self->unchosen, now_ms);
 }
 
 uint64_t paxos_last (const paxos_t *self)

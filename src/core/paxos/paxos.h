@@ -29,6 +29,14 @@ typedef struct witnesses {
     uint64_t runs[WITNESSES_MAX];
 } witnesses_t;
 
+/* Why a leader hands over.  The values are those of Transfer.reason. */
+typedef enum handover_reason {
+    HANDOVER_REQUESTED,
+    HANDOVER_SPACE,
+    HANDOVER_DISK,
+    HANDOVER_AGENTS
+} handover_reason_t;
+
 typedef struct paxos_config {
     uint32_t id;
     uint64_t seed;
@@ -57,6 +65,8 @@ typedef struct paxos_hooks {
     void (*deposed) (void *arg);
     /* The members have changed. */
     void (*members) (void *arg);
+    /* Returns the number of databases whose agents reach this replica. */
+    uint32_t (*count_databases) (void *arg);
     /* Converts the applied state to bytes, which the caller frees, and back. */
     void (*save) (void *arg, buffer_t *to, parts_t *parts);
     int (*load) (void *arg, uint64_t slot, const void *bytes, size_t size); /* slot: of the state */
@@ -104,7 +114,7 @@ void paxos_superseded (paxos_t *self, epoch_t ballot);
  * more space. */
 void paxos_space (paxos_t *self, bool low);
 
-/* Hands leadership over to this replica; 0: to the one that has come furthest.  TXC_OK: it has begun. */
+/* Hands leadership over to this replica; 0: to the one in the best condition.  TXC_OK: it has begun. */
 int paxos_transfer (paxos_t *self, uint32_t to);
 
 /* Proposes a change of the members.  TXC_OK; TXC_ENOTLEADER; TXC_ENOTREADY: another change is running, or the
@@ -134,6 +144,10 @@ bool paxos_has_lease_at (const paxos_t *self, uint64_t now_ms);
  * the call. */
 uint64_t paxos_confirm (paxos_t *self);
 uint64_t paxos_confirmed (const paxos_t *self);
+/* Returns for how long the disk has not finished the entries that it was given.  0: all are durable. */
+uint64_t paxos_disk_wait_ms (const paxos_t *self, uint64_t now_ms);
+/* Returns for how long this replica has lacked a chosen value, or the leader has waited for a majority. */
+uint64_t paxos_lag_ms (const paxos_t *self, uint64_t now_ms);
 bool paxos_is_voter (const paxos_t *self);
 epoch_t paxos_ballot (const paxos_t *self); /* of the known leader, or its own */
 epoch_t paxos_promised (const paxos_t *self);

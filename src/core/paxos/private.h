@@ -8,6 +8,7 @@
  *   proposer.c  phase 1, the values that it finds, phase 2
  *   learner.c   which values are chosen, and when they are applied
  *   election.c  election, heartbeats, the lease
+ *   handover.c  handing leadership over
  *   catchup.c   chosen values and checkpoints for replicas that are behind
  *   members.c   the members of the group
  *   witnesses.c  which replicas can vouch for the log
@@ -62,6 +63,19 @@ typedef struct paxos_run {
     uint64_t chosen;     /* its commit index */
 } paxos_run_t;
 
+/* How well a replica could lead. */
+typedef struct paxos_condition {
+    bool is_low;          /* its log is almost full */
+    bool is_stalled;      /* its disk does not finish a write */
+    uint32_t n_databases; /* whose agents reach it */
+} paxos_condition_t;
+
+/* The age of outstanding work: the last entry or slot that was outstanding at since_ms, and still is. */
+typedef struct paxos_backlog {
+    uint64_t goal; /* 0: nothing is outstanding */
+    uint64_t since_ms;
+} paxos_backlog_t;
+
 /* Another replica.  Place 0 is this replica itself. */
 typedef struct paxos_peer {
     uint32_t id;
@@ -74,14 +88,16 @@ typedef struct paxos_peer {
     uint64_t promised_run; /* that has sent all parts of the promise; 0: none has */
     /* for a leader: */
     paxos_run_t run;
-    uint64_t next;      /* the next slot to send */
-    uint64_t looked[2]; /* the last slots at the last two heartbeats */
-    uint64_t granted;   /* the time of the last heartbeat that it granted; 0: none */
-    uint64_t beat;      /* the number of this heartbeat */
-    uint64_t chosen;    /* its commit index */
-    bool low;           /* its log is almost full */
-    uint64_t durable;   /* of a replica that wants to join: the last slot on its disk */
-    uint64_t disk;      /* the last disk that it has named */
+    uint64_t next;        /* the next slot to send */
+    uint64_t looked[2];   /* the last slots at the last two heartbeats */
+    uint64_t granted;     /* the time of the last heartbeat that it granted; 0: none */
+    uint64_t beat;        /* the number of this heartbeat */
+    uint64_t chosen;      /* its commit index */
+    uint64_t durable;     /* of a replica that wants to join: the last slot on its disk */
+    uint64_t disk;        /* the last disk that it has named */
+    uint64_t answered_ms; /* when its last grant arrived; 0: none has */
+    paxos_condition_t condition;
+    uint64_t no_better_ms; /* when it was last not better off than the leader */
 } paxos_peer_t;
 
 typedef enum paxos_role {
@@ -135,6 +151,7 @@ struct paxos {
     epoch_t promised;
     /* numbers of the last log entry that was given out, and of the last durable one */
     uint64_t entries, durable;
+    paxos_backlog_t unwritten;
     paxos_pending_t *pending;
     size_t pending_head, n_pending, pending_room;
     uint64_t promised_number; /* of the log entry with the promise */
@@ -146,6 +163,7 @@ struct paxos {
     uint64_t noted;       /* values that were accepted under noted_ballot are chosen up to this slot */
     uint64_t hinted;      /* the last slot that is recorded as chosen */
     bool applying;
+    paxos_backlog_t unchosen;
 
     /* members */
     uint32_t n_members;
@@ -178,13 +196,17 @@ struct paxos {
     uint64_t election_due_ms, heartbeat_due_ms;
     uint64_t granted_until_ms; /* until then, only granted_to can get a promise */
     epoch_t granted_to;
-    uint64_t campaign_ms, won_ms; /* when this replica last became a candidate, and when it last won */
-    uint32_t elections;           /* that it has won */
-    uint64_t beats;               /* the number of the last heartbeat that was sent */
+    uint64_t campaign_ms;     /* when this replica last became a candidate */
+    uint64_t majority_ms;     /* when it last won, or saw a value chosen */
+    uint32_t attempts;        /* its promises, also to itself, since it has last applied a value */
+    uint32_t elections;       /* that it has won */
+    uint64_t beats;           /* the number of the last heartbeat that was sent */
     uint64_t wanted;          /* the number of the heartbeat for which somebody waits, at most one ahead */
     bool low;                 /* this replica's log is almost full */
     uint32_t transfer_to;     /* leadership is handed over to this replica when it has all values */
     uint64_t transfer_due_ms; /* after this time, this replica keeps leading */
+    uint64_t handover_round;  /* of the last leader that has given way to a better replica */
+    uint64_t rest_until_ms;   /* until then, no leader does so again */
 
     /* catching up */
     uint64_t fetch_due_ms;
@@ -280,8 +302,16 @@ int paxos_on_prevote (paxos_t *self, paxos_peer_t *from, const msg_t *message);
 int paxos_on_prevoted (paxos_t *self, paxos_peer_t *from, const msg_t *message);
 int paxos_on_heartbeat (paxos_t *self, paxos_peer_t *from, const msg_t *message);
 int paxos_on_grant (paxos_t *self, paxos_peer_t *from, const msg_t *message);
-int paxos_on_transfer (paxos_t *self, paxos_peer_t *from, const msg_t *message);
+void paxos_send_heartbeats (paxos_t *self);
 void paxos_election_tick (paxos_t *self);
+
+/* --- handing over */
+/* Completes a heartbeat or a grant. */
+void paxos_tell_condition (const paxos_t *self, msg_t *message);
+/* Takes a grant, and hands over if its sender should lead. */
+void paxos_note_condition (paxos_t *self, paxos_peer_t *from, const msg_t *grant);
+void paxos_note_handover (paxos_t *self, uint64_t round);
+int paxos_on_transfer (paxos_t *self, paxos_peer_t *from, const msg_t *message);
 
 /* --- witnesses */
 /* True if a candidate with a majority should wait, because further promises can give it a majority of

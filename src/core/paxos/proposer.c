@@ -165,7 +165,8 @@ int paxos_on_reject (paxos_t *self, paxos_peer_t *from, const msg_t *message)
     (void) from;
     if (self->role >= PAXOS_PREPARING && epoch_compare (message->epoch, self->ballot) > 0) {
         paxos_follow (self, 0);
-        self->election_due_ms = self->now_ms + random_next (&self->random) % (self->config.election_ms + 1);
+        /* The higher ballot may be of a replica that is gone, so the next attempt comes sooner than usual. */
+        self->election_due_ms -= self->config.election_ms;
     }
     return TXC_OK;
 }
@@ -221,14 +222,14 @@ static void s_begin_recovery (paxos_t *self)
 {
     self->role = PAXOS_RECOVERING;
     self->leader = self->config.id;
-    self->won_ms = self->now_ms;
+    self->majority_ms = self->now_ms;
     self->elections++;
     self->heartbeat_due_ms = paxos_is_alone (self) ? NEVER_MS : self->now_ms;
     self->election_due_ms = NEVER_MS;
     self->open_at = self->next_slot = self->chosen + 1;
     for (uint32_t i = 0; i < self->n_peers; i++) {
         self->peers[i].next = self->open_at;
-        self->peers[i].granted = self->peers[i].beat = 0;
+        self->peers[i].granted = self->peers[i].beat = self->peers[i].answered_ms = 0;
         self->peers[i].looked[0] = self->peers[i].looked[1] = 0;
     }
 }

@@ -61,6 +61,11 @@ enum {
 /* A commit or a prepared branch that has waited for so long makes the cluster unhealthy. */
 enum { STUCK_MS = 10000 };
 
+enum {
+    REACH_MS = 3000,   /* an agent and a replica reach each other while their messages are at most this old */
+    ANSWERER_BITS = 64 /* of AgentHello.answerers */
+};
+
 /* The status that the leader gives to one agent at one database. */
 typedef enum rm_state {
     RM_STATE_STANDBY,  /* the leader has not chosen this agent, or not with this lock */

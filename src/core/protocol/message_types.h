@@ -259,10 +259,16 @@ typedef struct msg_paxos_heartbeat {
     uint64_t number;
     /* by the leader's clock */
     uint64_t sent_ms;
+    /* of a leader that has given way to a better replica in the last minute; 0: none has */
+    uint64_t handover_round;
     /* the disk of this replica's log is nearly full */
     bool space_low;
     /* as in Promise */
     uint64_t run;
+    /* an entry has waited for this replica's disk for a second */
+    bool is_stalled;
+    /* whose agents reach this replica, and get its answers */
+    uint32_t n_databases;
 } msg_paxos_heartbeat_t;
 
 /* PAXOS_FETCH */
@@ -280,6 +286,12 @@ typedef struct msg_paxos_checkpoint {
     /* of all up to the end of this chunk */
     uint64_t digest;
 } msg_paxos_checkpoint_t;
+
+/* PAXOS_TRANSFER */
+typedef struct msg_paxos_transfer {
+    /* 0: a request; 1: lack of space; 2: a stalled disk; 3: agents do not reach the sender */
+    uint32_t reason;
+} msg_paxos_transfer_t;
 
 /* PAXOS_JOIN */
 typedef struct msg_paxos_join {
@@ -466,6 +478,8 @@ typedef struct msg_agent_hello {
     const rm_entry_t *entries;
     uint64_t incarnation;
     char agent[AGENT_NAME_MAX + 1];
+    /* a bit for each replica that has answered a recent hello: its number modulo 64 */
+    uint64_t answerers;
 } msg_agent_hello_t;
 
 /* AGENT_WELCOME */
@@ -574,6 +588,8 @@ typedef struct msg_not_leader {
     uint32_t replica;
     uint32_t n_members;
     const member_t *members;
+    /* the replica that sends this message */
+    uint32_t answerer;
 } msg_not_leader_t;
 
 /* PAXOS_PREVOTE, PAXOS_PREVOTED, PAXOS_PREPARE, PAXOS_PROMISE, PAXOS_ACCEPT, PAXOS_ACCEPTED, PAXOS_REJECT,
@@ -595,6 +611,7 @@ typedef struct msg_paxos {
         msg_paxos_heartbeat_t heartbeat;
         msg_paxos_fetch_t fetch;
         msg_paxos_checkpoint_t checkpoint;
+        msg_paxos_transfer_t transfer;
         msg_paxos_join_t join;
     };
 } msg_paxos_t;

@@ -263,6 +263,12 @@ static void s_fill_paxos (wire_sample_t *self, msg_type_t type)
         m->paxos.heartbeat.sent_ms = s_u64();
         m->paxos.heartbeat.run = type == MSG_PAXOS_GRANT ? s_u64() : 0;
         m->paxos.heartbeat.space_low = type == MSG_PAXOS_GRANT && s_bool();
+        m->paxos.heartbeat.handover_round = s_u64();
+        m->paxos.heartbeat.is_stalled = type == MSG_PAXOS_GRANT && s_bool();
+        m->paxos.heartbeat.n_databases = type == MSG_PAXOS_GRANT ? s_u32() : 0;
+        break;
+    case MSG_PAXOS_TRANSFER:
+        m->paxos.transfer.reason = s_u32();
         break;
     case MSG_PAXOS_FETCH:
         m->paxos.fetch.from = s_u64();
@@ -430,6 +436,7 @@ static void s_fill_hello (wire_sample_t *self)
     wire_sample_name (m->agent_hello.agent);
     m->agent_hello.incarnation = s_u64();
     m->agent_hello.cluster = s_u64();
+    m->agent_hello.answerers = s_u64();
     m->agent_hello.entries = s_entries (self, &m->agent_hello.n_entries);
     m->body = s_body();
 }
@@ -693,6 +700,7 @@ static void s_fill (wire_sample_t *self, msg_type_t type)
         break;
     case MSG_NOT_LEADER:
         m->not_leader.replica = s_u32();
+        m->not_leader.answerer = s_u32();
         m->not_leader.members = s_members (self, &m->not_leader.n_members);
         break;
     case MSG_PREPARE:

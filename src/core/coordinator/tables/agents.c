@@ -57,6 +57,17 @@ uint32_t agents_count (const agents_t *self)
     return count;
 }
 
+uint32_t agents_count_reaching (const agents_t *self)
+{
+    uint32_t count = 0;
+    AGENTS_EACH (self, agent) {
+        bool reaches = agent->gets_answers && self->context->now_ms < agent->heard_ms + REACH_MS;
+        for (uint32_t i = 0; reaches && i < agent->n_rms; i++)
+            count += agent->rms[i].up;
+    }
+    return count;
+}
+
 static known_agent_t *s_find (const agents_t *self, const char *name)
 {
     LIST_EACH ((list_t *) &self->registrations, link) {
@@ -223,6 +234,7 @@ static void s_take (agents_t *self, known_agent_t *agent, const msg_t *message)
     agent->route = message->route;
     agent->heard_ms = self->context->now_ms;
     agent->cluster = message->agent_hello.cluster;
+    agent->gets_answers = message->agent_hello.answerers >> self->context->config.id % ANSWERER_BITS & 1;
 }
 
 bool agents_admit (agents_t *self, const msg_t *hello, errinfo_t *error)

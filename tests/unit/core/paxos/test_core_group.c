@@ -355,7 +355,7 @@ static uint32_t s_campaign_with_restarted_leader (uint32_t *slow)
     s_world.seed++;
     s_restart (old, 3);
     s_world.cut[*slow] = true;
-    s_world.lost[old] = MSG_PAXOS_PREVOTED;
+    s_world.lost[old] = s_world.lost[*slow] = MSG_PAXOS_PREVOTED; /* Neither becomes a candidate. */
     for (int i = 0; i < 1000 && paxos->role < PAXOS_PREPARING; i++)
         s_pass (5);
     return candidate;
