@@ -8,6 +8,17 @@ uint64_t context_backoff (const client_context_t *self, uint32_t tries)
     return retry_backoff_ms (tries, self->config.retry_ms, self->config.retry_max_ms);
 }
 
+/* Until their election begins, the followers still name a leader that has died, and the winner is then silent
+ * for a moment.  So requests do not back off shortly after a redirection.  The number of these tries is
+ * limited, because a leader may also just be slow. */
+uint64_t context_leader_backoff (const client_context_t *self, uint32_t tries)
+{
+    enum { QUICK_TRIES = 32, SEARCH_PAUSES = 4 };
+    uint64_t search_ms = SEARCH_PAUSES * (uint64_t) self->config.retry_ms;
+    bool is_searching = self->redirected_ms != 0 && self->now_ms < self->redirected_ms + search_ms;
+    return context_backoff (self, is_searching && tries < QUICK_TRIES ? 0 : tries);
+}
+
 void context_complete (client_context_t *self, uint64_t operation, int code, const errinfo_t *error)
 {
     if (!operation)

@@ -28,6 +28,9 @@ typedef struct client_context {
 /* Returns the time until the next repetition. */
 uint64_t context_backoff (const client_context_t *self, uint32_t tries);
 
+/* The same for a request to the leader on which a caller waits. */
+uint64_t context_leader_backoff (const client_context_t *self, uint32_t tries);
+
 /* Ends a caller's operation with this code.  Does nothing for the operation 0.  error may be NULL. */
 void context_complete (client_context_t *self, uint64_t operation, int code, const errinfo_t *error);
 

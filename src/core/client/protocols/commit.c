@@ -195,7 +195,7 @@ static void s_ask_leader (client_parts_t *self, client_tx_t *tx)
     bool commit = tx->state == CLIENT_TX_COMMITTING;
     if (tx->retry.tries > 0)
         context_doubt_leader (self->context);
-    tx->retry.due_ms = self->context->now_ms + context_backoff (self->context, tx->retry.tries++);
+    tx->retry.due_ms = self->context->now_ms + context_leader_backoff (self->context, tx->retry.tries++);
     blob_t *items = NULL;
     if (commit && tx->items.size && !(items = blob_new (tx->items.bytes, tx->items.size)))
         return; /* the transaction must not commit without its guards, so the request counts as lost */

@@ -119,7 +119,8 @@ static void s_ask (queries_t *self, query_t *query)
 {
     if (query->retry.tries > 0)
         context_doubt_leader (self->context);
-    query->retry.due_ms = self->context->now_ms + context_backoff (self->context, query->retry.tries++);
+    query->retry.due_ms =
+        self->context->now_ms + context_leader_backoff (self->context, query->retry.tries++);
     const client_tx_t *tx = tx_table_by_gtrid (self->table, &query->gtrid);
     if (tx && !client_tx_is_over (tx))
         return; /* this process is already asking */
