@@ -13,9 +13,7 @@
 #include "admin/admin.h"
 #include "status/status.h"
 
-enum {
-    OTHERS_MS = 1000 /* the longest wait for agents and other replicas */
-};
+enum { OTHERS_LEAST_MS = 1000 };
 
 json_t *cluster_ask (const cluster_t *self, const char *command, const char *gtrid, errinfo_t *error)
 {
@@ -27,7 +25,9 @@ json_t *cluster_ask (const cluster_t *self, const char *command, const char *gtr
 
 uint32_t cluster_others_ms (const cluster_t *self)
 {
-    return self->timeout_ms < OTHERS_MS ? self->timeout_ms : OTHERS_MS;
+    if (self->timeout_ms / 2 > OTHERS_LEAST_MS)
+        return self->timeout_ms / 2;
+    return self->timeout_ms < OTHERS_LEAST_MS ? self->timeout_ms : OTHERS_LEAST_MS;
 }
 
 bool cluster_wait (const cluster_t *self, uint64_t since_ms)
@@ -249,8 +249,8 @@ static bool s_is_listed (const json_t *list, const char *key, const json_t *rm)
     return false;
 }
 
-/* A database that is still being checked can yet reject the log.  It is listed, unless it is listed already
- * for another reason. */
+/* A database that is still being checked can yet reject the log.  One that its agent no longer offers or
+ * reaches was not searched at all.  Both are listed, unless they are listed already for another reason. */
 static void s_add_rm_states (s_found_t *self)
 {
     size_t index;
@@ -259,13 +259,16 @@ static void s_add_rm_states (s_found_t *self)
     {
         if (*admin_text (rm, "objection"))
             json_array_append (self->rejected, rm);
-        if (!cluster_has_rm_state (rm, RM_STATE_CHECKING))
+        bool is_unsearched = !*admin_text (rm, "endpoint") || admin_bool (rm, "needs_consent");
+        if (!is_unsearched && !cluster_has_rm_state (rm, RM_STATE_CHECKING))
             continue;
         if (s_is_listed (self->unserved, "rm", rm) || s_is_listed (self->silent, "agent", rm))
             continue;
         json_t *entry =
             json_pack ("{s:s, s:s, s:b}", "rm", admin_text (rm, "rm"), "error",
-                       "its markers are not compared with the coordinator's log yet", "looking", 1);
+                       is_unsearched ? "no agent serves it under this name: see txctl status"
+                                     : "its markers are not compared with the coordinator's log yet",
+                       "looking", !is_unsearched);
         s_set_agent (entry, rm);
         json_array_append_new (self->unserved, entry);
     }

@@ -20,7 +20,8 @@ typedef struct cluster {
     uint32_t look_ms;      /* how long the agents may search their databases first; 0: no new search */
 } cluster_t;
 
-/* Returns how long to wait for the answers of agents and other replicas. */
+/* Returns how long one round of requests to agents or replicas may take: half of the time-out, unless that is
+ * less than a second. */
 uint32_t cluster_others_ms (const cluster_t *self);
 
 /* Sleeps briefly before the agents are asked again.  Returns false if look_ms have passed since since_ms. */

@@ -392,10 +392,8 @@ json_t *doctor_report (const doctor_options_t *options, errinfo_t *error)
     }
     s_accept_warnings (&self);
     s_note_unused_accepts (&self);
-    json_t *report =
-        json_pack ("{s:b, s:o, s:o}", "healthy", 1, "checks", self.checks, "failover", self.failovers);
-    if (doctor_count (report, "failed") + doctor_count (report, "warning") > 0)
-        json_object_set_new (report, "healthy", json_false());
+    json_t *report = json_pack ("{s:o, s:o}", "checks", self.checks, "failover", self.failovers);
+    health_write (report, health_of (self.checks));
     survey_destroy (&self.survey);
     return report;
 }

@@ -9,8 +9,12 @@
 #include <string.h>
 
 #include "admin/admin.h"
+#include "base/duration.h"
 
-enum { SUBJECT_SIZE = AGENT_NAME_MAX + 16 };
+enum {
+    SUBJECT_SIZE = AGENT_NAME_MAX + 16,
+    LATE_MS = 5000 /* a write, a value or an answer that is missing for this time is a problem */
+};
 
 static json_t *s_with_name (const char *text, const char *subject)
 {
@@ -90,7 +94,7 @@ static const finding_kind_t s_replica_removable = {
 };
 static const finding_kind_t s_replica_refuses = {
     .check = "keys",
-    .result = RESULT_FAILED,
+    .result = RESULT_UNKNOWN,
     .consequence = "its state is not known",
     .remedy = "set TXCOORD_KEY to the key of an operator or a monitor",
 };
@@ -106,10 +110,80 @@ static const finding_kind_t s_log_space = {
     .consequence = "new commits are refused",
     .remedy = "free space on the disk of log/directory",
 };
+static const finding_kind_t s_replica_hidden = {
+    .check = "reachability",
+    .result = RESULT_UNKNOWN,
+    .consequence = "its state is not known, and programs on this machine may not reach it either",
+    .remedy = "repair the network from here or its advertised address, or give a longer --timeout",
+};
+static const finding_kind_t s_others_unasked = {
+    .check = "keys",
+    .result = RESULT_UNKNOWN,
+    .consequence = "their state is not known",
+    .remedy = "set TXCOORD_KEY to the key of an operator or a monitor",
+};
+static const finding_kind_t s_disk_stalled = {
+    .check = "disk",
+    .result = RESULT_FAILED,
+    .consequence = "it cannot help to decide a transaction",
+    .remedy = "repair the disk of log/directory. Until then, stop no other replica",
+};
+static const finding_kind_t s_replica_behind = {
+    .check = "group",
+    .result = RESULT_WARNING,
+    .consequence = "the group may survive one failure less",
+    .remedy = "if this lasts, check the network between it and the leader. Until then, stop no other replica",
+};
+static const finding_kind_t s_undecided = {
+    .check = "decisions",
+    .result = RESULT_FAILED,
+    .consequence = "no transaction can be decided",
+    .remedy = "a majority of the replicas must run, reach each other, and have disks that work",
+};
 
-static void s_judge_replica (json_t *findings, const survey_daemon_t *daemon, bool has_leader)
+/* The leader gets a grant from each member several times a second. */
+static void s_judge_grants (json_t *findings, const survey_t *survey, const survey_daemon_t *daemon)
 {
-    if (daemon->reply == REPLY_NONE) /* Only a group with a leader can remove a member. */
+    char duration[DURATION_SIZE];
+    const status_replica_t *leader = survey->coordinator;
+    for (size_t i = 0; leader->leading && i < leader->members.n; i++) {
+        const status_member_t *member = &leader->members.items[i];
+        if (member->replica == daemon->number && member->heard_ms && *member->heard_ms > STUCK_MS)
+            health_add (findings, &s_replica_behind, daemon->subject, "the leader has not heard it for %s",
+                        duration_format (*member->heard_ms, duration));
+    }
+}
+
+/* A replica's log follows the leader's if it gets the values, and writes them. */
+static void s_judge_log (json_t *findings, const survey_t *survey, const survey_daemon_t *daemon)
+{
+    char duration[DURATION_SIZE];
+    const status_replica_t *status = daemon->replica;
+    bool follows = status->state == STATUS_FOLLOWING;
+    if (status->log.wait_ms >= LATE_MS)
+        health_add (findings, &s_disk_stalled, daemon->subject, "its disk has not finished a write for %s",
+                    duration_format (status->log.wait_ms, duration));
+    else if (follows && status->lag_ms >= LATE_MS)
+        health_add (findings, &s_replica_behind, daemon->subject, "it has been behind the leader for %s",
+                    duration_format (status->lag_ms, duration));
+    else if (follows)
+        s_judge_grants (findings, survey, daemon);
+    if (status->leading && status->lag_ms >= LATE_MS)
+        health_add (findings, &s_undecided, "cluster",
+                    "the leader has waited for %s for a majority to write its log",
+                    duration_format (status->lag_ms, duration));
+}
+
+static void s_judge_replica (json_t *findings, const survey_t *survey, const survey_daemon_t *daemon)
+{
+    bool has_leader = survey_leader (survey) != 0;
+    /* Followers hear only the leader, so only the leader can tell that one of them is gone. */
+    bool may_run = daemon->is_heard_by_others || (!has_leader && !survey_is_leaderless (survey));
+    if (daemon->reply == REPLY_NONE && may_run)
+        health_add (findings, &s_replica_hidden, daemon->subject, "it does not answer at %s%s%s",
+                    daemon->endpoint, cluster_key_hint (daemon->endpoint),
+                    daemon->is_heard_by_others ? ", although it runs" : "");
+    else if (daemon->reply == REPLY_NONE) /* Only a group with a leader can remove a member. */
         health_add (findings, has_leader ? &s_replica_removable : &s_replica_silent, daemon->subject,
                     "it does not answer at %s%s", daemon->endpoint, cluster_key_hint (daemon->endpoint));
     if (daemon->reply == REPLY_REFUSAL)
@@ -123,24 +197,25 @@ static void s_judge_replica (json_t *findings, const survey_daemon_t *daemon, bo
                     status_state_names[status->state]);
     if (status->space_low)
         health_add (findings, &s_log_space, daemon->subject, "the disk of its log is nearly full");
+    s_judge_log (findings, survey, daemon);
 }
 
 static void s_judge_group (json_t *findings, const survey_t *survey)
 {
     size_t n = survey->replicas.n;
-    bool has_leader = survey_leader (survey) != 0;
-    bool may_have_leader = has_leader || survey_has_malformed (survey->replicas);
-    if (!may_have_leader && n > 0)
+    if (survey_is_leaderless (survey) && n > 0)
         health_add (findings, &s_no_leader, "cluster",
                     "no replica leads: %zu of %zu answer, and at least %zu must run",
                     survey_count_answers (survey->replicas), n, n / 2 + 1);
-    else if (!may_have_leader)
+    else if (survey_is_leaderless (survey))
         health_add (findings, &s_no_leader, "cluster", "no replica leads: this one is %s",
                     status_state_names[survey->coordinator->state]);
+    if (n == 0 && survey->coordinator->members.n > 1)
+        health_add (findings, &s_others_unasked, "cluster", "the other replicas were not asked");
     if (n == 0)
-        s_judge_replica (findings, &survey->first, has_leader);
+        s_judge_replica (findings, survey, &survey->first);
     for (size_t i = 0; i < n; i++)
-        s_judge_replica (findings, &survey->replicas.items[i], has_leader);
+        s_judge_replica (findings, survey, &survey->replicas.items[i]);
 }
 
 /* --- databases ----------------------------------------------------------------------- */
@@ -204,8 +279,8 @@ static const finding_kind_t s_log_unchecked = {
 };
 static const finding_kind_t s_not_asked = {
     .check = "reachability",
-    .result = RESULT_FAILED,
-    .consequence = "its warnings and lost commits are not known",
+    .result = RESULT_UNKNOWN,
+    .consequence = "its state is not known, and programs on this machine may not reach it either",
     .remedy = "check the agent, the network and your key",
 };
 static const finding_kind_t s_lost = {
@@ -235,6 +310,52 @@ static const finding_kind_t s_wrong_standby = {
     .consequence = "that agent cannot take over",
     .remedy = "correct its configuration",
 };
+static const finding_kind_t s_no_progress = {
+    .check = "progress",
+    .result = RESULT_FAILED,
+    .consequence = "transactions that use it fail or wait",
+    .remedy =
+        "check the database's log, its disk, and the network to it. To see who waits for whom: txctl waits",
+    .commands = {"txctl waits"},
+};
+static const finding_kind_t s_unknown_progress = {
+    .check = "evidence",
+    .result = RESULT_UNKNOWN,
+    .consequence = "it is not known whether transactions can commit there",
+    .remedy = "ask again. If this lasts, check the database's load and its disk",
+};
+
+static void s_add_full (json_t *findings, const status_database_t *own)
+{
+    finding_kind_t kind = {
+        .check = "progress",
+        .result = RESULT_FAILED,
+        .consequence =
+            "new transactions wait, and without any connection the agent cannot end prepared branches",
+        .remedy = "close connections of other programs, or raise the limit that the error names"};
+    if (strcmp (own->plugin, "pgsql") == 0)
+        kind.remedy = "close connections of other programs. To end all sessions that wait for locks, run in "
+                      "this database as a superuser: SELECT pg_terminate_backend(pid) FROM pg_stat_activity "
+                      "WHERE wait_event_type = 'Lock' AND datname = current_database()";
+    health_add (findings, &kind, own->rm, "its server has no free connection: %s", own->progress_text);
+}
+
+/* Judges a database of which no error is known. */
+static void s_judge_evidence (json_t *findings, const survey_t *survey, const survey_rm_t *rm)
+{
+    char duration[DURATION_SIZE];
+    if (!rm->agent && survey->replicas.n == 0 && survey->coordinator->members.n == 1)
+        health_add (findings, &s_others_unasked, rm->entry.rm, "its agent was not asked");
+    if (!rm->own)
+        return; /* Another finding says why the agent's answer is missing. */
+    uint64_t silent_ms = rm->agent->agent->leader_silent_ms;
+    if (silent_ms >= LATE_MS)
+        health_add (findings, &s_without_agent, rm->entry.rm, "its agent has not heard a leader for %s",
+                    duration_format (silent_ms, duration));
+    else if (rm->own->progress != PROGRESS_OK)
+        health_add (findings, rm->own->progress == PROGRESS_UNKNOWN ? &s_unknown_progress : &s_no_progress,
+                    rm->entry.rm, "%s", rm->own->progress_text);
+}
 
 /* Only the leader knows all resource managers. */
 static bool s_has_all_rms (const survey_t *survey)
@@ -265,9 +386,13 @@ static bool s_is_dropped (const survey_t *survey, const status_rm_t *rm)
 static void s_judge_served (json_t *findings, const survey_t *survey, const survey_rm_t *rm)
 {
     const status_rm_t *entry = &rm->entry;
-    if (rm->condition == CONDITION_UP || rm->condition == CONDITION_STANDBY)
+    if (rm->condition == CONDITION_STANDBY)
         return;
-    if (rm->condition == CONDITION_AGENT_SILENT)
+    if (rm->own && rm->own->progress == PROGRESS_FULL)
+        s_add_full (findings, rm->own);
+    else if (rm->condition == CONDITION_UP)
+        s_judge_evidence (findings, survey, rm);
+    else if (rm->condition == CONDITION_AGENT_SILENT)
         health_add (findings, &s_without_agent, entry->rm, "%s (%s at %s)", rm->state, entry->agent,
                     entry->endpoint);
     else if (entry->needs_consent)
@@ -522,6 +647,8 @@ static json_t *s_judge (const survey_t *survey, bool with_checks)
         s_judge_group (findings, survey);
         s_judge_damage (findings, coordinator->damage);
     }
+    if (coordinator && !coordinator->leading && !survey_is_leaderless (survey))
+        return findings; /* A follower knows too little of the databases. */
     for (size_t i = 0; i < survey->rms.n; i++) {
         s_judge_served (findings, survey, &survey->rms.items[i]);
         if (with_checks)
@@ -543,4 +670,26 @@ json_t *health_judge (const survey_t *survey)
 json_t *health_judge_without_checks (const survey_t *survey)
 {
     return s_judge (survey, false);
+}
+
+health_t health_of (const json_t *findings)
+{
+    health_t health = HEALTH_GOOD;
+    for (size_t i = 0; i < json_array_size (findings); i++) {
+        const char *result = admin_text (json_array_get (findings, i), "result");
+        if (strcmp (result, status_result_names[RESULT_FAILED]) == 0 ||
+            strcmp (result, status_result_names[RESULT_WARNING]) == 0)
+            return HEALTH_BAD;
+        if (strcmp (result, status_result_names[RESULT_UNKNOWN]) == 0)
+            health = HEALTH_UNKNOWN;
+    }
+    return health;
+}
+
+void health_write (json_t *report, health_t health)
+{
+    static const char *const names[] = {
+        [HEALTH_GOOD] = "healthy", [HEALTH_UNKNOWN] = "cannot see", [HEALTH_BAD] = "not healthy"};
+    json_object_set_new (report, "health", json_string (names[health]));
+    json_object_set_new (report, "healthy", json_boolean (health == HEALTH_GOOD));
 }

@@ -10,7 +10,7 @@
  *
  *   subject       "cluster", "replica 2", "agent pg", or the name of a resource manager
  *   check         the name by which an operator can accept a warning
- *   result        "failed" or "warning"; the doctor also has "ok", "note" and "accepted"
+ *   result        "failed", "warning" or "unknown"; the doctor also has "ok", "note" and "accepted"
  *   text, consequence, remedy
  *   commands      a list of commands that carry the remedy out; may be absent
  *
@@ -34,12 +34,20 @@ typedef struct finding_kind {
 void health_add (json_t *findings, const finding_kind_t *kind, const char *subject, const char *format, ...)
     __attribute__ ((format (printf, 4, 5)));
 
-/* Returns all findings in the survey; the list is the caller's.  The cluster is healthy if it is empty. */
+/* Returns all findings in the survey; the list is the caller's. */
 json_t *health_judge (const survey_t *survey);
 
 /* The same without the plugins' checks of the databases, and without the agents that could not be asked for
  * them.  The doctor has these checks done anew. */
 json_t *health_judge_without_checks (const survey_t *survey);
+
+typedef enum health { HEALTH_GOOD, HEALTH_UNKNOWN, HEALTH_BAD } health_t;
+
+/* Returns the answer for these findings.  A known problem outranks a part that cannot be seen. */
+health_t health_of (const json_t *findings);
+
+/* Adds "health" ("healthy", "not healthy" or "cannot see") and the boolean "healthy" to a report. */
+void health_write (json_t *report, health_t health);
 
 /* Appends the findings about an agent itself, which must have REPLY_STATUS. */
 void health_judge_agent (json_t *findings, const survey_daemon_t *agent);

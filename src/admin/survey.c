@@ -13,6 +13,8 @@
 #include "base/mem.h"
 #include "os/system.h"
 
+enum { FRESH_PROBE_MS = 1000 }; /* the wait for a new probe, if a recent commit or probe is known */
+
 /* --- resource managers --------------------------------------------------------------------------- */
 
 static survey_condition_t s_condition (const survey_t *self, const status_rm_t *rm)
@@ -182,20 +184,67 @@ static void s_take (survey_t *self, survey_daemon_t *daemon, status_role_t role,
     daemon->error = wrong ? region_printf (&self->region, "its status has no valid field \"%s\"", wrong) : "";
 }
 
-static survey_daemons_t s_ask (survey_t *self, survey_daemon_t *daemons, size_t n, status_role_t role,
-                               uint32_t timeout_ms)
+/* Asks those of the n daemons that `selects` accepts, or all for NULL.  A status stays if no new answer
+ * comes. */
+static void s_ask (survey_t *self, survey_daemon_t *daemons, size_t n,
+                   bool (*selects) (const survey_daemon_t *), status_role_t role, uint32_t timeout_ms)
 {
     json_t *request = json_pack ("{s:s, s:b}", "command", "status", "look", 1), *places = json_array();
-    for (size_t i = 0; i < n; i++)
+    survey_daemon_t **asked = region_alloc (&self->region, n, sizeof *asked);
+    size_t n_asked = 0;
+    for (size_t i = 0; i < n; i++) {
+        if (selects && !selects (&daemons[i]))
+            continue;
+        asked[n_asked++] = &daemons[i];
         json_array_append_new (places, json_pack ("{s:s}", "endpoint", daemons[i].endpoint));
+    }
     uint64_t asked_ms = clock_wall_ms();
-    json_t *answers = n > 0 ? admin_hear_all (places, request, timeout_ms) : NULL;
-    for (size_t i = 0; i < n; i++)
-        s_take (self, &daemons[i], role, json_array_get (answers, i), asked_ms);
+    json_t *answers = n_asked > 0 ? admin_hear_all (places, request, timeout_ms) : NULL;
+    for (size_t i = 0; i < n_asked; i++)
+        if (asked[i]->reply != REPLY_STATUS || admin_bool (json_array_get (answers, i), "ok"))
+            s_take (self, asked[i], role, json_array_get (answers, i), asked_ms);
     json_decref (answers);
     json_decref (places);
     json_decref (request);
-    return (survey_daemons_t){daemons, n};
+}
+
+static bool s_has_status (const survey_daemon_t *daemon)
+{
+    return daemon->reply == REPLY_STATUS;
+}
+
+static bool s_is_silent (const survey_daemon_t *daemon)
+{
+    return daemon->reply == REPLY_NONE;
+}
+
+static bool s_is_probing (const survey_daemon_t *daemon)
+{
+    for (size_t i = 0; daemon->agent && i < daemon->agent->rms.n; i++)
+        if (daemon->agent->rms.items[i].looking)
+            return true;
+    return false;
+}
+
+static bool s_lacks_evidence (const survey_daemon_t *daemon)
+{
+    for (size_t i = 0; daemon->agent && i < daemon->agent->rms.n; i++)
+        if (daemon->agent->rms.items[i].progress == PROGRESS_UNKNOWN)
+            return true;
+    return false;
+}
+
+static bool s_needs_its_probe (const survey_daemon_t *daemon)
+{
+    return s_is_probing (daemon) && s_lacks_evidence (daemon);
+}
+
+static bool s_is_any (const survey_daemon_t *daemons, size_t n, bool (*selects) (const survey_daemon_t *))
+{
+    for (size_t i = 0; i < n; i++)
+        if (selects (&daemons[i]))
+            return true;
+    return false;
 }
 
 survey_t *survey_new (const cluster_t *cluster, errinfo_t *error)
@@ -231,6 +280,34 @@ void survey_destroy (survey_t **self_p)
     *self_p = NULL;
 }
 
+static bool s_has_heard (const status_replica_t *status, uint64_t number, uint64_t within_ms)
+{
+    for (size_t i = 0; status && i < status->members.n; i++) {
+        const status_member_t *member = &status->members.items[i];
+        if (member->replica == number)
+            return member->self || (member->heard_ms && *member->heard_ms < within_ms);
+    }
+    return false;
+}
+
+/* A silent replica may be dead, or only out of this program's reach.  So the others are asked again after the
+ * wait, whether they have heard it meanwhile. */
+static void s_ask_members (survey_t *self, survey_daemon_t *daemons, size_t n, uint32_t timeout_ms)
+{
+    s_ask (self, daemons, n, NULL, STATUS_OF_REPLICA, timeout_ms);
+    if (!s_is_any (daemons, n, s_is_silent))
+        return;
+    s_ask (self, daemons, n, s_has_status, STATUS_OF_REPLICA, timeout_ms);
+    for (size_t i = 0; i < n; i++)
+        for (size_t k = 0; k < n; k++) {
+            /* The first replica may have answered only at another endpoint than the one that it advertises.
+             */
+            bool has_only_first = !daemons[k].replica && daemons[k].number == self->first.number;
+            const status_replica_t *status = has_only_first ? self->first.replica : daemons[k].replica;
+            daemons[i].is_heard_by_others |= s_has_heard (status, daemons[i].number, timeout_ms / 2);
+        }
+}
+
 void survey_ask_replicas (survey_t *self, uint32_t timeout_ms)
 {
     if (!self->first.replica)
@@ -242,11 +319,11 @@ void survey_ask_replicas (survey_t *self, uint32_t timeout_ms)
         daemons[i].endpoint = members.items[i].endpoint;
     }
     /* The only replica of a group has already answered.  It need not advertise an endpoint. */
-    if (members.n == 1 && members.items[0].self) {
+    if (members.n == 1 && members.items[0].self)
         s_take (self, daemons, STATUS_OF_REPLICA, self->first.json, self->first.asked_ms);
-        self->replicas = (survey_daemons_t){daemons, 1};
-    } else
-        self->replicas = s_ask (self, daemons, members.n, STATUS_OF_REPLICA, timeout_ms);
+    else
+        s_ask_members (self, daemons, members.n, timeout_ms);
+    self->replicas = (survey_daemons_t){daemons, members.n};
     for (size_t i = 0; i < members.n; i++)
         if (daemons[i].replica && daemons[i].replica->leading)
             self->coordinator = daemons[i].replica;
@@ -263,9 +340,30 @@ static void s_add_agent (survey_t *self, survey_daemon_t *daemons, size_t *n, co
     daemons[(*n)++].endpoint = endpoint;
 }
 
-/* Returns true if an agent is still checking the rights of its accounts. */
-static bool s_ask_agents_once (survey_t *self, survey_which_t which, uint32_t timeout_ms)
+static void s_await_probes (survey_t *self, survey_daemon_t *daemons, size_t n, const cluster_t *cluster,
+                            uint32_t timeout_ms)
 {
+    bool (*is_awaited) (const survey_daemon_t *) = cluster->look_ms ? s_is_probing : s_needs_its_probe;
+    const cluster_t limit = {.look_ms = cluster->look_ms ? cluster->look_ms : FRESH_PROBE_MS};
+    for (uint64_t since_ms = clock_ms();
+         s_is_any (daemons, n, is_awaited) && cluster_wait (&limit, since_ms);) {
+        s_ask (self, daemons, n, is_awaited, STATUS_OF_AGENT, timeout_ms);
+
+        /* On a slow link each request starts a new probe, so a wait for the newest one would never end. */
+        if (clock_ms() - since_ms >= FRESH_PROBE_MS)
+            is_awaited = s_needs_its_probe;
+    }
+    s_list_rms (self);
+}
+
+void survey_ask_agents (survey_t *self, const cluster_t *cluster, survey_which_t which, uint32_t timeout_ms)
+{
+    if (self->first.agent) {
+        s_ask (self, &self->first, 1, s_lacks_evidence, STATUS_OF_AGENT, timeout_ms);
+        s_await_probes (self, &self->first, 1, cluster, timeout_ms);
+    }
+    if (!self->coordinator)
+        return;
     status_known_agent_list_t known = self->coordinator->agents;
     status_rm_list_t rms = self->coordinator->rms;
     survey_daemon_t *daemons = region_alloc (&self->region, known.n + rms.n, sizeof *daemons);
@@ -273,24 +371,11 @@ static bool s_ask_agents_once (survey_t *self, survey_which_t which, uint32_t ti
     for (size_t i = 0; which == SURVEY_ALL && i < known.n; i++)
         s_add_agent (self, daemons, &n, known.items[i].agent, known.items[i].endpoint);
     for (size_t i = 0; i < rms.n; i++)
-        if (rms.items[i].up)
+        if (*rms.items[i].endpoint && !rms.items[i].silent_ms)
             s_add_agent (self, daemons, &n, rms.items[i].agent, rms.items[i].endpoint);
-    self->agents = s_ask (self, daemons, n, STATUS_OF_AGENT, timeout_ms);
-    s_list_rms (self);
-    bool is_looking = false;
-    for (size_t i = 0; i < self->rms.n; i++)
-        is_looking |= self->rms.items[i].own && self->rms.items[i].own->looking;
-    return is_looking;
-}
-
-void survey_ask_agents (survey_t *self, const cluster_t *cluster, survey_which_t which, uint32_t timeout_ms)
-{
-    if (!self->coordinator)
-        return;
-    uint64_t since_ms = clock_ms();
-    while (s_ask_agents_once (self, which, timeout_ms))
-        if (clock_ms() - since_ms >= cluster_others_ms (cluster) || !cluster_wait (cluster, since_ms))
-            break;
+    s_ask (self, daemons, n, NULL, STATUS_OF_AGENT, timeout_ms);
+    self->agents = (survey_daemons_t){daemons, n};
+    s_await_probes (self, daemons, n, cluster, timeout_ms);
 }
 
 /* --- the group ----------------------------------------------------------------------------------- */
@@ -305,6 +390,26 @@ uint64_t survey_leader (const survey_t *self)
     if (best->leading)
         return best->replica;
     return best->leader ? best->leader->replica : 0;
+}
+
+static bool s_names_hidden_leader (const survey_t *self, const status_replica_t *status)
+{
+    for (size_t i = 0; status && status->leader && i < self->replicas.n; i++) {
+        const survey_daemon_t *daemon = &self->replicas.items[i];
+        if (daemon->number == status->leader->replica)
+            return daemon->reply == REPLY_NONE ? daemon->is_heard_by_others : daemon->reply != REPLY_STATUS;
+    }
+    return false;
+}
+
+bool survey_is_leaderless (const survey_t *self)
+{
+    if (!self->coordinator || survey_leader (self) || survey_has_malformed (self->replicas))
+        return false;
+    for (size_t i = 0; i < self->replicas.n; i++)
+        if (s_names_hidden_leader (self, self->replicas.items[i].replica))
+            return false;
+    return !s_names_hidden_leader (self, self->first.replica);
 }
 
 size_t survey_count_answers (survey_daemons_t daemons)

@@ -29,8 +29,9 @@ typedef struct survey_daemon {
     uint64_t number;                /* of a replica */
     uint64_t asked_ms, answered_ms; /* since 1970; the daemon has made its answer between these times */
     survey_reply_t reply;
-    const char *error; /* describes a refusal or a malformed status; otherwise "" */
-    json_t *json;      /* the answer as it came */
+    bool is_heard_by_others; /* a replica without an answer: others have heard it meanwhile, so it runs */
+    const char *error;       /* describes a refusal or a malformed status; otherwise "" */
+    json_t *json;            /* the answer as it came */
 
     /* With REPLY_STATUS, one of these two is set.  Otherwise both are NULL. */
     const status_replica_t *replica;
@@ -81,16 +82,21 @@ void survey_destroy (survey_t **self_p);
 void survey_ask_replicas (survey_t *self, uint32_t timeout_ms);
 
 typedef enum survey_which {
-    SURVEY_SERVING, /* the agents of resource managers that are up */
+    SURVEY_SERVING, /* the agents that the leader has chosen, and hears */
     SURVEY_ALL
 } survey_which_t;
 
-/* Asks the agents that `which` selects, and waits for at most timeout_ms.  The request makes an agent check
- * the rights of its accounts.  The function asks again until that is done, within the cluster's look_ms. */
+/* Asks the agents that `which` selects, and waits for at most timeout_ms.  The request starts their probes,
+ * for which the function then waits within the cluster's look_ms.  If that is 0, it waits for a second, and
+ * only for a database that has no other evidence. */
 void survey_ask_agents (survey_t *self, const cluster_t *cluster, survey_which_t which, uint32_t timeout_ms);
 
 /* Returns the number of the leader, or 0.  A follower's opinion counts only if the others were not asked. */
 uint64_t survey_leader (const survey_t *self);
+
+/* True if the replicas that answer have no leader.  False also if the leader only does not answer this
+ * program. */
+bool survey_is_leaderless (const survey_t *self);
 
 /* Returns how many of these daemons have answered with a status, even a malformed one. */
 size_t survey_count_answers (survey_daemons_t daemons);

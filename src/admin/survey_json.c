@@ -52,8 +52,9 @@ static json_t *s_replicas (survey_daemons_t replicas)
 static void s_add_agent_view (json_t *entry, const survey_rm_t *rm)
 {
     /* The leader hears of foreign branches later than the agent, and of the rest not at all. */
-    static const char *const keys[] = {"n_lost",      "n_unsure", "n_unlogged", "n_stuck", "oldest_stuck",
-                                       "other_names", "foreign",  "restore",    "forged",  NULL};
+    static const char *const keys[] = {"n_lost",       "n_unsure",    "n_unlogged", "n_stuck",
+                                       "oldest_stuck", "other_names", "foreign",    "restore",
+                                       "forged",       "progress",    NULL};
     if (rm->own)
         s_move (entry, fields_write (status_database_fields(), rm->own), keys);
     status_finding_list_t warnings = rm->warnings;

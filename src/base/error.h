@@ -5,6 +5,7 @@
 #ifndef BASE_ERROR_H
 #define BASE_ERROR_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/bounds.h"
@@ -25,5 +26,8 @@ int error_set (errinfo_t *self, int code, const char *format, ...) __attribute__
 
 /* Sets TXC_ENOMEM, and returns it.  self may be NULL. */
 int error_no_memory (errinfo_t *self);
+
+/* True if the cause is txcoord or a server, and not the application's SQL, its locks or its time-out. */
+bool error_is_outage (const errinfo_t *error);
 
 #endif

@@ -27,6 +27,7 @@ struct activity {
     step_t steps[ACTIVITY_STEPS];
     rollback_t rollbacks[ACTIVITY_ROLLBACKS];
     uint32_t next_rollback;
+    activity_totals_t totals;
 };
 
 activity_t *activity_new (uint64_t now_ms)
@@ -59,6 +60,7 @@ void activity_commit (activity_t *self, uint64_t time_ms, bool logged)
     step_t *step = s_step (self, time_ms);
     step->logged += logged;
     step->unlogged += !logged;
+    self->totals.unlogged += !logged;
 }
 
 void activity_latency (activity_t *self, uint64_t time_ms, const latency_t *before, const latency_t *after)
@@ -109,8 +111,15 @@ void activity_explain (activity_t *self, const gtrid_t *gtrid, const char *label
         return;
     if (*label)
         copy_text (rollback->label, sizeof rollback->label, label);
-    if (reason && s_weight (reason) > s_weight (&rollback->reason))
-        rollback->reason = *reason;
+    if (!reason || s_weight (reason) <= s_weight (&rollback->reason))
+        return;
+    self->totals.failures += error_is_outage (reason) && !error_is_outage (&rollback->reason);
+    rollback->reason = *reason;
+}
+
+activity_totals_t activity_totals (const activity_t *self)
+{
+    return self->totals;
 }
 
 /* --- the answer ---------------------------------------------------------------------- */

@@ -37,6 +37,14 @@ void activity_rollback (activity_t *self, uint64_t time_ms, const gtrid_t *gtrid
 /* Adds a label or a better reason to a rollback, if it is among the kept ones.  Counts nothing. */
 void activity_explain (activity_t *self, const gtrid_t *gtrid, const char *label, const errinfo_t *reason);
 
+/* The counts since the daemon's start. */
+typedef struct activity_totals {
+    uint64_t unlogged; /* commits that are not in the log */
+    uint64_t failures; /* rollbacks whose reason is an outage (error_is_outage) */
+} activity_totals_t;
+
+activity_totals_t activity_totals (const activity_t *self);
+
 /* Returns the answer to the command "activity", which is the caller's:
  *   "since_ms"    nothing is known about earlier times
  *   "dropped_ms"  the time of the newest rollback that is no longer kept; 0: all are kept

@@ -146,7 +146,7 @@ int tx_run (txc_tx_t *self, session_event_t *event, blob_t **body)
 
 void tx_report_rollback (txc_tx_t *self)
 {
-    if (!self->enlisted)
+    if (!self->enlisted && !error_is_outage (&self->error))
         return;
     errinfo_t reason = self->error;
     if (!reason.text[0]) /* with TXC_EBRANCH, the console prefers any cause that a daemon knows */

@@ -138,8 +138,9 @@ int tx_end_call (txc_tx_t *self);
 void tx_arm (txc_tx_t *self, uint64_t until_ms);
 void tx_disarm (txc_tx_t *self);
 
-/* Tells the console that the transaction has been rolled back, with the last error as the reason.  Does
- * nothing without enlisted branches, because the agents report their own.  Call it before enlist_release. */
+/* Tells the console that the transaction has been rolled back, with the last error as the reason.  The agents
+ * report their own branches, so this is done only for enlisted ones, and for outages, which the leader
+ * counts.  Call it before enlist_release. */
 void tx_report_rollback (txc_tx_t *self);
 
 /* Sends a body, and appends a copy of `wanted` to the transaction's statements. */

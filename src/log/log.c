@@ -104,8 +104,7 @@ int log_write_out (log_t *self)
     bool urgent = log_drain (self) || self->pending.forced;
     log_store_batch (self, &self->pending);
     int rc = store_write (self->store);
-    if (rc != TXC_OK)
-        log_publish (self);
+    log_publish (self);
     /* so that a new segment is ready before the present one is full */
     urgent |= store_wants_reserve (self->store);
     log_unlock (&self->store_lock);
@@ -204,9 +203,9 @@ int log_error (log_t *self, errinfo_t *error)
 void log_stats (log_t *self, log_stats_t *stats)
 {
     MAGIC_CHECK (self, LOG_MAGIC);
-    log_lock (&self->store_lock);
-    store_stats (self->store, stats);
-    log_unlock (&self->store_lock);
+    log_lock (&self->queue_lock);
+    *stats = self->stats;
+    log_unlock (&self->queue_lock);
 }
 
 int log_replay (log_t *self, log_visit_t *visit, void *arg, errinfo_t *error)
@@ -214,6 +213,7 @@ int log_replay (log_t *self, log_visit_t *visit, void *arg, errinfo_t *error)
     MAGIC_CHECK (self, LOG_MAGIC);
     log_lock (&self->store_lock);
     int rc = store_replay (self->store, visit, arg, error);
+    log_publish (self);
     log_unlock (&self->store_lock);
     return rc;
 }

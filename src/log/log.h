@@ -48,6 +48,7 @@ typedef struct log_stats {
     uint64_t groups;         /* that were written */
     uint64_t group_bytes;    /* with headers and padding */
     uint64_t forced;         /* number of fdatasync calls for groups */
+    uint64_t forced_us;      /* the time that these calls have taken */
     uint64_t checkpoints;    /* that became durable */
     uint64_t segments;       /* number of files */
     uint64_t free_bytes;     /* in existing files */
@@ -130,6 +131,7 @@ uint64_t log_durable (log_t *self);
  * never recovers, so the daemon must end. */
 int log_error (log_t *self, errinfo_t *error);
 
+/* Gives the numbers as of the last finished write.  Never waits for the disk. */
 void log_stats (log_t *self, log_stats_t *stats);
 
 #endif

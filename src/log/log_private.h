@@ -60,9 +60,11 @@ struct log {
     bool urgent; /* something must be forced at once */
     bool lazy;   /* something must be forced within lazy_ms */
     bool stop;
+    log_stats_t stats; /* a copy, because store_lock is held during writes */
 
     pthread_mutex_t store_lock; /* for the following: */
     store_t *store;
+    uint64_t forced_us;
     batch_t draining;   /* swapped with the queue, so that its memory is used again */
     parts_t checkpoint; /* the store reads it */
 

@@ -23,12 +23,17 @@ static void s_notify (log_t *self)
     ASSERT (n == sizeof one || errno == EAGAIN);
 }
 
-static uint64_t s_now_ms (void)
+static uint64_t s_now_us (void)
 {
     struct timespec now;
     int rc = clock_gettime (CLOCK_MONOTONIC, &now);
     ASSERT (rc == 0);
-    return (uint64_t) now.tv_sec * 1000 + (uint64_t) now.tv_nsec / 1000000;
+    return (uint64_t) now.tv_sec * 1000000 + (uint64_t) now.tv_nsec / 1000;
+}
+
+static uint64_t s_now_ms (void)
+{
+    return s_now_us() / 1000;
 }
 
 /* --- with store_lock held -------------------------------------------------------- */
@@ -45,6 +50,10 @@ void log_publish (log_t *self)
 {
     log_stats_t stats;
     store_stats (self->store, &stats);
+    stats.forced_us = self->forced_us;
+    log_lock (&self->queue_lock);
+    self->stats = stats;
+    log_unlock (&self->queue_lock);
     uint64_t durable = store_durable (self->store);
     bool low = store_is_low (self->store);
     int failed = store_error (self->store, NULL);
@@ -123,9 +132,11 @@ static bool s_round (log_t *self, bool retry)
     int rc = store_sync_begin (self->store, &ticket);
     log_unlock (&self->store_lock);
 
+    uint64_t began_us = s_now_us();
     int forced = rc == TXC_OK ? store_force (self->disk, &ticket) : 0;
 
     log_lock (&self->store_lock);
+    self->forced_us += s_now_us() - began_us;
     if (rc == TXC_OK)
         rc = store_sync_end (self->store, &ticket, forced);
     if (rc == TXC_OK)

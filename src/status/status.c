@@ -11,14 +11,23 @@ const char *const status_state_names[] = {[STATUS_LEADING] = "leading",
                                           [STATUS_STARTING] = "starting",
                                           NULL};
 
-const char *const status_result_names[] = {
-    [RESULT_OK] = "ok",           [RESULT_NOTE] = "note",     [RESULT_ACCEPTED] = "accepted",
-    [RESULT_WARNING] = "warning", [RESULT_FAILED] = "failed", NULL};
+const char *const status_result_names[] = {[RESULT_OK] = "ok",
+                                           [RESULT_NOTE] = "note",
+                                           [RESULT_ACCEPTED] = "accepted",
+                                           [RESULT_WARNING] = "warning",
+                                           [RESULT_FAILED] = "failed",
+                                           [RESULT_UNKNOWN] = "unknown",
+                                           NULL};
 
 #define STATES_OF_CHOSEN_AGENT                                                                               \
     [RM_STATE_CHECKING] = "checking", [RM_STATE_ACCEPTED] = "accepted", [RM_STATE_REJECTED] = "rejected",    \
     [RM_STATE_QUESTIONED] = "questioned", [RM_STATE_BLOCKED] = "blocked"
 
+const char *const status_progress_names[] = {[PROGRESS_OK] = "ok",
+                                             [PROGRESS_UNKNOWN] = "unknown",
+                                             [PROGRESS_FAILING] = "failing",
+                                             [PROGRESS_FULL] = "full",
+                                             NULL};
 const char *const rm_state_names[] = {[RM_STATE_STANDBY] = "standby", STATES_OF_CHOSEN_AGENT, NULL};
 static const char *const status_rm_state_names[] = {[RM_STATE_STANDBY] = "", STATES_OF_CHOSEN_AGENT, NULL};
 

@@ -29,8 +29,17 @@ typedef enum status_result {
     RESULT_NOTE,
     RESULT_ACCEPTED, /* a warning that an operator has accepted */
     RESULT_WARNING,
-    RESULT_FAILED
+    RESULT_FAILED,
+    RESULT_UNKNOWN /* there is no evidence for either answer */
 } status_result_t;
+
+/* Whether transactions can commit in a database.  txagent/progress.h has the rules. */
+typedef enum status_progress {
+    PROGRESS_OK,
+    PROGRESS_UNKNOWN,
+    PROGRESS_FAILING,
+    PROGRESS_FULL
+} status_progress_t;
 
 /* In a replica's status, RM_STATE_STANDBY means that no agent is chosen, and is an empty string. */
 typedef rm_state_t status_rm_state_t;
@@ -39,6 +48,7 @@ typedef rm_state_t status_rm_state_t;
 extern const char *const status_role_names[];
 extern const char *const status_state_names[];
 extern const char *const status_result_names[];
+extern const char *const status_progress_names[];
 extern const char *const rm_state_names[];
 
 /* digest: of the daemon's keyring, or 0 if it has none. */
@@ -71,6 +81,7 @@ FIELDS_DECLARE (status_member, STATUS_MEMBER);
     X (COUNT, denied, )                                                                                      \
     X (COUNT, commits, )                                                                                     \
     X (COUNT, aborts, )                                                                                      \
+    X (COUNT, failures, ) /* rollbacks that an outage has caused */                                          \
     X (COUNT, ends, )                                                                                        \
     X (COUNT, heuristics, )                                                                                  \
     X (COUNT, voids, )                                                                                       \
@@ -105,6 +116,8 @@ FIELDS_DECLARE (status_latency, STATUS_LATENCY);
     X (COUNT, bytes, )                                                                                       \
     X (COUNT, groups, )                                                                                      \
     X (COUNT, forced, )                                                                                      \
+    X (COUNT, forced_us, )                                                                                   \
+    X (COUNT, wait_ms, ) /* for how long a write has not finished */                                         \
     X (COUNT, checkpoints, )                                                                                 \
     X (COUNT, segments, )                                                                                    \
     X (COUNT, free_bytes, )
@@ -204,6 +217,7 @@ FIELDS_DECLARE (status_damage, STATUS_DAMAGE);
     X (PART, promised, status_epoch)                                                                         \
     X (COUNT, proposed_slot, )                                                                               \
     X (COUNT, applied_slot, )                                                                                \
+    X (COUNT, lag_ms, ) /* see paxos_lag_ms */                                                               \
     X (COUNT, sessions, )                                                                                    \
     X (COUNT, transactions, )                                                                                \
     X (COUNT, outcomes, )                                                                                    \
@@ -278,6 +292,8 @@ FIELDS_DECLARE (status_forged, STATUS_FORGED);
     X (TEXT, agent, )                                                                                        \
     X (HEX, incarnation, )                                                                                   \
     X (FLAG, up, )                                                                                           \
+    X (CHOICE, progress, status_progress)                                                                    \
+    X (TEXT, progress_text, )                                                                                \
     X (COUNT, connections, )                                                                                 \
     X (COUNT, pinned, )          /* connections that have a branch */                                        \
     X (COUNT, waiting, )         /* branches that wait for a connection */                                   \
@@ -295,12 +311,13 @@ FIELDS_DECLARE (status_forged, STATUS_FORGED);
     X (TEXT, oldest_stuck, )                                                                                 \
     X (PAIRS, other_names, ) /* other resource managers with prepared branches in this server, and a gtrid   \
                                 of each */                                                                   \
-    X (FLAG, looking, )      /* the agent is still checking the rights of its accounts: ask again */
+    X (FLAG, looking, )      /* the probe is still running: ask again */
 FIELDS_DECLARE (status_database, STATUS_DATABASE);
 
 #define STATUS_AGENT_COUNTERS(X)                                                                             \
     X (COUNT, denied, )                                                                                      \
     X (COUNT, commits, )                                                                                     \
+    X (COUNT, one_phase_commits, )                                                                           \
     X (COUNT, rollbacks, )                                                                                   \
     X (COUNT, inquiries, )                                                                                   \
     X (COUNT, heuristics, )                                                                                  \
@@ -326,6 +343,7 @@ FIELDS_DECLARE (status_agent_counters, STATUS_AGENT_COUNTERS);
     X (HEX, cluster, )                                                                                       \
     X (TEXT, coordinator, )                                                                                  \
     X (PART, epoch, status_epoch)                                                                            \
+    X (COUNT, leader_silent_ms, )                                                                            \
     X (FLAG, registered, )                                                                                   \
     X (FLAG, draining, )                                                                                     \
     X (COUNT, quarantined, )                                                                                 \

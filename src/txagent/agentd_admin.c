@@ -249,7 +249,7 @@ static field_pairs_t s_other_names (const watch_t *watch, region_t *region)
     return (field_pairs_t){items, n};
 }
 
-/* looks: check the rights of the accounts. */
+/* looks: start the probe. */
 static status_database_t s_database (agentd_t *self, uint32_t index, uint64_t incarnation, bool looks,
                                      region_t *region)
 {
@@ -278,6 +278,8 @@ static status_database_t s_database (agentd_t *self, uint32_t index, uint64_t in
                                   .agent = self->name,
                                   .incarnation = incarnation,
                                   .up = agent_rm_is_up (self->agent, index),
+                                  .progress = view.is_full ? PROGRESS_FULL : PROGRESS_FAILING,
+                                  .progress_text = region_text (region, view.last_error),
                                   .connections = pool.connections,
                                   .pinned = pool.pinned,
                                   .waiting = queue.count,
@@ -294,7 +296,10 @@ static status_database_t s_database (agentd_t *self, uint32_t index, uint64_t in
                                   .oldest_stuck = region_gtrid (region, &stuck.oldest),
                                   .other_names = s_other_names (&rm->watch, region)};
     if (view.attached) {
-        database.looking = looks && pool_examine_rights (rm->pool);
+        progress_verdict_t verdict = pool_progress (rm->pool, queue.longest_ms);
+        database.progress = verdict.progress;
+        database.progress_text = region_text (region, verdict.text);
+        database.looking = looks && pool_probe (rm->pool);
         database.warnings = s_findings (self, rm, TXC_RM_WARNING, NULL, region);
     }
     return database;
@@ -306,6 +311,7 @@ static status_agent_counters_t s_counters (agentd_t *self, const agent_status_t 
     net_counters (self->net, &net);
     return (status_agent_counters_t){.denied = status->denied + net.refused,
                                      .commits = status->commits,
+                                     .one_phase_commits = activity_totals (self->activity).unlogged,
                                      .rollbacks = status->rollbacks,
                                      .inquiries = status->inquiries,
                                      .heuristics = status->heuristics,
@@ -358,6 +364,7 @@ static json_t *s_status (agentd_t *self, const request_t *request)
         .cluster = status.cluster,
         .coordinator = agent_leader (self->agent),
         .epoch = {status.epoch.round, status.epoch.replica},
+        .leader_silent_ms = agent_silent_ms (self->agent),
         .registered = status.registered,
         .draining = status.draining,
         .quarantined = status.quarantined,

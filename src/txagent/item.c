@@ -14,11 +14,8 @@ item_t *item_new (work_t *work)
     list_init (&self->node);
     self->work = *work;
     work->body = NULL;
-    self->deadline_ms = self->due_ms = UINT64_MAX;
-    self->done.op = work->op;
-    self->done.id = work->id;
-    self->done.branch = work->branch;
-    self->done.lock = work->lock;
+    self->deadline_ms = UINT64_MAX;
+    item_rewind (self);
     return self;
 }
 
@@ -41,6 +38,22 @@ void item_destroy (item_t **self_p)
     for (int scope = 0; scope < SCOPES; scope++)
         free (self->findings[scope].bytes);
     free (self);
+}
+
+bool item_is_for_recovery_worker (const item_t *self)
+{
+    work_op_t op = self->work.op;
+    return op == WORK_RECOVER || op == WORK_SCAN || op == WORK_SWEEP || op == WORK_RELEASE;
+}
+
+void item_rewind (item_t *self)
+{
+    const work_t *work = &self->work;
+    self->done = (work_done_t){.op = work->op, .id = work->id, .branch = work->branch, .lock = work->lock};
+    self->due_ms = UINT64_MAX;
+    self->unconnected = false;
+    self->worker = NULL;
+    self->reader = NULL;
 }
 
 void array_move (buffer_t *to, buffer_t *from)

@@ -23,7 +23,7 @@ typedef enum item_purpose {
     ITEM_CLOSE,    /* the pool: the worker closes its connection */
     ITEM_DESCRIBE, /* the pool: LOCK_WAITS with texts for operators */
     ITEM_EXAMINE,  /* the pool: the item only examines the database */
-    ITEM_RIGHTS,   /* the pool: the same, but only for TXC_RM_RIGHTS */
+    ITEM_PROBE,    /* the pool: the item examines TXC_RM_RIGHTS, and fails if that is not possible */
     ITEM_MARKERS,  /* an operator: lists the markers of one transaction */
     ITEM_FOREIGN   /* an operator: COMMIT or ROLLBACK of a branch of another cluster or name */
 } item_purpose_t;
@@ -88,6 +88,8 @@ typedef struct item {
     txc_rm_conn_t *dead;
     /* the identity that the recovery worker has read last, for the position of a snapshot */
     uint64_t database;
+    uint64_t began_ms;
+    uint64_t lock_wait_ms; /* when the server last listed its session as waiting for a lock, or 0 */
     uint64_t deadline_ms;  /* when its time-out passes; UINT64_MAX: never */
     uint64_t canceled_ms;  /* when the core or the time-out first cancelled it, or 0 */
     uint64_t due_ms;       /* when the pool looks after it next; UINT64_MAX: never */
@@ -117,6 +119,12 @@ item_t *item_new (work_t *work);
 
 /* The caller must have taken the dead connection out of the item. */
 void item_destroy (item_t **self_p);
+
+/* True for the operations that only the recovery worker runs. */
+bool item_is_for_recovery_worker (const item_t *self);
+
+/* Clears the result of an item that has not run, so that another worker can run it. */
+void item_rewind (item_t *self);
 
 /* Frees *to, and moves the content of *from there. */
 void array_move (buffer_t *to, buffer_t *from);

@@ -9,7 +9,7 @@ src_txagent_libtxagent_la_SOURCES = \
 	src/txagent/item.c src/txagent/item.h \
 	src/txagent/participants.c src/txagent/participants.h \
 	src/txagent/perform.c src/txagent/perform.h \
-	src/txagent/pool.c src/txagent/pool.h \
+	src/txagent/pool.c src/txagent/pool.h src/txagent/progress.c src/txagent/progress.h \
 	src/txagent/restored.c src/txagent/restored.h \
 	src/txagent/agentd_config.c src/txagent/agentd_config.h \
 	src/txagent/recovery.c src/txagent/recovery.h \

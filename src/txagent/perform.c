@@ -315,7 +315,7 @@ static void s_examine (const job_t *job)
     item_t *item = job->item;
     bool is_whole = item->work.op == WORK_RECOVER || item->purpose == ITEM_EXAMINE;
     for (txc_rm_scope_t scope = 0; scope < (txc_rm_scope_t) SCOPES; scope++)
-        if (is_whole || (item->purpose == ITEM_RIGHTS && scope == TXC_RM_RIGHTS))
+        if (is_whole || (item->purpose == ITEM_PROBE && scope == TXC_RM_RIGHTS))
             recovery_examine (job->target, job->conn, scope, item);
 }
 

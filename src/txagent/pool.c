@@ -58,8 +58,8 @@ struct pool {
     bool describing;         /* an ITEM_DESCRIBE is running */
     uint64_t waits_asked_ms; /* when the server was last asked for waits, also for the core */
     examined_t examined;
-    uint64_t rights_ms;    /* when the last ITEM_RIGHTS ended */
-    bool examines_rights;  /* one is running */
+    progress_t *progress;
+    bool is_probing;       /* an ITEM_PROBE is running */
     uint64_t examining_ms; /* when the running ITEM_EXAMINE began; 0: there is none */
 };
 
@@ -76,6 +76,7 @@ static item_t *s_item_new (pool_t *self, item_purpose_t purpose, work_t *work)
     item_t *item = item_new (work);
     item->purpose = purpose;
     item->database = self->database;
+    item->began_ms = clock_ms();
     list_append (&self->items, &item->owned);
     return item;
 }
@@ -316,12 +317,6 @@ static void s_run_pinned (pool_t *self, worker_t *worker, item_t *item)
         s_run_on (self, WORKER_BRANCH, &self->waiting[WORKER_BRANCH], item);
 }
 
-static bool s_is_for_recovery_worker (const work_t *work)
-{
-    return work->op == WORK_RECOVER || work->op == WORK_SCAN || work->op == WORK_SWEEP ||
-           work->op == WORK_RELEASE;
-}
-
 void pool_submit (pool_t *self, work_t *work)
 {
     MAGIC_CHECK (self, POOL_MAGIC);
@@ -339,7 +334,7 @@ void pool_submit (pool_t *self, work_t *work)
     }
     item_t *item = s_item_new (self, ITEM_CORE, work);
     lost_t *lost = s_needs_open_branch (work) ? NULL : s_find_lost (self, work->branch);
-    if (s_is_for_recovery_worker (work))
+    if (item_is_for_recovery_worker (item))
         s_run_on (self, WORKER_RECOVERY, &self->waiting[WORKER_RECOVERY], item);
     else if (work->op == WORK_EXEC && work->first)
         s_run_pinned (self, NULL, item);
@@ -384,16 +379,21 @@ uint64_t pool_session_of (const pool_t *self, uint64_t branch)
     return worker ? worker->session : 0;
 }
 
-/* Writes the branch of a session into each of the item's waits that has this session. */
-static void s_name_session (item_t *item, uint64_t session, const branch_id_t *id)
+/* Writes the branch of a session into each of the item's waits that has this session.  Returns true if the
+ * session is a waiter. */
+static bool s_name_session (item_t *item, uint64_t session, const branch_id_t *id)
 {
+    bool is_waiter = false;
     seen_wait_t *waits = ARRAY_OF (seen_wait_t, item->waits);
     for (uint32_t i = 0; session && i < ARRAY_COUNT (seen_wait_t, item->waits); i++) {
-        if (waits[i].waiter.session == session)
+        if (waits[i].waiter.session == session) {
             waits[i].waiter.id = *id;
+            is_waiter = true;
+        }
         if (waits[i].blocker.session == session)
             waits[i].blocker.id = *id;
     }
+    return is_waiter;
 }
 
 static void s_waits_finished (pool_t *self, item_t *item)
@@ -404,8 +404,9 @@ static void s_waits_finished (pool_t *self, item_t *item)
         s_name_session (item, enlisted[i].session, &enlisted[i].id);
     LIST_EACH (&self->group.workers, node) {
         const worker_t *worker = CONTAINER (node, worker_t, owned);
-        if (worker->branch)
-            s_name_session (item, worker->session, &worker->id);
+        bool is_waiter = worker->branch && s_name_session (item, worker->session, &worker->id);
+        if (is_waiter && worker->item)
+            worker->item->lock_wait_ms = self->waits_asked_ms;
     }
     if (item->purpose == ITEM_CORE) {
         if (item->done.status == WORK_OK)
@@ -450,16 +451,20 @@ void pool_examine (pool_t *self)
     s_run_unpinned (self, s_item_new (self, ITEM_EXAMINE, &(work_t){.lock = self->lock}));
 }
 
-bool pool_examine_rights (pool_t *self)
+bool pool_probe (pool_t *self)
 {
     MAGIC_CHECK (self, POOL_MAGIC);
-    enum { FRESH_MS = 1000 };
-    bool is_fresh = self->rights_ms != 0 && clock_ms() < self->rights_ms + FRESH_MS;
-    if (self->examines_rights || is_fresh || !self->group.target->plugin->connection->examine)
-        return self->examines_rights;
-    self->examines_rights = true;
-    s_run_unpinned (self, s_item_new (self, ITEM_RIGHTS, &(work_t){.lock = self->lock}));
+    if (self->is_probing || !progress_wants_probe (self->progress, clock_ms()))
+        return self->is_probing;
+    self->is_probing = true;
+    s_run_unpinned (self, s_item_new (self, ITEM_PROBE, &(work_t){.lock = self->lock}));
     return true;
+}
+
+progress_verdict_t pool_progress (const pool_t *self, uint64_t queued_ms)
+{
+    MAGIC_CHECK (self, POOL_MAGIC);
+    return progress_judge (self->progress, &self->items, queued_ms, clock_ms());
 }
 
 const examined_t *pool_findings (const pool_t *self)
@@ -495,10 +500,8 @@ static void s_examined (pool_t *self, item_t *item)
     for (int scope = 0; scope < SCOPES; scope++)
         if (item->findings[scope].size > 0)
             s_take_findings (self, &self->examined.findings[scope], &item->findings[scope]);
-    if (item->purpose == ITEM_RIGHTS) {
-        self->examines_rights = false;
-        self->rights_ms = clock_ms();
-    }
+    if (item->purpose == ITEM_PROBE)
+        self->is_probing = false;
     if (item->purpose != ITEM_EXAMINE)
         return;
     self->examined.began_ms = self->examining_ms;
@@ -588,10 +591,11 @@ static bool s_finished (pool_t *self, item_t *item)
     if (item->work.op == WORK_LOCK_WAITS)
         s_waits_finished (self, item);
     s_examined (self, item);
-    if (worker && worker->kind == WORKER_RECOVERY) {
+    progress_note (self->progress, item, clock_ms());
+    if (worker && worker->kind == WORKER_RECOVERY)
         self->lock = worker->lock;
+    if (item_is_for_recovery_worker (item))
         self->cluster = item->work.id.gtrid.cluster;
-    }
     if (item->done.scan.database)
         self->database = item->done.scan.database;
     if (item->done.scan.connections)
@@ -614,11 +618,27 @@ static bool s_finished (pool_t *self, item_t *item)
     return item->purpose == ITEM_CORE || item->purpose == ITEM_FOREIGN || item->purpose == ITEM_MARKERS;
 }
 
+/* Passes an item for which the server had no room to the recovery worker.  Returns false for any other item.
+ * After other failures to connect, the connection with the lock might lead to a former primary. */
+static bool s_pass_to_recovery_worker (pool_t *self, item_t *item)
+{
+    if (!item->done.is_server_full || item->worker->kind != WORKER_SERVICE)
+        return false;
+    if (item->purpose == ITEM_EXAMINE || item->purpose == ITEM_PROBE)
+        return false; /* These need further connections anyway. */
+    s_take_worker (self, item->worker, item);
+    item_rewind (item);
+    s_run_on (self, WORKER_RECOVERY, &self->waiting[WORKER_RECOVERY], item);
+    return true;
+}
+
 item_t *pool_take_finished (pool_t *self)
 {
     MAGIC_CHECK (self, POOL_MAGIC);
     for (list_t *node; (node = list_take_first (&self->group.finished)) != NULL;) {
         item_t *item = CONTAINER (node, item_t, back);
+        if (s_pass_to_recovery_worker (self, item))
+            continue;
         if (s_finished (self, item))
             return item;
         item_destroy (&item);
@@ -693,6 +713,7 @@ pool_t *pool_new (const target_t *target, scheduler_t *scheduler, budget_t *budg
         list_init (&self->waiting[kind]);
     }
     self->connections = target->connections;
+    self->progress = progress_new (target->plugin->connection->examine != NULL);
     list_init (&self->retired);
     list_init (&self->finishing);
     list_init (&self->items);
@@ -750,6 +771,7 @@ bool pool_destroy (pool_t **self_p, uint32_t timeout_ms)
     *self_p = NULL;
     s_discard_items_and_lost (self);
     hash_fini (&self->pinned);
+    progress_destroy (&self->progress);
     free (self->described.waits.bytes);
     free (self->described.texts.bytes);
     for (int scope = 0; scope < SCOPES; scope++)

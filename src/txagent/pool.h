@@ -15,6 +15,9 @@
  * So the ordinary commit is not limited by the number of service workers, and it
  * still goes on when all branch workers wait for locks.
  *
+ * If the server has no room for a service worker, the recovery worker runs its
+ * item.  All other connections may wait for a branch that only the agent can end.
+ *
  * A connection of a branch worker serves one key name (see WORKER_BRANCH).  A new
  * branch gets an idle worker of its key, else a new worker, else the worker that
  * has been idle longest, which then opens a new connection.  A branch worker
@@ -25,6 +28,7 @@
 #ifndef TXAGENT_POOL_H
 #define TXAGENT_POOL_H
 
+#include "txagent/progress.h"
 #include "txagent/worker.h"
 
 typedef struct pool pool_t;
@@ -74,9 +78,11 @@ const described_t *pool_waits (const pool_t *self);
  * because the recovery worker would lose its lock if it were silent for long. */
 void pool_examine (pool_t *self);
 
-/* Checks whether the agent's accounts can still commit, unless that was done a few seconds ago.  Returns true
- * while the check runs. */
-bool pool_examine_rights (pool_t *self);
+/* Starts the probe of progress.h, unless it has only just ended.  Returns true while the probe runs. */
+bool pool_probe (pool_t *self);
+
+/* See progress_judge. */
+progress_verdict_t pool_progress (const pool_t *self, uint64_t queued_ms);
 
 /* The latest findings about the database. */
 typedef struct examined {

@@ -452,7 +452,10 @@ void recovery_examine (const target_t *target, txc_rm_conn_t *conn, txc_rm_scope
     if (!calls->examine)
         return;
     txc_rm_status_t status = calls->examine (conn, scope, s_add_finding, findings, &error);
-    if (status == TXC_RM_LOST || !calls->is_alive (conn))
+    if (status != TXC_RM_OK && item->purpose == ITEM_PROBE) {
+        findings->size = 0;
+        target_answer (target, item, status, &error);
+    } else if (status == TXC_RM_LOST || !calls->is_alive (conn))
         findings->size = 0;
     else if (status != TXC_RM_OK)
         s_add_finding (findings, &(txc_rm_finding_t){.check = "examination",

@@ -172,12 +172,15 @@ static outage_t *s_outage (const worker_t *self)
                                                             : WORKER_KINDS + account - TXC_RM_FIRST_KEY];
 }
 
+/* Replaces the worker's connection, if it has one, only when the new one is open. */
 static bool s_connect (worker_t *self, txc_rm_error_t *error)
 {
     const txc_rm_sessions_t *sessions = self->group->target->plugin->sessions;
-    self->conn = s_dial (self, s_account (self), error);
-    if (!self->conn)
+    txc_rm_conn_t *conn = s_dial (self, s_account (self), error);
+    if (!conn)
         return false;
+    s_drop_connection (self);
+    self->conn = conn;
     self->session = sessions ? sessions->session (self->conn) : 0;
     self->group->connections++;
     return true;
@@ -347,12 +350,20 @@ static bool s_test_work_account (worker_t *self, txc_rm_error_t *error)
     return true;
 }
 
+/* Each attempt makes a new connection, because the database's address may have moved.  But if the server is
+ * full, a standby goes on with the connection that it has. */
+static bool s_connect_for_lock (worker_t *self, txc_rm_error_t *error)
+{
+    if (self->lock != 0)
+        s_give_up_lock (self);
+    return s_connect (self, error) || (self->conn && error->code == TXC_EOVERLOAD);
+}
+
 static void s_recover (worker_t *self, item_t *item)
 {
     worker_group_t *group = self->group;
     txc_rm_error_t error = {0};
-    s_give_up_lock (self);
-    if (!s_test_work_account (self, &error) || !s_connect (self, &error)) {
+    if (!s_connect_for_lock (self, &error) || !s_test_work_account (self, &error)) {
         target_answer (group->target, item, TXC_RM_LOST, &error);
         return;
     }
@@ -366,6 +377,17 @@ static void s_recover (worker_t *self, item_t *item)
     self->recovery_worker.examine_ms = clock_ms() + WORKER_EXAMINE_MS;
     for (uint32_t i = 0; i < s_n_outages (group); i++)
         s_set_outage (&group->outages[i], "");
+}
+
+/* The result of a service worker's item says nothing about the lock, unless the connection was lost. */
+static void s_after_service (worker_t *self, item_t *item)
+{
+    if (!self->conn || s_calls (self)->is_alive (self->conn))
+        return;
+    if (s_needs_fence (self, item))
+        s_connection_lost (self, item);
+    else
+        s_give_up_lock (self);
 }
 
 static void s_keep (worker_t *self, item_t *item)
@@ -395,9 +417,14 @@ static void s_keep (worker_t *self, item_t *item)
         }
     }
 
+    if (!item_is_for_recovery_worker (item)) {
+        s_after_service (self, item);
+        return;
+    }
     bool keeps_lock = work->op == WORK_SWEEP ? done->status != WORK_LOST : done->status == WORK_OK;
     s_set_outage (s_outage (self), keeps_lock ? "" : done->error.text);
-    if (keeps_lock)
+    bool stands_by = work->op == WORK_RECOVER && done->error.code == TXC_ELOCKED && !done->connection_lost;
+    if (keeps_lock || stands_by)
         return;
     if (self->lock != 0 && done->connection_lost)
         self->group->losses++;
@@ -410,8 +437,10 @@ static void s_interrupt (worker_t *worker)
 {
     uint64_t canceled_ms = worker->item->canceled_ms;
     bool is_canceled = canceled_ms != 0, can_cut_off = s_calls (worker)->cut_off != NULL;
-    /* The recovery worker's items can be repeated, so they are also cut off if the server cannot be asked. */
-    txc_rm_cut_t when = worker->kind == WORKER_RECOVERY ? TXC_RM_CUT_UNLESS_WORKING : TXC_RM_CUT_IF_LOST;
+    /* The recovery worker's own items can be repeated, so they are also cut off if the server cannot be
+     * asked. */
+    txc_rm_cut_t when =
+        item_is_for_recovery_worker (worker->item) ? TXC_RM_CUT_UNLESS_WORKING : TXC_RM_CUT_IF_LOST;
     worker->is_interrupted = true;
     if (is_canceled && can_cut_off && clock_ms() >= canceled_ms + WORKER_OBEY_MS)
         s_call (worker, (plugin_call_t){.function = CUT_OFF, .when = TXC_RM_CUT_ALWAYS});

@@ -25,7 +25,8 @@ enum {
 
 typedef enum worker_kind {
     /* The recovery worker has the recovery account.  Its connection holds the agent's lock, and runs RECOVER,
-     * SCAN and SWEEP. */
+     * SCAN and SWEEP.  On a full server it also runs the items of service workers.  A standby keeps this
+     * connection while it waits for the lock. */
     WORKER_RECOVERY,
     /* A service worker (not to be confused with a resource manager that is a service) has the recovery
      * account, and never runs a statement of an application.  So its items never wait behind statements that

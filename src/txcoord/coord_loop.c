@@ -18,7 +18,7 @@
 #include "daemon/resources.h"
 #include "txcoord/coord.h"
 
-enum { FRAMES_A_ROUND = 256, IDLE_MS = 1000, RETRY_MS = 5, ADVERTISE_MS = 1000 };
+enum { FRAMES_A_ROUND = 256, IDLE_MS = 1000, RETRY_MS = 5, ADVERTISE_MS = 1000, BLOCKED_MS = 1000 };
 
 /* --- events ----------------------------------------------------------------------------- */
 
@@ -45,6 +45,17 @@ static void s_message (void *arg, const msg_t *message)
     self->denied += rc == TXC_EPERM;
     report_limited (&limit, REPORT_DEBUG, &message->gtrid, "%s dropped: %s", msg_name (message->type),
                     txc_strerror (rc));
+}
+
+/* The log has had no room for a while.  Operators and probes must still get answers, and all other senders
+ * repeat their messages. */
+static void s_message_while_blocked (void *arg, const msg_t *message)
+{
+    coord_t *self = arg;
+    if (message->type == MSG_ADMIN)
+        coord_admin (self, message);
+    else
+        self->refused++;
 }
 
 /* Tells the core which entries have become durable. */
@@ -170,7 +181,7 @@ static int s_timeout_ms (const coord_t *self)
     if (net_next_ms (self->net) < due_ms)
         due_ms = net_next_ms (self->net);
     if (self->queue.waiting)
-        due_ms = now_ms + RETRY_MS; /* the log has no room, and no messages are read until it has */
+        due_ms = now_ms + RETRY_MS; /* the log has no room */
     if (self->watchdog_ms && self->watchdog_due_ms < due_ms)
         due_ms = self->watchdog_due_ms;
     if (due_ms <= now_ms)
@@ -178,13 +189,18 @@ static int s_timeout_ms (const coord_t *self)
     return due_ms - now_ms > IDLE_MS ? IDLE_MS : (int) (due_ms - now_ms);
 }
 
-/* Waits for messages, the log and signals.  While the log has no room, messages stay unread in the sockets.
- * The sockets are then not polled, because they would end every wait at once. */
+static bool s_is_blocked (const coord_t *self)
+{
+    return self->queue.waiting && replica_disk_wait_ms (self->replica, self->now_ms) >= BLOCKED_MS;
+}
+
+/* Waits for messages, the log and signals.  If the log has no room, messages first stay unread in the
+ * sockets. The sockets are then not polled, because they would end every wait at once. */
 static void s_wait (coord_t *self, bool *log, bool *signals)
 {
     int fds[] = {log_fd (self->log), self->signal_fd};
     bool readable[2] = {false, false};
-    if (self->queue.waiting) {
+    if (self->queue.waiting && !s_is_blocked (self)) {
         struct pollfd polled[] = {{.fd = fds[0], .events = POLLIN}, {.fd = fds[1], .events = POLLIN}};
         bool any = poll (polled, 2, s_timeout_ms (self)) > 0;
         for (int i = 0; i < 2; i++)
@@ -208,6 +224,8 @@ static int s_round (coord_t *self, errinfo_t *error)
         s_durable (self);
     if (!self->queue.waiting)
         net_receive (self->net, s_message, self, FRAMES_A_ROUND);
+    else if (s_is_blocked (self))
+        net_receive (self->net, s_message_while_blocked, self, FRAMES_A_ROUND);
     if (replica_next_ms (self->replica) <= self->now_ms)
         coord_step (self, &(event_t){.type = EVENT_TICK});
     coord_admin_held (self);

@@ -19,6 +19,7 @@ typedef enum ctl_status {
     CTL_USAGE = 1,   /* wrong usage, or nobody answered */
     CTL_REFUSED = 2, /* the daemon refused, or there is no such transaction */
     CTL_FOUND = 3,   /* status, ready, doctor, in-doubt, lost: there is a problem */
+    CTL_UNSEEN = 4,  /* status, doctor: no problem is known, but a part of the cluster cannot be seen */
     /* lock run, which otherwise has the status of its command */
     CTL_NOT_FREE = 124,
     CTL_LOCK_LOST = 125,
@@ -181,12 +182,18 @@ ctl_status_t ctl_status_show (const ctl_options_t *options, int n, char **words)
 ctl_status_t ctl_ready (const ctl_options_t *options, int n, char **words);
 ctl_status_t ctl_alive (const ctl_options_t *options, int n, char **words);
 
-/* ctl_health.c: adds "healthy", "findings" and "problems", a list of sentences, to `status`.
- * Returns true if there is no problem. */
-bool ctl_health_judge (const survey_t *survey, json_t *status);
+/* ctl_health.c: adds "health", "healthy", "findings" and "problems", a list of sentences, to `status`.
+ * Returns the exit status. */
+ctl_status_t ctl_health_judge (const survey_t *survey, json_t *status);
 
 /* Prints the verdict and a summary in at most ten lines, or with all problems. */
-void ctl_health_print (const survey_t *survey, const json_t *problems, bool all);
+void ctl_health_print (const survey_t *survey, const json_t *status, bool all);
+
+/* Returns the exit status for these findings. */
+ctl_status_t ctl_health_status (const json_t *findings);
+
+/* Reports that the first daemon could not be asked, and returns the exit status. */
+ctl_status_t ctl_health_unseen (const ctl_options_t *options, const errinfo_t *error);
 
 /* ctl_group.c: the replicas of the coordinator. */
 ctl_status_t ctl_leader (const ctl_options_t *options, int n, char **words);

@@ -53,12 +53,12 @@ ctl_status_t ctl_doctor (const ctl_options_t *options, int n, char **words)
                                      .older_ms = options->older_ms};
     json_t *report = doctor_report (&doctor, &error);
     if (!report)
-        return ctl_told (error.code, &error);
+        return ctl_health_unseen (options, &error);
     if (options->json)
         ctl_print_json (report);
     else
         s_print (report);
-    bool is_healthy = admin_bool (report, "healthy");
+    ctl_status_t status = ctl_health_status (admin_list (report, "checks"));
     json_decref (report);
-    return is_healthy ? CTL_OK : CTL_FOUND;
+    return status;
 }

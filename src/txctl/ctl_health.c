@@ -28,16 +28,32 @@ static json_t *s_problem (const json_t *finding)
     return json_sprintf ("%s: %s; %s", subject, text, remedy);
 }
 
-bool ctl_health_judge (const survey_t *survey, json_t *status)
+ctl_status_t ctl_health_status (const json_t *findings)
+{
+    static const ctl_status_t statuses[] = {
+        [HEALTH_GOOD] = CTL_OK, [HEALTH_UNKNOWN] = CTL_UNSEEN, [HEALTH_BAD] = CTL_FOUND};
+    return statuses[health_of (findings)];
+}
+
+ctl_status_t ctl_health_unseen (const ctl_options_t *options, const errinfo_t *error)
+{
+    ctl_status_t status = ctl_told (error->code, error);
+    if (error->code != TXC_ECONN)
+        return status;
+    if (!options->json)
+        puts ("cannot see: no daemon answers");
+    return CTL_UNSEEN;
+}
+
+ctl_status_t ctl_health_judge (const survey_t *survey, json_t *status)
 {
     json_t *findings = health_judge (survey), *problems = json_array();
     for (size_t i = 0; i < json_array_size (findings); i++)
         json_array_append_new (problems, s_problem (json_array_get (findings, i)));
     json_object_set_new (status, "findings", findings);
-    bool is_healthy = json_array_size (problems) == 0;
-    json_object_set_new (status, "healthy", json_boolean (is_healthy));
+    health_write (status, health_of (findings));
     json_object_set_new (status, "problems", problems);
-    return is_healthy;
+    return ctl_health_status (findings);
 }
 
 /* --- the summary -------------------------------------------------------------------- */
@@ -122,15 +138,15 @@ static void s_print_databases (const survey_t *survey)
     printf ("%zu about the databases: see txctl doctor\n", warnings);
 }
 
-void ctl_health_print (const survey_t *survey, const json_t *problems, bool all)
+void ctl_health_print (const survey_t *survey, const json_t *status, bool all)
 {
+    const json_t *problems = admin_list (status, "problems");
     const survey_daemon_t *first = &survey->first;
     size_t n = json_array_size (problems), shown = all || n <= PROBLEM_LINES ? n : PROBLEM_LINES - 1;
     fputs (tool_colour (stdout, n ? TOOL_RED : TOOL_GREEN), stdout);
-    if (n == 0)
-        fputs ("healthy", stdout);
-    else
-        printf ("not healthy: %zu problem%s", n, n == 1 ? "" : "s");
+    fputs (admin_text (status, "health"), stdout);
+    if (n > 0)
+        printf (": %zu problem%s", n, n == 1 ? "" : "s");
     puts (tool_colour (stdout, TOOL_PLAIN));
     if (first->agent)
         s_print_agent (first->agent);

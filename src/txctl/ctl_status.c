@@ -179,15 +179,17 @@ ctl_status_t ctl_status_show (const ctl_options_t *options, int n, char **words)
     cluster_t cluster = ctl_cluster (options);
     survey_t *survey = survey_new (&cluster, &error);
     if (!survey)
-        return ctl_told (error.code, &error);
+        return ctl_health_unseen (options, &error);
     if (survey->first.replica)
         s_ask_others (survey, &cluster);
+    else
+        survey_ask_agents (survey, &cluster, SURVEY_SERVING, cluster_others_ms (&cluster));
     json_t *answer = survey_to_json (survey);
-    ctl_status_t status = ctl_health_judge (survey, answer) ? CTL_OK : CTL_FOUND;
+    ctl_status_t status = ctl_health_judge (survey, answer);
     if (options->json)
         ctl_print_json (answer);
     else
-        ctl_health_print (survey, admin_list (answer, "problems"), options->verbose);
+        ctl_health_print (survey, answer, options->verbose);
     if (options->verbose && !options->json)
         s_print_details (survey, answer);
     if (s_refusal (survey))

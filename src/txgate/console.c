@@ -13,7 +13,7 @@
 #include "os/embed.h"
 
 enum {
-    ASK_MS = 2000,      /* how long txgate looks for a coordinator */
+    ASK_MS = 3000,      /* how long txgate looks for a coordinator */
     WAITS_MS = 500,     /* how long the agents may take to ask their databases about lock waits */
     DOUBT_MS = 3000,    /* a prepared branch is in doubt after this time, as in txctl */
     EXAMINE_MS = 300000 /* the console lets a database be examined at most once in this time */
@@ -67,6 +67,8 @@ static const char *s_leader (const cluster_t *cluster, const survey_t *survey)
 static int s_add_work (const cluster_t *group, const survey_t *survey, json_t *answer, errinfo_t *error)
 {
     const cluster_t leader = {.endpoints = s_leader (group, survey), .timeout_ms = ASK_MS};
+    if (!leader.endpoints && !survey_is_leaderless (survey))
+        return error_set (error, TXC_ECONN, "The group has a leader, but it does not answer txgate.");
     if (!leader.endpoints)
         return error_set (error, TXC_ENOTLEADER, "A majority of the replicas must run and reach each other.");
     json_t *list = cluster_ask (&leader, "list", NULL, error);

@@ -16,7 +16,7 @@
 
 enum {
     ASK_MS = 2000,      /* for which a coordinator is looked for */
-    OTHERS_MS = 1000,   /* for which all replicas, and then all agents, are waited for */
+    OTHERS_MS = 2000,   /* for which all replicas, and then all agents, are waited for */
     IN_DOUBT_MS = 3000, /* a branch that has waited for so long is in doubt, as for txctl in-doubt */
     LABELS = 512
 };
@@ -119,6 +119,16 @@ static void s_print_replicas (FILE *out, survey_daemons_t replicas)
          AT (status_replica_t, applied_slot), 1},
         {"txcoord_log_forced_writes_total", "counter", "Forced writes of the log.",
          AT (status_replica_t, log.forced), 1},
+        {"txcoord_log_forced_write_seconds_total", "counter", "The time that their fsyncs have taken.",
+         AT (status_replica_t, log.forced_us), 0.000001},
+        {"txcoord_log_write_wait_seconds", "gauge", "For how long the disk has not finished a write.",
+         AT (status_replica_t, log.wait_ms), 0.001},
+        {"txcoord_replica_lag_seconds", "gauge",
+         "For how long the replica has lacked a decision, or the leader has waited for a majority.",
+         AT (status_replica_t, lag_ms), 0.001},
+        {"txcoord_failures_total", "counter",
+         "Transactions that were rolled back because of txcoord or a server, and not because of their SQL.",
+         AT (status_replica_t, counters.failures), 1},
         {"txcoord_log_entries_total", "counter", "Entries written to the log.",
          AT (status_replica_t, log.entries), 1},
         {"txcoord_log_free_bytes", "gauge", "Free space for the log.", AT (status_replica_t, log.free_bytes),
@@ -152,6 +162,9 @@ static void s_print_agents (FILE *out, survey_daemons_t agents)
     static const column_t columns[] = {
         {"txcoord_agent_branches_committed_total", "counter", "Branches that the agent has seen committed.",
          AT (status_agent_t, counters.commits), 1},
+        {"txcoord_agent_one_phase_commits_total", "counter",
+         "Transactions that the agent has committed without the coordinator.",
+         AT (status_agent_t, counters.one_phase_commits), 1},
         {"txcoord_agent_branches_rolled_back_total", "counter",
          "Branches that the agent has seen rolled back.", AT (status_agent_t, counters.rollbacks), 1},
         {"txcoord_agent_branches_active", "gauge", "Branches that have not voted.",
@@ -231,21 +244,22 @@ static void s_print_refused (FILE *out, const status_replica_t *leader)
 
 /* Prints the findings of txctl status.  Prometheus refuses two samples with the same labels, so equal ones
  * are counted. */
-static void s_print_health (FILE *out, const survey_t *survey)
+static health_t s_print_problems (FILE *out, const survey_t *survey)
 {
     json_t *findings = health_judge (survey), *checks = json_object(), *finding, *subjects, *count;
     size_t index;
     json_array_foreach (findings, index, finding)
     {
         const char *check = admin_text (finding, "check"), *subject = admin_text (finding, "subject");
+        if (strcmp (admin_text (finding, "result"), status_result_names[RESULT_UNKNOWN]) == 0)
+            continue;
         if (!json_object_get (checks, check))
             json_object_set_new (checks, check, json_object());
         subjects = json_object_get (checks, check);
         json_object_set_new (subjects, subject, json_integer (admin_int (subjects, subject) + 1));
     }
-    family_t healthy = {out, "txcoord_healthy", "gauge", "1: txctl status finds no problem.", false};
     family_t problems = {out, "txcoord_problems", "gauge", "Problems that txctl status shows.", false};
-    s_sample (&healthy, NULL, NULL, NULL, NULL, json_array_size (findings) == 0);
+    health_t health = health_of (findings);
     const char *check, *subject;
     json_object_foreach (checks, check, subjects)
     {
@@ -256,6 +270,19 @@ static void s_print_health (FILE *out, const survey_t *survey)
     }
     json_decref (checks);
     json_decref (findings);
+    return health;
+}
+
+/* A txgate that cannot see gives no sample for health, so that it cannot contradict one that can. */
+static void s_print_health (FILE *out, health_t health)
+{
+    family_t known = {out, "txcoord_health_known", "gauge",
+                      "0: this txgate cannot see whether the cluster is healthy.", false};
+    family_t healthy = {out, "txcoord_healthy", "gauge", "1: the cluster is healthy. 0: it has a problem.",
+                        false};
+    s_sample (&known, NULL, NULL, NULL, NULL, health != HEALTH_UNKNOWN);
+    if (health != HEALTH_UNKNOWN)
+        s_sample (&healthy, NULL, NULL, NULL, NULL, health == HEALTH_GOOD);
 }
 
 /* --- resource managers -------------------------------------------------------------------- */
@@ -511,14 +538,12 @@ char *metrics_text (const char *endpoints, size_t *size)
         survey_ask_replicas (survey, OTHERS_MS);
         if (survey_leader (survey))
             survey_ask_agents (survey, &cluster, SURVEY_ALL, OTHERS_MS);
-        has_leader = survey_leader (survey) && survey->coordinator->lease;
+        has_leader = survey_leader (survey) != 0;
         s_print_replicas (out, survey->replicas);
-        s_print_health (out, survey);
     }
+    s_print_health (out, survey ? s_print_problems (out, survey) : HEALTH_UNKNOWN);
     family_t family = {out, "txcoord_has_leader", "gauge", "1: a leader serves the group.", false};
-    /* An unreadable status may be the leader's.  txcoord_problems reports that status. */
-    bool is_unknown = survey && (!survey->coordinator || survey_has_malformed (survey->replicas));
-    if (has_leader || !is_unknown)
+    if (has_leader || (survey && survey_is_leaderless (survey)))
         s_sample (&family, NULL, NULL, NULL, NULL, has_leader);
     if (has_leader) {
         s_print_transactions (out, survey->coordinator);

@@ -7,6 +7,7 @@
  * process runs.  The file is empty, or has one line:
  *
  *   slow MS FOLDER    what is forced below the folder takes so much longer
+ *   hang 0 FOLDER     it waits until the line is gone
  *   fail 0 FOLDER     it fails with EIO, and is not forced
  *
  * Each such call adds a byte to the file TXC_BAD_DISK.hits.
@@ -88,6 +89,8 @@ static int s_force (int fd, const char *name)
             return -1;
         }
         s_sleep (fault.ms);
+        while (strcmp (fault.kind, "hang") == 0 && s_read_fault (control, &fault))
+            s_sleep (20);
     }
     void *found = dlsym (RTLD_NEXT, name);
     s_force_t *force;

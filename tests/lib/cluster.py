@@ -213,7 +213,12 @@ rm
         if f"agent_{kind}" in self.processes:
             self.restarted.add(kind)
         config = self.write(f"agent_{kind}.cfg", self.agent_config(kind))
-        self.start_daemon(f"agent_{kind}", ["--config", config, *options], program="txagent", prefix=self.outside())
+        self.start_daemon(f"agent_{kind}", ["--config", config, *options], program="txagent",
+                          prefix=self.agent_prefix(kind))
+
+    def agent_prefix(self, _kind):
+        """The beginning of this agent's command line."""
+        return self.outside()
 
     def start_daemon(self, name, arguments, program, prefix=()):
         if name in self.processes:
@@ -266,7 +271,7 @@ rm
     def ask_agent(self, kind, *words):
         """An answer of an agent to txctl, parsed; {} if it gives none."""
         code, out, _ = self.txctl("--agent", self.agent_endpoint(kind), "--json", *words)
-        return json.loads(out) if code == 0 or (code == 3 and words == ("status",)) else {}
+        return json.loads(out) if code == 0 or (code in (3, 4) and words == ("status",)) else {}
 
     def rms(self):
         """What the leader says about each resource manager, by name; {} while nobody leads."""

@@ -112,6 +112,10 @@ class Disks:
     def slow(self, number, milliseconds):
         self._set(f"slow {milliseconds} {self.cluster.group.log(number)}")
 
+    def spoil(self, kind, directory, milliseconds=0):
+        """kind: slow or hang.  The directory can be that of any process that has the library."""
+        self._set(f"{kind} {milliseconds} {directory}")
+
     def fail(self, number):
         self._set(f"fail 0 {self.cluster.group.log(number)}")
 

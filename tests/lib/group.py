@@ -108,7 +108,7 @@ class Group:
         """What one replica says of itself; {} if it says nothing, or if its group has no leader."""
         code, out, _ = self.cluster.tool("txctl", "--coordinator", self.socket(number), "--timeout", "1s", "--json",
                                          "status")
-        status = json.loads(out) if code in (0, 3) else {}  # 3: the cluster has a problem
+        status = json.loads(out) if code in (0, 3, 4) and out else {}  # 3 and 4: the cluster is not called healthy
         is_leaderless = any(problem.startswith("no replica leads") for problem in status.get("problems", ()))
         return {} if is_leaderless and len(status["members"]) > 1 else status
 

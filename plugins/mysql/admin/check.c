@@ -300,6 +300,20 @@ static txc_rm_status_t s_take_over_work (const s_checking_t *checking, uint64_t 
     return status == TXC_RM_OK ? my_end_other_agents (checking->conn, checking->error) : status;
 }
 
+/* On a full server, the agent must end branches with one connection.  The recovery account must then find the
+ * work sessions of earlier agents.  It sees all sessions if it sees one of another account.  A right that the
+ * work account lacks only makes branches fail, and the check "rights" reports it later. */
+static bool s_can_go_on_alone (txc_rm_conn_t *conn)
+{
+    static const char sql[] = "SELECT COUNT(DISTINCT USER) > 1 FROM information_schema.PROCESSLIST";
+    char sees_all[8];
+    txc_rm_error_t ignored;
+    const char *work_user = conn->rm->user;
+    if (!work_user || strcmp (work_user, my_info (conn->my).user) == 0)
+        return false;
+    return my_value (conn, sql, sees_all, sizeof sees_all, &ignored) == 0 && strcmp (sees_all, "1") == 0;
+}
+
 txc_rm_status_t my_check (txc_rm_conn_t *conn, const char *instance, uint64_t lock, txc_rm_warn_fn *warn,
                           void *arg, txc_rm_error_t *error)
 {
@@ -309,8 +323,10 @@ txc_rm_status_t my_check (txc_rm_conn_t *conn, const char *instance, uint64_t lo
     txc_rm_status_t status = s_check_server (&recovery);
     if (status != TXC_RM_OK)
         return status;
-    if (conn->rm->has_work_account && my_connect (conn->rm, TXC_RM_WORK, &work.conn, error) != TXC_RM_OK)
-        return error->code == TXC_ECONFIG ? TXC_RM_ERROR : TXC_RM_RETRY;
+    if (conn->rm->has_work_account && my_connect (conn->rm, TXC_RM_WORK, &work.conn, error) != TXC_RM_OK) {
+        if (error->code != TXC_EOVERLOAD || !s_can_go_on_alone (conn))
+            return error->code == TXC_ECONFIG ? TXC_RM_ERROR : TXC_RM_RETRY;
+    }
     if (work.conn && strcmp (my_info (work.conn->my).user, my_info (conn->my).user) == 0)
         status =
             s_refuse (&work, "the statements of applications would run with the recovery account: create two "

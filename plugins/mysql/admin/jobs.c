@@ -59,7 +59,7 @@ static int s_judge_tables (txc_rm_conn_t *conn, const findings_t *findings, cons
 
 static const txc_rm_finding_t s_keyless = {
     .check = "primary_keys",
-    .result = TXC_RM_RISK,
+    .result = TXC_RM_WARNING,
     .text = "the binary log is on, and these tables have no primary key",
     .consequence = "if branches write to them, a replica or a restore from this log can stop for good",
     .remedy = "add the keys, or accept this check if no branch writes to these tables. Then check again: "

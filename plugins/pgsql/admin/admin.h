@@ -39,7 +39,10 @@ typedef struct pg_right {
     const char *loss;       /* what happens without this right; NULL: the agent cannot work */
 } pg_right_t;
 
-enum { PG_RIGHTS = 8 };
+/* PostgreSQL has this role from version 16. */
+#define PG_RESERVE_ROLE "pg_use_reserved_connections"
+
+enum { PG_RIGHTS = 9 };
 extern const pg_right_t pg_rights[PG_RIGHTS];
 
 /* Returns a query with one row for each of pg_rights, which the caller frees.  $1 is an existing role. */

@@ -177,7 +177,9 @@ txc_rm_status_t pg_connect_checked (txc_rm_t *rm, txc_rm_account_t account, txc_
 {
     txc_rm_error_t ignored;
     txc_rm_status_t status = pg_connect (rm, account, conn, error);
-    if (status != TXC_RM_OK || account < TXC_RM_FIRST_KEY)
+    bool needs_check =
+        account == TXC_RM_WORK ? atomic_load (&rm->is_work_unchecked) : account >= TXC_RM_FIRST_KEY;
+    if (status != TXC_RM_OK || !needs_check)
         return status;
     if (s_check_session (*conn, NULL, error ? error : &ignored) == TXC_RM_OK)
         return TXC_RM_OK;
@@ -250,8 +252,14 @@ txc_rm_status_t pg_check (txc_rm_conn_t *conn, const char *instance, uint64_t lo
     MAGIC_CHECK (conn, PG_CONN_MAGIC);
     pg_prefer_host (conn);
     txc_rm_status_t status = s_check_rights (conn, error);
-    if (status == TXC_RM_OK)
+
+    /* On a full server, the agent must end branches with this one connection. */
+    bool is_full = status == TXC_RM_RETRY && error->code == TXC_EOVERLOAD;
+    atomic_store (&conn->rm->is_work_unchecked, is_full);
+    if (status == TXC_RM_OK || is_full)
         status = pg_lock (conn, instance, lock, warn, arg, error);
+    if (status != TXC_RM_OK)
+        pg_forget_host (conn);
     if (status == TXC_RM_OK)
         status = pg_fence_others (conn, error);
     return status == TXC_RM_RETRY && error->code == TXC_ECONFIG ? TXC_RM_ERROR : status;
@@ -403,6 +411,29 @@ static txc_rm_status_t s_examine_forgers (txc_rm_conn_t *conn, const findings_t 
     return status;
 }
 
+static txc_rm_status_t s_examine_reserve (txc_rm_conn_t *conn, const findings_t *findings,
+                                          txc_rm_error_t *error)
+{
+    static const char sql[] = "SELECT current_setting('reserved_connections') <> '0'"
+                              " AND pg_has_role('" PG_RESERVE_ROLE "', 'USAGE')";
+    if (PQserverVersion (conn->pg) < 160000)
+        return TXC_RM_OK;
+    PGresult *result;
+    txc_rm_status_t status = pg_query_rows (conn, "1b", sql, 0, NULL, &result, error);
+    if (status == TXC_RM_OK)
+        findings_judge (findings, !pg_is_true (result, 0), "the agent may use reserved connections",
+                        &(txc_rm_finding_t){
+                            .check = "reserved_connections",
+                            .result = TXC_RM_NOTE,
+                            .text = "no connection is reserved for the agent",
+                            .consequence = "sessions that wait for a prepared branch can fill the server, "
+                                           "and keep a restarted agent from ending it",
+                            .remedy = "set reserved_connections to 6 for each served database, restart "
+                                      "PostgreSQL, and GRANT " PG_RESERVE_ROLE " TO the recovery role"});
+    PQclear (result);
+    return status;
+}
+
 txc_rm_status_t pg_examine_roles (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error)
 {
     txc_rm_t *rm = conn->rm;
@@ -426,6 +457,8 @@ txc_rm_status_t pg_examine_roles (txc_rm_conn_t *conn, const findings_t *finding
         status = s_examine_privileges (conn, findings, error);
     if (status == TXC_RM_OK)
         status = s_examine_forgers (conn, findings, error);
+    if (status == TXC_RM_OK)
+        status = s_examine_reserve (conn, findings, error);
     return status == TXC_RM_OK ? s_examine_unlogged (conn, findings, error) : status;
 }
 

@@ -47,6 +47,12 @@ static bool s_may_grant (administrator_t *self, const pg_right_t *right)
     return strcmp (right->type, "ROLE") != 0 || !administrator_ask (self, is_denied, right->privileges);
 }
 
+static bool s_exists (administrator_t *self, const pg_right_t *right)
+{
+    return strcmp (right->privileges, PG_RESERVE_ROLE) != 0 ||
+           administrator_ask (self, "SELECT to_regrole($1) IS NOT NULL", right->privileges);
+}
+
 static void s_tell_missing (const administrator_t *self, const char *what, const account_t *role,
                             const char *loss)
 {
@@ -64,7 +70,7 @@ static void s_grant_rights (administrator_t *self, const account_t *role, const 
     PGresult *held = role->state == ACCOUNT_NEW ? NULL : s_read_rights (self, role->name);
     for (int i = 0; i < PG_RIGHTS; i++) {
         const pg_right_t *right = &pg_rights[i];
-        if (!account_is_among (role, right->kinds))
+        if (!account_is_among (role, right->kinds) || !s_exists (self, right))
             continue;
         bool is_role = strcmp (right->type, "ROLE") == 0;
         if (is_role)

@@ -22,6 +22,7 @@ const pg_right_t pg_rights[PG_RIGHTS] = {
     {FOR_RECOVERY, "SELECT", "TABLE", "txcoord.secret", NULL},
     {FOR_RECOVERY, "pg_signal_backend", "ROLE", "", "applications cannot enlist their own connections"},
     {FOR_RECOVERY, "pg_read_all_stats", "ROLE", "", "the agent cannot see what other sessions run"},
+    {FOR_RECOVERY, PG_RESERVE_ROLE, "ROLE", "", "a full server can keep the agent from ending branches"},
 };
 
 /* clang-format off */
@@ -31,7 +32,7 @@ static const char s_columns[] =
     "                     FROM unnest(string_to_array(privileges, ', ')) one)"
     "  WHEN 'FUNCTION' THEN has_function_privilege($1::name, to_regproc(object), privileges)"
     "  WHEN 'DATABASE' THEN has_database_privilege($1::name, current_database(), privileges)"
-    "  ELSE pg_has_role($1::name, privileges::name, 'USAGE') END) IS TRUE,"
+    "  ELSE pg_has_role($1::name, to_regrole(privileges), 'USAGE') END) IS TRUE,"
     " CASE type"
     "  WHEN 'TABLE' THEN to_regclass(object) IS NULL"
     "                    OR (SELECT nspacl FROM pg_namespace WHERE nspname = 'txcoord') IS NULL"

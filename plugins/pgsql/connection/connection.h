@@ -92,7 +92,8 @@ struct txc_rm {
      * the standby last had all changes. */
     _Atomic uint32_t sessions_ended, sessions_awaited;
 
-    char *hosts[PG_HOST_LISTS];  /* NULL: unknown, or not set */
+    char *hosts[PG_HOST_LISTS];    /* NULL: unknown, or not set */
+    atomic_bool is_work_unchecked; /* pg_check has found no room for a session of the work role */
     _Atomic uint32_t first_host; /* the position of the host that new connections try first, or PG_ANY_HOST */
 
     /* Another agent that holds the lock.  Only `check` uses these. */

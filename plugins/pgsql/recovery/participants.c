@@ -191,7 +191,9 @@ txc_rm_status_t pg_write_participants (txc_rm_conn_t *conn, uint32_t n, const tx
         s_take (result, is_made ? NULL : "another session has changed a row", &status, error);
     }
     PGresult *served = pg_read (conn);
-    s_take (served, pg_is_true (served, 0) ? NULL : "the agent has lost its lock", &status, error);
+    /* The query cannot detect a lock that its own session holds. */
+    bool has_lock = conn->holds_lock || pg_is_true (served, 0);
+    s_take (served, has_lock ? NULL : "the agent has lost its lock", &status, error);
     pg_read_sync (conn);
     return s_end (conn, status, error);
 }

@@ -12,6 +12,10 @@
 enum {
     ATTACH_LEAST_MS = 50, /* the pause after a failure, which doubles */
     ATTACH_MOST_MS = 2000,
+    /* The longest pause without a connection.  After a restart of the server, the programs that wait for a
+       prepared branch soon take all connections. */
+    CONNECT_MOST_MS = 200,
+    FULL_PAUSE_MS = 30,    /* the pause while the agent competes for a connection that becomes free */
     STANDBY_POLL_MS = 200, /* the pause while another agent holds the lock */
     /* An agent that holds a lock and is not chosen may be connected to a former primary.  After this time it
      * gives the lock up and connects again, so that it follows the database's address. */
@@ -460,7 +464,7 @@ void database_new_leader (database_t *self, bool new_cluster)
 
 /* --- results of work ----------------------------------------------------------------------------- */
 
-static database_news_t s_detach (database_t *self, const errinfo_t *error)
+static database_news_t s_detach (database_t *self, const errinfo_t *error, bool has_answered)
 {
     const context_t *context = self->context;
     self->state = DETACHED;
@@ -472,10 +476,15 @@ static database_news_t s_detach (database_t *self, const errinfo_t *error)
         self->scan_due_ms = context->now_ms + STANDBY_POLL_MS;
         return DATABASE_TAKEN;
     }
+    if (error->code == TXC_EOVERLOAD) {
+        self->scan_due_ms = context->now_ms + FULL_PAUSE_MS;
+        return DATABASE_DETACHED;
+    }
+    uint64_t most_ms = !has_answered && error->code != TXC_ECONFIG ? CONNECT_MOST_MS : ATTACH_MOST_MS;
 
     /* The time of the attempt counts as a part of the pause, because it may have waited for a vanished host.
      */
-    uint64_t again_ms = context_again_ms (context, self->last_error_ms, ATTACH_LEAST_MS, ATTACH_MOST_MS);
+    uint64_t again_ms = context_again_ms (context, self->last_error_ms, ATTACH_LEAST_MS, most_ms);
     self->scan_due_ms =
         later_ms (again_ms - (context->now_ms - self->scan_began_ms), context->now_ms + ATTACH_LEAST_MS);
     return DATABASE_DETACHED;
@@ -628,7 +637,7 @@ static database_news_t s_scanned (database_t *self, const work_done_t *done)
 static database_news_t s_swept (database_t *self, const work_done_t *done)
 {
     if (done->status == WORK_LOST || done->connection_lost)
-        return s_detach (self, &done->error);
+        return s_detach (self, &done->error, false);
     self->state = IDLE;
     if (self->work.id.gtrid.cluster != self->context->cluster)
         return DATABASE_NO_NEWS;
@@ -657,9 +666,10 @@ database_news_t database_work_done (database_t *self, const work_done_t *done)
     if (self->state == RELEASING) {
         errinfo_t error;
         error_set (&error, TXC_ELOCKED, "the coordinator has chosen another agent for this database");
-        return s_detach (self, &error);
+        return s_detach (self, &error, true);
     }
-    return done->status == WORK_OK ? s_scanned (self, done) : s_detach (self, &done->error);
+    return done->status == WORK_OK ? s_scanned (self, done)
+                                   : s_detach (self, &done->error, done->status != WORK_LOST);
 }
 
 uint64_t database_scan_began_ms (const database_t *self)
@@ -774,6 +784,7 @@ void database_view (const database_t *self, database_view_t *view)
                               .queue = self->facts->queue,
                               .attached = self->facts->attached,
                               .locked_out = self->facts->last_error.code == TXC_ELOCKED,
+                              .is_full = self->facts->last_error.code == TXC_EOVERLOAD,
                               .rm_state = self->facts->rm_state,
                               .last_error = self->facts->last_error.text,
                               .cursor = self->cursor,

@@ -1458,7 +1458,9 @@ static void s_view (const open_t *self, const branch_t *branch, branch_view_t *v
     if (branch->snapshot != SNAPSHOT_NONE && view->phase == BRANCH_ACTIVE)
         view->state = "snapshot";
     bool is_ending = view->phase == BRANCH_PREPARING || view->phase == BRANCH_ENDING;
-    if (is_ending && view->waits_ms >= DATABASE_SLOW_MS)
+    /* A last statement shares its round trip with the prepare, and may wait for a row for any time. */
+    bool runs_statement = statements_first (&branch->statements, STATEMENT_RUNNING) != NULL;
+    if (is_ending && !runs_statement && view->waits_ms >= DATABASE_SLOW_MS)
         view->obstacle = DATABASE_IS_SLOW;
 }
 

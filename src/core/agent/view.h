@@ -62,6 +62,7 @@ typedef struct database_view {
     queue_totals_t queue;
     bool attached;          /* the agent holds its lock there, and has searched for prepared branches */
     bool locked_out;        /* the database answers, but another agent holds the lock */
+    bool is_full;           /* the server has no connection for the agent */
     uint8_t rm_state;       /* rm_state_t */
     const char *last_error; /* why the database is not served or not swept, or "" */
     cursor_t cursor;

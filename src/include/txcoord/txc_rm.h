@@ -216,6 +216,9 @@ typedef struct txc_rm_connection {
      * Finally ends the sessions that other agents and earlier runs have for this database, and waits until
      * they are gone.
      *
+     * conn may be the only connection that the server gives.  The agent then uses it for all work of the
+     * recovery account.  After TXC_ELOCKED, it can call this function again on the same connection.
+     *
      * instance: the agent's name.  OK, RETRY, LOST, or ERROR with TXC_ECONFIG (error.text says what to do),
      * TXC_ERMFAIL (the server is not the primary), or TXC_ELOCKED (another agent holds the lock). */
     txc_rm_status_t (*check) (txc_rm_conn_t *conn, const char *instance, uint64_t lock, txc_rm_warn_fn *warn,

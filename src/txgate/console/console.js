@@ -139,7 +139,7 @@ function problems() {
   if (state.key_problem && state.error) return list;
   if (state.error)
     list.push({ bad: true, text: state.error, commands: ["txctl status"],
-      title: status.cluster ? "No leader serves the group: no transaction can be decided" : "txgate does not reach the coordinator" });
+      title: state.findings.some((one) => one.check === "leader") ? "No leader serves the group: no transaction can be decided" : "txgate does not reach the coordinator" });
   // The page describes these findings better by itself: with its error, with each branch, or with the missing key.
   const described = ["leader", "prepared", ...(state.key_problem ? ["reachability", "keys"] : [])];
   for (const one of state.findings) if (!described.includes(one.check)) list.push(finding(one.subject, one));

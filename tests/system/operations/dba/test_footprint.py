@@ -59,13 +59,13 @@ def test_the_default_binlog_format_is_unhealthy(site, choice):
     assert replica_survives_two_carts(site, replica, 1) == (choice == "repair")
 
 
-def test_a_table_without_a_key_is_unhealthy_with_a_binary_log(site):
+def test_a_table_without_a_key_is_a_warning_with_a_binary_log(site):
     site.start_servers(mariadb=BINARY_LOG)
     site.mariadb.sql("CREATE DATABASE `bank-2`; CREATE TABLE `bank-2`.remote (n INT); CREATE TABLE notes (n INT)")
     site.mariadb.sql("DO 0" if MYSQLD else "CREATE SEQUENCE numbers")
-    assert "no primary key: remote [" in site.setup("my", "--dry-run", database="bank-2", status=3).stderr
+    assert "no primary key: remote [" in site.setup("my", "--dry-run", database="bank-2").stderr
     site.adopt(status=None)
-    await_problem(site, "bank_my: .*no primary key: notes;")
+    assert site.doctor("primary_keys")["text"].endswith("no primary key: notes")
     site.mariadb.sql("ALTER TABLE notes ADD PRIMARY KEY (n)")
     assert not site.doctor("primary_keys")
     site.await_health()

@@ -98,6 +98,34 @@ def test_the_format_is_valid(gate):
     assert done.returncode == 0, f"and the alert rules: {done.stdout + done.stderr}"
 
 
+BLIND = {'txcoord_health_known{job="a", instance="blind"}': "0+0x80"}
+SEEING = {'txcoord_health_known{job="a"}': "1+0x80", 'txcoord_has_leader{job="a"}': "1+0x80"}
+COMMITS = {'txcoord_transactions_total{job="a", outcome="committed"}': "0+100x80"}
+ALERTS = [
+    (SEEING | BLIND, ["CannotSee"]),
+    (BLIND, ["CannotSee", "Unseen"]),
+    (SEEING | {'txcoord_has_leader{job="a"}': "0+0x80"}, ["NoLeader"]),
+    (SEEING | {'txcoord_has_leader{job="a", instance="in a minority"}': "0+0x80"}, []),
+    (SEEING | COMMITS | {'txcoord_failures_total{job="a"}': "0+4x80"}, []),
+    (SEEING | COMMITS | {'txcoord_failures_total{job="a"}': "0+6x80"}, ["Failures"]),
+    (SEEING | {"txcoord_log_forced_writes_total": "0+10x80", "txcoord_log_forced_write_seconds_total": "0+3x80"},
+     ["SlowDisk"]),
+    (SEEING | {"txcoord_replica_lag_seconds": "0+0x80", "txcoord_log_write_wait_seconds": "2+0x80"}, ["ReplicaLag"]),
+]
+
+
+def test_each_situation_raises_only_its_alerts(tmp_path):
+    def case(series, alerts):
+        samples = [{"labels": f'{{alertname="Txcoord{name}"}}', "value": 1} for name in alerts]
+        return {"interval": "15s", "input_series": [{"series": name, "values": text} for name, text in series.items()],
+                "promql_expr_test": [{"expr": 'count by (alertname) (ALERTS{alertstate="firing"})', "eval_time": "15m",
+                                      "exp_samples": samples}]}
+
+    path = tmp_path / "cases.json"
+    path.write_text(json.dumps({"rule_files": [f"{MONITORING}/alerts.yml"], "tests": [case(*one) for one in ALERTS]}))
+    subprocess.run(["promtool", "test", "rules", path], check=True)
+
+
 @pytest.mark.usefixtures("prometheus")  # The dashboard's rates need samples from before these commits.
 def test_transactions_are_counted(cluster, gate):
     name = 'outcome="committed",mode="2pc"'
@@ -222,6 +250,6 @@ def test_a_group_without_a_leader(cluster, gate):
     cluster.group.process(1).kill()
     assert get(gate, "/readyz")[0] == 503, "it is not ready"
     assert get(gate, "/healthz") == (200, "ok\n"), "txgate itself is well"
-    assert values(gate, "txcoord_has_leader") == {"": 0}, "the metrics say it"
+    assert values(gate, "txcoord_health_known") == {"": 0}, "the metrics say it"
     cluster.restart("txcoord")
     poll(lambda: get(gate, "/readyz")[0] == 200, 60, "it is ready again")

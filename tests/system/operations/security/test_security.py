@@ -253,7 +253,7 @@ rm
 
     def is_served():
         code, out, _ = cluster.tool("txctl", "--coordinator", socket, "--json", "status")
-        return code in (0, 3) and [rm["up"] for rm in json.loads(out)["rms"]] == [True]
+        return code in (3, 4) and out and [rm["up"] for rm in json.loads(out)["rms"]] == [True]
     poll(is_served, 30, "the agent is registered")
 
 

@@ -421,7 +421,7 @@ def test_status_says_in_ten_lines_whether_all_is_well():
         follower = cluster.group.followers()[0]
         cluster.group.kill(follower)
         status("--json", "--timeout", "1s", code=3, having=f"replica {follower}: it does not answer")
-    assert run("txctl", "status", "-C", NOBODY, "--timeout", "10ms").returncode == 1
+    assert run("txctl", "status", "-C", NOBODY, "--timeout", "10ms").returncode == 4
 
 
 def test_a_removal_is_told_by_status_and_by_the_replica_that_returns():

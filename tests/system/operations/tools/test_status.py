@@ -144,12 +144,21 @@ def test_an_incomplete_answer_does_not_say_that_nothing_is_lost(replay):
 
 # Each case has the changes, then "subject: check result [first command]" of each finding, and some of their words.
 # N stands for the follower's number.
+UNHEARD = {f"{name}.members.{i}.heard_ms": 9000 for name in ("leader", "third") for i in range(3)}
+HEARD = dict.fromkeys(UNHEARD, 10)
 CASES = [
     ({"leader.of_a_later_version": 1}, "", ""),
-    ({"follower": None}, "replica N: reachability failed [txctl member remove N]", "does not answer at ipc:"),
-    ({"follower": None, "leader.leading": False},
+    ({"follower": None} | UNHEARD, "replica N: reachability failed [txctl member remove N]", "does not answer at ipc:"),
+    ({"follower": None} | HEARD, "replica N: reachability unknown []", "although it runs"),
+    ({"follower.log.wait_ms": 6000}, "replica N: disk failed []", "not finished a write"),
+    ({"follower.lag_ms": 6000}, "replica N: group warning []", "behind the leader"),
+    ({"leader.lag_ms": 6000}, "cluster: decisions failed []", "for a majority"),
+    ({"agent.leader_silent_ms": 6000}, "mem_a: served failed []", "has not heard a leader"),
+    ({"agent.rms.0.progress": "failing"}, "mem_a: progress failed [txctl waits]", ""),
+    ({"agent.rms.0.progress": "unknown"}, "mem_a: evidence unknown []", "ask again"),
+    ({"follower": None, "leader.leading": False} | UNHEARD,
      "cluster: leader failed [], replica N: reachability failed []", "2 of 3 answer, and at least 2"),
-    ({"follower": {"ok": False, "error": "no key"}}, "replica N: keys failed []", "no key"),
+    ({"follower": {"ok": False, "error": "no key"}}, "replica N: keys unknown []", "no key"),
     ({"follower.state": "not a member"}, "replica N: group warning []", "is not a member"),
     ({"follower.space_low": True}, "replica N: log_space failed []", "nearly full"),
     ({"leader.rms.0.up": False}, "mem_a: served failed []", "that the database runs"),
@@ -166,7 +175,7 @@ CASES = [
     ({"leader.agents.0": {"agent": "b", "endpoint": "e", "silent_ms": 5}},
      "agent b: reachability failed [txctl agent forget b]", "serves no database"),
     ({"leader.refused_agents": [{"agent": "b", "error": "twin"}]}, "cluster: agents failed []", "b is refused: twin"),
-    ({"agent": None}, "mem_a: reachability failed []", "cannot be asked"),
+    ({"agent": None}, "mem_a: reachability unknown []", "cannot be asked"),
     ({"agent.rms.0.n_lost": 2, "agent.rms.0.n_unsure": 3}, "mem_a: lost failed [txctl lost mem_a]", "5 committed"),
     ({"agent.rms.0.n_unlogged": 1}, "mem_a: lost failed [txctl lost mem_a]", "no outcome"),
     ({"agent.rms.0.n_stuck": 1}, "mem_a: stuck failed [txctl in-doubt]", "1 of its branches"),
@@ -178,7 +187,7 @@ CASES_AT_AGENT = [
 
 
 @pytest.mark.parametrize("first, changes, expected, words", [
-    pytest.param(first, *case, id="+".join(case[0]))
+    pytest.param(first, *case, id="+".join(path for path in case[0] if path not in HEARD))
     for first, cases in (("leader", CASES), ("agent", CASES_AT_AGENT)) for case in cases])
 def test_each_fault_has_its_finding(replay, first, changes, expected, words):
     findings = json.loads(replay.txctl(replay.changed(changes), first, "status", "--json")[1])["findings"]

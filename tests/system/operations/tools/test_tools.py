@@ -118,7 +118,7 @@ def test_the_prompt_and_interrupts_at_a_terminal(cluster):
 
 @pytest.mark.parametrize("status, command", [
     (0, "in-doubt"), (0, "branches --agent {agent}"),
-    (1, "-C ipc:///nowhere --timeout 100ms status"), (1, "nonsense"), (1, "log dump /nowhere"),
+    (4, "-C ipc:///nowhere --timeout 100ms status"), (1, "nonsense"), (1, "log dump /nowhere"),
     (1, "resolve {gtrid} commit"), (1, "--agent ipc:///nowhere --yes accept-log"),
     (2, "show nonsense"), (2, "--yes resolve {gtrid} rollback"), (2, "--yes accept-log")])
 def test_the_exit_status_of_txctl(cluster, gtrid, status, command):

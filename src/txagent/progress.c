@@ -1,0 +1,201 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
+#include "txagent/progress.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/duration.h"
+#include "base/mem.h"
+
+enum {
+    RECENT_MS = 5000,
+    FAILURE_MS = 15000, /* for this time after the last failure, the database counts as failing */
+    DOUBT_MS = 60000,   /* and until this time, a probe cannot prove the opposite */
+    PROBE_PAUSE_MS = 1000
+};
+
+/* Failures of one kind since the last commit. */
+typedef struct streak {
+    uint64_t first_ms, last_ms;
+} streak_t;
+
+/* Each time is 0 until its event has happened. */
+struct progress {
+    bool has_probe;
+    uint64_t committed_ms;
+    uint64_t read_ms;  /* when a branch that has only read last ended well */
+    uint64_t ended_ms; /* when a branch last ended in any way */
+    streak_t failures, timeouts;
+    errinfo_t failure; /* the last of the failures */
+    uint64_t probed_ms;
+    errinfo_t probe_error;
+};
+
+progress_t *progress_new (bool has_probe)
+{
+    progress_t *self = mem_calloc (1, sizeof *self);
+    self->has_probe = has_probe;
+    return self;
+}
+
+void progress_destroy (progress_t **self_p)
+{
+    free (*self_p);
+    *self_p = NULL;
+}
+
+static bool s_is_within (uint64_t then_ms, uint64_t span_ms, uint64_t now_ms)
+{
+    return then_ms != 0 && now_ms < then_ms + span_ms;
+}
+
+static void s_extend (streak_t *streak, uint64_t now_ms)
+{
+    if (!s_is_within (streak->last_ms, DOUBT_MS, now_ms))
+        streak->first_ms = now_ms;
+    streak->last_ms = now_ms;
+}
+
+/* True if the streak has lasted for some seconds, and its last failure is younger than span_ms. */
+static bool s_persists (const streak_t *streak, uint64_t span_ms, uint64_t now_ms)
+{
+    return streak->last_ms >= streak->first_ms + RECENT_MS && s_is_within (streak->last_ms, span_ms, now_ms);
+}
+
+/* --- evidence ------------------------------------------------------------------------------ */
+
+/* A program commits its enlisted branches itself.  The agent sees those commits when it sweeps their markers.
+ */
+static bool s_shows_commit (const item_t *item)
+{
+    if (item->done.status != WORK_OK)
+        return false;
+    if (item->work.op == WORK_SWEEP)
+        return item->work.body != NULL;
+    return item->work.op == WORK_COMMIT || item->work.op == WORK_COMMIT_ONE_PHASE;
+}
+
+static bool s_shows_failure (const item_t *item)
+{
+    work_op_t op = item->work.op;
+    bool is_before_decision = op == WORK_EXEC || op == WORK_PREPARE || op == WORK_COMMIT_ONE_PHASE;
+    return is_before_decision && error_is_outage (&item->done.error);
+}
+
+/* True if the item was cancelled after a long run, in which it has waited for no lock. */
+static bool s_shows_timeout (const item_t *item)
+{
+    enum { LONG_MS = 1000 };
+    return item->canceled_ms >= item->began_ms + LONG_MS && item->lock_wait_ms == 0;
+}
+
+/* A working connection disproves earlier failures of connections, but not those of writes.  Failures that go
+ * on can be those of another account. */
+static void s_note_connection (progress_t *self, uint64_t now_ms)
+{
+    bool was_connection = self->failure.code == TXC_EOVERLOAD || self->failure.code == TXC_ERMFAIL;
+    uint64_t quiet_ms = self->failure.code == TXC_EOVERLOAD ? RECENT_MS : FAILURE_MS;
+    if (was_connection && !s_is_within (self->failures.last_ms, quiet_ms, now_ms))
+        self->failures = (streak_t){0};
+}
+
+void progress_note (progress_t *self, const item_t *item, uint64_t now_ms)
+{
+    if (item->work.op == WORK_RECOVER) /* The new lock may be on another server. */
+        *self = (progress_t){.has_probe = self->has_probe, .ended_ms = now_ms};
+    else if (item->purpose == ITEM_PROBE) {
+        self->probed_ms = now_ms;
+        self->probe_error = item->done.error;
+        if (self->probe_error.code == TXC_OK)
+            s_note_connection (self, now_ms);
+    } else if (s_shows_commit (item)) {
+        self->committed_ms = self->ended_ms = now_ms;
+        self->failures = self->timeouts = (streak_t){0};
+    } else if (s_shows_failure (item)) {
+        s_extend (&self->failures, now_ms);
+        self->failure = item->done.error;
+    } else if (s_shows_timeout (item))
+        s_extend (&self->timeouts, now_ms);
+    else if (item->work.op == WORK_END && item->work.commit && !item->done.connection_lost)
+        self->read_ms = self->ended_ms = now_ms;
+    else if (item->work.op == WORK_END || item->work.op == WORK_ROLLBACK)
+        self->ended_ms = now_ms;
+}
+
+bool progress_wants_probe (const progress_t *self, uint64_t now_ms)
+{
+    return self->has_probe && !s_is_within (self->probed_ms, PROBE_PAUSE_MS, now_ms);
+}
+
+/* --- the verdict --------------------------------------------------------------------------- */
+
+/* The statements of applications, and the doctor's examination, can take any time. */
+static bool s_must_be_quick (const item_t *item)
+{
+    return item->work.op != WORK_EXEC && item->purpose != ITEM_EXAMINE;
+}
+
+static bool s_may_be_preparing (const item_t *item)
+{
+    return item->work.op == WORK_EXEC && item->work.last;
+}
+
+/* Returns the age of the oldest item of this kind that does not wait for a lock, or 0. */
+static uint64_t s_longest_ms (const list_t *items, bool (*is_of_kind) (const item_t *item), uint64_t now_ms)
+{
+    for (list_t *node = items->next; node != items; node = node->next) {
+        const item_t *item = CONTAINER (node, item_t, owned);
+        if (is_of_kind (item) && !s_is_within (item->lock_wait_ms, RECENT_MS, now_ms))
+            return now_ms - item->began_ms;
+    }
+    return 0;
+}
+
+static progress_verdict_t s_by_error (const char *what, const errinfo_t *error)
+{
+    progress_verdict_t verdict = {.progress =
+                                      error->code == TXC_EOVERLOAD ? PROGRESS_FULL : PROGRESS_FAILING};
+    snprintf (verdict.text, sizeof verdict.text, "%s: %s", what, error->text);
+    return verdict;
+}
+
+static progress_verdict_t s_by_wait (status_progress_t progress, const char *what, uint64_t ms)
+{
+    char duration[DURATION_SIZE];
+    progress_verdict_t verdict = {.progress = progress};
+    snprintf (verdict.text, sizeof verdict.text, "nothing commits, and %s for %s", what,
+              duration_format (ms, duration));
+    return verdict;
+}
+
+progress_verdict_t progress_judge (const progress_t *self, const list_t *items, uint64_t queued_ms,
+                                   uint64_t now_ms)
+{
+    if (s_is_within (self->committed_ms, RECENT_MS, now_ms))
+        return (progress_verdict_t){.progress = PROGRESS_OK};
+
+    if (s_persists (&self->failures, FAILURE_MS, now_ms))
+        return s_by_error ("nothing commits, and transactions fail", &self->failure);
+    uint64_t unanswered_ms = s_longest_ms (items, s_must_be_quick, now_ms);
+    if (unanswered_ms >= STUCK_MS)
+        return s_by_wait (PROGRESS_FAILING, "the database has not answered its agent", unanswered_ms);
+    if (queued_ms >= STUCK_MS && !s_is_within (self->ended_ms, STUCK_MS, now_ms))
+        return s_by_wait (PROGRESS_FAILING, "transactions have waited for a connection", queued_ms);
+    bool is_probed = s_is_within (self->probed_ms, RECENT_MS, now_ms);
+    bool needs_probe = self->has_probe && !s_is_within (self->read_ms, RECENT_MS, now_ms);
+    if (needs_probe && is_probed && self->probe_error.code != TXC_OK)
+        return s_by_error ("the agent's probe fails", &self->probe_error);
+
+    uint64_t last_ms = s_longest_ms (items, s_may_be_preparing, now_ms);
+    if (last_ms >= STUCK_MS)
+        return s_by_wait (PROGRESS_UNKNOWN, "a last statement or its prepare has run", last_ms);
+    if (s_persists (&self->failures, DOUBT_MS, now_ms) || s_persists (&self->timeouts, FAILURE_MS, now_ms))
+        return (progress_verdict_t){PROGRESS_UNKNOWN,
+                                    "nothing has committed since transactions failed or timed out"};
+    if (needs_probe && !is_probed)
+        return (progress_verdict_t){PROGRESS_UNKNOWN,
+                                    "nothing commits, and the agent's probe has no result yet"};
+    return (progress_verdict_t){.progress = PROGRESS_OK};
+}

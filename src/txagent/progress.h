@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * progress.h - the evidence that transactions can commit in one resource manager.
+ *
+ * The absence of errors proves nothing, so the verdict needs a recent success.
+ * The first of these lines that applies gives the verdict:
+ *
+ *   ok        A branch has committed in the last 5 s.
+ *   failing   Branches have failed for 5 s, and not by the fault of their SQL.
+ *   failing   The database has not answered a request of the agent's own for 10 s.
+ *   failing   Branches wait for a connection, and no branch has ended for 10 s.
+ *   failing   The probe has failed.  It connects like a branch, and writes nothing.
+ *   unknown   Last statements have run for 10 s, and wait for no lock.  They share a
+ *             round trip with the prepare, so the agent cannot tell which is slow.
+ *   unknown   Statements time out without a wait for a lock; or the failures have
+ *             stopped less than a minute ago, and no commit has followed.
+ *   unknown   No probe has ended in the last 5 s.
+ *   ok        The probe has succeeded.
+ *
+ * A recent branch that has only read takes the place of the probe.
+ * A failure for lack of a connection gives the verdict `full` in place of `failing`.
+ */
+#ifndef TXAGENT_PROGRESS_H
+#define TXAGENT_PROGRESS_H
+
+#include "status/status.h"
+#include "txagent/item.h"
+
+typedef struct progress progress_t;
+
+typedef struct progress_verdict {
+    status_progress_t progress;
+    char text[2 * TEXT_MAX]; /* the reason, unless the progress is ok */
+} progress_verdict_t;
+
+/* has_probe: the plugin can examine its resource manager.  Otherwise the agent's scans stand for the probe.
+ */
+progress_t *progress_new (bool has_probe);
+void progress_destroy (progress_t **self_p);
+
+/* Takes the result of any item. */
+void progress_note (progress_t *self, const item_t *item, uint64_t now_ms);
+
+/* False if there is no probe, or if one has only just ended. */
+bool progress_wants_probe (const progress_t *self, uint64_t now_ms);
+
+/* items: those without a result, oldest first, by their node `owned`.  queued_ms: how long the oldest branch
+ * without a connection has waited. */
+progress_verdict_t progress_judge (const progress_t *self, const list_t *items, uint64_t queued_ms,
+                                   uint64_t now_ms);
+
+#endif
