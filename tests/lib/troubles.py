@@ -8,16 +8,18 @@ import contextlib
 import os
 import re
 import shutil
+import subprocess
+import sys
 import threading
 import time
 
 import pymysql
 import psycopg2
 
-import txcoord
 from cluster import Cluster
 from disks import Disks
 from network import HUB, Network, Relay
+from paths import PYTHONPATH, TOP
 from processes import poll
 
 REPLICAS = (1, 2, 3)
@@ -180,23 +182,28 @@ class Crowd(contextlib.AbstractContextManager):
 
 
 class Judge(contextlib.AbstractContextManager):
-    """A program that tries a transfer a few times a second.  `commits` has the times at which one has returned."""
+    """Runs judge.py.  `commits` has the times at which a transfer has returned.
+
+    It needs a process of its own, because the Python package reuses threads, which stay in their network namespace.
+    """
 
     def __init__(self, cluster):
         self.commits, self.error = [], None
-        with cluster.network.entered(HUB) if cluster.network else contextlib.nullcontext():
-            self.client = txcoord.Client(cluster.endpoint)
-            self.repeater = Repeater(self._transfer, 0.2)
+        self.child = subprocess.Popen(
+            [*cluster.outside(), sys.executable, f"{TOP}/tests/lib/judge.py", cluster.endpoint], text=True,
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=cluster.environment() | {"PYTHONPATH": PYTHONPATH})
+        cluster.others.append(self.child)
+        assert self.child.stdout.readline() == "connected\n"
+        self.reader = threading.Thread(target=self._read)
+        self.reader.start()
 
-    def _transfer(self):
-        last = len(self.commits) % 2 == 0
-        try:
-            with self.client.begin(timeout=10) as tx:
-                tx.execute("bank_pg", "UPDATE acct SET bal = bal - 1 WHERE id = 5", last=last)
-                tx.execute("bank_my", "UPDATE acct SET bal = bal + 1 WHERE id = 5", last=last)
-            self.commits.append(time.monotonic())
-        except txcoord.Error as error:
-            self.error = error
+    def _read(self):
+        with self.child.stdout:
+            for line in self.child.stdout:
+                if line == "ok\n":
+                    self.commits.append(time.monotonic())
+                else:
+                    self.error = line
 
     def await_commit(self, seconds=60):
         """The first commit may have been decided before this call, so it takes two."""
@@ -206,6 +213,9 @@ class Judge(contextlib.AbstractContextManager):
         finally:
             print(f"the last error of the program: {self.error}")
 
-    def __exit__(self, *unused):
-        self.repeater.__exit__()
-        self.client.close()
+    def __exit__(self, error, *unused):
+        self.child.stdin.close()
+        if error:
+            self.child.kill()
+        self.child.wait(120)
+        self.reader.join()
