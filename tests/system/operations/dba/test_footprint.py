@@ -51,7 +51,9 @@ def test_the_default_binlog_format_is_unhealthy(site, choice):
     site.sections["my"] += "        early_prepare = 1\n"
     if choice == "repair":
         site.mariadb.sql(site.doctor("binlog_format")["remedy"].split(",")[0])
-        assert site.doctor("binlog_format"), "the agent's sessions still have the old format"
+        # Doctor may get a new session.  The session with the agent's lock keeps the old format, and reports it soon.
+        site.doctor("binlog_format")
+        await_problem(site, "bank_my: .*binlog_format is not ROW")
     else:
         site.sections["my"] += "        accept = binlog_format\n"
     site.start_agents()
