@@ -29,7 +29,7 @@ typedef struct survey_daemon {
     uint64_t number;                /* of a replica */
     uint64_t asked_ms, answered_ms; /* since 1970; the daemon has made its answer between these times */
     survey_reply_t reply;
-    bool is_heard_by_others; /* a replica without an answer: others have heard it meanwhile, so it runs */
+    bool is_heard_by_others; /* another answer shows that this silent replica runs */
     const char *error;       /* describes a refusal or a malformed status; otherwise "" */
     json_t *json;            /* the answer as it came */
 

@@ -18,8 +18,8 @@
 
 #include "base/check.h"
 
-/* A candidate repeats its requests, and others can outbid it, so its wait holds nobody up.  A follower may be
- * waiting for a candidate that has died. */
+/* These limit how often the time-out doubles.  A candidate may wait long, because other replicas can still
+ * begin an election.  A follower has a lower limit, because the candidate may have died. */
 enum { CANDIDATE_DOUBLINGS = 8, FOLLOWER_DOUBLINGS = 4 };
 
 static uint64_t s_patience_ms (const paxos_t *self)

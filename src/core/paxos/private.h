@@ -198,7 +198,7 @@ struct paxos {
     epoch_t granted_to;
     uint64_t campaign_ms;     /* when this replica last became a candidate */
     uint64_t majority_ms;     /* when it last won, or saw a value chosen */
-    uint32_t attempts;        /* its promises, also to itself, since it has last applied a value */
+    uint32_t attempts;        /* the number of ballots promised since a value was last applied */
     uint32_t elections;       /* that it has won */
     uint64_t beats;           /* the number of the last heartbeat that was sent */
     uint64_t wanted;          /* the number of the heartbeat for which somebody waits, at most one ahead */
