@@ -26,7 +26,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot see a part of the cluster"
           action: "txctl status on that machine says which part."
-      # The next three rules cover every other problem that txctl status shows.
+      # The next five rules cover every other problem that txctl status shows.
       - alert: TxcoordDamage
         expr: txcoord_problems{check=~"damage|lost"} > 0
         labels: {severity: critical}
@@ -34,7 +34,9 @@ groups:
           summary: "The databases may differ ({{ $labels.subject }})"
           action: "txctl status says what has happened, and which command lists it."
       - alert: TxcoordProblem
-        expr: txcoord_problems{check!~"damage|lost|leader|disk|reachability|group|standby_agent|prepared"} > 0
+        expr: >-
+          txcoord_problems{check!~"damage|lost|leader|disk|reachability|group|standby_agent|prepared",
+                           check!~"reload|restart|removal"} > 0
         for: 30s
         labels: {severity: critical}
         annotations:
@@ -47,6 +49,20 @@ groups:
         annotations:
           summary: "{{ $labels.subject }} fails the check {{ $labels.check }}, so the next fault can stop transactions"
           action: "txctl status says why, and what to do."
+      - alert: TxcoordReloadFailed
+        expr: txcoord_problems{check="reload"} > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.subject }} has refused a file, so a revoked key can still work"
+          action: "txctl status names the file and the line."
+      - alert: TxcoordChangeUnfinished
+        expr: txcoord_problems{check=~"restart|removal"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.subject }} waits for its {{ $labels.check }}"
+          action: "txctl status says what is left to do."
       - alert: TxcoordFailures
         # One failure for 19 commits is a share of 5 %.
         expr: >-

@@ -71,6 +71,54 @@ static void s_judge_form (json_t *findings, survey_daemons_t daemons)
             health_add (findings, &s_malformed, daemons.items[i].subject, "%s", daemons.items[i].error);
 }
 
+/* --- reloads ------------------------------------------------------------------------- */
+
+static const finding_kind_t s_reload_refused = {
+    .check = "reload",
+    .result = RESULT_FAILED,
+    .consequence = "the change is not in effect, so a revoked key can still work, and the next start fails",
+    .remedy = "correct the file, and reload the daemon",
+};
+static const finding_kind_t s_needs_restart = {
+    .check = "restart",
+    .result = RESULT_WARNING,
+    .consequence = "the daemon still uses the old value",
+    .remedy = "restart the daemon",
+};
+
+static void s_judge_reload (json_t *findings, const char *subject, const char *error,
+                            const char *needs_restart)
+{
+    if (*error)
+        health_add (findings, &s_reload_refused, subject, "its last reload has failed: %s", error);
+    else if (*needs_restart)
+        health_add (findings, &s_needs_restart, subject, "%s has changed", needs_restart);
+}
+
+static void s_judge_reloads_of (json_t *findings, survey_daemons_t daemons)
+{
+    for (size_t i = 0; i < daemons.n; i++) {
+        const survey_daemon_t *one = &daemons.items[i];
+        if (one->replica)
+            s_judge_reload (findings, one->subject, one->replica->reload_error, one->replica->needs_restart);
+        if (one->agent)
+            s_judge_reload (findings, one->subject, one->agent->reload_error, one->agent->needs_restart);
+    }
+}
+
+static void s_judge_reloads (json_t *findings, const survey_t *survey)
+{
+    s_judge_reloads_of (findings,
+                        survey->replicas.n > 0 ? survey->replicas : (survey_daemons_t){&survey->first, 1});
+    s_judge_reloads_of (findings, survey->agents);
+    for (size_t i = 0; survey->coordinator && i < survey->coordinator->gates.n; i++) {
+        const status_gate_t *gate = &survey->coordinator->gates.items[i];
+        char subject[sizeof "txgate on " + CLIENT_NAME_MAX];
+        snprintf (subject, sizeof subject, "txgate on %s", gate->host);
+        s_judge_reload (findings, subject, gate->reload_error, "");
+    }
+}
+
 /* --- replicas ------------------------------------------------------------------------ */
 
 static const finding_kind_t s_no_leader = {
@@ -271,6 +319,12 @@ static const finding_kind_t s_not_offered = {
     .consequence = "transactions that use it cannot commit, and its branches stay prepared",
     .remedy = "add it to that agent's configuration again. If it was renamed, or is gone for good",
 };
+static const finding_kind_t s_retired = {
+    .check = "removal",
+    .result = RESULT_WARNING,
+    .consequence = "after a change of leader, the branches of dead applications can wait for this database",
+    .remedy = "finish the removal with txctl apply, or start its agent",
+};
 static const finding_kind_t s_log_unchecked = {
     .check = "log_accepted",
     .result = RESULT_WARNING,
@@ -388,7 +442,9 @@ static void s_judge_served (json_t *findings, const survey_t *survey, const surv
     const status_rm_t *entry = &rm->entry;
     if (rm->condition == CONDITION_STANDBY)
         return;
-    if (rm->own && rm->own->progress == PROGRESS_FULL)
+    if (entry->retired && !entry->up)
+        health_add (findings, &s_retired, entry->rm, "it is being removed, and no agent serves it");
+    else if (rm->own && rm->own->progress == PROGRESS_FULL)
         s_add_full (findings, rm->own);
     else if (rm->condition == CONDITION_UP)
         s_judge_evidence (findings, survey, rm);
@@ -641,6 +697,7 @@ static json_t *s_judge (const survey_t *survey, bool with_checks)
     s_judge_form (findings, (survey_daemons_t){&survey->first, 1});
     s_judge_form (findings, survey->replicas);
     s_judge_form (findings, survey->agents);
+    s_judge_reloads (findings, survey);
     if (survey->first.agent)
         health_judge_agent (findings, &survey->first);
     if (coordinator) {

@@ -68,7 +68,7 @@ static const char *s_describe (region_t *region, const status_rm_t *rm, survey_c
     return "not served yet";
 }
 
-static const survey_daemon_t *s_find_daemon (survey_daemons_t daemons, const char *name)
+const survey_daemon_t *survey_find_daemon (survey_daemons_t daemons, const char *name)
 {
     for (size_t i = 0; i < daemons.n; i++)
         if (strcmp (daemons.items[i].name, name) == 0)
@@ -78,7 +78,7 @@ static const survey_daemon_t *s_find_daemon (survey_daemons_t daemons, const cha
 
 static survey_rm_t s_rm_of_coordinator (const survey_t *self, const status_rm_t *entry)
 {
-    survey_rm_t rm = {.entry = *entry, .agent = s_find_daemon (self->agents, entry->agent)};
+    survey_rm_t rm = {.entry = *entry, .agent = survey_find_daemon (self->agents, entry->agent)};
     const status_agent_t *status = rm.agent ? rm.agent->agent : NULL;
     for (size_t i = 0; status && i < status->rms.n; i++)
         if (strcmp (status->rms.items[i].rm, entry->rm) == 0)
@@ -334,7 +334,7 @@ void survey_ask_replicas (survey_t *self, uint32_t timeout_ms)
 static void s_add_agent (survey_t *self, survey_daemon_t *daemons, size_t *n, const char *name,
                          const char *endpoint)
 {
-    if (s_find_daemon ((survey_daemons_t){daemons, *n}, name))
+    if (survey_find_daemon ((survey_daemons_t){daemons, *n}, name))
         return;
     s_name_agent (self, &daemons[*n], name);
     daemons[(*n)++].endpoint = endpoint;
@@ -368,8 +368,11 @@ void survey_ask_agents (survey_t *self, const cluster_t *cluster, survey_which_t
     status_rm_list_t rms = self->coordinator->rms;
     survey_daemon_t *daemons = region_alloc (&self->region, known.n + rms.n, sizeof *daemons);
     size_t n = 0;
-    for (size_t i = 0; which == SURVEY_ALL && i < known.n; i++)
-        s_add_agent (self, daemons, &n, known.items[i].agent, known.items[i].endpoint);
+    for (size_t i = 0; i < known.n; i++) {
+        bool is_heard = *known.items[i].endpoint && !known.items[i].silent_ms;
+        if (is_heard || which == SURVEY_ALL)
+            s_add_agent (self, daemons, &n, known.items[i].agent, known.items[i].endpoint);
+    }
     for (size_t i = 0; i < rms.n; i++)
         if (*rms.items[i].endpoint && !rms.items[i].silent_ms)
             s_add_agent (self, daemons, &n, rms.items[i].agent, rms.items[i].endpoint);

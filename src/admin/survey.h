@@ -82,7 +82,7 @@ void survey_destroy (survey_t **self_p);
 void survey_ask_replicas (survey_t *self, uint32_t timeout_ms);
 
 typedef enum survey_which {
-    SURVEY_SERVING, /* the agents that the leader has chosen, and hears */
+    SURVEY_HEARD, /* the agents that the leader hears */
     SURVEY_ALL
 } survey_which_t;
 
@@ -100,6 +100,9 @@ bool survey_is_leaderless (const survey_t *self);
 
 /* Returns how many of these daemons have answered with a status, even a malformed one. */
 size_t survey_count_answers (survey_daemons_t daemons);
+
+/* Returns the daemon with this name, or NULL. */
+const survey_daemon_t *survey_find_daemon (survey_daemons_t daemons, const char *name);
 
 /* Returns the resource manager with this name, or NULL. */
 const survey_rm_t *survey_find_rm (const survey_t *self, const char *name);

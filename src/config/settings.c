@@ -307,6 +307,12 @@ const char *config_child (const config_t *self, const char *section, size_t inde
     return NULL;
 }
 
+bool config_is_section (const config_t *self, const char *path)
+{
+    MAGIC_CHECK (self, MAGIC);
+    return s_is_section (self->keys, path);
+}
+
 unsigned config_line (const config_t *self, const char *path)
 {
     MAGIC_CHECK (self, MAGIC);

@@ -74,6 +74,9 @@ const char *config_nth (const config_t *self, const char *path, size_t index);
 /* The name of the index-th section or key below a section, in the file's order; NULL behind the last. */
 const char *config_child (const config_t *self, const char *section, size_t index);
 
+/* True if the table has keys below this path. */
+bool config_is_section (const config_t *self, const char *path);
+
 /* The line of a key or section in the file; 0 if it is not there. */
 unsigned config_line (const config_t *self, const char *path);
 

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "daemon/reload.h"
 #include "daemon/report.h"
 #include "os/system.h"
 #include "cli/usage.h"
@@ -15,12 +16,13 @@
 /* The exit codes of sysexits.h, which systemd prints by name. */
 enum { STATUS_USAGE = 2, STATUS_CONFIG = 78 };
 
-enum { OPT_CONFIG = 256, OPT_CHECK, OPT_CRASH, OPT_STOP, OPT_LIST, OPT_LEVEL, OPT_FLAG };
+enum { OPT_CONFIG = 256, OPT_CHECK, OPT_CRASH, OPT_STOP, OPT_LIST, OPT_LEVEL, OPT_RELOAD, OPT_FLAG };
 
 enum { FLAGS_MAX = 8 };
 
 static const struct option s_common[] = {{"config", required_argument, NULL, OPT_CONFIG},
                                          {"check-config", no_argument, NULL, OPT_CHECK},
+                                         {"reload", required_argument, NULL, OPT_RELOAD},
                                          {"log-level", required_argument, NULL, OPT_LEVEL},
                                          {"crash-at", required_argument, NULL, OPT_CRASH},
                                          {"stop-at", required_argument, NULL, OPT_STOP},
@@ -31,13 +33,15 @@ enum { N_COMMON = sizeof s_common / sizeof *s_common };
 
 static void s_help (const daemon_t *daemon)
 {
-    printf ("%s - %s\n\n"
-            "usage: %s [OPTION]...\n%s\n"
-            "  -c, --config FILE           the configuration [%s]\n"
-            "      --check-config          check the configuration and exit\n"
-            "      --log-level LEVEL       error, warning, notice, info or debug\n",
-            daemon->name, daemon->summary, daemon->name, daemon->more_usage ? daemon->more_usage : "",
-            daemon->file);
+    printf (
+        "%s - %s\n\n"
+        "usage: %s [OPTION]...\n%s\n"
+        "  -c, --config FILE           the configuration [%s]\n"
+        "      --check-config          check the configuration and exit\n"
+        "      --reload PID            for systemd: make the daemon read its files again, and wait for it\n"
+        "      --log-level LEVEL       error, warning, notice, info or debug\n",
+        daemon->name, daemon->summary, daemon->name, daemon->more_usage ? daemon->more_usage : "",
+        daemon->file);
     for (const flag_t *flag = daemon->flags; flag && flag->name; flag++) {
         char name[32];
         snprintf (name, sizeof name, "%s%s%s", flag->name, flag->unit ? "=" : "",
@@ -86,6 +90,8 @@ static int s_parse (const daemon_t *daemon, int argc, char **argv, options_t *op
         case OPT_CHECK:
             options->check_config = true;
             break;
+        case OPT_RELOAD:
+            return reload_request (daemon->name, optarg);
         case OPT_LEVEL:
             options->log_level = optarg;
             break;

@@ -171,7 +171,9 @@ static void s_visit (void *arg, const msg_t *received)
     bool of_agent = message.type == MSG_EXEC_REPLY || message.type == MSG_BRANCH_ENDED;
     message.route = s_agent_number (self, received->route);
     bool of_coordinator = calls_endpoint (&self->coordinators, received->route) != NULL;
-    if (message.route ? of_agent : of_coordinator && message.type != MSG_EXEC_REPLY)
+    if (of_coordinator && message.type == MSG_AGENT_KEYS)
+        net_take_agent_keys (self->net, received);
+    else if (message.route ? of_agent : of_coordinator && message.type != MSG_EXEC_REPLY)
         self->visit (self->visit_arg, &message);
 }
 

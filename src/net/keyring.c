@@ -12,6 +12,7 @@
 #include <unistd.h>
 #include <zmq.h>
 
+#include "base/buffer.h"
 #include "base/mem.h"
 #include "core/protocol/kv_items.h"
 #include "net/endpoint.h"
@@ -146,7 +147,7 @@ static bool s_is_count (const char *text)
 }
 
 /* QUOTA and those after it are numbers, and the others are lists. */
-enum { RM, AT, NAMES, READ, QUOTA, CONNECTIONS, BRANCHES, TIMEOUT, ATTRIBUTES };
+enum { RM, AT, NAMES, READ, QUOTA, CONNECTIONS, BRANCHES, TIMEOUT, GATES, ATTRIBUTES };
 
 /* The attributes that can follow the name in a line of the keyring. */
 static const struct {
@@ -171,6 +172,8 @@ static const struct {
                   "write branches=NUMBER once, from 1, for a client or an operator"},
     [TIMEOUT] = {"timeout=", ROLE_CLIENT, ROLE_OPERATOR, s_is_count,
                  "write timeout=SECONDS once, from 1 and without a unit, for a client or an operator"},
+    [GATES] = {"gates=", ROLE_MONITOR, ROLE_MONITOR, s_is_count,
+               "write gates=NUMBER once, from 1, for a monitor"},
 };
 
 /* Notes one word behind the name.  NULL, or what is wrong. */
@@ -180,7 +183,8 @@ static const char *s_parse_attribute (const char *word, role_t role, const char 
     while (i < ATTRIBUTES && strncmp (word, s_attributes[i].key, strlen (s_attributes[i].key)) != 0)
         i++;
     if (i == ATTRIBUTES)
-        return "only rm=, at=, names=, read=, quota=, connections=, branches= and timeout= can follow the "
+        return "only rm=, at=, names=, read=, quota=, connections=, branches=, timeout= and gates= can "
+               "follow the "
                "name";
     bool valid = !*values[i] && role >= s_attributes[i].first && role <= s_attributes[i].last;
     values[i] = word + strlen (s_attributes[i].key);
@@ -212,7 +216,7 @@ static const char *s_parse (char *line, principal_t *owner)
     if (!name_is_valid (name))
         return "a name must have 1 to 31 characters of a-z, 0-9, '_' and '-'";
     copy_text (owner->name, sizeof owner->name, name);
-    const char *values[ATTRIBUTES] = {"", "", "", "", "", "", "", ""}, *wrong;
+    const char *values[ATTRIBUTES] = {"", "", "", "", "", "", "", "", ""}, *wrong;
     for (char *word; (word = strtok_r (NULL, SPACES, &save)) != NULL;)
         if ((wrong = s_parse_attribute (word, owner->role, values)) != NULL)
             return wrong;
@@ -223,6 +227,7 @@ static const char *s_parse (char *line, principal_t *owner)
     if (!owner->rms || !owner->endpoints || !owner->names || !owner->readable)
         return txc_strerror (TXC_ENOMEM);
     owner->max_connections = s_count_or (values[CONNECTIONS], DEFAULT_CONNECTIONS);
+    owner->gates = s_count_or (values[GATES], 0);
     uint32_t timeout_s = s_count_or (values[TIMEOUT], DEFAULT_TIMEOUT_S);
     owner->grant = (key_grant_t){.key = key_digest (owner->key),
                                  .quota = s_count_or (values[QUOTA], DEFAULT_QUOTA),
@@ -266,6 +271,21 @@ static const char *s_add (keyring_t *self, const principal_t *owner)
     return NULL;
 }
 
+/* Adds the lines of a text, and destroys the text.  Returns NULL, or what is wrong in the line *number. */
+static const char *s_add_lines (keyring_t *self, char *text, unsigned *number)
+{
+    const char *wrong = NULL;
+    for (char *line; !wrong && (line = s_line (&text, number)) != NULL;) {
+        principal_t owner = {.role = ROLE_NONE};
+        wrong = s_parse (line, &owner);
+        if (!wrong)
+            wrong = s_add (self, &owner);
+        if (wrong)
+            s_principal_fini (&owner);
+    }
+    return wrong;
+}
+
 keyring_t *keyring_load (const char *file, errinfo_t *error)
 {
     size_t size;
@@ -278,24 +298,74 @@ keyring_t *keyring_load (const char *file, errinfo_t *error)
         error_no_memory (error);
         return NULL;
     }
-    self->digest = digest64 (size, text, size);
-    char *rest = text;
+    self->digest = keyring_digest_of (text, size);
     unsigned number = 0;
-    const char *wrong = strlen (text) == size ? NULL : "the file has NUL bytes";
-    for (char *line; !wrong && (line = s_line (&rest, &number)) != NULL;) {
-        principal_t owner = {.role = ROLE_NONE};
-        wrong = s_parse (line, &owner);
-        if (!wrong)
-            wrong = s_add (self, &owner);
-        if (wrong)
-            s_principal_fini (&owner);
-    }
+    const char *wrong = strlen (text) == size ? s_add_lines (self, text, &number) : "the file has NUL bytes";
     free (text);
     if (wrong) {
         error_set (error, TXC_ECONFIG, "%.100s:%u: %s", file, number, wrong);
         keyring_destroy (&self);
     }
     return self;
+}
+
+static void s_append (buffer_t *text, const char *before, const char *value)
+{
+    if (!*value)
+        return;
+    buffer_add (text, before, strlen (before));
+    buffer_add (text, value, strlen (value));
+}
+
+blob_t *keyring_export_agents (const keyring_t *self)
+{
+    buffer_t text = {0};
+    for (size_t i = 0; i < self->n; i++) {
+        const principal_t *owner = &self->owners[i];
+        if (owner->role != ROLE_AGENT)
+            continue;
+        s_append (&text, "\n", owner->key);
+        s_append (&text, " agent ", owner->name);
+        s_append (&text, " rm=", owner->rms);
+        s_append (&text, " at=", owner->endpoints);
+    }
+    buffer_add (&text, "\n", 1);
+    blob_t *lines = blob_new (text.bytes, text.size);
+    free (text.bytes);
+    return lines;
+}
+
+/* Drops the agents of self, and moves those of `other` there.  self must have room for them. */
+static void s_move_agents (keyring_t *self, keyring_t *other)
+{
+    size_t n_kept = 0;
+    for (size_t i = 0; i < self->n; i++)
+        if (self->owners[i].role == ROLE_AGENT)
+            s_principal_fini (&self->owners[i]);
+        else
+            self->owners[n_kept++] = self->owners[i];
+    self->n = n_kept;
+    for (size_t i = 0; i < other->n; i++)
+        if (other->owners[i].role == ROLE_AGENT) {
+            self->owners[self->n++] = other->owners[i];
+            other->owners[i] = (principal_t){.role = ROLE_NONE};
+        }
+}
+
+bool keyring_import_agents (keyring_t *self, const blob_t *lines)
+{
+    unsigned number = 0;
+    keyring_t *other = calloc (1, sizeof *other);
+    char *text = strndup ((const char *) blob_data (lines), blob_size (lines));
+    bool is_valid = other && text && !s_add_lines (other, text, &number);
+    principal_t *owners = is_valid ? realloc (self->owners, (self->n + other->n + 1) * sizeof *owners) : NULL;
+    if (owners) {
+        self->owners = owners;
+        s_move_agents (self, other);
+    }
+    free (text);
+    keyring_destroy (&other);
+    return owners != NULL;
 }
 
 void keyring_destroy (keyring_t **self_p)
@@ -313,6 +383,19 @@ void keyring_destroy (keyring_t **self_p)
 uint64_t keyring_digest (const keyring_t *self)
 {
     return self->digest;
+}
+
+uint64_t keyring_digest_of (const char *text, size_t size)
+{
+    return digest64 (size, text, size);
+}
+
+bool keyring_has_agent_for (const keyring_t *self, const char *rm)
+{
+    for (size_t i = 0; i < self->n; i++)
+        if (self->owners[i].role == ROLE_AGENT && principal_has_rm (&self->owners[i], rm))
+            return true;
+    return false;
 }
 
 const principal_t *keyring_find (const keyring_t *self, const char *key)
@@ -360,6 +443,11 @@ bool key_of_secret (const char *secret, key_pair_t *pair)
     return true;
 }
 
+bool key_draw (key_pair_t *pair)
+{
+    return zmq_curve_keypair (pair->public_key, pair->secret_key) == 0;
+}
+
 int key_load (const char *file, key_pair_t *pair, errinfo_t *error)
 {
     size_t size;
@@ -380,7 +468,7 @@ int key_load (const char *file, key_pair_t *pair, errinfo_t *error)
 
 int key_create (const char *file, const char *whose, key_pair_t *pair, errinfo_t *error)
 {
-    if (zmq_curve_keypair (pair->public_key, pair->secret_key) != 0)
+    if (!key_draw (pair))
         return error_set (error, TXC_EIO, "libzmq was built without CURVE: %s", zmq_strerror (errno));
     int fd = open (file, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0)

@@ -42,6 +42,7 @@ typedef struct principal {
     char *names;     /* prefixes of the nodes and locks that it may use, separated by commas */
     char *readable;  /* prefixes of further nodes that the key may only read, separated by commas */
     uint32_t max_connections; /* to one daemon, for all keys of this owner together */
+    uint32_t gates;           /* the number of txgates with this key that txctl verify expects */
     key_grant_t grant;
 } principal_t;
 
@@ -51,11 +52,25 @@ typedef struct keyring keyring_t;
 keyring_t *keyring_load (const char *file, errinfo_t *error);
 void keyring_destroy (keyring_t **self_p);
 
+/* Returns the lines of all agents, as the body of AGENT_KEYS.  The caller owns the blob.  Only for daemons,
+ * because a lack of memory ends the process. */
+blob_t *keyring_export_agents (const keyring_t *self);
+
+/* Replaces all agents by those in the body of AGENT_KEYS.  False: the body is not valid, or memory is
+ * lacking, and nothing has changed. */
+bool keyring_import_agents (keyring_t *self, const blob_t *lines);
+
 /* Returns what is wrong with a line of a keyring, or NULL. */
 const char *keyring_check (const char *line);
 
 /* Digest of the file, so that operators can see whether two machines have the same. */
 uint64_t keyring_digest (const keyring_t *self);
+
+/* Returns the digest that a keyring with this text has. */
+uint64_t keyring_digest_of (const char *text, size_t size);
+
+/* True if the line of an agent names this resource manager. */
+bool keyring_has_agent_for (const keyring_t *self, const char *rm);
 
 /* Returns the owner of a key, or NULL.  Valid as long as the keyring. */
 const principal_t *keyring_find (const keyring_t *self, const char *key);
@@ -88,6 +103,9 @@ typedef struct key_pair {
 
 /* Makes the pair of a secret key.  False: the text is no key. */
 bool key_of_secret (const char *secret, key_pair_t *pair);
+
+/* Makes a new pair.  False: libzmq was built without CURVE. */
+bool key_draw (key_pair_t *pair);
 
 /* Reads a secret key.  TXC_OK; TXC_EIO; TXC_ECONFIG: the file has no valid key, or everybody can read it. */
 int key_load (const char *file, key_pair_t *pair, errinfo_t *error);

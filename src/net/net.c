@@ -38,7 +38,7 @@ net_t *net_new (const net_config_t *config)
     if (!self->config.queue)
         self->config.queue = 256;
     self->context = context;
-    self->hosts_due_ms = UINT64_MAX;
+    self->hosts_due_ms = self->calls_due_ms = UINT64_MAX;
     uint64_t seed;
     if (getrandom (&seed, sizeof seed, 0) != sizeof seed)
         seed = (uint64_t) (uintptr_t) self ^ (uint64_t) time (NULL);
@@ -269,6 +269,8 @@ static void s_look_at_hosts (net_t *self, uint64_t now_ms)
 /* ZeroMQ keeps messages only for an address.  Those for a host name wait in the route's frame. */
 static bool s_awaits_connection (const route_t *route)
 {
+    if (net_awaits_handshake (route))
+        return true;
     return route->host && !route->is_fresh && !host_is_connected (route->host);
 }
 
@@ -285,8 +287,8 @@ void net_flush (net_t *self)
 void net_flush_due (net_t *self, uint64_t now_ms)
 {
     MAGIC_CHECK (self, MAGIC);
-    if (self->secure)
-        net_look_at_calls (self);
+    uint32_t again_ms = self->secure ? net_look_at_calls (self) : 0;
+    self->calls_due_ms = again_ms ? now_ms + again_ms : UINT64_MAX;
     if (self->hosts_due_ms <= now_ms)
         s_look_at_hosts (self, now_ms);
     if (self->reports > REPORTS_IN_WINDOW)
@@ -308,9 +310,11 @@ uint64_t net_next_ms (const net_t *self)
     uint64_t next = self->hosts_due_ms;
     LIST_EACH ((list_t *) &self->pending, node) {
         const route_t *route = CONTAINER (node, route_t, pending);
-        if (s_awaits_connection (route))
-            continue;
         uint64_t due_ms = route->may_wait ? route->due_ms : 0;
+        if (net_awaits_handshake (route)) /* Without a planned look, no flush has seen the message yet. */
+            due_ms = self->calls_due_ms == UINT64_MAX ? 0 : self->calls_due_ms;
+        else if (s_awaits_connection (route))
+            continue;
         next = due_ms < next ? due_ms : next;
     }
     return next;

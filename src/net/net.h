@@ -54,6 +54,9 @@ int net_use_keys (net_t *self, const char *key, const char *keyring, bool follow
  * the file `keyring` in the system's configuration directory. */
 int net_use_client_key (net_t *self, const char *key, const char *keyring, errinfo_t *error);
 
+/* Returns the keyring, or NULL if no keys are used.  Valid until the keyring is read again. */
+const keyring_t *net_keys (const net_t *self);
+
 /* Returns the owner of a key, NULL if the keyring does not have it, or if no keys are used. */
 const principal_t *net_owner (const net_t *self, const char *key);
 
@@ -61,6 +64,16 @@ const principal_t *net_owner (const net_t *self, const char *key);
  * connections to this process are cut, which takes a few milliseconds.  Must not be called inside of
  * net_receive.  TXC_OK (also without keys), TXC_ECONFIG, or an error of net_bind. */
 int net_reload_keyring (net_t *self, errinfo_t *error);
+
+/* Sends the agents' lines of the keyring to a client.  Does nothing if no keys are used. */
+void net_send_agent_keys (net_t *self, uint64_t route);
+
+/* Takes an AGENT_KEYS of the leader.  From now on, its lines replace those of all agents in the keyring's
+ * file.  May be called inside of net_receive. */
+void net_take_agent_keys (net_t *self, const msg_t *message);
+
+/* Returns the file of this process's secret key, or NULL if no keys are used. */
+const char *net_key_file (const net_t *self);
 
 /* True if the keyring's file has changed since it was last read, with or without success.  Looks at the file
  * at most once a second, and returns false in between. */
@@ -98,8 +111,9 @@ bool net_is_refused (const net_t *self, uint64_t route);
 unsigned net_version (const net_t *self);
 
 /* Listens on an endpoint: "tcp://127.0.0.1:7400", "tcp://127.0.0.1:*", "ipc:///run/x".  Can be called for
- * several.  A TCP endpoint needs net_use_keys, unless insecure is set.  TXC_OK, TXC_ECONFIG (not valid, or
- * not allowed), TXC_ELOCKED (in use), TXC_EIO.  error (may be NULL) says what to do. */
+ * several.  The host "*" stands for all addresses of IPv4 and IPv6.  A TCP endpoint needs net_use_keys,
+ * unless insecure is set.  TXC_OK, TXC_ECONFIG (not valid, or not allowed), TXC_ELOCKED (in use), TXC_EIO.
+ * error (may be NULL) says what to do. */
 int net_bind (net_t *self, const char *endpoint, bool insecure, errinfo_t *error);
 
 /* Returns the endpoint of the index-th net_bind, with its real port, or NULL after the last one.  Valid as

@@ -23,7 +23,9 @@ enum {
 /* A connection with keys, which is made anew when a handshake fails. */
 typedef struct outgoing {
     char endpoint[ENDPOINT_MAX + 1];
-    unsigned turn; /* of the keys that the keyring has for the endpoint */
+    unsigned turn;     /* of the keys that the keyring has for the endpoint */
+    bool is_guess;     /* there are several such keys, so messages wait until the handshake has succeeded */
+    uint64_t began_ms; /* when the socket was opened */
     void *monitor;
     uint64_t due_ms; /* when to connect again; 0: no new attempt is planned */
     uint32_t pause_ms;
@@ -58,6 +60,7 @@ struct net {
     secure_t *secure;                    /* NULL: without keys */
     uint64_t hosts_due_ms; /* when to look at the hosts, by the clock of net_flush_due; UINT64_MAX: there are
                               none */
+    uint64_t calls_due_ms; /* when to look at the handshakes for which messages wait, by the same clock */
     unsigned version;
     char last_error[TEXT_MAX + 1];
 };
@@ -110,9 +113,12 @@ const principal_t *net_expect (net_t *self, const char *endpoint, unsigned turn,
 /* owner NULL: the peer needs no key. */
 void net_set_key (route_t *route, const principal_t *owner);
 
+/* True if the route keeps its messages, because a handshake with the wrong key would lose them. */
+bool net_awaits_handshake (const route_t *route);
+
 /* Looks after the connections with keys: ZeroMQ gives up one that was refused, and tries for ever with a key
- * that is wrong. */
-void net_look_at_calls (net_t *self);
+ * that is wrong.  Returns after how many milliseconds to call it again, or 0 if no message waits for that. */
+uint32_t net_look_at_calls (net_t *self);
 
 /* --- net_peers.c */
 

@@ -13,11 +13,12 @@
 #include "net/net_impl.h"
 
 enum {
-    LOOK_MS = 20,        /* how often a connection's handshakes are looked at, which costs system calls */
-    LOOK_LATER_MS = 250, /* the same, after one has succeeded */
-    PAUSE_MAX_MS = 2000, /* before a connection is tried again */
-    STAMP_MS = 1000,     /* how often a watched keyring is looked at */
-    REBIND_MS = 1000     /* how long an endpoint may take to become free again */
+    LOOK_MS = 20,          /* how often a connection's handshakes are looked at, which costs system calls */
+    LOOK_LATER_MS = 250,   /* the same, after one has succeeded */
+    LOOK_WAITING_MS = 100, /* the longest such pause while messages wait for the handshake */
+    PAUSE_MAX_MS = 2000,   /* before a connection is tried again */
+    STAMP_MS = 1000,       /* how often a watched keyring is looked at */
+    REBIND_MS = 1000       /* how long an endpoint may take to become free again */
 };
 
 /* Why a connection with keys cannot be made. */
@@ -51,6 +52,8 @@ void net_free_keys (net_t *self)
         return;
     keyring_destroy (&self->secure->keyring);
     explicit_bzero (&self->secure->pair, sizeof self->secure->pair);
+    blob_destroy (&self->secure->agents);
+    free (self->secure->key_file);
     free (self->secure->file);
     free (self->secure);
 }
@@ -82,15 +85,20 @@ int net_use_keys (net_t *self, const char *key, const char *keyring, bool follow
     keyring_t *owners = rc == TXC_OK ? keyring_load (keyring, error) : NULL;
     if (!owners)
         return TXC_ECONFIG;
-    char *file = strdup (keyring);
-    self->secure = file ? malloc (sizeof *self->secure) : NULL;
+    char *file = strdup (keyring), *key_file = strdup (key);
+    self->secure = file && key_file ? malloc (sizeof *self->secure) : NULL;
     if (!self->secure) {
         free (file);
+        free (key_file);
         keyring_destroy (&owners);
         return error_no_memory (error);
     }
-    *self->secure =
-        (secure_t){.pair = pair, .file = file, .keyring = owners, .stamp = stamp, .follow = follow};
+    *self->secure = (secure_t){.pair = pair,
+                               .key_file = key_file,
+                               .file = file,
+                               .keyring = owners,
+                               .stamp = stamp,
+                               .follow = follow};
     s_know_role (self->secure);
     return TXC_OK;
 }
@@ -104,14 +112,19 @@ int net_use_client_key (net_t *self, const char *key, const char *keyring, errin
     return net_use_keys (self, key, keyring && *keyring ? keyring : SYSCONF_DIR "/keyring", true, error);
 }
 
+const keyring_t *net_keys (const net_t *self)
+{
+    MAGIC_CHECK (self, MAGIC);
+    return self->secure ? self->secure->keyring : NULL;
+}
+
 const principal_t *net_owner (const net_t *self, const char *key)
 {
     MAGIC_CHECK (self, MAGIC);
     return self->secure ? keyring_find (self->secure->keyring, key) : NULL;
 }
 
-/* Connects again, and expects the next key that the keyring lists for the endpoint.  Unsent messages are
- * lost. */
+/* Connects again, and expects the key whose turn it is.  The old socket's queue is lost. */
 static void s_call_again (net_t *self, route_t *route)
 {
     outgoing_t *call = route->call;
@@ -121,7 +134,7 @@ static void s_call_again (net_t *self, route_t *route)
         net_reload_keyring (self, &error);
     call->monitor = NULL;
     call->accepted = false;
-    const principal_t *owner = net_expect (self, call->endpoint, ++call->turn, &error);
+    const principal_t *owner = net_expect (self, call->endpoint, call->turn, &error);
     socket_t *old = route->socket,
              *socket = net_open (self, call->endpoint, route->is_fresh, call, owner, &error);
     call->due_ms = owner && socket ? 0 : net_now_ms() + PAUSE_MAX_MS;
@@ -133,7 +146,8 @@ static void s_call_again (net_t *self, route_t *route)
     socket_destroy (&old, 0);
     route->socket = socket;
     if (route->host) {
-        net_drop_frame (self, route); /* this frame stood in for the old socket's queue, which is lost too */
+        if (!net_awaits_handshake (route))
+            net_drop_frame (self, route); /* this frame stood in for the old socket's queue */
         host_use (route->host, owner ? socket : NULL);
         self->hosts_due_ms = 0;
     }
@@ -173,21 +187,45 @@ static void s_look (net_t *self, route_t *route, uint64_t now_ms)
         copy_text (call->last_error, sizeof call->last_error, error.text);
         if (call->due_ms)
             continue;
+        call->turn += result == HANDSHAKE_FAILED; /* A peer that refuses has the expected key. */
         call->due_ms = now_ms + call->pause_ms;
         call->pause_ms = call->pause_ms < PAUSE_MAX_MS / 2 ? 2 * call->pause_ms : PAUSE_MAX_MS;
     }
 }
 
-void net_look_at_calls (net_t *self)
+bool net_awaits_handshake (const route_t *route)
+{
+    const outgoing_t *call = route->call;
+    if (!call || route->is_fresh || !call->is_guess)
+        return false;
+    return !call->accepted && !call->refused;
+}
+
+/* The end of a handshake wakes nobody.  These pauses add at most a quarter to its time. */
+static uint32_t s_pause_ms (const outgoing_t *call, uint64_t now_ms)
+{
+    uint64_t pause_ms = 1 + (now_ms > call->began_ms ? now_ms - call->began_ms : 0) / 4;
+    return pause_ms < LOOK_WAITING_MS ? (uint32_t) pause_ms : LOOK_WAITING_MS;
+}
+
+uint32_t net_look_at_calls (net_t *self)
 {
     uint64_t now_ms = net_now_ms();
+    uint32_t again_ms = 0;
     for (size_t i = 0; i < self->n_calls; i++) {
-        outgoing_t *call = self->calls[i]->call;
-        if (!call || now_ms < call->look_ms)
+        route_t *route = self->calls[i];
+        outgoing_t *call = route->call;
+        if (call && now_ms >= call->look_ms) {
+            s_look (self, route, now_ms);
+            uint32_t pause_ms = net_awaits_handshake (route) ? s_pause_ms (call, now_ms) : LOOK_MS;
+            call->look_ms = now_ms + (call->accepted ? LOOK_LATER_MS : pause_ms);
+        }
+        if (!route->frame || !net_awaits_handshake (route))
             continue;
-        s_look (self, self->calls[i], now_ms);
-        call->look_ms = now_ms + (call->accepted ? LOOK_LATER_MS : LOOK_MS);
+        if (again_ms == 0 || call->look_ms - now_ms < again_ms)
+            again_ms = (uint32_t) (call->look_ms - now_ms);
     }
+    return again_ms;
 }
 
 /* Cuts all connections of the TCP endpoints: ZeroMQ cannot cut a single one.  Peers connect again at once. */
@@ -210,6 +248,19 @@ static int s_cut (net_t *self, errinfo_t *error)
     return result;
 }
 
+/* Plans a new connection to each peer whose key has left the keyring.  net_look_at_calls makes it, because a
+ * socket must not be closed while its messages are received. */
+static void s_leave_revoked (net_t *self)
+{
+    for (size_t i = 0; i < self->n_calls; i++) {
+        outgoing_t *call = self->calls[i]->call;
+        if (call && call->monitor && !keyring_find (self->secure->keyring, self->calls[i]->key)) {
+            call->due_ms = 1;
+            call->turn = 0;
+        }
+    }
+}
+
 int net_reload_keyring (net_t *self, errinfo_t *error)
 {
     MAGIC_CHECK (self, MAGIC);
@@ -220,17 +271,45 @@ int net_reload_keyring (net_t *self, errinfo_t *error)
     keyring_t *fresh = keyring_load (secure->file, error), *old = secure->keyring;
     if (!fresh)
         return TXC_ECONFIG;
+    if (secure->agents && !keyring_import_agents (fresh, secure->agents)) {
+        keyring_destroy (&fresh);
+        return error_no_memory (error);
+    }
     secure->keyring = fresh;
     s_know_role (secure);
-    for (size_t i = 0; i < self->n_calls; i++) {
-        outgoing_t *call = self->calls[i]->call;
-        const char *key = self->calls[i]->key;
-        if (call && keyring_find (old, key) && !keyring_find (fresh, key))
-            call->due_ms = 1; /* now; but not while messages are received */
-    }
+    s_leave_revoked (self);
     bool revoked = !keyring_has_all (fresh, old);
     keyring_destroy (&old);
     return revoked ? s_cut (self, error) : TXC_OK;
+}
+
+void net_send_agent_keys (net_t *self, uint64_t route)
+{
+    MAGIC_CHECK (self, MAGIC);
+    if (!self->secure)
+        return;
+    msg_t message = {.type = MSG_AGENT_KEYS, .body = keyring_export_agents (self->secure->keyring)};
+    net_send (self, route, &message);
+    blob_destroy (&message.body);
+}
+
+/* A message for which memory is lacking counts as lost.  A client that reaches no agent asks again. */
+void net_take_agent_keys (net_t *self, const msg_t *message)
+{
+    MAGIC_CHECK (self, MAGIC);
+    ASSERT (message->type == MSG_AGENT_KEYS);
+    secure_t *secure = self->secure;
+    if (!secure || !message->body || !keyring_import_agents (secure->keyring, message->body))
+        return;
+    blob_destroy (&secure->agents);
+    secure->agents = blob_ref (message->body);
+    s_leave_revoked (self);
+}
+
+const char *net_key_file (const net_t *self)
+{
+    MAGIC_CHECK (self, MAGIC);
+    return self->secure ? self->secure->key_file : NULL;
 }
 
 bool net_keyring_has_changed (net_t *self, uint64_t now_ms)

@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 #include <time.h>
 #include <zmq.h>
 
@@ -55,9 +56,9 @@ static int s_bind_error (const char *endpoint, errinfo_t *error)
     switch (errno) {
     case EADDRINUSE:
         return error_set (error, TXC_ELOCKED, "%s: another process is listening there", endpoint);
-    case EADDRNOTAVAIL:
+    case EADDRNOTAVAIL: /* An address can arrive late at boot, so another start can succeed. */
     case ENODEV:
-        return error_set (error, TXC_ECONFIG, "%s: this machine does not have this address", endpoint);
+        return error_set (error, TXC_EIO, "%s: this machine does not have this address", endpoint);
     case EACCES:
         return error_set (error, TXC_EIO, "%s: no permission to listen on this endpoint", endpoint);
     case ENOENT:
@@ -72,7 +73,9 @@ int net_listen (net_t *self, const char *endpoint, const endpoint_t *parsed, err
     int rc = secure_listen (self->secure, self->context, &self->config, self->listener, !parsed->ipc, error);
     if (rc)
         return rc;
-    socket_set_int (self->listener, ZMQ_IPV6, parsed->ipv6);
+    /* With this option a wildcard covers both families.  libzmq falls back to IPv4 if the kernel lacks IPv6.
+     */
+    socket_set_int (self->listener, ZMQ_IPV6, parsed->ipv6 || strcmp (parsed->host, "*") == 0);
     return zmq_bind (self->listener->zmq, endpoint) == 0 ? TXC_OK : s_bind_error (endpoint, error);
 }
 
@@ -98,8 +101,11 @@ socket_t *net_open (net_t *self, const char *endpoint, bool fresh, outgoing_t *c
     socket_set_int (socket, ZMQ_IPV6, parsed.ipv6);
     if (fresh)
         s_set_fresh (socket);
-    if (owner)
+    if (owner) {
         call->monitor = secure_connect (self->secure, self->context, socket, owner->key);
+        call->is_guess = keyring_at (self->secure->keyring, endpoint, call->turn + 1) != owner;
+        call->began_ms = net_now_ms();
+    }
     if (!parsed.is_named && (!call || owner) && zmq_connect (socket->zmq, endpoint) != 0) {
         error_set (error, TXC_ECONFIG, "%s: %s", endpoint, zmq_strerror (errno));
         if (owner)

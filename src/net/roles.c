@@ -18,7 +18,7 @@ typedef enum rule {
     GRANTED_RM,   /* the line names the resource manager */
     GRANTED_ALL,  /* the line names the resource managers of all branches */
     GRANTED_PART, /* only the branches in resource managers of the line count (role_limit) */
-    OWN_NAME,     /* an agent: the name, the resource managers and the endpoint match the keyring */
+    OWN_NAME,     /* an agent: the name and the endpoint match the keyring; see role_limit_hello */
     OWN_NUMBER    /* a replica */
 } rule_t;
 
@@ -42,13 +42,15 @@ static const char *s_hello (const principal_t *sender, const msg_t *message)
 {
     if (strcmp (message->agent_hello.agent, sender->name) != 0)
         return "an agent may register only under its own name";
+    uint32_t n_granted = 0;
     for (uint32_t i = 0; i < message->agent_hello.n_entries; i++) {
         const rm_entry_t *entry = &message->agent_hello.entries[i];
-        if (!principal_has_rm (sender, entry->rm))
-            return "the agent's line in the keyring lacks one of its resource managers (rm=)";
+        n_granted += principal_has_rm (sender, entry->rm);
         if (strncmp (entry->endpoint, "tcp:", 4) == 0 && !principal_is_at (sender, entry->endpoint))
             return "the agent's line in the keyring lacks the endpoint that it names to clients (at=)";
     }
+    if (n_granted == 0 && message->agent_hello.n_entries > 0)
+        return "the agent's line in the keyring lacks its resource managers (rm=)";
     return NULL;
 }
 
@@ -108,6 +110,21 @@ void role_limit (const principal_t *sender, msg_t *message, branch_ref_t room[BR
             room[n++] = rollback->branches[i];
     rollback->branches = room;
     rollback->n_branches = n;
+}
+
+const char *role_limit_hello (const principal_t *sender, msg_t *message, rm_entry_t room[RMS_MAX])
+{
+    msg_agent_hello_t *hello = &message->agent_hello;
+    const char *ignored = NULL;
+    uint32_t n = 0;
+    for (uint32_t i = 0; i < hello->n_entries && n < RMS_MAX; i++)
+        if (principal_has_rm (sender, hello->entries[i].rm))
+            room[n++] = hello->entries[i];
+        else
+            ignored = hello->entries[i].rm;
+    hello->entries = room;
+    hello->n_entries = n;
+    return ignored;
 }
 
 static bool s_allows_item (const principal_t *sender, const kv_item_t *item, bool is_change)

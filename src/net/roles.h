@@ -18,6 +18,11 @@ const char *role_refuses (const principal_t *sender, role_t to, const msg_t *mes
  * refused, because a rollback must work after a refused statement, and after a revocation. */
 void role_limit (const principal_t *sender, msg_t *message, branch_ref_t room[BRANCHES_MAX]);
 
+/* Removes the resource managers that the sender is not granted from an AGENT_HELLO.  Returns the name of one
+ * of them, or NULL.  An agent can get a new database before the leader gets the new keyring, and must go on
+ * serving its other databases meanwhile. */
+const char *role_limit_hello (const principal_t *sender, msg_t *message, rm_entry_t room[RMS_MAX]);
+
 /* True if the message has a node or a lock that sender may not use.  Core answers it, since it knows whether
  * an earlier copy was taken. */
 bool role_denies_names (const principal_t *sender, const msg_t *message);

@@ -13,8 +13,10 @@
 
 typedef struct secure {
     key_pair_t pair;    /* this process's own */
+    char *key_file;     /* from which `pair` was read */
     char *file;         /* of the keyring */
     keyring_t *keyring; /* never NULL */
+    blob_t *agents;     /* the body of the last AGENT_KEYS, which outranks the file; NULL: none has come */
     uint64_t stamp;     /* of the file, just before it was last read */
     uint64_t stamp_ms;  /* when net_keyring_has_changed has last looked at the file */
     role_t role;        /* of this process, by the keyring */

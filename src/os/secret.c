@@ -68,3 +68,23 @@ const char *secret_read_line (const char *path, char line[SECRET_SIZE])
         explicit_bzero (line, SECRET_SIZE);
     return why;
 }
+
+static bool s_read_second_line (const char *path, char line[SECRET_SIZE])
+{
+    int fd;
+    if (secret_open (path, &fd))
+        return false;
+    ssize_t size = read (fd, line, SECRET_SIZE);
+    const char *end = size > 0 ? memchr (line, '\n', (size_t) size) : NULL;
+    bool exists = end && lseek (fd, end + 1 - line, SEEK_SET) > 0 && !s_read_line (fd, line);
+    close (fd);
+    return exists;
+}
+
+/* The first line gets a second try, because the administrator can set it between the first two logins. */
+bool secret_next_password (const char *path, unsigned n_refused, char line[SECRET_SIZE])
+{
+    if (n_refused == 1)
+        return s_read_second_line (path, line);
+    return n_refused == 2 && !secret_read_line (path, line);
+}

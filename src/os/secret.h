@@ -10,6 +10,8 @@
 #ifndef OS_SECRET_H
 #define OS_SECRET_H
 
+#include <stdbool.h>
+
 /* The longest password or token, in bytes.  The tokens of login services have up to a few thousand. */
 enum { SECRET_MAX = 16384, SECRET_SIZE = SECRET_MAX + 1 };
 
@@ -19,5 +21,10 @@ const char *secret_open (const char *path, int *fd);
 /* Reads the first line of such a file, which must have 1 to SECRET_MAX bytes.  Returns NULL, or the reason of
  * a failure; line is then "".  The caller should erase the line after use. */
 const char *secret_read_line (const char *path, char line[SECRET_SIZE]);
+
+/* While a password is being changed, its file has the new one in the first line, and the old one in the
+ * second.  After the server has refused n_refused logins, this function reads the password for the next one.
+ * False: there is nothing more to try. */
+bool secret_next_password (const char *path, unsigned n_refused, char line[SECRET_SIZE]);
 
 #endif

@@ -91,8 +91,9 @@ static const char *s_use_file (setup_t *self, login_t *login, bool is_new)
         !s_name_file (options->passwords, login->user, login->file))
         return strerror (errno);
     if (access (login->file, F_OK) == 0)
-        return is_new ? secret_read_line (login->file, self->password) : NULL;
-    if (errno != ENOENT)
+        return is_new || options->database.sets_passwords ? secret_read_line (login->file, self->password)
+                                                          : NULL;
+    if (errno != ENOENT || options->database.sets_passwords)
         return strerror (errno);
     if (!is_new && options->passwords_as)
         return "the account exists: write its password into ACCOUNT.password there, or choose another --work";

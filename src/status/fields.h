@@ -107,14 +107,14 @@ const void *fields_read (fields_t fields, const json_t *object, region_t *region
 #define FIELDS_DEFINE(name, TABLE)                                \
     fields_t name##_fields (void)                                 \
     {                                                             \
-        typedef name##_t owner_t;                                 \
+        typedef name##_t fields_struct_t;                                 \
         static const field_t items[] = {TABLE (FIELD_ENTRY) {0}}; \
-        return (fields_t){items, sizeof (owner_t)};               \
+        return (fields_t){items, sizeof (fields_struct_t)};               \
     }
 
 #define FIELD_MEMBER(KIND, name, detail) FIELD_TYPE_##KIND (detail) name;
 #define FIELD_ENTRY(KIND, name, detail) \
-    {.name_in_c = #name, .kind = FIELD_##KIND, .offset = offsetof (owner_t, name), FIELD_DETAIL_##KIND (detail)},
+    {.name_in_c = #name, .kind = FIELD_##KIND, .offset = offsetof (fields_struct_t, name), FIELD_DETAIL_##KIND (detail)},
 
 #define FIELD_TYPE_FLAG(detail)          bool
 #define FIELD_TYPE_COUNT(detail)         uint64_t

@@ -165,6 +165,7 @@ FIELDS_DECLARE (status_standby, STATUS_STANDBY);
     X (FLAG, needs_consent, ) /* the agent has reached another database than the log names */                \
     X (TEXT, objection, )     /* why the database rejects or questions the log */                            \
     X (TEXT, unexplained, )   /* the gtrid of a marker that the log cannot explain */                        \
+    X (FLAG, retired, )       /* coordinator/retired names it */                                             \
     X (FLAG, is_mysql, )                                                                                     \
     X (FLAG, markers, )                                                                                      \
     X (FLAG, gap, ) /* the database's copy is older than the log's history */                                \
@@ -195,6 +196,16 @@ FIELDS_DECLARE (status_refused_agent, STATUS_REFUSED_AGENT);
     X (TEXT, text, )
 FIELDS_DECLARE (status_damage, STATUS_DAMAGE);
 
+enum { STATUS_GATE_REPORT_MS = 5000 };
+
+/* A txgate reports these fields to all replicas, at the interval above. */
+#define STATUS_GATE(X)                                                                                       \
+    X (TEXT, name, ) /* of its key; the replica fills it in */                                               \
+    X (TEXT, host, )                                                                                         \
+    X (HEX, keyring, ) /* the digest of the keyring that it uses */                                          \
+    X (TEXT, reload_error, )
+FIELDS_DECLARE (status_gate, STATUS_GATE);
+
 /* A replica's answer to "status".  From awaited_rms on, only the leader has the current values. */
 #define STATUS_REPLICA(X)                                                                                    \
     X (FLAG, ok, )                                                                                           \
@@ -224,7 +235,10 @@ FIELDS_DECLARE (status_damage, STATUS_DAMAGE);
     X (COUNT, history, )                                                                                     \
     X (PART, counters, status_replica_counters)                                                              \
     X (KEYS, keyring, )                                                                                      \
+    X (TEXT, reload_error, ) /* see reload_t */                                                              \
+    X (TEXT, needs_restart, )                                                                                \
     X (COUNT, time_ms, ) /* since 1970 */                                                                    \
+    X (LIST, gates, status_gate)                                                                             \
     X (COUNT, elections, )                                                                                   \
     X (COUNT, witnesses, )                                                                                   \
     X (LIST, modes, status_mode)                                                                             \
@@ -350,6 +364,8 @@ FIELDS_DECLARE (status_agent_counters, STATUS_AGENT_COUNTERS);
     X (COUNT, ended, )                                                                                       \
     X (LIST, rms, status_database)                                                                           \
     X (KEYS, keyring, )                                                                                      \
+    X (TEXT, reload_error, ) /* see reload_t */                                                              \
+    X (TEXT, needs_restart, )                                                                                \
     X (PART, counters, status_agent_counters)                                                                \
     X (COUNT, time_ms, )                                                                                     \
     X (TEXT_OR_NULL, not_ready, )

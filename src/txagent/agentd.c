@@ -148,7 +148,7 @@ static int s_check_endpoints (const config_t *config, const char *key, bool to_b
     return TXC_OK;
 }
 
-/* Returns the value of agent/cluster, or 0 if it is missing or not valid. */
+/* Returns the value of agent/cluster, or 0 if it is not an id. */
 static uint64_t s_cluster (const config_t *config)
 {
     const char *text = config_string (config, "agent/cluster");
@@ -174,10 +174,11 @@ int agentd_check (const config_t *config, errinfo_t *error)
             "agent/listen %s stands for all addresses of this host: set agent/advertise to the one "
             "that clients must use",
             first);
-    if (rc == TXC_OK && config_string (config, "agent/cluster") && !s_cluster (config))
-        rc = error_set (
-            error, TXC_ECONFIG,
-            "agent/cluster must have 16 hexadecimal digits, as txctl status --verbose prints them");
+    bool names_id = config_string (config, "agent/cluster") && !agentd_config_keeps_cluster (config);
+    if (rc == TXC_OK && names_id && !s_cluster (config))
+        rc = error_set (error, TXC_ECONFIG,
+                        "agent/cluster must be \"first\", or have 16 hexadecimal digits, as txctl status "
+                        "--verbose prints them");
     return rc;
 }
 
@@ -301,13 +302,6 @@ bool agentd_destroy (agentd_t **self_p)
 
 /* --- signals --------------------------------------------------------------------------------- */
 
-static void s_changed (void *arg, const char *path, bool applied)
-{
-    (void) arg;
-    report_line (REPORT_NOTICE, NULL, "%s: %s", path,
-                 applied ? "new value active" : "changed, but the new value needs a restart");
-}
-
 static void s_set_level (agentd_t *self)
 {
     report_level_t level;
@@ -342,29 +336,18 @@ static void s_revoke (agentd_t *self)
     free (revoked.ids.bytes);
 }
 
-static void s_reload_keyring (agentd_t *self)
-{
-    errinfo_t error;
-    if (net_reload_keyring (self->net, &error))
-        report_line (REPORT_ERROR, NULL, "the keyring was not changed: %s", error.text);
-    else if (net_keyring (self->net, NULL))
-        report_line (REPORT_NOTICE, NULL, "the keyring was read again: its digest is %016" PRIx64,
-                     net_keyring (self->net, NULL));
-    s_revoke (self);
-    s_warn_of_unknown_accounts (self);
-}
-
 static void s_reload (agentd_t *self)
 {
     errinfo_t error;
-    notify_reloading();
-    if (config_reload (self->config, s_changed, NULL, &error) == TXC_OK)
-        s_set_level (self);
-    else
-        report_line (REPORT_ERROR, NULL, "the configuration was not changed: %s", error.text);
-    s_reload_keyring (self);
+    reload_begin (&self->reload);
+    reload_files (&self->reload, self->config, self->net);
     self->name = config_string (self->config, "agent/name");
-    notify ("READY=1");
+    s_set_level (self);
+    s_revoke (self);
+    s_warn_of_unknown_accounts (self);
+    if (served_check_secrets (&self->served, self->config, &error) != TXC_OK)
+        reload_refuse (&self->reload, "secret", &error);
+    reload_end (&self->reload);
 }
 
 /* The first signal begins the planned stop.  The second one ends the agent at once. */
@@ -579,7 +562,7 @@ static void s_round (agentd_t *self)
     if (polled[SIGNALS].revents)
         s_signals (self);
     if (self->watches_keyring && net_keyring_has_changed (self->net, self->now_ms))
-        s_reload_keyring (self);
+        s_reload (self);
     s_turn (self);
     s_ticks (self); /* after the turn, because an awaited answer may just have come */
     s_turn (self);

@@ -20,6 +20,7 @@
 #include "net/calls.h"
 #include "daemon/activity.h"
 #include "daemon/own_key.h"
+#include "daemon/reload.h"
 #include "txagent/agentd_config.h"
 
 typedef struct agentd {
@@ -27,6 +28,7 @@ typedef struct agentd {
     config_t *config;
     const char *name;                /* of the agent */
     char endpoint[ENDPOINT_MAX + 1]; /* where clients reach the agent */
+    reload_t reload;
     served_list_t served;
     net_t *net;
     calls_t coordinators;

@@ -371,6 +371,8 @@ static json_t *s_status (agentd_t *self, const request_t *request)
         .ended = status.ended,
         .rms = {rms, self->served.n},
         .keyring = status_keys (net_keyring (self->net, NULL), config_bool (self->config, "agent/insecure")),
+        .reload_error = self->reload.error,
+        .needs_restart = self->reload.needs_restart,
         .counters = s_counters (self, &status),
         .time_ms = clock_wall_ms()};
     answer.not_ready = s_not_ready (self, &answer, &region);

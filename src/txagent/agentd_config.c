@@ -285,6 +285,7 @@ static int s_open (served_t *self, const config_t *config, const char *name, err
     directories = directories && *directories ? directories : config_string (config, "agent/plugins");
     copy_text (self->target.name, sizeof self->target.name, name);
     copy_text (self->target.instance, sizeof self->target.instance, config_string (config, "agent/name"));
+    self->target.keeps_cluster = agentd_config_keeps_cluster (config);
     const char *plugin = config_string (config, s_path (&section, "plugin", path));
     int rc = module_load (&self->module, directories, plugin, error);
     self->target.plugin = self->module.plugin;
@@ -342,4 +343,10 @@ const char *agentd_config_endpoint (const config_t *config)
     const char *advertised = config_string (config, "agent/advertise");
     const char *first = config_nth (config, "agent/listen", 0);
     return advertised ? advertised : first ? first : DEFAULT_BIND;
+}
+
+bool agentd_config_keeps_cluster (const config_t *config)
+{
+    const char *cluster = config_string (config, "agent/cluster");
+    return cluster && strcmp (cluster, "first") == 0;
 }

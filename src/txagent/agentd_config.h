@@ -43,4 +43,7 @@ void served_close (served_list_t *self);
 /* Returns the endpoint that clients are told, as it is configured. */
 const char *agentd_config_endpoint (const config_t *config);
 
+/* True for agent/cluster = first. */
+bool agentd_config_keeps_cluster (const config_t *config);
+
 #endif

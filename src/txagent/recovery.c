@@ -3,6 +3,8 @@
 
 #include "txagent/recovery.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -204,6 +206,18 @@ static void s_add_marker (void *arg, const txc_rm_marker_t *found)
         buffer_add (&reader->item->markers, &marker, sizeof marker);
 }
 
+/* Replicas that create their logs by themselves begin a new cluster when all their disks are lost.  Only the
+ * database still knows of the former cluster: it has that cluster's cursor, or its prepared branches. */
+static txc_rm_status_t s_refuse_cluster (job_t *job)
+{
+    char text[TEXT_MAX + 1];
+    snprintf (text, sizeof text,
+              "the database has worked for another cluster, or under another name. Bring the old logs back. "
+              "To go on without them, set cluster = %016" PRIx64,
+              s_cluster (job->item));
+    return job_fail (job, TXC_RM_ERROR, TXC_ECONFIG, text);
+}
+
 static txc_rm_status_t s_list_markers (job_t *job)
 {
     item_t *item = job->item;
@@ -217,7 +231,7 @@ static txc_rm_status_t s_list_markers (job_t *job)
     item->done.scan.cursor = (cursor_t){
         .epoch = {.round = cursor.round, .replica = cursor.replica}, .slot = cursor.slot, .gap = cursor.gap};
     item->done.scan.truncated = reader.n_markers > MARKERS_MAX;
-    return status;
+    return job->target->keeps_cluster && cursor.is_foreign ? s_refuse_cluster (job) : status;
 }
 
 txc_rm_status_t recovery_list_markers (job_t *job)
@@ -324,6 +338,9 @@ txc_rm_status_t recovery_scan (job_t *job)
         status = s_find_branches (job);
     if (status == TXC_RM_OK && identity.lists_server && job->target->plugin->markers)
         status = s_drop_neighbours (job);
+    bool has_only_foreign = scan->cursor.slot == 0 && item->foreign.size > 0;
+    if (status == TXC_RM_OK && job->target->keeps_cluster && has_only_foreign)
+        status = s_refuse_cluster (job);
     if (status != TXC_RM_OK) {
         *scan = (scan_t){0};
         return status;

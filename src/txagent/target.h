@@ -20,6 +20,7 @@ typedef struct target {
     char name[RM_NAME_MAX + 1];
     char instance[AGENT_NAME_MAX + 1]; /* the agent's name */
     bool last_resource;
+    bool keeps_cluster;           /* agent/cluster = first */
     uint32_t n_logins;            /* the key names that have their own accounts */
     txc_rm_login_t *logins;       /* owns its texts */
     senders_t *senders;           /* for each login */

@@ -286,6 +286,7 @@ static run_t s_try_setup (const instance_t *self, database_t *database, job_t jo
                                   .remove = job == REMOVE,
                                   .force = job == REMOVE,
                                   .is_development = true,
+                                  .sets_passwords = true,
                                   .must_be_new = job == SET_UP && self->is_temporary,
                                   .extra_sql = self->tutorial ? s_tutorial_sql (database) : NULL,
                                   .arg = &run,

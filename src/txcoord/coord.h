@@ -30,6 +30,8 @@
 #include "log/log.h"
 #include "daemon/activity.h"
 #include "daemon/own_key.h"
+#include "daemon/reload.h"
+#include "status/status.h"
 #include "net/net.h"
 
 /* A log entry that the core has produced, and does not yet know to be durable. */
@@ -77,11 +79,20 @@ typedef struct coord_activity {
     uint64_t conditional_ms; /* the time of its record; 0: there is no such commit */
 } coord_activity_t;
 
-enum { COORD_HELD_MAX = 16, COORD_PEERS_MAX = 24 };
+/* The last report of a txgate; see status_gate_t. */
+typedef struct coord_gate {
+    char name[AGENT_NAME_MAX + 1], host[CLIENT_NAME_MAX + 1];
+    char reload_error[TEXT_MAX + 1];
+    uint64_t keyring;
+    uint64_t heard_ms; /* 0: the entry is free */
+} coord_gate_t;
+
+enum { COORD_HELD_MAX = 16, COORD_GATES_MAX = 64, COORD_PEERS_MAX = 24 };
 
 typedef struct coord {
     config_t *config;
     bool watches_keyring; /* coordinator/watch_keyring */
+    reload_t reload;
     options_t options;
     replica_t *replica;
     log_t *log;
@@ -93,6 +104,7 @@ typedef struct coord {
     size_t n_held;
     coord_peer_t peers[COORD_PEERS_MAX];
     size_t n_peers;
+    coord_gate_t gates[COORD_GATES_MAX];
     replica_config_t group; /* the configuration that the core was given */
     uint64_t settings;      /* digest of the settings that must be equal on all replicas */
     uint64_t cluster;       /* 0: not known yet */
@@ -105,6 +117,7 @@ typedef struct coord {
         uint32_t replica;
     } last_add; /* the last member-add that this replica has proposed */
     uint64_t advertise_due_ms;
+    uint64_t removal_due_ms;
     uint64_t checkpoint_slot;        /* of the checkpoint that is under way */
     uint64_t latest_checkpoint_size; /* of the latest one */
     uint64_t checkpoint_size;        /* log/checkpoint_size */
@@ -245,5 +258,18 @@ void coord_admin (coord_t *self, const msg_t *message);
 /* Sends each held answer whose change has taken effect or has failed. */
 void coord_admin_held (coord_t *self);
 void coord_admin_fini (coord_t *self);
+
+/* --- coord_removal.c */
+
+/* Call this in each round. */
+void coord_removal_review (coord_t *self);
+
+/* --- coord_gates.c */
+
+/* Takes the command "gate-report".  False: a field is missing. */
+bool coord_gates_take (coord_t *self, const json_t *request);
+
+/* Lists the gates that have reported lately. */
+status_gate_list_t coord_gates_list (const coord_t *self, region_t *region);
 
 #endif

@@ -6,6 +6,7 @@
  *   {"command": "status"}                                              any replica
  *   {"command": "activity"}                                            any replica (daemon/activity.h)
  *   {"command": "member-list"}                                         any replica
+ *   {"command": "gate-report", the fields of status_gate_t}            any replica
  *   {"command": "list"}, {"command": "in-doubt"}, {"command": "agents"}   the leader
  *   {"command": "show", "gtrid": TEXT}                                 the leader
  *   {"command": "outcome", "gtrid": TEXT}                              the leader
@@ -461,19 +462,29 @@ static json_t *s_list_in_doubt (const coord_t *self, const json_t *request)
     return answer;
 }
 
-/* A command has one of read, change and group_event.  A monitor may give only the commands that read. */
+static void s_take_gate_report (coord_t *self, uint64_t route, const json_t *request)
+{
+    coord_answer (self, route,
+                  coord_gates_take (self, request)
+                      ? json_pack ("{s:b}", "ok", 1)
+                      : coord_answer_error (TXC_EINVAL, "the report lacks a field"));
+}
+
+/* A command has one of read, change and group_event. */
 typedef struct command {
     const char *name;
     json_t *(*read) (const coord_t *self, const json_t *request);
     void (*change) (coord_t *self, uint64_t route, const json_t *request); /* answers by itself */
     event_type_t group_event;
     bool on_followers; /* every replica answers it, not only the leader */
+    bool for_monitors; /* a monitor may give it, like every command that only reads */
 } command_t;
 
 static const command_t s_commands[] = {
     {"status", .read = coord_status, .on_followers = true},
     {"activity", .read = s_activity, .on_followers = true},
     {"member-list", .read = s_list_members, .on_followers = true},
+    {"gate-report", .change = s_take_gate_report, .on_followers = true, .for_monitors = true},
     {"list", .read = s_list_all},
     {"in-doubt", .read = s_list_in_doubt},
     {"show", .read = s_show},
@@ -516,7 +527,8 @@ static void s_run (coord_t *self, uint64_t route, const char *name, const json_t
 {
     const command_t *command = s_command (name);
     char audit[TEXT_MAX + 1];
-    const char *refused = role_refuses_command (net_sender (self->net), name, command->read != NULL, audit);
+    const char *refused =
+        role_refuses_command (net_sender (self->net), name, command->read || command->for_monitors, audit);
     if (refused) {
         static report_limit_t refusals;
         report_limited (&refusals, REPORT_NOTICE, NULL, "%s", audit);

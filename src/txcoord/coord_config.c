@@ -32,7 +32,9 @@ const config_key_t coord_keys[] = {
     {"coordinator/replica", KEY_INT, 0, "1", 1, 255, NULL},
     {"coordinator/drain_timeout", KEY_DURATION, KEY_RELOADABLE, "10s", 0, HOUR_MS, NULL},
     {"coordinator/max_peers", KEY_INT, 0, "4096", 16, 65536, NULL},
-    {"group/member", KEY_STRING, KEY_REPEATABLE, NULL, 0, 0, NULL},
+    {"coordinator/retired", KEY_NAME, KEY_REPEATABLE | KEY_RELOADABLE, NULL, 0, 0, NULL},
+    /* A running replica has its members in the log, so a new list needs no restart. */
+    {"group/member", KEY_STRING, KEY_REPEATABLE | KEY_RELOADABLE, NULL, 0, 0, NULL},
     {"group/join", KEY_BOOL, 0, "0", 0, 0, NULL},
     {"group/init", KEY_BOOL, 0, "0", 0, 0, NULL},
     {"group/learn", KEY_CHOICE, 0, "leader", 0, 0, "leader|direct"},

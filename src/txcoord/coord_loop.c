@@ -3,7 +3,6 @@
  * log entries together. */
 #include "config.h"
 
-#include <inttypes.h>
 #include <poll.h>
 #include <signal.h>
 #include <string.h>
@@ -12,8 +11,8 @@
 #include "base/mem.h"
 
 #include "core/paxos/paxos.h"
-#include "daemon/notify.h"
 #include "daemon/report.h"
+#include "net/roles.h"
 #include "os/system.h"
 #include "daemon/resources.h"
 #include "txcoord/coord.h"
@@ -21,6 +20,24 @@
 enum { FRAMES_A_ROUND = 256, IDLE_MS = 1000, RETRY_MS = 5, ADVERTISE_MS = 1000, BLOCKED_MS = 1000 };
 
 /* --- events ----------------------------------------------------------------------------- */
+
+/* Returns the hello with only the granted resource managers.  The result is valid until the next call. */
+static const msg_t *s_granted_hello (coord_t *self, const msg_t *message)
+{
+    static report_limit_t limit;
+    static rm_entry_t entries[RMS_MAX];
+    static msg_t granted;
+    const principal_t *sender = net_sender (self->net);
+    granted = *message;
+    const char *ignored = sender ? role_limit_hello (sender, &granted, entries) : NULL;
+    if (ignored) {
+        self->denied++;
+        report_limited (&limit, REPORT_WARNING, NULL,
+                        "agent %s cannot serve %s: its line in the keyring lacks this name (rm=)",
+                        sender->name, ignored);
+    }
+    return &granted;
+}
 
 static void s_message (void *arg, const msg_t *message)
 {
@@ -38,6 +55,8 @@ static void s_message (void *arg, const msg_t *message)
         self->refused++;
         return;
     }
+    if (message->type == MSG_AGENT_HELLO)
+        message = s_granted_hello (self, message);
     int rc = coord_step (self, &(event_t){.type = EVENT_MESSAGE, .message = message});
     if (rc == TXC_OK)
         return;
@@ -78,37 +97,14 @@ static void s_configure (coord_t *self)
     report_set_level (level);
 }
 
-static void s_changed (void *arg, const char *path, bool applied)
-{
-    (void) arg;
-    if (applied)
-        report_line (REPORT_NOTICE, NULL, "%s: new value active", path);
-    else
-        report_line (REPORT_WARNING, NULL, "%s: changed, but the new value needs a restart", path);
-}
-
-static void s_reload_keyring (coord_t *self)
-{
-    errinfo_t error;
-    if (net_reload_keyring (self->net, &error))
-        report_line (REPORT_ERROR, NULL, "the keyring was not changed: %s", error.text);
-    else if (net_keyring (self->net, NULL))
-        report_line (REPORT_NOTICE, NULL, "the keyring was read again: its digest is %016" PRIx64,
-                     net_keyring (self->net, NULL));
-    self->called = false; /* connects to the replicas whose endpoints the keyring lacked */
-}
-
 static void s_reload (coord_t *self)
 {
-    errinfo_t error;
-    notify_reloading();
-    if (config_reload (self->config, s_changed, NULL, &error))
-        report_line (REPORT_ERROR, NULL, "the configuration was not changed: %s", error.text);
-    else
-        report_line (REPORT_NOTICE, NULL, "the configuration was read again");
-    s_reload_keyring (self);
+    reload_begin (&self->reload);
+    reload_files (&self->reload, self->config, self->net);
     s_configure (self);
-    notify ("READY=1");
+    self->called = false; /* connects to the replicas whose endpoints the keyring lacked */
+    coord_step (self, &(event_t){.type = EVENT_KEYRING});
+    reload_end (&self->reload);
 }
 
 static void s_signals (coord_t *self)
@@ -219,7 +215,7 @@ static int s_round (coord_t *self, errinfo_t *error)
     if (signals)
         s_signals (self);
     if (self->watches_keyring && net_keyring_has_changed (self->net, self->now_ms))
-        s_reload_keyring (self);
+        s_reload (self);
     if (log)
         s_durable (self);
     if (!self->queue.waiting)
@@ -229,6 +225,7 @@ static int s_round (coord_t *self, errinfo_t *error)
     if (replica_next_ms (self->replica) <= self->now_ms)
         coord_step (self, &(event_t){.type = EVENT_TICK});
     coord_admin_held (self);
+    coord_removal_review (self);
     int rc = s_check_log (self, error);
     if (rc)
         return rc;

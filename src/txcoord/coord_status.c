@@ -29,6 +29,15 @@ static status_standby_list_t s_standbys (const coord_t *self, const char *rm, re
     return (status_standby_list_t){items, n};
 }
 
+static bool s_is_retired (const coord_t *self, const char *rm)
+{
+    const char *name;
+    for (size_t i = 0; (name = config_nth (self->config, "coordinator/retired", i)) != NULL; i++)
+        if (strcmp (name, rm) == 0)
+            return true;
+    return false;
+}
+
 static status_rm_t s_rm (const coord_t *self, const rm_entry_t *entry, region_t *region)
 {
     rm_view_t view;
@@ -45,6 +54,7 @@ static status_rm_t s_rm (const coord_t *self, const rm_entry_t *entry, region_t 
                          .needs_consent = entry->needs_consent,
                          .objection = region_text (region, view.why),
                          .unexplained = region_gtrid (region, &view.unexplained),
+                         .retired = s_is_retired (self, entry->rm),
                          .is_mysql = entry->schema[0] && !entry->is_mariadb,
                          .markers = entry->markers,
                          .gap = view.gap,
@@ -90,7 +100,8 @@ static const char *s_awaited_rms (const coord_t *self, region_t *region)
 {
     const char *names = "", *name;
     for (uint32_t i = 0; strlen (names) < TEXT_MAX && (name = replica_awaited (self->replica, &i));)
-        names = region_printf (region, "%s%s%s", names, *names ? ", " : "", name);
+        if (!s_is_retired (self, name)) /* A retired database has a finding of its own. */
+            names = region_printf (region, "%s%s%s", names, *names ? ", " : "", name);
     return names;
 }
 
@@ -282,6 +293,9 @@ json_t *coord_status (const coord_t *self, const json_t *request)
                                .keyring = status_keys (net_keyring (self->net, NULL),
                                                        config_bool (self->config, "coordinator/insecure")),
                                .time_ms = clock_wall_ms(),
+                               .reload_error = self->reload.error,
+                               .needs_restart = self->reload.needs_restart,
+                               .gates = coord_gates_list (self, &region),
                                .elections = status.elections,
                                .witnesses = status.witnesses,
                                .modes = s_modes (&status, &region),

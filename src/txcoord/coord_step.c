@@ -27,6 +27,10 @@ void coord_carry_out (coord_t *self)
             continue; /* coord_admin.c has taken this message out of the update */
         coord_report_message (message);
         coord_activity_sent (self, message);
+        if (message->type == MSG_DIRECTORY_REPLY) {
+            crash_send (msg_name (MSG_AGENT_KEYS));
+            net_send_agent_keys (self->net, message->route);
+        }
         crash_send (msg_name (message->type));
         if (s_is_for_replica (message->route))
             coord_peers_send (self, message);

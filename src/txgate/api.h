@@ -61,6 +61,7 @@ typedef struct caller {
 
 typedef struct api_config {
     const char *endpoints, *keyring; /* must stay valid */
+    bool asks_with_keyring;          /* txgate's own requests to the daemons use this keyring, too */
     unsigned max_transactions;
 } api_config_t;
 
@@ -116,6 +117,9 @@ void clients_stop (void);
 void clients_reload (void);
 /* True if the keyring exists, or has existed since the start. */
 bool keys_are_used (void);
+/* Returns the digest of the keyring in use, or 0.  *refusal says why a newer file was refused, or is empty.
+ */
+uint64_t keys_digest (errinfo_t *refusal);
 /* Returns the token in a header Authorization, which may be NULL; "" if it has no bearer token. */
 const char *key_of_bearer (const char *authorization);
 /* True if the keyring, as it is now, has a monitor or an operator with this secret key. */

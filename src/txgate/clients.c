@@ -51,6 +51,7 @@ static struct {
     keyring_t *keyring; /* NULL: there is none */
     struct stat file;   /* of the keyring, when it was read */
     int copy_fd;        /* the last valid keyring, as a file for the library */
+    errinfo_t refusal;  /* why the file, as it is now, is not in use; code TXC_OK: it is */
     bool uses_keys;     /* the file has existed at some time, valid or not */
 } s = {.lock = PTHREAD_MUTEX_INITIALIZER, .opening = PTHREAD_MUTEX_INITIALIZER};
 
@@ -87,6 +88,7 @@ static bool s_read_keyring (void)
         close (copy);
     if (!keyring) {
         report_line (REPORT_ERROR, NULL, "%s; the keys stay as they were", error.text);
+        s.refusal = error;
         return false;
     }
     report_line (REPORT_NOTICE, NULL, "read the keyring %s", s.config.keyring);
@@ -105,6 +107,7 @@ static bool s_follow_keyring (void)
         memcmp (&file.st_ctim, &s.file.st_ctim, sizeof file.st_ctim) == 0)
         return false;
     s.file = file;
+    s.refusal = (errinfo_t){.code = TXC_OK};
     if (exists)
         return s_read_keyring();
     report_line (REPORT_NOTICE, NULL, "the keyring %s is gone", s.config.keyring);
@@ -151,6 +154,16 @@ bool keys_are_used (void)
     bool uses_keys = s.uses_keys;
     pthread_mutex_unlock (&s.lock);
     return uses_keys;
+}
+
+uint64_t keys_digest (errinfo_t *refusal)
+{
+    pthread_mutex_lock (&s.lock);
+    s_follow_keyring();
+    uint64_t digest = s.keyring ? keyring_digest (s.keyring) : 0;
+    *refusal = s.refusal;
+    pthread_mutex_unlock (&s.lock);
+    return digest;
 }
 
 const char *key_of_bearer (const char *authorization)
@@ -355,6 +368,12 @@ void clients_start (const api_config_t *config)
     s.copy_fd = memfd_create ("keyring", MFD_CLOEXEC);
     ASSERT (s.copy_fd >= 0);
     s_follow_keyring();
+    if (s.keyring && config->asks_with_keyring) {
+        /* The console and the metrics also use the copy, so that they can report a mistake in the file. */
+        char copy[32];
+        snprintf (copy, sizeof copy, "/proc/self/fd/%d", s.copy_fd);
+        setenv ("TXCOORD_KEYRING", copy, 1);
+    }
 }
 
 /* A session has its own copy of the keyring, with the keys of the coordinator and the agents. */

@@ -96,7 +96,7 @@ char *console_state (const char *endpoints, size_t *size)
     survey_t *survey = survey_new (&cluster, &error);
     if (survey) {
         survey_ask_replicas (survey, cluster_others_ms (&cluster));
-        survey_ask_agents (survey, &cluster, SURVEY_SERVING, cluster_others_ms (&cluster));
+        survey_ask_agents (survey, &cluster, SURVEY_HEARD, cluster_others_ms (&cluster));
         survey_add_activity (survey, &cluster, answer);
     }
     json_object_set_new (answer, "findings", survey ? health_judge (survey) : json_array());

@@ -217,8 +217,11 @@ static bool s_is_local (struct MHD_Connection *connection)
     if (!host || !(s_is_named (host, "localhost") || s_is_named (host, "127.0.0.1") ||
                    strncmp (host, "[::1]", 5) == 0))
         return false;
-    if (s_config->address.ss_family == AF_INET6)
-        return IN6_IS_ADDR_LOOPBACK (&((const struct sockaddr_in6 *) peer)->sin6_addr);
+    if (s_config->address.ss_family == AF_INET6) {
+        static const struct in6_addr mapped = {.s6_addr = {[10] = 0xff, 0xff, 127, 0, 0, 1}};
+        const struct in6_addr *address = &((const struct sockaddr_in6 *) peer)->sin6_addr;
+        return IN6_IS_ADDR_LOOPBACK (address) || IN6_ARE_ADDR_EQUAL (address, &mapped);
+    }
     return ((const struct sockaddr_in *) peer)->sin_addr.s_addr == htonl (INADDR_LOOPBACK);
 }
 
@@ -542,7 +545,7 @@ server_t *server_start (const server_config_t *config)
         {MHD_OPTION_HTTPS_MEM_KEY, 0, config->tls ? tls_key_pem (config->tls) : NULL},
         {MHD_OPTION_END, 0, NULL}};
     unsigned flags = MHD_USE_INTERNAL_POLLING_THREAD | MHD_USE_THREAD_PER_CONNECTION | MHD_USE_AUTO |
-                     MHD_USE_ITC | (config->address.ss_family == AF_INET6 ? MHD_USE_IPv6 : 0) |
+                     MHD_USE_ITC | (config->address.ss_family == AF_INET6 ? MHD_USE_DUAL_STACK : 0) |
                      (config->tls ? MHD_USE_TLS : 0);
     s_config = config;
     list_init (&s_strangers);

@@ -13,8 +13,14 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <unistd.h>
 
 #include "daemon/notify.h"
+#include "admin/admin.h"
+#include "base/mem.h"
+#include "daemon/reload.h"
+#include "net/calls.h"
+#include "status/status.h"
 #include "daemon/report.h"
 #include "os/system.h"
 #include "cli/usage.h"
@@ -34,7 +40,7 @@ static const char s_usage[] =
     "  /healthz   200 as long as txgate runs\n"
     "  /readyz    200 if a leader serves the group, otherwise 503\n"
     "\n"
-    "  -l, --listen ADDRESS:PORT      [127.0.0.1:7480]\n"
+    "  -l, --listen ADDRESS:PORT      * stands for all addresses [127.0.0.1:7480]\n"
     "  -C, --coordinator ENDPOINTS    the endpoints of the coordinator's replicas, separated by commas\n"
     "                                 [$TXCOORD, client.cfg, " TOOL_DEFAULT_ENDPOINT "]\n"
     "      --keyring FILE             the public keys of clients and monitors\n"
@@ -48,6 +54,7 @@ static const char s_usage[] =
     "      --remote-console           the console needs no key from any machine\n"
     "      --tls-cert FILE            serve HTTPS with this certificate\n"
     "      --tls-key FILE             and this key\n"
+    "      --reload PID               for systemd: send SIGHUP, and wait for the result\n"
     "  -h, --help                     print this text\n"
     "  -V, --version                  print the version\n"
     "\n"
@@ -56,6 +63,7 @@ static const char s_usage[] =
 typedef struct options {
     const char *listen, *coordinator;
     const char *tls_cert, *tls_key; /* files; NULL: no TLS */
+    errinfo_t tls_refusal;          /* why the last reload has not taken these files, or empty */
     size_t n_hosts;
     server_config_t server;
     api_config_t api;
@@ -69,7 +77,17 @@ static bool s_refuse (const char *text)
     return false;
 }
 
-/* "127.0.0.1:7480", "[::1]:7480".  False: it is not valid. */
+/* Returns the wildcard of IPv6, which also covers IPv4, unless the kernel lacks IPv6. */
+static const char *s_all_addresses (void)
+{
+    int fd = socket (AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (fd < 0)
+        return "0.0.0.0";
+    close (fd);
+    return "::";
+}
+
+/* "127.0.0.1:7480", "[::1]:7480", "*:7480".  False: it is not valid. */
 static bool s_parse_address (const char *text, struct sockaddr_storage *address)
 {
     char host[64];
@@ -80,7 +98,7 @@ static bool s_parse_address (const char *text, struct sockaddr_storage *address)
         return false;
     snprintf (host, sizeof host, "%.*s", (int) (size - 2 * bracket), text + bracket);
     struct addrinfo *found, hints = {.ai_flags = AI_NUMERICHOST | AI_NUMERICSERV, .ai_socktype = SOCK_STREAM};
-    if (getaddrinfo (host, colon + 1, &hints, &found) != 0)
+    if (getaddrinfo (strcmp (host, "*") == 0 ? s_all_addresses() : host, colon + 1, &hints, &found) != 0)
         return false;
     memcpy (address, found->ai_addr, found->ai_addrlen);
     freeaddrinfo (found);
@@ -148,6 +166,8 @@ static bool s_take_option (options_t *self, int option, const char *value)
         return (self->tls_cert = value);
     case 'K':
         return (self->tls_key = value);
+    case 'R':
+        exit (reload_request ("txgate", value));
     case 'h':
     case 'V':
         fputs (option == 'h' ? s_usage : "txgate " PACKAGE_VERSION "\n", stdout);
@@ -159,14 +179,21 @@ static bool s_take_option (options_t *self, int option, const char *value)
 
 static bool s_read_options (options_t *self, int argc, char **argv)
 {
-    static const struct option options[] = {
-        {"listen", required_argument, NULL, 'l'},   {"coordinator", required_argument, NULL, 'C'},
-        {"keyring", required_argument, NULL, 'k'},  {"max-transactions", required_argument, NULL, 'm'},
-        {"url", required_argument, NULL, 'u'},      {"host", required_argument, NULL, 'H'},
-        {"console-key", no_argument, NULL, 'y'},    {"local-console", no_argument, NULL, 'L'},
-        {"remote-console", no_argument, NULL, 'r'}, {"tls-cert", required_argument, NULL, 'c'},
-        {"tls-key", required_argument, NULL, 'K'},  {"help", no_argument, NULL, 'h'},
-        {"version", no_argument, NULL, 'V'},        {0}};
+    static const struct option options[] = {{"listen", required_argument, NULL, 'l'},
+                                            {"coordinator", required_argument, NULL, 'C'},
+                                            {"keyring", required_argument, NULL, 'k'},
+                                            {"max-transactions", required_argument, NULL, 'm'},
+                                            {"url", required_argument, NULL, 'u'},
+                                            {"host", required_argument, NULL, 'H'},
+                                            {"console-key", no_argument, NULL, 'y'},
+                                            {"local-console", no_argument, NULL, 'L'},
+                                            {"remote-console", no_argument, NULL, 'r'},
+                                            {"tls-cert", required_argument, NULL, 'c'},
+                                            {"tls-key", required_argument, NULL, 'K'},
+                                            {"help", no_argument, NULL, 'h'},
+                                            {"version", no_argument, NULL, 'V'},
+                                            {"reload", required_argument, NULL, 'R'},
+                                            {0}};
     for (int option; (option = usage_next_option ("txgate", argc, argv, "l:C:hV", options)) >= 0;)
         if (!s_take_option (self, option, optarg))
             return false;
@@ -198,10 +225,11 @@ static unsigned s_max_connections (unsigned max_transactions)
     return (unsigned) files.rlim_cur / 2;
 }
 
-static void s_reload_tls (const options_t *self)
+static void s_reload_tls (options_t *self)
 {
-    errinfo_t error;
+    errinfo_t error = {.code = TXC_OK};
     tls_t *tls = tls_load (self->tls_cert, self->tls_key, &error);
+    self->tls_refusal = error;
     if (!tls) {
         report_line (REPORT_ERROR, NULL, "%s; the certificate stays as it was", error.text);
         return;
@@ -210,23 +238,61 @@ static void s_reload_tls (const options_t *self)
     report_line (REPORT_NOTICE, NULL, "read the certificate %s", self->tls_cert);
 }
 
+/* Writes why a file is not in use, or "".  Returns the digest of the keyring. */
+static uint64_t s_check_files (const options_t *self, char why[TEXT_MAX + 1])
+{
+    errinfo_t refusal;
+    uint64_t digest = keys_digest (&refusal);
+    copy_text (why, TEXT_MAX + 1, refusal.code != TXC_OK ? refusal.text : self->tls_refusal.text);
+    return digest;
+}
+
+/* Tells all replicas which files this txgate uses, for txctl status and txctl verify. */
+static void s_report_files (const options_t *self)
+{
+    enum { ASK_MS = 1000 };
+    char endpoints[REPLICAS_MAX][ENDPOINT_MAX + 1], host[CLIENT_NAME_MAX + 1] = "", why[TEXT_MAX + 1];
+    status_gate_t report = {
+        .name = "", .host = host, .keyring = s_check_files (self, why), .reload_error = why};
+    uint32_t n;
+    errinfo_t error;
+    if (calls_parse (self->api.endpoints, endpoints, &n, &error) != TXC_OK)
+        return;
+    gethostname (host, sizeof host - 1);
+    json_t *request = fields_write (status_gate_fields(), &report), *replicas = json_array();
+    json_object_set_new (request, "command", json_string ("gate-report"));
+    for (uint32_t i = 0; i < n; i++)
+        json_array_append_new (replicas, json_pack ("{s:s}", "endpoint", endpoints[i]));
+    json_decref (admin_hear_all (replicas, request, ASK_MS));
+    json_decref (replicas);
+    json_decref (request);
+}
+
+static void s_reload (options_t *self)
+{
+    reload_t reload;
+    reload_begin (&reload);
+    clients_reload();
+    if (self->tls_cert)
+        s_reload_tls (self);
+    s_check_files (self, reload.error);
+    reload_end (&reload);
+}
+
 /* Reloads at each SIGHUP, and returns at any other of the signals.  Meanwhile it gives back the memory that
  * the threads of connections have freed. */
-static void s_serve_until_stopped (const options_t *self, const sigset_t *signals)
+static void s_serve_until_stopped (options_t *self, const sigset_t *signals)
 {
     notify ("READY=1");
     for (;;) {
-        int received = sigtimedwait (signals, NULL, &(struct timespec){.tv_sec = 5});
+        s_report_files (self);
+        int received =
+            sigtimedwait (signals, NULL, &(struct timespec){.tv_sec = STATUS_GATE_REPORT_MS / 1000});
         memory_give_back (clock_ms());
-        if (received < 0)
-            continue;
-        if (received != SIGHUP)
+        if (received == SIGHUP)
+            s_reload (self);
+        else if (received > 0)
             return;
-        notify_reloading();
-        clients_reload();
-        if (self->tls_cert)
-            s_reload_tls (self);
-        notify ("READY=1");
     }
 }
 
@@ -297,12 +363,15 @@ int main (int argc, char **argv)
         return USAGE;
     }
     const char *keyring = getenv ("TXCOORD_KEYRING");
+    char *usual = mem_strdup (keyring && *keyring ? keyring : SYSCONF_DIR "/keyring");
     if (!options.api.keyring)
-        options.api.keyring = keyring && *keyring ? keyring : SYSCONF_DIR "/keyring";
+        options.api.keyring = usual;
+    options.api.asks_with_keyring = strcmp (options.api.keyring, usual) == 0;
     options.api.endpoints = options.server.endpoints = endpoints;
     report_init ("txgate");
     int status = s_run (&options);
     tls_unref (&options.server.tls);
     free (endpoints);
+    free (usual);
     return status;
 }

@@ -952,6 +952,13 @@ SHAPE (s_tear, tear,
 #undef WIRE
 #undef CORE
 
+#define WIRE Txcoord__AgentKeys
+#define CORE msg_t
+SHAPE (s_agent_keys, agent_keys,
+       {SHAPE_BODY (BODY_MAX)})
+#undef WIRE
+#undef CORE
+
 static const shape_t *const s_messages[MSG_TYPES] = {
     [MSG_SESSION_OPEN] = &s_session_open,
     [MSG_SESSION_OPENED] = &s_session_opened,
@@ -1021,4 +1028,5 @@ static const shape_t *const s_messages[MSG_TYPES] = {
     [MSG_OWNER_QUERY] = &s_owner_query,
     [MSG_OWNER_REPLY] = &s_owner_reply,
     [MSG_TEAR] = &s_tear,
+    [MSG_AGENT_KEYS] = &s_agent_keys,
 };

@@ -66,7 +66,8 @@ def named_cases(names, short):
 def crash_points(victim):
     program = "txagent" if victim.startswith("agent") else "txcoord"
     command = [f"{os.environ['TXC_BUILD']}/src/{program}/{program}", "--list-crash-points"]
-    return subprocess.check_output(command, text=True).split()
+    # AGENT_KEYS leaves in one frame with DIRECTORY_REPLY, so its points would repeat those.
+    return [point for point in subprocess.check_output(command, text=True).split() if "AGENT_KEYS" not in point]
 
 
 def start_bank(cluster, mode="2pc", load="executed"):

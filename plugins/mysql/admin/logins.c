@@ -136,7 +136,7 @@ static void s_make_login (administrator_t *self, const account_t *account)
     bool is_new = account->state == ACCOUNT_NEW;
     const char *password =
         request->login (request->arg, (txc_rm_account_t) account->kind, account->name, is_new, self->error);
-    if (password && (is_new || request->is_development))
+    if (password && (is_new || request->sets_passwords))
         s_set_password (self, account, is_new, password);
 }
 

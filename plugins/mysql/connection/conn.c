@@ -238,23 +238,11 @@ static void s_explain_no_connection (const txc_rm_t *rm, MYSQL *my, txc_rm_accou
     copy_text (error->sqlstate, sizeof error->sqlstate, mysql_sqlstate (my));
 }
 
-/* Returns a new session, or NULL with error.  read_timeout_ms limits each wait for a statement. */
-static MYSQL *s_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t read_timeout_ms, txc_rm_error_t *error)
+static MYSQL *s_log_in (txc_rm_t *rm, txc_rm_account_t account, const char *password,
+                        uint32_t read_timeout_ms, txc_rm_error_t *error)
 {
-    my_thread_begin();
-    bool recovery = account == TXC_RM_RECOVERY;
     const txc_rm_login_t *login = my_login (rm, account);
-    const char *user = login ? login->user : recovery ? rm->recovery_user : rm->user;
-    const char *password_file = login      ? login->password_file
-                                : recovery ? rm->recovery_password_file
-                                           : rm->password_file;
-    char password[SECRET_SIZE];
-    const char *why = password_file ? secret_read_line (password_file, password) : NULL;
-    if (why) {
-        my_fail (error, TXC_RM_LOST, TXC_ECONFIG, "%s %.120s: %s",
-                 recovery ? "recovery_password_file" : "password_file", password_file, why);
-        return NULL;
-    }
+    const char *user = login ? login->user : account == TXC_RM_RECOVERY ? rm->recovery_user : rm->user;
     MYSQL *my = mysql_init (NULL);
     if (!my) {
         my_fail (error, TXC_RM_LOST, TXC_ENOMEM, "out of memory");
@@ -262,10 +250,9 @@ static MYSQL *s_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t read_time
     }
     s_options (rm, my, read_timeout_ms);
     my_tls_t tls = rm->tls;
-    why = my_tls_demand (&tls, my, rm->host, rm->default_file, rm->default_group);
-    bool good = !why && mysql_real_connect (my, rm->host, user, password_file ? password : rm->password,
-                                            rm->database, rm->port, rm->socket, CLIENT_MULTI_RESULTS);
-    explicit_bzero (password, sizeof password);
+    const char *why = my_tls_demand (&tls, my, rm->host, rm->default_file, rm->default_group);
+    bool good = !why && mysql_real_connect (my, rm->host, user, password, rm->database, rm->port, rm->socket,
+                                            CLIENT_MULTI_RESULTS);
     if (good)
         why = my_tls_check (&tls, my);
     if (why)
@@ -277,6 +264,36 @@ static MYSQL *s_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t read_time
         return NULL;
     }
     s_keepalive (rm, my);
+    return my;
+}
+
+/* Returns a new session, or NULL with error.  read_timeout_ms limits each wait for a statement. */
+static MYSQL *s_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t read_timeout_ms, txc_rm_error_t *error)
+{
+    enum { ACCESS_DENIED = 1045 };
+    my_thread_begin();
+    bool recovery = account == TXC_RM_RECOVERY;
+    const txc_rm_login_t *login = my_login (rm, account);
+    const char *file = login      ? login->password_file
+                       : recovery ? rm->recovery_password_file
+                                  : rm->password_file;
+    if (!file)
+        return s_log_in (rm, account, rm->password, read_timeout_ms, error);
+    char password[SECRET_SIZE];
+    const char *why = secret_read_line (file, password);
+    if (why) {
+        my_fail (error, TXC_RM_LOST, TXC_ECONFIG, "%s %.120s: %s",
+                 recovery ? "recovery_password_file" : "password_file", file, why);
+        return NULL;
+    }
+    MYSQL *my = s_log_in (rm, account, password, read_timeout_ms, error);
+    for (unsigned n_refused = 1; !my && error->native == ACCESS_DENIED; n_refused++) {
+        if (!secret_next_password (file, n_refused, password))
+            break;
+        *error = (txc_rm_error_t){0};
+        my = s_log_in (rm, account, password, read_timeout_ms, error);
+    }
+    explicit_bzero (password, sizeof password);
     return my;
 }
 

@@ -141,6 +141,15 @@ static int s_read_cursor (txc_rm_conn_t *conn, uint64_t rm, const char *locking,
                       (int64_t) rm, locking);
 }
 
+static int s_find_other_cursor (txc_rm_conn_t *conn, txc_rm_cursor_t *cursor, txc_rm_error_t *error)
+{
+    txc_rm_cursor_t other = {0};
+    int rc = my_query (conn, "SELECT round, replica, slot, gap FROM txcoord_swept WHERE slot <> 0 LIMIT 1",
+                       "?iiii", s_cursor_row, &other, error);
+    cursor->is_foreign = other.slot != 0;
+    return rc;
+}
+
 typedef struct s_listing {
     uint64_t rm;
     txc_rm_marker_kind_t kind;
@@ -173,6 +182,8 @@ txc_rm_status_t my_list_markers (txc_rm_conn_t *conn, uint64_t rm, txc_rm_cursor
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
     s_listing_t listing = {.rm = rm, .left = found ? max : 0, .found = found, .arg = arg};
     int rc = s_read_cursor (conn, rm, "", cursor, error);
+    if (rc == 0 && cursor->slot == 0)
+        rc = s_find_other_cursor (conn, cursor, error);
     if (rc != 0)
         return my_status (conn, rc, error);
     my_live_take_cursor (conn, cursor);

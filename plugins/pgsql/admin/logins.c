@@ -141,7 +141,7 @@ static void s_make_role (administrator_t *self, const account_t *role)
 
     const char *password =
         request->login (request->arg, (txc_rm_account_t) role->kind, role->name, is_new, self->error);
-    if (password && (is_new || request->is_development))
+    if (password && (is_new || request->sets_passwords))
         s_set_password (self, role, password);
     if (is_new)
         s_give_settings (self, role);

@@ -37,6 +37,25 @@ static const txc_rm_login_t *s_login (const txc_rm_t *rm, txc_rm_account_t accou
     return account < TXC_RM_FIRST_KEY ? NULL : &rm->logins[account - TXC_RM_FIRST_KEY];
 }
 
+/* True if the server, the database or the role has no connection left. */
+static bool s_is_full (const char *text)
+{
+    static const char *const words[] = {"too many clients", "too many connections",
+                                        "connection slots are reserved"};
+    for (size_t i = 0; i < sizeof words / sizeof *words; i++)
+        if (strstr (text, words[i]))
+            return true;
+    return false;
+}
+
+/* libpq has no SQLSTATE for a failed connection.  A full server can refuse a login after it has accepted the
+ * password. */
+static bool s_may_be_wrong_password (const PGconn *pg)
+{
+    return PQstatus (pg) == CONNECTION_BAD && PQconnectionUsedPassword (pg) &&
+           !s_is_full (PQerrorMessage (pg));
+}
+
 /* libpq takes the last value of a key that is not NULL.  So conninfo can override the keys before it, but not
  * those after it.  The server must read statements in UTF-8, as our parser does. */
 PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg_dial_fn *dial,
@@ -82,6 +101,12 @@ PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg
         values[i] = options[i][1];
     }
     PGconn *pg = dial (keys, values, 1);
+    for (unsigned n_refused = 1; file && s_may_be_wrong_password (pg); n_refused++) {
+        if (!secret_next_password (file, n_refused, password))
+            break;
+        PQfinish (pg);
+        pg = dial (keys, values, 1);
+    }
     explicit_bzero (password, sizeof password);
     for (int i = 0; i < PG_HOST_LISTS; i++)
         free (hosts[i]);
@@ -165,17 +190,6 @@ static const char *s_refusal (const char *text)
                 return at;
     }
     return NULL;
-}
-
-/* True if the server, the database or the role has no connection left. */
-static bool s_is_full (const char *text)
-{
-    static const char *const words[] = {"too many clients", "too many connections",
-                                        "connection slots are reserved"};
-    for (size_t i = 0; i < sizeof words / sizeof *words; i++)
-        if (strstr (text, words[i]))
-            return true;
-    return false;
 }
 
 static txc_rm_status_t s_fail_connect (const txc_rm_conn_t *conn, txc_rm_error_t *error)

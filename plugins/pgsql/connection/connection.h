@@ -186,7 +186,7 @@ struct txc_rm_conn {
 txc_rm_status_t pg_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_t **conn,
                             txc_rm_error_t *error);
 void pg_disconnect (txc_rm_conn_t **conn_p);
-/* A session with our settings, made by PQconnectdbParams, or begun by PQconnectStartParams.  NULL with error:
+/* A session with our settings, made by PQconnectdbParams or a function like it.  NULL with error:
  * it was not tried.  first_host: the position in conninfo of the host to begin with. */
 typedef PGconn *(pg_dial_fn) (const char *const *keys, const char *const *values, int expand);
 PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg_dial_fn *dial,

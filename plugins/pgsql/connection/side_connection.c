@@ -16,15 +16,18 @@
 
 enum { S_SIDE_MS = 5000 };
 
-static bool s_connects (PGconn *pg, uint64_t until_ms)
+/* Like PQconnectdbParams, but gives up after S_SIDE_MS. */
+static PGconn *s_connect (const char *const *keys, const char *const *values, int expand)
 {
-    PostgresPollingStatusType state = PGRES_POLLING_WRITING;
+    uint64_t until_ms = waiting_now_ms() + S_SIDE_MS;
+    PGconn *pg = PQconnectStartParams (keys, values, expand);
+    PostgresPollingStatusType state = pg ? PGRES_POLLING_WRITING : PGRES_POLLING_FAILED;
     while (state == PGRES_POLLING_WRITING || state == PGRES_POLLING_READING) {
         if (!pg_wait (pg, state == PGRES_POLLING_READING ? POLLIN : POLLOUT, until_ms))
-            return false;
+            break;
         state = PQconnectPoll (pg);
     }
-    return state == PGRES_POLLING_OK;
+    return pg;
 }
 
 /* --- asking ------------------------------------------------------------------------- */
@@ -38,9 +41,9 @@ static bool s_ask (const txc_rm_conn_t *conn, const char *sql, char *answer)
     const char *params[] = {conn->pid, conn->started_us};
     /* A client must not escape a cancel by changing the password or the settings of its own role. */
     txc_rm_account_t account = conn->account < TXC_RM_FIRST_KEY ? conn->account : TXC_RM_RECOVERY;
-    PGconn *pg = pg_dial (conn->rm, account, conn->host, PQconnectStartParams, &ignored);
+    PGconn *pg = pg_dial (conn->rm, account, conn->host, s_connect, &ignored);
     PGresult *result = NULL;
-    if (pg && s_connects (pg, until_ms) && PQsendQueryParams (pg, sql, 2, NULL, params, NULL, NULL, 0) &&
+    if (PQstatus (pg) == CONNECTION_OK && PQsendQueryParams (pg, sql, 2, NULL, params, NULL, NULL, 0) &&
         pg_answers (pg, until_ms))
         result = PQgetResult (pg);
     bool told = PQresultStatus (result) == PGRES_TUPLES_OK && pg_has_shape (result, "?B");

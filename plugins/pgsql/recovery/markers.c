@@ -167,11 +167,14 @@ static txc_rm_status_t s_read_cursor (txc_rm_conn_t *conn, const char *rm, txc_r
                                       txc_rm_error_t *error)
 {
     PGresult *result;
-    txc_rm_status_t status =
-        pg_query_rows (conn, "?iiib", "SELECT round, replica, slot, gap FROM txcoord.swept WHERE rm = $1", 1,
-                       &rm, &result, error);
+    txc_rm_status_t status = pg_query_rows (conn, "?iiibb",
+                                            "SELECT round, replica, slot, gap, rm <> $1 FROM txcoord.swept "
+                                            "WHERE rm = $1 OR slot <> 0 ORDER BY 5 LIMIT 1",
+                                            1, &rm, &result, error);
     *cursor = (txc_rm_cursor_t){0};
-    if (PQntuples (result) == 1)
+    if (PQntuples (result) == 1 && pg_is_true (result, 4))
+        cursor->is_foreign = true;
+    else if (PQntuples (result) == 1)
         *cursor = (txc_rm_cursor_t){.round = pg_get_int8 (result, 0, 0),
                                     .replica = (uint32_t) pg_get_int8 (result, 0, 1),
                                     .slot = pg_get_int8 (result, 0, 2),

@@ -469,6 +469,10 @@ int replica_step (replica_t *self, const event_t *event, update_t *update)
     case EVENT_DRAIN:
         self->context.draining = true;
         break;
+    case EVENT_KEYRING:
+        if (self->leadership)
+            sessions_announce_directory (self->leadership->sessions);
+        break;
     case EVENT_CHECKPOINTED:
         paxos_checkpointed (self->context.paxos, event->slot);
         break;
@@ -489,6 +493,14 @@ int replica_step (replica_t *self, const event_t *event, update_t *update)
         break;
     case EVENT_AGENT_FORGET:
         rc = self->leadership ? operator_forget_agent (self->leadership, event->text) : TXC_ENOTLEADER;
+        break;
+    case EVENT_AGENT_DROP:
+        agents_remove (self->agents, event->text);
+        if (self->leadership)
+            sessions_announce_directory (self->leadership->sessions);
+        break;
+    case EVENT_RM_REMOVE:
+        rc = self->leadership ? databases_remove (self->leadership->databases, event->rm) : TXC_ENOTLEADER;
         break;
     case EVENT_ACCEPT_LOG:
         rc = self->leadership ? operator_accept_log (self->leadership) : TXC_ENOTLEADER;

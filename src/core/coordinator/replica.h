@@ -44,6 +44,7 @@ typedef enum event_type {
        committed are `marked` */
     EVENT_RESOLVE,
     EVENT_DRAIN,         /* accept no new transactions, and let the running ones end */
+    EVENT_KEYRING,       /* the keyring has changed, so clients need the directory with the agents' keys */
     EVENT_CHECKPOINTED,  /* the checkpoint at slot is durable */
     EVENT_TRANSFER,      /* hand leadership over to `replica` (0: to any); TXC_ENOTLEADER, TXC_ENOTREADY */
     EVENT_MEMBER_ADD,    /* member: a running replica with a new log */
@@ -54,6 +55,12 @@ typedef enum event_type {
      * only those that it no longer lists.  TXC_ENOTLEADER; TXC_EINVAL: no such agent; TXC_ELOCKED: it may be
      * alive, and lists them all */
     EVENT_AGENT_FORGET,
+    /* text: the name of a registered agent that has no key any more.  This replica drops its registration,
+     * and the log stays as it is. */
+    EVENT_AGENT_DROP,
+    /* An operator has removed the resource manager `rm`.  TXC_ENOTLEADER; TXC_ENOTA: it is not on record;
+     * TXC_ELOCKED: its agent still offers it, or another record about an agent is not applied yet */
+    EVENT_RM_REMOVE,
     /* an operator accepts that this log is an older copy: proposes a Loss record.  TXC_ENOTLEADER; TXC_ENOTA:
      * no database has rejected the log */
     EVENT_ACCEPT_LOG,

@@ -388,6 +388,7 @@ typedef struct txc_rm_cursor {
     uint64_t round, slot;
     uint32_t replica;
     bool gap;
+    bool is_foreign; /* only from list_markers: this rm has no cursor, but another one has */
 } txc_rm_cursor_t;
 
 typedef enum txc_rm_direction {
@@ -538,10 +539,10 @@ typedef struct txc_rm_setup {
     bool is_offline; /* with dry_run: do not connect, and assume that nothing of txcoord exists */
     bool remove;     /* undo the setup */
     bool force; /* with remove: also if the tables have rows that a coordinator or an operator may need */
-    /* The request comes from `txcoord dev`, which owns the agent's accounts.  Existing accounts also get the
-     * passwords that `login` returns, the work account may use tables that are created later, and the
-     * administrator may enlist its own connections. */
+    /* The request comes from `txcoord dev`, which owns the agent's accounts.  The work account may use tables
+     * that are created later, and the administrator may enlist its own connections. */
     bool is_development;
+    bool sets_passwords;   /* Existing accounts also get the passwords that `login` returns. */
     bool must_be_new;      /* fail if the database is already set up */
     const char *extra_sql; /* a repeatable statement for the administrator to run before the grants */
 

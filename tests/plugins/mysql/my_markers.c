@@ -9,7 +9,8 @@
 #include <inttypes.h>
 
 static const char s_give[] = "UPDATE acct SET bal = bal + 1 WHERE id = 0";
-static const txc_rm_cursor_t s_never, s_first = {1, 10, 2, false}, s_second = {1, UINT64_MAX, 2, true};
+static const txc_rm_cursor_t s_never, s_first = {1, 10, 2, false, false},
+                                      s_second = {1, UINT64_MAX, 2, true, false};
 
 static void s_written (fx_branch_t *branch, txc_rm_conn_t *conn)
 {

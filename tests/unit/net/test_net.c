@@ -666,7 +666,7 @@ static void test_tcp_needs_keys_or_insecure (void **state)
     }
     assert_null (net_endpoint (net, 0));
     assert_int_equal (net_bind (net, "tcp://0.0.0.0:*", true, &error), TXC_OK);
-    assert_int_equal (net_bind (net, "tcp://192.0.2.1:7400", true, &error), TXC_ECONFIG);
+    assert_int_equal (net_bind (net, "tcp://192.0.2.1:7400", true, &error), TXC_EIO);
     assert_non_null (strstr (error.text, "does not have this address"));
     net_destroy (&net);
 }

@@ -290,6 +290,28 @@ static void test_a_server_can_replace_its_key (void **state)
     net_destroy (&client);
 }
 
+/* The client sends only once, and works only when the net asks for it. */
+static void test_a_message_waits_for_the_right_key (void **state)
+{
+    s_world_t *self = *state;
+    const char *endpoint = s_serve (self);
+    s_write (self, "%s replica 1 at=%s\n%s replica 1 at=%s\n%s client shop\n", self->server.public_key,
+             endpoint, self->other.public_key, endpoint, self->client.public_key);
+    s_reload (self);
+    net_t *client = s_net (self, "client", true);
+    net_send (client, net_connect (client, endpoint, NULL),
+              &(msg_t){.type = MSG_SESSION_OPEN, .session_open.nonce = 7});
+    for (uint64_t end_ms = s_now_ms() + PATIENCE_MS; self->nonce != 7 && s_now_ms() < end_ms;) {
+        if (net_next_ms (client) <= s_now_ms())
+            net_flush_due (client, s_now_ms());
+        net_poll (self->net, NULL, NULL, 0, 2);
+        net_receive (self->net, s_visit, self, 100);
+    }
+    assert_int_equal (self->nonce, 7);
+    assert_true (net_next_ms (client) == UINT64_MAX);
+    net_destroy (&client);
+}
+
 /* True if two peers that choose the same id are both heard. */
 static bool s_both_are_heard (s_world_t *self, const char *endpoint)
 {
@@ -569,6 +591,7 @@ int main (void)
         TEST (test_a_revoked_key_is_cut_off),
         TEST (test_a_bad_keyring_changes_nothing),
         TEST (test_a_server_can_replace_its_key),
+        TEST (test_a_message_waits_for_the_right_key),
         TEST (test_a_peer_cannot_choose_its_routing_id),
         TEST (test_wrong_lines_of_a_keyring),
         TEST (test_a_line_grants_names_by_prefix),

@@ -731,6 +731,7 @@ static void s_fill (wire_sample_t *self, msg_type_t type)
     case MSG_CUT_CLOSED:
         s_fill_cut (self, type);
         break;
+    case MSG_AGENT_KEYS:
     case MSG_ADMIN_REPLY:
     case MSG_ADMIN:
         m->body = s_body();

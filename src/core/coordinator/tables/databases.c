@@ -219,6 +219,17 @@ uint32_t databases_release (databases_t *self, const char *name, const known_age
     return count;
 }
 
+int databases_remove (databases_t *self, const char *name)
+{
+    const state_rm_t *rm = state_rm (self->state, name);
+    if (!rm || !rm->agent[0])
+        return TXC_ENOTA;
+    if (agents_of_rm (self->agents, name) || self->state->applied_slot < self->choice_slot)
+        return TXC_ELOCKED;
+    s_propose_agent (self, name, "", 0, false);
+    return TXC_OK;
+}
+
 rm_state_t databases_rm_state (const databases_t *self, const char *name)
 {
     const state_rm_t *rm = state_rm (self->state, name);

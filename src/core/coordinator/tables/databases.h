@@ -86,6 +86,9 @@ void databases_agent_applied (databases_t *self, const rec_t *record);
  * offers. Returns their number. */
 uint32_t databases_release (databases_t *self, const char *name, const known_agent_t *alive);
 
+/* See EVENT_RM_REMOVE. */
+int databases_remove (databases_t *self, const char *name);
+
 /* Returns how far the database has checked the log, under the present lock of the chosen agent. */
 rm_state_t databases_rm_state (const databases_t *self, const char *name);
 

@@ -39,7 +39,7 @@ RULES = [
     ("paxos_*", {"replica"}, "name"),
     ("""session_opened session_alive directory_reply outcome decision not_leader kv_reply kv_renewed cut_ready
         cut_closed agent_welcome owner_reply prepare phase2_commit phase2_rollback inquiry_pending ended sweep
-        deadlock""", {"replica"}, ""),
+        deadlock agent_keys""", {"replica"}, ""),
 ]
 
 SCHEMA = pathlib.Path(TOP, "src/wire/txcoord.proto").read_text(encoding="utf-8")

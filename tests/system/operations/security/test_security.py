@@ -315,18 +315,6 @@ def test_a_closed_session_keeps_its_owner(cluster, proto):
     assert not thief.hears(50), "it has no answer"
 
 
-def test_a_client_is_told_why_an_agent_is_silent(cluster):
-    """Its own keyring lacks the agent's line."""
-    keys = cluster.network
-    keyring = cluster.write("partial.keyring",
-                            "".join(line for name, line in keys.lines.items() if name != "agent_mem_b"))
-    with txcoord.Client(cluster.endpoint, key=keys.key("shop"), keyring=keyring) as client:
-        with pytest.raises(txcoord.Error) as caught:
-            txcoord.run(client, lambda tx: tx.execute("mem_b", "nop"), tries=1, timeout=5)
-        error = caught.value
-    assert "no line of the keyring has at=" in str(error), f"the error names the keyring: {error}"
-
-
 def test_status_names_whose_keyring_is_wrong(cluster):
     keys = cluster.network
 
