@@ -17,7 +17,8 @@ nobase_dist_doc_DATA = doc/README.md doc/guide/c.md doc/guide/coming-from.md doc
 	doc/internals/model.md doc/internals/protocols.md doc/internals/simulator.md doc/operations/backups.md \
 	doc/operations/benchmarks.md doc/operations/cluster.md doc/operations/dba.md doc/operations/doctor.md \
 	doc/operations/failures.md doc/operations/install.md doc/operations/kubernetes.md doc/operations/releases.md \
-	doc/operations/runbook.md doc/operations/security.md doc/operations/sizing.md doc/operations/topologies.md
+	doc/operations/runbook.md doc/operations/security.md doc/operations/sizing.md doc/operations/topologies.md \
+	doc/operations/changes.md
 examplesdir = $(docdir)/doc/examples
 dist_examples_DATA = doc/examples/enlisted.c doc/examples/fastapi_transfer.py doc/examples/join.c doc/examples/last_resource.c \
 	doc/examples/mixed.c doc/examples/transfer.c doc/examples/transfer.py doc/examples/transfer_django.py \

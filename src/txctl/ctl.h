@@ -41,6 +41,8 @@ typedef struct ctl_options {
     uint32_t wait_ms;                      /* lock run */
     uint64_t expected;                     /* node put, node delete: the version */
     const char *replicas, *gates;          /* init: hosts, separated by commas */
+    const char *kubernetes;                /* init: the namespace */
+    const char *verified;                  /* apply: the digest of a revision */
     setup_options_t setup;
     bool no_grants;
     uint32_t timeout_ms;
@@ -142,8 +144,22 @@ ctl_status_t ctl_setup_database (setup_options_t *setup);
 /* ctl_init.c */
 ctl_status_t ctl_init (const ctl_options_t *options, int n, char **words);
 
-/* Prints the commands that copy a host's directory to the host, and install it there for the first time. */
-void ctl_print_installation (const char *directory, const char *host, bool is_replica);
+/* ctl_apply.c */
+ctl_status_t ctl_apply (const ctl_options_t *options, int n, char **words);
+
+/* ctl_verify.c */
+ctl_status_t ctl_verify (const ctl_options_t *options, int n, char **words);
+
+/* Asks the daemons until all of them run with the keyring in this file, or until wait_ms have passed.  The
+ * keyring must have this digest, unless that is 0.  Returns a line for each remaining problem, or "". */
+const char *ctl_verify_wait (const char *endpoints, const char *file, uint64_t digest, uint32_t wait_ms,
+                             region_t *region);
+
+/* Returns --timeout, or its default for such a wait. */
+uint32_t ctl_verify_wait_ms (const ctl_options_t *options);
+
+/* Parses a digest.  False: stderr has the reason. */
+bool ctl_verify_digest (const char *text, uint64_t *digest);
 
 /* ctl_replace.c */
 ctl_status_t ctl_replace (const ctl_options_t *options, int n, char **words);

@@ -423,7 +423,7 @@ static bool s_write_point (const s_backup_t *self, const char *directory)
     json_dumpf (self->point, text_open (&text), JSON_INDENT (2));
     fputc ('\n', text.out);
     files_t files = {.directory = directory};
-    files_replace (&files, ".", "point.json", text_close (&text));
+    files_replace (&files, "point.json", 0644, text_close (&text));
     free (text.bytes);
     return !files.failed;
 }

@@ -161,12 +161,23 @@ const ctl_command_t ctl_commands[] = {
      "something is left to do, such as a restart.\n",
      "setup postgres://admin@db1/bank --passwords /etc/txcoord"},
     {"init", "DIRECTORY NAME=URL...", LOCAL, ctl_init, "setting the databases up",
-     "write the files of a new cluster's machines",
-     "It runs \"setup\" for each URL, and writes a directory for each machine, one for\n"
-     "applications, and one for the operator. Each replica's machine gets an agent\n"
-     "for each database. To choose the machines, write NAME@HOST,...=URL.\n"
+     "describe a new cluster, and write its files",
+     "It writes DIRECTORY/cluster.cfg, and runs \"apply\". Each replica's machine gets\n"
+     "an agent for each database. To choose the machines, write NAME@HOST,...=URL.\n"
+     "A HOST can have a port: m1:7401, [fd00::1]:7401.\n"
      "Exit status 3: done, but something is left to do, such as a restart.\n",
      "init cluster --replicas m1,m2,m3 bank=postgres://admin@db1/bank"},
+    {"apply", "DIRECTORY", LOCAL, ctl_apply, "asking the daemons and the databases",
+     "carry out the changes in cluster.cfg",
+     "It sets new databases up, writes the files for the machines or for Helm, and\n"
+     "prints the steps that install them. The last step is \"apply\" again, which\n"
+     "verifies and finishes the change. Exit status 3: steps are still open.\n",
+     "apply cluster"},
+    {"verify", "[DIGEST]", REMOTE, ctl_verify, "waiting for the daemons",
+     "wait until all daemons have their new files",
+     "Each daemon must have the same keyring as txctl, and must be ready. It waits\n"
+     "for 30 s, or for --timeout. Exit status 3: a daemon is not that far.\n",
+     "verify --timeout 5m"},
     {"replace", "DIRECTORY HOST", LOCAL, ctl_replace, "checking which replicas run",
      "replace a replica that has lost its disk",
      "It removes the replica from the group, gives the host a new number in the\n"
@@ -203,6 +214,10 @@ const ctl_option_t ctl_option_rows[] = {
     {"quota", 0, "NUMBER", CTL_TEXT, AT (quota), "key new", "how many nodes and locks it may have [1000]"},
     {"replicas", 0, "HOST,...", CTL_TEXT, AT (replicas), "init", "the 1, 3 or 5 machines of the coordinator"},
     {"gates", 0, "HOST,...", CTL_TEXT, AT (gates), "init", "the machines that run txgate [none]"},
+    {"kubernetes", 0, "NAMESPACE", CTL_TEXT, AT (kubernetes), "init",
+     "write values for Helm; --replicas and --gates\nare then numbers of pods [3 and 2]"},
+    {"verified", 0, "DIGEST", CTL_TEXT, AT (verified), "apply",
+     "do not ask: all daemons have this revision"},
     {"dry-run", 0, NULL, CTL_FLAG, AT (setup.database.dry_run), "setup", "print the SQL, and change nothing"},
     {"script", 0, NULL, CTL_FLAG, AT (setup.database.is_offline), "setup",
      "print a first run's SQL, without connecting"},
@@ -222,7 +237,8 @@ const ctl_option_t ctl_option_rows[] = {
     {"no-grants", 0, NULL, CTL_FLAG, AT (no_grants), "init", "grant none of the application's tables"},
     {"kill-procedure", 0, "NAME", CTL_TEXT, AT (setup.database.kill_procedure), "setup",
      "the procedure that ends a session"},
-    {"plugins", 0, "DIRECTORY:...", CTL_TEXT, AT (setup.plugins), "setup,init", "where the agent's plugins are"},
+    {"plugins", 0, "DIRECTORY:...", CTL_TEXT, AT (setup.plugins), "setup,init,apply",
+     "where the agent's plugins are"},
     {"coordinator", 'C', "ENDPOINTS", CTL_TEXT, AT (coordinator), NULL,
      "replicas, separated by commas; one is enough\n[$TXCOORD, client.cfg, " TOOL_DEFAULT_ENDPOINT "]"},
     {"timeout", 0, "DURATION", CTL_DURATION, AT (request_ms), NULL,

@@ -1,209 +1,206 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * ctl_init.c - txctl init DIRECTORY NAME[@HOST,...]=URL...
- *
- * The command checks its arguments, then prepares the databases, and only then writes the machines' files. So
- * after a failure in a database, the directory has only the passwords of the new accounts, and the same
- * command can run again.
- */
+/* ctl_init.c - txctl init DIRECTORY NAME[@HOST,...]=URL...: writes a first description, and applies it. */
 #include "config.h"
 
-#include <ctype.h>
-#include <errno.h>
-#include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
+#include <unistd.h>
 
-#include "base/id.h"
-#include "base/mem.h"
-#include "cli/output.h"
-#include "txctl/ctl.h"
 #include "plugin/url.h"
-#include "txctl/init.h"
+#include "txctl/apply/description.h"
+#include "txctl/ctl.h"
+#include "txctl/files.h"
 
-/* --- machines ------------------------------------------------------------------------------- */
+enum { HOSTS_MAX = 64, DAEMONS = OWNER_HOST + 1 };
 
-/* A host's name is also the name of its directory, and a word in the commands that are printed. */
-static bool s_is_host (const char *host)
+typedef struct host {
+    const char *name, *address;
+    const char *ports[DAEMONS]; /* by owner_kind_t; NULL: the daemon does not run there; "": the default */
+} host_t;
+
+typedef struct draft {
+    const ctl_options_t *options;
+    region_t region;
+    host_t hosts[HOSTS_MAX];
+    unsigned n_hosts;
+    const char *databases; /* their names */
+} draft_t;
+
+/* --- hosts --------------------------------------------------------------------------------------- */
+
+/* Splits HOST, HOST:PORT, an IPv6 address, [ADDRESS] or [ADDRESS]:PORT.  Returns the port, or "". */
+static const char *s_split (const char *word, const char **address, region_t *region)
 {
-    static const char *const taken[] = {INIT_APPLICATION, INIT_PASSWORDS, FILES_OPERATOR, "keyring"};
-    for (size_t i = 0; i < sizeof taken / sizeof *taken; i++)
-        if (strcmp (host, taken[i]) == 0)
-            return false;
-    return isalnum ((unsigned char) *host) &&
-           !host[strspn (host, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_")];
+    const char *colon = strrchr (word, ':');
+    bool has_port = colon && (colon == strchr (word, ':') || colon[-1] == ']');
+    int size = (int) (has_port ? (size_t) (colon - word) : strlen (word));
+    int brackets = size > 2 && word[0] == '[' && word[size - 1] == ']';
+    *address = region_printf (region, "%.*s", size - 2 * brackets, word + brackets);
+    return has_port ? colon + 1 : "";
 }
 
-/* Adds the hosts of a list to the machines, and to *set.  The list ends with its text, or at a '='. */
-static bool s_take_hosts (init_t *self, const char *list, machine_set_t *set)
+static host_t *s_host (draft_t *self, const char *address)
 {
-    for (size_t size;; list += size + 1) {
-        char host[INIT_HOST_MAX + 1];
-        size = strcspn (list, ",=");
-        snprintf (host, sizeof host, "%.*s", (int) size, list);
-        if (size > INIT_HOST_MAX || !s_is_host (host))
-            return ctl_refuse ("\"%s\" cannot be a host: write its name or its IPv4 address, without a port",
-                               host);
-        unsigned i = 0;
-        while (i < self->n_machines && strcmp (self->machines[i], host) != 0)
-            i++;
-        if (i == INIT_MACHINES_MAX)
-            return ctl_refuse ("init writes the files of at most %d machines", INIT_MACHINES_MAX);
-        if (machine_set_has (*set, i))
-            return ctl_refuse ("%s is twice in one list of hosts", host);
-        if (i == self->n_machines)
-            strcpy (self->machines[self->n_machines++], host);
-        *set |= UINT64_C (1) << i;
-        if (list[size] != ',')
-            return true;
-    }
+    for (unsigned i = 0; i < self->n_hosts; i++)
+        if (strcmp (self->hosts[i].address, address) == 0)
+            return &self->hosts[i];
+    if (self->n_hosts == HOSTS_MAX)
+        return NULL;
+    host_t *host = &self->hosts[self->n_hosts++];
+    host->address = address;
+    host->name = name_is_valid (address) ? address : region_printf (&self->region, "host%u", self->n_hosts);
+    return host;
 }
 
-/* --- databases ------------------------------------------------------------------------------ */
-
-/* No error shows the URL, because it can contain a password. */
-static bool s_take_database (init_t *self, const char *word, machine_set_t replicas)
+/* Prints the key with the names of the hosts of this list. */
+static bool s_print_hosts (draft_t *self, FILE *out, const char *key, const char *list, owner_kind_t kind)
 {
-    size_t name_size = strcspn (word, "@="), head_size = strcspn (word, "=:");
-    if (word[head_size] != '=' || !strstr (word + head_size, "://"))
-        return ctl_refuse (
-            "write each database as NAME=URL, or as NAME@HOST,...=URL with the hosts of its agents");
-    if (self->n_databases == RMS_MAX)
-        return ctl_refuse ("init takes at most %d databases", RMS_MAX);
-    init_database_t *database = &self->databases[self->n_databases];
-    snprintf (database->name, sizeof database->name, "%.*s", (int) name_size, word);
-    if (name_size > RM_NAME_MAX || !name_is_valid (database->name))
-        return ctl_refuse ("the name of a database must have 1 to 31 characters of a-z, 0-9, '_' and '-'");
-    database->url = word + head_size + 1;
-    url_t url;
-    if (!url_split (database->url, &url))
-        return ctl_refuse ("%s: " URL_SCHEME_REMEDY, database->name);
-    for (unsigned i = 0; i < self->n_databases; i++) {
-        if (strcmp (self->databases[i].name, database->name) == 0)
-            return ctl_refuse ("two databases have the name %s", database->name);
+    const char *before = " = ", *address;
+    fputs (key, out);
+    for (const char *word; (word = names_next (&list, &self->region)) != NULL; before = ", ") {
+        const char *port = s_split (word, &address, &self->region);
+        host_t *host = s_host (self, address);
+        if (!host)
+            return ctl_refuse ("init takes at most %d hosts", HOSTS_MAX);
+        const char *earlier = host->ports[kind] ? host->ports[kind] : "";
+        if (*port && *earlier && strcmp (port, earlier) != 0)
+            return ctl_refuse ("%s has two ports for one daemon: a machine runs one of each kind", address);
+        host->ports[kind] = *port ? port : earlier;
+        fprintf (out, "%s%s", before, host->name);
     }
-    if (word[name_size] == '@') {
-        if (!s_take_hosts (self, word + name_size + 1, &database->agents))
-            return false;
-    } else if (self->n_replicas > 1 && url.is_local)
-        return ctl_refuse (
-            "%s: agents on other machines cannot use this URL: write the server's address into it, "
-            "or name this machine with %s@HOST=URL",
-            database->name, database->name);
-    else
-        database->agents = replicas;
-    self->agents |= database->agents;
-    self->n_databases++;
+    fputs ("\n", out);
     return true;
 }
 
-static bool s_plan (init_t *self, const ctl_options_t *options, int n, char **databases)
+static void s_print_host (FILE *out, const host_t *host)
 {
-    machine_set_t replicas = 0;
+    static const char *const keys[DAEMONS] = {"replica_port", "agent_port", "gate_port"};
+    fprintf (out, "    %s\n", host->name);
+    setup_print_line (out, 2, "address", host->address);
+    for (unsigned kind = 0; kind < DAEMONS; kind++)
+        if (host->ports[kind] && *host->ports[kind])
+            setup_print_line (out, 2, keys[kind], host->ports[kind]);
+    if (host->ports[OWNER_REPLICA])
+        fputs ("        replica_key = 1\n", out);
+    fputs ("        agent_key = 1\n        monitor_key = 1\n", out);
+}
+
+static bool s_print_machines (draft_t *self, FILE *out)
+{
+    const ctl_options_t *options = self->options;
     if (!options->replicas)
-        return ctl_refuse ("name the machines of the coordinator with --replicas HOST,HOST,HOST");
-    if (!s_take_hosts (self, options->replicas, &replicas))
+        return ctl_refuse ("name the machines of the coordinator with --replicas HOST,HOST,HOST, or give "
+                           "--kubernetes NAMESPACE");
+    if (!s_print_hosts (self, out, "replicas", options->replicas, OWNER_REPLICA))
         return false;
-    self->n_replicas = self->n_machines;
-    if (self->n_replicas % 2 == 0 || self->n_replicas > 5)
-        return ctl_refuse ("--replicas must have 1, 3 or 5 hosts");
+    return !options->gates || s_print_hosts (self, out, "gates", options->gates, OWNER_HOST);
+}
+
+static void s_print_kubernetes (const ctl_options_t *options, FILE *out)
+{
+    bool is_trial = options->replicas && strcmp (options->replicas, "1") == 0;
+    const char *pods = is_trial ? "1" : "2";
+    fputs ("kubernetes\n", out);
+    setup_print_line (out, 1, "namespace", options->kubernetes);
+    setup_print_line (out, 1, "replicas", options->replicas ? options->replicas : "3");
+    setup_print_line (out, 1, "agents", pods);
+    setup_print_line (out, 1, "gates", options->gates ? options->gates : pods);
+    fputs ("    replica_key = 1\n    agent_key = 1\n    monitor_key = 1\n", out);
+}
+
+/* --- databases ----------------------------------------------------------------------------------- */
+
+/* No error shows the URL, because it can contain a password. */
+static bool s_print_database (draft_t *self, FILE *out, const char *word)
+{
+    int name_size = (int) strcspn (word, "@="), head_size = (int) strcspn (word, "=/");
+    if (word[head_size] != '=' || !strstr (word + head_size, "://"))
+        return ctl_refuse (
+            "write each database as NAME=URL, or as NAME@HOST,...=URL with the hosts of its agents");
+    const char *name = region_printf (&self->region, "%.*s", name_size, word);
+    if (!name_is_valid (name))
+        return ctl_refuse ("the name of a database must have 1 to 31 characters of a-z, 0-9, '_' and '-'");
+    if (names_have (self->databases, name))
+        return ctl_refuse ("two databases have the name %s", name);
+    self->databases = names_add (self->databases, name, &self->region);
+
+    fprintf (out, "    %s\n", name);
+    setup_print_line (out, 2, "url", word + head_size + 1);
+    if (self->options->setup.database.work)
+        setup_print_line (out, 2, "work", self->options->setup.database.work);
+    fprintf (out, "%s        password = 1\n", self->options->no_grants ? "        grant_tables = 0\n" : "");
+    if (word[name_size] != '@')
+        return true;
+    const char *hosts =
+        region_printf (&self->region, "%.*s", head_size - name_size - 1, word + name_size + 1);
+    return s_print_hosts (self, out, "        agents", hosts, OWNER_AGENT);
+}
+
+/* --- the whole ----------------------------------------------------------------------------------- */
+
+static bool s_print_description (draft_t *self, FILE *out, int n, char **databases)
+{
+    fputs ("# The description of a cluster. After a change, run txctl apply. txcoord-cluster.cfg(5) explains "
+           "every key.\n"
+           "# The numbers of keys and passwords are versions: raise one to replace that secret.\n\n",
+           out);
+    if (self->options->kubernetes)
+        s_print_kubernetes (self->options, out);
+    else if (!s_print_machines (self, out))
+        return false;
+    fputs ("\ndatabases\n", out);
     for (int i = 0; i < n; i++)
-        if (!s_take_database (self, databases[i], replicas))
+        if (!s_print_database (self, out, databases[i]))
             return false;
-    return !options->gates || s_take_hosts (self, options->gates, &self->gates);
+    if (self->n_hosts > 0)
+        fputs ("\nhosts\n", out);
+    for (unsigned i = 0; i < self->n_hosts; i++)
+        s_print_host (out, &self->hosts[i]);
+    fputs ("\napplications\n    application\n        databases = *\n        names = /\n        key = 1\n"
+           "\noperators\n    operator\n        names = /\n        key = 1\n"
+           "\nmonitors\n    console\n        key = 1\n",
+           out);
+    return true;
 }
 
-/* --- the run -------------------------------------------------------------------------------- */
-
-/* The directory must be new or empty, or have only passwords. */
-static bool s_open_directory (init_t *self)
+/* A description that is not valid is removed again, so that the corrected command finds an empty directory.
+ */
+static bool s_write (const char *directory, const char *text)
 {
-    if (!files_begin (self->files.directory, "init", INIT_PASSWORDS))
+    files_t files = {.directory = directory};
+    bool has_existed = access (directory, F_OK) == 0;
+    if (access (files_path (&files, ".", DESCRIPTION_FILE), F_OK) == 0)
+        return ctl_refuse ("%s exists, and init overwrites nothing: change that file, and run txctl apply",
+                           files.path);
+    if (!files_begin (directory, "init", LAYOUT_PASSWORDS))
         return false;
-    if (mkdir (files_path (&self->files, ".", INIT_PASSWORDS), 0700) != 0 && errno != EEXIST)
-        files_fail (&self->files, strerror (errno));
-    return !self->files.failed;
-}
-
-static ctl_status_t s_set_up (init_t *self, const ctl_options_t *options, init_database_t *database)
-{
-    char passwords_as[64];
-    snprintf (passwords_as, sizeof passwords_as, "${CONFIG_DIR}/" INIT_PASSWORDS "/%s", database->name);
-    setup_options_t setup = options->setup;
-    setup.database.url = database->url;
-    if (!setup.database.work)
-        setup.database.work = "txagent";
-    setup.database.needs_own_accounts = true;
-    setup.database.grants_tables = !options->no_grants;
-    setup.rm = database->name;
-    setup.passwords = files_path (&self->files, INIT_PASSWORDS, database->name);
-    setup.passwords_as = passwords_as;
-    setup.out = text_open (&database->section);
-    fprintf (stderr, "Preparing the database %s\n", database->name);
-    ctl_status_t status = ctl_setup_database (&setup);
-    text_close (&database->section);
-    return status;
-}
-
-static void s_print_next (const init_t *self)
-{
-    const char *directory = self->files.directory;
-    char *word = tool_shell_word (directory);
-    printf ("%s has all secrets of the cluster. Keep it safe: you need it to replace a machine.\n\n"
-            "Copy each machine's directory there, and start it:\n\n",
-            directory);
-    for (unsigned i = 0; i < self->n_machines; i++)
-        ctl_print_installation (directory, self->machines[i], i < self->n_replicas);
-    printf ("\nThen wait until all databases are up:\n\n"
-            "    export TXCOORD_CONFIG=%s%s/" FILES_OPERATOR "/client.cfg\n"
-            "    txctl status\n\n"
-            "Applications get %s/" INIT_APPLICATION ".\n",
-            directory[0] == '/' ? "" : "$PWD/", word, directory);
-    free (word);
-}
-
-void ctl_print_installation (const char *directory, const char *host, bool is_replica)
-{
-    char *word = tool_shell_word (directory);
-    printf ("    scp -r %s/%s root@%s:\n", word, host, host);
-    printf ("    ssh root@%s %s/install%s\n", host, host, is_replica ? " --init" : "");
-    free (word);
-}
-
-static ctl_status_t s_run (init_t *self, const ctl_options_t *options)
-{
-    bool has_tasks = false;
-    for (unsigned i = 0; i < self->n_databases; i++) {
-        ctl_status_t status = s_set_up (self, options, &self->databases[i]);
-        if (status != CTL_OK && status != CTL_FOUND) {
-            ctl_refuse ("correct this, and run the same command again: %s/" INIT_PASSWORDS
-                        " keeps the passwords of the accounts that were created",
-                        self->files.directory);
-            return status;
-        }
-        has_tasks = has_tasks || status == CTL_FOUND;
-    }
-    init_write (self);
-    if (self->files.failed) {
-        ctl_refuse ("remove everything but " INIT_PASSWORDS " from %s, and run the command again",
-                    self->files.directory);
-        return CTL_USAGE;
-    }
-    if (has_tasks)
-        puts ("First do what the lines with \"To do\" say. Do not run init again.");
-    s_print_next (self);
-    return has_tasks ? CTL_FOUND : CTL_OK;
+    files_create (&files, ".", DESCRIPTION_FILE, 0600, text);
+    description_t description = {0};
+    bool is_valid = !files.failed && description_read (&description, files.path);
+    description_fini (&description);
+    if (!is_valid)
+        unlink (files.path);
+    if (!is_valid && !has_existed)
+        rmdir (directory);
+    return is_valid;
 }
 
 ctl_status_t ctl_init (const ctl_options_t *options, int n, char **words)
 {
-    init_t *self = mem_calloc (1, sizeof *self);
-    self->files.directory = words[0];
-    bool is_valid = strstr (words[0], "://") ? ctl_refuse ("name the directory before the databases")
-                                             : s_plan (self, options, n - 1, words + 1);
-    ctl_status_t status = is_valid && s_open_directory (self) ? s_run (self, options) : CTL_USAGE;
-    for (unsigned i = 0; i < self->n_databases; i++)
-        free (self->databases[i].section.bytes);
-    free (self);
-    return status;
+    if (strstr (words[0], "://")) {
+        ctl_refuse ("name the directory before the databases");
+        return CTL_USAGE;
+    }
+    draft_t self = {.options = options, .databases = ""};
+    text_t text;
+    bool is_valid = s_print_description (&self, text_open (&text), n - 1, words + 1);
+    const char *description = text_keep (&text, &self.region);
+    is_valid = is_valid && s_write (words[0], description);
+    region_clear (&self.region);
+    if (!is_valid)
+        return CTL_USAGE;
+    printf (
+        "%s/" DESCRIPTION_FILE
+        " describes the cluster. Keep this directory safe: it has all secrets, and every change needs it.\n",
+        words[0]);
+    return ctl_apply (options, 1, words);
 }

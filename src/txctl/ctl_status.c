@@ -168,7 +168,7 @@ static void s_ask_others (survey_t *survey, const cluster_t *cluster)
     const char *refusal = s_refusal (survey);
     if (refusal)
         fprintf (stderr, "txctl: replicas refuse to tell their state: %s\n", refusal);
-    survey_ask_agents (survey, cluster, SURVEY_SERVING, cluster_others_ms (cluster));
+    survey_ask_agents (survey, cluster, SURVEY_HEARD, cluster_others_ms (cluster));
     s_compare_keyrings (survey);
 }
 
@@ -183,7 +183,7 @@ ctl_status_t ctl_status_show (const ctl_options_t *options, int n, char **words)
     if (survey->first.replica)
         s_ask_others (survey, &cluster);
     else
-        survey_ask_agents (survey, &cluster, SURVEY_SERVING, cluster_others_ms (&cluster));
+        survey_ask_agents (survey, &cluster, SURVEY_HEARD, cluster_others_ms (&cluster));
     json_t *answer = survey_to_json (survey);
     ctl_status_t status = ctl_health_judge (survey, answer);
     if (options->json)

@@ -5,6 +5,7 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -25,6 +26,13 @@ const char *text_close (text_t *self)
     fclose (self->out);
     self->out = NULL;
     return self->bytes;
+}
+
+const char *text_keep (text_t *self, region_t *region)
+{
+    const char *copy = region_text (region, text_close (self));
+    free (self->bytes);
+    return copy;
 }
 
 bool files_begin (const char *directory, const char *command, const char *kept)
@@ -57,11 +65,16 @@ const char *files_path (files_t *self, const char *below, const char *name)
     return self->path;
 }
 
-void files_make_directory (files_t *self, const char *below, const char *name)
+void files_make_parents (files_t *self, const char *path)
 {
-    files_path (self, below, name);
-    if (!self->failed && mkdir (self->path, 0700) != 0)
-        files_fail (self, strerror (errno));
+    files_path (self, ".", path);
+    char *slash = self->path + strlen (self->directory);
+    while (!self->failed && (slash = strchr (slash + 1, '/')) != NULL) {
+        *slash = '\0';
+        if (mkdir (self->path, 0700) != 0 && errno != EEXIST)
+            files_fail (self, strerror (errno));
+        *slash = '/';
+    }
 }
 
 void files_create (files_t *self, const char *below, const char *name, mode_t mode, const char *text)
@@ -72,17 +85,21 @@ void files_create (files_t *self, const char *below, const char *name, mode_t mo
         files_fail (self, strerror (failure));
 }
 
-void files_link (files_t *self, const char *below, const char *name, const char *target)
+void files_remove (files_t *self, const char *path)
 {
-    files_path (self, below, name);
-    if (!self->failed && symlink (target, self->path) != 0)
-        files_fail (self, strerror (errno));
+    files_path (self, ".", path);
+    const char *top_end = self->path + strlen (self->directory);
+    while (!self->failed && *top_end && remove (self->path) == 0)
+        *strrchr (self->path, '/') = '\0';
 }
 
-void files_replace (files_t *self, const char *below, const char *name, const char *text)
+void files_replace (files_t *self, const char *path, mode_t mode, const char *text)
 {
-    files_path (self, below, name);
-    int failure = self->failed ? 0 : tool_file_replace (self->path, 0644, text);
+    files_make_parents (self, path);
+    char *old = access (self->path, F_OK) == 0 ? files_read (self, ".", path) : NULL;
+    bool is_same = old && strcmp (old, text) == 0;
+    free (old);
+    int failure = self->failed || is_same ? 0 : tool_file_replace (self->path, mode, text);
     if (failure)
         files_fail (self, strerror (failure));
 }

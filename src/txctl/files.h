@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * files.h - writes the directory of a cluster or of a dump, for txctl init, replace and dump.
+ * files.h - writes the directory of a cluster or of a dump, for txctl apply and dump.
  *
  * The first failure is printed.  Later calls then do nothing, so a caller checks only once, at the end.
  */
@@ -12,9 +12,7 @@
 #include <stdio.h>
 #include <sys/types.h>
 
-#define FILES_OPERATOR "operator"
-
-enum { FILES_REPLICA_PORT = 7400, FILES_AGENT_PORT = 7410 };
+#include "status/region.h"
 
 typedef struct files {
     const char *directory;
@@ -32,6 +30,9 @@ typedef struct text {
 FILE *text_open (text_t *self);
 const char *text_close (text_t *self);
 
+/* Closes and frees the text, and returns a copy that belongs to the region. */
+const char *text_keep (text_t *self, region_t *region);
+
 /* Makes the directory that this command of txctl will write, or checks that it has no entry but `kept`.
  * False: stderr has the reason. */
 bool files_begin (const char *directory, const char *command, const char *kept);
@@ -42,17 +43,18 @@ const char *files_path (files_t *self, const char *below, const char *name);
 /* Prints the last path with a reason, unless an earlier call has failed. */
 void files_fail (files_t *self, const char *reason);
 
-/* Makes a new directory that only its owner can enter. */
-void files_make_directory (files_t *self, const char *below, const char *name);
+/* Makes the missing directories above this relative path.  Only their owner can enter them. */
+void files_make_parents (files_t *self, const char *path);
 
 /* Writes a new file.  It is a failure if the file exists. */
 void files_create (files_t *self, const char *below, const char *name, mode_t mode, const char *text);
 
-/* Makes a new symbolic link. */
-void files_link (files_t *self, const char *below, const char *name, const char *target);
+/* Creates or replaces a file, with its directories.  A reader sees the old text or the new one.  A file that
+ * has this text already is not touched. */
+void files_replace (files_t *self, const char *path, mode_t mode, const char *text);
 
-/* Replaces a file that has no secrets.  A reader sees the old text or the new one. */
-void files_replace (files_t *self, const char *below, const char *name, const char *text);
+/* Removes a file, and the directories above it that become empty. */
+void files_remove (files_t *self, const char *path);
 
 /* Returns the text of a file, which the caller frees; "" after a failure. */
 char *files_read (files_t *self, const char *below, const char *name);

@@ -10,11 +10,18 @@ src_txctl_txctl_SOURCES = src/txctl/txctl.c src/txctl/ctl.h src/txctl/ctl_agents
 	src/txctl/ctl_table.c
 src_txctl_txctl_SOURCES += src/txctl/ctl_init.c src/txctl/ctl_replace.c src/txctl/files.c src/txctl/files.h \
 	src/txctl/log_history.c src/txctl/log_history.h src/txctl/log_json.c src/txctl/log_json.h \
-	src/txctl/init.h src/txctl/init_write.c
+	src/txctl/ctl_apply.c src/txctl/ctl_verify.c \
+	src/txctl/apply/bundle.c src/txctl/apply/bundle.h \
+	src/txctl/apply/description.c src/txctl/apply/description.h \
+	src/txctl/apply/layout.c src/txctl/apply/layout.h \
+	src/txctl/apply/plan.c src/txctl/apply/plan.h \
+	src/txctl/apply/render.c src/txctl/apply/render.h \
+	src/txctl/apply/steps.c src/txctl/apply/steps.h \
+	src/txctl/apply/store.c src/txctl/apply/store.h
 src_txctl_txctl_SOURCES += src/txctl/ctl_backup.c src/txctl/dumper.c src/txctl/dumper.h src/dialect/my_url.c
-EXTRA_DIST += src/txctl/install.sh
-src/txctl/txctl-init_write.$(OBJEXT): src/txctl/install.sh
-src_txctl_txctl_CFLAGS = $(AM_CFLAGS) -DINSTALL_SCRIPT='"$(srcdir)/src/txctl/install.sh"' $(JANSSON_CFLAGS)
+EXTRA_DIST += src/txctl/apply/install.sh
+src/txctl/apply/txctl-bundle.$(OBJEXT): src/txctl/apply/install.sh
+src_txctl_txctl_CFLAGS = $(AM_CFLAGS) $(JANSSON_CFLAGS)
 # With its own copy of the client library: txctl has the parts below that library anyway.
 src_txctl_txctl_LDADD = src/plugin/libplugin.la \
 	src/admin/libadmin.la src/libtxcoord/libclient.la $(program_libs) src/log/liblog.la \

@@ -2,8 +2,6 @@
 """Installs txcoord as its users do, on new Debian 12 systems that run systemd.
 
 Run "contrib/check install" as root.  It downloads Debian's packages.
-The systems are folders that systemd-nspawn runs. If TXC_SYSTEMS names a folder, they are kept there for the next run:
-remove those that are to be made anew.
 """
 import contextlib
 import glob
@@ -20,92 +18,13 @@ import yaml
 
 from paths import TOP, copy_sources
 from processes import Process, poll
+from systems import CONTAINER, ENVIRONMENT, NSPAWN, call, stages
 
 pytestmark = [pytest.mark.long, pytest.mark.install, pytest.mark.timeout(2700)]
 
-CONTAINER = os.path.join(TOP, "contrib", "container")
-ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "HOME": "/root", "DEBIAN_FRONTEND": "noninteractive",
-               "MAKEFLAGS": f"-j{os.cpu_count()}"}
-NSPAWN = ["systemd-nspawn", "--quiet", "--register=no", "--keep-unit", "--link-journal=no", "--resolv-conf=copy-host",
-          "--console=pipe"]
 TRANSFER = ("txsql -c '\\begin' -c '@bank_pg UPDATE acct SET bal = bal - 5 WHERE id = 1' "
             "-c '@bank_my UPDATE acct SET bal = bal + 5 WHERE id = 1' -c '\\commit'")
 SERVED = """timeout 90 sh -c 'until [ "$(txctl status -v | grep -c "| up *$")" = 2 ]; do sleep 0.2; done'\n"""
-
-
-def call(*arguments, **options):
-    done = subprocess.run(arguments, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                          text=True, check=False, **options)
-    assert done.returncode == 0, (" ".join(arguments), done.stdout[-4000:])
-    return done.stdout
-
-
-class Systems:
-    """Root folders of Debian systems, each of which is made once."""
-
-    def __init__(self, folder):
-        self.folder = folder
-
-    def _once(self, name, make):
-        root = os.path.join(self.folder, name)
-        if not os.path.exists(root):
-            shutil.rmtree(f"{root}.new", ignore_errors=True)
-            make(f"{root}.new")
-            os.rename(f"{root}.new", root)
-        return root
-
-    def minimal(self):
-        """What the image debian:12-slim is."""
-        def make(root):
-            call("debootstrap", "--variant=minbase", "bookworm", root)
-            shutil.copy("/etc/hosts", f"{root}/etc/hosts")
-        return self._once("minimal", make)
-
-    def with_databases(self):
-        def make(root):
-            call("cp", "-a", self.minimal(), root)
-            inside(root, "apt-get update; apt-get install -y --no-install-recommends systemd systemd-sysv dbus procps "
-                   "postgresql "
-                         "mariadb-server")
-        return self._once("databases", make)
-
-    def stage(self, name):
-        """A stage of the container file, which is carried out step by step."""
-        def make(root):
-            for verb, *words in stages()[name]:
-                if verb == "FROM":
-                    call("cp", "-a", self.minimal(), root)
-                elif verb == "COPY" and words[0] == ".":
-                    copy_sources(root + words[1])
-                elif verb == "COPY":
-                    shutil.copytree(self.stage(words[0].removeprefix("--from=")) + words[1], root + words[2])
-                elif verb == "RUN":  # Like Docker, this mounts /proc, and keeps the image's own /tmp and /run.
-                    call("unshare", f"--mount-proc={root}/proc", "chroot", root, "sh", "-ec", " ".join(words),
-                         env=ENVIRONMENT)
-                else:
-                    assert verb in ("USER", "CMD"), f"{verb} changes no file"
-        return self._once(name, make)
-
-    def packages(self):
-        return self.stage("build") + "/packages"
-
-
-def stages():
-    """The instructions of the container file, by the name of their stage; the last one is "image"."""
-    with open(os.path.join(CONTAINER, "Containerfile"), encoding="utf-8") as file:
-        lines = [line.split() for line in file.read().replace("\\\n", " ").splitlines() if re.match("[A-Z]", line)]
-    found = {}
-    for words in lines:
-        if words[0] == "FROM":
-            assert words[1] == "debian:12-slim", "the base is Debian 12"
-            stage = found.setdefault(words[3] if len(words) > 2 else "image", [])
-        stage.append(words)
-    return found
-
-
-def inside(root, script):
-    return call(*NSPAWN, "-D", root, *(f"--setenv={name}={value}" for name, value in ENVIRONMENT.items()), "bash",
-                "-ec", script)
 
 
 @contextlib.contextmanager
@@ -132,13 +51,6 @@ def booted(systems, *options):
             yield root, shell
         finally:
             machine.stop(120)
-
-
-@pytest.fixture(scope="module")
-def systems():
-    assert os.geteuid() == 0, "run these tests as root"
-    with tempfile.TemporaryDirectory(prefix="txc-install.", dir="/var/tmp") as folder:
-        yield Systems(os.environ.get("TXC_SYSTEMS", folder))
 
 
 # --- doc/operations/install.md
@@ -175,14 +87,7 @@ def test_the_bill_of_materials_has_every_package(systems):
 
 
 UPGRADE = r"""
-cd /usr/src/txcoord; mkdir next
-for deb in packages/*.deb; do
-    dpkg-deb --raw-extract "$deb" tree
-    version=$(dpkg-deb --field "$deb" Version)
-    sed -i "s/$version/$version.1/g" tree/DEBIAN/control
-    dpkg-deb -Znone --build tree next
-    rm -r tree
-done
+cd /usr/src/txcoord
 before=$(pgrep -x txcoord; pgrep -x txagent; pgrep -x txgate)
 apt-get install -y ./next/*.deb
 for pid in $before; do [ ! -e /proc/$pid ]; done
@@ -208,6 +113,7 @@ mariadb -e 'GRANT SELECT, UPDATE ON bank.acct TO txagent@localhost'
 def test_packages_are_installed_upgraded_and_purged(systems):
     with booted(systems) as (root, shell):
         shutil.copytree(systems.packages(), f"{root}/usr/src/txcoord/packages")
+        shutil.copytree(systems.next_packages(), f"{root}/usr/src/txcoord/next")
         follow(shell, "packages")
         shell(f"{BANK}systemctl enable --now txgate; useradd shop")
         shell(f"if runuser -u shop -- {TRANSFER}; then exit 1; fi; usermod -aG txcoord,txagent shop; "
@@ -216,7 +122,6 @@ def test_packages_are_installed_upgraded_and_purged(systems):
                           re.MULTILINE).group(1)
         shell(f"{UPGRADE}{SERVED}{TRANSFER}; txctl show {gtrid} | grep committed")
         shell("[ $(mariadb -Ne 'SELECT bal FROM bank.acct WHERE id = 1') = 1015 ]")
-        shell("rm -r /etc/txcoord/passwords")  # the administrator has made these files, so no package removes them
         shell("apt-get purge -y '*txcoord*'; if pgrep -x 'txcoord|txagent|txgate'; then exit 1; fi")
         left = shell("set +x; find /etc /usr /lib/ -path /usr/src -prune -o -regex "
                      "'.*/\\(lib\\)?tx\\(coord\\|agent\\|gate\\|c_\\).*' -print")

@@ -1,15 +1,14 @@
-{{- $labels := merge (include "txcoord.labels" . | fromYaml) .Values.monitoring.labels }}
+{{- if include "txcoord.enabled" . }}
+{{- $object := dict "root" . "name" .Values.cluster.name "labels" .Values.monitoring.labels }}
 {{- if .Values.monitoring.podMonitor }}
-{{- if not .Values.gate.count }}
-{{- fail "monitoring.podMonitor needs txgate, which serves the metrics: raise gate.count" }}
+{{- if not (hasKey .Values.cluster.sets (printf "%s-gate" .Values.cluster.name)) }}
+{{- fail "monitoring.podMonitor needs txgate, which serves the metrics: raise kubernetes/gates in cluster.cfg" }}
 {{- end }}
 ---
 # Each txgate reports the whole cluster, also while it is not ready.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
-metadata:
-  name: {{ .Release.Name }}
-  labels: {{- toYaml $labels | nindent 4 }}
+{{ include "txcoord.metadata" $object }}
 spec:
   selector:
     matchLabels: {{- include "txcoord.selector" (dict "root" . "component" "gate") | nindent 6 }}
@@ -25,8 +24,7 @@ spec:
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
-metadata:
-  name: {{ $.Release.Name }}
-  labels: {{- toYaml $labels | nindent 4 }}
+{{ include "txcoord.metadata" $object }}
 spec: {{- nindent 2 . }}
+{{- end }}
 {{- end }}

@@ -1,20 +1,18 @@
 {{- with .Values.networkPolicy }}
-{{- if .enabled -}}
+{{- if and .enabled (include "txcoord.enabled" $) -}}
 # Connections out of the pods are not limited, because the chart does not know where the databases are.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
-metadata:
-  name: {{ $.Release.Name }}
-  labels: {{- include "txcoord.labels" $ | nindent 4 }}
+{{ include "txcoord.metadata" (dict "root" $ "name" $.Values.cluster.name) }}
 spec:
   podSelector:
-    matchLabels: {{- include "txcoord.labels" $ | nindent 6 }}
+    matchLabels: {{- include "txcoord.selector" (dict "root" $) | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
     - ports: [{port: 7400}, {port: 7410}]
       from:
         - podSelector:
-            matchLabels: {{- include "txcoord.labels" $ | nindent 14 }}
+            matchLabels: {{- include "txcoord.selector" (dict "root" $) | nindent 14 }}
     {{- /* A rule with an empty list of peers would admit everybody, so it is left out. */}}
     {{- with .applications }}
     - ports: [{port: 7400}, {port: 7410}, {port: 7480}]

@@ -149,7 +149,7 @@ def test_each_database_of_a_server_has_its_own_accounts(site):
                               *urls)
     assert code == 0, said
     for name, user, other in ("bank", "txagent", "bank2"), ("bank2", "txagent2", "bank"):
-        password = pathlib.Path(site.path(f"cluster/127.0.0.1/passwords/{name}_my/{user}.password")).read_text().strip()
+        password = pathlib.Path(site.path(f"cluster/host1/passwords/{name}_my/{user}.password")).read_text().strip()
         with pymysql.connect(unix_socket=site.mariadb.socket, user=user, password=password) as connection:
             connection.cursor().execute(f"SELECT * FROM {name}.acct")
             with pytest.raises(pymysql.Error, match="denied"):

@@ -86,7 +86,8 @@ def test_member_add_is_repeated_and_takes_a_late_answer(tmp_path):
 def test_no_part_of_a_password_is_taken_for_a_host(url, tmp_path):
     for command in ["setup", url], ["init", tmp_path / "cluster", "--replicas", "127.0.0.1", f"bank={url}"]:
         done = run("txctl", *command, "--plugins", "plugins/pgsql/.libs:plugins/mysql/.libs")
-        assert done.returncode == 1 and "%40" in done.stderr and "sesame" not in done.stderr
+        remedy = "%40" if command[0] == "setup" else "leave the password out"
+        assert done.returncode == 1 and remedy in done.stderr and "sesame" not in done.stderr
 
 
 def test_each_command_has_help_with_a_valid_example_and_is_in_the_manual():

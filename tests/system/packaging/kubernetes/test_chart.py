@@ -1,42 +1,63 @@
 # SPDX-License-Identifier: Apache-2.0
 """The Helm chart in contrib/helm, as far as it can be tested without a cluster."""
 import json
-import os
 import pathlib
 import re
+import shutil
 import subprocess
 
 import pytest
 import yaml
 
+from kubernetes import tools
 from paths import TOP
+from programs import run
 
 pytestmark = [pytest.mark.long, pytest.mark.kubernetes]
 
 CHART = f"{TOP}/contrib/helm"
-DOMAIN = "shop.svc.cluster.local"
-KEY = "k" * 40
-KEYRING = "".join([*(f"{KEY} replica {i + 1} at=tcp://tx-{i}.tx.{DOMAIN}:7400\n" for i in range(5)),
-                   *(f"{KEY} agent a_b-{i} rm=a_b at=tcp://tx-agent-a-b-{i}.tx-agent-a-b.{DOMAIN}:7410\n"
-                     for i in range(2))])
-VALUES = {"keyring": KEYRING, "cluster": "0123456789012345",
-          "databases": {"a_b": {"plugin": "pgsql", "conninfo": "host=db"}}}
+DESCRIPTION = """kubernetes
+    namespace = shop
+    name = tx
+databases
+    a_b
+        settings
+            plugin = http
+            url = http://pay.example/
+operators
+    anna
+"""
 EVERYTHING = {
-    "image": {"pullSecrets": ["registry"]},
-    "replicas": {"numbers": [1, 2, 3, 4, 5], "founders": 5, "storage": {"className": "fast"},
-                 "nodeSelector": {"disk": "ssd"},
-                 "settings": {"transaction": {"max_outcomes": 2000000}, "group": {"election": "1s"}}},
-    "agents": {"spreadBy": "", "tolerations": [{"operator": "Exists"}]},
-    "databases": {"a_b": {"plugin": "pgsql", "conninfo": "host=db application_name='a # b'", "early_prepare": False,
-                          "accept": ["replication", "fsync"]}},
-    "gate": {"tlsSecret": "tls", "options": ["--max-transactions=8"]},
+    "image": {"pullSecrets": ["registry"], "digest": "sha256:" + "0" * 64},
+    "commonLabels": {"team": "pay"}, "commonAnnotations": {"owner": "anna"},
+    "serviceAccount": {"name": "payer", "annotations": {"role": "database"}},
+    "pods": {"podAnnotations": {"mesh": "off"}, "priorityClassName": "high",
+             "extraEnv": [{"name": "TZ", "value": "UTC"}],
+             "extraPodSpec": {"dnsConfig": {"options": [{"name": "ndots", "value": "2"}]}}},
+    "replicas": {"storage": {"className": "fast"}, "nodeSelector": {"disk": "ssd"}},
+    "agents": {"spreadBy": "", "fixedUser": False, "podDisruptionBudget": False, "podLabels": {"database": "yes"},
+               "extraContainers": [{"name": "logs", "image": "logs"}],
+               "initContainers": [{"name": "proxy", "image": "proxy", "restartPolicy": "Always"}],
+               "extraVolumes": [{"name": "ca", "configMap": {"name": "ca"}}],
+               "extraVolumeMounts": [{"name": "ca", "mountPath": "/ca"}]},
+    "gate": {"tlsSecret": "tls", "options": ["--max-transactions=8"], "service": {"annotations": {"inner": "yes"}}},
     "networkPolicy": {"monitors": [{"namespaceSelector": {"matchLabels": {"team": "watch"}}}]},
     "monitoring": {"podMonitor": True, "labels": {"release": "prometheus"}, "tlsConfig": {"serverName": "tx-http"},
                    "rules": pathlib.Path(TOP, "contrib/monitoring/alerts.yml").read_text(encoding="utf-8")}}
+VALUES = {}
 
 
-def helm(*words, **values):
-    return subprocess.run([f"{os.environ['TXC_KUBERNETES']}/bin/helm", *words, CHART, "--namespace=shop", "--values=-"],
+@pytest.fixture(scope="module", autouse=True)
+def values_of_txctl(tmp_path_factory):
+    directory = tmp_path_factory.mktemp("cluster")
+    (directory / "cluster.cfg").write_text(DESCRIPTION)
+    run("src/txctl/txctl", "apply", directory)
+    for name in ("values.json", "secrets.json"):
+        VALUES.update(json.loads((directory / name).read_text()))
+
+
+def helm(*words, chart=CHART, **values):
+    return subprocess.run([tools() / "helm", "--namespace=shop", *words, chart, "--values=-"],
                           input=json.dumps(VALUES | values), text=True, capture_output=True, check=False)
 
 
@@ -46,8 +67,7 @@ def render(**values):
     return {(one["kind"], one["metadata"]["name"]): one for one in yaml.safe_load_all(done.stdout) if one}
 
 
-@pytest.mark.parametrize("values", [{}, EVERYTHING, {"keyring": "", "databases": {}}],
-                         ids=["usual", "everything", "defaults"])
+@pytest.mark.parametrize("values", [{}, EVERYTHING], ids=["usual", "everything"])
 def test_lint(values):
     done = helm("lint", "--strict", **values)
     assert done.returncode == 0, done.stdout + done.stderr
@@ -60,31 +80,42 @@ def test_the_chart_has_the_version_of_the_programs():
     assert chart["version"] == chart["appVersion"] == version
 
 
-@pytest.mark.parametrize("values, says", [
-    ({"replicas": {"numbers": [1, 2, 3, 4]}}, "numbers"),
-    ({"replicas": {"numbers": [1, 2, 2]}}, "numbers"),
-    ({"replicas": {"numbers": [2, 1, 3]}}, "the number 2 belongs to the pod tx-1"),
-    ({"replicas": {"numbers": [1, 2, 6]}}, f'"replica 6" with at=tcp://tx-2.tx.{DOMAIN}:7400'),
-    ({"agents": {"count": 3}}, '"agent a_b-2"'),
-    ({"keyring": ""}, "the keyring needs a line"),
-    ({"cluster": "12ab"}, "cluster"),
-    ({"databases": {"a_b": {"host": "db"}}}, "plugin"),
-    ({"databases": {"a_b": {"plugin": "pgsql", "conninfo": "host=db password = secret"}}}, "password_file"),
-    ({"databases": {"a_b": {"plugin": "pgsql", "conninfo": "postgres://txagent:secret@db/bank"}}}, "password_file"),
-    ({"databases": {"a_b": {"plugin": "mysql", "password": "secret"}}}, "password_file"),
-    ({"replica": {}}, "replica"),
-    ({"gate": {"count": 0}, "monitoring": {"podMonitor": True}}, "needs txgate")])
-def test_wrong_values_are_refused(values, says):
-    done = helm("template", "tx", **values)
+@pytest.mark.parametrize("option, says", [
+    ("--set=cluster.sets=null", "txctl init"),
+    ("--namespace=other", "--namespace shop"),
+    ("--set=replica.spreadBy=zone", "replica"),
+    ("--set=agents.count=3", "count")])
+def test_wrong_values_are_refused(option, says):
+    done = helm("template", "tx", option)
     assert done.returncode != 0 and says in done.stderr
 
 
-@pytest.mark.parametrize("length, is_refused", [(42, False), (43, True)])
-def test_a_name_that_is_too_long_for_a_statefulset_is_refused(length, is_refused):
-    """The API server accepts a StatefulSet whose name has more than 52 characters, but none of its pods."""
-    release = "x" * length
-    done = helm("template", release, keyring=re.sub(r"(?<=[/.])tx(?=[-.])", release, KEYRING))
-    assert (done.returncode != 0, "shorter name" in done.stderr) == (is_refused, is_refused), done.stderr
+def test_each_object_has_the_namespace_and_the_common_metadata():
+    for metadata in (one["metadata"] for one in render(**EVERYTHING).values()):
+        assert (metadata["namespace"], metadata["labels"]["team"], metadata["annotations"]["owner"]) == \
+            ("shop", "pay", "anna")
+
+
+def test_the_values_of_a_kind_reach_only_its_pods():
+    objects = render(**EVERYTHING)
+    agent, gate = (objects["StatefulSet", name]["spec"]["template"] for name in ("tx-agent-a-b", "tx-gate"))
+    for pod in (agent, gate):
+        assert (pod["metadata"]["annotations"]["mesh"], pod["spec"]["serviceAccountName"]) == ("off", "payer")
+    assert [one["name"] for one in agent["spec"]["containers"] + agent["spec"]["initContainers"]] == \
+        ["txagent", "logs", "proxy"]
+    assert agent["spec"]["volumes"][-1]["name"] == agent["spec"]["containers"][0]["volumeMounts"][-1]["name"] == "ca"
+    assert "affinity" not in agent["spec"] and "runAsUser" not in agent["spec"]["securityContext"]
+    assert "affinity" in gate["spec"] and "database" not in gate["metadata"]["labels"]
+    assert {name for kind, name in objects if kind == "PodDisruptionBudget"} == {"tx", "tx-gate"}
+
+
+def test_a_parent_chart_enables_it(tmp_path):
+    shutil.copytree(CHART, tmp_path / "charts/txcoord")
+    (tmp_path / "Chart.yaml").write_text(yaml.safe_dump({
+        "apiVersion": "v2", "name": "shop", "version": "1.0.0",
+        "dependencies": [{"name": "txcoord", "version": "*", "condition": "txcoord.enabled"}]}))
+    assert render(chart=tmp_path, txcoord=VALUES | {"enabled": True}) == render()
+    assert render(chart=tmp_path, txcoord={"enabled": False}) == {}
 
 
 def test_the_pods_of_one_kind_avoid_each_other():
@@ -95,22 +126,6 @@ def test_the_pods_of_one_kind_avoid_each_other():
             {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": pod["metadata"]["labels"]}}]
 
 
-def test_no_agent_runs_without_the_id_of_the_cluster():
-    assert render(cluster="")["StatefulSet", "tx-agent-a-b"]["spec"]["replicas"] == 0
-
-
-def test_the_daemons_accept_all_settings(tmp_path):
-    """A file is valid if the daemon gets as far as its key, which exists only in a pod."""
-    files = render(**EVERYTHING)["ConfigMap", "tx"]["data"]
-    assert "max_outcomes = 2000000\n" in files["tx-4.cfg"] and "join = 0\n" in files["tx-4.cfg"]
-    for name, daemon in (("tx-4.cfg", "txcoord"), ("tx-agent-a-b-1.cfg", "txagent")):
-        plugins = f'\nagent\n    plugins = "{os.getcwd()}/plugins/pgsql/.libs"\n'
-        (tmp_path / name).write_text(f"\n{files[name]}".replace("\nagent\n", plugins), encoding="utf-8")
-        done = subprocess.run([f"src/{daemon}/{daemon}", "--config", tmp_path / name, "--check-config"], text=True,
-                              capture_output=True, check=False)
-        assert re.search(r"/run/keys/\d.key does not exist", done.stderr), done.stderr
-
-
 def test_an_empty_list_of_peers_admits_nobody():
     rules = render(networkPolicy={"applications": []})["NetworkPolicy", "tx"]["spec"]["ingress"]
     assert [rule["from"][0]["podSelector"]["matchLabels"]["app.kubernetes.io/instance"] for rule in rules] == ["tx"]
@@ -119,6 +134,6 @@ def test_an_empty_list_of_peers_admits_nobody():
 def test_prometheus_gets_the_port_of_txgate_and_the_alerts():
     objects = render(**EVERYTHING)
     monitor, pod = objects["PodMonitor", "tx"]["spec"], objects["StatefulSet", "tx-gate"]["spec"]["template"]
-    assert monitor["selector"]["matchLabels"] == pod["metadata"]["labels"]
+    assert monitor["selector"]["matchLabels"].items() <= pod["metadata"]["labels"].items()
     assert monitor["podMetricsEndpoints"][0]["port"] == pod["spec"]["containers"][0]["ports"][0]["name"]
     assert objects["PrometheusRule", "tx"]["spec"] == yaml.safe_load(EVERYTHING["monitoring"]["rules"])

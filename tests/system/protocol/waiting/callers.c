@@ -4,10 +4,12 @@
  *
  * usage: callers agents|oneshot|own ACCOUNT...
  *
+ * A thread waits for $PAUSE_MS after each call, if that is set.
  * day.py describes what this program and its twins in other languages do.
  */
 #include "config.h"
 
+#include <poll.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdbool.h>
@@ -106,6 +108,8 @@ static void *s_call (void *arg)
         self->tries = 0;
         const char *text = txc_run (s_client, NULL, s_work, self) == TXC_OK ? "ok" : txc_last_error().text;
         printf ("%d %ld %.*s\n", self->tries, s_now_ms() - began_ms, (int) strcspn (text, "\n"), text);
+        if (getenv ("PAUSE_MS"))
+            poll (NULL, 0, atoi (getenv ("PAUSE_MS")));
     }
     PQfinish (self->pg);
     mysql_close (self->my);

@@ -1,0 +1,95 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
+#include "txctl/apply/bundle.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "cli/output.h"
+#include "os/embed.h"
+#include "txctl/files.h"
+
+EMBED_FILE (bundle_install_script, "src/txctl/apply/install.sh");
+
+static const char *const s_daemons[] = {
+    [OWNER_REPLICA] = "txcoord", [OWNER_AGENT] = "txagent", [OWNER_HOST] = "txgate"};
+
+static bool s_is_daemon (const owner_t *owner)
+{
+    return owner->port != 0 && owner->phase != OWNER_LEAVING;
+}
+
+/* install.sh explains the variables and the function that follow it. */
+static void s_add_script (rendering_t *self, const owner_t *host)
+{
+    text_t text;
+    FILE *out = text_open (&text);
+    fprintf (out, "%s\nhost='%s of %016" PRIx64 "'\nrevision=%" PRIu64 "\n", bundle_install_script,
+             host->name, self->layout->id, self->layout->revision);
+    fprintf (out, "history=%s\n", self->layout->history);
+    fprintf (out, "gate_options='--listen=*:%" PRIu64 " --host=%s'\n\nunpack () {\n", host->port,
+             owner_url_host (host, self->region));
+    OWNERS_EACH (self->layout, owner)
+        if (s_is_daemon (owner) && strcmp (owner->directory, host->directory) == 0)
+            fprintf (out, "put .%s.start %s\n", s_daemons[owner->kind], render_start_digest (self, owner));
+    const char *name;
+    json_t *content;
+    json_object_foreach (json_object_get (self->directories, host->directory), name, content)
+    {
+        char *path = tool_shell_word (name), *word = tool_shell_word (json_string_value (content));
+        fprintf (out, "put %s %s\n", path, word);
+        free (path);
+        free (word);
+    }
+    fputs ("}\n\nmain \"$@\" </dev/null\n", out);
+    render_put (self, host->directory, "install", text_keep (&text, self->region));
+}
+
+static void s_put_json (rendering_t *self, const char *name, json_t *json)
+{
+    text_t text;
+    FILE *out = text_open (&text);
+    json_dumpf (json, out, JSON_INDENT (2));
+    fputs ("\n", out);
+    render_put (self, ".", name, text_keep (&text, self->region));
+    json_decref (json);
+}
+
+/* The checksum of a StatefulSet is that of its first pod, so a further pod restarts none of the others. */
+static void s_add_values (rendering_t *self)
+{
+    json_t *sets = json_object(), *secrets = json_object();
+    OWNERS_EACH (self->layout, pod) {
+        if (!s_is_daemon (pod))
+            continue;
+        if (!json_object_get (sets, pod->directory)) {
+            json_object_set_new (sets, pod->directory,
+                                 json_pack ("{s:s, s:i, s:s}", "daemon", s_daemons[pod->kind], "count", 0,
+                                            "checksum", render_start_digest (self, pod)));
+            json_object_set (secrets, pod->directory, json_object_get (self->directories, pod->directory));
+        }
+        json_t *count = json_object_get (json_object_get (sets, pod->directory), "count");
+        json_integer_set (count, json_integer_value (count) + 1);
+    }
+    const config_t *config = self->description->config;
+    s_put_json (self, "values.json",
+                json_pack ("{s:{s:s, s:s, s:s, s:s, s:s, s:o}}", "cluster", "name",
+                           config_string (config, "kubernetes/name"), "namespace",
+                           config_string (config, "kubernetes/namespace"), "domain",
+                           config_string (config, "kubernetes/domain"), "endpoints", self->endpoints,
+                           "keyring", self->replica_keys, "sets", sets));
+    s_put_json (self, "secrets.json", json_pack ("{s:o}", "secrets", secrets));
+}
+
+void bundle_add (rendering_t *files)
+{
+    if (files->layout->is_kubernetes) {
+        s_add_values (files);
+        return;
+    }
+    OWNERS_EACH (files->layout, owner)
+        if (owner->kind == OWNER_HOST && owner->phase != OWNER_LEAVING)
+            s_add_script (files, owner);
+}

@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* description.h - reads cluster.cfg, in which an operator describes a cluster.  txcoord-cluster.cfg(5) has
+ * its keys. */
+#ifndef TXCTL_APPLY_DESCRIPTION_H
+#define TXCTL_APPLY_DESCRIPTION_H
+
+#include "config/settings.h"
+#include "txctl/apply/layout.h"
+
+#define DESCRIPTION_FILE "cluster.cfg"
+
+typedef struct description {
+    config_t *config;
+    region_t region; /* owns the texts and lists of all layouts of this run */
+    layout_t wanted; /* without keys, passwords and the numbers of replicas */
+} description_t;
+
+/* False: stderr says what is wrong.  description_fini must follow in both cases. */
+bool description_read (description_t *self, const char *file);
+void description_fini (description_t *self);
+
+/* Returns the value of SECTION/NAME/KEY, or "". */
+const char *description_text (description_t *self, const char *section, const char *name, const char *key);
+
+/* Returns all below this path as lines of a configuration file, indented to this depth. */
+const char *description_settings (description_t *self, const char *path, int depth);
+
+#endif

@@ -1,0 +1,302 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
+#include "txctl/apply/plan.h"
+
+#include <string.h>
+
+#include "base/check.h"
+#include "net/keyring.h"
+#include "txctl/ctl.h"
+
+enum { NUMBER_MAX = 255 };
+
+typedef struct planner {
+    const layout_t *present, *wanted;
+    layout_t *next;
+    region_t *region;
+} planner_t;
+
+static layout_t s_without_lists (const layout_t *layout)
+{
+    layout_t copy = *layout;
+    copy.owners.n = copy.databases.n = 0;
+    return copy;
+}
+
+layout_t plan_verified (const layout_t *present, region_t *region)
+{
+    layout_t next = s_without_lists (present);
+    next.is_verified = true;
+    next.verified_replica_keys = present->replica_keys;
+    OWNERS_EACH (present, old) {
+        owner_t owner = *old;
+        owner.phase = OWNER_PRESENT;
+        owner.is_spare_known = true;
+        owner.former_key = "";
+        owner.keeps_former_key = owner.loses_database = false;
+        if (old->phase != OWNER_LEAVING)
+            layout_add_owner (&next, &owner, region);
+    }
+    DATABASES_EACH (present, old) {
+        described_database_t database = *old;
+        database.verified_agents = database.agents;
+        if (database.phase == DATABASE_SERVED)
+            database.has_new_passwords = false;
+        if (database.phase == DATABASE_RETIRING)
+            database.phase = DATABASE_REMOVED;
+        layout_add_database (&next, &database, region);
+    }
+    return next;
+}
+
+/* --- databases ----------------------------------------------------------------------------------- */
+
+static void s_draw_passwords (described_database_t *database, region_t *region)
+{
+    field_pair_t *files = region_alloc (region, database->passwords.n, sizeof *files);
+    for (size_t i = 0; i < database->passwords.n; i++) {
+        char password[SETUP_PASSWORD_SIZE];
+        setup_draw_password (password);
+        field_pair_t old = database->passwords.items[i];
+        files[i].key = old.key;
+        files[i].value =
+            region_printf (region, "%s\n%.*s\n", password, (int) strcspn (old.value, "\n"), old.value);
+    }
+    database->passwords.items = files;
+    database->has_new_passwords = database->passwords.n > 0;
+}
+
+/* Counts the names of the list that `other` has, or lacks. */
+static unsigned s_count (const char *list, const char *other, bool has, region_t *region)
+{
+    unsigned count = 0;
+    for (const char *name; (name = names_next (&list, region)) != NULL;)
+        count += names_have (other, name) == has;
+    return count;
+}
+
+static bool s_plan_database (planner_t *self, described_database_t database)
+{
+    const described_database_t *old = layout_database (self->present, database.name);
+    database.passwords = old->passwords;
+    database.has_new_passwords = old->has_new_passwords;
+    if (old->phase == DATABASE_REMOVED) {
+        layout_add_database (self->next, &database, self->region);
+        return true;
+    }
+    if (*old->verified_agents && s_count (old->verified_agents, database.agents, true, self->region) == 0)
+        return ctl_refuse ("%s would lose all its agents at once: first add the new host, and remove the old "
+                           "one in a later change",
+                           database.name);
+    bool needs_setup = strcmp (old->url, database.url) != 0 || strcmp (old->work, database.work) != 0;
+    if (!needs_setup)
+        database.section = old->section;
+    database.verified_agents = old->verified_agents;
+    if (old->has_new_passwords || needs_setup)
+        database.version = old->version; /* A further change of the passwords waits. */
+    else if (database.version != old->version)
+        s_draw_passwords (&database, self->region);
+    layout_add_database (self->next, &database, self->region);
+    return true;
+}
+
+static bool s_plan_databases (planner_t *self)
+{
+    /* The old order stays, so that the agents' files do not change when a database retires. */
+    DATABASES_EACH (self->present, old) {
+        const described_database_t *wanted = layout_database (self->wanted, old->name);
+        described_database_t leaving = *old;
+        if (leaving.phase == DATABASE_SERVED)
+            leaving.phase = DATABASE_RETIRING;
+        if (!wanted)
+            layout_add_database (self->next, &leaving, self->region);
+        else if (!s_plan_database (self, *wanted))
+            return false;
+    }
+    DATABASES_EACH (self->wanted, wanted)
+        if (!layout_database (self->present, wanted->name))
+            layout_add_database (self->next, wanted, self->region);
+    return true;
+}
+
+static const char *s_databases_of_agent (const planner_t *self, const char *agent)
+{
+    const char *names = "";
+    DATABASES_EACH (self->next, database)
+        if (database->phase != DATABASE_REMOVED && names_have (database->agents, agent))
+            names = names_add (names, database->name, self->region);
+    return names;
+}
+
+/* --- keys ---------------------------------------------------------------------------------------- */
+
+static const char *s_draw_key (region_t *region)
+{
+    key_pair_t pair;
+    bool is_drawn = key_draw (&pair);
+    ASSERT (is_drawn);
+    return region_text (region, pair.secret_key);
+}
+
+/* True if the owner gets its spare key now.  One rollout restarts all pods of a StatefulSet, so their keys
+ * change only when all their spare keys are known. */
+static bool s_gets_new_key (const planner_t *self, const owner_t *old)
+{
+    const owner_t *wanted = layout_owner (self->wanted, old->kind, old->name);
+    if (!wanted || wanted->version == old->version)
+        return false;
+    OWNERS_EACH (self->present, other) {
+        bool is_alike = other->kind == old->kind && strcmp (other->directory, old->directory) == 0;
+        if (is_alike && !other->is_spare_known)
+            return false;
+    }
+    return true;
+}
+
+/* A former key can leave the keyring at once if its owner gets the new files before the other daemons do.
+ * Programs always do.  Only one machine can be the first, and Helm gives all pods their files together. */
+static bool s_can_be_first (const planner_t *self, const owner_t *owner)
+{
+    if (!owner_is_in_cluster (owner))
+        return true;
+    if (self->wanted->is_kubernetes)
+        return false;
+    OWNERS_EACH (self->present, other) {
+        bool changes_key = *other->former_key || s_gets_new_key (self, other);
+        if (changes_key && strcmp (other->directory, owner->directory) != 0)
+            return false;
+    }
+    return true;
+}
+
+/* --- owners -------------------------------------------------------------------------------------- */
+
+static bool s_check_numbers (const layout_t *layout)
+{
+    return layout->last_number <= NUMBER_MAX || ctl_refuse ("the group has used all %d numbers", NUMBER_MAX);
+}
+
+/* No revision was verified yet, so the cluster may never have run. */
+static bool s_is_untried (const layout_t *layout)
+{
+    return layout->verified_replica_keys == 0;
+}
+
+static void s_plan_new (planner_t *self, owner_t owner)
+{
+    owner.key = s_draw_key (self->region);
+    owner.spare_key = s_draw_key (self->region);
+    if (owner.kind == OWNER_AGENT)
+        owner.databases = s_databases_of_agent (self, owner.name);
+    if (owner.kind == OWNER_REPLICA) {
+        owner.number = ++self->next->last_number;
+        owner.joins = self->present->revision > 0;
+    }
+    layout_add_owner (self->next, &owner, self->region);
+}
+
+static bool s_plan_staying (planner_t *self, const owner_t *old, const owner_t *wanted)
+{
+    bool has_moved = strcmp (old->address, wanted->address) != 0 || old->port != wanted->port;
+    if (has_moved && old->kind != OWNER_HOST)
+        return ctl_refuse (
+            "the %s %s cannot move from %s. On machines, add a new host, and remove the old one",
+            owner_kind_names[old->kind], old->name, owner_endpoint (old, self->region));
+    owner_t owner = *old;
+    owner.address = wanted->address;
+    owner.port = wanted->port;
+    owner.attributes = wanted->attributes;
+    owner.databases = owner.kind == OWNER_AGENT ? s_databases_of_agent (self, owner.name) : wanted->databases;
+    owner.loses_database |= s_count (old->databases, owner.databases, false, self->region) > 0;
+    if (s_gets_new_key (self, old)) {
+        owner.version = wanted->version;
+        owner.former_key = old->key;
+        owner.keeps_former_key = !s_can_be_first (self, old);
+        owner.key = old->spare_key;
+        owner.spare_key = s_draw_key (self->region);
+        owner.is_spare_known = false;
+    }
+    layout_add_owner (self->next, &owner, self->region);
+    return true;
+}
+
+static bool s_plan_old (planner_t *self, const owner_t *old)
+{
+    bool has_left = old->phase == OWNER_LEAVING;
+    const owner_t *wanted = has_left ? NULL : layout_owner (self->wanted, old->kind, old->name);
+    if (wanted)
+        return s_plan_staying (self, old, wanted);
+    bool has_retiring = !has_left && old->kind == OWNER_AGENT && *s_databases_of_agent (self, old->name);
+    if (!has_retiring) {
+        owner_t owner = *old;
+        owner.phase = OWNER_LEAVING;
+        layout_add_owner (self->next, &owner, self->region);
+        return true;
+    }
+    if (!self->wanted->is_kubernetes && !layout_owner (self->wanted, OWNER_HOST, old->name))
+        return ctl_refuse ("keep the host %s until the removal of its database is finished", old->name);
+    return s_plan_staying (self, old, old);
+}
+
+static bool s_keeps_majority (const planner_t *self)
+{
+    unsigned n_replicas = 0, n_staying = 0;
+    bool loses_one = false;
+    OWNERS_EACH (self->present, old) {
+        if (old->kind != OWNER_REPLICA || old->phase == OWNER_LEAVING)
+            continue;
+        n_replicas++;
+        bool is_member = old->phase == OWNER_PRESENT || !old->joins;
+        n_staying += is_member && layout_owner (self->wanted, OWNER_REPLICA, old->name);
+        loses_one |= !layout_owner (self->wanted, OWNER_REPLICA, old->name);
+    }
+    return !loses_one || 2 * n_staying > n_replicas;
+}
+
+static bool s_changes_founders (const planner_t *self)
+{
+    return strcmp (layout_endpoints (self->present, self->region),
+                   layout_endpoints (self->wanted, self->region)) != 0;
+}
+
+bool plan_next (const layout_t *present, const layout_t *wanted, layout_t *next, region_t *region)
+{
+    planner_t self = {present, wanted, next, region};
+    if (present->revision > 0 && s_is_untried (present) && s_changes_founders (&self))
+        return ctl_refuse ("the replicas cannot change before a revision is verified. If no daemon has run "
+                           "yet, start again: remove everything but cluster.cfg and " LAYOUT_PASSWORDS
+                           " from the directory");
+    if (!s_keeps_majority (&self))
+        return ctl_refuse (
+            "a change must keep a majority of the replicas, under their names: exchange one at a time");
+    *next = s_without_lists (present);
+    next->is_kubernetes = wanted->is_kubernetes;
+    if (!s_plan_databases (&self))
+        return false;
+    OWNERS_EACH (present, old)
+        if (!s_plan_old (&self, old))
+            return false;
+    OWNERS_EACH (wanted, owner)
+        if (!layout_owner (present, owner->kind, owner->name))
+            s_plan_new (&self, *owner);
+    return s_check_numbers (next);
+}
+
+bool plan_renumber (layout_t *self, const char *name, bool is_member, region_t *region)
+{
+    const layout_t present = *self;
+    const owner_t *lost = layout_owner (&present, OWNER_REPLICA, name);
+    owner_t successor = *lost, predecessor = *lost;
+    successor.phase = OWNER_NEW;
+    successor.number = ++self->last_number;
+    successor.joins = true;
+    predecessor.phase = OWNER_LEAVING;
+    predecessor.key = predecessor.spare_key = predecessor.former_key = ""; /* The successor has its keys. */
+    self->owners.n = 0;
+    OWNERS_EACH (&present, owner)
+        layout_add_owner (self, owner == lost ? &successor : owner, region);
+    if (is_member)
+        layout_add_owner (self, &predecessor, region);
+    return s_check_numbers (self);
+}

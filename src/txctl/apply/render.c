@@ -1,0 +1,304 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
+#include "txctl/apply/render.h"
+
+#include <arpa/inet.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "net/keyring.h"
+#include "txctl/files.h"
+
+#define HEADING "# txctl apply writes this file anew. Make your changes in " DESCRIPTION_FILE ".\n"
+
+static uint64_t s_digest (const char *text)
+{
+    return keyring_digest_of (text, strlen (text));
+}
+
+void render_put (rendering_t *self, const char *directory, const char *name, const char *text)
+{
+    if (!json_object_get (self->directories, directory))
+        json_object_set_new (self->directories, directory, json_object());
+    json_object_set_new (json_object_get (self->directories, directory), name, json_string_nocheck (text));
+}
+
+/* --- keys ---------------------------------------------------------------------------------------- */
+
+typedef enum reader {
+    FOR_DAEMONS,
+    FOR_APPLICATIONS, /* only the replicas */
+    FOR_TOOLS         /* also the old keys of daemons that may not have taken the revision yet */
+} reader_t;
+
+static void s_print_line (const rendering_t *self, FILE *out, const owner_t *owner, const char *secret)
+{
+    static const role_t roles[] = {
+        [OWNER_REPLICA] = ROLE_REPLICA,    [OWNER_AGENT] = ROLE_AGENT,       [OWNER_HOST] = ROLE_MONITOR,
+        [OWNER_APPLICATION] = ROLE_CLIENT, [OWNER_OPERATOR] = ROLE_OPERATOR, [OWNER_MONITOR] = ROLE_MONITOR};
+    key_pair_t pair;
+    if (!key_of_secret (secret, &pair))
+        return;
+    fprintf (out, "%s %s ", pair.public_key, role_name (roles[owner->kind]));
+    if (owner->kind == OWNER_REPLICA)
+        fprintf (out, "%" PRIu64, owner->number);
+    else
+        fputs (owner->name, out);
+    if (*owner->databases)
+        fprintf (out, " rm=%s", owner->databases);
+    if (owner->kind <= OWNER_AGENT)
+        fprintf (out, " at=%s", owner_endpoint (owner, self->region));
+    if (owner->kind == OWNER_HOST && owner->port)
+        fputs (" gates=1", out);
+    fprintf (out, "%s\n", owner->attributes);
+}
+
+/* A process tries the lines of an endpoint from the last one to the first, so the key in use comes last. */
+static const char *s_lines (const rendering_t *self, reader_t reader)
+{
+    text_t text;
+    FILE *out = text_open (&text);
+    OWNERS_EACH (self->layout, owner) {
+        bool lists_old_keys = reader == FOR_TOOLS && owner->kind <= OWNER_AGENT;
+        if (reader == FOR_APPLICATIONS && owner->kind != OWNER_REPLICA)
+            continue;
+        if (owner->phase == OWNER_LEAVING && !lists_old_keys)
+            continue;
+        s_print_line (self, out, owner, owner->spare_key);
+        if (owner->keeps_former_key || lists_old_keys)
+            s_print_line (self, out, owner, owner->former_key);
+        s_print_line (self, out, owner, owner->key);
+    }
+    return text_keep (&text, self->region);
+}
+
+/* The revision changes the keyring's digest, by which a daemon proves that it has the files of this revision.
+ */
+static const char *s_keyring (const rendering_t *self, reader_t reader)
+{
+    return region_printf (self->region,
+                          HEADING "# Revision %" PRIu64 " (%016" PRIx64
+                                  "). The first key of each owner is its spare one.\n%s",
+                          self->layout->revision, self->layout->digest, s_lines (self, reader));
+}
+
+static void s_put_key (rendering_t *self, const char *directory, const owner_t *owner)
+{
+    render_put (self, directory, region_printf (self->region, "%s.key", owner->stem),
+                region_printf (self->region, "# The secret key of %s %s. Keep it secret.\n%s\n",
+                               owner_kind_names[owner->kind], owner->name, owner->key));
+}
+
+/* --- configurations ------------------------------------------------------------------------------ */
+
+/* Begins a section with the description's settings for it. */
+static void s_print_section (const rendering_t *self, FILE *out, const char *daemon, const char *section)
+{
+    const char *path = region_printf (self->region, "%s/%s", daemon, section);
+    fprintf (out, "%s\n%s", section, description_settings (self->description, path, 1));
+}
+
+static void s_print_other_sections (const rendering_t *self, FILE *out, const char *daemon,
+                                    const char *printed)
+{
+    const char *section;
+    for (size_t i = 0; (section = config_child (self->description->config, daemon, i)) != NULL; i++)
+        if (!names_have (printed, section))
+            s_print_section (self, out, daemon, section);
+}
+
+/* A daemon can listen only on an address, so with a host name it listens on all addresses. */
+static void s_print_access (const rendering_t *self, FILE *out, const char *daemon, const owner_t *owner)
+{
+    struct in_addr unused;
+    bool is_address = strchr (owner->address, ':') || inet_pton (AF_INET, owner->address, &unused) == 1;
+    fprintf (out, "    listen = tcp://%s:%" PRIu64 "\n",
+             is_address ? owner_url_host (owner, self->region) : "*", owner->port);
+    if (self->layout->is_kubernetes)
+        fprintf (out, "    listen = ipc:///run/%s/socket\n    watch_keyring = 1\n", daemon);
+    fprintf (out, "    advertise = %s\n", owner_endpoint (owner, self->region));
+    fprintf (out, "    key = ${CONFIG_DIR}/%s.key\n    keyring = ${CONFIG_DIR}/keyring\n", owner->stem);
+}
+
+/* In a pod, each number has its own directory.  So a new number begins with an empty log, and deletes
+ * nothing. */
+static const char *s_log_directory (const rendering_t *self, const owner_t *replica)
+{
+    if (self->layout->is_kubernetes)
+        return region_printf (self->region, "/var/lib/txcoord/log-%" PRIu64, replica->number);
+    const char *described = description_text (self->description, "hosts", replica->name, "log");
+    return *described ? described : "${CONFIG_DIR}/log";
+}
+
+static const char *s_replica (const rendering_t *self, const owner_t *replica)
+{
+    text_t text;
+    FILE *out = text_open (&text);
+    fputs (HEADING, out);
+    s_print_section (self, out, "txcoord", "coordinator");
+    fprintf (out, "    replica = %" PRIu64 "\n", replica->number);
+    s_print_access (self, out, "txcoord", replica);
+    DATABASES_EACH (self->layout, database)
+        if (database->phase != DATABASE_SERVED)
+            fprintf (out, "    retired = %s\n", database->name);
+    s_print_section (self, out, "txcoord", "group");
+    OWNERS_EACH (self->layout, member) {
+        bool is_listed = member->phase != OWNER_LEAVING && (member != replica || !replica->joins);
+        if (member->kind == OWNER_REPLICA && is_listed)
+            fprintf (out, "    member = \"%" PRIu64 " %s\"\n", member->number,
+                     owner_endpoint (member, self->region));
+    }
+    fprintf (out, "    join = %d\n    init = %d\n", replica->joins, self->layout->is_kubernetes);
+    s_print_section (self, out, "txcoord", "log");
+    fprintf (out, "    directory = %s\n", s_log_directory (self, replica));
+    s_print_other_sections (self, out, "txcoord", "coordinator,group,log");
+    return text_keep (&text, self->region);
+}
+
+static const char *s_agent (const rendering_t *self, const owner_t *agent)
+{
+    text_t text;
+    FILE *out = text_open (&text);
+    fputs (HEADING, out);
+    s_print_section (self, out, "txagent", "agent");
+    fprintf (out, "    name = %s\n", agent->name);
+    s_print_access (self, out, "txagent", agent);
+    const char *list = self->endpoints, *id = config_string (self->description->config, "cluster");
+    for (const char *endpoint; (endpoint = names_next (&list, self->region)) != NULL;)
+        fprintf (out, "    coordinator = %s\n", endpoint);
+    if (id || self->layout->is_kubernetes)
+        fprintf (out, "    cluster = %s\n", id ? id : "first");
+    s_print_other_sections (self, out, "txagent", "agent");
+    fputs ("rm\n", out);
+    DATABASES_EACH (self->layout, database)
+        if (names_have (agent->databases, database->name))
+            fprintf (out, "%s%s", database->section, database->settings);
+    return text_keep (&text, self->region);
+}
+
+/* A replica's number is left out.  It changes only after the replica has lost its log, and the other pods of
+ * its StatefulSet must not restart then. */
+const char *render_start_digest (const rendering_t *self, const owner_t *owner)
+{
+    const char *settings = self->endpoints, *log = "";
+    if (owner->kind == OWNER_AGENT)
+        settings = s_agent (self, owner);
+    if (owner->kind == OWNER_REPLICA) {
+        settings = description_settings (self->description, "txcoord", 0);
+        log = description_text (self->description, "hosts", owner->name, "log");
+    }
+    const char *all = region_printf (self->region, "%s %s %s %s", owner->key,
+                                     owner_endpoint (owner, self->region), log, settings);
+    return region_printf (self->region, "%016" PRIx64, s_digest (all));
+}
+
+/* --- directories --------------------------------------------------------------------------------- */
+
+/* A Secret has no directories, and the pods of an agent have only one database. */
+const char *render_password_directory (const layout_t *layout, const char *database, region_t *region)
+{
+    return layout->is_kubernetes ? "" : region_printf (region, "/" LAYOUT_PASSWORDS "/%s", database);
+}
+
+static void s_put_passwords (rendering_t *self, const char *directory, const char *below,
+                             const described_database_t *database)
+{
+    for (size_t i = 0; i < database->passwords.n; i++) {
+        field_pair_t file = database->passwords.items[i];
+        const char *path = region_printf (self->region, "%s/%s", below, file.key);
+        render_put (self, directory, path + strspn (path, "/"), file.value);
+    }
+}
+
+/* Gives a directory the owner's key, and a client.cfg that names it. */
+static void s_put_client (rendering_t *self, const char *directory, const owner_t *owner)
+{
+    s_put_key (self, directory, owner);
+    render_put (self, directory, "client.cfg",
+                region_printf (
+                    self->region,
+                    HEADING "coordinator = %s\nkeyring = ${CONFIG_DIR}/keyring\nkey = ${CONFIG_DIR}/%s.key\n",
+                    self->endpoints, owner->stem));
+}
+
+static void s_put_daemon (rendering_t *self, const owner_t *owner)
+{
+    if (owner->kind == OWNER_HOST) {
+        s_put_client (self, owner->directory, owner);
+        return;
+    }
+    s_put_key (self, owner->directory, owner);
+    render_put (self, owner->directory, region_printf (self->region, "%s.cfg", owner->stem),
+                owner->kind == OWNER_REPLICA ? s_replica (self, owner) : s_agent (self, owner));
+    DATABASES_EACH (self->layout, database)
+        if (names_have (owner->databases, database->name))
+            s_put_passwords (self, owner->directory,
+                             render_password_directory (self->layout, database->name, self->region),
+                             database);
+
+    /* Only pods can reach the daemons, so the operator runs txctl in a replica's pod. */
+    if (self->layout->is_kubernetes && owner->kind == OWNER_REPLICA)
+        s_put_client (self, owner->directory, layout_owner (self->layout, OWNER_OPERATOR, NULL));
+}
+
+static uint64_t s_digest_daemons (const rendering_t *self)
+{
+    text_t text;
+    FILE *out = text_open (&text);
+    fputs (s_lines (self, FOR_DAEMONS), out);
+    json_dumpf (self->directories, out, JSON_SORT_KEYS);
+    OWNERS_EACH (self->layout, owner)
+        if (owner->port && owner->phase != OWNER_LEAVING)
+            fputs (render_start_digest (self, owner), out);
+    return s_digest (text_keep (&text, self->region));
+}
+
+static void s_put_keyrings_and_programs (rendering_t *self)
+{
+    const char *keyring = s_keyring (self, FOR_DAEMONS), *for_tools = s_keyring (self, FOR_TOOLS);
+    self->replica_keys = region_printf (self->region, HEADING "%s", s_lines (self, FOR_APPLICATIONS));
+    self->layout->keyring = s_digest (keyring);
+    self->layout->replica_keys = s_digest (self->replica_keys);
+    render_put (self, ".", "keyring", keyring);
+    OWNERS_EACH (self->layout, owner) {
+        if (owner->phase == OWNER_LEAVING)
+            continue;
+        if (owner_is_in_cluster (owner)) {
+            render_put (self, owner->directory, "keyring", keyring);
+            continue;
+        }
+        render_put (self, owner->directory, "keyring",
+                    owner->kind == OWNER_APPLICATION ? self->replica_keys : for_tools);
+        s_put_client (self, owner->directory, owner);
+    }
+}
+
+rendering_t render (description_t *description, layout_t *layout)
+{
+    rendering_t self = {.description = description,
+                        .layout = layout,
+                        .region = &description->region,
+                        .directories = json_object(),
+                        .endpoints = layout_endpoints (layout, &description->region)};
+    OWNERS_EACH (layout, owner)
+        if (owner_is_in_cluster (owner) && owner->phase != OWNER_LEAVING)
+            s_put_daemon (&self, owner);
+
+    uint64_t digest = s_digest_daemons (&self);
+    if (digest != layout->digest) {
+        layout->digest = digest;
+        layout->revision++;
+        layout->is_verified = false;
+    }
+    s_put_keyrings_and_programs (&self);
+    const char *entry = region_printf (self.region, "%016" PRIx64, layout->keyring);
+    if (!names_have (layout->history, entry))
+        layout->history = names_add (layout->history, entry, self.region);
+
+    /* A removed database keeps its accounts, so its passwords are needed if it is added again. */
+    DATABASES_EACH (layout, database)
+        s_put_passwords (&self, LAYOUT_PASSWORDS, database->name, database);
+    return self;
+}

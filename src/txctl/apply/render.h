@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* render.h - makes the texts of all files of a layout.  Nothing is written to a disk here. */
+#ifndef TXCTL_APPLY_RENDER_H
+#define TXCTL_APPLY_RENDER_H
+
+#include "txctl/apply/description.h"
+
+typedef struct rendering {
+    description_t *description;
+    layout_t *layout;
+    region_t *region;
+    json_t *directories;      /* for each directory, an object with the name and the text of each file */
+    const char *endpoints;    /* of the replicas, separated by commas */
+    const char *replica_keys; /* the keyring of applications */
+} rendering_t;
+
+/* If the daemons' files differ from those of the layout's revision, the layout gets a new revision.  The
+ * caller owns `directories`. */
+rendering_t render (description_t *description, layout_t *layout);
+
+/* directory: "." for the cluster's directory itself. */
+void render_put (rendering_t *self, const char *directory, const char *name, const char *text);
+
+/* Returns a digest of all that the owner's daemon can take only by a restart. */
+const char *render_start_digest (const rendering_t *self, const owner_t *owner);
+
+/* Returns the path below which an agent finds the password files of this database: "" or a directory with a
+ * leading slash. */
+const char *render_password_directory (const layout_t *layout, const char *database, region_t *region);
+
+#endif

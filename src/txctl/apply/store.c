@@ -1,0 +1,239 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "config.h"
+
+#include "txctl/apply/store.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#include "admin/endpoint.h"
+#include "os/system.h"
+#include "txctl/apply/bundle.h"
+#include "txctl/apply/plan.h"
+
+#define STATE_FILE "state.json"
+
+/* --- reading ------------------------------------------------------------------------------------- */
+
+static bool s_exists (store_t *self, const char *name)
+{
+    return access (files_path (&self->files, ".", name), F_OK) == 0 || errno != ENOENT;
+}
+
+static bool s_read_state (store_t *self)
+{
+    if (!s_exists (self, STATE_FILE)) {
+        self->layout = layout_empty();
+        self->layout.id = random64();
+        return !s_exists (self, "keyring") ||
+               ctl_refuse ("%s/" STATE_FILE
+                           " is missing. It has the cluster's keys: restore it from your backup",
+                           self->files.directory);
+    }
+    json_error_t error;
+    const char *wrong = NULL;
+    self->state = json_load_file (self->files.path, 0, &error);
+    const layout_t *layout =
+        self->state ? fields_read (layout_fields(), self->state, &self->description.region, &wrong) : NULL;
+    if (!layout)
+        return ctl_refuse ("cannot read %s (%s): check its owner, or restore it from your backup",
+                           self->files.path, wrong ? wrong : "no valid JSON");
+    self->layout = *layout;
+    return true;
+}
+
+bool store_open (store_t *self, const char *directory)
+{
+    *self =
+        (store_t){.files.directory = directory, .lock = open (directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)};
+    if (self->lock < 0)
+        return ctl_refuse ("%s: %s: name the directory that txctl init has written", directory,
+                           strerror (errno));
+    if (flock (self->lock, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK)
+        return ctl_refuse ("another txctl is changing %s: wait for it", directory);
+    return description_read (&self->description, files_path (&self->files, ".", DESCRIPTION_FILE)) &&
+           s_read_state (self);
+}
+
+void store_close (store_t *self)
+{
+    description_fini (&self->description);
+    json_decref (self->state);
+    if (self->lock >= 0)
+        close (self->lock);
+}
+
+char *store_use_operator (store_t *self)
+{
+    errinfo_t error;
+    unsetenv ("TXCOORD");
+    unsetenv ("TXCOORD_KEY");
+    unsetenv ("TXCOORD_KEYRING");
+    const char *directory = layout_owner (&self->layout, OWNER_OPERATOR, NULL)->directory;
+    setenv ("TXCOORD_CONFIG", files_path (&self->files, directory, TOOL_CONFIG_FILE), 1);
+    char *endpoints = tool_endpoint_keys (&error) == TXC_OK ? tool_endpoint_choose (NULL, &error) : NULL;
+    if (!endpoints)
+        ctl_refuse ("%s", error.text);
+    return endpoints;
+}
+
+/* --- databases ----------------------------------------------------------------------------------- */
+
+static int s_is_password (const struct dirent *entry)
+{
+    const char *dot = strrchr (entry->d_name, '.');
+    return dot && strcmp (dot, ".password") == 0;
+}
+
+static field_pairs_t s_read_passwords (store_t *self, const char *below)
+{
+    region_t *region = &self->description.region;
+    struct dirent **entries = NULL;
+    int n = scandir (files_path (&self->files, ".", below), &entries, s_is_password, alphasort);
+    if (n < 0) {
+        files_fail (&self->files, strerror (errno));
+        return (field_pairs_t){0};
+    }
+    field_pair_t *files = region_alloc (region, (size_t) n, sizeof *files);
+    for (int i = 0; i < n; i++) {
+        char *text = files_read (&self->files, below, entries[i]->d_name);
+        files[i] = (field_pair_t){.key = region_text (region, entries[i]->d_name),
+                                  .value = region_text (region, text)};
+        free (text);
+        free (entries[i]);
+    }
+    free (entries);
+    return (field_pairs_t){files, (size_t) n};
+}
+
+/* Runs txctl setup, and stores its section and its passwords in *database.  The setup writes a password's
+ * file before it creates the account, so a failure loses no password. */
+static ctl_status_t s_set_up (store_t *self, const ctl_options_t *options, described_database_t *database,
+                              bool sets_passwords)
+{
+    region_t *region = &self->description.region;
+    const char *below = region_printf (region, LAYOUT_PASSWORDS "/%s", database->name);
+    files_make_parents (&self->files, below);
+    for (size_t i = 0; i < database->passwords.n; i++)
+        files_replace (&self->files, region_printf (region, "%s/%s", below, database->passwords.items[i].key),
+                       0600, database->passwords.items[i].value);
+    if (self->files.failed)
+        return CTL_USAGE;
+
+    text_t section;
+    setup_options_t setup = {
+        .database = {.url = database->url,
+                     .work = database->work,
+                     .needs_own_accounts = true,
+                     .grants_tables = database->grants_tables,
+                     .sets_passwords = sets_passwords},
+        .plugins = options->setup.plugins,
+        .rm = database->name,
+        .passwords = files_path (&self->files, ".", below),
+        .passwords_as =
+            region_printf (region, "${CONFIG_DIR}%s",
+                           render_password_directory (&self->description.wanted, database->name, region)),
+        .out = text_open (&section)};
+    fprintf (stderr, "%s %s\n", sets_passwords ? "Setting the new passwords in" : "Preparing the database",
+             database->name);
+    ctl_status_t status = ctl_setup_database (&setup);
+    database->section = text_keep (&section, region);
+    if (status != CTL_OK && status != CTL_FOUND) {
+        ctl_refuse ("correct the database or %s/" DESCRIPTION_FILE ", and then run txctl apply",
+                    self->files.directory);
+        return status;
+    }
+    self->has_tasks |= status == CTL_FOUND;
+    database->passwords = s_read_passwords (self, below);
+    return self->files.failed ? CTL_USAGE : CTL_OK;
+}
+
+ctl_status_t store_verified (store_t *self, const ctl_options_t *options)
+{
+    DATABASES_EACH (&self->layout, database) {
+        if (!database->has_new_passwords || database->phase != DATABASE_SERVED)
+            continue;
+        /* The operator may have corrected the URL after a failure here. */
+        const described_database_t *wanted = layout_database (&self->description.wanted, database->name);
+        described_database_t copy = *database;
+        copy.url = wanted ? wanted->url : database->url;
+        ctl_status_t status = s_set_up (self, options, &copy, true);
+        if (status != CTL_OK)
+            return status;
+    }
+    self->layout = plan_verified (&self->layout, &self->description.region);
+    return CTL_OK;
+}
+
+/* --- writing ------------------------------------------------------------------------------------- */
+
+/* Returns an object with the text for each path, and lists the paths in the layout. */
+static json_t *s_render (store_t *self)
+{
+    region_t *region = &self->description.region;
+    rendering_t rendering = render (&self->description, &self->layout);
+    bundle_add (&rendering);
+    const char *directory, *name;
+    json_t *all = json_object(), *files, *text;
+    self->layout.paths = "";
+    json_object_foreach (rendering.directories, directory, files)
+    {
+        json_object_foreach (files, name, text)
+        {
+            const char *path = region_printf (region, "%s/%s", directory, name);
+            json_object_set (all, path, text);
+            self->layout.paths = names_add (self->layout.paths, path, region);
+        }
+    }
+    json_decref (rendering.directories);
+    return all;
+}
+
+static mode_t s_mode (const char *path)
+{
+    const char *name = strrchr (path, '/') + 1;
+    bool is_public = strstr (name, ".cfg") || names_have ("keyring,values.json", name);
+    return is_public ? 0644 : 0600;
+}
+
+static void s_write (store_t *self)
+{
+    const char *old_paths = self->layout.paths, *path;
+    json_t *files = s_render (self), *state = fields_write (layout_fields(), &self->layout), *text;
+    char *state_text = json_dumps (state, JSON_INDENT (2));
+    files_replace (&self->files, STATE_FILE, 0600, state_text);
+    json_object_foreach (files, path, text)
+    {
+        files_replace (&self->files, path, s_mode (path), json_string_value (text));
+    }
+    while ((path = names_next (&old_paths, &self->description.region)) != NULL)
+        if (!json_object_get (files, path))
+            files_remove (&self->files, path);
+    free (state_text);
+    json_decref (state);
+    json_decref (files);
+}
+
+ctl_status_t store_advance (store_t *self, const ctl_options_t *options)
+{
+    region_t *region = &self->description.region;
+    layout_t planned;
+    if (!plan_next (&self->layout, &self->description.wanted, &planned, region))
+        return CTL_USAGE;
+    self->layout = planned;
+    self->layout.databases.n = 0;
+    DATABASES_EACH (&planned, one) {
+        described_database_t database = *one;
+        ctl_status_t status = *database.section ? CTL_OK : s_set_up (self, options, &database, false);
+        if (status != CTL_OK)
+            return status;
+        layout_add_database (&self->layout, &database, region);
+    }
+    s_write (self);
+    return self->files.failed ? CTL_USAGE : CTL_OK;
+}

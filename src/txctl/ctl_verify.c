@@ -1,0 +1,221 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* ctl_verify.c - txctl verify [DIGEST]: waits until all daemons of a keyring run with it. */
+#include "config.h"
+
+#include <inttypes.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "admin/admin.h"
+#include "net/keyring.h"
+#include "os/system.h"
+#include "txctl/apply/layout.h"
+#include "txctl/ctl.h"
+#include "txctl/files.h"
+
+enum { ASK_MS = 3000, PAUSE_MS = 500, WAIT_MS = 30000 };
+
+typedef struct check {
+    cluster_t cluster;
+    const keyring_t *keyring;
+    const survey_t *survey;
+    region_t *region;
+    const char *problems; /* one line each */
+} check_t;
+
+/* An owner has several keys, and a gate reports to several replicas, so a problem can be found twice. */
+static void s_add (check_t *self, const char *subject, const char *text, const char *detail)
+{
+    const char *line = region_printf (self->region, "  %s: %s%s\n", subject, text, detail);
+    if (!strstr (self->problems, line))
+        self->problems = region_printf (self->region, "%s%s", self->problems, line);
+}
+
+static void s_check_files (check_t *self, const char *subject, uint64_t keyring, const char *error,
+                           const char *needs_restart)
+{
+    if (*error)
+        s_add (self, subject, "its last reload has failed: ", error);
+    else if (keyring != keyring_digest (self->keyring))
+        s_add (self, subject, "it has not taken the files yet", "");
+    else if (*needs_restart)
+        s_add (self, subject, "it needs a restart for ", needs_restart);
+}
+
+static void s_check_daemon (check_t *self, const principal_t *owner)
+{
+    bool is_replica = owner->role == ROLE_REPLICA;
+    const char *subject =
+        region_printf (self->region, "%s %s at %s", role_name (owner->role), owner->name, owner->endpoints);
+    const survey_daemon_t *daemon =
+        survey_find_daemon (is_replica ? self->survey->replicas : self->survey->agents, owner->name);
+    if (!daemon) {
+        s_add (self, subject, is_replica ? "it is not a member" : "it is not registered", "");
+        return;
+    }
+    if (daemon->reply != REPLY_STATUS) {
+        s_add (self, subject, *daemon->error ? daemon->error : "it does not answer", "");
+        return;
+    }
+    const status_replica_t *replica = daemon->replica;
+    const status_agent_t *agent = daemon->agent;
+    if (replica)
+        s_check_files (self, subject, replica->keyring.digest, replica->reload_error, replica->needs_restart);
+    else
+        s_check_files (self, subject, agent->keyring.digest, agent->reload_error, agent->needs_restart);
+    const char *not_ready = replica ? replica->not_ready : agent->not_ready;
+    if (not_ready)
+        s_add (self, subject, not_ready, "");
+    for (size_t i = 0; replica && i < replica->gates.n; i++) {
+        const status_gate_t *gate = &replica->gates.items[i];
+        s_check_files (self, region_printf (self->region, "txgate on %s", gate->host), gate->keyring,
+                       gate->reload_error, "");
+    }
+}
+
+static void s_check_gates (check_t *self, const principal_t *owner)
+{
+    const status_replica_t *leader = self->survey->coordinator;
+    uint32_t n_heard = 0;
+    for (size_t i = 0; leader && i < leader->gates.n; i++)
+        n_heard += strcmp (leader->gates.items[i].name, owner->name) == 0;
+    if (n_heard < owner->gates)
+        s_add (self, region_printf (self->region, "txgate of %s", owner->name), "the leader does not hear it",
+               "");
+}
+
+static bool s_lists_rm (const json_t *list, const char *rm)
+{
+    for (size_t i = 0; i < json_array_size (list); i++)
+        if (strcmp (admin_text (json_array_get (list, i), "rm"), rm) == 0)
+            return true;
+    return false;
+}
+
+/* After the removal nobody would end a branch, so the agents search the database anew. */
+static void s_check_retired (check_t *self, const status_rm_t *rm)
+{
+    errinfo_t error;
+    json_t *found = json_object();
+    cluster_t cluster = self->cluster;
+    cluster.look_ms = ASK_MS;
+    if (cluster_add_branches (&cluster, CLUSTER_EVERY, NULL, 0, found, &error) != TXC_OK)
+        s_add (self, rm->rm, error.text, "");
+    else if (s_lists_rm (admin_list (found, "unserved"), rm->rm) ||
+             json_array_size (admin_list (found, "silent")))
+        s_add (self, rm->rm, "it cannot be searched for branches", "");
+    else if (s_lists_rm (admin_list (found, "branches"), rm->rm) || rm->unswept > 0)
+        s_add (self, rm->rm, "it still has branches or their markers: see txctl branches", "");
+    json_decref (found);
+}
+
+static void s_check_databases (check_t *self, const char *names)
+{
+    for (const char *name; (name = names_next (&names, self->region)) != NULL;) {
+        const survey_rm_t *rm = survey_find_rm (self->survey, name);
+        if (!rm || !rm->entry.up || rm->entry.rm_state == RM_STATE_CHECKING)
+            s_add (self, name, rm ? rm->state : "not served yet", "");
+    }
+}
+
+/* Finds the members and databases whose removal is not finished. */
+static void s_check_leftovers (check_t *self)
+{
+    for (size_t i = 0; i < self->survey->replicas.n; i++) {
+        const survey_daemon_t *member = &self->survey->replicas.items[i];
+        const principal_t *owner = keyring_at (self->keyring, member->endpoint, 0);
+        if (!owner || strcmp (owner->name, member->name) != 0)
+            s_add (self, member->subject, "it is still a member, but the keyring lacks it", "");
+    }
+    for (size_t i = 0; i < self->survey->rms.n; i++) {
+        const status_rm_t *rm = &self->survey->rms.items[i].entry;
+        if (rm->retired && keyring_has_agent_for (self->keyring, rm->rm))
+            s_check_retired (self, rm);
+        else if (rm->retired)
+            s_add (self, rm->rm, "the leader has not removed it yet", "");
+    }
+}
+
+static void s_check_cluster (check_t *self)
+{
+    errinfo_t error;
+    survey_t *survey = survey_new (&self->cluster, &error);
+    if (!survey) {
+        s_add (self, "cluster", error.text, "");
+        return;
+    }
+    self->survey = survey;
+    survey_ask_replicas (survey, ASK_MS);
+    survey_ask_agents (survey, &self->cluster, SURVEY_ALL, ASK_MS);
+    if (!survey_leader (survey))
+        s_add (self, "cluster", "no leader answers", "");
+    const principal_t *owner;
+    for (size_t i = 0; (owner = keyring_nth (self->keyring, i)) != NULL; i++) {
+        s_check_gates (self, owner);
+        if (owner->role != ROLE_REPLICA && owner->role != ROLE_AGENT)
+            continue;
+        s_check_daemon (self, owner);
+        s_check_databases (self, owner->rms);
+    }
+    s_check_leftovers (self);
+    survey_destroy (&survey);
+}
+
+const char *ctl_verify_wait (const char *endpoints, const char *file, uint64_t digest, uint32_t wait_ms,
+                             region_t *region)
+{
+    for (uint64_t until_ms = clock_ms() + wait_ms;; poll (NULL, 0, PAUSE_MS)) {
+        /* In a pod, the new keyring can arrive during the wait. */
+        errinfo_t error;
+        keyring_t *keyring = keyring_load (file, &error);
+        check_t self = {.cluster = {.endpoints = endpoints, .timeout_ms = ASK_MS},
+                        .keyring = keyring,
+                        .region = region,
+                        .problems = ""};
+        if (!keyring)
+            s_add (&self, "txctl", error.text, "");
+        else if (digest && keyring_digest (keyring) != digest)
+            s_add (&self, file, "this keyring is of another revision", "");
+        else
+            s_check_cluster (&self);
+        keyring_destroy (&keyring);
+        if (!*self.problems || clock_ms() >= until_ms)
+            return self.problems;
+    }
+}
+
+uint32_t ctl_verify_wait_ms (const ctl_options_t *options)
+{
+    return options->request_ms ? options->request_ms : WAIT_MS;
+}
+
+bool ctl_verify_digest (const char *text, uint64_t *digest)
+{
+    *digest = strtoull (text, NULL, 16);
+    if (strlen (text) != 16 || text[strspn (text, "0123456789abcdef")])
+        return ctl_refuse ("a digest has 16 hexadecimal digits, as txctl apply prints them");
+    return true;
+}
+
+ctl_status_t ctl_verify (const ctl_options_t *options, int n, char **words)
+{
+    uint64_t digest = 0;
+    if (n > 0 && !ctl_verify_digest (words[0], &digest))
+        return CTL_USAGE;
+    region_t region = {0};
+    const char *file = getenv ("TXCOORD_KEYRING");
+    const char *problems = ctl_verify_wait (options->endpoints, file && *file ? file : SYSCONF_DIR "/keyring",
+                                            digest, ctl_verify_wait_ms (options), &region);
+    bool is_verified = !*problems;
+    if (options->json) {
+        json_t *answer = json_pack ("{s:b, s:s}", "verified", is_verified, "problems", problems);
+        ctl_print_json (answer);
+        json_decref (answer);
+    } else
+        printf ("%s\n%s",
+                is_verified ? "verified: all daemons have these files, and are ready" : "not verified:",
+                problems);
+    region_clear (&region);
+    return is_verified ? CTL_OK : CTL_FOUND;
+}

@@ -1,0 +1,127 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What txctl apply plans, and what it refuses.  No daemon runs, and the resource managers need no setup."""
+import json
+import shutil
+
+import pytest
+import zmq
+
+from installation import steps
+from programs import run
+
+COMMON = """databases
+    pay
+        settings
+            plugin = http
+            url = http://pay.example/
+            accept = fsync
+            accept = clocks
+applications
+    shop
+        databases = *
+        names = /shop/, /jobs/
+operators
+    anna
+"""
+MACHINES = "replicas = a, b, c\nhosts\n" + "".join(
+    f"    {name}\n        address = 127.0.0.{number}\n        replica_port = 1\n"
+    for number, name in enumerate("abcd", 1))
+PODS = "kubernetes\n    agent_key = 1\n"
+
+
+class Directory:
+    def __init__(self, path, text):
+        self.path = path
+        (path / "cluster.cfg").write_text(text + COMMON)
+        self.apply()
+
+    def read(self, name):
+        return (self.path / name).read_text()
+
+    def edit(self, old, new):
+        assert old in self.read("cluster.cfg")
+        (self.path / "cluster.cfg").write_text(self.read("cluster.cfg").replace(old, new, 1))
+
+    def apply(self, *options, status=0):
+        return run("src/txctl/txctl", "apply", self.path, *options, status=status)
+
+    def verify(self):
+        return self.apply("--verified", json.loads(self.read("state.json"))["keyring"])
+
+    def public(self, name):
+        return zmq.curve_public(self.read(name).split()[-1].encode()).decode()
+
+
+@pytest.fixture
+def machines(tmp_path):
+    directory = Directory(tmp_path, MACHINES)
+    directory.verify()
+    return directory
+
+
+def test_the_machine_with_a_new_key_comes_first_and_everybody_knows_this_key(machines):
+    old_key, old_keyring = machines.public("b/txcoord.key"), machines.read("shop/keyring")
+    machines.edit("    b\n", "    b\n        replica_key = 2\n")
+    assert [step for step in steps(machines.apply()) if step[0] != "#"][0].endswith("/b/install")
+    assert machines.public("b/txcoord.key") in old_keyring and old_key not in machines.read("keyring")
+    assert "Nothing is left" in machines.verify()
+
+
+def test_the_old_keys_of_several_machines_stay_for_one_revision(machines):
+    old = [machines.public(f"{host}/txcoord.key") for host in "ab"]
+    for host in "ab":
+        machines.edit(f"    {host}\n", f"    {host}\n        replica_key = 2\n")
+    machines.apply()
+    assert all(key in machines.read("c/keyring") for key in old)
+    assert steps(machines.verify())
+    assert not any(key in machines.read("c/keyring") for key in old)
+
+
+def test_a_spare_key_is_not_used_before_all_daemons_know_it(tmp_path):
+    pods, file = Directory(tmp_path, PODS), "txcoord-agent-pay/txcoord-agent-pay-0.key"
+    old = pods.public(file)
+    pods.edit("agent_key = 1", "agent_key = 2")
+    assert "before this revision is verified" in pods.apply(status=3)
+    assert "another revision" in pods.apply("--verified", "1" * 16, status=1)
+    assert pods.public(file) == old
+    pods.verify()
+    assert pods.public(file) != old and old in pods.read("keyring")
+
+
+def test_a_revocation_does_not_wait_for_a_verification(tmp_path):
+    pods = Directory(tmp_path, PODS)
+    pods.edit("    shop\n", "    other\n")
+    assert "shop is revoked" in pods.apply()
+    assert " shop " not in pods.read("secrets.json")
+
+
+def test_two_files_give_all_others(machines):
+    def texts():
+        return {path: path.read_text() for path in machines.path.rglob("*") if path.is_file()}
+    before = texts()
+    assert "        accept = fsync\n        accept = clocks\n" in machines.read("a/txagent.cfg")
+    assert " client shop rm=pay names=/shop/,/jobs/\n" in machines.read("keyring")
+    for name in ("a", "shop", "anna"):
+        shutil.rmtree(machines.path / name)
+    machines.apply()
+    assert texts() == before
+    (machines.path / "state.json").unlink()
+    assert "restore it" in machines.apply(status=1)
+
+
+@pytest.mark.parametrize("old, new, says", [
+    ("127.0.0.1", "127.0.0.9", "cannot move"),
+    ("a, b, c", "a", "keep a majority"),
+    ("a, b, c", "a, b, e", "not in the section hosts"),
+    ("    pay\n", "    pay\n        agents = d\n", "lose all its agents"),
+    ("databases = *", "databases = pya", "not in the section databases"),
+    ("names = /shop/", "names = shop", "names=/PREFIX"),
+    ("names =", "nmes =", "unknown key"),
+    ("    anna\n", "", "at least one"),
+    ("    d\n", "    d\n        log = log\n", "absolute path"),
+    (MACHINES, PODS, "keep a majority")], ids=lambda text: "".join(filter(str.isalnum, text))[:12])
+def test_a_wrong_change_writes_nothing(machines, old, new, says):
+    before = machines.read("state.json")
+    machines.edit(old, new)
+    assert says in machines.apply(status=1)
+    assert machines.read("state.json") == before
