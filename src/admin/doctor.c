@@ -69,7 +69,7 @@ static const finding_kind_t s_other_keyring = {
     .check = "keys",
     .result = RESULT_WARNING,
     .consequence = "it can refuse a new key, or accept a revoked one",
-    .remedy = "copy the same keyring to every machine, and reload the daemons",
+    .remedy = "finish the installation of the last change, so that all daemons load the same keyring",
 };
 static const finding_kind_t s_not_examined = {
     .check = "examination",

@@ -311,7 +311,8 @@ uint64_t net_next_ms (const net_t *self)
     LIST_EACH ((list_t *) &self->pending, node) {
         const route_t *route = CONTAINER (node, route_t, pending);
         uint64_t due_ms = route->may_wait ? route->due_ms : 0;
-        if (net_awaits_handshake (route)) /* Without a planned look, no flush has seen the message yet. */
+        /* A flush schedules the next check of the handshake.  If none is scheduled, a flush is due now. */
+        if (net_awaits_handshake (route))
             due_ms = self->calls_due_ms == UINT64_MAX ? 0 : self->calls_due_ms;
         else if (s_awaits_connection (route))
             continue;

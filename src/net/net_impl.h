@@ -24,7 +24,7 @@ enum {
 typedef struct outgoing {
     char endpoint[ENDPOINT_MAX + 1];
     unsigned turn;     /* of the keys that the keyring has for the endpoint */
-    bool is_guess;     /* there are several such keys, so messages wait until the handshake has succeeded */
+    bool is_guess;     /* there are several such keys, so a frame that is not full waits for the handshake */
     uint64_t began_ms; /* when the socket was opened */
     void *monitor;
     uint64_t due_ms; /* when to connect again; 0: no new attempt is planned */

@@ -187,7 +187,7 @@ static void s_look (net_t *self, route_t *route, uint64_t now_ms)
         copy_text (call->last_error, sizeof call->last_error, error.text);
         if (call->due_ms)
             continue;
-        call->turn += result == HANDSHAKE_FAILED; /* A peer that refuses has the expected key. */
+        call->turn += result == HANDSHAKE_FAILED; /* A refusal proves that the peer's key was right. */
         call->due_ms = now_ms + call->pause_ms;
         call->pause_ms = call->pause_ms < PAUSE_MAX_MS / 2 ? 2 * call->pause_ms : PAUSE_MAX_MS;
     }
@@ -197,6 +197,8 @@ bool net_awaits_handshake (const route_t *route)
 {
     const outgoing_t *call = route->call;
     if (!call || route->is_fresh || !call->is_guess)
+        return false;
+    if (!call->monitor) /* Nothing would report the end of the handshake. */
         return false;
     return !call->accepted && !call->refused;
 }

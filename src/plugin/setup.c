@@ -96,7 +96,9 @@ static const char *s_use_file (setup_t *self, login_t *login, bool is_new)
     if (errno != ENOENT || options->database.sets_passwords)
         return strerror (errno);
     if (!is_new && options->passwords_as)
-        return "the account exists: write its password into ACCOUNT.password there, or choose another --work";
+        return "the account exists: write its password into ACCOUNT.password there, or name another account "
+               "as "
+               "\"work\" in cluster.cfg";
     if (!is_new) {
         fprintf (options->notes,
                  "The account %s exists, and keeps its password. There is no file %s: write the password "

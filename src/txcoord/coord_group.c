@@ -144,6 +144,35 @@ static bool s_has_added (const coord_t *self, json_int_t request_id, uint32_t re
     return s_member (&status, replica) != NULL;
 }
 
+/* True if the group is already as a member-add or member-remove wants it. */
+static bool s_is_unneeded (const coord_t *self, const event_t *event)
+{
+    replica_status_t status;
+    replica_status (self->replica, &status);
+    return event->type == (s_member (&status, event->replica) ? EVENT_MEMBER_ADD : EVENT_MEMBER_REMOVE);
+}
+
+/* True if the members that stay after this removal could not choose anything, not even a further change. */
+static bool s_removes_majority (const coord_t *self, const event_t *event)
+{
+    enum { SILENT_MS = 5000 };
+    replica_status_t status;
+    replica_status (self->replica, &status);
+    if (event->type != EVENT_MEMBER_REMOVE || status.leader != status.id)
+        return false;
+    if (event->replica == status.id || !s_member (&status, event->replica))
+        return false;       /* The core refuses these requests. */
+    uint32_t n_running = 1; /* the leader */
+    for (uint32_t i = 0; i < status.n_members; i++) {
+        uint32_t id = status.members[i].id;
+        const coord_peer_t *peer = coord_peers_find (self, id);
+        if (peer && id != status.id && id != event->replica)
+            n_running +=
+                net_is_connected (self->net, peer->route) && self->now_ms < peer->heard_ms + SILENT_MS;
+    }
+    return 2 * n_running <= status.n_members - 1;
+}
+
 void coord_group_change (coord_t *self, uint64_t route, const json_t *request, uint8_t type)
 {
     member_t member = {0};
@@ -154,6 +183,13 @@ void coord_group_change (coord_t *self, uint64_t route, const json_t *request, u
         wrong = "the replica announces another endpoint itself: see \"member list\"";
     if (wrong || !coord_answer_may_hold (self)) {
         coord_answer (self, route, wrong ? coord_answer_error (TXC_EINVAL, wrong) : coord_answer_busy());
+        return;
+    }
+    if (s_removes_majority (self, &event)) {
+        coord_answer (self, route,
+                      coord_answer_error (TXC_ENOTREADY,
+                                          "without this replica, no majority would be running: first start "
+                                          "or remove the members that are down (see \"member list\")"));
         return;
     }
     /* A transfer to the leader itself needs no work: txctl repeats a transfer whose end it has not seen. */
@@ -171,6 +207,11 @@ void coord_group_change (coord_t *self, uint64_t route, const json_t *request, u
             coord_answer (self, route, json_pack ("{s:b, s:s}", "ok", 1, "text", s_done (&event)));
             return;
         }
+    }
+    bool is_conditional = json_is_true (json_object_get (request, "if_needed"));
+    if (rc == TXC_EINVAL && is_conditional && s_is_unneeded (self, &event)) {
+        coord_answer (self, route, json_pack ("{s:b, s:s}", "ok", 1, "text", "no change was needed"));
+        return;
     }
     if (rc) {
         coord_answer (self, route, coord_answer_error (rc, s_why_not (&event, rc)));

@@ -43,6 +43,7 @@ typedef struct ctl_options {
     const char *replicas, *gates;          /* init: hosts, separated by commas */
     const char *kubernetes;                /* init: the namespace */
     const char *verified;                  /* apply: the digest of a revision */
+    bool if_needed;                        /* member add, member remove */
     setup_options_t setup;
     bool no_grants;
     uint32_t timeout_ms;

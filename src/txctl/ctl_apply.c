@@ -70,12 +70,12 @@ static ctl_status_t s_apply (store_t *store, const ctl_options_t *options)
                 revision);
         return CTL_OK;
     }
-    if (*problems)
-        printf ("Revision %" PRIu64 " (digest %016" PRIx64 ") is not verified:\n%s", layout->revision,
-                layout->keyring,
-                layout->revision == revision
-                    ? problems
-                    : "It includes an earlier revision that was not verified either.\n");
+    if (*problems && layout->revision == revision)
+        printf ("Revision %" PRIu64 " (digest %016" PRIx64 ") is not verified:\n%s", revision,
+                layout->keyring, problems);
+    else if (*problems)
+        printf ("The new revision takes the place of revision %" PRIu64 ", which was not verified.\n",
+                revision);
     else if (is_open)
         printf ("Revision %" PRIu64 " is installed everywhere. The description needs a further one.\n",
                 revision);

@@ -218,6 +218,8 @@ const ctl_option_t ctl_option_rows[] = {
      "write values for Helm; --replicas and --gates\nare then numbers of pods [3 and 2]"},
     {"verified", 0, "DIGEST", CTL_TEXT, AT (verified), "apply",
      "do not ask: all daemons have this revision"},
+    {"if-needed", 0, NULL, CTL_FLAG, AT (if_needed), "member add,member remove",
+     "succeed if this is done already"},
     {"dry-run", 0, NULL, CTL_FLAG, AT (setup.database.dry_run), "setup", "print the SQL, and change nothing"},
     {"script", 0, NULL, CTL_FLAG, AT (setup.database.is_offline), "setup",
      "print a first run's SQL, without connecting"},

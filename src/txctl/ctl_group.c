@@ -32,6 +32,8 @@ static ctl_status_t s_change (const ctl_options_t *options, const char *command,
     json_t *request = json_pack ("{s:s, s:s*}", "command", command, "endpoint", endpoint);
     if (replica)
         json_object_set_new (request, "replica", json_integer (replica));
+    if (options->if_needed)
+        json_object_set_new (request, "if_needed", json_true());
     /* member-add can wait for minutes, and the keyring may change meanwhile.  A daemon that revokes a key
      * cuts all connections, so a request can get lost.  With an id, it is sent again. */
     if (strcmp (command, "member-add") == 0)

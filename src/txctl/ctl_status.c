@@ -126,7 +126,8 @@ static void s_compare_keyrings (const survey_t *survey)
             fprintf (stderr, "txctl: %s has another keyring\n", who);
     }
     if (s_count (keyrings, usual) < json_object_size (keyrings))
-        fputs ("txctl: copy the same keyring to every machine, and reload the daemons\n", stderr);
+        fputs ("txctl: take the remaining steps of txctl apply, or reload all daemons with one keyring\n",
+               stderr);
     json_decref (keyrings);
 }
 

@@ -64,6 +64,8 @@ class Installation(contextlib.ExitStack):
     gates = ()  # the URLs at which transactions begin
     scraped = ()  # HOST:PORT of each txgate
 
+    mariadb_options = ()
+
     def start(self, hosts):
         if lacking := network.missing():
             pytest.skip(f"these tests need {lacking}")
@@ -88,7 +90,7 @@ class Installation(contextlib.ExitStack):
                                  template="postgres")
         Path(self.postgres.data, "pg_hba.conf").write_text("local all all trust\nhost all all all scram-sha-256\n")
         self.mariadb = MariaDb(f"{self.folder}/my", ["--skip-networking=0", "--bind-address=*", "--skip-name-resolve",
-                                                     "--max-connections=151"], "mariadb")
+                                                     "--max-connections=151", *self.mariadb_options], "mariadb")
         for server in (self.postgres, self.mariadb):
             self.callback(server.stop)
             with self.network.entered(HUB):

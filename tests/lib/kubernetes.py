@@ -52,6 +52,9 @@ def write_images(root, images, archive):
 
 
 class Node(Installation):
+    # A restore point needs the binary log.
+    mariadb_options = ("--log-bin=bin", "--server-id=1", "--binlog-format=ROW", "--sync-binlog=1")
+
     def start_node(self, root, images):
         """root: the files of the images.  Afterwards, commands run with the node's DNS and with kubectl."""
         self.start(hosts=0)

@@ -63,7 +63,8 @@ check_log () {
     sed -i 's|^    directory = ${CONFIG_DIR}|    directory = /var/lib/txcoord|' txcoord.cfg
     log=$(setting_of txcoord.cfg directory)
     has_log || [ "$mode" = init ] ||
-        fail "$log has no log. Is its disk mounted? If the log is lost, run txctl replace. Nothing was changed"
+        fail "$log has no log. Is its disk mounted? If this path is new, stop txcoord, and move the log there." \
+            "Only if the log is lost, run txctl replace. Nothing was changed"
 }
 
 # --- files

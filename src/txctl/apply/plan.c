@@ -3,10 +3,12 @@
 
 #include "txctl/apply/plan.h"
 
+#include <inttypes.h>
 #include <string.h>
 
 #include "base/check.h"
 #include "net/keyring.h"
+#include "plugin/url.h"
 #include "txctl/ctl.h"
 
 enum { NUMBER_MAX = 255 };
@@ -76,6 +78,48 @@ static unsigned s_count (const char *list, const char *other, bool has, region_t
     return count;
 }
 
+/* Returns the part of a URL that names the database within its server. */
+static const char *s_url_path (const char *text, region_t *region)
+{
+    url_t url;
+    if (!url_split (text, &url))
+        return "";
+    const char *path = url.address + strcspn (url.address, "/?");
+    return region_printf (region, "%.*s", (int) strcspn (path, "?"), path);
+}
+
+/* The agents would refuse another database, so the installation would end in an outage. */
+static bool s_check_same_database (const planner_t *self, const described_database_t *old, const char *url)
+{
+    bool can_compare = *old->verified_agents && *old->url && *url;
+    if (!can_compare || strcmp (s_url_path (old->url, self->region), s_url_path (url, self->region)) == 0)
+        return true;
+    return ctl_refuse ("the URL of %s names another database than %s. Correct it; or remove %s, and add it "
+                       "again in a later change",
+                       old->name, old->url, old->name);
+}
+
+/* A renamed section would give two names to one database and its accounts. */
+static bool s_check_new_database (const planner_t *self, const described_database_t *wanted)
+{
+    DATABASES_EACH (self->present, old) {
+        bool is_same = *old->url && strcmp (old->url, wanted->url) == 0;
+        if (is_same && old->phase != DATABASE_REMOVED && strcmp (old->work, wanted->work) == 0)
+            return ctl_refuse ("%s has the URL of %s. A database keeps its name: call it %s", wanted->name,
+                               old->name, old->name);
+    }
+    return true;
+}
+
+/* A lower number usually comes from an old copy of the description. */
+static bool s_check_version (const char *secret, const char *name, uint64_t present, uint64_t wanted)
+{
+    return wanted >= present ||
+           ctl_refuse ("the %s of %s has the number %" PRIu64 " already: write this number to keep it, or a "
+                       "higher one to replace it",
+                       secret, name, present);
+}
+
 static bool s_plan_database (planner_t *self, described_database_t database)
 {
     const described_database_t *old = layout_database (self->present, database.name);
@@ -89,6 +133,10 @@ static bool s_plan_database (planner_t *self, described_database_t database)
         return ctl_refuse ("%s would lose all its agents at once: first add the new host, and remove the old "
                            "one in a later change",
                            database.name);
+    if (!s_check_same_database (self, old, database.url))
+        return false;
+    if (*database.url && !s_check_version ("password", old->name, old->version, database.version))
+        return false;
     bool needs_setup = strcmp (old->url, database.url) != 0 || strcmp (old->work, database.work) != 0;
     if (!needs_setup)
         database.section = old->section;
@@ -114,9 +162,13 @@ static bool s_plan_databases (planner_t *self)
         else if (!s_plan_database (self, *wanted))
             return false;
     }
-    DATABASES_EACH (self->wanted, wanted)
-        if (!layout_database (self->present, wanted->name))
-            layout_add_database (self->next, wanted, self->region);
+    DATABASES_EACH (self->wanted, wanted) {
+        if (layout_database (self->present, wanted->name))
+            continue;
+        if (!s_check_new_database (self, wanted))
+            return false;
+        layout_add_database (self->next, wanted, self->region);
+    }
     return true;
 }
 
@@ -203,6 +255,9 @@ static bool s_plan_staying (planner_t *self, const owner_t *old, const owner_t *
         return ctl_refuse (
             "the %s %s cannot move from %s. On machines, add a new host, and remove the old one",
             owner_kind_names[old->kind], old->name, owner_endpoint (old, self->region));
+    if (!s_check_version (region_printf (self->region, "%s key", owner_kind_names[old->kind]), old->name,
+                          old->version, wanted->version))
+        return false;
     owner_t owner = *old;
     owner.address = wanted->address;
     owner.port = wanted->port;
@@ -239,6 +294,8 @@ static bool s_plan_old (planner_t *self, const owner_t *old)
     return s_plan_staying (self, old, old);
 }
 
+/* The operator may remove any replica whose addition is not verified, because its address may be mistyped.
+ * If it has joined nevertheless, the leader checks that a majority still runs without it. */
 static bool s_keeps_majority (const planner_t *self)
 {
     unsigned n_replicas = 0, n_staying = 0;
@@ -249,7 +306,7 @@ static bool s_keeps_majority (const planner_t *self)
         n_replicas++;
         bool is_member = old->phase == OWNER_PRESENT || !old->joins;
         n_staying += is_member && layout_owner (self->wanted, OWNER_REPLICA, old->name);
-        loses_one |= !layout_owner (self->wanted, OWNER_REPLICA, old->name);
+        loses_one |= is_member && !layout_owner (self->wanted, OWNER_REPLICA, old->name);
     }
     return !loses_one || 2 * n_staying > n_replicas;
 }

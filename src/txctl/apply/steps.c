@@ -97,11 +97,12 @@ static void s_print_programs_after (const steps_t *self)
 {
     bool has_new_keyring = self->layout->replica_keys != self->layout->verified_replica_keys;
     OWNERS_EACH (self->layout, owner) {
-        if (owner->kind != OWNER_APPLICATION)
+        if (owner_is_in_cluster (owner))
             continue;
         if (owner->phase == OWNER_NEW)
-            printf ("    # Give %s/%s to its application.\n", self->directory, owner->directory);
-        else if (owner->phase == OWNER_PRESENT && has_new_keyring)
+            printf ("    # Give %s/%s to its %s.\n", self->directory, owner->directory,
+                    owner_kind_names[owner->kind]);
+        else if (owner->kind == OWNER_APPLICATION && owner->phase == OWNER_PRESENT && has_new_keyring)
             printf ("    # Update the keyring and the endpoints of the application from %s/%s. It needs no "
                     "restart.\n",
                     self->directory, owner->directory);
@@ -120,7 +121,7 @@ static void s_print_removals (const steps_t *self)
             printf ("    %s leader transfer %" PRIu64 "\n", self->txctl,
                     s_steady_replica (self->layout)->number);
         is_first = false;
-        printf ("    %s member remove %" PRIu64 " --yes\n", self->txctl, owner->number);
+        printf ("    %s member remove %" PRIu64 " --if-needed --yes\n", self->txctl, owner->number);
     }
 }
 
@@ -130,7 +131,7 @@ static void s_print_additions (const steps_t *self)
     for (uint64_t number = 1; number <= self->layout->last_number; number++)
         OWNERS_EACH (self->layout, owner)
             if (s_is_joining (owner) && owner->number == number)
-                printf ("    %s member add %" PRIu64 " --timeout 10m\n", self->txctl, number);
+                printf ("    %s member add %" PRIu64 " --if-needed --timeout 10m\n", self->txctl, number);
 }
 
 /* --- machines ------------------------------------------------------------------------------------ */

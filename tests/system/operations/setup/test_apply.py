@@ -95,6 +95,27 @@ def test_a_revocation_does_not_wait_for_a_verification(tmp_path):
     assert " shop " not in pods.read("secrets.json")
 
 
+def test_a_replica_that_was_never_verified_can_be_taken_back(tmp_path):
+    single = Directory(tmp_path, MACHINES.replace("a, b, c", "a"))
+    single.verify()
+    for old, new in (("= a\n", "= a, b, c\n"), ("a, b, c", "a, b, d"), ("a, b, d", "a")):
+        single.edit(old, new)
+        said = single.apply()
+    assert said.count("member remove") == 3 and "member add" not in said
+
+
+def test_an_old_description_replaces_no_key(machines):
+    machines.edit("    shop\n", "    shop\n        key = 2\n")
+    machines.apply()
+    machines.edit("key = 2", "key = 1")
+    assert "has the number 2 already" in machines.apply(status=1)
+
+
+def test_the_steps_name_the_files_of_a_new_operator(machines):
+    machines.edit("anna", "berta")
+    assert "/berta to its operator" in machines.apply()
+
+
 def test_two_files_give_all_others(machines):
     def texts():
         return {path: path.read_text() for path in machines.path.rglob("*") if path.is_file()}

@@ -100,6 +100,13 @@ def test_a_refused_reload_fails_and_is_a_finding_until_it_is_mended(site, unit, 
     site.await_health()
 
 
+@pytest.mark.parametrize("edit, says", [("/postgres:/s,/bank,/orders,", "names another database"),
+                                        ("s/bank_pg/renamed/", "has the URL of bank_pg")])
+def test_a_name_keeps_its_database(site, edit, says):
+    site.must(f"rm -rf edited; cp -a cluster edited; sed -i '{edit}' edited/cluster.cfg")
+    assert says in site.refused("txctl apply edited")
+
+
 def test_a_change_that_needs_a_restart_fails_the_reload(site):
     site.must("ssh root@10.77.0.3 'cat >/etc/txcoord/txagent.key' <cluster/host1/txagent.key")
     site.refused("ssh root@10.77.0.3 systemctl reload txagent")

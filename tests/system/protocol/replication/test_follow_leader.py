@@ -118,6 +118,19 @@ def test_everybody_is_told_that_no_majority_runs(cluster, group, application):
     group.await_settled()
 
 
+def test_a_removal_must_leave_a_running_majority(cluster, group):
+    def is_missed():
+        members = json.loads(cluster.txctl("-C", group.socket(group.leader()), "--json", "member", "list")[1])
+        return any(one["replica"] == dead and not one["connected"] for one in members["members"])
+
+    dead, running = group.followers()
+    group.kill(dead)
+    poll(is_missed, 60, "the leader has lost the connection")
+    assert "no majority would" in cluster.txctl("--timeout", "3s", "--yes", "member", "remove", str(running))[2]
+    group.start(dead)
+    group.await_settled()
+
+
 def test_a_member_is_replaced(cluster, group, application):
     gone = group.followers()[0]
     assert cluster.txctl("--timeout", "3s", "--yes", "member", "remove", str(group.leader()))[0] == 2
@@ -127,6 +140,8 @@ def test_a_member_is_replaced(cluster, group, application):
     group.add(4)
     assert roles(group)[4] == "member"
     assert cluster.txctl("--timeout", "3s", "member", "add", str(gone))[0] == 2, "a number is never used again"
+    for change, number, status in (("add", 4, 0), ("remove", gone, 0), ("add", gone, 2)):
+        assert cluster.txctl("--yes", "member", change, str(number), "--if-needed")[0] == status
     assert cluster.txctl("member", "add", "x")[0] == 1
     group.await_settled()
     group.transfer(4)
