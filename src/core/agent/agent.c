@@ -50,7 +50,7 @@ static void s_apply_defaults (agent_config_t *settings)
 {
     AGENT_SETTINGS (SETTING_DEFAULT)
     s_default (&settings->retry_ms, 50);
-    s_default (&settings->enlisted_ms, 3000);
+    s_default (&settings->enlisted_ms, ENLISTED_GRACE_MS);
     s_default (&settings->max_queued, 64);
     for (uint32_t i = 0; i < settings->n_rms; i++)
         s_default (&settings->rms[i].connections, 100);

@@ -111,6 +111,7 @@ static void s_fail_active (client_parts_t *self, uint64_t session)
     TX_TABLE_EACH (self->table, tx) {
         if (tx->joined || tx->gtrid.session != session || tx->state != CLIENT_TX_ACTIVE)
             continue;
+        tx->overdue_ms = self->context->now_ms;
         client_tx_set_reason (tx, TXC_ESESSION, &error, NULL);
         exec_fail_all (self, tx, TXC_ESESSION, &error);
     }
@@ -387,6 +388,12 @@ gtrid_t session_gtrid (const session_t *self, uint64_t handle)
 {
     const client_tx_t *tx = tx_table_by_handle (self->parts.table, handle);
     return tx ? tx->gtrid : (gtrid_t){0};
+}
+
+bool session_is_overdue (const session_t *self, uint64_t handle, uint64_t now_ms)
+{
+    const client_tx_t *tx = tx_table_by_handle (self->parts.table, handle);
+    return tx && now_ms >= tx->overdue_ms;
 }
 
 bool session_rollback_only (const session_t *self, uint64_t handle)

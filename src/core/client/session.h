@@ -63,6 +63,10 @@ uint64_t session_snapshot_lock (const session_t *self, uint64_t tx, const char *
 /* Returns the encoded position of rm in a whole cut, or NULL.  The blob is borrowed. */
 blob_t *session_snapshot_position (const session_t *self, uint64_t tx, const char *rm);
 
+/* True if the rollback has been due for so long that the agents may be ending the database sessions of the
+ * enlisted branches. */
+bool session_is_overdue (const session_t *self, uint64_t tx, uint64_t now_ms);
+
 /* True if the transaction can only be rolled back. */
 bool session_rollback_only (const session_t *self, uint64_t tx);
 

@@ -61,6 +61,9 @@ enum {
 /* A commit or a prepared branch that has waited for so long makes the cluster unhealthy. */
 enum { STUCK_MS = 10000 };
 
+/* A living application has this time to end a decided branch.  Then the agent ends its database session. */
+enum { ENLISTED_GRACE_MS = 3000 };
+
 enum {
     REACH_MS = 3000,   /* an agent and a replica reach each other while their messages are at most this old */
     ANSWERER_BITS = 64 /* of AgentHello.answerers */

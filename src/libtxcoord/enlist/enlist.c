@@ -233,6 +233,20 @@ static txc_step_t *s_link_steps (const txc_tx_t *tx, enlisted_t *const *due, int
     return &due[0]->script.step;
 }
 
+/* An agent first finds the session of a branch, and then kills it.  If the application rolls back between the
+ * two, the kill hits the next user of the connection.  So a connection is not reused after a late rollback.
+ */
+static bool s_may_be_killed (txc_tx_t *tx, const script_t *script)
+{
+    txc_dialect_t dialect = script->connection.dialect;
+    bool has_session = dialect == TXC_DIALECT_POSTGRESQL || dialect == TXC_DIALECT_MARIADB;
+    if (!has_session || script->op != WORK_ROLLBACK)
+        return false;
+    bool is_overdue = session_is_overdue (loop_lock (&tx->engine->loop), tx->handle, script->now_ms);
+    loop_unlock (&tx->engine->loop);
+    return is_overdue;
+}
+
 txc_step_t *enlist_advance (txc_tx_t *tx)
 {
     enlisted_t *due[BRANCHES_MAX];
@@ -250,6 +264,8 @@ txc_step_t *enlist_advance (txc_tx_t *tx)
         if (one->state != CONNECTION_DUE)
             continue;
         one->state = CONNECTION_IDLE;
+        if (s_may_be_killed (tx, &one->script))
+            one->script.is_reusable = false;
         session_cache_save (tx->engine->session_cache, &one->script);
         if (one->script.op != SCRIPT_BEGIN && one->script.op != SCRIPT_RESTORE)
             s_report (tx, &one->script);

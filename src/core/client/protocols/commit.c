@@ -321,6 +321,8 @@ void client_commit_enter_rollback (client_parts_t *self, client_tx_t *tx)
         tx->by_leader |= branch->last && branch->phase != BRANCH_ENDED;
     }
     client_tx_move (tx, CLIENT_TX_ROLLING_BACK);
+    if (tx->overdue_ms == NEVER_MS) /* The other half allows for a leader that has decided first. */
+        tx->overdue_ms = self->context->now_ms + ENLISTED_GRACE_MS / 2;
     tx->retry.due_ms = self->context->now_ms + GATHER_MS;
 }
 

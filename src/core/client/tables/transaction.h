@@ -122,6 +122,8 @@ typedef struct client_tx {
     char label[LABEL_MAX + 1]; /* for logs and operators */
     uint64_t deadline_ms;
     uint64_t holder_ms; /* since when the transaction has had a branch; NEVER_MS: it has none */
+    /* From then on, the agents may end the database sessions of its enlisted branches; or NEVER_MS. */
+    uint64_t overdue_ms;
     uint32_t databases; /* see Exec in txcoord.proto */
     buffer_t items;     /* its guards and nodes */
     uint32_t n_branches;

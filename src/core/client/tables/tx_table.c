@@ -53,7 +53,7 @@ client_tx_t *tx_table_add (tx_table_t *self, const gtrid_t *gtrid)
         return NULL;
     tx->handle = ++self->handles;
     tx->gtrid = *gtrid;
-    tx->holder_ms = NEVER_MS;
+    tx->holder_ms = tx->overdue_ms = NEVER_MS;
     list_init (&tx->lease_link);
     tx->origin = random_next (&self->context->random);
     tx->code = tx->outcome = tx->decision = TXC_PENDING;

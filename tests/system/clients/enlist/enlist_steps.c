@@ -325,6 +325,19 @@ static void s_stalled (void)
     }
 }
 
+/* The end of one session wakes the host just when the other agent is about to end the second session.  The
+ * host's rollback can be first, and the kill would then hit the next user of the connection.  Here the
+ * rollback is always first, because the second branch only reads. */
+static void s_overdue (void)
+{
+    s_options.timeout_ms = 3000;
+    s_work (PG);
+    MUST (!fixture_pg (fixture.pg, "SELECT pg_sleep(50)"));
+    MUST (txc_tx_rollback_start (s_tx) == TXC_OK && s_finish() == TXC_OK);
+    MUST (s_discarded() == BOTH && s_changed (0));
+    s_connect_again();
+}
+
 static bool s_starts_nothing (void)
 {
     return s_start_enlist (MY, false) == TXC_EPROTO &&
@@ -474,7 +487,8 @@ static const struct {
                 {"canceled", s_canceled},     {"stalled", s_stalled},
                 {"misuse", s_misuse},         {"refused_while_enlisting", s_refused_while_enlisting},
                 {"notices", s_notices},       {"standby", s_standby},
-                {"exec_many", s_exec_many},   {"burst", s_burst}};
+                {"exec_many", s_exec_many},   {"burst", s_burst},
+                {"overdue", s_overdue}};
 
 int main (int argc, char **argv)
 {
