@@ -23,6 +23,8 @@ typedef struct setup_options {
     /* How the section names that directory, if the caller moves the files and installs the section itself.
      * Every account must then have a file.  NULL: the administrator does both. */
     const char *passwords_as;
+    /* Agents already serve the database.  A server that lacks their recovery account is then refused. */
+    bool is_served;
     FILE *out;   /* gets the section for txagent.cfg, or the SQL of a dry run */
     FILE *notes; /* gets what the administrator should know or do, and a dry run's section */
 } setup_options_t;

@@ -200,7 +200,7 @@ enum { STATUS_GATE_REPORT_MS = 5000 };
 
 /* A txgate reports these fields to all replicas, at the interval above. */
 #define STATUS_GATE(X)                                                                                       \
-    X (TEXT, name, ) /* of its key; the replica fills it in */                                               \
+    X (TEXT, name, ) /* the owner of the gate's key         */                                               \
     X (TEXT, host, )                                                                                         \
     X (HEX, keyring, ) /* the digest of the keyring that it uses */                                          \
     X (TEXT, reload_error, )

@@ -51,7 +51,7 @@ static struct {
     keyring_t *keyring; /* NULL: there is none */
     struct stat file;   /* of the keyring, when it was read */
     int copy_fd;        /* the last valid keyring, as a file for the library */
-    errinfo_t refusal;  /* why the file, as it is now, is not in use; code TXC_OK: it is */
+    errinfo_t refusal;  /* why the last reload has failed; TXC_OK after a success */
     bool uses_keys;     /* the file has existed at some time, valid or not */
 } s = {.lock = PTHREAD_MUTEX_INITIALIZER, .opening = PTHREAD_MUTEX_INITIALIZER};
 

@@ -297,7 +297,7 @@ rendering_t render (description_t *description, layout_t *layout)
     if (!names_have (layout->history, entry))
         layout->history = names_add (layout->history, entry, self.region);
 
-    /* A removed database keeps its accounts, so its passwords are needed if it is added again. */
+    /* A removed database keeps its accounts, so a later addition needs the same passwords. */
     DATABASES_EACH (layout, database)
         s_put_passwords (&self, LAYOUT_PASSWORDS, database->name, database);
     return self;

@@ -116,6 +116,7 @@ static field_pairs_t s_read_passwords (store_t *self, const char *below)
 static ctl_status_t s_set_up (store_t *self, const ctl_options_t *options, described_database_t *database,
                               bool sets_passwords)
 {
+    const described_database_t *old = layout_database (&self->layout, database->name);
     region_t *region = &self->description.region;
     const char *below = region_printf (region, LAYOUT_PASSWORDS "/%s", database->name);
     files_make_parents (&self->files, below);
@@ -134,6 +135,7 @@ static ctl_status_t s_set_up (store_t *self, const ctl_options_t *options, descr
                      .sets_passwords = sets_passwords},
         .plugins = options->setup.plugins,
         .rm = database->name,
+        .is_served = *database->verified_agents && *old->url && strcmp (old->work, database->work) == 0,
         .passwords = files_path (&self->files, ".", below),
         .passwords_as =
             region_printf (region, "${CONFIG_DIR}%s",
@@ -225,15 +227,16 @@ ctl_status_t store_advance (store_t *self, const ctl_options_t *options)
     layout_t planned;
     if (!plan_next (&self->layout, &self->description.wanted, &planned, region))
         return CTL_USAGE;
-    self->layout = planned;
-    self->layout.databases.n = 0;
+    layout_t next = planned;
+    next.databases.n = 0;
     DATABASES_EACH (&planned, one) {
         described_database_t database = *one;
         ctl_status_t status = *database.section ? CTL_OK : s_set_up (self, options, &database, false);
         if (status != CTL_OK)
             return status;
-        layout_add_database (&self->layout, &database, region);
+        layout_add_database (&next, &database, region);
     }
+    self->layout = next;
     s_write (self);
     return self->files.failed ? CTL_USAGE : CTL_OK;
 }

@@ -10,6 +10,7 @@ import shlex
 import pytest
 
 import changes
+from databases import Postgres
 from installation import PASSWORD, PATIENCE, TRANSFER, blocks, lines, steps
 from machines import Machines
 from processes import poll
@@ -105,6 +106,19 @@ def test_a_refused_reload_fails_and_is_a_finding_until_it_is_mended(site, unit, 
 def test_a_name_keeps_its_database(site, edit, says):
     site.must(f"rm -rf edited; cp -a cluster edited; sed -i '{edit}' edited/cluster.cfg")
     assert says in site.refused("txctl apply edited")
+
+
+def test_a_name_keeps_its_server(site):
+    other = Postgres(f"{site.folder}/other", template="postgres")
+    try:
+        other.start()
+        other.psql("-c", "CREATE DATABASE bank", database="postgres")
+        edit = f"s,postgres://.*/bank,postgres://postgres@/bank?host={other.folder},"
+        site.must(f"rm -rf edited; cp -a cluster edited; sed -i '{edit}' edited/cluster.cfg")
+        assert "another server" in site.refused("txctl apply edited")
+        assert other.rows("SELECT rolname FROM pg_roles WHERE rolname LIKE 'tx%'") == []
+    finally:
+        other.stop()
 
 
 def test_a_change_that_needs_a_restart_fails_the_reload(site):
