@@ -129,7 +129,8 @@ static const char *s_login (void *arg, txc_rm_account_t account, const char *use
         error->code = TXC_ECONFIG;
         snprintf (error->text, sizeof error->text,
                   "the server lacks the account %.64s, so it is another server than the agents use: correct "
-                  "the host and the port in the URL", user);
+                  "the host and the port in the URL",
+                  user);
         return NULL;
     }
     const char *why = options->passwords ? s_use_file (self, login, is_new) : NULL;

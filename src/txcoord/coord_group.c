@@ -155,7 +155,6 @@ static bool s_is_unneeded (const coord_t *self, const event_t *event)
 /* True if the members that stay after this removal could not choose anything, not even a further change. */
 static bool s_removes_majority (const coord_t *self, const event_t *event)
 {
-    enum { SILENT_MS = 5000 };
     replica_status_t status;
     replica_status (self->replica, &status);
     if (event->type != EVENT_MEMBER_REMOVE || status.leader != status.id)
@@ -167,8 +166,7 @@ static bool s_removes_majority (const coord_t *self, const event_t *event)
         uint32_t id = status.members[i].id;
         const coord_peer_t *peer = coord_peers_find (self, id);
         if (peer && id != status.id && id != event->replica)
-            n_running +=
-                net_is_connected (self->net, peer->route) && self->now_ms < peer->heard_ms + SILENT_MS;
+            n_running += net_is_connected (self->net, peer->route) && replica_is_alive (self->replica, id);
     }
     return 2 * n_running <= status.n_members - 1;
 }

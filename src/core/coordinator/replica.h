@@ -166,6 +166,9 @@ uint64_t replica_disk_wait_ms (const replica_t *self, uint64_t now_ms);
 uint64_t replica_lag_ms (const replica_t *self, uint64_t now_ms);
 void replica_status (const replica_t *self, replica_status_t *status);
 
+/* On a leader: true if this other member has answered a heartbeat within the election time-out. */
+bool replica_is_alive (const replica_t *self, uint32_t id);
+
 /* Returns the histogram of this leadership, which is empty on a follower. */
 const latency_t *replica_latency (const replica_t *self, phase_t phase);
 

@@ -45,6 +45,11 @@ uint64_t replica_lag_ms (const replica_t *self, uint64_t now_ms)
     return paxos_lag_ms (s_context (self)->paxos, now_ms);
 }
 
+bool replica_is_alive (const replica_t *self, uint32_t id)
+{
+    return paxos_is_alive (s_context (self)->paxos, id);
+}
+
 void replica_status (const replica_t *self, replica_status_t *status)
 {
     const replica_context_t *context = s_context (self);

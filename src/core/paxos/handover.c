@@ -76,6 +76,14 @@ static bool s_is_alive (const paxos_t *self, const paxos_peer_t *peer)
     return is_member && peer->answered_ms + self->config.election_ms > self->now_ms;
 }
 
+bool paxos_is_alive (const paxos_t *self, uint32_t id)
+{
+    for (const paxos_peer_t *peer = &self->peers[1]; peer < self->peers + self->n_peers; peer++)
+        if (peer->id == id)
+            return s_is_alive (self, peer);
+    return false;
+}
+
 static bool s_can_take_over (const paxos_t *self, const paxos_peer_t *peer)
 {
     return s_is_alive (self, peer) && peer->chosen + NEARLY >= self->chosen;

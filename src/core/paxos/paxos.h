@@ -149,6 +149,8 @@ uint64_t paxos_disk_wait_ms (const paxos_t *self, uint64_t now_ms);
 /* Returns for how long this replica has lacked a chosen value, or the leader has waited for a majority. */
 uint64_t paxos_lag_ms (const paxos_t *self, uint64_t now_ms);
 bool paxos_is_voter (const paxos_t *self);
+/* On a leader: true if this other member has answered a heartbeat within the election time-out. */
+bool paxos_is_alive (const paxos_t *self, uint32_t id);
 epoch_t paxos_ballot (const paxos_t *self); /* of the known leader, or its own */
 epoch_t paxos_promised (const paxos_t *self);
 uint32_t paxos_leader (const paxos_t *self);    /* 0: unknown */
