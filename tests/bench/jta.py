@@ -14,6 +14,8 @@ from cluster import Failure, poll
 from paths import TOP
 
 MANAGERS = ("txcoord", "Narayana", "Atomikos")
+# For the tenths of the orders that cross databases: who runs them.  "none" commits each database by itself.
+LOADS = {10: MANAGERS, 1: ("none", *MANAGERS), 0: ("none", "txcoord")}
 WARM_UP_ORDERS = 20000  # The optimizing compiler of a JVM needs so many.
 WATCHED_SECONDS = 15
 BALANCE = 1_000_000
@@ -38,8 +40,8 @@ def start(cluster, path, manager, connections):
     return jvm.Jvm(cluster, jvm.java(path, "shop.Customers", properties=properties, options=["-XX:+UseSerialGC"]))
 
 
-def measure(shop, threads, seconds):
-    commits, took, p50, p99 = map(int, shop.ask(f"{threads} {seconds * 1000:.0f}").split())
+def measure(shop, threads, seconds, tenths):
+    commits, took, p50, p99 = map(int, shop.ask(f"{threads} {seconds * 1000:.0f} {tenths}").split())
     return {"commits": commits, "tps": commits / took * 1e9, "p50": p50 / 1e6, "p99": p99 / 1e6}
 
 
@@ -67,26 +69,31 @@ def clocks(cluster, shop):
             "txagent": daemons("agent_")}
 
 
-def one_round(cluster, shop, threads, seconds):
+def one_round(cluster, shop, threads, seconds, tenths):
     before = clocks(cluster, shop)
-    result = measure(shop, threads, seconds)
+    result = measure(shop, threads, seconds, tenths)
     time.sleep(2 * SWEEP_MS / 1000)  # The round pays for the sweep of its own markers.
     return result | {"us": {name: (now - before[name]) / result["commits"] * 1e6
                             for name, now in clocks(cluster, shop).items()}}
 
 
-def compare(cluster, shops, threads, options):
-    runs = {manager: [] for manager in MANAGERS}
-    for shop in shops.values():
-        measure(shop, threads, options.seconds)  # The pools open their connections.
-    for turn in range(options.rounds):
-        for manager in MANAGERS[turn % 3:] + MANAGERS[:turn % 3]:
-            runs[manager].append(one_round(cluster, shops[manager], threads, options.seconds))
+def compare(cluster, shops, threads, tenths, options):
+    managers = LOADS[tenths]
+    runs = {manager: [] for manager in managers}
+    for manager in managers:
+        measure(shops[manager], threads, options.seconds, tenths)  # The pools open their connections.
+    for _ in range(options.rounds):
+        for manager in managers:
+            runs[manager].append(one_round(cluster, shops[manager], threads, options.seconds, tenths))
+        managers = managers[1:] + managers[:1]
     rows = []
-    faster = max(MANAGERS[1:], key=lambda peer: statistics.median(one["tps"] for one in runs[peer]))
+    yardstick = "none" if "none" in runs else \
+        max(MANAGERS[1:], key=lambda peer: statistics.median(one["tps"] for one in runs[peer]))
+    print(f"{10 * tenths} % of the orders cross; the ratio is to {yardstick}")
     for manager, own in runs.items():
-        ratios = [one["tps"] / other["tps"] for one, other in zip(own, runs[faster])]
-        row = {"name": f"jta/{manager}", "clients": threads, "commits": sum(one["commits"] for one in own),
+        ratios = [one["tps"] / other["tps"] for one, other in zip(own, runs[yardstick])]
+        row = {"name": f"jta/{manager}", "clients": threads, "crossing": tenths / 10,
+               "commits": sum(one["commits"] for one in own),
                **{key: statistics.median(one[key] for one in own) for key in ("tps", "p50", "p99")},
                "ratio": statistics.median(ratios), "ratio_range": [min(ratios), max(ratios)],
                "processor_us": {name: statistics.median(one["us"][name] for one in own) for name in own[0]["us"]}}
@@ -101,13 +108,13 @@ def rates(cluster, shops, counts, options):
     for shop in shops.values():
         orders = 0
         while orders < WARM_UP_ORDERS:
-            orders += measure(shop, min(4, max(counts)), options.seconds)["commits"]
+            orders += measure(shop, min(4, max(counts)), options.seconds, 5)["commits"]
     print(f"file system: {filesystem(cluster.folder)}; cores: {os.cpu_count()}; rounds: "
-          f"{options.rounds} of {options.seconds} s; the ratio is to the faster peer; the last five columns are the "
+          f"{options.rounds} of {options.seconds} s; the last five columns are the "
           "processor time for each order, in microseconds")
     print(f"{'':9} {'threads':>7} {'orders/s':>11} {'ratio (range)':>17} {'p50 ms':>7} {'p99 ms':>7} " +
           " ".join(f"{name:>10}" for name in clocks(cluster, shops["txcoord"])))
-    rows = [row for threads in counts for row in compare(cluster, shops, threads, options)]
+    rows = [row for tenths in LOADS for threads in counts for row in compare(cluster, shops, threads, tenths, options)]
     if half_done(cluster) or prepared(cluster):
         raise Failure("money is not conserved, or branches were left prepared")
     return rows
@@ -119,7 +126,7 @@ def prepared(cluster):
 
 def half_done(cluster):
     """The number of orders that only one database shows.  Each has the price 1."""
-    ordered = dict(cluster.postgres.rows("SELECT customer, count(*) FROM orders GROUP BY 1"))
+    ordered = dict(cluster.postgres.rows("SELECT customer, count(*) FROM orders WHERE item = 'tea' GROUP BY 1"))
     return sum(abs(int(ordered.get(customer, 0)) - int(paid))
                for customer, paid in cluster.mariadb.rows(f"SELECT id, {BALANCE} - balance FROM wallets"))
 
@@ -136,7 +143,7 @@ def empty_shop(cluster):
 def leftovers(cluster, manager, shop, threads):
     """Kills the JVM under load.  It never returns."""
     empty_shop(cluster)
-    shop.tell(f"{threads} 600000")
+    shop.tell(f"{threads} 600000 10")
     poll(lambda: int(cluster.postgres.psql("-c", "SELECT count(*) FROM orders")) > 500, 120, "orders are placed")
     shop.kill()
     began, at_first = time.monotonic(), prepared(cluster)
@@ -160,6 +167,6 @@ def jta(options):
         cluster.mariadb.sql((ecosystem.EXAMPLES / "billing.sql").read_text())
         cluster.start_daemons()
         path = build(cluster.folder)
-        shops = {manager: start(cluster, path, manager, max(counts)) for manager in MANAGERS}
+        shops = {manager: start(cluster, path, manager, max(counts)) for manager in LOADS[1]}
         rows = rates(cluster, shops, counts, options)
-        return rows + [leftovers(cluster, manager, shop, max(counts)) for manager, shop in shops.items()]
+        return rows + [leftovers(cluster, manager, shops[manager], max(counts)) for manager in MANAGERS]

@@ -12,7 +12,8 @@ from ecosystem import TESTS
 
 pytestmark = [pytest.mark.long, pytest.mark.ecosystem]
 
-OPTIONAL = r"jpa|hibernate|jakarta.persistence|spring-orm|-data-|jms|artemis|flyway|actuator|health"
+OPTIONAL = ("jpa|hibernate|jakarta.persistence|spring-orm|-data-|jms|artemis|flyway|actuator|health"
+            "|mybatis|dynamic|jooq")
 FLYWAY_STARTER = r"<groupId>[^<]*</groupId>\s*<artifactId>spring-boot-starter-flyway"
 
 
@@ -51,7 +52,8 @@ def test_the_starter(version, artemis, tmp_path):
     with jvm.jdbc_cluster(rows=1, agents=("both", "java"), settings={"lease": "20s"}) as cluster:
         # Flyway finds only txcoord's tables.
         cluster.mariadb.sql("DROP TABLE acct, ledger; GRANT ALL ON bank.* TO app@localhost")
-        cluster.postgres.psql("-c", "CREATE TABLE note (name text PRIMARY KEY, likes int); GRANT ALL ON note TO app")
+        cluster.postgres.psql("-c", "CREATE TABLE note (name text PRIMARY KEY, likes int);"
+                              "CREATE TABLE item (id int UNIQUE INITIALLY DEFERRED); GRANT ALL ON note, item TO app")
         broker = add_broker(cluster, artemis)
         cluster.start_daemons()
         said = ecosystem.mvn(project, "test", f"-DargLine={' '.join(jvm.QUICK)}", TXCOORD_ENDPOINT=cluster.endpoint,

@@ -8,7 +8,7 @@ import os
 
 import jvm
 
-CLASSES = ["DataSourceTest", "PoolsTest", "InterruptTest"]
+CLASSES = ["DataSourceTest", "PoolsTest", "InterruptTest", "LocalTest"]
 
 
 def test_pools_of_postgresql_and_mariadb(tmp_path):

@@ -29,21 +29,21 @@ final class ConnectionHandle {
 
     final Connection proxy;
     private final TxcTransactionManager manager;
-    /** Null outside of a transaction. Otherwise, the branch's lock guards the set of statements. */
-    private final JdbcBranch branch;
+    /** Null outside of a transaction. Otherwise, its lock guards the set of statements. */
+    private final HeldConnection held;
     private final Set<Statement> statements = Collections.newSetFromMap(new IdentityHashMap<>(4));
     private volatile boolean closed;
 
-    ConnectionHandle(TxcTransactionManager manager, Connection connection, JdbcBranch branch) {
+    ConnectionHandle(TxcTransactionManager manager, Connection connection, HeldConnection held) {
         this.manager = manager;
-        this.branch = branch;
+        this.held = held;
         proxy = (Connection) wrap(Connection.class, connection, null);
     }
 
-    /** Closes a handle of a branch. The connection stays with the transaction. */
+    /** Closes a handle of a transaction. The connection stays with the transaction. */
     void close() {
         closed = true;
-        branch.handles.remove(this);
+        held.handles.remove(this);
         for (Statement statement : statements) {
             try {
                 statement.close();
@@ -82,19 +82,21 @@ final class ConnectionHandle {
                 default: break;
             }
             if (name.equals("unwrap") && ((Class<?>) args[0]).isInstance(self)) return self;
+            if (name.equals("isWrapperFor") && args[0] == TxcTransactionManager.class) return true;
+            if (name.equals("unwrap") && args[0] == TxcTransactionManager.class) return manager;
             if (name.startsWith("execute") || ROW_CHANGES.contains(name)) checkStatement();
-            if (branch == null) return forward(self, method, args);
-            branch.lock.lock();
+            if (held == null) return forward(self, method, args);
+            held.lock.lock();
             try {
-                if (name.startsWith("execute") && target instanceof Statement statement) branch.running = statement;
-                return invokeInBranch(self, method, args);
+                if (name.startsWith("execute") && target instanceof Statement statement) held.running = statement;
+                return invokeInTransaction(self, method, args);
             } finally {
-                branch.running = null;
-                branch.lock.unlock();
+                held.running = null;
+                held.lock.unlock();
             }
         }
 
-        private Object invokeInBranch(Object self, Method method, Object[] args) throws Throwable {
+        private Object invokeInTransaction(Object self, Method method, Object[] args) throws Throwable {
             String name = method.getName();
             if (name.equals("close")) {
                 if (closed) return null;
@@ -103,19 +105,20 @@ final class ConnectionHandle {
                     return null;
                 }
                 statements.remove(target);
-            } else if (closed || branch.tx.isOver()) {
+            } else if (closed || held.tx.isOver()) {
                 if (name.equals("isValid")) return false;
-                throw branch.tx.isOver() ? branch.tx.over() : new SQLException("the connection is closed", "08003");
+                throw held.tx.isOver() ? held.tx.over() : new SQLException("the connection is closed", "08003");
             }
             if (self == proxy) {
                 refuseTransactionControl(name, args);
                 if (name.equals("getAutoCommit")) return false;
                 if (name.equals("setAutoCommit") || name.equals("setTransactionIsolation")) return null;
+                if (name.equals("setReadOnly") && held.tx.options.readOnly()) return null;
             }
             try {
                 return forward(self, method, args);
             } catch (SQLException e) {
-                throw branch.explain(e);
+                throw held.explain(e);
             }
         }
 
@@ -132,21 +135,27 @@ final class ConnectionHandle {
             // getObject returns a cursor of PostgreSQL as a ResultSet.
             if (result instanceof ResultSet && method.getName().equals("getObject")) type = ResultSet.class;
             if (result == null || !WRAPPED.contains(type)) return result;
-            if (branch != null && result instanceof Statement statement) statements.add(statement);
+            if (result instanceof ResultSet rows && !needsGuard(rows)) return result;
+            if (held != null && result instanceof Statement statement) statements.add(statement);
             return wrap(type, result, self);
         }
     }
 
+    /** A proxy slows each call for each column. Outside of a branch, only rows that can be changed are worth that. */
+    private boolean needsGuard(ResultSet rows) throws SQLException {
+        return held instanceof JdbcBranch || rows.isClosed() || rows.getConcurrency() == ResultSet.CONCUR_UPDATABLE;
+    }
+
     private void checkStatement() throws SQLException {
         TxcTransaction tx = manager.current();
-        if (branch == null) {
+        if (held == null) {
             if (tx == null) return;
             throw new SQLException("this connection was taken before " + tx + " began, and is not a part of it: "
                     + "call getConnection after begin", "25000");
         }
-        if (branch.tx.isOver()) throw branch.tx.over();
-        if (tx != branch.tx) {
-            throw new SQLException("this connection belongs to " + branch.tx + ", which is not this thread's "
+        if (held.tx.isOver()) throw held.tx.over();
+        if (tx != held.tx) {
+            throw new SQLException("this connection belongs to " + held.tx + ", which is not this thread's "
                     + "transaction: resume it, or call getConnection again", "25000");
         }
     }
@@ -154,20 +163,20 @@ final class ConnectionHandle {
     private void refuseTransactionControl(String name, Object[] args) throws SQLException {
         boolean refused = switch (name) {
             case "commit" -> true;
-            case "rollback" -> args == null; // A rollback to a savepoint stays inside the branch.
+            case "rollback" -> args == null; // A rollback to a savepoint stays inside the transaction.
             case "setAutoCommit" -> (Boolean) args[0];
             default -> false;
         };
         if (refused) {
-            SQLException e = new SQLException(name + " is not allowed on a connection of " + branch.tx
+            SQLException e = new SQLException(name + " is not allowed on a connection of " + held.tx
                     + ": end the transaction with its manager", "2D000");
             // A program that ignores this exception must not commit the work that it wanted to undo.
-            if (name.equals("rollback")) branch.tx.setRollbackOnly(e);
+            if (name.equals("rollback")) held.tx.setRollbackOnly(e);
             throw e;
         }
         if (!name.equals("setTransactionIsolation")) return;
-        if ((Integer) args[0] != branch.connection.getTransactionIsolation()) {
-            throw new SQLException("the branch has already begun: set the isolation level at begin", "25001");
+        if ((Integer) args[0] != held.connection.getTransactionIsolation()) {
+            throw new SQLException("the transaction has already begun: set the isolation level at begin", "25001");
         }
     }
 }

@@ -5,22 +5,20 @@ import java.io.PrintWriter;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.sql.SQLFeatureNotSupportedException;
-import java.sql.Statement;
 import java.util.Collections;
 import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Objects;
 import java.util.Set;
+import java.util.concurrent.Semaphore;
+import java.util.concurrent.TimeUnit;
 import java.util.logging.Logger;
 import javax.sql.DataSource;
 
-/** Enlists the connections of an ordinary pool. See {@link TxcTransactionManager#dataSource}. */
+/** Lets transactions use the connections of an ordinary pool. See {@link TxcTransactionManager#dataSource}. */
 final class EnlistingDataSource implements DataSource {
-    private static final String POSTGRES_SETTINGS = "SELECT pg_postmaster_start_time()::text, current_database(), "
-            + "current_user, current_setting('search_path'), current_setting('TimeZone'), "
-            + "current_setting('default_transaction_isolation')";
-    private static final String MARIADB_SETTINGS =
-            "SELECT @@hostname, @@port, DATABASE(), CURRENT_USER(), CURRENT_ROLE(), @@time_zone, @@sql_mode";
+    /** One connection in so many stays free for local work; see {@link #takeGlobalShare}. */
+    private static final int RESERVE_ONE_IN = 5;
 
     /** The other pools whose connections can stand in for those of this pool. */
     private final Set<DataSource> alikePools =
@@ -28,11 +26,21 @@ final class EnlistingDataSource implements DataSource {
     private final TxcTransactionManager manager;
     private final String rm;
     private final DataSource pool;
+    private final boolean isReplica;
+    /** The connections that global transactions may still take. Null until the pool serves a local transaction. */
+    private volatile Semaphore globalShare;
+    /** The transaction with which the thread has last taken a part of that share. */
+    private final ThreadLocal<TxcTransaction> shareHolder = new ThreadLocal<>();
 
-    EnlistingDataSource(TxcTransactionManager manager, String rm, DataSource pool) {
+    EnlistingDataSource(TxcTransactionManager manager, String rm, DataSource pool, boolean isReplica) {
+        if (Pools.isRouter(pool)) {
+            throw new IllegalArgumentException("the data source for " + rm + " is a router, whose statements would "
+                    + "all go to one database: wrap each of its targets instead");
+        }
         this.manager = manager;
-        this.rm = rm;
+        this.rm = Objects.requireNonNull(rm);
         this.pool = pool;
+        this.isReplica = isReplica;
     }
 
     @Override
@@ -40,61 +48,82 @@ final class EnlistingDataSource implements DataSource {
         TxcTransaction tx = manager.current();
         if (tx == null) return new ConnectionHandle(manager, pool.getConnection(), null).proxy;
         if (tx.isOver()) throw tx.over();
+        HeldConnection held = tx.isLocal() || isReplica ? localConnection(tx) : branch(tx);
+        if (held.pool != pool && !alikePools.contains(held.pool)) checkAlike(held);
+        return held.newHandle();
+    }
+
+    private LocalConnection localConnection(TxcTransaction tx) throws SQLException {
+        LocalConnection own = tx.localConnection(pool), main = tx.mainConnection();
+        if (own != null) return own;
+        if (tx.isLocal() && tx.options.readOnly()) return hold(tx, main != null);
+        if (isReplica) return hold(tx, true);
+        if (main == null) return hold(tx, false);
+        if (!main.rm.equals(rm)) throw tx.refuseAsLocal("both " + main.rm + " and " + rm);
+        return main;
+    }
+
+    private LocalConnection hold(TxcTransaction tx, boolean isReader) throws SQLException {
+        LocalConnection local = new LocalConnection(tx, rm, pool, pool.getConnection());
+        tx.hold(local, isReader);
+        if (globalShare == null) {
+            int size = Pools.size(pool), reserve = size / RESERVE_ONE_IN;
+            globalShare = new Semaphore(reserve > 0 ? size - reserve : Integer.MAX_VALUE, true);
+        }
+        return local;
+    }
+
+    private JdbcBranch branch(TxcTransaction tx) throws SQLException {
         Branch branch = tx.branch(rm);
         if (branch == null) branch = enlist(tx);
-        if (!(branch instanceof JdbcBranch jdbc)) {
-            throw new SQLException(tx + " already uses " + rm + " through an XA resource: use only one", "25000");
-        }
-        if (jdbc.pool != pool && !alikePools.contains(jdbc.pool)) checkAlike(jdbc);
-        return jdbc.newHandle();
+        if (branch instanceof JdbcBranch jdbc) return jdbc;
+        throw new SQLException(tx + " already uses " + rm + " through an XA resource: use only one", "25000");
     }
 
     /** A transaction has one connection for each database. Statements must mean the same there as in this pool. */
-    private void checkAlike(JdbcBranch branch) throws SQLException {
-        try (Connection enlisted = branch.newHandle(); Connection own = pool.getConnection()) {
-            List<String> theirs = describe(branch.pool, enlisted), ours = describe(pool, own);
+    private void checkAlike(HeldConnection held) throws SQLException {
+        List<String> theirs, ours;
+        try (Connection taken = held.newHandle(); Connection own = pool.getConnection()) {
+            theirs = Pools.describe(held.pool, taken);
+            ours = Pools.describe(pool, own);
             if (!own.getAutoCommit()) own.commit(); // A rollback would undo the pool's settings in PostgreSQL.
-            if (!ours.equals(theirs)) {
-                throw new SQLException(branch.tx + " already uses " + rm + " through a pool with other settings: "
-                        + theirs + " instead of " + ours + ". Give both pools the same settings.", "25000");
-            }
         }
-        alikePools.add(branch.pool);
+        if (!ours.equals(theirs)) {
+            throw new SQLException(held.tx + " already uses " + rm + " through a pool with other settings: " + theirs
+                    + " instead of " + ours + ". Give both pools the same settings, or declare the replica.", "25000");
+        }
+        alikePools.add(held.pool);
     }
 
-    private static List<String> describe(DataSource pool, Connection connection) throws SQLException {
-        boolean isPostgres = connection.getMetaData().getDatabaseProductName().equals("PostgreSQL");
-        try (Statement statement = connection.createStatement()) {
-            List<String> settings = JdbcBranch.lastRow(statement, isPostgres ? POSTGRES_SETTINGS : MARIADB_SETTINGS);
-            if (!isPostgres) settings.add("isolation " + connection.getTransactionIsolation());
-            settings.add(connection.isReadOnly() ? "read only" : "read write");
-            // These can set variables that no query lists, such as a tenant. The message must not show a password.
-            settings.add("URL and initial SQL #" + Objects.hash(connection.getMetaData().getURL(), initialSql(pool)));
-            return settings;
-        }
-    }
-
-    /** Returns what HikariCP, DBCP or Tomcat's pool runs on a new connection, or null. */
-    private static Object initialSql(DataSource pool) {
-        for (String getter : List.of("getConnectionInitSql", "getConnectionInitSqls", "getInitSQL")) {
-            try {
-                return pool.getClass().getMethod(getter).invoke(pool);
-            } catch (ReflectiveOperationException e) {
-                // The pool is of another kind.
+    /** While txcoord is down, global transactions wait with their connections, and must not starve local work. */
+    private void takeGlobalShare(TxcTransaction tx) throws SQLException {
+        Semaphore share = globalShare;
+        if (share == null) return;
+        // An inner transaction must not wait for the outer ones, which wait for their inner ones.
+        if (shareHolder.get() != null && !shareHolder.get().isOver()) return;
+        try {
+            if (!share.tryAcquire(tx.nanosLeft(), TimeUnit.NANOSECONDS)) {
+                throw new SQLException(tx + " has timed out, while other global transactions held their whole share "
+                        + "of the pool of " + rm + ": see txctl status, or enlarge the pool", "25000");
             }
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+            throw new SQLException("the thread was interrupted while it waited for the pool of " + rm, e);
         }
-        return null;
+        tx.afterRelease(share::release);
+        shareHolder.set(tx);
     }
 
     /** The wait for the pool does not hold the transaction's lock, because that would delay a time-out. */
     private Branch enlist(TxcTransaction tx) throws SQLException {
+        takeGlobalShare(tx);
         Connection connection = pool.getConnection();
         JdbcBranch branch;
         try {
             branch = newBranch(tx, connection);
         } catch (SQLException | RuntimeException | Error e) {
             tx.setRollbackOnly(e);
-            JdbcBranch.discard(connection);
+            HeldConnection.discard(connection);
             throw e;
         }
         tx.lock.lock();

@@ -8,33 +8,18 @@ import java.sql.SQLTransactionRollbackException;
 import java.sql.Statement;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.concurrent.locks.ReentrantLock;
 import javax.sql.DataSource;
 
-/**
- * A pooled connection, from its enlisting to the end of its transaction.
- *
- * <p>The program and the library take turns on the connection, under one lock. {@link TxcTransaction#isOver} becomes
- * true before the library ends the branch, and each call of the program checks it under the lock. So no statement of
- * the program can run after the end of the branch, where it would commit by itself.
- */
-abstract class JdbcBranch implements Branch {
-    private static final List<String> DRIVERS = List.of("org.postgresql.core.BaseConnection",
-            "org.mariadb.jdbc.MariaDbConnection", "org.mariadb.jdbc.Connection", "com.mysql.cj.jdbc.JdbcConnection");
-
-    final TxcTransaction tx;
-    final DataSource pool;
-    final Connection connection;
-    final ReentrantLock lock = new ReentrantLock();
-    /** The handles that the program has not closed. */
-    final List<ConnectionHandle> handles = new ArrayList<>();
-    /** The statement that the program is executing, or null. */
-    volatile Statement running;
+/** A pooled connection that is a branch of a global transaction. */
+abstract class JdbcBranch extends HeldConnection implements Branch {
+    /**
+     * The exception of a step that is neither a server's error nor a lost connection, or null. The library has treated
+     * the connection as lost, but another try would meet the same exception.
+     */
+    volatile SQLException unknownFailure;
 
     JdbcBranch(TxcTransaction tx, DataSource pool, Connection connection) {
-        this.tx = tx;
-        this.pool = pool;
-        this.connection = connection;
+        super(tx, pool, connection);
     }
 
     /** Runs a step of the library. An error of the server is a reply, and any other failure an exception. */
@@ -42,9 +27,6 @@ abstract class JdbcBranch implements Branch {
 
     /** Makes the connection ready for the program. The library has just begun the branch. */
     void begun() throws SQLException {}
-
-    /** Undoes all changes of the connection's settings. */
-    void restore() throws SQLException {}
 
     /** Runs a text, and returns the first row of its last result that has one. */
     static List<String> lastRow(Statement statement, String sql) throws SQLException {
@@ -61,15 +43,12 @@ abstract class JdbcBranch implements Branch {
     }
 
     /**
-     * Returns the exception that the program gets for a failed call. An agent ends the session of a deadlock's victim,
-     * which the driver reports like any lost connection. So a loss is marked as transient, for the program's retries.
+     * An agent ends the session of a deadlock's victim, which the driver reports like any lost connection. So a loss is
+     * marked as transient, for the program's retries.
      */
+    @Override
     SQLException explain(SQLException failure) {
-        if (tx.isOver()) { // The failure is only a result of the time-out, or of the rollback by another thread.
-            SQLException over = tx.over();
-            over.addSuppressed(failure);
-            return over;
-        }
+        if (tx.isOver()) return super.explain(failure);
         try {
             if (!connection.isClosed() || !Libtxcoord.isRetryable(failure)) return failure;
         } catch (SQLException e) {
@@ -80,95 +59,18 @@ abstract class JdbcBranch implements Branch {
         return new SQLTransactionRollbackException(text, "40001", failure.getErrorCode(), failure);
     }
 
-    /** Ends a statement that would delay the rollback, for example because it waits for a lock. */
-    void cancelStatement() {
-        Statement statement = running;
-        try {
-            if (statement != null) statement.cancel();
-        } catch (SQLException e) {
-            // The statement has just ended, or the server is out of reach. After the time-out, the agent ends it.
-        }
-    }
-
-    Connection newHandle() throws SQLException {
-        lock.lock();
-        try {
-            if (tx.isOver()) throw tx.over();
-            ConnectionHandle handle = new ConnectionHandle(tx.manager, connection, this);
-            handles.add(handle);
-            return handle.proxy;
-        } finally {
-            lock.unlock();
-        }
-    }
-
     @Override
     public final Reply run(Step step) throws SQLException {
         lock.lock();
         try {
             closeHandles(); // A driver may refuse to run a statement while a result is still streaming.
             return execute(step);
+        } catch (SQLException | RuntimeException e) {
+            SQLException failure = e instanceof SQLException own ? own : new SQLException(e);
+            if (!Libtxcoord.isRetryable(failure) && !connection.isClosed()) unknownFailure = failure;
+            throw e;
         } finally {
             lock.unlock();
-        }
-    }
-
-    @Override
-    public final void release(boolean reusable) {
-        lock.lock();
-        try {
-            closeHandles();
-            // If another thread has ended the transaction, the program does not know it yet. It may still use objects
-            // of the driver that no handle guards, such as a Blob, and these must not reach the connection's next user.
-            boolean endedFromOutside = tx.manager.current() != tx;
-            if (reusable && !endedFromOutside) {
-                restore();
-                connection.close();
-            } else {
-                discard(connection);
-            }
-        } catch (SQLException e) {
-            discard(connection);
-        } finally {
-            lock.unlock();
-        }
-    }
-
-    private void closeHandles() {
-        for (ConnectionHandle handle : List.copyOf(handles)) handle.close();
-    }
-
-    /**
-     * Ends the session, and only then returns the connection. Otherwise a pool could commit the open work when it
-     * restores autocommit, or give the branch to another thread. The agent finishes a branch that is prepared.
-     */
-    static void discard(Connection connection) {
-        try {
-            if (!connection.isClosed()) abort(connection);
-        } catch (SQLException e) {
-            throw new IllegalStateException("cannot abort a connection, so it does not return to its pool", e);
-        }
-        try (connection; Statement statement = connection.createStatement()) {
-            statement.execute("SELECT 1");
-        } catch (SQLException expected) {
-            // JDBC has no call that removes a connection from its pool. Pools do that when they see it fail.
-        }
-    }
-
-    /** Pools from before JDBC 4.1, such as DBCP 1, do not pass abort on. The driver's own connection then gets it. */
-    private static void abort(Connection pooled) throws SQLException {
-        try {
-            pooled.abort(Runnable::run);
-        } catch (SQLException | UnsupportedOperationException | AbstractMethodError refusal) {
-            for (String name : DRIVERS) {
-                try {
-                    ((Connection) pooled.unwrap(Class.forName(name))).abort(Runnable::run);
-                    return;
-                } catch (ClassNotFoundException | SQLException e) {
-                    // The connection belongs to another driver.
-                }
-            }
-            throw refusal;
         }
     }
 }

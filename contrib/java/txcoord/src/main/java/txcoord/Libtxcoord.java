@@ -104,7 +104,7 @@ final class Libtxcoord {
         Tx begin(int timeoutMs, TransactionOptions wanted) throws SQLException {
             int[] options = new int[5]; // txc_tx_options_t begins with five integers, and 0 is each field's default.
             options[0] = timeoutMs;
-            options[1] = wanted.isolation().ordinal();
+            options[1] = wanted.isolation().inLibrary;
             options[4] = wanted.recorded() ? 1 : 0;
             Pointer tx = txc_tx_begin_sized(client, options, Integer.BYTES * options.length);
             if (tx == null) throw txc_last_error().toException();

@@ -24,22 +24,23 @@ final class MariaDbBranch extends JdbcBranch {
     private static final Set<Connection> CHECKED =
             Collections.synchronizedSet(Collections.newSetFromMap(new WeakHashMap<>()));
 
+    private final Connection driver;
     private final Facts facts;
 
     MariaDbBranch(TxcTransaction tx, DataSource pool, Connection connection) throws SQLException {
         super(tx, pool, connection);
-        refuseReconnects(connection);
+        driver = driverOf(connection);
+        refuseReconnects();
         facts = new Facts(MARIADB, tx.options.readOnly() || connection.isReadOnly(), 0);
     }
 
-    private static void refuseReconnects(Connection connection) throws SQLException {
-        Connection own = connection.isWrapperFor(Connection.class) ? connection.unwrap(Connection.class) : connection;
-        if (CHECKED.contains(own)) return;
+    private void refuseReconnects() throws SQLException {
+        if (CHECKED.contains(driver)) return;
         if (FAILS_OVER.matcher(connection.getMetaData().getURL()).lookingAt() || hasAutoReconnect(connection)) {
             throw new SQLFeatureNotSupportedException("this driver reconnects by itself, and would then commit outside "
                     + "the transaction: remove autoReconnect and the failover mode, and name one host");
         }
-        CHECKED.add(own);
+        CHECKED.add(driver);
     }
 
     /**
@@ -79,7 +80,7 @@ final class MariaDbBranch extends JdbcBranch {
 
     @Override
     Reply execute(Step step) throws SQLException {
-        try (Statement statement = connection.createStatement()) {
+        try (Statement statement = driver.createStatement()) {
             List<String> values = List.of();
             for (String sql : step.sqls()) values = lastRow(statement, sql);
             return new Reply(0, null, null, false, values);

@@ -6,6 +6,7 @@ import jakarta.transaction.SystemException;
 /**
  * A commit got no answer, and the transaction may be committed. Do not run it again before you know the outcome.
  * The agents finish the transaction without this program, and {@link TxcTransactionManager#getOutcome} says how.
+ * txcoord knows nothing of a local transaction: look for its rows instead.
  */
 public final class OutcomeUnknownException extends SystemException {
     private static final long serialVersionUID = 1;

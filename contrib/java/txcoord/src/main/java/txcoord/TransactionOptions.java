@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package txcoord;
 
+import java.sql.Connection;
 import java.util.Objects;
 
 /**
@@ -14,8 +15,23 @@ public record TransactionOptions(Isolation isolation, boolean readOnly, boolean 
     /** The options of a plain {@code begin()}. */
     public static final TransactionOptions DEFAULT = new TransactionOptions(Isolation.DEFAULT, false, false);
 
-    /** The levels, in the order of txc_isolation_t. With DEFAULT, each connection keeps the level of its pool. */
-    public enum Isolation { DEFAULT, READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE }
+    /** With DEFAULT, each connection keeps the level of its pool. */
+    public enum Isolation {
+        DEFAULT(0, Connection.TRANSACTION_NONE),
+        /** A global transaction takes READ_COMMITTED instead, as SQL allows. */
+        READ_UNCOMMITTED(1, Connection.TRANSACTION_READ_UNCOMMITTED),
+        READ_COMMITTED(1, Connection.TRANSACTION_READ_COMMITTED),
+        REPEATABLE_READ(2, Connection.TRANSACTION_REPEATABLE_READ),
+        SERIALIZABLE(3, Connection.TRANSACTION_SERIALIZABLE);
+
+        /** The values of txc_isolation_t and of JDBC. */
+        final int inLibrary, inJdbc;
+
+        Isolation(int inLibrary, int inJdbc) {
+            this.inLibrary = inLibrary;
+            this.inJdbc = inJdbc;
+        }
+    }
 
     public TransactionOptions {
         Objects.requireNonNull(isolation);

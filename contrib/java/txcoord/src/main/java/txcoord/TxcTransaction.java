@@ -28,13 +28,16 @@ import java.util.Objects;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.concurrent.locks.ReentrantLock;
+import javax.sql.DataSource;
 import javax.transaction.xa.XAException;
 import javax.transaction.xa.XAResource;
 
 /**
- * One transaction of the library. The lock keeps other threads away from the library's handle.
+ * One transaction. A global one has a handle of the library, and branches. A local one has neither: it is the driver's
+ * own transaction on one {@link LocalConnection}. The lock keeps other threads away from the handle and the lists.
  *
  * <p>A transaction ends in two steps. First it gets its outcome, and gives up the handle and the connections. Then it
  * completes: it leaves the thread, and calls the synchronizations. The methods are {@link #end} and {@link #complete}.
@@ -46,6 +49,7 @@ import javax.transaction.xa.XAResource;
 final class TxcTransaction implements Transaction {
     private static final System.Logger LOG = System.getLogger("txcoord");
     private static final Cleaner CLEANER = Cleaner.create();
+    private static final AtomicLong LOCAL_NUMBERS = new AtomicLong();
 
     /** A monitor would pin a virtual thread while it waits. */
     final ReentrantLock lock = new ReentrantLock();
@@ -55,11 +59,21 @@ final class TxcTransaction implements Transaction {
     /** The number of threads that are associated with this transaction. */
     final AtomicInteger threads = new AtomicInteger();
 
+    /** Null in a local transaction. */
     private final Libtxcoord.Tx tx;
+    private final long localNumber;
     private final long deadline;
     private final AtomicInteger status = new AtomicInteger(STATUS_ACTIVE);
     private final AtomicReference<Throwable> rollbackCause = new AtomicReference<>();
     private final Map<String, Branch> branches = new LinkedHashMap<>();
+    /** All pooled connections: those of the branches, the main one, and the readers. */
+    private final List<HeldConnection> connections = new ArrayList<>(2);
+    /** The connection that a local transaction commits, or null. */
+    private LocalConnection main;
+    /** The open savepoints, oldest first. */
+    private final List<TransactionSavepoint> savepoints = new ArrayList<>();
+    /** These actions run when the connections are back in their pools. */
+    private final List<Runnable> afterRelease = new ArrayList<>();
     private final List<Synchronization> ordinary = new ArrayList<>(), interposed = new ArrayList<>();
     /** The rollbacks of XA branches that wait for the completion; see {@link XaBranch#postponeRollback}. */
     private final List<Cleaner.Cleanable> postponed = new ArrayList<>();
@@ -69,13 +83,15 @@ final class TxcTransaction implements Transaction {
     private int callingBack;
     private volatile boolean completed;
 
+    /** Without a client, the transaction is local. */
     TxcTransaction(TxcTransactionManager manager, Libtxcoord.Client client, int seconds, TransactionOptions options)
             throws SQLException {
         this.manager = manager;
         this.options = options;
         // This deadline comes before the library's, so no statement starts after an agent has ended its session.
         deadline = System.nanoTime() + TimeUnit.SECONDS.toNanos(seconds);
-        tx = client.begin(seconds * 1000, options);
+        tx = client == null ? null : client.begin(seconds * 1000, options);
+        localNumber = client == null ? LOCAL_NUMBERS.incrementAndGet() : 0;
     }
 
     // --- the status; these methods take no lock
@@ -86,6 +102,14 @@ final class TxcTransaction implements Transaction {
             setRollbackOnly(new TimeoutException("the time-out has passed"));
         }
         return status.get();
+    }
+
+    boolean isLocal() {
+        return tx == null;
+    }
+
+    long nanosLeft() {
+        return deadline - System.nanoTime();
     }
 
     boolean isActive() {
@@ -107,7 +131,7 @@ final class TxcTransaction implements Transaction {
     }
 
     private boolean hasTimedOut() {
-        return System.nanoTime() - deadline >= 0;
+        return nanosLeft() <= 0;
     }
 
     private static boolean isOpen(int status) {
@@ -120,10 +144,105 @@ final class TxcTransaction implements Transaction {
         if (completed || !isRollbackOnly()) throw ended();
     }
 
-    /** Does nothing unless the transaction is active. The first cause becomes the cause of the RollbackException. */
+    /** Does nothing once the end has begun. The first cause becomes the cause of the RollbackException. */
     void setRollbackOnly(Throwable cause) {
-        if (status.get() == STATUS_ACTIVE) rollbackCause.compareAndSet(null, cause);
+        if (isOpen(status.get())) rollbackCause.compareAndSet(null, cause);
         status.compareAndSet(STATUS_ACTIVE, STATUS_MARKED_ROLLBACK);
+    }
+
+    /** Makes the transaction active again, if the only reason for a rollback was the program's wish. */
+    void undoSetRollbackOnly() {
+        if (rollbackCause.get() == null) status.compareAndSet(STATUS_MARKED_ROLLBACK, STATUS_ACTIVE);
+    }
+
+    // --- local connections and savepoints
+
+    /** Returns the local connection from this pool, or null. */
+    LocalConnection localConnection(DataSource pool) {
+        lock.lock();
+        try {
+            for (HeldConnection held : connections) {
+                if (held instanceof LocalConnection local && local.pool == pool) return local;
+            }
+            return null;
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    LocalConnection mainConnection() {
+        lock.lock();
+        try {
+            return main;
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    /** Takes a connection over. After a failure the transaction can only be rolled back. */
+    void hold(LocalConnection local, boolean isReader) throws SQLException {
+        lock.lock();
+        try {
+            if (isOver()) throw over();
+            if (!isReader && main != null) throw refuseAsLocal("a second connection, to " + local.rm);
+            local.begin(isReader);
+            add(local);
+            if (!isReader) main = local;
+        } catch (SQLException | RuntimeException | Error e) {
+            setRollbackOnly(e);
+            catchAndLog(() -> local.release(false));
+            throw e;
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    private void add(HeldConnection held) throws SQLException {
+        for (TransactionSavepoint savepoint : savepoints) savepoint.add(held);
+        connections.add(held);
+    }
+
+    /** Runs the action at once if the connections are already released. */
+    void afterRelease(Runnable action) {
+        lock.lock();
+        try {
+            if (outcome == null) {
+                afterRelease.add(action);
+            } else {
+                action.run();
+            }
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    TransactionSavepoint setSavepoint() throws SQLException {
+        lock.lock();
+        try {
+            if (!isActive()) throw new SQLException(this + " can only be rolled back", "25000", rollbackCause.get());
+            TransactionSavepoint savepoint = new TransactionSavepoint(this);
+            for (HeldConnection held : connections) savepoint.add(held);
+            savepoints.add(savepoint);
+            return savepoint;
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    /** A release also ends the savepoint itself, and a rollback to it does not. */
+    void forgetSavepointsAfter(TransactionSavepoint savepoint, boolean isRelease) throws SQLException {
+        lock.lock();
+        try {
+            int index = savepoints.indexOf(savepoint);
+            if (index < 0) throw new SQLException("this savepoint has already ended", "3B001");
+            savepoints.subList(isRelease ? index : index + 1, savepoints.size()).clear();
+            if (!isRelease && branches.values().stream().anyMatch(XaBranch.class::isInstance)) {
+                throw new SQLException(this + " has an XA resource, such as a broker, which cannot roll back to a "
+                        + "savepoint: use a transaction of its own for the inner work", "0A000");
+            }
+        } finally {
+            lock.unlock();
+        }
     }
 
     // --- branches and synchronizations
@@ -145,9 +264,12 @@ final class TxcTransaction implements Transaction {
             callingBack++;
             try {
                 if (isOver()) throw over();
-                tx.enlist(rm, branch);
+                beginBranch(rm, branch);
                 branches.put(rm, branch);
-                if (branch instanceof JdbcBranch jdbc) jdbc.begun();
+                if (branch instanceof JdbcBranch jdbc) {
+                    jdbc.begun();
+                    add(jdbc);
+                }
             } catch (SQLException | RuntimeException | Error e) {
                 setRollbackOnly(e);
                 // If the library has the branch, the end of the transaction releases it.
@@ -161,6 +283,14 @@ final class TxcTransaction implements Transaction {
         }
     }
 
+    private void beginBranch(String rm, Branch branch) throws SQLException {
+        try {
+            tx.enlist(rm, branch);
+        } catch (SQLException e) {
+            throw branch instanceof JdbcBranch jdbc && jdbc.unknownFailure != null ? jdbc.unknownFailure : e;
+        }
+    }
+
     @Override
     public boolean enlistResource(XAResource resource) throws RollbackException, SystemException {
         lock.lock();
@@ -168,10 +298,11 @@ final class TxcTransaction implements Transaction {
             checkActive();
             try {
                 String rm = manager.registry.nameOf(resource);
+                if (isLocal()) throw refuseAsLocal("the XA resource " + rm);
                 if (branches.get(rm) instanceof XaBranch branch) {
                     branch.start(resource);
                 } else {
-                    long seconds = TimeUnit.NANOSECONDS.toSeconds(deadline - System.nanoTime()) + 1;
+                    long seconds = TimeUnit.NANOSECONDS.toSeconds(nanosLeft()) + 1;
                     enlist(rm, new XaBranch(resource, (int) Math.max(1, seconds)));
                 }
                 return true;
@@ -247,7 +378,7 @@ final class TxcTransaction implements Transaction {
                 case Libtxcoord.OK -> { }
                 case Libtxcoord.ROLLED_BACK -> throw rolledBack("was rolled back");
                 case Libtxcoord.MIXED, Libtxcoord.HAZARD -> throw mixed();
-                default -> throw new OutcomeUnknownException(tx.gtrid, outcome.error());
+                default -> throw new OutcomeUnknownException(toString(), outcome.error());
             }
         } finally {
             lock.unlock();
@@ -281,8 +412,8 @@ final class TxcTransaction implements Transaction {
             if (!isOpen(status.get()) || callingBack > 0) return;
             setRollbackOnly(cause);
             status.set(STATUS_ROLLING_BACK); // No further statement may start after the cancellation.
+            for (HeldConnection held : connections) catchAndLog(held::cancelStatement);
             for (Branch branch : branches.values()) {
-                if (branch instanceof JdbcBranch jdbc) catchAndLog(jdbc::cancelStatement);
                 if (branch instanceof XaBranch xa) {
                     xa.postponeRollback();
                     // The program may have abandoned the transaction.
@@ -314,23 +445,23 @@ final class TxcTransaction implements Transaction {
         }
     }
 
-    /** Gets the outcome from the library, unless the transaction has one, and releases the branches. */
+    /** Commits or rolls back, unless the transaction has an outcome, and releases the connections. */
     private void end(boolean commit) {
         if (outcome != null) return;
         if (!commit) status.set(STATUS_ROLLING_BACK);
-        // This outcome stays if the JVM throws an Error during the call.
-        outcome = new Libtxcoord.Outcome(Libtxcoord.UNKNOWN, new SQLException("the call of the library has failed"));
+        outcome = new Libtxcoord.Outcome(Libtxcoord.UNKNOWN, null);
         callingBack++;
         try {
-            Throwable cause = rollbackCause.get();
-            outcome = commit ? tx.commit() : tx.rollback(cause == null ? null : cause.toString());
-            // Without a request to commit, the rollback is certain even if a resource manager has not confirmed it.
-            // The codes below OK are errors.
-            if (!commit && outcome.code() <= Libtxcoord.OK) {
-                outcome = new Libtxcoord.Outcome(Libtxcoord.ROLLED_BACK, null);
-            }
+            outcome = isLocal() ? endLocal(commit) : endGlobal(commit);
+        } catch (RuntimeException | Error e) {
+            outcome = new Libtxcoord.Outcome(Libtxcoord.UNKNOWN, new SQLException(e));
+            throw e;
         } finally {
             for (Branch branch : branches.values()) catchAndLog(() -> branch.release(tx.reusable.contains(branch)));
+            for (HeldConnection held : connections) {
+                if (held instanceof LocalConnection) catchAndLog(() -> held.release(true));
+            }
+            afterRelease.forEach(this::catchAndLog);
             callingBack--;
             status.set(switch (outcome.code()) {
                 case Libtxcoord.OK -> STATUS_COMMITTED;
@@ -339,6 +470,27 @@ final class TxcTransaction implements Transaction {
             });
             manager.forget(this);
         }
+    }
+
+    /** The release rolls back each local connection that has not committed. */
+    private Libtxcoord.Outcome endLocal(boolean commit) {
+        if (commit && main != null) return main.commit();
+        return new Libtxcoord.Outcome(commit ? Libtxcoord.OK : Libtxcoord.ROLLED_BACK, null);
+    }
+
+    private Libtxcoord.Outcome endGlobal(boolean commit) {
+        Throwable cause = rollbackCause.get();
+        Libtxcoord.Outcome result = commit ? tx.commit() : tx.rollback(cause == null ? null : cause.toString());
+        // Without a request to commit, the rollback is certain even if a resource manager has not confirmed it.
+        // The codes below OK are errors.
+        if (!commit && result.code() <= Libtxcoord.OK) return new Libtxcoord.Outcome(Libtxcoord.ROLLED_BACK, null);
+        if (result.code() != Libtxcoord.ROLLED_BACK) return result;
+        for (Branch branch : branches.values()) {
+            if (branch instanceof JdbcBranch jdbc && jdbc.unknownFailure != null) {
+                return new Libtxcoord.Outcome(Libtxcoord.ROLLED_BACK, jdbc.unknownFailure);
+            }
+        }
+        return result;
     }
 
     private void complete() {
@@ -382,6 +534,14 @@ final class TxcTransaction implements Transaction {
         throw ended();
     }
 
+    /** Returns the error for a resource that a local transaction cannot have, and leaves only a rollback. */
+    SQLException refuseAsLocal(String resource) {
+        SQLException e = new SQLException("a local transaction cannot use " + resource + ", and must now roll back: "
+                + "put @GlobalTransactional on the method that begins the transaction", "25000");
+        setRollbackOnly(e);
+        return e;
+    }
+
     /** The error for work that comes too late. */
     SQLException over() {
         String what = completed ? " has ended: call getConnection again" : " has timed out or ended: roll it back";
@@ -421,9 +581,9 @@ final class TxcTransaction implements Transaction {
         return exception;
     }
 
-    /** Returns the gtrid. */
+    /** Returns the gtrid of a global transaction. */
     @Override
     public String toString() {
-        return tx.gtrid;
+        return isLocal() ? "local transaction " + localNumber : tx.gtrid;
     }
 }

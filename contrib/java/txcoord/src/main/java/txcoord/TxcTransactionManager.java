@@ -17,6 +17,8 @@ import java.util.Collections;
 import java.util.IdentityHashMap;
 import java.util.Objects;
 import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Executors;
 import java.util.concurrent.ScheduledExecutorService;
@@ -47,7 +49,8 @@ public final class TxcTransactionManager
     final XaRegistry registry = new XaRegistry();
 
     private final ThreadLocal<TxcTransaction> current = new ThreadLocal<>();
-    private final ThreadLocal<Integer> timeout = ThreadLocal.withInitial(() -> DEFAULT_SECONDS);
+    /** In seconds; 0 is the default. */
+    private final ThreadLocal<Integer> timeout = ThreadLocal.withInitial(() -> 0);
     /** The transactions that have no outcome yet. */
     private final Set<TxcTransaction> open = ConcurrentHashMap.newKeySet();
     /** The open transactions for which the timer has started a rollback. */
@@ -55,7 +58,9 @@ public final class TxcTransactionManager
     private final ScheduledExecutorService timer = Executors.newSingleThreadScheduledExecutor(this::daemon);
     /** Calls of the client hold the read lock, so that close cannot destroy the client during a call. */
     private final ReadWriteLock clientLock = new ReentrantReadWriteLock();
-    private Libtxcoord.Client client;
+    private final String endpoints;
+    /** The latest attempt to connect, which all threads share. Null after close. */
+    private volatile CompletableFuture<Libtxcoord.Client> client;
 
     /**
      * Connects to the coordinator. For TCP, the environment variables {@code TXCOORD_KEY} and {@code TXCOORD_KEYRING}
@@ -65,12 +70,30 @@ public final class TxcTransactionManager
      * @throws SystemException if no replica answers within 5 seconds
      */
     public TxcTransactionManager(String endpoints) throws SystemException {
-        try {
-            client = new Libtxcoord.Client(Objects.requireNonNull(endpoints));
-        } catch (SQLException e) {
-            throw failure(e);
-        }
+        this(endpoints, CompletableFuture.completedFuture(await(connect(endpoints))));
+    }
+
+    private TxcTransactionManager(String endpoints, CompletableFuture<Libtxcoord.Client> client) {
+        this.endpoints = endpoints;
+        this.client = client;
         timer.scheduleWithFixedDelay(this::abortTimedOut, 1, 1, TimeUnit.SECONDS);
+    }
+
+    /**
+     * Makes a manager without waiting for the coordinator, so that a program can start while txcoord is down. If the
+     * attempt to connect fails, the manager logs a warning, and the next global transaction tries again.
+     *
+     * @param endpoints as for the constructor
+     * @return a manager that the caller must close
+     */
+    public static TxcTransactionManager connectInBackground(String endpoints) {
+        CompletableFuture<Libtxcoord.Client> attempt = connect(endpoints);
+        attempt.exceptionally(failure -> {
+            System.getLogger("txcoord").log(System.Logger.Level.WARNING,
+                    "only local transactions work until txcoord answers: " + failure.getCause().getMessage());
+            return null;
+        });
+        return new TxcTransactionManager(endpoints, attempt);
     }
 
     /**
@@ -91,9 +114,22 @@ public final class TxcTransactionManager
      * @param rm the name of the resource manager in its agent's configuration
      * @param pool the source of the connections; the caller closes it after this manager
      * @return a data source that all threads can share
+     * @throws IllegalArgumentException if the pool is a routing data source
      */
     public DataSource dataSource(String rm, DataSource pool) {
-        return new EnlistingDataSource(this, Objects.requireNonNull(rm), Objects.requireNonNull(pool));
+        return new EnlistingDataSource(this, rm, pool, false);
+    }
+
+    /**
+     * Wraps the pool of a read replica. Every transaction may read from it, and none commits there. These reads do not
+     * show the transaction's own changes.
+     *
+     * @param rm the name of the primary database, for messages
+     * @param pool the source of the connections; the caller closes it after this manager
+     * @return a data source that all threads can share
+     */
+    public DataSource replica(String rm, DataSource pool) {
+        return new EnlistingDataSource(this, rm, pool, true);
     }
 
     /**
@@ -133,7 +169,7 @@ public final class TxcTransactionManager
     /** Waits for running commits, rolls all other transactions back, and closes the session with the coordinator. */
     @Override
     public void close() {
-        Libtxcoord.Client closing;
+        CompletableFuture<Libtxcoord.Client> closing;
         clientLock.writeLock().lock();
         try {
             closing = client;
@@ -144,7 +180,7 @@ public final class TxcTransactionManager
         if (closing == null) return;
         timer.shutdown();
         for (TxcTransaction tx : open) tx.abort(new IllegalStateException("the transaction manager was closed"));
-        closing.destroy();
+        closing.thenAccept(Libtxcoord.Client::destroy);
     }
 
     @Override
@@ -153,7 +189,7 @@ public final class TxcTransactionManager
     }
 
     /**
-     * Begins a transaction with options, and makes it the thread's transaction.
+     * Begins a global transaction with options, and makes it the thread's transaction.
      *
      * @param options the isolation level and the access mode; they do not apply to XA resources
      * @throws NotSupportedException if the thread already has a transaction
@@ -162,6 +198,39 @@ public final class TxcTransactionManager
     public void begin(TransactionOptions options) throws NotSupportedException, SystemException {
         if (isInTransaction()) throw new NotSupportedException(alreadyInTransaction());
         associate(newTransaction(timeout.get(), options));
+    }
+
+    /**
+     * Begins a local transaction, and makes it the thread's transaction. It is the driver's own transaction on the
+     * first pool that it uses, and needs no daemon. It has a time-out only after {@link #setTransactionTimeout}.
+     *
+     * <p>A second database or an XA resource is refused, and the transaction can then only be rolled back. But a
+     * read-only transaction may read further databases, whose servers then refuse writes.
+     *
+     * @param options the isolation level and the access mode; {@code recorded} has no effect
+     * @throws NotSupportedException if the thread already has a transaction
+     * @throws SystemException if the manager is closed
+     */
+    public void beginLocal(TransactionOptions options) throws NotSupportedException, SystemException {
+        if (isInTransaction()) throw new NotSupportedException(alreadyInTransaction());
+        checkOpen();
+        int seconds = timeout.get();
+        associate(open(null, seconds == 0 ? Integer.MAX_VALUE : seconds, options));
+    }
+
+    /** {@return true if the thread has a local transaction} */
+    public boolean isLocal() {
+        return current() != null && current().isLocal();
+    }
+
+    /**
+     * Sets a savepoint in the thread's transaction. A transaction with an XA resource cannot roll back to it.
+     *
+     * @return the savepoint, which ends with the transaction at the latest
+     * @throws SQLException if a database refuses, or if the transaction can only be rolled back
+     */
+    public TransactionSavepoint setSavepoint() throws SQLException {
+        return required().setSavepoint();
     }
 
     /**
@@ -187,6 +256,15 @@ public final class TxcTransactionManager
         required().setRollbackOnly();
     }
 
+    /**
+     * Makes sure that the thread's transaction never commits, also after a rollback to a savepoint.
+     *
+     * @param cause becomes the cause of the commit's exception, unless another failure came first
+     */
+    public void setRollbackOnly(Throwable cause) {
+        required().setRollbackOnly(Objects.requireNonNull(cause));
+    }
+
     @Override
     public int getStatus() {
         return current() == null ? Status.STATUS_NO_TRANSACTION : current().getStatus();
@@ -200,7 +278,7 @@ public final class TxcTransactionManager
     @Override
     public void setTransactionTimeout(int seconds) throws SystemException {
         if (seconds < 0) throw new SystemException("the time-out is negative: give seconds, or 0 for the default");
-        timeout.set(seconds == 0 ? DEFAULT_SECONDS : Math.min(seconds, MAX_SECONDS));
+        timeout.set(Math.min(seconds, MAX_SECONDS));
     }
 
     @Override
@@ -220,7 +298,7 @@ public final class TxcTransactionManager
         }
     }
 
-    /** {@return the gtrid of the thread's transaction, or null} */
+    /** {@return the gtrid of the thread's global transaction, a name for its local one, or null} */
     @Override
     public Object getTransactionKey() {
         return current() == null ? null : current().toString();
@@ -301,17 +379,24 @@ public final class TxcTransactionManager
         return current.get();
     }
 
-    /** Begins a transaction that belongs to no thread. */
+    /** Begins a global transaction that belongs to no thread. */
     TxcTransaction newTransaction(int seconds, TransactionOptions options) throws SystemException {
         clientLock.readLock().lock();
         try {
-            TxcTransaction tx = new TxcTransaction(this, client(), seconds, options);
+            return open(client(), seconds == 0 ? DEFAULT_SECONDS : seconds, options);
+        } finally {
+            clientLock.readLock().unlock();
+        }
+    }
+
+    private TxcTransaction open(Libtxcoord.Client client, int seconds, TransactionOptions options)
+            throws SystemException {
+        try {
+            TxcTransaction tx = new TxcTransaction(this, client, seconds, options);
             open.add(tx);
             return tx;
         } catch (SQLException e) {
             throw failure(e);
-        } finally {
-            clientLock.readLock().unlock();
         }
     }
 
@@ -349,9 +434,36 @@ public final class TxcTransactionManager
         return thread;
     }
 
+    /** The caller holds the read lock. */
     private Libtxcoord.Client client() throws SystemException {
+        checkOpen();
+        synchronized (clientLock) {
+            if (client.isCompletedExceptionally()) client = connect(endpoints);
+        }
+        return await(client);
+    }
+
+    private static CompletableFuture<Libtxcoord.Client> connect(String endpoints) {
+        Objects.requireNonNull(endpoints);
+        return CompletableFuture.supplyAsync(() -> {
+            try {
+                return new Libtxcoord.Client(endpoints);
+            } catch (SQLException e) {
+                throw new CompletionException(e);
+            }
+        }, Libtxcoord.WORKERS);
+    }
+
+    private static Libtxcoord.Client await(CompletableFuture<Libtxcoord.Client> attempt) throws SystemException {
+        try {
+            return attempt.join();
+        } catch (CompletionException e) {
+            throw failure(e.getCause());
+        }
+    }
+
+    private void checkOpen() throws SystemException {
         if (client == null) throw new SystemException("the transaction manager is closed");
-        return client;
     }
 
     private boolean isInTransaction() {
@@ -367,7 +479,7 @@ public final class TxcTransactionManager
         return current();
     }
 
-    private static SystemException failure(SQLException cause) {
+    private static SystemException failure(Throwable cause) {
         return (SystemException) new SystemException(cause.getMessage()).initCause(cause);
     }
 }

@@ -4,7 +4,7 @@ import javax.sql.DataSource;
 import org.springframework.beans.factory.annotation.Qualifier;
 import org.springframework.jdbc.core.simple.JdbcClient;
 import org.springframework.stereotype.Service;
-import org.springframework.transaction.annotation.Transactional;
+import txcoord.spring.GlobalTransactional;
 
 @Service
 public class Checkout {
@@ -19,7 +19,7 @@ public class Checkout {
     }
 
     /** Stores the order in PostgreSQL and takes its price in MariaDB, or does neither. */
-    @Transactional(timeout = 10)
+    @GlobalTransactional(timeout = 10)
     public void place(Order order) {
         orders.saveAndFlush(order);
         int paid = billing.sql("UPDATE wallets SET balance = balance - ? WHERE id = ? AND balance >= ?")

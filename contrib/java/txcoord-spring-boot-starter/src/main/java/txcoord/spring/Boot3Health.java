@@ -16,8 +16,9 @@ final class Boot3Health {
         return new AbstractHealthIndicator("txcoord cannot commit") {
             @Override
             protected void doHealthCheck(Health.Builder health) throws Exception {
-                check.run();
-                health.up();
+                Throwable failure = check.failure();
+                health.status(failure == null ? "UP" : check.statusAfterFailure());
+                if (failure != null) health.withException(failure);
             }
         };
     }

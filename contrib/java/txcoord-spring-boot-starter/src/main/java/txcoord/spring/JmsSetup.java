@@ -5,6 +5,10 @@ import jakarta.jms.ConnectionFactory;
 import jakarta.jms.XAConnection;
 import jakarta.jms.XAConnectionFactory;
 import jakarta.jms.XASession;
+import jakarta.transaction.SystemException;
+import jakarta.transaction.TransactionManager;
+import java.lang.reflect.InvocationHandler;
+import java.lang.reflect.Method;
 import java.util.List;
 import java.util.concurrent.CopyOnWriteArrayList;
 import org.messaginghub.pooled.jms.JmsPoolXAConnectionFactory;
@@ -36,16 +40,42 @@ final class JmsSetup implements AutoCloseable {
     }
 
     private ConnectionFactory wrap(XAConnectionFactory factory) throws Exception {
-        try (XAConnection connection = factory.createXAConnection()) {
-            XASession trial = connection.createXASession();
-            txcoord.register(broker, trial.getXAResource(),
-                    () -> trial.createProducer(trial.createTemporaryQueue()).send(trial.createMessage()));
-        }
         JmsPoolXAConnectionFactory pool = new JmsPoolXAConnectionFactory();
-        pool.setTransactionManager(txcoord);
+        pool.setTransactionManager(Proxies.of(TransactionManager.class, new Trial(factory)));
         pool.setConnectionFactory(txcoord.xaFactory(broker, XAConnectionFactory.class, factory));
         pools.add(pool);
         return pool;
+    }
+
+    /**
+     * Checks that the agent reaches the same broker, when the pool first asks for a global transaction. A check at the
+     * start would keep the application from starting while txcoord is down.
+     */
+    private final class Trial implements InvocationHandler {
+        private final XAConnectionFactory factory;
+        private volatile boolean hasPassed;
+
+        Trial(XAConnectionFactory factory) {
+            this.factory = factory;
+        }
+
+        @Override
+        public Object invoke(Object self, Method method, Object[] arguments) throws Throwable {
+            if (!hasPassed && txcoord.getTransaction() != null && !txcoord.isLocal()) run();
+            return Proxies.forward(txcoord, method, arguments);
+        }
+
+        private void run() throws SystemException {
+            try (XAConnection connection = factory.createXAConnection()) {
+                XASession trial = connection.createXASession();
+                txcoord.register(broker, trial.getXAResource(),
+                        () -> trial.createProducer(trial.createTemporaryQueue()).send(trial.createMessage()));
+                hasPassed = true;
+            } catch (Exception e) {
+                txcoord.setRollbackOnly(e);
+                throw (SystemException) new SystemException(e.getMessage()).initCause(e);
+            }
+        }
     }
 
     boolean hasMade(ConnectionFactory factory) {

@@ -7,6 +7,8 @@ import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
 import javax.sql.DataSource;
+import org.apache.ibatis.session.LocalCacheScope;
+import org.apache.ibatis.session.SqlSessionFactory;
 import org.springframework.aop.scope.ScopedObject;
 import org.springframework.beans.factory.BeanFactoryUtils;
 import org.springframework.beans.factory.ListableBeanFactory;
@@ -22,6 +24,9 @@ import org.springframework.util.ClassUtils;
  * application would work until a rollback or a crash tears a transaction.
  */
 final class OutsiderCheck implements SmartInitializingSingleton {
+    static final String LACKS_JTA = "is a persistence unit that was built before the starter could give it JTA: return "
+            + "the LocalContainerEntityManagerFactoryBean itself, without calling afterPropertiesSet or getObject";
+
     private final ListableBeanFactory beans;
     private final TxcoordProperties properties;
     private final List<String> problems = new ArrayList<>();
@@ -39,10 +44,10 @@ final class OutsiderCheck implements SmartInitializingSingleton {
                 .forEach((name, template) -> checkUser(name, template.getJdbcTemplate().getDataSource()));
         if (TxcoordJtaTransactionManager.HAS_JPA) checkUnits();
         if (ClassUtils.isPresent("jakarta.jms.ConnectionFactory", null)) checkBrokers();
+        if (ClassUtils.isPresent("org.apache.ibatis.session.SqlSessionFactory", null)) checkMyBatis();
         singletons(beans, PlatformTransactionManager.class).forEach((name, manager) -> {
-            if (!(manager instanceof TxcoordJtaTransactionManager)) {
-                note(name, "is another transaction manager: remove it");
-            }
+            if (manager instanceof TxcoordJtaTransactionManager || manager instanceof DefaultTransactionManager) return;
+            note(name, "is another transaction manager: remove it");
         });
         if (problems.isEmpty()) return;
         throw new IllegalStateException("Some work would stay outside of txcoord's transactions:\n  "
@@ -52,14 +57,28 @@ final class OutsiderCheck implements SmartInitializingSingleton {
 
     private void checkPools() {
         Map<String, DataSource> pools = singletons(beans, DataSource.class);
+        List<String> names = new ArrayList<>(pools.keySet());
         pools.forEach((name, pool) -> {
-            if (PoolWrapper.isEnlisted(pool)) return;
-            note(name, "is not wrapped: set txcoord.data-sources." + name + " to the name of its database in txcoord");
+            if (!PoolWrapper.isEnlisted(pool)) noteUndeclared(name);
         });
-        for (String name : properties.dataSources().keySet()) {
-            if (pools.keySet().stream().anyMatch(name::equalsIgnoreCase)) continue;
-            problems.add("txcoord.data-sources." + name + " names none of the data sources " + pools.keySet());
+        for (Router router : List.copyOf(beans.getBean(Resources.class).routers)) {
+            for (Router.Route route : router.routes()) {
+                names.add(route.name());
+                if (!route.isDeclared()) noteUndeclared(route.name());
+            }
         }
+        Map.of("data-sources", properties.dataSources(), "replicas", properties.replicas()).forEach((list, entries) -> {
+            for (String name : entries.keySet()) {
+                String router = name.split("\\.")[0]; // A router can get further targets later.
+                if (names.stream().anyMatch(one -> one.equalsIgnoreCase(name) || one.equalsIgnoreCase(router))) continue;
+                problems.add("txcoord." + list + "." + name + " names none of the data sources " + names);
+            }
+        });
+    }
+
+    private void noteUndeclared(String name) {
+        note(name, "is not wrapped: set txcoord.data-sources." + name + ", or txcoord.replicas." + name
+                + ", to the name of its database in txcoord");
     }
 
     /** checkPools does not see a pool that is no bean. */
@@ -68,7 +87,7 @@ final class OutsiderCheck implements SmartInitializingSingleton {
         note(name, "has a pool of its own: make that pool a bean, and add it to txcoord.data-sources");
     }
 
-    // The next two methods have no lambdas, because Spring would load the optional classes of their parameters.
+    // The next three methods have no lambdas, because Spring would load the optional classes of their parameters.
 
     private void checkBrokers() {
         for (var bean : singletons(beans, ConnectionFactory.class).entrySet()) {
@@ -79,11 +98,24 @@ final class OutsiderCheck implements SmartInitializingSingleton {
         }
     }
 
+    private void checkMyBatis() {
+        for (var bean : singletons(beans, SqlSessionFactory.class).entrySet()) {
+            var settings = bean.getValue().getConfiguration();
+            checkUser(bean.getKey(), settings.getEnvironment().getDataSource());
+            Router router = PoolWrapper.find(settings.getEnvironment().getDataSource(), Router.class);
+            if (router == null || !router.hasSeveralDatabases()) continue;
+            if (settings.getLocalCacheScope() == LocalCacheScope.STATEMENT) continue;
+            note(bean.getKey(), "would answer a query for one target of its router with cached rows of another: set "
+                    + "MyBatis's localCacheScope to STATEMENT");
+        }
+    }
+
     private void checkUnits() {
         for (var bean : singletons(beans, EntityManagerFactoryInfo.class).entrySet()) {
             String name = BeanFactoryUtils.transformedBeanName(bean.getKey());
             DataSource pool = bean.getValue().getDataSource();
             checkUser(name, pool);
+            if (PoolWrapper.isEnlisted(pool) && !PersistenceUnits.usesJta(bean.getValue())) note(name, LACKS_JTA);
             if (PoolWrapper.isEnlisted(pool) || !PersistenceUnits.usesJta(bean.getValue())) continue;
             problems.add("The persistence unit '" + name + "' uses JTA on a pool that is not wrapped, so nobody would "
                     + "commit its work: wrap the pool, or build the unit with jta(false)");

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 package txcoord.spring;
 
+import jakarta.transaction.InvalidTransactionException;
+import jakarta.transaction.Transaction;
 import java.lang.reflect.Modifier;
+import java.sql.Connection;
 import java.sql.SQLException;
-import java.util.ArrayList;
-import java.util.List;
+import java.sql.SQLFeatureNotSupportedException;
 import javax.sql.DataSource;
 import org.aopalliance.intercept.MethodInterceptor;
 import org.springframework.aop.ProxyMethodInvocation;
@@ -13,47 +15,40 @@ import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.core.Ordered;
 import org.springframework.jdbc.datasource.DelegatingDataSource;
-import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
+import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ClassUtils;
 import txcoord.TxcTransactionManager;
 
-/** Replaces each pool of txcoord.data-sources with a proxy that enlists its connections. */
+/** Replaces pools, routers and lazy data sources with proxies whose connections take part in transactions. */
 final class PoolWrapper implements BeanPostProcessor, Ordered {
+    /** Gives the connections of a proxy. The proxy unwraps to this object. */
+    interface Source {
+        Connection getConnection() throws SQLException;
+    }
+
+    /** A pool that the properties name. */
+    record Pool(DataSource wrapped, String database, boolean isReplica) implements Source {
+        @Override
+        public Connection getConnection() throws SQLException {
+            return wrapped.getConnection();
+        }
+    }
+
     private final ObjectProvider<TxcTransactionManager> txcoord;
     private final ObjectProvider<TxcoordProperties> properties;
+    private final ObjectProvider<Resources> resources;
 
-    PoolWrapper(ObjectProvider<TxcTransactionManager> txcoord, ObjectProvider<TxcoordProperties> properties) {
+    PoolWrapper(ObjectProvider<TxcTransactionManager> txcoord, ObjectProvider<TxcoordProperties> properties,
+            ObjectProvider<Resources> resources) {
         this.txcoord = txcoord;
         this.properties = properties;
+        this.resources = resources;
     }
 
-    /** The proxy has the pool's class if it can, because applications also inject a HikariDataSource. */
     @Override
     public Object postProcessAfterInitialization(Object bean, String name) {
-        if (!(bean instanceof DataSource pool) || isEnlisted(pool)) return bean;
-        String database = properties.getObject().databaseOf(name);
-        if (database == null) return bean;
-        DataSource enlisting = txcoord.getObject().dataSource(database, pool);
-        ProxyFactory proxy = new ProxyFactory(pool);
-        proxy.setProxyTargetClass(canOverrideGetConnection(pool.getClass()));
-        proxy.addInterface(EnlistedPool.class);
-        proxy.addAdvice((MethodInterceptor) call -> {
-            Object[] arguments = call.getArguments();
-            return switch (call.getMethod().getName()) {
-                case "getConnection" -> arguments.length == 0 ? enlisting.getConnection()
-                        : enlisting.getConnection((String) arguments[0], (String) arguments[1]);
-                // These two let isEnlisted look through the decorators of other libraries.
-                case "isWrapperFor" -> arguments[0] == EnlistedPool.class ? true : call.proceed();
-                case "unwrap" -> arguments[0] == EnlistedPool.class ? ((ProxyMethodInvocation) call).getProxy()
-                        : call.proceed();
-                default -> call.proceed();
-            };
-        });
-        return proxy.getProxy();
-    }
-
-    private static boolean canOverrideGetConnection(Class<?> type) {
-        return !Modifier.isFinal(type.getModifiers() | ClassUtils.getMethod(type, "getConnection").getModifiers());
+        return bean instanceof DataSource source ? wrap(name, source) : bean;
     }
 
     /** Decorators for tracing or logging must lie around the proxy, where they see the application's statements. */
@@ -62,19 +57,103 @@ final class PoolWrapper implements BeanPostProcessor, Ordered {
         return HIGHEST_PRECEDENCE;
     }
 
-    /** True if all connections of this data source come from wrapped pools. */
-    static boolean isEnlisted(DataSource source) {
-        if (source instanceof EnlistedPool) return true;
-        if (source instanceof DelegatingDataSource delegating) return isEnlisted(delegating.getTargetDataSource());
-        if (source instanceof AbstractRoutingDataSource router) {
-            List<DataSource> targets = new ArrayList<>(router.getResolvedDataSources().values());
-            if (router.getResolvedDefaultDataSource() != null) targets.add(router.getResolvedDefaultDataSource());
-            return !targets.isEmpty() && targets.stream().allMatch(PoolWrapper::isEnlisted);
+    /** Returns the data source itself if it needs no proxy, or if the properties do not name it. */
+    DataSource wrap(String name, DataSource source) {
+        if (source instanceof EnlistedPool || properties.getObject().outside().contains(name)) return source;
+        String database = properties.getObject().databaseOf(name);
+        boolean leadsToRouter = Targets.leadsToRouter(source);
+        if (leadsToRouter && database != null) {
+            throw new IllegalStateException("The bean '" + name + "' is a router, and has no single database: remove "
+                    + "it from txcoord.data-sources, and name its targets there, as beans or as " + name + ".KEY");
         }
+        Targets targets = Targets.of(name, source);
+        if (targets != null) {
+            Router router = new Router(name, source, targets, txcoord.getObject(), this::wrap);
+            resources.getObject().routers.add(router);
+            return proxy(source, router);
+        }
+        if (leadsToRouter && source instanceof DelegatingDataSource outer) {
+            outer.setTargetDataSource(wrap(name, outer.getTargetDataSource()));
+        }
+        if (isEnlisted(source)) {
+            return source instanceof LazyConnectionDataSourceProxy
+                    ? proxy(source, new Lazy(name, source, txcoord.getObject())) : source;
+        }
+        if (database == null) return source;
+        boolean isReplica = properties.getObject().isReplica(name);
+        DataSource wrapped = isReplica ? txcoord.getObject().replica(database, source)
+                : txcoord.getObject().dataSource(database, source);
+        return proxy(source, new Pool(wrapped, database, isReplica));
+    }
+
+    /** Spring's lazy data source chooses its readOnlyDataSource by a call that only the local managers make. */
+    private record Lazy(String name, DataSource lazy, TxcTransactionManager txcoord) implements Source {
+        @Override
+        public Connection getConnection() throws SQLException {
+            if (txcoord.getTransaction() == null) return lazy.getConnection();
+            Connection connection = connectOutside();
+            if (!TransactionSynchronizationManager.isCurrentTransactionReadOnly()) return connection;
+            connection.setReadOnly(true);
+            if (connection.isWrapperFor(TxcTransactionManager.class)) return connection;
+            connection.close();
+            throw new SQLException("the readOnlyDataSource of '" + name + "' would work outside of the transaction: "
+                    + "make it a bean, and add it to txcoord.replicas");
+        }
+
+        /** The first call reads the pool's defaults from a connection, which must not be in a transaction. */
+        private Connection connectOutside() throws SQLException {
+            Transaction suspended = txcoord.suspend();
+            try {
+                try {
+                    return lazy.getConnection();
+                } finally {
+                    txcoord.resume(suspended);
+                }
+            } catch (InvalidTransactionException e) {
+                throw new SQLException(e.getMessage(), "25000", e);
+            }
+        }
+    }
+
+    /** The proxy has the original's class if it can, because applications also inject a HikariDataSource. */
+    private static DataSource proxy(DataSource original, Source source) {
+        ProxyFactory proxy = new ProxyFactory(original);
+        proxy.setProxyTargetClass(canOverrideGetConnection(original.getClass()));
+        proxy.addInterface(EnlistedPool.class);
+        proxy.addAdvice((MethodInterceptor) call -> {
+            String method = call.getMethod().getName();
+            Object[] arguments = call.getArguments();
+            if (method.equals("getConnection")) {
+                if (arguments.length == 0) return source.getConnection();
+                throw new SQLFeatureNotSupportedException("set the user and the password in the pool");
+            }
+            // Through unwrap and isWrapperFor, find() reaches this proxy behind the decorators of other libraries.
+            if (!method.equals("unwrap") && !method.equals("isWrapperFor")) return call.proceed();
+            Object found = arguments[0] == EnlistedPool.class ? ((ProxyMethodInvocation) call).getProxy()
+                    : arguments[0] == source.getClass() ? source : null;
+            if (found == null) return call.proceed();
+            return method.equals("unwrap") ? found : true;
+        });
+        return (DataSource) proxy.getProxy();
+    }
+
+    private static boolean canOverrideGetConnection(Class<?> type) {
+        return !Modifier.isFinal(type.getModifiers() | ClassUtils.getMethod(type, "getConnection").getModifiers());
+    }
+
+    /** True if the connections of this data source come from one of the proxies. */
+    static boolean isEnlisted(DataSource source) {
+        // A router without a proxy would answer only for its present target.
+        if (Targets.leadsToRouter(source)) return find(source, Router.class) != null;
+        return find(source, EnlistedPool.class) != null;
+    }
+
+    /** Returns the object of this type that the data source is or wraps, or null. */
+    static <T> T find(DataSource source, Class<T> type) {
         try {
-            return source != null && source.isWrapperFor(EnlistedPool.class);
-        } catch (SQLException e) {
-            return false;
+            return source != null && source.isWrapperFor(type) ? source.unwrap(type) : null;
+        } catch (SQLException | RuntimeException e) {
+            return null; // For example, a router has no key now.
         }
     }
 }

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 package txcoord.spring;
 
-import jakarta.transaction.SystemException;
 import java.time.temporal.ChronoUnit;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.AutoConfigureOrder;
@@ -12,9 +11,12 @@ import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.boot.convert.DurationStyle;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Import;
+import org.springframework.context.annotation.Primary;
 import org.springframework.core.Ordered;
 import org.springframework.core.env.Environment;
+import org.springframework.transaction.PlatformTransactionManager;
 import txcoord.TxcTransactionManager;
+import txcoord.spring.TxcoordJtaTransactionManager.Global;
 
 /**
  * Makes txcoord the application's transaction manager. It runs before Spring Boot's own configurations, which choose
@@ -25,19 +27,33 @@ import txcoord.TxcTransactionManager;
 @ConditionalOnProperty(name = "txcoord.enabled", matchIfMissing = true)
 @EnableConfigurationProperties(TxcoordProperties.class)
 @Import({PoolWrapper.class, OutsiderCheck.class, HibernateSetup.class, FlywaySetup.class, JmsSetup.class,
-        HealthCheck.class, Boot3Health.class, Boot4Health.class})
+        Resources.class, HealthCheck.class, Boot3Health.class, Boot4Health.class})
 public class TxcoordAutoConfiguration {
     @Bean
     @ConditionalOnMissingBean
-    TxcTransactionManager txcoord(TxcoordProperties properties) throws SystemException {
-        return new TxcTransactionManager(properties.endpoint());
+    TxcTransactionManager txcoord(TxcoordProperties properties) {
+        return TxcTransactionManager.connectInBackground(properties.endpoint());
     }
 
     /** If the application has a bean with this name, OutsiderCheck says what to do. */
     @Bean
+    @Primary
     @ConditionalOnMissingBean(name = "transactionManager")
-    TxcoordJtaTransactionManager transactionManager(TxcTransactionManager txcoord, Environment environment) {
-        TxcoordJtaTransactionManager manager = new TxcoordJtaTransactionManager(txcoord);
+    PlatformTransactionManager transactionManager(TxcTransactionManager txcoord, TxcoordProperties properties,
+            Resources resources, Environment environment) {
+        Global global = properties.globalByDefault() ? Global.WRITING : Global.NONE;
+        var manager = configure(new TxcoordJtaTransactionManager(txcoord, global, resources), environment);
+        manager.afterPropertiesSet();
+        return new DefaultTransactionManager(manager);
+    }
+
+    @Bean(GlobalTransactional.MANAGER)
+    TxcoordJtaTransactionManager globalManager(TxcTransactionManager txcoord, Resources resources,
+            Environment environment) {
+        return configure(new TxcoordJtaTransactionManager(txcoord, Global.ALL, resources), environment);
+    }
+
+    private TxcoordJtaTransactionManager configure(TxcoordJtaTransactionManager manager, Environment environment) {
         Binder.get(environment).bind("spring.transaction.default-timeout", String.class).ifBound(timeout ->
                 manager.setDefaultTimeout((int) DurationStyle.detectAndParse(timeout, ChronoUnit.SECONDS).toSeconds()));
         return manager;

@@ -2,36 +2,75 @@
 package txcoord.spring;
 
 import jakarta.transaction.NotSupportedException;
+import jakarta.transaction.Status;
 import jakarta.transaction.SystemException;
+import jakarta.transaction.UserTransaction;
+import java.sql.SQLException;
+import java.util.ArrayList;
+import java.util.List;
+import org.springframework.dao.DataAccessException;
+import org.springframework.jdbc.support.SQLExceptionSubclassTranslator;
+import org.springframework.transaction.CannotCreateTransactionException;
+import org.springframework.transaction.IllegalTransactionStateException;
+import org.springframework.transaction.SavepointManager;
 import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.TransactionSystemException;
+import org.springframework.transaction.UnexpectedRollbackException;
 import org.springframework.transaction.jta.JtaTransactionManager;
 import org.springframework.transaction.jta.JtaTransactionObject;
 import org.springframework.transaction.support.DefaultTransactionStatus;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.ClassUtils;
 import txcoord.TransactionOptions;
 import txcoord.TransactionOptions.Isolation;
+import txcoord.TransactionSavepoint;
 import txcoord.TxcTransactionManager;
 
-/** Spring's manager for JTA, which also passes on the attributes readOnly and isolation. It works without Boot, too. */
+/**
+ * Spring's manager for JTA, which begins global transactions. Unlike its base class, it supports the attributes
+ * readOnly and isolation, and the propagation NESTED. It works without Boot, too.
+ */
 @SuppressWarnings("serial")
 public class TxcoordJtaTransactionManager extends JtaTransactionManager {
     static final boolean HAS_JPA = ClassUtils.isPresent("jakarta.persistence.EntityManager", null)
             && ClassUtils.isPresent("org.springframework.orm.jpa.EntityManagerFactoryInfo", null);
 
+    /** Which of the transactions that a manager begins are global. */
+    enum Global { ALL, WRITING, NONE }
+
     private final TxcTransactionManager txcoord;
+    private final Global global;
+    private final Resources resources;
 
     public TxcoordJtaTransactionManager(TxcTransactionManager txcoord) {
+        this(txcoord, Global.ALL, new Resources());
+    }
+
+    TxcoordJtaTransactionManager(TxcTransactionManager txcoord, Global global, Resources resources) {
         super(txcoord, txcoord);
         this.txcoord = txcoord;
+        this.global = global;
+        this.resources = resources;
+    }
+
+    @Override
+    protected JtaTransactionObject doGetJtaTransaction(UserTransaction transaction) {
+        return new TransactionObject();
     }
 
     /** Spring would leave the time-out in the thread, where an inner REQUIRES_NEW would inherit it. */
     @Override
     protected void doJtaBegin(JtaTransactionObject transaction, TransactionDefinition definition)
             throws NotSupportedException, SystemException {
+        var options = new TransactionOptions(isolationOf(definition), definition.isReadOnly(), false);
+        boolean isGlobal = global == Global.WRITING ? !definition.isReadOnly() : global == Global.ALL;
         txcoord.setTransactionTimeout(Math.max(0, determineTimeout(definition)));
         try {
-            txcoord.begin(new TransactionOptions(isolationOf(definition), definition.isReadOnly(), false));
+            if (isGlobal) {
+                txcoord.begin(options);
+            } else {
+                txcoord.beginLocal(options);
+            }
         } finally {
             txcoord.setTransactionTimeout(0);
         }
@@ -39,30 +78,107 @@ public class TxcoordJtaTransactionManager extends JtaTransactionManager {
 
     @Override
     protected void prepareSynchronization(DefaultTransactionStatus status, TransactionDefinition definition) {
+        refuseLocalTransaction();
         super.prepareSynchronization(status, definition);
-        if (!HAS_JPA || !status.isNewTransaction()) return;
+        if (!status.isNewTransaction()) return;
         try {
-            PersistenceUnits.joinOpenEntityManagers();
+            resources.routers.forEach(Router::noteFirstRoute);
+            if (HAS_JPA) PersistenceUnits.join(resources.units, ((TransactionObject) status.getTransaction()).cleanups);
         } catch (RuntimeException e) {
             // After an exception from here, Spring would leave the transaction in the thread for ever.
-            logger.error("an open EntityManager cannot join the transaction, which can only be rolled back", e);
-            txcoord.setRollbackOnly();
+            txcoord.setRollbackOnly(e);
         }
     }
 
-    /** A later flush would reach the program as a mere rollback, and not as the conflict or violation that it is. */
     @Override
-    protected void prepareForCommit(DefaultTransactionStatus status) {
-        if (status.isNewTransaction() && !status.isReadOnly() && !status.isRollbackOnly()) status.flush();
+    protected boolean useSavepointForNestedTransaction() {
+        refuseLocalTransaction();
+        return true;
     }
 
-    /** SQL allows a stronger level than the one that was asked for, so READ UNCOMMITTED becomes READ COMMITTED. */
+    private void refuseLocalTransaction() {
+        if (global != Global.ALL || !txcoord.isLocal()) return;
+        String outer = TransactionSynchronizationManager.getCurrentTransactionName();
+        var e = new IllegalTransactionStateException("a local transaction cannot call a global method, and must now "
+                + "roll back: put @GlobalTransactional on " + (outer == null ? "the method that begins it" : outer));
+        txcoord.setRollbackOnly(e);
+        throw e;
+    }
+
+    /** A conflict or a violation at the commit reaches the program as it does from Spring's local managers. */
+    @Override
+    protected void doCommit(DefaultTransactionStatus status) {
+        boolean isLocal = txcoord.isLocal(), couldCommit = txcoord.getStatus() == Status.STATUS_ACTIVE;
+        try {
+            super.doCommit(status);
+        } catch (UnexpectedRollbackException e) {
+            DataAccessException known = couldCommit ? translate(e, isLocal) : null;
+            throw known == null ? e : known;
+        }
+    }
+
+    private DataAccessException translate(UnexpectedRollbackException rollback, boolean isLocal) {
+        for (Throwable cause = rollback.getCause(); HAS_JPA && cause != null; cause = cause.getCause()) {
+            if (cause instanceof RuntimeException ofFlush) return PersistenceUnits.translate(resources.units, ofFlush);
+        }
+        if (isLocal && rollback.getRootCause() instanceof SQLException refusal) {
+            return new SQLExceptionSubclassTranslator().translate("JDBC commit", null, refusal);
+        }
+        return null;
+    }
+
+    @Override
+    protected void doCleanupAfterCompletion(Object transaction) {
+        ((TransactionObject) transaction).cleanups.forEach(Runnable::run);
+    }
+
     private static Isolation isolationOf(TransactionDefinition definition) {
         return switch (definition.getIsolationLevel()) {
-            case TransactionDefinition.ISOLATION_DEFAULT -> Isolation.DEFAULT;
-            case TransactionDefinition.ISOLATION_SERIALIZABLE -> Isolation.SERIALIZABLE;
+            case TransactionDefinition.ISOLATION_READ_UNCOMMITTED -> Isolation.READ_UNCOMMITTED;
+            case TransactionDefinition.ISOLATION_READ_COMMITTED -> Isolation.READ_COMMITTED;
             case TransactionDefinition.ISOLATION_REPEATABLE_READ -> Isolation.REPEATABLE_READ;
-            default -> Isolation.READ_COMMITTED;
+            case TransactionDefinition.ISOLATION_SERIALIZABLE -> Isolation.SERIALIZABLE;
+            default -> Isolation.DEFAULT;
         };
+    }
+
+    private final class TransactionObject extends JtaTransactionObject implements SavepointManager {
+        /** These actions run after all synchronizations. */
+        final List<Runnable> cleanups = new ArrayList<>();
+
+        TransactionObject() {
+            super(txcoord);
+        }
+
+        @Override
+        public Object createSavepoint() {
+            try {
+                return txcoord.setSavepoint();
+            } catch (SQLException e) {
+                throw new CannotCreateTransactionException("cannot set a savepoint", e);
+            }
+        }
+
+        @Override
+        public void rollbackToSavepoint(Object savepoint) {
+            if (HAS_JPA && PersistenceUnits.haveEntities()) {
+                txcoord.setRollbackOnly(new IllegalStateException("a NESTED transaction has rolled back, but JPA "
+                        + "cannot undo its changes of entities: use REQUIRES_NEW, or load no entities"));
+            }
+            try {
+                ((TransactionSavepoint) savepoint).rollback();
+            } catch (SQLException e) {
+                throw new TransactionSystemException("cannot roll back to a savepoint", e);
+            }
+        }
+
+        @Override
+        public void releaseSavepoint(Object savepoint) {
+            try {
+                ((TransactionSavepoint) savepoint).release();
+            } catch (SQLException e) {
+                txcoord.setRollbackOnly(e);
+            }
+        }
     }
 }

@@ -10,17 +10,30 @@ import org.springframework.boot.context.properties.bind.DefaultValue;
  * The properties that begin with "txcoord".
  *
  * @param endpoint the endpoints of the coordinator's replicas, separated by commas
- * @param dataSources for the name of each pool's bean, the name of its database in txcoord
+ * @param dataSources for each pool, the name of its database in txcoord. The key is the name of the pool's bean, or
+ *     ROUTER.KEY for a router's target that is no bean.
+ * @param replicas the same for the pools of read replicas
+ * @param globalByDefault a plain {@code @Transactional} is global, unless it is read-only
  * @param jms the name in txcoord of the broker that Spring Boot connects to, or null
  * @param outside the names of the beans that are meant to stay outside of txcoord's transactions
  */
 @ConfigurationProperties("txcoord")
 public record TxcoordProperties(@DefaultValue("ipc:///run/txcoord/socket") String endpoint,
-        @DefaultValue Map<String, String> dataSources, String jms, @DefaultValue Set<String> outside) {
+        @DefaultValue Map<String, String> dataSources, @DefaultValue Map<String, String> replicas,
+        boolean globalByDefault, String jms, @DefaultValue Set<String> outside) {
 
-    /** Returns the database of a bean, or null. An environment variable can give the bean's name only in lower case. */
-    String databaseOf(String bean) {
-        return dataSources.entrySet().stream().filter(entry -> entry.getKey().equalsIgnoreCase(bean))
+    /** Returns the database of a pool, also of a replica's, or null. */
+    String databaseOf(String pool) {
+        return find(isReplica(pool) ? replicas : dataSources, pool);
+    }
+
+    boolean isReplica(String pool) {
+        return find(replicas, pool) != null;
+    }
+
+    /** An environment variable can give the pool's name only in lower case. */
+    private static String find(Map<String, String> databases, String pool) {
+        return databases.entrySet().stream().filter(entry -> entry.getKey().equalsIgnoreCase(pool))
                 .map(Map.Entry::getValue).findFirst().orElse(null);
     }
 }

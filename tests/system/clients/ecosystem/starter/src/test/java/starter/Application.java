@@ -15,6 +15,7 @@ import org.springframework.orm.jpa.LocalContainerEntityManagerFactoryBean;
 import org.springframework.orm.jpa.vendor.HibernateJpaVendorAdapter;
 import org.springframework.stereotype.Service;
 import org.springframework.transaction.annotation.*;
+import txcoord.spring.GlobalTransactional;
 
 /** Boot makes the pool and the persistence unit of MariaDB. PostgreSQL has two of each, which know nothing of JTA. */
 @SpringBootApplication
@@ -46,26 +47,36 @@ public class Application {
         }
 
         @Transactional
+        public void local(Runnable work) {
+            work.run();
+        }
+
+        @Transactional(propagation = Propagation.NESTED)
+        public void nested(Runnable work) {
+            work.run();
+        }
+
+        @GlobalTransactional
         public void usual(Runnable work) {
             work.run();
         }
 
-        @Transactional(propagation = Propagation.REQUIRES_NEW)
+        @GlobalTransactional(propagation = Propagation.REQUIRES_NEW)
         public void separate(Runnable work) {
             work.run();
         }
 
-        @Transactional(readOnly = true)
+        @GlobalTransactional(readOnly = true)
         public void reading(Runnable work) {
             work.run();
         }
 
-        @Transactional(isolation = Isolation.SERIALIZABLE)
+        @GlobalTransactional(isolation = Isolation.SERIALIZABLE)
         public void serializable(Runnable work) {
             work.run();
         }
 
-        @Transactional(timeout = 2)
+        @GlobalTransactional(timeout = 2)
         public void brief(Runnable work) {
             work.run();
         }

@@ -23,6 +23,7 @@ import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.orm.jpa.LocalContainerEntityManagerFactoryBean;
 import org.springframework.test.util.ReflectionTestUtils;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.transaction.support.TransactionSynchronization;
 import starter.Application.*;
 import txcoord.spring.TxcoordAutoConfiguration;
 
@@ -75,6 +76,54 @@ class StarterTest {
         });
         assertThat(stored()).isEqualTo("[a] [a1, a2]");
         assertThat(jms.receiveAndConvert("news")).isEqualTo("kept");
+    }
+
+    @Test
+    void aLocalTransactionCannotReachFurther() {
+        Runnable[] ways = {() -> pg.execute("SELECT 1"), () -> jms.convertAndSend("news", "lost"), () -> in.usual(null)};
+        for (Runnable way : ways) {
+            assertThatThrownBy(() -> in.local(() -> {
+                notes.saveAndFlush(new Note("lost"));
+                assertThatThrownBy(way::run).hasStackTraceContaining("@GlobalTransactional");
+            })).hasStackTraceContaining("@GlobalTransactional");
+        }
+        in.local(() -> in.separate(() -> write("a")));
+        assertThat(stored()).isEqualTo("[a] [a1, a2]");
+    }
+
+    @Test
+    void aListenerOfTheCommitLoadsLazily() {
+        notes.save(new Note("a"));
+        in.local(() -> {
+            Note lazy = notes.getReferenceById("a");
+            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                @Override
+                public void afterCommit() {
+                    org.hibernate.Hibernate.initialize(lazy);
+                }
+            });
+        });
+    }
+
+    @Test
+    void aListenerOfAReaderWritesInANewTransaction() {
+        notes.save(new Note("a"));
+        in.reading(() -> TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+            @Override
+            public void afterCompletion(int status) {
+                in.local(() -> notes.findById("a").orElseThrow().likes = 1);
+            }
+        }));
+        assertThat(my.queryForObject("SELECT likes FROM note", Integer.class)).isEqualTo(1);
+    }
+
+    @Test
+    void aSavepointCannotUndoEntities() {
+        assertThatThrownBy(() -> in.local(() -> assertThatThrownBy(() -> in.nested(() -> {
+            notes.save(new Note("lost"));
+            throw new ArithmeticException();
+        })).isInstanceOf(ArithmeticException.class))).hasStackTraceContaining("JPA cannot undo");
+        assertThat(stored()).isEqualTo("[] []");
     }
 
     @Test
@@ -181,10 +230,10 @@ class StarterTest {
 
     @Test
     void healthFollowsTheCoordinator() throws Exception {
-        assertThat(health()).startsWith("UP");
+        await().atMost(Duration.ofMinutes(2)).until(() -> health().startsWith("UP"));
         run("kill", "-STOP", System.getenv("COORDINATOR_PID"));
         try {
-            assertThat(health()).startsWith("DOWN");
+            assertThat(health()).startsWith("DEGRADED");
         } finally {
             run("kill", "-CONT", System.getenv("COORDINATOR_PID"));
         }

@@ -1,0 +1,58 @@
+// SPDX-License-Identifier: Apache-2.0
+package txcoord.spring;
+
+import java.lang.annotation.Documented;
+import java.lang.annotation.ElementType;
+import java.lang.annotation.Inherited;
+import java.lang.annotation.Retention;
+import java.lang.annotation.RetentionPolicy;
+import java.lang.annotation.Target;
+import org.springframework.core.annotation.AliasFor;
+import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.annotation.Isolation;
+import org.springframework.transaction.annotation.Propagation;
+import org.springframework.transaction.annotation.Transactional;
+
+/**
+ * Takes the place of {@link Transactional}, with the same attributes, on a method whose work must commit in several
+ * databases or in none. The methods that it calls join this transaction with a plain {@code @Transactional}.
+ *
+ * <p>A local transaction cannot become global. So a call that would join one fails, and that transaction can then only
+ * be rolled back.
+ */
+@Target({ElementType.TYPE, ElementType.METHOD})
+@Retention(RetentionPolicy.RUNTIME)
+@Inherited
+@Documented
+@Transactional(GlobalTransactional.MANAGER)
+public @interface GlobalTransactional {
+    /** The name of the bean that begins global transactions, for example for a TransactionTemplate. */
+    String MANAGER = "globalTransactionManager";
+
+    @AliasFor(annotation = Transactional.class)
+    Propagation propagation() default Propagation.REQUIRED;
+
+    @AliasFor(annotation = Transactional.class)
+    Isolation isolation() default Isolation.DEFAULT;
+
+    @AliasFor(annotation = Transactional.class)
+    int timeout() default TransactionDefinition.TIMEOUT_DEFAULT;
+
+    @AliasFor(annotation = Transactional.class)
+    String timeoutString() default "";
+
+    @AliasFor(annotation = Transactional.class)
+    boolean readOnly() default false;
+
+    @AliasFor(annotation = Transactional.class)
+    Class<? extends Throwable>[] rollbackFor() default {};
+
+    @AliasFor(annotation = Transactional.class)
+    String[] rollbackForClassName() default {};
+
+    @AliasFor(annotation = Transactional.class)
+    Class<? extends Throwable>[] noRollbackFor() default {};
+
+    @AliasFor(annotation = Transactional.class)
+    String[] noRollbackForClassName() default {};
+}

@@ -1,0 +1,12 @@
+// SPDX-License-Identifier: Apache-2.0
+package txcoord.spring;
+
+import java.util.List;
+import java.util.concurrent.CopyOnWriteArrayList;
+
+/** The beans that must learn of each transaction's beginning. They appear while the application starts. */
+final class Resources {
+    final List<Router> routers = new CopyOnWriteArrayList<>();
+    /** The persistence units that use JTA. Their type is not named here, because an application may lack JPA. */
+    final List<Object> units = new CopyOnWriteArrayList<>();
+}

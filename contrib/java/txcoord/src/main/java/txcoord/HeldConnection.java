@@ -1,0 +1,148 @@
+// SPDX-License-Identifier: Apache-2.0
+package txcoord;
+
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.sql.Statement;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.locks.ReentrantLock;
+import javax.sql.DataSource;
+
+/**
+ * A pooled connection, from its first use in a transaction to the end of that transaction.
+ *
+ * <p>The program and the manager take turns on the connection, under one lock. {@link TxcTransaction#isOver} becomes
+ * true before the manager commits or rolls back, and each call of the program checks it under the lock. So no statement
+ * of the program can run after the end, where it would commit by itself.
+ */
+abstract class HeldConnection {
+    private static final List<Class<?>> DRIVERS = present("org.postgresql.core.BaseConnection",
+            "org.mariadb.jdbc.MariaDbConnection", "org.mariadb.jdbc.Connection", "com.mysql.cj.jdbc.JdbcConnection");
+
+    final TxcTransaction tx;
+    final DataSource pool;
+    final Connection connection;
+    final ReentrantLock lock = new ReentrantLock();
+    /** The handles that the program has not closed. */
+    final List<ConnectionHandle> handles = new ArrayList<>();
+    /** The statement that the program is executing, or null. */
+    volatile Statement running;
+
+    HeldConnection(TxcTransaction tx, DataSource pool, Connection connection) {
+        this.tx = tx;
+        this.pool = pool;
+        this.connection = connection;
+    }
+
+    /** Undoes all changes of the connection's settings. */
+    void restore() throws SQLException {}
+
+    /** Returns the exception that the program gets for a failed call. */
+    SQLException explain(SQLException failure) {
+        if (!tx.isOver()) return failure;
+        SQLException over = tx.over(); // The failure results from the time-out, or from another thread's rollback.
+        over.addSuppressed(failure);
+        return over;
+    }
+
+    /** Ends a statement that would delay the rollback, for example because it waits for a lock. */
+    void cancelStatement() {
+        Statement statement = running;
+        try {
+            if (statement != null) statement.cancel();
+        } catch (SQLException e) {
+            // The statement has just ended, or the server is out of reach. After the time-out, the agent ends it.
+        }
+    }
+
+    Connection newHandle() throws SQLException {
+        lock.lock();
+        try {
+            if (tx.isOver()) throw tx.over();
+            ConnectionHandle handle = new ConnectionHandle(tx.manager, connection, this);
+            handles.add(handle);
+            return handle.proxy;
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    /** Returns the connection to its pool. Unless the connection is reusable, its session ends first. */
+    public final void release(boolean reusable) {
+        lock.lock();
+        try {
+            closeHandles();
+            // If another thread has ended the transaction, the program does not know it yet. It may still use objects
+            // of the driver that no handle guards, such as a Blob, and these must not reach the connection's next user.
+            boolean endedFromOutside = tx.manager.current() != tx;
+            if (reusable && !endedFromOutside) {
+                restore();
+                connection.close();
+            } else {
+                discard(connection);
+            }
+        } catch (SQLException e) {
+            discard(connection);
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    final void closeHandles() {
+        for (ConnectionHandle handle : List.copyOf(handles)) handle.close();
+    }
+
+    /**
+     * Ends the session, and only then returns the connection. Otherwise a pool could commit the open work when it
+     * restores autocommit, or give the branch to another thread. The agent finishes a branch that is prepared.
+     */
+    static void discard(Connection connection) {
+        try {
+            if (!connection.isClosed()) abort(connection);
+        } catch (SQLException e) {
+            throw new IllegalStateException("cannot abort a connection, so it does not return to its pool", e);
+        }
+        try (connection; Statement statement = connection.createStatement()) {
+            statement.execute("SELECT 1");
+        } catch (SQLException expected) {
+            // JDBC has no call that removes a connection from its pool. Pools do that when they see it fail.
+        }
+    }
+
+    /** Pools from before JDBC 4.1, such as DBCP 1, do not pass abort on. The driver's own connection then gets it. */
+    private static void abort(Connection pooled) throws SQLException {
+        try {
+            pooled.abort(Runnable::run);
+        } catch (SQLException | UnsupportedOperationException | AbstractMethodError refusal) {
+            driverOf(pooled).abort(Runnable::run);
+        }
+    }
+
+    /**
+     * Returns the driver's own connection, or the argument if the pool hides it. The manager's SQL bypasses the pool,
+     * because a filter such as Druid's "wall" would reject it.
+     */
+    static Connection driverOf(Connection pooled) {
+        for (Class<?> type : DRIVERS) {
+            try {
+                if (pooled.isWrapperFor(type) && pooled.unwrap(type) instanceof Connection driver) return driver;
+            } catch (SQLException e) {
+                // The pool does not unwrap to this driver.
+            }
+        }
+        return pooled;
+    }
+
+    private static List<Class<?>> present(String... names) {
+        List<Class<?>> classes = new ArrayList<>();
+        for (String name : names) {
+            try {
+                classes.add(Class.forName(name, false, HeldConnection.class.getClassLoader()));
+            } catch (ClassNotFoundException e) {
+                // The program does not have this driver.
+            }
+        }
+        return classes;
+    }
+}

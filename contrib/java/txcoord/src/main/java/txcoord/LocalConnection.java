@@ -1,0 +1,111 @@
+// SPDX-License-Identifier: Apache-2.0
+package txcoord;
+
+import java.sql.Connection;
+import java.sql.DatabaseMetaData;
+import java.sql.SQLException;
+import java.sql.SQLFeatureNotSupportedException;
+import java.sql.Statement;
+import java.util.ArrayDeque;
+import java.util.Deque;
+import java.util.List;
+import java.util.regex.Pattern;
+import javax.sql.DataSource;
+import txcoord.TransactionOptions.Isolation;
+
+/**
+ * A pooled connection in the driver's own transaction. It has one of two roles:
+ *
+ * <ul>
+ * <li>The <em>main</em> connection of a local transaction gets the same calls as from Spring's
+ *     DataSourceTransactionManager. Its commit is the transaction's commit.
+ * <li>A <em>reader</em> leads to a replica, or to a further database of a read-only local transaction. Its server
+ *     refuses writes, so its end cannot change the outcome.
+ * </ul>
+ */
+final class LocalConnection extends HeldConnection {
+    /** After a failed commit, these SQLSTATEs prove a rollback: constraints, triggers and serialization failures. */
+    private static final Pattern REFUSALS = Pattern.compile("(22|23|25|P0)...|40(?!003)...");
+
+    private interface Undo {
+        void run() throws SQLException;
+    }
+
+    final String rm;
+    /** The calls that restore the connection's settings, in their order. */
+    private final Deque<Undo> undos = new ArrayDeque<>(4);
+    private boolean isCommitted;
+
+    LocalConnection(TxcTransaction tx, String rm, DataSource pool, Connection connection) {
+        super(tx, pool, connection);
+        this.rm = rm;
+    }
+
+    void begin(boolean isReader) throws SQLException {
+        if (tx.options.readOnly()) {
+            connection.setReadOnly(true);
+            undos.push(() -> connection.setReadOnly(false));
+        }
+        // A standby of PostgreSQL would refuse the level SERIALIZABLE of a writing transaction.
+        boolean takesLevel = !isReader || tx.options.readOnly();
+        if (takesLevel && tx.options.isolation() != Isolation.DEFAULT) setIsolation(tx.options.isolation().inJdbc);
+        if (connection.getAutoCommit()) {
+            connection.setAutoCommit(false);
+            undos.push(() -> connection.setAutoCommit(true));
+        }
+        if (isReader) forbidWrites();
+    }
+
+    private void setIsolation(int level) throws SQLException {
+        int former = connection.getTransactionIsolation();
+        if (level == former) return;
+        connection.setTransactionIsolation(level);
+        undos.push(() -> connection.setTransactionIsolation(former));
+    }
+
+    /** A driver may take setReadOnly as a mere hint. */
+    private void forbidWrites() throws SQLException {
+        DatabaseMetaData server = connection.getMetaData();
+        switch (server.getDatabaseProductName()) {
+            // Until its first query, a transaction of PostgreSQL could switch back to READ WRITE.
+            case "PostgreSQL" -> run("SET TRANSACTION READ ONLY; SELECT 1");
+            // The whole session must be read-only, because a statement such as TRUNCATE ends the transaction.
+            case "MariaDB", "MySQL" -> {
+                boolean isMariaDb = server.getDatabaseProductVersion().contains("MariaDB");
+                String former = run(isMariaDb ? "SELECT @@tx_read_only" : "SELECT @@transaction_read_only").get(0);
+                run("SET SESSION TRANSACTION READ ONLY");
+                if (former.equals("0")) undos.push(() -> run("SET SESSION TRANSACTION READ WRITE"));
+                run("START TRANSACTION READ ONLY");
+            }
+            default -> throw new SQLFeatureNotSupportedException("txcoord cannot make " + rm + " refuse writes, "
+                    + "because it is " + server.getDatabaseProductName() + ": read it in a transaction of its own");
+        }
+    }
+
+    private List<String> run(String sql) throws SQLException {
+        try (Statement statement = driverOf(connection).createStatement()) {
+            return JdbcBranch.lastRow(statement, sql);
+        }
+    }
+
+    Libtxcoord.Outcome commit() {
+        lock.lock();
+        try {
+            closeHandles();
+            connection.commit();
+            isCommitted = true;
+            return new Libtxcoord.Outcome(Libtxcoord.OK, null);
+        } catch (SQLException e) {
+            boolean isRefused = e.getSQLState() != null && REFUSALS.matcher(e.getSQLState()).matches();
+            return new Libtxcoord.Outcome(isRefused ? Libtxcoord.ROLLED_BACK : Libtxcoord.UNKNOWN, e);
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    @Override
+    void restore() throws SQLException {
+        if (!isCommitted) connection.rollback();
+        for (Undo undo : undos) undo.run();
+    }
+}
