@@ -61,6 +61,9 @@ func (c Client) Run(ctx context.Context, work func(*Tx) error) error {
 		}
 		tx.isRetry = attempt > 1
 		retry, err := tx.run(ctx, work)
+		if rejection := tx.rejection.Load(); retry && rejection != nil {
+			return *rejection
+		}
 		if !retry || attempt == maxAttempts {
 			return err
 		}

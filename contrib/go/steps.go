@@ -90,10 +90,21 @@ func (b *branch) run(ctx context.Context, statements []string) (result reply) {
 	if ctx.Err() != nil {
 		err = ctx.Err()
 	}
-	if err != nil {
-		return replyOf(err)
+	if err == nil {
+		return result
+	}
+	result = replyOf(err)
+	// txgate takes an error without a code for a lost connection. If the connection lives, a wrapper of the driver has
+	// rejected the statement, and would do so in each attempt.
+	if result.SQLState == "" && result.Number == 0 && ctx.Err() == nil && b.isAlive(ctx) {
+		b.tx.rejection.CompareAndSwap(nil, &err)
 	}
 	return result
+}
+
+// isAlive does not use Ping, which succeeds without a round trip if the driver's wrapper lacks that method.
+func (b *branch) isAlive(ctx context.Context) bool {
+	return b.conn.QueryRowContext(ctx, "SELECT 1").Scan(new(int)) == nil
 }
 
 func firstRow(rows *sql.Rows, err error) ([]string, error) {

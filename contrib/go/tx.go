@@ -23,6 +23,8 @@ type Tx struct {
 	isRetry  bool
 	failure  atomic.Pointer[error] // After a failed or refused call, the transaction can only roll back.
 
+	rejection atomic.Pointer[error] // the error of a step that came neither from a server nor from the network
+
 	mu        sync.Mutex         // guards the rest until the work has ended
 	branches  map[string]*branch // by resource manager
 	done      *round             // the replies to the latest steps
