@@ -315,6 +315,22 @@ static void s_examine_replication (const s_replication_t *self, const findings_t
                                             "that the other copy lacks, unless the storage is replicated."});
 }
 
+/* The server cannot tell a replica from another reader. */
+static void s_examine_readers (const s_replication_t *self, const findings_t *findings)
+{
+    findings_judge (
+        findings, self->has_readers, "nobody reads the binary log",
+        &(txc_rm_finding_t){
+            .check = "binlog_readers",
+            .result = TXC_RM_WARNING,
+            .text = "the binary log has a reader, and some readers, such as Debezium, take prepared rows for "
+                    "committed",
+            .consequence =
+                "such a reader delivers the rows of transactions that are rolled back after their prepare",
+            .remedy = "let the consumers check each event against the table; if all readers are replicas, "
+                      "write accept = binlog_readers in txagent.cfg"});
+}
+
 /* --- examine ---------------------------------------------------------------------------------- */
 
 txc_rm_status_t my_examine (txc_rm_conn_t *conn, txc_rm_scope_t scope, txc_rm_finding_fn *found, void *arg,
@@ -340,5 +356,6 @@ txc_rm_status_t my_examine (txc_rm_conn_t *conn, txc_rm_scope_t scope, txc_rm_fi
     findings_tls (&findings, conn->wire, mysql_get_ssl_cipher (conn->my) != NULL, conn->rm->tls.verify,
                   "set ssl_ca and ssl_verify = 1");
     s_examine_replication (&replication, &findings);
+    s_examine_readers (&replication, &findings);
     return TXC_RM_OK;
 }

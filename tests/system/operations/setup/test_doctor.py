@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """txctl doctor names each fault of a wrong installation, and nothing else; it is silent on a right one."""
 import contextlib
+import functools
 import json
 import os
 import signal
@@ -272,18 +273,21 @@ def test_replicas_of_mariadb(cluster):
     primary = cluster.mariadb
     replica = primary.replica(cluster.path("replica"))
     cluster.others.append(replica)
-    failover(finds(cluster, "bank_my replication"), "bank_my", "can lose the latest")
+    found = finds(cluster, "bank_my replication", "bank_my binlog_readers")
+    failover(found, "bank_my", "can lose the latest")
+    says(found, "binlog_readers", "Debezium")
+    finds_besides = functools.partial(finds, cluster, options=("--timeout", "30s", "--accept", "binlog_readers"))
     primary.sql("SET GLOBAL rpl_semi_sync_master_enabled = 1")
     replica.sql("STOP SLAVE; SET GLOBAL rpl_semi_sync_slave_enabled = 1; START SLAVE")
-    failover(finds(cluster, "bank_my semi_sync_wait_point", "bank_my semi_sync_timeout"), "bank_my", "can lose")
+    failover(finds_besides("bank_my semi_sync_wait_point", "bank_my semi_sync_timeout"), "bank_my", "can lose")
     primary.sql("SET GLOBAL rpl_semi_sync_master_wait_point = AFTER_SYNC")
-    failover(finds(cluster, "bank_my semi_sync_timeout"), "bank_my", "stopped waiting")
+    failover(finds_besides("bank_my semi_sync_timeout"), "bank_my", "stopped waiting")
     primary.sql("SET GLOBAL rpl_semi_sync_master_timeout = 4294967295")
-    failover(finds(cluster), "bank_my", "loses nothing")
+    failover(finds_besides(), "bank_my", "loses nothing")
     primary.sql("SET GLOBAL rpl_semi_sync_master_timeout = 1")
     replica.kill()
     primary.sql("UPDATE acct SET bal = bal + 1 WHERE id = 1; SET GLOBAL rpl_semi_sync_master_timeout = 4294967295")
-    says(finds(cluster, "bank_my replication"), "replication", "has become asynchronous")
+    says(finds_besides("bank_my replication"), "replication", "has become asynchronous")
 
 
 def test_insecure_and_missing_daemons():
