@@ -7,7 +7,8 @@ include doc/man/tx.mk
 
 # Installed as in the source tree, so that links between the pages work.
 dist_doc_DATA = README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md LICENSE
-nobase_dist_doc_DATA = doc/README.md doc/guide/c.md doc/guide/coming-from.md doc/guide/connections.md \
+nobase_dist_doc_DATA = doc/README.md doc/guide/cpp.md doc/guide/spring.md \
+	doc/guide/c.md doc/guide/coming-from.md doc/guide/connections.md \
 	doc/guide/differences.md doc/guide/glossary.md doc/guide/go.md doc/guide/http.md doc/guide/isolation.md \
 	doc/guide/java.md doc/guide/java-xa.md doc/guide/limits.md doc/guide/modes.md doc/guide/names.md \
 	doc/guide/oneshot.md doc/guide/outbox.md doc/guide/outcomes.md doc/guide/python.md doc/guide/sagas.md \
@@ -24,7 +25,7 @@ dist_examples_DATA = doc/examples/enlisted.c doc/examples/fastapi_transfer.py do
 	doc/examples/mixed.c doc/examples/transfer.c doc/examples/transfer.py doc/examples/transfer_django.py \
 	doc/examples/transfer_sqlalchemy.py doc/examples/tx.c doc/examples/tx_connections.c doc/examples/saga_order.py \
 	doc/examples/election.py doc/examples/tutorial.py doc/examples/snapshot.c doc/examples/outbox_relay.py
-dist_examples_DATA += doc/examples/example.h doc/examples/transfer.go doc/examples/tutorial.c
+dist_examples_DATA += doc/examples/example.h doc/examples/transfer.go doc/examples/transfer_pqxx.cpp doc/examples/tutorial.c
 dist_examples_DATA += doc/examples/order_server.c doc/examples/shop.sql doc/examples/billing.sql
 java_shop = doc/examples/shop-java/src/main/java/shop
 nobase_dist_doc_DATA += doc/examples/shop-go/go.mod doc/examples/shop-go/go.sum doc/examples/shop-go/main.go \

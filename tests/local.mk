@@ -1,7 +1,7 @@
 # make only builds the tests.  pytest finds and runs them (tests/run, contrib/check).
 EXTRA_DIST += tests/run tests/pytest.ini tests/suites tests/durations tests/inputs tests/nightly
 EXTRA_DIST += $(wildcard $(foreach directory,tests tests/* tests/*/* tests/system/*/*, \
-	$(addprefix $(srcdir)/$(directory)/*.,py java go pml)))
+	$(addprefix $(srcdir)/$(directory)/*.,py java go cpp pml)))
 EXTRA_DIST += tests/bench/boot tests/system/clients/java/txcoord tests/system/clients/ecosystem/requirements.txt \
 	tests/system/clients/ecosystem/adapters tests/system/clients/ecosystem/artemis tests/system/clients/ecosystem/starter
 

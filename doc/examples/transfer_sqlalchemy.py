@@ -6,10 +6,10 @@ usage: transfer_sqlalchemy.py POSTGRESQL_URL MARIADB_URL [ENDPOINTS]      postgr
 import sys
 
 from sqlalchemy import BigInteger, Column, Integer, create_engine
-from sqlalchemy.orm import Session, declarative_base
+from sqlalchemy.orm import declarative_base
 
 import txcoord
-import txcoord.sqlalchemy
+from txcoord.sqlalchemy import GlobalSession
 
 
 class Account:
@@ -36,11 +36,12 @@ def transfer(session):
 
 def main():
     pg, my = (create_engine(url, future=True) for url in sys.argv[1:3])
+    names = {pg: "bank_pg", my: "bank_my"}
     with txcoord.Client(sys.argv[3] if len(sys.argv) > 3 else "tcp://127.0.0.1:7400") as client:
-        with Session(binds={Payer: pg, Payee: my}, future=True) as session:
+        with GlobalSession(binds={Payer: pg, Payee: my}, engines=names, client=client, future=True) as session:
             try:
                 # After a deadlock or a lost connection, run calls the function again, in a new transaction.
-                txcoord.sqlalchemy.run(client, session, {pg: "bank_pg", my: "bank_my"}, transfer, timeout=10)
+                session.run(transfer, timeout=10)
             except LookupError as error:
                 sys.exit(f"rolled back: {error}")
             except txcoord.OutcomeUnknown as error:  # It may be committed, so another try could pay twice.

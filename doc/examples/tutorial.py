@@ -13,7 +13,8 @@ from sqlalchemy import Column, Integer, create_engine, event
 from sqlalchemy.exc import DBAPIError
 from sqlalchemy.orm import Session, declarative_base
 
-import txcoord.sqlalchemy
+import txcoord
+from txcoord.sqlalchemy import GlobalSession
 
 
 class Account:
@@ -44,11 +45,11 @@ def transfer(client, names, amount):
         account(session, Payee).balance += amount
         session.flush()
         account(session, Payer).balance -= amount
-        return txcoord.sqlalchemy.gtrid(session)
+        return session.gtrid()
 
     first, second = names
-    with Session(binds={Payer: first, Payee: second}, future=True) as session:
-        return txcoord.sqlalchemy.run(client, session, names, move, timeout=120)
+    with GlobalSession(binds={Payer: first, Payee: second}, engines=names, client=client, future=True) as session:
+        return session.run(move, timeout=120)
 
 
 def read(path):

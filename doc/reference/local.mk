@@ -26,7 +26,9 @@ TXC_TX_COMMIT_LINKS = doc/man/links/txc_tx_commit_within.3 doc/man/links/txc_tx_
 TXC_TX_POLL_LINKS = doc/man/links/txc_client_fd.3 doc/man/links/txc_client_ready.3 doc/man/links/txc_client_pause_results.3 \
 	doc/man/links/txc_tx_set_data.3 doc/man/links/txc_tx_data.3
 TXC_TX_ENLIST_LINKS = doc/man/links/txc_tx_enlist_cb.3 doc/man/links/txc_tx_enlist_failed.3 doc/man/links/txc_tx_enlist_mysql.3 \
-	doc/man/links/txc_tx_enlist_pg.3 doc/man/links/txc_tx_must_discard.3 doc/man/links/txc_pg_notice.3
+	doc/man/links/txc_tx_enlist_pg.3 doc/man/links/txc_tx_must_discard.3 doc/man/links/txc_pg_notice.3 \
+	doc/man/links/txc_tx_enlist_refuse.3
+TXC_RUN_LINKS = doc/man/links/txc_run_must_discard.3
 TXC_TX_STEP_LINKS = doc/man/links/txc_tx_step_wait.3 doc/man/links/txc_tx_enlist_start.3 \
 	doc/man/links/txc_tx_commit_start.3 doc/man/links/txc_tx_rollback_start.3 \
 	doc/man/links/txc_client_two_phase_outcome.3
@@ -45,7 +47,7 @@ TXC_TX_GUARD_LINKS = doc/man/links/txc_tx_check_node.3 doc/man/links/txc_tx_put_
 MAN_LINKS = $(TXC_CLIENT_NEW_LINKS) $(TXC_TX_BEGIN_LINKS) $(TXC_TX_EXEC_LINKS) $(TXC_TX_ROLLBACK_LINKS) $(TXC_PARAM_LINKS) $(TXC_TX_SAVEPOINT_LINKS) \
 	$(TXC_RESULT_LINKS) $(TXC_TX_COMMIT_LINKS) $(TXC_TX_ENLIST_LINKS) $(TXC_TX_ENLIST_XA_LINKS) $(TXC_XOPEN_PG_LINKS) $(TXC_TX_EXPORT_LINKS) $(TXC_TX_ERROR_LINKS) $(TXC_STRERROR_LINKS) \
 	$(TXC_LOCK_LINKS) $(TXC_NODE_LINKS) $(TXC_TX_GUARD_LINKS) $(TXC_TX_ONESHOT_LINKS) $(TXC_TX_SNAPSHOT_LINKS) \
-	$(TXC_TX_STEP_LINKS) $(TXC_TX_POLL_LINKS)
+	$(TXC_TX_STEP_LINKS) $(TXC_TX_POLL_LINKS) $(TXC_RUN_LINKS)
 nodist_man_MANS += $(MAN_LINKS)
 CLEANFILES += $(MAN_LINKS)
 
@@ -62,6 +64,7 @@ $(TXC_TX_COMMIT_LINKS): PAGE = txc_tx_commit
 $(TXC_TX_ENLIST_LINKS): PAGE = txc_tx_enlist
 $(TXC_TX_STEP_LINKS): PAGE = txc_tx_step
 $(TXC_TX_POLL_LINKS): PAGE = txc_tx_poll
+$(TXC_RUN_LINKS): PAGE = txc_run
 $(TXC_TX_ENLIST_XA_LINKS): PAGE = txc_tx_enlist_xa
 $(TXC_XOPEN_PG_LINKS): PAGE = txc_xopen_pg
 $(TXC_TX_EXPORT_LINKS): PAGE = txc_tx_export

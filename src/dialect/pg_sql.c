@@ -16,6 +16,9 @@
 
 #define S_COMMITTED  "pg_catalog.current_setting('txcoord.committed', true)"
 #define S_IDLE_LIMIT "idle_in_transaction_session_timeout"
+#define S_CURSOR     "txcoord_refuses_commit"
+#define S_REFUSAL                                                                                            \
+    PG_SQL_RAISE (PG_SQL_STRAY_COMMIT, "txcoord refuses a COMMIT inside of a global transaction")
 
 enum { S_ROLE_SIZE = 64, S_PIECE_SIZE = 256 };
 
@@ -61,6 +64,8 @@ void pg_sql_begin (pg_sql_t *self, const pg_sql_branch_t *branch, const txc_conn
         pg_sql_add (self, "SET LOCAL " S_IDLE_LIMIT " = %d", s_setting_ms (idle_ms));
     pg_sql_add (self, "SET txcoord.committed = '%s'", name);
     pg_sql_add (self, "LOCK txcoord.enlisted IN ROW EXCLUSIVE MODE");
+    if (branch->refuses_commit)
+        pg_sql_add (self, "DECLARE " S_CURSOR " CURSOR WITH HOLD FOR SELECT " S_REFUSAL);
     pg_sql_add (self, "SHOW role");
 }
 
@@ -117,6 +122,8 @@ void pg_sql_mark (pg_sql_t *self, const pg_sql_branch_t *branch, pg_sql_marker_t
                 (int64_t) key->session, (int64_t) key->n, (int64_t) key->token, key->mode,
                 (int64_t) proof_of_marker (branch->session_key, key->n, key->token),
                 marker == PG_SQL_ONE_PHASE ? "true" : "false", marker == PG_SQL_ALWAYS ? "true" : "false");
+    if (branch->refuses_commit)
+        pg_sql_add (self, "CLOSE " S_CURSOR);
 }
 
 void pg_sql_prepare (pg_sql_t *self, const char *gid)
@@ -212,8 +219,11 @@ pg_sql_failure_t pg_sql_failure (const char *sqlstate, const char *text)
         pg_sql_failure_t failure;
     } known[] = {
         {"22P02", "TXC03", PG_SQL_IS_NOT_BRANCH}, /* from PG_SQL_RAISE */
-        {"TXC01", "", PG_SQL_IS_NOT_SERVED},      {"TXC02", "", PG_SQL_IS_READ_ONLY},
-        {"TXC03", "", PG_SQL_IS_NOT_BRANCH},      {"23505", "txcoord_marker", PG_SQL_IS_REFUSED},
+        {"22P02", PG_SQL_STRAY_COMMIT, PG_SQL_IS_STRAY_COMMIT},
+        {"TXC01", "", PG_SQL_IS_NOT_SERVED},
+        {"TXC02", "", PG_SQL_IS_READ_ONLY},
+        {"TXC03", "", PG_SQL_IS_NOT_BRANCH},
+        {"23505", "txcoord_marker", PG_SQL_IS_REFUSED},
         {"3F000", "", PG_SQL_IS_NOT_SET_UP}, /* no such schema */
         {"42P01", "", PG_SQL_IS_NOT_SET_UP}, /* no such table */
         {"42883", "", PG_SQL_IS_NOT_SET_UP}, /* no such function */

@@ -43,6 +43,9 @@
  * run. The error has the SQLSTATE of a wrong cast, so the intended one is a part of the text. */
 #define PG_SQL_RAISE(sqlstate, text) "pg_catalog.concat('" sqlstate " " text "')::pg_catalog.bool"
 
+/* A part of the error of a COMMIT that a branch has refused. */
+#define PG_SQL_STRAY_COMMIT "TXC04"
+
 /* True if the transaction has written.  READ ONLY proves nothing, since it can be declared after a write. */
 #define PG_SQL_WROTE "pg_catalog.pg_current_xact_id_if_assigned() IS NOT NULL"
 
@@ -108,7 +111,7 @@
 
 /* --- whole statements ---------------------------------------------------------------------------- */
 
-enum { PG_SQL_STATEMENTS = 7, PG_SQL_STATEMENT_SIZE = 2048 };
+enum { PG_SQL_STATEMENTS = 8, PG_SQL_STATEMENT_SIZE = 2048 };
 
 /* A list of statements.  Begin with n = 0; each function below appends to it. */
 typedef struct pg_sql {
@@ -125,6 +128,9 @@ typedef struct pg_sql_branch {
     const char *owner; /* the role that will own the prepared branch */
     /* If the session has this value of `role`, it keeps the owner after the prepare.  NULL: it never does. */
     const char *restorable;
+    /* The branch has a cursor WITH HOLD whose query fails.  A COMMIT runs this query, and so rolls back.  The
+     * library closes the cursor after it has marked the branch. */
+    bool refuses_commit;
 } pg_sql_branch_t;
 
 typedef enum pg_sql_marker {
@@ -193,12 +199,13 @@ void pg_sql_snapshot (pg_sql_t *self, uint64_t lock);
 /* --- errors -------------------------------------------------------------------------------------- */
 
 typedef enum pg_sql_failure {
-    PG_SQL_OTHER,         /* not an error of the marker, but for example of a deferred constraint */
-    PG_SQL_IS_NOT_BRANCH, /* the application's own SQL has ended the branch */
-    PG_SQL_IS_NOT_SERVED, /* the agent's lock is not held in this database, or the proof is wrong */
-    PG_SQL_IS_REFUSED,    /* the agent has already answered that the branch can never commit */
-    PG_SQL_IS_READ_ONLY,  /* PG_SQL_ALWAYS in a READ ONLY transaction that has written nothing */
-    PG_SQL_IS_NOT_SET_UP  /* a table, the function or a privilege of txctl setup is missing */
+    PG_SQL_OTHER,           /* not an error of the marker, but for example of a deferred constraint */
+    PG_SQL_IS_NOT_BRANCH,   /* the application's own SQL has ended the branch */
+    PG_SQL_IS_NOT_SERVED,   /* the agent's lock is not held in this database, or the proof is wrong */
+    PG_SQL_IS_REFUSED,      /* the agent has already answered that the branch can never commit */
+    PG_SQL_IS_READ_ONLY,    /* PG_SQL_ALWAYS in a READ ONLY transaction that has written nothing */
+    PG_SQL_IS_STRAY_COMMIT, /* the application's own COMMIT has failed, and has rolled the branch back */
+    PG_SQL_IS_NOT_SET_UP    /* a table, the function or a privilege of txctl setup is missing */
 } pg_sql_failure_t;
 
 /* Tells why the statements that mark have failed.  Both arguments may be NULL. */

@@ -14,6 +14,7 @@
 
 #include "os/secret.h"
 #include "dialect/my_info.h"
+#include "dialect/my_library.h"
 #include "dialect/my_tls.h"
 
 /* These errors of the client library and of the server mean that the session is gone. */
@@ -112,6 +113,10 @@ static void s_close (void *conn)
 
 static void *s_open (const txc_xopen_rm_t *rm, char *error)
 {
+    if (!my_library_matches()) {
+        snprintf (error, TXC_TX_ERROR_SIZE, "%s: " MY_LIBRARY_MISMATCH, rm->name);
+        return NULL;
+    }
     pthread_once (&s_once, s_init);
     opened_t *self = calloc (1, sizeof *self);
     if (!self) {

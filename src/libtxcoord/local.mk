@@ -2,6 +2,7 @@
 pkginclude_HEADERS += src/include/txcoord/txcoord.h src/include/txcoord/txc_rm.h src/include/txcoord/txc_enlist.h \
 	src/include/txcoord/txc_names.h src/include/txcoord/txc_steps.h src/include/txcoord/txc_async.h \
 	src/include/txcoord/txc_control.h src/include/txcoord/txc_share.h src/include/txcoord/txc_snapshot.h
+pkginclude_HEADERS += src/include/txcoord/txcoord.hpp
 pkgconfig_DATA += src/libtxcoord/libtxcoord.pc
 EXTRA_DIST += src/libtxcoord/libtxcoord.map src/libtxcoord/public.abi
 
@@ -35,6 +36,9 @@ src_libtxcoord_libclient_la_SOURCES = \
 	src/libtxcoord/commit.c src/libtxcoord/exec.c src/libtxcoord/share.c src/libtxcoord/snapshot.c \
 	src/libtxcoord/pending.c \
 	src/libtxcoord/run.c
+# An exception of C++ can pass through txc_run, whose cleanups must then run.
+unwinding_objects = src/libtxcoord/run.lo
+$(unwinding_objects): AM_CFLAGS += -fexceptions
 src_libtxcoord_libclient_la_LIBADD = src/core/client/libclient.la
 
 lib_LTLIBRARIES += src/libtxcoord/libtxcoord.la
@@ -76,7 +80,7 @@ pkginclude_HEADERS += src/include/txcoord/txc_mysql.h
 pkgconfig_DATA += src/libtxcoord/libtxcoord-mysql.pc
 lib_LTLIBRARIES += src/libtxcoord/libtxcoord-mysql.la
 endif
-src_libtxcoord_libtxcoord_mysql_la_SOURCES = src/libtxcoord/enlist/enlist_mysql.c
+src_libtxcoord_libtxcoord_mysql_la_SOURCES = src/libtxcoord/enlist/enlist_mysql.c src/dialect/my_library.h
 src_libtxcoord_libtxcoord_mysql_la_CFLAGS = $(AM_CFLAGS) $(MYSQL_CFLAGS)
 src_libtxcoord_libtxcoord_mysql_la_LIBADD = src/libtxcoord/libtxcoord.la $(MYSQL_LIBS)
 src_libtxcoord_libtxcoord_mysql_la_LDFLAGS = $(library_ldflags) \

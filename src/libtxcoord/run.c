@@ -6,7 +6,9 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/mem.h"
 #include "libtxcoord/client.h"
+#include "libtxcoord/enlist/enlist.h"
 #include "libtxcoord/options.h"
 #include "libtxcoord/transaction.h"
 #include "os/guest.h"
@@ -16,6 +18,37 @@ enum { FIRST_PAUSE_US = 10000, PAUSE_DOUBLINGS = 6 };
 
 /* A try with less time would only replace the real error with a time-out. */
 enum { LEAST_TRY_MS = 10 };
+
+/* The resource managers for which txc_run_must_discard returns 1.  If `n` has reached BRANCHES_MAX, it does
+ * so for all. */
+static _Thread_local struct {
+    char rms[BRANCHES_MAX][RM_NAME_MAX + 1];
+    uint32_t n;
+} s_discards;
+
+static uint32_t s_find_discard (const char *rm)
+{
+    uint32_t i = 0;
+    while (i < s_discards.n && strcmp (s_discards.rms[i], rm) != 0)
+        i++;
+    return i;
+}
+
+int txc_run_must_discard (const char *rm)
+{
+    return rm && (s_discards.n == BRANCHES_MAX || s_find_discard (rm) < s_discards.n);
+}
+
+static void s_note_discards (const txc_tx_t *tx)
+{
+    for (const enlisted_t *one = tx->enlisted; one && s_discards.n < BRANCHES_MAX; one = one->next) {
+        uint32_t i = s_find_discard (one->script.rm);
+        if (i < s_discards.n)
+            memmove (s_discards.rms[i], s_discards.rms[--s_discards.n], sizeof *s_discards.rms);
+        if (txc_tx_must_discard (tx, one->script.rm))
+            copy_text (s_discards.rms[s_discards.n++], sizeof *s_discards.rms, one->script.rm);
+    }
+}
 
 /* Ends the transaction after the work has returned this code.  Returns the outcome. */
 static int s_end_work (txc_tx_t *tx, int code)
@@ -46,16 +79,11 @@ static int s_end_work (txc_tx_t *tx, int code)
     return TXC_ROLLED_BACK;
 }
 
-/* Runs the transaction once, and sets the last error.  Returns the outcome, and whether another try can help.
- */
-static int s_try (txc_client_t *client, const txc_tx_options_t *options, txc_work_fn *work, void *arg,
-                  bool *is_retryable)
+/* Ends and destroys the transaction, and sets the last error.  Returns the outcome. */
+static int s_end_try (txc_tx_t **tx_p, int code, bool *is_retryable)
 {
-    *is_retryable = false;
-    txc_tx_t *tx = txc_tx_begin (client, options);
-    if (!tx)
-        return txc_last_error().code;
-    int outcome = s_end_work (tx, work (tx, arg));
+    txc_tx_t *tx = *tx_p;
+    int outcome = s_end_work (tx, code);
     if (outcome == TXC_OK)
         memset (&tx->error, 0, sizeof tx->error);
     else if (tx->error.code == TXC_OK)
@@ -65,8 +93,31 @@ static int s_try (txc_client_t *client, const txc_tx_options_t *options, txc_wor
         *is_retryable = txc_error_is_retryable (&error);
     client_set_last_error (&tx->error);
     client_set_last_gtrid (tx->gtrid);
-    txc_tx_destroy (&tx);
+    s_note_discards (tx);
+    txc_tx_destroy (tx_p);
     return outcome;
+}
+
+/* The transaction still exists only if an exception of C++ has left the work. */
+static void s_unwind (txc_tx_t **tx_p)
+{
+    bool is_retryable;
+    if (*tx_p)
+        s_end_try (tx_p, TXC_ECANCELED, &is_retryable);
+}
+
+/* Runs the transaction once.  Returns the outcome, and whether another try can help. */
+static int s_try (txc_client_t *client, const txc_tx_options_t *options, txc_work_fn *work, void *arg,
+                  bool *is_retryable)
+{
+    *is_retryable = false;
+    __attribute__ ((cleanup (s_unwind))) txc_tx_t *tx = txc_tx_begin (client, options);
+    return tx ? s_end_try (&tx, work (tx, arg), is_retryable) : txc_last_error().code;
+}
+
+static void s_leave_guest (const int *state)
+{
+    guest_leave (*state);
 }
 
 /* The gtrid differs for each try of each program, and so serves as the random number. */
@@ -90,6 +141,7 @@ int txc_run_sized (txc_client_t *client, const txc_tx_options_t *given, txc_work
 {
     errinfo_t error;
     txc_tx_options_t options;
+    s_discards.n = 0;
     int rc = options_read (&options, given, size, &error);
     if (rc == TXC_OK && (!work || options.nonblocking))
         rc = error_set (&error, TXC_EINVAL,
@@ -98,7 +150,7 @@ int txc_run_sized (txc_client_t *client, const txc_tx_options_t *given, txc_work
         client_set_last_error (&error);
         return rc;
     }
-    int guest_state = guest_enter();
+    __attribute__ ((cleanup (s_leave_guest), unused)) int guest_state = guest_enter();
     uint64_t deadline_ms = runner_now_ms() + options.timeout_ms;
     for (uint32_t tries = 1;; tries++) {
         bool is_retryable;
@@ -111,6 +163,5 @@ int txc_run_sized (txc_client_t *client, const txc_tx_options_t *given, txc_work
         s_sleep (pause_us);
         options.timeout_ms = runner_left_ms (deadline_ms);
     }
-    guest_leave (guest_state);
     return rc;
 }

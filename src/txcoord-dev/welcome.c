@@ -101,10 +101,10 @@ static void s_print_databases (const instance_t *self)
 static void s_print_example (const instance_t *self)
 {
     printf ("Paste this into Python. It runs one transaction in all databases:\n\n"
-            "import txcoord, txcoord.sqlalchemy\n"
+            "import txcoord\n"
             "from pathlib import Path\n"
             "from sqlalchemy import create_engine, text\n"
-            "from sqlalchemy.orm import Session\n"
+            "from txcoord.sqlalchemy import GlobalSession\n"
             "urls = Path(\"%s/databases\")\n"
             "names = {create_engine((urls / f\"{name}.url\").read_text()): name for name in [",
             self->directory);
@@ -112,8 +112,8 @@ static void s_print_example (const instance_t *self)
         printf ("%s\"%s\"", i ? ", " : "", self->databases[i].name);
     printf (
         "]}\n"
-        "with txcoord.Client(\"%s\") as client, Session() as session:\n"
-        "    with txcoord.sqlalchemy.begin(client, session, names):\n"
+        "with txcoord.Client(\"%s\") as client, GlobalSession(engines=names, client=client) as session:\n"
+        "    with session.begin():\n"
         "        for engine, name in names.items():\n"
         "            rows = session.execute(text(\"SELECT version()\"), bind_arguments={\"bind\": engine})\n"
         "            print(name, rows.scalar())\n"

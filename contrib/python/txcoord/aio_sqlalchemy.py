@@ -1,61 +1,47 @@
 # SPDX-License-Identifier: Apache-2.0
-"""txcoord.sqlalchemy for an AsyncSession.  That is an ordinary Session in a greenlet, so the same block serves both."""
+"""txcoord.sqlalchemy for asyncio.  An AsyncSession runs an ordinary Session in a greenlet."""
 from __future__ import annotations
 
+import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
-from typing import Any, Optional, TypeVar
+from collections.abc import Awaitable, Callable
+from typing import Any, TypeVar, cast
 
-from sqlalchemy.ext.asyncio import async_scoped_session
-from sqlalchemy.util import await_only
+from sqlalchemy.ext.asyncio import AsyncSession
 
 from . import aio
-from .aio_enlist import driver_below
+from .client import Retries
 from .names import Acquisition
-from .sqlalchemy import _SessionBlock
+from .sqlalchemy import GlobalSession, _SessionBlock
 
-__all__ = ["begin", "run"]
+__all__ = ["AsyncGlobalSession"]
 
 Returned = TypeVar("Returned")
 
 
-@contextlib.asynccontextmanager
-async def begin(client: aio.Client, session: Any, engines: Mapping[Any, str], *, guard: Optional[Acquisition] = None,
-                **options: Any) -> AsyncIterator[str]:
-    """As txcoord.sqlalchemy.begin, with an AsyncSession, and the name of each AsyncEngine."""
-    async with client.begin(**options) as tx, _block(tx, session, engines, guard, options):
-        yield tx.gtrid
+class AsyncGlobalSession(AsyncSession):
+    """An AsyncSession whose transactions are global.  It takes the arguments of GlobalSession, with AsyncEngines."""
 
+    sync_session_class = GlobalSession
 
-async def run(client: aio.Client, session: Any, engines: Mapping[Any, str],
-              function: Callable[[Any], Awaitable[Returned]], *,
-              tries: int = 10, guard: Optional[Acquisition] = None, **options: Any) -> Returned:
-    """As txcoord.sqlalchemy.run.  The function is a coroutine function."""
-    async def once(tx: aio.Transaction) -> Returned:
-        async with _block(tx, session, engines, guard, options):
-            return await function(session)
+    async def run(self, function: Callable[[Any], Awaitable[Returned]], *, tries: int = 10, **options: Any) -> Returned:
+        """As GlobalSession.run, with a coroutine function."""
+        session = cast(GlobalSession, self.sync_session)
+        retries = Retries(tries, session._options | options)
+        while True:
+            tx = await aio._call(lambda: session._connected().begin(**retries.options))
+            block = session._must_commit(_SessionBlock(tx, session, retries.options))
+            with retries.attempt(tx):
+                async with aio.Transaction(tx), contextlib.AsyncExitStack() as stack:
+                    await self.run_sync(lambda _: block.__enter__())
+                    stack.push_async_exit(lambda *error: self.run_sync(lambda _: block.__exit__(*error)))
+                    return await function(self)
+            await asyncio.sleep(retries.pause)
 
-    return await aio.run(client, once, tries=tries, **options)
+    async def gtrid(self) -> str:
+        """As GlobalSession.gtrid."""
+        return str(await self.run_sync(GlobalSession.gtrid))
 
-
-@contextlib.asynccontextmanager
-async def _block(tx: aio.Transaction, session: Any, engines: Mapping[Any, str], guard: Optional[Acquisition],
-                 options: Mapping[str, Any]) -> AsyncIterator[None]:
-    if isinstance(session, async_scoped_session):
-        session = session()
-    names = {getattr(engine, "sync_engine", engine): rm for engine, rm in engines.items()}
-    block = _AsyncSessionBlock(tx._transaction, session.sync_session, options).begin(names, guard)
-    async with contextlib.AsyncExitStack() as stack:
-        await session.run_sync(lambda _: block.__enter__())
-        stack.push_async_exit(lambda *error: session.run_sync(lambda _: block.__exit__(*error)))
-        yield
-
-
-class _AsyncSessionBlock(_SessionBlock):
-    """The event loop runs the steps on the connections, so it must go on while the library waits."""
-
-    def _wait_for(self, call: Callable[..., Any], *arguments: Any) -> None:
-        await_only(aio._call(call, *arguments))
-
-    def _begin_branch(self, rm: str, connection: Any) -> None:
-        await_only(aio._call(self.tx.enlist, rm, driver_below(connection), cancel=self.tx.cancel))
+    async def guard(self, lock: Acquisition) -> None:
+        """As GlobalSession.guard."""
+        await self.run_sync(GlobalSession.guard, lock)

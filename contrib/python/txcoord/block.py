@@ -160,10 +160,6 @@ class Block:
         self._owner = None
         _blocks.set(tuple(open_blocks()))
 
-    @property
-    def is_open(self) -> bool:
-        return self._owner is not None
-
     def set_rollback_only(self, reason: str) -> None:
         """Makes sure that the transaction never commits, unless it has already ended."""
         with contextlib.suppress(Error):
@@ -199,7 +195,10 @@ def open_blocks() -> list[Block]:
 
     A thread or a process that has inherited the context is not inside of them.
     """
-    return [block for block in _blocks.get() if block._owner == (os.getpid(), threading.get_ident())]
+    blocks = _blocks.get()
+    if not blocks:  # Each statement of the process comes here.
+        return []
+    return [block for block in blocks if block._owner == (os.getpid(), threading.get_ident())]
 
 
 @contextlib.contextmanager

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import inspect
 import random
 import time
 import weakref
@@ -292,6 +293,46 @@ class Client:
         return lock
 
 
+_shared: dict[str, Client] = {}  # by their endpoints
+
+
+def shared_client(endpoints: str) -> Client:
+    """Returns the process's client for these endpoints.  The first call connects."""
+    if endpoints not in _shared:
+        new = Client(endpoints)
+        if _shared.setdefault(endpoints, new) is not new:  # Another thread was faster.
+            new.close()
+    return _shared[endpoints]
+
+
+def close_shared_client(endpoints: str) -> None:
+    if client := _shared.pop(endpoints, None):
+        client.close()
+
+
+_RUNS_LATER = ("{} would do its work after the transaction has ended, because it is asynchronous or a generator: move "
+               "the work into a plain function, or use txcoord.aio.  In Django, call that function with sync_to_async")
+
+
+def refuse_deferred(function: Callable[..., Any]) -> None:
+    """Raises TypeError if a call of the function does not run its body."""
+    # A decorator such as async_to_sync runs a coroutine at once, but one such as contextmanager runs no generator.
+    is_generator = any(inspect.isgeneratorfunction(one) or inspect.isasyncgenfunction(one)
+                       for one in (function, inspect.unwrap(function)))
+    if is_generator or inspect.iscoroutinefunction(function):
+        raise TypeError(_RUNS_LATER.format(getattr(function, "__name__", function)))
+
+
+def call_now(function: Callable[..., Returned], /, *arguments: Any, **more: Any) -> Returned:
+    """Calls a function whose work must be done when it returns.  A decorator or a lambda can hide a coroutine."""
+    refuse_deferred(function)
+    returned = function(*arguments, **more)
+    if inspect.iscoroutine(returned):
+        returned.close()
+        raise TypeError(_RUNS_LATER.format(returned.__name__))
+    return returned
+
+
 def is_retryable(error: BaseException) -> bool:
     """Whether the transaction whose block the error has left, run again from its start, may succeed.  The error is one
     of this package, or of the driver of an enlisted connection, or raised from such a one: by SQLAlchemy, Django, the
@@ -362,6 +403,6 @@ def run(client: Client, function: Callable[[Transaction], Returned], *, tries: i
             with transaction:
                 if isinstance(transaction, Snapshot):
                     transaction._take()
-                returned = function(transaction)
+                returned = call_now(function, transaction)
             return returned
         sleep(retries.pause)

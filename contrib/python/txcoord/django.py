@@ -2,6 +2,7 @@
 """Django's databases in a global transaction: a block like django.db.transaction.atomic, over several of them."""
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import functools
 import threading
@@ -9,20 +10,25 @@ import weakref
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Optional, TypeVar, cast
 
+from django import VERSION  # type: ignore
 from django.conf import settings  # type: ignore
 from django.core.exceptions import ImproperlyConfigured  # type: ignore
 from django.db import Error, connections, transaction  # type: ignore
 from django.db.backends.base.base import BaseDatabaseWrapper  # type: ignore
+from django.utils.module_loading import import_string  # type: ignore
 
 from .block import DIALECTS, SNAPSHOT_OPTIONS, Block, Link, open_blocks, outside_of_blocks, strength
-from .client import Client
+from .client import Client, call_now, close_shared_client, refuse_deferred, shared_client
 from .client import run as run_transaction
 from .names import Acquisition
-from .refusals import intercept
+from .refusals import intercept, require_private
 from .snapshot import Snapshot
 from .transaction import Transaction
 
-__all__ = ["atomic", "client", "run", "snapshot"]
+__all__ = ["AtomicRequestsMiddleware", "atomic", "atomic_request", "client", "run", "snapshot"]
+
+require_private(BaseDatabaseWrapper, ["_prepare_cursor", "validate_no_broken_transaction", "validate_no_atomic_block",
+                                      "run_and_clear_commit_hooks"], "Django 3.2 to 6")
 
 Returned = TypeVar("Returned")
 Function = TypeVar("Function", bound=Callable[..., Any])
@@ -32,9 +38,6 @@ class _ConfiguredClient:
     """Stands for the Client of settings.TXCOORD_ENDPOINT.  It connects at its first use, so that a module can import it
     before a test runner has changed the setting, and so that commands such as migrate need no coordinator."""
 
-    def __init__(self) -> None:
-        self._clients: dict[str, Client] = {}  # by endpoint
-
     def __getattr__(self, name: str) -> Any:
         if not hasattr(Client, name):  # Tools that search modules for tests must not make it connect.
             raise AttributeError(name)
@@ -42,16 +45,11 @@ class _ConfiguredClient:
         if not endpoint:
             raise ImproperlyConfigured(
                 "set TXCOORD_ENDPOINT; in a test, list the aliases in the test class's `databases`")
-        if endpoint not in self._clients:
-            new = Client(endpoint)
-            if self._clients.setdefault(endpoint, new) is not new:  # Another thread was faster.
-                new.close()
-        return getattr(self._clients[endpoint], name)
+        return getattr(shared_client(endpoint), name)
 
     def close(self) -> None:
         """The next use connects again."""
-        while self._clients:
-            self._clients.popitem()[1].close()
+        close_shared_client(getattr(settings, "TXCOORD_ENDPOINT", ""))
 
 
 client = cast(Client, _ConfiguredClient())
@@ -68,7 +66,13 @@ class _Reusable(threading.local):
         self._entered: list[Any] = []
 
     def __call__(self, function: Function) -> Function:
-        return cast(Function, self._new_block()(function))
+        @functools.wraps(function)
+        def in_block(*arguments: Any, **more: Any) -> Any:
+            with self._new_block():
+                return call_now(function, *arguments, **more)
+
+        refuse_deferred(function)
+        return cast(Function, in_block)
 
     def __enter__(self) -> str:
         block = self._new_block()
@@ -90,8 +94,8 @@ def atomic(client: Client, databases: Mapping[str, str], *, guard: Optional[Acqu
     set_rollback.
 
     Functions of on_commit run when all databases have committed.  An inner block, of this function or of Django's
-    atomic, is a savepoint.  The block must not begin inside of Django's atomic, and so not in a view of
-    ATOMIC_REQUESTS.  Inside of the block, other aliases for the same databases are refused.
+    atomic, is a savepoint.  The block must not begin inside of Django's atomic; for a view, see atomic_request.
+    Inside of the block, other aliases for the same databases are refused.
     """
     return _Reusable(lambda: _atomic(client, databases, guard, savepoint, durable, options))
 
@@ -118,22 +122,26 @@ def run(client: Client, databases: Mapping[str, str], function: Callable[[], Ret
     """
     def once(tx: Transaction) -> Returned:
         with _outermost(Block(tx, options), databases, guard):
-            return function()
+            return call_now(function)
 
     if _outer_block(databases) is None:
         return run_transaction(client, once, tries=tries, **options)
     with atomic(client, databases, guard=guard, **options):
-        return function()
+        return call_now(function)
 
 
-@contextlib.contextmanager
-def snapshot(client: Client, databases: Mapping[str, str], **options: Any) -> Iterator[str]:
+def snapshot(client: Client, databases: Mapping[str, str], **options: Any) -> _Reusable:
     """A block in which the databases only read, and show each global transaction in all of them or in none
     (doc/guide/snapshots.md).  It also works as a decorator.
 
     databases: as for atomic; options: of Client.snapshot.  Gives the gtrid.  The block must not begin inside of an
     atomic block.  Inside of another snapshot of these databases, it reads that snapshot.
     """
+    return _Reusable(lambda: _snapshot(client, databases, options))
+
+
+@contextlib.contextmanager
+def _snapshot(client: Client, databases: Mapping[str, str], options: Mapping[str, Any]) -> Iterator[str]:
     outer = _outer_block(databases)
     if outer is not None and isinstance(outer.tx, Snapshot):
         yield outer.tx.gtrid
@@ -250,8 +258,8 @@ def _make_ready(connection: Any) -> None:
     if connection.in_atomic_block or not connection.get_autocommit():
         raise transaction.TransactionManagementError(
             f"the database '{connection.alias}' is in a transaction of its own: begin the global one outside of "
-            "Django's atomic (for a view of ATOMIC_REQUESTS use transaction.non_atomic_requests; for a test, "
-            "TransactionTestCase)")
+            "Django's atomic.  With ATOMIC_REQUESTS, put txcoord.django.atomic_request around the whole view, or on "
+            "its method dispatch.  In a test, list all aliases in `databases`")
     if hasattr(connection, "close_if_health_check_failed"):  # since Django 4.1
         connection.close_if_health_check_failed()
         connection.ensure_connection()
@@ -306,6 +314,90 @@ def _close_if_broken(connection: Any) -> None:
         connection.rollback()
     except Error:
         connection.close()
+
+
+# --- requests
+
+
+def configured_databases() -> Mapping[str, str]:
+    if not getattr(settings, "TXCOORD_DATABASES", None):
+        raise ImproperlyConfigured('set TXCOORD_DATABASES to the name in txcoord of each alias: {"default": "shop"}')
+    return cast(Mapping[str, str], settings.TXCOORD_DATABASES)
+
+
+class _RollBack(Exception):
+    """Leaves the block of a request that keeps its response."""
+
+
+@contextlib.contextmanager
+def _request(announces: bool) -> Iterator[None]:
+    """A block of atomic that rolls back silently after set_rollback, as Django's does.
+
+    announces: the connections claim ATOMIC_REQUESTS.  Only then do the error handlers of REST framework and Graphene
+    call set_rollback.
+    """
+    databases = configured_databases()
+    block = atomic(client, databases, **getattr(settings, "TXCOORD_OPTIONS", {}))
+    with contextlib.suppress(_RollBack), block, contextlib.ExitStack() as stack:
+        for connection in (connections[alias] for alias in databases if announces):
+            stack.callback(setattr, connection, "settings_dict", connection.settings_dict)
+            connection.settings_dict = connection.settings_dict | {"ATOMIC_REQUESTS": True}  # Threads share the other.
+        yield
+        # A closed connection must fail the request, because the view may believe that its work is kept.
+        if any(transaction.get_rollback(alias) and not connections[alias].closed_in_transaction for alias in databases):
+            raise _RollBack("the view has marked its transaction for rollback")
+
+
+def atomic_request(view: Function) -> Function:
+    """Runs a view in one global transaction over settings.TXCOORD_DATABASES, in place of ATOMIC_REQUESTS.
+
+    An exception rolls back.  So does set_rollback, and the view's response is then sent.  A failed commit raises as
+    Transaction.commit does.  settings.TXCOORD_OPTIONS can have options of Client.begin.
+    """
+    view = _Reusable(lambda: _request(announces=True))(view)
+    for alias in configured_databases():
+        view = transaction.non_atomic_requests(alias)(view)
+    return view
+
+
+class AtomicRequestsMiddleware:
+    """Does the same as atomic_request for each view that lacks transaction.non_atomic_requests.
+
+    It must be the last middleware, so that its transaction has only the view, and so that it sees each exception.
+    """
+
+    def __init__(self, get_response: Callable[[Any], Any]) -> None:
+        if import_string(settings.MIDDLEWARE[-1]) is not type(self):
+            raise ImproperlyConfigured("move txcoord's AtomicRequestsMiddleware to the end of MIDDLEWARE")
+        for alias in configured_databases():
+            if connections[alias].settings_dict["ATOMIC_REQUESTS"]:
+                raise ImproperlyConfigured(f"remove ATOMIC_REQUESTS from '{alias}': txcoord's middleware replaces it")
+        self._get_response = get_response
+
+    def __call__(self, request: Any) -> Any:
+        with contextlib.ExitStack() as request.txcoord_blocks:
+            return self.process_template_response(request, self._get_response(request))
+
+    def process_view(self, request: Any, view: Any, _arguments: Any, _more: Any) -> None:
+        aliases = [alias for alias in configured_databases() if alias not in getattr(view, "_non_atomic_requests", ())]
+        if aliases and asyncio.iscoroutinefunction(view):
+            raise RuntimeError("Django has no transactions for async views: use transaction.non_atomic_requests")
+        if len(aliases) == len(configured_databases()):
+            # Before 4.1, Django would see the claim of ATOMIC_REQUESTS, and add its own atomic blocks.
+            request.txcoord_blocks.enter_context(_request(announces=VERSION >= (4, 1)))
+            return
+        for alias in aliases:
+            request.txcoord_blocks.enter_context(transaction.atomic(alias))
+
+    def process_exception(self, request: Any, error: Exception) -> None:
+        request.txcoord_blocks.__exit__(type(error), error, error.__traceback__)
+
+    def process_template_response(self, request: Any, response: Any) -> Any:
+        """As with ATOMIC_REQUESTS, the transaction ends before the response is rendered."""
+        if getattr(response, "exception", False):  # REST framework has handled one
+            self.process_exception(request, _RollBack("the view has raised an exception"))
+        request.txcoord_blocks.close()
+        return response
 
 
 # --- outsiders

@@ -7,13 +7,10 @@ import sys
 from typing import Any
 from urllib.parse import quote, urlencode
 
-from django.conf import settings  # type: ignore
 from django.core.exceptions import ImproperlyConfigured  # type: ignore
-from django.db import connections  # type: ignore
-from django.test import override_settings  # type: ignore
 from django.test.runner import DiscoverRunner  # type: ignore
 
-from .django import client
+from .django import configured_databases
 from .testing import cluster
 
 __all__ = ["Runner"]
@@ -29,32 +26,27 @@ class Runner(DiscoverRunner):  # type: ignore[misc]
         self._txcoord = contextlib.ExitStack()
 
     def setup_databases(self, **options: Any) -> Any:
-        if not hasattr(settings, "TXCOORD_DATABASES"):
-            raise ImproperlyConfigured('set TXCOORD_DATABASES to the name in txcoord of each alias: '
-                                       '{"default": "shop"}')
+        names = configured_databases()
         created = super().setup_databases(**options)
         try:
             # An alias that no test uses has no test database, and still leads to the real one.
-            urls = {settings.TXCOORD_DATABASES[connection.alias]: _url(connection) for connection, _, _ in created
-                    if connection.alias in settings.TXCOORD_DATABASES}
-            endpoint = self._txcoord.enter_context(cluster(urls)) if urls else None
+            urls = {names[one.alias]: url_of(one) for one, _, _ in created if one.alias in names}
+            self._txcoord.enter_context(cluster(urls))
         except BaseException:
             super().teardown_databases(created)
             raise
-        self._txcoord.enter_context(override_settings(TXCOORD_ENDPOINT=endpoint))
         return created
 
     def teardown_databases(self, old_config: Any, **options: Any) -> None:
         """The agent must stop first, because PostgreSQL does not drop a database that has sessions."""
         try:
-            with self._txcoord:
-                client.close()
-                connections.close_all()
+            self._txcoord.close()
         finally:
             super().teardown_databases(old_config, **options)
 
 
-def _url(connection: Any) -> str:
+def url_of(connection: Any) -> str:
+    """Returns the URL of an alias's database, as txcoord-dev(1) takes it."""
     given = connection.settings_dict
     for option in {"service", "read_default_file", "read_default_group"} & given["OPTIONS"].keys():
         raise ImproperlyConfigured(f"txcoord cannot follow the option {option} of '{connection.alias}': set HOST, "

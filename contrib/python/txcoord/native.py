@@ -28,7 +28,7 @@ class ClientOptions(ctypes.Structure):
 
 class TxOptions(ctypes.Structure):
     _fields_ = [("timeout_ms", c_uint32), ("isolation", c_int), ("commit_return", c_int), ("mode", c_int),
-                ("recorded", c_int), ("name", c_char_p), ("traceparent", c_char_p), ("unused", c_int),
+                ("recorded", c_int), ("name", c_char_p), ("traceparent", c_char_p), ("refuse_commit", c_int),
                 ("batch", c_int), ("nonblocking", c_int), ("grace_ms", c_uint32), ("tries", c_uint32),
                 ("parallel", c_int)]
 

@@ -13,6 +13,14 @@ def accepts_attributes(target: Any) -> bool:
     return hasattr(target, "__dict__")
 
 
+def require_private(owner: type, names: Iterable[str], tested: str) -> None:
+    """Raises ImportError unless a framework's class has these undocumented attributes.  tested: its known versions."""
+    for name in names:
+        if not hasattr(owner, name):
+            raise ImportError(f"txcoord needs {owner.__module__}.{owner.__name__}.{name}, which this version lacks: "
+                              f"install {tested}")
+
+
 class Replacement:
     """Replaces methods of one object, until remove.  Other objects of its class are not affected."""
 

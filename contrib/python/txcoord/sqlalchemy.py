@@ -4,98 +4,191 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import os
 import re
 import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextvars import ContextVar
-from typing import Any, Optional, TypeVar
+from typing import Any, Optional, TypeVar, Union, cast
 
 from sqlalchemy import event
 from sqlalchemy.engine import Connection, Engine
 from sqlalchemy.exc import DBAPIError, InvalidRequestError
-from sqlalchemy.orm import Session, scoped_session
+from sqlalchemy.orm import Session
 from sqlalchemy.pool import Pool
+from sqlalchemy.util import await_only
 
+from . import aio
+from .aio_enlist import driver_below
 from .block import DIALECTS, SNAPSHOT_OPTIONS, Block, Link, Place, open_blocks, outside_of_blocks, strength
-from .client import Client
+from .client import Client, call_now, shared_client
 from .client import run as run_transaction
 from .codes import Code
 from .enlist import refuse_changes_of_isolation
 from .errors import Error, error_class
 from .names import Acquisition
-from .refusals import Replacement, intercept
+from .refusals import Replacement, intercept, require_private
 from .snapshot import Snapshot
-from .transaction import Transaction
+from .transaction import MARK, Transaction
 
-__all__ = ["begin", "gtrid", "run", "snapshot"]
+__all__ = ["GlobalSession"]
+
+_TESTED = "SQLAlchemy 1.4, 2.0 or 2.1"
+require_private(Session, ["_connection_for_bind"], _TESTED)
+require_private(Connection, ["_commit_impl", "_rollback_impl", "_handle_dbapi_exception"], _TESTED)
+require_private(Pool, ["_dialect"], _TESTED)
 
 Returned = TypeVar("Returned")
 
 # These execution options do not change what a statement does.  So the copies of an engine may differ in them.
 _HARMLESS_OPTIONS = {"compiled_cache", "insertmanyvalues_page_size", "logging_token", "max_row_buffer",
                      "stream_results", "yield_per"}
-_BLOCK = "txcoord.block"  # the key in Session.info
 _CHANGE = re.compile(r"\s*(INSERT|UPDATE|DELETE|REPLACE|MERGE|TRUNCATE)\b", re.IGNORECASE)
 
 
-@contextlib.contextmanager
-def begin(client: Client, session: Any, engines: Mapping[Any, str], *, guard: Optional[Acquisition] = None,
-          **options: Any) -> Iterator[str]:
-    """Like Session.begin: commits at the end of the block, and rolls back when an exception leaves it.
+class GlobalSession(Session):
+    """A Session whose transactions are global: commit() commits in all its databases, or in none of them.
 
-    engines: the resource manager of each, {Engine: "bank_pg", Engine: "bank_my"}; guard: a Lock, as for
-    Transaction.guard;
-    options: of Client.begin.  Gives the transaction's gtrid.  Raises what Client.begin, Transaction.enlist and
-    Transaction.commit do, and RolledBack if the session was rolled back or closed inside of the block.
-
-    An engine is enlisted when the session first uses it.  If only one database is changed, it commits in one phase, and
-    the coordinator keeps no record unless `recorded` is set.
-
-    Inside of the block, only the session may use these databases.  Every other connection to them is refused.  From
-    other databases the session may only read.
+    Each transaction is global from its first statement.  An engine is enlisted when the session first uses it.  A
+    failed commit raises as Transaction.commit does.
     """
-    with client.begin(**options) as tx, _SessionBlock(tx, session, options).begin(engines, guard):
-        yield tx.gtrid
 
+    def __init__(self, *arguments: Any, engines: Mapping[Any, str], client: Union[Client, aio.Client, str, None] = None,
+                 options: Optional[Mapping[str, Any]] = None, **more: Any) -> None:
+        """engines: the name in txcoord of each, {shop_engine: "shop"}.  From other engines the session may only read.
+        client: a Client, or the endpoints for one that the process shares, and that connects at its first use
+        [$TXCOORD].  options: of Client.begin, for each transaction.  The other arguments are those of Session."""
+        if not isinstance(engines, Mapping) or not engines or any(isinstance(engine, str) for engine in engines):
+            raise TypeError('engines must map each engine to its name in txcoord, as in {shop_engine: "shop"}')
+        super().__init__(*arguments, **more)
+        if self.twophase or getattr(self, "autocommit", False):
+            raise InvalidRequestError("a GlobalSession ends its transactions itself: remove twophase and autocommit")
+        self._engines = {getattr(engine, "sync_engine", engine): rm for engine, rm in engines.items()}
+        self._is_async = any(engine.dialect.is_async for engine in self._engines)
+        self._client, self._options = client, dict(options or {})
+        self._block: Optional[_SessionBlock] = None  # of the present transaction, once that needs txcoord
+        # A subclass may override get_bind without calling the base class, so the method is replaced in the object.
+        Replacement(self, {"get_bind": functools.partial(self._get_enlisted_bind, self.get_bind)})
 
-def run(client: Client, session: Any, engines: Mapping[Any, str], function: Callable[[Any], Returned], *,
-        tries: int = 10, guard: Optional[Acquisition] = None, **options: Any) -> Returned:
-    """Calls function with the session in a block of begin, and returns its result.  After an error that may go away it
-    does so again, as txcoord.run does.  Each rollback expires the session's objects, and removes the new ones."""
-    def once(tx: Transaction) -> Returned:
-        with _SessionBlock(tx, session, options).begin(engines, guard):
-            return function(session)
+    def begin(self, *arguments: Any, **more: Any) -> Any:
+        """As Session.begin.  Until this transaction ends, every other connection of SQLAlchemy or Django to the named
+        databases is refused in this thread, because it would commit by itself."""
+        transaction = super().begin(*arguments, **more)
+        if transaction.parent is None:
+            try:
+                self._present_block().open()
+            except BaseException:
+                transaction.close()
+                raise
+        return transaction
 
-    return run_transaction(client, once, tries=tries, **options)
+    def commit(self) -> None:
+        """Commits in all databases.  After a failure, the session must be rolled back or closed."""
+        if self._block is not None and self._block.failure is not None:
+            raise self._block.failure
+        try:
+            super().commit()
+        except Exception as error:
+            if self._block is not None and self._block.tx._may_be_committed():  # as in a listener of "after_commit"
+                self._block.tx.mark(error)
+            raise
 
+    def run(self, function: Callable[[Any], Returned], *, tries: int = 10, **options: Any) -> Returned:
+        """Calls function with this session in a block of begin, and returns its result.  After an error that may go
+        away it does so again, as txcoord.run does.  Raises RolledBack if the function has rolled the session back."""
+        def once(tx: Transaction) -> Returned:
+            with self._must_commit(_SessionBlock(tx, self, options)):
+                return call_now(function, self)
 
-@contextlib.contextmanager
-def snapshot(client: Client, session: Any, engines: Mapping[Any, str], **options: Any) -> Iterator[str]:
-    """A block in which the session only reads, and sees each global transaction in all of the databases or in none
-    (doc/guide/snapshots.md).
+        options = self._options | options
+        return run_transaction(self._connected(), once, tries=tries, **options)
 
-    engines: as for begin; options: of Client.snapshot.  Gives the gtrid.  The session's objects expire at the start,
-    because they are older than the snapshot.  Inside of the block, the session's commit, rollback and close are
-    refused.
-    """
-    with client._new_snapshot((), **options) as tx, _SnapshotBlock(tx, session, SNAPSHOT_OPTIONS).begin(engines, None):
-        yield tx.gtrid
+    @contextlib.contextmanager
+    def snapshot(self, **options: Any) -> Iterator[str]:
+        """A block in which the session only reads, and sees each global transaction in all of the databases or in none
+        (doc/guide/snapshots.md).
 
+        options: of Client.snapshot.  Gives the gtrid.  The session's objects expire at the start, because they are
+        older than the snapshot.  Inside of the block, the session's commit, rollback and close are refused.
+        """
+        with self._connected()._new_snapshot((), **options) as tx, \
+                self._must_commit(_SnapshotBlock(tx, self, SNAPSHOT_OPTIONS)):
+            yield tx.gtrid
 
-def gtrid(session: Any) -> str:
-    """Returns the id of the global transaction that the session is in.  Each try of run has another one.
+    def gtrid(self) -> str:
+        """Returns the id of the present transaction.  Raises InvalidRequestError if the session has none."""
+        if not self.in_transaction():
+            raise InvalidRequestError("the session is in no global transaction: ask after begin or the first "
+                                      "statement, and before the commit")
+        return self._present_block().tx.gtrid
 
-    Raises InvalidRequestError outside of a block of begin or run.
-    """
-    if _BLOCK not in session.info:
-        raise InvalidRequestError(
-            "the session is in no global transaction: call gtrid inside of txcoord.sqlalchemy.begin or run")
-    return str(session.info[_BLOCK].tx.gtrid)
+    def guard(self, lock: Acquisition) -> None:
+        """The present transaction, or else the next one, commits only if the lock is still held."""
+        if not self.in_transaction():
+            super().begin()
+        self._wait_for(self._present_block().tx.guard, lock)
+
+    @contextlib.contextmanager
+    def _must_commit(self, block: _SessionBlock) -> Iterator[None]:
+        """A block of begin for a transaction that the caller has begun."""
+        if self.in_transaction():
+            raise InvalidRequestError("the session is already in a transaction: commit or roll it back first")
+        with super().begin():
+            self._block = block
+            block.add_engines()
+            block.open()
+            yield
+        block.raise_unless_committed()
+
+    def _connected(self) -> Client:
+        if isinstance(self._client, aio.Client):
+            return self._client._opened()
+        client = self._client or os.environ.get("TXCOORD")
+        if not client:
+            raise InvalidRequestError("the session does not know txcoord's endpoint: pass client, or set $TXCOORD")
+        return shared_client(client) if isinstance(client, str) else client
+
+    def _wait_for(self, call: Callable[..., Returned], *arguments: Any) -> Returned:
+        """Makes a call that can block.  An event loop must go on meanwhile, because it runs the library's SQL."""
+        return cast(Returned, await_only(aio._call(call, *arguments))) if self._is_async else call(*arguments)
+
+    def _present_block(self) -> _SessionBlock:
+        if self._block is None:
+            tx = self._wait_for(lambda: self._connected().begin(**self._options))
+            self._block = _SessionBlock(tx, self, self._options)
+            self._block.add_engines()
+        return self._block
+
+    def _end_block(self) -> None:
+        block, self._block = self._block, None
+        if block is not None:
+            block.finish()
+
+    def _get_enlisted_bind(self, get_bind: Callable[..., Any], *arguments: Any, **more: Any) -> Any:
+        """A flush and the bulk methods ask only get_bind, and not _connection_for_bind."""
+        bind = get_bind(*arguments, **more)
+        if not self.in_transaction():
+            return bind
+        return self._present_block().enlisted_bind(bind, {})
+
+    def _connection_for_bind(self, engine: Any, execution_options: Any = None, **more: Any) -> Any:
+        """Session.connection calls this with the bind and the options that the program gave."""
+        try:
+            block = self._present_block()
+            if not block.names(engine):
+                return self._plain_connection(engine, execution_options, **more)
+            return self._plain_connection(block.enlisted_bind(engine, execution_options or {}), **more)
+        finally:
+            if not self.in_transaction():  # SQLAlchemy has refused to begin one
+                self._end_block()
+
+    def _plain_connection(self, *arguments: Any, **more: Any) -> Any:
+        return cast(Any, super())._connection_for_bind(*arguments, **more)
 
 
 def _already_in_transaction(rm: str) -> InvalidRequestError:
-    return InvalidRequestError(f"the connection for '{rm}' is already in a transaction: end that first, "
-                               "and name each engine only once")
+    return InvalidRequestError(f"the connection for '{rm}' is already in a transaction: end that first. A test "
+                               "that rolls back around its session needs a plain Session")
 
 
 class _Named:
@@ -115,62 +208,21 @@ class _Named:
 
 
 class _SessionBlock(Block):
-    """Ends the global transaction when the session ends the first of its enlisted connections."""
+    """One transaction of a GlobalSession.  It ends when the session ends the first of its connections."""
 
     def __init__(self, tx: Transaction, session: Any, options: Mapping[str, Any]) -> None:
         super().__init__(tx, options)
-        if hasattr(session, "sync_session"):
-            raise TypeError("for an AsyncSession, use txcoord.aio_sqlalchemy")
-        self._session: Any = session() if isinstance(session, scoped_session) else session
-        self._connection_for_bind = self._session._connection_for_bind  # _watch_session replaces it
+        self._session = session
+        self._wait_for = session._wait_for
         self._connections: dict[Pool, Any] = {}  # SQLAlchemy's enlisted Connection from each pool
         self._waiting: list[_Named] = []  # the engines that are not enlisted yet
         self._undo = contextlib.ExitStack()  # removes the listeners when the session's transaction has ended
-        self._failure: Optional[BaseException] = None  # of the commit
+        self.failure: Optional[BaseException] = None  # of the commit
+        self._handled: Optional[BaseException] = None  # an unrelated error, in whose handler the program commits
 
-    @contextlib.contextmanager
-    def begin(self, engines: Mapping[Any, str], guard: Optional[Acquisition]) -> Iterator[None]:
-        if not isinstance(engines, Mapping) or any(isinstance(engine, str) for engine in engines):
-            raise TypeError('engines must map each engine to its name in txcoord, as in {shop_engine: "shop"}')
-        if self._session.twophase:
-            raise InvalidRequestError("a session with twophase=True prepares by itself: a global transaction needs "
-                                      "one without")
-        try:
-            with self._undo, self._session.begin() as self._root:
-                self._undo.callback(self.close)
-                self._session.info[_BLOCK] = self
-                self._undo.callback(self._session.info.pop, _BLOCK, None)
-                if guard is not None:
-                    self.tx.guard(guard)
-                self._add_engines(engines, is_guarded=guard is not None)
-                self._watch_session()
-                try:
-                    yield
-                except BaseException:
-                    self.close()  # listeners of the rollback may use the engines
-                    raise
-                finally:
-                    if self._failure is not None and self._session.in_transaction():
-                        # The rollback expires the objects.  After a failed commit, SQLAlchemy would only close the
-                        # transaction.
-                        self._root.rollback()
-        except Exception as error:
-            if self._failure is not None:
-                raise self._failure  # the session may have found its connections lost when it rolled back
-            self.tx.mark(error)
-            self.tx.explain(error)
-            raise
-        self._raise_unless_committed()
-
-    def _wait_for(self, call: Callable[..., Any], *arguments: Any) -> None:
-        """Makes a call of the transaction that can block."""
-        call(*arguments)
-
-    def _raise_unless_committed(self) -> None:
-        if self._failure is not None:
-            raise self._failure
-        if not self.has_ended:  # the session had no connection, and has not committed
-            self._wait_for(self.tx._roll_back, None)
+    def raise_unless_committed(self) -> None:
+        if self.failure is not None:
+            raise self.failure
         if self.tx.outcome != Code.OK:
             outcome = self.tx.outcome or Code.ROLLED_BACK
             reason = self.tx._reason or \
@@ -201,22 +253,27 @@ class _SessionBlock(Block):
         binds = [*self._binds(engine.engine.pool), engine]
         return max(binds, key=lambda one: strength(one.get_execution_options().get("isolation_level")))
 
-    def _add_engines(self, engines: Mapping[Any, str], is_guarded: bool) -> None:
-        # A lost guard must fail the session's commit, which only a connection can do.  An outer block must refuse an
-        # engine now.
-        is_urgent = is_guarded or bool(open_blocks())
-        for engine, rm in engines.items():
-            if engine.engine.pool in self._unused or engine.engine.pool in self._connections:
-                raise _already_in_transaction(rm)
-            named = _Named(self._bind_for(engine), rm)
-            self._waiting.append(named)
-            if is_urgent or isinstance(named.bind, Connection) or named.dialect is None:
+    def add_engines(self) -> None:
+        self._waiting = [_Named(self._bind_for(engine), rm) for engine, rm in self._session._engines.items()]
+        if len(self._unused) < len(self._waiting):
+            self.refuse("two of the session's engines share a pool: name each engine only once")
+        for named in list(self._waiting):
+            if isinstance(named.bind, Connection):  # the program could use it at any time
                 self._enlist_named(named)
+
+    def names(self, bind: Any) -> bool:
+        return bind.engine.pool in self._connections or bind.engine.pool in self._unused
+
+    def _begin_branch(self, rm: str, connection: Any) -> None:
+        if self._session._is_async:
+            await_only(aio._call(self.tx.enlist, rm, driver_below(connection), cancel=self.tx.cancel))
+        else:
+            super()._begin_branch(rm, connection)
 
     def _enlist_named(self, named: _Named) -> None:
         token = _on_begin.set(lambda connection: self._enlist_connection(connection, named.rm))
         try:
-            self._connection_for_bind(named.bind)
+            self._session._plain_connection(named.bind)
             if named in self._waiting:
                 raise _already_in_transaction(named.rm)
         except BaseException as error:  # the program may ignore it, and go on without this database
@@ -246,38 +303,22 @@ class _SessionBlock(Block):
             connection._handle_dbapi_exception(error, None, None, None, None)
         self._connections[connection.engine.pool] = connection
         self._waiting = [named for named in self._waiting if named.bind.engine.pool is not connection.engine.pool]
+        self._watch_end(connection)
+
+    def _watch_end(self, connection: Any) -> None:
         # The events "commit" and "rollback" do not work on every Connection before SQLAlchemy 2.0.38.
         ends = {name: functools.partial(self._end_connection, connection, name, getattr(connection, name))
                 for name in ("_commit_impl", "_rollback_impl")}
         self._undo.callback(Replacement(connection, ends).remove)
 
-    def _watch_session(self) -> None:
-        """Makes the session use the enlisted connections, in whichever thread it runs."""
-        get_bind, connection_for_bind = self._session.get_bind, self._connection_for_bind
-
-        def get_enlisted_bind(*arguments: Any, **more: Any) -> Any:
-            return self._enlisted_bind(get_bind(*arguments, **more), {})
-
-        def enlisted_connection(bind: Any, execution_options: Any = None, **more: Any) -> Any:
-            """Session.connection calls this with the bind and the options that the program gave, and does not ask
-            get_bind."""
-            if bind.engine.pool not in self._connections and bind.engine.pool not in self._unused:
-                return connection_for_bind(bind, execution_options, **more)
-            return connection_for_bind(self._enlisted_bind(bind, execution_options or {}), **more)
-
-        methods = Replacement(self._session,
-                              {"get_bind": get_enlisted_bind, "_connection_for_bind": enlisted_connection})
-        self._undo.callback(methods.remove)
-        self.open()
-
     # --- the session's connections
 
-    def _enlisted_bind(self, bind: Any, more_options: Mapping[str, Any]) -> Any:
+    def enlisted_bind(self, bind: Any, more_options: Mapping[str, Any]) -> Any:
         """For a named engine or a copy of it, returns the engine of the enlisted connection.
 
         Other binds stay as they are.
         """
-        if bind.engine.pool in self._unused and self._root.is_active and self._session.is_active:
+        if bind.engine.pool in self._unused and self._session.is_active and not self.has_ended:
             self._enlist_named(self._unused[bind.engine.pool])
         connection = self._connections.get(bind.engine.pool)
         if connection is None or self.has_ended:
@@ -297,7 +338,7 @@ class _SessionBlock(Block):
         level = wanted.get("isolation_level", None if self.isolation else default)
         if strength(level) > begun_with:
             self.refuse(f"the session asks for the isolation level {level}, but the global transaction has begun with "
-                        "a weaker one: pass this level to begin, as isolation")
+                        "a weaker one: pass this level in the session's options, as isolation")
         present = connection.engine.get_execution_options()
         for name in sorted({*wanted, *present} - _HARMLESS_OPTIONS - {"isolation_level"}):
             if wanted.get(name) != present.get(name):
@@ -305,19 +346,15 @@ class _SessionBlock(Block):
                             f"database has {present.get(name)!r}: bind the session to one copy of the engine, "
                             "or give the option to the statement")
 
-    def after_begin(self, transaction: Any, connection: Any) -> None:
-        """Refuses an outsider of the session.
-
-        The listeners below miss it if the session runs in another thread than the block.
-        """
-        if transaction is not self._root or not self.is_open:
-            return
+    def after_begin(self, connection: Any) -> None:
+        """Refuses an outsider among the session's own connections."""
         try:
             self.refuse_outsider(_link(connection.connection, connection.dialect), _WHO, _ADVICE)
         except Error:
             connection.invalidate()  # the session keeps the connection, and would use it without asking again
             raise
         if connection.engine.pool not in self._connections:
+            self._watch_end(connection)
             event.listen(connection, "before_cursor_execute", self._refuse_change)
             self._undo.callback(event.remove, connection, "before_cursor_execute", self._refuse_change)
 
@@ -325,24 +362,45 @@ class _SessionBlock(Block):
                        _many: bool) -> None:
         """Lets the session only read from an engine that the block does not name, such as a replica."""
         is_change = context is not None and (context.isinsert or context.isupdate or context.isdelete)
-        if self.is_open and (is_change or _CHANGE.match(sql)):
+        if is_change or _CHANGE.match(sql):
             self.refuse(f"the session changes the database '{connection.engine.url.database}', "
-                        "which the block does not name, so the change would commit by itself: "
-                        "add its engine to engines, or use another session")
+                        "which its argument engines does not name, so the change would commit by itself: "
+                        "add this engine, or use another session")
 
     # --- the end
 
-    def after_commit(self) -> None:
-        """Commits if the session has used no engine.  An error is raised at the end of the block."""
-        if not self.has_ended and not self._session.in_nested_transaction():
-            with contextlib.suppress(Error):
-                self._end("_commit_impl")
+    def before_commit(self) -> None:
+        """The global commit runs inside the commit of a connection.  So a session without one must take one, or a
+        failure such as a lost guard would not be reported."""
+        if self.has_ended:
+            self.raise_unless_committed()
+        session = self._session
+        if self._connections or session.new or session.deleted or any(map(session.is_modified, session.dirty)):
+            return  # The flush takes a connection.
+        try:
+            self._enlist_named(self._waiting[0])
+        except Error:
+            self._end("_commit_impl")  # raises RolledBack, with the first reason
+
+    def finish(self) -> None:
+        """The session's transaction has ended."""
+        with self._undo:
+            self._end("_rollback_impl")
+        if self.failure is not None:
+            self._session.expire_all()  # The program may have closed the transaction without a rollback.
+        error = sys.exc_info()[1]
+        if error is not None and error is not self._handled and self.tx._may_be_committed():
+            self.tx.mark(error)
+        if self.tx._torn is not None and (error is None or isinstance(error, Exception)):
+            raise self.tx._torn from error  # Otherwise the program would believe that nothing is committed.
 
     def _end_connection(self, connection: Any, name: str, method: Callable[..., None], **options: Any) -> None:
         """SQLAlchemy's own commit or rollback follows the global one, and finds nothing to do.
 
         Its error must not hide the outcome.
         """
+        if name == "_commit_impl" and self.has_ended:  # a commit after a failure must not seem to succeed
+            self.raise_unless_committed()
         self._end(name)
         try:
             method(**options)
@@ -350,29 +408,33 @@ class _SessionBlock(Block):
             connection.invalidate()
 
     def _end(self, method: str) -> None:
-        """An enlisted connection is about to commit or to roll back."""
+        """A connection of the session is about to commit or to roll back."""
         if self.has_ended:
             return
         self.has_ended = True
+        self.close()  # listeners of the commit or the rollback may use the engines
         try:
             if method == "_rollback_impl":
-                # SQLAlchemy rolls back while it handles the error.
-                self._wait_for(self.tx._roll_back, sys.exc_info()[1])
-            elif self._root.is_active:  # the program commits one connection, so the session may have unflushed changes
-                self.set_rollback_only("the program committed one connection of the session: commit the session, "
-                                       "or leave the block")
-                self._commit()
-            else:
-                self.close()
-                self._commit()
+                self._roll_back(sys.exc_info()[1])  # SQLAlchemy rolls back while it handles the error.
+                return
+            if self._session.get_transaction().is_active:  # the session may have changes that are not flushed
+                self.set_rollback_only("the program committed one connection of the session: commit the session")
+            self._commit()
         finally:
             self._wait_for(self.tx.close)  # before the connection returns to its pool
 
+    def _roll_back(self, error: Optional[BaseException]) -> None:
+        self._wait_for(self.tx._roll_back, error)
+        if error is not None and not hasattr(error, MARK):
+            self.tx.mark(error)
+            self.tx.explain(error)
+
     def _commit(self) -> None:
+        self._handled = sys.exc_info()[1]
         try:
             self._wait_for(self.tx.commit)
         except Exception as error:
-            self._failure = error
+            self.failure = error
             raise
 
 
@@ -381,9 +443,10 @@ class _SnapshotBlock(_SessionBlock):
 
     tx: Snapshot
 
-    def _add_engines(self, engines: Mapping[Any, str], is_guarded: bool) -> None:
+    def add_engines(self) -> None:
         """The session begins on the connections only afterwards.  So the statements of the program's listeners, such as
         SET LOCAL, run in the transaction of the last attempt."""
+        engines = self._session._engines
         binds = [self._bind_for(engine) for engine in engines]
         connections = [bind if isinstance(bind, Connection) else self._undo.enter_context(bind.connect())
                        for bind in binds]
@@ -395,7 +458,7 @@ class _SnapshotBlock(_SessionBlock):
         self.tx._take()
         self._session.expire_all()
         for connection in connections:
-            self._session.connection(bind_arguments={"bind": connection})
+            self._session._plain_connection(connection)
         self._undo.callback(intercept(self._session, ["commit", "rollback", "close", "reset", "invalidate"],
                                       self._refuse_end).remove)
 
@@ -428,28 +491,34 @@ def _begins(connection: Any) -> None:
 
 
 def _checks_out(_connection: Any, _record: Any, pooled: Any) -> None:
-    if _on_begin.get() is None:  # otherwise a block takes this connection to enlist it
+    if open_blocks() and _on_begin.get() is None:  # otherwise a block takes this connection to enlist it
         _refuse_outsider(pooled, pooled._pool._dialect)
 
 
 def _executes(connection: Any, *_statement: Any) -> None:
     """Finds the outsiders that were checked out before the block."""
-    if _on_begin.get() is None:
+    if open_blocks() and _on_begin.get() is None:
         _refuse_outsider(connection.connection, connection.dialect)
 
 
 def _session_has_begun(session: Any, transaction: Any, connection: Any) -> None:
-    if _BLOCK in session.info:
-        session.info[_BLOCK].after_begin(transaction, connection)
+    if transaction.parent is None:
+        session._present_block().after_begin(connection)
 
 
-def _session_has_committed(session: Any) -> None:
-    if _BLOCK in session.info:
-        session.info[_BLOCK].after_commit()
+def _session_commits(session: Any) -> None:
+    if session._block is not None:
+        session._block.before_commit()
 
 
-event.listen(Session, "after_begin", _session_has_begun)
-event.listen(Session, "after_commit", _session_has_committed, insert=True)
+def _session_has_ended(session: Any, transaction: Any) -> None:
+    if transaction.parent is None:
+        session._end_block()
+
+
+event.listen(GlobalSession, "after_begin", _session_has_begun)
+event.listen(GlobalSession, "before_commit", _session_commits)
+event.listen(GlobalSession, "after_transaction_end", _session_has_ended, insert=True)
 event.listen(Engine, "begin", _begins)
 event.listen(Pool, "checkout", _checks_out)
 event.listen(Engine, "before_cursor_execute", _executes)

@@ -5,9 +5,11 @@ from __future__ import annotations
 import contextlib
 import os
 import subprocess
+import sys
 import unittest.mock
 from collections.abc import Iterator, Mapping
 
+from .client import close_shared_client
 from .programs import find
 
 __all__ = ["cluster"]
@@ -18,9 +20,30 @@ def cluster(databases: Mapping[str, str]) -> Iterator[str]:
     """Runs a coordinator, an agent and txgate during its block, and gives the coordinator's endpoint.
 
     databases: for each name, the URL of a database with an administrator's account, as for txcoord-dev(1).  During the
-    block, the environment has TXCOORD, TXGATE and TXGATE_KEY.  Afterwards the databases have no table and no account of
-    txcoord, also if this process is killed.  Raises RuntimeError if the start or the cleanup fails.
+    block, the environment has TXCOORD, TXCOORD_ENDPOINT, TXGATE and TXGATE_KEY, and Django has the setting
+    TXCOORD_ENDPOINT.  Afterwards the databases have no table and no account of txcoord, also if this process is killed.
+    Without databases, nothing runs, and the endpoint is "".  Raises RuntimeError if the start or the cleanup fails.
     """
+    with contextlib.ExitStack() as stack:
+        variables = stack.enter_context(_daemons(databases)) if databases else {"TXCOORD": ""}
+        endpoint = variables["TXCOORD"]
+        stack.enter_context(unittest.mock.patch.dict(os.environ, variables, TXCOORD_ENDPOINT=endpoint))
+        if uses_django():
+            from django.db import connections  # type: ignore
+            from django.test import override_settings  # type: ignore
+            stack.enter_context(override_settings(TXCOORD_ENDPOINT=endpoint))
+            stack.callback(connections.close_all)
+        stack.callback(close_shared_client, endpoint)
+        yield endpoint
+
+
+def uses_django() -> bool:
+    return "django.conf" in sys.modules and bool(sys.modules["django.conf"].settings.configured)
+
+
+@contextlib.contextmanager
+def _daemons(databases: Mapping[str, str]) -> Iterator[dict[str, str]]:
+    """Gives the variables that txcoord dev prints."""
     command = [find("txcoord-dev"), "--temporary", *(f"{name}={url}" for name, url in databases.items())]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
                           text=True) as process:
@@ -33,8 +56,7 @@ def cluster(databases: Mapping[str, str]) -> Iterator[str]:
         else:
             raise RuntimeError(f"txcoord has not started:\n{process.communicate()[1]}")
         try:
-            with unittest.mock.patch.dict(os.environ, variables):
-                yield variables["TXCOORD"]
+            yield variables
         finally:
             process.terminate()  # A forked worker may still hold the pipe, so closing it is not enough.
             messages = process.stderr.read() if process.stderr else ""

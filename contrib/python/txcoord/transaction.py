@@ -233,6 +233,8 @@ class Transaction:
         failure = self._take_failure()
         if failure is None or isinstance(failure, Exception):
             error.__cause__ = failure
+            # An adapter turns the errors of servers and networks into replies.  Any other error would come again.
+            error.retryable &= failure is None
             return error
         failure.__context__ = error  # KeyboardInterrupt: nobody is to take it for an error
         return failure

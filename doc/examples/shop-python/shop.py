@@ -4,14 +4,14 @@ import logging
 import os
 
 import pydantic
-import txcoord.aio
-import txcoord.aio_sqlalchemy
+import txcoord
 from fastapi import FastAPI, HTTPException
 from fastapi.responses import PlainTextResponse
 from sqlalchemy import BigInteger, update
 from sqlalchemy.exc import IntegrityError
-from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
+from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
 from sqlalchemy.orm import DeclarativeBase, Mapped, mapped_column
+from txcoord.aio_sqlalchemy import AsyncGlobalSession
 
 
 class Base(DeclarativeBase):
@@ -40,13 +40,14 @@ class Request(pydantic.BaseModel):
 
 shop = create_async_engine(os.environ["SHOP_URL"])
 billing = create_async_engine(os.environ["BILLING_URL"])
-NAMES = {shop: "shop", billing: "billing"}
+# These sessions find txcoord through $TXCOORD.  A route that uses only one database can keep a plain AsyncSession.
+sessions = async_sessionmaker(class_=AsyncGlobalSession, binds={Order: shop, Wallet: billing},
+                              engines={shop: "shop", billing: "billing"}, options={"timeout": 10})
 
 
 @contextlib.asynccontextmanager
 async def lifespan(app):
-    async with txcoord.aio.Client(os.environ["TXCOORD"]) as app.state.client:
-        yield
+    yield
     await shop.dispose()
     await billing.dispose()
 
@@ -56,13 +57,13 @@ app = FastAPI(lifespan=lifespan)
 
 async def place(order):
     """Stores the order and takes its price, or does neither."""
-    async with AsyncSession(binds={Order: shop, Wallet: billing}) as session, \
-            txcoord.aio_sqlalchemy.begin(app.state.client, session, NAMES, timeout=10):
+    async with sessions() as session:
         session.add(order)
         paid = await session.execute(update(Wallet).where(Wallet.id == order.customer, Wallet.balance >= order.price)
                                      .values(balance=Wallet.balance - order.price))
         if paid.rowcount != 1:
             raise HTTPException(402, "the customer cannot pay")
+        await session.commit()
 
 
 @app.put("/orders/{number}")

@@ -78,7 +78,8 @@ typedef struct txc_enlist_driver {
      * an open transaction only if it has run a query, and makes it fail. */
     int (*in_transaction) (void *arg);
     /* Describes the failure of the program's own statement, without asking the server: sets `lost`, or
-     * sqlstate, native and text.  If nothing has failed, it leaves the reply as it is.  Can be NULL. */
+     * sqlstate, native and text.  If nothing has failed, it leaves the reply as it is.  Can be NULL.
+     * It must not report a failed COMMIT after which the program has run other work. */
     void (*last_error) (void *arg, txc_sql_reply_t *reply);
 } txc_enlist_driver_t;
 
@@ -98,6 +99,10 @@ typedef struct txc_enlist_driver {
  * the errors of txc_tx_exec.  After an error, the transaction can only be rolled back. */
 static inline int txc_tx_enlist_cb (txc_tx_t *tx, const char *rm, const txc_enlist_driver_t *driver,
                                     void *arg);
+
+/* For a driver that finds a connection unusable before txc_tx_enlist_cb.  Makes code, which must be negative,
+ * and a copy of text the transaction's error, and returns code.  The transaction can only be rolled back. */
+int txc_tx_enlist_refuse (txc_tx_t *tx, int code, const char *text);
 
 /* Says that a statement of the enlisted branch has failed, so the transaction must not commit.  cause, unless
  * NULL, has the driver's sqlstate, native and text, which are copied.  txc_run needs them to try again after

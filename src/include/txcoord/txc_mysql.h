@@ -21,6 +21,7 @@ extern "C" {
 /* Makes conn a branch of tx at the resource manager rm.  conn must not be in a transaction.  It still belongs
  * to the caller, who may close it when tx has an outcome or is destroyed.  Returns the same as
  * txc_tx_enlist_cb.  MYSQL_OPT_RECONNECT is off until the commit or the rollback.
+ * TXC_ECONFIG: the program uses another client library than the one that txcoord was built with.
  *
  * Read the answers to all statements before the commit or the rollback.  Otherwise the library shuts the
  * connection down, and the transaction is rolled back.  If several statements were sent at once, and only

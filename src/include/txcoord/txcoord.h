@@ -94,7 +94,7 @@ typedef struct txc_tx_options {
     const char *name; /* the purpose of the transaction: at most 32 printable ASCII characters [none] */
     const char *traceparent; /* of the caller's trace, as W3C Trace Context writes it:
                                 "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01" [none] */
-    int unused;              /* is ignored */
+    int refuse_commit;       /* 1: the program's own COMMIT fails on an enlisted connection of PostgreSQL */
     int batch;         /* 1: txc_tx_oneshot may share a global transaction with those of other threads */
     int nonblocking;   /* 1: a call that would wait returns TXC_PENDING; see txc_async.h */
     uint32_t grace_ms; /* how long a commit or a rollback may wait beyond the time-out, in ms [10,000] */
@@ -168,6 +168,10 @@ typedef int txc_work_fn (txc_tx_t *tx, void *arg);
  * Returns the same as txc_tx_commit; txc_last_error has the reason and the gtrid.  Any thread. */
 static inline int txc_run (txc_client_t *client, const txc_tx_options_t *options, txc_work_fn *work,
                            void *arg);
+
+/* Does the same as txc_tx_must_discard for this thread's latest txc_run.  It answers for the last try that
+ * has ended and had enlisted rm.  Ask when the work begins, and after txc_run has returned. */
+int txc_run_must_discard (const char *rm);
 
 /* Begins a transaction, without a message to the coordinator.  options can be NULL.  Returns the transaction,
  * which the caller must destroy, or NULL: then txc_last_error says why.  Any thread. */

@@ -81,6 +81,7 @@ int enlist_add (txc_tx_t *tx, const char *rm, const txc_connection_t *connection
     if (tx->options.isolation)
         script->connection.isolation = tx->options.isolation;
     script->is_reusable = true;
+    script->refuses_commit = tx->options.refuse_commit && connection->dialect == TXC_DIALECT_POSTGRESQL;
     session_cache_recall (tx->engine->session_cache, script);
     self->next = tx->enlisted;
     tx->enlisted = self;
@@ -135,6 +136,18 @@ int enlist_give_up (txc_tx_t *tx)
 
 /* --- the session's requests ---------------------------------------------------------- */
 
+static void s_start_script (enlisted_t *one, uint8_t op, bool prepared)
+{
+    bool may_have_refused = one->script.refuses_commit && one->script.op == SCRIPT_BEGIN;
+    script_start (&one->script, op, prepared);
+    one->state = CONNECTION_DUE;
+    if (!may_have_refused || !one->driver.last_error)
+        return;
+    txc_sql_reply_t error = {0};
+    one->driver.last_error (one->arg, &error);
+    script_pg_take_last_error (&one->script, &error);
+}
+
 void enlist_start_work (txc_tx_t *tx)
 {
     session_work_t work[BRANCHES_MAX];
@@ -144,8 +157,7 @@ void enlist_start_work (txc_tx_t *tx)
         enlisted_t *one = s_find (tx, work[i].rm);
         ASSERT (one != NULL && one->state == CONNECTION_IDLE);
         one->script.lock = work[i].lock;
-        script_start (&one->script, work[i].op, work[i].prepared);
-        one->state = CONNECTION_DUE;
+        s_start_script (one, work[i].op, work[i].prepared);
     }
 }
 
@@ -377,6 +389,15 @@ void enlist_destroy (txc_tx_t *tx)
 }
 
 /* --- the application's calls --------------------------------------------------------- */
+
+int txc_tx_enlist_refuse (txc_tx_t *tx, int code, const char *text)
+{
+    int rc = tx_enter (tx);
+    if (rc != TXC_OK)
+        return rc;
+    tx_fail (tx, code < 0 ? code : TXC_EINVAL, text ? text : "the driver has refused the connection");
+    return tx_refuse (tx);
+}
 
 int txc_tx_enlist_failed (txc_tx_t *tx, const char *rm, const txc_error_info_t *cause)
 {

@@ -2,6 +2,7 @@
 #include "config.h"
 
 #include <poll.h>
+#include <pthread.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,6 +11,7 @@
 #include <txcoord/txc_mysql.h>
 
 #include "dialect/my_info.h"
+#include "dialect/my_library.h"
 #include "os/guest.h"
 
 #define PROBE "txcoord_probe"
@@ -170,6 +172,13 @@ static void s_renew (MYSQL *conn)
     guest_leave (guest_state);
 }
 
+static bool s_library_matches;
+
+static void s_check_library (void)
+{
+    s_library_matches = my_library_matches();
+}
+
 int txc_tx_enlist_mysql (txc_tx_t *tx, const char *rm, MYSQL *conn)
 {
     static const txc_enlist_driver_t driver = {.dialect = TXC_DIALECT_MARIADB,
@@ -179,6 +188,10 @@ int txc_tx_enlist_mysql (txc_tx_t *tx, const char *rm, MYSQL *conn)
                                                .begun = s_forbid_reconnect,
                                                .release = free,
                                                .last_error = s_last_error};
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    pthread_once (&once, s_check_library);
+    if (!s_library_matches)
+        return txc_tx_enlist_refuse (tx, TXC_ECONFIG, MY_LIBRARY_MISMATCH);
     connection_t *self = conn ? calloc (1, sizeof *self) : NULL;
     if (!self)
         return txc_tx_enlist_cb (tx, rm, NULL, NULL);

@@ -13,6 +13,8 @@
 
 #include <txcoord/txc_pg.h>
 
+#include "dialect/pg_sql.h"
+
 /* The reply that this thread is reading, or NULL. */
 static _Thread_local txc_sql_reply_t *s_reading;
 
@@ -215,6 +217,11 @@ static int s_in_transaction (void *arg)
     return PQstatus (arg) == CONNECTION_OK && PQtransactionStatus (arg) != PQTRANS_IDLE;
 }
 
+static bool s_is_stray_commit (const txc_sql_reply_t *error)
+{
+    return error && strstr (error->text, PG_SQL_STRAY_COMMIT);
+}
+
 /* Only a result has the SQLSTATE, and the program frees its results.  So this handler of libpq's events keeps
  * the last error with the connection.  25P02 only says that an earlier statement has failed. */
 static int s_keep_error (PGEventId event, void *info, void *unused)
@@ -225,10 +232,13 @@ static int s_keep_error (PGEventId event, void *info, void *unused)
     if (event != PGEVT_RESULTCREATE)
         return 1;
     const PGEventResultCreate *made = info;
+    txc_sql_reply_t *kept = PQinstanceData (made->conn, s_keep_error);
+    /* A refused COMMIT proves a rollback only while no other work has followed it. */
+    if (s_is_stray_commit (kept) && strcmp (PQcmdStatus (made->result), "ROLLBACK") != 0)
+        *kept = (txc_sql_reply_t){0};
     if (PQresultStatus (made->result) != PGRES_FATAL_ERROR ||
         s_has_field (made->result, PG_DIAG_SQLSTATE, "25P02"))
         return 1;
-    txc_sql_reply_t *kept = PQinstanceData (made->conn, s_keep_error);
     if (!kept && (kept = calloc (1, sizeof *kept)) != NULL)
         PQsetInstanceData (made->conn, s_keep_error, kept);
     if (kept)
@@ -243,6 +253,8 @@ static void s_last_error (void *arg, txc_sql_reply_t *reply)
     reply->lost = PQstatus (arg) != CONNECTION_OK;
     if (reply->lost)
         s_copy (reply->text, sizeof reply->text, PQerrorMessage (arg));
+    else if (s_is_stray_commit (kept) && PQtransactionStatus (arg) != PQTRANS_IDLE)
+        return; /* a later statement is under way */
     else if (kept && PQtransactionStatus (arg) != PQTRANS_INTRANS)
         *reply = *kept;
 }

@@ -68,7 +68,8 @@ typedef struct script {
     txc_rm_key_t key;  /* of the branch's marker */
     uint64_t database; /* the identity of the database that the agent serves */
     proof_key_t session_key;
-    bool markers; /* branches of this resource manager insert markers */
+    bool markers;        /* branches of this resource manager insert markers */
+    bool refuses_commit; /* see pg_sql_branch_t */
     uint64_t began_ms;
     uint64_t left_ms; /* of the transaction's time, at began_ms */
     pg_session_t pg;
@@ -97,6 +98,9 @@ typedef struct script {
 
 /* Begins a script.  Afterwards either self->over is set, or self->step must be run. */
 void script_start (script_t *self, uint8_t op, bool prepared);
+/* Takes the error of the application's last statement, after script_start.  If that error proves that the
+ * branch is rolled back, the script is over. */
+void script_pg_take_last_error (script_t *self, const txc_sql_reply_t *error);
 /* Reads the reply in self->step.  Afterwards the same holds as after script_start. */
 void script_next (script_t *self);
 

@@ -144,6 +144,7 @@ static void s_send (script_t *self, state_t state)
                                     .session_key = self->session_key,
                                     .lock = self->lock,
                                     .owner = self->pg.owner,
+                                    .refuses_commit = self->refuses_commit,
                                     .restorable = s_borrows_role (self) ? self->pg.role : NULL};
     pg_sql_t sql;
     sql.n = 0;
@@ -308,6 +309,17 @@ static void s_lose (script_t *self, const txc_sql_reply_t *reply)
         s_end_hazard (self);
     else
         script_lose (self, reply);
+}
+
+/* Any later statement would have committed by itself.  The script's own test then reports a hazard. */
+void script_pg_take_last_error (script_t *self, const txc_sql_reply_t *error)
+{
+    if (pg_sql_failure (error->sqlstate, error->text) != PG_SQL_IS_STRAY_COMMIT)
+        return;
+    script_set_reason (self, TXC_EREFUSED, NULL,
+                       "the application's own COMMIT was refused, and has rolled the enlisted branch back: "
+                       "remove that COMMIT");
+    script_end_reusable (self, WORK_ROLLED_BACK);
 }
 
 static void s_tested (script_t *self, const txc_sql_reply_t *reply)

@@ -224,11 +224,11 @@ class SqlAlchemy(Framework):
         self.drivers[database] = create_engine(f"{scheme}://app@127.0.0.1:{arguments.split()[0]}/bank", future=True)
 
     def begin(self):
-        from sqlalchemy.orm import Session
-        from txcoord.sqlalchemy import begin
-        self.session = enter(self.block, Session(future=True))
+        from txcoord.sqlalchemy import GlobalSession
         engines = {engine: f"bank_{database}" for database, engine in self.drivers.items()}
-        self.tx = enter(self.block, begin(self.client, self.session, engines))
+        self.session = enter(self.block, GlobalSession(client=self.client, engines=engines, future=True))
+        enter(self.block, self.session.begin())
+        self.tx = self.session.gtrid()
 
     def query(self, database, sql):
         from sqlalchemy import text

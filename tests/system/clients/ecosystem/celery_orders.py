@@ -5,7 +5,6 @@ import os
 import celery
 import txcoord.sqlalchemy
 from sqlalchemy import create_engine, text
-from sqlalchemy.orm import Session
 
 app = celery.Celery(broker=os.environ["REDIS"], backend=os.environ["REDIS"])
 client = txcoord.Client(os.environ["TXCOORD"])
@@ -19,8 +18,8 @@ def place(number):
                         bind_arguments={"bind": shop})
         session.execute(text("UPDATE wallets SET balance = balance - 5 WHERE id = 1"), bind_arguments={"bind": billing})
 
-    with Session() as session:
-        txcoord.sqlalchemy.run(client, session, {shop: "shop", billing: "billing"}, work)
+    with txcoord.sqlalchemy.GlobalSession(client=client, engines={shop: "shop", billing: "billing"}) as session:
+        session.run(work)
     return os.getpid()
 
 

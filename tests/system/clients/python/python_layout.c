@@ -29,7 +29,7 @@ static void s_options (void)
     MEMBER (txc_tx_options_t, recorded);
     MEMBER (txc_tx_options_t, name);
     MEMBER (txc_tx_options_t, traceparent);
-    MEMBER (txc_tx_options_t, unused);
+    MEMBER (txc_tx_options_t, refuse_commit);
     MEMBER (txc_tx_options_t, batch);
     MEMBER (txc_tx_options_t, nonblocking);
     MEMBER (txc_tx_options_t, grace_ms);

@@ -5,13 +5,13 @@ import asyncio
 import pytest
 import sqlalchemy
 from sqlalchemy import text
-from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
+from sqlalchemy.ext.asyncio import create_async_engine
 
 import txcoord.aio
 from cluster import Cluster, balances
 from enlisted import accounts
 from transfer_sqlalchemy import Payee, Payer
-from txcoord.aio_sqlalchemy import begin, run
+from txcoord.aio_sqlalchemy import AsyncGlobalSession
 
 DRIVERS = ["asyncpg"] if sqlalchemy.__version__.startswith("1.") else ["asyncpg", "psycopg"]
 
@@ -38,9 +38,10 @@ def moves(amount):
                                  isolation_level="SERIALIZABLE")
         my = create_async_engine(f"mysql+aiomysql://app@/bank?unix_socket={cluster.mariadb.socket}")
         names = {pg: "bank_pg", my: "bank_my"}
-        async with txcoord.aio.Client(cluster.endpoint) as client, AsyncSession(pg, binds={Payee: my}) as session:
+        async with txcoord.aio.Client(cluster.endpoint) as client, \
+                AsyncGlobalSession(pg, binds={Payee: my}, engines=names, client=client) as session:
             await case(client, session, names)
-            await run(client, session, names, transfer, tries=1)
+            await session.run(transfer, tries=1)
         for engine in names:
             await engine.dispose()
 
@@ -56,15 +57,29 @@ def moves(amount):
 
 @moves(1)
 async def test_the_commit_flushes_at_the_level_of_the_engine(client, session, names):
-    async with begin(client, session, names):
+    async with session.begin():
         assert await session.scalar(text("SHOW transaction_isolation")) == "serializable"
         await transfer(session)
+
+
+@moves(2)
+async def test_the_ordinary_commit_is_global(client, session, names):
+    user = await session.get(Payer, 1)
+    for _ in range(2):
+        await transfer(session)
+        gtrid = await session.gtrid()
+        await session.commit()
+        await session.refresh(user)
+        assert await client.outcome(gtrid) == txcoord.Code.OK
+    await transfer(session)
+    await session.flush()
+    await session.close()
 
 
 @moves(0)
 async def test_a_failed_flush_raises_its_own_error(client, session, names):
     with pytest.raises(sqlalchemy.exc.IntegrityError):
-        async with begin(client, session, names):
+        async with session.begin():
             await transfer(session)
             await session.flush()
             session.add(Payer(id=2, bal=0))
@@ -72,7 +87,7 @@ async def test_a_failed_flush_raises_its_own_error(client, session, names):
 
 @moves(1)
 async def test_a_savepoint_undoes_a_failure(client, session, names):
-    async with begin(client, session, names):
+    async with session.begin():
         await transfer(session)
         with pytest.raises(sqlalchemy.exc.IntegrityError):
             async with session.begin_nested():
@@ -82,7 +97,7 @@ async def test_a_savepoint_undoes_a_failure(client, session, names):
 @moves(0)
 async def test_an_outsider_is_refused(client, session, names):
     with pytest.raises(txcoord.RolledBack):
-        async with begin(client, session, names):
+        async with session.begin():
             await transfer(session)
             for engine in names:
                 with pytest.raises(txcoord.Error, match="outside of the global"):
@@ -98,7 +113,7 @@ async def test_a_deadlock_is_tried_again(client, session, names):
         await session.flush()
         await session.execute(text(statements.pop()))
 
-    await run(client, session, names, work)
+    await session.run(work)
 
 
 @moves(0)
@@ -110,4 +125,4 @@ async def test_a_cancellation_rolls_back(client, session, names):
         await session.execute(text("SELECT pg_sleep(5)"))
 
     with pytest.raises(asyncio.CancelledError):
-        await asyncio.create_task(run(client, session, names, work))
+        await asyncio.create_task(session.run(work))

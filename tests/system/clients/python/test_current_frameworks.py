@@ -11,5 +11,6 @@ pytestmark = [pytest.mark.long, pytest.mark.frameworks, pytest.mark.timeout(2700
 def test_the_frameworks(sqlalchemy):
     # The client library of MySQL 9 cannot log in to MariaDB: it lacks mysql_native_password.
     prefix = from_conda(sqlalchemy, "python", "django>=6", sqlalchemy, "greenlet", "psycopg", "psycopg-pool",
-                        "psycopg2", "pymysql", "mysqlclient", "mysql-libs<9", "pytest", "pytest-timeout")
+                        "psycopg2", "pymysql", "mysqlclient", "mysql-libs<9", "pytest", "pytest-timeout",
+                        "djangorestframework")
     run_tests("system/clients/python/test_frameworks.py", PYTHON=f"{prefix}/bin/python")

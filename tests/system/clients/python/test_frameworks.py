@@ -21,20 +21,20 @@ from django.db import IntegrityError, connections, models, transaction
 from django.db.models import F
 from django.http import HttpResponse
 from django.test import Client as Browser
+from django.test import override_settings
 from django.urls import path
 from sqlalchemy.ext.asyncio import create_async_engine
 from sqlalchemy.orm import Session, scoped_session, sessionmaker
 
 import txcoord
 import txcoord.django
-import txcoord.sqlalchemy
 from cluster import Cluster, balances, poll
 from paths import PYTHONPATH, TOP
 from python_steps import before_step
 from transfer_sqlalchemy import Payee, Payer
 from txcoord import Code
-from txcoord.django import atomic
-from txcoord.sqlalchemy import begin
+from txcoord.django import atomic, atomic_request
+from txcoord.sqlalchemy import GlobalSession
 
 pytestmark = pytest.mark.damages
 
@@ -612,13 +612,72 @@ def test_a_view_of_atomic_requests_is_refused(cluster, client):
         with pytest.raises(transaction.TransactionManagementError) as caught:
             Browser().get("/atomic")
         error = caught.value
-        assert "non_atomic_requests" in str(error), f"what to do: {error}"
+        assert "atomic_request " in str(error), f"what to do: {error}"
         assert balances(cluster, 8) == (BALANCE, BALANCE), "nothing moved"
         assert Browser().get("/own").content == b"moved", "a view that is not"
         assert balances(cluster, 8) == (BALANCE - 5, BALANCE + 5), "moved"
     finally:
         for alias in GLOBAL:
             connections[alias].settings_dict["ATOMIC_REQUESTS"] = False
+
+
+@pytest.fixture(params=["decorator", "decorator-and-setting", "middleware"])
+def browser(cluster, request, monkeypatch):
+    """Serves a view of REST framework that moves money, and then ends as its URL says."""
+    middleware = ["txcoord.django.AtomicRequestsMiddleware"] if request.param == "middleware" else []
+    anonymous = {"DEFAULT_AUTHENTICATION_CLASSES": [], "UNAUTHENTICATED_USER": None}
+    with override_settings(TXCOORD_ENDPOINT=cluster.endpoint, TXCOORD_DATABASES=GLOBAL, MIDDLEWARE=middleware,
+                           REST_FRAMEWORK=anonymous):
+        from rest_framework import decorators, exceptions, response
+
+        @decorators.api_view()
+        def pay(_request, end):
+            move(18)
+            if error := {"invalid": exceptions.ValidationError, "raises": Mine}.get(end):
+                raise error()
+            if end in GLOBAL:
+                transaction.set_rollback(True, end)
+            if end == "late":
+                connections["default"].cursor().execute(LATE)
+            return HttpResponse() if end == "plain" else response.Response()
+
+        def login(_request):
+            return HttpResponse(Account.objects.count())
+
+        class Urls:
+            urlpatterns = [path("pay/<end>", pay if middleware else atomic_request(pay)),
+                           path("login", transaction.non_atomic_requests(login) if middleware else login)]
+
+        monkeypatch.setitem(connections["default"].settings_dict, "ATOMIC_REQUESTS", "setting" in request.param)
+        with override_settings(ROOT_URLCONF=Urls):
+            yield Browser(raise_request_exception=False)
+        txcoord.django.client.close()
+
+
+def test_a_request_ends_as_with_atomic_requests(cluster, browser):
+    for end, status, moved in (("rendered", 200, 5), ("plain", 200, 5), ("invalid", 400, 0), ("raises", 500, 0),
+                               ("default", 200, 0), ("other", 200, 0), ("late", 500, 0)):
+        with moves(cluster, 18, moved):
+            assert browser.get(f"/pay/{end}").status_code == status, end
+        is_as_before()
+    with override_settings(TXCOORD_ENDPOINT=None):
+        assert browser.get("/login").status_code == 200, "a local view needs no txcoord"
+
+
+def test_work_that_would_run_after_its_block_is_refused(cluster, client):
+    async def later(*_arguments):
+        pass
+
+    def lazily():
+        yield
+
+    for decorate in (atomic(client, GLOBAL), txcoord.django.snapshot(client, GLOBAL)):
+        for function in (later, lazily, contextlib.contextmanager(lazily)):
+            pytest.raises(TypeError, decorate, function)
+        pytest.raises(TypeError, decorate(lambda: later()))
+    pytest.raises(TypeError, txcoord.django.run, client, GLOBAL, later)
+    pytest.raises(TypeError, txcoord.run, client, later)
+    pytest.raises(TypeError, new_session(cluster, client).run, later)
 
 
 # --- SQLAlchemy
@@ -641,16 +700,24 @@ def test_the_example_for_sqlalchemy_runs(cluster):
     an_example_runs(cluster, "transfer_sqlalchemy.py", postgresql_url(cluster), my, cluster.endpoint)
 
 
+def new_session(cluster, client, binds=None, names=GLOBAL.values(), kind=GlobalSession, **options):
+    pg, my = engines(cluster)
+    return kind(binds={Payer: pg, Payee: my} if binds is None else binds, engines=dict(zip((pg, my), names)),
+                client=client, options=options, future=True)
+
+
+def move_objects(session, account):
+    session.get(Payer, account).bal -= 5
+    session.get(Payee, account).bal += 5
+
+
 @contextlib.contextmanager
 def global_session(cluster, client, account):
     """A session in a global transaction, with something to flush; its accounts are new objects each time."""
-    pg, my = engines(cluster)
-    with Session(binds={Payer: pg, Payee: my}, future=True) as session:
-        with begin(client, session, {pg: "bank_pg", my: "bank_my"}):
-            session.get(Payer, account).bal -= 5
-            session.get(Payee, account).bal += 5
-            yield session
-    assert [engine.pool.checkedout() for engine in (pg, my)] == [0, 0], "every connection is back"
+    with new_session(cluster, client) as session, session.begin():
+        move_objects(session, account)
+        yield session
+    assert [engine.pool.checkedout() for engine in engines(cluster)] == [0, 0], "every connection is back"
 
 
 def test_a_session_ends_in_all_databases_or_in_none(cluster, client):
@@ -659,9 +726,8 @@ def test_a_session_ends_in_all_databases_or_in_none(cluster, client):
             raise Mine
 
     def ends(how):
-        with global_session(cluster, client, 9) as session:
-            session.flush()
-            getattr(session, how)()
+        with new_session(cluster, client) as session:
+            session.run(lambda _: (move_objects(session, 9), session.flush(), getattr(session, how)()))
 
     def goes_on():
         with global_session(cluster, client, 9) as session:
@@ -685,8 +751,8 @@ def test_engines_may_have_options(cluster, client):
         pass
 
     def block(*errors):
-        with Session(binds={Payer: pg, Payee: my}, future=True) as session, \
-                begin(client, session, {pg: "bank_pg", my: "bank_my"}):
+        with GlobalSession(binds={Payer: pg, Payee: my}, engines={pg: "bank_pg", my: "bank_my"}, client=client,
+                           future=True) as session, session.begin():
             session.get(Payer, 15).bal -= 5
             session.get(Payee, 15).bal += 5
             session.flush()
@@ -715,10 +781,13 @@ def on(session, engine, sql):
 def test_copies_of_an_engine_use_the_enlisted_connection(cluster, client):
     def block(options, routes, then):
         copies = {Payer: pg.execution_options(**options), Payee: my.execution_options(**options)}
-        with Session(binds=None if routes else copies, future=True) as session:
-            if routes:
-                session.get_bind = lambda mapper=None, bind=None, **_more: bind or copies[mapper.class_]
-            with begin(client, session, {pg: "bank_pg", my: "bank_my"}):
+
+        class Routing(GlobalSession):
+            def get_bind(self, mapper=None, bind=None, **_more):
+                return bind or copies[mapper.class_]
+
+        with new_session(cluster, client, {} if routes else copies, kind=Routing) as session:
+            with session.begin():
                 session.get(Payer, 24).bal -= 5
                 session.get(Payee, 24).bal += 5
                 with contextlib.suppress(Mine), session.begin_nested():
@@ -754,8 +823,8 @@ def test_the_options_of_a_copy_are_honoured_or_refused(cluster, client):
         return len(session.execute(sqlalchemy.select(table), **more).all())
 
     def block(bind, use, **options):
-        with Session(binds={Payer: bind, table: bind, Payee: my}, future=True) as session:
-            with begin(client, session, {pg: "bank_pg", my: "bank_my"}, **options), contextlib.suppress(txcoord.Error):
+        with new_session(cluster, client, {Payer: bind, table: bind, Payee: my}, **options) as session:
+            with session.begin(), contextlib.suppress(txcoord.Error):
                 session.get(Payer, 24).bal -= 5
                 session.get(Payee, 24).bal += 5
                 use(session)
@@ -831,7 +900,7 @@ def test_an_enlisted_connection_keeps_its_isolation_level(cluster, client):
             goes_on(connection)
 
     def in_a_block():
-        with Session(default, future=True) as session, begin(client, session, {default: "bank_pg"}):
+        with GlobalSession(default, engines={default: "bank_pg"}, client=client) as session, session.begin():
             goes_on(session.connection())
 
     url = engines(cluster)[0].url.set(drivername="postgresql+psycopg2")
@@ -863,7 +932,7 @@ def test_another_engine_for_a_named_database_is_refused(cluster, client):
         on(session, twin, sql)
 
     def in_a_global_transaction(engine, _session):
-        with Session(engine, future=True) as session, begin(client, session, {engine: rm}):
+        with GlobalSession(engine, engines={engine: rm}, client=client) as session, session.begin():
             change(session, 5, 27)
 
     async def by_asyncio():
@@ -891,9 +960,10 @@ def test_another_engine_for_a_named_database_is_refused(cluster, client):
 def test_a_change_in_a_bind_that_the_block_does_not_name_is_refused(cluster, client):
     """The session's commit would commit this bind by itself, also if the global transaction rolls back."""
     def block(use):
-        with Session(binds={Payer: pg, Payee: my}, future=True) as session, begin(client, session, {pg: "bank_pg"}):
+        with new_session(cluster, client, names=["bank_pg"]) as session:
             session.get(Payer, 26).bal -= 5
             use(session)
+            session.commit()
 
     def by_the_last_flush(session):
         session.get(Payee, 26).bal += 5
@@ -918,9 +988,9 @@ def test_a_change_in_a_bind_that_the_block_does_not_name_is_refused(cluster, cli
 def test_a_block_may_move_between_threads(cluster, client):
     """FastAPI runs the beginning of a dependency, the endpoint and the end in threads and contexts of their own."""
     def request(then):
-        with Session(binds={Payer: pg, Payee: my.execution_options(isolation_level="AUTOCOMMIT")},
-                     future=True) as session:
-            block = begin(client, session, {pg: "bank_pg", my: "bank_my"})
+        with new_session(cluster, client,
+                         {Payer: pg, Payee: my.execution_options(isolation_level="AUTOCOMMIT")}) as session:
+            block = in_a_thread(session.begin)
             in_a_thread(block.__enter__)
             try:
                 session.get(Payer, 28).bal -= 5
@@ -942,8 +1012,13 @@ def test_a_block_may_move_between_threads(cluster, client):
 
 def test_a_swallowed_end_of_sqlalchemy_rolls_back(cluster, client):
     def block(end, engine):
-        with global_session(cluster, client, 29) as session, contextlib.suppress(Exception):
-            end(session, engine)
+        def work(session):
+            move_objects(session, 29)
+            with contextlib.suppress(Exception):
+                end(session, engine)
+
+        with new_session(cluster, client) as session:
+            session.run(work)
 
     def commit_one(session, engine):
         session.flush()
@@ -963,9 +1038,8 @@ def test_a_swallowed_end_of_sqlalchemy_rolls_back(cluster, client):
 
     def go_on_after_a_rollback(session, engine):
         session.rollback()
-        for _ in range(engine.pool.checkedin()):  # one of them is the connection that was enlisted
-            with contextlib.suppress(txcoord.Error), engine.begin() as connection:
-                change(connection, 5, 29)
+        on(session, engine, "UPDATE acct SET bal = 0 WHERE id = 29")
+        session.commit()
 
     def by_hand(engine, rm, end):
         with engine.connect() as connection, client.begin() as tx:
@@ -996,13 +1070,14 @@ def test_listeners_of_a_session_work_as_without_txcoord(cluster, client):
             seen.append(connection.exec_driver_sql("SELECT bal FROM acct WHERE id = 30").scalar())
 
     pg, my = engines(cluster)
-    factory, seen = sessionmaker(binds={Payer: pg, Payee: my}, future=True), []
+    factory, seen = sessionmaker(class_=GlobalSession, binds={Payer: pg, Payee: my}, client=client,
+                                 engines={pg: "bank_pg", my: "bank_my"}, future=True), []
     for name, listener in (("after_begin", set_tenant), ("after_commit", read_balances),
                            ("after_rollback", read_balances)):
         sqlalchemy.event.listen(factory, name, listener)
     session, before = scoped_session(factory), balances(cluster, 30)[0]
     for fails in (True, False):
-        with contextlib.suppress(Mine), begin(client, session, {pg: "bank_pg", my: "bank_my"}):
+        with contextlib.suppress(Mine), session.begin():
             assert on(session, pg, "SHOW app.tenant").scalar() == "seven", "in the branch"
             payer = session.get(Payer, 30)
             payer.bal -= 5
@@ -1034,14 +1109,14 @@ def test_sqlalchemy_runs_a_function_again(cluster, client):
         with pg.connect() as connection:
             connection.exec_driver_sql(DEADLOCK)
 
-    (pg, my), kept = engines(cluster), []
-    with Session(binds={Payer: pg, Payee: my}, future=True) as session:
+    pg, kept = engines(cluster)[0], []
+    with new_session(cluster, client) as session:
         with moves(cluster, 23, 5):
-            result = txcoord.sqlalchemy.run(client, session, {pg: "bank_pg", my: "bank_my"}, transfer, tries=10)
+            result = session.run(transfer, tries=10)
         assert (result, len(kept)) == ("done", 4), "the fourth call"
         with moves(cluster, 23, 5):
             with pytest.raises(sqlalchemy.exc.OperationalError):
-                txcoord.sqlalchemy.run(client, session, {pg: "bank_pg", my: "bank_my"}, fails_afterwards)
+                session.run(fails_afterwards)
 
 
 def test_a_lock_guards_both_frameworks(cluster, client):
@@ -1054,11 +1129,10 @@ def test_a_lock_guards_both_frameworks(cluster, client):
             of_django(lock)
 
     def of_sqlalchemy(lock):
-        pg, my = engines(cluster)
-        with Session(binds={Payer: pg, Payee: my}) as session, \
-                begin(client, session, {pg: "bank_pg", my: "bank_my"}, guard=lock):
-            session.get(Payer, 19).bal -= 5
-            session.get(Payee, 19).bal += 5
+        with new_session(cluster, client) as session:
+            session.guard(lock)
+            move_objects(session, 19)
+            session.commit()
 
     for block in of_django, of_an_inner_block, of_sqlalchemy:
         before = balances(cluster, 19)
@@ -1069,13 +1143,56 @@ def test_a_lock_guards_both_frameworks(cluster, client):
         assert balances(cluster, 19) == (before[0] - 5, before[1] + 5), "moved once"
 
 
-def test_a_session_that_prepares_by_itself_is_refused(cluster, client):
-    pg, my = engines(cluster)
-    with Session(binds={Payer: pg, Payee: my}, future=True, twophase=True) as session:
-        with pytest.raises(sqlalchemy.exc.InvalidRequestError) as caught:
-            begin(client, session, {pg: "bank_pg", my: "bank_my"}).__enter__()
-        error = caught.value
-        assert "twophase" in str(error), f"why: {error}"
+def test_a_session_that_prepares_by_itself_is_refused(cluster):
+    with pytest.raises(sqlalchemy.exc.InvalidRequestError, match="twophase"):
+        GlobalSession(engines={engines(cluster)[0]: "bank_pg"}, twophase=True)
+
+
+def test_a_web_application_uses_its_session_as_before(cluster, monkeypatch):
+    monkeypatch.setenv("TXCOORD", cluster.endpoint)
+    pg, _ = engines(cluster)
+    with moves(cluster, 10, 0), new_session(cluster, None) as session:
+        user = in_a_thread(session.get, Payer, 10)  # the login
+        with Session(pg) as local:
+            before = local.get(Payer, 10).bal
+        move_objects(session, 10)
+        session.commit()
+        session.refresh(user)
+        assert user.bal == before - 5
+
+        move_objects(session, 10)
+        on(session, pg, LATE)
+        rolled_back("duplicate", session.commit)
+        rolled_back("duplicate", session.commit)
+        session.rollback()
+
+        user.bal += 5
+        session.get(Payee, 10).bal -= 5
+        session.commit()
+        move_objects(session, 10)
+        session.flush()  # The close rolls this back.
+    txcoord.client.close_shared_client(cluster.endpoint)
+
+
+def test_no_error_after_a_commit_is_retryable(cluster, client):
+    def fails(_session):
+        with engines(cluster)[0].connect() as connection:
+            connection.exec_driver_sql(DEADLOCK)
+
+    with moves(cluster, 16, 5), new_session(cluster, client) as session:
+        sqlalchemy.event.listen(session, "after_commit", fails)
+        move_objects(session, 16)
+        assert not txcoord.is_retryable(pytest.raises(sqlalchemy.exc.DBAPIError, session.commit).value)
+
+
+@pytest.mark.parametrize("module, owner, name", [
+    ("sqlalchemy", "sqlalchemy.engine import Connection", "_commit_impl"),
+    ("django", "django.db.backends.base.base import BaseDatabaseWrapper", "_prepare_cursor")],
+    ids=["sqlalchemy", "django"])
+def test_a_version_without_a_private_name_is_refused(module, owner, name):
+    done = subprocess.run([sys.executable, "-c", f"from {owner} as owner; del owner.{name}; import txcoord.{module}"],
+                          text=True, capture_output=True, env=dict(os.environ, PYTHONPATH=PYTHONPATH), check=False)
+    assert f"{name}, which this version lacks: install" in done.stderr
 
 
 def test_what_a_session_undoes_is_no_failure(cluster, client):
@@ -1118,10 +1235,13 @@ def test_errors_of_sqlalchemy_tell_whether_to_try_again(cluster, client):
             session.execute(sqlalchemy.text(sql), bind_arguments={"bind": engine})
 
     def commit_first(engine):
-        with global_session(cluster, client, 14) as session:
+        def work(session):
+            move_objects(session, 14)
             session.commit()
             with engine.connect() as another:
                 another.execute(sqlalchemy.text(lock))
+
+        new_session(cluster, client).run(work)
 
     lock, before = "SELECT bal FROM acct WHERE id = 13 FOR UPDATE NOWAIT", balances(cluster, 14)
     for engine, rm in zip(engines(cluster), GLOBAL.values()):
@@ -1184,10 +1304,8 @@ def test_a_lost_connection_does_not_hide_the_outcome(cluster, client):
 
 
 @contextlib.contextmanager
-def unused_session(cluster, client, names=("bank_pg", "bank_my"), **options):
-    pg, my = engines(cluster)
-    with Session(binds={Payer: pg, Payee: my}, future=True) as session, \
-            begin(client, session, dict(zip((pg, my), names)), **options):
+def unused_session(cluster, client, **more):
+    with new_session(cluster, client, **more) as session, session.begin():
         yield session
 
 
@@ -1202,7 +1320,7 @@ def test_a_block_that_uses_one_database_has_a_record_only_on_request(cluster, cl
             Account.objects.filter(id=16).update(bal=F("bal") - 5)
         with unused_session(cluster, brief, recorded=recorded) as session:
             session.get(Payer, 16).bal -= 5
-            of_sqlalchemy = txcoord.sqlalchemy.gtrid(session)
+            of_sqlalchemy = session.gtrid()
     assert balances(cluster, 16) == (before[0] - 10, before[1])
     assert xa_starts() == starts and "query" not in vars(connections["other"].connection)
     assert [client.outcome(gtrid) for gtrid in (of_django, of_sqlalchemy)] == [known] * 2
@@ -1219,8 +1337,8 @@ def test_no_statement_commits_after_an_ignored_failure_to_enlist(cluster, client
                     connections["other"].cursor().execute(sql)
         is_as_before()
         for used in ([pg], []):
-            with pytest.raises(txcoord.RolledBack), Session(future=True) as session, \
-                    begin(client, session, {pg: "bank_pg", my: "nobody"}):
+            with pytest.raises(txcoord.RolledBack), \
+                    unused_session(cluster, client, binds={Payer: pg, Payee: my}, names=["bank_pg", "no"]) as session:
                 for engine in used:
                     on(session, engine, sql)
                 for _ in range(2):
@@ -1252,7 +1370,7 @@ def test_outsiders_of_an_unused_database_are_refused(cluster, client):
 
 @pytest.mark.parametrize("end", ["rollback", "close", "invalidate"])
 def test_a_session_that_ends_before_its_first_statement_does_not_commit(cluster, client, end):
-    with moves(cluster, 16, 0), pytest.raises(txcoord.RolledBack, match="rolled back or closed"):
+    with moves(cluster, 16, 0):
         with unused_session(cluster, client) as session:
             session.begin_nested().commit()
             session.add(Payer(id=ROWS, bal=1))
@@ -1266,7 +1384,8 @@ def test_a_session_that_ends_before_its_first_statement_does_not_commit(cluster,
 def test_a_lost_guard_fails_the_commit_of_an_unused_session(cluster, client):
     with client.lock("/unused") as lock:
         pass
-    with pytest.raises(txcoord.LockLost), unused_session(cluster, client, guard=lock) as session:
+    with pytest.raises(txcoord.LockLost), unused_session(cluster, client) as session:
+        session.guard(lock)
         session.commit()
         pytest.fail("the session has committed")
 
@@ -1364,12 +1483,11 @@ def test_an_exception_in_sqlalchemy_does_not_hide_a_commit_as_sql(cluster, clien
         raise error
 
     pg, my = engines(cluster)
-    names = {pg: "bank_pg", my: "bank_my"}
-    with Session(binds={Payer: pg, Payee: my}, future=True) as session:
-        with commits_only_the_debit(cluster, error := own()), begin(client, session, names):
+    with new_session(cluster, client) as session:
+        with commits_only_the_debit(cluster, error := own()), session.begin():
             work(session)
         with commits_only_the_debit(cluster, error := own()):
-            txcoord.sqlalchemy.run(client, session, names, work)
+            session.run(work)
     assert pg.pool.checkedout() == my.pool.checkedout() == 0
 
 
@@ -1416,10 +1534,11 @@ def test_django_does_not_go_on_outside_of_its_snapshot(client, alias):
 
 
 @contextlib.contextmanager
-def session_for_snapshots(cluster):
+def session_for_snapshots(cluster, client, **more):
     pg, my = engines(cluster)
-    with Session(binds={Payer: pg, Payee: my}, future=True, expire_on_commit=False) as session:
-        yield session, {pg: "bank_pg", my: "bank_my"}
+    with new_session(cluster, client, **more) as session:
+        session.expire_on_commit = False
+        yield session
     assert [engine.pool.checkedout() for engine in (pg, my)] == [0, 0], "every connection is back"
 
 
@@ -1428,11 +1547,11 @@ def test_a_session_reads_a_snapshot_and_not_its_older_objects(cluster, client):
         if connection.dialect.name == "postgresql":
             connection.exec_driver_sql("SET LOCAL app.tenant = 'seven'")
 
-    with session_for_snapshots(cluster) as (session, named):
+    with session_for_snapshots(cluster, client) as session:
         with session.begin():
             payer = session.get(Payer, 1)
         sqlalchemy.event.listen(session, "after_begin", set_tenant)
-        with txcoord.sqlalchemy.snapshot(client, session, named, during=spoil_first_attempt(client)):
+        with session.snapshot(during=spoil_first_attempt(client)):
             before = balances(cluster)
             transfer_elsewhere(client)
             assert (payer.bal, session.get(Payee, 1).bal) == before
@@ -1443,9 +1562,9 @@ def test_a_session_reads_a_snapshot_and_not_its_older_objects(cluster, client):
 
 @pytest.mark.parametrize("expunges", [False, True])
 def test_only_expunged_objects_keep_the_values_of_a_snapshot(cluster, client, expunges):
-    with session_for_snapshots(cluster) as (session, named):
+    with session_for_snapshots(cluster, client) as session:
         session.expire_on_commit = True  # SQLAlchemy's default
-        with txcoord.sqlalchemy.snapshot(client, session, named):
+        with session.snapshot():
             payer, payee = session.get(Payer, 1), session.get(Payee, 1)
             before = balances(cluster)
             if expunges:
@@ -1456,17 +1575,16 @@ def test_only_expunged_objects_keep_the_values_of_a_snapshot(cluster, client, ex
 
 @pytest.mark.parametrize("method", ["commit", "rollback", "close"])
 def test_a_session_does_not_go_on_outside_of_its_snapshot(cluster, client, method):
-    with session_for_snapshots(cluster) as (session, named):
+    with session_for_snapshots(cluster, client) as session:
         with pytest.raises(txcoord.RolledBack, match=f"called {method}"), \
-                txcoord.sqlalchemy.snapshot(client, session, named):
+                session.snapshot():
             with pytest.raises(txcoord.Error):
                 getattr(session, method)()
         assert session.get(Payer, 1).bal == balances(cluster)[0]
 
 
 def test_a_session_gives_its_connections_back_if_it_gets_no_snapshot(cluster, client):
-    with session_for_snapshots(cluster) as (session, named):
-        with pytest.raises(txcoord.Error, match="another database"):
-            with txcoord.sqlalchemy.snapshot(client, session, dict(zip(named, ("bank_my", "bank_pg")))):
-                pass
-        assert session.get(Payer, 1).bal == balances(cluster)[0]
+    with session_for_snapshots(cluster, client, names=["bank_my", "bank_pg"]) as session:
+        with pytest.raises(txcoord.Error, match="another database"), session.snapshot():
+            pass
+        assert not session.in_transaction()

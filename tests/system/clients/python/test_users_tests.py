@@ -147,7 +147,8 @@ def test_a_killed_run_is_finished_and_removed(servers, python):
     assert counters(servers) == [1, 1]
 
 
-def test_the_runner_for_django(servers, python, tmp_path):
+@pytest.fixture
+def django_project(servers, tmp_path):
     def database(engine, name, user, port):
         return {"ENGINE": f"django.db.backends.{engine}", "NAME": name, "USER": user, "PASSWORD": PASSWORD,
                 "HOST": "127.0.0.1", "PORT": port}
@@ -159,5 +160,13 @@ def test_the_runner_for_django(servers, python, tmp_path):
                 "TXCOORD_ENDPOINT": "ipc:///production", "TXCOORD_DATABASES": {"default": "shop", "other": "billing"}}
     (tmp_path / "settings.py").write_text("".join(f"{name} = {value!r}\n" for name, value in settings.items()))
     (tmp_path / "test_sites.py").write_text(DJANGO_TESTS)
+
+
+def test_the_fixture_with_pytest_django(django_project, python):
+    plugin = [] if INSTALLED else ["-p", "pytest_django.plugin"]
+    assert "4 passed" in python("-m", "pytest", *plugin, "--ds=settings", "-o", "usefixtures=txcoord_endpoint")
+
+
+def test_the_runner_for_django(django_project, python):
     for options in ["--keepdb"], ["--keepdb", "--parallel=2"], []:
         assert "Ran 4 tests" in python("-m", "django", "test", "--settings=settings", "--noinput", *options)

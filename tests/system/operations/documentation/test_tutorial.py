@@ -249,10 +249,10 @@ def test_the_example_of_the_readme_tries_again_with_another_gtrid(reader, exampl
             $$ BEGIN IF nextval ('tries') = 1 THEN RAISE deadlock_detected; END IF; RETURN NEW; END $$;
         CREATE TRIGGER fail_once BEFORE INSERT ON orders FOR EACH ROW EXECUTE FUNCTION fail_once ()""")
     head = "def place_order(session):\n"
-    example = example.replace(head, f"{head}    print(txcoord.sqlalchemy.gtrid(session))\n")
+    example = example.replace(head, f"{head}    print(session.gtrid())\n")
     first, second, afterwards = reader.python(example + """
 try:
-    txcoord.sqlalchemy.gtrid(session)
+    session.gtrid()
 except Exception as error:
     print(error)
 """).splitlines()

@@ -190,9 +190,12 @@ def test_a_failed_flush_of_sqlalchemy_is_listed_with_the_error_of_the_database(c
     engine = sqlalchemy.create_engine("postgresql+psycopg2://",
                                       creator=lambda: psycopg2.connect(cluster.postgres.conninfo("app")),
                                       poolclass=sqlalchemy.pool.NullPool, future=True)
-    with sqlalchemy.orm.Session(engine, future=True) as session, pytest.raises(sqlalchemy.exc.IntegrityError):
-        with txcoord.sqlalchemy.begin(client, session, {engine: "bank_pg"}, name="open account") as gtrid:
-            session.add(Account(id=1, bal=0))
+    session = txcoord.sqlalchemy.GlobalSession(engine, engines={engine: "bank_pg"}, client=client,
+                                               options={"name": "open account"})
+    with session, pytest.raises(sqlalchemy.exc.IntegrityError):
+        session.add(Account(id=1, bal=0))
+        gtrid = session.gtrid()
+        session.commit()
     found = await_rollback(gate, gtrid, "duplicate key")
     assert found["label"] == "open account" and "DETAIL" not in found["reason"], "the details can quote a row"
 
