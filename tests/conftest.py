@@ -15,7 +15,6 @@ import os
 import random
 import re
 import signal
-import sys
 import unittest.mock
 from pathlib import Path
 
@@ -37,7 +36,6 @@ SANITIZER_OPTIONS = {"ASAN_OPTIONS": "abort_on_error=1:quarantine_size_mb=32",
                      "UBSAN_OPTIONS": "abort_on_error=1:print_stacktrace=1"}
 
 pytest.register_assert_rewrite("examples")
-sys.dont_write_bytecode = True
 os.environ["PYTHONDONTWRITEBYTECODE"] = "1"
 
 
