@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# mypy: allow-untyped-calls
 """txcoord.sqlalchemy for asyncio.  An AsyncSession runs an ordinary Session in a greenlet."""
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
+# mypy: allow-untyped-calls
 """A Session of SQLAlchemy in a global transaction: its commit commits in all the databases, or in none of them."""
 from __future__ import annotations
 

@@ -56,7 +56,7 @@ class LocalTest extends JdbcFixture {
     @EnumSource
     void aReplicaRefusesWrites(Db db) throws Exception {
         tm.begin();
-        Connection replica = tm.replica(db.rm, db.pool).getConnection();
+        Connection replica = tm.replica(db.rm, db.pool, true).getConnection();
         assertRefused("25006", () -> query(replica, ADD));
     }
 

@@ -134,7 +134,7 @@ final class ConnectionHandle {
             }
             // getObject returns a cursor of PostgreSQL as a ResultSet.
             if (result instanceof ResultSet && method.getName().equals("getObject")) type = ResultSet.class;
-            if (result == null || !WRAPPED.contains(type)) return result;
+            if (result == null || !type.isInterface() || !WRAPPED.contains(type)) return result;
             if (result instanceof ResultSet rows && !needsGuard(rows)) return result;
             if (held != null && result instanceof Statement statement) statements.add(statement);
             return wrap(type, result, self);

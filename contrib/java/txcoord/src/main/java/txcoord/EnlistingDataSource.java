@@ -26,13 +26,14 @@ final class EnlistingDataSource implements DataSource {
     private final TxcTransactionManager manager;
     private final String rm;
     private final DataSource pool;
-    private final boolean isReplica;
+    private final boolean isReplica, setsReadOnly;
     /** The connections that global transactions may still take. Null until the pool serves a local transaction. */
     private volatile Semaphore globalShare;
     /** The transaction with which the thread has last taken a part of that share. */
     private final ThreadLocal<TxcTransaction> shareHolder = new ThreadLocal<>();
 
-    EnlistingDataSource(TxcTransactionManager manager, String rm, DataSource pool, boolean isReplica) {
+    EnlistingDataSource(TxcTransactionManager manager, String rm, DataSource pool, boolean isReplica,
+            boolean setsReadOnly) {
         if (Pools.isRouter(pool)) {
             throw new IllegalArgumentException("the data source for " + rm + " is a router, whose statements would "
                     + "all go to one database: wrap each of its targets instead");
@@ -41,6 +42,7 @@ final class EnlistingDataSource implements DataSource {
         this.rm = Objects.requireNonNull(rm);
         this.pool = pool;
         this.isReplica = isReplica;
+        this.setsReadOnly = setsReadOnly;
     }
 
     @Override
@@ -64,7 +66,7 @@ final class EnlistingDataSource implements DataSource {
     }
 
     private LocalConnection hold(TxcTransaction tx, boolean isReader) throws SQLException {
-        LocalConnection local = new LocalConnection(tx, rm, pool, pool.getConnection());
+        LocalConnection local = new LocalConnection(tx, rm, pool, pool.getConnection(), setsReadOnly);
         tx.hold(local, isReader);
         if (globalShare == null) {
             int size = Pools.size(pool), reserve = size / RESERVE_ONE_IN;

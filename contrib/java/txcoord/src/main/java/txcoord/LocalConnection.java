@@ -32,17 +32,19 @@ final class LocalConnection extends HeldConnection {
     }
 
     final String rm;
+    private final boolean setsReadOnly;
     /** The calls that restore the connection's settings, in their order. */
     private final Deque<Undo> undos = new ArrayDeque<>(4);
     private boolean isCommitted;
 
-    LocalConnection(TxcTransaction tx, String rm, DataSource pool, Connection connection) {
+    LocalConnection(TxcTransaction tx, String rm, DataSource pool, Connection connection, boolean setsReadOnly) {
         super(tx, pool, connection);
         this.rm = rm;
+        this.setsReadOnly = setsReadOnly;
     }
 
     void begin(boolean isReader) throws SQLException {
-        if (tx.options.readOnly()) {
+        if (tx.options.readOnly() && setsReadOnly) {
             connection.setReadOnly(true);
             undos.push(() -> connection.setReadOnly(false));
         }

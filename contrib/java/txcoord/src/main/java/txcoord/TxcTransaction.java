@@ -63,6 +63,7 @@ final class TxcTransaction implements Transaction {
     private final Libtxcoord.Tx tx;
     private final long localNumber;
     private final long deadline;
+    private final boolean hasTimeOut;
     private final AtomicInteger status = new AtomicInteger(STATUS_ACTIVE);
     private final AtomicReference<Throwable> rollbackCause = new AtomicReference<>();
     private final Map<String, Branch> branches = new LinkedHashMap<>();
@@ -83,11 +84,12 @@ final class TxcTransaction implements Transaction {
     private int callingBack;
     private volatile boolean completed;
 
-    /** Without a client, the transaction is local. */
+    /** Without a client, the transaction is local. Only then can the seconds be 0, for no time-out. */
     TxcTransaction(TxcTransactionManager manager, Libtxcoord.Client client, int seconds, TransactionOptions options)
             throws SQLException {
         this.manager = manager;
         this.options = options;
+        hasTimeOut = seconds > 0;
         // This deadline comes before the library's, so no statement starts after an agent has ended its session.
         deadline = System.nanoTime() + TimeUnit.SECONDS.toNanos(seconds);
         tx = client == null ? null : client.begin(seconds * 1000, options);
@@ -131,7 +133,7 @@ final class TxcTransaction implements Transaction {
     }
 
     private boolean hasTimedOut() {
-        return nanosLeft() <= 0;
+        return hasTimeOut && nanosLeft() <= 0;
     }
 
     private static boolean isOpen(int status) {

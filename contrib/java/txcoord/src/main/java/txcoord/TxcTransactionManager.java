@@ -117,7 +117,7 @@ public final class TxcTransactionManager
      * @throws IllegalArgumentException if the pool is a routing data source
      */
     public DataSource dataSource(String rm, DataSource pool) {
-        return new EnlistingDataSource(this, rm, pool, false);
+        return new EnlistingDataSource(this, rm, pool, false, true);
     }
 
     /**
@@ -126,10 +126,12 @@ public final class TxcTransactionManager
      *
      * @param rm the name of the primary database, for messages
      * @param pool the source of the connections; the caller closes it after this manager
+     * @param setsReadOnly a read-only transaction calls the connection's {@code setReadOnly}, which costs round trips
+     *     in MySQL; a pool that is always read-only does not need that
      * @return a data source that all threads can share
      */
-    public DataSource replica(String rm, DataSource pool) {
-        return new EnlistingDataSource(this, rm, pool, true);
+    public DataSource replica(String rm, DataSource pool, boolean setsReadOnly) {
+        return new EnlistingDataSource(this, rm, pool, true, setsReadOnly);
     }
 
     /**
@@ -214,8 +216,7 @@ public final class TxcTransactionManager
     public void beginLocal(TransactionOptions options) throws NotSupportedException, SystemException {
         if (isInTransaction()) throw new NotSupportedException(alreadyInTransaction());
         checkOpen();
-        int seconds = timeout.get();
-        associate(open(null, seconds == 0 ? Integer.MAX_VALUE : seconds, options));
+        associate(open(null, timeout.get(), options));
     }
 
     /** {@return true if the thread has a local transaction} */

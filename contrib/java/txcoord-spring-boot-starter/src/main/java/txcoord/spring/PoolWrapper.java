@@ -28,7 +28,7 @@ final class PoolWrapper implements BeanPostProcessor, Ordered {
     }
 
     /** A pool that the properties name. */
-    record Pool(DataSource wrapped, String database, boolean isReplica) implements Source {
+    record Pool(Source wrapped, String database, boolean isReplica) implements Source {
         @Override
         public Connection getConnection() throws SQLException {
             return wrapped.getConnection();
@@ -77,23 +77,35 @@ final class PoolWrapper implements BeanPostProcessor, Ordered {
         }
         if (isEnlisted(source)) {
             return source instanceof LazyConnectionDataSourceProxy
-                    ? proxy(source, new Lazy(name, source, txcoord.getObject())) : source;
+                    ? proxy(source, new Lazy(name, source, leadsToRouter, txcoord.getObject())) : source;
         }
         if (database == null) return source;
         boolean isReplica = properties.getObject().isReplica(name);
-        DataSource wrapped = isReplica ? txcoord.getObject().replica(database, source)
-                : txcoord.getObject().dataSource(database, source);
+        Source wrapped = isReplica ? replica(database, source)
+                : txcoord.getObject().dataSource(database, source)::getConnection;
         return proxy(source, new Pool(wrapped, database, isReplica));
     }
 
+    /** Spring does not call setReadOnly on the connections of a readOnlyDataSource, and so neither does txcoord. */
+    private Source replica(String database, DataSource pool) {
+        TxcTransactionManager manager = txcoord.getObject();
+        DataSource usual = manager.replica(database, pool, true), dedicated = manager.replica(database, pool, false);
+        return () -> {
+            boolean isBehindLazy = manager.getTransaction() != null && manager.getResource(Lazy.class) != null;
+            return (isBehindLazy ? dedicated : usual).getConnection();
+        };
+    }
+
     /** Spring's lazy data source chooses its readOnlyDataSource by a call that only the local managers make. */
-    private record Lazy(String name, DataSource lazy, TxcTransactionManager txcoord) implements Source {
+    private record Lazy(String name, DataSource lazy, boolean leadsToRouter, TxcTransactionManager txcoord)
+            implements Source {
         @Override
         public Connection getConnection() throws SQLException {
             if (txcoord.getTransaction() == null) return lazy.getConnection();
             Connection connection = connectOutside();
             if (!TransactionSynchronizationManager.isCurrentTransactionReadOnly()) return connection;
             connection.setReadOnly(true);
+            if (!leadsToRouter) txcoord.putResource(Lazy.class, this);
             if (connection.isWrapperFor(TxcTransactionManager.class)) return connection;
             connection.close();
             throw new SQLException("the readOnlyDataSource of '" + name + "' would work outside of the transaction: "

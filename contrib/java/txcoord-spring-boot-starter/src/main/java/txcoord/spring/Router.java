@@ -43,6 +43,9 @@ final class Router implements PoolWrapper.Source {
     private static final class Use {
         /** The route when the transaction began, if the thread had a key for another database than the default. */
         Route first;
+        /** The key and the route of the latest statement. Without a key, the next statement asks the router again. */
+        Object lastKey;
+        Route last;
         /** For each primary, the route that serves its database, which can be a replica. */
         final Map<Route, Route> targets = new IdentityHashMap<>(2);
         /** The target of each key. A key can name a group, in which the router balances its load. */
@@ -164,8 +167,15 @@ final class Router implements PoolWrapper.Source {
     }
 
     /** Returns the route for the next statement. */
-    private Route choose() {
-        Use use = use();
+    private Route choose(Use use) {
+        if (use.lastKey != null && use.lastKey.equals(targets.key().get())) return use.last;
+        Object key = onlyBalances() ? null : targets.key().get();
+        use.last = chooseAnew(use);
+        use.lastKey = key;
+        return use.last;
+    }
+
+    private Route chooseAnew(Use use) {
         boolean onlyBalances = onlyBalances(), reads = TransactionSynchronizationManager.isCurrentTransactionReadOnly();
         if (onlyBalances && !use.targets.isEmpty()) return use.targets.values().iterator().next();
         DataSource target = onlyBalances ? targets.current().get() : currentTarget();
@@ -224,6 +234,7 @@ final class Router implements PoolWrapper.Source {
                 Set.of("addBatch", "execute", "executeQuery", "executeUpdate", "executeLargeUpdate");
 
         private final Transaction transaction = txcoord.getTransaction();
+        private final Use use = use();
         private final Map<Route, Connection> connections = new IdentityHashMap<>(2);
         private Route route;
         private boolean isClosed;
@@ -238,7 +249,7 @@ final class Router implements PoolWrapper.Source {
         }
 
         private void followKey() throws SQLException {
-            Route next = choose();
+            Route next = choose(use);
             if (!connections.containsKey(next)) connections.put(next, next.source().getConnection());
             route = next;
         }
@@ -259,7 +270,7 @@ final class Router implements PoolWrapper.Source {
         private Object guard(Class<?> type, Object statement, Route own, Object connection) {
             return Proxies.of(type, (self, method, arguments) -> {
                 if (method.getName().equals("getConnection")) return connection;
-                if (ADDING_WORK.contains(method.getName()) && isUsable() && choose() != own) {
+                if (ADDING_WORK.contains(method.getName()) && isUsable() && choose(use) != own) {
                     throw refuse("has another key now, but this statement was prepared for " + own.name()
                             + ": prepare it again. In MyBatis, use the executor SIMPLE, or flush the batch first");
                 }
