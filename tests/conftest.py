@@ -89,7 +89,7 @@ def pytest_collection(session):
         raise pytest.UsageError(f"{os.getcwd()} has no build of txcoord: run the tests there, "
                                 "or give --build=DIRECTORY")
     os.environ["TXC_BUILD"] = os.getcwd()
-    os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.1"))
+    os.environ.setdefault("TXCOORD_LIBRARY", os.path.abspath("src/libtxcoord/.libs/libtxcoord.so.2"))
 
 
 # --- which tests run, and in which order

@@ -8,8 +8,7 @@ dist_man_MANS += doc/man/txc_tx_begin.3 doc/man/txc_client_new.3 doc/man/txc_tx_
 TXC_CLIENT_NEW_LINKS = doc/man/links/txc_client_destroy.3
 TXC_TX_BEGIN_LINKS = doc/man/links/txc_tx_destroy.3 doc/man/links/txc_tx_gtrid.3 \
 	doc/man/links/txc_tx_set_commit_return.3
-TXC_TX_EXEC_LINKS = doc/man/links/txc_tx_exec_last.3 doc/man/links/txc_tx_exec_async.3 doc/man/links/txc_tx_wait.3 \
-	doc/man/links/txc_tx_exec_many.3
+TXC_TX_EXEC_LINKS = doc/man/links/txc_tx_exec_list.3
 TXC_TX_ONESHOT_LINKS = doc/man/links/txc_tx_failed_statement.3
 TXC_TX_SNAPSHOT_LINKS = doc/man/links/txc_tx_snapshot_rm.3 doc/man/links/txc_tx_snapshot_sql.3 \
 	doc/man/links/txc_tx_snapshot_position.3

@@ -57,7 +57,7 @@ int txc_tx_progress (txc_tx_t *self, const char *rm)
 
 int txc_tx_rollback_start (txc_tx_t *self)
 {
-    if (tx_is_in (self, TX_STATE_EXECUTING) || tx_is_in (self, TX_STATE_COLLECTING))
+    if (tx_is_in (self, TX_STATE_EXECUTING))
         self->state = TX_STATE_OPEN;
     int rc = tx_enter (self);
     if (rc != TXC_OK)

@@ -11,92 +11,30 @@ enum { SAVEPOINT_NAME_MAX = 63 };
 
 /* --- statements -------------------------------------------------------------------- */
 
-static int s_enter (txc_tx_t *self)
+int txc_tx_exec_list_sized (txc_tx_t *self, int n, const txc_statement_t *statements, txc_result_t **results,
+                            size_t size)
 {
+    for (int i = 0; i < n && results; i++)
+        results[i] = NULL;
     int rc = tx_enter (self);
     if (rc != TXC_OK)
         return rc;
+    if (self->execution) /* A rollback has interrupted the previous list, and is not confirmed yet. */
+        return tx_fail (self, TXC_EPROTO, "the transaction is being rolled back");
+    if (n == 0)
+        return TXC_OK;
     self->has_statements = true;
-    if (self->options.parallel) {
-        tx_fail (self, TXC_EPROTO,
-                 "a transaction with the option parallel runs its statements only with txc_tx_oneshot");
+    self->results = results;
+    if (tx_start_execution (self, n, statements, size) != TXC_OK)
         return tx_refuse (self);
-    }
-    return TXC_OK;
-}
-
-static int s_start (txc_tx_t *self, const txc_statement_t *statement, unsigned flags, txc_result_t **result)
-{
-    if (result)
-        *result = NULL;
-    int rc = s_enter (self);
-    if (rc != TXC_OK)
-        return rc;
-    blob_t *body = NULL;
-    if (flags & ~TXC_LAST_STATEMENT)
-        rc = tx_fail (self, TXC_EINVAL, "flags must be 0 or TXC_LAST_STATEMENT");
-    else
-        rc = statement_encode (statement, &body, &self->error);
-    if (rc == TXC_OK)
-        rc = tx_send_statement (self, statement->rm, body, flags ? FLAG_LAST : 0,
-                                &(tx_statement_t){.result = result});
-    blob_destroy (&body);
-    return rc == TXC_OK ? TXC_OK : tx_refuse (self);
-}
-
-static int s_exec (txc_tx_t *self, const txc_statement_t *statement, unsigned flags, txc_result_t **result)
-{
-    int rc = s_start (self, statement, flags, result);
-    return rc == TXC_OK ? tx_operate (self, TX_STATE_EXECUTING) : rc;
+    return tx_operate (self, TX_STATE_EXECUTING);
 }
 
 int txc_tx_exec (txc_tx_t *self, const char *rm, const char *sql, int n_params, const txc_param_t *params,
                  txc_result_t **result)
 {
     txc_statement_t statement = {.rm = rm, .sql = sql, .n_params = n_params, .params = params};
-    return s_exec (self, &statement, 0, result);
-}
-
-int txc_tx_exec_last (txc_tx_t *self, const char *rm, const char *sql, int n_params,
-                      const txc_param_t *params, txc_result_t **result)
-{
-    txc_statement_t statement = {.rm = rm, .sql = sql, .n_params = n_params, .params = params};
-    return s_exec (self, &statement, TXC_LAST_STATEMENT, result);
-}
-
-int txc_tx_exec_async (txc_tx_t *self, const char *rm, const char *sql, int n_params,
-                       const txc_param_t *params, unsigned flags, txc_result_t **result)
-{
-    txc_statement_t statement = {.rm = rm, .sql = sql, .n_params = n_params, .params = params};
-    int rc = s_start (self, &statement, flags, result);
-    if (rc == TXC_OK && self->options.nonblocking && !self->is_armed)
-        tx_arm (self, NEVER_MS);
-    return rc;
-}
-
-int txc_tx_wait (txc_tx_t *self)
-{
-    int rc = tx_enter (self);
-    return rc == TXC_OK ? tx_operate (self, TX_STATE_COLLECTING) : rc;
-}
-
-int txc_tx_exec_many_sized (txc_tx_t *self, int n, const txc_statement_t *statements, int64_t *affected,
-                            size_t size)
-{
-    if (affected)
-        *affected = 0;
-    int rc = s_enter (self);
-    if (rc != TXC_OK)
-        return rc;
-    statement_set_t set;
-    rc = statement_set_init (&set, n, statements, size, &self->error);
-    if (rc == TXC_OK && set.n_rms > 1)
-        rc = tx_fail (self, TXC_EINVAL, "txc_tx_exec_many takes the statements of one resource manager");
-    if (rc == TXC_OK)
-        rc = tx_send_statement (self, set.rms[0], set.bodies[0], 0,
-                                &(tx_statement_t){.affected = affected, .n = n});
-    statement_set_fini (&set);
-    return rc == TXC_OK ? tx_operate (self, TX_STATE_EXECUTING) : tx_refuse (self);
+    return txc_tx_exec_list (self, 1, &statement, result);
 }
 
 /* --- savepoints: plain SQL, the same in every database that has them --------------------- */

@@ -43,7 +43,6 @@ txc_tx_t *tx_new (engine_t *engine, uint64_t handle, const txc_tx_options_t *opt
         .state = options->batch ? CANCEL_TOO_LATE : CANCEL_POSSIBLE, .tx = handle, .waiter = &self->waiter};
     self->outcome = TXC_PENDING;
     self->failed_statement = -1;
-    list_init (&self->statements);
     if (!options->batch)
         gtrid_format (&gtrid, self->gtrid);
     return self;
@@ -96,8 +95,6 @@ txc_tx_t *txc_tx_begin_sized (txc_client_t *client, const txc_tx_options_t *give
 static void s_end_enlisted (txc_tx_t *self)
 {
     if (!self->options.nonblocking) {
-        tx_forget_results (self);
-
         if (self->state == TX_STATE_COMMITTING)
             txc_tx_commit (self);
         txc_tx_rollback (self);
@@ -120,7 +117,7 @@ static void s_leave_session (txc_tx_t *self)
     loop_detach (loop, &self->waiter);
     loop_unlock (loop);
     ASSERT (!self->call.waiter || self->call.done);
-    tx_drop_statements (self);
+    tx_execution_destroy (&self->execution);
 }
 
 void txc_tx_destroy (txc_tx_t **self_p)

@@ -8,7 +8,7 @@ EXTRA_DIST += src/libtxcoord/libtxcoord.map src/libtxcoord/public.abi
 
 # For all public libraries.  contrib/abi says when the version must change.
 # nodelete: a thread can return into a library after dlclose: from DNS, or to end its transaction of <tx.h>.
-library_ldflags = $(AM_LDFLAGS) -version-info 1:0:0 -no-undefined -Wl,-z,nodelete
+library_ldflags = $(AM_LDFLAGS) -version-info 2:0:0 -no-undefined -Wl,-z,nodelete
 
 # All of it, for the shared library and for tests that look inside.
 noinst_LTLIBRARIES += src/libtxcoord/libclient.la
@@ -34,7 +34,7 @@ src_libtxcoord_libclient_la_SOURCES = \
 	src/libtxcoord/transaction.c src/libtxcoord/transaction.h \
 	src/libtxcoord/life.c \
 	src/libtxcoord/commit.c src/libtxcoord/exec.c src/libtxcoord/share.c src/libtxcoord/snapshot.c \
-	src/libtxcoord/pending.c \
+	src/libtxcoord/execution.c \
 	src/libtxcoord/run.c
 # An exception of C++ can pass through txc_run, whose cleanups must then run.
 unwinding_objects = src/libtxcoord/run.lo

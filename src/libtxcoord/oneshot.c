@@ -22,6 +22,26 @@ static const char *s_obstacle (const txc_tx_t *self)
     return NULL;
 }
 
+static bool s_fits_batch (int n, const txc_statement_t *statements, size_t size)
+{
+    for (int i = 0; i < n; i++) {
+        const txc_statement_t *one = (const void *) ((const char *) statements + (size_t) i * size);
+        if (!batch_admits (one->sql))
+            return false;
+    }
+    return true;
+}
+
+static int s_group (shot_t *shot, errinfo_t *error)
+{
+    for (int rm = 0; rm < shot->set.n_rms; rm++) {
+        shot->groups[rm] = statement_set_group (&shot->set, rm, 0, shot->set.n);
+        if (!shot->groups[rm].body)
+            return error_no_memory (error);
+    }
+    return TXC_OK;
+}
+
 /* Makes self->shot, or sets the last error. */
 static int s_make_shot (txc_tx_t *self, int n, const txc_statement_t *statements, size_t size)
 {
@@ -29,6 +49,8 @@ static int s_make_shot (txc_tx_t *self, int n, const txc_statement_t *statements
     if (!shot)
         return error_no_memory (&self->error);
     int rc = statement_set_init (&shot->set, n, statements, size, &self->error);
+    if (rc == TXC_OK)
+        rc = s_group (shot, &self->error);
     if (rc == TXC_OK && self->results && !(shot->results = calloc ((size_t) n, sizeof *shot->results)))
         rc = error_no_memory (&self->error);
     if (rc != TXC_OK) {
@@ -36,6 +58,7 @@ static int s_make_shot (txc_tx_t *self, int n, const txc_statement_t *statements
         shot_destroy (&shot);
         return rc;
     }
+    shot->may_share = self->options.batch && s_fits_batch (n, statements, size);
     shot->options = self->options;
     shot->options.name = memcpy (shot->label, self->label, sizeof shot->label);
     shot->deadline_ms = self->deadline_ms;

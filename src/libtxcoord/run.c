@@ -57,8 +57,7 @@ static int s_end_work (txc_tx_t *tx, int code)
         tx->error = tx->reason;
     if (tx->outcome != TXC_PENDING)
         return tx->outcome;
-    tx_forget_results (tx); /* their variables were probably on the stack of the work */
-    if (tx->options.batch)  /* the work has not run txc_tx_oneshot, so there is no transaction */
+    if (tx->options.batch) /* the work has not run txc_tx_oneshot, so there is no transaction */
         return code == TXC_OK ? TXC_OK : tx_fail (tx, TXC_ROLLED_BACK, "the program's work has failed");
     if (code == TXC_OK)
         return txc_tx_commit (tx);

@@ -19,8 +19,6 @@ static int s_issue (txc_tx_t *self, op_t op, char **ticket)
         return rc;
     if (!ticket)
         return tx_fail (self, TXC_EINVAL, "the argument for the ticket is missing");
-    if (!self->options.nonblocking)
-        txc_tx_wait (self);
     blob_t *body = NULL;
     session_event_t event = {.op = (uint8_t) op};
     rc = tx_run (self, &event, &body);

@@ -49,6 +49,8 @@ void shot_destroy (shot_t **self_p)
     shot_t *self = *self_p;
     *self_p = NULL;
     s_drop_results (self);
+    for (int rm = 0; rm < self->set.n_rms; rm++)
+        blob_destroy (&self->groups[rm].body);
     statement_set_fini (&self->set);
     free (self->results);
     free (self);
@@ -60,7 +62,7 @@ void shots_blame (int n, shot_t *const *shots, const errinfo_t *error)
     for (int i = 0; i < n; i++) {
         statement_set_t *set = &shots[i]->set;
         for (int index = 0; index < set->n; index++)
-            if (strcmp (set->rms[set->rm_of[index]], error->rm) == 0 && ++number == error->statement)
+            if (strcmp (set->rms[set->all[index].rm], error->rm) == 0 && ++number == error->statement)
                 set->failed = index;
     }
 }
@@ -159,7 +161,7 @@ static int s_take_results (run_t *run, int rm)
     int count = 0;
     for (int i = 0; i < run->n; i++) {
         is_wanted |= run->shots[i]->results != NULL;
-        count += run->shots[i]->set.counts[rm];
+        count += run->shots[i]->groups[rm].n;
     }
     if (!is_wanted)
         return TXC_OK;
@@ -168,7 +170,7 @@ static int s_take_results (run_t *run, int rm)
     for (int i = 0; i < run->n && rc == TXC_OK; i++) {
         shot_t *shot = run->shots[i];
         for (int index = 0; index < shot->set.n; index++) {
-            if (shot->set.rm_of[index] != rm)
+            if (shot->set.all[index].rm != rm)
                 continue;
             if (shot->results)
                 shot->results[index] = *next++;
@@ -218,7 +220,7 @@ static bool s_send_next (run_t *run)
     int rm = run->n_sent;
     blob_t *bodies[BATCH_CALLS];
     for (int i = 0; i < run->n; i++)
-        bodies[i] = run->shots[i]->set.bodies[rm];
+        bodies[i] = run->shots[i]->groups[rm].body;
     blob_t *body = statement_list_join (run->n, bodies);
     if (!body) {
         s_set_rollback_only (run, &(errinfo_t){.code = TXC_ENOMEM});
@@ -339,7 +341,7 @@ static void s_arrive (shots_t *self, shot_t *shot, uint64_t now_ms)
                                  .deadline_ms = shot->deadline_ms,
                                  .is_alone = shot->batch.is_alone,
                                  .state = BATCH_LEADS};
-    if (shot->options.batch && shot->set.may_share)
+    if (shot->may_share)
         batches_arrive (&self->batches, &shot->batch, now_ms);
     shot->state = SHOT_AWAITS_BATCH;
 }

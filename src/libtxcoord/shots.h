@@ -29,6 +29,8 @@ enum { SHOT_NOT_RUN = 201 }; /* as the answer's code: no statement of the shot h
 typedef struct shot {
     /* The owner allocates a shot with calloc, and sets these. */
     statement_set_t set;
+    statement_group_t groups[BRANCHES_MAX]; /* one for each resource manager of the set */
+    bool may_share;                         /* the shot may be in a batch with others */
     txc_result_t **results;   /* from calloc, one for each statement; NULL: they are not wanted */
     txc_tx_options_t options; /* its name is `label` */
     char label[LABEL_MAX + 1];

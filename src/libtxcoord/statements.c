@@ -9,7 +9,6 @@
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/sized.h"
-#include "libtxcoord/batch.h"
 #include "wire/statement.h"
 
 enum { FEW_PARAMS = 16 };
@@ -44,7 +43,7 @@ static int s_pack_failed (errinfo_t *error, int rc)
     return error_no_memory (error);
 }
 
-int statement_encode (const txc_statement_t *statement, blob_t **body, errinfo_t *error)
+static int s_encode (const txc_statement_t *statement, blob_t **body, errinfo_t *error)
 {
     const char *sql = statement->sql;
     int n_params = statement->n_params;
@@ -55,6 +54,8 @@ int statement_encode (const txc_statement_t *statement, blob_t **body, errinfo_t
     if (statement->rows != TXC_ANY_ROWS && statement->rows < TXC_ROWS (0))
         return error_set (error, TXC_EINVAL,
                           "write .rows = TXC_ROWS (n), where n is at least 0, or leave the field out");
+    if (statement->flags & ~(uint64_t) TXC_LAST_STATEMENT)
+        return error_set (error, TXC_EINVAL, "the flags of a statement must be 0 or TXC_LAST_STATEMENT");
     if (!sql || n_params < 0 || (n_params > 0 && !params))
         return error_set (error, TXC_EINVAL, "the statement or its list of parameters is missing");
     if (n_params > PARAMS_MAX)
@@ -78,7 +79,7 @@ static int s_note_rm (statement_set_t *self, int i, const char *rm, errinfo_t *e
     int at = 0;
     while (at < self->n_rms && strcmp (self->rms[at], rm) < 0)
         at++;
-    self->rm_of[i] = (uint8_t) at;
+    self->all[i].rm = (uint8_t) at;
     if (at < self->n_rms && strcmp (self->rms[at], rm) == 0)
         return TXC_OK;
     if (self->n_rms == BRANCHES_MAX)
@@ -87,19 +88,19 @@ static int s_note_rm (statement_set_t *self, int i, const char *rm, errinfo_t *e
     copy_text (self->names[self->n_rms], sizeof *self->names, rm);
     self->rms[at] = self->names[self->n_rms++];
     for (int earlier = 0; earlier < i; earlier++)
-        if (self->rm_of[earlier] >= at)
-            self->rm_of[earlier]++;
+        if (self->all[earlier].rm >= at)
+            self->all[earlier].rm++;
     return TXC_OK;
 }
 
-static int s_add (statement_set_t *self, int i, const txc_statement_t *statement, blob_t **body,
-                  errinfo_t *error)
+static int s_add (statement_set_t *self, int i, const txc_statement_t *statement, errinfo_t *error)
 {
-    int rc = statement_encode (statement, body, error);
+    encoded_statement_t *one = &self->all[i];
+    one->is_last = statement->flags & TXC_LAST_STATEMENT;
+    int rc = s_encode (statement, &one->body, error);
     if (rc != TXC_OK)
         return rc;
-    self->may_share = self->may_share && batch_admits (statement->sql);
-    self->size += blob_size (*body);
+    self->size += blob_size (one->body);
     if (self->size > STATEMENT_MAX)
         return error_set (error, TXC_ELIMIT,
                           "the statements with their parameters are larger than %d bytes together",
@@ -107,16 +108,18 @@ static int s_add (statement_set_t *self, int i, const txc_statement_t *statement
     return s_note_rm (self, i, statement->rm, error);
 }
 
-/* Joins the bodies of each resource manager.  `selected` has room for all. */
-static int s_group (statement_set_t *self, blob_t *const *bodies, blob_t **selected, errinfo_t *error)
+static int s_check_last (statement_set_t *self, errinfo_t *error)
 {
-    for (int rm = 0; rm < self->n_rms; rm++) {
-        for (int i = 0; i < self->n; i++)
-            if (self->rm_of[i] == rm)
-                selected[self->counts[rm]++] = bodies[i];
-        self->bodies[rm] = statement_list_join (self->counts[rm], selected);
-        if (!self->bodies[rm])
-            return error_no_memory (error);
+    bool has_ended[BRANCHES_MAX] = {false};
+    for (int i = 0; i < self->n; i++) {
+        const encoded_statement_t *one = &self->all[i];
+        if (has_ended[one->rm]) {
+            self->failed = i;
+            return error_set (error, TXC_EINVAL,
+                              "an earlier statement of the list is marked as the last one for \"%s\"",
+                              self->rms[one->rm]);
+        }
+        has_ended[one->rm] = one->is_last;
     }
     return TXC_OK;
 }
@@ -124,37 +127,46 @@ static int s_group (statement_set_t *self, blob_t *const *bodies, blob_t **selec
 int statement_set_init (statement_set_t *self, int n, const txc_statement_t *statements, size_t item_size,
                         errinfo_t *error)
 {
-    *self = (statement_set_t){.may_share = true, .failed = -1};
+    *self = (statement_set_t){.failed = -1};
     if (n < 1 || !statements)
         return error_set (error, TXC_EINVAL, "the list of statements is missing or empty");
     if (n > STATEMENT_LIST_MAX)
         return error_set (error, TXC_ELIMIT, "a list has at most %d statements", STATEMENT_LIST_MAX);
-    self->n = n;
-    self->rm_of = malloc ((size_t) n);
-    blob_t **bodies = self->rm_of ? calloc (2 * (size_t) n, sizeof *bodies) : NULL;
-    if (!bodies)
+    self->all = calloc ((size_t) n, sizeof *self->all);
+    if (!self->all)
         return error_no_memory (error);
+    self->n = n;
     int rc = TXC_OK;
     for (int i = 0; i < n && rc == TXC_OK; i++) {
         txc_statement_t statement;
         rc = sized_copy (&statement, sizeof statement, (const char *) statements + (size_t) i * item_size,
                          item_size, error);
         if (rc == TXC_OK)
-            rc = s_add (self, i, &statement, &bodies[i], error);
+            rc = s_add (self, i, &statement, error);
         if (rc != TXC_OK)
             self->failed = i;
     }
-    if (rc == TXC_OK)
-        rc = s_group (self, bodies, bodies + n, error);
-    for (int i = 0; i < n; i++)
-        blob_destroy (&bodies[i]);
-    free (bodies);
-    return rc;
+    return rc == TXC_OK ? s_check_last (self, error) : rc;
 }
 
 void statement_set_fini (statement_set_t *self)
 {
-    for (int rm = 0; rm < self->n_rms; rm++)
-        blob_destroy (&self->bodies[rm]);
-    free (self->rm_of);
+    for (int i = 0; i < self->n; i++)
+        blob_destroy (&self->all[i].body);
+    free (self->all);
+}
+
+statement_group_t statement_set_group (const statement_set_t *self, int rm, int first, int end)
+{
+    statement_group_t group = {0};
+    blob_t *bodies[STATEMENT_LIST_MAX];
+    for (int i = first; i < end; i++) {
+        if (self->all[i].rm != rm)
+            continue;
+        bodies[group.n++] = self->all[i].body;
+        group.has_last = self->all[i].is_last;
+    }
+    if (group.n > 0)
+        group.body = statement_list_join (group.n, bodies);
+    return group;
 }

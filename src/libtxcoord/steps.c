@@ -159,7 +159,6 @@ static int s_rollback_result (txc_tx_t *self, int rc)
     self->state = TX_STATE_OPEN;
     if (rc < 0)
         return rc;
-    tx_drop_ended_statements (self);
     if (rc == TXC_UNKNOWN)
         return tx_fail (self, TXC_ETIMEDOUT, "the rollback is not confirmed yet, and continues by itself");
     s_end (self, rc);
@@ -182,7 +181,7 @@ typedef struct wait {
     txc_step_t *steps; /* the host must run these */
 } wait_t;
 
-/* True if the limit allows the operation to wait for a statement or a socket. */
+/* True if the limit allows the operation to wait for a socket. */
 static bool s_may_wait (const txc_tx_t *self, wait_t *wait)
 {
     if (runner_now_ms() >= self->limit_ms)
@@ -249,17 +248,12 @@ static int s_advance_end (txc_tx_t *self, wait_t *wait)
 
 static int s_advance_commit (txc_tx_t *self, wait_t *wait)
 {
-    int rc = TX_WAITS;
-    if (tx_collect_statements (self) != TX_WAITS) /* a statement that has failed shows in the outcome */
-        rc = s_advance_end (self, wait);
-    else if (!s_may_wait (self, wait))
-        rc = tx_fail (self, TXC_UNKNOWN, "a statement is still running: call txc_tx_commit again");
+    int rc = s_advance_end (self, wait);
     return rc == TX_WAITS ? rc : s_commit_result (self, rc);
 }
 
 static int s_advance_rollback (txc_tx_t *self, wait_t *wait)
 {
-    tx_forget_results (self);
     int rc = s_advance_end (self, wait);
     return rc == TX_WAITS ? rc : s_rollback_result (self, rc);
 }
@@ -298,11 +292,9 @@ static int s_advance (txc_tx_t *self, wait_t *wait)
     case TX_STATE_SNAPSHOT:
         rc = tx_advance_snapshot (self);
         break;
-    case TX_STATE_EXECUTING:
-        rc = tx_advance_exec (self);
-        break;
     default:
-        rc = tx_collect_statements (self);
+        ASSERT (self->state == TX_STATE_EXECUTING);
+        rc = tx_advance_execution (self);
     }
     if (rc != TX_WAITS)
         self->state = TX_STATE_OPEN;
@@ -357,9 +349,6 @@ static int s_step (txc_tx_t *self, bool blocks, txc_step_t **steps)
         }
         s_block (self, wait.until_ms);
     }
-    bool has_statements = self->state == TX_STATE_OPEN && !list_is_empty (&self->statements);
-    if (rc != TX_WAITS && has_statements && self->options.nonblocking) /* they may have ended meanwhile */
-        tx_arm (self, runner_now_ms());
     guest_leave (guest_state);
     *steps = wait.steps;
     return rc == TX_WAITS ? TXC_PENDING : rc;
@@ -386,11 +375,11 @@ bool tx_is_in (const txc_tx_t *self, tx_state_t state)
     return self && !engine_is_foreign (self->engine) && self->state == state;
 }
 
-/* Returns TXC_OK if an operation or a statement was started, and has not given its result yet. */
+/* Returns TXC_OK if an operation was started, and has not given its result yet. */
 static int s_check_pending (txc_tx_t *self)
 {
     if (tx_is_in (self, TX_STATE_OPEN))
-        return list_is_empty (&self->statements) ? tx_fail (self, TXC_EPROTO, "no call is pending") : TXC_OK;
+        return tx_fail (self, TXC_EPROTO, "no call is pending");
     bool is_usable = self && !engine_is_foreign (self->engine);
     return is_usable && self->state < TX_STATE_SUSPENDED ? TXC_OK : tx_enter (self);
 }
@@ -457,9 +446,6 @@ static int s_check_snapshot_options (txc_tx_t *self, const txc_snapshot_options_
     if (self->options.nonblocking && options->during)
         return tx_fail (self, TXC_EINVAL,
                         "the option during needs a transaction without the option nonblocking");
-    if (self->options.parallel)
-        return tx_fail (self, TXC_EINVAL,
-                        "the option parallel is for txc_tx_oneshot: begin the snapshot without it");
     if (self->options.isolation != TXC_ISOLATION_DEFAULT &&
         self->options.isolation != TXC_ISOLATION_REPEATABLE_READ)
         return tx_fail (self, TXC_EINVAL,

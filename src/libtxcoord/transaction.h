@@ -5,7 +5,7 @@
  * Each file calls only those above it:
  *
  *   transaction.c  errors, and calls of the session
- *   pending.c      the statements that wait for their results
+ *   execution.c    a running list of statements
  *   snapshot.c     the facts of a transaction that reads a cut
  *   steps.c        the course of each operation, and its waits
  *   exec.c         statements and savepoints
@@ -33,8 +33,7 @@ enum { TX_MAGIC = 0x7c07a5ac, TX_WAITS = 200 };
 typedef enum tx_state {
     TX_STATE_OPEN,
     /* One of these operations was started, and the application does not have its result yet. */
-    TX_STATE_EXECUTING,  /* waits for the newest statement */
-    TX_STATE_COLLECTING, /* waits for all statements */
+    TX_STATE_EXECUTING,
     TX_STATE_SNAPSHOT,
     TX_STATE_ENLISTING,
     TX_STATE_ONESHOT, /* goes on as COMMITTING, unless the transaction has the option batch */
@@ -46,15 +45,7 @@ typedef enum tx_state {
 } tx_state_t;
 
 typedef struct tx_snapshot tx_snapshot_t;
-
-/* A statement that was sent, or a list of them, whose result the program does not have yet. */
-typedef struct tx_statement {
-    list_t link;
-    session_call_t call;
-    txc_result_t **result; /* the program's variable, or NULL */
-    int64_t *affected;     /* for a list: the program's variable, or NULL */
-    int n;                 /* the length of that list */
-} tx_statement_t;
+typedef struct tx_execution tx_execution_t;
 
 struct txc_tx {
     unsigned magic;
@@ -67,13 +58,13 @@ struct txc_tx {
     uint64_t deadline_ms;
     void *data; /* of txc_tx_set_data */
     /* The work */
-    list_t statements;       /* whose results the application does not have yet, in order */
-    enlisted_t *enlisted;    /* the application's connections in it */
-    shot_t *shot;            /* while txc_tx_oneshot runs */
-    txc_result_t **results;  /* the argument of that call */
-    tx_snapshot_t *snapshot; /* NULL until txc_tx_snapshot has returned TXC_PENDING or TXC_OK */
-    bool is_shared;          /* the transaction was exported or joined */
-    bool has_statements;     /* a function that runs statements was called */
+    tx_execution_t *execution; /* while txc_tx_exec_list runs, or after a rollback has interrupted it */
+    enlisted_t *enlisted;      /* the application's connections in it */
+    shot_t *shot;              /* while txc_tx_oneshot runs */
+    txc_result_t **results;    /* the argument of the running list or one shot */
+    tx_snapshot_t *snapshot;   /* NULL until txc_tx_snapshot has returned TXC_PENDING or TXC_OK */
+    bool is_shared;            /* the transaction was exported or joined */
+    bool has_statements;       /* a function that runs statements was called */
     /* The started operation */
     session_call_t call; /* call.waiter is NULL unless the call has begun, and its result was not taken */
     uint32_t wait_ms;    /* the argument of tx_set_limit */
@@ -85,7 +76,7 @@ struct txc_tx {
     int outcome;          /* as txc_tx_commit has returned it, or would have; TXC_PENDING: there is none */
     errinfo_t error;      /* of the last call */
     errinfo_t reason;     /* the error with which the transaction has ended */
-    int failed_statement; /* of txc_tx_oneshot; -1: none */
+    int failed_statement; /* of the latest list or one shot; -1: none */
 };
 
 /* Makes the handle for a transaction of BEGIN or JOIN.  Takes that transaction and the reference to engine,
@@ -143,23 +134,15 @@ void tx_disarm (txc_tx_t *self);
  * counts.  Call it before enlist_release. */
 void tx_report_rollback (txc_tx_t *self);
 
-/* Sends a body, and appends a copy of `wanted` to the transaction's statements. */
-int tx_send_statement (txc_tx_t *self, const char *rm, blob_t *body, uint32_t flags,
-                       const tx_statement_t *wanted);
+/* Copies the program's statements into tx->execution, or sets the last error.  size: of one statement. */
+int tx_start_execution (txc_tx_t *tx, int n, const txc_statement_t *statements, size_t size);
 
 /* Each continues an operation, and returns its result or TX_WAITS. */
-int tx_advance_exec (txc_tx_t *self);
+int tx_advance_execution (txc_tx_t *tx);
 int tx_advance_snapshot (txc_tx_t *self);
-int tx_collect_statements (txc_tx_t *self);
 
-/* Makes sure that no running statement stores its result in a variable of the program. */
-void tx_forget_results (txc_tx_t *self);
-
-/* Frees the statements without giving their results away.  Their calls must be done. */
-void tx_drop_statements (txc_tx_t *self);
-
-/* Frees the statements that have ended, without giving the program their results. */
-void tx_drop_ended_statements (txc_tx_t *self);
+/* Frees the execution with its results.  The session must have completed its calls.  *self_p can be NULL. */
+void tx_execution_destroy (tx_execution_t **self_p);
 
 void tx_snapshot_destroy (tx_snapshot_t **self_p);
 

@@ -8,7 +8,7 @@
  *   transactions.c  the table of transactions, and the operations
  *   oneshot.c       a whole transaction in one request
  *   snapshot.c      the begin of a transaction that reads a snapshot
- *   statement.c     a statement of a request, and its answer
+ *   statement.c     the statements of a request, and their answer
  *   values.c        parameters and results
  *   own.c           the steps on the program's own connections
  *
@@ -227,24 +227,31 @@ answer_t snapshot_take (const caller_t *caller, txc_tx_t *tx, const json_t *rms)
 
 /* --- statement.c */
 
-typedef struct statement {
-    const char *rm, *sql, *call; /* either sql or call is NULL */
-    int last, n_params;
-    json_int_t rows; /* expected; negative: any number */
-    txc_param_t *params;
-    char **owned; /* for each parameter */
-} statement_t;
+/* The statements of a request.  They point into its JSON. */
+typedef struct statements {
+    int n;
+    bool is_list;           /* the request has the member "statements", and not a single statement */
+    txc_statement_t *all;   /* for the library */
+    txc_result_t **results; /* the library stores them here */
+    struct statement_data *data;
+} statements_t;
 
-/* A statement with a request of its own can have "last", and one of a one-shot transaction "rows". */
-typedef enum statement_use { IN_STEPS, IN_ONESHOT } statement_use_t;
-
-/* Reads a statement, which then points into json.  Status 0: it is valid, and the caller may use its resource
- * manager.  statement_clear must follow in any case. */
-answer_t statement_read (statement_t *self, const caller_t *caller, json_t *json, statement_use_t use);
-void statement_clear (statement_t *self);
-/* Returns the result with status 200, or the problem that JSON cannot hold it.  *room: how many values the
+/* Each reads the statements of a request: an array, or the body of a numbered statement.  Status 0: they are
+ * valid, and the caller may use their resource managers.  statements_clear must follow in any case. */
+answer_t statements_read_list (statements_t *self, const caller_t *caller, const json_t *list);
+answer_t statements_read_body (statements_t *self, const caller_t *caller, json_t *body);
+void statements_clear (statements_t *self);
+/* True if this statement calls a service. */
+bool statements_is_call (const statements_t *self, int index);
+/* Adds the index of the failed statement to the problem of a list.  -1: no single statement is the cause. */
+answer_t statements_blame (const statements_t *self, int index, answer_t problem);
+/* Returns the sum of values_size for all results. */
+size_t statements_result_size (const statements_t *self);
+/* Returns one result with status 200, or the problem that JSON cannot hold it.  *room: how many values the
  * answer may still have; it is reduced by those of this result. */
-answer_t statement_answer (const statement_t *self, const txc_result_t *result, int64_t *room);
+answer_t statements_result (const statements_t *self, int index, int64_t *room);
+/* Does the same for all results, in the form of the request. */
+answer_t statements_answer (const statements_t *self);
 
 /* --- values.c */
 

@@ -12,34 +12,22 @@
  */
 #include "config.h"
 
-#include <stdlib.h>
-
 #include "base/check.h"
-#include "base/mem.h"
 #include "txgate/api.h"
 
 typedef struct oneshot {
     txc_tx_options_t options;
-    int n;
-    statement_t *statements;
+    statements_t statements;
 } oneshot_t;
 
 /* --- the request ---------------------------------------------------------------------------- */
 
-static answer_t s_with_statement (answer_t problem, int index)
-{
-    if (index >= 0)
-        json_object_set_new (problem.body, "statement", json_integer (index));
-    return problem;
-}
-
 static answer_t s_read_options (oneshot_t *self, const api_request_t *request, json_t *body)
 {
-    static const char *const own_members[] = {"statements", "parallel", "batch", "wait"};
+    static const char *const own_members[] = {"statements", "batch", "wait"};
     int waits = true;
     json_error_t error;
-    if (json_unpack_ex (body, &error, 0, "{s?b s?b s?b}", "parallel", &self->options.parallel, "batch",
-                        &self->options.batch, "wait", &waits))
+    if (json_unpack_ex (body, &error, 0, "{s?b s?b}", "batch", &self->options.batch, "wait", &waits))
         return api_invalid (&error);
     self->options.commit_return = waits ? TXC_COMPLETED : TXC_DECISION_LOGGED;
     json_t *others = json_copy (body); /* shares its values with the body */
@@ -50,28 +38,12 @@ static answer_t s_read_options (oneshot_t *self, const api_request_t *request, j
     return problem;
 }
 
-static answer_t s_read_statements (oneshot_t *self, const caller_t *caller, const json_t *list)
-{
-    if (json_array_size (list) == 0)
-        return api_problem (400, TXC_EINVAL, RETRY_NO,
-                            "statements must be an array of at least one statement");
-    self->n = (int) json_array_size (list); /* at most API_VALUES_MAX */
-    self->statements = mem_calloc ((size_t) self->n, sizeof *self->statements);
-    for (int i = 0; i < self->n; i++) {
-        answer_t problem =
-            statement_read (&self->statements[i], caller, json_array_get (list, (size_t) i), IN_ONESHOT);
-        if (problem.status)
-            return s_with_statement (problem, i);
-    }
-    return (answer_t){0};
-}
-
 /* --- the answer ----------------------------------------------------------------------------- */
 
 /* The transaction is committed by now, so a result that JSON cannot hold must not become an error. */
-static json_t *s_result (const statement_t *statement, const txc_result_t *result, int64_t *room)
+static json_t *s_result (const statements_t *statements, int index, int64_t *room)
 {
-    answer_t answer = statement_answer (statement, result, room);
+    answer_t answer = statements_result (statements, index, room);
     if (answer.status == 200)
         return answer.body;
     json_t *omitted = json_pack ("{sO}", "omitted", json_object_get (answer.body, "detail"));
@@ -79,12 +51,12 @@ static json_t *s_result (const statement_t *statement, const txc_result_t *resul
     return omitted;
 }
 
-static answer_t s_committed (const oneshot_t *self, txc_result_t *const *results)
+static answer_t s_committed (const statements_t *statements)
 {
     json_t *list = json_array();
     int64_t room = API_VALUES_MAX;
-    for (int i = 0; i < self->n; i++)
-        json_array_append_new (list, s_result (&self->statements[i], results[i], &room));
+    for (int i = 0; i < statements->n; i++)
+        json_array_append_new (list, s_result (statements, i, &room));
     return (answer_t){200, json_pack ("{ss so}", "state", "committed", "results", list)};
 }
 
@@ -94,11 +66,9 @@ static answer_t s_not_committed (const txc_tx_t *tx, int rc)
     if (rc == TXC_MIXED || rc == TXC_HAZARD)
         return answer_not_committed (rc, &error);
     if (rc == TXC_EINVAL || rc == TXC_ELIMIT)
-        return s_with_statement (api_error (rc == TXC_EINVAL ? 400 : 413, &error, RETRY_NO),
-                                 txc_tx_failed_statement (tx));
+        return api_error (rc == TXC_EINVAL ? 400 : 413, &error, RETRY_NO);
     if (rc == TXC_ROLLED_BACK || rc < 0) /* after an error, no commit was requested */
-        return s_with_statement (answer_not_committed (TXC_ROLLED_BACK, &error),
-                                 txc_tx_failed_statement (tx));
+        return answer_not_committed (TXC_ROLLED_BACK, &error);
     /* The status is not 504, because proxies and HTTP libraries may repeat a request after 502 to 504. */
     answer_t answer = api_problem (500, TXC_UNKNOWN, RETRY_NO,
                                    "the transaction may be committed, so do not send it again: ask GET "
@@ -110,36 +80,15 @@ static answer_t s_not_committed (const txc_tx_t *tx, int rc)
 
 /* --- the transaction ------------------------------------------------------------------------ */
 
-/* Returns txc_statement_t.rows.  rows: from the request, or negative if it has none. */
-static int64_t s_expected_rows (int64_t rows)
-{
-    return rows < 0 ? TXC_ANY_ROWS : TXC_ROWS (rows);
-}
-
 static answer_t s_execute (const oneshot_t *self, txc_client_t *client, txc_tx_t *tx, claim_t *claim)
 {
-    txc_statement_t *statements = mem_calloc ((size_t) self->n, sizeof *statements);
-    txc_result_t **results = mem_calloc ((size_t) self->n, sizeof *results);
-    for (int i = 0; i < self->n; i++) {
-        const statement_t *one = &self->statements[i];
-        statements[i] = (txc_statement_t){.rm = one->rm,
-                                          .sql = one->call ? one->call : one->sql,
-                                          .n_params = one->n_params,
-                                          .params = one->params,
-                                          .rows = s_expected_rows (one->rows)};
-    }
-    int rc = txc_tx_oneshot (tx, self->n, statements, results);
-    size_t size = 0;
-    for (int i = 0; rc == TXC_OK && i < self->n; i++)
-        size += values_size (results[i]);
-    budget_claim (claim, client, size);
-    answer_t answer = rc == TXC_OK ? s_committed (self, results) : s_not_committed (tx, rc);
+    const statements_t *list = &self->statements;
+    int rc = txc_tx_oneshot (tx, list->n, list->all, list->results);
+    budget_claim (claim, client, statements_result_size (list));
+    answer_t answer = rc == TXC_OK ? s_committed (list) : s_not_committed (tx, rc);
+    statements_blame (list, txc_tx_failed_statement (tx), answer);
     if (txc_tx_gtrid (tx)[0]) /* a request with "batch" has no id until it runs */
         json_object_set_new (answer.body, "id", json_string (txc_tx_gtrid (tx)));
-    for (int i = 0; i < self->n; i++)
-        txc_result_destroy (&results[i]);
-    free (results);
-    free (statements);
     return answer;
 }
 
@@ -166,12 +115,11 @@ answer_t oneshot_run (const api_request_t *request, json_t *body)
     oneshot_t self = {0};
     answer_t answer = s_read_options (&self, request, body);
     if (!answer.status)
-        answer = s_read_statements (&self, request->caller, json_object_get (body, "statements"));
+        answer =
+            statements_read_list (&self.statements, request->caller, json_object_get (body, "statements"));
     if (!answer.status)
         answer = s_run (&self, request->caller);
-    for (int i = 0; i < self.n; i++)
-        statement_clear (&self.statements[i]);
-    free (self.statements);
+    statements_clear (&self.statements);
     ASSERT (answer.status != 0);
     return answer;
 }

@@ -671,8 +671,9 @@ answer_t transaction_options (const api_request_t *request, json_t *body, txc_tx
      * ignores the header, too, because requests with different traces could never share a transaction. */
     if (request->traceparent && traceparent_is_valid (request->traceparent) && !options->batch)
         options->traceparent = request->traceparent;
-    if (json_unpack_ex (body, &error, JSON_STRICT, "{s?I s?s s?s s?s s?s}", "timeout", &timeout, "isolation",
-                        &level, "mode", &mode, "name", &options->name, "traceparent", &options->traceparent))
+    if (json_unpack_ex (body, &error, JSON_STRICT, "{s?I s?s s?s s?s s?s s?b}", "timeout", &timeout,
+                        "isolation", &level, "mode", &mode, "name", &options->name, "traceparent",
+                        &options->traceparent, "parallel", &options->parallel))
         return api_invalid (&error);
     if (timeout < 1 || timeout > TIMEOUT_MAX_S)
         return api_problem (400, TXC_EINVAL, RETRY_NO, "timeout must be 1 to %d seconds", TIMEOUT_MAX_S);
@@ -799,11 +800,13 @@ static void s_take_replies (transaction_t *self, const operation_t *operation)
 }
 
 /* If the program has open branches, the transaction stays active for a rollback in steps.
- */
-static answer_t s_work_failed (transaction_t *self)
+ * list: NULL if an enlist has failed. */
+static answer_t s_work_failed (transaction_t *self, const statements_t *list)
 {
     txc_error_info_t error = txc_tx_error (self->tx);
     answer_t answer = answer_not_committed (TXC_ROLLED_BACK, &error);
+    if (list)
+        statements_blame (list, txc_tx_failed_statement (self->tx), answer);
     if (!s_has_open_or_lost_connection (self))
         return s_roll_back (self, answer);
     json_object_set_new (answer.body, "state", json_string ("active"));
@@ -822,45 +825,41 @@ static void s_watch (transaction_t *self, const caller_t *caller)
     pthread_mutex_unlock (&s.lock);
 }
 
-static answer_t s_execute (transaction_t *self, const statement_t *statement, const operation_t *operation)
+static answer_t s_execute (transaction_t *self, const statements_t *list, const operation_t *operation)
 {
-    txc_result_t *result = NULL;
     s_watch (self, self->statements == 0 && self->own.rounds == 0 ? operation->caller : NULL);
-    int rc = (statement->last || statement->call ? txc_tx_exec_last : txc_tx_exec) (
-        self->tx, statement->rm, statement->call ? statement->call : statement->sql, statement->n_params,
-        statement->params, &result);
+    int rc = txc_tx_exec_list (self->tx, list->n, list->all, list->results);
     s_watch (self, NULL);
     if (rc == TXC_ECANCELED && self->left_ms != 0)
         return s_roll_back (
             self, api_problem (409, TXC_ECONN, RETRY_TRANSACTION,
                                "the connection was closed while the first statement waited or ran"));
     if (rc != TXC_OK)
-        return s_work_failed (self);
-    size_t size = values_size (result);
+        return s_work_failed (self, list);
+    size_t size = statements_result_size (list);
     budget_claim (operation->caller->claim, client_library (self->client), size);
-    int64_t room = API_VALUES_MAX;
-    answer_t answer = statement_answer (statement, result, &room);
-    txc_result_destroy (&result);
+    answer_t answer = statements_answer (list);
     if (answer.status != 200)
         return s_roll_back (self, answer);
     json_decref (self->statement);
     self->statements++;
     self->statement = json_incref (operation->body);
     s_keep_result (self, answer.body, size);
-    if (!self->is_snapshot) /* the end of a snapshot waits for no database */
-        json_object_set_new (self->rms, statement->rm,
-                             json_string (statement->call ? "service" : "database"));
+    if (self->is_snapshot) /* the end of a snapshot waits for no database */
+        return answer;
+    for (int i = 0; i < list->n; i++)
+        json_object_set_new (self->rms, list->all[i].rm,
+                             json_string (statements_is_call (list, i) ? "service" : "database"));
     return answer;
 }
 
-static answer_t s_execute_once (transaction_t *self, const operation_t *operation,
-                                const statement_t *statement)
+static answer_t s_execute_once (transaction_t *self, const operation_t *operation, const statements_t *list)
 {
     char *end;
     json_int_t number = strtoll (operation->name, &end, 10);
     if (!*end && number == self->statements + 1) {
         s_take_replies (self, operation);
-        return s_execute (self, statement, operation);
+        return s_execute (self, list, operation);
     }
     bool is_repeated = !*end && number == self->statements && json_equal (self->statement, operation->body);
     if (is_repeated && self->result)
@@ -877,12 +876,12 @@ static answer_t s_execute_once (transaction_t *self, const operation_t *operatio
 
 answer_t transaction_execute (const operation_t *operation)
 {
-    statement_t statement = {0};
-    answer_t answer = statement_read (&statement, operation->caller, operation->body, IN_STEPS);
+    statements_t list;
+    answer_t answer = statements_read_body (&list, operation->caller, operation->body);
     transaction_t *self = answer.status ? NULL : s_hold_active (operation, &answer);
     if (self)
-        answer = s_release (self, s_execute_once (self, operation, &statement));
-    statement_clear (&statement);
+        answer = s_release (self, s_execute_once (self, operation, &list));
+    statements_clear (&list);
     return answer;
 }
 
@@ -902,14 +901,14 @@ static answer_t s_enlist (transaction_t *self, const operation_t *operation,
     else {
         s_take_replies (self, operation);
         if (txc_tx_enlist_start (self->tx, rm, connection) != TXC_OK)
-            return s_work_failed (self);
+            return s_work_failed (self, NULL);
         self->own.task = OWN_ENLIST;
         self->own.has_read_only |= connection->read_only;
         copy_text (self->own.rm, sizeof self->own.rm, rm);
     }
     int rc = own_advance (&self->own, self->tx);
     if (rc != TXC_OK)
-        return rc == TXC_PENDING ? own_answer (&self->own) : s_work_failed (self);
+        return rc == TXC_PENDING ? own_answer (&self->own) : s_work_failed (self, NULL);
     s_add_connection (self);
     return (answer_t){200, json_object()};
 }

@@ -23,6 +23,8 @@
 #include <txcoord/txc_control.h>
 #include <txcoord/txc_share.h>
 
+#include "../lib/last.h"
+
 #include "tests/bank/bank_ask.h"
 #include "tests/bank/bank_history.h"
 #include "tests/lib/mode.h"
@@ -81,8 +83,7 @@ static int s_ledger (txc_tx_t *tx, const char *rm, bool pg, const order_t *order
                          : "INSERT INTO ledger (gtrid, from_id, to_id, amount) VALUES (?, ?, ?, ?)";
     txc_param_t params[4] = {txc_param (TXC_TEXT, txc_tx_gtrid (tx)), txc_param_int (order->from),
                              txc_param_int (order->to), txc_param_int (order->amount)};
-    return last ? txc_tx_exec_last (tx, rm, sql, 4, params, NULL)
-                : txc_tx_exec (tx, rm, sql, 4, params, NULL);
+    return last ? exec_last (tx, rm, sql, 4, params, NULL) : txc_tx_exec (tx, rm, sql, 4, params, NULL);
 }
 
 static int s_transfer (txc_tx_t *tx, const order_t *order, bool last)

@@ -15,6 +15,8 @@
 #include <txcoord/txc_steps.h>
 #include <txcoord/txc_control.h>
 
+#include "../lib/last.h"
+
 enum { THREADS = 16, TIMEOUT_MS = 600000, TRANSACTIONS_MAX = 60000 };
 
 typedef struct worker {
@@ -41,8 +43,8 @@ static int s_prepare_one (txc_client_t *client, int number, txc_tx_t **tx)
     *tx = txc_tx_begin (client, &options);
     if (!*tx)
         return s_fail ("begin", NULL);
-    if (txc_tx_exec_last (*tx, "mem_a", sql, 0, NULL, NULL) != TXC_OK ||
-        txc_tx_exec_last (*tx, "mem_b", sql, 0, NULL, NULL) != TXC_OK)
+    if (exec_last (*tx, "mem_a", sql, 0, NULL, NULL) != TXC_OK ||
+        exec_last (*tx, "mem_b", sql, 0, NULL, NULL) != TXC_OK)
         return s_fail ("a statement", *tx);
     return 0;
 }

@@ -39,8 +39,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include <txcoord/txc_async.h>
-#include <txcoord/txc_control.h>
+#include <txcoord/txcoord.h>
 
 #include "../lib/mode.h"
 
@@ -116,15 +115,6 @@ static unsigned s_draw (worker_t *self)
     return (unsigned) (self->random >> 33);
 }
 
-static int s_update (const options_t *options, txc_tx_t *tx, const char *rm, const char *sql, int amount,
-                     unsigned id)
-{
-    txc_param_t params[2] = {txc_param_int (amount), txc_param_int (id)};
-    if (options->together)
-        return txc_tx_exec_async (tx, rm, sql, 2, params, 1, NULL);
-    return (options->hint ? txc_tx_exec_last : txc_tx_exec) (tx, rm, sql, 2, params, NULL);
-}
-
 static bool s_transfer_mem (worker_t *self, txc_tx_t *tx)
 {
     char sql[64];
@@ -142,10 +132,13 @@ static bool s_transfer (worker_t *self, txc_tx_t *tx, int amount)
     if (self->own)
         return own_transfer (self->own, tx, amount, from, to);
 #endif
-    const options_t *options = self->options;
-    return s_update (options, tx, "bank_pg", s_debit, amount, from) == TXC_OK &&
-           s_update (options, tx, "bank_my", s_credit, amount, to) == TXC_OK &&
-           (!options->together || txc_tx_wait (tx) == TXC_OK);
+    uint64_t flags = self->options->hint || self->options->together ? TXC_LAST_STATEMENT : 0;
+    txc_param_t debit[] = {txc_param_int (amount), txc_param_int (from)};
+    txc_param_t credit[] = {txc_param_int (amount), txc_param_int (to)};
+    txc_statement_t statements[] = {
+        {.rm = "bank_pg", .sql = s_debit, .n_params = 2, .params = debit, .flags = flags},
+        {.rm = "bank_my", .sql = s_credit, .n_params = 2, .params = credit, .flags = flags}};
+    return txc_tx_exec_list (tx, 2, statements, NULL) == TXC_OK;
 }
 
 static int s_oneshot (worker_t *self, txc_tx_t *tx, int amount)
@@ -179,8 +172,9 @@ static bool s_move (worker_t *self, int amount)
     if (options->http)
         return http_transfer (amount, s_draw (self) % options->rows, s_draw (self) % options->rows);
 #endif
-    txc_tx_options_t how = {
-        .mode = options->mode, .parallel = options->oneshot && !options->ordered, .batch = options->batch};
+    txc_tx_options_t how = {.mode = options->mode,
+                            .parallel = options->together || (options->oneshot && !options->ordered),
+                            .batch = options->batch};
     txc_tx_t *tx = txc_tx_begin (self->client, &how);
     if (!tx)
         return false;

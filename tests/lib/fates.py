@@ -115,8 +115,7 @@ def _begin(client, transactions, fate):
     try:
         for rm, place in (("bank_pg", "$1"), ("bank_my", "?")):
             sql = f"INSERT INTO ledger (gtrid, from_id, to_id, amount) VALUES ({place}, 1, 1, 5)"
-            tx.start(rm, sql, (tx.gtrid,), last=True)
-        tx.wait()
+            tx.execute(rm, sql, (tx.gtrid,), last=True)
     except txcoord.Error as error:
         tx.rollback()
         return str(error)

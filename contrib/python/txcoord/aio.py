@@ -325,6 +325,10 @@ class Transaction:
         """Runs a statement in the branch at a resource manager."""
         return await self._do(self._transaction.execute, rm, sql, params, last=last)
 
+    async def execute_list(self, statements: Statements) -> Results:
+        """Runs a list of statements, and returns a Result for each.  Another thread reads the statements."""
+        return await self._do(self._transaction.execute_list, statements)
+
     async def executemany(self, rm: str, sql: str, rows: Iterable[Sequence[Parameter]]) -> int:
         """Runs a statement once for each sequence of parameters, and returns how many rows were changed in all.
         Another thread reads rows."""
@@ -333,17 +337,6 @@ class Transaction:
     async def call(self, rm: str, name: str, body: Any = None) -> Any:
         """Calls a service, and returns its result."""
         return await self._do(self._transaction.call, rm, name, body)
-
-    async def start(self, rm: str, sql: str, params: Sequence[Parameter] = (), *, last: bool = False) -> None:
-        """Starts a statement, without its result: those at several resource managers run at the same time.
-
-        See wait.
-        """
-        await self._do(self._transaction.start, rm, sql, params, last=last)
-
-    async def wait(self) -> None:
-        """Waits for every statement that was started; raises the first error."""
-        await self._do(self._transaction.wait)
 
     async def savepoint(self, rm: str, name: str) -> None:
         """Sets a savepoint at a resource manager."""

@@ -152,7 +152,7 @@ class Client:
         tell everybody how it ended, even if it writes to one database only.  name: what it is for, at most 32
         characters;
         traceparent: of the caller's trace (W3C Trace Context).  Operators see both beside the gtrid, also in the logs.
-        parallel, batch: only for Transaction.oneshot; Client.oneshot explains them."""
+        parallel: for Transaction.execute_list and oneshot.  batch: only for oneshot.  Client.oneshot explains both."""
         if isinstance(isolation, str):
             isolation = Isolation.named(isolation)
         if isinstance(mode, str):
@@ -166,17 +166,17 @@ class Client:
     def snapshot(self, *rms: str, connections: Optional[Mapping[str, Any]] = None,
                  during: Optional[Callable[[], object]] = None,
                  timeout: Optional[float] = None, wait: Optional[float] = None, pause: Optional[float] = None,
-                 name: Optional[str] = None, traceparent: Optional[str] = None) -> Snapshot:
+                 name: Optional[str] = None, traceparent: Optional[str] = None, parallel: bool = False) -> Snapshot:
         """Begins a transaction that only reads.  It sees each global transaction in all of its databases or in none,
         and all commits that were answered before this call (doc/guide/snapshots.md).
 
         rms: the databases; none: all, or those of connections.  connections: the program's own, by resource manager;
         they read the snapshot until it ends.  during: is called in each attempt, while commits pause.  wait: seconds to
-        try [30].  pause: the longest pause of commits, in seconds [snapshot/pause].  timeout, name, traceparent: as for
-        begin.
+        try [30].  pause: the longest pause of commits, in seconds [snapshot/pause].  timeout, name, traceparent and
+        parallel: as for begin.
         """
         snapshot = self._new_snapshot(rms, connections=connections, during=during, timeout=timeout, wait=wait,
-                                      pause=pause, name=name, traceparent=traceparent)
+                                      pause=pause, name=name, traceparent=traceparent, parallel=parallel)
         try:
             snapshot._take()
         except BaseException as error:
@@ -187,12 +187,12 @@ class Client:
     @uninterrupted
     def _new_snapshot(self, rms: Sequence[str], *, connections: Optional[Mapping[str, Any]] = None,
                       during: Optional[Callable[[], object]] = None, timeout: Optional[float] = None,
-                      wait: Optional[float] = None,
+                      wait: Optional[float] = None, parallel: bool = False,
                       pause: Optional[float] = None, name: Optional[str] = None,
                       traceparent: Optional[str] = None) -> Snapshot:
         """Returns a Snapshot whose _take must be called before the program gets it."""
         options = TxOptions(timeout_ms=milliseconds(timeout, "timeout"), name=None if name is None
-                            else encode(name, "name"),
+                            else encode(name, "name"), parallel=bool(parallel),
                             traceparent=None if traceparent is None else encode(traceparent, "traceparent"))
         request = Request(rms, connections or {}, during, wait, pause)
         return self._new_transaction(tx_begin, byref(options), functools.partial(Snapshot, request=request))

@@ -20,8 +20,7 @@ class Error(Exception):
     retryable  the same transaction, run again from its start, may succeed
     gtrid      the transaction's, "" if there was none
     cause      of an outcome the code of the error that led to it; otherwise the same as code
-    statement  of a one-shot transaction: the index of the statement that has failed; None if the error is of no single
-    statement
+    statement  of a list or a one shot: the index of the statement that has failed; None if no single one is the cause
     """
 
     def __init__(self, code: Code, text: str, *, rm: str = "", sqlstate: str = "", native: int = 0,
@@ -52,8 +51,8 @@ class RolledBack(OutcomeError):
     """It was rolled back everywhere, for ever."""
 
 
-class UnexpectedRows(RolledBack):
-    """A statement of a one-shot transaction did not have the expected number of rows."""
+class UnexpectedRows(Error):
+    """A statement of a list or a one-shot transaction did not have the expected number of rows."""
 
 
 class Mixed(OutcomeError):
@@ -96,6 +95,10 @@ class RolledBackByLostLock(RolledBack, LockLost):
     """The commit found that the lock of a guard is no longer held."""
 
 
+class RolledBackByRows(RolledBack, UnexpectedRows):
+    """A statement of a one-shot transaction did not have the expected number of rows."""
+
+
 _CLASSES: dict[Code, type[Error]] = {
     Code.ROLLED_BACK: RolledBack,
     Code.MIXED: Mixed,
@@ -106,9 +109,10 @@ _CLASSES: dict[Code, type[Error]] = {
     Code.ECONFLICT: Conflict,
     Code.ELOCKED: Locked,
     Code.ELOST: LockLost,
+    Code.EROWS: UnexpectedRows,
 }
 _ROLLED_BACK_BY: dict[int, type[Error]] = {Code.ECONFLICT: RolledBackByConflict, Code.ELOST: RolledBackByLostLock,
-                                           Code.EROWS: UnexpectedRows}
+                                           Code.EROWS: RolledBackByRows}
 
 
 def error_class(code: int, cause: int) -> type[Error]:

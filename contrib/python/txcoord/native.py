@@ -14,7 +14,7 @@ from typing import Any, Optional
 from .codes import Code
 from .errors import Error, error_class
 
-SONAME = "libtxcoord.so.1"
+SONAME = "libtxcoord.so.2"
 SQL_VALUES, SQL_VALUE_SIZE = 8, 96
 ANY_VERSION, FOREVER = (1 << 64) - 1, (1 << 32) - 1
 DEFAULT_WAIT = FOREVER - 1
@@ -52,10 +52,12 @@ class Param(ctypes.Structure):
 
 
 ROWS = 1 << 62  # TXC_ROWS (0)
+LAST_STATEMENT = 1
 
 
 class StatementInfo(ctypes.Structure):
-    _fields_ = [("rm", c_char_p), ("sql", c_char_p), ("n_params", c_int), ("params", POINTER(Param)), ("rows", c_int64)]
+    _fields_ = [("rm", c_char_p), ("sql", c_char_p), ("n_params", c_int), ("params", POINTER(Param)), ("rows", c_int64),
+                ("flags", c_uint64)]
 
 
 class ErrorInfo(ctypes.Structure):
@@ -91,7 +93,6 @@ class Step(ctypes.Structure):
 
 
 # name: result, arguments
-_EXEC = (c_void_p, c_char_p, c_char_p, c_int, POINTER(Param))
 _PUT = (c_void_p, c_char_p, c_char_p, c_size_t, c_uint64, c_uint)
 _FUNCTIONS: dict[str, tuple[Any, tuple[Any, ...]]] = {
     "txc_strerror": (c_char_p, (c_int,)),
@@ -104,11 +105,7 @@ _FUNCTIONS: dict[str, tuple[Any, tuple[Any, ...]]] = {
     "txc_tx_destroy": (None, (POINTER(c_void_p),)),
     "txc_tx_gtrid": (c_char_p, (c_void_p,)),
     "txc_tx_error": (ErrorInfo, (c_void_p,)),
-    "txc_tx_exec": (c_int, (*_EXEC, POINTER(c_void_p))),
-    "txc_tx_exec_last": (c_int, (*_EXEC, POINTER(c_void_p))),
-    "txc_tx_exec_async": (c_int, (*_EXEC, c_uint, POINTER(c_void_p))),
-    "txc_tx_exec_many_sized": (c_int, (c_void_p, c_int, POINTER(StatementInfo), POINTER(c_int64), c_size_t)),
-    "txc_tx_wait": (c_int, (c_void_p,)),
+    "txc_tx_exec_list_sized": (c_int, (c_void_p, c_int, POINTER(StatementInfo), POINTER(c_void_p), c_size_t)),
     "txc_tx_oneshot_sized": (c_int, (c_void_p, c_int, POINTER(StatementInfo), POINTER(c_void_p), c_size_t)),
     "txc_tx_failed_statement": (c_int, (c_void_p,)),
     "txc_tx_snapshot_sized": (c_int, (c_void_p, c_char_p, POINTER(SnapshotOptions), c_size_t)),
@@ -191,7 +188,7 @@ def _sized(function: Any, structure: Any) -> Callable[..., Any]:
 client_new = _sized(lib.txc_client_new_sized, ClientOptions)
 tx_begin = _sized(lib.txc_tx_begin_sized, TxOptions)
 tx_oneshot = _sized(lib.txc_tx_oneshot_sized, StatementInfo)
-tx_exec_many = _sized(lib.txc_tx_exec_many_sized, StatementInfo)
+tx_exec_list = _sized(lib.txc_tx_exec_list_sized, StatementInfo)
 tx_snapshot = _sized(lib.txc_tx_snapshot_sized, SnapshotOptions)
 tx_enlist_start = _sized(lib.txc_tx_enlist_start_sized, ConnectionInfo)
 

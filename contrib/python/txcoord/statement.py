@@ -1,27 +1,28 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The statements of a one-shot transaction, and their results."""
+"""The statements of a list or a one-shot transaction, and their results."""
 from __future__ import annotations
 
 import ctypes
 from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple, Optional, Union
 
-from .native import ROWS, StatementInfo, encode, lib
+from .native import LAST_STATEMENT, ROWS, StatementInfo, encode, lib
 from .parameters import Parameter, parameters
 from .result import Result, read_result
 
 
 class Statement(NamedTuple):
-    """A statement for Client.oneshot.  A plain tuple with the same fields does as well.
+    """A statement for Transaction.execute_list or Client.oneshot.  A plain tuple with these fields does as well.
 
     rows: how many rows the statement must match, insert or return.  Another number rolls the transaction back.  None:
-    any number.
+    any number.  last: as for Transaction.execute.
     """
 
     rm: str
     sql: str
     params: Sequence[Parameter] = ()
     rows: Optional[int] = None
+    last: bool = False
 
 
 Statements = Iterable[Union[Statement, tuple[str, str], tuple[str, str, Sequence[Parameter]],
@@ -29,7 +30,7 @@ Statements = Iterable[Union[Statement, tuple[str, str], tuple[str, str, Sequence
 
 
 class Results(list[Result]):
-    """A Result for each statement of a one-shot transaction.  gtrid: of the transaction that has committed them."""
+    """A Result for each statement of a list or a one shot.  gtrid: of the transaction that has run them."""
 
     def __init__(self, results: Iterable[Result], gtrid: str) -> None:
         super().__init__(results)
@@ -39,13 +40,14 @@ class Results(list[Result]):
 def _convert(item: Any) -> StatementInfo:
     if not isinstance(item, (tuple, list)) or not 2 <= len(item) <= len(Statement._fields):
         raise TypeError("a statement is a txcoord.Statement, or a tuple (rm, sql, params, rows): pass a list of them")
-    rm, sql, params, rows = Statement(*item)
+    rm, sql, params, rows, last = Statement(*item)
     if rows is not None and (not isinstance(rows, int) or isinstance(rows, bool)):
         raise TypeError(f"rows is to be an int or None, not {type(rows).__name__}")
     if rows is not None and not 0 <= rows < ROWS:
         raise ValueError("rows is to be at least 0 and below 2**62; None allows any number")
     values = parameters(params)
-    return StatementInfo(encode(rm, "rm"), encode(sql, "sql"), len(values), values, 0 if rows is None else ROWS + rows)
+    return StatementInfo(encode(rm, "rm"), encode(sql, "sql"), len(values), values, 0 if rows is None else ROWS + rows,
+                         LAST_STATEMENT if last else 0)
 
 
 def convert_statements(statements: Statements) -> "ctypes.Array[StatementInfo]":

@@ -5,8 +5,8 @@ from __future__ import annotations
 import contextlib
 import functools
 import os
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from ctypes import byref, c_int64, c_void_p
+from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
+from ctypes import byref, c_void_p
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Optional, TypeVar, Union, cast
 
@@ -14,8 +14,8 @@ from .codes import Code
 from .enlist import Enlisted, run_steps
 from .errors import Error, database_text, is_driver_error, with_causes
 from .names import Acquisition, Data, expected_version, number, put_arguments
-from .native import (DEFAULT_WAIT, ErrorInfo, StatementInfo, Step, encode, lib, make_error, milliseconds, plain_error,
-                     take_string, text, tx_enlist_start, tx_exec_many, tx_oneshot)
+from .native import (DEFAULT_WAIT, LAST_STATEMENT, ErrorInfo, StatementInfo, Step, encode, lib, make_error,
+                     milliseconds, plain_error, take_string, text, tx_enlist_start, tx_exec_list, tx_oneshot)
 from .parameters import Json, Parameter, parameters
 from .result import Result, read_result
 from .statement import Results, Statements, convert_statements, read_results
@@ -221,11 +221,12 @@ class Transaction:
         for one in connections:
             one.release(discard=bool(lib.txc_tx_must_discard(self._handle, one.rm.encode())))
 
-    def _error(self, code: Optional[int] = None) -> BaseException:
+    def _error(self, code: Optional[int] = None, first: Optional[int] = None) -> BaseException:
+        """first: after a list, the index that its first statement has for the program."""
         info: ErrorInfo = lib.txc_tx_error(self._handle)
         error = make_error(info, self.gtrid, code)
         index = lib.txc_tx_failed_statement(self._handle)
-        error.statement = index if index >= 0 else None
+        error.statement = first + index if first is not None and index >= 0 else None
         # If the program has closed an enlisted connection, it would do so in each try, and it may have sent COMMIT
         # before.
         closed = any(one.driver.is_closed() for one in self._enlisted)
@@ -257,30 +258,55 @@ class Transaction:
         last one there, so that the prepare can travel with it.  After an error only rollback is left.
         """
         values = parameters(params)
+        statement = StatementInfo(encode(rm, "rm"), encode(sql, "sql"), len(values), values,
+                                  flags=LAST_STATEMENT if last else 0)
         result = c_void_p()
         with self._lock:
-            self._call(lib.txc_tx_exec_last if last else lib.txc_tx_exec, encode(rm, "rm"), encode(sql, "sql"),
-                       len(values), values, byref(result))
+            self._call(tx_exec_list, 1, byref(statement), byref(result))
         return read_result(result)
+
+    @_adds_work
+    @interruptible
+    def execute_list(self, statements: Statements) -> Results:
+        """Runs up to 1,000 statements in their order, and returns a Result for each.
+
+        Neighbours with the same resource manager share one round trip.  In a transaction with the option parallel, all
+        statements of a resource manager do so, and the resource managers work at the same time.  After an error only
+        rollback is left, and Error.statement has the index of the statement.
+        """
+        return read_results(self._run_list(convert_statements(statements), 0), self.gtrid)
+
+    def _run_list(self, statements: Sized, first: int) -> Iterable[Optional[int]]:
+        """Runs an array of StatementInfo, and returns the library's results, which the caller must free."""
+        handles = (c_void_p * len(statements))()
+        with self._lock:
+            if self._ask(tx_exec_list, len(statements), statements, handles) != Code.OK:
+                raise self._error(first=first)
+        return handles
 
     def executemany(self, rm: str, sql: str, rows: Iterable[Sequence[Parameter]]) -> int:
         """Runs a statement once for each sequence of parameters, and returns how many rows were changed in all.
 
         Up to 250 of them share a round trip, so rows is read ahead of the database.  After an error, also one that rows
-        raises, only rollback is left.
+        raises, only rollback is left.  Error.statement has the index of the row.
         """
+        n_sent = affected = 0
         try:
-            return sum(map(self._execute_list, _lists(encode(rm, "rm"), encode(sql, "sql"), rows)))
+            for statements in _lists(encode(rm, "rm"), encode(sql, "sql"), rows):
+                affected += self._count_changes(statements, n_sent)
+                n_sent += len(statements)
         except BaseException as error:
             self._refuse(error)
             raise
+        return affected
 
     @interruptible
-    def _execute_list(self, statements: list[StatementInfo]) -> int:
-        affected = c_int64()
-        with self._lock:
-            self._call(tx_exec_many, len(statements), (StatementInfo * len(statements))(*statements), byref(affected))
-        return affected.value
+    def _count_changes(self, statements: list[StatementInfo], first: int) -> int:
+        affected = 0
+        for handle in self._run_list((StatementInfo * len(statements))(*statements), first):
+            affected += max(lib.txc_result_affected(handle), 0)
+            lib.txc_result_destroy(byref(c_void_p(handle)))
+        return affected
 
     def call(self, rm: str, name: str, body: Any = None) -> Any:
         """Calls a service (doc/guide/services.md), and returns its result.  body: what json.dumps takes; send money as
@@ -290,24 +316,6 @@ class Transaction:
         otherwise.
         """
         return self.execute(rm, name, [Json(body)], last=True).scalar()
-
-    @_adds_work
-    @interruptible
-    def start(self, rm: str, sql: str, params: Sequence[Parameter] = (), *, last: bool = False) -> None:
-        """Starts a statement, without its result: those at several resource managers run at the same time.
-
-        See wait.
-        """
-        values = parameters(params)
-        with self._lock:
-            self._call(lib.txc_tx_exec_async, encode(rm, "rm"), encode(sql, "sql"), len(values), values, int(last),
-                       None)
-
-    @interruptible
-    def wait(self) -> None:
-        """Waits for every statement that was started; raises the first error."""
-        with self._lock:
-            self._call(lib.txc_tx_wait)
 
     @_adds_work
     @interruptible
@@ -415,8 +423,7 @@ class Transaction:
     @uninterrupted
     def commit(self, *, wait: Optional[float] = None) -> None:
         """Commits.  Raises RolledBack, Mixed, Hazard; OutcomeUnknown, after which it may be called again to wait on.
-        wait: seconds at most until then; otherwise the rest of the transaction's time-out, and ten more.  If a
-        statement was still running then, only another commit() continues the commit.
+        wait: seconds at most until then; otherwise the rest of the transaction's time-out, and ten more.
 
         Error with EATTACHED while another process is attached: nothing happened.
         """
@@ -445,7 +452,7 @@ class Transaction:
                 self.outcome, self._over = Code(code), True
             self.gtrid = text(lib.txc_tx_gtrid(self._handle))
             if code != Code.OK:
-                raise self._error(code)
+                raise self._error(code, first=0)
         return read_results(handles, self.gtrid)
 
     @uninterrupted

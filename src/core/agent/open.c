@@ -542,9 +542,9 @@ static int s_check_mode (const open_t *self, const branch_id_t *id, const msg_t 
     if (rm->service && id->gtrid.mode != MODE_2PC)
         return error_set (error, TXC_EMODE, "a service takes part only in transactions of mode 2pc");
     if (rm->service && !exec->exec.last)
-        return error_set (
-            error, TXC_EMODE,
-            "a service takes one call, as the only statement of its branch (doc/guide/services.md)");
+        return error_set (error, TXC_EMODE,
+                          "a service takes one call, as the only statement of its branch: mark it as the "
+                          "last one (doc/guide/services.md)");
     if (id->gtrid.mode == MODE_3PC && !rm->markers)
         return error_set (
             error, TXC_EMODE,

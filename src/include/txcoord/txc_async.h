@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * txc_async.h - transactions in an event loop, and statements that run at the same
- * time.
+ * txc_async.h - transactions in an event loop.
  *
  * Begin a transaction with the option `nonblocking`, and use the ordinary functions.
  * A call that would wait returns TXC_PENDING.  When txc_client_fd is readable, run:
@@ -43,7 +42,7 @@ txc_tx_t *txc_client_ready (txc_client_t *client);
  * statement that is held back keeps its locks, and its time-out runs.  Any thread. */
 void txc_client_pause_results (txc_client_t *client, int pauses);
 
-/* Continues the call that has returned TXC_PENDING, or the statements of txc_tx_exec_async, and never waits.
+/* Continues the call that has returned TXC_PENDING, and never waits.
  * Returns TXC_PENDING, or once the result of that call.  TXC_EPROTO: nothing is pending. */
 int txc_tx_poll (txc_tx_t *tx);
 
@@ -51,18 +50,6 @@ int txc_tx_poll (txc_tx_t *tx);
 void txc_tx_set_data (txc_tx_t *tx, void *data);
 /* Returns the pointer of txc_tx_set_data, or NULL. */
 void *txc_tx_data (const txc_tx_t *tx);
-
-#define TXC_LAST_STATEMENT 1u /* a flag of txc_tx_exec_async: as txc_tx_exec_last */
-
-/* Starts a statement, and lets the program start more.  Statements at the same resource manager run in order,
- * and at different ones at the same time.  flags: 0 or TXC_LAST_STATEMENT.  result can be NULL.  Otherwise a
- * later txc_tx_wait, txc_tx_poll or txc_tx_commit stores the result there, which the caller must destroy.
- * Returns TXC_OK, when the statement has started, or an error. */
-int txc_tx_exec_async (txc_tx_t *tx, const char *rm, const char *sql, int n_params, const txc_param_t *params,
-                       unsigned flags, txc_result_t **result);
-
-/* Waits for all statements that txc_tx_exec_async has started.  Returns TXC_OK, or the first error. */
-int txc_tx_wait (txc_tx_t *tx);
 
 #if defined __GNUC__
 #pragma GCC visibility pop

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * txc_control.h - savepoints, calls that save round trips, and the state of a
- * transaction.  The rules of txcoord.h apply.
+ * txc_control.h - savepoints, and the state of a transaction.  The rules of txcoord.h apply.
  */
 #ifndef TXC_CONTROL_H
 #define TXC_CONTROL_H
@@ -25,17 +24,6 @@ int txc_tx_rollback_to_savepoint (txc_tx_t *tx, const char *rm, const char *name
 /* Removes a savepoint.  Returns TXC_OK or an error, as txc_tx_exec. */
 int txc_tx_release_savepoint (txc_tx_t *tx, const char *rm, const char *name);
 
-/* Does the same as txc_tx_exec, and says that this is the last statement at this resource manager.  The
- * branch is then prepared together with the statement, which saves a round trip. */
-int txc_tx_exec_last (txc_tx_t *tx, const char *rm, const char *sql, int n_params, const txc_param_t *params,
-                      txc_result_t **result);
-
-/* Runs n statements (1 to 1,000) of one resource manager in order, with one round trip to its agent.  They
- * count together for the agent's statement_size.  Returns the same as txc_tx_exec.  *affected, unless NULL,
- * receives the number of rows that they have changed in all. */
-static inline int txc_tx_exec_many (txc_tx_t *tx, int n, const txc_statement_t *statements,
-                                    int64_t *affected);
-
 /* Returns 1 if the transaction can only be rolled back: a statement has failed, a call has found that the
  * time-out had passed, or txc_tx_set_rollback_only was called.  Otherwise 0, also in a forked child. */
 int txc_tx_is_rollback_only (const txc_tx_t *tx);
@@ -53,17 +41,6 @@ int txc_tx_set_commit_return (txc_tx_t *tx, txc_commit_return_t commit_return);
  * may not have ended yet.  TXC_UNKNOWN: no commit is known to be decided, or there is no such branch.  Does
  * not wait. */
 int txc_tx_progress (txc_tx_t *tx, const char *rm);
-
-/* --- the binary interface: these functions pass the size of a struct, which can grow (libtxcoord(3)) --- */
-
-/* Implements txc_tx_exec_many.  size: of the caller's *statements, in bytes. */
-int txc_tx_exec_many_sized (txc_tx_t *tx, int n, const txc_statement_t *statements, int64_t *affected,
-                            size_t size);
-
-static inline int txc_tx_exec_many (txc_tx_t *tx, int n, const txc_statement_t *statements, int64_t *affected)
-{
-    return txc_tx_exec_many_sized (tx, n, statements, affected, sizeof *statements);
-}
 
 #if defined __GNUC__
 #pragma GCC visibility pop

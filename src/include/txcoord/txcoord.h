@@ -4,13 +4,13 @@
  *
  * A program makes one client (txc_client_new), and calls txc_run for each
  * transaction, with a function that runs the statements (txc_tx_exec,
- * txc_tx_oneshot).  doc/examples/transfer.c is a whole program.
+ * txc_tx_exec_list, txc_tx_oneshot).  doc/examples/transfer.c is a whole program.
  *
  * This header has all that most programs need.  The others are:
  *
  *   txc_pg.h, txc_mysql.h  the program's own connections
- *   txc_async.h            event loops, and statements that run at the same time
- *   txc_control.h          savepoints, fewer round trips, the state of a transaction
+ *   txc_async.h            event loops
+ *   txc_control.h          savepoints, the state of a transaction
  *   txc_snapshot.h         read several databases at one moment
  *   txc_share.h            one transaction in several processes
  *   txc_names.h            locks, and a key-value store
@@ -99,7 +99,7 @@ typedef struct txc_tx_options {
     int nonblocking;   /* 1: a call that would wait returns TXC_PENDING; see txc_async.h */
     uint32_t grace_ms; /* how long a commit or a rollback may wait beyond the time-out, in ms [10,000] */
     uint32_t tries;    /* how often txc_run runs the transaction at most [10] */
-    int parallel; /* 1: txc_tx_oneshot uses its resource managers at once, not in the order of their names */
+    int parallel;      /* 1: the resource managers of a list or a one shot work at the same time */
 } txc_tx_options_t;
 
 /* A parameter of a statement: $1, $2, ... in PostgreSQL, ? in MariaDB and MySQL.  Make it with txc_param and
@@ -117,12 +117,17 @@ typedef struct txc_param {
 #define TXC_ANY_ROWS 0
 #define TXC_ROWS(n)  ((int64_t) (n) | INT64_C (1) << 62)
 
-/* A statement of txc_tx_oneshot.  The first four fields are as the arguments of txc_tx_exec. */
+/* A flag of a statement: the transaction runs no later statement at this resource manager.  The branch can
+ * then be prepared at once, which saves a round trip.  A call of a service needs this flag. */
+#define TXC_LAST_STATEMENT 1u
+
+/* A statement of a list or a one shot.  The first four fields are as the arguments of txc_tx_exec. */
 typedef struct txc_statement {
     const char *rm, *sql;
     int n_params;
     const txc_param_t *params;
-    int64_t rows; /* TXC_ROWS (n): it must return or match exactly n rows [TXC_ANY_ROWS] */
+    int64_t rows;   /* TXC_ROWS (n): it must return or match exactly n rows [TXC_ANY_ROWS] */
+    uint64_t flags; /* 0 or TXC_LAST_STATEMENT; txc_tx_oneshot needs no flag */
 } txc_statement_t;
 
 /* An error of a client or a transaction. */
@@ -201,6 +206,14 @@ int txc_tx_set_rollback_only (txc_tx_t *tx, const char *reason);
 int txc_tx_exec (txc_tx_t *tx, const char *rm, const char *sql, int n_params, const txc_param_t *params,
                  txc_result_t **result);
 
+/* Runs n statements (0 to 1,000) in their order.  Neighbours with the same resource manager share one round
+ * trip, and the agent's limits statement_size and result_size.  With the option parallel, all statements of a
+ * resource manager do so, and the resource managers work at the same time.  Returns the same as txc_tx_exec,
+ * or TXC_EROWS.  results: NULL, or an array of n.  With TXC_OK it receives the results, which the caller must
+ * destroy; otherwise all are NULL. */
+static inline int txc_tx_exec_list (txc_tx_t *tx, int n, const txc_statement_t *statements,
+                                    txc_result_t **results);
+
 /* Runs n statements (1 to 1,000) and commits, in a transaction that has not run a statement yet.  Returns the
  * same as txc_tx_commit.  If a statement fails, or has another number of rows than it expects (TXC_EROWS),
  * the result is TXC_ROLLED_BACK, and txc_tx_error says why.  results: NULL, or an array of n.  With TXC_OK it
@@ -208,8 +221,8 @@ int txc_tx_exec (txc_tx_t *tx, const char *rm, const char *sql, int n_params, co
 static inline int txc_tx_oneshot (txc_tx_t *tx, int n, const txc_statement_t *statements,
                                   txc_result_t **results);
 
-/* Returns the index of the statement because of which txc_tx_oneshot has failed.  -1: it has not failed, or
- * not because of one statement, for example on a deferred constraint. */
+/* Returns the index of the statement because of which the latest list or one shot has failed.  -1: it has not
+ * failed, or not because of one statement, for example on a deferred constraint. */
 int txc_tx_failed_statement (const txc_tx_t *tx);
 
 /* Commits the transaction at all resource managers or at none.  Waits until grace_ms after the
@@ -220,7 +233,7 @@ int txc_tx_failed_statement (const txc_tx_t *tx);
 int txc_tx_commit (txc_tx_t *tx);
 
 /* Does the same as txc_tx_commit, but waits for at most wait_ms, independent of the transaction's time-out.
- * The limit includes running statements and enlisted connections. */
+ * The limit includes the work on enlisted connections. */
 int txc_tx_commit_within (txc_tx_t *tx, uint32_t wait_ms);
 
 /* Cancels running statements, and rolls the transaction back.  Returns TXC_OK: it will never be committed; if
@@ -319,6 +332,16 @@ txc_tx_t *txc_tx_begin_sized (txc_client_t *client, const txc_tx_options_t *opti
 static inline txc_tx_t *txc_tx_begin (txc_client_t *client, const txc_tx_options_t *options)
 {
     return txc_tx_begin_sized (client, options, sizeof *options);
+}
+
+/* Implements txc_tx_exec_list.  size: of the caller's *statements, in bytes. */
+int txc_tx_exec_list_sized (txc_tx_t *tx, int n, const txc_statement_t *statements, txc_result_t **results,
+                            size_t size);
+
+static inline int txc_tx_exec_list (txc_tx_t *tx, int n, const txc_statement_t *statements,
+                                    txc_result_t **results)
+{
+    return txc_tx_exec_list_sized (tx, n, statements, results, sizeof *statements);
 }
 
 /* Implements txc_tx_oneshot.  size: of the caller's *statements, in bytes. */

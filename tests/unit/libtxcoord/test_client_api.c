@@ -19,6 +19,8 @@
 #include <txcoord/txc_control.h>
 #include <txcoord/txc_share.h>
 
+#include "../../lib/last.h"
+
 #include "base/bounds.h"
 #include "fake_peer.h"
 #include "patience.h"
@@ -102,7 +104,7 @@ static void test_transfer (void **state)
     assert_string_equal (txc_result_tag (result), "FAKE 1");
     txc_result_destroy (&result);
     assert_null (result);
-    assert_int_equal (txc_tx_exec_last (tx, "b", "credit", 0, NULL, NULL), TXC_OK);
+    assert_int_equal (exec_last (tx, "b", "credit", 0, NULL, NULL), TXC_OK);
     assert_int_equal (txc_tx_commit (tx), TXC_OK);
     assert_int_equal (txc_tx_error (tx).code, TXC_OK);
     txc_tx_destroy (&tx);
@@ -131,22 +133,25 @@ static void test_parameters (void **state)
     txc_tx_destroy (&tx);
 }
 
-static void test_async_statements (void **state)
+static void test_a_failed_list_gives_no_results (void **state)
 {
     (void) state;
-    txc_tx_t *tx = s_begin();
-    for (int i = 0; i < 10; i++)
-        assert_int_equal (
-            txc_tx_exec_async (tx, i % 2 ? "a" : "b", "x", 0, NULL, i >= 8 ? TXC_LAST_STATEMENT : 0, NULL),
-            TXC_OK);
-    assert_int_equal (txc_tx_wait (tx), TXC_OK);
-    assert_int_equal (txc_tx_wait (tx), TXC_OK);
-    assert_int_equal (txc_tx_commit (tx), TXC_OK);
-    txc_tx_destroy (&tx);
-    /* Given up while under way. */
-    tx = s_begin();
-    assert_int_equal (txc_tx_exec_async (tx, "a", "x", 0, NULL, 0, NULL), TXC_OK);
-    txc_tx_destroy (&tx);
+    const struct {
+        txc_statement_t second;
+        int code, index;
+    } cases[] = {{{.rm = "b", .sql = "y", .flags = 2}, TXC_EINVAL, 1},
+                 {{.rm = "a", .sql = "y"}, TXC_EINVAL, 1},
+                 {{.rm = "nobody", .sql = "y"}, TXC_ENORM, -1}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        txc_statement_t list[] = {{.rm = "a", .sql = "x", .flags = TXC_LAST_STATEMENT}, cases[i].second};
+        txc_result_t *results[2];
+        txc_tx_t *tx = s_begin();
+        assert_int_equal (txc_tx_exec_list (tx, 2, list, results), cases[i].code);
+        assert_int_equal (txc_tx_failed_statement (tx), cases[i].index);
+        assert_true (!results[0] && !results[1]);
+        assert_true (txc_tx_is_rollback_only (tx));
+        txc_tx_destroy (&tx);
+    }
 }
 
 static void test_savepoints (void **state)
@@ -465,9 +470,9 @@ static void *s_transfers (void *arg)
             rc = txc_tx_exec (tx, "a", "x", 0, NULL, NULL);
             rc = rc ? rc : txc_tx_exec (tx, "b", "y", 0, NULL, NULL);
         } else if (rc == TXC_OK) {
-            txc_tx_exec_async (tx, "a", "x", 0, NULL, 0, NULL);
-            txc_tx_exec_async (tx, "b", "y", 0, NULL, TXC_LAST_STATEMENT, NULL);
-            rc = txc_tx_wait (tx);
+            txc_statement_t list[] = {{.rm = "a", .sql = "x"},
+                                      {.rm = "b", .sql = "y", .flags = TXC_LAST_STATEMENT}};
+            rc = txc_tx_exec_list (tx, 2, list, NULL);
         }
         rc = rc ? rc : txc_tx_commit (tx);
         txc_tx_destroy (&tx);
@@ -502,7 +507,7 @@ int main (void)
         TEST (test_transfer),
         TEST (test_one_branch),
         TEST (test_parameters),
-        TEST (test_async_statements),
+        TEST (test_a_failed_list_gives_no_results),
 
         TEST (test_savepoints),
         TEST (test_outcomes),

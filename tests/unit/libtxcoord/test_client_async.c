@@ -72,9 +72,8 @@ static void test_statements_make_the_descriptor_readable (void **state)
     txc_tx_t *tx = txc_tx_begin (s_client, &s_options);
     assert_int_equal (txc_tx_poll (tx), TXC_EPROTO);
     assert_int_equal (s_await (tx, txc_tx_exec (tx, "a", "x", 0, NULL, &results[0])), TXC_OK);
-    assert_int_equal (txc_tx_exec_async (tx, "b", "y", 0, NULL, 0, &results[1]), TXC_OK);
-    assert_int_equal (s_await (tx, TXC_PENDING), TXC_OK);
-    assert_int_equal (txc_tx_exec_async (tx, "b", "z", 0, NULL, TXC_LAST_STATEMENT, &results[2]), TXC_OK);
+    txc_statement_t list[] = {{.rm = "b", .sql = "y"}, {.rm = "a", .sql = "z", .flags = TXC_LAST_STATEMENT}};
+    assert_int_equal (s_await (tx, txc_tx_exec_list (tx, 2, list, &results[1])), TXC_OK);
     assert_int_equal (s_await (tx, txc_tx_commit (tx)), TXC_OK);
     s_assert_result (&results[0], "x");
     s_assert_result (&results[1], "y");
@@ -88,7 +87,8 @@ static void test_a_pending_statement_can_be_given_up (void **state)
     (void) state;
     for (int way = 0; way < 3; way++) {
         txc_tx_t *tx = txc_tx_begin (s_client, &s_options);
-        assert_int_equal (txc_tx_exec (tx, "a", "SILENT", 0, NULL, NULL), TXC_PENDING);
+        txc_statement_t list[] = {{.rm = "a", .sql = "SILENT"}, {.rm = "b", .sql = "y"}};
+        assert_int_equal (txc_tx_exec_list (tx, 2, list, NULL), TXC_PENDING);
         if (way == 0)
             assert_int_equal (s_await (tx, txc_tx_rollback (tx)), TXC_OK);
         if (way == 1) {
@@ -98,20 +98,6 @@ static void test_a_pending_statement_can_be_given_up (void **state)
         txc_tx_destroy (&tx);
         assert_null (txc_client_ready (s_client));
     }
-}
-
-static void test_only_a_commit_follows_an_unknown_outcome (void **state)
-{
-    (void) state;
-    txc_tx_t *tx = txc_tx_begin (s_client, &s_options);
-    assert_int_equal (txc_tx_exec_async (tx, "a", "SILENT", 0, NULL, 0, NULL), TXC_OK);
-    assert_int_equal (txc_tx_commit_within (tx, 0), TXC_UNKNOWN);
-    assert_int_equal (txc_tx_exec (tx, "b", "x", 0, NULL, NULL), TXC_EPROTO);
-    assert_int_equal (txc_tx_rollback (tx), TXC_EPROTO);
-    assert_int_equal (s_await (tx, txc_tx_commit_within (tx, 20)), TXC_UNKNOWN);
-    assert_int_equal (txc_tx_cancel (tx), TXC_OK);
-    assert_int_equal (s_await (tx, txc_tx_commit (tx)), TXC_ROLLED_BACK);
-    txc_tx_destroy (&tx);
 }
 
 /* Every third transaction is destroyed while it waits, leads or runs. */
@@ -204,7 +190,6 @@ int main (void)
 {
     const struct CMUnitTest tests[] = {WITH_PEER (test_statements_make_the_descriptor_readable),
                                        WITH_PEER (test_a_pending_statement_can_be_given_up),
-                                       WITH_PEER (test_only_a_commit_follows_an_unknown_outcome),
                                        WITH_PEER (test_many_shots_get_their_own_results),
                                        WITH_PEER (test_run_repeats_only_a_retryable_rollback)};
     if (!mkdtemp (s_folder))

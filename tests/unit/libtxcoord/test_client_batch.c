@@ -541,9 +541,6 @@ static void test_no_option_is_silently_ignored (void **state)
     assert_int_equal (txc_tx_set_rollback_only (tx, NULL), TXC_EPROTO);
     assert_int_equal (txc_tx_oneshot (tx, 1, &s_good, NULL), TXC_EPROTO);
     txc_tx_destroy (&tx);
-    tx = txc_tx_begin (s_client, &(txc_tx_options_t){.parallel = 1});
-    assert_int_equal (txc_tx_exec (tx, "a", "x", 0, NULL, NULL), TXC_EPROTO);
-    txc_tx_destroy (&tx);
     assert_int_equal (s_counts().statements, 0);
 }
 

@@ -23,6 +23,8 @@
 #include <txcoord/txc_mysql.h>
 #include <txcoord/txc_pg.h>
 
+#include "../../../lib/last.h"
+
 #include "tests/system/clients/enlist/enlist_driver.h"
 #include "tests/system/clients/enlist/enlist_fixture.h"
 
@@ -460,12 +462,12 @@ static void s_canceled (void)
     fixture_remember();
     txc_client_t *other = txc_client_new (fixture.endpoint, NULL);
     txc_tx_t *tx = txc_tx_begin (fixture.client, &(txc_tx_options_t){.timeout_ms = 20000, .recorded = 1});
-    bool ok = txc_tx_enlist_pg (tx, "bank_pg", fixture.pg) == TXC_OK &&
-              fixture_pg (fixture.pg, "UPDATE acct SET bal = bal - 5 WHERE id = 1") &&
-              txc_tx_exec_last (tx, "bank_my", "UPDATE acct SET bal = bal + 5 WHERE id = 1", 0, NULL, NULL) ==
-                  TXC_OK &&
-              txc_tx_cancel (tx) == TXC_OK &&
-              txc_client_outcome (other, txc_tx_gtrid (tx), 20000) == TXC_ROLLED_BACK;
+    bool ok =
+        txc_tx_enlist_pg (tx, "bank_pg", fixture.pg) == TXC_OK &&
+        fixture_pg (fixture.pg, "UPDATE acct SET bal = bal - 5 WHERE id = 1") &&
+        exec_last (tx, "bank_my", "UPDATE acct SET bal = bal + 5 WHERE id = 1", 0, NULL, NULL) == TXC_OK &&
+        txc_tx_cancel (tx) == TXC_OK &&
+        txc_client_outcome (other, txc_tx_gtrid (tx), 20000) == TXC_ROLLED_BACK;
     int rc = txc_tx_commit (tx);
     ok = ok && rc == TXC_ROLLED_BACK && fixture_pg (fixture.pg, "BEGIN") &&
          fixture_pg (fixture.pg, "COMMIT") && fixture_moved (0);

@@ -435,38 +435,7 @@ static void s_standby (void)
     MUST (count > 0);
 }
 
-/* --- many statements, and many transactions ---------------------------------------------------- */
-
-static void s_refuse_list (int n, const txc_statement_t *list, int code)
-{
-    int64_t affected = -1;
-    s_begin();
-    MUST (txc_tx_exec_many (s_tx, n, list, &affected) == code && affected == 0);
-    MUST (txc_tx_commit (s_tx) == TXC_ROLLED_BACK && s_changed (0));
-}
-
-static void s_exec_many (void)
-{
-    static txc_statement_t list[1001];
-    for (int database = PG; database <= MY; database++) {
-        for (int i = 0; i < 1001; i++)
-            list[i] = (txc_statement_t){.rm = s_rm (database), .sql = i % 2 ? DEBIT : CREDIT};
-        int64_t affected;
-        s_begin();
-        MUST (txc_tx_exec_many (s_tx, 1000, list, &affected) == TXC_OK && affected == 1000);
-        MUST (txc_tx_exec_many (s_tx, 3, list + (database == PG), NULL) == TXC_OK && fixture_moved (0));
-        MUST (txc_tx_commit (s_tx) == TXC_OK && s_changed (database));
-        s_refuse_list (0, list, TXC_EINVAL);
-        s_refuse_list (1, NULL, TXC_EINVAL);
-        s_refuse_list (1001, list, TXC_ELIMIT);
-        list[1].rows = TXC_ROWS (2);
-        s_refuse_list (3, list, TXC_EROWS);
-        list[1].sql = "SELECT no_such_column";
-        s_refuse_list (3, list, TXC_ERM);
-        list[1].rm = s_rm (BOTH - database);
-        s_refuse_list (3, list, TXC_EINVAL);
-    }
-}
+/* --- many transactions ------------------------------------------------------------------------- */
 
 /* These transactions send no message, so they use up the client's window between two keepalives. */
 static void s_burst (void)
@@ -487,8 +456,7 @@ static const struct {
                 {"canceled", s_canceled},     {"stalled", s_stalled},
                 {"misuse", s_misuse},         {"refused_while_enlisting", s_refused_while_enlisting},
                 {"notices", s_notices},       {"standby", s_standby},
-                {"exec_many", s_exec_many},   {"burst", s_burst},
-                {"overdue", s_overdue}};
+                {"burst", s_burst},           {"overdue", s_overdue}};
 
 int main (int argc, char **argv)
 {

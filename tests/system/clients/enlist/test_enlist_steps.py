@@ -27,7 +27,7 @@ def run_group(cluster, group):
 
 @pytest.mark.parametrize("group", ["endings", "beside_callbacks", "unanswered", "without_host", "one_writer",
                                    "destroyed", "canceled", "stalled", "misuse", "refused_while_enlisting",
-                                   "exec_many", "burst", "overdue"])
+                                   "burst", "overdue"])
 def test_in_c(cluster, group):
     run_group(cluster, group)
 

@@ -504,6 +504,29 @@ def state_of(gate, gtrid):
     return poll(known, 30, "txgate knows the state")
 
 
+@pytest.mark.parametrize("parallel", [False, True])
+def test_a_list_is_one_request_that_can_be_repeated(shop, parallel):
+    shop.payment.sql(f"INSERT INTO card VALUES ({78 + parallel}, 10, 0)")
+    charge = {"rm": "payment", "call": "charge", "body": {"card": 78 + parallel, "amount": "1.00"}}
+    body = {"statements": [*transfer(1), {"rm": "bank_pg", "sql": "SELECT 7", "last": True}, charge]}
+    with moves(shop, 1, 5):
+        tx = Tx(shop.gate, parallel=parallel)
+        debit, credit, seven, charged = results = ok(tx.put(body))["results"]
+        assert (debit["affected"], credit["affected"], seven["rows"]) == (1, 1, [["7"]]) and "result" in charged
+        assert ok(request(shop.gate, "PUT", f"{tx.path}/statements/1", body))["results"] == results
+        ok(tx.commit(statements=1))
+
+
+def test_the_problem_of_a_list_names_its_statement(shop):
+    large = {"rm": "bank_pg", "sql": "SELECT generate_series(1, 30000)"}
+    for wrong, status in ({"rows": 2}, 409), ({"sql": "SELECT 1 / 0"}, 409), ({}, 409), ({"row": 1}, 400), \
+            ({"rm": "other"}, 403):
+        with moves(shop, 1, 0):
+            tx = Tx(shop.gate)
+            refused(tx.put({"statements": [large, *transfer(1), large | wrong]}), status, statement=3)
+            refused(tx.commit(), 409, state="rolled_back")
+
+
 def test_a_one_shot_commits_with_each_option(shop):
     for options in ({}, {"parallel": True}, {"batch": True}, {"wait": False}, {"mode": "3pc"},
                     {"timeout": 90, "isolation": "serializable", "name": "transfer"}):
@@ -532,7 +555,7 @@ def test_the_problem_of_a_one_shot_names_its_statement(shop):
             refused(answer, 409, state="rolled_back", statement=2, code="TXC_EROWS", rm="bank_my")
             refused(oneshot(shop.gate, *transfer(1), {"rm": "bank_pg", "sql": "SELECT 1 / 0"}, select, batch=batch),
                     409, state="rolled_back", statement=2, sqlstate="22012")
-        for wrong in ({"row": 1}, {"rows": -1}, {"rows": "1"}, {"rows": None}, {"last": True}, {"params": [[]]}):
+        for wrong in ({"row": 1}, {"rows": -1}, {"rows": "1"}, {"rows": None}, {"last": 1}, {"params": [[]]}):
             refused(oneshot(shop.gate, *transfer(1), select | wrong), 400, statement=2)
         refused(oneshot(shop.gate, *transfer(1), select | {"rm": "other"}), 403, statement=2)
         for wrong in ({"batch": 1}, {"orderd": True}, {"timeout": 0}, {"statements": []}, {"statements": select}):

@@ -9,6 +9,8 @@
 #include <txcoord/txc_names.h>
 #include <txcoord/txc_snapshot.h>
 
+#include "../../../lib/last.h"
+
 #include "program.h"
 
 static txc_tx_options_t s_options;
@@ -82,17 +84,17 @@ static int s_call (uint32_t ms)
         return TXC_OK;
     }
     if (s_is ("exec_pg"))
-        return txc_tx_exec_many (s_tx, 1, s_transfer, NULL);
+        return txc_tx_exec_list (s_tx, 1, s_transfer, NULL);
     if (s_is ("exec_my"))
         return txc_tx_exec (s_tx, "bank_my", CREDIT, 0, NULL, NULL);
-    if (s_is ("start_my"))
-        return txc_tx_exec_async (s_tx, "bank_my", CREDIT, 0, NULL, 0, NULL);
+    if (s_is ("list"))
+        return txc_tx_exec_list (s_tx, 2, s_transfer, NULL);
     if (s_is ("oneshot"))
         return txc_tx_oneshot (s_tx, 2, s_transfer, NULL);
     if (s_is ("commit"))
         return txc_tx_commit_within (s_tx, ms);
     if (s_is ("last_pg"))
-        return txc_tx_exec_last (s_tx, "bank_pg", DEBIT, 0, NULL, NULL);
+        return exec_last (s_tx, "bank_pg", DEBIT, 0, NULL, NULL);
     if (s_is ("poll"))
         return txc_tx_poll (s_tx);
     if (s_is ("error"))

@@ -152,9 +152,9 @@ static int s_move (const char *way, txc_result_t *results[2])
         return s_on_own_connections();
     if (!is_exec)
         return s_await (txc_tx_oneshot (s_tx, 2, s_statements, results));
-    txc_tx_exec_many (s_tx, 1, s_statements, &(int64_t){0});
     txc_tx_exec (s_tx, "bank_pg", "SELECT $1", 1, &param, &results[0]);
-    txc_tx_exec_async (s_tx, "bank_my", s_credit, 0, NULL, 0, &results[1]);
+    txc_result_destroy (&results[0]);
+    txc_tx_exec_list (s_tx, 2, s_statements, results);
     return txc_tx_commit (s_tx);
 }
 

@@ -33,7 +33,7 @@ def test_the_interface_is_the_stored_one():
     ("src/include/txcoord/txcoord.h", "    int recorded;", "    int planted, recorded;"),
     ("src/include/txcoord/txcoord.h", "txc_param_int (int64_t", "txc_param_int (int"),
     ("src/include/txcoord/txc_codes.h", "TXC_EROWS, -35", "TXC_EROWS, -99"),
-    ("src/libtxcoord/libtxcoord.map", "    txc_tx_wait;\n", "")])
+    ("src/libtxcoord/libtxcoord.map", "    txc_tx_poll;\n", "")])
 def test_a_changed_interface_is_found(tmp_path, file, old, new):
     copy_sources(tmp_path)
     path = tmp_path / file
@@ -77,8 +77,8 @@ def test_a_program_runs_with_a_library_whose_structs_have_grown(cluster, grown, 
     archives = ["src/libtxcoord/.libs/libclient.a", "src/net/.libs/libnet.a", "src/wire/.libs/libwire.a"]
     run("cc", "-shared", "-fPIC", "-fsanitize=address", f"-I{grown}", f"-I{TOP}/src", "-I.", *sources,
         "-Wl,--start-group", *archives, "-Wl,--end-group", *flags_of("--libs", "libzmq", "libprotobuf-c", "libsodium"),
-        f"-Wl,--version-script={TOP}/src/libtxcoord/libtxcoord.map", "-Wl,-soname,libtxcoord.so.1",
-        "-o", tmp_path / "libtxcoord.so.1")
+        f"-Wl,--version-script={TOP}/src/libtxcoord/libtxcoord.map", "-Wl,-soname,libtxcoord.so.2",
+        "-o", tmp_path / "libtxcoord.so.2")
     program = compile_program(cluster, "calls.c", "-fsanitize=address")
     variables = {"LD_LIBRARY_PATH": f"{tmp_path}:{cluster.environment()['LD_LIBRARY_PATH']}"}
     assert str(tmp_path) in run("ldd", program, env=variables)

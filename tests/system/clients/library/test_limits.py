@@ -58,23 +58,23 @@ def silent(cluster, part):
 
 
 @pytest.mark.parametrize("words, amount", [
-    ("begin exec_pg start_my commit", 5), ("begin oneshot", 5), ("begin_batch oneshot", 5), ("run", 5), ("run_shot", 5),
+    ("begin list commit", 5), ("begin oneshot", 5), ("begin_batch oneshot", 5), ("run", 5), ("run_shot", 5),
     (f"{OWN} commit are_reusable", 5), (f"{OWN} rollback are_reusable", 0), ("begin enlist_pg debit exec_my commit", 5),
-    ("begin exec_pg start_my rollback", 0), ("begin snapshot commit", 0)])
+    ("begin list rollback", 0), ("begin snapshot commit", 0)])
 def test_a_whole_transaction(cluster, call, words, amount):
     pg, my = balances(cluster)
     assert call(words) == "OK"
     assert settled(cluster) == (pg - amount, my + amount)
 
 
-@pytest.mark.parametrize("part, before, meanwhile", [
-    ("statement", "begin exec_pg", "start_my"), *[(part, OWN, "") for part in ("postgres", "mariadb", "txcoord")],
-    *[(part, "begin exec_pg exec_my", "") for part in ("mariadb", "agent_my", "txcoord")]])
-def test_a_commit_stops_at_its_limit_and_can_be_continued(cluster, call, part, before, meanwhile):
+@pytest.mark.parametrize("part, before", [
+    *[(part, OWN) for part in ("postgres", "mariadb", "txcoord")],
+    *[(part, "begin exec_pg exec_my") for part in ("mariadb", "agent_my", "txcoord")]])
+def test_a_commit_stops_at_its_limit_and_can_be_continued(cluster, call, part, before):
     pg, my = balances(cluster)
     assert call(before) == "OK"
     with silent(cluster, part):
-        assert call(f"{meanwhile} commit", LIMIT_MS) == call("commit", 0) == "UNKNOWN"
+        assert call("commit", LIMIT_MS) == call("commit", 0) == "UNKNOWN"
         assert call("rollback") == "EPROTO"
     assert call("commit are_reusable destroy debit credit") == "OK"
     assert settled(cluster) == (pg - 10, my + 10)
@@ -145,10 +145,14 @@ def test_nothing_blocks(cluster, call, part, before, word, destroys):
 
 
 @nonblocking
-def test_a_started_statement_is_signaled_after_another_call(cluster, call):
+def test_a_commit_cannot_take_half_of_a_pending_list(cluster, call):
+    before = balances(cluster)
     with silent(cluster, "statement"):
-        assert call("begin start_my exec_pg") == "OK"
-    assert call("await commit") == "OK"
+        assert call("begin &list") == "PENDING"
+        assert call("commit") == "EPROTO"
+    call("await")
+    assert call("commit") == "ROLLED_BACK"
+    assert settled(cluster) == before
 
 
 @nonblocking

@@ -55,8 +55,7 @@ LOCK, BUSY_LOCK = "/lock", "/busy"
 
 async def statements(r):
     async with r.client.begin(timeout=FOREVER) as r.tx:
-        await r.tx.start("bank_my", GIVE)
-        await r.tx.wait()
+        await r.tx.execute_list([("bank_pg", "SELECT 1"), ("bank_my", GIVE)])
         await r.tx.executemany("bank_pg", TAKE, [()])
         await r.tx.savepoint("bank_pg", "one")
         await r.tx.execute("bank_pg", TAKE)
@@ -68,7 +67,7 @@ async def statements(r):
 
 async def a_long_statement(r):
     async with r.client.begin(timeout=FOREVER) as r.tx:
-        await r.tx.start("bank_my", GIVE)
+        await r.tx.execute_list([("bank_my", GIVE)])
         await r.tx.execute("bank_pg", TAKE + " AND pg_sleep($1) IS NOT NULL",
                            (r.patience("Transaction.execute") or FOREVER,))
 

@@ -60,6 +60,7 @@ static void s_statement (void)
     MEMBER (txc_statement_t, n_params);
     MEMBER (txc_statement_t, params);
     MEMBER (txc_statement_t, rows);
+    MEMBER (txc_statement_t, flags);
     putchar ('\n');
 }
 

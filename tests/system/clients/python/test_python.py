@@ -455,7 +455,7 @@ def test_a_refused_call_leaves_only_rollback(cluster, client):
     uncertain = (({"a": 1}, "txcoord.Json"), ((1, 2), "ANY"), ({1}, "ANY"), ([1, "a"], "one type"),
                  ([{"a": 1}], "txcoord.Json"), (txcoord.Json(float("nan")), "JSON"), (object(), "make it a str"))
     calls = [(lambda tx, value=value: tx.execute("bank_my", GIVE, (1, value)), said) for value, said in uncertain]
-    calls += [(lambda tx, values=values: tx.start("bank_my", GIVE, values), "sequence")
+    calls += [(lambda tx, values=values: tx.execute_list([("bank_my", GIVE, values)]), "sequence")
               for values in ("one", b"one", 1, {"a": 1}, {1})]
     calls += [(lambda tx: tx.execute("bank_my", "SELECT \0"), "NUL"), (lambda tx: tx.execute("bank_my", ""), "empty"),
               (lambda tx: tx.execute("Bank My", GIVE, (1, 9)), "name of a resource manager"),
@@ -517,7 +517,7 @@ def test_executemany_divides_its_rows_into_lists(cluster, client, rm, holes):
     with pytest.raises(txcoord.RolledBack), client.begin(timeout=120) as tx:
         with pytest.raises(txcoord.Error, match="(?i)duplicate") as caught:
             tx.executemany(rm, insert, [(n % 300, "") for n in range(400)])
-    assert caught.value.statement is None, "an index within one list would name the wrong row"
+    assert caught.value.statement == 300, "the index counts all rows, and not only those of its list"
     with client.begin(timeout=120) as tx:
         assert tx.executemany(rm, insert, rows()) == len(sizes)
         assert list(tx.execute(rm, "SELECT n, length(t) FROM many ORDER BY n")) == list(enumerate(sizes))
@@ -573,22 +573,6 @@ def test_settings_of_the_agent_s_role_change_no_value(cluster, client):
         cluster.postgres.psql("-c", f"ALTER ROLE txagent RESET {name}")
     assert row == (day, datetime.datetime(2026, 3, 4, 5, 6, 7, tzinfo=datetime.timezone.utc), 0.1 + 0.2, day, "0"), \
         "as ever"
-
-
-def test_statements_at_the_same_time(cluster, client):
-    with client.begin() as tx:
-        tx.start("bank_pg", TAKE, (3, 7))
-        tx.start("bank_my", GIVE, (3, 7), last=True)
-        tx.wait()
-    assert balances(cluster, 7) == (BALANCE - 3, BALANCE + 3), "moved"
-
-    def block():
-        with client.begin() as other:
-            other.start("bank_pg", "SELECT 1 / 0")
-            other.wait()
-    with pytest.raises(txcoord.Error) as caught:
-        block()
-    assert caught.value.sqlstate == "22012", "the first error"
 
 
 # --- the application's own connections

@@ -108,9 +108,7 @@ async def test_an_exception_rolls_back(cluster, client):
 @in_event_loop
 async def test_every_call_of_a_transaction(cluster, client):
     async with client.begin() as tx:
-        await tx.start("bank_pg", TAKE, (1, 3))
-        await tx.start("bank_my", GIVE, (1, 3))
-        await tx.wait()
+        await tx.execute_list([("bank_pg", TAKE, (1, 3)), ("bank_my", GIVE, (1, 3))])
         await tx.savepoint("bank_pg", "one")
         await tx.execute("bank_pg", TAKE, (100, 3))
         await tx.rollback_to("bank_pg", "one")
@@ -861,9 +859,9 @@ async def test_connections_of_sqlalchemy(cluster, client):
                 await session.execute(sql)
             await end(tx)
 
-    for end in ("wait", "rollback", "commit"):
+    for end in ("stay", "rollback", "commit"):
         async with AsyncSession(engines[0]) as pg, AsyncSession(engines[1]) as my:
-            await block(lambda tx: getattr(tx, end)(), pg, my)
+            await block(lambda tx: asyncio.sleep(0) if end == "stay" else getattr(tx, end)(), pg, my)
             await pg.execute(change_by[0])  # in a transaction of the session's own again, which is not committed
     assert balances(cluster, 9) == (BALANCE - 10, BALANCE + 10), "moved twice"
     for method in ("commit", "rollback", "close"):

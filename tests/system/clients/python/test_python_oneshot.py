@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""One-shot transactions and batches in Python, also with asyncio, and the examples of doc/guide/oneshot.md."""
+"""Lists, one-shot transactions and batches in Python, also with asyncio, and the examples of their guides."""
 import asyncio
 import concurrent.futures
 import contextlib
@@ -193,3 +193,84 @@ def test_the_guide_s_request_books_once(cluster):
         members = re.findall(r'"(state|statement|number|retry)": ("\w+"|\d+)', line)
         assert {name: json.loads(value) for name, value in members}.items() <= answer.items()
     assert balances(cluster) == (before[0] - 5, before[1])
+
+
+# --- lists
+
+BALANCE = "SELECT bal FROM acct WHERE id = 1"
+
+
+@pytest.mark.parametrize("options", [{}, {"parallel": True}, {"mode": "3pc"}], ids=str)
+def test_a_list_gives_each_result_and_sees_its_own_writes(cluster, client, options):
+    pg, my = balances(cluster)
+    reads = [("bank_my", BALANCE), ("bank_pg", BALANCE)]
+    with moves(cluster, 10), client.begin(**options) as tx:
+        assert tx.execute_list([]) == []
+        results = tx.execute_list([*reads, *transfer(), *reads])
+        assert [one.scalar() if one.columns else one.affected for one in results] == [my, pg, 1, 1, my + 5, pg - 5]
+        many = tx.execute_list(("bank_pg" if n < 500 else "bank_my", f"SELECT {n}") for n in range(1000))
+        assert [one.scalar() for one in many] == list(range(1000))
+        tx.execute_list(one._replace(last=True) for one in transfer())
+        assert cluster.postgres.prepared() == cluster.mariadb.prepared() == (0 if "mode" in options else 1)
+
+
+@pytest.mark.parametrize("parallel", [False, True])
+@pytest.mark.parametrize("rm", ["bank_pg", "bank_my"])
+def test_the_error_of_a_list_names_its_statement(cluster, client, parallel, rm):
+    for sql, rows, code in ("SELECT no_column", None, Code.ERM), (BALANCE, 2, Code.EROWS), \
+            ("COMMIT", None, Code.EREFUSED), ("", None, Code.EINVAL):
+        with moves(cluster, 0), contextlib.closing(client.begin(parallel=parallel)) as tx:
+            with pytest.raises(txcoord.Error) as caught:
+                tx.execute_list([*transfer(), (rm, BALANCE), (rm, sql, (), rows), *transfer()])
+            assert (caught.value.code, caught.value.statement) == (code, 3)
+            assert isinstance(caught.value, txcoord.UnexpectedRows) == (code == Code.EROWS)
+            with pytest.raises(txcoord.Error) as caught:
+                tx.execute_list([(rm, BALANCE)] * 5)
+            assert (caught.value.code, caught.value.statement) == (code, None)
+            with pytest.raises(txcoord.RolledBack):
+                tx.commit()
+
+
+@pytest.mark.parametrize("parallel", [False, True])
+def test_only_a_parallel_list_goes_past_a_locked_row(cluster, client, parallel):
+    def is_credited():
+        return int(cluster.mariadb.sql(f"SET SESSION TRANSACTION ISOLATION LEVEL READ UNCOMMITTED; {BALANCE}")) > my
+
+    _, my = balances(cluster)
+    with moves(cluster, 5), client.begin(parallel=parallel) as tx, concurrent.futures.ThreadPoolExecutor() as threads:
+        with client.begin() as holder:
+            holder.execute("bank_pg", TAKE, (0, 1))
+            running = threads.submit(tx.execute_list, transfer())
+            poll(lambda: cluster.postgres.rows("SELECT 1 FROM pg_locks WHERE NOT granted"), 30, "the debit waits")
+            poll(lambda: is_credited() == parallel, 30, "only the parallel list has reached MariaDB")
+        running.result()
+
+
+def test_the_statements_of_a_list_share_its_limits(client):
+    large = ("bank_pg", "SELECT repeat('x', 9000000)")
+    for statements, said in ([("bank_pg", BALANCE)] * 1001, "at most 1000"), ([large] * 2, "result_size"), \
+            ([("bank_pg", "SELECT $1", ["x" * 600000])] * 2, "together"), ([large, ("bank_my", BALANCE)] * 2, "divide"):
+        with pytest.raises(txcoord.Error, match=said) as caught, client.begin() as tx:
+            tx.execute_list(statements)
+        assert caught.value.code == Code.ELIMIT
+
+
+def test_a_list_reads_a_snapshot(cluster, client):
+    before = balances(cluster)
+    with client.snapshot(parallel=True) as snapshot, moves(cluster, 5):
+        client.oneshot(transfer())
+        pg, my = snapshot.execute_list([("bank_pg", BALANCE), ("bank_my", BALANCE)])
+        assert (pg.scalar(), my.scalar()) == before
+
+
+def test_executemany_names_the_row_that_has_failed(client):
+    with pytest.raises(txcoord.Error) as caught, client.begin() as tx:
+        tx.executemany("bank_pg", "SELECT 1 / $1", ([n - 270] for n in range(300)))
+    assert caught.value.statement == 270
+
+
+def test_the_guide_to_lists_prints_what_it_says(cluster):
+    code = "".join(re.findall(r"```python\n(.*?)```", read(TOP, "doc/guide/lists.md"), re.DOTALL))
+    printed = subprocess.check_output([sys.executable, "-c", code], text=True,
+                                      env=os.environ | {"TXCOORD": cluster.endpoint, "PYTHONPATH": PYTHONPATH})
+    assert printed.splitlines() == re.findall(r"# prints: (.*)", code) != []

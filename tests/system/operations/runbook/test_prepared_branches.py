@@ -154,10 +154,8 @@ def test_a_commit_by_hand_while_an_enlisted_branch_fails_is_told_mixed(cluster):
 
 def overdraw(client, account, slow=False):
     """Starts both statements together.  slow: the one in PostgreSQL fails only after the other has been prepared."""
-    with client.begin(timeout=60) as tx:
-        tx.start("bank_pg", OVERDRAW.format(account) + (" AND pg_sleep(0.05) IS NOT NULL" if slow else ""), last=True)
-        tx.start("bank_my", GIVE.format(account), last=True)
-        tx.commit()
+    client.oneshot([("bank_pg", OVERDRAW.format(account) + (" AND pg_sleep(0.05) IS NOT NULL" if slow else "")),
+                    ("bank_my", GIVE.format(account))], parallel=True)
 
 
 def test_an_overdraft_leaves_nothing_prepared(cluster):

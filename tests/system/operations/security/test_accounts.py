@@ -5,6 +5,7 @@ SQL.
 The keys shop, mallory and anna have their own accounts.  The keys alice and eve share the work account.  The attacks
 that the screen of SQL would refuse log in to the database directly, with the account of the attacker's key.
 """
+import concurrent.futures
 import contextlib
 import os
 import signal
@@ -264,9 +265,9 @@ def test_a_statement_is_cancelled_although_its_account_is_locked(bank):
         return (bank.postgres.rows("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'") +
                 bank.mariadb.rows("SELECT 1 FROM information_schema.PROCESSLIST WHERE INFO = 'SELECT SLEEP(20)'"))
 
-    with bank.client("mallory") as mallory, contextlib.closing(mallory.begin(timeout=120)) as tx:
-        tx.start("bank_pg", "SELECT pg_sleep(20)")
-        tx.start("bank_my", "SELECT SLEEP(20)")
+    with bank.client("mallory") as mallory, contextlib.closing(mallory.begin(timeout=120, parallel=True)) as tx, \
+            concurrent.futures.ThreadPoolExecutor() as threads:
+        threads.submit(tx.execute_list, [("bank_pg", "SELECT pg_sleep(20)"), ("bank_my", "SELECT SLEEP(20)")])
         poll(lambda: len(is_running()) == 2, 30, "both statements run")
         bank.postgres.psql("-c", "ALTER ROLE txagent_mallory NOLOGIN")
         bank.mariadb.sql("ALTER USER txagent_mallory@localhost ACCOUNT LOCK")

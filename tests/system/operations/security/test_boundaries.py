@@ -524,7 +524,8 @@ def test_a_statement_that_ignores_its_cancel_loses_its_session(cluster):
         "END LOOP; END $$"
     with client_of(cluster, "stubborn") as client, contextlib.closing(client.begin(timeout=600)) as tx:
         tx.execute("bank_pg", "UPDATE acct SET bal = 0 WHERE id = 1")
-        tx.start("bank_pg", endless)
+        with pytest.raises(txcoord.Error):
+            tx.execute("bank_pg", endless)
         poll(lambda: not branches(cluster), 30, "the branch is rolled back")
     with client_of(cluster, "shop") as client:
         transfer(client)

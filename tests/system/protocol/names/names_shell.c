@@ -22,6 +22,8 @@
 #include <txcoord/txc_names.h>
 #include <txcoord/txc_pg.h>
 
+#include "../../../lib/last.h"
+
 #include "tests/bank/bank_crash.h"
 
 enum { WORDS_MAX = 5 };
@@ -172,8 +174,7 @@ static int s_begin (void)
 static int s_exec (void)
 {
     txc_result_t *result = NULL;
-    int rc =
-        (s_is ("tx_exec") ? txc_tx_exec : txc_tx_exec_last) (s_tx, s_word[1], s_word[2], 0, NULL, &result);
+    int rc = (s_is ("tx_exec") ? txc_tx_exec : exec_last) (s_tx, s_word[1], s_word[2], 0, NULL, &result);
     if (rc == TXC_OK && txc_result_rows (result) > 0)
         printf ("%s\t", txc_result_value (result, 0, 0, NULL));
     txc_result_destroy (&result);

@@ -22,6 +22,8 @@
 #include <txcoord/txc_control.h>
 #include <txcoord/txc_snapshot.h>
 
+#include "../../../lib/last.h"
+
 static txc_client_t *s_client;
 static txc_tx_t *_Atomic s_tx;
 static json_t *s_request;
@@ -53,7 +55,6 @@ static int s_begin (void)
     txc_tx_destroy (&old);
     s_tx = txc_tx_begin (s_client, &(txc_tx_options_t){.timeout_ms = 300000,
                                                        .isolation = (txc_isolation_t) s_number ("isolation"),
-                                                       .parallel = s_number ("parallel"),
                                                        .batch = s_number ("batch")});
     return s_tx ? TXC_OK : txc_last_error().code;
 }
@@ -73,8 +74,8 @@ static int s_snapshot (json_t *values)
 static int s_exec (json_t *values)
 {
     txc_result_t *result;
-    int rc = (s_number ("last") ? txc_tx_exec_last : txc_tx_exec) (s_tx, s_text ("rm"), s_text ("sql"), 0,
-                                                                   NULL, &result);
+    int rc =
+        (s_number ("last") ? exec_last : txc_tx_exec) (s_tx, s_text ("rm"), s_text ("sql"), 0, NULL, &result);
     s_add_row (values, result);
     txc_result_destroy (&result);
     return rc;

@@ -70,7 +70,7 @@ class Xopen:
     def __init__(self, cluster):
         os.environ["TXCOORD_TX_CONFIG"] = cluster.write("tx.cfg",
                                                         f'coordinator = "{cluster.endpoint}"\noutcome_wait = {WAIT}s\n')
-        self.lib = ctypes.CDLL(os.path.abspath("src/libtxcoord-tx/.libs/libtxcoord-tx.so.1"))
+        self.lib = ctypes.CDLL(os.path.abspath("src/libtxcoord-tx/.libs/libtxcoord-tx.so.2"))
         self.lib.txc_xopen_current.restype = ctypes.c_void_p
         self._call("tx_open")
 
@@ -84,8 +84,8 @@ class Xopen:
         self._call("tx_begin")
 
     def execute(self, rm, sql, last=False):
-        function = native.lib.txc_tx_exec_last if last else native.lib.txc_tx_exec
-        function(self.lib.txc_xopen_current(), rm.encode(), sql.encode(), 0, None, None)
+        statement = native.StatementInfo(rm.encode(), sql.encode(), flags=native.LAST_STATEMENT if last else 0)
+        native.tx_exec_list(self.lib.txc_xopen_current(), 1, ctypes.byref(statement), None)
 
     def enlist(self, connection):
         def run(_arg, sql, reply):

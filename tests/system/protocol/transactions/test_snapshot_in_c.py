@@ -203,7 +203,7 @@ def test_misuse(reader):
     reader.call("sql", "TXC_ENORM", rm="bank_my", server=MARIADB)
     reader.call("sql", "TXC_EINVAL", rm="bank_pg", server=0)
     reader.call("commit", "TXC_ROLLED_BACK")
-    for begin, snapshot, code in [({"parallel": 1}, {}, "TXC_EINVAL"), ({"isolation": 3}, {}, "TXC_EINVAL"),
+    for begin, snapshot, code in [({"isolation": 3}, {}, "TXC_EINVAL"),
                                   ({}, {"pause_ms": 2001}, "TXC_EINVAL"), ({}, {"rms": "nobody"}, "TXC_ENORM")]:
         reader.call("begin", **begin)
         reader.snapshot(code, **snapshot)

@@ -36,7 +36,7 @@ final class Libtxcoord {
     static final int OK = 0, ROLLED_BACK = 1, MIXED = 2, HAZARD = 3, UNKNOWN = 4, PENDING = 5, EINVAL = -1, ERM = -9;
     /** TXC_DEFAULT_WAIT, as a signed number. */
     private static final int DEFAULT_WAIT = -2;
-    private static final String SONAME = "libtxcoord.so.1";
+    private static final String SONAME = "libtxcoord.so.2";
 
     /** Platform threads for the work that runs beside the caller's. They end when they are idle. */
     static final Executor WORKERS = Executors.newCachedThreadPool(work -> {
