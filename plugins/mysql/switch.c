@@ -65,7 +65,7 @@ static const txc_rm_branch_t s_branch = {
 };
 
 static const txc_rm_recovery_t s_recovery = {
-    .list_prepared = my_list_prepared,
+    .list_prepared = my_xa_recover,
     .finish = my_finish,
 };
 

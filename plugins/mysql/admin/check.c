@@ -98,6 +98,8 @@ static txc_rm_status_t s_check_rule (const s_checking_t *checking, const s_rule_
     int rc = my_value (checking->conn, rule->question, value, sizeof value, checking->error);
     if (rc == MY_LOST)
         return TXC_RM_LOST;
+    if (rc == 0)
+        checking->conn->identified.rules |= 1u << (rule - s_rules);
     if (rc != 0 || strcmp (value, "1") != 0)
         return TXC_RM_OK; /* a setting that the server lacks or hides does not count as wrong */
     return my_fail (checking->error, TXC_RM_ERROR, rule->refusal, "%s", rule->text);
@@ -106,6 +108,7 @@ static txc_rm_status_t s_check_rule (const s_checking_t *checking, const s_rule_
 static txc_rm_status_t s_check_settings (const s_checking_t *checking)
 {
     s_family_t family = checking->conn->mariadb ? S_MARIADB : S_MYSQL;
+    checking->conn->identified.rules = 0;
     for (size_t i = 0; i < sizeof s_rules / sizeof *s_rules; i++) {
         txc_rm_status_t status = TXC_RM_OK;
         if (s_rules[i].family == S_BOTH || s_rules[i].family == family)
@@ -209,6 +212,7 @@ static txc_rm_status_t s_read_identity (const s_checking_t *checking, uint64_t *
         return status;
     if (!schema_is_served (version, checking->error))
         return TXC_RM_ERROR;
+    checking->conn->identified.version = version;
     return s_read_row (checking, "SELECT id FROM txcoord_database WHERE one = TRUE AND secret_0 IS NOT NULL",
                        "the row of txcoord_database", identity);
 }
@@ -453,29 +457,74 @@ static int s_describe_server (txc_rm_conn_t *conn, txc_rm_identity_t *identity, 
     return rc;
 }
 
-txc_rm_status_t my_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error)
+static txc_rm_status_t s_identify_anew (txc_rm_conn_t *conn, txc_rm_identity_t *identity,
+                                        txc_rm_error_t *error)
 {
-    MAGIC_CHECK (conn, MY_CONN_MAGIC);
     s_checking_t checking = {.conn = conn, .error = error};
-    *identity = (txc_rm_identity_t){0};
+    *identity = (txc_rm_identity_t){.is_mariadb = conn->mariadb};
+    memcpy (identity->schema, conn->schema, sizeof identity->schema);
+
     /* A primary that becomes a replica keeps its sessions, and so the agent's locks. */
     txc_rm_status_t status = s_check_settings (&checking);
     if (status == TXC_RM_OK)
         status = s_read_identity (&checking, &identity->database);
     if (status == TXC_RM_OK)
         status = my_status (conn, my_read_row_secret (conn, error), error);
-
-    /* The agent can end branches without this secret.  The check of the rights reports if it cannot be read.
-     */
-    if (status == TXC_RM_OK && my_read_secret (conn, error) == MY_LOST)
-        return TXC_RM_LOST;
-    shared_secret_tell (&conn->rm->secret, identity);
     if (status != TXC_RM_OK)
         return status == TXC_RM_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
-    memcpy (identity->schema, conn->schema, sizeof identity->schema);
-    identity->is_mariadb = conn->mariadb;
     my_kill_method_t ending;
     int rc = my_find_kill_method (conn, &ending, error);
     identity->ends_sessions = ending.way != MY_ENDS_NEVER;
     return my_status (conn, rc ? rc : s_describe_server (conn, identity, error), error);
+}
+
+/* Asks with one query whether the database is still the same, and the server still meets all rules.  After an
+ * error it returns false, so that s_identify_anew finds the exact reason. */
+static bool s_is_unchanged (txc_rm_conn_t *conn, txc_rm_error_t *error)
+{
+    const my_identified_t *known = &conn->identified;
+    proof_key_t secret = shared_secret_get (&conn->rm->row_secret);
+    buffer_t sql = {0};
+    my_append (
+        &sql,
+        "SELECT CONCAT_WS(' ', version, id, secret_0, secret_1) FROM txcoord_database WHERE one = TRUE");
+    for (size_t i = 0; i < sizeof s_rules / sizeof *s_rules; i++) {
+        if (known->rules & 1u << i) {
+            my_append_text (&sql, " AND (");
+            my_append_text (&sql, s_rules[i].question);
+            my_append (&sql, ") IS NOT TRUE");
+        }
+    }
+    char row[S_VALUE_SIZE], *next = row;
+    int rc = my_value (conn, (const char *) sql.bytes, row, sizeof row, error);
+    free (sql.bytes);
+    const uint64_t expected[] = {known->version, known->identity.database, secret.high, secret.low};
+    for (size_t i = 0; i < sizeof expected / sizeof *expected; i++)
+        if (strtoull (next, &next, 10) != expected[i])
+            return false;
+    return rc == 0;
+}
+
+/* The agent calls this every second.  The account's privileges and the share of the connections need not be
+ * so recent, so they are read less often. */
+txc_rm_status_t my_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error)
+{
+    enum { KEEP_MS = 10000 };
+    MAGIC_CHECK (conn, MY_CONN_MAGIC);
+    my_identified_t *known = &conn->identified;
+    if (waiting_now_ms() >= known->until_ms || !s_is_unchanged (conn, error)) {
+        known->until_ms = 0;
+        txc_rm_status_t status = s_identify_anew (conn, &known->identity, error);
+        if (status != TXC_RM_OK)
+            return status;
+        known->until_ms = waiting_now_ms() + KEEP_MS;
+    }
+    *identity = known->identity;
+
+    /* The agent can end branches without this secret.  The check of the rights reports if it cannot be read.
+     */
+    if (my_read_secret (conn, error) == MY_LOST)
+        return TXC_RM_LOST;
+    shared_secret_tell (&conn->rm->secret, identity);
+    return my_status (conn, 0, error);
 }

@@ -46,12 +46,12 @@ static void s_examine_version (const txc_rm_conn_t *conn, const findings_t *find
 
 /* --- settings ------------------------------------------------------------------------------ */
 
-/* The server answers the question with 1 if the setting is wrong. */
+/* Each question is an expression that is true if the setting is wrong, and NULL if the server lacks it. */
 static const struct {
     const char *question, *fine;
     txc_rm_finding_t wrong;
 } s_rules[] = {
-    {"SELECT @@innodb_flush_log_at_trx_commit NOT IN (1, 3)",
+    {"@@innodb_flush_log_at_trx_commit NOT IN (1, 3)",
      "InnoDB writes each prepare and commit to the disk",
      {.check = "innodb_flush_log_at_trx_commit",
       .result = TXC_RM_WARNING,
@@ -59,14 +59,14 @@ static const struct {
       .consequence = "a crash of the machine can lose prepared and committed branches",
       .remedy = "SET GLOBAL innodb_flush_log_at_trx_commit = 1, and set it in the server's configuration"}},
     /* Each server runs only the comment with its own name of the variable. */
-    {"SELECT /*M! @@global.tx_read_only */ /*!80000 @@global.transaction_read_only */",
+    {"/*M! @@global.tx_read_only */ /*!80000 @@global.transaction_read_only */",
      "new transactions may write",
      {.check = "read_only",
       .result = TXC_RM_WARNING,
       .text = "the work account is read-only (SET GLOBAL TRANSACTION READ ONLY)",
       .consequence = "statements that write fail; prepared branches still end",
       .remedy = "to end the freeze, run SET GLOBAL TRANSACTION READ WRITE, and end the account's sessions"}},
-    {"SELECT @@log_bin AND @@sync_binlog <> 1",
+    {"@@log_bin AND @@sync_binlog <> 1",
      "the binary log is off, or sync_binlog is 1",
      {.check = "sync_binlog",
       .result = TXC_RM_WARNING,
@@ -75,7 +75,7 @@ static const struct {
       .remedy = "SET GLOBAL sync_binlog = 1, and set it in the server's configuration"}},
     /* The log has the statements of a branch at its prepare, and so in another order than they have run.
      * Sessions keep the format with which they began. */
-    {"SELECT @@log_bin AND (@@GLOBAL.binlog_format <> 'ROW' OR @@SESSION.binlog_format <> 'ROW')",
+    {"@@log_bin AND (@@GLOBAL.binlog_format <> 'ROW' OR @@SESSION.binlog_format <> 'ROW')",
      "the binary log is off, or binlog_format is ROW",
      {.check = "binlog_format",
       .result = TXC_RM_RISK,
@@ -84,27 +84,27 @@ static const struct {
           "a replica or a restore from this log can stop for good, at the lock of a prepared branch",
       .remedy = "SET GLOBAL binlog_format = ROW, set it in the server's configuration, and restart the "
                 "agents and the programs that use this server"}},
-    {"SELECT @@innodb_doublewrite IN ('0', 'OFF', 'DETECT_ONLY')",
+    {"@@innodb_doublewrite IN ('0', 'OFF', 'DETECT_ONLY')",
      "innodb_doublewrite is on",
      {.check = "innodb_doublewrite",
       .result = TXC_RM_WARNING,
       .text = "innodb_doublewrite is off",
       .consequence = "a crash of the machine can damage the database, unless the storage writes pages whole",
       .remedy = "set innodb_doublewrite = ON, and restart the server"}},
-    {"SELECT @@GLOBAL.default_storage_engine NOT IN ('InnoDB', 'ROCKSDB')",
+    {"@@GLOBAL.default_storage_engine NOT IN ('InnoDB', 'ROCKSDB')",
      "default_storage_engine has transactions",
      {.check = "default_storage_engine",
       .result = TXC_RM_WARNING,
       .text = "default_storage_engine has no transactions",
       .consequence = "branches cannot write to new tables",
       .remedy = "set it to InnoDB"}},
-    {"SELECT @@innodb_rollback_on_timeout",
+    {"@@innodb_rollback_on_timeout",
      "innodb_rollback_on_timeout is OFF",
      {.check = "innodb_rollback_on_timeout",
       .result = TXC_RM_NOTE,
       .text = "innodb_rollback_on_timeout is ON",
       .consequence = "a lock time-out rolls the whole branch back at once"}},
-    {"SELECT @@xa_detach_on_prepare",
+    {"/*M! NULL */ /*!80000 @@xa_detach_on_prepare */",
      "xa_detach_on_prepare is OFF",
      {.check = "xa_detach_on_prepare",
       .result = TXC_RM_NOTE,
@@ -112,18 +112,21 @@ static const struct {
       .consequence = "branches cannot use temporary tables"}},
 };
 
-/* A setting that the server lacks is not reported. */
 static int s_examine_settings (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error)
 {
-    for (size_t i = 0; i < sizeof s_rules / sizeof *s_rules; i++) {
-        char value[8];
-        int rc = my_value (conn, s_rules[i].question, value, sizeof value, error);
-        if (rc == MY_LOST)
-            return rc;
-        if (rc == 0)
-            findings_judge (findings, strcmp (value, "1") == 0, s_rules[i].fine, &s_rules[i].wrong);
-    }
-    return 0;
+    enum { N_RULES = sizeof s_rules / sizeof *s_rules };
+    buffer_t sql = {0};
+    my_append (&sql, "SELECT CONCAT(''");
+    for (int i = 0; i < N_RULES; i++)
+        my_append (&sql, ", COALESCE((%s) <> 0, '-')", s_rules[i].question);
+    my_append (&sql, ")");
+    char answers[N_RULES + 1];
+    int rc = my_value (conn, (const char *) sql.bytes, answers, sizeof answers, error);
+    free (sql.bytes);
+    for (int i = 0; answers[i]; i++)
+        if (answers[i] != '-')
+            findings_judge (findings, answers[i] == '1', s_rules[i].fine, &s_rules[i].wrong);
+    return rc;
 }
 
 /* --- replication ----------------------------------------------------------------------------- */

@@ -157,6 +157,14 @@ typedef struct my_live {
     txc_rm_cursor_t cursor; /* that was read last */
 } my_live_t;
 
+/* What my_identify has last read on this connection (check.c). */
+typedef struct my_identified {
+    uint64_t until_ms; /* after this time, everything is read again; 0: nothing is known */
+    uint32_t rules;    /* one bit for each rule whose question the server can answer */
+    uint64_t version;  /* of txcoord's tables */
+    txc_rm_identity_t identity;
+} my_identified_t;
+
 struct txc_rm_conn {
     uint32_t magic;
     txc_rm_t *rm;
@@ -170,6 +178,7 @@ struct txc_rm_conn {
     bool mariadb;          /* else MySQL */
     char schema[SCHEMA_MAX + 1]; /* the database with the procedures; its name needs no quotes */
     my_live_t live;
+    my_identified_t identified;
     bool detaches;     /* XA PREPARE detaches the branch from the session (MySQL's xa_detach_on_prepare) */
     bool lost;         /* the connection is unusable */
     bool is_bloated;   /* see txc_rm_connection_t */
@@ -398,7 +407,14 @@ bool my_print_param (buffer_t *sql, const txc_rm_param_t *param);
 /* --- lock.c --------------------------------------------------------------- */
 
 /* The sessions that hold the lock of an agent, in any database of the server. */
-#define MY_AGENTS "information_schema.PROCESSLIST WHERE IS_USED_LOCK(CONCAT('txcoord.agent.', ID)) = ID"
+#define MY_AGENTS   "information_schema.PROCESSLIST WHERE " MY_IS_AGENT
+#define MY_IS_AGENT "IS_USED_LOCK(CONCAT('txcoord.agent.', ID)) = ID"
+
+/* Lists the sessions, with their numbers in the first column.  information_schema.PROCESSLIST costs MariaDB
+ * nine times as much, because each query of it creates a temporary table on disk. */
+#define MY_LIST_SESSIONS  "SHOW PROCESSLIST"
+#define MY_SESSIONS_SHAPE "*iTTTTTTT"
+enum { MY_SESSION_SECONDS = 5, MY_SESSION_STATE, MY_SESSION_STATEMENT }; /* further columns */
 
 /* Reads the server's max_connections, and how many agents it has.  Returns 0, an error number, or MY_LOST. */
 int my_count_agents (txc_rm_conn_t *conn, uint64_t *max_connections, uint64_t *n_agents,

@@ -93,12 +93,26 @@ txc_rm_status_t my_lock (txc_rm_conn_t *conn, const char *instance, uint64_t loc
     return my_status (conn, rc, error);
 }
 
+static void s_append_session (void *arg, char **values, const unsigned long *sizes)
+{
+    enum { ID, DATABASE = 3 };
+    if (values[DATABASE])
+        my_append (arg, " UNION ALL SELECT %s, %" PRId64, values[ID],
+                   (int64_t) digest64 (0, values[DATABASE], sizes[DATABASE]));
+}
+
+/* MY_AGENTS would need only one query, but MariaDB writes that list to a temporary table on disk. */
 int my_count_agents (txc_rm_conn_t *conn, uint64_t *max_connections, uint64_t *n_agents,
                      txc_rm_error_t *error)
 {
-    char numbers[48], *second;
-    int rc = my_value (conn, "SELECT CONCAT(@@max_connections, ' ', COUNT(DISTINCT DB)) FROM " MY_AGENTS,
-                       numbers, sizeof numbers, error);
+    char numbers[48] = "", *second;
+    buffer_t sql = {0};
+    my_append (&sql, "SELECT CONCAT(@@max_connections, ' ', COUNT(DISTINCT db)) FROM (SELECT 0 ID, 0 db");
+    int rc = my_query (conn, MY_LIST_SESSIONS, MY_SESSIONS_SHAPE, s_append_session, &sql, error);
+    my_append (&sql, ") sessions WHERE " MY_IS_AGENT);
+    if (rc == 0)
+        rc = my_value (conn, (const char *) sql.bytes, numbers, sizeof numbers, error);
+    free (sql.bytes);
     *max_connections = strtoull (numbers, &second, 10);
     *n_agents = strtoull (second, NULL, 10);
     return rc;

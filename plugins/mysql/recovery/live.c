@@ -49,11 +49,11 @@ int my_query_uncommitted (txc_rm_conn_t *conn, const char *sql, const char *shap
 static void s_append_all (const my_live_t *live, buffer_t *sql)
 {
     if (live->floor == 0) {
-        my_append (sql, " FROM txcoord_branch FORCE INDEX (PRIMARY) WHERE TRUE");
+        my_append (sql, " txcoord_branch FORCE INDEX (PRIMARY) WHERE TRUE");
         return;
     }
     const uint64_t *below = (const void *) live->below.bytes;
-    my_append (sql, " FROM txcoord_branch FORCE INDEX (stamp) WHERE (stamp >= %" PRIu64 " OR stamp IN (0",
+    my_append (sql, " txcoord_branch FORCE INDEX (stamp) WHERE (stamp >= %" PRIu64 " OR stamp IN (0",
                live->floor);
     for (size_t i = 0; i < live->below.size / sizeof *below; i++)
         my_append (sql, ",%" PRIu64, below[i]);
@@ -104,7 +104,7 @@ static int s_raise_floor (txc_rm_conn_t *conn, txc_rm_error_t *error)
     buffer_t sql = {0};
 
     /* If the index had all selected columns, MySQL would read it whole, because the table seems empty. */
-    my_append (&sql, "SELECT stamp, state");
+    my_append (&sql, "SELECT stamp, state FROM");
     s_append_all (live, &sql);
     my_append (&sql, " AND stamp > 0 ORDER BY stamp LIMIT %d", S_BELOW_MAX + 1);
     int rc = my_query_uncommitted (conn, (const char *) sql.bytes, "*i", s_survivor_row, &survivors, error);

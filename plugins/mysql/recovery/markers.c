@@ -192,7 +192,7 @@ txc_rm_status_t my_list_markers (txc_rm_conn_t *conn, uint64_t rm, txc_rm_cursor
     for (size_t i = 0; i < sizeof kinds / sizeof *kinds && rc == 0 && listing.left > 0; i++) {
         buffer_t sql = {0};
         listing.kind = kinds[i].kind;
-        my_append (&sql, "SELECT %s", kinds[i].columns);
+        my_append (&sql, "SELECT %s FROM", kinds[i].columns);
         my_live_append (conn, &sql, rm);
         my_append (&sql, " AND state = '%s' ORDER BY 1, 2, 3 LIMIT %" PRIu32, kinds[i].state, listing.left);
         rc = my_query (conn, (const char *) sql.bytes, "*iiin", s_marker_row, &listing, error);
@@ -299,7 +299,7 @@ static void s_one_phase_row (void *arg, char **values, const unsigned long *size
 static int s_find_one_phase (txc_rm_conn_t *conn, s_sweep_t *sweep, txc_rm_error_t *error)
 {
     buffer_t sql = {0};
-    my_append (&sql, "SELECT session, n, token, mode");
+    my_append (&sql, "SELECT session, n, token, mode FROM");
     my_live_append (conn, &sql, sweep->rm);
     my_append (&sql, " AND state = 'one-phase' AND (FALSE");
     bool any = false;

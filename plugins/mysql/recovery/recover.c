@@ -63,19 +63,6 @@ txc_rm_status_t my_xa_recover (txc_rm_conn_t *conn, txc_rm_found_fn *found, void
     return my_status (conn, rc, error);
 }
 
-/* A primary that became a replica keeps its sessions, and can end no branch. */
-txc_rm_status_t my_list_prepared (txc_rm_conn_t *conn, txc_rm_found_fn *found, void *arg,
-                                  txc_rm_error_t *error)
-{
-    char read_only[8];
-    int rc = my_value (conn, "SELECT @@read_only", read_only, sizeof read_only, error);
-    if (rc != 0)
-        return my_status (conn, rc, error);
-    if (strcmp (read_only, "1") == 0)
-        return my_fail (error, TXC_RM_RETRY, TXC_ERMFAIL, "the server is read-only now");
-    return my_xa_recover (conn, found, arg, error);
-}
-
 typedef struct s_search {
     const txc_rm_xid_t *xid;
     bool seen;

@@ -27,8 +27,6 @@ txc_rm_status_t my_xa_recover (txc_rm_conn_t *conn, txc_rm_found_fn *found, void
 /* Tells whether the branch is prepared: OK, ABSENT, RETRY, LOST. */
 txc_rm_status_t my_is_listed (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
 
-txc_rm_status_t my_list_prepared (txc_rm_conn_t *conn, txc_rm_found_fn *found, void *arg,
-                                  txc_rm_error_t *error);
 txc_rm_status_t my_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, txc_rm_error_t *error);
 
 /* Ends the sessions of other agents for this resource manager, as far as conn's account sees them: OK, RETRY,
@@ -64,7 +62,7 @@ txc_rm_status_t my_end_own (txc_rm_conn_t *conn, txc_rm_status_t status);
 
 /* --- live.c --------------------------------------------------------------------- */
 
-/* Appends "FROM txcoord_branch WHERE ...", with a condition that all markers of this rm (txc_rm_key_t) meet.
+/* Appends "txcoord_branch WHERE ...", with a condition that all markers of this rm (txc_rm_key_t) meet.
  */
 void my_live_append (const txc_rm_conn_t *conn, buffer_t *sql, uint64_t rm);
 
@@ -103,12 +101,6 @@ int my_read_secret (txc_rm_conn_t *conn, txc_rm_error_t *error);
  * MY_LOST. */
 int my_find_holder (txc_rm_conn_t *conn, const txc_rm_key_t *key, unsigned long *holder,
                     txc_rm_error_t *error);
-
-/* Lists the sessions, with their numbers in the first column.  information_schema.PROCESSLIST costs MariaDB
- * nine times as much, because each query of it creates a temporary table on disk. */
-#define MY_LIST_SESSIONS  "SHOW PROCESSLIST"
-#define MY_SESSIONS_SHAPE "*iTTTTTTT"
-enum { MY_SESSION_SECONDS = 5, MY_SESSION_STATE, MY_SESSION_STATEMENT }; /* further columns */
 
 uint64_t my_session (const txc_rm_conn_t *conn);
 txc_rm_status_t my_list_sessions (txc_rm_conn_t *conn, uint64_t rm, txc_rm_session_fn *found, void *arg,

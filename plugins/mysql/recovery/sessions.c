@@ -26,18 +26,10 @@
 
 /* --- uncommitted markers ------------------------------------------------------------------ */
 
-enum { S_CONDITION_SIZE = 80 };
-
-/* Prints the condition for the markers that this run of the server has inserted so far. */
-static int s_of_this_run (txc_rm_conn_t *conn, char condition[S_CONDITION_SIZE], txc_rm_error_t *error)
-{
-    char value[24];
-    int rc = my_value (conn, "SELECT UUID_SHORT()", value, sizeof value, error);
-    uint64_t last = strtoull (value, NULL, 10);
-    uint64_t first = (last >> 56 << 56) + (conn->server_start << 24);
-    snprintf (condition, S_CONDITION_SIZE, "stamp BETWEEN %" PRIu64 " AND %" PRIu64, first, last);
-    return rc;
-}
+/* The condition for the markers that this run of the server has inserted so far.  It is a format for the
+ * second of the server's start.  The query must also read from S_RUN, which calls UUID_SHORT only once. */
+#define S_OF_THIS_RUN "stamp BETWEEN (run.now >> 56 << 56) + (%" PRIu64 " << 24) AND run.now"
+#define S_RUN         "(SELECT UUID_SHORT() AS now) run"
 
 static void s_holder_row (void *arg, char **values, const unsigned long *sizes)
 {
@@ -48,12 +40,12 @@ static void s_holder_row (void *arg, char **values, const unsigned long *sizes)
 int my_find_holder (txc_rm_conn_t *conn, const txc_rm_key_t *key, unsigned long *holder,
                     txc_rm_error_t *error)
 {
-    char condition[S_CONDITION_SIZE], sql[320];
+    char sql[400];
     *holder = 0;
-    int rc = s_of_this_run (conn, condition, error);
-    snprintf (sql, sizeof sql, "SELECT holder FROM txcoord_branch WHERE " MY_KEY_IS " AND %s", MY_KEY (key),
-              condition);
-    return rc ? rc : my_query_uncommitted (conn, sql, "?i", s_holder_row, holder, error);
+    snprintf (sql, sizeof sql,
+              "SELECT holder FROM " S_RUN ", txcoord_branch WHERE " MY_KEY_IS " AND " S_OF_THIS_RUN,
+              MY_KEY (key), conn->server_start);
+    return my_query_uncommitted (conn, sql, "?i", s_holder_row, holder, error);
 }
 
 /* --- listing sessions --------------------------------------------------------------------- */
@@ -71,6 +63,7 @@ typedef struct s_candidates {
     buffer_t buffer;
     s_candidate_t *all; /* in buffer */
     size_t n, n_prepared;
+    bool has_markers; /* also of the agent's own sessions */
 } s_candidates_t;
 
 static void s_candidate_row (void *arg, char **values, const unsigned long *sizes)
@@ -78,6 +71,7 @@ static void s_candidate_row (void *arg, char **values, const unsigned long *size
     s_candidates_t *list = arg;
     (void) sizes;
     unsigned long holder = strtoul (values[4], NULL, 10);
+    list->has_markers = true;
     if (my_is_own_session (list->conn, holder))
         return;
     s_candidate_t one = {.session = {.session = holder, .key = my_key_of_row (list->rm, values)}};
@@ -90,22 +84,19 @@ static void s_candidate_row (void *arg, char **values, const unsigned long *size
  * the session still has, so the server sends one row for each session. */
 static int s_read_candidates (txc_rm_conn_t *conn, s_candidates_t *list, txc_rm_error_t *error)
 {
-    char condition[S_CONDITION_SIZE];
-    int rc = my_live_advance (conn, error);
-    if (rc == 0)
-        rc = s_of_this_run (conn, condition, error);
-    if (rc != 0)
-        return rc;
     buffer_t sql = {0};
-    my_append (&sql, "SELECT session, n, token, mode, holder FROM (SELECT MAX(stamp) AS latest");
+    my_append (&sql, "SELECT session, n, token, mode, holder FROM (SELECT MAX(stamp) AS latest FROM " S_RUN
+                     " STRAIGHT_JOIN");
     my_live_append (conn, &sql, list->rm);
     my_append (&sql,
-               " AND %s GROUP BY holder) h STRAIGHT_JOIN txcoord_branch FORCE INDEX (stamp)"
+               " AND " S_OF_THIS_RUN " GROUP BY holder) h STRAIGHT_JOIN txcoord_branch FORCE INDEX (stamp)"
                " ON stamp = latest AND rm = %" PRId64,
-               condition, (int64_t) list->rm);
-    rc = my_query_uncommitted (conn, (const char *) sql.bytes, "*iiini", s_candidate_row, list, error);
+               conn->server_start, (int64_t) list->rm);
+    int rc = my_query_uncommitted (conn, (const char *) sql.bytes, "*iiini", s_candidate_row, list, error);
     free (sql.bytes);
-    return rc;
+
+    /* Without new markers, no deleted ones pile up, so the floor can wait for the next list of markers. */
+    return rc == 0 && list->has_markers ? my_live_advance (conn, error) : rc;
 }
 
 static void s_committed_row (void *arg, char **values, const unsigned long *sizes)

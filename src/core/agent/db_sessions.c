@@ -11,6 +11,7 @@ enum {
     PATIENCE_MS = 20,    /* a statement that takes longer may be waiting for a lock */
     PAUSE_LEAST_MS = 25, /* between two questions */
     POLL_MS = 250,       /* between two questions while nobody waits */
+    IDLE_MS = 5000,      /* the questions stop if the database has had no branch for this time */
     /* The pause is a multiple of the time that the last question took, so that a busy database is asked less
      * often.  It is shorter while somebody waits. */
     PAUSE_FACTOR = 50,
@@ -36,6 +37,7 @@ struct db_sessions {
     uint64_t allowed_ms; /* no question is asked before this time */
     uint64_t poll_ms;    /* at this time a question is asked in any case */
     uint64_t due_ms;     /* when the machine next checks whether to ask; at most poll_ms */
+    uint64_t used_ms;    /* when the database was last known to have a branch */
 
     buffer_t paused;        /* wait_pair_t */
     bool anybody_stalls;    /* the last report of stalls was not empty */
@@ -79,7 +81,8 @@ static uint64_t s_patience_ms (const db_sessions_t *self)
 
 uint64_t db_sessions_next_ms (const db_sessions_t *self)
 {
-    return s_can_ask (self) ? self->due_ms : NEVER_MS;
+    bool is_idle = !self->anybody_waits && self->due_ms > self->used_ms + IDLE_MS;
+    return s_can_ask (self) && !is_idle ? self->due_ms : NEVER_MS;
 }
 
 uint64_t db_sessions_covered_ms (const db_sessions_t *self)
@@ -89,6 +92,7 @@ uint64_t db_sessions_covered_ms (const db_sessions_t *self)
 
 void db_sessions_statement_began (db_sessions_t *self)
 {
+    self->used_ms = self->context->now_ms;
     uint64_t slow_ms = self->context->now_ms + s_patience_ms (self);
     self->due_ms = earlier_ms (self->due_ms, later_ms (slow_ms, self->allowed_ms));
 }
@@ -211,6 +215,12 @@ static void s_inquire_about_old_branches (db_sessions_t *self)
                 context->rms[self->rm].swept_slot;
 }
 
+static bool s_has_branches (const db_sessions_t *self, const scan_t *scan)
+{
+    return scan->n_open > 0 || scan->n_prepared > 0 ||
+           places_oldest_ms (self->context->places[self->rm]) != NEVER_MS;
+}
+
 void db_sessions_scanned (db_sessions_t *self, const scan_t *scan)
 {
     const context_t *context = self->context;
@@ -228,6 +238,8 @@ void db_sessions_scanned (db_sessions_t *self, const scan_t *scan)
     free (self->open);
     self->open = open;
     self->n_open = n_open;
+    if (scan && s_has_branches (self, scan))
+        self->used_ms = context->now_ms;
     s_inquire_about_old_branches (self);
 }
 

@@ -10,10 +10,12 @@
  * which finds the deadlocks across databases (coordinator/tables/deadlock.c).  It asks
  * when one of the agent's statements takes long.  It also asks four times a
  * second, because it does not see the statements of enlisted branches.
+ * A database without branches cannot be in such a deadlock, and is not asked.
  *
  * Branches also wait inside the agent, for a connection or for memory.  These stalls
  * have a report of their own, which needs no answer of the database.
  *
+ *   idle      No question is due until a statement begins, or a scan finds a branch.
  *   waiting   The next question is due at a known time.
  *   asking    The database has not answered yet.
  */
