@@ -58,7 +58,7 @@ tests_bench_decision_logger_CFLAGS = $(AM_CFLAGS) $(ZMQ_CFLAGS)
 tests_bench_decision_logger_LDADD = $(ZMQ_LIBS)
 endif
 endif
-EXTRA_DIST += tests/bench/run tests/bench/run_etcd $(etcd_sources)
+EXTRA_DIST += tests/bench/budgets.json tests/bench/run tests/bench/run_etcd $(etcd_sources)
 CLEANFILES += $(EXTRA_PROGRAMS)
 
 # Of the packages that "contrib/packages etcd" installs; no other program needs them.

@@ -3,7 +3,7 @@
  * orders - an order-entry load after the five transactions of TPC-C (revision 5.11, clauses 2.4 to 2.8).
  *
  * usage: orders WAY CLIENTS SECONDS PERCENT ENDPOINT
- *   WAY      plain, by_hand, enlisted, agents or agents_3pc (terminal.h)
+ *   WAY      a name of s_ways below
  *   PERCENT  of the transactions cross databases.  Only new orders and payments can, which are 88 %.
  * output: one line way,clients,seconds,commits,failures,per_second,p50_ms,p99_ms,max_ms
  *
@@ -42,7 +42,20 @@ static int64_t s_start_us, s_end_us;
 static atomic_uint s_commits, s_failures;
 static int s_samples_us[SAMPLES_MAX];
 
-#define SQL(warehouse, sql, ...) terminal_sql (self->terminal, warehouse, sql, (const int64_t[]){__VA_ARGS__})
+static const way_t s_ways[] = {{"plain", COMMIT_PLAIN, COMMIT_PLAIN, false},
+                               {"plain_lists", COMMIT_PLAIN, COMMIT_PLAIN, true},
+                               {"by_hand", COMMIT_PLAIN, COMMIT_BY_HAND, false},
+                               {"crossing", COMMIT_PLAIN, COMMIT_ENLISTED, false},
+                               {"enlisted", COMMIT_ENLISTED, COMMIT_ENLISTED, false},
+                               {"lists", COMMIT_AGENTS, COMMIT_AGENTS, true},
+                               {"agents", COMMIT_AGENTS, COMMIT_AGENTS, false},
+                               {"agents_3pc", COMMIT_AGENTS_3PC, COMMIT_AGENTS_3PC, false},
+                               {0}};
+
+/* Both queue a statement.  After terminal_flush, the variable of READ has its value. */
+#define READ(variable, warehouse, sql, ...)                                                                  \
+    terminal_queue (self->terminal, warehouse, sql, (const int64_t[]){__VA_ARGS__}, variable)
+#define SQL(...) READ (NULL, __VA_ARGS__)
 
 static int64_t s_now_us (void)
 {
@@ -72,38 +85,78 @@ static int64_t s_find_customer (clerk_t *self, int w, int d)
 {
     if (s_between (self, 1, 100) > 60)
         return s_skewed (self, 127, CUSTOMERS);
-    return SQL (w, "SELECT c FROM customer WHERE w = ? AND d = ? AND name = ? ORDER BY c LIMIT 1 OFFSET 1", w,
-                d, s_skewed (self, 31, NAMES));
+    int64_t c;
+    READ (&c, w, "SELECT c FROM customer WHERE w = ? AND d = ? AND name = ? ORDER BY c LIMIT 1 OFFSET 1", w,
+          d, s_skewed (self, 31, NAMES));
+    terminal_flush (self->terminal);
+    return c;
 }
 
 /* --- the five transactions ------------------------------------------------------------------ */
 
+typedef struct line {
+    int item, supplier, quantity;
+    int64_t price, stock;
+} line_t;
+
+/* Returns the number of lines.  They are sorted, because locks in one order cause no deadlock. */
+static int s_draw_lines (clerk_t *self, int w, line_t lines[LINES_MAX])
+{
+    int n = s_between (self, 5, LINES_MAX), items[LINES_MAX];
+    for (int i = 0; i < n; i++)
+        items[i] = s_skewed (self, 1023, ITEMS);
+    qsort (items, (size_t) n, sizeof *items, s_compare);
+    int remote_item = items[s_between (self, 0, n - 1)];
+    for (int i = 0; i < n; i++)
+        lines[i] = (line_t){.item = items[i],
+                            .supplier = items[i] == remote_item ? self->other : w,
+                            .quantity = s_between (self, 1, 10)};
+    return n;
+}
+
+static void s_take_stock (clerk_t *self, int supplier, int n, line_t *lines)
+{
+    for (line_t *line = lines; line < lines + n; line++) {
+        if (line->supplier != supplier)
+            continue;
+
+        /* If an item is ordered twice, both reads have seen the old stock. */
+        if (line > lines && line[-1].item == line->item)
+            line->stock = line[-1].stock;
+        line->stock -= line->quantity;
+        if (line->stock < 10)
+            line->stock += 91;
+        SQL (supplier, "UPDATE stock SET quantity = ?, ytd = ytd + ? WHERE w = ? AND i = ?", line->stock,
+             line->quantity, supplier, line->item);
+    }
+}
+
 static void s_new_order (clerk_t *self, int w, int d)
 {
-    int c = s_skewed (self, 127, CUSTOMERS), n_lines = s_between (self, 5, LINES_MAX), items[LINES_MAX];
-    for (int i = 0; i < n_lines; i++)
-        items[i] = s_skewed (self, 1023, ITEMS);
-    qsort (items, (size_t) n_lines, sizeof *items, s_compare); /* locks in one order cause no deadlock */
-
+    line_t lines[LINES_MAX];
+    int c = s_skewed (self, 127, CUSTOMERS), n = s_draw_lines (self, w, lines);
+    int64_t o;
     SQL (w,
          "SELECT discount, name, tax FROM customer JOIN warehouse USING (w) WHERE w = ? AND d = ? AND c = ?",
          w, d, c);
-    int64_t o = SQL (w, "SELECT next_o, tax FROM district WHERE w = ? AND d = ? FOR UPDATE", w, d);
-    SQL (w, "UPDATE district SET next_o = next_o + 1 WHERE w = ? AND d = ?", w, d);
-    SQL (w, "INSERT INTO orders VALUES (?, ?, ?, ?, ?, NULL)", w, d, o, c, n_lines);
-    SQL (w, "INSERT INTO new_order VALUES (?, ?, ?)", w, d, o);
-    int remote_item = items[s_between (self, 0, n_lines - 1)];
-    for (int i = 0; i < n_lines; i++) {
-        int supplier = items[i] == remote_item ? self->other : w, quantity = s_between (self, 1, 10);
-        int64_t price = SQL (w, "SELECT price, info FROM item WHERE i = ?", items[i]);
-        int64_t left = SQL (supplier, "SELECT quantity, info FROM stock WHERE w = ? AND i = ? FOR UPDATE",
-                            supplier, items[i]) -
-                       quantity;
-        SQL (supplier, "UPDATE stock SET quantity = ?, ytd = ytd + ? WHERE w = ? AND i = ?",
-             left >= 10 ? left : left + 91, quantity, supplier, items[i]);
-        SQL (w, "INSERT INTO order_line VALUES (?, ?, ?, ?, ?, ?, ?, ?, 0)", w, d, o, i + 1, items[i],
-             supplier, quantity, quantity * price);
+    READ (&o, w, "SELECT next_o, tax FROM district WHERE w = ? AND d = ? FOR UPDATE", w, d);
+    for (line_t *line = lines; line < lines + n; line++) {
+        READ (&line->price, w, "SELECT price, info FROM item WHERE i = ?", line->item);
+        READ (&line->stock, line->supplier,
+              "SELECT quantity, info FROM stock WHERE w = ? AND i = ? FOR UPDATE", line->supplier,
+              line->item);
     }
+    terminal_flush (self->terminal);
+
+    SQL (w, "UPDATE district SET next_o = next_o + 1 WHERE w = ? AND d = ?", w, d);
+    SQL (w, "INSERT INTO orders VALUES (?, ?, ?, ?, ?, NULL)", w, d, o, c, n);
+    SQL (w, "INSERT INTO new_order VALUES (?, ?, ?)", w, d, o);
+    for (const line_t *line = lines; line < lines + n; line++)
+        SQL (w, "INSERT INTO order_line VALUES (?, ?, ?, ?, ?, ?, ?, ?, 0)", w, d, o, line - lines + 1,
+             line->item, line->supplier, line->quantity, line->quantity * line->price);
+    s_take_stock (self, w, n, lines);
+    if (self->other != w)
+        s_take_stock (self, self->other, n, lines);
 }
 
 static void s_payment (clerk_t *self, int w, int d)
@@ -125,8 +178,10 @@ static void s_order_status (clerk_t *self, int w, int d)
 {
     int64_t c = s_find_customer (self, w, d);
     SQL (w, "SELECT balance, name FROM customer WHERE w = ? AND d = ? AND c = ?", w, d, c);
-    int64_t o = SQL (
-        w, "SELECT o, carrier FROM orders WHERE w = ? AND d = ? AND c = ? ORDER BY o DESC LIMIT 1", w, d, c);
+    int64_t o;
+    READ (&o, w, "SELECT o, carrier FROM orders WHERE w = ? AND d = ? AND c = ? ORDER BY o DESC LIMIT 1", w,
+          d, c);
+    terminal_flush (self->terminal);
     SQL (w, "SELECT i, supplier, quantity, amount, delivered FROM order_line WHERE w = ? AND d = ? AND o = ?",
          w, d, o);
 }
@@ -134,23 +189,35 @@ static void s_order_status (clerk_t *self, int w, int d)
 static void s_delivery (clerk_t *self, int w)
 {
     int carrier = s_between (self, 1, 10);
+    int64_t o[DISTRICTS + 1], c[DISTRICTS + 1], sum[DISTRICTS + 1];
+    for (int d = 1; d <= DISTRICTS; d++)
+        READ (&o[d], w, "SELECT o FROM new_order WHERE w = ? AND d = ? ORDER BY o LIMIT 1 FOR UPDATE", w, d);
+    terminal_flush (self->terminal);
+
     for (int d = 1; d <= DISTRICTS; d++) {
-        int64_t o =
-            SQL (w, "SELECT o FROM new_order WHERE w = ? AND d = ? ORDER BY o LIMIT 1 FOR UPDATE", w, d);
-        if (o == 0)
+        if (o[d] == 0)
             continue;
-        SQL (w, "DELETE FROM new_order WHERE w = ? AND d = ? AND o = ?", w, d, o);
-        SQL (w, "UPDATE orders SET carrier = ? WHERE w = ? AND d = ? AND o = ?", carrier, w, d, o);
-        SQL (w, "UPDATE order_line SET delivered = 1 WHERE w = ? AND d = ? AND o = ?", w, d, o);
-        int64_t c = SQL (w, "SELECT c FROM orders WHERE w = ? AND d = ? AND o = ?", w, d, o);
-        int64_t sum = SQL (w, "SELECT sum(amount) FROM order_line WHERE w = ? AND d = ? AND o = ?", w, d, o);
-        SQL (w, "UPDATE customer SET balance = balance + ? WHERE w = ? AND d = ? AND c = ?", sum, w, d, c);
+        READ (&c[d], w, "SELECT c FROM orders WHERE w = ? AND d = ? AND o = ?", w, d, o[d]);
+        READ (&sum[d], w, "SELECT sum(amount) FROM order_line WHERE w = ? AND d = ? AND o = ?", w, d, o[d]);
+    }
+    terminal_flush (self->terminal);
+
+    for (int d = 1; d <= DISTRICTS; d++) {
+        if (o[d] == 0)
+            continue;
+        SQL (w, "DELETE FROM new_order WHERE w = ? AND d = ? AND o = ?", w, d, o[d]);
+        SQL (w, "UPDATE orders SET carrier = ? WHERE w = ? AND d = ? AND o = ?", carrier, w, d, o[d]);
+        SQL (w, "UPDATE order_line SET delivered = 1 WHERE w = ? AND d = ? AND o = ?", w, d, o[d]);
+        SQL (w, "UPDATE customer SET balance = balance + ? WHERE w = ? AND d = ? AND c = ?", sum[d], w, d,
+             c[d]);
     }
 }
 
 static void s_stock_level (clerk_t *self, int w, int d)
 {
-    int64_t next = SQL (w, "SELECT next_o FROM district WHERE w = ? AND d = ?", w, d);
+    int64_t next;
+    READ (&next, w, "SELECT next_o FROM district WHERE w = ? AND d = ?", w, d);
+    terminal_flush (self->terminal);
     SQL (w,
          "SELECT count(DISTINCT i) FROM order_line JOIN stock USING (w, i)"
          " WHERE w = ? AND d = ? AND o >= ? AND o < ? AND stock.quantity < ?",
@@ -202,21 +269,23 @@ static void s_report (const char *way, double seconds)
             s_samples_us[n ? n - 1 : 0] / 1e3);
 }
 
-static way_t s_way_named (const char *name)
+static const way_t *s_way_named (const char *name)
 {
-    static const char *const names[WAYS] = {"plain", "by_hand", "enlisted", "agents", "agents_3pc"};
-    way_t way = WAY_PLAIN;
-    while (way < WAYS && strcmp (name, names[way]) != 0)
-        way++;
-    return way;
+    for (const way_t *way = s_ways; way->name; way++)
+        if (strcmp (name, way->name) == 0)
+            return way;
+    return NULL;
 }
 
 static int s_usage (void)
 {
     fprintf (stderr,
              "usage: BENCH_PG=CONNINFO BENCH_MY=SOCKET orders WAY CLIENTS SECONDS PERCENT ENDPOINT\n"
-             "WAY: plain, by_hand, enlisted, agents or agents_3pc; CLIENTS: 1 to %d\n",
+             "CLIENTS: 1 to %d; WAY: one of",
              CLIENTS_MAX);
+    for (const way_t *way = s_ways; way->name; way++)
+        fprintf (stderr, " %s", way->name);
+    fprintf (stderr, "\n");
     return 2;
 }
 
@@ -224,16 +293,16 @@ int main (int argc, char **argv)
 {
     if (argc != 6 || !getenv ("BENCH_PG") || !getenv ("BENCH_MY"))
         return s_usage();
-    way_t way = s_way_named (argv[1]);
+    const way_t *way = s_way_named (argv[1]);
     double seconds = atof (argv[3]);
     s_clients = atoi (argv[2]);
     s_percent = atoi (argv[4]);
-    if (way == WAYS || s_clients < 1 || s_clients > CLIENTS_MAX)
+    if (!way || s_clients < 1 || s_clients > CLIENTS_MAX)
         return s_usage();
     signal (SIGPIPE, SIG_IGN);
     mysql_library_init (0, NULL, NULL);
     txc_client_t *client = NULL;
-    if (way >= WAY_ENLISTED &&
+    if (way->crossing >= COMMIT_ENLISTED &&
         !(client = txc_client_new (argv[5], &(txc_client_options_t){.connect_timeout_ms = 30000}))) {
         fprintf (stderr, "orders: %s\n", txc_last_error().text);
         return 1;

@@ -1,57 +1,69 @@
 # SPDX-License-Identifier: Apache-2.0
 """What txcoord costs an order-entry application, against plain commits and two-phase commit by hand."""
 import contextlib
-import copy
 import random
 import statistics
+import types
 
+import hosts
 import order_entry
-from bench import SWEEP_MS, agents, filesystem, run_csv
+from bench import agents, filesystem, run_csv
 from cluster import Cluster, Failure
+from idle import DEFAULT_TIMES
+from network import SlowLoopback
 
 CLIENTS = 4
-# The tests' clusters have shorter times than users have.
-DEFAULT_TIMES = {"lease": "10s", "scan": "10s", "inquiry": "2s", "heartbeat": "1s"}
-WAYS = ("plain", "by_hand", "enlisted", "agents", "agents_3pc")
+BASELINES = ("plain", "plain_lists")
+WAYS = (*BASELINES, "by_hand", "crossing", "enlisted", "lists", "agents", "agents_3pc")
+
+
+def ratio(runs, baseline):
+    """Returns the median, the least and the greatest ratio of the rounds."""
+    ratios = [one["tps"] / other["tps"] for one, other in zip(runs, baseline)]
+    return [statistics.median(ratios), min(ratios), max(ratios)]
 
 
 def compare(cluster, options, clients, percent):
-    ways = ["plain", *(way for way in options.kinds or WAYS[:-1] if way != "plain")]
-    runs = {way: [] for way in ways}
+    runs = {way: [] for way in (*BASELINES, *(options.kinds or WAYS[:-1]))}
     for turn in range(options.rounds):
-        for way in ways[::-1 if turn % 2 else 1]:
+        for way in list(runs)[::-1 if turn % 2 else 1]:
             runs[way].append(run_csv(order_entry.command(cluster, way, clients, options.seconds, percent),
                                      cluster.environment()))
-            if broken := order_entry.violations(cluster):
-                raise Failure(f"after a run of {way}, these conditions do not hold: {broken}")
+    if broken := order_entry.violations(cluster):
+        raise Failure(f"these conditions do not hold: {broken}")
     for way, own in runs.items():
-        ratios = [one["tps"] / plain["tps"] for one, plain in zip(own, runs["plain"])]
         row = {"name": f"orders/{way}", "clients": clients, "cross_percent": percent, "replicas": options.replicas,
+               "binlog": options.binlog, "round_trip_ms": options.round_trip,
                **{key: statistics.median(one[key] for one in own) for key in ("tps", "p50", "p99")},
-               "plain_ratio": statistics.median(ratios), "ratio_range": [min(ratios), max(ratios)],
+               "ratios": {name: ratio(own, runs[name]) for name in BASELINES},
                "failures": sum(one["aborts"] for one in own)}
-        print(f"{way:10} {clients:7} {percent:7} {row['tps']:8.0f} {row['plain_ratio']:5.2f} "
-              f"({min(ratios):.2f}-{max(ratios):.2f}) {row['p50']:7.1f} {row['p99']:7.1f} {row['failures']:8}",
-              flush=True)
+        print(f"{way:11} {clients:7} {percent:7} {row['tps']:8.0f}",
+              *("{:5.2f} ({:.2f}-{:.2f})".format(*one) for one in row["ratios"].values()),
+              f"{row['p50']:7.1f} {row['p99']:7.1f} {row['failures']:8}", flush=True)
         yield row
 
 
 @contextlib.contextmanager
 def shop(options, clients, **settings):
-    with Cluster(build=options.build, agents=agents(options), replicas=options.replicas, settings=settings) as cluster:
+    kinds = ("pg", "my") if options.round_trip else agents(options)
+    network = SlowLoopback(options.replicas, kinds) if options.round_trip else None
+    settings["mariadb"] = order_entry.BINARY_LOG if options.binlog else ()
+    with Cluster(build=options.build, agents=kinds, replicas=options.replicas, settings=settings,
+                 network=network) as cluster:
         cluster.start_databases(rows=1)
         order_entry.create(cluster, clients)
         cluster.start_daemons()
-        yield cluster
+        with hosts.apart(cluster, options.round_trip / 2) if network else contextlib.nullcontext():
+            yield cluster
 
 
 def orders(options):
     """an order-entry load after TPC-C, with its warehouses in PostgreSQL and MariaDB, against plain commits"""
     counts = options.clients or (CLIENTS,)
-    with shop(options, max(counts), **DEFAULT_TIMES, agent=f"    sweep = {SWEEP_MS}ms") as cluster:
-        print(f"file system: {filesystem(cluster.folder)}; replicas: {options.replicas}; "
-              f"rounds: {options.rounds} of {options.seconds} s")
-        print(f"{'':10} clients cross % a second  to plain (range)  p50 ms  p99 ms failures")
+    with shop(options, max(counts), **DEFAULT_TIMES) as cluster:
+        print(f"file system: {filesystem(cluster.folder)}; replicas: {options.replicas}; binary log: {options.binlog}; "
+              f"round trip: {options.round_trip} ms; rounds: {options.rounds} of {options.seconds} s")
+        print(f"{'':11} clients cross % a second  to plain (range)    to plain_lists  p50 ms  p99 ms failures")
         return [row for n in counts for percent in options.cross for row in compare(cluster, options, n, percent)]
 
 
@@ -59,18 +71,18 @@ def orders(options):
 
 
 def application(options):
-    rows, options = [], copy.copy(options)
-    options.clients = (min(CLIENTS, options.clients[-1]),)
-    for options.replicas in options.groups:
-        rows += orders(options)
-    return rows
+    """Each further case differs from the first one in one condition."""
+    usual = vars(options) | {"clients": (min(CLIENTS, options.clients[-1]),), "replicas": 1, "cross": [10]}
+    cases = [{"cross": options.cross}, {"binlog": True}, {"round_trip": 1},
+             *({"replicas": n} for n in options.groups if n > 1)]
+    return [row for case in cases for row in orders(types.SimpleNamespace(**usual | case))]
 
 
 def kills(options):
     """Kills the program again and again, and counts the customers and items on which the databases then disagree."""
     rows, clients = [], min(CLIENTS, options.clients[-1])
     with shop(options, clients) as cluster:
-        for way in "enlisted", "agents", "plain":  # The damage of plain commits stays, so they come last.
+        for way in "crossing", "lists", "plain":  # The damage of plain commits stays, so they come last.
             for _ in range(options.kills):
                 program = order_entry.start(cluster, way, clients)
                 order_entry.await_payments(cluster, random.randrange(10, 30))

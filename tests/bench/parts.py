@@ -9,17 +9,18 @@ import os
 import platform
 import re
 import resource
-import socket
 import statistics
 import subprocess
 import time
 
+import hosts
 import orders
 from bench import (BALANCE, ROWS, SWEEP_MS, Bench, bench_tables, filesystem, memory, own_accounts, processor_seconds,
                    totals)
 from cluster import Cluster, Failure, poll
 from groups import csv
-from network import Loopback, Relay, SlowLoopback
+from idle import DEFAULT_TIMES
+from network import Loopback, SlowLoopback
 
 CLIENTS, CROWDS, DATABASES = (1, 16, 64), (1, 10, 100, 1000), (2, 16, 64)
 BRANCHES_MAX = 32  # of one transaction
@@ -232,44 +233,14 @@ def hot(options):
                                    bank.load("hot/ordered", "ordered", n, by_hand, rows=1)])
 
 
-def relayed_ms(relay, near, target, setting):
-    """Returns the median time of one byte through the relay, with this setting for its delay."""
-    relay.delay("local", target.getsockname(), setting)
-    with socket.socket(socket.AF_UNIX) as sender:
-        sender.connect(near)
-        with target.accept()[0] as receiver:
-            times = []
-            for _ in range(201):
-                began = time.perf_counter()
-                sender.send(b"x")
-                receiver.recv(1)
-                times.append(time.perf_counter() - began)
-    return 1000 * statistics.median(times)
-
-
 def with_delay(options, delay_ms):
     """Four hosts: the program, the coordinator, and each database with its agent."""
     network = SlowLoopback(1, ("pg", "my"))
     with new_cluster(options, agents=("pg", "my"), network=network) as cluster, contextlib.ExitStack() as stack:
         bank = Bank(cluster, options)
         far = cluster.path("far")
-        os.mkdir(far)
-        probe = stack.enter_context(socket.create_server(cluster.path("probe"), family=socket.AF_UNIX))
-        routes = {f"{far}/.s.PGSQL.5432": f"{cluster.postgres.folder}/.s.PGSQL.5432",
-                  f"{far}/my": cluster.mariadb.socket, f"{far}/probe": probe.getsockname()}
-        relay = Relay(routes)
-        stack.callback(relay.end)
-
-        # The relay's own time counts as a part of the delay.  Otherwise the load with more messages would pay for it.
-        setting = max(0, 2 * delay_ms - relayed_ms(relay, f"{far}/probe", probe, delay_ms))
-        link = {"name": f"distance/{delay_ms}/link", "setting_ms": setting,
-                "one_way_ms": relayed_ms(relay, f"{far}/probe", probe, setting)}
-        for target in routes.values():
-            relay.delay("local", target, setting)
-        network.slow_down(setting)
-
+        link = {"name": f"distance/{delay_ms}/link", **stack.enter_context(hosts.apart(cluster, delay_ms))}
         bank.conninfo, bank.socket = f"host={far} user=postgres dbname=bench", f"{far}/my"
-        cluster.variables |= {"BENCH_PG": f"host={far} user=app dbname=bench", "BENCH_MY": bank.socket}
         by_hand = (f"distance/{delay_ms}/naive/par",)  # "seq" has two more round trips
         return [link, *alternate(options, [bank.baseline(f"distance/{delay_ms}/plain", "plain", 1),
                                            bank.baseline(by_hand[0], "par", 1),
@@ -312,7 +283,7 @@ def databases(options):
     for count in options.databases:
         with new_cluster(options) as cluster:
             cluster.sections["both"] = sections(cluster, count // 2)
-            cluster.settings |= orders.DEFAULT_TIMES | {"agent": "", "mariadb": ["--max-connections=600"],
+            cluster.settings |= DEFAULT_TIMES | {"agent": "", "mariadb": ["--max-connections=600"],
                                                         "postgres": ["max_connections=600"]}
             bank, width = Bank(cluster, options, count // 2), min(count, BRANCHES_MAX)
             rows.append({"name": f"idle/{count}", **idle(bank)})

@@ -40,8 +40,9 @@ LOADS = {
                         "transfers by hand gains in the same way."),
 }
 
-WAYS = {"plain": "Plain commits", "by_hand": "Two-phase commit by hand", "enlisted": "txcoord, own connections",
-        "agents": "txcoord, through agents"}
+WAYS = {"plain": "Plain commits", "plain_lists": "Plain commits, lists", "by_hand": "Two-phase commit by hand",
+        "crossing": "txcoord only if it crosses", "enlisted": "txcoord, own connections",
+        "lists": "txcoord, agents, lists", "agents": "txcoord, agents, no lists"}
 PROCESSOR_TIMES = ("Program's CPU time", "Agent's CPU time", "Coordinator's CPU time")
 
 
@@ -69,11 +70,12 @@ class Figures:
         return sorted({int(row["name"].split("/")[1]) for row in self.rows if row["name"].startswith(prefix)})
 
     def orders(self, way):
-        """Returns the rows of the order-entry load, by the replicas and the share of transactions that cross."""
-        return {(row["replicas"], row["cross_percent"]): row for row in self.rows if row["name"] == f"orders/{way}"}
+        """Returns the rows of the order-entry load, one for each case."""
+        return [row for row in self.rows if row["name"] == f"orders/{way}"]
 
-    def usual_orders(self, way):
-        return self.orders(way)[1, 10]
+    def usual_ratio(self, way):
+        """Returns the rate relative to plain commits, in the first case in which a tenth crosses."""
+        return next(row for row in self.orders(way) if row["cross_percent"] == 10)["ratios"]["plain"][0]
 
     def counts(self, name):
         return sorted(row["clients"] for row in self.rows if row["name"] == name)
@@ -118,26 +120,41 @@ def mebibytes(row):
 
 
 def application(figures):
-    def cell(row):
-        return "{:.2f} ({:.2f} to {:.2f})".format(row["plain_ratio"], *row["ratio_range"])
+    def case(row):
+        if row["binlog"]:
+            return "Binary log"
+        if row["round_trip_ms"]:
+            return f"Round trip of {row['round_trip_ms']:g} ms"
+        return f"{row['replicas']} replicas" if row["replicas"] > 1 else f"{min(row['cross_percent'], 88)} % cross"
 
-    compared, killed = list(WAYS)[1:], figures.row("kills/plain")
+    def ratios(label, way, baseline="plain"):
+        return [label, *("{:.2f} ({:.2f} to {:.2f})".format(*row["ratios"][baseline]) for row in figures.orders(way))]
+
+    plain, killed = figures.orders("plain"), figures.row("kills/plain")
     return [wrap(f"What does an atomic commit cost? All figures were measured on {figures.date}, on {figures.machine}. "
                  "[Sizing](sizing.md) says how the cost grows. The rounds are short, so a difference of 20 % can "
                  "be noise."),
             "## An application",
             wrap("This is an order-entry load after the five transactions of TPC-C, with "
-                 f"{counted(figures.usual_orders('plain')['clients'])}. Half of the warehouses are in PostgreSQL, and "
+                 f"{counted(plain[0]['clients'])}. Half of the warehouses are in PostgreSQL, and "
                  "half in MariaDB. A transaction *crosses* if it changes both databases. Only new orders and payments "
                  "can, which are 88 % of all. These are not TPC results: the tables are smaller, and no client pauses. "
-                 "The last three columns are rates relative to plain commits: the median and the range of the rounds."),
-            table(["Replicas", "Crossing", "Plain commits a second", *map(WAYS.get, compared)],
-                  ([str(replicas), f"{min(percent, 88)} %", f"{row['tps']:,.0f}",
-                    *(cell(figures.orders(way)[replicas, percent]) for way in compared)]
-                   for (replicas, percent), row in figures.orders("plain").items()), 0),
-            wrap("**Use [your own connections](../guide/connections.md) for transactions with many statements.** A new "
-                 "order has 45 on average. Through an agent, each of them passes one more process. Two-phase commit by "
-                 "hand prepares only the transactions that cross. It has no log, so it cannot recover."),
+                 "The ratios are rates relative to plain commits: the median and the range of the rounds. Unless a "
+                 "column says otherwise, 10 % cross, there is one replica, and MariaDB has no binary log."),
+            table(["How it commits", *map(case, plain)],
+                  [["Plain commits a second", *(f"{row['tps']:,.0f}" for row in plain)],
+                   *(ratios(label, way) for way, label in WAYS.items() if way != "plain"),
+                   ratios(f"{WAYS['lists']}, **relative to plain commits with lists**", "lists", "plain_lists")]),
+            bullets(["**The cheapest way** is to use txcoord [only for transactions that cross]"
+                     "(../guide/connections.md#use-txcoord-only-where-a-transaction-crosses), on the program's own "
+                     "connections. In txcoord's other rows, every transaction is global.",
+                     "**Through agents, use [lists](../guide/lists.md).** A new order has 45 statements on average, "
+                     "and needs two lists. For plain commits, a list is a pipeline of libpq, or one request to MariaDB "
+                     "with several statements.",
+                     "Two-phase commit by hand prepares only the transactions that cross. It has no log, so it cannot "
+                     "recover.",
+                     "The binary log has `sync_binlog = 1`. The round trip is between the program, the coordinator, "
+                     "and each database with its agent."]),
             wrap(f"With 88 % crossing, the program was killed {killed['kills']} times in each way. "
                  f"After plain commits, the databases disagreed on {killed['wrong']} customers and items of the stock. "
                  "With txcoord, all consistency conditions held. `contrib/check order-entry` also kills the agents, "
@@ -357,8 +374,8 @@ def conditions(figures):
         f"**Software**: {facts['txcoord']}, with commit markers. PostgreSQL {pg['server_version']} with "
         f"`fsync={pg['fsync']}` and `synchronous_commit={pg['synchronous_commit']}`. MariaDB {my['version']} with "
         f"`innodb_flush_log_at_trx_commit={my['innodb_flush_log_at_trx_commit']}` and `log_bin={my['log_bin']}`.",
-        f"**Agent**: one for all databases, except between hosts. It sweeps markers every {parts.SWEEP_MS} ms instead "
-        "of every second, so that a short round pays for its own markers.",
+        "**Agent**: one for all databases, except between hosts. For transfers, it sweeps markers every "
+        f"{parts.SWEEP_MS} ms instead of every second, so that a short round pays for its own markers.",
         f"**Transfers**: C programs choose random rows among {ROWS:,}. Each client begins its next transfer when the "
         "last one has ended. No load checks the number of changed rows. txcoord's clients are threads, "
         "and those of `naive_2pc` are processes.",
@@ -380,7 +397,8 @@ def page(figures):
         "    make bench\n    ../tests/bench/run report",
         wrap("The file `report.json` then has every round. `--parts hot` measures only one part again, "
              "and `--parts none` only writes the page. `tests/bench/run --list` names the other benchmarks: HTTP, "
-             "encryption, the commit protocols, failover, a profile, and the log and the key-value store "
+             "encryption, the commit protocols, failover, a profile, budgets of instructions, "
+             "and the log and the key-value store "
              "against etcd.")]) + "\n"
 
 
@@ -401,15 +419,15 @@ def readme_lines(figures):
     few = figures.counts("plain")[0]
     own, plain = (times(figures.row(name, few))[0] for name in ("enlisted", "plain"))
     return bullets([f"**Time**: a transfer of two statements takes {own} instead of {plain}. An order-entry "
-                    f"application keeps {figures.usual_orders('enlisted')['plain_ratio']:.2f} of its rate. Both use "
-                    "their own connections and one replica, "
+                    f"application keeps {figures.usual_ratio('crossing'):.2f} of its rate if a tenth of its "
+                    "transactions are global. Both ran on their own connections, "
                     f"on {figures.machine} ([benchmarks](doc/operations/benchmarks.md), "
                     "[sizing](doc/operations/sizing.md))."]) + "\n"
 
 
 def plot(figures):
     """Returns an SVG with two panels of bars: the rate of the order-entry load, and what kills have torn."""
-    ways, width, height, top, step = ("plain", "enlisted", "agents"), 800, 190, 58, 32
+    ways, width, height, top, step = ("plain", "crossing", "lists"), 800, 190, 58, 32
 
     def text(x, y, words, style=""):
         return f'<text x="{x:.0f}" y="{y}" {style}>{html.escape(words)}</text>'
@@ -429,7 +447,7 @@ def plot(figures):
         f'<rect width="{width}" height="{height}" fill="#fff"/>',
         *(text(180, top + step * row + 21, WAYS[way], 'text-anchor="end"') for row, way in enumerate(ways)),
         *panel(190, "Rate of transactions", "10 % of them change both databases",
-               [100 * figures.usual_orders(way)["plain_ratio"] for way in ways], " %", "#4c8fd6"),
+               [100 * figures.usual_ratio(way) for way in ways], " %", "#4c8fd6"),
         *panel(500, f"Wrong balances after {figures.row('kills/plain')['kills']} kills",
                "of the program; 88 % change both databases",
                [figures.row(f"kills/{way}")["wrong"] for way in ways], "", "#cf222e"),

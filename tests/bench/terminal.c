@@ -5,30 +5,43 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include <txcoord/txc_mysql.h>
 #include <txcoord/txc_pg.h>
 
 enum { PG, MY, DATABASES };
 enum { SQL_SIZE = 1024, ARGUMENTS_MAX = 10, NUMBER_SIZE = 24, STATEMENTS_MAX = 40, TIMEOUT_MS = 10000 };
+enum { QUEUE_MAX = 64 };
 
 static const char *const s_rms[DATABASES] = {"bank_pg", "bank_my"};
 
+typedef struct queued {
+    int database;
+    const char *sql;
+    int n_arguments;
+    int64_t arguments[ARGUMENTS_MAX];
+    int64_t *value;
+} queued_t;
+
 struct terminal {
-    way_t way;
+    const way_t *way;
     txc_client_t *client;
     PGconn *pg;
     MYSQL *my;
     const char *prepared[STATEMENTS_MAX]; /* the statements that pg has; their names are their indexes */
 
     /* the present transaction */
+    commit_t commit;
     txc_tx_t *tx;
-    char xid[64]; /* in quotes; "": the terminal does not prepare it by hand */
+    char xid[64]; /* of COMMIT_BY_HAND, in quotes */
     bool uses[DATABASES];
     bool has_failed;
+    int n_queued;
+    queued_t queue[QUEUE_MAX];
 };
 
-terminal_t *terminal_new (way_t way, txc_client_t *client)
+terminal_t *terminal_new (const way_t *way, txc_client_t *client)
 {
     terminal_t *self = malloc (sizeof *self);
     assert (self);
@@ -65,12 +78,12 @@ static void s_check (terminal_t *self, int code)
 
 /* --- statements ----------------------------------------------------------------------------- */
 
-/* Replaces each "?" with its argument, or with $1, $2, ... if arguments is NULL.  Returns their number. */
-static int s_expand (const char *sql, const int64_t *arguments, char text[SQL_SIZE])
+/* Replaces each "?" with its argument, or with $1, $2, ... if arguments is NULL.  Returns the text's size. */
+static int s_expand (const char *sql, const int64_t *arguments, char *text)
 {
     int n = 0, size = 0;
     for (; *sql; sql++) {
-        assert (size + NUMBER_SIZE < SQL_SIZE && n < ARGUMENTS_MAX);
+        assert (size + NUMBER_SIZE < SQL_SIZE);
         if (*sql != '?')
             text[size++] = *sql;
         else if (arguments)
@@ -79,105 +92,193 @@ static int s_expand (const char *sql, const int64_t *arguments, char text[SQL_SI
             size += snprintf (text + size, NUMBER_SIZE, "$%d", ++n);
     }
     text[size] = '\0';
-    return n;
+    return size;
 }
 
-static int64_t s_take_pg (terminal_t *self, PGresult *result)
+static void s_take_pg (terminal_t *self, PGresult *result, int64_t *value)
 {
     if (PQresultStatus (result) != PGRES_COMMAND_OK && PQresultStatus (result) != PGRES_TUPLES_OK)
         s_fail (self, PQerrorMessage (self->pg));
-    int64_t value = PQntuples (result) > 0 ? atoll (PQgetvalue (result, 0, 0)) : 0;
+    if (value && PQntuples (result) > 0)
+        *value = atoll (PQgetvalue (result, 0, 0));
     PQclear (result);
-    return value;
 }
 
-static int64_t s_run_pg (terminal_t *self, const char *sql, const int64_t *arguments)
+/* Finds the name of a prepared statement, and prepares it when it is used first. */
+static void s_name_pg (terminal_t *self, const char *sql, char name[NUMBER_SIZE])
 {
-    char text[SQL_SIZE], name[NUMBER_SIZE], numbers[ARGUMENTS_MAX][NUMBER_SIZE];
-    const char *values[ARGUMENTS_MAX];
-    int n = s_expand (sql, NULL, text), index = 0;
+    int index = 0;
     while (self->prepared[index] && self->prepared[index] != sql)
         index++;
     assert (index + 1 < STATEMENTS_MAX);
-    snprintf (name, sizeof name, "%d", index);
-    if (!self->prepared[index])
-        s_take_pg (self, PQprepare (self->pg, name, text, 0, NULL));
-    self->prepared[index] = sql;
-    for (int i = 0; i < n; i++) {
-        snprintf (numbers[i], NUMBER_SIZE, "%" PRId64, arguments[i]);
+    snprintf (name, NUMBER_SIZE, "%d", index);
+    if (!self->prepared[index]) {
+        char text[SQL_SIZE];
+        s_expand (sql, NULL, text);
+        s_take_pg (self, PQprepare (self->pg, name, text, 0, NULL), NULL);
+        self->prepared[index] = sql;
+    }
+}
+
+static void s_send_pg (terminal_t *self, const char *name, const queued_t *one)
+{
+    char numbers[ARGUMENTS_MAX][NUMBER_SIZE];
+    const char *values[ARGUMENTS_MAX];
+    for (int i = 0; i < one->n_arguments; i++) {
+        snprintf (numbers[i], NUMBER_SIZE, "%" PRId64, one->arguments[i]);
         values[i] = numbers[i];
     }
-    return s_take_pg (self, PQexecPrepared (self->pg, name, n, values, NULL, NULL, 0));
+    if (!PQsendQueryPrepared (self->pg, name, one->n_arguments, values, NULL, NULL, 0))
+        s_fail (self, PQerrorMessage (self->pg));
 }
 
-static int64_t s_run_my (terminal_t *self, const char *sql, const int64_t *arguments)
+static void s_run_pg (terminal_t *self, int n, const queued_t *all)
 {
-    char text[SQL_SIZE];
-    s_expand (sql, arguments, text);
-    MYSQL_RES *result = mysql_query (self->my, text) == 0 ? mysql_store_result (self->my) : NULL;
-    if (mysql_errno (self->my))
+    char names[QUEUE_MAX][NUMBER_SIZE];
+    for (int i = 0; i < n; i++)
+        s_name_pg (self, all[i].sql, names[i]);
+    PQenterPipelineMode (self->pg);
+    for (int i = 0; i < n && !self->has_failed; i++)
+        s_send_pg (self, names[i], &all[i]);
+    PQpipelineSync (self->pg);
+
+    /* A NULL follows each statement's result, and the result of the sync comes last. */
+    for (int i = 0; i < n; i++) {
+        s_take_pg (self, PQgetResult (self->pg), all[i].value);
+        PQclear (PQgetResult (self->pg));
+    }
+    PQclear (PQgetResult (self->pg));
+    PQexitPipelineMode (self->pg);
+}
+
+/* status: of the call that has moved on to this result. */
+static void s_take_my (terminal_t *self, int status, int64_t *value)
+{
+    MYSQL_RES *result = status == 0 ? mysql_store_result (self->my) : NULL;
+    if (status != 0 || mysql_errno (self->my))
         s_fail (self, mysql_error (self->my));
     MYSQL_ROW row = result ? mysql_fetch_row (result) : NULL;
-    int64_t value = row && row[0] ? atoll (row[0]) : 0;
+    if (value && row && row[0])
+        *value = atoll (row[0]);
     mysql_free_result (result);
-    return value;
 }
 
-static int64_t s_run_at_agent (terminal_t *self, int database, const char *sql, const int64_t *arguments)
+static void s_run_my (terminal_t *self, int n, const queued_t *all)
 {
-    char numbered[SQL_SIZE];
-    txc_param_t params[ARGUMENTS_MAX];
-    int n = s_expand (sql, NULL, numbered);
-    for (int i = 0; i < n; i++)
-        params[i] = txc_param_int (arguments[i]);
-    txc_result_t *result = NULL;
-    int64_t value = 0;
-    s_check (self,
-             txc_tx_exec (self->tx, s_rms[database], database == PG ? numbered : sql, n, params, &result));
-    if (result)
-        txc_result_int (result, 0, 0, &value);
-    txc_result_destroy (&result);
-    return value;
+    char text[QUEUE_MAX * SQL_SIZE];
+    int size = s_expand (all[0].sql, all[0].arguments, text);
+    for (int i = 1; i < n; i++) {
+        text[size++] = ';';
+        size += s_expand (all[i].sql, all[i].arguments, text + size);
+    }
+    s_take_my (self, mysql_query (self->my, text), all[0].value);
+    for (int i = 1; i < n && !self->has_failed; i++)
+        s_take_my (self, mysql_next_result (self->my), all[i].value);
 }
 
-/* Runs a command such as COMMIT, if the transaction uses this database. */
+/* Each change of the database begins a new request, as in a list of txcoord. */
+static void s_run_on_connections (terminal_t *self)
+{
+    for (int first = 0, end = 0; end < self->n_queued && !self->has_failed; first = end) {
+        int database = self->queue[first].database;
+        while (end < self->n_queued && self->queue[end].database == database)
+            end++;
+        (database == PG ? s_run_pg : s_run_my) (self, end - first, self->queue + first);
+    }
+}
+
+/* prepares: the last statement for each database gets TXC_LAST_STATEMENT. */
+static void s_run_at_agents (terminal_t *self, bool prepares)
+{
+    char numbered[QUEUE_MAX][SQL_SIZE];
+    txc_param_t params[QUEUE_MAX][ARGUMENTS_MAX];
+    txc_statement_t list[QUEUE_MAX];
+    bool is_last[DATABASES] = {prepares, prepares};
+    for (int i = self->n_queued - 1; i >= 0; i--) {
+        const queued_t *one = &self->queue[i];
+        if (one->database == PG)
+            s_expand (one->sql, NULL, numbered[i]);
+        for (int k = 0; k < one->n_arguments; k++)
+            params[i][k] = txc_param_int (one->arguments[k]);
+        list[i] = (txc_statement_t){.rm = s_rms[one->database],
+                                    .sql = one->database == PG ? numbered[i] : one->sql,
+                                    .n_params = one->n_arguments,
+                                    .params = params[i],
+                                    .flags = is_last[one->database] ? TXC_LAST_STATEMENT : 0};
+        is_last[one->database] = false;
+    }
+    txc_result_t *results[QUEUE_MAX];
+    s_check (self, txc_tx_exec_list (self->tx, self->n_queued, list, results));
+    for (int i = 0; i < self->n_queued; i++) {
+        if (self->queue[i].value)
+            txc_result_int (results[i], 0, 0, self->queue[i].value);
+        txc_result_destroy (&results[i]);
+    }
+}
+
+static void s_flush (terminal_t *self, bool prepares)
+{
+    if (self->commit < COMMIT_AGENTS)
+        s_run_on_connections (self);
+    else if (self->n_queued > 0 && !self->has_failed)
+        s_run_at_agents (self, prepares);
+    self->n_queued = 0;
+}
+
+void terminal_flush (terminal_t *self)
+{
+    s_flush (self, false);
+}
+
+static void s_queue (terminal_t *self, int database, const char *sql, const int64_t *arguments,
+                     int64_t *value)
+{
+    assert (self->n_queued < QUEUE_MAX);
+    queued_t *one = &self->queue[self->n_queued++];
+    *one = (queued_t){.database = database, .sql = sql, .value = value};
+    for (const char *at = sql; arguments && (at = strchr (at, '?')) != NULL; at++) {
+        assert (one->n_arguments < ARGUMENTS_MAX);
+        one->arguments[one->n_arguments++] = *arguments++;
+    }
+    if (!self->way->has_lists)
+        terminal_flush (self);
+}
+
+/* Runs a command of two-phase commit by hand at once. */
 static void s_command (terminal_t *self, int database, const char *verb, const char *xid)
 {
-    if (self->has_failed || !self->uses[database])
+    if (self->has_failed)
         return;
     char text[SQL_SIZE];
     snprintf (text, sizeof text, "%s %s", verb, xid);
     if (database == PG)
-        s_take_pg (self, PQexec (self->pg, text));
+        s_take_pg (self, PQexec (self->pg, text), NULL);
     else
-        s_run_my (self, text, NULL);
+        s_take_my (self, mysql_query (self->my, text), NULL);
 }
 
 static void s_begin_branch (terminal_t *self, int database)
 {
     self->uses[database] = true;
-    if (self->way == WAY_ENLISTED && database == PG)
+    if (self->commit == COMMIT_ENLISTED && database == PG)
         s_check (self, txc_tx_enlist_pg (self->tx, s_rms[PG], self->pg));
-    else if (self->way == WAY_ENLISTED)
+    else if (self->commit == COMMIT_ENLISTED)
         s_check (self, txc_tx_enlist_mysql (self->tx, s_rms[MY], self->my));
-    else if (*self->xid && database == MY)
+    else if (self->commit == COMMIT_BY_HAND && database == MY)
         s_command (self, MY, "XA START", self->xid);
-    else
-        s_command (self, database, "BEGIN", "");
+    else if (self->commit < COMMIT_AGENTS)
+        s_queue (self, database, "BEGIN", NULL, NULL);
 }
 
-int64_t terminal_sql (terminal_t *self, int warehouse, const char *sql, const int64_t *arguments)
+void terminal_queue (terminal_t *self, int warehouse, const char *sql, const int64_t *arguments,
+                     int64_t *value)
 {
     int database = warehouse % DATABASES;
-    if (self->has_failed)
-        return 0;
-    if (self->way >= WAY_AGENTS)
-        return s_run_at_agent (self, database, sql, arguments);
-    if (!self->uses[database])
+    if (value)
+        *value = 0;
+    if (!self->uses[database] && !self->has_failed)
         s_begin_branch (self, database);
-    if (self->has_failed) /* the statement would commit by itself */
-        return 0;
-    return database == PG ? s_run_pg (self, sql, arguments) : s_run_my (self, sql, arguments);
+    s_queue (self, database, sql, arguments, value);
 }
 
 /* --- transactions --------------------------------------------------------------------------- */
@@ -188,21 +289,22 @@ static void s_connect (terminal_t *self)
     self->my = mysql_init (NULL);
     if (PQstatus (self->pg) != CONNECTION_OK)
         s_fail (self, PQerrorMessage (self->pg));
-    else if (!mysql_real_connect (self->my, NULL, "app", NULL, "bank", 0, getenv ("BENCH_MY"), 0))
+    else if (!mysql_real_connect (self->my, NULL, "app", NULL, "bank", 0, getenv ("BENCH_MY"),
+                                  self->way->has_lists ? CLIENT_MULTI_STATEMENTS : 0))
         s_fail (self, mysql_error (self->my));
 }
 
 void terminal_begin (terminal_t *self, bool crosses)
 {
     self->uses[PG] = self->uses[MY] = false;
-    *self->xid = '\0';
-    if (self->way < WAY_AGENTS && !self->pg)
+    self->commit = crosses ? self->way->crossing : self->way->local;
+    if (self->commit < COMMIT_AGENTS && !self->pg)
         s_connect (self);
-    if (self->way == WAY_BY_HAND && crosses)
+    if (self->commit == COMMIT_BY_HAND)
         snprintf (self->xid, sizeof self->xid, "'by hand %d'", PQbackendPID (self->pg));
-    if (!self->client)
+    if (self->commit < COMMIT_ENLISTED)
         return;
-    txc_mode_t mode = self->way == WAY_AGENTS_3PC ? TXC_MODE_3PC : TXC_MODE_2PC;
+    txc_mode_t mode = self->commit == COMMIT_AGENTS_3PC ? TXC_MODE_3PC : TXC_MODE_2PC;
     self->tx = txc_tx_begin (self->client, &(txc_tx_options_t){.timeout_ms = TIMEOUT_MS, .mode = mode});
     if (!self->tx)
         s_fail (self, txc_last_error().text);
@@ -222,16 +324,25 @@ static void s_end_by_hand (terminal_t *self, bool commits)
     s_command (self, MY, "XA COMMIT", self->xid);
 }
 
+/* The database of the last statement ends first, so that its COMMIT needs no round trip of its own. */
+static void s_queue_plain_end (terminal_t *self, bool commits)
+{
+    int first = self->n_queued > 0 ? self->queue[self->n_queued - 1].database : PG;
+    for (int i = 0; i < DATABASES; i++)
+        if (self->uses[(first + i) % DATABASES])
+            s_queue (self, (first + i) % DATABASES, commits ? "COMMIT" : "ROLLBACK", NULL, NULL);
+}
+
 bool terminal_end (terminal_t *self, bool commits)
 {
+    if (self->commit == COMMIT_PLAIN)
+        s_queue_plain_end (self, commits);
+    s_flush (self, commits && self->uses[PG] && self->uses[MY]);
     if (self->tx) {
         s_check (self, commits && !self->has_failed ? txc_tx_commit (self->tx) : txc_tx_rollback (self->tx));
         txc_tx_destroy (&self->tx);
-    } else if (*self->xid)
+    } else if (self->commit == COMMIT_BY_HAND)
         s_end_by_hand (self, commits);
-    else
-        for (int database = 0; database < DATABASES; database++)
-            s_command (self, database, commits ? "COMMIT" : "ROLLBACK", "");
     if (!self->has_failed)
         return true;
     s_disconnect (self); /* this also rolls back */

@@ -11,6 +11,8 @@ from processes import Process, poll
 DISTRICTS, CUSTOMERS, NAMES, ITEMS = 10, 300, 100, 10000
 FIRST_ORDERS, DELIVERED = 100, 70  # in each district
 
+BINARY_LOG = ("--log-bin=binlog", "--binlog-format=ROW", "--sync-binlog=1", "--server-id=1")
+
 TABLES = """
 CREATE TABLE warehouse (w int PRIMARY KEY, tax int, ytd bigint, info varchar(80));
 CREATE TABLE district (w int, d int, tax int, ytd bigint, next_o int, info varchar(80), PRIMARY KEY (w, d));
@@ -65,6 +67,9 @@ CONDITIONS = {
     "12: a customer owes what was delivered": [
         "SELECT w, d, c, balance + ytd FROM customer WHERE balance + ytd <> 0",
         "SELECT w, d, c, sum(amount) FROM order_line JOIN orders USING (w, d, o) WHERE delivered = 1 GROUP BY w, d, c"],
+    "each order has lowered the stock, which is refilled in steps of 91": [
+        "SELECT w, i, (quantity + ytd) % 91 FROM stock WHERE ytd > 0",
+        "SELECT w, i, (10 + i) % 91 FROM stock WHERE ytd > 0"],
     "across databases: the stock has given what was ordered": [
         "SELECT w, i, ytd FROM stock WHERE ytd > 0",
         "SELECT supplier, i, sum(quantity) FROM order_line WHERE quantity > 0 GROUP BY supplier, i"],

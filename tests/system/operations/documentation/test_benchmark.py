@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """`tests/bench/run report` writes the page of benchmarks, its plot and the README's figures from one run."""
+import importlib
 import json
 import re
 import shutil
@@ -9,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+import idle
 from cluster import Cluster
 from paths import TOP
 
@@ -38,7 +40,8 @@ def report(output, json_file, *options):
 
 
 def read_rows(path):
-    return {(row["name"], row.get("clients")): row for row in json.loads(path.read_text(encoding="utf-8"))}
+    """Of several rows with the same key, the first one counts."""
+    return {(row["name"], row.get("clients")): row for row in json.loads(path.read_text(encoding="utf-8"))[::-1]}
 
 
 @pytest.fixture(name="written", scope="module")
@@ -59,7 +62,7 @@ def test_one_run_writes_page_plot_and_readme(written):
         for clients in (1, 2):
             rate = f"{rows[name, clients]['ours']:,.0f}"
             assert f"| {rate} (" in page
-    ratio = rows["orders/enlisted", 2]["plain_ratio"]
+    ratio = rows["orders/crossing", 2]["ratios"]["plain"][0]
     assert f"| {ratio:.2f} (" in page and f"{100 * ratio:.0f} %" in plotted
     sizing = (written / "doc/operations/sizing.md").read_text(encoding="utf-8")
     for key in ("served/4", 2), ("databases/4", 2), ("clients/batch", 3):
@@ -115,6 +118,28 @@ def test_the_load_of_decisions_follows_a_new_leader():
                               capture_output=True, text=True, env=cluster.environment(), check=False)
         assert done.returncode == 0, done.stderr
         assert len(cluster.group.running()) == 2
+
+
+def test_an_idle_agent_asks_little_and_writes_nothing():
+    """The limit allows for one more scan at the edge of the period.  A slow machine only lowers the rates."""
+    with Cluster(agents=("both",), settings=dict(idle.DEFAULT_TIMES)) as cluster:
+        cluster.start_databases(rows=1)
+        cluster.start_daemons()
+        rates = idle.requests(cluster, 2)
+    assert 0 < rates["PostgreSQL"] <= 11 and 0 < rates["MariaDB"] <= 11 and rates["writes"] == 0, rates
+
+
+@pytest.mark.long
+@pytest.mark.budgets
+def test_the_costs_stay_within_their_budgets():
+    subprocess.run([RUN, "budgets"], check=True)
+
+
+def test_a_cost_over_its_budget_is_found(monkeypatch):
+    monkeypatch.syspath_prepend(f"{TOP}/tests/bench")
+    stored = [{"name": "a", "instructions": 1_000_000, "system_calls": 10}]
+    excesses = importlib.import_module("budgets").excesses
+    assert excesses([stored[0] | {"instructions": 1_070_000}], stored) == ["instructions of a"]
 
 
 def test_no_page_is_written_while_parts_are_missing(tmp_path):

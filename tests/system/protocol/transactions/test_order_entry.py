@@ -28,8 +28,9 @@ def small():
 
 
 @pytest.fixture
-def cluster():
-    yield from shop(CLIENTS, replicas=3)
+def cluster(request):
+    has_log = getattr(request, "param", None) == "binlog"
+    yield from shop(CLIENTS, replicas=3, settings={"mariadb": order_entry.BINARY_LOG if has_log else ()})
 
 
 def test_each_way_keeps_the_conditions_and_each_condition_can_fail(small):
@@ -37,7 +38,7 @@ def test_each_way_keeps_the_conditions_and_each_condition_can_fail(small):
         subprocess.run(order_entry.command(small, way, 1, 0.2, 50), env=small.environment(), check=True)
         return payments(small) > before
 
-    for way in "plain", "by_hand", "enlisted", "agents", "agents_3pc":
+    for way in "plain", "plain_lists", "by_hand", "crossing", "enlisted", "lists", "agents", "agents_3pc":
         poll(lambda way=way, before=payments(small): has_paid(way, before), 120, f"{way} commits")
     await_nothing_in_doubt(small)
     assert not order_entry.violations(small)
@@ -66,7 +67,8 @@ def kill_each_victim(cluster, way, rng):
 
 @pytest.mark.long
 @pytest.mark.order_entry
-@pytest.mark.parametrize("way", ["enlisted", "agents", "agents_3pc"])
+@pytest.mark.parametrize("way, cluster", [*((way, "nolog") for way in ("crossing", "lists", "enlisted", "agents_3pc")),
+                                          ("crossing", "binlog"), ("lists", "binlog")], indirect=["cluster"])
 def test_kills_tear_nothing(cluster, way, rounds, seed):
     rng = random.Random(seed)
     for _ in range(rounds or 1):

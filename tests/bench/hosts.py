@@ -1,0 +1,46 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Puts a delay between four hosts: the program, the coordinator, and each database with its agent."""
+import contextlib
+import os
+import socket
+import statistics
+import time
+
+from network import Relay
+
+
+def relayed_ms(relay, near, target, setting):
+    """Returns the median time of one byte through the relay, with this setting for its delay."""
+    relay.delay("local", target.getsockname(), setting)
+    with socket.socket(socket.AF_UNIX) as sender:
+        sender.connect(near)
+        with target.accept()[0] as receiver:
+            times = []
+            for _ in range(201):
+                began = time.perf_counter()
+                sender.send(b"x")
+                receiver.recv(1)
+                times.append(time.perf_counter() - began)
+    return 1000 * statistics.median(times)
+
+
+@contextlib.contextmanager
+def apart(cluster, delay_ms):
+    """The cluster's network is a SlowLoopback.  BENCH_PG and BENCH_MY then lead through a relay, too, whose sockets are
+    in the cluster's directory "far".  Yields the relay's setting, and the delay that was measured in one direction."""
+    far = cluster.path("far")
+    os.mkdir(far)
+    with contextlib.ExitStack() as stack:
+        probe = stack.enter_context(socket.create_server(cluster.path("probe"), family=socket.AF_UNIX))
+        routes = {f"{far}/.s.PGSQL.5432": f"{cluster.postgres.folder}/.s.PGSQL.5432",
+                  f"{far}/my": cluster.mariadb.socket, f"{far}/probe": probe.getsockname()}
+        relay = Relay(routes)
+        stack.callback(relay.end)
+
+        # The relay's own time counts as a part of the delay.  Otherwise the load with more messages would pay for it.
+        setting = max(0, 2 * delay_ms - relayed_ms(relay, f"{far}/probe", probe, delay_ms))
+        for target in routes.values():
+            relay.delay("local", target, setting)
+        cluster.network.slow_down(setting)
+        cluster.variables |= {"BENCH_PG": f"host={far} user=app dbname={cluster.database}", "BENCH_MY": f"{far}/my"}
+        yield {"setting_ms": setting, "one_way_ms": relayed_ms(relay, f"{far}/probe", probe, setting)}

@@ -1,0 +1,32 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Counts what an idle agent asks of its databases."""
+import re
+import time
+from pathlib import Path
+
+from processes import poll
+
+# The tests' clusters have shorter times than users have.
+DEFAULT_TIMES = {"lease": "10s", "scan": "10s", "inquiry": "2s", "heartbeat": "1s"}
+PERIOD = 10  # The agent repeats all its work within so many seconds.
+
+
+def _counters(cluster):
+    status = {name: int(value) for name, value in cluster.mariadb.rows(
+        "SHOW GLOBAL STATUS WHERE Variable_name IN ('Questions', 'Created_tmp_disk_tables', 'Com_commit')")}
+    log = Path(cluster.path("postgres.log")).read_text(encoding="utf-8")
+    next_xid = int(cluster.postgres.psql("-c", "SELECT pg_snapshot_xmax(pg_current_snapshot())"))
+    return {"PostgreSQL": len(re.findall(r"LOG:  (statement|execute)", log)), "MariaDB": status["Questions"],
+            "writes": status["Created_tmp_disk_tables"] + status["Com_commit"] + next_xid +
+            log.count("temporary file:")}
+
+
+def requests(cluster, periods=1):
+    """Returns the statements a second that each server gets, and how many of them write to a disk."""
+    cluster.postgres.psql("-c", "ALTER SYSTEM SET log_statement = 'all'", "-c", "ALTER SYSTEM SET log_temp_files = 0",
+                          "-c", "SELECT pg_reload_conf()")
+    poll(lambda: _counters(cluster)["PostgreSQL"], 30, "PostgreSQL logs its statements")
+    began, before = time.monotonic(), _counters(cluster)
+    time.sleep(periods * PERIOD)
+    after = _counters(cluster)
+    return {name: (after[name] - before[name]) / (time.monotonic() - began) for name in after}
