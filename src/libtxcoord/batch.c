@@ -75,6 +75,8 @@ static void s_give_turn (lane_t *lane, batch_call_t *call, uint64_t now_ms)
 
 void batches_arrive (batches_t *self, batch_call_t *call, uint64_t now_ms)
 {
+    if (self->n_expected > 0 && !call->is_alone)
+        self->n_expected--;
     LIST_EACH (&self->lanes, link) {
         lane_t *lane = CONTAINER (link, lane_t, link);
         if (!s_is_same_kind (lane->leader, call))
@@ -108,6 +110,38 @@ uint64_t batches_review (batches_t *self, batch_call_t *call, uint64_t now_ms)
         s_give_turn (lane, call, now_ms);
     }
     return slow_ms < call->deadline_ms ? slow_ms : call->deadline_ms;
+}
+
+void batches_expect (batches_t *self, uint32_t n, uint64_t now_ms)
+{
+    self->n_expected = n;
+    self->expected_ms = now_ms + BATCH_LINGER_MS;
+}
+
+static bool s_has_waiting (const lane_t *lane, int least)
+{
+    for (const list_t *link = lane->waiting.next; link != &lane->waiting && least > 0; link = link->next)
+        least--;
+    return least == 0;
+}
+
+uint64_t batches_linger_ms (const batches_t *self, const batch_call_t *leader, uint64_t now_ms)
+{
+    const lane_t *lane = leader->lane;
+    if (!lane || leader->is_alone || self->n_expected == 0)
+        return 0;
+
+    /* Batches of other kinds can end meanwhile, and must not prolong the wait. */
+    uint64_t until_ms = lane->since_ms + BATCH_LINGER_MS;
+    if (until_ms > self->expected_ms)
+        until_ms = self->expected_ms;
+    return now_ms < until_ms && !s_has_waiting (lane, BATCH_CALLS - 1) ? until_ms : 0;
+}
+
+batch_call_t *batch_leader (const batch_call_t *call)
+{
+    ASSERT (call->state == BATCH_WAITS);
+    return call->lane->leader;
 }
 
 void batches_leave (batches_t *self, batch_call_t *call)
@@ -149,11 +183,7 @@ bool batch_may_overlap (const batch_call_t *leader, uint64_t now_ms)
     /* A batch with a snapshot would fail on each row that the batch before it has not committed yet. */
     if (!lane || leader->options->isolation >= TXC_ISOLATION_REPEATABLE_READ)
         return false;
-    int n = 0;
-    for (const list_t *link = lane->waiting.next; link != &lane->waiting && n < BATCH_CALLS;
-         link = link->next)
-        n++;
-    return n == BATCH_CALLS || leader->is_alone || now_ms >= lane->since_ms + BATCH_SLOW_MS;
+    return s_has_waiting (lane, BATCH_CALLS) || leader->is_alone || now_ms >= lane->since_ms + BATCH_SLOW_MS;
 }
 
 batch_call_t *batches_pass (batches_t *self, batch_call_t *leader, uint64_t now_ms)

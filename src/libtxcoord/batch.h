@@ -10,6 +10,9 @@
  * it.  A leader keeps the turn at least until its batch has all its locks, so
  * batches do not deadlock each other.
  *
+ * The callers of a batch often call again at once.  So the next leader waits a
+ * moment for them.  Otherwise they would split into two batches that take turns.
+ *
  * A batch that keeps the turn for long waits for a lock or a server.  The lock
  * may belong to the thread of a waiting call, which no deadlock detector can
  * see.  So a waiting call then takes the turn away.
@@ -30,7 +33,8 @@ enum {
     BATCH_CALLS = 32, /* the limits of a batch; only a batch of one call can be larger */
     BATCH_STATEMENTS = 256,
     BATCH_BYTES = 64 << 10,
-    BATCH_SLOW_MS = 3, /* after this time, the next batch need not wait for the commit */
+    BATCH_LINGER_MS = 2, /* a leader waits at most so long for the callers of the previous batch */
+    BATCH_SLOW_MS = 3,   /* after this time, the next batch need not wait for the commit */
     BATCH_PATIENCE_MS = 50
 };
 
@@ -62,6 +66,8 @@ typedef struct batches {
     list_t lanes; /* one for each kind whose turn is taken */
     uint32_t patience_ms;
     uint32_t n_waiting;
+    uint32_t n_expected;  /* callers that have got their answers, and have not called again */
+    uint64_t expected_ms; /* until when they are expected */
 } batches_t;
 
 void batches_init (batches_t *self);
@@ -72,6 +78,15 @@ void batches_arrive (batches_t *self, batch_call_t *call, uint64_t now_ms);
 /* Lets a call that WAITS expire, or take the turn from a slow batch.  Returns when to call again, if it
  * still waits. */
 uint64_t batches_review (batches_t *self, batch_call_t *call, uint64_t now_ms);
+
+/* A batch has ended, and has answered so many callers. */
+void batches_expect (batches_t *self, uint32_t n, uint64_t now_ms);
+
+/* Returns until when a call that LEADS should wait for more calls, or 0. */
+uint64_t batches_linger_ms (const batches_t *self, const batch_call_t *leader, uint64_t now_ms);
+
+/* Returns the call that has the turn for which this call WAITS. */
+batch_call_t *batch_leader (const batch_call_t *call);
 
 /* Removes a call that WAITS. */
 void batches_leave (batches_t *self, batch_call_t *call);

@@ -141,6 +141,8 @@ static void s_finish (void *arg)
         if (run->shots[i]->owner)
             loop_wake (run->all->loop, run->shots[i]->owner->waiter);
     }
+    if (run->shots[0]->may_share && run->call.code == TXC_OK)
+        batches_expect (&run->all->batches, (uint32_t) run->n, runner_now_ms());
     if (run->shots[0]->options.batch)
         s_call (run, (session_event_t){.op = OP_FORGET, .tx = run->tx}, NULL, NULL);
     s_run_free (run);
@@ -344,6 +346,11 @@ static void s_arrive (shots_t *self, shot_t *shot, uint64_t now_ms)
     if (shot->may_share)
         batches_arrive (&self->batches, &shot->batch, now_ms);
     shot->state = SHOT_AWAITS_BATCH;
+    if (shot->batch.state != BATCH_WAITS)
+        return;
+    shot_t *leader = CONTAINER (batch_leader (&shot->batch), shot_t, batch);
+    if (leader->state == SHOT_AWAITS_BATCH && !batches_linger_ms (&self->batches, &leader->batch, now_ms))
+        loop_wake (self->loop, leader->owner->waiter);
 }
 
 static int s_await_batch (shots_t *self, shot_t *shot, uint64_t now_ms, uint64_t *until_ms)
@@ -355,7 +362,8 @@ static int s_await_batch (shots_t *self, shot_t *shot, uint64_t now_ms, uint64_t
     if (shot->options.batch && now_ms >= shot->deadline_ms)
         return error_set (&shot->error, TXC_ETIMEDOUT,
                           "the transaction's time-out passed while it waited for a batch, or in one");
-    return s_launch (self, shot);
+    *until_ms = batches_linger_ms (&self->batches, &shot->batch, now_ms);
+    return *until_ms ? TXC_OK : s_launch (self, shot);
 }
 
 uint64_t shots_advance (shots_t *self, shot_t *shot)

@@ -10,7 +10,6 @@
  */
 #include "config.h"
 
-#include <sched.h>
 #include <string.h>
 
 #include "base/check.h"
@@ -63,24 +62,11 @@ static int s_call_session (txc_tx_t *self)
 
 /* --- one shot ------------------------------------------------------------------------------------ */
 
-/* The callers of the last batch have just been woken.  If they still wait for a processor, they go first, so
- * that their next calls join this batch. */
-static void s_yield_before_leading (loop_t *loop, const shot_t *shot)
-{
-    bool has_got_turn = shot->state == SHOT_AWAITS_BATCH && shot->batch.state == BATCH_LEADS;
-    if (!has_got_turn || shot->batch.is_alone || shot->options.nonblocking)
-        return;
-    loop_unlock (loop);
-    sched_yield();
-    loop_lock (loop);
-}
-
 /* True if self->shot is done; its error is then the last error.  Otherwise sets when to call again. */
 static bool s_advance_shot (txc_tx_t *self, uint64_t *until_ms)
 {
     loop_t *loop = &self->engine->loop;
     loop_lock (loop);
-    s_yield_before_leading (loop, self->shot);
     *until_ms = shots_advance (&self->engine->shots, self->shot);
     bool is_done = self->shot->state == SHOT_DONE;
     loop_unlock (loop);

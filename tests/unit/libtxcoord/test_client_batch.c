@@ -133,6 +133,28 @@ static void test_a_slow_batch_loses_the_turn (void **state)
     assert_null (batches_pass (&batches, &members[4], 60));
 }
 
+static void test_a_leader_waits_briefly_for_the_previous_callers (void **state)
+{
+    (void) state;
+    batches_t batches;
+    batch_call_t members[] = {s_member(), s_member(), s_member()}, *batch[BATCH_CALLS];
+    batches_init (&batches);
+    batches_expect (&batches, 3, 10);
+    for (int i = 0; i < 3; i++) {
+        batches_arrive (&batches, &members[i], 10);
+        assert_int_equal (batches_linger_ms (&batches, members, 10), i < 2 ? 10 + BATCH_LINGER_MS : 0);
+        assert_int_equal (batches_linger_ms (&batches, members, 10 + BATCH_LINGER_MS), 0);
+    }
+    assert_int_equal (batches_gather (&batches, members, 10, batch), 3);
+    assert_null (batches_pass (&batches, members, 10));
+
+    batches_expect (&batches, 1, 20); /* a single caller never waits for itself */
+    members[0] = s_member();
+    batches_arrive (&batches, members, 20);
+    assert_int_equal (batches_linger_ms (&batches, members, 20), 0);
+    assert_null (batches_pass (&batches, members, 20));
+}
+
 static void test_batches_overlap_only_if_waiting_gains_nothing (void **state)
 {
     (void) state;
@@ -583,6 +605,7 @@ int main (void)
     const struct CMUnitTest tests[] = {cmocka_unit_test (test_a_batch_has_limits),
                                        cmocka_unit_test (test_only_equal_kinds_meet),
                                        cmocka_unit_test (test_a_slow_batch_loses_the_turn),
+        cmocka_unit_test (test_a_leader_waits_briefly_for_the_previous_callers),
                                        cmocka_unit_test (test_batches_overlap_only_if_waiting_gains_nothing),
                                        cmocka_unit_test (test_only_plain_statements_are_admitted),
                                        cmocka_unit_test (test_only_a_rollback_runs_again),
