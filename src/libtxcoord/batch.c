@@ -155,6 +155,8 @@ int batches_gather (batches_t *self, batch_call_t *leader, uint64_t now_ms, batc
     int n = 0, n_statements = leader->n_statements;
     size_t size = leader->size;
     batch[n++] = leader;
+    if (leader->lane) /* The wait for further calls does not make the batch slow. */
+        leader->lane->since_ms = now_ms;
     if (!leader->lane || leader->is_alone || leader->deadline_ms <= now_ms)
         return n;
     LIST_EACH (&leader->lane->waiting, link) {

@@ -79,10 +79,10 @@ void batches_arrive (batches_t *self, batch_call_t *call, uint64_t now_ms);
  * still waits. */
 uint64_t batches_review (batches_t *self, batch_call_t *call, uint64_t now_ms);
 
-/* A batch has ended, and has answered so many callers. */
+/* A batch has ended, and has answered n callers. */
 void batches_expect (batches_t *self, uint32_t n, uint64_t now_ms);
 
-/* Returns until when a call that LEADS should wait for more calls, or 0. */
+/* Returns until when a call that LEADS should wait for more calls.  0: its batch starts now. */
 uint64_t batches_linger_ms (const batches_t *self, const batch_call_t *leader, uint64_t now_ms);
 
 /* Returns the call that has the turn for which this call WAITS. */

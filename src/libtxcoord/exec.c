@@ -16,6 +16,8 @@ int txc_tx_exec_list_sized (txc_tx_t *self, int n, const txc_statement_t *statem
 {
     for (int i = 0; i < n && results; i++)
         results[i] = NULL;
+    if (self)
+        self->failed_statement = -1;
     int rc = tx_enter (self);
     if (rc != TXC_OK)
         return rc;

@@ -153,6 +153,8 @@ def application(figures):
                      "with several statements.",
                      "Two-phase commit by hand prepares only the transactions that cross. It has no log, so it cannot "
                      "recover.",
+                     "The agents delete the markers of a round's last second during the next round, which favours "
+                     "txcoord a little.",
                      "The binary log has `sync_binlog = 1`. The round trip is between the program, the coordinator, "
                      "and each database with its agent."]),
             wrap(f"With 88 % crossing, the program was killed {killed['kills']} times in each way. "
@@ -420,7 +422,7 @@ def readme_lines(figures):
     own, plain = (times(figures.row(name, few))[0] for name in ("enlisted", "plain"))
     return bullets([f"**Time**: a transfer of two statements takes {own} instead of {plain}. An order-entry "
                     f"application keeps {figures.usual_ratio('crossing'):.2f} of its rate if a tenth of its "
-                    "transactions are global. Both ran on their own connections, "
+                    "transactions are global. Both use own connections and one replica, "
                     f"on {figures.machine} ([benchmarks](doc/operations/benchmarks.md), "
                     "[sizing](doc/operations/sizing.md))."]) + "\n"
 

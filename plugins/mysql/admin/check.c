@@ -98,7 +98,9 @@ static txc_rm_status_t s_check_rule (const s_checking_t *checking, const s_rule_
     int rc = my_value (checking->conn, rule->question, value, sizeof value, checking->error);
     if (rc == MY_LOST)
         return TXC_RM_LOST;
-    if (rc == 0)
+    /* Such an error says nothing about the setting, so the next check must ask again. */
+    bool was_interrupted = rc != 0 && strcmp (checking->error->sqlstate, "70100") == 0;
+    if (rc == 0 || was_interrupted)
         checking->conn->identified.rules |= 1u << (rule - s_rules);
     if (rc != 0 || strcmp (value, "1") != 0)
         return TXC_RM_OK; /* a setting that the server lacks or hides does not count as wrong */

@@ -61,7 +61,10 @@ static bool s_may_replace_receiver (PGconn *conn)
 
 static void s_copy (char *to, size_t size, const char *from)
 {
-    snprintf (to, size, "%s", from ? from : "");
+    size_t length = from ? strnlen (from, size - 1) : 0;
+    if (length > 0)
+        memcpy (to, from, length);
+    to[length] = '\0';
 }
 
 static void s_refuse (txc_sql_reply_t *reply, const char *sqlstate, const char *text)
