@@ -11,7 +11,7 @@ nobase_dist_doc_DATA = doc/README.md doc/guide/cpp.md doc/guide/spring.md \
 	doc/guide/c.md doc/guide/coming-from.md doc/guide/connections.md \
 	doc/guide/differences.md doc/guide/glossary.md doc/guide/go.md doc/guide/http.md doc/guide/isolation.md \
 	doc/guide/java.md doc/guide/java-xa.md doc/guide/limits.md doc/guide/modes.md doc/guide/names.md \
-	doc/guide/lists.md \
+	doc/guide/lists.md doc/guide/calls.md \
 	doc/guide/oneshot.md doc/guide/outbox.md doc/guide/outcomes.md doc/guide/python.md doc/guide/sagas.md \
 	doc/guide/services.md doc/guide/shops.md doc/guide/snapshots.md doc/guide/tutorial.md doc/guide/waiting.md doc/guide/xopen.md \
 	doc/internals/architecture.md doc/internals/bank.md doc/internals/clients.md doc/internals/found-bugs.md \
@@ -22,7 +22,7 @@ nobase_dist_doc_DATA = doc/README.md doc/guide/cpp.md doc/guide/spring.md \
 	doc/operations/runbook.md doc/operations/security.md doc/operations/sizing.md doc/operations/topologies.md \
 	doc/operations/changes.md
 examplesdir = $(docdir)/doc/examples
-dist_examples_DATA = doc/examples/enlisted.c doc/examples/fastapi_transfer.py doc/examples/join.c doc/examples/last_resource.c \
+dist_examples_DATA = doc/examples/enlisted.c doc/examples/fastapi_transfer.py doc/examples/last_resource.c \
 	doc/examples/mixed.c doc/examples/transfer.c doc/examples/transfer.py doc/examples/transfer_django.py \
 	doc/examples/transfer_sqlalchemy.py doc/examples/tx.c doc/examples/tx_connections.c doc/examples/saga_order.py \
 	doc/examples/election.py doc/examples/tutorial.py doc/examples/snapshot.c doc/examples/outbox_relay.py
@@ -34,6 +34,11 @@ nobase_dist_doc_DATA += doc/examples/shop-go/go.mod doc/examples/shop-go/go.sum 
 	doc/examples/shop-java/pom.xml doc/examples/shop-java/src/main/resources/application.properties \
 	doc/examples/shop-java/src/test/java/shop/CheckoutTest.java $(java_shop)/Application.java \
 	$(java_shop)/Checkout.java $(java_shop)/Order.java $(java_shop)/OrderController.java $(java_shop)/Orders.java
+calls = doc/examples/calls
+nobase_dist_doc_DATA += $(calls)/billing.c $(calls)/nginx.conf $(calls)/stock.py $(calls)/stock.sql \
+	$(calls)/orders/pom.xml $(calls)/orders/src/main/resources/application.properties \
+	$(calls)/orders/src/main/java/orders/Application.java $(calls)/orders/src/main/java/orders/Checkout.java \
+	$(calls)/orders/src/main/java/orders/Order.java
 httpexamplesdir = $(examplesdir)/http
 dist_httpexamples_DATA = doc/examples/http/order.py doc/examples/http/package.json doc/examples/http/payment_service.py \
 	doc/examples/http/shop.sql doc/examples/http/transfer.mjs doc/examples/http/transfer.sh

@@ -3,7 +3,8 @@ EXTRA_DIST += tests/run tests/pytest.ini tests/suites tests/durations tests/inpu
 EXTRA_DIST += $(wildcard $(foreach directory,tests tests/* tests/*/* tests/system/*/*, \
 	$(addprefix $(srcdir)/$(directory)/*.,py java go cpp pml)))
 EXTRA_DIST += tests/bench/boot tests/system/clients/java/txcoord tests/system/clients/ecosystem/requirements.txt \
-	tests/system/clients/ecosystem/adapters tests/system/clients/ecosystem/artemis tests/system/clients/ecosystem/starter
+	tests/system/clients/ecosystem/adapters tests/system/clients/ecosystem/artemis tests/system/clients/ecosystem/starter \
+	tests/system/clients/ecosystem/calls
 
 .PHONY: check-programs
 check-programs: all

@@ -1,12 +1,10 @@
 # The manual pages of library and tools, and an example that compiles.
 dist_man_MANS += doc/man/libtxcoord.3 doc/man/txctl.8 doc/man/txcoord-cluster.cfg.5 doc/man/txsql.1
 
-check_PROGRAMS += doc/examples/transfer doc/examples/join doc/examples/last_resource
+check_PROGRAMS += doc/examples/transfer doc/examples/last_resource
 doc_examples_transfer_SOURCES = doc/examples/transfer.c
-doc_examples_join_SOURCES = doc/examples/join.c
 doc_examples_last_resource_SOURCES = doc/examples/last_resource.c
 doc_examples_last_resource_LDADD = src/libtxcoord/libtxcoord.la
-doc_examples_join_LDADD = src/libtxcoord/libtxcoord.la
 doc_examples_transfer_LDADD = src/libtxcoord/libtxcoord.la
 check_PROGRAMS += doc/examples/snapshot doc/examples/tutorial
 doc_examples_tutorial_SOURCES = doc/examples/tutorial.c

@@ -29,7 +29,7 @@ TXC_TX_ENLIST_LINKS = doc/man/links/txc_tx_enlist_cb.3 doc/man/links/txc_tx_enli
 	doc/man/links/txc_tx_enlist_refuse.3
 TXC_RUN_LINKS = doc/man/links/txc_run_must_discard.3
 TXC_TX_STEP_LINKS = doc/man/links/txc_tx_step_wait.3 doc/man/links/txc_tx_enlist_start.3 \
-	doc/man/links/txc_tx_commit_start.3 doc/man/links/txc_tx_rollback_start.3 \
+	doc/man/links/txc_tx_commit_start.3 doc/man/links/txc_tx_rollback_start.3 doc/man/links/txc_tx_detach_start.3 \
 	doc/man/links/txc_client_two_phase_outcome.3
 TXC_XOPEN_PG_LINKS = doc/man/links/txc_xopen_mysql.3
 TXC_TX_ENLIST_XA_LINKS = doc/man/links/txc_xa_load.3 doc/man/links/ax_reg.3 doc/man/links/ax_unreg.3

@@ -41,4 +41,9 @@ static inline proof_key_t shared_secret_session_key (const shared_secret_t *self
     return proof_session_key (shared_secret_get (self), key->rm, key->session);
 }
 
+static inline uint64_t shared_secret_marker (const shared_secret_t *self, const txc_rm_key_t *key)
+{
+    return proof_of_marker (shared_secret_session_key (self, key), key->n, key->token);
+}
+
 #endif

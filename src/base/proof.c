@@ -3,7 +3,7 @@
 
 #include <sodium.h>
 
-enum { WORDS_MAX = 4, WORD_SIZE = 8 };
+enum { WORDS_MAX = 7, WORD_SIZE = 8 };
 
 static proof_key_t s_digest (const uint64_t *words, size_t count)
 {
@@ -33,4 +33,41 @@ uint64_t proof_of_marker (proof_key_t session_key, uint64_t n, uint64_t token)
 uint64_t proof_pad (proof_key_t key, uint64_t n)
 {
     return s_digest ((const uint64_t[]){key.high, key.low, n}, 3).high;
+}
+
+branch_proof_t proof_of_branch (proof_key_t session_key, uint64_t n, uint64_t token)
+{
+    return (branch_proof_t){proof_of_marker (session_key, n, token), proof_pad (session_key, n)};
+}
+
+uint64_t proof_seal (uint64_t nonce, const gtrid_t *gtrid)
+{
+    const uint64_t words[] = {nonce, gtrid->cluster, gtrid->session, gtrid->n,
+                              (uint64_t) gtrid_letter (gtrid)};
+    return s_digest (words, 5).high;
+}
+
+/* Tokens are the upper half of this digest, and vouchers the lower one.  So neither reveals the other. */
+static proof_key_t s_of_callee (proof_key_t secret, const gtrid_t *gtrid, const char *rm, uint64_t number)
+{
+    const uint64_t words[] = {secret.high,    secret.low, rm_key (gtrid->cluster, rm),
+                              gtrid->session, gtrid->n,   (uint64_t) gtrid_letter (gtrid),
+                              number};
+    return s_digest (words, 7);
+}
+
+uint64_t proof_callee_token (proof_key_t secret, const gtrid_t *gtrid, const char *rm, uint64_t part)
+{
+    return token_make (gtrid, s_of_callee (secret, gtrid, rm, part).high);
+}
+
+uint64_t proof_voucher (proof_key_t secret, const gtrid_t *gtrid, const char *rm, uint64_t token)
+{
+    return s_of_callee (secret, gtrid, rm, token).low | 1;
+}
+
+uint64_t proof_rollback_voucher (uint64_t voucher)
+{
+    /* The lowest bit tells the two kinds apart, because a failed receipt can pass through several callers. */
+    return voucher & 1 ? s_digest (&voucher, 1).high << 2 | 2 : voucher;
 }

@@ -14,6 +14,8 @@
 
 #include <stdint.h>
 
+#include "base/id.h"
+
 /* A database's secret, or a session's key. */
 typedef struct proof_key {
     uint64_t high, low;
@@ -26,5 +28,29 @@ uint64_t proof_of_marker (proof_key_t session_key, uint64_t n, uint64_t token);
 
 /* Returns a number that only a holder of the key can predict.  It reveals no proof. */
 uint64_t proof_pad (proof_key_t key, uint64_t n);
+
+/* All that one branch needs of its session's key.  A callee gets this, and never the key. */
+typedef struct branch_proof {
+    uint64_t marker; /* proof_of_marker */
+    uint64_t pad;    /* hides the token in the name of a session of PostgreSQL */
+} branch_proof_t;
+
+branch_proof_t proof_of_branch (proof_key_t session_key, uint64_t n, uint64_t token);
+
+/* --- calls between services */
+
+/* Shows that a ticket comes from the process that began the transaction.  nonce: of its session. */
+uint64_t proof_seal (uint64_t nonce, const gtrid_t *gtrid);
+
+/* Returns the token of a callee's branch.  part: the callee's random number, so a repeated request gets the
+ * same token, and no other callee can get it. */
+uint64_t proof_callee_token (proof_key_t secret, const gtrid_t *gtrid, const char *rm, uint64_t part);
+
+/* Shows that a key with a grant for rm has asked for this branch.  It is never 0. */
+uint64_t proof_voucher (proof_key_t secret, const gtrid_t *gtrid, const char *rm, uint64_t token);
+
+/* Returns a voucher that allows only a rollback, and does not reveal the original.  Such a voucher stays as
+ * it is. */
+uint64_t proof_rollback_voucher (uint64_t voucher);
 
 #endif

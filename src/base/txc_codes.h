@@ -39,7 +39,7 @@ extern "C" {
     X (TXC_ENORM, -11, "no such resource manager")                                                   \
     X (TXC_ERMFAIL, -12, "the resource manager is not available (XAER_RMFAIL)")                      \
     X (TXC_ESESSION, -13, "the session was closed")                                                  \
-    X (TXC_EATTACHED, -14, "another process is still attached to the transaction")                   \
+    X (TXC_ECALL, -14, "a called service has failed, or its receipt is missing")                     \
     X (TXC_EREFUSED, -15, "the statement is not allowed in a branch")                                \
     X (TXC_ENOSPACE, -16, "the log has no space left")                                               \
     X (TXC_ESTALE, -17, "the sender's epoch is too old")                                             \

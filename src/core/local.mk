@@ -48,6 +48,7 @@ coordinator_sources = \
 	src/core/coordinator/handlers/reports.c src/core/coordinator/handlers/reports.h \
 	src/core/coordinator/tables/log_trust.c src/core/coordinator/tables/log_trust.h \
 	src/core/coordinator/tables/tears.c src/core/coordinator/tables/tears.h \
+	src/core/coordinator/handlers/callees.c src/core/coordinator/handlers/callees.h \
 	src/core/coordinator/handlers/rollback.c src/core/coordinator/handlers/rollback.h \
 	src/core/coordinator/handlers/sweep.c src/core/coordinator/handlers/sweep.h \
 	src/core/coordinator/handlers/verdict.c src/core/coordinator/handlers/verdict.h \
@@ -101,6 +102,8 @@ client_sources = \
 	src/core/client/context.c src/core/client/context.h src/core/client/events.h src/core/client/parts.h \
 	src/core/client/session.c src/core/client/session.h src/core/client/handlers/answers.c \
 	src/core/client/handlers/answers.h src/core/client/handlers/join.c src/core/client/handlers/join.h \
+	src/core/client/protocols/callee.c src/core/client/protocols/callee.h \
+	src/core/client/tables/ticket.c src/core/client/tables/ticket.h \
 	src/core/client/handlers/operations.c src/core/client/handlers/operations.h \
 	src/core/client/protocols/tear.c src/core/client/protocols/tear.h \
 	src/core/client/protocols/commit.c src/core/client/protocols/commit.h src/core/client/protocols/enlisted.c \

@@ -61,12 +61,11 @@ void my_sql_start (my_steps_t *steps, const char *xid, int isolation)
 static void s_call (my_steps_t *steps, const char *procedure, const my_marking_t *marking, const char *more)
 {
     const txc_rm_key_t *key = &marking->key;
-    s_add (steps,
-           "CALL %s.%s(%" PRId64 ",%" PRId64 ",%" PRId64 ",%" PRId64 ",%" PRId64 ",%" PRId64 ",%" PRId64
-           "%s)",
-           marking->schema, procedure, (int64_t) marking->database, (int64_t) marking->lock,
-           (int64_t) key->rm, (int64_t) key->session, (int64_t) key->n, (int64_t) key->token,
-           (int64_t) proof_of_marker (marking->session_key, key->n, key->token), more);
+    s_add (
+        steps,
+        "CALL %s.%s(%" PRId64 ",%" PRId64 ",%" PRId64 ",%" PRId64 ",%" PRId64 ",%" PRId64 ",%" PRId64 "%s)",
+        marking->schema, procedure, (int64_t) marking->database, (int64_t) marking->lock, (int64_t) key->rm,
+        (int64_t) key->session, (int64_t) key->n, (int64_t) key->token, (int64_t) marking->proof, more);
 }
 
 void my_sql_mark (my_steps_t *steps, const my_marking_t *marking, bool one_phase)

@@ -48,7 +48,7 @@ typedef struct my_marking {
     uint64_t database;  /* the identity of the agent's database */
     uint64_t lock;      /* the number of the agent's lock */
     txc_rm_key_t key;
-    proof_key_t session_key;
+    uint64_t proof; /* proof_of_marker */
 } my_marking_t;
 
 /* Statements that must run in this order, each only if the previous one has succeeded.  Begin with n = 0. */

@@ -52,7 +52,7 @@ void pg_sql_begin (pg_sql_t *self, const pg_sql_branch_t *branch, const txc_conn
                    uint64_t idle_ms)
 {
     char name[PG_SQL_NAME_SIZE];
-    pg_sql_name (&branch->key, branch->session_key, name);
+    pg_sql_name (&branch->key, branch->proof.pad, name);
     /* In a transaction that other code has left open, BEGIN only warns, and the branch would commit that
      * work.  Both forms of DEFERRABLE fail there, if the transaction has run a query. */
     pg_sql_add (self, "%s%s %s", pg_sql_begin_text ((int) connection->isolation),
@@ -79,7 +79,7 @@ void pg_sql_test_branch (pg_sql_t *self, const pg_sql_branch_t *branch)
 void pg_sql_test_not_committed (pg_sql_t *self, const pg_sql_branch_t *branch)
 {
     char name[PG_SQL_NAME_SIZE];
-    pg_sql_name (&branch->key, branch->session_key, name);
+    pg_sql_name (&branch->key, branch->proof.pad, name);
     pg_sql_add (self, "SELECT " PG_SQL_GUARDED (S_COMMITTED " IS DISTINCT FROM '%s'", "true"), name);
 }
 
@@ -120,8 +120,8 @@ void pg_sql_mark (pg_sql_t *self, const pg_sql_branch_t *branch, pg_sql_marker_t
                 ", " S_INT8 ", " S_INT8 ", '%c', " S_INT8 ", %s, %s)",
                 branch->gid, owner, restorable, (int64_t) branch->lock, (int64_t) key->rm,
                 (int64_t) key->session, (int64_t) key->n, (int64_t) key->token, key->mode,
-                (int64_t) proof_of_marker (branch->session_key, key->n, key->token),
-                marker == PG_SQL_ONE_PHASE ? "true" : "false", marker == PG_SQL_ALWAYS ? "true" : "false");
+                (int64_t) branch->proof.marker, marker == PG_SQL_ONE_PHASE ? "true" : "false",
+                marker == PG_SQL_ALWAYS ? "true" : "false");
     if (branch->refuses_commit)
         pg_sql_add (self, "CLOSE " S_CURSOR);
 }
@@ -265,11 +265,11 @@ static uint64_t s_decode (const char *text)
     return number;
 }
 
-void pg_sql_name (const txc_rm_key_t *key, proof_key_t session_key, char name[PG_SQL_NAME_SIZE])
+void pg_sql_name (const txc_rm_key_t *key, uint64_t pad, char name[PG_SQL_NAME_SIZE])
 {
     char rm[S_DIGITS + 1], token[S_DIGITS + 1];
     s_encode (key->rm, rm);
-    s_encode (key->token ^ proof_pad (session_key, key->n), token);
+    s_encode (key->token ^ pad, token);
     snprintf (name, PG_SQL_NAME_SIZE, "txc:%s%s %" PRIx64 ".%" PRIx64 "%c", rm, token, key->session, key->n,
               key->mode);
 }
@@ -290,8 +290,8 @@ bool pg_sql_name_parse (const char *name, proof_key_t secret, txc_rm_key_t *key)
     if (*end != '.' || key->mode < 'a' || key->mode > 'z')
         return false;
     key->n = strtoull (end + 1, NULL, 16);
-    proof_key_t session_key = proof_session_key (secret, key->rm, key->session);
-    key->token ^= proof_pad (session_key, key->n);
-    pg_sql_name (key, session_key, again);
+    uint64_t pad = proof_pad (proof_session_key (secret, key->rm, key->session), key->n);
+    key->token ^= pad;
+    pg_sql_name (key, pad, again);
     return strcmp (name, again) == 0;
 }

@@ -123,7 +123,7 @@ typedef struct pg_sql {
 typedef struct pg_sql_branch {
     const char *gid; /* gtrid ":" bqual */
     txc_rm_key_t key;
-    proof_key_t session_key;
+    branch_proof_t proof;
     uint64_t lock;     /* of the agent */
     const char *owner; /* the role that will own the prepared branch */
     /* If the session has this value of `role`, it keeps the owner after the prepare.  NULL: it never does. */
@@ -217,9 +217,9 @@ pg_sql_failure_t pg_sql_failure (const char *sqlstate, const char *text);
  * the end of the gtrid.  All names of one resource manager have the same first PG_SQL_NAME_PREFIX bytes. */
 enum { PG_SQL_NAME_SIZE = 64, PG_SQL_NAME_PREFIX = 15 };
 
-/* Every role can read the name.  So the token is hidden with the session's key: whoever knew it could take
- * the branch's gid. */
-void pg_sql_name (const txc_rm_key_t *key, proof_key_t session_key, char name[PG_SQL_NAME_SIZE]);
+/* Every role can read the name.  So the token is hidden with a pad (branch_proof_t), because a role that knew
+ * it could take the branch's gid. */
+void pg_sql_name (const txc_rm_key_t *key, uint64_t pad, char name[PG_SQL_NAME_SIZE]);
 
 /* Returns false if pg_sql_name does not write this name for any key.  secret: of the database. */
 bool pg_sql_name_parse (const char *name, proof_key_t secret, txc_rm_key_t *key);

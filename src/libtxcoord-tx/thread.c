@@ -237,8 +237,6 @@ static int s_commit (xo_thread_t *self)
 
 static int s_commit_failed (xo_thread_t *self, int code)
 {
-    if (code == TXC_EATTACHED)
-        return TX_PROTOCOL_ERROR;
     if (code == TXC_EPROTO)
         return xo_of_commit (s_ask (self));
     if (code == TXC_EFORKED || code == TXC_EINVAL)

@@ -25,6 +25,10 @@ int txc_tx_commit_start (txc_tx_t *self, uint32_t wait_ms)
     int rc = s_enter_commit (self);
     if (rc != TXC_OK)
         return rc;
+    if (self->role == TX_CALLEE) {
+        tx_fail (self, TXC_EPROTO, "a called service cannot commit: detach, and return the receipt");
+        return tx_refuse (self);
+    }
     if (self->state == TX_STATE_OPEN)
         tx_find_cause (self, true);
     tx_set_limit (self, wait_ms);

@@ -97,6 +97,8 @@ static void s_end_enlisted (txc_tx_t *self)
     if (!self->options.nonblocking) {
         if (self->state == TX_STATE_COMMITTING)
             txc_tx_commit (self);
+        else if (self->state == TX_STATE_DETACHING)
+            tx_operate (self, TX_STATE_DETACHING);
         txc_tx_rollback (self);
     }
     if (self->state != TX_STATE_SUSPENDED)

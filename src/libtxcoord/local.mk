@@ -30,7 +30,6 @@ src_libtxcoord_libclient_la_SOURCES = \
 	src/libtxcoord/enlist/script.c src/libtxcoord/enlist/script_xa.c src/libtxcoord/enlist/script_my.c src/libtxcoord/enlist/script_pg.c \
 	src/libtxcoord/enlist/script_step.c \
 	src/dialect/my_sql.c src/dialect/my_sql.h src/dialect/pg_sql.c src/dialect/pg_sql.h \
-	src/libtxcoord/ticket.c src/libtxcoord/ticket.h \
 	src/libtxcoord/transaction.c src/libtxcoord/transaction.h \
 	src/libtxcoord/life.c \
 	src/libtxcoord/commit.c src/libtxcoord/exec.c src/libtxcoord/share.c src/libtxcoord/snapshot.c \

@@ -14,9 +14,8 @@ static const char *s_obstacle (const txc_tx_t *self)
         return "txc_tx_oneshot cannot run in a snapshot: use txc_tx_exec";
     if (self->has_statements)
         return "txc_tx_oneshot needs a transaction that has not run a statement yet";
-    /* The session could refuse the commit, and a later commit would then include the statements. */
-    if (self->is_shared)
-        return "txc_tx_oneshot cannot commit an exported or joined transaction: use txc_tx_exec";
+    if (self->role == TX_CALLEE)
+        return "a called service cannot commit: enlist a connection, and detach";
     if (enlist_needs_host (self))
         return "txc_tx_oneshot cannot run the steps of enlisted connections: use txc_tx_exec";
     return NULL;

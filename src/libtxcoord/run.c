@@ -75,6 +75,8 @@ static int s_end_work (txc_tx_t *tx, int code)
         return tx->error.code = TXC_UNKNOWN;
     /* The rollback is not confirmed yet, but nobody has requested a commit. */
     tx->error = reason;
+    if (tx->role == TX_ROOT) /* A receipt may be missing, so another try is not known to be safe. */
+        tx->error.code = TXC_ECALL;
     return TXC_ROLLED_BACK;
 }
 

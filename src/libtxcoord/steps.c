@@ -43,6 +43,8 @@ static session_event_t s_event (const txc_tx_t *self)
         event.rm = enlist_probable_writer (self);
         return event;
     }
+    if (self->state == TX_STATE_DETACHING)
+        return (session_event_t){.op = OP_DETACH};
     if (self->state == TX_STATE_ROLLING_BACK) {
         uint32_t left_ms = runner_left_ms (self->limit_ms);
         return (session_event_t){.op = OP_ROLLBACK,
@@ -105,7 +107,7 @@ static void s_end (txc_tx_t *self, int outcome)
     self->state = TX_STATE_OVER;
     self->outcome = outcome;
     self->reason = self->error;
-    if (outcome == TXC_ROLLED_BACK)
+    if (outcome == TXC_ROLLED_BACK && self->role != TX_CALLEE)
         tx_report_rollback (self);
     enlist_release (self);
 }
@@ -127,8 +129,6 @@ static int s_commit_result (txc_tx_t *self, int rc)
         memset (&self->error, 0, sizeof self->error);
     if (self->shot)
         s_end_shot (self, rc);
-    if (rc == TXC_EATTACHED) /* the session has not taken the commit */
-        self->cancel.state = CANCEL_POSSIBLE;
     if (self->options.batch)
         s_end (self, rc);
     else if (rc < 0)
@@ -215,7 +215,7 @@ static int s_advance_enlist (txc_tx_t *self, wait_t *wait)
     return TX_WAITS;
 }
 
-/* Continues a commit or a rollback.  Returns the session's answer, or TX_WAITS. */
+/* Continues a commit, a detach or a rollback.  Returns the session's answer, or TX_WAITS. */
 static int s_advance_end (txc_tx_t *self, wait_t *wait)
 {
     int rc;
@@ -269,6 +269,7 @@ static int s_advance (txc_tx_t *self, wait_t *wait)
     case TX_STATE_ONESHOT:
         return s_advance_oneshot (self, wait);
     case TX_STATE_COMMITTING:
+    case TX_STATE_DETACHING:
         return s_advance_commit (self, wait);
     case TX_STATE_ROLLING_BACK:
         return s_advance_rollback (self, wait);

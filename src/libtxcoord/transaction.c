@@ -118,7 +118,7 @@ void tx_begin_call (txc_tx_t *self, session_event_t event)
     self->call = (session_call_t){.waiter = &self->waiter};
     event.tx = self->handle;
     loop_lock (loop);
-    if (event.op == OP_COMMIT)
+    if (event.op == OP_COMMIT || event.op == OP_DETACH)
         loop_forbid_cancel (loop, &self->cancel);
     runner_begin (&loop->runner, &event, &self->call, NULL);
     loop_unlock (loop);

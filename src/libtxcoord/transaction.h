@@ -12,7 +12,7 @@
  *   oneshot.c      all statements and the commit in one call
  *   commit.c       the calls that commit and roll back
  *   life.c         begin and destroy
- *   share.c        one transaction in several processes
+ *   share.c        one transaction across services
  *   run.c          txc_run
  *
  * Each function that can wait starts an operation, and calls tx_operate.  The code of an operation never
@@ -38,6 +38,7 @@ typedef enum tx_state {
     TX_STATE_ENLISTING,
     TX_STATE_ONESHOT, /* goes on as COMMITTING, unless the transaction has the option batch */
     TX_STATE_COMMITTING,
+    TX_STATE_DETACHING,
     TX_STATE_ROLLING_BACK,
 
     TX_STATE_SUSPENDED, /* a commit has returned TXC_UNKNOWN at its limit; only another commit can follow */
@@ -63,8 +64,8 @@ struct txc_tx {
     shot_t *shot;              /* while txc_tx_oneshot runs */
     txc_result_t **results;    /* the argument of the running list or one shot */
     tx_snapshot_t *snapshot;   /* NULL until txc_tx_snapshot has returned TXC_PENDING or TXC_OK */
-    bool is_shared;            /* the transaction was exported or joined */
-    bool has_statements;       /* a function that runs statements was called */
+    enum { TX_ALONE, TX_ROOT, TX_CALLEE } role; /* in calls between services */
+    bool has_statements;                        /* a function that runs statements was called */
     /* The started operation */
     session_call_t call; /* call.waiter is NULL unless the call has begun, and its result was not taken */
     uint32_t wait_ms;    /* the argument of tx_set_limit */

@@ -54,12 +54,22 @@ static const char *s_hello (const principal_t *sender, const msg_t *message)
     return NULL;
 }
 
+/* The leader checks the voucher of a callee's branch, but only in these requests. */
+static bool s_may_name (const principal_t *sender, const msg_t *message, const branch_ref_t *branch)
+{
+    bool is_end = message->type == MSG_COMMIT || message->type == MSG_ROLLBACK;
+    if (is_end && message->gtrid.mode == MODE_2PC && branch->voucher)
+        return true;
+    return principal_has_rm (sender, branch->rm);
+}
+
 /* An invented vote would make an agent look for a branch that never was, and report a hazard.  A cut
  * pauses the commits in its resource managers. */
-static const char *s_branches (const principal_t *sender, const branch_ref_t *branches, uint32_t count)
+static const char *s_branches (const principal_t *sender, const msg_t *message, const branch_ref_t *branches,
+                               uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++)
-        if (!principal_has_rm (sender, branches[i].rm))
+        if (!s_may_name (sender, message, &branches[i]))
             return "its line in the keyring does not grant the resource manager of a branch (rm=)";
     return NULL;
 }
@@ -83,13 +93,15 @@ const char *role_refuses (const principal_t *sender, role_t to, const msg_t *mes
                    : "an agent may speak only for the resource managers in its line (rm=)";
     switch (rule) {
     case GRANTED_RM:
+        if (message->type == MSG_JOIN && !message->rm[0])
+            return NULL;
         return principal_has_rm (sender, message->rm)
                    ? NULL
                    : "its line in the keyring does not grant this resource manager (rm=)";
     case GRANTED_ALL:
         if (message->type == MSG_COMMIT)
-            return s_branches (sender, message->commit.branches, message->commit.n_branches);
-        return s_branches (sender, message->cut.branches, message->cut.n_branches);
+            return s_branches (sender, message, message->commit.branches, message->commit.n_branches);
+        return s_branches (sender, message, message->cut.branches, message->cut.n_branches);
     case OWN_NAME:
         return s_hello (sender, message);
     case OWN_NUMBER:
@@ -106,7 +118,7 @@ void role_limit (const principal_t *sender, msg_t *message, branch_ref_t room[BR
     msg_rollback_t *rollback = &message->rollback;
     uint32_t n = 0;
     for (uint32_t i = 0; i < rollback->n_branches; i++)
-        if (principal_has_rm (sender, rollback->branches[i].rm))
+        if (s_may_name (sender, message, &rollback->branches[i]))
             room[n++] = rollback->branches[i];
     rollback->branches = room;
     rollback->n_branches = n;
@@ -168,10 +180,14 @@ bool role_answer (const principal_t *sender, const msg_t *message, const char *w
         return true;
     case MSG_EXEC:
         answer->type = MSG_EXEC_REPLY;
-        answer->exec_reply.origin = message->exec.origin;
         answer->exec_reply.seq = message->exec.seq;
         answer->exec_reply.incarnation = message->exec.incarnation;
         answer->exec_reply.code = TXC_EPERM;
+        return true;
+    case MSG_JOIN:
+        answer->type = MSG_JOIN_REPLY;
+        answer->join_reply.part = message->join.part;
+        answer->join_reply.code = TXC_EPERM;
         return true;
     case MSG_CUT_OPEN:
         answer->type = MSG_CUT_READY;

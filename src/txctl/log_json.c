@@ -152,7 +152,6 @@ static void s_set_own (json_t *line, const rec_t *record)
         s_set_number (line, "replica", record->disk.replica);
         break;
     case REC_SESSION_OPEN:
-        s_set_hex (line, "nonce", record->session_open.nonce);
         s_set_hex (line, "owner", record->session_open.owner);
         break;
     case REC_LOW_WATER:

@@ -85,7 +85,8 @@ SHAPE (s_branch_ref_t, branch_ref,
        {SHAPE_U64 (lock, lock)},
        {SHAPE_BOOL (marked, marked)},
        {SHAPE_BOOL (with_library, with_library)},
-       {SHAPE_BOOL (read_only, read_only)})
+       {SHAPE_BOOL (read_only, read_only)},
+       {SHAPE_U64 (voucher, voucher)})
 #undef WIRE
 #undef CORE
 
@@ -247,7 +248,6 @@ SHAPE (s_exec, exec,
        {SHAPE_FLAG (LAST, exec.last)},
        {SHAPE_BODY (STATEMENT_MAX)},
        {SHAPE_U64 (incarnation, exec.incarnation)},
-       {SHAPE_U64 (origin, exec.origin)},
        {SHAPE_U32 (seq, exec.seq)},
        {SHAPE_U32 (acked, exec.acked)},
        {SHAPE_ENUM (isolation, exec.isolation, 0, 3)},
@@ -272,7 +272,6 @@ SHAPE (s_exec_reply, exec_reply,
        {SHAPE_ENUM (vote, exec_reply.vote, 0, 4)},
        {SHAPE_BODY (BODY_MAX)},
        {SHAPE_U64 (incarnation, exec_reply.incarnation)},
-       {SHAPE_U64 (origin, exec_reply.origin)},
        {SHAPE_U32 (seq, exec_reply.seq)},
        {SHAPE_U64 (lock, exec_reply.lock)},
        {SHAPE_BOOL (marked, exec_reply.marked)},
@@ -427,7 +426,8 @@ SHAPE (s_inquiry_pending, inquiry_pending,
        {SHAPE_TEXT (rm, rm, RM_NAME_MAX, NAME), .required = true},
        {SHAPE_U64 (token, token)},
        {SHAPE_SUB (epoch, epoch, epoch_t)},
-       {SHAPE_I32 (code, inquiry_pending.code)})
+       {SHAPE_I32 (code, inquiry_pending.code)},
+       {SHAPE_BOOL (is_open, inquiry_pending.is_open)})
 #undef WIRE
 #undef CORE
 
@@ -948,7 +948,8 @@ SHAPE (s_tear, tear,
        {SHAPE_TEXT (rm, rm, RM_NAME_MAX, NAME), .required = true},
        {SHAPE_U64 (token, token)},
        {SHAPE_LOAN (error, error, errinfo_t)},
-       {SHAPE_BOOL (is_hazard, tear.is_hazard)})
+       {SHAPE_BOOL (is_hazard, tear.is_hazard)},
+       {SHAPE_U64 (voucher, tear.voucher)})
 #undef WIRE
 #undef CORE
 
@@ -956,6 +957,31 @@ SHAPE (s_tear, tear,
 #define CORE msg_t
 SHAPE (s_agent_keys, agent_keys,
        {SHAPE_BODY (BODY_MAX)})
+#undef WIRE
+#undef CORE
+
+#define WIRE Txcoord__JoinRequest
+#define CORE msg_t
+SHAPE (s_join_request, join_request,
+       {SHAPE_SUB (gtrid, gtrid, gtrid_t), .required = true},
+       {SHAPE_TEXT (rm, rm, RM_NAME_MAX, NAME)},
+       {SHAPE_U64 (part, join.part)},
+       {SHAPE_U64 (seal, join.seal)})
+#undef WIRE
+#undef CORE
+
+#define WIRE Txcoord__JoinReply
+#define CORE msg_t
+SHAPE (s_join_reply, join_reply,
+       {SHAPE_SUB (gtrid, gtrid, gtrid_t), .required = true},
+       {SHAPE_TEXT (rm, rm, RM_NAME_MAX, NAME)},
+       {SHAPE_U64 (token, token)},
+       {SHAPE_I32 (code, join_reply.code)},
+       {SHAPE_LOAN (error, error, errinfo_t)},
+       {SHAPE_U64 (part, join_reply.part)},
+       {SHAPE_U64 (proof, join_reply.proof)},
+       {SHAPE_U64 (pad, join_reply.pad)},
+       {SHAPE_U64 (voucher, join_reply.voucher)})
 #undef WIRE
 #undef CORE
 
@@ -1029,4 +1055,6 @@ static const shape_t *const s_messages[MSG_TYPES] = {
     [MSG_OWNER_REPLY] = &s_owner_reply,
     [MSG_TEAR] = &s_tear,
     [MSG_AGENT_KEYS] = &s_agent_keys,
+    [MSG_JOIN] = &s_join_request,
+    [MSG_JOIN_REPLY] = &s_join_reply,
 };

@@ -134,12 +134,13 @@ static int s_ticket (txc_tx_t *tx)
     int rc = txc_tx_export (tx, &ticket);
     if (rc != TXC_OK)
         return rc;
-    txc_tx_t *joined = txc_tx_join (s_guest, ticket);
+    txc_tx_t *joined = txc_tx_join (s_guest, ticket, NULL);
     rc = joined ? txc_tx_detach (joined, &answer) : txc_last_error().code;
     if (rc == TXC_OK)
         rc = txc_tx_reattach (tx, answer);
-    if (rc == TXC_EINVAL) { /* Otherwise the load would silently stop committing shared transactions. */
-        fprintf (stderr, "bank_load: a ticket was refused\n");
+    if (joined &&
+        rc == TXC_EINVAL) { /* Otherwise the load would silently stop committing such transactions. */
+        fprintf (stderr, "bank_load: a receipt was refused\n");
         exit (1);
     }
     txc_tx_destroy (&joined);
@@ -188,8 +189,9 @@ static int s_work (worker_t *self, txc_tx_t *tx, unsigned drawn, const order_t *
         return TXC_EBRANCH;
     case 8:
         rc = s_transfer (tx, order, false);
-        if (rc == TXC_OK)
-            rc = s_ticket (tx);
+        if (rc != TXC_OK || s_mode == TXC_MODE_3PC)
+            return rc;
+        rc = s_ticket (tx);
         *logged = rc == TXC_OK;
         return rc == TXC_OK && s_draw (self, 2) ? TXC_EBRANCH : rc;
     default:

@@ -284,7 +284,7 @@ def databases(options):
         with new_cluster(options) as cluster:
             cluster.sections["both"] = sections(cluster, count // 2)
             cluster.settings |= DEFAULT_TIMES | {"agent": "", "mariadb": ["--max-connections=600"],
-                                                        "postgres": ["max_connections=600"]}
+                                                 "postgres": ["max_connections=600"]}
             bank, width = Bank(cluster, options, count // 2), min(count, BRANCHES_MAX)
             rows.append({"name": f"idle/{count}", **idle(bank)})
             rows += alternate(options, [bank.load(f"served/{count}", "oneshot", n),

@@ -274,8 +274,8 @@ class Postgres:
             raise Failure(f"psql: {done.stderr}")
         return done.stdout.strip()
 
-    def rows(self, sql):
-        return [line.split("|") for line in self.psql("-c", sql).splitlines()]
+    def rows(self, sql, **where):
+        return [line.split("|") for line in self.psql("-c", sql, **where).splitlines()]
 
     def prepared(self):
         return int(self.psql("-c", "SELECT count(*) FROM pg_prepared_xacts"))
@@ -468,8 +468,8 @@ class MariaDb:
             raise Failure(f"mariadb: {done.stderr}")
         return done.stdout.strip()
 
-    def rows(self, sql):
-        return [line.split("\t") for line in self.sql(sql).splitlines()]
+    def rows(self, sql, **where):
+        return [line.split("\t") for line in self.sql(sql, **where).splitlines()]
 
     def locked_rows(self, table):
         """How many rows are locked now.

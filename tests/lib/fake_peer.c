@@ -147,10 +147,7 @@ static void s_exec (fake_peer_t *self, const msg_t *request)
     errinfo_t error = {.text = "as it was asked to"};
     msg_t reply = {.type = MSG_EXEC_REPLY,
                    .token = request->token ? request->token : ++self->tokens,
-                   .exec_reply = {.origin = request->exec.origin,
-                                  .seq = request->exec.seq,
-                                  .incarnation = INCARNATION,
-                                  .has_result = true}};
+                   .exec_reply = {.seq = request->exec.seq, .incarnation = INCARNATION, .has_result = true}};
     if (sscanf (list->statements->sql, "FAIL %d %5s %d", &error.code, error.sqlstate, &error.native) == 3) {
         reply.exec_reply.code = error.code;
         reply.error = &error;

@@ -17,7 +17,7 @@ SIM_SOURCES = \
 	tests/sim/sim_operator.c tests/sim/sim_operator.h tests/sim/sim_restore.c tests/sim/sim_restore.h \
 	tests/sim/sim_plots.c tests/sim/sim_plots.h tests/sim/sim_reader.c tests/sim/sim_reader.h tests/sim/sim_rm_markers.c tests/sim/sim_waiver.h \
 	tests/sim/sim_count.c tests/sim/sim_count.h tests/sim/sim_client.c tests/sim/sim_client.h tests/sim/sim_coordinator.c tests/sim/sim_coordinator.h \
-	tests/sim/sim_faults.c tests/sim/sim_faults.h tests/sim/sim_forger.c tests/sim/sim_forger.h \
+	tests/sim/sim_calls.c tests/sim/sim_calls.h tests/sim/sim_faults.c tests/sim/sim_faults.h tests/sim/sim_forger.c tests/sim/sim_forger.h \
 	tests/sim/sim_group.c tests/sim/sim_group.h tests/sim/sim_log.c tests/sim/sim_log.h tests/sim/sim_loss.c tests/sim/sim_loss.h \
 	tests/sim/sim_main.c tests/sim/sim_members.c tests/sim/sim_members.h tests/sim/sim_kv.c tests/sim/sim_kv.h \
 	tests/sim/sim_kv_check.c tests/sim/sim_kv_model.c tests/sim/sim_kv_model.h tests/sim/sim_net.c tests/sim/sim_net.h tests/sim/sim_enlisted.c tests/sim/sim_reflog.c tests/sim/sim_reflog.h \

@@ -101,9 +101,7 @@
     X (STALLED_NOT_ENDED, "an agent leaves the enlisted branches of a closed session open")                          \
     X (STALLED_IN_ONE_PHASE, "a library waits without a limit for its caller's commit in one phase")                 \
     X (OWNER_VOTE_ALWAYS_COUNTS, "a library's vote counts whatever its epoch, its lock and the database's standing are") \
-    X (ATTACHED_IGNORED, "a transaction commits while another process is attached")                                  \
     X (SHARED_ONE_PHASE, "a transaction of several branches commits its first in one phase")                         \
-    X (ORIGIN_IS_SESSION, "statements carry the number of the session that is open now")                             \
     X (COMMIT_GIVEN_UP, "a commit that was not answered is given up after a while and rolled back")                  \
     X (PROMISE_NOT_FORCED, "a promise is sent before it is durable")                                                 \
     X (ACCEPT_BELOW_PROMISE, "a value is accepted below the promise")                                                \
@@ -219,6 +217,17 @@
     X (FORGED_NAME_BLOCKS, "an agent repeats an end that fails, without a look at the marker")                       \
     X (FORGED_NAME_COUNTS, "shell: a prepared transaction without a marker counts as a branch")                      \
     X (FORGED_PROOF_PASSES, "plugin: a marker is inserted with any proof")                                           \
+    X (CALL_TOKEN_IN_TICKET, "all deliveries of a ticket get the same token")                                        \
+    X (CALL_COUNTS_RECEIPTS, "any receipt of the transaction answers any call")                                      \
+    X (CALL_IGNORES_FAILURE, "the receipt of a failed callee is accepted")                                           \
+    X (CALL_ALLOWS_TWINS, "two services can write in one database")                                                  \
+    X (CALL_ROOT_FORGETS_TICKET, "a root commits without a receipt")                                                 \
+    X (CALL_MIDDLE_FORGETS_TICKET, "a callee detaches without the receipt of its own callee")                        \
+    X (CALL_COMMITS_UNLISTED, "a branch that the Commit does not list is committed with it")                         \
+    X (CALL_TRUSTS_RECEIPT, "a receipt counts as its branch's vote")                                                 \
+    X (CALL_ANSWERS_EARLY, "a commit returns before the callees' branches have ended")                               \
+    X (CALL_ONE_PHASE, "a root with one branch of its own commits that in one phase")                                \
+    X (CALLEE_TIMER, "shell: a callee rolls its prepared branch back after a while")                                 \
     X (SYNC_SKIPPED, "shell: what was only written is reported durable")                                             \
     X (DURABLE_TOLD_EARLY, "shell: entries are reported durable when they are written")                              \
     X (LISTED_IS_DONE, "plugin: phase 2 that was refused although the branch is listed counts as done")              \

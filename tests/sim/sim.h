@@ -149,6 +149,7 @@ typedef struct sim_stats {
     uint64_t sole_writers; /* commits in one phase of transactions that also have readers */
     uint64_t seeds, violations, commits, aborts, one_phase, read_only, heuristic, unknown, steps, messages,
         records;
+    uint64_t calls;                      /* receipts that a root has accepted */
     uint64_t lost_named, tears_reported; /* by a LOST marker; by a Heuristic record or an unlogged marker */
     uint64_t faults[SIM_FAULTS];
     uint64_t waivers[SIM_WAIVERS];
@@ -258,6 +259,7 @@ extern uint32_t sim_replicas; /* of every seed's group; 0: drawn */
 extern bool sim_goes_back;    /* the log of each seed's coordinator is put back from an older copy */
 extern bool sim_services;     /* some resource managers are services */
 extern bool sim_with_kv;      /* applications also use nodes and locks */
+extern bool sim_calls;        /* most transactions call other processes (sim_calls.h) */
 extern bool sim_crowded;      /* pools are small, servers are full at times, and agents stop as planned */
 extern bool sim_lasting;      /* disks are slow at times, and a last fault stays (sim_lasting.h) */
 extern bool sim_readers;      /* applications also read snapshots of several databases */

@@ -267,7 +267,7 @@ static void s_take_part (s_alone_t *self, s_peer_t *peer)
     msg_t sweep = {.type = MSG_SWEEP, .sweep = {.lock = peer->lock, .rm_state = RM_STATE_ACCEPTED}};
     memcpy (sweep.rm, peer->config.rms[0].name, sizeof sweep.rm);
     s_tell (self, peer, sweep);
-    msg_t exec = {.type = MSG_EXEC, .gtrid = self->gtrid, .exec = {.origin = 1, .seq = 1}};
+    msg_t exec = {.type = MSG_EXEC, .gtrid = self->gtrid, .exec = {.seq = 1}};
     exec.exec.incarnation = peer->config.incarnation;
     exec.exec.timeout_ms = 1000;
     memcpy (exec.rm, peer->config.rms[0].name, sizeof exec.rm);

@@ -117,6 +117,8 @@ static void s_phase2_rollback (sim_t *sim, const msg_t *message, sim_tx_t *tx)
         if (message->phase2.marked && branch->voted_yes)
             branch->awaited_by = message->epoch;
     }
+    if (branch && branch->unclaimed && tx->commit_sent && !sim_tx_wrote (tx))
+        return; /* the branch of a doubled call, in a transaction that only reads */
     if (branch && branch->voted_read_only && !sim_tx_wrote (tx) && !sim_check_is_listed (tx, message->token))
         return; /* a stray branch of a transaction that only reads */
     if (tx->logged == SIM_OUTCOME_COMMIT) {
@@ -863,7 +865,7 @@ void sim_check_told (sim_t *sim, const char *who, sim_tx_t *tx, int code, sim_pr
 
 void sim_check_own_commit (sim_t *sim, const char *who, const sim_tx_t *tx, int code)
 {
-    if (tx->own_commit && (code == TXC_OK || code == TXC_ROLLED_BACK))
+    if (code == TXC_OK || code == TXC_ROLLED_BACK)
         sim_violation (sim, "own-commit-untold",
                        "%s is told %s to %s, which has committed a part of it by itself",
                        s_gtrid (&tx->gtrid), txc_code_name (code), who);

@@ -242,7 +242,7 @@ void sim_check_rolled_back (sim_t *sim, sim_branch_t *branch, bool by_op)
                            sim_branch_name (branch));
     /* An owner may roll back as long as it has not asked for a commit.  A service's try is cancelled if its
      * answer was lost. */
-    bool has_voted = branch->owned ? tx->commit_sent : branch->voted_yes;
+    bool has_voted = branch->owned ? tx->commit_sent && !branch->unclaimed : branch->voted_yes;
     bool is_decided = branch->told_rollback || branch->ap_rollback || sim_check_is_rolled_back (sim, tx);
     if (has_voted && !is_decided)
         sim_contradiction (sim, tx, "yes-without-outcome", "%s rolls back after its yes, nobody decided so",

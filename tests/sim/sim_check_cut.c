@@ -116,14 +116,14 @@ static bool s_has_writes (const sim_branch_t *branch)
 static void s_require_writes (sim_t *sim, const s_cut_t *cut, const sim_tx_t *tx, const char *name)
 {
     SIM_EACH_BRANCH (branch, tx)
-        if (cut->sights[branch->rm->proc.index] && s_has_writes (branch))
+        if (cut->sights[branch->rm->proc.index] && s_has_writes (branch) && !branch->unclaimed)
             s_require (sim, cut, branch, tx, name);
 }
 
 static void s_require_reads (sim_t *sim, const s_cut_t *cut, const sim_tx_t *tx)
 {
     SIM_EACH_BRANCH (branch, tx) {
-        if (!branch->sight || !cut->sights[branch->rm->proc.index])
+        if (!branch->sight || branch->unclaimed || !cut->sights[branch->rm->proc.index])
             continue;
         SIM_EACH_RM_BRANCH (read, branch->rm) {
             if (read->place >= branch->sight->n_branches)

@@ -57,6 +57,17 @@ static bool s_objects_to_waiting (const sim_t *sim, const sim_branch_t *branch)
     return search.is_stuck;
 }
 
+/* True if the application may still work, as far as the leader can know.  Its callees' branches are then
+ * prepared, but not stuck.  There must be a leader. */
+static bool s_is_open (const sim_t *sim, const sim_tx_t *tx)
+{
+    if (tx->logged != SIM_OUTCOME_NONE || sim_reflog_passed (sim->reflog, &tx->gtrid))
+        return false;
+    s_search_t search = {.gtrid = &tx->gtrid};
+    replica_each_running (sim_coordinator_leader (sim)->core, 0, s_visit_transaction, &search);
+    return !search.is_stuck && sim_reflog_session (sim->reflog, tx->gtrid.session) == SIM_REF_OPEN;
+}
+
 static void s_check_waiting (sim_t *sim, sim_branch_t *branch)
 {
     const sim_rm_t *rm = branch->rm;
@@ -65,7 +76,7 @@ static void s_check_waiting (sim_t *sim, sim_branch_t *branch)
         branch->objected_at = 0;
         return;
     }
-    if (branch->objected_at == 0 || s_objects_to_waiting (sim, branch))
+    if (branch->objected_at == 0 || s_objects_to_waiting (sim, branch) || s_is_open (sim, branch->tx))
         branch->objected_at = sim->now;
     else if (sim->now > branch->objected_at + UNSEEN_MS * SIM_MS)
         sim_violation (sim, "stuck-but-healthy", "%s has been prepared for %u s, and health does not object",

@@ -19,13 +19,13 @@ static void s_on_tick (sim_t *sim, sim_event_t *event);
 
 static const char *s_op_name (op_t op)
 {
-    static const char *const names[] = {"none",     "open",     "close",    "begin",   "await-window",
-                                        "exec",     "commit",   "rollback", "cancel",  "set-rollback-only",
-                                        "outcome",  "forget",   "export",   "join",    "detach",
-                                        "reattach", "enlist",   "owned",    "change",  "get",
-                                        "list",     "watch",    "release",  "await",   "interrupt",
-                                        "item",     "snapshot", "pause",    "refused", "message",
-                                        "tick"};
+    static const char *const names[] = {"none",      "open",     "close",    "begin",   "await-window",
+                                        "exec",      "commit",   "rollback", "cancel",  "set-rollback-only",
+                                        "outcome",   "forget",   "export",   "join",    "detach",
+                                        "receipt",   "reattach", "enlist",   "owned",   "change",
+                                        "get",       "list",     "watch",    "release", "await",
+                                        "interrupt", "item",     "snapshot", "pause",   "refused",
+                                        "message",   "tick"};
     _Static_assert(sizeof names / sizeof *names == OP_TICK + 1, "each operation has a name");
     return names[op];
 }
@@ -148,7 +148,9 @@ void sim_client_do (sim_t *sim, sim_client_t *self, session_event_t *event, uint
 
 sim_slot_t *sim_client_slot (sim_client_t *self, uint32_t slot)
 {
-    return slot < SIM_SLOTS ? &self->slots[slot] : &self->guest;
+    if (slot >= SIM_SLOT_CALLEE)
+        return &self->callees[slot - SIM_SLOT_CALLEE];
+    return slot < SIM_SLOTS ? &self->slots[slot] : NULL;
 }
 
 /* --- life ------------------------------------------------------------------------------ */
@@ -175,14 +177,14 @@ void sim_client_new (sim_t *sim, uint32_t index, bool auditor)
                                                                 sim->enlisting > 50 ? 20
                                                                 : sim_readers       ? 14
                                                                                     : 8);
-    self->guest.state = SIM_SLOT_OVER;
+    for (uint32_t i = 0; i < SIM_CALLEES; i++)
+        self->callees[i].state = SIM_SLOT_OVER;
     if (sim_readers)
         self->reader.left = auditor ? 1 : (uint32_t) sim_between (sim, 1, 20);
 }
 
 static void s_clear_slot (sim_slot_t *slot)
 {
-    blob_destroy (&slot->ticket);
     slot->generation++;
     slot->waiting = 0;
     slot->tx = 0;
@@ -196,8 +198,10 @@ static void s_forget (sim_t *sim, sim_client_t *self)
     session_destroy (&self->core);
     self->n_pending = 0;
     self->open = self->closing = false;
-    for (uint32_t i = 0; i <= SIM_SLOTS; i++)
-        s_clear_slot (sim_client_slot (self, i));
+    for (uint32_t i = 0; i < SIM_SLOTS; i++)
+        s_clear_slot (&self->slots[i]);
+    for (uint32_t i = 0; i < SIM_CALLEES; i++)
+        s_clear_slot (&self->callees[i]);
 }
 
 void sim_client_destroy (sim_t *sim, uint32_t index)
@@ -205,8 +209,6 @@ void sim_client_destroy (sim_t *sim, uint32_t index)
     sim_client_t *self = sim->clients[index];
     if (self->core)
         s_forget (sim, self);
-    for (uint32_t i = 0; i <= SIM_SLOTS; i++)
-        blob_destroy (&sim_client_slot (self, i)->ticket);
     update_fini (&self->spare);
     free (self);
 }
@@ -289,5 +291,8 @@ bool sim_client_is_over (const sim_client_t *self)
     for (uint32_t i = 0; i < SIM_SLOTS; i++)
         if (self->slots[i].state != SIM_SLOT_OVER)
             return false;
-    return self->n_pending == 0 && self->guest.state == SIM_SLOT_OVER;
+    for (uint32_t i = 0; i < SIM_CALLEES; i++)
+        if (self->callees[i].state != SIM_SLOT_OVER)
+            return false;
+    return self->n_pending == 0;
 }

@@ -4,7 +4,7 @@
  *
  * Each of its slots runs transactions one after the other: transfers between
  * accounts, spread over one to three resource managers, some of them reading
- * only; some are shared with another process, rolled back or abandoned.
+ * only; some call other processes (sim_calls.h), or are rolled back or abandoned.
  */
 #ifndef SIM_SIM_CLIENT_H
 #define SIM_SIM_CLIENT_H
@@ -15,6 +15,7 @@
 #include "sim_rm.h"
 
 enum { SIM_SLOTS = 2, SIM_PENDING_MAX = 512 };
+enum { SIM_SLOT_CALLEE = 16, SIM_CALLEES = 4 }; /* the first slot that serves calls, and their number */
 
 /* An operation that has not completed. */
 typedef struct sim_pending {
@@ -29,7 +30,7 @@ typedef struct sim_pending {
 typedef enum sim_slot_state {
     SIM_SLOT_IDLE, /* begins the next transaction when it is woken */
     SIM_SLOT_EXECUTING,
-    SIM_SLOT_LENT, /* another process has the transaction */
+    SIM_SLOT_CALLING, /* waits for the response of a callee */
     SIM_SLOT_ENDING,
     SIM_SLOT_ASKING, /* the outcome was unknown */
     SIM_SLOT_OVER
@@ -40,6 +41,7 @@ typedef struct sim_own {
     bool wanted; /* the transaction's branch at this resource manager will be enlisted */
     bool begun, failed;
     sim_link_t link;
+    uint64_t token;
 } sim_own_t;
 
 typedef struct sim_slot {
@@ -55,19 +57,24 @@ typedef struct sim_slot {
     } plan[SIM_STATEMENTS_MAX];
     uint32_t waiting; /* operations of this slot that are out */
     bool failed, async, last_hint, decision_logged;
-    bool borrowed;          /* the transaction was lent to another process, and may time out */
-    bool shared;            /* lend it to another process in the middle */
-    sim_client_t *guest_of; /* this slot works for a slot of another process */
-    uint32_t host_slot, host_generation;
-    uint64_t host_life;
-    blob_t *ticket;
+    bool own_commit; /* it knows that its own SQL, or that of a callee, has committed a branch */
+    bool may_call;
+    uint32_t depth; /* 0: the root; 1: its callee; and so on */
+    uint64_t call;  /* the number of the slot's last call */
+    struct {
+        sim_client_t *client;
+        uint32_t slot, generation;
+        uint64_t call;
+    } caller;
+    uint32_t succeeded; /* one bit for each issued statement that this slot or its callees have run */
+    uint32_t written;   /* one bit for each resource manager in which they have written */
     uint32_t asked;
     uint32_t timeout_ms; /* of its transaction */
     bool hangs;          /* its thread never goes on, while the library keeps the session alive */
     bool may_stall;      /* it may hang before a step of the end */
     sim_own_t own[SIM_RMS_MAX];
     uint32_t works;       /* pieces of work under way there, for the end */
-    op_t end_op;          /* COMMIT or ROLLBACK, */
+    op_t end_op;          /* COMMIT, DETACH or ROLLBACK, */
     uint32_t end_timeout; /* asked again when they are done */
 } sim_slot_t;
 
@@ -81,7 +88,7 @@ struct sim_client {
     bool auditor;             /* asks for every outcome and does nothing else */
     uint32_t audits_left;
     sim_slot_t slots[SIM_SLOTS];
-    sim_slot_t guest;
+    sim_slot_t callees[SIM_CALLEES];
     sim_reader_t reader;
     uint32_t n_pending;
     sim_pending_t pending[SIM_PENDING_MAX];
@@ -106,6 +113,10 @@ void sim_client_do (sim_t *sim, sim_client_t *self, session_event_t *event, uint
 void sim_client_completed (sim_t *sim, sim_client_t *self, const sim_pending_t *pending,
                            const completion_t *completion);
 sim_slot_t *sim_client_slot (sim_client_t *self, uint32_t slot);
+/* The slot goes on after a moment. */
+void sim_client_advance (sim_t *sim, sim_client_t *self, uint32_t slot);
+/* The slot closes its connections, and forgets its transaction. */
+void sim_client_over (sim_t *sim, sim_client_t *self, uint32_t slot);
 /* A statement ran on a connection of the application's own. */
 void sim_client_ran (sim_t *sim, sim_client_t *self, uint32_t slot, uint32_t issued, bool ok);
 /* The work on those connections is done: the end is asked for again. */

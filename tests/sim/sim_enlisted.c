@@ -57,7 +57,7 @@ static void s_tell_core (sim_t *sim, s_job_t *job)
 {
     job->request.result.op = (uint8_t) job->op;
     if (job->request.result.status == WORK_HEURISTIC)
-        sim_tx_get (sim, &s_slot (job)->gtrid)->own_commit = true;
+        s_slot (job)->own_commit = true;
     session_event_t event = {.op = OP_WORK_DONE,
                              .tx = s_slot (job)->tx,
                              .rm = job->request.rm->proc.name,
@@ -287,8 +287,13 @@ static void s_connect (sim_t *sim, s_job_t *job)
     sim_rm_t *rm = job->request.rm;
     sim_server_t *server = sim_rm_other (rm) && sim_percent (sim, 50) ? sim_rm_other (rm) : rm->primary;
     session_enlistment_t facts = session_enlistment (job->client->core, s_slot (job)->tx, rm->proc.name);
-    if (facts.markers && facts.session_key.high != sim_rm_session_key (rm, &s_slot (job)->gtrid).high)
-        sim_violation (sim, "proof", "%s has a wrong key for %s", job->client->proc.name, rm->proc.name);
+    const gtrid_t *gtrid = &s_slot (job)->gtrid;
+    s_own (job)->token = facts.token;
+    if (s_slot (job)->depth > 0)
+        sim_branch_get (sim, rm, gtrid, facts.token)->unclaimed = true;
+    if (facts.markers &&
+        facts.proof.marker != proof_of_marker (sim_rm_session_key (rm, gtrid), gtrid->n, facts.token))
+        sim_violation (sim, "proof", "%s has a wrong proof for %s", job->client->proc.name, rm->proc.name);
     job->request.link = s_own (job)->link = sim_rm_connect (server, facts.lock);
     job->request.work.first = true;
     job->request.read_only = s_only_reads (s_slot (job), rm) && sim_percent (sim, 70);
@@ -343,7 +348,7 @@ void sim_enlisted_lose (sim_t *sim, const sim_client_t *self, const sim_slot_t *
         SIM_EACH_RM_BRANCH (branch, sim->rms[i]) {
             if (!branch->client_attached || branch->holder != &self->proc)
                 continue;
-            if (!slot || gtrid_equal (&branch->tx->gtrid, &slot->gtrid))
+            if (!slot || branch->token == slot->own[i].token)
                 sim_rm_lose_client (sim, branch);
         }
 }

@@ -50,7 +50,7 @@ static int s_usage (void)
     fputs ("usage: txsim --seeds FIRST-LAST [--replicas 1|3|5|mixed] [--mode 2pc|3pc|mixed] "
            "[--group-gone] [--enlisted] [--stopped] [--goes-back] [--forgets] [--maintenance] [--hostile] "
            "[--forger] "
-           "[--services] "
+           "[--services] [--calls] "
            "[--names] [--readers] [--crowded] [--lasting] [--mutant NAME] [--trace] [--verbose]\n"
            "       txsim --list-mutants\n"
            "       txsim --seeds FIRST-LAST --members-alone [--mutant NAME] [--trace]\n"
@@ -233,6 +233,7 @@ int main (int argc, char **argv)
         OPT_NAMES,
         OPT_READERS,
         OPT_CROWDED,
+        OPT_CALLS,
         OPT_LASTING,
         OPT_SCHEDULE
     };
@@ -256,6 +257,7 @@ int main (int argc, char **argv)
                                           {"services", no_argument, NULL, OPT_SERVICES},
                                           {"names", no_argument, NULL, OPT_NAMES},
                                           {"readers", no_argument, NULL, OPT_READERS},
+                                          {"calls", no_argument, NULL, OPT_CALLS},
                                           {"crowded", no_argument, NULL, OPT_CROWDED},
                                           {"lasting", no_argument, NULL, OPT_LASTING},
                                           {"members-alone", no_argument, NULL, OPT_ALONE},
@@ -322,6 +324,9 @@ int main (int argc, char **argv)
         case OPT_LASTING:
             sim_lasting = true;
             break;
+        case OPT_CALLS:
+            sim_calls = true;
+            break;
         case OPT_CROWDED:
             sim_crowded = true;
             break;
@@ -370,6 +375,10 @@ int main (int argc, char **argv)
     if (sim_stopped) {
         printf ("%" PRIu64 " applications were stopped\n", stats.stopped);
         covered = stats.stopped > 0;
+    }
+    if (sim_calls) {
+        printf ("%" PRIu64 " calls between services succeeded\n", stats.calls);
+        covered &= stats.calls > 0 || stats.seeds < 20;
     }
     if (sim_crowded)
         printf ("pools: %" PRIu64 " branches waited, %" PRIu64 " transactions lost a deadlock; %" PRIu64

@@ -140,7 +140,7 @@ bool sim_tx_is_told_rolled_back (const sim_tx_t *tx)
 bool sim_tx_wrote (const sim_tx_t *tx)
 {
     SIM_EACH_BRANCH (branch, tx)
-        if (branch->wrote)
+        if (branch->wrote && !branch->unclaimed)
             return true;
     return false;
 }

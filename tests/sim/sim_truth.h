@@ -86,6 +86,7 @@ struct sim_branch {
     bool failed;    /* one of its statements has failed */
     bool marked;    /* the marker is inserted, and locked until the branch ends */
     bool owned;     /* the branch is enlisted: it runs on an application's connection */
+    bool unclaimed; /* the branch is a callee's, and its receipt has not reached the root */
     bool foreign;   /* the harness has planted the branch, and no agent may touch it */
     bool other_rm;  /* the XID names another resource manager, so scans omit the branch */
     bool cancelled; /* a service has answered a cancel */
@@ -178,7 +179,6 @@ struct sim_tx {
     bool by_hand;                /* a person has ended one of its branches */
     const sim_proc_t *told_torn; /* the application that has heard "mixed" or "hazard"; or NULL */
     uint64_t told_torn_life;
-    bool own_commit;       /* the application has knowingly committed a branch by its own SQL */
     bool reported;         /* a Heuristic record was chosen, even if the log has lost it since */
     sim_waiver_t limit;    /* why the outcome can change, or SIM_WAIVER_NONE */
     bool shown;            /* when the log was restored, a marker showed that it is committed */
@@ -268,7 +268,7 @@ static inline void *sim_list_item (const list_t *head, list_t *link, size_t offs
 /* True if an application or an agent was told that the transaction is rolled back. */
 bool sim_tx_is_told_rolled_back (const sim_tx_t *tx);
 
-/* True if a branch of the transaction has written something. */
+/* True if a branch of the transaction has written something, and is not unclaimed. */
 bool sim_tx_wrote (const sim_tx_t *tx);
 
 /* True if a branch of the transaction has ever committed. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The workload of applications: transfers, shared transactions and outcome queries. */
+/* The workload of applications: transfers, calls and outcome queries. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "sim_agent.h"
+#include "sim_calls.h"
 #include "sim_check.h"
 #include "sim_client.h"
 #include "sim_kv.h"
@@ -17,7 +18,6 @@
 
 static void s_on_advance (sim_t *sim, sim_event_t *event);
 
-/* The slot goes on after a moment's thought. */
 static void s_advance_in (sim_t *sim, sim_client_t *self, uint32_t slot, uint64_t delay_us)
 {
     sim_event_t *event = sim_after (sim, delay_us, &self->proc, self->proc.life, s_on_advance);
@@ -25,7 +25,7 @@ static void s_advance_in (sim_t *sim, sim_client_t *self, uint32_t slot, uint64_
     event->b = sim_client_slot (self, slot)->generation;
 }
 
-static void s_advance (sim_t *sim, sim_client_t *self, uint32_t slot)
+void sim_client_advance (sim_t *sim, sim_client_t *self, uint32_t slot)
 {
     s_advance_in (sim, self, slot,
                   sim_percent (sim, 90) ? sim_between (sim, 1, 500) : sim_between (sim, SIM_MS, SIM_S));
@@ -100,7 +100,7 @@ static bool s_all_have_markers (const sim_t *sim)
 
 static void s_begin (sim_t *sim, sim_client_t *self, uint32_t index)
 {
-    sim_slot_t *slot = &self->slots[index];
+    sim_slot_t *slot = sim_client_slot (self, index);
     if (sim_percent (sim, sim_mode == MODE_3PC ? 6 : 3) && !self->closing &&
         !sim->healed) { /* with whatever else is open */
         session_event_t close = {.op = OP_CLOSE};
@@ -116,7 +116,8 @@ static void s_begin (sim_t *sim, sim_client_t *self, uint32_t index)
     if (sim_readers)
         sim_reader_wake (sim);
     s_plan (sim, slot);
-    slot->failed = slot->borrowed = false;
+    slot->failed = slot->own_commit = false;
+    slot->succeeded = slot->written = 0;
     slot->asked = 0;
     slot->async = sim_percent (sim, 20);
     slot->last_hint = sim_percent (sim, 30);
@@ -131,8 +132,7 @@ static void s_begin (sim_t *sim, sim_client_t *self, uint32_t index)
     for (uint32_t i = 0; i < sim->n_rms; i++)
         slot->own[i].wanted = enlists && sim_percent (sim, 70) && !sim->rms[i]->last && !sim->rms[i]->service;
     slot->async = slot->async && !enlists;
-    slot->shared =
-        !slot->async && !enlists && sim->n_clients > 1 && slot->n_statements > 1 && sim_percent (sim, 15);
+    slot->may_call = !slot->async && mode == MODE_2PC && sim_percent (sim, sim_calls ? 90 : 10);
     slot->timeout_ms = s_timeout_ms (sim);
     session_event_t event = {.op = OP_BEGIN,
                              .mode = mode,
@@ -155,7 +155,7 @@ static void s_begin (sim_t *sim, sim_client_t *self, uint32_t index)
     if (sim->names)
         sim_kv_add_items (sim, self, index);
     if (self->proc.up)
-        s_advance (sim, self, index);
+        sim_client_advance (sim, self, index);
 }
 
 /* --- statements -------------------------------------------------------------------------- */
@@ -171,7 +171,7 @@ static bool s_is_last_of_branch (const sim_slot_t *slot, uint32_t statement)
 /* Runs a statement on a connection of the application's own, which is enlisted first. */
 static void s_exec_own (sim_t *sim, sim_client_t *self, uint32_t index, sim_rm_t *rm, uint32_t issued)
 {
-    sim_slot_t *slot = &self->slots[index];
+    sim_slot_t *slot = sim_client_slot (self, index);
     slot->waiting++;
     if (slot->own[rm->proc.index].begun)
         sim_enlisted_exec (sim, self, index, rm, issued);
@@ -184,20 +184,24 @@ void sim_client_ran (sim_t *sim, sim_client_t *self, uint32_t index, uint32_t is
     sim_slot_t *slot = sim_client_slot (self, index);
     sim_issued_t *statement = &sim_tx_get (sim, &slot->gtrid)->issued[issued];
     statement->done = true;
-    statement->ok = ok;
+    statement->ok = ok && slot->depth == 0;
+    slot->succeeded |= (uint32_t) ok << issued;
     slot->failed |= !ok;
     slot->waiting--;
-    s_advance (sim, self, index);
+    sim_client_advance (sim, self, index);
 }
 
 static void s_enlisted (sim_t *sim, sim_client_t *self, const sim_pending_t *pending,
                         const completion_t *completion)
 {
-    sim_slot_t *slot = &self->slots[pending->slot];
+    sim_slot_t *slot = sim_client_slot (self, pending->slot);
     sim_tx_t *tx = sim_tx_get (sim, &pending->gtrid);
     sim_rm_t *rm = sim_rm_named (sim, tx->issued[pending->statement].rm);
     if (completion->code != TXC_OK) {
-        if (sim->calm && !self->closing && (completion->code != TXC_ENORM || sim->now > 3 * SIM_S))
+        bool is_early = completion->code == TXC_ENORM && sim->now <= 3 * SIM_S;
+        bool has_lost_root =
+            slot->depth > 0 && (completion->code == TXC_ENOTA || completion->code == TXC_EINVAL);
+        if (sim->calm && !self->closing && !is_early && !has_lost_root)
             sim_violation (sim, "needless-failure", "%s: enlisting fails with %s although nothing went wrong",
                            self->proc.name, txc_code_name (completion->code));
         slot->waiting++;
@@ -216,16 +220,16 @@ static void s_exec (sim_t *sim, sim_client_t *self, uint32_t index)
     sim_tx_t *tx = sim_tx_get (sim, &slot->gtrid);
     ASSERT (tx->n_issued < SIM_STATEMENTS_MAX);
     uint32_t issued = tx->n_issued++;
+    slot->written |= (uint32_t) slot->plan[i].statement.writes << slot->plan[i].rm;
     tx->issued[issued].statement = slot->plan[i].statement;
     copy_text (tx->issued[issued].rm, sizeof tx->issued[issued].rm, rm);
-    sim_rm_t *own =
-        index < SIM_SLOTS && slot->own[slot->plan[i].rm].wanted ? sim->rms[slot->plan[i].rm] : NULL;
+    sim_rm_t *own = slot->own[slot->plan[i].rm].wanted ? sim->rms[slot->plan[i].rm] : NULL;
     if (own) {
         s_exec_own (sim, self, index, own, issued);
         return;
     }
     blob_t *body = blob_new (&slot->plan[i].statement, sizeof slot->plan[i].statement);
-    bool last = slot->last_hint && !slot->shared && !slot->guest_of && s_is_last_of_branch (slot, i);
+    bool last = slot->last_hint && s_is_last_of_branch (slot, i);
     last = last || sim->rms[slot->plan[i].rm]->service;
     session_event_t event = {
         .op = OP_EXEC, .tx = slot->tx, .rm = rm, .body = body, .flags = last ? FLAG_LAST : 0};
@@ -245,8 +249,7 @@ static void s_exec_done (sim_t *sim, sim_client_t *self, sim_slot_t *slot, const
         slot->failed = true;
         /* At first the leader has not chosen its agents, so the directory is incomplete and can change. */
         bool is_early = sim->now < 3 * SIM_S && (completion->code == TXC_ENORM || sim->has_standby);
-        if (sim->calm && !self->closing && pending->slot < SIM_SLOTS && !slot->borrowed && !is_early &&
-            !tx->is_victim)
+        if (sim->calm && !self->closing && !is_early && !tx->is_victim)
             sim_violation (sim, "needless-failure",
                            "%s: a statement fails with %s although nothing went wrong", self->proc.name,
                            txc_code_name (completion->code));
@@ -259,139 +262,11 @@ static void s_exec_done (sim_t *sim, sim_client_t *self, sim_slot_t *slot, const
         sim_violation (sim, "wrong-result", "%s gets the result of another statement", self->proc.name);
 }
 
-/* --- lending a transaction to another process ------------------------------------------------ */
-
-/* A ticket in transit between two applications. Tickets travel outside of the simulated network. */
-typedef struct s_parcel {
-    blob_t *body;
-    uint64_t host_life;
-    uint32_t host, slot, generation;
-    bool ok;
-} s_parcel_t;
-
-static void s_free_parcel (sim_event_t *event)
-{
-    s_parcel_t *parcel = event->data;
-    blob_destroy (&parcel->body);
-    free (parcel);
-}
-
-static void s_on_join (sim_t *sim, sim_event_t *event)
-{
-    s_parcel_t *parcel = event->data;
-    sim_client_t *self = sim->clients[event->owner->index], *host = sim->clients[parcel->host];
-    sim_slot_t *guest = &self->guest, *slot = &host->slots[parcel->slot];
-    if (!self->open || guest->state != SIM_SLOT_OVER || host->proc.life != parcel->host_life ||
-        slot->generation != parcel->generation)
-        return;
-    uint64_t tx = 0;
-    session_event_t join = {.op = OP_JOIN, .body = parcel->body};
-    sim_client_do (sim, self, &join, SIM_SLOTS, 0, &tx);
-    if (!self->proc.up || !tx)
-        return;
-    guest->generation++;
-    guest->guest_of = host;
-    guest->host_slot = parcel->slot;
-    guest->host_generation = parcel->generation;
-    guest->host_life = parcel->host_life;
-    guest->tx = tx;
-    guest->gtrid = slot->gtrid;
-    guest->failed = false;
-    memcpy (guest->plan, slot->plan, sizeof guest->plan);
-    guest->n_statements = slot->n_statements;
-    guest->next = slot->next;
-    guest->state = SIM_SLOT_EXECUTING;
-    s_advance (sim, self, SIM_SLOTS);
-}
-
-static void s_on_return (sim_t *sim, sim_event_t *event)
-{
-    s_parcel_t *parcel = event->data;
-    sim_client_t *self = sim->clients[event->owner->index];
-    sim_slot_t *slot = &self->slots[parcel->slot];
-    if (slot->generation != parcel->generation || slot->state != SIM_SLOT_LENT)
-        return;
-    slot->failed |= !parcel->ok;
-    slot->state = SIM_SLOT_EXECUTING;
-    slot->shared = false;
-    slot->next = slot->n_statements;
-    session_event_t reattach = {.op = OP_REATTACH, .tx = slot->tx, .body = parcel->body};
-    slot->waiting++;
-    sim_client_do (sim, self, &reattach, parcel->slot, 0, NULL);
-}
-
-static void s_post (sim_t *sim, sim_client_t *to, uint64_t life, blob_t *body, sim_client_t *host,
-                    uint32_t slot, uint32_t generation, bool ok, void (*run) (sim_t *sim, sim_event_t *event))
-{
-    s_parcel_t *parcel = mem_alloc (sizeof *parcel);
-    *parcel = (s_parcel_t){.body = blob_ref (body), .host_life = host->proc.life, .host = host->proc.index};
-    parcel->slot = slot;
-    parcel->generation = generation;
-    parcel->ok = ok;
-    sim_event_t *event = sim_after (sim, sim_between (sim, 100, 2000), &to->proc, life, run);
-    event->data = parcel;
-    event->drop = s_free_parcel;
-}
-
-static void s_lending_done (sim_t *sim, const sim_client_t *self, const completion_t *completion)
-{
-    if (sim->calm && !self->closing && completion->code != TXC_OK)
-        sim_violation (sim, "needless-failure",
-                       "%s: lending a transaction fails with %s although nothing went wrong", self->proc.name,
-                       txc_code_name (completion->code));
-}
-
-static void s_lend (sim_t *sim, sim_client_t *self, uint32_t index)
-{
-    sim_slot_t *slot = &self->slots[index];
-    session_event_t event = {.op = OP_EXPORT, .tx = slot->tx};
-    slot->state = SIM_SLOT_LENT;
-    slot->borrowed = true;
-    sim_client_do (sim, self, &event, index, 0, NULL);
-    if (self->proc.up) /* if nothing comes back it goes on alone */
-        s_advance_in (sim, self, index, sim_between (sim, 2, 8) * SIM_S);
-}
-
-static void s_exported (sim_t *sim, sim_client_t *self, uint32_t index, const completion_t *completion)
-{
-    sim_client_t *to =
-        sim->clients[(self->proc.index + 1 + sim_below (sim, sim->n_clients - 1)) % sim->n_clients];
-    if (completion->code != TXC_OK || to->auditor || to == self || !to->proc.up)
-        return;
-    s_post (sim, to, to->proc.life, completion->body, self, index, self->slots[index].generation, true,
-            s_on_join);
-}
-
-static void s_detached (sim_t *sim, sim_client_t *self, const completion_t *completion)
-{
-    sim_slot_t *guest = &self->guest;
-    guest->state = SIM_SLOT_OVER;
-    if (completion->code == TXC_OK && guest->guest_of)
-        s_post (sim, guest->guest_of, guest->host_life, completion->body, guest->guest_of, guest->host_slot,
-                guest->host_generation, !guest->failed, s_on_return);
-    session_event_t event = {.op = OP_FORGET, .tx = guest->tx};
-    sim_client_do (sim, self, &event, SIM_SLOTS, 0, NULL);
-}
-
-static void s_advance_guest (sim_t *sim, sim_client_t *self)
-{
-    sim_slot_t *guest = &self->guest;
-    if (guest->state != SIM_SLOT_EXECUTING || guest->waiting)
-        return;
-    if (guest->next < guest->n_statements && !guest->failed) {
-        s_exec (sim, self, SIM_SLOTS);
-        return;
-    }
-    session_event_t event = {.op = OP_DETACH, .tx = guest->tx};
-    guest->state = SIM_SLOT_ENDING;
-    sim_client_do (sim, self, &event, SIM_SLOTS, 0, NULL);
-}
-
 /* --- ends ---------------------------------------------------------------------------------- */
 
-static void s_over (sim_t *sim, sim_client_t *self, uint32_t index)
+void sim_client_over (sim_t *sim, sim_client_t *self, uint32_t index)
 {
-    sim_slot_t *slot = &self->slots[index];
+    sim_slot_t *slot = sim_client_slot (self, index);
     /* Close the connections that still have a branch of this transaction. */
     sim_enlisted_lose (sim, self, slot);
     if (slot->tx) {
@@ -404,13 +279,13 @@ static void s_over (sim_t *sim, sim_client_t *self, uint32_t index)
     slot->generation++;
     slot->waiting = 0;
     slot->left -= slot->left > 0;
-    slot->state = SIM_SLOT_IDLE;
-    s_advance (sim, self, index);
+    slot->state = slot->depth ? SIM_SLOT_OVER : SIM_SLOT_IDLE;
+    sim_client_advance (sim, self, index);
 }
 
 static void s_ask (sim_t *sim, sim_client_t *self, uint32_t index)
 {
-    sim_slot_t *slot = &self->slots[index];
+    sim_slot_t *slot = sim_client_slot (self, index);
     session_event_t event = {.op = OP_OUTCOME, .gtrid = slot->gtrid, .timeout_ms = 5000};
     slot->state = SIM_SLOT_ASKING;
     slot->asked++;
@@ -420,13 +295,13 @@ static void s_ask (sim_t *sim, sim_client_t *self, uint32_t index)
 
 static void s_roll_back (sim_t *sim, sim_client_t *self, uint32_t index)
 {
-    sim_slot_t *slot = &self->slots[index];
+    sim_slot_t *slot = sim_client_slot (self, index);
     session_event_t event = {.op = OP_ROLLBACK, .tx = slot->tx};
     slot->state = SIM_SLOT_ENDING;
     slot->waiting++;
     slot->end_op = OP_ROLLBACK;
     slot->end_timeout = 0;
-    sim_tx_get (sim, &slot->gtrid)->ap_rollback = true;
+    sim_tx_get (sim, &slot->gtrid)->ap_rollback |= slot->depth == 0;
     sim_client_do (sim, self, &event, index, 0, NULL);
 }
 
@@ -441,32 +316,32 @@ static const char *s_guess_writer (sim_t *sim, const sim_slot_t *slot)
 
 static void s_end (sim_t *sim, sim_client_t *self, uint32_t index)
 {
-    sim_slot_t *slot = &self->slots[index];
+    sim_slot_t *slot = sim_client_slot (self, index);
     if (sim_readers)
         sim_reader_wake (sim);
     if (sim_strikes (sim, SIM_FAULT_CLIENT_ABANDON)) {
-        s_over (sim, self, index);
+        sim_client_over (sim, self, index);
         return;
     }
-    if ((slot->failed && !sim_percent (sim, 15)) || sim_percent (sim, 5)) {
+    if ((slot->failed && !sim_percent (sim, slot->may_call ? 60 : 15)) || sim_percent (sim, 5)) {
         s_roll_back (sim, self, index);
         return;
     }
-    session_event_t event = {.op = OP_COMMIT,
+    session_event_t event = {.op = slot->depth ? OP_DETACH : OP_COMMIT,
                              .tx = slot->tx,
                              .timeout_ms =
                                  sim_percent (sim, 20) ? (uint32_t) sim_between (sim, 50, 1000) : 0};
     event.rm = s_guess_writer (sim, slot);
     slot->state = SIM_SLOT_ENDING;
     slot->waiting++;
-    slot->end_op = OP_COMMIT;
+    slot->end_op = event.op;
     slot->end_timeout = event.timeout_ms;
     sim_client_do (sim, self, &event, index, 0, NULL);
 }
 
 void sim_client_end_again (sim_t *sim, sim_client_t *self, uint32_t index)
 {
-    sim_slot_t *slot = &self->slots[index];
+    sim_slot_t *slot = sim_client_slot (self, index);
     session_event_t event = {.op = (uint8_t) slot->end_op, .tx = slot->tx, .timeout_ms = slot->end_timeout};
     slot->waiting++;
     sim_client_do (sim, self, &event, index, 0, NULL);
@@ -478,18 +353,18 @@ static void s_on_vanish (sim_t *sim, sim_event_t *event)
 {
     sim_client_t *self = sim->clients[event->owner->index];
     uint32_t index = (uint32_t) event->a;
-    const sim_slot_t *slot = &self->slots[index];
+    const sim_slot_t *slot = sim_client_slot (self, index);
     if (slot->generation != event->b || slot->works == 0)
         return;
     session_event_t query = {.op = OP_OUTCOME, .gtrid = slot->gtrid, .timeout_ms = 5000};
-    s_over (sim, self, index);
+    sim_client_over (sim, self, index);
     if (self->proc.up)
         sim_client_do (sim, self, &query, SIM_SLOTS, 1, NULL);
 }
 
 static void s_work (sim_t *sim, sim_client_t *self, uint32_t index)
 {
-    sim_slot_t *slot = &self->slots[index];
+    sim_slot_t *slot = sim_client_slot (self, index);
     if (slot->may_stall && sim_percent (sim, 30)) { /* its connections stay open */
         slot->hangs = true;
         return;
@@ -512,35 +387,36 @@ static bool s_is_outcome (int code)
 static void s_ended (sim_t *sim, sim_client_t *self, uint32_t index, const sim_pending_t *pending,
                      const completion_t *completion)
 {
-    sim_slot_t *slot = &self->slots[index];
+    sim_slot_t *slot = sim_client_slot (self, index);
     sim_tx_t *tx = sim_tx_get (sim, &pending->gtrid);
     bool has_waited = pending->op != OP_OUTCOME && !slot->decision_logged;
     if (completion->code == SESSION_WORK) {
         s_work (sim, self, index);
         return;
     }
-    if (slot->failed && completion->code == TXC_OK && pending->op == OP_COMMIT)
+    if (slot->failed && completion->code == TXC_OK && pending->op != OP_OUTCOME)
         sim_violation (sim, "failed-committed", "%s commits a transaction of which a statement failed",
                        self->proc.name);
-    if (s_is_outcome (completion->code))
-        sim_check_told (sim, self->proc.name, tx, completion->code,
-                        has_waited ? SIM_PROMISE_ENDED : SIM_PROMISE_DECISION);
-    if (completion->code == TXC_MIXED || completion->code == TXC_HAZARD) {
+    if ((completion->code == TXC_MIXED || completion->code == TXC_HAZARD) && !tx->told_torn) {
         tx->told_torn = &self->proc;
         tx->told_torn_life = self->proc.life;
     }
-    sim_check_own_commit (sim, self->proc.name, tx, completion->code);
+    if (slot->own_commit)
+        sim_check_own_commit (sim, self->proc.name, tx, completion->code);
+    if (slot->depth > 0) {
+        slot->failed |= completion->code != TXC_OK;
+        sim_client_do (sim, self, &(session_event_t){.op = OP_RECEIPT, .tx = slot->tx}, index, 0, NULL);
+        return;
+    }
+    if (s_is_outcome (completion->code))
+        sim_check_told (sim, self->proc.name, tx, completion->code,
+                        has_waited ? SIM_PROMISE_ENDED : SIM_PROMISE_DECISION);
     int reason = completion->error.code;
     bool refused = tx->refused ? reason == tx->refused : tx->items_size && reason == TXC_EMODE;
-    if (sim->calm && !self->closing && pending->op == OP_COMMIT && !slot->failed && !slot->borrowed &&
+    if (sim->calm && !self->closing && pending->op == OP_COMMIT && !slot->failed &&
         completion->code != TXC_OK && completion->code != TXC_UNKNOWN && !refused && !tx->is_victim)
         sim_violation (sim, "needless-abort", "%s: commit answers %s (%s) although nothing went wrong",
                        self->proc.name, txc_code_name (completion->code), txc_code_name (reason));
-    if (completion->code == TXC_EATTACHED && slot->asked == 0) {
-        slot->asked++;
-        s_roll_back (sim, self, index);
-        return;
-    }
     bool unknown = completion->code == TXC_UNKNOWN || completion->code == TXC_ETIMEDOUT ||
                    completion->code == TXC_PENDING || completion->code == TXC_EOVERLOAD;
     bool ask = unknown ? slot->asked < 3 : sim_percent (sim, 10) && slot->asked == 0;
@@ -548,14 +424,14 @@ static void s_ended (sim_t *sim, sim_client_t *self, uint32_t index, const sim_p
     if (ask)
         s_ask (sim, self, index);
     else
-        s_over (sim, self, index);
+        sim_client_over (sim, self, index);
 }
 
 /* --- what comes next ------------------------------------------------------------------------- */
 
 static void s_advance_slot (sim_t *sim, sim_client_t *self, uint32_t index)
 {
-    sim_slot_t *slot = &self->slots[index];
+    sim_slot_t *slot = sim_client_slot (self, index);
     if (slot->hangs)
         return;
     switch (slot->state) {
@@ -566,17 +442,12 @@ static void s_advance_slot (sim_t *sim, sim_client_t *self, uint32_t index)
         if (slot->next == slot->n_statements || slot->failed) {
             if (slot->waiting == 0)
                 s_end (sim, self, index);
-        } else if (slot->shared && slot->next == slot->n_statements / 2 && slot->waiting == 0) {
-            s_lend (sim, self, index);
         } else if (slot->async || slot->waiting == 0) {
-            s_exec (sim, self, index);
+            if (!sim_calls_start (sim, self, index))
+                s_exec (sim, self, index);
             if (slot->async && self->proc.up)
                 s_advance_in (sim, self, index, sim_between (sim, 1, 50));
         }
-        break;
-    case SIM_SLOT_LENT:
-        slot->failed |= sim_percent (sim, 50);
-        s_end (sim, self, index);
         break;
     default:
         break;
@@ -588,10 +459,7 @@ static void s_on_advance (sim_t *sim, sim_event_t *event)
     sim_client_t *self = sim->clients[event->owner->index];
     if (sim_client_slot (self, (uint32_t) event->a)->generation != event->b || !self->open)
         return;
-    if (event->a == SIM_SLOTS)
-        s_advance_guest (sim, self);
-    else
-        s_advance_slot (sim, self, (uint32_t) event->a);
+    s_advance_slot (sim, self, (uint32_t) event->a);
 }
 
 static void s_on_resume (sim_t *sim, sim_event_t *event)
@@ -603,7 +471,7 @@ static void s_on_resume (sim_t *sim, sim_event_t *event)
             continue;
         self->slots[0].left = 3;
         self->slots[0].state = SIM_SLOT_IDLE;
-        s_advance (sim, self, 0);
+        sim_client_advance (sim, self, 0);
     }
 }
 
@@ -636,7 +504,7 @@ static void sim_client_opened (sim_t *sim, sim_client_t *self)
         return;
     }
     for (uint32_t i = 0; i < SIM_SLOTS; i++)
-        s_advance (sim, self, i);
+        sim_client_advance (sim, self, i);
     if (sim->names)
         sim_kv_start (sim, self);
     /* A restarted process queries the outcomes of some earlier transactions. */
@@ -695,10 +563,9 @@ static void s_asked (sim_t *sim, sim_client_t *self, const sim_pending_t *pendin
 void sim_client_completed (sim_t *sim, sim_client_t *self, const sim_pending_t *pending,
                            const completion_t *completion)
 {
-    sim_slot_t *slot =
-        pending->slot < SIM_SLOTS || pending->op == OP_EXEC ? sim_client_slot (self, pending->slot) : NULL;
+    sim_slot_t *slot = sim_client_slot (self, pending->slot);
     if (slot && slot->waiting && pending->op != OP_BEGIN && pending->op != OP_FORGET &&
-        pending->op != OP_EXPORT && pending->op != OP_WORK_DONE)
+        pending->op != OP_WORK_DONE)
         slot->waiting--;
     if (completion->code == TXC_ESESSION && !self->auditor)
         sim_client_renew (sim, self);
@@ -715,27 +582,18 @@ void sim_client_completed (sim_t *sim, sim_client_t *self, const sim_pending_t *
         break;
     case OP_EXEC:
         s_exec_done (sim, self, slot, pending, completion);
-        s_advance (sim, self, pending->slot);
+        sim_client_advance (sim, self, pending->slot);
         break;
     case OP_ENLIST:
         s_enlisted (sim, self, pending, completion);
         break;
     case OP_EXPORT:
-        s_lending_done (sim, self, completion);
-        s_exported (sim, self, pending->slot, completion);
-        break;
     case OP_JOIN:
-        s_lending_done (sim, self, completion);
+    case OP_RECEIPT:
+    case OP_REATTACH:
+        sim_calls_completed (sim, self, pending, completion);
         break;
     case OP_DETACH:
-        s_lending_done (sim, self, completion);
-        s_detached (sim, self, completion);
-        break;
-    case OP_REATTACH:
-        s_lending_done (sim, self, completion);
-        slot->failed |= completion->code != TXC_OK;
-        s_advance (sim, self, pending->slot);
-        break;
     case OP_COMMIT:
     case OP_ROLLBACK:
         s_ended (sim, self, pending->slot, pending, completion);

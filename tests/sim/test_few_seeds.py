@@ -9,7 +9,8 @@ from programs import NICE, run
 pytestmark = [pytest.mark.computing, pytest.mark.quick, pytest.mark.asan, pytest.mark.timeout(3600)]
 
 RUNS = [
-    "--seeds 1-700",
+    "--seeds 1-600",
+    "--seeds 1-100 --calls",
     "--count",
     "--seeds 1-390 --mode 3pc",
     "--seeds 11058430 --mode 3pc",  # An operator rolls back a member that has only read.

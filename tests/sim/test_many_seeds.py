@@ -17,6 +17,7 @@ FIXED = ["1-2000", "2001-3000 --mode mixed", "3001-4000 --services", "201-1000 -
          "8001-8300 --maintenance --mode mixed", "8301-8490 --maintenance --goes-back",
          "10001-10500 --crowded --mode mixed", "10501-10800 --crowded --enlisted", "10801-11000 --crowded --names",
          "1-190 --crowded --readers", "1-190 --crowded --services", "11001-11500 --lasting --mode mixed",
+         "12001-13000 --calls", "13001-13300 --calls --enlisted", "1-190 --calls --readers", "1-190 --calls --hostile",
          "9001-9300 --forger --enlisted --maintenance", "9301-9490 --forger --readers --mode mixed"]
 
 

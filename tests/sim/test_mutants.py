@@ -17,7 +17,7 @@ MUTANTS = re.findall(r"^    X \((\w+),", Path(__file__).with_name("mutant.h").re
 # The options of the seeds that most often need a mutant's rule.  The first match counts.
 OPTIONS = {
     "--mode 3pc": """ONE_ACK_DECIDES GRANT_NOT_FORCED PRECOMMIT_* ROW_* SECOND_VOTE LOG_ALONE_*
-        CLOSE_ENDS_3PC LEARNED_IS_VOID PENDING_3PC_* ORIGIN_IS_SESSION OUTCOME_LAST NO_REFUSAL_ROW DELETE_EARLY
+        CLOSE_ENDS_3PC LEARNED_IS_VOID PENDING_3PC_* OUTCOME_LAST NO_REFUSAL_ROW DELETE_EARLY
         TIMERS_END UNVOTED_*""",
     "--members-alone": "LAST_ATTEMPT_IGNORED ANY_NUMBER_ATTEMPTS LOWER_NUMBER_GRANTED",
     "--goes-back": """PRESUMED_UNACCEPTED LOSS_IS_ROLLED_BACK SESSION_IS_SLOT SLOT_ALONE_PROVES LOG_LOSS_IGNORED
@@ -33,6 +33,7 @@ OPTIONS = {
     "--readers --mode 3pc": "CUT_NO_LEFTOVERS_EPOCH CUT_NO_ERA_FORGET",
     "--lasting": "LEADER_NO_* LEADER_IGNORES_*",
     "--crowded": "POOL_*",
+    "--calls": "CALL*",
     "--readers": "CUT_*",
     "--names --mode mixed": "GUARDED_ANY_MODE",
     "--names": "GUARD* LOCK_* CACHE_* NAMES_* HISTORY_*",

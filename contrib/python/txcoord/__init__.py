@@ -26,10 +26,11 @@ from .parameters import Json, Parameter
 from .result import Column, Result, Value
 from .snapshot import Snapshot
 from .statement import Results, Statement
-from .transaction import Transaction
+from .transaction import Part, Transaction
 
 __all__ = ["Client", "Code", "Column", "CommitReturn", "Conflict", "Driver", "Error", "Forgotten", "Hazard",
            "Isolation", "Json",
            "Lock", "LockLost", "LockState", "Locked", "MARIADB", "Mixed", "Mode", "NO_NODE", "NoNode", "Node", "Nodes",
-           "OutcomeError", "OutcomeUnknown", "POSTGRESQL", "Parameter", "Reply", "Result", "Results", "RolledBack",
-           "Snapshot", "Statement", "Transaction", "UnexpectedRows", "Value", "Watch", "is_retryable", "run"]
+           "OutcomeError", "OutcomeUnknown", "POSTGRESQL", "Parameter", "Part", "Reply", "Result", "Results",
+           "RolledBack", "Snapshot", "Statement", "Transaction", "UnexpectedRows", "Value", "Watch",
+           "is_retryable", "run"]

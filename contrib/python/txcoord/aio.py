@@ -33,7 +33,7 @@ from .result import Result
 from .statement import Results, Statements
 from .uninterrupted import Call, in_background
 
-__all__ = ["Client", "Lock", "Transaction", "Watch", "run"]
+__all__ = ["Client", "Lock", "Part", "Transaction", "Watch", "run"]
 
 Returned = TypeVar("Returned")
 
@@ -137,9 +137,9 @@ class Client:
         async with self.begin(parallel=parallel, batch=batch, **options) as tx:
             return await tx.oneshot(statements)
 
-    async def join(self, ticket: str) -> "Transaction":
-        """Joins a transaction of another process, which gave out the ticket (Transaction.export)."""
-        return Transaction(await _call(self._opened().join, ticket))
+    async def join(self, ticket: Optional[str], **options: Any) -> "Part":
+        """Joins the transaction of a caller.  options: of txcoord.Client.join."""
+        return Part(await _call(self._opened().join, ticket, **options))
 
     async def outcome(self, gtrid: str, *, timeout: Optional[float] = None) -> Code:
         """What became of a transaction; as txcoord.Client.outcome."""
@@ -400,17 +400,30 @@ class Transaction:
         await self._do(self._transaction.set_rollback_only, reason)
 
     async def export(self) -> str:
-        """A ticket with which another process joins (Client.join)."""
+        """Returns the ticket for one call."""
         return await self._do(self._transaction.export)
 
-    async def detach(self) -> str:
-        """Ends the part of a process that joined; the ticket goes back to the owner, who calls reattach before
-        commit."""
-        return await self._do(self._transaction.detach)
+    async def reattach(self, receipt: Optional[str]) -> None:
+        """Adds the work of a call."""
+        await _call(self._transaction.reattach, receipt)
 
-    async def reattach(self, ticket: str) -> None:
-        """Takes back the ticket of a process that has detached."""
-        await _call(self._transaction.reattach, ticket)
+
+class Part(Transaction):
+    """A txcoord.Part; Client.join makes one."""
+
+    _transaction: transaction.Part
+
+    async def __aenter__(self) -> "Part":
+        return self
+
+    @property
+    def receipt(self) -> Optional[str]:
+        """As txcoord.Part.receipt."""
+        return self._transaction.receipt
+
+    async def detach(self) -> str:
+        """Prepares the work, and returns the receipt."""
+        return await _call(self._transaction.detach)
 
 
 @contextlib.asynccontextmanager

@@ -17,10 +17,10 @@ from .codes import Code, CommitReturn, Isolation, Mode
 from .errors import Error, has_no_server, is_driver_error, server_number, with_causes
 from .names import Data, Lock, Node, Nodes, Wait, Watch, check, expected_version, put_arguments, read_node
 from .native import (CACHED, ClientOptions, DEFAULT_WAIT, ErrorInfo, NodeInfo, TxOptions, client_new, count, encode,
-                     lib, make_error, milliseconds, plain_error, tx_begin)
+                     lib, make_error, milliseconds, plain_error, tx_begin, tx_join)
 from .snapshot import Request, Snapshot
 from .statement import Results, Statements
-from .transaction import MARK, Transaction
+from .transaction import MARK, Part, Transaction
 from .uninterrupted import PerProcess, finalize, sleep, uninterrupted
 
 Returned = TypeVar("Returned")
@@ -126,7 +126,7 @@ class Client:
         self._transactions.pop(id(transaction), None)
         self._free_if_unused()
 
-    def _new_transaction(self, function: Callable[..., Optional[int]], argument: object,
+    def _new_transaction(self, function: Callable[..., Any], argument: object,
                          make: Callable[[Client, int], Made]) -> Made:
         with self._use() as client:
             handle = function(client, argument)
@@ -220,9 +220,15 @@ class Client:
             return transaction.oneshot(statements)
 
     @uninterrupted
-    def join(self, ticket: str) -> Transaction:
-        """Joins a transaction of another process, which gave out the ticket (Transaction.export)."""
-        return self._new_transaction(lib.txc_tx_join, encode(ticket, "ticket"), Transaction)
+    def join(self, ticket: Optional[str], *, timeout: Optional[float] = None,
+             isolation: Union[Isolation, str] = Isolation.DEFAULT, read_only: bool = False) -> Part:
+        """Joins the transaction of a caller (doc/guide/calls.md).  timeout, isolation: as for begin.  Raises Error
+        with EINVAL if the ticket is None or not valid, and with ENOTA if its transaction is no longer open."""
+        text = None if ticket is None else ticket.encode(errors="replace")
+        options = TxOptions(milliseconds(timeout, "timeout"),
+                            Isolation.named(isolation) if isinstance(isolation, str) else isolation)
+        return self._new_transaction(lambda client, given: tx_join(client, text, given), byref(options),
+                                     functools.partial(Part, read_only=read_only))
 
     @uninterrupted
     def outcome(self, gtrid: str, *, timeout: Optional[float] = None) -> Code:

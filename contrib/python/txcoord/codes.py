@@ -26,7 +26,7 @@ class Code(enum.IntEnum):
     ENORM = -11
     ERMFAIL = -12
     ESESSION = -13
-    EATTACHED = -14
+    ECALL = -14
     EREFUSED = -15
     ENOSPACE = -16
     ESTALE = -17

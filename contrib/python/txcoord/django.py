@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
+import logging
 import threading
 import weakref
 from collections.abc import Callable, Iterator, Mapping
@@ -12,20 +13,23 @@ from typing import Any, Optional, TypeVar, cast
 
 from django import VERSION  # type: ignore
 from django.conf import settings  # type: ignore
-from django.core.exceptions import ImproperlyConfigured  # type: ignore
+from django.core.exceptions import BadRequest, ImproperlyConfigured  # type: ignore
 from django.db import Error, connections, transaction  # type: ignore
 from django.db.backends.base.base import BaseDatabaseWrapper  # type: ignore
+from django.http import HttpResponse  # type: ignore
 from django.utils.module_loading import import_string  # type: ignore
 
+from . import errors
 from .block import DIALECTS, SNAPSHOT_OPTIONS, Block, Link, open_blocks, outside_of_blocks, strength
+from .calls import RECEIPT_HEADER, TICKET_HEADER, is_failure, join_request, status_of
 from .client import Client, call_now, close_shared_client, refuse_deferred, shared_client
 from .client import run as run_transaction
 from .names import Acquisition
 from .refusals import intercept, require_private
 from .snapshot import Snapshot
-from .transaction import Transaction
+from .transaction import Part, Transaction
 
-__all__ = ["AtomicRequestsMiddleware", "atomic", "atomic_request", "client", "run", "snapshot"]
+__all__ = ["AtomicRequestsMiddleware", "atomic", "atomic_request", "client", "joins", "run", "snapshot"]
 
 require_private(BaseDatabaseWrapper, ["_prepare_cursor", "validate_no_broken_transaction", "validate_no_atomic_block",
                                       "run_and_clear_commit_hooks"], "Django 3.2 to 6")
@@ -354,7 +358,10 @@ def atomic_request(view: Function) -> Function:
     An exception rolls back.  So does set_rollback, and the view's response is then sent.  A failed commit raises as
     Transaction.commit does.  settings.TXCOORD_OPTIONS can have options of Client.begin.
     """
-    view = _Reusable(lambda: _request(announces=True))(view)
+    return _without_atomic_requests(_Reusable(lambda: _request(announces=True))(view))
+
+
+def _without_atomic_requests(view: Function) -> Function:
     for alias in configured_databases():
         view = transaction.non_atomic_requests(alias)(view)
     return view
@@ -380,6 +387,8 @@ class AtomicRequestsMiddleware:
 
     def process_view(self, request: Any, view: Any, _arguments: Any, _more: Any) -> None:
         aliases = [alias for alias in configured_databases() if alias not in getattr(view, "_non_atomic_requests", ())]
+        if aliases and TICKET_HEADER in request.headers:  # The work would commit alone, while the caller rolls back.
+            raise BadRequest("this view joins no transaction: decorate it with txcoord.django.joins")
         if aliases and asyncio.iscoroutinefunction(view):
             raise RuntimeError("Django has no transactions for async views: use transaction.non_atomic_requests")
         if len(aliases) == len(configured_databases()):
@@ -398,6 +407,64 @@ class AtomicRequestsMiddleware:
             self.process_exception(request, _RollBack("the view has raised an exception"))
         request.txcoord_blocks.close()
         return response
+
+
+# --- calls from other services
+
+
+def joins(*, required: bool = True, **options: Any) -> Callable[[Function], Function]:
+    """Decorates a view that works in its caller's transaction, with settings.TXCOORD_DATABASES (doc/guide/calls.md).
+
+    An exception, set_rollback, or a status from 400 on fails the transaction.  on_commit is refused.  required: a
+    request without a ticket gets the status 400; otherwise it runs as with atomic_request.  options: of Client.join.
+    """
+    def decorate(view: Function) -> Function:
+        @functools.wraps(view)
+        def joined(request: Any, *arguments: Any, **more: Any) -> Any:
+            ticket = request.headers.get(TICKET_HEADER)
+            if ticket is None and not required:
+                return alone(request, *arguments, **more)
+            configured = getattr(settings, "TXCOORD_OPTIONS", {})
+            chosen = {name: configured[name] for name in ("timeout", "isolation") if name in configured} | options
+            try:
+                part = join_request(client, request.method, ticket, chosen)
+            except errors.Error as error:
+                return _refusal(error)
+            return _serve(part, chosen, functools.partial(view, request, *arguments, **more))
+
+        alone = atomic_request(view)
+        return _without_atomic_requests(cast(Function, joined))
+
+    return decorate
+
+
+def _refusal(error: errors.Error) -> Any:
+    return HttpResponse(f"{error}\n", "text/plain; charset=utf-8", status_of(error))
+
+
+def _serve(part: Part, options: Mapping[str, Any], view: Callable[[], Any]) -> Any:
+    def refuse_hook(_name: str) -> None:
+        block.refuse("a called service never learns of the commit, so it cannot use on_commit: write to an outbox")
+
+    block, databases = Block(part, options), configured_databases()
+    try:
+        with contextlib.suppress(_RollBack), part, _outermost(block, databases, None), contextlib.ExitStack() as stack:
+            for alias in databases:
+                stack.callback(intercept(connections[alias], ["on_commit"], refuse_hook).remove)
+            response = call_now(view)
+            if response.streaming:
+                block.refuse("a streamed response would run after the transaction: return a whole one")
+            if hasattr(response, "render"):  # Later, its queries would not see the view's work.
+                response = response.render()
+            if is_failure(response.status_code):
+                block.set_rollback_only(f"it has answered with the status {response.status_code}")
+                raise _RollBack()
+    except errors.Error as error:
+        logging.getLogger("txcoord").exception("a call has failed")
+        response = _refusal(error)
+    if part.receipt:
+        response[RECEIPT_HEADER] = part.receipt
+    return response
 
 
 # --- outsiders

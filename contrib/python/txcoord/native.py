@@ -120,7 +120,8 @@ _FUNCTIONS: dict[str, tuple[Any, tuple[Any, ...]]] = {
     "txc_tx_cancel": (c_int, (c_void_p,)),
     "txc_client_outcome": (c_int, (c_void_p, c_char_p, c_uint32)),
     "txc_tx_export": (c_int, (c_void_p, POINTER(c_void_p))),
-    "txc_tx_join": (c_void_p, (c_void_p, c_char_p)),
+    "txc_tx_join_sized": (c_void_p, (c_void_p, c_char_p, POINTER(TxOptions), c_size_t)),
+    "txc_tx_detach_start": (c_int, (c_void_p,)),
     "txc_tx_detach": (c_int, (c_void_p, POINTER(c_void_p))),
     "txc_tx_reattach": (c_int, (c_void_p, c_char_p)),
     "txc_tx_enlist_start_sized": (c_int, (c_void_p, c_char_p, POINTER(ConnectionInfo), c_size_t)),
@@ -187,6 +188,7 @@ def _sized(function: Any, structure: Any) -> Callable[..., Any]:
 
 client_new = _sized(lib.txc_client_new_sized, ClientOptions)
 tx_begin = _sized(lib.txc_tx_begin_sized, TxOptions)
+tx_join = _sized(lib.txc_tx_join_sized, TxOptions)
 tx_oneshot = _sized(lib.txc_tx_oneshot_sized, StatementInfo)
 tx_exec_list = _sized(lib.txc_tx_exec_list_sized, StatementInfo)
 tx_snapshot = _sized(lib.txc_tx_snapshot_sized, SnapshotOptions)

@@ -22,6 +22,7 @@ from sqlalchemy.util import await_only
 from . import aio
 from .aio_enlist import driver_below
 from .block import DIALECTS, SNAPSHOT_OPTIONS, Block, Link, Place, open_blocks, outside_of_blocks, strength
+from .calls import ServedCall, served_call
 from .client import Client, call_now, shared_client
 from .client import run as run_transaction
 from .codes import Code
@@ -30,7 +31,7 @@ from .errors import Error, error_class
 from .names import Acquisition
 from .refusals import Replacement, intercept, require_private
 from .snapshot import Snapshot
-from .transaction import MARK, Transaction
+from .transaction import MARK, Part, Transaction
 
 __all__ = ["GlobalSession"]
 
@@ -134,6 +135,8 @@ class GlobalSession(Session):
         """A block of begin for a transaction that the caller has begun."""
         if self.in_transaction():
             raise InvalidRequestError("the session is already in a transaction: commit or roll it back first")
+        if (call := served_call()) and not isinstance(block.tx, Snapshot):
+            raise call.refuse("only the first caller can run a transaction again: use session.begin() in place of run")
         with super().begin():
             self._block = block
             block.add_engines()
@@ -155,10 +158,18 @@ class GlobalSession(Session):
 
     def _present_block(self) -> _SessionBlock:
         if self._block is None:
-            tx = self._wait_for(lambda: self._connected().begin(**self._options))
-            self._block = _SessionBlock(tx, self, self._options)
+            if call := served_call():
+                self._block = _SessionBlock(self._take_part(call), self, call.options)
+            else:
+                tx = self._wait_for(lambda: self._connected().begin(**self._options))
+                self._block = _SessionBlock(tx, self, self._options)
             self._block.add_engines()
         return self._block
+
+    def _take_part(self, call: ServedCall) -> Part:
+        if strength(self._options.get("isolation")) > strength(call.options.get("isolation")):
+            raise call.refuse("the session asks for an isolation level: pass the same to JoinMiddleware, as isolation")
+        return call.take()
 
     def _end_block(self) -> None:
         block, self._block = self._block, None
@@ -376,6 +387,9 @@ class _SessionBlock(Block):
         if self.has_ended:
             self.raise_unless_committed()
         session = self._session
+        if isinstance(self.tx, Part) and session.dispatch.after_commit:
+            self.refuse("a called service never learns of the commit, so its session cannot have a listener of "
+                        "after_commit: write to an outbox instead")
         if self._connections or session.new or session.deleted or any(map(session.is_modified, session.dirty)):
             return  # The flush takes a connection.
         try:
@@ -403,10 +417,17 @@ class _SessionBlock(Block):
         if name == "_commit_impl" and self.has_ended:  # a commit after a failure must not seem to succeed
             self.raise_unless_committed()
         self._end(name)
+        if isinstance(self.tx, Part) and self._is_discarded(connection):
+            connection.invalidate()  # After an error of a closed connection, SQLAlchemy would renew its whole pool.
+            return
         try:
             method(**options)
         except DBAPIError:
             connection.invalidate()
+
+    def _is_discarded(self, connection: Any) -> bool:
+        rms = {branch.rm for branch in self.branches if branch.link.pool is connection.engine.pool}
+        return any(one.is_discarded and one.rm in rms for one in self.tx._enlisted)
 
     def _end(self, method: str) -> None:
         """A connection of the session is about to commit or to roll back."""

@@ -79,6 +79,7 @@ class Transaction:
         self._alive = PerProcess(RLock)  # held while cancel uses the handle, and while _free takes the handle away
         self._enlisted: list[Enlisted] = []
         self._over = False  # committed, rolled back or detached; nothing is left to do at the end of the block
+        self._read_only = False  # the enlisted connections refuse writes
         self._reason = ""  # why only a rollback was left, when it was rolled back
         self._torn: Optional[BaseException] = None  # Mixed or Hazard, if _roll_back has found that
         self.outcome: Optional[Code] = None  # what commit or rollback came to, also when another exception hides it
@@ -362,6 +363,7 @@ class Transaction:
                     raise plain_error(Code.EPROTO, "a connection is already enlisted for this resource manager: "
                                       "run the statements on it", self.gtrid)
                 described = enlisted.begin()
+                described.read_only |= self._read_only
             except Exception as error:
                 self._refuse(error)
                 raise
@@ -424,20 +426,21 @@ class Transaction:
     def commit(self, *, wait: Optional[float] = None) -> None:
         """Commits.  Raises RolledBack, Mixed, Hazard; OutcomeUnknown, after which it may be called again to wait on.
         wait: seconds at most until then; otherwise the rest of the transaction's time-out, and ten more.
-
-        Error with EATTACHED while another process is attached: nothing happened.
         """
         with self._lock:
             for one in self._enlisted:
                 if one.refusal and self.outcome is None:
                     self.set_rollback_only(one.refusal)
-            code = self._operate(lib.txc_tx_commit_start, milliseconds(wait, "wait") or DEFAULT_WAIT)
+            code = self._run_commit(milliseconds(wait, "wait") or DEFAULT_WAIT)
             if code >= 0:
                 self.outcome = Code(code)
                 self._over = code not in (Code.UNKNOWN, Code.PENDING)
             if code != Code.OK:
                 raise self._error(code)
             self._raise_interrupt()
+
+    def _run_commit(self, wait_ms: int) -> int:
+        return self._operate(lib.txc_tx_commit_start, wait_ms)
 
     @_adds_work
     @interruptible
@@ -490,29 +493,56 @@ class Transaction:
         if failure is not None and not isinstance(failure, Exception):
             raise failure
 
-    # --- one transaction in several processes
+    # --- calls between services (doc/guide/calls.md)
 
     @interruptible
     def export(self) -> str:
-        """A ticket with which another process joins (Client.join)."""
-        return self._ticket(lib.txc_tx_export)
-
-    @interruptible
-    def detach(self) -> str:
-        """Ends the part of a process that joined; the ticket goes back to the owner, who calls reattach before
-        commit."""
-        ticket = self._ticket(lib.txc_tx_detach)
-        self._over = True
-        return ticket
-
-    @uninterrupted  # a cancelled transaction would refuse the ticket, and its rollback would miss the ticket's branches
-    def reattach(self, ticket: str) -> None:
-        """Takes back the ticket of a process that has detached."""
-        with self._lock:
-            self._call(lib.txc_tx_reattach, encode(ticket, "ticket"))
-
-    def _ticket(self, function: Callable[..., int]) -> str:
+        """Returns the ticket for one call.  The transaction now commits only if reattach gets this call's receipt."""
         ticket = c_void_p()
         with self._lock:
-            self._call(function, byref(ticket))
+            self._call(lib.txc_tx_export, byref(ticket))
         return take_string(ticket)
+
+    @uninterrupted  # A cancelled transaction would refuse the receipt, and its rollback would miss these branches.
+    def reattach(self, receipt: Optional[str]) -> None:
+        """Adds the work of a call.  receipt: None if the call has brought none.  After an error, for example because
+        the service has failed, only rollback is left."""
+        with self._lock:
+            self._call(lib.txc_tx_reattach, None if receipt is None else receipt.encode(errors="replace"))
+
+
+class Part(Transaction):
+    """The part that a called service has in its caller's transaction; Client.join makes one.
+
+    It works only on enlisted connections.  Its commit, like the end of its block, only prepares the work.  After the
+    commit or the rollback, `receipt` has the text for the caller.  A connection that has written to MariaDB is then
+    closed.
+    """
+
+    def __init__(self, client: "Client", handle: int, read_only: bool) -> None:
+        super().__init__(client, handle)
+        self._read_only = read_only
+        self.receipt: Optional[str] = None
+
+    def detach(self) -> str:
+        """Prepares the work as commit does, and returns the receipt."""
+        self.commit()
+        return cast(str, self.receipt)
+
+    def _run_commit(self, wait_ms: int) -> int:
+        return self._operate(lib.txc_tx_detach_start)
+
+    def _roll_back(self, error: Optional[BaseException]) -> None:
+        if self._read_only and error is None:  # A session that has only read often ends without a commit.
+            with contextlib.suppress(Error):
+                self.commit()
+        else:
+            super()._roll_back(error)
+
+    def _operate(self, start: Callable[..., int], *arguments: object) -> int:
+        code = super()._operate(start, *arguments)
+        if self.receipt is None and lib.txc_tx_has_ended(self._handle):
+            receipt = c_void_p()
+            lib.txc_tx_detach(self._handle, byref(receipt))
+            self.receipt = take_string(receipt) if receipt else None
+        return code

@@ -153,7 +153,7 @@ static void s_add_mark (const txc_rm_conn_t *conn, my_steps_t *steps, bool one_p
     my_marking_t marking = {.schema = conn->schema,
                             .lock = conn->lock,
                             .key = conn->key,
-                            .session_key = shared_secret_session_key (&conn->rm->secret, &conn->key)};
+                            .proof = shared_secret_marker (&conn->rm->secret, &conn->key)};
     my_sql_mark (steps, &marking, one_phase);
 }
 

@@ -205,7 +205,7 @@ static txc_rm_status_t s_check_not_ending (txc_rm_conn_t *conn, unsigned long ho
 /* Ends the holder if the branch still has its marker locked.  This test comes last, because the holder can
  * finish the branch and begin another transaction at any time. */
 static txc_rm_status_t s_end_holder (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, unsigned long holder,
-                                     txc_rm_error_t *error)
+                                     bool prepared, txc_rm_error_t *error)
 {
     txc_rm_status_t status = s_check_not_ending (conn, holder, error);
     if (status != TXC_RM_OK)
@@ -215,6 +215,11 @@ static txc_rm_status_t s_end_holder (txc_rm_conn_t *conn, const txc_rm_xid_t *xi
         return s_none_ended (error);
     if (status != TXC_RM_HELD)
         return status;
+
+    /* A called service may just have prepared the branch, and returned the connection to its pool. */
+    status = prepared ? TXC_RM_ABSENT : my_is_listed (conn, xid, error);
+    if (status != TXC_RM_ABSENT)
+        return status == TXC_RM_OK ? s_none_ended (error) : status;
     status = my_kill (conn, holder, error);
     if (status == TXC_RM_OK)
         return my_fail (error, TXC_RM_OK, TXC_OK, "connection %lu", holder);
@@ -239,7 +244,7 @@ txc_rm_status_t my_end_session (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bo
     int rc = my_find_holder (conn, &xid->key, &holder, error);
     if (rc != 0)
         return my_status_of_table (conn, rc, error);
-    return holder ? s_end_holder (conn, xid, holder, error) : s_none_ended (error);
+    return holder ? s_end_holder (conn, xid, holder, prepared, error) : s_none_ended (error);
 }
 
 /* --- lock waits ------------------------------------------------------------------------------- */

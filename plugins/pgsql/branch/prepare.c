@@ -36,8 +36,7 @@ static void s_send_marker (txc_rm_conn_t *conn, bool one_phase)
     const char *params[PARAMS] = {
         conn->gid, conn->user, [LOCK] = pg_int8 (conn->lock, lock), [ONE_PHASE] = one_phase ? "t" : "f"};
     pg_key_params (&conn->key, &key, params + KEY);
-    proof_key_t session_key = shared_secret_session_key (&conn->rm->secret, &conn->key);
-    params[PROOF] = pg_int8 (proof_of_marker (session_key, conn->key.n, conn->key.token), proof);
+    params[PROOF] = pg_int8 (shared_secret_marker (&conn->rm->secret, &conn->key), proof);
     pg_send_own (conn, PG_MARK, PARAMS, params);
 }
 

@@ -120,7 +120,7 @@ txc_rm_status_t pg_list_sessions (txc_rm_conn_t *conn, uint64_t rm, txc_rm_sessi
                                   txc_rm_error_t *error)
 {
     char prefix[PG_SQL_NAME_SIZE];
-    pg_sql_name (&(txc_rm_key_t){.rm = rm}, (proof_key_t){0}, prefix);
+    pg_sql_name (&(txc_rm_key_t){.rm = rm}, 0, prefix);
     prefix[PG_SQL_NAME_PREFIX] = '\0';
     const char *params[] = {prefix};
     PGresult *result;
@@ -146,7 +146,8 @@ txc_rm_status_t pg_end_session (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bo
 {
     (void) prepared; /* a prepared branch has no session */
     char name[PG_SQL_NAME_SIZE];
-    pg_sql_name (&xid->key, shared_secret_session_key (&conn->rm->secret, &xid->key), name);
+    pg_sql_name (&xid->key, proof_pad (shared_secret_session_key (&conn->rm->secret, &xid->key), xid->key.n),
+                 name);
     const char *params[] = {name};
     txc_rm_status_t status = pg_end_sessions (
         conn, "application_name = $1 AND " S_MAY_ENLIST " AND " S_IS_ENDING " IS NOT TRUE", 1, params, error);

@@ -331,7 +331,6 @@ static void s_reply (open_t *self, const branch_t *branch, branch_statement_t *s
         return;
     msg_t *reply = context_message (context, MSG_EXEC_REPLY, statement->route, &branch->id);
     reply->epoch = branch->epoch;
-    reply->exec_reply.origin = statement->origin;
     reply->exec_reply.seq = statement->seq;
     reply->exec_reply.incarnation = context->config.incarnation;
     const errinfo_t *error = statement->is_dropped ? s_why_dropped (branch) : statement->error;
@@ -369,7 +368,6 @@ void open_refuse (open_t *self, const msg_t *exec, int code, const char *text)
     reply->gtrid = exec->gtrid;
     reply->token = exec->token;
     memcpy (reply->rm, exec->rm, sizeof reply->rm);
-    reply->exec_reply.origin = exec->exec.origin;
     reply->exec_reply.seq = exec->exec.seq;
     reply->exec_reply.incarnation = context->config.incarnation;
     reply->exec_reply.code = code;

@@ -51,9 +51,10 @@ typedef struct verdict {
 /* The facts that the leader needs to answer a question about the branch. */
 typedef struct doubt {
     uint64_t began_ms, deadline_ms;
-    epoch_t epoch;       /* under which this agent began the branch; round 0: it did not */
-    uint64_t swept_slot; /* of the cursor, when the branch was last seen as prepared */
-    bool is_unverified;  /* no scan has been able to read the marker */
+    epoch_t epoch;          /* under which this agent began the branch; round 0: it did not */
+    uint64_t swept_slot;    /* of the cursor, when the branch was last seen as prepared */
+    bool is_unverified;     /* no scan has been able to read the marker */
+    uint64_t open_until_ms; /* until then, the leader's word counts that the application still works */
 } doubt_t;
 
 typedef struct branch {
@@ -956,6 +957,8 @@ void resolve_pending (resolve_t *self, const branch_id_t *id, const msg_t *messa
     branch_t *branch = s_find (self, id);
     if (!branch || !s_is_in_doubt (branch) || branch->request)
         return;
+    if (message->inquiry_pending.is_open && !branch->doubt.is_unverified)
+        branch->doubt.open_until_ms = self->context->now_ms + STUCK_MS;
     int code = message->inquiry_pending.code;
     state_t state = code == TXC_EFOREIGN || code == TXC_FORGOTTEN ? QUARANTINED : PREPARED;
     if (state == branch->state)
@@ -1040,7 +1043,7 @@ static const char *s_doubt_waits (const resolve_t *self, const branch_t *branch)
     uint64_t heard_ms = later_ms (context->welcomed_ms, context->started_ms);
     if (context->now_ms >= heard_ms + context->config.terminate_ms)
         return "the coordinator, which is silent";
-    return "the coordinator";
+    return context->now_ms < branch->doubt.open_until_ms ? "the application" : "the coordinator";
 }
 
 static void s_view (const resolve_t *self, const branch_t *branch, branch_view_t *view)
@@ -1064,6 +1067,7 @@ static void s_view (const resolve_t *self, const branch_t *branch, branch_view_t
         view->waits = s_doubt_waits (self, branch);
         view->obstacle = "";
         view->phase = BRANCH_IN_DOUBT;
+        view->is_open = context->now_ms < branch->doubt.open_until_ms;
         view->vote = VOTE_YES;
         return;
     }

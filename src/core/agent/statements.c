@@ -9,7 +9,7 @@
 void statements_init (statements_t *self)
 {
     list_init (&self->list);
-    self->n_origins = 0;
+    self->seq = 0;
 }
 
 static void s_destroy (branch_statement_t *statement)
@@ -30,7 +30,7 @@ branch_statement_t *statements_find (const statements_t *self, const msg_t *exec
 {
     LIST_EACH (&self->list, link) {
         branch_statement_t *statement = CONTAINER (link, branch_statement_t, link);
-        if (statement->origin == exec->exec.origin && statement->seq == exec->exec.seq)
+        if (statement->seq == exec->exec.seq)
             return statement;
     }
     return NULL;
@@ -50,32 +50,15 @@ void statements_acknowledge (statements_t *self, const msg_t *exec)
 {
     LIST_EACH (&self->list, link) {
         branch_statement_t *statement = CONTAINER (link, branch_statement_t, link);
-        bool is_acknowledged = statement->origin == exec->exec.origin && statement->seq <= exec->exec.acked;
+        bool is_acknowledged = statement->seq <= exec->exec.acked;
         if (is_acknowledged && statement->state == STATEMENT_DONE)
             s_destroy (statement);
     }
 }
 
-/* Returns where the number of this process's last statement is kept, or NULL if there are too many processes.
- */
-static uint32_t *s_last_seq (statements_t *self, uint64_t origin)
-{
-    for (uint32_t i = 0; i < self->n_origins; i++)
-        if (self->origins[i].origin == origin)
-            return &self->origins[i].seq;
-    if (self->n_origins == ORIGINS_MAX)
-        return NULL;
-    self->origins[self->n_origins].origin = origin;
-    self->origins[self->n_origins].seq = 0;
-    return &self->origins[self->n_origins++].seq;
-}
-
 bool statements_is_next (const statements_t *self, const msg_t *exec)
 {
-    for (uint32_t i = 0; i < self->n_origins; i++)
-        if (self->origins[i].origin == exec->exec.origin)
-            return exec->exec.seq == self->origins[i].seq + 1;
-    return exec->exec.seq == 1;
+    return exec->exec.seq == self->seq + 1;
 }
 
 branch_statement_t *statements_add (statements_t *self, const msg_t *exec, bool last, uint32_t max)
@@ -83,14 +66,12 @@ branch_statement_t *statements_add (statements_t *self, const msg_t *exec, bool 
     uint32_t kept = 0;
     LIST_EACH (&self->list, link)
         kept++;
-    uint32_t *last_seq = s_last_seq (self, exec->exec.origin);
-    if (!last_seq || kept >= max)
+    if (kept >= max)
         return NULL;
 
-    *last_seq = exec->exec.seq;
+    self->seq = exec->exec.seq;
     branch_statement_t *statement = mem_calloc (1, sizeof *statement);
     statement->state = STATEMENT_QUEUED;
-    statement->origin = exec->exec.origin;
     statement->route = exec->route;
     statement->seq = exec->exec.seq;
     statement->isolation = exec->exec.isolation;

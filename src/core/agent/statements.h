@@ -17,7 +17,7 @@ typedef enum statement_state { STATEMENT_QUEUED, STATEMENT_RUNNING, STATEMENT_DO
 typedef struct branch_statement {
     list_t link;
     uint8_t state; /* statement_state_t */
-    uint64_t origin, route;
+    uint64_t route;
     uint32_t seq;
     uint8_t isolation;
     uint8_t snapshot; /* snapshot_step_t */
@@ -31,15 +31,9 @@ typedef struct branch_statement {
     uint64_t lock;    /* of the vote */
 } branch_statement_t;
 
-enum { ORIGINS_MAX = 16 }; /* processes that share one branch */
-
 typedef struct statements {
     list_t list;
-    uint32_t n_origins;
-    struct {
-        uint64_t origin;
-        uint32_t seq; /* of the last statement that this process has sent */
-    } origins[ORIGINS_MAX];
+    uint32_t seq; /* of the latest statement */
 } statements_t;
 
 void statements_init (statements_t *self);
@@ -54,11 +48,10 @@ branch_statement_t *statements_first (const statements_t *self, statement_state_
 /* Frees the answers that this EXEC acknowledges. */
 void statements_acknowledge (statements_t *self, const msg_t *exec);
 
-/* True if this EXEC has the next statement of its process. */
+/* True if this EXEC has the next statement. */
 bool statements_is_next (const statements_t *self, const msg_t *exec);
 
-/* Queues the statement of such an EXEC.  NULL: max statements are kept already, or too many processes share
- * the branch. */
+/* Queues the statement of such an EXEC.  NULL: max statements are kept already. */
 branch_statement_t *statements_add (statements_t *self, const msg_t *exec, bool last, uint32_t max);
 
 /* Stores the answer, with a reference to result and a copy of error.  Either may be NULL. */

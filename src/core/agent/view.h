@@ -36,13 +36,15 @@ typedef struct branch_view {
     bool quarantined; /* the leader cannot tell its outcome, so an operator must decide */
     bool pinned;      /* the branch has a connection of the agent */
     bool is_queued;   /* the branch waits for its first connection */
+    bool is_open;     /* the branch is prepared, but its application still works within its time-out */
 } branch_view_t;
 
 /* True if the branch has voted, and waits for an operator or has waited for too long. */
 static inline bool branch_view_is_stuck (const branch_view_t *view)
 {
     bool has_voted = view->phase != BRANCH_ACTIVE && view->phase != BRANCH_PREPARING;
-    return view->quarantined || (has_voted && view->waits_ms >= STUCK_MS);
+    bool is_overdue = has_voted && !view->is_open && view->waits_ms >= STUCK_MS;
+    return view->quarantined || is_overdue;
 }
 
 /* Returns false to stop the iteration. */

@@ -64,3 +64,8 @@ uint64_t context_redirect (client_context_t *self, const msg_t *message)
         self->doubted_ms = self->now_ms; /* the named replica is asked before any other */
     return after_ms;
 }
+
+uint64_t context_secret_number (client_context_t *self)
+{
+    return proof_pad (self->config.secret, random_next (&self->random)) | 1;
+}

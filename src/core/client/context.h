@@ -45,4 +45,7 @@ void context_leader_heard (client_context_t *self);
  * NEVER_MS if the message has nothing new. */
 uint64_t context_redirect (client_context_t *self, const msg_t *message);
 
+/* Returns a random number that is not 0, and that nobody can predict from earlier ones. */
+uint64_t context_secret_number (client_context_t *self);
+
 #endif

@@ -49,7 +49,7 @@ typedef enum op {
     /* tx rm flags(LAST) body -> body: the encoded result; the statements of a branch run in order */
     OP_EXEC,
     /* tx flags(DECISION_LOGGED, if not set by BEGIN) -> TXC_OK, ROLLED_BACK, MIXED, HAZARD, UNKNOWN;
-     * EATTACHED, EPROTO: nothing was done.  rm: probably the only branch that has written, or NULL */
+     * EPROTO: nothing was done.  rm: probably the only branch that has written, or NULL */
     OP_COMMIT,
     OP_ROLLBACK, /* tx -> TXC_ROLLED_BACK; an error if a commit was sent */
     /* tx: cancels its statements and begins to roll back; completes at once; an error if a commit was sent */
@@ -58,11 +58,13 @@ typedef enum op {
     OP_SET_ROLLBACK_ONLY,
     /* gtrid flags(TWO_PHASE) -> TXC_OK, ROLLED_BACK, MIXED, HAZARD, UNKNOWN, FORGOTTEN, PENDING */
     OP_OUTCOME,
-    OP_FORGET,   /* tx: the application releases its handle; all its operations complete at once */
-    OP_EXPORT,   /* tx -> body: a ticket for another process */
-    OP_JOIN,     /* body: a ticket -> tx */
-    OP_DETACH,   /* tx -> body: a ticket with the work of this process, for REATTACH; ends tx */
-    OP_REATTACH, /* tx body: a ticket from DETACH */
+    OP_FORGET, /* tx: the application releases its handle; all its operations complete at once */
+    OP_EXPORT, /* tx -> body: the text of a ticket.  At once */
+    OP_JOIN,   /* text (a ticket) timeout_ms -> tx; number: its time left.  Completes with the leader's answer
+                */
+    OP_DETACH, /* tx: as COMMIT, for a callee -> TXC_OK: prepared; ROLLED_BACK, MIXED, HAZARD */
+    OP_RECEIPT,  /* tx, after its DETACH or ROLLBACK -> body: the text of the receipt.  At once */
+    OP_REATTACH, /* tx text (a receipt).  At once */
     /* tx rm: adds a branch for the caller's own connection.  Completes when the directory says that the
      * resource manager is up.  The caller then reads session_enlistment, and begins the branch.  If the
      * agent's lock is not held in the database, the caller repeats ENLIST with this `lock`, which then
@@ -113,6 +115,7 @@ typedef struct session_event {
     gtrid_t gtrid;
     const msg_t *message;
     const char *label;       /* BEGIN: for logs and operators; NULL: none */
+    const char *text;        /* JOIN, REATTACH; NULL: the other service has sent none */
     const work_done_t *done; /* WORK_DONE: the result (session_work_t) */
     const kv_item_t *item;   /* the caller has checked the item's name and the size of the data */
     const errinfo_t *error;  /* SET_ROLLBACK_ONLY, REFUSED: the reason */
@@ -121,8 +124,8 @@ typedef struct session_event {
     uint64_t caller;         /* identifies the thread, for INTERRUPT; 0: it cannot be interrupted */
 } session_event_t;
 
-/* COMMIT and ROLLBACK complete with this code if the caller must work on its enlisted branches.  It does what
- * session_work lists, reports each result with WORK_DONE, and then repeats COMMIT or ROLLBACK. */
+/* COMMIT, DETACH and ROLLBACK complete with this code if the caller must work on its enlisted branches.  It
+ * does what session_work lists, reports each result with WORK_DONE, and then repeats the operation. */
 enum { SESSION_WORK = 100 };
 
 /* The flags of SNAPSHOT.  With FLAG_POSITIONS the agents also read the positions of their databases' logs. */
@@ -156,7 +159,7 @@ typedef struct session_work {
 typedef struct session_enlistment {
     uint64_t token;
     uint64_t lock, database; /* these four are from the directory when ENLIST completed */
-    proof_key_t session_key;
+    branch_proof_t proof;
     bool markers;
     char schema[SCHEMA_MAX + 1]; /* see rm_entry_t */
     bool is_mariadb;             /* see rm_entry_t */

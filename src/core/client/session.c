@@ -210,6 +210,9 @@ static int s_message (client_parts_t *self, const msg_t *message)
     case MSG_CUT_CLOSED:
         s_advance (self, client_snapshot_reply (self, message));
         return TXC_OK;
+    case MSG_JOIN_REPLY:
+        join_reply (self, message);
+        return TXC_OK;
     case MSG_KV_REPLY:
         client_kv_reply (self->kv, message);
         return TXC_OK;
@@ -273,6 +276,7 @@ static int s_event (client_parts_t *self, const session_event_t *event, uint64_t
         operations_work_done (self, event);
         break;
     case OP_COMMIT:
+    case OP_DETACH:
         operations_commit (self, event);
         break;
     case OP_ROLLBACK:
@@ -296,8 +300,8 @@ static int s_event (client_parts_t *self, const session_event_t *event, uint64_t
     case OP_JOIN:
         *handle = join_attach (self, event);
         break;
-    case OP_DETACH:
-        join_detach (self, event);
+    case OP_RECEIPT:
+        join_receipt (self, event);
         break;
     case OP_REATTACH:
         join_reattach (self, event);
@@ -425,7 +429,7 @@ session_enlistment_t session_enlistment (const session_t *self, uint64_t handle,
     session_enlistment_t facts = {.token = branch->ref.token,
                                   .lock = branch->enlisted.lock,
                                   .database = branch->enlisted.database,
-                                  .session_key = branch->enlisted.session_key,
+                                  .proof = branch->enlisted.proof,
                                   .markers = branch->enlisted.markers,
                                   .left_ms = client_tx_left_ms (tx, self->context.now_ms)};
     const rm_entry_t *entry = client_directory_entry (self->parts.directory, rm);

@@ -2,6 +2,7 @@
 #include "core/coordinator/dispatch.h"
 
 #include "base/check.h"
+#include "core/coordinator/handlers/callees.h"
 #include "core/coordinator/context.h"
 #include "core/coordinator/handlers/commit.h"
 #include "core/coordinator/handlers/inquiry.h"
@@ -98,6 +99,9 @@ int dispatch_message (leadership_t *self, const msg_t *message)
         return TXC_OK;
     case MSG_ROLLBACK:
         rollback_request (self, message);
+        return TXC_OK;
+    case MSG_JOIN:
+        callees_join (self, message);
         return TXC_OK;
     case MSG_OUTCOME_QUERY:
         inquiry_from_client (self, message);

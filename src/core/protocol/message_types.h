@@ -78,7 +78,9 @@
     X (OWNER_QUERY, 67, PROCESS_AGENT, PROCESS_REPLICA, ALWAYS) \
     X (OWNER_REPLY, 68, PROCESS_REPLICA, PROCESS_AGENT, ALWAYS) \
     X (TEAR, 69, PROCESS_CLIENT, PROCESS_REPLICA, GRANTED_RM) \
-    X (AGENT_KEYS, 70, PROCESS_REPLICA, PROCESS_CLIENT, ALWAYS)
+    X (AGENT_KEYS, 70, PROCESS_REPLICA, PROCESS_CLIENT, ALWAYS) \
+    X (JOIN, 71, PROCESS_CLIENT, PROCESS_REPLICA, GRANTED_RM) \
+    X (JOIN_REPLY, 72, PROCESS_REPLICA, PROCESS_CLIENT, ALWAYS)
 
 /* X (type, struct, the list that it borrows) */
 #define MESSAGE_LISTS(X) \
@@ -107,7 +109,7 @@
     "PAXOS_ACCEPTED", "PAXOS_REJECT", "PAXOS_HEARTBEAT", "PAXOS_GRANT", "PAXOS_FETCH", "PAXOS_CHOSEN", \
     "PAXOS_CHECKPOINT_FETCH", "PAXOS_CHECKPOINT", "PAXOS_TRANSFER", "PAXOS_JOIN", "TERMINATE", \
     "PARTICIPANT_STATE", "PRE_DECIDE", "PRE_DECIDED", "DECIDED", "DEADLOCK", "DECISION", "KV_REPLY", \
-    "KV_RENEWED", "SWEEP", "CUT_READY", "CUT_CLOSED", "OWNER_REPLY", "AGENT_KEYS"
+    "KV_RENEWED", "SWEEP", "CUT_READY", "CUT_CLOSED", "OWNER_REPLY", "AGENT_KEYS", "JOIN_REPLY"
 
 /* The messages that each agent sends, for its crash points. */
 #define MESSAGES_OF_AGENT \
@@ -198,6 +200,7 @@ typedef struct branch_ref {
     bool with_library;
     /* MODE_3PC: the participant is known to have written nothing, so it has no marker */
     bool read_only;
+    uint64_t voucher;
 } branch_ref_t;
 
 /* A branch as its agent sees it while there are waits for locks. */
@@ -419,7 +422,6 @@ typedef struct msg_exec {
     /* Exec: the branch's last statement; its prepare travels with it */
     bool last;
     uint64_t incarnation;
-    uint64_t origin;
     uint32_t seq;
     uint32_t acked;
     /* enum Isolation. */
@@ -444,7 +446,6 @@ typedef struct msg_exec_reply {
     /* enum Vote.  answers LAST */
     uint8_t vote;
     uint64_t incarnation;
-    uint64_t origin;
     uint32_t seq;
     /* with the vote; the client copies both into its Commit */
     uint64_t lock;
@@ -574,6 +575,8 @@ typedef struct msg_inquiry {
 /* INQUIRY_PENDING */
 typedef struct msg_inquiry_pending {
     int32_t code;
+    /* the application has not asked for the commit yet, and its time-out has not passed */
+    bool is_open;
 } msg_inquiry_pending_t;
 
 /* ENDED */
@@ -802,7 +805,27 @@ typedef struct msg_owner_reply {
 typedef struct msg_tear {
     /* the library does not know how the branch has ended */
     bool is_hazard;
+    /* of JoinReply, if the sender is a callee, and so does not own the session; otherwise 0 */
+    uint64_t voucher;
 } msg_tear_t;
+
+/* JOIN */
+typedef struct msg_join {
+    /* a secret random number, which the callee draws anew each time that it joins */
+    uint64_t part;
+    /* of the ticket */
+    uint64_t seal;
+} msg_join_t;
+
+/* JOIN_REPLY */
+typedef struct msg_join_reply {
+    /* TXC_ENOTREADY: ask again */
+    int32_t code;
+    uint64_t part;
+    uint64_t proof;
+    uint64_t pad;
+    uint64_t voucher;
+} msg_join_reply_t;
 
 /* The members of the union in msg_t. */
 #define MESSAGE_STRUCTS \
@@ -847,6 +870,8 @@ typedef struct msg_tear {
     msg_cut_reply_t cut_reply; \
     msg_owner_query_t owner_query; \
     msg_owner_reply_t owner_reply; \
-    msg_tear_t tear;
+    msg_tear_t tear; \
+    msg_join_t join; \
+    msg_join_reply_t join_reply;
 
 #endif

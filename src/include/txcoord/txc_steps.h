@@ -130,6 +130,8 @@ static inline int txc_tx_enlist_start (txc_tx_t *tx, const char *rm, const txc_c
 int txc_tx_commit_start (txc_tx_t *tx, uint32_t wait_ms);
 /* Starts a rollback. */
 int txc_tx_rollback_start (txc_tx_t *tx);
+/* Starts the detach of a called service.  When it has ended, txc_tx_detach gives the receipt. */
+int txc_tx_detach_start (txc_tx_t *tx);
 
 /* Takes the replies to the last steps, and continues the operation.  Returns its result, or TXC_PENDING.
  * With TXC_PENDING, either run the list *steps, or, if that is NULL, wait until txc_client_ready returns tx.

@@ -12,7 +12,7 @@
  *   txc_async.h            event loops
  *   txc_control.h          savepoints, the state of a transaction
  *   txc_snapshot.h         read several databases at one moment
- *   txc_share.h            one transaction in several processes
+ *   txc_share.h            one transaction across services
  *   txc_names.h            locks, and a key-value store
  *
  * Results (txc_codes.h): 0 is success.  A positive value is an outcome other
@@ -228,8 +228,7 @@ int txc_tx_failed_statement (const txc_tx_t *tx);
 /* Commits the transaction at all resource managers or at none.  Waits until grace_ms after the
  * transaction's time-out.  Returns TXC_OK, TXC_ROLLED_BACK, TXC_MIXED, TXC_HAZARD, or an error.  TXC_UNKNOWN:
  * the outcome is not known yet, and the transaction may be committed; ask txc_client_outcome, or call the
- * function again unless txc_tx_has_ended.  TXC_EATTACHED: another process still takes part, and nothing has
- * happened. */
+ * function again unless txc_tx_has_ended. */
 int txc_tx_commit (txc_tx_t *tx);
 
 /* Does the same as txc_tx_commit, but waits for at most wait_ms, independent of the transaction's time-out.

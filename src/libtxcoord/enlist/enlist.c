@@ -81,6 +81,7 @@ int enlist_add (txc_tx_t *tx, const char *rm, const txc_connection_t *connection
     if (tx->options.isolation)
         script->connection.isolation = tx->options.isolation;
     script->is_reusable = true;
+    script->is_callee = tx->role == TX_CALLEE;
     script->refuses_commit = tx->options.refuse_commit && connection->dialect == TXC_DIALECT_POSTGRESQL;
     session_cache_recall (tx->engine->session_cache, script);
     self->next = tx->enlisted;
@@ -101,7 +102,7 @@ void enlist_start_begin (txc_tx_t *tx)
                                  .n = gtrid.n,
                                  .token = facts.token,
                                  .mode = gtrid_letter (&gtrid)};
-    script->session_key = facts.session_key;
+    script->proof = facts.proof;
     script->lock = facts.lock;
     script->database = facts.database;
     script->markers = facts.markers;
@@ -222,7 +223,7 @@ static void s_run_callbacks (txc_tx_t *tx)
 /* True if the transaction is committed when the present steps have succeeded. */
 static bool s_is_last_of_commit (const txc_tx_t *tx)
 {
-    if (tx->has_statements || tx->is_shared)
+    if (tx->has_statements || tx->role != TX_ALONE)
         return false;
     for (const enlisted_t *one = tx->enlisted; one; one = one->next) {
         const script_t *script = &one->script;
@@ -246,13 +247,14 @@ static txc_step_t *s_link_steps (const txc_tx_t *tx, enlisted_t *const *due, int
 }
 
 /* An agent first finds the session of a branch, and then kills it.  If the application rolls back between the
- * two, the kill hits the next user of the connection.  So a connection is not reused after a late rollback.
- */
+ * two, the kill hits the next user of the connection.  So a connection is not reused after a late rollback,
+ * or after a callee's late prepare. */
 static bool s_may_be_killed (txc_tx_t *tx, const script_t *script)
 {
     txc_dialect_t dialect = script->connection.dialect;
     bool has_session = dialect == TXC_DIALECT_POSTGRESQL || dialect == TXC_DIALECT_MARIADB;
-    if (!has_session || script->op != WORK_ROLLBACK)
+    bool leaves_branch = script->op == WORK_ROLLBACK || (script->is_callee && script->op == WORK_PREPARE);
+    if (!has_session || !leaves_branch)
         return false;
     bool is_overdue = session_is_overdue (loop_lock (&tx->engine->loop), tx->handle, script->now_ms);
     loop_unlock (&tx->engine->loop);

@@ -67,7 +67,8 @@ typedef struct script {
     txc_connection_t connection;
     txc_rm_key_t key;  /* of the branch's marker */
     uint64_t database; /* the identity of the database that the agent serves */
-    proof_key_t session_key;
+    branch_proof_t proof;
+    bool is_callee;      /* the connection is given back when the branch is prepared */
     bool markers;        /* branches of this resource manager insert markers */
     bool refuses_commit; /* see pg_sql_branch_t */
     uint64_t began_ms;

@@ -56,7 +56,8 @@ enum {
     STEP_WARNING,
     STEP_ABANDON, /* XA END before a rollback; the rollback follows in any case */
     STEP_ROLLBACK,
-    STEP_KILL
+    STEP_KILL,
+    STEP_IS_DETACHED /* has MySQL freed the session of a callee's prepared branch? */
 };
 
 static const char s_not_served[] = "the agent does not serve the database on the server of this connection "
@@ -109,7 +110,7 @@ static bool s_is_rollback (const txc_sql_reply_t *reply)
 
 static my_marking_t s_marking (const script_t *self)
 {
-    return (my_marking_t){self->my.schema, self->database, self->lock, self->key, self->session_key};
+    return (my_marking_t){self->my.schema, self->database, self->lock, self->key, self->proof.marker};
 }
 
 /* True if the server has not answered, or is ending the session.  The statement may have been done. */
@@ -343,6 +344,18 @@ static void s_ended (script_t *self)
     self->done.lock = self->my.tested_lock;
     self->is_reusable =
         self->op == WORK_COMMIT_ONE_PHASE; /* a prepared branch can stay bound to its session */
+    if (!self->is_callee || self->my.is_mariadb) {
+        script_end (self, WORK_OK);
+        return;
+    }
+    script_step (self, STEP_IS_DETACHED);
+    script_add (self, "SELECT @@xa_detach_on_prepare + 0");
+}
+
+/* The branch is prepared, whatever this reply is. */
+static void s_asked_if_detached (script_t *self, const txc_sql_reply_t *reply)
+{
+    self->is_reusable = script_ok (reply) && strcmp (reply->values[0], "1") == 0;
     script_end (self, WORK_OK);
 }
 
@@ -462,7 +475,9 @@ static void s_end_unread (script_t *self, const txc_sql_reply_t *reply)
 
 void script_my (script_t *self, const txc_sql_reply_t *reply)
 {
-    if (reply && reply->native == OUT_OF_SYNC)
+    if (reply && self->state == STEP_IS_DETACHED)
+        s_asked_if_detached (self, reply);
+    else if (reply && reply->native == OUT_OF_SYNC)
         s_end_unread (self, reply);
     else if (reply && (s_is_lost (reply) || self->state == STEP_KILL))
         script_lose (self, reply);

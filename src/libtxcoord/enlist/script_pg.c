@@ -121,6 +121,8 @@ static bool s_is_owner (const script_t *self)
 /* True if the session is to keep the owner's role after the prepare. */
 static bool s_borrows_role (const script_t *self)
 {
+    if (self->is_callee)
+        return false;
     return self->pg.is_direct && !self->pg.changes_role && !s_is_owner (self);
 }
 
@@ -141,7 +143,7 @@ static void s_send (script_t *self, state_t state)
     snprintf (gid, sizeof gid, "%s:%s", self->gtrid, self->bqual);
     const pg_sql_branch_t branch = {.gid = gid,
                                     .key = self->key,
-                                    .session_key = self->session_key,
+                                    .proof = self->proof,
                                     .lock = self->lock,
                                     .owner = self->pg.owner,
                                     .refuses_commit = self->refuses_commit,
@@ -480,7 +482,9 @@ static void s_send_commit (script_t *self)
 static void s_send_end (script_t *self)
 {
     bool probably_writes = self->pg.habit == HABIT_WRITES && !self->connection.read_only;
-    if (self->op == WORK_PREPARE)
+    if (self->is_callee) /* A needless prepare would keep later calls out of this database. */
+        s_send (self, STEP_MARK);
+    else if (self->op == WORK_PREPARE)
         s_send (self, probably_writes ? STEP_MARK_AND_PREPARE : STEP_MARK);
     else
         s_send_commit (self);

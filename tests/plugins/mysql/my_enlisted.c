@@ -57,7 +57,8 @@ static void s_name (s_app_t *app, MYSQL *my)
     app->script =
         (script_t){.connection.dialect = TXC_DIALECT_MARIADB,
                    .key = xid->key,
-                   .session_key = proof_session_key (s_secret(), xid->key.rm, xid->key.session),
+                   .proof = proof_of_branch (proof_session_key (s_secret(), xid->key.rm, xid->key.session),
+                                             xid->key.n, xid->key.token),
                    .lock = FX_LOCK,
                    .database = strtoull (fx_value ("SELECT id FROM bank.txcoord_database"), NULL, 10),
                    .markers = true,
@@ -213,7 +214,7 @@ static void application_cannot_change_markers (void **state)
     MYSQL *other = fx_app_connection();
     const txc_rm_key_t *key = &app.script.key;
     assert_int_equal (fx_try (other, "DELETE FROM bank.txcoord_branch"), 1142);
-    uint64_t proof = proof_of_marker (app.script.session_key, key->n, key->token);
+    uint64_t proof = app.script.proof.marker;
     for (uint64_t wrong = 0; wrong < 2; wrong++)
         assert_int_equal (
             fx_try (other, "CALL " FX_PROCEDURES ".txcoord_one_phase(0, %lld, %lld, %lld, %lld, %lld, %lld)",

@@ -150,7 +150,8 @@ static work_status_t s_try_begin (app_t *app)
                        .connection = app->connection,
                        .key = app->id.xid.key,
                        .lock = AGENT_LOCK,
-                       .session_key = session_key_of (&app->id.xid.key),
+                       .proof = proof_of_branch (session_key_of (&app->id.xid.key), app->id.xid.key.n,
+                                                 app->id.xid.key.token),
                        .database = (uint64_t) atoll (admin_value (PG_SQL_DATABASE)),
                        .left_ms = 60000};
     copy_text (self->gtrid, sizeof self->gtrid, app->gtrid ? app->gtrid : app->id.gtrid);
@@ -869,7 +870,7 @@ static void test_the_statements_that_mark_raise_synchronous_commit_and_never_low
         s_connect_to (&app, role, "bank", false);
         pg_sql_branch_t branch = {
             .gid = "g:b", .key = {.mode = 'p'}, .lock = AGENT_LOCK, .owner = "txcoord_bank"};
-        branch.session_key = session_key_of (&branch.key);
+        branch.proof = proof_of_branch (session_key_of (&branch.key), branch.key.n, branch.key.token);
         pg_sql_t begin = {0}, mark = {0};
         pg_sql_begin (&begin, &branch, &app.connection, 60000);
         pg_sql_add (&mark, "SET LOCAL synchronous_commit = %s", cases[i].of_branch);

@@ -129,11 +129,6 @@ static const cell_t s_cells[] = {
      .ended = true, /* the outcome can no longer be found out */
      .rc = TX_HAZARD,
      .next = ENDED},
-    {.what = "tx_commit",
-     .call = tx_commit,
-     .commit = TXC_EATTACHED,
-     .rc = TX_PROTOCOL_ERROR,
-     .next = NOT_ENDED},
     {.what = "tx_commit", .call = tx_commit, .commit = TXC_ESESSION, .rc = TX_ROLLBACK, .next = ENDED},
     {.what = "tx_commit", .call = tx_commit, .commit = TXC_EPROTO, .outcome = TXC_OK, .next = ENDED},
     {.what = "tx_commit",

@@ -380,8 +380,8 @@ static void test_misuse (void **state)
     assert_non_null (strstr (txc_last_error().text, "txc_mode_t"));
     assert_null (txc_tx_begin (s_client, &(txc_tx_options_t){.isolation = (txc_isolation_t) 9}));
     assert_null (txc_tx_begin (s_client, &(txc_tx_options_t){.commit_return = (txc_commit_return_t) 9}));
-    assert_null (txc_tx_join (s_client, "no ticket"));
-    assert_null (txc_tx_join (s_client, NULL));
+    assert_null (txc_tx_join (s_client, "no ticket", NULL));
+    assert_null (txc_tx_join (s_client, NULL, NULL));
     assert_int_equal (txc_tx_exec (NULL, "a", "x", 0, NULL, NULL), TXC_EINVAL);
     assert_int_equal (txc_tx_commit (NULL), TXC_EINVAL);
     assert_int_equal (txc_tx_poll (NULL), TXC_EINVAL);
@@ -432,32 +432,6 @@ static void test_client_goes_first (void **state)
 
 /* --- processes and threads ------------------------------------------------------------------ */
 
-static void test_join (void **state)
-{
-    (void) state;
-    txc_client_t *other = txc_client_new (s_endpoint, &s_options);
-    txc_tx_t *tx = s_begin_two();
-    char *ticket, *back;
-    assert_int_equal (txc_tx_export (tx, &ticket), TXC_OK);
-    assert_int_equal (txc_tx_commit (tx), TXC_EATTACHED);
-    txc_tx_t *joined = txc_tx_join (other, ticket);
-    assert_non_null (joined);
-    assert_string_equal (txc_tx_gtrid (joined), txc_tx_gtrid (tx));
-    assert_int_equal (txc_tx_exec (joined, "a", "z", 0, NULL, NULL), TXC_OK);
-    assert_int_equal (txc_tx_commit (joined), TXC_EPROTO);
-    assert_int_equal (txc_tx_detach (joined, &back), TXC_OK);
-    assert_int_equal (txc_tx_exec (joined, "a", "z", 0, NULL, NULL), TXC_EPROTO);
-    txc_tx_destroy (&joined);
-    assert_int_equal (txc_tx_reattach (tx, back), TXC_OK);
-    assert_int_equal (txc_tx_commit (tx), TXC_OK);
-    assert_int_equal (txc_client_outcome (other, txc_tx_gtrid (tx), 1000),
-                      TXC_OK); /* A process that has joined the transaction may query the outcome. */
-    txc_tx_destroy (&tx);
-    free (ticket);
-    free (back);
-    txc_client_destroy (&other);
-}
-
 enum { THREADS = 12, TRANSFERS = 20 };
 
 static void *s_transfers (void *arg)
@@ -504,26 +478,16 @@ int main (void)
 #define TEST(function)   cmocka_unit_test_setup_teardown (function, s_setup, s_teardown)
 #define ASKING(function) cmocka_unit_test_setup_teardown (function, s_setup_asking, s_teardown)
     const struct CMUnitTest tests[] = {
-        TEST (test_transfer),
-        TEST (test_one_branch),
-        TEST (test_parameters),
-        TEST (test_a_failed_list_gives_no_results),
+        TEST (test_transfer),        TEST (test_one_branch),
+        TEST (test_parameters),      TEST (test_a_failed_list_gives_no_results),
 
-        TEST (test_savepoints),
-        TEST (test_outcomes),
-        TEST (test_statement_fails),
-        TEST (test_oversized_statement),
-        TEST (test_unknown_rm),
-        TEST (test_time_out),
-        TEST (test_cancel),
-        ASKING (test_lost_answer),
-        ASKING (test_commit_within),
-        TEST (test_ask_for_outcome),
-        TEST (test_no_coordinator),
-        TEST (test_session_closed),
-        TEST (test_misuse),
-        TEST (test_client_goes_first),
-        TEST (test_join),
+        TEST (test_savepoints),      TEST (test_outcomes),
+        TEST (test_statement_fails), TEST (test_oversized_statement),
+        TEST (test_unknown_rm),      TEST (test_time_out),
+        TEST (test_cancel),          ASKING (test_lost_answer),
+        ASKING (test_commit_within), TEST (test_ask_for_outcome),
+        TEST (test_no_coordinator),  TEST (test_session_closed),
+        TEST (test_misuse),          TEST (test_client_goes_first),
         TEST (test_threads),
     };
     int failed = cmocka_run_group_tests (tests, NULL, NULL);

@@ -8,7 +8,6 @@
 #include <unistd.h>
 
 #include <txcoord/txc_control.h>
-#include <txcoord/txc_share.h>
 
 #include "fake_peer.h"
 #include "libtxcoord/client.h"
@@ -578,50 +577,30 @@ static void test_a_second_call_is_refused_after_an_unknown_outcome (void **state
     fake_peer_set_outcome (s_peer, TXC_OK, NULL);
 }
 
-/* The commit would be refused, and the statements would stay in a transaction that can still commit. */
-static void test_a_transaction_of_several_processes_is_refused (void **state)
-{
-    (void) state;
-    char *ticket;
-    txc_client_t *other = s_client_new();
-    txc_tx_t *exported = txc_tx_begin (s_client, NULL);
-    assert_int_equal (txc_tx_export (exported, &ticket), TXC_OK);
-    txc_tx_t *joined = txc_tx_join (other, ticket);
-    assert_non_null (joined);
-    assert_int_equal (txc_tx_oneshot (joined, 1, &s_good, NULL), TXC_EPROTO);
-    assert_int_equal (s_counts().statements, 0);
-    assert_int_equal (txc_tx_oneshot (exported, 1, &s_good, NULL), TXC_EPROTO);
-    assert_int_equal (s_counts().statements, 0);
-    free (ticket);
-    txc_tx_destroy (&joined);
-    txc_tx_destroy (&exported);
-    txc_client_destroy (&other);
-}
-
 #define WITH_PEER(test) cmocka_unit_test_setup_teardown (test, s_setup, s_teardown)
 
 int main (void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test (test_a_batch_has_limits),
-                                       cmocka_unit_test (test_only_equal_kinds_meet),
-                                       cmocka_unit_test (test_a_slow_batch_loses_the_turn),
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test (test_a_batch_has_limits),
+        cmocka_unit_test (test_only_equal_kinds_meet),
+        cmocka_unit_test (test_a_slow_batch_loses_the_turn),
         cmocka_unit_test (test_a_leader_waits_briefly_for_the_previous_callers),
-                                       cmocka_unit_test (test_batches_overlap_only_if_waiting_gains_nothing),
-                                       cmocka_unit_test (test_only_plain_statements_are_admitted),
-                                       cmocka_unit_test (test_only_a_rollback_runs_again),
-                                       WITH_PEER (test_calls_share_a_commit_and_get_their_own_results),
-                                       WITH_PEER (test_nothing_runs_again_after_an_unknown_outcome),
-                                       WITH_PEER (test_each_runs_alone_once_after_a_rollback),
-                                       WITH_PEER (test_a_batch_leaves_its_calls_half_of_their_time),
-                                       WITH_PEER (test_another_key_shares_no_batch),
-                                       WITH_PEER (test_a_blocked_batch_holds_nobody_for_long),
-                                       WITH_PEER (test_many_threads),
-                                       WITH_PEER (test_many_threads_without_results),
-                                       WITH_PEER (test_one_resource_manager_commits_in_one_phase),
-                                       WITH_PEER (test_wrong_arguments_send_nothing),
-                                       WITH_PEER (test_no_option_is_silently_ignored),
-                                       WITH_PEER (test_a_second_call_is_refused_after_an_unknown_outcome),
-                                       WITH_PEER (test_a_transaction_of_several_processes_is_refused)};
+        cmocka_unit_test (test_batches_overlap_only_if_waiting_gains_nothing),
+        cmocka_unit_test (test_only_plain_statements_are_admitted),
+        cmocka_unit_test (test_only_a_rollback_runs_again),
+        WITH_PEER (test_calls_share_a_commit_and_get_their_own_results),
+        WITH_PEER (test_nothing_runs_again_after_an_unknown_outcome),
+        WITH_PEER (test_each_runs_alone_once_after_a_rollback),
+        WITH_PEER (test_a_batch_leaves_its_calls_half_of_their_time),
+        WITH_PEER (test_another_key_shares_no_batch),
+        WITH_PEER (test_a_blocked_batch_holds_nobody_for_long),
+        WITH_PEER (test_many_threads),
+        WITH_PEER (test_many_threads_without_results),
+        WITH_PEER (test_one_resource_manager_commits_in_one_phase),
+        WITH_PEER (test_wrong_arguments_send_nothing),
+        WITH_PEER (test_no_option_is_silently_ignored),
+        WITH_PEER (test_a_second_call_is_refused_after_an_unknown_outcome)};
     if (!mkdtemp (s_folder))
         return 1;
     snprintf (s_endpoint, sizeof s_endpoint, "ipc://%s/peer", s_folder);

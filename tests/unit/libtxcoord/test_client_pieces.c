@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Small parts of the library and the tools: tickets, retryable errors, and tables. */
+/* Small parts of the library and the tools: retryable errors and tables. */
 #include "config.h"
 
 #include <setjmp.h>
@@ -12,36 +12,7 @@
 
 #include <txcoord/txcoord.h>
 
-#include "libtxcoord/ticket.h"
 #include "cli/table.h"
-
-static void test_ticket_round_trip (void **state)
-{
-    (void) state;
-    uint8_t bytes[300];
-    for (size_t i = 0; i < sizeof bytes; i++)
-        bytes[i] = (uint8_t) (i * 37 + 11);
-    for (size_t size = 1; size < sizeof bytes; size++) {
-        blob_t *body = blob_new (bytes, size);
-        char *text = ticket_format (body);
-        blob_t *back = ticket_parse (text);
-        assert_non_null (back);
-        assert_int_equal (blob_size (back), size);
-        assert_memory_equal (blob_data (back), bytes, size);
-        blob_destroy (&back);
-        blob_destroy (&body);
-        free (text);
-    }
-}
-
-static void test_ticket_refused (void **state)
-{
-    (void) state;
-    static const char *const wrong[] = {
-        "", "txct1.", "txct1.A", "txct2.AAAA", "txct1.AA=A", "txct1.AA AA", "AAAA", "txct1.AB", "txct1.AAB"};
-    for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++)
-        assert_null (ticket_parse (wrong[i]));
-}
 
 static void test_retryable (void **state)
 {
@@ -65,7 +36,7 @@ static void test_retryable (void **state)
         {TXC_MIXED, 0, "40001", 0},   {TXC_HAZARD, 1213, "", 0},
         {TXC_PENDING, 0, "40001", 0}, {TXC_OK, 0, "40001", 0},
         {TXC_EINVAL, 0, "", 0},       {TXC_ELIMIT, 0, "", 0},
-        {TXC_EREFUSED, 0, "", 0},     {TXC_EATTACHED, 0, "", 0},
+        {TXC_EREFUSED, 0, "", 0},     {TXC_ECALL, 0, "", 0},
         {TXC_EFORKED, 0, "", 0},      {TXC_EPROTO, 0, "", 0},
         {TXC_FORGOTTEN, 0, "", 0},    {TXC_ERM, 0, "08P01", 0},
         {TXC_EBRANCH, 0, "23505", 0}, {TXC_EBRANCH, 0, "40001", 1},
@@ -148,8 +119,6 @@ static void test_tables (void **state)
 int main (void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test (test_ticket_round_trip),
-        cmocka_unit_test (test_ticket_refused),
         cmocka_unit_test (test_retryable),
         cmocka_unit_test (test_client_errors_are_retryable_only_for_a_lost_server),
         cmocka_unit_test (test_tables),

@@ -23,6 +23,7 @@ static script_t s_new (bool mariadb)
     return (script_t){.connection = {.dialect = TXC_DIALECT_MARIADB},
                       .rm = "bank",
                       .key = {UINT64_MAX, 2, 3, 4, 'p'},
+                      .proof.marker = 5607379213708332894,
                       .lock = 77,
                       .database = 9,
                       .markers = true,

@@ -203,7 +203,8 @@ static void the_name_of_a_session_holds_every_key (void **state)
         char name[PG_SQL_NAME_SIZE];
         txc_rm_key_t key;
         const proof_key_t secret = {1, 2};
-        pg_sql_name (&keys[i], proof_session_key (secret, keys[i].rm, keys[i].session), name);
+        pg_sql_name (&keys[i], proof_pad (proof_session_key (secret, keys[i].rm, keys[i].session), keys[i].n),
+                     name);
         assert_true (pg_sql_name_parse (name, secret, &key));
         assert_memory_equal (&key, &keys[i], offsetof (txc_rm_key_t, mode) + 1);
         name[PG_SQL_NAME_PREFIX] = '!';

@@ -125,7 +125,6 @@ void world_to_agent (world_t *self, const msg_t *message)
 void world_exec (world_t *self, uint64_t n, uint64_t token, uint32_t seq, const char *sql)
 {
     msg_t message = world_message (self, MSG_EXEC, n, token);
-    message.exec.origin = WORLD_SESSION;
     message.exec.seq = seq;
     message.exec.timeout_ms = WORLD_WAIT_MS;
     message.exec.incarnation = self->entry.incarnation;

@@ -107,6 +107,7 @@ void wire_sample_branch (branch_ref_t *branch)
     branch->lock = s_u64();
     branch->marked = s_bool();
     branch->with_library = s_bool();
+    branch->voucher = s_u64();
     branch->read_only = s_bool();
 }
 
@@ -387,7 +388,6 @@ static void s_fill_branch (wire_sample_t *self, msg_type_t type)
     s_branch (m);
     switch (type) {
     case MSG_EXEC:
-        m->exec.origin = s_u64();
         m->exec.seq = s_u32();
         m->exec.acked = s_u32();
         wire_sample_printable (m->exec.label, LABEL_MAX);
@@ -401,7 +401,6 @@ static void s_fill_branch (wire_sample_t *self, msg_type_t type)
         break;
     case MSG_EXEC_REPLY:
         wire_sample_epoch (&m->epoch);
-        m->exec_reply.origin = s_u64();
         m->exec_reply.seq = s_u32();
         m->exec_reply.code = s_i32();
         m->exec_reply.vote = s_vote();
@@ -530,6 +529,7 @@ static void s_fill_phases (wire_sample_t *self, msg_type_t type)
         break;
     case MSG_INQUIRY_PENDING:
         m->inquiry_pending.code = s_i32();
+        m->inquiry_pending.is_open = s_bool();
         break;
     default: /* ENDED */
         m->ended.code = s_i32();
@@ -680,9 +680,25 @@ static void s_fill (wire_sample_t *self, msg_type_t type)
     case MSG_AGENT_HELLO:
         s_fill_hello (self);
         break;
+    case MSG_JOIN:
+        s_branch (m);
+        m->token = 0;
+        m->join.part = s_u64();
+        m->join.seal = s_u64();
+        break;
+    case MSG_JOIN_REPLY:
+        s_branch (m);
+        m->error = s_error (self);
+        m->join_reply.code = s_i32();
+        m->join_reply.part = s_u64();
+        m->join_reply.proof = s_u64();
+        m->join_reply.pad = s_u64();
+        m->join_reply.voucher = s_u64();
+        break;
     case MSG_TEAR:
         s_branch (m);
         m->tear.is_hazard = s_bool();
+        m->tear.voucher = s_u64();
         m->error = s_error (self);
         break;
     case MSG_OWNER_QUERY:
@@ -847,6 +863,7 @@ static void s_assert_branches_equal (const msg_t *a, const msg_t *b)
         assert_string_equal (x->rm, y->rm);
         assert_true (x->lock == y->lock && x->marked == y->marked && x->with_library == y->with_library);
         assert_true (x->token == y->token && x->count == y->count && x->vote == y->vote);
+        assert_true (x->voucher == y->voucher);
         assert_int_equal (epoch_compare (x->vote_epoch, y->vote_epoch), 0);
     }
 }

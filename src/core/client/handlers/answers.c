@@ -76,9 +76,23 @@ static bool s_is_final (int code)
     return s_is_decision (code) || code == TXC_MIXED || code == TXC_HAZARD || code == TXC_FORGOTTEN;
 }
 
+/* A callee waits for an OUTCOME only after it has reported a tear. */
+static void s_answer_parts (client_parts_t *self, const msg_t *message)
+{
+    client_tx_t *next = tx_table_next_part (self->table, &message->gtrid, NULL);
+    for (client_tx_t *part; (part = next) != NULL;) {
+        next = tx_table_next_part (self->table, &message->gtrid, part);
+        if (client_tear_is_unreported (part)) {
+            client_tear_answered (part, message->outcome.code);
+            client_commit_advance (self, part);
+        }
+    }
+}
+
 void answers_outcome (client_parts_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_OUTCOME);
+    s_answer_parts (self, message);
     client_tx_t *tx = tx_table_by_gtrid (self->table, &message->gtrid);
     if (!tx || client_tx_is_over (tx)) {
         queries_receive (self->queries, message);
@@ -212,7 +226,7 @@ void answers_branch_ended (client_parts_t *self, const msg_t *message)
         return;
     }
     bool is_agents = branch->enlisted.state == ENLISTED_NONE || branch->enlisted.state == ENLISTED_IN_DOUBT;
-    if (!is_agents)
+    if (!is_agents && branch->enlisted.state != ENLISTED_DETACHED)
         return;
     if (tx->state == CLIENT_TX_COMMITTING && message->branch_ended.code == TXC_OK)
         branch->phase = BRANCH_ENDED;

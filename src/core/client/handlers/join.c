@@ -1,301 +1,281 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/client/handlers/join.h"
 
-#include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/check.h"
 #include "base/mem.h"
 #include "core/client/context.h"
-#include "core/client/tables/directory.h"
-#include "core/client/tables/lease.h"
-#include "core/client/tables/transaction.h"
+#include "core/client/protocols/callee.h"
+#include "core/client/protocols/commit.h"
+#include "core/client/protocols/enlisted.h"
+#include "core/client/protocols/exec.h"
+#include "core/client/protocols/tear.h"
+#include "core/client/tables/leases.h"
 #include "core/client/tables/tx_table.h"
 
-enum { TICKET_MAX = 8192, TICKET_ROLLBACK_ONLY = 1 };
-
-static const char s_magic[] = "txc-ticket-2";
-
-/* Returns the owner's ticket with this number, or the answer of a process that has joined. */
-static blob_t *s_write (const client_parts_t *self, const client_tx_t *tx, uint32_t number)
+/* The work of the call is missing, so the transaction can only be rolled back.  tx can be NULL. */
+static void s_refuse (client_parts_t *self, client_tx_t *tx, const session_event_t *event,
+                      const errinfo_t *error)
 {
-    char text[TICKET_MAX], gtrid[GTRID_MAX + 1];
-    uint64_t left = tx->deadline_ms > self->context->now_ms ? tx->deadline_ms - self->context->now_ms : 0;
-    uint64_t origin = tx->joined ? tx->origin | 1 : 0;
-    int at = snprintf (text, sizeof text, "%s %s %u %" PRIx64 " %" PRIu64 " %d %u", s_magic,
-                       gtrid_format (&tx->gtrid, gtrid), number, origin, left,
-                       tx->rollback_only ? TICKET_ROLLBACK_ONLY : 0, tx->n_branches);
-    for (uint32_t i = 0; i < tx->n_branches && at > 0 && at < TICKET_MAX; i++) {
-        const client_branch_t *branch = &tx->branches[i];
-        const char *endpoint = client_directory_endpoint (self->directory, branch->route);
-        at += snprintf (text + at, (size_t) (TICKET_MAX - at), " %s %" PRIx64 " %" PRIx64 " %u %d %s",
-                        branch->ref.rm, branch->incarnation, branch->ref.token,
-                        tx->joined ? branch->ref.count : 0, branch->last, endpoint ? endpoint : "-");
+    if (tx && tx->state == CLIENT_TX_ACTIVE)
+        client_tx_set_reason (tx, error->code, error, NULL);
+    context_complete (self->context, event->operation, error->code, error);
+}
+
+/* Completes the operation with a ticket or a receipt.  text NULL: there was no memory for it. */
+static void s_give (client_parts_t *self, client_tx_t *tx, const session_event_t *event, blob_t *text)
+{
+    if (text) {
+        update_complete (self->context->update, event->operation, TXC_OK)->body = text;
+        return;
     }
-    return at > 0 && at < TICKET_MAX ? blob_new (text, (size_t) at) : NULL;
-}
-
-typedef struct ticket {
-    gtrid_t gtrid;
-    uint64_t number, origin, left_ms, flags;
-    uint32_t n_branches;
-    struct {
-        char rm[RM_NAME_MAX + 1];
-        uint64_t incarnation, token, count, last;
-        char endpoint[ENDPOINT_MAX + 1];
-    } branches[BRANCHES_MAX];
-} ticket_t;
-
-/* Reads the next word, of at most size - 1 bytes.  False if there is none, or if it is longer. */
-static bool s_word (const char **at, char *word, size_t size)
-{
-    size_t length = strcspn (*at, " ");
-    if (length == 0 || length >= size)
-        return false;
-    memcpy (word, *at, length);
-    word[length] = '\0';
-    *at += length + ((*at)[length] == ' ');
-    return true;
-}
-
-static bool s_number (const char **at, int base, uint64_t max, uint64_t *value)
-{
-    char word[32], *end;
-    if (!s_word (at, word, sizeof word) || word[0] == '-' || word[0] == '+' || strlen (word) > 16)
-        return false;
-    *value = strtoull (word, &end, base);
-    return *end == '\0' && *value <= max;
-}
-
-static bool s_parse (const char *at, ticket_t *ticket)
-{
-    char word[ENDPOINT_MAX + 1];
-    uint64_t n;
-    if (!s_word (&at, word, sizeof word) || strcmp (word, s_magic) != 0)
-        return false;
-    if (!s_word (&at, word, sizeof word) || !gtrid_parse (word, strlen (word), &ticket->gtrid))
-        return false;
-    if (!s_number (&at, 10, UINT32_MAX, &ticket->number) || !s_number (&at, 16, UINT64_MAX, &ticket->origin))
-        return false;
-    if (!s_number (&at, 10, UINT32_MAX, &ticket->left_ms) || !s_number (&at, 10, 1, &ticket->flags) ||
-        !s_number (&at, 10, BRANCHES_MAX, &n))
-        return false;
-    ticket->n_branches = (uint32_t) n;
-    for (uint32_t i = 0; i < n; i++)
-        if (!s_word (&at, ticket->branches[i].rm, sizeof ticket->branches[i].rm) ||
-            !name_is_valid (ticket->branches[i].rm) ||
-            !s_number (&at, 16, UINT64_MAX, &ticket->branches[i].incarnation) ||
-            !s_number (&at, 16, UINT64_MAX, &ticket->branches[i].token) ||
-            !s_number (&at, 10, UINT32_MAX, &ticket->branches[i].count) ||
-            !s_number (&at, 10, 1, &ticket->branches[i].last) ||
-            !s_word (&at, ticket->branches[i].endpoint, sizeof ticket->branches[i].endpoint))
-            return false;
-    return *at == '\0';
-}
-
-static ticket_t *s_read (const blob_t *body)
-{
-    size_t size = blob_size (body);
-    if (size == 0 || size >= TICKET_MAX)
-        return NULL;
-    char text[TICKET_MAX];
-    memcpy (text, blob_data (body), size);
-    text[size] = '\0';
-    ticket_t *ticket = mem_calloc (1, sizeof *ticket);
-    if (strlen (text) == size && s_parse (text, ticket))
-        return ticket;
-    free (ticket);
-    return NULL;
-}
-
-static void s_refuse (client_parts_t *self, const session_event_t *event, int code, const char *text)
-{
     errinfo_t error;
-    error_set (&error, code, "%s", text);
-    context_complete (self->context, event->operation, code, &error);
+    error_no_memory (&error);
+    s_refuse (self, tx, event, &error);
 }
 
-static void s_give (client_parts_t *self, const session_event_t *event, blob_t *ticket)
-{
-    completion_t *completion = update_complete (self->context->update, event->operation, TXC_OK);
-    completion->body = ticket;
-}
+/* --- the caller's ticket -------------------------------------------------------------------- */
 
-static uint32_t s_count_tickets (const client_tx_t *tx)
+static int s_check_export (const client_parts_t *self, client_tx_t *tx, errinfo_t *error)
 {
-    return (uint32_t) (tx->answered.size / sizeof (uint64_t));
+    int code = exec_check_open (self, tx, error);
+    if (code != TXC_OK)
+        return error->code = code;
+    if (tx->snapshot)
+        return error_set (error, TXC_EPROTO, "a snapshot cannot be exported: read it in this process");
+    if (tx->gtrid.mode != MODE_2PC)
+        return error_set (error, TXC_EMODE,
+                          "only a two-phase commit can call services: begin the transaction as 2pc");
+    if (!tx->joined && !leases_find (self->leases, tx->gtrid.session))
+        return error_set (error, TXC_ESESSION, "the transaction's session is closed");
+    return buffer_reserve (&tx->calls, sizeof (uint64_t)) ? TXC_OK : error_no_memory (error);
 }
 
 void join_export (client_parts_t *self, const session_event_t *event)
 {
     ASSERT (event->op == OP_EXPORT);
     client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
-    if (!tx || tx->state != CLIENT_TX_ACTIVE || tx->rollback_only || tx->joined) {
-        s_refuse (self, event, TXC_EPROTO, "only the owner of an open transaction exports it");
+    errinfo_t error;
+    if (s_check_export (self, tx, &error) != TXC_OK) {
+        s_refuse (self, tx, event, &error);
         return;
     }
-    if (tx->snapshot) {
-        s_refuse (self, event, TXC_EPROTO, "a snapshot cannot be exported: read it in this process");
-        return;
-    }
-    if (client_tx_is_busy (tx)) {
-        s_refuse (self, event, TXC_EPROTO, "a statement is still running: wait for it first");
-        return;
-    }
-    const uint64_t no_answer = 0;
-    bool has_room = buffer_reserve (&tx->answered, sizeof no_answer);
-    blob_t *ticket = has_room ? s_write (self, tx, s_count_tickets (tx)) : NULL;
-    if (!ticket) {
-        s_refuse (self, event, TXC_ELIMIT, "the ticket would be too long, or there is no memory for it");
-        return;
-    }
+    ticket_t ticket = {.gtrid = tx->gtrid};
+    if (tx->joined)
+        ticket = *tx->joined;
+    else
+        ticket.seal = lease_seal (leases_find (self->leases, tx->gtrid.session), &tx->gtrid);
+    ticket.call = context_secret_number (self->context);
+    ticket.left_ms = client_tx_left_ms (tx, self->context->now_ms);
+    ASSERT (ticket.n_rms + tx->n_branches <= BRANCHES_MAX);
+    for (uint32_t i = 0; i < tx->n_branches; i++)
+        memcpy (ticket.rms[ticket.n_rms++], tx->branches[i].ref.rm, sizeof *ticket.rms);
+
     tx->exported = true;
-    tx->attached++;
-    buffer_add (&tx->answered, &no_answer, sizeof no_answer);
-    s_give (self, event, ticket);
+    buffer_add (&tx->calls, &ticket.call, sizeof ticket.call);
+    s_give (self, tx, event, ticket_format (&ticket));
+    client_commit_advance (self, tx);
 }
 
-/* Adds a branch of the ticket.  False: there is no memory, and the transaction can only be rolled back. */
-static bool s_join_branch (client_parts_t *self, client_tx_t *tx, const ticket_t *ticket, uint32_t i)
-{
-    client_branch_t *branch = client_tx_branch_add (tx, ticket->branches[i].rm);
-    if (!branch) {
-        client_tx_set_reason (tx, TXC_ENOMEM, NULL, NULL);
-        return false;
-    }
-    branch->ref.token = ticket->branches[i].token;
-    branch->incarnation = ticket->branches[i].incarnation;
-    branch->last = ticket->branches[i].last != 0;
-    if (strcmp (ticket->branches[i].endpoint, "-") != 0)
-        branch->route = client_directory_route (self->directory, ticket->branches[i].endpoint);
-    return true;
-}
+/* --- the callee ------------------------------------------------------------------------------ */
 
-static bool s_has_twins (const ticket_t *ticket)
+static int s_read_ticket (const client_parts_t *self, const char *text, ticket_t *ticket, errinfo_t *error)
 {
-    for (uint32_t i = 0; i < ticket->n_branches; i++)
-        for (uint32_t k = 0; k < i; k++)
-            if (strcmp (ticket->branches[i].rm, ticket->branches[k].rm) == 0)
-                return true;
-    return false;
+    if (!ticket)
+        return error_no_memory (error);
+    if (!text)
+        return error_set (error, TXC_EINVAL,
+                          "the call has no ticket: make it inside of a global transaction");
+    if (!ticket_parse (text, ticket))
+        return error_set (error, TXC_EINVAL, "this is not a ticket: pass the exported text on unchanged");
+    if (tx_table_is_full (self->table))
+        return error_set (error, TXC_ELIMIT, "%u transactions are open: more than max_transactions",
+                          self->context->config.max_transactions);
+    return TXC_OK;
 }
 
 uint64_t join_attach (client_parts_t *self, const session_event_t *event)
 {
     ASSERT (event->op == OP_JOIN);
-    ticket_t *ticket = s_read (event->body);
-    uint64_t handle = 0;
-    client_tx_t *tx;
-    if (!lease_has_session (self->first_lease))
-        s_refuse (self, event, TXC_ESESSION, "no session is open");
-    else if (!ticket || s_has_twins (ticket))
-        s_refuse (self, event, TXC_EINVAL, "this is not a ticket");
-    else if (ticket->origin != 0)
-        s_refuse (self, event, TXC_EINVAL, "this is an answer from detach: join needs a ticket from export");
-    else if (ticket->gtrid.cluster != lease_cluster (self->first_lease))
-        s_refuse (self, event, TXC_EFOREIGN, "the ticket belongs to another cluster");
-    else if (tx_table_by_gtrid (self->table, &ticket->gtrid))
-        s_refuse (self, event, TXC_EPROTO, "this process takes part in the transaction already");
-    else if (!(tx = tx_table_add (self->table, &ticket->gtrid)))
-        s_refuse (self, event, TXC_ENOMEM, txc_strerror (TXC_ENOMEM));
-    else {
-        tx->joined = true;
-        tx->ticket = (uint32_t) ticket->number;
-        tx->deadline_ms = self->context->now_ms + ticket->left_ms;
-        for (uint32_t i = 0; i < ticket->n_branches; i++)
-            s_join_branch (self, tx, ticket, i);
-        handle = tx->handle;
-        context_complete (self->context, event->operation, TXC_OK, NULL);
+    ticket_t *ticket = malloc (sizeof *ticket);
+    client_tx_t *tx = NULL;
+    errinfo_t error;
+    if (s_read_ticket (self, event->text, ticket, &error) == TXC_OK &&
+        !(tx = tx_table_add (self->table, &ticket->gtrid)))
+        error_no_memory (&error);
+    if (!tx) {
+        free (ticket);
+        s_refuse (self, NULL, event, &error);
+        return 0;
     }
-    free (ticket);
-    return handle;
+    uint64_t now_ms = self->context->now_ms;
+    uint64_t most_ms = event->timeout_ms ? event->timeout_ms : self->context->config.timeout_ms;
+    tx->joined = ticket;
+    tx->part = context_secret_number (self->context);
+    tx->deadline_ms = now_ms + (ticket->left_ms < most_ms ? ticket->left_ms : most_ms);
+    tx->overdue_ms = now_ms + ENLISTED_GRACE_MS / 2; /* The callee does not hear of the root's rollback. */
+    tx->operation = event->operation;
+    client_tx_move (tx, CLIENT_TX_JOINING);
+    client_commit_advance (self, tx);
+    return tx->handle;
 }
 
-void join_detach (client_parts_t *self, const session_event_t *event)
+/* Returns the part that waits for this reply, or NULL. */
+static client_tx_t *s_asker (const client_parts_t *self, const msg_t *message)
 {
-    ASSERT (event->op == OP_DETACH);
+    client_tx_t *tx = tx_table_next_part (self->table, &message->gtrid, NULL);
+    while (tx && tx->part != message->join_reply.part)
+        tx = tx_table_next_part (self->table, &message->gtrid, tx);
+    const char *rm = tx ? callee_question (tx) : NULL;
+    return rm && strcmp (rm, message->rm) == 0 ? tx : NULL;
+}
+
+void join_reply (client_parts_t *self, const msg_t *message)
+{
+    ASSERT (message->type == MSG_JOIN_REPLY);
+    client_tx_t *tx = s_asker (self, message);
+    int code = message->join_reply.code;
+    bool lacks_branch = code == TXC_OK && message->rm[0] && !(message->token && message->join_reply.voucher);
+    if (!tx || code == TXC_ENOTREADY || lacks_branch)
+        return;
+    tx->retry = (retry_t){0};
+    if (code != TXC_OK) {
+        client_tx_set_reason (tx, code, message->error, NULL);
+        exec_fail_all (self, tx, code, &tx->error);
+    } else if (tx->state == CLIENT_TX_JOINING) {
+        client_tx_move (tx, CLIENT_TX_ACTIVE);
+        update_complete (self->context->update, tx->operation, TXC_OK)->number =
+            client_tx_left_ms (tx, self->context->now_ms);
+        tx->operation = 0;
+    } else
+        enlisted_granted (self, tx, client_tx_branch (tx, message->rm), message);
+    client_commit_advance (self, tx);
+}
+
+void join_receipt (client_parts_t *self, const session_event_t *event)
+{
+    ASSERT (event->op == OP_RECEIPT);
     client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
-    if (!tx || !tx->joined || tx->state != CLIENT_TX_ACTIVE) {
-        s_refuse (self, event, TXC_EPROTO, "only a joined transaction is detached");
+    if (!tx || !tx->joined || !client_tx_is_over (tx)) {
+        context_complete (self->context, event->operation, TXC_EPROTO, NULL);
         return;
     }
-    if (client_tx_is_busy (tx)) {
-        s_refuse (self, event, TXC_EPROTO, "a statement is still running: wait for it first");
-        return;
+    receipt_t receipt = {
+        .gtrid = tx->gtrid, .call = tx->joined->call, .outcome = tx->code, .error = tx->error};
+    if (!receipt.error.text[0])
+        error_set (&receipt.error, TXC_ECALL, "it has rolled its work back");
+    for (uint32_t i = 0; i < tx->n_branches; i++) {
+        const client_branch_t *branch = &tx->branches[i];
+        if (tx->code == TXC_OK ? branch->enlisted.state != ENLISTED_DETACHED : !enlisted_is_left (branch))
+            continue;
+        receipt_branch_t *listed = &receipt.branches[receipt.n_branches++];
+        memcpy (listed->rm, branch->ref.rm, sizeof listed->rm);
+        listed->token = branch->ref.token;
+
+        /* The caller must not be able to commit a part of a failed call. */
+        listed->voucher =
+            tx->code == TXC_OK ? branch->ref.voucher : proof_rollback_voucher (branch->ref.voucher);
     }
-    blob_t *ticket = s_write (self, tx, tx->ticket);
-    if (!ticket) {
-        s_refuse (self, event, TXC_ELIMIT, "the ticket would be too long, or there is no memory for it");
-        return;
-    }
-    client_tx_move (tx, CLIENT_TX_DETACHED);
-    tx_table_set_timer (self->table, tx, NEVER_MS);
-    s_give (self, event, ticket);
+    s_give (self, tx, event, receipt_format (&receipt));
 }
 
-/* Adds what the other process did in a branch to the owner's list. */
-static void s_merge (client_parts_t *self, client_tx_t *tx, const ticket_t *ticket, uint32_t i)
+/* --- the caller takes the receipt ------------------------------------------------------------- */
+
+/* Removes a number from the calls that have no receipt yet.  False: it is not among them. */
+static bool s_close_call (client_tx_t *tx, uint64_t call)
 {
-    client_branch_t *branch = client_tx_branch (tx, ticket->branches[i].rm);
-    if (!branch) {
-        if (tx->n_branches == BRANCHES_MAX) {
-            client_tx_set_reason (tx, TXC_ELIMIT, NULL, "too many branches came back with the ticket");
-            return;
-        }
-        if (!s_join_branch (self, tx, ticket, i))
-            return;
-        branch = &tx->branches[tx->n_branches - 1];
-    } else if (branch->ref.token == 0) {
-        branch->ref.token = ticket->branches[i].token;
-        branch->incarnation = ticket->branches[i].incarnation;
+    uint64_t *calls = (uint64_t *) (void *) tx->calls.bytes;
+    size_t n = tx->calls.size / sizeof *calls;
+    for (size_t i = 0; i < n; i++) {
+        if (calls[i] != call)
+            continue;
+        calls[i] = calls[n - 1];
+        tx->calls.size -= sizeof *calls;
+        return true;
     }
-    if (branch->ref.token != ticket->branches[i].token)
-        client_tx_set_reason (tx, TXC_EBRANCH, NULL,
-                              "two processes worked in different branches of one resource manager");
-    branch->ref.count += (uint32_t) ticket->branches[i].count;
-    branch->last = branch->last || ticket->branches[i].last;
+    return false;
 }
 
-/* Adds the work of an answer to the transaction.  Returns NULL, or the reason why the answer is refused. */
-static const char *s_take_answer (client_parts_t *self, client_tx_t *tx, const ticket_t *answer)
+/* A branch that is refused here stays prepared until its agent asks the leader. */
+static void s_add_branch (client_tx_t *tx, const receipt_branch_t *listed, errinfo_t *error)
 {
-    if (!answer || !gtrid_equal (&answer->gtrid, &tx->gtrid) || answer->number >= s_count_tickets (tx))
-        return "this is not a ticket of this transaction";
-    if (answer->origin == 0)
-        return "this is the exported ticket: reattach needs the answer that the other process gets from "
-               "detach";
-    uint64_t *answered_by = (uint64_t *) (void *) tx->answered.bytes + answer->number;
-    if (*answered_by == answer->origin)
-        return "this answer is already reattached";
-    if (*answered_by != 0) { /* A commit would lack the work of this second answer. */
-        const char *why = "one ticket was used for two joins: export a new ticket for each request";
-        client_tx_set_reason (tx, TXC_EINVAL, NULL, why);
-        return why;
-    }
-    *answered_by = answer->origin;
-    tx->attached--;
-    if (answer->flags & TICKET_ROLLBACK_ONLY)
-        client_tx_set_reason (tx, TXC_EBRANCH, NULL, "a statement failed in another process");
-    for (uint32_t i = 0; i < answer->n_branches; i++)
-        s_merge (self, tx, answer, i);
-    return NULL;
+    if (client_tx_check_new_branch (tx, listed->rm, error) != TXC_OK)
+        return;
+    client_branch_t *branch = client_tx_branch_add (tx, listed->rm);
+    if (branch)
+        enlisted_adopt (branch, listed);
+    else
+        error_no_memory (error);
+}
+
+/* The errors of a database keep their codes, so that the caller can tell whether another try helps. */
+static void s_explain_failure (const receipt_t *receipt, errinfo_t *error)
+{
+    const errinfo_t *cause = &receipt->error;
+    bool is_of_database = cause->code == TXC_ERM || cause->code == TXC_ERMFAIL || cause->code == TXC_EBRANCH;
+    int code = is_of_database && receipt->outcome == TXC_ROLLED_BACK ? cause->code : TXC_ECALL;
+    error_set (error, code, "a called service has failed: %.220s", cause->text);
+    error->native = cause->native;
+    memcpy (error->sqlstate, cause->sqlstate, sizeof error->sqlstate);
+    memcpy (error->rm, cause->rm, sizeof error->rm);
+}
+
+static void s_note_tear (client_tx_t *tx, const receipt_t *receipt)
+{
+    bool is_torn = receipt->outcome == TXC_MIXED || receipt->outcome == TXC_HAZARD;
+    if (!is_torn || tx->callee_tear == TXC_MIXED)
+        return;
+    tx->callee_tear = receipt->outcome;
+    s_explain_failure (receipt, &tx->error);
+}
+
+/* The time-out has begun the rollback.  The agents find the receipt's branches, but its tear still counts. */
+static void s_take_late_receipt (client_tx_t *tx, const char *text)
+{
+    receipt_t receipt;
+    if (!receipt_parse (text, &receipt) || !gtrid_equal (&receipt.gtrid, &tx->gtrid) ||
+        !s_close_call (tx, receipt.call))
+        return;
+    s_note_tear (tx, &receipt);
+    if (client_tx_is_over (tx))
+        client_tear_take_callees (tx);
+}
+
+static int s_take_receipt (client_tx_t *tx, const char *text, errinfo_t *error)
+{
+    receipt_t receipt;
+    if (!text)
+        return error_set (error, TXC_ECALL, "%s", CLIENT_TX_NO_RECEIPT);
+    if (!receipt_parse (text, &receipt))
+        return error_set (error, TXC_EINVAL,
+                          "this is not a receipt: pass the text of the service's detach on unchanged");
+    if (!gtrid_equal (&receipt.gtrid, &tx->gtrid) || !s_close_call (tx, receipt.call))
+        return error_set (
+            error, TXC_EINVAL,
+            "the receipt answers no open call of this transaction: export a new ticket for each call");
+
+    *error = (errinfo_t){.code = TXC_OK};
+    for (uint64_t i = 0; i < receipt.n_branches; i++)
+        s_add_branch (tx, &receipt.branches[i], error);
+    if (receipt.outcome != TXC_OK)
+        s_explain_failure (&receipt, error);
+    s_note_tear (tx, &receipt);
+    return error->code;
 }
 
 void join_reattach (client_parts_t *self, const session_event_t *event)
 {
     ASSERT (event->op == OP_REATTACH);
     client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
-    if (!tx || !tx->exported || tx->state != CLIENT_TX_ACTIVE) {
-        s_refuse (self, event, TXC_EPROTO, "no ticket of this transaction is out");
-        return;
-    }
-    ticket_t *answer = s_read (event->body);
-    const char *why = s_take_answer (self, tx, answer);
-    free (answer);
-    if (why)
-        s_refuse (self, event, TXC_EINVAL, why);
-    else
+    errinfo_t error;
+    if (tx && tx->state != CLIENT_TX_ACTIVE)
+        s_take_late_receipt (tx, event->text);
+    int code = tx && tx->state == CLIENT_TX_ACTIVE ? s_take_receipt (tx, event->text, &error)
+                                                   : exec_check_open (self, tx, &error);
+    if (code == TXC_OK)
         context_complete (self->context, event->operation, TXC_OK, NULL);
+    else
+        s_refuse (self, tx, event, &error);
 }

@@ -1,16 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * join.h - one transaction in several processes.
+ * join.h - one transaction across services.
  *
- * A ticket is a line of text:
- *   txc-ticket-2 GTRID NUMBER ORIGIN MS FLAGS N { RM INCARNATION TOKEN COUNT LAST ENDPOINT }*N
+ * The root is the process that began the transaction.  A caller is the root, or a callee that calls further.
  *
- * An exported ticket carries everything that another process needs to take part.  The owner numbers its
- * tickets from 0, and their ORIGIN is 0.
+ *   EXPORT    The caller makes a ticket, and notes its call number.
+ *   JOIN      The callee shows the ticket to the leader.  Its *part* of the transaction then takes enlisted
+ *             branches, for each of which the leader gives a token.
+ *   DETACH    The callee prepares its writers, and rolls its readers back (protocols/commit.c).  The receipt
+ *             lists the prepared branches, also those of its own callees.  The callee then forgets them.
+ *   REATTACH  The caller adds these branches to its own.  It accepts each call number once.
  *
- * An answer has the same form, and brings back what that process did.  It repeats the NUMBER, and its ORIGIN
- * identifies the join.  It counts the statements, because a branch can be prepared only if the number of its
- * statements is right.
+ * A caller that lacks a receipt can only roll back.  The root's request lists all branches, and their agents
+ * vote for them and end them.  An agent also finds a branch that no request lists, and rolls it back.
+ *
+ * One process can have the root and several parts of the same transaction.
  */
 #ifndef CORE_CLIENT_HANDLERS_JOIN_H
 #define CORE_CLIENT_HANDLERS_JOIN_H
@@ -19,10 +23,14 @@
 
 void join_export (client_parts_t *self, const session_event_t *event);
 
-/* Handles OP_JOIN.  Returns the handle of the transaction, or 0. */
+/* Handles OP_JOIN.  Returns the handle of the part, or 0.  If the operation fails, the part frees itself. */
 uint64_t join_attach (client_parts_t *self, const session_event_t *event);
 
-void join_detach (client_parts_t *self, const session_event_t *event);
+/* Takes JOIN_REPLY. */
+void join_reply (client_parts_t *self, const msg_t *message);
+
+/* Handles OP_RECEIPT. */
+void join_receipt (client_parts_t *self, const session_event_t *event);
 
 void join_reattach (client_parts_t *self, const session_event_t *event);
 

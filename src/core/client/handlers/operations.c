@@ -62,6 +62,7 @@ uint64_t operations_begin (client_parts_t *self, const session_event_t *event)
         context_complete (self->context, event->operation, error_no_memory (&error), &error);
         return 0;
     }
+    client_tx_move (tx, CLIENT_TX_ACTIVE);
     lease_add (lease, tx);
     tx->isolation = event->isolation;
     copy_text (tx->label, sizeof tx->label, event->label);
@@ -105,7 +106,7 @@ void operations_add_item (client_parts_t *self, const session_event_t *event)
 /* Repeats the outcome of a transaction that has ended.  False: it has not. */
 static bool s_repeat_outcome (client_parts_t *self, client_tx_t *tx, const session_event_t *event)
 {
-    if (!tx || !client_tx_is_over (tx) || tx->state == CLIENT_TX_DETACHED)
+    if (!tx || !client_tx_is_over (tx))
         return false;
     if (tx->operation || !client_tear_is_unreported (tx)) {
         context_complete (self->context, event->operation, tx->code, &tx->error);
@@ -122,17 +123,12 @@ static int s_check_commit (const client_tx_t *tx, errinfo_t *error)
 {
     if (!tx)
         return error_set (error, TXC_EPROTO, "there is no such transaction");
-    if (tx->joined)
-        return error_set (error, TXC_EPROTO, "only the process that began a transaction commits it");
     if (tx->operation)
         return error_set (error, TXC_EPROTO, "the transaction is being ended already");
     if (tx->state == CLIENT_TX_ROLLING_BACK && !tx->rollback_only)
         return error_set (error, TXC_EPROTO, "rollback was called: the transaction cannot be committed");
     if (client_tx_is_busy (tx))
         return error_set (error, TXC_EPROTO, "a statement is still running: wait for it first");
-    if (tx->attached && tx->state == CLIENT_TX_ACTIVE)
-        return error_set (error, TXC_EATTACHED, "%u tickets have not come back: detach and reattach first",
-                          tx->attached);
     return TXC_OK;
 }
 
@@ -140,13 +136,15 @@ static int s_check_commit (const client_tx_t *tx, errinfo_t *error)
  * because other processes take "no record" for a rollback. */
 static bool s_is_empty (const client_tx_t *tx)
 {
+    if (tx->joined || tx->calls.size > 0)
+        return false;
     return tx->n_branches == 0 && !tx->items.size && !tx->gtrid.recorded;
 }
 
 void operations_commit (client_parts_t *self, const session_event_t *event)
 {
-    ASSERT (event->op == OP_COMMIT);
     client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
+    ASSERT (!tx || event->op == (tx->joined ? OP_DETACH : OP_COMMIT));
     if (tx && tx->snapshot) { /* a snapshot has nothing to commit */
         operations_rollback (self, event);
         return;
@@ -180,8 +178,6 @@ static int s_check_rollback (const client_tx_t *tx, errinfo_t *error)
 {
     if (!tx)
         return error_set (error, TXC_EPROTO, "there is no such transaction");
-    if (tx->joined)
-        return error_set (error, TXC_EPROTO, "only the process that began a transaction rolls it back");
     if (tx->operation)
         return error_set (error, TXC_EPROTO, "the transaction is being ended already");
     if (tx->state != CLIENT_TX_ACTIVE && tx->state != CLIENT_TX_ROLLING_BACK)
@@ -198,8 +194,6 @@ void operations_rollback (client_parts_t *self, const session_event_t *event)
     errinfo_t error;
     int code = s_check_rollback (tx, &error);
     if (code != TXC_OK) {
-        if (tx && tx->state == CLIENT_TX_ACTIVE) /* a process that has joined does not want the commit */
-            client_tx_set_reason (tx, code, &error, NULL);
         context_complete (self->context, event->operation, code, &error);
         return;
     }
@@ -214,7 +208,7 @@ void operations_cancel (client_parts_t *self, const session_event_t *event)
 {
     ASSERT (event->op == OP_CANCEL);
     client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
-    bool active = tx && tx->state == CLIENT_TX_ACTIVE && !tx->joined;
+    bool active = tx && tx->state == CLIENT_TX_ACTIVE;
     bool rolls_back = tx && (tx->state == CLIENT_TX_ROLLING_BACK || tx->state == CLIENT_TX_ROLLED_BACK);
     context_complete (self->context, event->operation, active || rolls_back ? TXC_OK : TXC_EPROTO, NULL);
     if (!active)
@@ -248,11 +242,6 @@ void operations_forget (client_parts_t *self, const session_event_t *event)
     context_complete (self->context, tx->operation, client_tx_is_over (tx) ? tx->code : TXC_UNKNOWN, NULL);
     tx->operation = 0;
     tx->wait_ms = self->context->now_ms + ROLLBACK_WAIT_MS;
-    if (tx->joined && tx->state == CLIENT_TX_ACTIVE) {
-        /* The ticket does not go back, so the process that began the transaction can only roll it back. */
-        exec_fail_all (self, tx, TXC_EBRANCH, NULL);
-        client_tx_move (tx, CLIENT_TX_DETACHED);
-    }
     if (tx->state == CLIENT_TX_ACTIVE || tx->state == CLIENT_TX_PREPARING)
         client_commit_enter_rollback (self, tx);
     enlisted_leave_all (self, tx);

@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "base/duration.h"
 #include "core/client/context.h"
+#include "core/client/protocols/callee.h"
 #include "core/client/protocols/enlisted.h"
 #include "core/client/protocols/exec.h"
 #include "core/client/protocols/queries.h"
@@ -28,6 +29,8 @@ static uint64_t s_min (uint64_t a, uint64_t b)
 
 bool client_commit_asks_leader (const client_tx_t *tx)
 {
+    if (tx->joined) /* The root asks for the end of the branches in the receipt. */
+        return false;
     return tx->state == CLIENT_TX_COMMITTING || (tx->state == CLIENT_TX_ROLLING_BACK && tx->by_leader);
 }
 
@@ -46,11 +49,11 @@ static bool s_writer_is (const client_tx_t *tx, enlisted_state_t state)
     return tx->state == CLIENT_TX_ONE_PHASE && client_tx_writer (tx)->enlisted.state == state;
 }
 
-static client_tx_state_t s_state_of (int code)
+static client_tx_state_t s_state_of (const client_tx_t *tx)
 {
-    switch (code) {
+    switch (tx->code) {
     case TXC_OK:
-        return CLIENT_TX_COMMITTED;
+        return tx->joined ? CLIENT_TX_DETACHED : CLIENT_TX_COMMITTED;
     case TXC_ROLLED_BACK:
         return CLIENT_TX_ROLLED_BACK;
     case TXC_MIXED:
@@ -82,15 +85,27 @@ static void s_advance_ended (client_parts_t *self, client_tx_t *tx)
     tx_table_remove (self->table, tx);
 }
 
+/* A call without a receipt may have committed alone, so an earlier reason must not invite another try. */
+static void s_forbid_retry (client_tx_t *tx)
+{
+    const errinfo_t first = tx->error;
+    if (first.code != TXC_OK && first.code != TXC_ECALL && first.code != TXC_ETIMEDOUT)
+        error_set (&tx->error, TXC_ECALL, "a call has brought no receipt, and: %.210s", first.text);
+}
+
 void client_commit_end (client_parts_t *self, client_tx_t *tx, int code)
 {
     ASSERT (!enlisted_holds (tx));
     tx->code = enlisted_outcome (tx, code, &tx->error);
+    client_tear_take_callees (tx);
+    if (tx->code == TXC_ROLLED_BACK && tx->calls.size > 0)
+        s_forbid_retry (tx);
     if (tx->code == TXC_OK)
         memset (&tx->error, 0, sizeof tx->error);
-    client_tx_move (tx, s_state_of (tx->code));
+    client_tx_move (tx, s_state_of (tx));
     tx->wait_ms = s_min (tx->wait_ms, self->context->now_ms + ROLLBACK_WAIT_MS);
-    queries_answer_all (self->queries, tx);
+    if (!tx->joined)
+        queries_answer_all (self->queries, tx);
     s_advance_ended (self, tx);
 }
 
@@ -106,7 +121,7 @@ static bool s_is_all_committed (const client_tx_t *tx)
 /* True if a rollback needs no confirmation: no branch can be prepared, so nobody can commit one by hand. */
 static bool s_is_rollback_certain (const client_tx_t *tx)
 {
-    if (tx->state != CLIENT_TX_ROLLING_BACK || tx->exported)
+    if (tx->state != CLIENT_TX_ROLLING_BACK || client_tx_has_enlisted (tx, ENLISTED_DETACHED))
         return false;
     for (uint32_t i = 0; i < tx->n_branches; i++)
         if (tx->branches[i].last && tx->branches[i].phase != BRANCH_ENDED)
@@ -134,10 +149,12 @@ static int s_conclusion (const client_tx_t *tx)
         if (tx->decision_logged && tx->decision == TXC_OK && !client_tx_has_enlisted (tx, ENLISTED_MISSING))
             return TXC_OK;
         return TXC_PENDING;
+    case CLIENT_TX_DETACHING:
+        return TXC_OK;
     case CLIENT_TX_ROLLING_BACK:
         if (s_has_branch_in (tx, BRANCH_CANCELING))
             return TXC_PENDING;
-        if (!tx->by_leader)
+        if (!client_commit_asks_leader (tx))
             return TXC_ROLLED_BACK;
         return tx->decision != TXC_PENDING && s_is_rollback_certain (tx) ? TXC_ROLLED_BACK : TXC_PENDING;
     default:
@@ -181,7 +198,7 @@ static void s_fill_commit (client_parts_t *self, const client_tx_t *tx, msg_t *m
     message->commit.decision_logged = tx->decision_logged &&
                                       !client_tx_has_enlisted (tx, ENLISTED_PREPARED) &&
                                       !client_tx_has_enlisted (tx, ENLISTED_MISSING);
-    message->commit.tell_client = !tx->exported; /* else an agent may know another process as its client */
+    message->commit.tell_client = !tx->exported; /* a callee's agent does not know the root */
     const lease_t *lease = leases_find (self->leases, tx->gtrid.session);
     message->commit.low = lease ? lease_low_water (lease) : 0;
     message->commit.timeout_ms = client_tx_left_ms (tx, self->context->now_ms);
@@ -288,7 +305,7 @@ void client_commit_hurry (client_parts_t *self, uint64_t after_ms)
 {
     TX_TABLE_EACH (self->table, tx) {
         bool asks = client_commit_asks_leader (tx) || client_snapshot_asks_leader (tx) ||
-                    client_tear_is_unreported (tx);
+                    client_tear_is_unreported (tx) || callee_question (tx);
         if (!asks || tx->retry.due_ms <= self->context->now_ms + after_ms)
             continue;
         tx->retry.due_ms = self->context->now_ms + after_ms;
@@ -297,11 +314,11 @@ void client_commit_hurry (client_parts_t *self, uint64_t after_ms)
 }
 
 /* Returns the phase in which a branch enters the rollback of its transaction. */
-static client_phase_t s_rollback_phase (const client_tx_t *tx, const client_branch_t *branch)
+static client_phase_t s_rollback_phase (const client_branch_t *branch)
 {
     if (branch->enlisted.state != ENLISTED_NONE)
         return BRANCH_ACTIVE;
-    if (branch->ref.vote != VOTE_NONE || tx->exported)
+    if (branch->ref.vote != VOTE_NONE)
         return BRANCH_LEFT;
     return branch->route ? BRANCH_CANCELING : BRANCH_ENDED; /* without a route no statement has run */
 }
@@ -313,11 +330,11 @@ void client_commit_enter_rollback (client_parts_t *self, client_tx_t *tx)
     exec_fail_all (self, tx, TXC_EBRANCH, &error);
     if (tx->state != CLIENT_TX_ACTIVE) /* a commit has failed, and the caller repeats it to hear the end */
         tx->rollback_only = true;
-    /* The rollback goes through the log if a branch may be prepared, or another process may work in one. */
+    /* The rollback goes through the log if a branch may be prepared, also by a callee. */
     tx->by_leader = tx->exported || tx->state == CLIENT_TX_PREPARING;
     for (uint32_t i = 0; i < tx->n_branches; i++) {
         client_branch_t *branch = &tx->branches[i];
-        branch->phase = (uint8_t) s_rollback_phase (tx, branch);
+        branch->phase = (uint8_t) s_rollback_phase (branch);
         tx->by_leader |= branch->last && branch->phase != BRANCH_ENDED;
     }
     client_tx_move (tx, CLIENT_TX_ROLLING_BACK);
@@ -342,8 +359,12 @@ void client_commit_enter (client_parts_t *self, client_tx_t *tx, const char *wri
 {
     ASSERT (tx->state == CLIENT_TX_ACTIVE);
     tx->waits.code = TXC_OK;
+    if (tx->calls.size > 0)
+        client_tx_set_reason (tx, TXC_ECALL, NULL, CLIENT_TX_NO_RECEIPT);
     if (tx->rollback_only)
         client_commit_enter_rollback (self, tx);
+    else if (tx->joined)
+        client_tx_move (tx, CLIENT_TX_PREPARING);
     else if (s_fits_one_phase (tx))
         client_tx_move (tx, CLIENT_TX_ONE_PHASE);
     else if (!enlisted_holds (tx))
@@ -360,14 +381,16 @@ void client_commit_enter (client_parts_t *self, client_tx_t *tx, const char *wri
     }
 }
 
-/* True if the time-out must end branches that the library holds.  The thread that owns their connections may
- * hang, while the library's own thread keeps the session alive.  Only the agent can then free their locks,
- * and it needs an Abort record for that. */
+/* True if the time-out must end branches that the library or a callee holds.  The thread that owns their
+ * connections may hang, while the library's own thread keeps the session alive.  Only the agent can then free
+ * their locks, and it needs an Abort record for that. */
 static bool s_watches_deadline (const client_tx_t *tx)
 {
     if (tx->state == CLIENT_TX_ONE_PHASE || client_commit_asks_leader (tx))
         return false;
-    return enlisted_holds (tx);
+    if (tx->joined)
+        return tx->state == CLIENT_TX_ACTIVE || tx->state == CLIENT_TX_PREPARING;
+    return enlisted_holds (tx) || tx->exported;
 }
 
 /* Returns when the library stops waiting for the caller's commit in one phase.  The leader cannot abort such
@@ -397,12 +420,14 @@ static void s_follow_votes (client_parts_t *self, client_tx_t *tx)
     bool is_deferred = writer && writer->enlisted.votes_last;
     bool is_refused =
         client_tx_has_enlisted (tx, ENLISTED_ROLLED_BACK) || client_tx_has_enlisted (tx, ENLISTED_HEURISTIC);
-    if (is_refused)
+    if (is_refused || (tx->joined && client_tx_has_enlisted (tx, ENLISTED_IN_DOUBT)))
         client_commit_enter_rollback (self, tx);
     else if (is_deferred && client_tx_others_have_read (tx, writer))
         client_tx_move (tx, CLIENT_TX_ONE_PHASE);
     else if (!client_tx_has_enlisted (tx, ENLISTED_OPEN))
-        client_tx_move (tx, CLIENT_TX_COMMITTING);
+        client_tx_move (tx, tx->joined ? CLIENT_TX_DETACHING : CLIENT_TX_COMMITTING);
+    if (tx->state == CLIENT_TX_DETACHING)
+        enlisted_detach (tx);
 }
 
 void client_commit_follow_enlisted (client_parts_t *self, client_tx_t *tx)
@@ -440,7 +465,8 @@ static int s_expire (client_parts_t *self, client_tx_t *tx)
         return TXC_ROLLED_BACK;
     /* Callers take an unconfirmed rollback for a whole one, so they must hear of a known tear instead.
      * client_commit_end makes this outcome "mixed" or "hazard". */
-    if (client_tx_has_enlisted (tx, ENLISTED_HEURISTIC) && !enlisted_holds (tx))
+    bool is_torn = client_tx_has_enlisted (tx, ENLISTED_HEURISTIC) || tx->callee_tear != TXC_OK;
+    if (is_torn && !enlisted_holds (tx))
         return TXC_ROLLED_BACK;
     errinfo_t error;
     context_complete (self->context, tx->operation, TXC_UNKNOWN, s_why_unknown (self, tx, &error));
@@ -448,8 +474,28 @@ static int s_expire (client_parts_t *self, client_tx_t *tx)
     return TXC_PENDING;
 }
 
+/* The program never gets the handle of a refused join, so this function frees that part. */
+static void s_advance_joining (client_parts_t *self, client_tx_t *tx)
+{
+    if (tx->deadline_ms <= self->context->now_ms)
+        client_tx_set_reason (tx, TXC_ETIMEDOUT, NULL,
+                              "the time-out passed before a coordinator checked the ticket");
+    if (!tx->rollback_only) {
+        tx_table_set_timer (self->table, tx, s_min (callee_send_due (self, tx), tx->deadline_ms));
+        return;
+    }
+    context_complete (self->context, tx->operation, tx->error.code, &tx->error);
+    tx->operation = 0;
+    tx->released = true;
+    client_commit_end (self, tx, TXC_ROLLED_BACK);
+}
+
 void client_commit_advance (client_parts_t *self, client_tx_t *tx)
 {
+    if (tx->state == CLIENT_TX_JOINING) {
+        s_advance_joining (self, tx);
+        return;
+    }
     if (client_tx_is_over (tx)) {
         s_advance_ended (self, tx);
         return;
@@ -466,6 +512,7 @@ void client_commit_advance (client_parts_t *self, client_tx_t *tx)
     uint64_t next = tx->state == CLIENT_TX_ACTIVE ? exec_send_due (self, tx) : NEVER_MS;
     next = s_min (next, s_send_to_agents (self, tx));
     next = s_min (next, s_send_to_leader (self, tx));
+    next = s_min (next, callee_send_due (self, tx));
     next = s_min (next, s_one_phase_deadline (tx));
     if (s_watches_deadline (tx) || enlisted_awaits_agent (self, tx))
         next = s_min (next, tx->deadline_ms);

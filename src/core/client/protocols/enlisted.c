@@ -27,7 +27,7 @@ const transitions_t *enlisted_transitions (void)
         .names = {ENLISTED_MAP (STATE_NAME)},
         .allowed =
             {
-                [ENLISTED_NONE] = {[ENLISTED_WAITING] = true},
+                [ENLISTED_NONE] = {[ENLISTED_WAITING] = true, [ENLISTED_DETACHED] = true},
                 [ENLISTED_WAITING] = {[ENLISTED_OPEN] = true, [ENLISTED_ROLLED_BACK] = true},
                 [ENLISTED_OPEN] = {[ENLISTED_WAITING] = true,
                                    [ENLISTED_READ_ONLY] = true,
@@ -43,7 +43,8 @@ const transitions_t *enlisted_transitions (void)
                 [ENLISTED_PREPARED] = {[ENLISTED_COMMITTED] = true,
                                        [ENLISTED_ROLLED_BACK] = true,
                                        [ENLISTED_IN_DOUBT] = true,
-                                       [ENLISTED_MISSING] = true},
+                                       [ENLISTED_MISSING] = true,
+                                       [ENLISTED_DETACHED] = true},
             },
     };
     table.reached = &s_reached;
@@ -65,10 +66,9 @@ static bool s_is_held (const client_branch_t *branch)
     return state == ENLISTED_OPEN || state == ENLISTED_READ_ONLY || state == ENLISTED_PREPARED;
 }
 
-static bool s_is_left (const client_branch_t *branch)
+bool enlisted_is_left (const client_branch_t *branch)
 {
-    uint8_t state = branch->enlisted.state;
-    return state == ENLISTED_DISCONNECTED || state == ENLISTED_IN_DOUBT || state == ENLISTED_MISSING;
+    return branch->enlisted.state >= ENLISTED_DISCONNECTED;
 }
 
 bool enlisted_holds (const client_tx_t *tx)
@@ -82,7 +82,7 @@ bool enlisted_holds (const client_tx_t *tx)
 bool enlisted_needs_leader (const client_tx_t *tx)
 {
     for (uint32_t i = 0; i < tx->n_branches; i++)
-        if (s_is_left (&tx->branches[i]))
+        if (enlisted_is_left (&tx->branches[i]))
             return true;
     return client_tx_has_enlisted (tx, ENLISTED_HEURISTIC);
 }
@@ -191,6 +191,19 @@ const client_branch_t *enlisted_torn_branch (const client_tx_t *tx)
 
 /* --- enlisting ------------------------------------------------------------------------ */
 
+/* A callee gets its proof from the leader, together with its token.  The root has the session's key. */
+static bool s_find_proof (client_parts_t *self, const client_tx_t *tx, client_branch_t *branch,
+                          const rm_entry_t *entry)
+{
+    if (tx->joined)
+        return branch->ref.token != 0;
+    proof_key_t key;
+    if (!client_directory_key (self->directory, entry, tx->gtrid.session, &key))
+        return false;
+    branch->enlisted.proof = proof_of_branch (key, tx->gtrid.n, branch->ref.token);
+    return true;
+}
+
 /* Lets a waiting branch begin, if the directory offers its resource manager with a lock that may be held. */
 static bool s_try_open (client_parts_t *self, client_tx_t *tx, client_branch_t *branch)
 {
@@ -201,7 +214,7 @@ static bool s_try_open (client_parts_t *self, client_tx_t *tx, client_branch_t *
         return false;
     if (branch->enlisted.lock && entry->lock == branch->enlisted.lock)
         return false;
-    if (!client_directory_key (self->directory, entry, tx->gtrid.session, &branch->enlisted.session_key))
+    if (!s_find_proof (self, tx, branch, entry))
         return false;
     branch->enlisted.lock = entry->lock;
     branch->enlisted.database = entry->database;
@@ -219,7 +232,7 @@ void enlisted_begin (client_parts_t *self, client_tx_t *tx, client_branch_t *bra
                      const session_event_t *event)
 {
     ASSERT (event->op == OP_ENLIST && tx->state == CLIENT_TX_ACTIVE);
-    if (branch->enlisted.state == ENLISTED_NONE) {
+    if (branch->enlisted.state == ENLISTED_NONE && !tx->joined) {
         uint64_t random = proof_pad (self->context->config.secret, random_next (&self->context->random));
         branch->ref.token = token_make (&tx->gtrid, random);
     }
@@ -229,11 +242,38 @@ void enlisted_begin (client_parts_t *self, client_tx_t *tx, client_branch_t *bra
     s_try_open (self, tx, branch);
 }
 
+void enlisted_granted (client_parts_t *self, client_tx_t *tx, client_branch_t *branch, const msg_t *reply)
+{
+    ASSERT (reply->type == MSG_JOIN_REPLY && branch->enlisted.state == ENLISTED_WAITING);
+    branch->ref.token = reply->token;
+    branch->ref.voucher = reply->join_reply.voucher;
+    branch->enlisted.proof = (branch_proof_t){reply->join_reply.proof, reply->join_reply.pad};
+    s_try_open (self, tx, branch);
+}
+
+void enlisted_adopt (client_branch_t *branch, const receipt_branch_t *listed)
+{
+    branch->ref.token = listed->token;
+    branch->ref.voucher = listed->voucher;
+    s_move (branch, ENLISTED_DETACHED);
+}
+
+void enlisted_detach (client_tx_t *tx)
+{
+    for (uint32_t i = 0; i < tx->n_branches; i++)
+        if (tx->branches[i].enlisted.state == ENLISTED_PREPARED)
+            s_move (&tx->branches[i], ENLISTED_DETACHED);
+}
+
 uint64_t enlisted_send_due (client_parts_t *self, const client_tx_t *tx, client_branch_t *branch)
 {
     ASSERT (branch->enlisted.state == ENLISTED_WAITING);
     if (branch->retry.due_ms <= self->context->now_ms) {
-        client_directory_request_keys (self->directory, tx->gtrid.session);
+        if (!tx->joined)
+            client_directory_request_keys (self->directory, tx->gtrid.session);
+        else if (branch->ref.token ||
+                 branch->retry.tries > 0) /* At first, a callee waits only for its token. */
+            client_directory_request (self->directory);
         branch->retry.due_ms =
             self->context->now_ms + context_backoff (self->context, branch->retry.tries++ > 0);
     }
@@ -297,12 +337,11 @@ void enlisted_fail (client_parts_t *self, client_branch_t *branch, int code, con
 
 /* --- reports to the leader -------------------------------------------------------------- */
 
-/* True if somebody waits until the leader has heard of the end: another process that has worked in the
- * transaction, a lock that it guards, a reader of a cut, or the caller, whose answer must come from the
- * leader. */
+/* True if somebody waits until the leader has heard of the end: a lock that the transaction guards, a reader
+ * of a cut, or the caller, whose answer must come from the leader. */
 static bool s_is_end_awaited (const client_tx_t *tx)
 {
-    return tx->exported || tx->items.size > 0 || tx->hurry || enlisted_needs_leader (tx);
+    return tx->items.size > 0 || tx->hurry || enlisted_needs_leader (tx);
 }
 
 /* A report is not repeated by a timer.  If it is lost, the leader asks the agent. */
@@ -325,7 +364,7 @@ static void s_report (client_parts_t *self, const client_tx_t *tx, const client_
         message->error = why;
         return;
     }
-    if (s_is_left (branch))
+    if (enlisted_is_left (branch))
         return; /* the outcome is VOTE_NONE */
     if (branch->enlisted.state == ENLISTED_COMMITTED) {
         message->phase2_done.outcome = VOTE_YES;
@@ -344,9 +383,12 @@ static void s_report (client_parts_t *self, const client_tx_t *tx, const client_
 
 void enlisted_report_all (client_parts_t *self, const client_tx_t *tx)
 {
-    for (uint32_t i = 0; i < tx->n_branches; i++)
-        if (tx->branches[i].enlisted.state != ENLISTED_NONE && !s_is_held (&tx->branches[i]))
-            s_report (self, tx, &tx->branches[i]);
+    for (uint32_t i = 0; i < tx->n_branches; i++) {
+        const client_branch_t *branch = &tx->branches[i];
+        bool is_own = branch->enlisted.state != ENLISTED_NONE && branch->enlisted.state != ENLISTED_DETACHED;
+        if (is_own && !s_is_held (branch))
+            s_report (self, tx, branch);
+    }
 }
 
 /* Ends the library's part in a branch.  Before the decision the leader needs no report: the next request
@@ -414,6 +456,7 @@ static work_op_t s_work (const client_tx_t *tx, const client_branch_t *branch)
     case CLIENT_TX_PREPARING:
         return branch->enlisted.state == ENLISTED_OPEN && !branch->enlisted.votes_last ? WORK_PREPARE
                                                                                        : WORK_NONE;
+    case CLIENT_TX_DETACHING:
     case CLIENT_TX_ROLLING_BACK:
         return WORK_ROLLBACK;
     case CLIENT_TX_COMMITTING:

@@ -33,6 +33,7 @@
  *   IN_DOUBT      An answer was lost: it may be prepared, or may have ended.
  *   MISSING       It was prepared, and somebody else has ended it.  Only its
  *                 marker tells how, so the outcome must come from the leader.
+ *   DETACHED      A callee has prepared it, and has listed it in a receipt.
  *
  * If probably only one branch has written, the others vote first.  If all of them vote
  * read-only, that branch commits in one phase, and the readers end after it.
@@ -48,6 +49,9 @@
 
 /* True if the library holds a branch of the transaction. */
 bool enlisted_holds (const client_tx_t *tx);
+
+/* True if this branch is left to its agent. */
+bool enlisted_is_left (const client_branch_t *branch);
 
 /* True if a branch was left to its agent, or has ended heuristically: the leader must hear of it. */
 bool enlisted_needs_leader (const client_tx_t *tx);
@@ -65,6 +69,15 @@ const client_branch_t *enlisted_torn_branch (const client_tx_t *tx);
 /* OP_ENLIST of a new branch, or of an open one whose lock was not held. */
 void enlisted_begin (client_parts_t *self, client_tx_t *tx, client_branch_t *branch,
                      const session_event_t *event);
+
+/* Takes the leader's JOIN_REPLY for a callee's waiting branch, which may begin now. */
+void enlisted_granted (client_parts_t *self, client_tx_t *tx, client_branch_t *branch, const msg_t *reply);
+
+/* Makes a new branch stand for one that a receipt lists. */
+void enlisted_adopt (client_branch_t *branch, const receipt_branch_t *listed);
+
+/* A callee gives up its prepared branches. */
+void enlisted_detach (client_tx_t *tx);
 
 /* Asks for the directory if that is due for a waiting branch.  Returns the next due time.
  * The leader sends a changed directory unasked, but that message can be lost. */

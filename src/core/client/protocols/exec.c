@@ -32,9 +32,7 @@ static void s_fail (client_parts_t *self, client_tx_t *tx, const errinfo_t *erro
     exec_fail_all (self, tx, error->code, error);
 }
 
-/* Checks that the transaction can take more work at the event's resource manager. */
-static int s_check_work (const client_parts_t *self, const client_tx_t *tx, const session_event_t *event,
-                         errinfo_t *error)
+int exec_check_open (const client_parts_t *self, const client_tx_t *tx, errinfo_t *error)
 {
     if (!tx)
         return error_set (error, TXC_EPROTO, "there is no such transaction");
@@ -52,13 +50,14 @@ static int s_check_work (const client_parts_t *self, const client_tx_t *tx, cons
     }
     if (is_late)
         return error_set (error, TXC_ETIMEDOUT, "the transaction's time-out passed");
-    if (!name_is_valid (event->rm))
-        return error_set (error, TXC_ENORM, "not the name of a resource manager");
     return TXC_OK;
 }
 
 static int s_check_statement (const client_tx_t *tx, const client_branch_t *branch, errinfo_t *error)
 {
+    if (tx->joined)
+        return error_set (error, TXC_EPROTO,
+                          "a called service cannot send statements to agents: enlist a connection");
     if (tx->snapshot && !client_snapshot_is_whole (tx))
         return error_set (error, TXC_EPROTO, "the snapshot is not confirmed yet: run statements after that");
     if (tx->snapshot && !branch)
@@ -78,9 +77,6 @@ static int s_check_enlist (const client_tx_t *tx, const client_branch_t *branch,
     if (tx->snapshot)
         return error_set (error, TXC_EPROTO,
                           "a connection cannot be enlisted in a snapshot: pass it when the snapshot begins");
-    if (tx->joined)
-        return error_set (error, TXC_EPROTO,
-                          "only the process that began a transaction can enlist connections in it");
     if (tx->gtrid.mode != MODE_2PC)
         return error_set (error, TXC_EMODE,
                           "connections can be enlisted only in two-phase commit: begin the transaction as "
@@ -96,12 +92,16 @@ static client_branch_t *s_admit (client_parts_t *self, client_tx_t *tx, const se
 {
     errinfo_t error;
     client_branch_t *branch = tx ? client_tx_branch (tx, event->rm) : NULL;
-    int code = s_check_work (self, tx, event, &error);
+    if (branch && branch->enlisted.state == ENLISTED_DETACHED) /* This process cannot work in that branch. */
+        branch = NULL;
+    int code = exec_check_open (self, tx, &error);
+    if (code == TXC_OK && !name_is_valid (event->rm))
+        code = error_set (&error, TXC_ENORM, "not the name of a resource manager");
     if (code == TXC_OK)
         code = event->op == OP_ENLIST ? s_check_enlist (tx, branch, event, &error)
                                       : s_check_statement (tx, branch, &error);
-    if (code == TXC_OK && !branch && tx->n_branches >= BRANCHES_MAX)
-        code = error_set (&error, TXC_ELIMIT, "a transaction has at most %d branches", BRANCHES_MAX);
+    if (code == TXC_OK && !branch)
+        code = client_tx_check_new_branch (tx, event->rm, &error);
     if (code == TXC_OK && !branch && !(branch = client_tx_branch_add (tx, event->rm)))
         code = error_no_memory (&error);
     if (code == TXC_OK)
@@ -186,11 +186,11 @@ static bool s_locate (client_parts_t *self, client_tx_t *tx, client_branch_t *br
     return branch->route != 0;
 }
 
-/* Another process may have a branch of a shared transaction. */
+/* A callee may have a branch of an exported transaction. */
 static uint32_t s_held_ms (const client_tx_t *tx, uint64_t now_ms)
 {
     if (tx->holder_ms == NEVER_MS)
-        return tx->joined || tx->exported ? 1 : 0;
+        return tx->exported ? 1 : 0;
     return (uint32_t) (now_ms - tx->holder_ms) + TRANSIT_MS;
 }
 
@@ -201,12 +201,11 @@ static void s_send_exec (client_parts_t *self, const client_tx_t *tx, const clie
     message->gtrid = tx->gtrid;
     message->token = branch->ref.token;
     memcpy (message->rm, branch->ref.rm, sizeof message->rm);
-    message->exec.origin = tx->origin;
     message->exec.seq = statement->seq;
     message->exec.acked = branch->acked;
     message->exec.incarnation = branch->incarnation;
     message->exec.timeout_ms = client_tx_left_ms (tx, self->context->now_ms);
-    const lease_t *lease = tx->joined ? NULL : leases_find (self->leases, tx->gtrid.session);
+    const lease_t *lease = leases_find (self->leases, tx->gtrid.session);
     message->exec.low = lease ? lease_low_water_for_agents (lease) : 0;
     message->exec.isolation = statement->isolation;
     message->exec.last = (statement->flags & FLAG_LAST) != 0;
@@ -352,8 +351,7 @@ client_tx_t *exec_reply (client_parts_t *self, const msg_t *message)
     ASSERT (message->type == MSG_EXEC_REPLY);
     client_tx_t *tx = tx_table_by_gtrid (self->table, &message->gtrid);
     client_branch_t *branch = tx ? client_tx_branch (tx, message->rm) : NULL;
-    if (!branch || tx->state != CLIENT_TX_ACTIVE || list_is_empty (&branch->statements) ||
-        message->exec_reply.origin != tx->origin)
+    if (!branch || tx->state != CLIENT_TX_ACTIVE || list_is_empty (&branch->statements))
         return NULL;
     const client_statement_t *statement = CONTAINER (branch->statements.next, client_statement_t, link);
     if (message->exec_reply.seq != statement->seq || !branch->sent)

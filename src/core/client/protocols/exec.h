@@ -15,6 +15,9 @@
 /* Like queues_fail, and also fails a snapshot that is not whole. */
 void exec_fail_all (client_parts_t *self, client_tx_t *tx, int code, const errinfo_t *error);
 
+/* Checks that the transaction can take more work.  tx can be NULL. */
+int exec_check_open (const client_parts_t *self, const client_tx_t *tx, errinfo_t *error);
+
 /* Handles OP_EXEC. */
 client_tx_t *exec_statement (client_parts_t *self, const session_event_t *event);
 

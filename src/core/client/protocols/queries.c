@@ -63,8 +63,8 @@ void queries_destroy (queries_t **self_p)
 
 void queries_remember (queries_t *self, const client_tx_t *tx)
 {
-    if (tx->code == TXC_UNKNOWN || tx->code == TXC_PENDING)
-        return; /* the leader may know more, for example about a transaction that was only joined */
+    if (tx->code == TXC_UNKNOWN || tx->joined)
+        return; /* the leader may know more */
     uint32_t place = self->n_remembered++ % REMEMBERED;
     self->remembered[place].gtrid = tx->gtrid;
     self->remembered[place].code = tx->code;

@@ -16,6 +16,16 @@ bool client_tear_is_unreported (const client_tx_t *tx)
     return s_is_torn (tx->code) && !s_is_torn (tx->outcome);
 }
 
+void client_tear_take_callees (client_tx_t *tx)
+{
+    if (tx->callee_tear == TXC_OK)
+        return;
+    if (!s_is_torn (tx->code))
+        tx->outcome = tx->callee_tear;
+    if (tx->code != TXC_MIXED)
+        tx->code = tx->callee_tear;
+}
+
 uint64_t client_tear_send_due (client_parts_t *self, client_tx_t *tx)
 {
     ASSERT (client_tear_is_unreported (tx));
@@ -34,6 +44,7 @@ uint64_t client_tear_send_due (client_parts_t *self, client_tx_t *tx)
     memcpy (message->rm, branch->ref.rm, sizeof message->rm);
     message->error = why;
     message->tear.is_hazard = tx->code == TXC_HAZARD;
+    message->tear.voucher = branch->ref.voucher;
     return tx->retry.due_ms;
 }
 

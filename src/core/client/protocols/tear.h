@@ -23,4 +23,7 @@ uint64_t client_tear_send_due (client_parts_t *self, client_tx_t *tx);
 /* Takes the code of an OUTCOME for a transaction with an unreported tear. */
 void client_tear_answered (client_tx_t *tx, int code);
 
+/* Adds the tear of a receipt to the code of an ended transaction.  That callee reports its tear itself. */
+void client_tear_take_callees (client_tx_t *tx);
+
 #endif

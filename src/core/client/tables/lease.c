@@ -240,7 +240,7 @@ void lease_lost (lease_t *self)
     }
     self->state = LEASE_OPENING;
     self->number = 0;
-    self->nonce = random_next (&self->context->random);
+    self->nonce = context_secret_number (self->context);
     self->next_n = self->low_water = 1;
     self->retry.tries = 0;
     s_request (self);
@@ -410,4 +410,9 @@ uint64_t lease_next_ms (const lease_t *self)
     if (!list_is_empty (&self->waiters) && self->poll_ms < next)
         next = self->poll_ms;
     return next;
+}
+
+uint64_t lease_seal (const lease_t *self, const gtrid_t *gtrid)
+{
+    return proof_seal (self->nonce, gtrid);
 }

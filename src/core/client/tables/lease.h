@@ -93,4 +93,7 @@ void lease_tick (lease_t *self);
 
 uint64_t lease_next_ms (const lease_t *self);
 
+/* Returns the seal for the tickets of one of the session's transactions. */
+uint64_t lease_seal (const lease_t *self, const gtrid_t *gtrid);
+
 #endif

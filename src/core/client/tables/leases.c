@@ -56,7 +56,7 @@ static void s_open_another (leases_t *self)
             return;
     if (self->count == LEASES_MAX)
         return;
-    lease_t *lease = lease_new (self->context, self->directory, random_next (&self->context->random) | 1);
+    lease_t *lease = lease_new (self->context, self->directory, context_secret_number (self->context));
     if (!lease)
         return;
     self->all[self->count++] = lease;

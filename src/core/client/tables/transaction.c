@@ -21,14 +21,16 @@ const transitions_t *client_tx_transitions (void)
         .names = {CLIENT_TX_MAP (STATE_NAME)},
         .allowed =
             {
-                [CLIENT_TX_NEW] = {[CLIENT_TX_ACTIVE] = true},
+                [CLIENT_TX_NEW] = {[CLIENT_TX_JOINING] = true, [CLIENT_TX_ACTIVE] = true},
+                [CLIENT_TX_JOINING] = {[CLIENT_TX_ACTIVE] = true, [CLIENT_TX_ROLLED_BACK] = true},
                 [CLIENT_TX_ACTIVE] = {[CLIENT_TX_PREPARING] = true,
                                       [CLIENT_TX_COMMITTING] = true,
                                       [CLIENT_TX_ONE_PHASE] = true,
                                       [CLIENT_TX_ROLLING_BACK] = true,
-                                      [CLIENT_TX_COMMITTED] = true, /* without branches */
-                                      [CLIENT_TX_DETACHED] = true},
+                                      [CLIENT_TX_COMMITTED] = true}, /* without branches */
+                [CLIENT_TX_DETACHING] = {[CLIENT_TX_DETACHED] = true},
                 [CLIENT_TX_PREPARING] = {[CLIENT_TX_COMMITTING] = true,
+                                         [CLIENT_TX_DETACHING] = true,
                                          [CLIENT_TX_ONE_PHASE] = true,
                                          [CLIENT_TX_ROLLING_BACK] = true},
                 [CLIENT_TX_COMMITTING] = {[CLIENT_TX_COMMITTED] = true,
@@ -93,7 +95,10 @@ static void s_check (const client_tx_t *tx)
         /* fall through */
     case CLIENT_TX_PREPARING:
     case CLIENT_TX_COMMITTING:
-        INVARIANT (!tx->joined && !tx->rollback_only && tx->attached == 0);
+    case CLIENT_TX_DETACHING:
+        INVARIANT (!tx->rollback_only && tx->calls.size == 0);
+        INVARIANT (tx->state == CLIENT_TX_PREPARING ||
+                   (tx->state == CLIENT_TX_DETACHING) == (tx->joined != NULL));
         /* fall through */
     case CLIENT_TX_ROLLING_BACK:
         INVARIANT (tx->code == TXC_PENDING && !client_tx_is_busy (tx));
@@ -104,8 +109,8 @@ static void s_check (const client_tx_t *tx)
     case CLIENT_TX_ROLLED_BACK:
         INVARIANT (tx->code == TXC_ROLLED_BACK && !client_tx_has_enlisted (tx, ENLISTED_HEURISTIC));
         break;
-    case CLIENT_TX_DETACHED: /* the process that began it tells the outcome */
-        INVARIANT (tx->joined && tx->code == TXC_PENDING && !client_tx_is_busy (tx));
+    case CLIENT_TX_DETACHED: /* only the root learns the outcome */
+        INVARIANT (tx->joined && tx->code == TXC_OK && !tx->rollback_only);
         break;
     case CLIENT_TX_GONE:
         ASSERT (tx->released && !tx->operation);
@@ -140,6 +145,19 @@ client_branch_t *client_tx_branch (client_tx_t *tx, const char *rm)
         if (strcmp (tx->branches[i].ref.rm, rm) == 0)
             return &tx->branches[i];
     return NULL;
+}
+
+/* A second branch would not see the changes of the first one, and would wait for its locks. */
+int client_tx_check_new_branch (client_tx_t *tx, const char *rm, errinfo_t *error)
+{
+    if (client_tx_branch (tx, rm) || (tx->joined && ticket_has_rm (tx->joined, rm)))
+        return error_set (error, TXC_EPROTO,
+                          "another call or service already uses \"%s\" in this transaction: do all work in "
+                          "this database in one call",
+                          rm);
+    if (tx->n_branches + (tx->joined ? tx->joined->n_rms : 0) >= BRANCHES_MAX)
+        return error_set (error, TXC_ELIMIT, "a transaction has at most %d branches", BRANCHES_MAX);
+    return TXC_OK;
 }
 
 /* The heads of these lists move when the array grows, so their neighbours must be updated. */
@@ -217,7 +235,9 @@ uint32_t client_tx_left_ms (const client_tx_t *tx, uint64_t now_ms)
 int client_tx_progress (client_tx_t *tx, const char *rm)
 {
     const client_branch_t *branch = tx ? client_tx_branch (tx, rm) : NULL;
-    if (!branch || (tx->code != TXC_OK && (tx->code != TXC_PENDING || tx->decision != TXC_OK)))
+    if (!branch || tx->joined)
+        return TXC_UNKNOWN;
+    if (tx->code != TXC_OK && (tx->code != TXC_PENDING || tx->decision != TXC_OK))
         return TXC_UNKNOWN;
     if (branch->phase == BRANCH_ENDED || branch->enlisted.state == ENLISTED_COMMITTED)
         return TXC_OK;

@@ -12,6 +12,7 @@
 #include "base/heap.h"
 #include "base/list.h"
 #include "core/client/events.h"
+#include "core/client/tables/ticket.h"
 #include "core/protocol/retry.h"
 #include "core/protocol/transitions.h"
 
@@ -21,7 +22,7 @@
     X (NONE, "not enlisted") X (WAITING, "waiting") X (OPEN, "open") X (READ_ONLY, "read-only")              \
     X (PREPARED, "prepared") X (COMMITTED, "committed") X (ROLLED_BACK, "rolled back")                       \
     X (HEURISTIC, "heuristic") X (DISCONNECTED, "disconnected") X (IN_DOUBT, "in doubt")                     \
-    X (MISSING, "missing")
+    X (MISSING, "missing") X (DETACHED, "detached")
 /* clang-format on */
 
 #define ENLISTED_ENUM(name, text) ENLISTED_##name,
@@ -39,7 +40,7 @@ typedef struct enlistment {
      * WAITING, `lock` is the one that the last try did not find in the database, or 0 before the first try.
      */
     uint64_t lock, database;
-    proof_key_t session_key;
+    branch_proof_t proof;
     bool markers;
 
     /* The other branches vote first.  If all of them have only read, this one commits in one phase. */
@@ -49,16 +50,18 @@ typedef struct enlistment {
 /* clang-format off */
 #define CLIENT_TX_MAP(X)                                                                                     \
     X (NEW, "new")                                                                                           \
+    X (JOINING, "joining")            /* the leader checks a callee's ticket */                              \
     X (ACTIVE, "active")              /* statements can run */                                               \
     X (PREPARING, "preparing")        /* the library prepares its branches; no commit request was sent */      \
     X (COMMITTING, "committing")      /* the leader was asked to commit */                                   \
     X (ONE_PHASE, "one-phase commit") /* the library or the agent commits the only writer */           \
+    X (DETACHING, "detaching")        /* a callee's writers are prepared, and its readers end */             \
     X (ROLLING_BACK, "rolling back")  /* no commit request was sent, and none will be */                     \
     X (COMMITTED, "committed")                                                                               \
     X (ROLLED_BACK, "rolled back")                                                                           \
     X (HEURISTIC, "heuristic")                                                                               \
     X (LOST, "lost")                  /* the outcome can no longer be known */                               \
-    X (DETACHED, "detached")          /* a joined transaction that was handed back */                        \
+    X (DETACHED, "detached")          /* a callee's part is prepared and forgotten */                        \
     X (GONE, "gone")
 /* clang-format on */
 
@@ -106,6 +109,10 @@ typedef struct client_branch {
     bool refused;      /* the agent does not serve the resource manager, so another one is looked for */
 } client_branch_t;
 
+/* Another try is not known to be safe, because a service that has ignored the ticket has committed alone. */
+#define CLIENT_TX_NO_RECEIPT                                                                                 \
+    "a call has brought no receipt: its response was lost, or the service has not joined the transaction"
+
 typedef struct client_snapshot client_snapshot_t;
 
 typedef struct client_tx {
@@ -116,8 +123,6 @@ typedef struct client_tx {
     heap_node_t timer;
     uint64_t handle;
     gtrid_t gtrid;
-    /* identifies the sender of its statements; random, because the session's number can change */
-    uint64_t origin;
     uint8_t state, isolation;
     char label[LABEL_MAX + 1]; /* for logs and operators */
     uint64_t deadline_ms;
@@ -129,12 +134,12 @@ typedef struct client_tx {
     uint32_t n_branches;
     client_branch_t *branches;
     client_snapshot_t *snapshot; /* NULL: the transaction can write */
-    /* Other processes */
-    bool joined;       /* another process began the transaction */
-    bool exported;     /* another process may work in it */
-    uint32_t attached; /* exported tickets that have not come back */
-    buffer_t answered; /* a uint64_t for each exported ticket: the origin of its answer, or 0 */
-    uint32_t ticket;   /* the number of the ticket with which this process has joined */
+    /* Calls between services (handlers/join.h) */
+    ticket_t *joined; /* the ticket with which this callee has joined; NULL: this is the root */
+    uint64_t part;    /* see JoinRequest in txcoord.proto */
+    bool exported;    /* a callee may have a branch, even if no receipt lists it */
+    buffer_t calls;   /* a uint64_t for each ticket whose receipt is missing */
+    int callee_tear;  /* TXC_MIXED or TXC_HAZARD of a receipt, which that callee reports itself; or TXC_OK */
     /* The caller */
     uint64_t operation, wait_ms; /* the operation that waits for the end, and until when; 0: none */
     bool decision_logged;        /* the caller waits for the decision only, not for the branches */
@@ -171,11 +176,15 @@ bool client_tx_is_over (const client_tx_t *tx);
 /* Changes the state.  Asserts that the table allows this, and that the new state's invariant holds. */
 void client_tx_move (client_tx_t *tx, client_tx_state_t to);
 
-/* Takes a statement out of its queue, and frees it. */
+/* Takes a statement out of its queue, and frees the statement. */
 void client_tx_drop_statement (client_statement_t *statement);
 
 /* Returns the branch at this resource manager, or NULL. */
 client_branch_t *client_tx_branch (client_tx_t *tx, const char *rm);
+
+/* Checks that no service has a branch of the transaction at rm, as far as this one knows, and that there is
+ * room for another branch. */
+int client_tx_check_new_branch (client_tx_t *tx, const char *rm, errinfo_t *error);
 
 /* Adds a branch, which moves all others in memory.  NULL: there is no memory. */
 client_branch_t *client_tx_branch_add (client_tx_t *tx, const char *rm);

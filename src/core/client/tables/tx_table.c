@@ -55,12 +55,10 @@ client_tx_t *tx_table_add (tx_table_t *self, const gtrid_t *gtrid)
     tx->gtrid = *gtrid;
     tx->holder_ms = tx->overdue_ms = NEVER_MS;
     list_init (&tx->lease_link);
-    tx->origin = random_next (&self->context->random);
     tx->code = tx->outcome = tx->decision = TXC_PENDING;
     hash_add (&self->by_handle, &tx->node, mix64 (tx->handle));
     hash_add (&self->by_gtrid, &tx->gtrid_node, gtrid_hash (gtrid));
     list_append (&self->transactions, &tx->link);
-    client_tx_move (tx, CLIENT_TX_ACTIVE);
     return tx;
 }
 
@@ -70,15 +68,26 @@ client_tx_t *tx_table_by_handle (const tx_table_t *self, uint64_t handle)
     return node ? CONTAINER (node, client_tx_t, node) : NULL;
 }
 
-client_tx_t *tx_table_by_gtrid (const tx_table_t *self, const gtrid_t *gtrid)
+static client_tx_t *s_find_from (hash_node_t *node, const gtrid_t *gtrid, bool is_part)
 {
-    hash_node_t *node = hash_first (&self->by_gtrid, gtrid_hash (gtrid));
     for (; node; node = hash_next (node)) {
         client_tx_t *tx = CONTAINER (node, client_tx_t, gtrid_node);
-        if (gtrid_equal (&tx->gtrid, gtrid) && tx->state != CLIENT_TX_DETACHED)
+        if (gtrid_equal (&tx->gtrid, gtrid) && (tx->joined != NULL) == is_part)
             return tx;
     }
     return NULL;
+}
+
+client_tx_t *tx_table_by_gtrid (const tx_table_t *self, const gtrid_t *gtrid)
+{
+    return s_find_from (hash_first (&self->by_gtrid, gtrid_hash (gtrid)), gtrid, false);
+}
+
+client_tx_t *tx_table_next_part (const tx_table_t *self, const gtrid_t *gtrid, client_tx_t *after)
+{
+    hash_node_t *node =
+        after ? hash_next (&after->gtrid_node) : hash_first (&self->by_gtrid, gtrid_hash (gtrid));
+    return s_find_from (node, gtrid, true);
 }
 
 void tx_table_remove (tx_table_t *self, client_tx_t *tx)
@@ -93,7 +102,8 @@ void tx_table_remove (tx_table_t *self, client_tx_t *tx)
     hash_remove (&self->by_gtrid, &tx->gtrid_node);
     list_remove (&tx->link);
     free (tx->items.bytes);
-    free (tx->answered.bytes);
+    free (tx->calls.bytes);
+    free (tx->joined);
     free (tx->branches);
     free (tx);
 }

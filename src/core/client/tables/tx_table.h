@@ -18,14 +18,18 @@ typedef struct tx_table tx_table_t;
 tx_table_t *tx_table_new (client_context_t *context);
 void tx_table_destroy (tx_table_t **self_p);
 
-/* Returns a new, active transaction with a new handle.  NULL: there is no memory. */
+/* Returns a transaction in the state NEW, with a new handle.  NULL: there is no memory. */
 client_tx_t *tx_table_add (tx_table_t *self, const gtrid_t *gtrid);
 
 /* Returns the transaction, or NULL. */
 client_tx_t *tx_table_by_handle (const tx_table_t *self, uint64_t handle);
 
-/* Returns the transaction, or NULL.  A detached one is not found. */
+/* Returns the transaction if this process is its root, or NULL. */
 client_tx_t *tx_table_by_gtrid (const tx_table_t *self, const gtrid_t *gtrid);
+
+/* Returns the next part that this process has as a callee of the transaction, or NULL.  after NULL: the
+ * first. */
+client_tx_t *tx_table_next_part (const tx_table_t *self, const gtrid_t *gtrid, client_tx_t *after);
 
 /* Frees a transaction.  The caller destroys its snapshot first. */
 void tx_table_remove (tx_table_t *self, client_tx_t *tx);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/check.h"
+#include "core/coordinator/handlers/callees.h"
 #include "base/mem.h"
 #include "core/coordinator/context.h"
 #include "core/coordinator/handlers/votes.h"
@@ -15,6 +16,7 @@
 #include "core/coordinator/protocols/replies.h"
 #include "core/coordinator/tables/databases.h"
 #include "core/coordinator/tables/gtx_table.h"
+#include "core/coordinator/tables/log_trust.h"
 #include "core/coordinator/tables/sessions.h"
 
 /* The transaction is rolled back, but this leader does not know how its branches ended, so it asks them.
@@ -23,7 +25,9 @@ static bool s_roll_back_again (leadership_t *self, const msg_t *message)
 {
     if ((message->commit.decision_logged || message->commit.n_branches == 0) && !message->body)
         return false;
-    gtx_t *gtx = phase2_begin_again (self, message, message->commit.branches, message->commit.n_branches);
+    vouched_t vouched;
+    callees_check (self, message, &vouched);
+    gtx_t *gtx = phase2_begin_again (self, message, vouched.branches, vouched.n);
     if (!gtx)
         return false;
     gtx->decision_logged = message->commit.decision_logged;
@@ -244,6 +248,34 @@ static bool s_admit_items (leadership_t *self, gtx_t *gtx, const msg_t *message)
     return false;
 }
 
+/* A request with a wrong voucher is aborted, unless this function refuses it for now.  The voucher may have
+ * been right before the database's secret was replaced, so an older copy of the log may lack a Commit. */
+static bool s_refuse_unvouched (leadership_t *self, const msg_t *message, const vouched_t *vouched)
+{
+    if (vouched->code == TXC_OK)
+        return false;
+    bool awaits_agent = vouched->code == TXC_ENOTREADY && message->commit.timeout_ms > 1;
+    if (!awaits_agent && log_trust (self->trust, &message->gtrid) >= TRUST_ACCEPTED)
+        return false;
+    s_refuse (self, message, TXC_ENOTREADY,
+              "the branch of a called service waits for an agent: see txctl status");
+    return true;
+}
+
+static void s_abort_unvouched (leadership_t *self, gtx_t *gtx, const vouched_t *vouched)
+{
+    errinfo_t error;
+    if (vouched->code == TXC_ENOTREADY)
+        error_set (&error, TXC_ETIMEDOUT,
+                   "the time-out passed before an agent served the database of a called service");
+    else
+        error_set (
+            &error, TXC_ECALL,
+            "a receipt names a branch that the coordinator has not granted: pass receipts on unchanged");
+    gtx_set_reason (gtx, &error);
+    phase2_propose_abort (self, gtx);
+}
+
 void commit_request (leadership_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_COMMIT);
@@ -261,14 +293,15 @@ void commit_request (leadership_t *self, const msg_t *message)
         s_refuse (self, message, TXC_EINVAL, "a commit names each resource manager once");
         return;
     }
-    if (s_refuse_overdue (self, message))
+    vouched_t vouched;
+    callees_check (self, message, &vouched);
+    if (s_refuse_unvouched (self, message, &vouched) || s_refuse_overdue (self, message))
         return;
     sessions_extend (self->sessions, session);
     uint64_t low = message->commit.low, n = message->gtrid.n;
     sessions_take_low_water (self->sessions, session, low < n ? low : n,
                              false); /* no low-water mark passes what is committed now */
-    gtx_t *gtx = gtx_new (&message->gtrid, message->commit.n_branches, message->commit.branches,
-                          self->context->now_ms);
+    gtx_t *gtx = gtx_new (&message->gtrid, vouched.n, vouched.branches, self->context->now_ms);
     if (message->commit.label[0])
         gtx->label = mem_strdup (message->commit.label);
     gtx_table_add (self->table, gtx);
@@ -284,6 +317,10 @@ void commit_request (leadership_t *self, const msg_t *message)
         return;
     }
     gtx_move (gtx, GTX_PREPARING);
+    if (vouched.code != TXC_OK) {
+        s_abort_unvouched (self, gtx, &vouched);
+        return;
+    }
     if (message->body && !s_admit_items (self, gtx, message))
         return;
     votes_take_from_request (self, gtx, message);

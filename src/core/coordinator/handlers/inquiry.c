@@ -154,16 +154,36 @@ static void s_answer_finished (leadership_t *self, const msg_t *question, const 
         s_tell_ended (self, question, TXC_OK);
 }
 
+static bool s_is_overdue (const leadership_t *self, const msg_inquiry_t *inquiry)
+{
+    return inquiry->age_ms > (inquiry->timeout_ms ? inquiry->timeout_ms : self->context->config.timeout_ms);
+}
+
+/* A commit request chooses its own time-out.  It must not thereby keep a callee's rows locked for longer than
+ * the cluster allows, whether it lists that branch or not. */
+static void s_limit_voting (leadership_t *self, const msg_t *question, gtx_t *gtx)
+{
+    if (gtx->state != GTX_PREPARING || gtx->gtrid.mode != MODE_2PC)
+        return;
+    int place = gtx_find (gtx, question->rm, question->token);
+    bool is_owners = place >= 0 && !gtx->branches[place].ref.voucher;
+    if (!is_owners && s_is_overdue (self, &question->inquiry))
+        gtx->deadline_ms = self->context->now_ms;
+}
+
 /* Nobody has asked for the commit yet.  If the transaction's time-out has passed, it is aborted now. */
 static void s_answer_open (leadership_t *self, const msg_t *question, evidence_t evidence)
 {
-    const msg_inquiry_t *inquiry = &question->inquiry;
-    uint64_t timeout_ms = inquiry->timeout_ms ? inquiry->timeout_ms : self->context->config.timeout_ms;
+    if (!s_is_overdue (self, &question->inquiry)) {
+        s_reply (self, question, MSG_INQUIRY_PENDING)->inquiry_pending =
+            (msg_inquiry_pending_t){.code = TXC_PENDING, .is_open = true};
+        return;
+    }
 
     /* An Abort record is safe only if it cannot contradict a Commit that an older copy of the log lacks. */
     bool may_abort = evidence.is_young || evidence.awaits_only_asker ||
                      log_trust (self->trust, &question->gtrid) >= TRUST_ACCEPTED;
-    if (inquiry->age_ms <= timeout_ms || !may_abort || gtx_table_is_full (self->table)) {
+    if (!may_abort || gtx_table_is_full (self->table)) {
         s_tell_pending (self, question, TXC_PENDING);
         return;
     }
@@ -258,11 +278,12 @@ void inquiry_from_agent (leadership_t *self, const msg_t *message)
         s_tell_undecidable (self, message, TXC_EFOREIGN);
         return;
     }
-    const gtx_t *gtx = gtx_table_find (self->table, gtrid);
+    gtx_t *gtx = gtx_table_find (self->table, gtrid);
     decision_t decision;
-    if (gtx)
+    if (gtx) {
+        s_limit_voting (self, message, gtx);
         s_inquiry_in_flight (self, message, gtx);
-    else if (state_recall (self->state, gtrid, &decision))
+    } else if (state_recall (self->state, gtrid, &decision))
         s_answer_decided (self, message, &decision);
     else if (!message->inquiry.finished && state_is_unswept (self->state, gtrid, message->rm, message->token))
         s_tell_outcome (self, message, true);

@@ -2,6 +2,7 @@
 #include "core/coordinator/handlers/reports.h"
 
 #include "base/check.h"
+#include "core/coordinator/handlers/callees.h"
 #include "core/coordinator/context.h"
 #include "core/coordinator/protocols/heuristic.h"
 #include "core/coordinator/protocols/missing.h"
@@ -132,6 +133,13 @@ void reports_tear (leadership_t *self, const msg_t *message)
     }
     if (gtrid->mode != MODE_2PC || state_is_beyond (session, gtrid->n)) {
         context_reject (self->context, message, "this transaction cannot have had an enlisted branch");
+        return;
+    }
+    int code = message->tear.voucher ? callees_check_tear (self, message) : TXC_OK;
+    if (code != TXC_OK) {
+        if (code == TXC_EPERM) /* This answer ends the repeats.  The receipt still tells the caller. */
+            replies_answer (self, message->route, gtrid, TXC_EFOREIGN, NULL);
+        context_reject (self->context, message, "the callee's voucher is wrong, or cannot be checked yet");
         return;
     }
     decision_t decision;

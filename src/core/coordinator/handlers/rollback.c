@@ -2,6 +2,7 @@
 #include "core/coordinator/handlers/rollback.h"
 
 #include "base/check.h"
+#include "core/coordinator/handlers/callees.h"
 #include "core/coordinator/protocols/missing.h"
 #include "core/coordinator/protocols/phase2.h"
 #include "core/coordinator/protocols/protocol.h"
@@ -68,9 +69,8 @@ static void s_answer_missing (leadership_t *self, const msg_t *message)
     }
 }
 
-void rollback_request (leadership_t *self, const msg_t *message)
+static void s_roll_back (leadership_t *self, const msg_t *message)
 {
-    ASSERT (message->type == MSG_ROLLBACK);
     gtx_t *gtx = gtx_table_find (self->table, &message->gtrid);
     decision_t decision;
     if (gtx) {
@@ -96,4 +96,34 @@ void rollback_request (leadership_t *self, const msg_t *message)
         replies_answer (self, message->route, &message->gtrid, decision.code, NULL);
     else
         s_answer_missing (self, message);
+}
+
+/* True if a rollback runs that does not wait for one of the callees' branches. */
+static bool s_runs_without_callee (const leadership_t *self, const msg_t *message)
+{
+    const gtx_t *gtx = gtx_table_find (self->table, &message->gtrid);
+    if (!gtx || (gtx->state != GTX_ABORT_LOGGING && gtx->state != GTX_ABORTING))
+        return false;
+    for (uint32_t i = 0; i < message->rollback.n_branches; i++) {
+        const branch_ref_t *ref = &message->rollback.branches[i];
+        if (ref->voucher && gtx_find (gtx, ref->rm, ref->token) < 0)
+            return true;
+    }
+    return false;
+}
+
+void rollback_request (leadership_t *self, const msg_t *message)
+{
+    ASSERT (message->type == MSG_ROLLBACK);
+    vouched_t vouched;
+    callees_check (self, message, &vouched);
+    msg_t checked = *message;
+    checked.rollback.branches = vouched.branches;
+    checked.rollback.n_branches = vouched.n;
+
+    /* The other branches end now.  The library gets no answer, and asks again for the one that is left out.
+     */
+    if (vouched.code == TXC_ENOTREADY || s_runs_without_callee (self, &checked))
+        checked.route = 0;
+    s_roll_back (self, &checked);
 }

@@ -38,6 +38,8 @@ static bool s_is_held_back (const leadership_t *self, const gtx_t *gtx, const ch
  * agent. */
 static bool s_counts (const leadership_t *self, const branch_ref_t *ref)
 {
+    if (ref->voucher) /* A receipt is no vote: the agent must find the branch. */
+        return false;
     bool is_enlisted = ref->count == 0;
     bool is_current = epoch_compare (ref->vote_epoch, self->context->epoch) == 0;
     if (ref->vote == VOTE_READ_ONLY)

@@ -33,7 +33,7 @@ void phase2_take_enlisted (gtx_t *gtx, const branch_ref_t *refs, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
         int place = gtx_find (gtx, refs[i].rm, refs[i].token);
-        if (place < 0)
+        if (place < 0 || refs[i].voucher)
             continue;
         gtx_branch_t *branch = &gtx->branches[place];
         if (refs[i].with_library)

@@ -41,14 +41,34 @@ def add_broker(cluster, artemis):
     return url
 
 
-@pytest.mark.parametrize("version", ["3.5.16", "4.2.0"])
-def test_the_starter(version, artemis, tmp_path):
+@pytest.fixture(params=["3.5.16", "4.2.0"])
+def version(request):
+    return request.param
+
+
+def project_for(version, name, directory):
     ecosystem.install_jars()
-    project = ecosystem.copy(TESTS / "starter", tmp_path)
+    project = ecosystem.copy(TESTS / name, directory)
     pom = re.sub(r"<version>[^<]*", f"<version>{version}", (project / "pom.xml").read_text(), count=1)
     if version.startswith("3."):
         pom = re.sub(FLYWAY_STARTER, "<groupId>org.flywaydb</groupId><artifactId>flyway-core", pom)
     (project / "pom.xml").write_text(pom)
+    return project
+
+
+@pytest.mark.parametrize("rm, server", [("bank_pg", "postgres"), ("bank_my", "mariadb")])
+def test_calls_between_services(version, rm, server, tmp_path):
+    project = project_for(version, "calls", tmp_path)
+    with jvm.jdbc_cluster(agents=("both",), settings={"lease": "20s"}) as cluster:
+        cluster.start_daemons()
+        said = ecosystem.mvn(project, "test", f"-DargLine={' '.join(jvm.QUICK)}", TXCOORD_ENDPOINT=cluster.endpoint,
+                             RM=rm, SPRING_DATASOURCE_URL=cluster.properties[f"test.{server}"],
+                             SERVER_PORT=str(free_port()))
+        print(re.findall(r"Tests run: [1-9].*", said)[-1])
+
+
+def test_the_starter(version, artemis, tmp_path):
+    project = project_for(version, "starter", tmp_path)
     with jvm.jdbc_cluster(rows=1, agents=("both", "java"), settings={"lease": "20s"}) as cluster:
         # Flyway finds only txcoord's tables.
         cluster.mariadb.sql("DROP TABLE acct, ledger; GRANT ALL ON bank.* TO app@localhost")

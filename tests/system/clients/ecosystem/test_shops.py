@@ -5,16 +5,15 @@ import concurrent.futures
 import contextlib
 import http.client
 import itertools
-import json
 import os
 import select
 import socket
-import time
 
 import pytest
 
 import ecosystem
 import jvm
+from customers import BALANCE, check_answers, place
 from databases import free_port
 from dev import PASSWORD, Dev, two_servers
 from ecosystem import EXAMPLES, TESTS, call
@@ -24,9 +23,8 @@ from shop import Gate, listens
 
 pytestmark = [pytest.mark.long, pytest.mark.ecosystem, pytest.mark.timing]
 
-ORDERS, CUSTOMERS, BALANCE = 2000, 100, 1_000_000
+ORDERS = 2000
 VICTIMS = ["program", "agent", "leader"] * 3
-PLACED, PERHAPS, CANNOT_PAY, EXISTS, NOT_PLACED, NO_ANSWER = 201, 202, 402, 409, 503, 0
 
 # nginx keeps idle connections to txgate for its default of 60 s.
 NGINX = """daemon off; master_process off; pid nginx.pid; error_log stderr; events {{}}
@@ -84,46 +82,11 @@ def spawn(cluster, name, command, **variables):
 # --- the load and its checker
 
 
-def send(port, number, item):
-    """Every eleventh order is too expensive.  Its row is inserted first, so it must be rolled back."""
-    body = {"customer": number % CUSTOMERS + 1, "item": item, "price": number % 90 + 1 if number % 11 else BALANCE + 1}
-    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=120)) as connection:
-        try:
-            connection.request("PUT", f"/orders/{number}", json.dumps(body), {"Content-Type": "application/json"})
-            return connection.getresponse().status
-        except (OSError, http.client.HTTPException):
-            return NO_ANSWER
-
-
-def place(port, number):
-    """Sends an order until the answer is final, and returns all answers.  The item is the index of the attempt."""
-    answers, deadline = [], time.monotonic() + 180
-    while time.monotonic() < deadline:
-        answers.append(send(port, number, str(len(answers))))
-        if answers[-1] not in (PERHAPS, NOT_PLACED, NO_ANSWER):
-            return answers
-        poll(lambda: listens(port), 120, "the shop listens")
-        time.sleep(0.1)  # A customer does not retry in a tight loop.
-    raise Failure(f"order {number} has no final answer: {collections.Counter(answers)}")
-
-
 def check_money(cluster):
     poll(lambda: cluster.postgres.prepared() + cluster.mariadb.prepared() == 0, 120, "nothing is prepared")
     ordered = cluster.postgres.rows("SELECT customer, sum(price) FROM orders GROUP BY 1 ORDER BY 1")
     paid = cluster.mariadb.rows(f"SELECT id, {BALANCE} - balance FROM wallets WHERE balance <> {BALANCE} ORDER BY 1")
     assert ordered == paid, "an order is torn or doubled"
-
-
-def check_answers(cluster, answers):
-    stored = {int(number): int(attempt) for number, attempt in cluster.postgres.rows("SELECT id, item FROM orders")}
-    for number, heard in answers.items():
-        if number not in stored:
-            is_true = heard[-1] == CANNOT_PAY and number % 11 == 0
-        elif stored[number] == len(heard) - 1:
-            is_true = heard[-1] == PLACED
-        else:
-            is_true = heard[-1] == EXISTS and heard[stored[number]] in (PERHAPS, NO_ANSWER)
-        assert is_true, f"a false answer: order {number} heard {heard}, and attempt {stored.get(number)} is stored"
 
 
 def take_orders(cluster, port, command, **variables):

@@ -19,7 +19,6 @@
 
 #include <txcoord/txc_async.h>
 #include <txcoord/txc_control.h>
-#include <txcoord/txc_share.h>
 #include <txcoord/txc_mysql.h>
 #include <txcoord/txc_pg.h>
 
@@ -391,40 +390,6 @@ static void s_idle_limits (void)
     PQreset (fixture.pg);
 }
 
-/* A guest works in agent-executed branches; the enlisted one stays its owner's. */
-static void s_share (bool guest_enlists)
-{
-    txc_tx_t *tx = s_begin (TXC_COMPLETED);
-    char *ticket = NULL, *back = NULL;
-    bool ok = txc_tx_enlist_pg (tx, "bank_pg", fixture.pg) == TXC_OK &&
-              fixture_pg (fixture.pg, "UPDATE acct SET bal = bal - 5 WHERE id = 1") &&
-              txc_tx_export (tx, &ticket) == TXC_OK;
-    txc_client_t *other = txc_client_new (fixture.endpoint, NULL);
-    txc_tx_t *guest = ok && other ? txc_tx_join (other, ticket) : NULL;
-    ok = guest && txc_tx_exec (guest, "bank_my", "UPDATE acct SET bal = bal + 5 WHERE id = 1", 0, NULL,
-                               NULL) == TXC_OK;
-    if (guest_enlists)
-        ok = ok && txc_tx_enlist_pg (guest, "bank_pg", fixture.pg2) == TXC_EPROTO;
-    ok = ok && txc_tx_detach (guest, &back) == TXC_OK && txc_tx_reattach (tx, back) == TXC_OK;
-    if (guest_enlists)
-        fixture_check ("a guest cannot enlist",
-                       ok && txc_tx_commit (tx) == TXC_ROLLED_BACK && fixture_moved (0), tx);
-    else
-        fixture_check ("shared with another process", ok && txc_tx_commit (tx) == TXC_OK && fixture_moved (5),
-                       tx);
-    txc_tx_destroy (&guest);
-    txc_tx_destroy (&tx);
-    txc_client_destroy (&other);
-    free (ticket);
-    free (back);
-}
-
-static void s_shared (void)
-{
-    s_share (false);
-    s_share (true);
-}
-
 static void s_alone (void)
 {
     txc_tx_t *tx = s_begin (TXC_COMPLETED);
@@ -558,7 +523,6 @@ int main (int argc, char **argv)
     s_superusers_in_disguise();
     s_other_modes();
     s_one_way_each();
-    s_shared();
     s_fork();
     s_canceled();
     s_abandoned();

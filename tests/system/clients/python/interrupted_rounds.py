@@ -141,11 +141,8 @@ async def a_snapshot(r):
 async def a_joined_transaction(r):
     async with r.client.begin(timeout=FOREVER) as r.tx:
         await r.tx.execute("bank_pg", TAKE)
-        # The owner opens this branch, too.  Otherwise, if the returned ticket is lost, only the agent's own check ends
-        # it, after 10 s.
-        await r.tx.execute("bank_my", "SELECT 1")
+        await r.tx.execute("bank_my", GIVE)
         async with await r.second_client.join(await r.tx.export()) as joined:
-            await joined.execute("bank_my", GIVE)
             await r.tx.reattach(await joined.detach())
 
 

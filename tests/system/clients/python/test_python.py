@@ -1331,29 +1331,6 @@ def test_threads_share_a_client(cluster, client):
         assert balances(cluster, account) == (BALANCE - 10, BALANCE + 10), "moved"
 
 
-JOIN = """
-import sys, txcoord
-with txcoord.Client(sys.argv[1]) as client, client.join(sys.argv[2]) as tx:
-    tx.execute("bank_my", "UPDATE acct SET bal = bal + ? WHERE id = ?", (9, 14))
-    print(tx.detach())
-"""
-
-
-def test_a_second_process_joins(cluster, client):
-    with client.begin() as tx:
-        tx.execute("bank_pg", TAKE, (9, 14))
-        ticket = tx.export()
-        with pytest.raises(txcoord.Error) as caught:
-            tx.commit()
-        error = caught.value
-        assert error.code == Code.EATTACHED, f"not while it is out: {error}"
-        done = subprocess.run([sys.executable, "-c", JOIN, cluster.endpoint, ticket], text=True, capture_output=True,
-                              timeout=60, env=dict(os.environ, PYTHONPATH=PACKAGE), check=False)
-        assert done.returncode == 0, f"the other process: {done.stderr}"
-        tx.reattach(done.stdout.strip())
-    assert balances(cluster, 14) == (BALANCE - 9, BALANCE + 9), "one transaction"
-
-
 def test_refused_work_leaves_only_rollback(cluster, client):
     """The program ignores the errors of calls other than statements."""
     def enlist_under_a_wrong_name(tx):
@@ -1363,9 +1340,8 @@ def test_refused_work_leaves_only_rollback(cluster, client):
 
     def roll_back_in_another_process(tx):
         with txcoord.Client(cluster.endpoint) as other, contextlib.closing(other.join(tx.export())) as joined:
-            with pytest.raises(txcoord.Error):
-                joined.rollback()
-            tx.reattach(joined.detach())
+            joined.rollback()
+            pytest.raises(txcoord.Error, tx.reattach, joined.receipt)
 
     before = balances(cluster, 14)
     for mistake in (enlist_under_a_wrong_name, roll_back_in_another_process,

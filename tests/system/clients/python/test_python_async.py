@@ -114,7 +114,6 @@ async def test_every_call_of_a_transaction(cluster, client):
         await tx.rollback_to("bank_pg", "one")
         await tx.release("bank_pg", "one")
         async with txcoord.aio.Client(cluster.endpoint) as other, await other.join(await tx.export()) as joined:
-            await joined.execute("bank_my", "SELECT 1")
             await tx.reattach(await joined.detach())
         await tx.commit()
         with pytest.raises(txcoord.Error) as caught:

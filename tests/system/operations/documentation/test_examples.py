@@ -23,7 +23,6 @@ PROGRAMS = {
     "tutorial.c": (["{endpoint}", "bank_pg", "bank_my"], 100),
     "enlisted.c": (["{endpoint}", "{conninfo}", "{my}", "app"], 5),
     "mixed.c": (["{endpoint}", "{conninfo}"], 5),
-    "join.c": (["{endpoint}"], 5),
     "last_resource.c": (["{endpoint}"], 5),
     "tx.c": ([], 15),
     "tx_connections.c": ([], 15),

@@ -448,7 +448,7 @@ def begin_branch(cluster, proto, who, number, sql=b"SELECT 1", flags=0, rm=b"ban
     entry = next(entry for entry in directory.entries if entry.rm == rm)
     gtrid = proto.Gtrid(cluster=int(cluster.group.await_status(1)["cluster"], 16), session=session, n=number,
                         mode=proto.MODE_2PC)
-    fields = {"gtrid": gtrid, "rm": rm, "incarnation": entry.incarnation, "origin": 1, "seq": 1, "flags": flags,
+    fields = {"gtrid": gtrid, "rm": rm, "incarnation": entry.incarnation, "seq": 1, "flags": flags,
               "timeout_ms": timeout_ms, "body": proto.Statements(statements=[{"sql": sql}]).SerializeToString()}
     peer = peer_of(cluster, proto, who, "agent_both")
     if b"sleep" not in sql:

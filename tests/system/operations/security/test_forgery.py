@@ -428,11 +428,14 @@ def test_a_key_cannot_have_the_session_of_another_program_ended(site, shop, prot
         run(own, "UPDATE acct SET bal = bal WHERE id = 0")
 
 
-def test_a_session_on_a_unix_socket_belongs_to_the_programs_key(site):
+def test_a_session_on_a_unix_socket_belongs_to_the_programs_key(site, proto):
     with txcoord.Client(site.group.socket(1), key=site.network.key("shop"), keyring=site.network.keyring) as local:
-        with contextlib.closing(local.begin(timeout=60)) as tx, site.client("mallory") as mallory:
-            with contextlib.closing(mallory.join(tx.export())) as stolen, \
-                    pytest.raises(txcoord.Error, match="another client"):
-                stolen.execute("bank_pg", "SELECT 1")
+        with contextlib.closing(local.begin(timeout=60)) as tx:
+            gtrid = dict(zip(("cluster", "session", "n"), parts(tx.gtrid)), mode=proto.MODE_2PC)
+            stolen = site.peer(proto, "mallory", "pg").ask(
+                "exec", "exec_reply", gtrid=gtrid, rm=b"bank_pg", seq=1, timeout_ms=60000,
+                incarnation=int(site.rms()["bank_pg"]["incarnation"], 16),
+                body=proto.Statement(sql=b"SELECT 1").SerializeToString())
+            assert b"another client" in stolen.error.text
         with local.begin(timeout=60) as tx:
             move(tx, next(site.accounts))

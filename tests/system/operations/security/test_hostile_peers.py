@@ -162,7 +162,7 @@ def test_results_that_nobody_reads(cluster, proto):
     question = proto.Frame(version=VERSION, messages=[{"exec": {
         "gtrid": proto.Gtrid(cluster=session.cluster, session=session.session, n=1, mode=proto.MODE_2PC),
         "rm": entry.rm,
-        "incarnation": entry.incarnation, "origin": session.session, "seq": 1, "low": 1, "timeout_ms": 30000,
+        "incarnation": entry.incarnation, "seq": 1, "low": 1, "timeout_ms": 30000,
         "body": proto.Statements(statements=[{"sql": b"get big"}]).SerializeToString()}}]).SerializeToString()
 
     def flood():
@@ -199,7 +199,7 @@ def test_marks_of_another_session(cluster, proto):
             for n in (1, 1 << 62):
                 gtrid = proto.Gtrid(cluster=group, session=session, n=n, mode=proto.MODE_2PC)
                 Peer(proto, entry.endpoint.decode()).ask(
-                    "exec", "exec_reply", gtrid=gtrid, rm=entry.rm, incarnation=entry.incarnation, origin=4714, seq=1,
+                    "exec", "exec_reply", gtrid=gtrid, rm=entry.rm, incarnation=entry.incarnation, seq=1,
                     low=1 << 62, timeout_ms=1000,
                     body=proto.Statements(statements=[{"sql": b"nop"}]).SerializeToString())
             time.sleep(0.02)

@@ -29,6 +29,7 @@ RULES = [
     ("session_keepalive session_close directory rollback rollback_notice kv_change kv_read kv_renew", CLIENTS,
      "session"),
     ("commit enlisted_done tear cut_open cut_close exec branch_rollback branch_commit", CLIENTS, "session database"),
+    ("join", CLIENTS, "database"),
     ("agent_hello", {"agent"}, "name database"),
     ("owner_query", {"agent"}, ""),
     ("vote phase2_done inquiry sweep_request lock_waits exec_reply", {"agent"}, "database"),
@@ -38,8 +39,8 @@ RULES = [
     ("admin_reply", {"agent", "replica"}, ""),
     ("paxos_*", {"replica"}, "name"),
     ("""session_opened session_alive directory_reply outcome decision not_leader kv_reply kv_renewed cut_ready
-        cut_closed agent_welcome owner_reply prepare phase2_commit phase2_rollback inquiry_pending ended sweep
-        deadlock agent_keys""", {"replica"}, ""),
+        cut_closed join_reply agent_welcome owner_reply prepare phase2_commit phase2_rollback inquiry_pending ended
+        sweep deadlock agent_keys""", {"replica"}, ""),
 ]
 
 SCHEMA = pathlib.Path(TOP, "src/wire/txcoord.proto").read_text(encoding="utf-8")
@@ -152,6 +153,7 @@ def test_who_may_send(site, kind):
         for is_own, rm in itertools.product((True, False), AGENTS):
             gtrid = own if is_own else foreign
             fields = fill(descriptor, gtrid | {
+                "voucher": 0,  # test_calls.py has the requests with vouchers.
                 "gtrid": gtrid, "rm": rm.encode(), "agent": key.encode() if is_own else b"agent_mem_b", "replica": 1
                 if is_own else 2, "nonce": next(site.nonces), "flags": 0, "name": b"/x", "endpoint": b"ipc://nowhere"})
             for where in {rm if receiver == "A" else 1 for receiver in RECEIVERS[kind].split(", ")}:

@@ -287,7 +287,7 @@ def test_sql_needs_a_grant(cluster, proto):
     world = World(cluster, proto)
     entry = next(rm for rm in world.peer("mallory").ask("directory", "directory_reply").entries if rm.rm == b"mem_a")
     reply = world.peer("mallory", "mem_a").ask(
-        "exec", "exec_reply", gtrid=world.gtrid(), rm=b"mem_a", incarnation=entry.incarnation, origin=1, seq=1, low=1,
+        "exec", "exec_reply", gtrid=world.gtrid(), rm=b"mem_a", incarnation=entry.incarnation, seq=1, low=1,
         timeout_ms=1000, body=proto.Statements(statements=[{"sql": b"set x 6"}]).SerializeToString())
     assert reply.code == EPERM and b"rm=" in reply.error.text, f"it is refused: {reply}"
     code, out, said = tool(cluster, "txsql", "mallory", text="\\begin\n@mem_a get x;\n")
@@ -358,10 +358,10 @@ def test_a_branch_belongs_to_the_client_that_began_it(cluster, proto):
     statement = {"incarnation": entry.incarnation, "low": 1, "timeout_ms": 30000,
                  "body": proto.Statements(statements=[{"sql": b"add y 1"}]).SerializeToString()}
     owner = world.peer("shop", "mem_b")
-    reply = owner.ask("exec", "exec_reply", **about, **statement, origin=1, seq=1)
+    reply = owner.ask("exec", "exec_reply", **about, **statement, seq=1)
     assert reply.code == 0, f"the branch is begun: {reply}"
     thief = world.peer("mallory", "mem_b")
-    stolen = thief.ask("exec", "exec_reply", **about, **statement, origin=2, seq=1, token=reply.token)
+    stolen = thief.ask("exec", "exec_reply", **about, **statement, seq=1, token=reply.token)
     assert stolen.code == EPERM, f"a statement of another client is refused: {stolen}"
     for kind, fields in {"branch_rollback": {}, "branch_commit": {"token": reply.token, "count": 1}}.items():
         count = cluster.ask_agent("mem_b", "status")["counters"]["refused"]

@@ -7,7 +7,7 @@ import pytest
 
 import txcoord
 import txcoord.psycopg2
-from cluster import Cluster, balances, poll
+from cluster import Cluster, poll
 from enlisted import accounts
 
 pytestmark = pytest.mark.damages
@@ -34,55 +34,6 @@ def code_of(call, *arguments, **options):
     with pytest.raises(txcoord.Error) as raised:
         call(*arguments, **options)
     return raised.value.code.name
-
-
-# --- tickets
-
-
-def answer_to(cluster, ticket, sql=None):
-    with txcoord.Client(cluster.endpoint) as service, contextlib.closing(service.join(ticket)) as joined:
-        if sql:
-            joined.execute("bank_my", sql)
-        return joined.detach()
-
-
-@pytest.fixture
-def debited(cluster, client):
-    """A transaction that has debited.  No money may be missing afterwards."""
-    money = sum(balances(cluster))
-    with contextlib.closing(client.begin()) as tx:
-        tx.execute("bank_pg", DEBIT)
-        yield tx
-    assert sum(balances(cluster)) == money
-
-
-def test_an_echoed_ticket_is_no_answer(cluster, debited):
-    ticket = debited.export()
-    answer = answer_to(cluster, ticket, CREDIT)
-    assert code_of(debited.reattach, ticket) == "EINVAL"
-    assert code_of(debited.commit) == "EATTACHED"
-    debited.reattach(answer)
-    debited.commit()
-
-
-def test_one_answer_does_not_stand_for_two_tickets(cluster, debited):
-    idle, credited = answer_to(cluster, debited.export()), answer_to(cluster, debited.export(), CREDIT)
-    debited.reattach(idle)
-    assert code_of(debited.reattach, idle) == "EINVAL"
-    assert code_of(debited.commit) == "EATTACHED"
-    debited.reattach(credited)
-    debited.commit()
-
-
-def test_two_answers_to_one_ticket_prevent_the_commit(cluster, debited):
-    ticket = debited.export()
-    debited.reattach(answer_to(cluster, ticket))
-    assert code_of(debited.reattach, answer_to(cluster, ticket, CREDIT)) == "EINVAL"
-    assert code_of(debited.commit) == "ROLLED_BACK"
-
-
-def test_an_answer_is_no_ticket(cluster, debited):
-    assert code_of(answer_to, cluster, answer_to(cluster, debited.export())) == "EINVAL"
 
 
 # --- COMMIT as SQL

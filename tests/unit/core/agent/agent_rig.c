@@ -249,7 +249,6 @@ msg_t rig_exec (const rig_t *self, const branch_id_t *id, bool last)
 {
     msg_t exec = rig_about (self, MSG_EXEC, id);
     exec.token = 0;
-    exec.exec.origin = 1;
     exec.exec.seq = 1;
     exec.exec.last = last;
     exec.exec.incarnation = self->config.incarnation;

@@ -417,22 +417,6 @@ static void a_statement_below_the_low_water_mark_begins_no_branch (void **state)
     rig_take_work (rig, WORK_EXEC);
 }
 
-static void a_process_cannot_acknowledge_the_answers_of_another (void **state)
-{
-    rig_t *rig = *state;
-    rig_serve (rig);
-    branch_id_t id = rig_active (rig, MODE_2PC);
-    msg_t first = rig_exec (rig, &id, false), other = first;
-    other.token = id.token;
-    other.exec.origin++;
-    other.exec.acked = 5;
-    rig_deliver (rig, other);
-    rig_answer (rig, WORK_EXEC, WORK_OK);
-    assert_int_equal (rig_expect (rig, MSG_EXEC_REPLY)->exec_reply.origin, other.exec.origin);
-    rig_deliver (rig, first);
-    assert_int_equal (rig_expect (rig, MSG_EXEC_REPLY)->exec_reply.origin, first.exec.origin);
-}
-
 static void a_branch_that_is_being_rolled_back_takes_no_statement (void **state)
 {
     rig_t *rig = *state;
@@ -554,7 +538,6 @@ int main (void)
         TEST (a_database_that_needs_prepare_commits_nothing_in_one_phase),
         TEST (the_victim_of_a_deadlock_is_told_after_a_pause),
         TEST (a_statement_below_the_low_water_mark_begins_no_branch),
-        TEST (a_process_cannot_acknowledge_the_answers_of_another),
         TEST (a_branch_that_is_being_rolled_back_takes_no_statement),
         TEST (a_last_statement_is_not_run_again_after_a_restart),
         TEST (a_branch_whose_statement_is_running_votes_no),

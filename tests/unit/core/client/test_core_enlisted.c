@@ -109,7 +109,6 @@ static void s_reply (app_t *self, int rm, uint64_t token, int code, vote_t vote)
 {
     const msg_t *exec = app_last (self, MSG_EXEC);
     msg_t reply = s_from_agent (self, MSG_EXEC_REPLY, rm, token);
-    reply.exec_reply.origin = exec->exec.origin;
     reply.exec_reply.seq = exec->exec.seq;
     reply.exec_reply.code = code;
     reply.exec_reply.vote = (uint8_t) vote;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The application's side: invalid calls, invalid tickets, and answers that match no request. Each is refused
+ * The application's side: invalid calls, and answers that match no request. Each is refused
  * with its own code, and leaves the transaction unchanged.
  */
 #include "../../test.h"
@@ -23,15 +23,6 @@ static void a_handle_that_is_none_is_refused (void **state)
         assert_int_equal (s_op (w, ops[i], 99), TXC_EPROTO);
     assert_int_equal (world_exec (w, 99, "bank_pg", 0), TXC_EPROTO);
     assert_int_equal (s_op (w, OP_EXPORT, 0), TXC_EPROTO);
-}
-
-static void an_open_transaction_is_not_detached_nor_reattached (void **state)
-{
-    world_t *w = *state;
-    uint64_t tx = world_transfer (w);
-    assert_int_equal (s_op (w, OP_DETACH, tx), TXC_EPROTO);
-    assert_int_equal (s_op (w, OP_REATTACH, tx), TXC_EPROTO);
-    assert_int_equal (world_commit (w, tx), TXC_OK);
 }
 
 static void names_and_hints_are_checked (void **state)
@@ -117,9 +108,8 @@ static void a_rollback_in_the_background_can_be_waited_for_but_not_committed (vo
 {
     world_t *w = *state;
     uint64_t tx = world_transfer (w);
-    uint64_t ticket = world_do (w, (session_event_t){.op = OP_EXPORT, .tx = tx});
-    assert_int_equal (w->codes[ticket], TXC_OK);
-    w->drop = MSG_OUTCOME; /* an exported one is rolled back by the coordinator */
+    assert_int_equal (world_exec (w, tx, "bank_pg", FLAG_LAST), TXC_OK);
+    w->drop = MSG_OUTCOME; /* The coordinator rolls a prepared branch back. */
     assert_int_equal (world_code (w, (session_event_t){.op = OP_ROLLBACK, .tx = tx, .timeout_ms = 100}),
                       TXC_PENDING);
     uint64_t rollback = w->operation;
@@ -195,7 +185,7 @@ static void nothing_begins_while_the_session_closes (void **state)
     assert_int_equal (w->codes[w->operation], TXC_ESESSION);
 }
 
-static void a_statement_under_way_holds_up_commit_and_export (void **state)
+static void a_statement_under_way_holds_up_commit (void **state)
 {
     world_t *w = *state;
     uint64_t tx = world_transfer (w);
@@ -203,7 +193,6 @@ static void a_statement_under_way_holds_up_commit_and_export (void **state)
     assert_int_equal (world_exec (w, tx, "bank_pg", 0), TXC_PENDING);
     uint64_t statement = w->operation;
     assert_int_equal (world_commit (w, tx), TXC_EPROTO);
-    assert_int_equal (s_op (w, OP_EXPORT, tx), TXC_EPROTO);
     w->drop = 0;
     world_pass (w, 2000);
     assert_int_equal (w->codes[statement], TXC_OK);
@@ -265,10 +254,7 @@ static void a_first_statement_follows_its_agent (void **state)
     const msg_t *sent = &w->last[MSG_EXEC];
     assert_string_equal (session_endpoint (w->session, sent->route), "ipc:///elsewhere");
     assert_int_equal (sent->exec.incarnation, 77);
-    msg_t late = {.type = MSG_EXEC_REPLY,
-                  .gtrid = sent->gtrid,
-                  .exec_reply = {.origin = sent->exec.origin, .seq = 1},
-                  .token = 5};
+    msg_t late = {.type = MSG_EXEC_REPLY, .gtrid = sent->gtrid, .exec_reply = {.seq = 1}, .token = 5};
     strcpy (late.rm, "bank_pg");
     /* A late answer of the previous agent, which has begun a branch after all. The library must ignore it. */
     late.exec_reply.incarnation = 76;
@@ -297,9 +283,8 @@ static void an_agent_that_does_not_serve_it_is_asked_once (void **state)
                       TXC_PENDING);
     uint64_t statement = w->operation;
     const msg_t *sent = &w->last[MSG_EXEC];
-    msg_t refusal = {.type = MSG_EXEC_REPLY,
-                     .gtrid = sent->gtrid,
-                     .exec_reply = {.origin = sent->exec.origin, .seq = 1, .code = TXC_ENORM}};
+    msg_t refusal = {
+        .type = MSG_EXEC_REPLY, .gtrid = sent->gtrid, .exec_reply = {.seq = 1, .code = TXC_ENORM}};
     strcpy (refusal.rm, "bank_pg");
     world_forge (w, 'C', refusal);
     /* After the first refusal, the library sends the statement again, to the agent now in the directory. */
@@ -321,11 +306,10 @@ static void a_first_statement_survives_one_refusal_for_each_copy_sent_before_a_r
     int copies = w->dropped;
     assert_true (copies > 1);
     const msg_t *sent = &w->last[MSG_EXEC];
-    msg_t refusal = {
-        .type = MSG_EXEC_REPLY,
-        .gtrid = sent->gtrid,
-        .rm = "bank_pg",
-        .exec_reply = {.origin = sent->exec.origin, .seq = 1, .code = TXC_ENOTA, .incarnation = 77}};
+    msg_t refusal = {.type = MSG_EXEC_REPLY,
+                     .gtrid = sent->gtrid,
+                     .rm = "bank_pg",
+                     .exec_reply = {.seq = 1, .code = TXC_ENOTA, .incarnation = 77}};
     for (int i = 0; i < copies; i++)
         world_forge (w, 'C', refusal);
     assert_int_equal (w->codes[statement], TXC_PENDING);
@@ -336,7 +320,7 @@ static void a_first_statement_survives_one_refusal_for_each_copy_sent_before_a_r
 
 /* --- answers that fit nothing ------------------------------------------------------ */
 
-static void a_reply_of_another_statement_branch_or_process_is_dropped (void **state)
+static void a_reply_of_another_statement_or_branch_is_dropped (void **state)
 {
     world_t *w = *state;
     uint64_t tx = world_transfer (w);
@@ -348,9 +332,6 @@ static void a_reply_of_another_statement_branch_or_process_is_dropped (void **st
     world_forge (w, 'C', forged);
     forged = real;
     forged.exec_reply.seq++;
-    world_forge (w, 'C', forged);
-    forged = real;
-    forged.exec_reply.origin++;
     world_forge (w, 'C', forged);
     forged = real;
     forged.gtrid.n++;
@@ -646,7 +627,6 @@ int main (void)
 {
     const struct CMUnitTest tests[] = {
         TEST (a_handle_that_is_none_is_refused),
-        TEST (an_open_transaction_is_not_detached_nor_reattached),
         TEST (names_and_hints_are_checked),
         TEST (an_ended_transaction_answers_with_its_outcome),
         TEST (a_commit_says_when_it_is_to_return),
@@ -656,14 +636,14 @@ int main (void)
         TEST (a_transaction_is_canceled_until_commit_is_called),
         TEST (a_closed_client_sends_nothing_after_a_late_not_leader),
         TEST (nothing_begins_while_the_session_closes),
-        TEST (a_statement_under_way_holds_up_commit_and_export),
+        TEST (a_statement_under_way_holds_up_commit),
         TEST (a_branch_whose_first_statement_failed_is_rolled_back_by_its_token),
         TEST (a_statement_that_nobody_answers_names_whom_it_waited_for),
         TEST (a_first_statement_follows_its_agent),
         TEST (a_statement_that_may_have_prepared_goes_to_no_other_agent),
         TEST (an_agent_that_does_not_serve_it_is_asked_once),
         TEST (a_first_statement_survives_one_refusal_for_each_copy_sent_before_a_restart),
-        TEST (a_reply_of_another_statement_branch_or_process_is_dropped),
+        TEST (a_reply_of_another_statement_or_branch_is_dropped),
         TEST (an_agent_that_cannot_tell_leaves_a_one_phase_commit_unknown),
         TEST (an_outcome_that_is_none_is_not_believed),
         TEST (a_commit_that_the_group_refuses_ends_with_its_code),

@@ -38,10 +38,8 @@ static msg_t s_answer_to (const app_t *app, int rm, snapshot_step_t step)
     assert_true (i > 0);
     const msg_t *exec = app->sent[i - 1];
     assert_int_equal (exec->exec.snapshot, step);
-    msg_t reply = {.type = MSG_EXEC_REPLY,
-                   .gtrid = exec->gtrid,
-                   .token = 100,
-                   .exec_reply = {.origin = exec->exec.origin, .seq = exec->exec.seq}};
+    msg_t reply = {
+        .type = MSG_EXEC_REPLY, .gtrid = exec->gtrid, .token = 100, .exec_reply = {.seq = exec->exec.seq}};
     memcpy (reply.rm, exec->rm, sizeof reply.rm);
     if (step == SNAPSHOT_RESERVE) {
         reply.epoch = app->epoch;

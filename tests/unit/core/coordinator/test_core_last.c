@@ -297,7 +297,7 @@ static void three_phase_commit_is_refused (void **state)
     session_status (w->session, &session);
     msg_t exec = {.type = MSG_EXEC,
                   .gtrid = {session.cluster, session.session, 100, MODE_3PC, false},
-                  .exec = {.origin = 77, .seq = 1, .incarnation = 0xabcd},
+                  .exec = {.seq = 1, .incarnation = 0xabcd},
                   .rm = "bank_pg"};
     exec.body = blob_new ("x", 1);
     world_forge (w, 'A', exec);

@@ -26,6 +26,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
 import java.util.concurrent.Executor;
 import java.util.concurrent.Executors;
 import javax.transaction.xa.Xid;
@@ -34,6 +35,7 @@ import javax.transaction.xa.Xid;
 final class Libtxcoord {
     /** Some values of txc_codes.h. */
     static final int OK = 0, ROLLED_BACK = 1, MIXED = 2, HAZARD = 3, UNKNOWN = 4, PENDING = 5, EINVAL = -1, ERM = -9;
+    private static final int ENOTA = -5;
     /** TXC_DEFAULT_WAIT, as a signed number. */
     private static final int DEFAULT_WAIT = -2;
     private static final String SONAME = "libtxcoord.so.2";
@@ -88,6 +90,12 @@ final class Libtxcoord {
     private static native int txc_tx_step_wait(Pointer tx, long[] steps);
     private static native int txc_client_fd(Pointer client);
     private static native Pointer txc_client_ready(Pointer client);
+    private static native Pointer txc_tx_join_sized(Pointer client, String ticket, int[] options, long size);
+    private static native int txc_tx_export(Pointer tx, long[] ticket);
+    private static native int txc_tx_reattach(Pointer tx, String receipt);
+    private static native int txc_tx_detach_start(Pointer tx);
+    private static native int txc_tx_detach(Pointer tx, long[] receipt);
+    private static native int txc_tx_has_ended(Pointer tx);
     private static native int txc_tx_must_discard(Pointer tx, String rm);
 
     /** A txc_client_t. No thread may use it during or after {@link #destroy}. */
@@ -108,7 +116,33 @@ final class Libtxcoord {
             options[4] = wanted.recorded() ? 1 : 0;
             Pointer tx = txc_tx_begin_sized(client, options, Integer.BYTES * options.length);
             if (tx == null) throw txc_last_error().toException();
-            return new Tx(tx, poller);
+            return new Tx(tx, poller, null);
+        }
+
+        /** The call waits for the coordinator, which must not pin a virtual thread. */
+        Tx join(JoinedCall call, int timeoutMs, TransactionOptions wanted) throws SQLException {
+            CompletableFuture<Tx> joined = new CompletableFuture<>();
+            Runnable join = () -> {
+                try {
+                    joined.complete(joinHere(call, new int[] {timeoutMs, wanted.isolation().inLibrary, 0, 0, 0}));
+                } catch (Throwable e) {
+                    joined.completeExceptionally(e);
+                }
+            };
+            (isVirtual() ? WORKERS : (Executor) Runnable::run).execute(join);
+            try {
+                return joined.join();
+            } catch (CompletionException e) {
+                throw e.getCause() instanceof SQLException own ? own : new SQLException(e.getCause());
+            }
+        }
+
+        private Tx joinHere(JoinedCall call, int[] options) throws SQLException {
+            Pointer tx = txc_tx_join_sized(client, call.ticket, options, Integer.BYTES * options.length);
+            if (tx != null) return new Tx(tx, poller, call);
+            ErrorInfo error = txc_last_error();
+            if (error.code != EINVAL && error.code != ENOTA) throw error.toException();
+            throw new JoinedCall.TicketException(string(error.text), error.code == ENOTA);
         }
 
         int outcome(String gtrid) {
@@ -132,9 +166,12 @@ final class Libtxcoord {
         /** After the end: the branches whose connections the library has left as they were. */
         final Set<Branch> reusable = new HashSet<>();
         private final Poller poller;
+        /** Null unless this is the part of a called service. */
+        final JoinedCall joined;
         private Pointer tx;
 
-        private Tx(Pointer tx, Poller poller) {
+        private Tx(Pointer tx, Poller poller, JoinedCall joined) {
+            this.joined = joined;
             this.poller = poller;
             this.tx = tx;
             gtrid = txc_tx_gtrid(tx);
@@ -150,8 +187,18 @@ final class Libtxcoord {
             throw txc_tx_error(tx).toException();
         }
 
+        String export() throws SQLException {
+            long[] ticket = {0};
+            if (txc_tx_export(tx, ticket) != OK) throw txc_tx_error(tx).toException();
+            return take(ticket[0]);
+        }
+
+        void reattach(String receipt) throws SQLException {
+            if (txc_tx_reattach(tx, receipt) != OK) throw txc_tx_error(tx).toException();
+        }
+
         Outcome commit() {
-            return end(txc_tx_commit_start(tx, DEFAULT_WAIT));
+            return end(joined == null ? txc_tx_commit_start(tx, DEFAULT_WAIT) : txc_tx_detach_start(tx));
         }
 
         /** The reason, which can be null, appears in txcoord's web console. */
@@ -166,6 +213,11 @@ final class Libtxcoord {
                 branches.forEach((rm, branch) -> {
                     if (txc_tx_must_discard(tx, rm) == 0) reusable.add(branch);
                 });
+                if (joined != null && txc_tx_has_ended(tx) != 0) {
+                    long[] receipt = {0};
+                    txc_tx_detach(tx, receipt);
+                    joined.receipt = take(receipt[0]);
+                }
                 return new Outcome(code, code == OK ? null : txc_tx_error(tx).toException());
             } finally {
                 txc_tx_destroy(new long[] {Pointer.nativeValue(tx)});
@@ -313,6 +365,16 @@ final class Libtxcoord {
 
     private static String string(Pointer from) {
         return from == null ? "" : from.getString(0, "UTF-8");
+    }
+
+    /** Copies and frees a string of the library. The address 0 gives null. */
+    private static String take(long address) {
+        if (address == 0) return null;
+        try {
+            return string(new Pointer(address));
+        } finally {
+            Native.free(address);
+        }
     }
 
     /** Writes a string into an array that the library has filled with zeros. */

@@ -73,6 +73,8 @@ final class TxcTransaction implements Transaction {
     private LocalConnection main;
     /** The open savepoints, oldest first. */
     private final List<TransactionSavepoint> savepoints = new ArrayList<>();
+    /** The savepoints that were open during a call of another service. */
+    private List<TransactionSavepoint> beforeCall = List.of();
     /** These actions run when the connections are back in their pools. */
     private final List<Runnable> afterRelease = new ArrayList<>();
     private final List<Synchronization> ordinary = new ArrayList<>(), interposed = new ArrayList<>();
@@ -85,14 +87,18 @@ final class TxcTransaction implements Transaction {
     private volatile boolean completed;
 
     /** Without a client, the transaction is local. Only then can the seconds be 0, for no time-out. */
-    TxcTransaction(TxcTransactionManager manager, Libtxcoord.Client client, int seconds, TransactionOptions options)
-            throws SQLException {
+    TxcTransaction(TxcTransactionManager manager, Libtxcoord.Client client, int seconds, TransactionOptions options,
+            JoinedCall joined) throws SQLException {
         this.manager = manager;
         this.options = options;
         hasTimeOut = seconds > 0;
         // This deadline comes before the library's, so no statement starts after an agent has ended its session.
         deadline = System.nanoTime() + TimeUnit.SECONDS.toNanos(seconds);
-        tx = client == null ? null : client.begin(seconds * 1000, options);
+        if (joined != null) {
+            tx = client.join(joined, seconds * 1000, options);
+        } else {
+            tx = client == null ? null : client.begin(seconds * 1000, options);
+        }
         localNumber = client == null ? LOCAL_NUMBERS.incrementAndGet() : 0;
     }
 
@@ -238,6 +244,11 @@ final class TxcTransaction implements Transaction {
             int index = savepoints.indexOf(savepoint);
             if (index < 0) throw new SQLException("this savepoint has already ended", "3B001");
             savepoints.subList(isRelease ? index : index + 1, savepoints.size()).clear();
+            if (!isRelease && beforeCall.contains(savepoint)) {
+                var e = new SQLException("a savepoint cannot undo the call of a service: roll back " + this, "0A000");
+                setRollbackOnly(e);
+                throw e;
+            }
             if (!isRelease && branches.values().stream().anyMatch(XaBranch.class::isInstance)) {
                 throw new SQLException(this + " has an XA resource, such as a broker, which cannot roll back to a "
                         + "savepoint: use a transaction of its own for the inner work", "0A000");
@@ -363,6 +374,35 @@ final class TxcTransaction implements Transaction {
         }
     }
 
+    // --- calls of other services
+
+    String export() throws SQLException {
+        lock.lock();
+        try {
+            if (isLocal()) throw refuseAsLocal("another service");
+            if (isOver()) throw over();
+            if (!isActive()) throw new SQLException(this + " can only be rolled back", "25000", rollbackCause.get());
+            beforeCall = List.copyOf(savepoints);
+            return tx.export();
+        } finally {
+            lock.unlock();
+        }
+    }
+
+    void reattach(String receipt) throws SQLException {
+        lock.lock();
+        try {
+            if (isLocal()) throw refuseAsLocal("another service");
+            if (outcome != null) throw over();
+            tx.reattach(receipt);
+        } catch (SQLException e) {
+            setRollbackOnly(e);
+            throw e;
+        } finally {
+            lock.unlock();
+        }
+    }
+
     // --- the end
 
     @Override
@@ -466,7 +506,7 @@ final class TxcTransaction implements Transaction {
             afterRelease.forEach(this::catchAndLog);
             callingBack--;
             status.set(switch (outcome.code()) {
-                case Libtxcoord.OK -> STATUS_COMMITTED;
+                case Libtxcoord.OK -> isLocal() || tx.joined == null ? STATUS_COMMITTED : STATUS_UNKNOWN;
                 case Libtxcoord.ROLLED_BACK -> STATUS_ROLLEDBACK;
                 default -> STATUS_UNKNOWN;
             });

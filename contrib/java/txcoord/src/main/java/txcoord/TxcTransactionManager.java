@@ -216,7 +216,45 @@ public final class TxcTransactionManager
     public void beginLocal(TransactionOptions options) throws NotSupportedException, SystemException {
         if (isInTransaction()) throw new NotSupportedException(alreadyInTransaction());
         checkOpen();
-        associate(open(null, timeout.get(), options));
+        associate(open(null, timeout.get(), options, null));
+    }
+
+    /**
+     * Joins the transaction of a caller, and makes it the thread's transaction (doc/guide/calls.md). The commit then
+     * only prepares the work, and synchronizations get the status "unknown".
+     *
+     * @param ticket the text of the caller's {@link #export}; null is refused
+     * @param options the isolation level and the access mode; {@code recorded} has no effect
+     * @return the object that has the receipt after the commit or the rollback
+     * @throws NotSupportedException if the thread already has a transaction
+     * @throws SystemException with a {@link JoinedCall.TicketException} as its cause, if the ticket is refused
+     */
+    public JoinedCall join(String ticket, TransactionOptions options) throws NotSupportedException, SystemException {
+        if (isInTransaction()) throw new NotSupportedException(alreadyInTransaction());
+        JoinedCall call = new JoinedCall(ticket);
+        associate(newTransaction(timeout.get(), options, call));
+        return call;
+    }
+
+    /**
+     * Makes the ticket for one call of another service. The thread's transaction now commits only if {@link #reattach}
+     * gets this call's receipt.
+     *
+     * @return the ticket; null if the thread has no transaction
+     * @throws SQLException if the transaction is local, or can only be rolled back
+     */
+    public String export() throws SQLException {
+        return current() == null ? null : current().export();
+    }
+
+    /**
+     * Adds the work of a call to the thread's transaction.
+     *
+     * @param receipt the text of the service's {@link JoinedCall#receipt}, or null if the call has brought none
+     * @throws SQLException if the call has failed; the transaction can then only be rolled back
+     */
+    public void reattach(String receipt) throws SQLException {
+        required().reattach(receipt);
     }
 
     /** {@return true if the thread has a local transaction} */
@@ -382,18 +420,23 @@ public final class TxcTransactionManager
 
     /** Begins a global transaction that belongs to no thread. */
     TxcTransaction newTransaction(int seconds, TransactionOptions options) throws SystemException {
+        return newTransaction(seconds, options, null);
+    }
+
+    private TxcTransaction newTransaction(int seconds, TransactionOptions options, JoinedCall joined)
+            throws SystemException {
         clientLock.readLock().lock();
         try {
-            return open(client(), seconds == 0 ? DEFAULT_SECONDS : seconds, options);
+            return open(client(), seconds == 0 ? DEFAULT_SECONDS : seconds, options, joined);
         } finally {
             clientLock.readLock().unlock();
         }
     }
 
-    private TxcTransaction open(Libtxcoord.Client client, int seconds, TransactionOptions options)
+    private TxcTransaction open(Libtxcoord.Client client, int seconds, TransactionOptions options, JoinedCall joined)
             throws SystemException {
         try {
-            TxcTransaction tx = new TxcTransaction(this, client, seconds, options);
+            TxcTransaction tx = new TxcTransaction(this, client, seconds, options, joined);
             open.add(tx);
             return tx;
         } catch (SQLException e) {

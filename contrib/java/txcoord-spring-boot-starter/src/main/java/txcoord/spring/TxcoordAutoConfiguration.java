@@ -27,7 +27,7 @@ import txcoord.spring.TxcoordJtaTransactionManager.Global;
 @ConditionalOnProperty(name = "txcoord.enabled", matchIfMissing = true)
 @EnableConfigurationProperties(TxcoordProperties.class)
 @Import({PoolWrapper.class, OutsiderCheck.class, HibernateSetup.class, FlywaySetup.class, JmsSetup.class,
-        Resources.class, HealthCheck.class, Boot3Health.class, Boot4Health.class})
+        Resources.class, HealthCheck.class, Boot3Health.class, Boot4Health.class, CallsSetup.class})
 public class TxcoordAutoConfiguration {
     @Bean
     @ConditionalOnMissingBean

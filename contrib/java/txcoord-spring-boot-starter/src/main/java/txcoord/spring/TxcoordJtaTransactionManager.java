@@ -66,7 +66,11 @@ public class TxcoordJtaTransactionManager extends JtaTransactionManager {
         boolean isGlobal = global == Global.WRITING ? !definition.isReadOnly() : global == Global.ALL;
         txcoord.setTransactionTimeout(Math.max(0, determineTimeout(definition)));
         try {
-            if (isGlobal) {
+            if (definition instanceof Joining joining) {
+                joining.call = txcoord.join(joining.ticket,
+                        new TransactionOptions(Isolation.DEFAULT, joining.refusesWrites, false));
+                ((TransactionObject) transaction).hasJoined = true;
+            } else if (isGlobal) {
                 txcoord.begin(options);
             } else {
                 txcoord.beginLocal(options);
@@ -79,6 +83,7 @@ public class TxcoordJtaTransactionManager extends JtaTransactionManager {
     @Override
     protected void prepareSynchronization(DefaultTransactionStatus status, TransactionDefinition definition) {
         refuseLocalTransaction();
+        Joining.refuseIsolation(txcoord, definition);
         super.prepareSynchronization(status, definition);
         if (!status.isNewTransaction()) return;
         try {
@@ -108,9 +113,12 @@ public class TxcoordJtaTransactionManager extends JtaTransactionManager {
     /** A conflict or a violation at the commit reaches the program as it does from Spring's local managers. */
     @Override
     protected void doCommit(DefaultTransactionStatus status) {
+        boolean hasJoined = ((TransactionObject) status.getTransaction()).hasJoined;
+        if (hasJoined) Joining.refuseWorkAfterCommit(txcoord);
         boolean isLocal = txcoord.isLocal(), couldCommit = txcoord.getStatus() == Status.STATUS_ACTIVE;
         try {
             super.doCommit(status);
+            if (hasJoined) Joining.reportUnknownOutcome();
         } catch (UnexpectedRollbackException e) {
             DataAccessException known = couldCommit ? translate(e, isLocal) : null;
             throw known == null ? e : known;
@@ -145,6 +153,7 @@ public class TxcoordJtaTransactionManager extends JtaTransactionManager {
     private final class TransactionObject extends JtaTransactionObject implements SavepointManager {
         /** These actions run after all synchronizations. */
         final List<Runnable> cleanups = new ArrayList<>();
+        boolean hasJoined;
 
         TransactionObject() {
             super(txcoord);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 package txcoord.spring;
 
+import java.net.URI;
 import java.util.Map;
 import java.util.Set;
 import org.springframework.boot.context.properties.ConfigurationProperties;
@@ -16,11 +17,20 @@ import org.springframework.boot.context.properties.bind.DefaultValue;
  * @param globalByDefault a plain {@code @Transactional} is global, unless it is read-only
  * @param jms the name in txcoord of the broker that Spring Boot connects to, or null
  * @param outside the names of the beans that are meant to stay outside of txcoord's transactions
+ * @param calls the paths and the services of calls between services
  */
 @ConfigurationProperties("txcoord")
 public record TxcoordProperties(@DefaultValue("ipc:///run/txcoord/socket") String endpoint,
         @DefaultValue Map<String, String> dataSources, @DefaultValue Map<String, String> replicas,
-        boolean globalByDefault, String jms, @DefaultValue Set<String> outside) {
+        boolean globalByDefault, String jms, @DefaultValue Set<String> outside, @DefaultValue Calls calls) {
+
+    /**
+     * @param join patterns of the paths whose requests work in their caller's transaction, and need a ticket
+     * @param mayJoin the same, but a request without a ticket runs as usual
+     * @param services the URLs, without a path, of the services that get tickets
+     */
+    public record Calls(@DefaultValue Set<String> join, @DefaultValue Set<String> mayJoin,
+            @DefaultValue Set<URI> services) {}
 
     /** Returns the database of a pool, also of a replica's, or null. */
     String databaseOf(String pool) {
