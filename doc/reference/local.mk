@@ -16,7 +16,7 @@ TXC_TX_ROLLBACK_LINKS = doc/man/links/txc_tx_cancel.3 doc/man/links/txc_tx_set_r
 TXC_PARAM_LINKS = doc/man/links/txc_param_int.3 doc/man/links/txc_param_double.3 doc/man/links/txc_param_bytes.3 \
 	doc/man/links/txc_param_text.3
 TXC_TX_SAVEPOINT_LINKS = doc/man/links/txc_tx_rollback_to_savepoint.3 doc/man/links/txc_tx_release_savepoint.3
-TXC_RESULT_LINKS = doc/man/links/txc_result_destroy.3 doc/man/links/txc_result_rows.3 \
+TXC_RESULT_LINKS = doc/man/links/txc_result_destroy.3 doc/man/links/txc_result_rows.3 doc/man/links/txc_result_column.3 \
 	doc/man/links/txc_result_columns.3 doc/man/links/txc_result_affected.3 doc/man/links/txc_result_name.3 \
 	doc/man/links/txc_result_type.3 doc/man/links/txc_result_kind.3 doc/man/links/txc_result_value.3 doc/man/links/txc_result_is_null.3 \
 	doc/man/links/txc_result_tag.3 doc/man/links/txc_result_insert_id.3 doc/man/links/txc_result_values.3 \
@@ -36,7 +36,7 @@ TXC_TX_ENLIST_XA_LINKS = doc/man/links/txc_xa_load.3 doc/man/links/ax_reg.3 doc/
 TXC_TX_EXPORT_LINKS = doc/man/links/txc_tx_join.3 doc/man/links/txc_tx_detach.3 doc/man/links/txc_tx_reattach.3
 TXC_TX_ERROR_LINKS = doc/man/links/txc_last_error.3 doc/man/links/txc_tx_is_rollback_only.3 doc/man/links/txc_tx_has_ended.3 \
 	doc/man/links/txc_error_is_retryable.3
-TXC_STRERROR_LINKS = doc/man/links/txc_code_name.3
+TXC_STRERROR_LINKS = doc/man/links/txc_code_name.3 doc/man/links/txc_may_be_committed.3 doc/man/links/txc_version.3
 TXC_LOCK_LINKS = doc/man/links/txc_lock_release.3 doc/man/links/txc_lock_sequencer.3 doc/man/links/txc_lock_state.3 \
 	doc/man/links/txc_lock_await.3 doc/man/links/txc_client_interrupt.3
 TXC_NODE_LINKS = doc/man/links/txc_node_put.3 doc/man/links/txc_node_delete.3 doc/man/links/txc_node_list.3 \

@@ -19,6 +19,7 @@ typedef struct error {
     char sqlstate[SQLSTATE_MAX + 1];
     char rm[RM_NAME_MAX + 1];
     char text[TEXT_MAX + 1];
+    char constraint[CONSTRAINT_MAX + 1];
 } errinfo_t;
 
 /* Sets code and text (printf's format); the other fields become empty.  self may be NULL.  Returns code. */

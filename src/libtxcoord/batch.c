@@ -29,7 +29,8 @@ static bool s_options_are_equal (const txc_tx_options_t *a, const txc_tx_options
 {
     bool wait_alike =
         a->timeout_ms == b->timeout_ms && a->grace_ms == b->grace_ms && !a->nonblocking == !b->nonblocking;
-    bool run_alike = a->isolation == b->isolation && !a->parallel == !b->parallel;
+    bool run_alike =
+        a->isolation == b->isolation && !a->parallel == !b->parallel && !a->read_only == !b->read_only;
     bool commit_alike = a->commit_return == b->commit_return && a->mode == b->mode;
     if (!wait_alike || !run_alike || !commit_alike)
         return false;

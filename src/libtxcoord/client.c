@@ -45,8 +45,14 @@ txc_error_info_t client_error_info (const errinfo_t *error, const char *gtrid)
                               .native = error->native,
                               .sqlstate = error->sqlstate,
                               .rm = error->rm,
+                              .constraint = error->constraint,
                               .gtrid = gtrid,
                               .text = error->text[0] ? error->text : txc_strerror (error->code)};
+}
+
+const char *txc_version (void)
+{
+    return PACKAGE_VERSION;
 }
 
 txc_error_info_t txc_last_error (void)

@@ -96,7 +96,7 @@ static void s_end_enlisted (txc_tx_t *self)
 {
     if (!self->options.nonblocking) {
         if (self->state == TX_STATE_COMMITTING)
-            txc_tx_commit (self);
+            (void) !txc_tx_commit (self); /* The program has given up the outcome. */
         else if (self->state == TX_STATE_DETACHING)
             tx_operate (self, TX_STATE_DETACHING);
         txc_tx_rollback (self);

@@ -95,6 +95,14 @@ const char *txc_result_name (const txc_result_t *self, int column)
     return rows ? rows_name (rows, column) : "";
 }
 
+int txc_result_column (const txc_result_t *self, const char *name)
+{
+    for (int column = 0; name && column < txc_result_columns (self); column++)
+        if (strcmp (txc_result_name (self, column), name) == 0)
+            return column;
+    return -1;
+}
+
 const char *txc_result_type (const txc_result_t *self, int column)
 {
     const rows_t *rows = s_rows (self);

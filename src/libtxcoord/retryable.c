@@ -113,3 +113,8 @@ int txc_error_is_retryable (const txc_error_info_t *error)
         return 0;
     }
 }
+
+int txc_may_be_committed (int result)
+{
+    return result >= TXC_OK && result != TXC_ROLLED_BACK;
+}

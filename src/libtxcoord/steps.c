@@ -85,6 +85,7 @@ static void s_end_shot (txc_tx_t *self, int outcome)
         memcpy (self->gtrid, shot->gtrid, sizeof self->gtrid);
     else if (outcome == TXC_ROLLED_BACK)
         shots_blame (1, &shot, &self->error);
+    tx_note_refused_write (self);
     self->failed_statement = shot->set.failed;
     for (int i = 0; outcome == TXC_OK && shot->results && i < shot->set.n; i++) {
         self->results[i] = shot->results[i];

@@ -100,14 +100,20 @@ int tx_enter (txc_tx_t *self)
 
 /* --- calls --------------------------------------------------------------------------- */
 
+bool tx_note_refused_write (txc_tx_t *self)
+{
+    bool only_reads = self->snapshot || self->options.read_only;
+    if (!only_reads || self->error.code != TXC_ERM || strcmp (self->error.sqlstate, "25006") != 0)
+        return false;
+    self->error.code = TXC_EREFUSED;
+    return true;
+}
+
 int tx_take (txc_tx_t *self, const session_call_t *call)
 {
     self->error = call->error;
-    /* A refused write is otherwise retryable, as a sign of a failover.  In a snapshot, each try fails. */
-    if (self->snapshot && self->error.code == TXC_ERM && strcmp (self->error.sqlstate, "25006") == 0) {
-        self->error.code = TXC_EREFUSED;
-        return call->code == TXC_ERM ? TXC_EREFUSED : call->code;
-    }
+    if (tx_note_refused_write (self) && call->code == TXC_ERM)
+        return TXC_EREFUSED;
     return call->code;
 }
 

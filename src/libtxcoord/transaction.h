@@ -105,6 +105,10 @@ void tx_find_cause (txc_tx_t *self, bool is_commit);
 /* Stores the result of a call as the transaction's last error, and returns the code. */
 int tx_take (txc_tx_t *self, const session_call_t *call);
 
+/* A refused write is retryable, as a sign of a failover.  But in a read-only transaction each try fails, so
+ * this function makes the last error TXC_EREFUSED there.  True if it has done so. */
+bool tx_note_refused_write (txc_tx_t *self);
+
 /* Runs an operation that the session completes at once; returns its code.  *body, if not NULL, becomes the
  * caller's. */
 int tx_run (txc_tx_t *self, session_event_t *event, blob_t **body);

@@ -28,6 +28,7 @@ static txc_rm_status_t s_prepare_answer (txc_rm_status_t status)
 static txc_rm_branch_options_t s_options (const job_t *job)
 {
     return (txc_rm_branch_options_t){.isolation = job->item->work.isolation,
+                                     .read_only = job->item->work.read_only,
                                      .lock_timeout_ms = job->target->lock_timeout_ms};
 }
 

@@ -99,6 +99,7 @@ void target_answer (const target_t *self, item_t *item, txc_rm_status_t status, 
     done->error.code = code;
     done->error.native = error->native;
     copy_text (done->error.text, sizeof done->error.text, error->text[0] ? error->text : txc_strerror (code));
+    copy_text (done->error.constraint, sizeof done->error.constraint, error->constraint);
     copy_text (done->error.sqlstate, sizeof done->error.sqlstate, error->sqlstate);
     copy_text (done->error.rm, sizeof done->error.rm, self->name);
 }

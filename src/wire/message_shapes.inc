@@ -98,7 +98,8 @@ SHAPE (s_errinfo_t, error,
        {SHAPE_TEXT (sqlstate, sqlstate, SQLSTATE_MAX, SQLSTATE)},
        {SHAPE_TEXT (rm, rm, RM_NAME_MAX, NAME)},
        {SHAPE_TEXT (text, text, TEXT_MAX, TEXT)},
-       {SHAPE_U32 (statement, statement)})
+       {SHAPE_U32 (statement, statement)},
+       {SHAPE_TEXT (constraint, constraint, CONSTRAINT_MAX, TEXT)})
 #undef WIRE
 #undef CORE
 
@@ -255,7 +256,8 @@ SHAPE (s_exec, exec,
        {SHAPE_ENUM (snapshot, exec.snapshot, 0, 3)},
        {SHAPE_U32 (held_ms, exec.held_ms)},
        {SHAPE_U32 (databases, exec.databases)},
-       {SHAPE_BOOL (pauses_results, exec.pauses_results)})
+       {SHAPE_BOOL (pauses_results, exec.pauses_results)},
+       {SHAPE_BOOL (read_only, exec.read_only)})
 #undef WIRE
 #undef CORE
 

@@ -17,6 +17,7 @@ class Error(Exception):
     rm         the resource manager that it comes from, "" if none
     sqlstate   the database's SQLSTATE, "" if there is none
     native     the database's number, 0 if there is none
+    constraint the name of the constraint that a statement of an agent has violated, "" if none
     retryable  the same transaction, run again from its start, may succeed
     gtrid      the transaction's, "" if there was none
     cause      of an outcome the code of the error that led to it; otherwise the same as code
@@ -24,13 +25,14 @@ class Error(Exception):
     """
 
     def __init__(self, code: Code, text: str, *, rm: str = "", sqlstate: str = "", native: int = 0,
-                 retryable: bool = False, gtrid: str = "", cause: Optional[Code] = None) -> None:
+                 retryable: bool = False, gtrid: str = "", cause: Optional[Code] = None, constraint: str = "") -> None:
         super().__init__(code, text)
         self.code = code
         self.text = text
         self.rm = rm
         self.sqlstate = sqlstate
         self.native = native
+        self.constraint = constraint
         self.retryable = retryable
         self.gtrid = gtrid
         self.cause = code if cause is None else cause

@@ -30,7 +30,7 @@ class TxOptions(ctypes.Structure):
     _fields_ = [("timeout_ms", c_uint32), ("isolation", c_int), ("commit_return", c_int), ("mode", c_int),
                 ("recorded", c_int), ("name", c_char_p), ("traceparent", c_char_p), ("refuse_commit", c_int),
                 ("batch", c_int), ("nonblocking", c_int), ("grace_ms", c_uint32), ("tries", c_uint32),
-                ("parallel", c_int)]
+                ("parallel", c_int), ("read_only", c_int), ("reserved", c_int)]
 
 
 class SnapshotOptions(ctypes.Structure):
@@ -62,7 +62,7 @@ class StatementInfo(ctypes.Structure):
 
 class ErrorInfo(ctypes.Structure):
     _fields_ = [("code", c_int), ("native", c_int), ("sqlstate", c_char_p), ("rm", c_char_p), ("text", c_char_p),
-                ("gtrid", c_char_p)]
+                ("gtrid", c_char_p), ("constraint", c_char_p)]
 
 
 class SqlReply(ctypes.Structure):
@@ -218,7 +218,7 @@ def make_error(info: ErrorInfo, gtrid: str = "", code: Optional[int] = None) -> 
         said += f"; the coordinator has reported the database in a warning with gtrid={gtrid}"
     return error_class(what, info.code)(what, said, rm=text(info.rm), sqlstate=text(info.sqlstate), native=info.native,
                                         retryable=bool(lib.txc_error_is_retryable(byref(info))), gtrid=gtrid,
-                                        cause=Code(info.code))
+                                        cause=Code(info.code), constraint=text(info.constraint))
 
 
 def plain_error(code: int, said: str = "", gtrid: str = "") -> Error:

@@ -79,7 +79,6 @@ class Transaction:
         self._alive = PerProcess(RLock)  # held while cancel uses the handle, and while _free takes the handle away
         self._enlisted: list[Enlisted] = []
         self._over = False  # committed, rolled back or detached; nothing is left to do at the end of the block
-        self._read_only = False  # the enlisted connections refuse writes
         self._reason = ""  # why only a rollback was left, when it was rolled back
         self._torn: Optional[BaseException] = None  # Mixed or Hazard, if _roll_back has found that
         self.outcome: Optional[Code] = None  # what commit or rollback came to, also when another exception hides it
@@ -363,7 +362,6 @@ class Transaction:
                     raise plain_error(Code.EPROTO, "a connection is already enlisted for this resource manager: "
                                       "run the statements on it", self.gtrid)
                 described = enlisted.begin()
-                described.read_only |= self._read_only
             except Exception as error:
                 self._refuse(error)
                 raise

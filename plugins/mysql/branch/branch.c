@@ -30,6 +30,7 @@ txc_rm_status_t my_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
     conn->key = xid->key;
     conn->phase = MY_STARTED;
     conn->isolation = options->isolation;
+    conn->refuses_writes = options->read_only;
     conn->wanted_lock_timeout_s = options->lock_timeout_ms / 1000 + (options->lock_timeout_ms % 1000 != 0);
     conn->failed = conn->wrote = conn->opened_to_write = conn->wrote_untransactional = conn->state_seen =
         conn->unreported = false;
@@ -38,7 +39,7 @@ txc_rm_status_t my_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
 
 /* --- the front: the statements that are sent before a statement of the application ----- */
 
-enum { S_FRONT_MAX = 5 };
+enum { S_FRONT_MAX = 6 };
 enum { S_WRONG_ARGUMENTS = 1210 }; /* ER_WRONG_ARGUMENTS */
 
 typedef struct s_front {
@@ -58,6 +59,8 @@ static void s_front_init (s_front_t *front, const txc_rm_conn_t *conn, my_kind_t
             front->sqls[front->n++] = MY_REPORTS_ON;
         if (conn->isolates)
             front->sqls[front->n++] = "SET SESSION innodb_snapshot_isolation=DEFAULT";
+        if (conn->refuses_writes)
+            my_sql_read_only (&front->begin);
         my_sql_start (&front->begin, conn->xid, conn->isolation);
         for (int i = 0; i < front->begin.n; i++)
             front->sqls[front->n++] = front->begin.sqls[i];

@@ -127,6 +127,8 @@ typedef enum s_change { S_CHANGED, S_UNCHANGED, S_CHANGE_LOST } s_change_t;
  * functions can write too.  If the server does not say, the branch counts as changed. */
 static s_change_t s_change (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
+    if (conn->refuses_writes && !conn->wrote)
+        return S_UNCHANGED;
     if (conn->wrote || conn->opened_to_write)
         return S_CHANGED;
     int rc = s_ask_state (conn, error);

@@ -210,6 +210,7 @@ struct txc_rm_conn {
     char xid[MY_XID_SIZE];
     txc_rm_key_t key;
     int isolation;
+    int refuses_writes; /* the option read_only of the branch */
     uint32_t wanted_lock_timeout_s;
     bool failed;                /* a statement has failed, so the branch votes no */
     bool wrote;                 /* the server reported changed rows */

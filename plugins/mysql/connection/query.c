@@ -187,6 +187,45 @@ static void s_let_go (txc_rm_conn_t *conn)
     close (nowhere);
 }
 
+/* These servers name a constraint only in the error's text.  In the text of a duplicate, the user's value
+ * comes first, and can contain quotes. */
+static void s_find_constraint (const txc_rm_conn_t *conn, const char *text, txc_rm_error_t *error)
+{
+    enum {
+        DUPLICATE = 1062,
+        IS_REFERENCED = 1451,
+        NO_PARENT = 1452,
+        MYSQL_CHECK = 3819,
+        MARIADB_CHECK = 4025
+    };
+    static const char keyword[] = "CONSTRAINT `";
+    const char *name = NULL, *end = NULL;
+    if (error->native == DUPLICATE &&
+        !strstr (text, "' for key '")) /* Other languages can end with the value. */
+        return;
+    switch (error->native) {
+    case DUPLICATE:
+    case MYSQL_CHECK:
+        name = end = strrchr (text, '\'');
+        const char *stops =
+            error->native == DUPLICATE && !conn->mariadb ? "'." : "'"; /* MySQL writes TABLE.KEY */
+        while (name && name > text && !strchr (stops, name[-1]))
+            name--;
+        break;
+    case IS_REFERENCED:
+    case NO_PARENT:
+    case MARIADB_CHECK:
+        name = strstr (text, keyword);
+        name = name ? name + strlen (keyword) : NULL;
+        end = name ? strchr (name, '`') : NULL;
+        break;
+    default:
+        break;
+    }
+    if (end)
+        snprintf (error->constraint, sizeof error->constraint, "%.*s", (int) (end - name), name);
+}
+
 int my_take_error (txc_rm_conn_t *conn, unsigned int number, const char *sqlstate, const char *text,
                    const char *context, txc_rm_error_t *error)
 {
@@ -198,6 +237,7 @@ int my_take_error (txc_rm_conn_t *conn, unsigned int number, const char *sqlstat
     if (s_ends_branch (context) && s_is_read_only (number, text))
         sqlstate = "25006";
     copy_text (error->sqlstate, sizeof error->sqlstate, sqlstate);
+    s_find_constraint (conn, text, error);
     snprintf (error->text, sizeof error->text, "%.*s%s%s", s_context_size (context), context,
               *context ? ": " : "", s_explain (number, text, context));
     if (!lost)

@@ -61,6 +61,7 @@ txc_rm_status_t pg_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
     if (!pg_gid (xid, conn->gid) || options->isolation < 0 || options->isolation > TXC_ISOLATION_SERIALIZABLE)
         return pg_fail (error, TXC_RM_ERROR, TXC_EINVAL, "not a valid branch id or isolation level");
     conn->isolation = options->isolation;
+    conn->refuses_writes = options->read_only;
     conn->lock_timeout_ms = options->lock_timeout_ms;
     conn->key = xid->key;
     conn->writes = conn->doomed = conn->doubtful = false;
@@ -237,7 +238,8 @@ static int s_find_nul (const txc_rm_statement_t *statement)
 static void s_send (txc_rm_conn_t *conn, const s_plan_t *plan)
 {
     if (plan->first)
-        pg_send_open (conn, PG_BEGIN + (unsigned) conn->isolation);
+        pg_send_open (conn,
+                      (conn->refuses_writes ? PG_BEGIN_READ_ONLY : PG_BEGIN) + (unsigned) conn->isolation);
     for (int i = 0; i < plan->n; i++) {
         pg_params_t params;
         s_params_init (&params, &plan->statements[i]);

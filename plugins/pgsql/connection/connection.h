@@ -103,9 +103,10 @@ struct txc_rm {
 
 /* The plugin's own statements, which are prepared once on each connection. */
 typedef enum pg_own {
-    PG_BEGIN,               /* + txc_isolation_t */
-    PG_OPEN = PG_BEGIN + 4, /* sets the branch's gid and settings */
-    PG_OPEN_WITH_TIMEOUT,   /* also sets lock_timeout */
+    PG_BEGIN,                          /* + txc_isolation_t */
+    PG_BEGIN_READ_ONLY = PG_BEGIN + 4, /* + txc_isolation_t */
+    PG_OPEN = PG_BEGIN_READ_ONLY + 4,  /* sets the branch's gid and settings */
+    PG_OPEN_WITH_TIMEOUT,              /* also sets lock_timeout */
     PG_ASK,   /* true if the branch has written; fails if the open transaction is not the branch */
     PG_MARK,  /* inserts the marker, and makes the end of the branch durable */
     PG_RESET, /* resets all settings */
@@ -158,6 +159,7 @@ struct txc_rm_conn {
     /* the branch */
     pg_phase_t phase;
     int isolation;
+    int refuses_writes; /* the option read_only of the branch */
     uint32_t lock_timeout_ms;
     bool doomed; /* a result was cut off: may only be rolled back */
     char gid[PG_GID_SIZE];

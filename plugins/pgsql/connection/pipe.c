@@ -98,7 +98,13 @@ void pg_send_sql (txc_rm_conn_t *conn, const char *sql, int n, const char *const
 void pg_send_own (txc_rm_conn_t *conn, unsigned own, int n, const char *const *params)
 {
     ASSERT (own < PG_OWNS);
-    const char *sql = own < PG_OPEN ? pg_sql_begin_text ((int) (own - PG_BEGIN)) : s_own[own];
+    const char *sql = own < PG_BEGIN_READ_ONLY ? pg_sql_begin_text ((int) (own - PG_BEGIN)) : s_own[own];
+    char read_only[64];
+    if (own >= PG_BEGIN_READ_ONLY && own < PG_OPEN) {
+        snprintf (read_only, sizeof read_only, "%s READ ONLY",
+                  pg_sql_begin_text ((int) (own - PG_BEGIN_READ_ONLY)));
+        sql = read_only;
+    }
     char name[16];
     snprintf (name, sizeof name, "txc_o%u", own);
     if (!conn->lost && !(conn->own_prepared & 1u << own)) {
@@ -409,8 +415,11 @@ txc_rm_status_t pg_fail_result (txc_rm_error_t *error, txc_rm_status_t status, i
     const char *detail = PQresultErrorField (result, PG_DIAG_MESSAGE_DETAIL);
     pg_fail (error, status, code, "%s%s%s", text ? text : "PostgreSQL gave no error text", detail ? ": " : "",
              detail ? detail : "");
-    if (error)
-        copy_text (error->sqlstate, sizeof error->sqlstate, PQresultErrorField (result, PG_DIAG_SQLSTATE));
+    if (!error)
+        return status;
+    copy_text (error->constraint, sizeof error->constraint,
+               PQresultErrorField (result, PG_DIAG_CONSTRAINT_NAME));
+    copy_text (error->sqlstate, sizeof error->sqlstate, PQresultErrorField (result, PG_DIAG_SQLSTATE));
     return status;
 }
 

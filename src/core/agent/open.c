@@ -695,6 +695,7 @@ static void s_run_next_statement (open_t *self, branch_t *branch)
     work->first = !branch->pinned;
     work->last = statement->last;
     work->snapshot = statement->snapshot;
+    work->read_only = statement->read_only;
     work->isolation = statement->isolation;
     work->timeout_ms = s_left_ms (self, branch);
     work->body = blob_ref (statement->body);

@@ -74,6 +74,7 @@ branch_statement_t *statements_add (statements_t *self, const msg_t *exec, bool 
     statement->state = STATEMENT_QUEUED;
     statement->route = exec->route;
     statement->seq = exec->exec.seq;
+    statement->read_only = exec->exec.read_only;
     statement->isolation = exec->exec.isolation;
     statement->snapshot = exec->exec.snapshot;
     statement->last = last;

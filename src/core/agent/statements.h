@@ -20,6 +20,7 @@ typedef struct branch_statement {
     uint64_t route;
     uint32_t seq;
     uint8_t isolation;
+    bool read_only;
     uint8_t snapshot; /* snapshot_step_t */
     basis_t basis;    /* SNAPSHOT_RESERVE: on which the agent has admitted it */
     bool last;        /* the branch is prepared with this statement, and its vote travels with the answer */

@@ -40,7 +40,8 @@ typedef enum op {
     OP_NONE,
     OP_OPEN,  /* completes when the session is open and the directory is known */
     OP_CLOSE, /* rolls open transactions back, and closes the session */
-    /* timeout_ms isolation mode label flags(DECISION_LOGGED) -> tx; sends no message, and completes at once
+    /* timeout_ms isolation read_only mode label flags(DECISION_LOGGED) -> tx; sends no message, and completes
+     * at once
      */
     OP_BEGIN,
     /* timeout_ms: follows a BEGIN that has failed with ENOTREADY or ESESSION.  Completes when BEGIN can
@@ -99,6 +100,7 @@ typedef enum lock_state { LOCK_HELD, LOCK_UNCERTAIN, LOCK_LOST } lock_state_t;
 typedef struct session_event {
     uint8_t op; /* op_t */
     uint8_t isolation;
+    bool read_only;
     uint8_t mode; /* BEGIN: commit_mode_t; 0: 2pc */
     bool pauses;
     uint32_t flags;

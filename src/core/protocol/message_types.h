@@ -436,6 +436,8 @@ typedef struct msg_exec {
     uint32_t databases;
     /* the agent holds back this connection's large results, until an Exec without this */
     bool pauses_results;
+    /* with the first statement of a branch: the database refuses writes */
+    bool read_only;
 } msg_exec_t;
 
 /* EXEC_REPLY */

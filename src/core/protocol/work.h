@@ -162,6 +162,7 @@ typedef struct work {
     uint64_t
         take_over; /* RECOVER: if the database has this identity, first end the session that holds the lock */
     uint32_t timeout_ms; /* EXEC, PREPARE: cancel it after this time; 0: never */
+    bool read_only;      /* EXEC */
     uint8_t isolation;   /* EXEC */
     uint8_t snapshot;    /* EXEC: snapshot_step_t */
     bool first, last;    /* EXEC */

@@ -36,7 +36,7 @@
 extern "C" {
 #endif
 
-#define TXC_RM_ABI 23
+#define TXC_RM_ABI 24
 
 typedef struct txc_rm txc_rm_t;           /* a configured resource manager; defined by the plugin */
 typedef struct txc_rm_conn txc_rm_conn_t; /* a connection; defined by the plugin */
@@ -64,6 +64,7 @@ typedef struct txc_rm_error {
     int native; /* the resource manager's own error number; 0: none */
     char sqlstate[6];
     char text[256];
+    char constraint[65]; /* the name of the violated constraint, or "" */
 } txc_rm_error_t;
 
 /* The key of a branch's marker.  A database stores the numbers as signed integers with the same bits. */
@@ -280,6 +281,7 @@ typedef struct txc_rm_sink {
 typedef struct txc_rm_branch_options {
     int isolation;            /* a txc_isolation_t of txcoord.h */
     uint32_t lock_timeout_ms; /* 0: the default of the resource manager */
+    int read_only;            /* 1: the resource manager should refuse writes */
 } txc_rm_branch_options_t;
 
 typedef enum txc_rm_end {

@@ -46,6 +46,16 @@ extern "C" {
 #define TXC_VERSION_MAJOR 0
 #define TXC_VERSION_MINOR 4
 
+/* Returns the version of the library that is loaded, as "MAJOR.MINOR.PATCH".  Any thread. */
+const char *txc_version (void);
+
+/* The compiler warns if a program ignores the result of a commit. */
+#if defined __GNUC__
+#define TXC_MUST_CHECK __attribute__ ((warn_unused_result))
+#else
+#define TXC_MUST_CHECK
+#endif
+
 typedef struct txc_client txc_client_t; /* a session with the coordinator */
 typedef struct txc_tx txc_tx_t;         /* a transaction */
 typedef struct txc_result txc_result_t; /* the result of a statement */
@@ -100,6 +110,8 @@ typedef struct txc_tx_options {
     uint32_t grace_ms; /* how long a commit or a rollback may wait beyond the time-out, in ms [10,000] */
     uint32_t tries;    /* how often txc_run runs the transaction at most [10] */
     int parallel;      /* 1: the resource managers of a list or a one shot work at the same time */
+    int read_only;     /* 1: PostgreSQL, MariaDB and MySQL refuse writes, also on enlisted connections */
+    int reserved;      /* must be 0 */
 } txc_tx_options_t;
 
 /* A parameter of a statement: $1, $2, ... in PostgreSQL, ? in MariaDB and MySQL.  Make it with txc_param and
@@ -137,7 +149,8 @@ typedef struct txc_error_info {
     const char *sqlstate; /* "" if there is none */
     const char *rm;       /* the resource manager that reported the error; "": none */
     const char *text;
-    const char *gtrid; /* the transaction's identifier; "": none */
+    const char *gtrid;      /* the transaction's identifier; "": none */
+    const char *constraint; /* the constraint that a statement of an agent has violated; "": none */
 } txc_error_info_t;
 
 /* --- clients ------------------------------------------------------------ */
@@ -161,6 +174,10 @@ txc_error_info_t txc_last_error (void);
  * TXC_ETIMEDOUT, TXC_EOVERLOAD and TXC_EDOWN, for which the library has already waited.  Any thread. */
 int txc_error_is_retryable (const txc_error_info_t *error);
 
+/* Takes the result of a commit, a one shot or txc_run.  Returns 1 if any of the work is committed, or may be:
+ * then do not run it again.  Returns 0 for TXC_ROLLED_BACK, and for an error, which has committed nothing. */
+int txc_may_be_committed (int result);
+
 /* --- transactions ------------------------------------------------------- */
 
 /* The work of txc_run.  Returns TXC_OK to commit, and any other value to roll back.  It may also end the
@@ -172,7 +189,7 @@ typedef int txc_work_fn (txc_tx_t *tx, void *arg);
  * covers all tries together.  It never repeats a transaction that may be committed.  options can be NULL.
  * Returns the same as txc_tx_commit; txc_last_error has the reason and the gtrid.  Any thread. */
 static inline int txc_run (txc_client_t *client, const txc_tx_options_t *options, txc_work_fn *work,
-                           void *arg);
+                           void *arg) TXC_MUST_CHECK;
 
 /* Does the same as txc_tx_must_discard for this thread's latest txc_run.  It answers for the last try that
  * has ended and had enlisted rm.  Ask when the work begins, and after txc_run has returned. */
@@ -219,7 +236,7 @@ static inline int txc_tx_exec_list (txc_tx_t *tx, int n, const txc_statement_t *
  * the result is TXC_ROLLED_BACK, and txc_tx_error says why.  results: NULL, or an array of n.  With TXC_OK it
  * receives the results, which the caller must destroy; otherwise all are NULL. */
 static inline int txc_tx_oneshot (txc_tx_t *tx, int n, const txc_statement_t *statements,
-                                  txc_result_t **results);
+                                  txc_result_t **results) TXC_MUST_CHECK;
 
 /* Returns the index of the statement because of which the latest list or one shot has failed.  -1: it has not
  * failed, or not because of one statement, for example on a deferred constraint. */
@@ -229,11 +246,11 @@ int txc_tx_failed_statement (const txc_tx_t *tx);
  * transaction's time-out.  Returns TXC_OK, TXC_ROLLED_BACK, TXC_MIXED, TXC_HAZARD, or an error.  TXC_UNKNOWN:
  * the outcome is not known yet, and the transaction may be committed; ask txc_client_outcome, or call the
  * function again unless txc_tx_has_ended. */
-int txc_tx_commit (txc_tx_t *tx);
+int txc_tx_commit (txc_tx_t *tx) TXC_MUST_CHECK;
 
 /* Does the same as txc_tx_commit, but waits for at most wait_ms, independent of the transaction's time-out.
  * The limit includes the work on enlisted connections. */
-int txc_tx_commit_within (txc_tx_t *tx, uint32_t wait_ms);
+int txc_tx_commit_within (txc_tx_t *tx, uint32_t wait_ms) TXC_MUST_CHECK;
 
 /* Cancels running statements, and rolls the transaction back.  Returns TXC_OK: it will never be committed; if
  * it could not have been committed anyway, txc_tx_error gives the reason.  TXC_MIXED, TXC_HAZARD: a part of
@@ -281,6 +298,8 @@ int64_t txc_result_affected (const txc_result_t *self); /* the number of changed
 uint64_t txc_result_insert_id (const txc_result_t *self);
 const char *txc_result_name (const txc_result_t *self,
                              int column); /* the name of a column; "" if there is none */
+/* Returns the index of the first column with exactly this name, or -1. */
+int txc_result_column (const txc_result_t *self, const char *name);
 const char *txc_result_type (const txc_result_t *self, int column); /* the database's name for its type */
 /* Returns the type of a column's values, which is the same for every resource manager.  TXC_TEXT: text, and
  * all types without their own value of txc_type_t. */

@@ -80,6 +80,7 @@ int enlist_add (txc_tx_t *tx, const char *rm, const txc_connection_t *connection
     script->connection = *connection;
     if (tx->options.isolation)
         script->connection.isolation = tx->options.isolation;
+    script->connection.read_only |= tx->options.read_only != 0;
     script->is_reusable = true;
     script->is_callee = tx->role == TX_CALLEE;
     script->refuses_commit = tx->options.refuse_commit && connection->dialect == TXC_DIALECT_POSTGRESQL;

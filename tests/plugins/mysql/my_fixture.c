@@ -459,7 +459,7 @@ txc_rm_status_t fx_start (fx_branch_t *branch, int isolation, uint32_t lock_time
 {
     fx_new_xid (&branch->id);
     branch->session = (unsigned long) fx_rm->sessions->session (branch->conn);
-    txc_rm_branch_options_t options = {isolation, lock_timeout_ms};
+    txc_rm_branch_options_t options = {.isolation = isolation, .lock_timeout_ms = lock_timeout_ms};
     return fx_rm->branch->start (branch->conn, &branch->id.xid, &options, &branch->error);
 }
 

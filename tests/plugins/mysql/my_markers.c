@@ -321,7 +321,7 @@ static void sweep_does_not_wait_for_a_prepared_neighbour (void **state)
     fx_branch_t branch = {.conn = fx_connect (fx_bank)};
     fx_new_xid (&branch.id);
     branch.id.xid.key = s_key (MANY + 1);
-    txc_rm_branch_options_t options = {TXC_ISOLATION_SERIALIZABLE, 0};
+    txc_rm_branch_options_t options = {.isolation = TXC_ISOLATION_SERIALIZABLE, .lock_timeout_ms = 0};
     assert_status (fx_rm->branch->start (branch.conn, &branch.id.xid, &options, &branch.error), TXC_RM_OK);
     assert_status (fx_exec (&branch, s_give), TXC_RM_OK);
     assert_status (fx_prepare (&branch), TXC_RM_OK);

@@ -245,7 +245,7 @@ void identify (branch_t *branch)
 void begin_again (branch_t *branch, int isolation, uint32_t lock_timeout_ms)
 {
     identify (branch);
-    txc_rm_branch_options_t options = {isolation, lock_timeout_ms};
+    txc_rm_branch_options_t options = {.isolation = isolation, .lock_timeout_ms = lock_timeout_ms};
     assert_status (plugin->branch->start (branch->conn, &branch->xid, &options, &branch->error), TXC_RM_OK);
 }
 

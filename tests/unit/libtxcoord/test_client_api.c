@@ -95,6 +95,8 @@ static void test_transfer (void **state)
     assert_int_equal (txc_result_rows (result), 1);
     assert_int_equal (txc_result_columns (result), 1);
     assert_string_equal (txc_result_name (result, 0), "sql");
+    assert_int_equal (txc_result_column (result, "sql"), 0);
+    assert_int_equal (txc_result_column (result, "sq"), -1);
     assert_string_equal (txc_result_type (result, 0), "text");
     size_t size;
     assert_string_equal (txc_result_value (result, 0, 0, &size), "debit");
@@ -358,6 +360,16 @@ static void test_session_closed (void **state)
     txc_tx_destroy (&tx);
 }
 
+static void test_what_a_result_means (void **state)
+{
+    (void) state;
+    static const int results[] = {TXC_OK, TXC_MIXED, TXC_HAZARD, TXC_UNKNOWN, TXC_PENDING, TXC_FORGOTTEN};
+    for (size_t i = 0; i < sizeof results / sizeof *results; i++)
+        assert_true (txc_may_be_committed (results[i]));
+    assert_false (txc_may_be_committed (TXC_ROLLED_BACK) || txc_may_be_committed (TXC_ECONN));
+    assert_string_equal (txc_version(), PACKAGE_VERSION);
+}
+
 /* --- misuse ----------------------------------------------------------------------------- */
 
 static void test_misuse (void **state)
@@ -406,6 +418,7 @@ static void test_misuse (void **state)
     txc_tx_destroy (NULL);
     txc_result_destroy (NULL);
     assert_null (txc_result_value (NULL, 0, 0, NULL));
+    assert_int_equal (txc_result_column (NULL, "a"), -1);
 }
 
 /* Transactions may outlive the client, if only to be destroyed. */
@@ -478,16 +491,26 @@ int main (void)
 #define TEST(function)   cmocka_unit_test_setup_teardown (function, s_setup, s_teardown)
 #define ASKING(function) cmocka_unit_test_setup_teardown (function, s_setup_asking, s_teardown)
     const struct CMUnitTest tests[] = {
-        TEST (test_transfer),        TEST (test_one_branch),
-        TEST (test_parameters),      TEST (test_a_failed_list_gives_no_results),
+        cmocka_unit_test (test_what_a_result_means),
+        TEST (test_transfer),
+        TEST (test_one_branch),
+        TEST (test_parameters),
+        TEST (test_a_failed_list_gives_no_results),
 
-        TEST (test_savepoints),      TEST (test_outcomes),
-        TEST (test_statement_fails), TEST (test_oversized_statement),
-        TEST (test_unknown_rm),      TEST (test_time_out),
-        TEST (test_cancel),          ASKING (test_lost_answer),
-        ASKING (test_commit_within), TEST (test_ask_for_outcome),
-        TEST (test_no_coordinator),  TEST (test_session_closed),
-        TEST (test_misuse),          TEST (test_client_goes_first),
+        TEST (test_savepoints),
+        TEST (test_outcomes),
+        TEST (test_statement_fails),
+        TEST (test_oversized_statement),
+        TEST (test_unknown_rm),
+        TEST (test_time_out),
+        TEST (test_cancel),
+        ASKING (test_lost_answer),
+        ASKING (test_commit_within),
+        TEST (test_ask_for_outcome),
+        TEST (test_no_coordinator),
+        TEST (test_session_closed),
+        TEST (test_misuse),
+        TEST (test_client_goes_first),
         TEST (test_threads),
     };
     int failed = cmocka_run_group_tests (tests, NULL, NULL);

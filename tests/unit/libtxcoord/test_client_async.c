@@ -153,7 +153,7 @@ static int s_work (txc_tx_t *tx, void *arg)
     if (job->cancels)
         txc_tx_cancel (tx);
     if (job->commits)
-        txc_tx_commit (tx);
+        (void) !txc_tx_commit (tx);
     return job->returns;
 }
 

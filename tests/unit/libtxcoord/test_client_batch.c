@@ -83,8 +83,8 @@ static void test_only_equal_kinds_meet (void **state)
 {
     (void) state;
     /* A new option belongs into s_options_are_equal, and into this list. */
-    _Static_assert(offsetof (txc_tx_options_t, parallel) + sizeof (int) == sizeof (txc_tx_options_t), "");
-    txc_tx_options_t options[] = {s_batch, s_batch, s_batch, s_batch, s_batch,
+    _Static_assert(offsetof (txc_tx_options_t, reserved) + sizeof (int) == sizeof (txc_tx_options_t), "");
+    txc_tx_options_t options[] = {s_batch, s_batch, s_batch, s_batch, s_batch, s_batch,
                                   s_batch, s_batch, s_batch, s_batch, s_batch};
     options[1].timeout_ms++;
     options[2].isolation = TXC_ISOLATION_SERIALIZABLE;
@@ -95,6 +95,7 @@ static void test_only_equal_kinds_meet (void **state)
     options[7].parallel = 1;
     options[8].nonblocking = 1;
     options[9].grace_ms++;
+    options[10].read_only = 1;
     batch_call_t other = s_member();
     for (size_t i = 0; i < sizeof options / sizeof *options; i++) {
         other.options = &options[i];

@@ -161,6 +161,7 @@ static const errinfo_t *s_error (wire_sample_t *self)
         return NULL;
     error->code = (int) s_u32();
     error->native = (int) s_u32();
+    s_letters (error->constraint, 0, CONSTRAINT_MAX, letters, sizeof letters - 1);
     s_letters (error->sqlstate, 0, SQLSTATE_MAX, letters, sizeof letters - 1);
     if (test_below (2))
         wire_sample_name (error->rm);
@@ -393,6 +394,7 @@ static void s_fill_branch (wire_sample_t *self, msg_type_t type)
         wire_sample_printable (m->exec.label, LABEL_MAX);
         m->exec.timeout_ms = s_u32();
         m->exec.isolation = s_below (4);
+        m->exec.read_only = s_bool();
         m->exec.last = s_bool();
         m->exec.snapshot = s_below (SNAPSHOT_TAKE_POSITION + 1);
         m->exec.incarnation = s_u64();
@@ -786,6 +788,7 @@ static void s_assert_errors_equal (const errinfo_t *a, const errinfo_t *b)
     assert_int_equal (a->code, b->code);
     assert_int_equal (a->native, b->native);
     assert_string_equal (a->sqlstate, b->sqlstate);
+    assert_string_equal (a->constraint, b->constraint);
     assert_string_equal (a->rm, b->rm);
     assert_string_equal (a->text, b->text);
 }

@@ -65,6 +65,7 @@ uint64_t operations_begin (client_parts_t *self, const session_event_t *event)
     client_tx_move (tx, CLIENT_TX_ACTIVE);
     lease_add (lease, tx);
     tx->isolation = event->isolation;
+    tx->read_only = event->read_only;
     copy_text (tx->label, sizeof tx->label, event->label);
     tx->decision_logged = (event->flags & FLAG_DECISION_LOGGED) != 0;
     tx->deadline_ms =

@@ -207,6 +207,7 @@ static void s_send_exec (client_parts_t *self, const client_tx_t *tx, const clie
     message->exec.timeout_ms = client_tx_left_ms (tx, self->context->now_ms);
     const lease_t *lease = leases_find (self->leases, tx->gtrid.session);
     message->exec.low = lease ? lease_low_water_for_agents (lease) : 0;
+    message->exec.read_only = tx->read_only;
     message->exec.isolation = statement->isolation;
     message->exec.last = (statement->flags & FLAG_LAST) != 0;
     message->exec.snapshot = statement->snapshot;

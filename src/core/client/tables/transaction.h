@@ -124,6 +124,7 @@ typedef struct client_tx {
     uint64_t handle;
     gtrid_t gtrid;
     uint8_t state, isolation;
+    bool read_only;
     char label[LABEL_MAX + 1]; /* for logs and operators */
     uint64_t deadline_ms;
     uint64_t holder_ms; /* since when the transaction has had a branch; NEVER_MS: it has none */

@@ -14,7 +14,7 @@ SOURCES = pathlib.Path(TOP, "contrib/java/txcoord/src/main/java/txcoord")
 LAYOUT = {
     "txc_tx_options_t": {"timeout_ms": 0, "isolation": 4, "recorded": 16},
     "txc_connection_t": {"dialect": 0, "read_only": 12, "session": 24},
-    "txc_error_info_t": {"code": 0, "native": 4, "sqlstate": 8, "rm": 16, "text": 24, "gtrid": 32},
+    "txc_error_info_t": {"code": 0, "native": 4, "sqlstate": 8, "rm": 16, "text": 24, "gtrid": 32, "constraint": 40},
 }
 REPLY_SIZES = {"sqlstate": 8, "text": 256, "values[0]": 96, "values": 8 * 96}
 REPLY_FIELDS = {"NUMBER": "reply.native",
@@ -29,7 +29,7 @@ def constants(file, first):
 def test_the_structures_are_as_java_expects():
     """Libtxcoord.java repeats these layouts."""
     facts = [f"offsetof ({name}, {field}) == {at}" for name, fields in LAYOUT.items() for field, at in fields.items()]
-    facts += ["(int32_t) TXC_DEFAULT_WAIT == -2", "sizeof (txc_error_info_t) == 40"]
+    facts += ["(int32_t) TXC_DEFAULT_WAIT == -2", "sizeof (txc_error_info_t) == 48"]
     facts += [f"sizeof ((txc_sql_reply_t *) 0)->{field} == {size}" for field, size in REPLY_SIZES.items()]
     facts += [f"offsetof (txc_step_t, {REPLY_FIELDS.get(name, name.lower())}) == {at}"
               for name, at in constants("Libtxcoord.java", "LOST")]

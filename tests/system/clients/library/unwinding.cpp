@@ -42,7 +42,7 @@ static void s_exceptions()
         s_debit (tx);
         throw sql_error();
     };
-    s_must_throw ([&] { txc_run (s_client, nullptr, fails, nullptr); });
+    s_must_throw ([&] { return txc_run (s_client, nullptr, fails, nullptr); });
     s_must_throw ([&] { fails (txcoord::transaction (s_client), nullptr); });
     s_must_throw ([&] { txcoord::run (s_client, {}, [&] (txc_tx_t *tx) { fails (tx, nullptr); }); });
 }

@@ -35,6 +35,8 @@ static void s_options (void)
     MEMBER (txc_tx_options_t, grace_ms);
     MEMBER (txc_tx_options_t, tries);
     MEMBER (txc_tx_options_t, parallel);
+    MEMBER (txc_tx_options_t, read_only);
+    MEMBER (txc_tx_options_t, reserved);
     putchar ('\n');
     STRUCT ("Param", txc_param_t);
     MEMBER (txc_param_t, value);
@@ -49,6 +51,7 @@ static void s_options (void)
     MEMBER (txc_error_info_t, rm);
     MEMBER (txc_error_info_t, text);
     MEMBER (txc_error_info_t, gtrid);
+    MEMBER (txc_error_info_t, constraint);
     putchar ('\n');
 }
 

@@ -274,3 +274,28 @@ def test_the_guide_to_lists_prints_what_it_says(cluster):
     printed = subprocess.check_output([sys.executable, "-c", code], text=True,
                                       env=os.environ | {"TXCOORD": cluster.endpoint, "PYTHONPATH": PYTHONPATH})
     assert printed.splitlines() == re.findall(r"# prints: (.*)", code) != []
+
+
+@pytest.mark.parametrize("rm", ["bank_pg", "bank_my"])
+def test_an_error_names_its_constraint(cluster, client, rm):
+    (cluster.postgres if rm == "bank_pg" else cluster.mariadb).rows("""CREATE TABLE named (id int PRIMARY KEY,
+        parent int, word varchar(20), CONSTRAINT positive CHECK (id > 0), CONSTRAINT once UNIQUE (word),
+        CONSTRAINT known FOREIGN KEY (parent) REFERENCES named (id))""")
+    cluster.postgres.grant_tables()
+    for rows, name in ("(0, NULL, '')", "positive"), ("(1, 2, '')", "known"), ("(NULL, 1, '')", ""), \
+            ("(1, 1, 'a'' for key ''b'), (2, 1, 'a'' for key ''b')", "once"):
+        error = pytest.raises(txcoord.RolledBack, client.oneshot, [(rm, f"INSERT INTO named VALUES {rows}")]).value
+        assert error.constraint == name
+
+
+@pytest.mark.parametrize("isolation", ["default", "serializable"])
+@pytest.mark.parametrize("rm", ["bank_pg", "bank_my"])
+def test_the_option_read_only_refuses_writes(client, rm, isolation):
+    write, options = "UPDATE acct SET bal = bal WHERE id = 1", {"read_only": True, "isolation": isolation}
+    for mode in "2pc", "3pc":
+        client.oneshot([("bank_pg", BALANCE), ("bank_my", BALANCE), (rm, "SELECT abs(1)")], mode=mode, **options)
+    with pytest.raises(txcoord.Error) as single, client.begin(**options) as tx:
+        tx.execute(rm, write)
+    for caught in single, pytest.raises(txcoord.RolledBack, client.oneshot, [(rm, write)], **options):
+        assert caught.value.sqlstate == "25006" and not caught.value.retryable
+    client.oneshot([(rm, write)])  # The agent's connection does not stay read-only.

@@ -314,10 +314,10 @@ final class Libtxcoord {
     }
 
     /** txc_error_info_t. */
-    @Structure.FieldOrder({"code", "number", "sqlstate", "rm", "text", "gtrid"})
+    @Structure.FieldOrder({"code", "number", "sqlstate", "rm", "text", "gtrid", "constraint"})
     public static final class ErrorInfo extends Structure implements Structure.ByValue {
         public int code, number;
-        public Pointer sqlstate, rm, text, gtrid;
+        public Pointer sqlstate, rm, text, gtrid, constraint;
 
         SQLException toException() {
             String message = (string(rm).isEmpty() ? "" : string(rm) + ": ") + string(text);
