@@ -58,6 +58,7 @@ size_t tool_width (const FILE *stream)
 
 static struct {
     const char *text; /* NULL: the thread does not run */
+    bool is_off;      /* the program's output would not erase the line */
     pthread_t thread;
     sem_t stop;
     uint64_t started_ms;
@@ -128,7 +129,7 @@ void tool_progress_change (const char *text)
 void tool_progress_start (const char *text)
 {
     tool_progress_stop();
-    if (!text || !s_is_capable (STDERR_FILENO))
+    if (!text || s_progress.is_off || !s_is_capable (STDERR_FILENO))
         return;
     s_progress.text = text;
     tool_progress_change (text);
@@ -158,6 +159,7 @@ const char *tool_progress_stop (void)
     return text;
 }
 
+#ifdef __GLIBC__
 static ssize_t s_write_output (void *fd, const char *bytes, size_t size)
 {
     pthread_mutex_lock (&s_progress.mutex);
@@ -188,6 +190,12 @@ void tool_progress_yield_to_output (void)
     s_replace_stream (&stdout, isatty (STDOUT_FILENO) ? _IOLBF : _IOFBF);
     s_replace_stream (&stderr, _IONBF);
 }
+#else
+void tool_progress_yield_to_output (void)
+{
+    s_progress.is_off = true;
+}
+#endif
 
 /* --- questions ----------------------------------------------------------------------- */
 

@@ -36,7 +36,8 @@ const char *tool_progress_stop (void);
 
 /* Replaces stdout and stderr with streams that erase the line before they write, so that the program can
  * print without stopping the line.  txctl needs this because its commands wait and print by turns.  These
- * streams have no fileno, and only glibc lets a program assign to stdout.  Call it before any output. */
+ * streams have no fileno.  Only glibc lets a program assign to stdout, so other systems show no progress.
+ * Call it before any output. */
 void tool_progress_yield_to_output (void);
 
 #endif

@@ -28,7 +28,11 @@ static int s_code (int error_number)
 int disk_error (const disk_t *self, const char *what, const char *name, int rc, errinfo_t *error)
 {
     char buffer[128];
+#ifdef STRERROR_R_CHAR_P
     const char *text = strerror_r (-rc, buffer, sizeof buffer);
+#else
+    const char *text = strerror_r (-rc, buffer, sizeof buffer) == 0 ? buffer : "unknown error";
+#endif
     int code = error_set (error, s_code (-rc), "cannot %s %s%s%s: %s", what, self->directory,
                           *name ? "/" : "", name, text);
     if (error)

@@ -24,7 +24,6 @@
 #define MYSQL_CONNECTION_H
 
 #include <pthread.h>
-#include <semaphore.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -226,7 +225,9 @@ struct txc_rm_conn {
 typedef struct my_deadline {
     txc_rm_conn_t *conn;
     pthread_t thread;
-    sem_t done; /* posted when the statements have returned */
+    pthread_mutex_t mutex;
+    pthread_cond_t changed;
+    bool is_done; /* the statements have returned */
     bool has_passed;
 } my_deadline_t;
 
