@@ -48,14 +48,8 @@ static void s_help (const daemon_t *daemon)
                   flag->unit ? flag->unit : "");
         printf ("      --%-21s %s\n", name, flag->help);
     }
-    printf (
-        "      --version               print the version and exit\n"
-        "  -h, --help                  print this text and exit\n\n"
-        "For tests:\n"
-        "      --crash-at NAME[:COUNT] end the process with SIGKILL at the COUNTth visit of a crash point\n"
-        "      --stop-at NAME[:COUNT]  stop the process with SIGSTOP there; with both options, it stops "
-        "first\n"
-        "      --list-crash-points     print the names of all crash points and exit\n");
+    printf ("      --version               print the version and exit\n"
+            "  -h, --help                  print this text and exit\n");
 }
 
 typedef struct s_command_line {

@@ -488,7 +488,7 @@ static void s_take_findings (const pool_t *self, buffer_t *known, buffer_t *fres
     for (uint32_t i = 0; i < ARRAY_COUNT (finding_t, *fresh); i++) {
         const finding_t *one = &ARRAY_OF (finding_t, *fresh)[i];
         if (one->result != TXC_RM_FINE && !s_has_finding (known, one))
-            report_line (one->result == TXC_RM_NOTE ? REPORT_INFO : REPORT_WARNING, NULL,
+            report_line (one->result == TXC_RM_NOTE ? REPORT_DEBUG : REPORT_WARNING, NULL,
                          "resource manager %s: %s: %s%s%s", self->group.target->name, one->text,
                          one->consequence, one->remedy[0] ? "; " : "", one->remedy);
     }

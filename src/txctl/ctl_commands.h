@@ -9,12 +9,24 @@
 
 #include "txctl/ctl.h"
 
+/* The headings under which the help lists the commands. */
+typedef enum ctl_topic {
+    CTL_TOPIC_DAILY,
+    CTL_TOPIC_SETUP,
+    CTL_TOPIC_BACKUP,
+    CTL_TOPIC_GROUP,
+    CTL_TOPIC_REPAIR,
+    CTL_TOPIC_NAMES,
+    CTL_TOPIC_PROBES
+} ctl_topic_t;
+
 typedef struct ctl_command {
     const char *name; /* one or two words; NULL ends the table */
     /* Words in capitals stand for values; others are literal.  "[WORD]" is optional, "WORD..." can be
      * repeated, and "a|b" is a choice. */
     const char *arguments;
-    bool is_local; /* the command asks no daemon, and so needs no endpoint and no key */
+    ctl_topic_t topic; /* the table is sorted by it */
+    bool is_local;     /* the command asks no daemon, and so needs no endpoint and no key */
     /* words: all that follow the first word of the name. */
     /* NULL for the command help, which itself reads this table. */
     ctl_status_t (*run) (const ctl_options_t *options, int n, char **words);

@@ -42,13 +42,18 @@ static void s_print_heading (const char *text)
     printf ("\n%s%s%s\n", tool_colour (stdout, TOOL_BOLD), text, tool_colour (stdout, TOOL_PLAIN));
 }
 
-/* Prints the commands that begin with this word; NULL: all. */
-static void s_print_commands (const char *subject, FILE *out)
+static void s_print_summary (const ctl_command_t *command, FILE *out)
 {
     char synopsis[SYNOPSIS_SIZE];
+    fprintf (out, "  %-*s %s\n", HELP_COLUMN - 3, s_synopsis (command, synopsis), command->summary);
+}
+
+/* Prints the commands that begin with this word. */
+static void s_print_commands (const char *subject, FILE *out)
+{
     for (const ctl_command_t *command = ctl_commands; command->name; command++)
-        if (!subject || ctl_command_begins (command, subject))
-            fprintf (out, "  %-*s %s\n", HELP_COLUMN - 3, s_synopsis (command, synopsis), command->summary);
+        if (ctl_command_begins (command, subject))
+            s_print_summary (command, out);
 }
 
 static void s_print_option (const ctl_option_t *option)
@@ -65,9 +70,19 @@ static void s_print_option (const ctl_option_t *option)
 
 static void s_print_overview (void)
 {
+    static const char *const headings[] = {[CTL_TOPIC_DAILY] = "Every day",
+                                           [CTL_TOPIC_SETUP] = "Set up and change a cluster",
+                                           [CTL_TOPIC_BACKUP] = "Backups",
+                                           [CTL_TOPIC_GROUP] = "Replicas and agents",
+                                           [CTL_TOPIC_REPAIR] = "After a failure",
+                                           [CTL_TOPIC_NAMES] = "Locks and the key-value store",
+                                           [CTL_TOPIC_PROBES] = "Probes and internals"};
     puts ("usage: txctl COMMAND [ARGUMENT]... [OPTION]...");
-    s_print_heading ("Commands");
-    s_print_commands (NULL, stdout);
+    for (const ctl_command_t *command = ctl_commands; command->name; command++) {
+        if (command == ctl_commands || command->topic != command[-1].topic)
+            s_print_heading (headings[command->topic]);
+        s_print_summary (command, stdout);
+    }
     s_print_heading ("Options of all commands");
     for (const ctl_option_t *option = ctl_option_rows; option->name; option++)
         if (!option->commands)

@@ -147,13 +147,13 @@ static void s_print_details (const survey_t *survey, const json_t *answer)
     static const ctl_column_t replicas[] = {
         {"replica", "replica"},   {"endpoint", "endpoint"}, {"state", "state"},    {"epoch", "epoch"},
         {"slot", "applied_slot"}, {"lag", "lag"},           {"version", "version"}};
-    putchar ('\n');
-    s_print_members (answer, "");
     if (json_array_size (admin_list (answer, "replicas")) > 0) {
         putchar ('\n');
         ctl_print_list (admin_list (answer, "replicas"), replicas, sizeof replicas / sizeof *replicas);
     }
     s_print_rms (survey, answer);
+    putchar ('\n');
+    s_print_members (answer, "");
 }
 
 static void s_ask_others (survey_t *survey, const cluster_t *cluster)

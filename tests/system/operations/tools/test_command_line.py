@@ -53,8 +53,8 @@ def finish(child):
 
 def commands():
     """The names of txctl's commands, from its help."""
-    listed = run("txctl", "help").stdout.split("Commands\n")[1].split("\n\n")[0]
-    return [re.match(r"  ([a-z-]+(?: [a-z]+)?)", line)[1] for line in listed.splitlines()]
+    listed = run("txctl", "help").stdout.partition("Options of all commands")[0]
+    return re.findall(r"^  ([a-z-]+(?: [a-z]+)?)", listed, re.M)
 
 
 def options_in(text):
