@@ -5,7 +5,7 @@ AM_CPPFLAGS = -I$(top_srcdir)/src -I$(top_srcdir)/src/include -I$(top_builddir)/
 AM_CFLAGS = $(TXC_CFLAGS) $(HARDENING_CFLAGS)
 AM_LDFLAGS = $(TXC_LDFLAGS) $(HARDENING_LDFLAGS)
 
-EXTRA_DIST = bootstrap .clang-format .flake8
+EXTRA_DIST = bootstrap .devcontainer .clang-format .flake8
 BUILT_SOURCES =
 CLEANFILES =
 bin_PROGRAMS =

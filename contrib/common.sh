@@ -33,13 +33,18 @@ logged () {
     done || { tail -n 40 "$log" >&2; fail "the build has failed; its output is in $log"; }
 }
 
+# The scripts call this before they install packages, which takes minutes.
+check_tree () {
+    [[ ! -e $top/config.status ]] ||
+        fail "this script builds in a directory of its own, so first run 'make distclean' in $top"
+    [[ $top != *[[:space:]]* ]] || fail "make cannot build below a path with blanks: move $top"
+}
+
 # usage: build DIRECTORY TARGETS [ARGUMENT OF CONFIGURE...]
 build () (
     local directory=$1 targets=$2 log=$1/build.log
     shift 2
-    [[ ! -e $top/config.status ]] ||
-        fail "this script builds in a directory of its own, so first run 'make distclean' in $top"
-    [[ $top != *[[:space:]]* ]] || fail "make cannot build below a path with blanks: move $top"
+    check_tree
     echo "building in ${directory#"$PWD/"}"
     mkdir -p "$directory"
     cd "$directory"

@@ -11,7 +11,7 @@ nobase_dist_doc_DATA = doc/README.md doc/guide/cpp.md doc/guide/spring.md \
 	doc/guide/c.md doc/guide/coming-from.md doc/guide/connections.md \
 	doc/guide/differences.md doc/guide/glossary.md doc/guide/go.md doc/guide/http.md doc/guide/isolation.md \
 	doc/guide/java.md doc/guide/java-xa.md doc/guide/limits.md doc/guide/modes.md doc/guide/names.md \
-	doc/guide/lists.md doc/guide/calls.md \
+	doc/guide/lists.md doc/guide/calls.md doc/guide/python-reference.md \
 	doc/guide/oneshot.md doc/guide/outbox.md doc/guide/outcomes.md doc/guide/python.md doc/guide/sagas.md \
 	doc/guide/services.md doc/guide/shops.md doc/guide/snapshots.md doc/guide/tutorial.md doc/guide/waiting.md doc/guide/xopen.md \
 	doc/internals/architecture.md doc/internals/bank.md doc/internals/clients.md doc/internals/found-bugs.md \
@@ -20,7 +20,7 @@ nobase_dist_doc_DATA = doc/README.md doc/guide/cpp.md doc/guide/spring.md \
 	doc/operations/benchmarks.md doc/operations/cluster.md doc/operations/dba.md doc/operations/doctor.md \
 	doc/operations/failures.md doc/operations/install.md doc/operations/kubernetes.md doc/operations/releases.md \
 	doc/operations/runbook.md doc/operations/security.md doc/operations/sizing.md doc/operations/topologies.md \
-	doc/operations/changes.md
+	doc/operations/changes.md doc/operations/production.md
 examplesdir = $(docdir)/doc/examples
 dist_examples_DATA = doc/examples/enlisted.c doc/examples/fastapi_transfer.py doc/examples/last_resource.c \
 	doc/examples/mixed.c doc/examples/transfer.c doc/examples/transfer.py doc/examples/transfer_django.py \

@@ -420,11 +420,11 @@ def sizing_page(figures):
 def readme_lines(figures):
     few = figures.counts("plain")[0]
     own, plain = (times(figures.row(name, few))[0] for name in ("enlisted", "plain"))
-    return bullets([f"**Time**: a transfer of two statements takes {own} instead of {plain}. An order-entry "
-                    f"application keeps {figures.usual_ratio('crossing'):.2f} of its rate if a tenth of its "
-                    "transactions are global. Both use own connections and one replica, "
-                    f"on {figures.machine} ([benchmarks](doc/operations/benchmarks.md), "
-                    "[sizing](doc/operations/sizing.md))."]) + "\n"
+    return bullets([f"**Time**: a transfer of two statements takes {own} instead of {plain}, on {figures.machine} "
+                    "([benchmarks](doc/operations/benchmarks.md)). Keep your own connections, and use txcoord only "
+                    "where two databases change: a shop with a tenth of such transactions keeps "
+                    f"{figures.usual_ratio('crossing'):.2f} of its rate. If txcoord's agents run all its SQL, it needs "
+                    f"no database driver, and keeps {figures.usual_ratio('lists'):.2f}."]) + "\n"
 
 
 def plot(figures):

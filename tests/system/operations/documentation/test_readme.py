@@ -5,6 +5,7 @@ The README's own examples need `txcoord dev`, and run in test_tutorial.py.
 """
 import os
 import re
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -44,6 +45,24 @@ def said():
 
 def test_the_readme_is_short():
     assert len(README.splitlines()) <= 135
+
+
+@pytest.mark.parametrize("language", ["c", "c cpp", "python", "java spring", "go", "http"])
+def test_the_short_way_has_fewer_than_8000_words(language):
+    pages = ["guide/tutorial", "operations/production", *(f"guide/{page}" for page in language.split())]
+    assert len((README + "".join(Path(TOP, f"doc/{page}.md").read_text() for page in pages)).split()) < 8000
+
+
+@pytest.mark.parametrize("directory, command, error", [
+    *(("a b", [script], "path with blanks") for script in ("dev", "demo")),
+    *(("ab", ["dev", f"{kind}://admin:secret@127.0.0.1:1/shop"], "cannot log in") for kind in ("postgres", "mysql"))])
+def test_cheap_checks_come_before_the_installation(tmp_path, directory, command, error):
+    contrib = tmp_path / directory / "contrib"
+    contrib.mkdir(parents=True)
+    for name in command[0], "common.sh":  # Without contrib/packages, an installation gives another error.
+        shutil.copy(Path(TOP, "contrib", name), contrib)
+    done = subprocess.run([contrib / command[0], *command[1:]], cwd=tmp_path, capture_output=True, text=True)
+    assert done.returncode == 1 and error in done.stderr and "secret" not in done.stderr
 
 
 def test_the_demo_prints_what_the_readme_shows(said):

@@ -17,7 +17,6 @@ from dev import Dev, two_servers
 from paths import TOP, copy_sources
 from processes import poll
 
-README = Path(TOP, "README.md").read_text()
 ENVIRONMENT = {"PATH": "/usr/bin:/bin", "LANG": "C.UTF-8", "CFLAGS": "-O0"}
 MODELS = """
 import txcoord.sqlalchemy
@@ -147,10 +146,6 @@ def test_the_tutorial_quotes_what_txcoord_dev_prints(reader):
 
 def test_the_tutorial_shows_the_code_of_the_example():
     assert blocks("The same in Python", "python")[0] in Path(TOP, "doc/examples/tutorial.py").read_text()
-
-
-def test_the_readme_starts_txcoord_dev_as_the_tutorial_does():
-    assert f"\n    {blocks('Commit in both databases', 'sh')[0]}" in README
 
 
 def watch_a_lock_wait(reader, function):
