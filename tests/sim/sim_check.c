@@ -158,7 +158,9 @@ static void s_outcome (sim_t *sim, const msg_t *message, sim_tx_t *tx)
     }
     if (code != TXC_ROLLED_BACK)
         return;
-    if (tx->logged == SIM_OUTCOME_COMMIT)
+    if (tx->operator_commit && !tx->commit_sent && sim_reflog_forgotten (sim->reflog, sim, tx))
+        sim_waive (sim, tx, SIM_WAIVER_OPERATOR_WORD);
+    else if (tx->logged == SIM_OUTCOME_COMMIT)
         sim_violation (sim, "rolled-back-told-of-committed", "%s is told rolled back, a Commit is durable",
                        s_gtrid (&message->gtrid));
     else if (!sim_check_is_rolled_back (sim, tx))
