@@ -87,7 +87,7 @@ def excesses(rows, stored):
     for row in rows:
         for unit in sorted(row.keys() & TOLERANCE):
             budget = by_name.get(row["name"], {}).get(unit, 0)
-            print(f"{row['name']:22} {unit:13} {row[unit]:9,} (budget: {budget:,})")
+            print(f"{row['name']:26} {unit:13} {row[unit]:9,} (budget: {budget:,})")
             if row[unit] > budget * (1 + TOLERANCE[unit]) + SLACK[unit]:
                 found.append(f"{unit} of {row['name']}")
     return found

@@ -17,15 +17,23 @@ def _counters(cluster):
     log = Path(cluster.path("postgres.log")).read_text(encoding="utf-8")
     next_xid = int(cluster.postgres.psql("-c", "SELECT pg_snapshot_xmax(pg_current_snapshot())"))
     return {"PostgreSQL": len(re.findall(r"LOG:  (statement|execute)", log)), "MariaDB": status["Questions"],
-            "writes": status["Created_tmp_disk_tables"] + status["Com_commit"] + next_xid +
-            log.count("temporary file:")}
+            "writes of PostgreSQL": next_xid + log.count("temporary file:"),
+            "writes of MariaDB": status["Created_tmp_disk_tables"] + status["Com_commit"]}
+
+
+def _has_swept_all(cluster):
+    slot = cluster.group.await_status(1)["applied_slot"]
+    return cluster.postgres.swept_slot() == cluster.mariadb.swept_slot() == slot
 
 
 def requests(cluster, periods=1):
     """Returns the statements a second that each server gets, and how many of them write to a disk."""
+    # Autovacuum would analyze the new catalogs, and these writes are not the agent's.
     cluster.postgres.psql("-c", "ALTER SYSTEM SET log_statement = 'all'", "-c", "ALTER SYSTEM SET log_temp_files = 0",
-                          "-c", "SELECT pg_reload_conf()")
+                          "-c", "ALTER SYSTEM SET autovacuum = off", "-c", "SELECT pg_reload_conf()")
     poll(lambda: _counters(cluster)["PostgreSQL"], 30, "PostgreSQL logs its statements")
+    # A database is served before the first sweep has written the log's position into it.
+    poll(lambda: _has_swept_all(cluster), 30, "the agent has finished its start")
     began, before = time.monotonic(), _counters(cluster)
     time.sleep(periods * PERIOD)
     after = _counters(cluster)
