@@ -1,17 +1,22 @@
 # SPDX-License-Identifier: Apache-2.0
 """Transfers between the two banks from Python and over HTTP.  Calls and answers go into a history (bank_history.h).
 
-usage: bank_python.py python|batch|locks|http HISTORY THREADS ACCOUNTS SEED
+usage: bank_python.py KIND HISTORY THREADS ACCOUNTS SEED
 
     python   statements that the agents run, enlisted connections, and one-shot transactions
     batch    one-shot transactions that start together, and so form batches
     locks    each transfer is guarded by a lock, and counts itself in the node COUNTER
     http     transactions and one-shot transactions at txgate
+    calls    the service does the work in one database, or in both
+    service  joins the transactions of "calls", and writes no history
+    burst    one-shot transactions that start together; the program fails if one of them cannot commit
 
-The environment has TXCOORD, TXGATE, TXGATE_KEY, PG_DSN, MYSQL_HOST and BANK_PAUSE_MS.  The program runs until SIGTERM.
+The environment has TXCOORD, TXGATE, TXGATE_KEY, PG_DSN, MYSQL_HOST, BANK_SERVICE_PORT and BANK_PAUSE_MS.  The program
+runs until SIGTERM.
 """
 import contextlib
 import http.client
+import http.server
 import json
 import os
 import random
@@ -27,13 +32,14 @@ import pymysql
 
 import txcoord
 import txcoord.psycopg2
-from history import COMMITTED, HAZARD, MIXED, OUTCOMES, PENDING, ROLLED_BACK, UNKNOWN
+from history import BANKS, COMMITTED, HAZARD, MIXED, OUTCOMES, PENDING, ROLLED_BACK, UNKNOWN
 
 COUNTER = "/bank/transfers"
 TIMEOUT = 20  # seconds of a transaction
 TRIES = 60  # of a question or a request that may be repeated
 PAUSE = int(os.environ.get("BANK_PAUSE_MS", "1")) / 1000
-ERRORS = (txcoord.Error, psycopg2.Error, pymysql.Error)
+ERRORS = (txcoord.Error, psycopg2.Error, pymysql.Error, OSError, http.client.HTTPException)
+SERVICE = ("127.0.0.1", int(os.environ.get("BANK_SERVICE_PORT", "0")))
 
 
 def code_of(error):
@@ -43,8 +49,16 @@ def code_of(error):
     return int(error.code) if isinstance(error, txcoord.OutcomeError) else UNKNOWN
 
 
+def connect_to(rm):
+    if rm == "bank_pg":
+        return psycopg2.connect(os.environ["PG_DSN"], connection_factory=txcoord.psycopg2.Connection)
+    return pymysql.connect(host=os.environ["MYSQL_HOST"], user="app", database="bank", connect_timeout=2,
+                           read_timeout=TIMEOUT)
+
+
 class Worker(threading.Thread):
     stop = threading.Event()
+    refused_share = 0.05  # of the transfers, which violate a constraint
 
     def __init__(self, number, history, accounts, seed, client):
         super().__init__()
@@ -73,7 +87,7 @@ class Worker(threading.Thread):
         entry = f"INSERT INTO ledger (gtrid, from_id, to_id, amount) VALUES ('{name}', {source}, {target}, {amount})"
         statements = [("bank_pg", f"UPDATE acct SET bal = bal - {amount} WHERE id = {source}"), ("bank_pg", entry),
                       ("bank_my", f"UPDATE acct SET bal = bal + {amount} WHERE id = {target}"), ("bank_my", entry)]
-        if self.random.randrange(20) == 0:
+        if self.random.random() < self.refused_share:
             statements.append(("bank_my", "UPDATE acct SET bal = -1 WHERE id = 0"))  # A constraint refuses this.
         return statements
 
@@ -157,10 +171,7 @@ class Python(Worker):
         self.connections = None
 
     def enlist(self, tx, statements):
-        self.connections = self.connections or {
-            "bank_pg": psycopg2.connect(os.environ["PG_DSN"], connection_factory=txcoord.psycopg2.Connection),
-            "bank_my": pymysql.connect(host=os.environ["MYSQL_HOST"], user="app", database="bank", connect_timeout=2,
-                                       read_timeout=TIMEOUT)}
+        self.connections = self.connections or {rm: connect_to(rm) for rm in BANKS}
         for rm, connection in self.connections.items():
             tx.enlist(rm, connection)
         for rm, sql in statements:
@@ -173,6 +184,67 @@ class Batch(Worker):
 
     def transfer(self):
         self.oneshot(batch=True)
+
+
+class Burst(Batch):
+    """No fault happens during a burst.  So each transfer must commit, with as many tries as txcoord.run would make."""
+
+    refused_share = 0
+
+    def transfer(self):
+        for tries_left in reversed(range(10)):
+            name = self.new_name()
+            statements = [txcoord.Statement(rm, sql, rows=1) for rm, sql in self.begin(name)]
+            self.note("call", "commit", name, "completed")
+            try:
+                self.client.oneshot(statements)
+            except txcoord.Error as error:
+                self.note("ret", "commit", name, code_of(error))
+                if not txcoord.is_retryable(error) or not tries_left:
+                    raise
+            else:
+                self.note("ret", "commit", name, COMMITTED)
+                return
+
+
+class Calls(Worker):
+    def transfer(self):
+        self.transact(self.share)
+
+    def share(self, tx, statements):
+        own = self.random.choice([*BANKS, None])
+        for rm in BANKS:
+            part = [one for one in statements if one[0] == rm]
+            (self.execute if rm == own else self.call)(tx, part)
+
+    @staticmethod
+    def call(tx, statements):
+        with contextlib.closing(http.client.HTTPConnection(*SERVICE, timeout=TIMEOUT)) as connection:
+            connection.request("POST", "/", json.dumps(statements), {"Txcoord-Ticket": tx.export()})
+            tx.reattach(connection.getresponse().getheader("Txcoord-Receipt"))
+
+
+class Service(http.server.BaseHTTPRequestHandler):
+    """Runs statements for one database.  The status is always 200, so that only the receipt can tell of a failure."""
+
+    def do_POST(self):
+        statements = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        rm, part = statements[0][0], None
+        with contextlib.suppress(*ERRORS), contextlib.closing(connect_to(rm)) as connection, \
+                self.server.client.join(self.headers["Txcoord-Ticket"], timeout=TIMEOUT) as part:
+            part.enlist(rm, connection)
+            for _, sql in statements:
+                connection.cursor().execute(sql)
+        self.send_response_only(200)
+        if part and part.receipt:
+            self.send_header("Txcoord-Receipt", part.receipt)
+        self.end_headers()
+
+
+def serve():
+    with http.server.ThreadingHTTPServer(SERVICE, Service) as server:
+        server.client = txcoord.Client(os.environ["TXCOORD"], connect_timeout=30)
+        server.serve_forever()
 
 
 class Locks(Worker):
@@ -242,14 +314,17 @@ class Http(Worker):
 
 
 def main(kind, path, threads, accounts, seed):
+    if kind == "service":
+        serve()
+        return
     signal.signal(signal.SIGTERM, lambda *_: Worker.stop.set())
     history = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
-    worker = {"python": Python, "batch": Batch, "locks": Locks, "http": Http}[kind]
+    worker = {"python": Python, "batch": Batch, "locks": Locks, "http": Http, "calls": Calls, "burst": Burst}[kind]
     with contextlib.ExitStack() as stack:
         def connect():
             return stack.enter_context(txcoord.Client(os.environ["TXCOORD"], connect_timeout=30))
 
-        shared = connect() if kind in ("python", "batch") else None
+        shared = None if kind in ("locks", "http") else connect()
         workers = [worker(number, history, int(accounts), seed, connect() if kind == "locks" else shared)
                    for number in range(1, int(threads) + 1)]
         for one in workers:

@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The clients of the soak: one process of each kind, each with a key of its own."""
+import contextlib
 import json
 import os
 import re
@@ -11,6 +12,7 @@ import time
 
 import jvm
 from bank import ACCOUNTS
+from databases import free_port
 from enlisted import configuration
 from network import SERVICE_ADDRESS
 from paths import PYTHONPATH, TOP
@@ -19,7 +21,8 @@ from soak_site import PATIENCE, RMS
 
 # name: threads.  The client "mortal" is killed until the end of the run, so that the daemons still see sessions end.
 THREADS = {"c-2pc": 3, "c-3pc": 3, "c-enlisted": 2, "x-open": 3, "python": 2, "batch": 4, "locks": 2, "http": 2,
-           "java": 2, "go": 2, "mortal": 2}
+           "java": 2, "go": 2, "calls": 2, "mortal": 2}
+BURST_THREADS, BURST_PAUSE_MS = 200, 4000
 # These are the writers of snapshot_load.
 WRITERS = ["2pc-logged", "3pc-logged", "2pc-logged", "enlisted", "oneshot", "batch", "batch", "batch"]
 GRANTS = ("--rm", RMS, "--names", "/bank/")
@@ -31,7 +34,7 @@ class Client:
 
     def __init__(self, clients, name):
         self.clients, self.site, self.name = clients, clients.site, name
-        self.threads = THREADS.get(name)
+        self.threads = THREADS.get(name, 0)
         self.runs = self.offset = self.seen = 0
         self.process = None
 
@@ -59,11 +62,13 @@ class Client:
             return [self.clients.go_program, *common]
         return [sys.executable, "-B", f"{TOP}/tests/bank/bank_python.py", self.name, *common]
 
+    def pause_ms(self):
+        return max(1, round(1000 * self.threads * len(self.clients.all) / self.clients.rate))
+
     def environment(self):
-        pause = 1000 * self.threads * len(self.clients.all) / self.clients.rate
         return self.site.environment() | self.clients.variables | {
             "TXCOORD_KEY": self.site.network.key(self.name), "TXGATE_KEY": self.site.network.secret(self.name),
-            "BANK_PAUSE_MS": str(max(1, round(pause)))}
+            "BANK_PAUSE_MS": str(self.pause_ms())}
 
     def start(self):
         self.runs, self.offset = self.runs + 1, 0
@@ -94,6 +99,33 @@ class Client:
             self.offset += len(text)
             self.seen += len(COMMIT.findall(text))
         return [self.seen]
+
+
+class Service(Client):
+    """The service that the client "calls" calls.  The commits of this caller show its progress."""
+
+    def progress(self):
+        self.check_alive()
+        return []
+
+
+class Burst(Client):
+    """Far more threads than the agents have connections.  This client dies if one of its transfers fails."""
+
+    def __init__(self, clients):
+        super().__init__(clients, "burst")
+        self.threads = BURST_THREADS
+
+    def pause_ms(self):
+        return BURST_PAUSE_MS
+
+    @contextlib.contextmanager
+    def running(self):
+        self.start()
+        before = self.progress()
+        poll(lambda: self.progress() > before, PATIENCE, "the burst begins")
+        yield
+        self.stop()
 
 
 class Snapshots(Client):
@@ -128,11 +160,13 @@ class Clients:
     def __init__(self, site, rate, random):
         """rate: transactions a second that all clients begin together."""
         self.site, self.rate, self.random = site, rate, random
-        self.all = {name: Client(self, name) for name in THREADS} | {"snapshots": Snapshots(self, "snapshots")}
+        self.all = {name: Client(self, name) for name in THREADS}
+        self.all |= {"service": Service(self, "service"), "snapshots": Snapshots(self, "snapshots")}
+        self.burst = Burst(self)
         self.conninfo = f"{site.pg.conninfo} user=app connect_timeout=2 tcp_user_timeout=5000 keepalives_idle=2 " \
             "keepalives_interval=1"
         self.class_path = self.go_program = self.variables = None
-        site.others += self.all.values()
+        site.others += [*self.all.values(), self.burst]
 
     def compile(self):
         self.class_path = jvm.javac(self.site.path("classes"), [f"{TOP}/tests/bank/BankJava.java"], *jvm.JDBC)
@@ -150,7 +184,7 @@ class Clients:
 
     def start(self):
         site = self.site
-        for name in self.all:
+        for name in *self.all, "burst":
             self.new_key(name)
         site.reload_keyring()
         site.group.ask("node", "put", "/bank/transfers", "0")
@@ -158,6 +192,7 @@ class Clients:
         self.variables = configuration(site, conninfo=self.conninfo, socket=site.my.socket) | {
             "PYTHONPATH": PYTHONPATH, "TXCOORD_LIBRARY": f"{site.build}/src/libtxcoord/.libs/libtxcoord.so.2",
             "TXGATE": site.gate.url, "PG_DSN": self.conninfo, "MYSQL_HOST": SERVICE_ADDRESS,
+            "BANK_SERVICE_PORT": str(free_port()),
             "PG_URL": f"postgres://app@{hosts}/bank?target_session_attrs=read-write&connect_timeout=2&sslmode=disable",
             "PG_JDBC":
             f"jdbc:postgresql://{hosts}/bank?user=app&targetServerType=primary&connectTimeout=2&socketTimeout=20",

@@ -43,6 +43,7 @@ class Faults:
             ("failover", "PostgreSQL fails over", lambda: self.fail_over(pg, site.postgres)),
             ("failover", "MariaDB fails over", lambda: self.fail_over(my, site.mariadb)),
             ("key rotation", "the mortal client gets a new key", lambda: self.rotate_client("mortal")),
+            ("burst", "200 more threads begin transfers at once", self.burst),
             ("backup", "both databases are dumped", self.back_up)]
         return choices + may_restart * [
             ("kill", "the leader is killed", lambda: self.kill(site.leader())),
@@ -53,9 +54,10 @@ class Faults:
             ("lost machine", "the serving agent is lost while no replica runs",
              lambda: self.lose_agent(*map(site.group.name, REPLICAS))),
             ("kill", "txgate is killed", lambda: self.kill("txgate")),
+            ("kill", "the called service is killed", lambda: self.kill_client("service")),
             ("kill", "a client is killed", lambda: self.kill_client(self.client())),
             ("failover", "a database fails over, and its agent is killed", self.fail_over_with_agent),
-            ("rolling restart", "all daemons are restarted", self.restart_all),
+            ("rolling restart", "all daemons are restarted during bursts", self.restart_all),
             ("key rotation", "a replica gets a new key", self.rotate_replica),
             ("key rotation", "an agent gets a new key", self.rotate_agent)]
 
@@ -127,11 +129,16 @@ class Faults:
         finally:
             process.signal(signal.SIGCONT)
 
+    def burst(self):
+        with self.clients.burst.running():
+            self.hold()
+
     def restart_all(self):
-        for name in self.random.sample(self.site.daemons, len(self.site.daemons)):
-            self.site.stop(name)
-            self.site.restart(name)
-            self.site.await_whole()
+        with self.clients.burst.running():
+            for name in self.random.sample(self.site.daemons, len(self.site.daemons)):
+                self.site.stop(name)
+                self.site.restart(name)
+                self.site.await_whole()
 
     # --- networks
 

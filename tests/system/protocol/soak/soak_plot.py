@@ -8,7 +8,7 @@ from matplotlib.ticker import ScalarFormatter
 from history import COMMITTED, ROLLED_BACK
 
 BINS = 360
-KINDS = ("kill", "lost machine", "pause", "partition", "failover", "rolling restart", "key rotation", "backup")
+KINDS = ("kill", "lost machine", "pause", "partition", "failover", "rolling restart", "key rotation", "backup", "burst")
 LINES = {"txcoord_1": ("replica 1", "#08519c"), "txcoord_2": ("replica 2", "#4292c6"),
          "txcoord_3": ("replica 3", "#9ecae1"),
          "agent_a": ("agent a", "#d94801"), "agent_b": ("agent b", "#fdae6b"), "txgate": ("txgate", "#238b45"),
