@@ -26,7 +26,6 @@ static const char *const s_keys[] = {
     "recovery_user",          /* the recovery role [the work role's name + _recovery] */
     "recovery_password_file", /* the file with that role's password */
     "statement_cache",        /* texts kept for each connection [256], 0: none */
-    "fence_timeout",          /* how long to wait until a session that is to end is gone [5s] */
     "takeover",               /* another agent whose session is silent for so long is dead [8s] */
     NULL,
 };
@@ -34,10 +33,8 @@ static const char *const s_keys[] = {
 static bool s_numbers (txc_rm_t *rm, txc_rm_config_fn *config, void *arg, txc_rm_error_t *error)
 {
     rm->statement_cache = 256;
-    rm->fence_timeout_ms = 5000;
     rm->takeover_ms = 8000;
     const number_key_t keys[] = {{"statement_cache", UNIT_NONE, 0, 100000, &rm->statement_cache},
-                                 {"fence_timeout", UNIT_MS, 1, 600000, &rm->fence_timeout_ms},
                                  /* A running agent contacts the database every second. */
                                  {"takeover", UNIT_MS, PG_TAKEOVER_MIN_MS, 86400000, &rm->takeover_ms},
                                  /* The agent's own keys are compared with max_prepared_transactions.  The

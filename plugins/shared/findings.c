@@ -79,7 +79,7 @@ void findings_tls (const findings_t *self, int socket, bool is_encrypted, bool i
 }
 
 enum {
-    OWN_CONNECTIONS = 6, /* of the recovery account, with the default of service_connections, and a standby */
+    OWN_CONNECTIONS = 6, /* of the recovery account: five of the agent, and one of its standby */
     SHARE_LEAST = 2
 };
 

@@ -13,6 +13,8 @@
 
 #include <txcoord/txc_rm.h>
 
+enum { WAITING_FENCE_MS = 5000 }; /* how long a plugin waits until a session that it has ended is gone */
+
 /* Implements txc_rm_switch_t.use_loop. */
 void waiting_use_loop (const txc_rm_loop_t *loop);
 

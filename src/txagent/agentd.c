@@ -388,28 +388,12 @@ static void s_tell_stop (const agentd_t *self)
 
 /* --- a turn ---------------------------------------------------------------------------------------- */
 
-/* With strict = 1, the agent ends if only an operator can make a database usable at the start.  A database
- * that is down is no such reason, nor is the lock of another agent. */
-static void s_be_strict (agentd_t *self, const served_t *rm, const work_done_t *done)
-{
-    if (self->refused || rm->watch.was_attached || !config_bool (self->config, "agent/strict"))
-        return;
-    if (done->status == WORK_OK || done->error.code != TXC_ECONFIG)
-        return;
-    report_line (REPORT_ERROR, NULL,
-                 "resource manager %s is refused, and the agent ends because of strict = 1: %s",
-                 rm->target.name, done->error.text);
-    self->stop = self->refused = true;
-}
-
 static void s_tell_core (agentd_t *self, item_t *item)
 {
     served_t *rm = &self->served.items[item->done.id.rm];
     uint8_t op = item->done.op;
     if (op == WORK_RECOVER || op == WORK_SCAN || op == WORK_SWEEP)
         watch_result (&rm->watch, item);
-    if (op == WORK_RECOVER)
-        s_be_strict (self, rm, &item->done);
     agentd_step (self, &(agent_event_t){.type = AGENT_WORK_DONE, .done = &item->done});
 }
 
@@ -595,5 +579,5 @@ int agentd_run (agentd_t *self)
     net_flush (self->net);
     s_tell_stop (self);
     report_set_label (NULL);
-    return self->refused ? EXIT_CONFIG : EXIT_SUCCESS;
+    return EXIT_SUCCESS;
 }

@@ -47,7 +47,6 @@ typedef struct agentd {
 
     bool stop;
     bool watches_keyring; /* agent/watch_keyring */
-    bool refused;         /* the agent ends because of `strict` */
     uint64_t watchdog_ms, watchdog_due_ms;
     uint32_t n_up;      /* the number of served resource managers that was last reported */
     bool told_silent;   /* the log has said that no coordinator answers */

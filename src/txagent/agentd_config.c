@@ -19,6 +19,8 @@
 #define KILO 1024
 #define MEGA (1024 * 1024)
 
+enum { SERVICE_CONNECTIONS = 4 }; /* plugins/shared/findings.c leaves room for them in the server. */
+
 /* clang-format off */
 const config_key_t agent_keys[] = {
     {"agent/name", KEY_NAME, KEY_REQUIRED, NULL, 0, 0, "the name of this agent, unique in the cluster"},
@@ -33,13 +35,11 @@ const config_key_t agent_keys[] = {
     {"agent/socket_mode", KEY_CHOICE, 0, "0660", 0, 0, "0600|0660|0666"},
     {"agent/socket_group", KEY_STRING, 0, NULL, 0, 0, NULL},
     {"agent/plugins", KEY_STRING, 0, NULL, 0, 0, "directories, separated by ':'"},
-    {"agent/strict", KEY_BOOL, 0, "0", 0, 0, NULL},
     {"agent/drain_timeout", KEY_DURATION, KEY_RELOADABLE, "60s", 0, 3600000, NULL},
     AGENT_SETTINGS (CONFIG_KEY) /* see core/agent/settings.h */
     {"report/level", KEY_CHOICE, KEY_RELOADABLE, "info", 0, 0, "error|warning|notice|info|debug"},
     {"rm/?/plugin", KEY_NAME, KEY_REQUIRED, NULL, 0, 0, NULL},
     {"rm/?/connections", KEY_INT, 0, "64", 1, 5000, NULL},
-    {"rm/?/service_connections", KEY_INT, 0, "4", 1, 100, NULL},
     {"rm/?/last_resource", KEY_BOOL, 0, "0", 0, 0, "takes part without preparing, as the last resource"},
     {"rm/?/early_prepare", KEY_BOOL, 0, "1", 0, 0, "a branch is prepared together with its last statement"},
     {"rm/?/lock_timeout", KEY_DURATION, 0, "60s", 0, 3600000, NULL},
@@ -240,7 +240,7 @@ static void s_limits (served_t *self, const section_t *section)
 {
     target_t *target = &self->target;
     target->connections = (uint32_t) s_int (section, "connections");
-    target->service_connections = (uint32_t) s_int (section, "service_connections");
+    target->service_connections = SERVICE_CONNECTIONS;
     target->shares_connections = !s_is_given (section, "connections");
     self->early_prepare = EARLY_PREPARE_UNLESS_LOGGED;
     if (s_is_given (section, "early_prepare"))

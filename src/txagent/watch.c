@@ -107,7 +107,6 @@ static void s_scanned (watch_t *self, item_t *item)
     if (s_is_news (self->scan_error, ""))
         report_line (REPORT_NOTICE, NULL, "resource manager %s: %s", self->rm,
                      self->is_locked_out ? "this agent has taken the lock in the database" : "served again");
-    self->was_attached = true;
     self->is_locked_out = false;
     /* A scan that cannot read the markers may not know which branches of the server are in this database. */
     if (!item->done.is_blocked || item->foreign.size > 0) {

@@ -15,7 +15,6 @@
 typedef struct watch {
     const char *rm; /* the name of the resource manager */
 
-    bool was_attached;       /* the agent has held its lock there at some time */
     bool is_locked_out;      /* the last attempt found the lock with another agent */
     buffer_t foreign;        /* listed_t: the prepared branches of other clusters, from the last scan */
     buffer_t others;         /* the same for the branches of this cluster under other names */

@@ -19,7 +19,6 @@
  *   {"command": "member-add", "replica": ID, "endpoint": TEXT}         the leader; endpoint may be missing
  *       With "request_id": NUMBER, a repeat succeeds at the leader that has added the replica for this id.
  *   {"command": "member-remove", "replica": ID}                        the leader
- *   {"command": "member-move", "replica": ID, "endpoint": TEXT}        the leader
  *   {"command": "agent-forget", "agent": TEXT}                         the leader
  *   {"command": "accept-log", "operator": TEXT}                        the leader
  *   {"command": "accept-database", "rm": TEXT, "agent": TEXT, "operator": TEXT}   the leader
@@ -501,7 +500,6 @@ static const command_t s_commands[] = {
     {"leader-transfer", .group_event = EVENT_TRANSFER},
     {"member-add", .group_event = EVENT_MEMBER_ADD},
     {"member-remove", .group_event = EVENT_MEMBER_REMOVE},
-    {"member-move", .group_event = EVENT_MEMBER_MOVE},
     {0},
 };
 

@@ -37,7 +37,6 @@ const config_key_t coord_keys[] = {
     {"group/member", KEY_STRING, KEY_REPEATABLE | KEY_RELOADABLE, NULL, 0, 0, NULL},
     {"group/join", KEY_BOOL, 0, "0", 0, 0, NULL},
     {"group/init", KEY_BOOL, 0, "0", 0, 0, NULL},
-    {"group/learn", KEY_CHOICE, 0, "leader", 0, 0, "leader|direct"},
     {"log/directory", KEY_STRING, KEY_REQUIRED, NULL, 0, 0,
      "the directory of the log, if possible on its own disk"},
     {"log/segment_size", KEY_SIZE, 0, "16M", 1 << 20, 1 << 30, NULL},
@@ -165,8 +164,6 @@ static int s_check_group (const config_t *config, errinfo_t *error)
                           "coordinator/advertise: '%.120s' must be an endpoint without wildcard, at which "
                           "others reach this replica",
                           advertise);
-    if (config_int (config, "group/election") < 3 * config_int (config, "group/heartbeat"))
-        return error_set (error, TXC_ECONFIG, "group/election must be at least three times group/heartbeat");
     return config_bool (config, "group/join") ? s_check_join (config, me, n, error)
                                               : s_check_list (config, me, n, error);
 }
@@ -186,8 +183,6 @@ int coord_config_check (const config_t *config, errinfo_t *error)
     }
     if (endpoint_check_group (config_string (config, "coordinator/socket_group"), error))
         return TXC_ECONFIG;
-    if (config_int (config, "agent/retry") > config_int (config, "agent/retry_max"))
-        return error_set (error, TXC_ECONFIG, "agent/retry must not be longer than agent/retry_max");
     /* Two checkpoints and what comes between them have to find room, or the log runs full. */
     int64_t room = config_int (config, "log/segment_size") * (config_int (config, "log/max_segments") - 2);
     if (config_int (config, "log/checkpoint_size") > room)
@@ -205,7 +200,6 @@ void coord_config_replica (const config_t *config, replica_config_t *settings)
     ASSERT (rc == TXC_OK);
     copy_text (settings->endpoint, sizeof settings->endpoint,
                s_advertised (config, s_find (settings->members, settings->n_members, settings->id)));
-    settings->learn_direct = strcmp (config_string (config, "group/learn"), "direct") == 0;
     /* Limit the history to a fifth of the log, which must hold two checkpoints and the entries between them.
      * The checkpoint must also stay below CHECKPOINT_MAX, or other replicas could not receive it. */
     uint64_t fifth =

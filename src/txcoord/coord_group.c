@@ -93,14 +93,8 @@ static const char *s_why_not (const event_t *event, int rc)
 
 static const char *s_done (const event_t *event)
 {
-    switch (event->type) {
-    case EVENT_MEMBER_ADD:
-        return "the replica is a member now";
-    case EVENT_MEMBER_REMOVE:
-        return "the replica is no longer a member";
-    default:
-        return "the member has its new endpoint";
-    }
+    return event->type == EVENT_MEMBER_ADD ? "the replica is a member now"
+                                           : "the replica is no longer a member";
 }
 
 /* Reads the replica's number and endpoint from a request.  Returns NULL, or the text of an error. */
@@ -112,8 +106,6 @@ static const char *s_take_member (const json_t *request, const event_t *event, m
            : !optional)
         return "replica must be a number from 1 to 255";
     member->id = (uint32_t) json_integer_value (id);
-    if (event->type == EVENT_MEMBER_MOVE && !where)
-        return "endpoint is missing";
     if (!where)
         return NULL;
     const char *endpoint = json_string_value (where);

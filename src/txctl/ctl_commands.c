@@ -94,9 +94,6 @@ const ctl_command_t ctl_commands[] = {
      "remove a replica from the group for good",
      "Its number can never be used again. If it leads, hand leadership over first.\n" CONFIRMS,
      "member remove 3"},
-    {"member move", "REPLICA ENDPOINT", CTL_TOPIC_GROUP, REMOTE, ctl_member, ASKING,
-     "set the new endpoint of a member that is down", NULL,
-     "member move 3 tcp://10.0.0.9:7400"},
     {"replace", "DIRECTORY HOST", CTL_TOPIC_GROUP, LOCAL, ctl_replace, "checking which replicas run",
      "replace a replica that has lost its disk",
      "It removes the replica from the group, gives the host a new number in the\n"

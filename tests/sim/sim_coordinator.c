@@ -296,7 +296,6 @@ void sim_coordinator_new (sim_t *sim, uint32_t index)
         .heartbeat_ms = (uint32_t) sim_between (sim, 40, 150),
         .keep_bytes = sim_percent (sim, 60) ? sim_between (sim, 200, 4000) : 0,
         .checkpoint_chunk = (uint32_t) sim_between (sim, 300, 5000),
-        .learn_direct = sim_percent (sim, 30),
         .clock_skew = sim_percent (sim, 33) ? 1000 : 50,
         .n_members = sim->n_founders,
     };

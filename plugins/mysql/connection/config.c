@@ -27,7 +27,6 @@ static bool s_numbers (txc_rm_t *rm, txc_rm_config_fn *config, void *arg, txc_rm
     const number_key_t keys[] = {{"port", UNIT_NONE, 1, 65535, &rm->port},
                                  {"connect_timeout", UNIT_MS, 100, 600000, &rm->connect_timeout_ms},
                                  {"read_timeout", UNIT_MS, 1000, 86400000, &rm->read_timeout_ms},
-                                 {"fence_timeout", UNIT_MS, 100, 600000, &rm->fence_timeout_ms},
                                  {"takeover", UNIT_MS, 3000, 86400000, &rm->takeover_ms},
                                  {"statement_cache", UNIT_NONE, 1, 10000, &rm->statement_cache},
                                  {0}};
@@ -132,7 +131,6 @@ txc_rm_status_t my_open (const char *name, txc_rm_config_fn *config, void *arg, 
     rm->ssl_key = s_text (config, arg, "ssl_key");
     rm->connect_timeout_ms = 5000;
     rm->read_timeout_ms = 3600000; /* longer than any lock wait: a wait must not look like a lost server */
-    rm->fence_timeout_ms = 5000;
     rm->takeover_ms = 8000;
     rm->statement_cache = 64;
     bool good = s_numbers (rm, config, arg, error) && s_read_tls (rm, config, arg, error) &&

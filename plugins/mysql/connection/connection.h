@@ -106,7 +106,7 @@ struct txc_rm {
     char *ssl_ca, *ssl_cert, *ssl_key;
     my_tls_t tls;
     uint32_t port;
-    uint32_t connect_timeout_ms, read_timeout_ms, fence_timeout_ms, takeover_ms;
+    uint32_t connect_timeout_ms, read_timeout_ms, takeover_ms;
     uint32_t statement_cache;
 
     bool is_administrator; /* `setup` has opened it, so `user` is not an account of the agent */

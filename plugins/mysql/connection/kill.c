@@ -110,7 +110,7 @@ static int s_send_kill (txc_rm_conn_t *conn, unsigned long session, txc_rm_error
  * branch is released a moment later, which finish.c allows for. */
 txc_rm_status_t my_kill (txc_rm_conn_t *conn, unsigned long session, txc_rm_error_t *error)
 {
-    uint64_t deadline = waiting_now_ms() + conn->rm->fence_timeout_ms;
+    uint64_t deadline = waiting_now_ms() + WAITING_FENCE_MS;
     long pause_ns = 500000;
     for (bool killed = false;; killed = true) {
         int rc = s_send_kill (conn, session, error);

@@ -77,7 +77,6 @@ struct txc_rm {
     const txc_rm_login_t *logins;           /* the roles of keys; borrowed */
     uint32_t n_logins;
     uint32_t statement_cache;
-    uint32_t fence_timeout_ms;
     uint32_t takeover_ms;
     uint32_t connections; /* 0: not configured */
     bool last_resource;   /* branches commit with their marker instead of preparing */

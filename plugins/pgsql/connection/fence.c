@@ -54,7 +54,7 @@ txc_rm_status_t pg_end_sessions (txc_rm_conn_t *conn, const char *where, int n, 
                          where);
     ASSERT (size < S_SQL_SIZE);
     pg_fail (error, TXC_RM_OK, TXC_OK, "%s", "");
-    uint64_t until_ms = waiting_now_ms() + conn->rm->fence_timeout_ms;
+    uint64_t until_ms = waiting_now_ms() + WAITING_FENCE_MS;
     for (uint32_t pause_ms = 1;; pause_ms = pause_ms < S_PAUSE_MAX_MS ? 2 * pause_ms : pause_ms) {
         PGresult *result;
         txc_rm_status_t status = pg_query_rows (conn, "*i", sql, n, params, &result, error);
@@ -66,9 +66,8 @@ txc_rm_status_t pg_end_sessions (txc_rm_conn_t *conn, const char *where, int n, 
             return s_await_ended (conn, error);
         atomic_fetch_add (&conn->rm->sessions_ended, 1);
         if (waiting_now_ms() >= until_ms)
-            return pg_fail (error, TXC_RM_RETRY, TXC_ERM,
-                            "process %" PRIu64 " did not end within %" PRIu32 " ms", pid,
-                            conn->rm->fence_timeout_ms);
+            return pg_fail (error, TXC_RM_RETRY, TXC_ERM, "process %" PRIu64 " did not end within %d ms", pid,
+                            WAITING_FENCE_MS);
         pg_fail (error, TXC_RM_OK, TXC_OK, "process %" PRIu64, pid);
         pg_sleep_ms (pause_ms);
     }

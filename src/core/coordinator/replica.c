@@ -52,6 +52,14 @@ static void s_apply_defaults (replica_config_t *settings)
         settings->max_unswept = 100000;
     if (!settings->checkpoint_chunk)
         settings->checkpoint_chunk = 256 << 10;
+    if (!settings->heartbeat_ms)
+        settings->heartbeat_ms = settings->election_ms / 3 < 50 ? settings->election_ms / 3 : 50;
+    if (!settings->max_outcomes)
+        settings->max_outcomes = 1000000;
+    if (!settings->retry_ms)
+        settings->retry_ms = 100;
+    if (!settings->retry_max_ms)
+        settings->retry_max_ms = 5000;
 }
 
 replica_t *replica_new (const replica_config_t *config)
@@ -282,7 +290,6 @@ static paxos_t *s_paxos_new (replica_t *self)
         .clock_skew = c->clock_skew,
         .keep_bytes = c->keep_bytes,
         .checkpoint_chunk = c->checkpoint_chunk,
-        .learn_direct = c->learn_direct,
         .codec = c->codec,
         .witnesses = &self->state.witnesses,
     };

@@ -13,8 +13,6 @@ enum { CUT_PAUSE_MAX_MS = 2000 /* the longest pause of commits for a cut */ };
 /* The numbers that txcoord.cfg can set.  base/setting.h explains the columns. */
 /* clang-format off */
 #define REPLICA_SETTINGS(X)                                                                                  \
-    /* The time between two heartbeats of the leader. */                                                     \
-    X (uint32_t, heartbeat_ms, "group/heartbeat", DURATION, "50ms", 5, 10 * SECOND_MS)                       \
     /* A leader that is silent for this time, or up to twice this time, is replaced. */                      \
     X (uint32_t, election_ms, "group/election", DURATION, "300ms", 20, 60 * SECOND_MS)                       \
     /* How many permille a clock can be fast or slow.  1000: unknown, so there is no lease. */               \
@@ -33,16 +31,10 @@ enum { CUT_PAUSE_MAX_MS = 2000 /* the longest pause of commits for a cut */ };
     X (uint32_t, max_transactions, "transaction/max", INT, "20000", 1, 1000000)                              \
     /* How long an outcome is kept after everybody knows it. */                                              \
     X (uint32_t, keep_ms, "transaction/keep", DURATION, "1h", SECOND_MS, 720 * HOUR_MS)                      \
-    /* The limit for outcomes that somebody has not confirmed yet. */                                        \
-    X (uint32_t, max_outcomes, "transaction/max_outcomes", INT, "1000000", 1000, 100000000)                  \
     /* The limit for nodes and acquisitions of locks together. */                                            \
     X (uint32_t, max_kv, "names/max", INT, "20000", 1, 200000)                                            \
     /* The longest pause of commits for a cut.  0: no pause, unless an operator asks for one. */             \
-    X (uint32_t, cut_pause_ms, "snapshot/pause", DURATION, "50ms", 0, CUT_PAUSE_MAX_MS)                           \
-    /* An unanswered message to an agent is repeated after this time, which then doubles. */                 \
-    X (uint32_t, retry_ms, "agent/retry", DURATION, "100ms", 10, 60 * SECOND_MS)                             \
-    /* The longest time between two such repetitions. */                                                     \
-    X (uint32_t, retry_max_ms, "agent/retry_max", DURATION, "5s", 10, HOUR_MS)
+    X (uint32_t, cut_pause_ms, "snapshot/pause", DURATION, "50ms", 0, CUT_PAUSE_MAX_MS)
 /* clang-format on */
 
 typedef struct replica_config {
@@ -73,7 +65,10 @@ typedef struct replica_config {
     /* commits in a database are refused while so many of its entries are kept only for its sweep [100,000] */
     uint32_t max_unswept;
     uint32_t checkpoint_chunk; /* the part of a checkpoint that one message carries, in bytes [262,144] */
-    bool learn_direct; /* an acceptor reports accepted values to all replicas, not only to the leader */
+    uint32_t heartbeat_ms; /* between two heartbeats of the leader [50, or a third of election_ms if less] */
+    uint32_t max_outcomes; /* that somebody has not confirmed yet [1,000,000] */
+    uint32_t retry_ms; /* until an unanswered message to an agent is repeated [100]; the time then doubles */
+    uint32_t retry_max_ms; /* the longest time between two such repetitions [5,000] */
 } replica_config_t;
 
 #endif

@@ -151,8 +151,7 @@ static void s_tell (paxos_t *self, const s_run_t *run)
         return;
     for (uint32_t i = 1; i < self->n_peers; i++) {
         const paxos_peer_t *peer = &self->peers[i];
-        bool learner = self->config.learn_direct && self->voters & paxos_bit (self, peer);
-        if (peer->id != run->ballot.replica && !learner)
+        if (peer->id != run->ballot.replica)
             continue;
         msg_t *message = paxos_send (self, peer, MSG_PAXOS_ACCEPTED);
         message->epoch = run->ballot;

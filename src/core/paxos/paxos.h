@@ -48,7 +48,6 @@ typedef struct paxos_config {
     uint32_t heartbeat_ms, election_ms, lease_ms, clock_skew;
     uint64_t keep_bytes;
     uint32_t checkpoint_chunk;
-    bool learn_direct;
     const codec_t *codec;
     const witnesses_t *witnesses; /* a part of the applied state, which the owner keeps current */
 } paxos_config_t;

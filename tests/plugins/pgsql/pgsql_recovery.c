@@ -241,7 +241,6 @@ static void *s_vote_anyhow (void *arg)
 static void test_a_fence_does_not_succeed_while_a_late_prepare_is_possible (void **state)
 {
     (void) state;
-    configure ((config_t[]){{"fence_timeout", "300ms"}, {NULL, NULL}});
     branch_t b, other;
     pthread_t thread;
     txc_rm_error_t error;

@@ -28,10 +28,10 @@ static void test_a_wrong_configuration_is_refused_with_its_key (void **state)
         {{{"statement_cache", "many"}}, "statement_cache"},
         {{{"statement_cache", "-1"}}, "statement_cache"},
         {{{"statement_cache", "100001"}}, "statement_cache"},
-        {{{"fence_timeout", "0"}}, "fence_timeout"},
-        {{{"fence_timeout", "5000"}}, "with its unit (ms, s, m or h) from 1ms to 10m"},
+        {{{"takeover", "0"}}, "takeover"},
+        {{{"takeover", "5000"}}, "with its unit (ms, s, m or h) from 3s to 24h"},
         {{{"takeover", "2s"}}, "from 3s to 24h"},
-        {{{"fence_timeout", ""}}, "fence_timeout"},
+        {{{"takeover", ""}}, "takeover"},
         {{{"conninfo", "service=bank"}}, "recovery_user"},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {

@@ -416,24 +416,12 @@ static void test_sigterm_drains (void **state)
     world_close (&w);
 }
 
-static void test_strict_ends_the_agent_if_its_work_account_is_refused (void **state)
-{
-    (void) state;
-    world_t w;
-    world_open (&w, (world_config_t){.agent = "    strict = 1\n", .rm = "        fault_connect = error 0\n"});
-    world_start (&w, NULL);
-    s_wait_end (&w);
-    assert_true (WIFEXITED (w.status) && WEXITSTATUS (w.status) == 78);
-    assert_int_equal (world_logged (&w, "because of strict = 1"), 1);
-    world_close (&w);
-}
-
 static void test_a_standby_says_so_once_and_takes_over (void **state)
 {
     (void) state;
     world_t w;
     char path[96];
-    world_open (&w, (world_config_t){.agent = "    strict = 1\n"});
+    world_open (&w, (world_config_t){0});
     snprintf (path, sizeof path, "%s/store.lock", w.folder);
     int lock = open (path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     assert_true (lock >= 0 && flock (lock, LOCK_EX | LOCK_NB) == 0);
@@ -575,7 +563,6 @@ int main (void)
         cmocka_unit_test (test_a_branch_of_another_cluster_is_told_and_can_be_ended),
         cmocka_unit_test (test_a_database_without_markers_refuses_three_phase_commit),
         cmocka_unit_test (test_sigterm_drains),
-        cmocka_unit_test (test_strict_ends_the_agent_if_its_work_account_is_refused),
         cmocka_unit_test (test_a_standby_says_so_once_and_takes_over),
         cmocka_unit_test (test_who_calls_many_peers_hears_its_clients),
         cmocka_unit_test (test_an_error_in_any_encoding_is_shown),

@@ -42,8 +42,8 @@ static void test_the_sample_is_valid (void **state)
     replica_config_t replica = {0};
     coord_config_replica (config, &replica);
     assert_int_equal (replica.id, 1);
-    assert_int_equal (replica.retry_ms, 100);
-    assert_int_equal (replica.max_outcomes, 1000000);
+    assert_int_equal (replica.election_ms, 300);
+    assert_int_equal (replica.max_transactions, 20000);
     config_destroy (&config);
 }
 
@@ -123,7 +123,6 @@ static void test_groups_that_make_no_sense (void **state)
         {"    replica = 4\n", "    join = 1\n", "group/join = 1"},
         {"    replica = 4\n", THREE "    join = 1\n", "coordinator/advertise"},
         {"    replica = 2\n    advertise = tcp://*:7400\n", THREE, "coordinator/advertise"},
-        {"    replica = 2\n", THREE "    heartbeat = 150ms\n", "group/election"},
     };
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         errinfo_t error = {0};

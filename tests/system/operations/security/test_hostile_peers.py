@@ -99,8 +99,7 @@ def status(cluster):
 
 @pytest.fixture(scope="module")
 def cluster(pytestconfig):
-    settings = {"lease": "60s", "txcoord": f"    max = {SESSIONS_MAX}\ntransaction\n    max = {TRANSACTIONS_MAX}\n"
-                "agent\n    retry_max = 200ms"}
+    settings = {"lease": "60s", "txcoord": f"    max = {SESSIONS_MAX}\ntransaction\n    max = {TRANSACTIONS_MAX}"}
     with Cluster(agents=("mem",), settings=settings) as cluster:
         cluster.measures = pytestconfig.getoption("rates")
         cluster.start_daemons()

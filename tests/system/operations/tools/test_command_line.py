@@ -113,7 +113,7 @@ def test_each_command_has_help_with_a_valid_example_and_is_in_the_manual():
     ("txctl member remvoe 3", 'did you mean "member remove"?'),
     ("txctl forget a", 'did you mean "agent forget"?'),
     ("txctl xyzzy", '"txctl help" lists the commands'),
-    ("txctl member", "member move REPLICA ENDPOINT"),
+    ("txctl member", "member remove REPLICA"),
     ("txctl show", "for example: txctl show txc-"),
     ("txctl status --verbsoe", "did you mean --verbose?"),
     ("txctl status --json=1", "--json takes no value"),

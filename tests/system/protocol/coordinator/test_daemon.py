@@ -105,7 +105,6 @@ def test_a_folder_that_cannot_be_written(daemon):
     ("session\n    leese = 5s\n", "session/leese: unknown key"),
     ("session\n    lease = 5\n", "session/lease = 5"),
     ("session\n    lease = 5s\n    lease = 6s\n", "in line 9"),
-    ("agent\n    retry = 10s\n    retry_max = 1s\n", "agent/retry must not be longer"),
     ("report\n    level = loud\n", "error|warning|notice|info|debug"),
     ("group\n    init = yes\n", "group/init = yes")])
 def test_wrong_configurations(daemon, sections, error):

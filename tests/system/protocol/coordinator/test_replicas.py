@@ -128,7 +128,7 @@ def test_a_minority_decides_nothing(group):
     assert group.session(9) > group.session(7)
 
 
-@pytest.mark.parametrize("setting", ["", "keep = 1K", "learn = direct"], ids=["by_values", "by_checkpoint", "direct"])
+@pytest.mark.parametrize("setting", ["", "keep = 1K"], ids=["by_values", "by_checkpoint"])
 def test_a_replica_catches_up_and_then_leads(group, setting):
     _, behind, _ = group.start(setting)
     behind.kill()
@@ -269,10 +269,8 @@ def test_changes_that_make_no_sense(group):
     group.command("member-add", ENOTREADY, replica=4)  # This replica does not run.
     for command, arguments in [
             ("member-add", {"replica": 2}), ("member-add", {}), ("member-remove", {"replica": 9}),
-            ("member-remove", {"replica": "2"}), ("member-move", {"replica": 2}),
-            ("member-move", {"replica": 2, "endpoint": "nowhere"}),
-            ("member-move", {"replica": 9, "endpoint": "ipc:///tmp/x"}), ("leader-transfer", {"replica": 9}),
-            ("leader-transfer", {"replica": -1}), ("rejoice", {})]:
+            ("member-remove", {"replica": "2"}), ("member-add", {"replica": 4, "endpoint": "nowhere"}),
+            ("leader-transfer", {"replica": 9}), ("leader-transfer", {"replica": -1}), ("rejoice", {})]:
         group.command(command, EINVAL, again=[ENOTLEADER], **arguments)
 
 

@@ -175,26 +175,25 @@ def test_endpoint_that_another_agent_uses(cluster):
 
 
 def test_second_agent_on_one_rm(cluster):
-    """The second agent is a standby, which is no error even with strict = 1."""
+    """The second agent is a standby, which is no error."""
     for kind in ("pg", "my"):
         name = f"second_{kind}"
-        standby = spare_agent(cluster, kind, name, {"inquiry =": "strict = 1\n    inquiry ="})
+        standby = spare_agent(cluster, kind, name, {})
         says(cluster, name, "waits as a standby: another agent serves")
         transfers_run(cluster)
         assert standby.running(), f"it waits for the first one to go: {cluster.tail(name)}"
         assert standby.stop() == 0, f"it ends normally: {cluster.tail(name)}"
 
 
-def test_strict_agent_without_its_accounts(cluster):
+def test_agent_without_its_accounts(cluster):
     """Either account is tested at the start."""
     for kind, work in (("pg", {"user=txagent": "user=nobody"}), ("my", {"user = txagent": "user = nobody"})):
-        for change in (work | {"plugin =": "recovery_user = txagent_recovery\n        plugin ="},
-                       {"plugin =": "recovery_user = nobody\n        plugin ="}):
-            name = f"strict_{kind}"
-            strict = spare_agent(cluster, kind, name, change | {"inquiry =": "strict = 1\n    inquiry ="})
-            assert strict.child.wait(60) == EXIT_CONFIG, f"with strict = 1 it ends: {cluster.tail(name)}"
-            assert "strict = 1" in cluster.tail(name, 1) and "nobody" in cluster.tail(name, 1), \
-                f"and says why: {cluster.tail(name)}"
+        changes = {f"no_work_{kind}": work | {"plugin =": "recovery_user = txagent_recovery\n        plugin ="},
+                   f"no_recovery_{kind}": {"plugin =": "recovery_user = nobody\n        plugin ="}}
+        for name, change in changes.items():
+            agent = spare_agent(cluster, kind, name, change)
+            says(cluster, name, "nobody")
+            assert agent.stop() == 0, f"it waits for a repair: {cluster.tail(name)}"
     transfers_run(cluster)
 
 

@@ -32,7 +32,7 @@ static struct {
     uint8_t lost[REPLICAS + 1]; /* the type of message that does not come to it; 0: none */
     mail_t *queue[MAIL];
     unsigned head, tail;
-    bool slow, no_lease, no_checkpoints, learn_direct;
+    bool slow, no_lease, no_checkpoints;
     bool lazy;                    /* an entry that is not forced waits for the next one that is */
     uint32_t accepted, beats;     /* messages that were sent: PAXOS_ACCEPTED, PAXOS_HEARTBEAT */
     uint32_t hints[REPLICAS + 1]; /* entries that say what is chosen */
@@ -171,7 +171,6 @@ static replica_t *s_new (uint32_t id, uint32_t members)
                                .keep_bytes = 1000,
                                .checkpoint_chunk = 200,
                                .clock_skew = s_world.no_lease ? 1000 : 0,
-                               .learn_direct = s_world.learn_direct,
                                .codec = &record_codec};
     snprintf (config.endpoint, sizeof config.endpoint, "tcp://replica:%u", id);
     for (uint32_t i = 0; i < config.n_members; i++) {
@@ -1216,12 +1215,11 @@ static void leader_that_finds_two_changes_of_members_goes_on_behind_both (void *
 }
 
 /* A value that a leader of n members proposes, and what it costs until all of them have applied it.  Lamport
- * counts m + n - 1 messages with a distinguished learner and m n without; here m = n, and what a process
+ * counts m + n - 1 messages with a distinguished learner; here m = n, and what a process
  * would send itself is no message. */
-static void s_learn (uint32_t n, bool direct)
+static void s_learn (uint32_t n)
 {
     s_setup (NULL);
-    s_world.learn_direct = direct;
     for (uint32_t id = 1; id <= n; id++)
         s_start (id, n);
     s_pass (2000);
@@ -1233,17 +1231,15 @@ static void s_learn (uint32_t n, bool direct)
                               .message = &(msg_t){
                                   .type = MSG_SESSION_OPEN, .session_open.nonce = 1, .route = CLIENT}});
     s_deliver();
-    assert_int_equal (s_world.accepted, direct ? n * (n - 1) : n - 1);
+    assert_int_equal (s_world.accepted, n - 1);
     assert_true (s_status (leader).applied_slot == before + 1);
     assert_int_equal (s_world.beats, 0);
     /* Only the leader knows that the value is chosen. It tells the others with its next message, here a
      * heartbeat. */
-    if (!direct) {
-        s_world.now_ms = replica_next_ms (s_world.replicas[leader]);
-        s_step (leader, (event_t){.type = EVENT_TICK});
-        s_deliver();
-        assert_int_equal (s_world.beats, n - 1);
-    }
+    s_world.now_ms = replica_next_ms (s_world.replicas[leader]);
+    s_step (leader, (event_t){.type = EVENT_TICK});
+    s_deliver();
+    assert_int_equal (s_world.beats, n - 1);
     for (uint32_t id = 1; id <= n; id++)
         assert_true (s_status (id).applied_slot == before + 1);
     s_teardown (NULL);
@@ -1253,8 +1249,7 @@ static void learning_costs_as_many_messages_as_the_formulas_say (void **state)
 {
     (void) state;
     for (uint32_t n = 3; n <= 5; n += 2)
-        for (int direct = 0; direct < 2; direct++)
-            s_learn (n, direct);
+        s_learn (n);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown (name, s_setup, s_teardown)
