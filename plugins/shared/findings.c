@@ -124,16 +124,3 @@ void findings_tell_administrator (void *arg, const txc_rm_finding_t *finding)
               finding->text, finding->check, finding->consequence, finding->remedy);
     request->say (request->arg, is_task ? TXC_RM_SAY_TASK : TXC_RM_SAY_NOTE, text);
 }
-
-void findings_restore (const findings_t *self)
-{
-    findings_add (
-        self,
-        &(txc_rm_finding_t){
-            .check = "restore",
-            .result = TXC_RM_NOTE,
-            .text = "a restore over existing tables can leave txcoord's tables as they are",
-            .consequence = "txctl lost then does not list the commits that the database has lost",
-            .remedy =
-                "restore into an empty database, as its owner or an administrator (doc/operations/dba.md)"});
-}

@@ -44,7 +44,4 @@ void findings_tell_administrator (void *arg, const txc_rm_finding_t *finding);
     "A failover can lose the latest prepared and committed branches; txctl lost then lists the "             \
     "transactions."
 
-/* Adds the note "restore". */
-void findings_restore (const findings_t *self);
-
 #endif

@@ -191,6 +191,7 @@ const ctl_command_t ctl_commands[] = {
 const ctl_option_t ctl_option_rows[] = {
     {"verbose", 'v', NULL, CTL_FLAG, AT (verbose), "status",
      "also print every replica, database and counter"},
+    {"verbose", 'v', NULL, CTL_FLAG, AT (verbose), "doctor", "also print the checks that have passed"},
     {"accept", 0, "CHECK,...", CTL_TEXT, AT (accept), "doctor", "accept the warnings of these checks"},
     {"older", 0, "DURATION", CTL_DURATION, AT (older_ms), "in-doubt,doctor",
      "leave out what has waited for less [3s]"},

@@ -10,7 +10,7 @@
 #include "cli/terminal.h"
 #include "txctl/ctl.h"
 
-static void s_print (const json_t *report)
+static void s_print (const json_t *report, bool verbose)
 {
     static const char *const details[] = {"consequence", "remedy"};
     size_t index;
@@ -18,6 +18,8 @@ static void s_print (const json_t *report)
     json_array_foreach (admin_list (report, "checks"), index, one)
     {
         const char *result = admin_text (one, "result");
+        if (!verbose && strcmp (result, "ok") == 0)
+            continue;
         tool_colour_t colour = strcmp (result, "ok") == 0        ? TOOL_GREEN
                                : strcmp (result, "failed") == 0  ? TOOL_RED
                                : strcmp (result, "warning") == 0 ? TOOL_YELLOW
@@ -57,7 +59,7 @@ ctl_status_t ctl_doctor (const ctl_options_t *options, int n, char **words)
     if (options->json)
         ctl_print_json (report);
     else
-        s_print (report);
+        s_print (report, options->verbose);
     ctl_status_t status = ctl_health_status (admin_list (report, "checks"));
     json_decref (report);
     return status;

@@ -37,5 +37,11 @@ ctl_status_t ctl_setup (const ctl_options_t *options, int n, char **words)
     setup.database.dry_run |= setup.database.is_offline;
     setup.rm = options->rm;
     setup.out = stdout;
-    return ctl_setup_database (&setup);
+    ctl_status_t status = ctl_setup_database (&setup);
+    if ((status == CTL_OK || status == CTL_FOUND) && !setup.database.remove)
+        fputs ("Note: migrations (Alembic, Flyway), online schema changes and restores need care with "
+               "txcoord: see "
+               "doc/operations/dba.md\n",
+               stderr);
+    return status;
 }

@@ -74,22 +74,6 @@ static const txc_rm_finding_t s_schema_change = {
     .remedy = "stop the tool before it swaps the tables, unless it is pt-online-schema-change with txcoord's "
               "--plugin (doc/operations/dba.md)"};
 
-static const txc_rm_finding_t s_online_tools = {
-    .check = "online_tools",
-    .result = TXC_RM_NOTE,
-    .text = "tools for online schema changes do not know of prepared branches",
-    .consequence = "pt-online-schema-change and gh-ost can lose rows while applications commit",
-    .remedy = "use ALTER TABLE, or pt-online-schema-change with txcoord's --plugin (doc/operations/dba.md)"};
-
-static const txc_rm_finding_t s_own_tables = {
-    .check = "own_tables",
-    .result = TXC_RM_NOTE,
-    .text = "txcoord keeps four tables txcoord_* in this database",
-    .consequence = "Alembic's autogenerate proposes to drop them, and a cleaner that empties them stops all "
-                   "transactions. For Flyway, the database is no longer empty",
-    .remedy = "exclude them from these tools, and run Flyway's first migration before the setup "
-              "(doc/operations/dba.md)"};
-
 static const txc_rm_finding_t s_seeding = {
     .check = "seeding",
     .result = TXC_RM_NOTE,
@@ -105,10 +89,7 @@ int my_examine_jobs (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_err
         return 0;
     if (my_value (conn, "SELECT @@log_bin", has_log, sizeof has_log, error) == MY_LOST)
         return MY_LOST;
-    findings_add (findings, &s_own_tables);
-    findings_restore (findings);
     findings_judge (findings, strcmp (has_log, "1") == 0, "the binary log is off", &s_seeding);
-    findings_add (findings, &s_online_tools);
     int rc = s_judge_tables (conn, findings, "t.NAME REGEXP '/_.+_(new|gho)(#|$)'",
                              "no online schema change is running", s_schema_change, error);
 

@@ -49,13 +49,4 @@ void pg_judge_jobs (const PGresult *jobs, const findings_t *findings)
             .text = PQgetvalue (jobs, 0, S_DUMPERS),
             .consequence = "pg_dump fails for them",
             .remedy = "for a role that takes backups: GRANT SELECT ON ALL TABLES IN SCHEMA txcoord TO role"});
-    findings_add (
-        findings,
-        &(txc_rm_finding_t){
-            .check = "own_tables",
-            .result = TXC_RM_NOTE,
-            .text = "txcoord keeps its tables in the schema txcoord",
-            .consequence = "a cleaner or a migration that empties or drops them stops all transactions",
-            .remedy = "exclude this schema from tools that work on all schemas (doc/operations/dba.md)"});
-    findings_restore (findings);
 }

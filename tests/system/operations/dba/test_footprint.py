@@ -158,7 +158,7 @@ def test_the_owner_dumps_and_restores(site):
 
 def test_a_dump_from_before_the_setup_is_noticed_in_an_empty_database(site):
     site.start_servers().shell(f"pg_dump -Fc >bank.dump; {MY_DUMP} bank >bank.sql")
-    assert all("into an empty database" in site.setup(kind, "--dry-run").stderr for kind in KINDS)
+    assert all("restores need care" in site.setup(kind, "--dry-run").stderr for kind in KINDS)
     assert site.adopt().transfer()
     site.stop_agents()
     site.shell(f"""dropdb bank; pg_restore --create --dbname=postgres bank.dump

@@ -101,6 +101,8 @@ def test_a_right_installation(cluster):
     last = sorted(line.split(",")[0] for line in out.splitlines()[-2:])
     assert code == 0 and last == ["bank_my: No replica is connected", "bank_pg: No standby is connected"], \
         f"it ends with a sentence for each database: {out}"
+    assert "fsync is on" not in out and "own_tables" not in out, "it prints nothing that is true of every database"
+    assert "fsync is on" in cluster.txctl("--timeout", "30s", "doctor", "-v")[1]
 
 
 def test_wrong_settings_and_rights(cluster):

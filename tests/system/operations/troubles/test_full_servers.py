@@ -69,7 +69,7 @@ def test_the_agent_uses_a_reserved_connection(monkeypatch):
     with Cluster(settings={"postgres": [f"max_connections={MAX_CONNECTIONS}", "reserved_connections=1"]}) as cluster:
         cluster.start_databases(rows=10)
         cluster.start_daemons()
-        assert "the agent may use reserved connections" in cluster.txctl("doctor")[1]
+        assert "the agent may use reserved connections" in cluster.txctl("doctor", "-v")[1]
         with Crowd(cluster, "pg") as crowd:
             transfer = leave_prepared(cluster, crowd)
             cluster.start_agent("pg")
