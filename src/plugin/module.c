@@ -84,15 +84,6 @@ static int s_check (const txc_rm_switch_t *plugin, const char *path, const char 
     return TXC_OK;
 }
 
-static const char *s_package_hint (const char *name)
-{
-    return strcmp (name, "pgsql") == 0   ? " (Debian: txcoord-agent-pgsql)"
-           : strcmp (name, "mysql") == 0 ? " (Debian: txcoord-agent-mysql)"
-           : strcmp (name, "http") == 0  ? " (Debian: txcoord-agent-http)"
-           : strcmp (name, "xa") == 0    ? " (Debian: txcoord-agent-xa)"
-                                         : "";
-}
-
 int module_load (module_t *self, const char *directories, const char *name, errinfo_t *error)
 {
     char defaults[2 * PATH_MAX];
@@ -102,8 +93,9 @@ int module_load (module_t *self, const char *directories, const char *name, erri
     }
     char *path = s_find (directories, name);
     if (!path)
-        return error_set (error, TXC_ECONFIG, "there is no plugin '%.31s'%s: no txc_rm_%.31s.so in %.120s",
-                          name, s_package_hint (name), name, directories);
+        return error_set (error, TXC_ECONFIG,
+                          "there is no plugin '%.31s': no txc_rm_%.31s.so in %.120s (Debian: txcoord-agent)",
+                          name, name, directories);
     self->handle = dlopen (path, RTLD_NOW | RTLD_LOCAL);
     const txc_rm_switch_t *(*entry) (void) = NULL;
     if (self->handle)

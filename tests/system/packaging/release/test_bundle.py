@@ -105,7 +105,7 @@ def test_the_wheel_is_not_refused_on_a_system_where_it_works(release):
 
 
 @pytest.mark.parametrize("missing, package", [("bin/txagent", "txcoord-agent"), ("bin/txcoord-dev", "txcoord-tools"),
-                                              ("lib/txcoord/plugins/txc_rm_pgsql.so", "txcoord-agent-pgsql")])
+                                              ("lib/txcoord/plugins/txc_rm_pgsql.so", "txcoord-agent")])
 def test_txcoord_dev_names_the_package_of_a_missing_part(release, clean_environment, tmp_path, missing, package):
     shutil.copytree(release, tmp_path / "part", symlinks=True, copy_function=os.link,
                     ignore=shutil.ignore_patterns("share"))
