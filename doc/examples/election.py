@@ -8,19 +8,19 @@ import sys
 
 import txcoord.aio
 
-LEADER = "/bank/leader"  # the name of the lock, and of the node with the address
+LEADER = "/bank/leader"  # the name of the lock, and of the entry with the address
 
 
 async def follow(client):
-    async for nodes in client.watch(LEADER):
-        for node in nodes:
-            print("there is no leader" if node.deleted else f"the leader is {node.text}", flush=True)
+    async for entries in client.watch(LEADER):
+        for entry in entries:
+            print("there is no leader" if entry.deleted else f"the leader is {entry.text}", flush=True)
 
 
 async def lead(client, lock, address):
     async def announce(tx):
         await tx.guard(lock)
-        await tx.put_node(LEADER, address, ephemeral=True)  # deleted when this worker's session has ended
+        await tx.put_entry(LEADER, address, ephemeral=True)  # deleted when this worker's session has ended
 
     async def transfer(tx):
         await tx.guard(lock)  # a leader that was paused and replaced cannot commit

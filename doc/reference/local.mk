@@ -2,7 +2,7 @@
 # leads there.
 dist_man_MANS += doc/man/txc_tx_begin.3 doc/man/txc_client_new.3 doc/man/txc_tx_commit.3 doc/man/txc_tx_enlist.3 doc/man/txc_tx_enlist_xa.3 doc/man/txc_tx_exec.3 \
 	doc/man/txc_tx_export.3 doc/man/txc_client_outcome.3 doc/man/txc_param.3 doc/man/txc_result.3 doc/man/txc_tx_rollback.3 doc/man/txc_tx_savepoint.3 \
-	doc/man/txc_strerror.3 doc/man/txc_tx_error.3 doc/man/txc_lock_acquire.3 doc/man/txc_node_get.3 doc/man/txc_tx_guard.3 \
+	doc/man/txc_strerror.3 doc/man/txc_tx_error.3 doc/man/txc_lock_acquire.3 doc/man/txc_entry_get.3 doc/man/txc_tx_guard.3 \
 	doc/man/txc_tx_oneshot.3 doc/man/txc_tx_snapshot.3 doc/man/txc_tx_step.3 doc/man/txc_run.3 doc/man/txc_tx_poll.3
 
 TXC_CLIENT_NEW_LINKS = doc/man/links/txc_client_destroy.3
@@ -39,13 +39,13 @@ TXC_TX_ERROR_LINKS = doc/man/links/txc_last_error.3 doc/man/links/txc_tx_is_roll
 TXC_STRERROR_LINKS = doc/man/links/txc_code_name.3 doc/man/links/txc_may_be_committed.3 doc/man/links/txc_version.3
 TXC_LOCK_LINKS = doc/man/links/txc_lock_release.3 doc/man/links/txc_lock_sequencer.3 doc/man/links/txc_lock_state.3 \
 	doc/man/links/txc_lock_await.3 doc/man/links/txc_client_interrupt.3
-TXC_NODE_LINKS = doc/man/links/txc_node_put.3 doc/man/links/txc_node_delete.3 doc/man/links/txc_node_list.3 \
-	doc/man/links/txc_node_watch.3 doc/man/links/txc_node_destroy.3 doc/man/links/txc_nodes_destroy.3
-TXC_TX_GUARD_LINKS = doc/man/links/txc_tx_check_node.3 doc/man/links/txc_tx_put_node.3 doc/man/links/txc_tx_delete_node.3
+TXC_ENTRY_LINKS = doc/man/links/txc_entry_put.3 doc/man/links/txc_entry_delete.3 doc/man/links/txc_entry_list.3 \
+	doc/man/links/txc_entry_watch.3 doc/man/links/txc_entry_destroy.3 doc/man/links/txc_entries_destroy.3
+TXC_TX_GUARD_LINKS = doc/man/links/txc_tx_check_entry.3 doc/man/links/txc_tx_put_entry.3 doc/man/links/txc_tx_delete_entry.3
 
 MAN_LINKS = $(TXC_CLIENT_NEW_LINKS) $(TXC_TX_BEGIN_LINKS) $(TXC_TX_EXEC_LINKS) $(TXC_TX_ROLLBACK_LINKS) $(TXC_PARAM_LINKS) $(TXC_TX_SAVEPOINT_LINKS) \
 	$(TXC_RESULT_LINKS) $(TXC_TX_COMMIT_LINKS) $(TXC_TX_ENLIST_LINKS) $(TXC_TX_ENLIST_XA_LINKS) $(TXC_XOPEN_PG_LINKS) $(TXC_TX_EXPORT_LINKS) $(TXC_TX_ERROR_LINKS) $(TXC_STRERROR_LINKS) \
-	$(TXC_LOCK_LINKS) $(TXC_NODE_LINKS) $(TXC_TX_GUARD_LINKS) $(TXC_TX_ONESHOT_LINKS) $(TXC_TX_SNAPSHOT_LINKS) \
+	$(TXC_LOCK_LINKS) $(TXC_ENTRY_LINKS) $(TXC_TX_GUARD_LINKS) $(TXC_TX_ONESHOT_LINKS) $(TXC_TX_SNAPSHOT_LINKS) \
 	$(TXC_TX_STEP_LINKS) $(TXC_TX_POLL_LINKS) $(TXC_RUN_LINKS)
 nodist_man_MANS += $(MAN_LINKS)
 CLEANFILES += $(MAN_LINKS)
@@ -70,7 +70,7 @@ $(TXC_TX_EXPORT_LINKS): PAGE = txc_tx_export
 $(TXC_TX_ERROR_LINKS): PAGE = txc_tx_error
 $(TXC_STRERROR_LINKS): PAGE = txc_strerror
 $(TXC_LOCK_LINKS): PAGE = txc_lock_acquire
-$(TXC_NODE_LINKS): PAGE = txc_node_get
+$(TXC_ENTRY_LINKS): PAGE = txc_entry_get
 $(TXC_TX_GUARD_LINKS): PAGE = txc_tx_guard
 
 $(MAN_LINKS):

@@ -30,9 +30,9 @@ enum {
     SESSIONS_NAMED = 4096,            /* sessions that one heartbeat of an agent asks about */
     SWEEP_MAX = 1000,                 /* markers that one sweep deletes */
     MARKERS_MAX = 200000,             /* markers that one scan of a database reads */
-    NODE_NAME_MAX = 127,              /* bytes of the name of a node or a lock */
-    NODE_DATA_MAX = 4096,             /* bytes of a node's data */
-    KV_ITEMS_MAX = 8192,              /* bytes of the guards and nodes of one transaction */
+    KV_NAME_MAX = 127,                /* bytes of the name of an entry or a lock */
+    KV_DATA_MAX = 4096,               /* bytes of an entry's data */
+    KV_ITEMS_MAX = 8192,              /* bytes of the guards and entries of one transaction */
     KV_WINDOW = 4096,                 /* kv changes of a session beyond its low-water mark */
     RECORD_MAX = 8256 + KV_ITEMS_MAX, /* bytes of one encoded log record */
     PEER_FRAME_MAX = 6 << 20,         /* bytes of a frame to a daemon: MARKERS_MAX markers fit into it */

@@ -57,8 +57,8 @@ extern "C" {
     X (TXC_ECOUNT, -29, "a statement of the branch was lost")                                        \
     X (TXC_EPERM, -30, "permission denied")                                                          \
     X (TXC_EMODE, -31, "this commit protocol is not supported here")                                 \
-    X (TXC_ENONODE, -32, "no such node")                                                             \
-    X (TXC_ECONFLICT, -33, "the node does not have the expected version")                            \
+    X (TXC_ENOENTRY, -32, "no such entry")                                                             \
+    X (TXC_ECONFLICT, -33, "the entry does not have the expected version")                            \
     X (TXC_ELOST, -34, "the lock is no longer held")                                             \
     X (TXC_EROWS, -35, "a statement had another number of rows than expected")                       \
     X (TXC_ENULL, -36, "the value is NULL")                                                          \

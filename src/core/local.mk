@@ -29,7 +29,7 @@ src_core_paxos_libpaxos_la_SOURCES = $(paxos_sources)
 noinst_LTLIBRARIES += src/core/kv/libkv.la
 kv_sources = \
 	src/core/kv/caches.c src/core/kv/checkpoint.c src/core/kv/kv.c src/core/kv/kv.h src/core/kv/locks.c \
-	src/core/kv/nodes.c src/core/kv/private.h src/core/kv/server.c src/core/kv/server.h \
+	src/core/kv/entries.c src/core/kv/private.h src/core/kv/server.c src/core/kv/server.h \
 	src/core/kv/server_private.h src/core/kv/watches.c
 src_core_kv_libkv_la_SOURCES = $(kv_sources)
 

@@ -12,8 +12,7 @@
 #include "libtxcoord/client.h"
 #include "libtxcoord/transaction.h"
 
-_Static_assert(TXC_NAME_MAX == NODE_NAME_MAX && TXC_NODE_MAX == NODE_DATA_MAX &&
-                   TXC_ANY_VERSION == VERSION_ANY,
+_Static_assert(TXC_NAME_MAX == KV_NAME_MAX && TXC_ENTRY_MAX == KV_DATA_MAX && TXC_ANY_VERSION == VERSION_ANY,
                "the bounds of core");
 _Static_assert(TXC_LOCK_HELD == (int) LOCK_HELD && TXC_LOCK_UNCERTAIN == (int) LOCK_UNCERTAIN &&
                    TXC_LOCK_LOST == (int) LOCK_LOST,
@@ -32,14 +31,14 @@ struct txc_lock {
 static int s_item (kv_item_t *item, const char *name, const void *data, size_t size, unsigned others,
                    errinfo_t *error)
 {
-    if (!node_name_is_valid (name))
+    if (!kv_name_is_valid (name))
         return error_set (error, TXC_EINVAL,
                           "a name must begin with '/', and have at most %d printable ASCII characters, "
                           "without spaces and commas",
-                          NODE_NAME_MAX);
-    if (size > NODE_DATA_MAX)
-        return error_set (error, TXC_ELIMIT, "%s: a node can have %d bytes, and this one has %zu", name,
-                          NODE_DATA_MAX, size);
+                          KV_NAME_MAX);
+    if (size > KV_DATA_MAX)
+        return error_set (error, TXC_ELIMIT, "%s: an entry can have %d bytes, and this one has %zu", name,
+                          KV_DATA_MAX, size);
     if (!data && size > 0)
         return error_set (error, TXC_EINVAL, "%s: the data is missing", name);
     if (others)
@@ -70,9 +69,9 @@ static int s_run (txc_client_t *client, session_event_t *event, const void *resu
     return s_fail (&error);
 }
 
-/* --- nodes --------------------------------------------------------------------------- */
+/* --- entries --------------------------------------------------------------------------- */
 
-/* Returns one block: `head` bytes, the nodes of the answer, their names and data.  Takes the answer's body.
+/* Returns one block: `head` bytes, the entries of the answer, their names and data.  Takes the answer's body.
  * NULL: there is no memory, which is then the last error.
  */
 static void *s_unpack (engine_answer_t *answer, size_t head, size_t *count)
@@ -82,54 +81,54 @@ static void *s_unpack (engine_answer_t *answer, size_t head, size_t *count)
     for (kv_items_t items = kv_items_of (answer->body); kv_items_next (&items, &item);)
         ++*count;
     /* An item's head is larger than the two NUL bytes that take its place. */
-    char *block = calloc (1, head + *count * sizeof (txc_node_t) + blob_size (answer->body) + 1);
+    char *block = calloc (1, head + *count * sizeof (txc_entry_t) + blob_size (answer->body) + 1);
     if (!block) {
         blob_destroy (&answer->body);
         s_fail (&(errinfo_t){.code = TXC_ENOMEM});
         return NULL;
     }
-    txc_node_t *node = (txc_node_t *) (void *) (block + head);
-    char *text = (char *) (node + *count);
+    txc_entry_t *entry = (txc_entry_t *) (void *) (block + head);
+    char *text = (char *) (entry + *count);
     for (kv_items_t items = kv_items_of (answer->body); kv_items_next (&items, &item);) {
         char *data = stpcpy (text, item.name) + 1;
-        *node++ = (txc_node_t){.name = text,
-                               .data = memcpy (data, item.data, item.size),
-                               .size = item.size,
-                               .version = item.number,
-                               .position = answer->number,
-                               .ephemeral = item.kind == NAME_EPHEMERAL,
-                               .deleted = item.kind == NAME_DELETE};
+        *entry++ = (txc_entry_t){.name = text,
+                                 .data = memcpy (data, item.data, item.size),
+                                 .size = item.size,
+                                 .version = item.number,
+                                 .position = answer->number,
+                                 .ephemeral = item.kind == NAME_EPHEMERAL,
+                                 .deleted = item.kind == NAME_DELETE};
         text = data + item.size + 1;
     }
     blob_destroy (&answer->body);
     return block;
 }
 
-int txc_node_get (txc_client_t *client, const char *name, unsigned flags, txc_node_t **node)
+int txc_entry_get (txc_client_t *client, const char *name, unsigned flags, txc_entry_t **entry)
 {
     kv_item_t item = {0};
     errinfo_t error;
-    if (node)
-        *node = NULL;
+    if (entry)
+        *entry = NULL;
     if (s_item (&item, name, NULL, 0, flags & ~TXC_CACHED, &error) != TXC_OK)
         return s_fail (&error);
-    session_event_t event = {.op = OP_NODE_GET, .item = &item, .flags = flags ? FLAG_CACHED : 0};
+    session_event_t event = {.op = OP_ENTRY_GET, .item = &item, .flags = flags ? FLAG_CACHED : 0};
     engine_answer_t answer;
-    int rc = s_run (client, &event, node, &answer, NULL);
+    int rc = s_run (client, &event, entry, &answer, NULL);
     if (rc != TXC_OK)
         return rc;
     size_t count;
-    *node = s_unpack (&answer, 0, &count);
-    if (!*node)
+    *entry = s_unpack (&answer, 0, &count);
+    if (!*entry)
         return TXC_ENOMEM;
     if (count == 1)
         return TXC_OK;
-    txc_node_destroy (node);
-    error_set (&error, TXC_EPROTO, "%s: the coordinator's answer is not one node", name);
+    txc_entry_destroy (entry);
+    error_set (&error, TXC_EPROTO, "%s: the coordinator's answer is not one entry", name);
     return s_fail (&error);
 }
 
-void txc_node_destroy (txc_node_t **self_p)
+void txc_entry_destroy (txc_entry_t **self_p)
 {
     if (!self_p)
         return;
@@ -137,10 +136,10 @@ void txc_node_destroy (txc_node_t **self_p)
     *self_p = NULL;
 }
 
-int txc_node_put (txc_client_t *client, const char *name, const void *data, size_t size, uint64_t expected,
-                  unsigned flags, uint64_t *version)
+int txc_entry_put (txc_client_t *client, const char *name, const void *data, size_t size, uint64_t expected,
+                   unsigned flags, uint64_t *version)
 {
-    kv_item_t item = {.kind = flags ? NAME_EPHEMERAL : NAME_NODE, .number = expected};
+    kv_item_t item = {.kind = flags ? NAME_EPHEMERAL : NAME_ENTRY, .number = expected};
     session_event_t event = {.op = OP_KV_CHANGE, .item = &item};
     engine_answer_t answer;
     errinfo_t error;
@@ -154,7 +153,7 @@ int txc_node_put (txc_client_t *client, const char *name, const void *data, size
     return rc;
 }
 
-int txc_node_delete (txc_client_t *client, const char *name, uint64_t expected)
+int txc_entry_delete (txc_client_t *client, const char *name, uint64_t expected)
 {
     kv_item_t item = {.kind = NAME_DELETE, .number = expected};
     session_event_t event = {.op = OP_KV_CHANGE, .item = &item};
@@ -165,41 +164,41 @@ int txc_node_delete (txc_client_t *client, const char *name, uint64_t expected)
 
 static int s_by_name (const void *one, const void *other)
 {
-    return strcmp (((const txc_node_t *) one)->name, ((const txc_node_t *) other)->name);
+    return strcmp (((const txc_entry_t *) one)->name, ((const txc_entry_t *) other)->name);
 }
 
-int txc_node_watch (txc_client_t *client, const char *prefix, uint64_t after, uint32_t wait_ms,
-                    txc_nodes_t **nodes)
+int txc_entry_watch (txc_client_t *client, const char *prefix, uint64_t after, uint32_t wait_ms,
+                     txc_entries_t **entries)
 {
     kv_item_t item = {.number = after};
     errinfo_t error;
-    if (nodes)
-        *nodes = NULL;
+    if (entries)
+        *entries = NULL;
     if (s_item (&item, prefix, NULL, 0, 0, &error) != TXC_OK)
         return s_fail (&error);
     session_event_t event = {
-        .op = after ? OP_NODE_WATCH : OP_NODE_LIST, .item = &item, .timeout_ms = wait_ms};
+        .op = after ? OP_ENTRY_WATCH : OP_ENTRY_LIST, .item = &item, .timeout_ms = wait_ms};
     engine_answer_t answer;
-    int rc = s_run (client, &event, nodes, &answer, NULL);
+    int rc = s_run (client, &event, entries, &answer, NULL);
     if (rc != TXC_OK)
         return rc;
     size_t count;
-    *nodes = s_unpack (&answer, sizeof **nodes, &count);
-    if (!*nodes)
+    *entries = s_unpack (&answer, sizeof **entries, &count);
+    if (!*entries)
         return TXC_ENOMEM;
-    txc_node_t *items = (txc_node_t *) (*nodes + 1);
+    txc_entry_t *items = (txc_entry_t *) (*entries + 1);
     if (!after)
         qsort (items, count, sizeof *items, s_by_name);
-    **nodes = (txc_nodes_t){items, count, answer.number};
+    **entries = (txc_entries_t){items, count, answer.number};
     return TXC_OK;
 }
 
-int txc_node_list (txc_client_t *client, const char *prefix, txc_nodes_t **nodes)
+int txc_entry_list (txc_client_t *client, const char *prefix, txc_entries_t **entries)
 {
-    return txc_node_watch (client, prefix, 0, 0, nodes);
+    return txc_entry_watch (client, prefix, 0, 0, entries);
 }
 
-void txc_nodes_destroy (txc_nodes_t **self_p)
+void txc_entries_destroy (txc_entries_t **self_p)
 {
     if (!self_p)
         return;
@@ -324,20 +323,20 @@ int txc_tx_guard (txc_tx_t *tx, const char *lock, uint64_t sequencer)
     return s_add (tx, (kv_item_t){.kind = NAME_GUARD, .number = sequencer}, lock, 0);
 }
 
-int txc_tx_check_node (txc_tx_t *tx, const char *name, uint64_t expected)
+int txc_tx_check_entry (txc_tx_t *tx, const char *name, uint64_t expected)
 {
     return s_add (tx, (kv_item_t){.kind = NAME_CHECK, .number = expected}, name, 0);
 }
 
-int txc_tx_put_node (txc_tx_t *tx, const char *name, const void *data, size_t size, uint64_t expected,
-                     unsigned flags)
+int txc_tx_put_entry (txc_tx_t *tx, const char *name, const void *data, size_t size, uint64_t expected,
+                      unsigned flags)
 {
     kv_item_t item = {
-        .kind = flags ? NAME_EPHEMERAL : NAME_NODE, .number = expected, .data = data, .size = size};
+        .kind = flags ? NAME_EPHEMERAL : NAME_ENTRY, .number = expected, .data = data, .size = size};
     return s_add (tx, item, name, flags & ~TXC_EPHEMERAL);
 }
 
-int txc_tx_delete_node (txc_tx_t *tx, const char *name, uint64_t expected)
+int txc_tx_delete_entry (txc_tx_t *tx, const char *name, uint64_t expected)
 {
     return s_add (tx, (kv_item_t){.kind = NAME_DELETE, .number = expected}, name, 0);
 }

@@ -106,7 +106,7 @@ int txc_error_is_retryable (const txc_error_info_t *error)
     case TXC_ENOTLEADER:
     case TXC_ENOTREADY:
     case TXC_ECOUNT:
-    case TXC_ECONFLICT: /* the new attempt reads the node's new version */
+    case TXC_ECONFLICT: /* the new attempt reads the entry's new version */
         return 1;
     default:
         /* In particular, after TXC_UNKNOWN, TXC_MIXED or TXC_HAZARD, the transaction may have committed. */

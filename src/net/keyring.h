@@ -39,8 +39,8 @@ typedef struct principal {
     uint64_t id;     /* digest of role and name, so it is the same for all keys of this owner; never 0 */
     char *rms;       /* separated by commas; "": none */
     char *endpoints; /* the endpoints of a replica or an agent, separated by commas */
-    char *names;     /* prefixes of the nodes and locks that it may use, separated by commas */
-    char *readable;  /* prefixes of further nodes that the key may only read, separated by commas */
+    char *names;     /* prefixes of the entries and locks that it may use, separated by commas */
+    char *readable;  /* prefixes of further entries that the key may only read, separated by commas */
     uint32_t max_connections; /* to one daemon, for all keys of this owner together */
     uint32_t gates;           /* the number of txgates with this key that txctl verify expects */
     key_grant_t grant;

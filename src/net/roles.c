@@ -22,8 +22,8 @@ typedef enum rule {
     OWN_NUMBER    /* a replica */
 } rule_t;
 
-/* Some messages are checked further: commands by role_refuses_command, nodes and locks by role_denies_names,
- * and the session of a notice by coord_activity_notice. */
+/* Some messages are checked further: commands by role_refuses_command, entries and locks by
+ * role_denies_names, and the session of a notice by coord_activity_notice. */
 #define RULE(name, value, senders, receivers, rule) [value] = (rule),
 static const uint8_t s_rules[MSG_TYPES] = {MESSAGE_MAP (RULE)};
 

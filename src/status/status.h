@@ -124,7 +124,7 @@ FIELDS_DECLARE (status_latency, STATUS_LATENCY);
 FIELDS_DECLARE (status_log, STATUS_LOG);
 
 #define STATUS_NAMES(X)                                                                                      \
-    X (COUNT, nodes, )                                                                                       \
+    X (COUNT, entries, )                                                                                     \
     X (COUNT, locks, )                                                                                       \
     X (COUNT, lock_waiters, )                                                                                \
     X (COUNT, locks_obstructed, )                                                                            \

@@ -380,7 +380,7 @@ static json_t *s_cache_waits (const coord_t *self)
     json_t *list = json_array();
     for (uint32_t n = replica_cache_waits (self->replica, waits, CACHE_WAITS_SHOWN), i = 0; i < n; i++)
         json_array_append_new (
-            list, json_pack ("{s:s, s:s?, s:o, s:s, s:o}", "node", waits[i].node, "gtrid",
+            list, json_pack ("{s:s, s:s?, s:o, s:s, s:o}", "entry", waits[i].entry, "gtrid",
                              gtrid_is_none (&waits[i].gtrid) ? NULL : gtrid_format (&waits[i].gtrid, gtrid),
                              "session", json_sprintf ("%" PRIx64, waits[i].session), "client",
                              replica_client (self->replica, waits[i].session), "left_ms",

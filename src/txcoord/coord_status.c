@@ -194,7 +194,7 @@ static status_names_t s_names (const coord_t *self)
     kv_counts_t counts = kv_counts (names);
     s_waiting_t waiting = {.counted = ""};
     kv_each_acquisition (names, s_count_waiting, &waiting);
-    return (status_names_t){.nodes = counts.nodes,
+    return (status_names_t){.entries = counts.entries,
                             .locks = counts.locks,
                             .lock_waiters = waiting.acquisitions,
                             .locks_obstructed = waiting.locks,

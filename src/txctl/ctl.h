@@ -39,7 +39,7 @@ typedef struct ctl_options {
     const char *accept;                    /* doctor: names of checks, separated by commas */
     bool shared;                           /* lock run */
     uint32_t wait_ms;                      /* lock run */
-    uint64_t expected;                     /* node put, node delete: the version */
+    uint64_t expected;                     /* entry put, entry delete: the version */
     const char *replicas, *gates;          /* init: hosts, separated by commas */
     const char *kubernetes;                /* init: the namespace */
     const char *verified;                  /* apply: the digest of a revision */
@@ -178,8 +178,8 @@ void ctl_print_obstructed (const json_t *acquisitions);
 /* ctl_lock_run.c.  command ends with NULL. */
 ctl_status_t ctl_lock_run (const ctl_options_t *options, const char *name, char **command);
 
-/* ctl_node.c */
-ctl_status_t ctl_node (const ctl_options_t *options, int n, char **words);
+/* ctl_entry.c */
+ctl_status_t ctl_entry (const ctl_options_t *options, int n, char **words);
 ctl_status_t ctl_watch (const ctl_options_t *options, int n, char **words);
 
 /* ctl_doctor.c */

@@ -65,11 +65,11 @@ static void s_print (const json_t *answer)
     {
         char left[DURATION_SIZE];
         const char *gtrid = admin_text (one, "gtrid");
-        printf (
-            "\na change of the node %s%s%s waits for a cache, for %s more at most\n    %-14s%s, session %s\n",
-            admin_text (one, "node"), *gtrid ? " by " : "", gtrid,
-            duration_format ((uint64_t) admin_int (one, "left_ms"), left),
-            "the cache of:", admin_text (one, "client"), admin_text (one, "session"));
+        printf ("\na change of the entry %s%s%s waits for a cache, for %s more at most\n    %-14s%s, session "
+                "%s\n",
+                admin_text (one, "entry"), *gtrid ? " by " : "", gtrid,
+                duration_format ((uint64_t) admin_int (one, "left_ms"), left),
+                "the cache of:", admin_text (one, "client"), admin_text (one, "session"));
     }
 }
 

@@ -4,7 +4,7 @@ src_txctl_txctl_SOURCES = src/txctl/txctl.c src/txctl/ctl.h src/txctl/ctl_agents
 	src/txctl/ctl.c \
 	src/txctl/ctl_commands.c src/txctl/ctl_commands.h src/txctl/ctl_doctor.c src/txctl/ctl_health.c src/txctl/ctl_help.c \
 	src/txctl/ctl_group.c src/txctl/ctl_history.c src/txctl/ctl_key.c src/txctl/ctl_lock.c \
-	src/txctl/ctl_lock_run.c src/txctl/ctl_lost.c src/txctl/ctl_node.c src/txctl/ctl_probe.c src/txctl/ctl_setup.c \
+	src/txctl/ctl_lock_run.c src/txctl/ctl_lost.c src/txctl/ctl_entry.c src/txctl/ctl_probe.c src/txctl/ctl_setup.c \
 	src/txctl/ctl_resolve.c \
 	src/txctl/ctl_consent.c src/txctl/ctl_show.c src/txctl/ctl_status.c src/txctl/ctl_waits.c \
 	src/txctl/ctl_table.c

@@ -18,8 +18,8 @@ tool_history_t *tool_history_new (void);
 void tool_history_destroy (tool_history_t **self_p);
 
 /* Adds the decisions of one log: commits, aborts, heuristic outcomes, new leaders, new members, and requests
- * about nodes and locks.  The log may be in use.  `note` gets a line of text for each range of slots that the
- * log no longer has.  Returns TXC_OK; TXC_EFOREIGN if the log belongs to another group or contradicts an
+ * about entries and locks.  The log may be in use.  `note` gets a line of text for each range of slots that
+ * the log no longer has.  Returns TXC_OK; TXC_EFOREIGN if the log belongs to another group or contradicts an
  * earlier log; TXC_ENOTREADY if segments were recycled during every attempt; or an error of log_dump. */
 int tool_history_add (tool_history_t *self, const char *directory, void (*note) (void *arg, const char *text),
                       void *arg, errinfo_t *error);

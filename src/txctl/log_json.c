@@ -105,12 +105,12 @@ static void s_set_members (json_t *line, const member_t *members, uint32_t n)
     json_object_set_new (line, "members", list);
 }
 
-/* The data of a node is left out: it may be secret. */
+/* The data of an entry is left out: it may be secret. */
 static json_t *s_item (const kv_item_t *item)
 {
     static const struct {
         const char *kind, *number; /* number: the JSON key for the item's number */
-    } kinds[] = {[NAME_NODE] = {"put", "expected"},
+    } kinds[] = {[NAME_ENTRY] = {"put", "expected"},
                  [NAME_EPHEMERAL] = {"put-ephemeral", "expected"},
                  [NAME_DELETE] = {"delete", "expected"},
                  [NAME_CHECK] = {"check", "expected"},
@@ -120,7 +120,7 @@ static json_t *s_item (const kv_item_t *item)
                  [NAME_UNLOCK] = {"unlock", "request"},
                  [NAME_CACHE] = {"cache", NULL},
                  [NAME_BREAK] = {"break", NULL}};
-    ASSERT (item->kind >= NAME_NODE && item->kind < sizeof kinds / sizeof *kinds);
+    ASSERT (item->kind >= NAME_ENTRY && item->kind < sizeof kinds / sizeof *kinds);
     json_t *one = json_pack ("{s:s}", "kind", kinds[item->kind].kind);
     s_set_text (one, "name", item->kind == NAME_CACHE ? "" : item->name);
     if (kinds[item->kind].number && item->number != VERSION_ANY)

@@ -826,7 +826,7 @@ SHAPE (s_kv_read, kv_read,
        {SHAPE_U64 (number, kv_read.number)},
        {SHAPE_U64 (sent_ms, kv_read.sent_ms)},
        {SHAPE_ENUM (what, kv_read.what, 1, 4)},
-       {SHAPE_TEXT (name, kv_read.name, NODE_NAME_MAX, ENDPOINT)},
+       {SHAPE_TEXT (name, kv_read.name, KV_NAME_MAX, ENDPOINT)},
        {SHAPE_U64 (after, kv_read.after)},
        {SHAPE_BOOL (keep, kv_read.keep)},
        {SHAPE_BOOL (again, kv_read.again)})

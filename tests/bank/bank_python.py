@@ -252,11 +252,11 @@ class Locks(Worker):
 
     def transfer(self):
         with contextlib.suppress(txcoord.Error), self.client.lock("/bank/lock", timeout=TIMEOUT) as lock:
-            count = int(self.client.get_node(COUNTER).text)
+            count = int(self.client.get_entry(COUNTER).text)
 
             def work(tx, statements):
                 tx.guard(lock)
-                tx.put_node(COUNTER, str(count + 1))
+                tx.put_entry(COUNTER, str(count + 1))
                 self.execute(tx, statements)
 
             self.transact(work)

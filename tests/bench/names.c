@@ -3,13 +3,13 @@
  * names - the load of "run names" for txcoord.  etcd_names.go does the same for etcd.
  *
  * usage: names ENDPOINTS lock|contend|put|get|cached CLIENTS SECONDS
- *           Each client is a thread with its own session, and its own lock or node.  contend: all share one
+ *           Each client is a thread with its own session, and its own lock or entry.  contend: all share one
  *           lock.  Prints one CSV line: operations_per_s,p50_us,p99_us
  *        names ENDPOINTS watch WATCHERS
- *           The watchers are threads of one client.  Prints the time whenever all have the node's latest
+ *           The watchers are threads of one client.  Prints the time whenever all have the entry's latest
  *           state, first when all have begun.
  *        names ENDPOINTS notify
- *           Puts the watched node for each line of standard input.  Prints the time at which the put began.
+ *           Puts the watched entry for each line of standard input.  Prints the time at which the put began.
  * Times are ns of CLOCK_REALTIME, which Go can read, too.
  */
 #define _GNU_SOURCE
@@ -79,14 +79,14 @@ static void s_lock (const worker_t *self)
 
 static void s_put (const worker_t *self)
 {
-    s_must (txc_node_put (self->client, self->name, s_value, sizeof s_value, TXC_ANY_VERSION, 0, NULL));
+    s_must (txc_entry_put (self->client, self->name, s_value, sizeof s_value, TXC_ANY_VERSION, 0, NULL));
 }
 
 static void s_read (const worker_t *self, unsigned flags)
 {
-    txc_node_t *node;
-    s_must (txc_node_get (self->client, self->name, flags, &node));
-    txc_node_destroy (&node);
+    txc_entry_t *entry;
+    s_must (txc_entry_get (self->client, self->name, flags, &entry));
+    txc_entry_destroy (&entry);
 }
 
 static void s_get (const worker_t *self)
@@ -157,10 +157,10 @@ static void s_load (const char *endpoints, int shared, size_t clients, double se
 static void *s_watch (void *client)
 {
     for (uint64_t position = 0;;) {
-        txc_nodes_t *nodes;
-        s_must (txc_node_watch (client, WATCHED, position, TXC_FOREVER, &nodes));
-        position = nodes->position;
-        txc_nodes_destroy (&nodes);
+        txc_entries_t *entries;
+        s_must (txc_entry_watch (client, WATCHED, position, TXC_FOREVER, &entries));
+        position = entries->position;
+        txc_entries_destroy (&entries);
         if (++s_arrivals % s_watchers == 0)
             printf ("%" PRIu64 "\n", s_now_ns());
     }

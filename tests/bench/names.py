@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The benchmark of nodes, locks and watches, side by side with etcd."""
+"""The benchmark of entries, locks and watches, side by side with etcd."""
 import contextlib
 import os
 import signal
@@ -93,7 +93,7 @@ def measure_all(programs, environment, options):
 
 
 def names(options):
-    """locks, puts, reads and watches: three replicas, against three nodes of etcd"""
+    """locks, puts, reads and watches: three replicas, against three entries of etcd"""
     with Cluster(build=options.build, agents=(), replicas=3, network=Loopback(3),
                  settings={"lease": "10s"}) as cluster, \
             contextlib.ExitStack() as stack:

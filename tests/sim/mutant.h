@@ -161,7 +161,7 @@
     X (CACHE_OUTLIVES_LEASE, "a cache is used beyond its lease")                                                     \
     X (CACHE_OUTLIVES_EPOCH, "the first word of a new leader does not empty the cache")                              \
     X (CACHE_FILLED_BY_OLD_LEADER, "what an older leader still says is kept")                                        \
-    X (CACHE_KEEPS_CHANGING, "a node may be kept between its invalidation and its change")                           \
+    X (CACHE_KEEPS_CHANGING, "an entry may be kept between its invalidation and its change")                           \
     X (CACHE_KEEPS_OVERTAKEN, "an answer is kept although a later invalidation has come")                            \
     X (CACHE_ACK_UNNUMBERED, "any acknowledgement counts for all invalidations")                                     \
     X (CACHE_UNKNOWN_TO_NEW_LEADER, "a new leader does not wait for the caches of an earlier one")                   \
@@ -169,8 +169,8 @@
     X (CACHE_RENEWAL_DELAYS, "a change waits for a lease that was renewed without an acknowledgement")               \
     X (NAMES_REQUEST_TWICE, "a repeated request is applied again")                                                   \
     X (NAMES_WATCH_ONE_LEVEL, "a change wakes only the watches of its whole name")                                   \
-    X (HISTORY_OLD_READ, "history: a read returns the nodes as they were before the last change that was told")      \
-    X (HISTORY_TORN_LIST, "history: one node of an answer is from another moment than the others")                   \
+    X (HISTORY_OLD_READ, "history: a read returns the entries as they were before the last change that was told")      \
+    X (HISTORY_TORN_LIST, "history: one entry of an answer is from another moment than the others")                   \
     X (HISTORY_CONFLICT_IS_OK, "history: a put whose comparison has failed is told done")                            \
     X (ANY_LOCK_COUNTS, "a vote or an acknowledgement counts whichever lock of an agent it names")                   \
     X (EVERY_HOLDER_SERVES, "the leader lets every agent serve that holds a lock of the database")                   \

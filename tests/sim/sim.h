@@ -258,7 +258,7 @@ void sim_proc_begin (sim_t *sim, sim_proc_t *proc);
 extern uint32_t sim_replicas; /* of every seed's group; 0: drawn */
 extern bool sim_goes_back;    /* the log of each seed's coordinator is put back from an older copy */
 extern bool sim_services;     /* some resource managers are services */
-extern bool sim_with_kv;      /* applications also use nodes and locks */
+extern bool sim_with_kv;      /* applications also use entries and locks */
 extern bool sim_calls;        /* most transactions call other processes (sim_calls.h) */
 extern bool sim_crowded;      /* pools are small, servers are full at times, and agents stop as planned */
 extern bool sim_lasting;      /* disks are slow at times, and a last fault stays (sim_lasting.h) */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The workload for nodes and locks, and an operator who breaks locks. */
+/* The workload for entries and locks, and an operator who breaks locks. */
 #include "sim_kv.h"
 
 #include <string.h>
@@ -115,7 +115,7 @@ uint64_t sim_kv_mishap (sim_t *sim, sim_proc_t *from, sim_proc_t *to, const msg_
     kv_items_t items = kv_items_of (message->body);
     kv_item_t item;
     if (kv_items_next (&items, &item))
-        self->hot = sim_kv_index (sim_node_names, SIM_NODES, item.name) % SIM_NODES;
+        self->hot = sim_kv_index (sim_entry_names, SIM_ENTRIES, item.name) % SIM_ENTRIES;
     sim->stats->mishaps++;
     s_stir (sim, soon_us);
     switch (renews && sim_percent (sim, 50) ? 1 : fills && sim_percent (sim, 50) ? 3 : sim_below (sim, 8)) {
@@ -196,16 +196,16 @@ bool sim_kv_is_over (const sim_t *sim, const sim_client_t *client)
 
 /* --- operations -------------------------------------------------------------------------- */
 
-static uint64_t s_expected (sim_t *sim, uint32_t node)
+static uint64_t s_expected (sim_t *sim, uint32_t entry)
 {
-    return sim_percent (sim, 60) ? VERSION_ANY : sim_percent (sim, 80) ? sim->names->versions[node] : 0;
+    return sim_percent (sim, 60) ? VERSION_ANY : sim_percent (sim, 80) ? sim->names->versions[entry] : 0;
 }
 
-static void s_draw_change (sim_t *sim, kv_item_t *item, uint32_t node)
+static void s_draw_change (sim_t *sim, kv_item_t *item, uint32_t entry)
 {
-    item->kind = sim_percent (sim, 60) ? NAME_NODE : sim_percent (sim, 50) ? NAME_EPHEMERAL : NAME_DELETE;
-    item->number = s_expected (sim, node);
-    copy_text (item->name, sizeof item->name, sim_node_names[node]);
+    item->kind = sim_percent (sim, 60) ? NAME_ENTRY : sim_percent (sim, 50) ? NAME_EPHEMERAL : NAME_DELETE;
+    item->number = s_expected (sim, entry);
+    copy_text (item->name, sizeof item->name, sim_entry_names[entry]);
 }
 
 static uint32_t s_wait_ms (sim_t *sim)
@@ -235,7 +235,7 @@ static void s_draw_lock (sim_t *sim, sim_actor_t *actor, session_event_t *event)
 static void s_draw_watch (sim_t *sim, sim_actor_t *actor, uint32_t index, session_event_t *event)
 {
     static const char *const prefixes[SIM_READER] = {"/", "/a/", "/a/"};
-    event->op = actor->position && sim_percent (sim, 90) ? OP_NODE_WATCH : OP_NODE_LIST;
+    event->op = actor->position && sim_percent (sim, 90) ? OP_ENTRY_WATCH : OP_ENTRY_LIST;
     event->timeout_ms = s_wait_ms (sim);
     if (index == 2 && actor[-1].position) {
         actor->position = actor[-1].position;
@@ -259,10 +259,10 @@ static void s_ask (sim_t *sim, sim_client_t *client, uint32_t index, session_eve
 static void s_on_changed (sim_t *sim, sim_event_t *event)
 {
     sim_actor_t *reader = &sim->names->actors[event->owner->index][SIM_READER];
-    session_event_t ask = {.op = OP_NODE_GET, .item = &reader->item, .flags = FLAG_CACHED};
+    session_event_t ask = {.op = OP_ENTRY_GET, .item = &reader->item, .flags = FLAG_CACHED};
     if (reader->busy)
         return;
-    copy_text (reader->item.name, sizeof reader->item.name, sim_node_names[event->a]);
+    copy_text (reader->item.name, sizeof reader->item.name, sim_entry_names[event->a]);
     s_ask (sim, sim->clients[event->owner->index], SIM_READER, &ask);
 }
 
@@ -272,7 +272,7 @@ static void s_tell_readers (sim_t *sim, const char *name)
         sim_proc_t *proc = &sim->clients[i]->proc;
         if (sim->clients[i]->open && sim_percent (sim, 70))
             sim_after (sim, 1, proc, proc->life, s_on_changed)->a =
-                sim_kv_index (sim_node_names, SIM_NODES, name);
+                sim_kv_index (sim_entry_names, SIM_ENTRIES, name);
     }
 }
 
@@ -280,7 +280,7 @@ static void s_on_advance (sim_t *sim, sim_event_t *event)
 {
     sim_client_t *client = sim->clients[event->owner->index];
     uint32_t index = (uint32_t) event->a, drawn = sim_below (sim, 100),
-             node = sim_percent (sim, 50) ? sim->names->hot : sim_below (sim, SIM_NODES);
+             entry = sim_percent (sim, 50) ? sim->names->hot : sim_below (sim, SIM_ENTRIES);
     sim_actor_t *actor = &sim->names->actors[client->proc.index][index];
     if (sim->healed && actor->left > 2)
         actor->left = 2;
@@ -297,13 +297,13 @@ static void s_on_advance (sim_t *sim, sim_event_t *event)
     if (!actor->left || drawn < 20) {
         s_draw_lock (sim, actor, &ask);
     } else if (drawn < 40) {
-        s_draw_change (sim, &actor->item, node);
+        s_draw_change (sim, &actor->item, entry);
     } else if (drawn < 50) {
         s_draw_watch (sim, actor, index, &ask);
     } else {
-        ask.op = OP_NODE_GET;
+        ask.op = OP_ENTRY_GET;
         ask.flags = drawn < 90 ? FLAG_CACHED : 0;
-        copy_text (actor->item.name, sizeof actor->item.name, sim_node_names[node]);
+        copy_text (actor->item.name, sizeof actor->item.name, sim_entry_names[entry]);
     }
     s_ask (sim, client, index, &ask);
 }
@@ -325,7 +325,7 @@ void sim_kv_completed (sim_t *sim, sim_client_t *client, const sim_pending_t *pe
     }
     if (sim_kv_is_checked (sim))
         sim_kv_check_answer (sim, client, actor, pending, completion);
-    if (kv_item_changes_node (&actor->item) && completion->code == TXC_OK)
+    if (kv_item_changes_entry (&actor->item) && completion->code == TXC_OK)
         s_tell_readers (sim, actor->item.name);
     actor->busy = false;
     s_advance (sim, client, pending->statement);
@@ -344,7 +344,7 @@ static void s_add_item (sim_t *sim, sim_client_t *client, uint32_t index, const 
 void sim_kv_add_items (sim_t *sim, sim_client_t *client, uint32_t index)
 {
     sim_slot_t *slot = &client->slots[index];
-    uint32_t lock = sim_below (sim, SIM_LOCKS), node = sim_below (sim, SIM_NODES);
+    uint32_t lock = sim_below (sim, SIM_LOCKS), entry = sim_below (sim, SIM_ENTRIES);
     if (sim_percent (sim, slot->gtrid.mode == MODE_2PC ? 25 : 95))
         return;
     if (sim_percent (sim, 10))
@@ -362,7 +362,7 @@ void sim_kv_add_items (sim_t *sim, sim_client_t *client, uint32_t index)
     for (uint32_t n = sim_below (sim, 3); n > 0; n--) {
         uint64_t value = ++sim->statements;
         kv_item_t item = {.data = (const uint8_t *) &value, .size = sizeof value};
-        s_draw_change (sim, &item, (node + n) % SIM_NODES);
+        s_draw_change (sim, &item, (entry + n) % SIM_ENTRIES);
         item.kind = sim_percent (sim, 20) ? NAME_CHECK : item.kind;
         s_add_item (sim, client, index, &item);
     }

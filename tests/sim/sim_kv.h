@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * sim_kv.h - applications that use nodes, locks, watches and caches (--names).
+ * sim_kv.h - applications that use entries, locks, watches and caches (--names).
  *
  *   sim_kv.c        what they do, beside their transactions
  *   sim_kv_check.c  compares what they are told with the model
@@ -32,9 +32,9 @@ typedef struct sim_actor {
     /* the lock that it has: */
     uint32_t lock;
     uint64_t handle, lock_value;
-    /* The watcher's copy of the nodes under a prefix: */
+    /* The watcher's copy of the entries under a prefix: */
     uint64_t position; /* 0: nothing */
-    sim_node_t mirror[SIM_NODES];
+    sim_entry_t mirror[SIM_ENTRIES];
 } sim_actor_t;
 
 typedef struct sim_kv {
@@ -42,12 +42,12 @@ typedef struct sim_kv {
     sim_actor_t actors[SIM_CLIENTS_MAX][SIM_ACTORS];
     uint32_t floor;
     uint32_t mishaps;        /* permille of the messages about names */
-    uint32_t hot;            /* the node of the last one */
+    uint32_t hot;            /* the entry of the last one */
     const sim_proc_t *muted; /* whose read with this number is late whenever it is repeated */
     uint64_t muted_number;
-    bool jumped;                                         /* a replica's clock: leases hold no longer */
-    uint64_t versions[SIM_NODES], sequencers[SIM_LOCKS]; /* the latest ones that anybody was told */
-    const sim_coordinator_t *leader;                     /* that has a lease, */
+    bool jumped;                                           /* a replica's clock: leases hold no longer */
+    uint64_t versions[SIM_ENTRIES], sequencers[SIM_LOCKS]; /* the latest ones that anybody was told */
+    const sim_coordinator_t *leader;                       /* that has a lease, */
     uint64_t leader_life;
     uint32_t n_ending;
     uint64_t ending[SIM_WAITS_MAX]; /* the latest sessions whose end a leader has proposed */
@@ -72,7 +72,7 @@ void sim_kv_completed (sim_t *sim, sim_client_t *client, const sim_pending_t *pe
                        const completion_t *completion);
 /* Sometimes lets a fault strike at the worst moment for this message.  Returns by how many us it is late. */
 uint64_t sim_kv_mishap (sim_t *sim, sim_proc_t *from, sim_proc_t *to, const msg_t *message);
-/* Gives guards and nodes to some transactions. */
+/* Gives guards and entries to some transactions. */
 void sim_kv_add_items (sim_t *sim, sim_client_t *client, uint32_t slot);
 
 /* --- sim_kv_check.c */

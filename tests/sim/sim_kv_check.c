@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Invariants of nodes, locks, watches, caches and guards. */
+/* Invariants of entries, locks, watches, caches and guards. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -14,50 +14,50 @@ static void s_told (sim_kv_t *self, uint32_t moment)
 {
     if (self->floor < moment)
         self->floor = moment;
-    for (uint32_t i = 0; i < SIM_NODES; i++)
-        self->versions[i] = self->model.moments[self->floor].nodes[i].version;
+    for (uint32_t i = 0; i < SIM_ENTRIES; i++)
+        self->versions[i] = self->model.moments[self->floor].entries[i].version;
 }
 
 /* --- reads -------------------------------------------------------------------------------- */
 
-/* Deleted nodes are compared only in that they are gone. */
-static bool s_fits (const sim_moment_t *moment, const sim_node_t *seen, const char *prefix)
+/* Deleted entries are compared only in that they are gone. */
+static bool s_fits (const sim_moment_t *moment, const sim_entry_t *seen, const char *prefix)
 {
-    for (uint32_t i = 0; i < SIM_NODES; i++) {
-        const sim_node_t *node = &moment->nodes[i];
-        if (node_name_has_prefix (sim_node_names[i], prefix) &&
-            (node->value != seen[i].value ||
-             (node->value && (node->version != seen[i].version || !node->session != !seen[i].session))))
+    for (uint32_t i = 0; i < SIM_ENTRIES; i++) {
+        const sim_entry_t *entry = &moment->entries[i];
+        if (kv_name_has_prefix (sim_entry_names[i], prefix) &&
+            (entry->value != seen[i].value ||
+             (entry->value && (entry->version != seen[i].version || !entry->session != !seen[i].session))))
             return false;
     }
     return true;
 }
 
-/* Puts the nodes of an answer into `seen`.  False: they are not in the order of their versions, or not all
+/* Puts the entries of an answer into `seen`.  False: they are not in the order of their versions, or not all
  * behind `after`, or have another prefix. */
-static bool s_take (const completion_t *completion, const char *prefix, uint64_t after, sim_node_t *seen)
+static bool s_take (const completion_t *completion, const char *prefix, uint64_t after, sim_entry_t *seen)
 {
     kv_items_t items = kv_items_of (completion->body);
     uint64_t last = after + 1;
     for (kv_item_t item; kv_items_next (&items, &item); last = item.number) {
-        uint32_t i = sim_kv_index (sim_node_names, SIM_NODES, item.name);
-        if (i == SIM_NODES || !node_name_has_prefix (item.name, prefix) || item.number < last)
+        uint32_t i = sim_kv_index (sim_entry_names, SIM_ENTRIES, item.name);
+        if (i == SIM_ENTRIES || !kv_name_has_prefix (item.name, prefix) || item.number < last)
             return false;
-        seen[i] = (sim_node_t){item.number, sim_kv_value (&item), item.kind == NAME_EPHEMERAL};
+        seen[i] = (sim_entry_t){item.number, sim_kv_value (&item), item.kind == NAME_EPHEMERAL};
     }
     return items.left == 0;
 }
 
 /* Wrong histories, to show that the check below rejects them. */
-static void s_plant (const sim_kv_t *self, sim_node_t *seen)
+static void s_plant (const sim_kv_t *self, sim_entry_t *seen)
 {
     if (MUTANT (HISTORY_OLD_READ) && self->floor > 0)
-        memcpy (seen, self->model.moments[self->floor - 1].nodes, SIM_NODES * sizeof *seen);
+        memcpy (seen, self->model.moments[self->floor - 1].entries, SIM_ENTRIES * sizeof *seen);
     if (MUTANT (HISTORY_TORN_LIST) && self->floor > 0)
-        seen[0] = self->model.moments[0].nodes[0];
+        seen[0] = self->model.moments[0].entries[0];
 }
 
-static void s_read (sim_t *sim, const char *who, const sim_actor_t *actor, sim_node_t *seen)
+static void s_read (sim_t *sim, const char *who, const sim_actor_t *actor, sim_entry_t *seen)
 {
     sim_kv_t *self = sim->names;
     s_plant (self, seen);
@@ -72,7 +72,7 @@ static void s_read (sim_t *sim, const char *who, const sim_actor_t *actor, sim_n
                        actor->item.name, self->model.moments[actor->floor].version);
 }
 
-/* Checks that the watcher's copy equals the model's nodes at the log position of the answer. */
+/* Checks that the watcher's copy equals the model's entries at the log position of the answer. */
 static void s_watched (sim_t *sim, const char *who, sim_actor_t *actor, const completion_t *completion)
 {
     const sim_kv_model_t *model = &sim->names->model;
@@ -81,7 +81,7 @@ static void s_watched (sim_t *sim, const char *who, sim_actor_t *actor, const co
         i--;
     if (completion->number < actor->position || completion->number > model->last ||
         !s_fits (&model->moments[i], actor->mirror, actor->item.name))
-        sim_violation (sim, "watch-wrong", "%s has not the nodes of %s at position %" PRIx64, who,
+        sim_violation (sim, "watch-wrong", "%s has not the entries of %s at position %" PRIx64, who,
                        actor->item.name, completion->number);
     actor->position = completion->number;
     s_told (sim->names, i);
@@ -100,19 +100,19 @@ static void s_check_missed (sim_t *sim, const char *who, const sim_actor_t *acto
 static void s_answered (sim_t *sim, const char *who, sim_actor_t *actor, op_t op,
                         const completion_t *completion)
 {
-    sim_node_t nodes[SIM_NODES] = {{0}}, *seen = op == OP_NODE_GET ? nodes : actor->mirror;
-    if (op == OP_NODE_LIST) {
+    sim_entry_t entries[SIM_ENTRIES] = {{0}}, *seen = op == OP_ENTRY_GET ? entries : actor->mirror;
+    if (op == OP_ENTRY_LIST) {
         memset (actor->mirror, 0, sizeof actor->mirror);
         actor->position = 0;
     }
-    if (!s_take (completion, actor->item.name, op == OP_NODE_WATCH ? actor->position : 0, seen))
-        sim_violation (sim, "answer-malformed", "%s gets nodes that it has not asked for, or out of order",
+    if (!s_take (completion, actor->item.name, op == OP_ENTRY_WATCH ? actor->position : 0, seen))
+        sim_violation (sim, "answer-malformed", "%s gets entries that it has not asked for, or out of order",
                        who);
-    if (op != OP_NODE_WATCH)
+    if (op != OP_ENTRY_WATCH)
         s_read (sim, who, actor, seen);
-    if (op != OP_NODE_GET)
+    if (op != OP_ENTRY_GET)
         s_watched (sim, who, actor, completion);
-    if (op == OP_NODE_WATCH && sim->calm && !completion->body)
+    if (op == OP_ENTRY_WATCH && sim->calm && !completion->body)
         s_check_missed (sim, who, actor);
 }
 
@@ -132,8 +132,8 @@ static void s_check_fences (sim_t *sim, const char *who, const sim_asked_t *mine
         if (tx->logged != SIM_OUTCOME_COMMIT || guard == mine || guard->lock != mine->lock || guard->broken ||
             (guard->shared && mine->shared))
             continue;
-        LIST_EACH ((list_t *) &tx->branches, node) {
-            const sim_branch_t *branch = CONTAINER (node, sim_branch_t, node);
+        LIST_EACH ((list_t *) &tx->branches, entry) {
+            const sim_branch_t *branch = CONTAINER (entry, sim_branch_t, node);
             bool is_prepared = sim_branch_state (branch) == SIM_BRANCH_PREPARED && !branch->reappeared;
             bool is_lost = branch->vanished && tx->reported; /* only a former primary still has it */
             if (is_prepared && !is_lost && sim_check_is_listed (tx, branch->token))
@@ -187,7 +187,7 @@ static void s_changed (sim_t *sim, const sim_client_t *client, const sim_actor_t
     const sim_asked_t *request = sim_kv_model_request (&self->model, actor->value);
     int code =
         MUTANT (HISTORY_CONFLICT_IS_OK) && completion->code == TXC_ECONFLICT ? TXC_OK : completion->code;
-    if (!kv_item_changes_node (&actor->item)) {
+    if (!kv_item_changes_entry (&actor->item)) {
         if (code == TXC_OK)
             s_granted (sim, client, actor, request);
         sim->stats->locks += code == TXC_OK;
@@ -206,17 +206,17 @@ void sim_kv_check_answer (sim_t *sim, const sim_client_t *client, sim_actor_t *a
                           const sim_pending_t *pending, const completion_t *completion)
 {
     int code = completion->code;
-    bool reads = pending->op == OP_NODE_GET || pending->op == OP_NODE_LIST || pending->op == OP_NODE_WATCH;
+    bool reads = pending->op == OP_ENTRY_GET || pending->op == OP_ENTRY_LIST || pending->op == OP_ENTRY_WATCH;
     bool forgotten = code == TXC_FORGOTTEN && sim->reflog->ages > 0;
     sim->stats->name_operations++;
-    sim->stats->cached_reads += pending->op == OP_NODE_GET && pending->since == sim->now;
+    sim->stats->cached_reads += pending->op == OP_ENTRY_GET && pending->since == sim->now;
     if (pending->op == OP_KV_CHANGE)
         s_changed (sim, client, actor, completion);
-    else if (reads && (code == TXC_OK || code == TXC_ENONODE))
+    else if (reads && (code == TXC_OK || code == TXC_ENOENTRY))
         s_answered (sim, client->proc.name, actor, pending->op, completion);
     else if (forgotten)
         actor->position = 0;
-    bool usual = code == TXC_OK || code == TXC_ENONODE || code == TXC_ECONFLICT || code == TXC_ELOCKED ||
+    bool usual = code == TXC_OK || code == TXC_ENOENTRY || code == TXC_ECONFLICT || code == TXC_ELOCKED ||
                  code == TXC_ELIMIT || forgotten;
     if (sim->calm && !client->closing && !usual)
         sim_violation (sim, "needless-failure",
@@ -231,7 +231,7 @@ void sim_kv_check_record (sim_t *sim, const rec_t *record, const sim_tx_t *tx)
     /* An operator's commit has only the branches that the databases show, and is reported as a hazard. */
     if (tx && tx->items_size && !tx->operator_commit &&
         (record->type == REC_INTENT || (record->type == REC_COMMIT && record->n_items != tx->items_size)))
-        sim_violation (sim, "guard-bypassed", "%s is being committed without its guards and nodes",
+        sim_violation (sim, "guard-bypassed", "%s is being committed without its guards and entries",
                        gtrid_format (&tx->gtrid, gtrid));
     for (uint32_t i = 0; i < self->n_refused && record->type == REC_KV; i++) {
         const sim_asked_t *request = sim_kv_model_request (&self->model, self->refused[i]);
@@ -246,7 +246,7 @@ void sim_kv_check_committed (sim_t *sim, const sim_tx_t *tx)
     char gtrid[GTRID_MAX + 1];
     if (tx->logged != SIM_OUTCOME_COMMIT)
         sim_violation (sim, "guard-bypassed",
-                       "%s is told committed, no record has checked its guards and nodes",
+                       "%s is told committed, no record has checked its guards and entries",
                        gtrid_format (&tx->gtrid, gtrid));
     s_told (sim->names, tx->moment);
 }

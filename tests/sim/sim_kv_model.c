@@ -6,7 +6,7 @@
 #include "base/check.h"
 #include "sim_reflog.h"
 
-const char *const sim_node_names[SIM_NODES] = {"/a/0", "/a/1", "/b/0", "/b/1"};
+const char *const sim_entry_names[SIM_ENTRIES] = {"/a/0", "/a/1", "/b/0", "/b/1"};
 const char *const sim_lock_names[SIM_LOCKS] = {"/a/0", "/lock"};
 
 /* One record that is being applied. */
@@ -84,8 +84,8 @@ static bool s_has_room (const step_t *step, uint32_t more)
 {
     const sim_kv_model_t *self = step->model;
     uint32_t used = more;
-    for (uint32_t i = 0; i < SIM_NODES; i++)
-        used += self->moments[self->n_moments - 1].nodes[i].value != 0;
+    for (uint32_t i = 0; i < SIM_ENTRIES; i++)
+        used += self->moments[self->n_moments - 1].entries[i].value != 0;
     for (uint32_t i = 0; i < self->n_requests; i++)
         used += self->requests[i].queued;
     return more == 0 || used <= step->record->max_kv;
@@ -183,7 +183,7 @@ static void s_break (const step_t *step, const char *name)
     }
 }
 
-/* --- nodes ------------------------------------------------------------------------ */
+/* --- entries ------------------------------------------------------------------------ */
 
 static int s_check (const step_t *step, const sim_moment_t *now)
 {
@@ -196,8 +196,8 @@ static int s_check (const step_t *step, const sim_moment_t *now)
                 return TXC_ELOST;
             continue;
         }
-        const sim_node_t *node = &now->nodes[sim_kv_index (sim_node_names, SIM_NODES, item.name)];
-        if (item.number != VERSION_ANY && item.number != (node->value ? node->version : 0))
+        const sim_entry_t *entry = &now->entries[sim_kv_index (sim_entry_names, SIM_ENTRIES, item.name)];
+        if (item.number != VERSION_ANY && item.number != (entry->value ? entry->version : 0))
             code = TXC_ECONFLICT;
     }
     return code;
@@ -214,17 +214,17 @@ static int s_change (const step_t *step, uint64_t session)
     int code = session ? s_check (step, now) : TXC_OK;
     kv_items_t items = {step->record->items, step->record->n_items};
     for (kv_item_t item; code == TXC_OK && kv_items_next (&items, &item);) {
-        uint32_t i = sim_kv_index (sim_node_names, SIM_NODES, item.name);
+        uint32_t i = sim_kv_index (sim_entry_names, SIM_ENTRIES, item.name);
         if (item.kind == NAME_BREAK)
             s_break (step, item.name);
-        if (!kv_item_changes_node (&item) || (item.kind == NAME_DELETE && !next.nodes[i].value) ||
-            (!session && next.nodes[i].version != item.number))
+        if (!kv_item_changes_entry (&item) || (item.kind == NAME_DELETE && !next.entries[i].value) ||
+            (!session && next.entries[i].version != item.number))
             continue;
-        created += item.kind != NAME_DELETE && !now->nodes[i].value;
+        created += item.kind != NAME_DELETE && !now->entries[i].value;
         ephemeral |= item.kind == NAME_EPHEMERAL;
         changed |= 1u << i;
-        next.nodes[i] = (sim_node_t){.value = item.kind == NAME_DELETE ? 0 : sim_kv_value (&item),
-                                     .session = item.kind == NAME_EPHEMERAL ? session : 0};
+        next.entries[i] = (sim_entry_t){.value = item.kind == NAME_DELETE ? 0 : sim_kv_value (&item),
+                                        .session = item.kind == NAME_EPHEMERAL ? session : 0};
     }
     if (code != TXC_OK || !changed)
         return code;
@@ -234,9 +234,9 @@ static int s_change (const step_t *step, uint64_t session)
         return TXC_ESESSION;
     next.version = s_next (step);
     next.at = step->sim->now;
-    for (uint32_t i = 0; i < SIM_NODES; i++)
+    for (uint32_t i = 0; i < SIM_ENTRIES; i++)
         if (changed >> i & 1)
-            next.nodes[i].version = next.version;
+            next.entries[i].version = next.version;
     ASSERT (self->n_moments < SIM_REQUESTS_MAX);
     self->moments[self->n_moments++] = next;
     return TXC_OK;
@@ -257,14 +257,15 @@ static void s_apply_request (const step_t *step)
         return;
     user->low = record->kv.low > user->low ? record->kv.low : user->low;
     sim_asked_t *request = s_request_add (self, record->session, record->kv.number);
-    const sim_node_t *nodes = self->moments[self->n_moments - 1].nodes;
+    const sim_entry_t *entries = self->moments[self->n_moments - 1].entries;
     request->value = sim_kv_value (&item);
     if (item.kind == NAME_UNLOCK)
         s_unlock (step, item.number);
     else if (item.kind == NAME_LOCK || item.kind == NAME_LOCK_SHARED)
         request->code = s_lock (step, request, &item);
-    else if (item.kind == NAME_DELETE && !nodes[sim_kv_index (sim_node_names, SIM_NODES, item.name)].value)
-        request->code = TXC_ENONODE;
+    else if (item.kind == NAME_DELETE &&
+             !entries[sim_kv_index (sim_entry_names, SIM_ENTRIES, item.name)].value)
+        request->code = TXC_ENOENTRY;
     else if (item.kind != NAME_CACHE && (request->code = s_change (step, record->session)) == TXC_OK)
         request->version = self->last;
     request->moment = self->n_moments - 1;
@@ -315,8 +316,8 @@ bool sim_kv_model_is_at_rest (const sim_kv_model_t *self)
         if (self->requests[i].queued)
             return false;
     for (uint32_t i = 0; i < self->n_users; i++)
-        for (uint32_t k = 0; k < SIM_NODES && self->users[i].lapsed; k++)
-            if (self->moments[self->n_moments - 1].nodes[k].session == self->users[i].session)
+        for (uint32_t k = 0; k < SIM_ENTRIES && self->users[i].lapsed; k++)
+            if (self->moments[self->n_moments - 1].entries[k].session == self->users[i].session)
                 return false;
     return true;
 }

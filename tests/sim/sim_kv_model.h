@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * sim_kv_model.h - nodes and locks, by the harness's own reading of the chosen log.
+ * sim_kv_model.h - entries and locks, by the harness's own reading of the chosen log.
  *
  * It follows doc/internals/protocols.md, with plain arrays and none of the code
- * of src/core/kv.  It keeps every state that the nodes ever had.
+ * of src/core/kv.  It keeps every state that the entries ever had.
  */
 #ifndef SIM_SIM_KV_MODEL_H
 #define SIM_SIM_KV_MODEL_H
@@ -12,21 +12,21 @@
 #include "core/protocol/record.h"
 #include "sim_truth.h"
 
-enum { SIM_NODES = 4, SIM_LOCKS = 2, SIM_REQUESTS_MAX = 4096 };
+enum { SIM_ENTRIES = 4, SIM_LOCKS = 2, SIM_REQUESTS_MAX = 4096 };
 
-extern const char *const sim_node_names[SIM_NODES], *const sim_lock_names[SIM_LOCKS];
+extern const char *const sim_entry_names[SIM_ENTRIES], *const sim_lock_names[SIM_LOCKS];
 
-typedef struct sim_node {
-    uint64_t version; /* of the node's last change; 0: the node never existed */
-    uint64_t value;   /* unique in the world; 0: there is no such node */
+typedef struct sim_entry {
+    uint64_t version; /* of the entry's last change; 0: the entry never existed */
+    uint64_t value;   /* unique in the world; 0: there is no such entry */
     uint64_t session; /* of an ephemeral one */
-} sim_node_t;
+} sim_entry_t;
 
-/* The nodes between two changes. */
+/* The entries between two changes. */
 typedef struct sim_moment {
     uint64_t version; /* of the change with which it began */
     uint64_t at;      /* us */
-    sim_node_t nodes[SIM_NODES];
+    sim_entry_t entries[SIM_ENTRIES];
 } sim_moment_t;
 
 /* A request of a session that was applied, or canceled before it came. */
@@ -68,10 +68,10 @@ int sim_kv_model_commit (sim_kv_model_t *self, sim_t *sim, uint64_t slot, const 
 /* NULL: no request with this value was applied. */
 const sim_asked_t *sim_kv_model_request (const sim_kv_model_t *self, uint64_t value);
 
-/* No lock is held or waited for, and no node has outlived its session. */
+/* No lock is held or waited for, and no entry has outlived its session. */
 bool sim_kv_model_is_at_rest (const sim_kv_model_t *self);
 
-/* The place of a name in sim_node_names or sim_lock_names; n if it is not there. */
+/* The place of a name in sim_entry_names or sim_lock_names; n if it is not there. */
 uint32_t sim_kv_index (const char *const *names, uint32_t n, const char *name);
 
 /* The workload's number in the data of an item; 0: none. */

@@ -152,7 +152,7 @@ static unsigned s_summary (const sim_stats_t *stats)
     if (sim_with_kv)
         printf ("%" PRIu64 " operations on names: %" PRIu64 " reads from a cache, %" PRIu64
                 " changes that waited for one, %" PRIu64 " locks (%" PRIu64 " broken); %" PRIu64
-                " commits with guards or nodes, %" PRIu64 " refused; %" PRIu64 " mishaps\n",
+                " commits with guards or entries, %" PRIu64 " refused; %" PRIu64 " mishaps\n",
                 stats->name_operations, stats->cached_reads, stats->waiting_changes, stats->locks,
                 stats->broken_locks, stats->guarded, stats->refused, stats->mishaps);
     printf ("faults:\n");

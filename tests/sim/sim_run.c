@@ -260,7 +260,7 @@ static void s_explain_stuck (sim_t *sim)
         sim_violation (sim, "marker-for-ever", "%s is not swept %u s after healing",
                        sim_branch_name (s_unswept (sim)), (unsigned) BOUND_S);
     if (!s_kv_is_at_rest (sim))
-        sim_violation (sim, "name-for-ever", "a lock or an ephemeral node is left %u s after healing",
+        sim_violation (sim, "name-for-ever", "a lock or an ephemeral entry is left %u s after healing",
                        (unsigned) BOUND_S);
     if (!sim_members_is_over (sim))
         sim_violation (sim, "members-stuck", "the operator waits for a change of members %u s after healing",

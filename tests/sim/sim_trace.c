@@ -195,7 +195,7 @@ static void s_add_client (s_line_t *line, const msg_t *m)
 
 static void s_add_items (s_line_t *line, kv_items_t items)
 {
-    static const char *const kinds[] = {"",     "node",   "ephemeral", "delete", "check", "guard",
+    static const char *const kinds[] = {"",     "entry",  "ephemeral", "delete", "check", "guard",
                                         "lock", "shared", "unlock",    "cache",  "break"};
     for (kv_item_t item; kv_items_next (&items, &item);)
         s_add (line, " [%s %s %" PRIx64 "]", kinds[item.kind], item.name, item.number);

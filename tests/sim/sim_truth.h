@@ -220,11 +220,11 @@ struct sim_tx {
     uint64_t intended[BRANCHES_MAX];
     uint32_t n_listed; /* branches of the Commit record */
     uint64_t listed[BRANCHES_MAX];
-    /* guards and nodes (sim_kv.h): */
+    /* guards and entries (sim_kv.h): */
     size_t items_size;
     uint64_t guard;  /* a sequencer; 0: none */
     int refused;     /* why its Commit counts as an Abort */
-    uint32_t moment; /* of the nodes, behind its Commit */
+    uint32_t moment; /* of the entries, behind its Commit */
     uint32_t unseen; /* a bit for each listed branch for which only an operator has answered */
 };
 

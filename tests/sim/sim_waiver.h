@@ -30,7 +30,7 @@
     X (MEMBER_BLOCKED, "with the group gone, a branch waits because no member answers for it")                 \
     X (UNSEEN_SESSION, "a stopped application holds a branch whose session no agent can find")                 \
     X (REFUSED_STAYS, "a marker 'refused' stays in its table")                                                 \
-    X (NAMES_RESTORED, "seeds whose nodes and locks were not checked after the log was restored")              \
+    X (NAMES_RESTORED, "seeds whose entries and locks were not checked after the log was restored")              \
     X (HOSTILE, "seeds in which a lie broke an invariant other than 'no process dies'")                        \
     X (CUT_LOST, "a snapshot lacks a branch that its database had lost, or that was rolled back by hand")      \
     X (CUT_BY_HAND, "a snapshot shows a branch that was committed by hand, or against an operator's word")     \

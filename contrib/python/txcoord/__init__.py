@@ -19,18 +19,17 @@ another file.
 from .client import Client, is_retryable, run
 from .codes import Code, CommitReturn, Isolation, LockState, Mode
 from .drivers import MARIADB, POSTGRESQL, Driver, Reply
-from .errors import (Conflict, Error, Forgotten, Hazard, Locked, LockLost, Mixed, NoNode, OutcomeError, OutcomeUnknown,
+from .errors import (Conflict, Error, Forgotten, Hazard, Locked, LockLost, Mixed, NoEntry, OutcomeError, OutcomeUnknown,
                      RolledBack, UnexpectedRows)
-from .names import NO_NODE, Lock, Node, Nodes, Watch
+from .names import NO_ENTRY, Lock, Entry, Entries, Watch
 from .parameters import Json, Parameter
 from .result import Column, Result, Value
 from .snapshot import Snapshot
 from .statement import Results, Statement
 from .transaction import Part, Transaction
 
-__all__ = ["Client", "Code", "Column", "CommitReturn", "Conflict", "Driver", "Error", "Forgotten", "Hazard",
-           "Isolation", "Json",
-           "Lock", "LockLost", "LockState", "Locked", "MARIADB", "Mixed", "Mode", "NO_NODE", "NoNode", "Node", "Nodes",
-           "OutcomeError", "OutcomeUnknown", "POSTGRESQL", "Parameter", "Part", "Reply", "Result", "Results",
-           "RolledBack", "Snapshot", "Statement", "Transaction", "UnexpectedRows", "Value", "Watch",
-           "is_retryable", "run"]
+__all__ = ["Client", "Code", "Column", "CommitReturn", "Conflict", "Driver", "Entries", "Entry", "Error", "Forgotten",
+           "Hazard", "Isolation", "Json", "Lock", "LockLost", "LockState", "Locked", "MARIADB", "Mixed", "Mode",
+           "NO_ENTRY", "NoEntry", "OutcomeError", "OutcomeUnknown", "POSTGRESQL", "Parameter", "Part", "Reply",
+           "Result", "Results", "RolledBack", "Snapshot", "Statement", "Transaction", "UnexpectedRows", "Value",
+           "Watch", "is_retryable", "run"]

@@ -26,7 +26,7 @@ from . import names, transaction
 from . import snapshot as snapshots
 from .aio_enlist import driver_for
 from .codes import Code, LockState
-from .names import Acquisition, Data, Node, Nodes, Wait
+from .names import Acquisition, Data, Entry, Entries, Wait
 from .native import plain_error
 from .parameters import Parameter
 from .result import Result
@@ -145,25 +145,25 @@ class Client:
         """What became of a transaction; as txcoord.Client.outcome."""
         return await _call(self._opened().outcome, gtrid, timeout=timeout)
 
-    async def get_node(self, name: str, *, cached: bool = False) -> Node:
-        """Reads a node, or raises NoNode."""
+    async def get_entry(self, name: str, *, cached: bool = False) -> Entry:
+        """Reads an entry, or raises NoEntry."""
         wait = Wait(self._opened())
-        return await _call(self._opened()._get_node, wait, name, cached, cancel=wait.cancel)
+        return await _call(self._opened()._get_entry, wait, name, cached, cancel=wait.cancel)
 
-    async def put_node(self, name: str, data: Data, *, expected: Optional[int] = None, ephemeral: bool = False) -> int:
-        """Creates or replaces a node, and returns its version."""
-        return await _call(self._opened().put_node, name, data, expected=expected, ephemeral=ephemeral)
+    async def put_entry(self, name: str, data: Data, *, expected: Optional[int] = None, ephemeral: bool = False) -> int:
+        """Creates or replaces an entry, and returns its version."""
+        return await _call(self._opened().put_entry, name, data, expected=expected, ephemeral=ephemeral)
 
-    async def delete_node(self, name: str, *, expected: Optional[int] = None) -> None:
-        """Deletes a node."""
-        await _call(self._opened().delete_node, name, expected=expected)
+    async def delete_entry(self, name: str, *, expected: Optional[int] = None) -> None:
+        """Deletes an entry."""
+        await _call(self._opened().delete_entry, name, expected=expected)
 
-    async def list_nodes(self, prefix: str) -> Nodes:
-        """Reads all nodes whose names begin with the prefix, at one moment, sorted by name."""
+    async def list_entries(self, prefix: str) -> Entries:
+        """Reads all entries whose names begin with the prefix, at one moment, sorted by name."""
         return await self.watch(prefix).__anext__()
 
     def watch(self, prefix: str, *, after: int = 0, timeout: Optional[float] = None) -> "Watch":
-        """Returns the changes of nodes with the prefix, for `async for`."""
+        """Returns the changes of entries with the prefix, for `async for`."""
         return Watch(self, self._opened().watch(prefix, after=after, timeout=timeout))
 
     def lock(self, name: str, *, shared: bool = False, timeout: Optional[float] = None) -> "_LockRequest":
@@ -189,7 +189,7 @@ class Watch:
     def __aiter__(self) -> "Watch":
         return self
 
-    async def __anext__(self) -> Nodes:
+    async def __anext__(self) -> Entries:
         wait = Wait(self._client._opened())
         return self._watch._advance(await _call(self._watch._read, wait, cancel=wait.cancel))
 
@@ -368,17 +368,18 @@ class Transaction:
         """The transaction commits only if the lock is still held."""
         await self._do(self._transaction.guard, lock, sequencer)
 
-    async def check_node(self, name: str, expected: int) -> None:
-        """The transaction commits only if the node has this version, or NO_NODE."""
-        await self._do(self._transaction.check_node, name, expected)
+    async def check_entry(self, name: str, expected: int) -> None:
+        """The transaction commits only if the entry has this version, or NO_ENTRY."""
+        await self._do(self._transaction.check_entry, name, expected)
 
-    async def put_node(self, name: str, data: Data, *, expected: Optional[int] = None, ephemeral: bool = False) -> None:
-        """Creates or replaces a node, if and when the transaction commits."""
-        await self._do(self._transaction.put_node, name, data, expected=expected, ephemeral=ephemeral)
+    async def put_entry(self, name: str, data: Data, *, expected: Optional[int] = None,
+                        ephemeral: bool = False) -> None:
+        """Creates or replaces an entry, if and when the transaction commits."""
+        await self._do(self._transaction.put_entry, name, data, expected=expected, ephemeral=ephemeral)
 
-    async def delete_node(self, name: str, *, expected: Optional[int] = None) -> None:
-        """Deletes a node, if and when the transaction commits."""
-        await self._do(self._transaction.delete_node, name, expected=expected)
+    async def delete_entry(self, name: str, *, expected: Optional[int] = None) -> None:
+        """Deletes an entry, if and when the transaction commits."""
+        await self._do(self._transaction.delete_entry, name, expected=expected)
 
     async def commit(self, *, wait: Optional[float] = None) -> None:
         """Commits; raises what txcoord.Transaction.commit does."""

@@ -15,8 +15,8 @@ from typing import Any, Optional, TypeVar, Union
 
 from .codes import Code, CommitReturn, Isolation, Mode
 from .errors import Error, has_no_server, is_driver_error, server_number, with_causes
-from .names import Data, Lock, Node, Nodes, Wait, Watch, check, expected_version, put_arguments, read_node
-from .native import (CACHED, ClientOptions, DEFAULT_WAIT, ErrorInfo, NodeInfo, TxOptions, client_new, count, encode,
+from .names import Data, Lock, Entry, Entries, Wait, Watch, check, expected_version, put_arguments, read_entry
+from .native import (CACHED, ClientOptions, DEFAULT_WAIT, ErrorInfo, EntryInfo, TxOptions, client_new, count, encode,
                      lib, make_error, milliseconds, plain_error, tx_begin, tx_join)
 from .snapshot import Request, Snapshot
 from .statement import Results, Statements
@@ -40,7 +40,7 @@ class Client:
         """connect_timeout: seconds to wait for a coordinator [5]; max_transactions: open at once, 0: the library's
         default.
         key: the file of this program's secret key, for tcp [$TXCOORD_KEY]; keyring: the file with the public keys
-        [$TXCOORD_KEYRING, or keyring in /etc/txcoord].  request_timeout: seconds that a call about a node or a lock
+        [$TXCOORD_KEYRING, or keyring in /etc/txcoord].  request_timeout: seconds that a call about an entry or a lock
         waits for a leader [30]."""
         options = ClientOptions(milliseconds(connect_timeout, "connect_timeout"),
                                 count(max_transactions, "max_transactions"),
@@ -247,49 +247,49 @@ class Client:
             raise error
         return Code(code)
 
-    # --- nodes and locks
+    # --- entries and locks
 
     @uninterrupted
     def _call(self, function: Callable[..., int], *arguments: object) -> None:
         with self._use() as handle:
             check(function(handle, *arguments))
 
-    def get_node(self, name: str, *, cached: bool = False) -> Node:
-        """Reads a node, or raises NoNode.  cached: the library keeps the answer until the node changes.  The answer is
-        never stale, but a change of the node then waits for this client, for one lease at most."""
-        return self._get_node(Wait(self), name, cached)
+    def get_entry(self, name: str, *, cached: bool = False) -> Entry:
+        """Reads an entry, or raises NoEntry.  cached: the library keeps the answer until the entry changes.  The
+        answer is never stale, but a change of the entry then waits for this client, for one lease at most."""
+        return self._get_entry(Wait(self), name, cached)
 
     @staticmethod
-    def _get_node(wait: Wait, name: str, cached: bool) -> Node:
-        node = POINTER(NodeInfo)()
+    def _get_entry(wait: Wait, name: str, cached: bool) -> Entry:
+        entry = POINTER(EntryInfo)()
         try:
-            wait.run(lib.txc_node_get, encode(name, "name"), CACHED if cached else 0, byref(node))
-            return read_node(node.contents)
+            wait.run(lib.txc_entry_get, encode(name, "name"), CACHED if cached else 0, byref(entry))
+            return read_entry(entry.contents)
         finally:
-            lib.txc_node_destroy(byref(node))
+            lib.txc_entry_destroy(byref(entry))
 
-    def put_node(self, name: str, data: Data, *, expected: Optional[int] = None, ephemeral: bool = False) -> int:
-        """Creates or replaces a node, and returns its version.  A str is stored as UTF-8.  expected: the version that
-        it must have, or NO_NODE; otherwise this raises Conflict.  ephemeral: it is deleted when this client's session
+    def put_entry(self, name: str, data: Data, *, expected: Optional[int] = None, ephemeral: bool = False) -> int:
+        """Creates or replaces an entry, and returns its version.  A str is stored as UTF-8.  expected: the version that
+        it must have, or NO_ENTRY; otherwise this raises Conflict.  ephemeral: it is deleted when this client's session
         has ended.
 
         OutcomeUnknown: the change may have happened, or may yet happen.
         """
         version = c_uint64()
-        self._call(lib.txc_node_put, *put_arguments(name, data, expected, ephemeral), byref(version))
+        self._call(lib.txc_entry_put, *put_arguments(name, data, expected, ephemeral), byref(version))
         return version.value
 
-    def delete_node(self, name: str, *, expected: Optional[int] = None) -> None:
-        """Deletes a node.  Raises as put_node does, or NoNode."""
-        self._call(lib.txc_node_delete, encode(name, "name"), expected_version(expected))
+    def delete_entry(self, name: str, *, expected: Optional[int] = None) -> None:
+        """Deletes an entry.  Raises as put_entry does, or NoEntry."""
+        self._call(lib.txc_entry_delete, encode(name, "name"), expected_version(expected))
 
-    def list_nodes(self, prefix: str) -> Nodes:
-        """Reads all nodes whose names begin with the prefix, at one moment, sorted by name."""
+    def list_entries(self, prefix: str) -> Entries:
+        """Reads all entries whose names begin with the prefix, at one moment, sorted by name."""
         return next(self.watch(prefix))
 
     def watch(self, prefix: str, *, after: int = 0, timeout: Optional[float] = None) -> Watch:
-        """Returns an endless iterator over the changes of nodes with the prefix.  after: the position of an earlier
-        read; with 0 it first gives all nodes.  timeout: after so many seconds without a change it gives an empty
+        """Returns an endless iterator over the changes of entries with the prefix.  after: the position of an earlier
+        read; with 0 it first gives all entries.  timeout: after so many seconds without a change it gives an empty
         list."""
         return Watch(self, prefix, after, timeout)
 

@@ -44,7 +44,7 @@ class Code(enum.IntEnum):
     ECOUNT = -29
     EPERM = -30
     EMODE = -31
-    ENONODE = -32
+    ENOENTRY = -32
     ECONFLICT = -33
     ELOST = -34
     EROWS = -35

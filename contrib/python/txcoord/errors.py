@@ -69,12 +69,12 @@ class OutcomeUnknown(OutcomeError):
     """Not known yet, which is not "rolled back": ask Client.outcome with the gtrid."""
 
 
-class NoNode(Error):
-    """There is no node with this name."""
+class NoEntry(Error):
+    """There is no entry with this name."""
 
 
 class Conflict(Error):
-    """A node does not have the expected version.  Read it again, and try again."""
+    """An entry does not have the expected version.  Read it again, and try again."""
 
 
 class Locked(Error):
@@ -86,11 +86,11 @@ class LockLost(Error):
 
 
 class Forgotten(Error):
-    """The coordinator no longer knows the deletions after a watch's position.  Discard what you know of the nodes."""
+    """The coordinator no longer knows the deletions after a watch's position.  Discard what you know of the entries."""
 
 
 class RolledBackByConflict(RolledBack, Conflict):
-    """The commit found that a node does not have the expected version."""
+    """The commit found that an entry does not have the expected version."""
 
 
 class RolledBackByLostLock(RolledBack, LockLost):
@@ -107,7 +107,7 @@ _CLASSES: dict[Code, type[Error]] = {
     Code.HAZARD: Hazard,
     Code.UNKNOWN: OutcomeUnknown,
     Code.PENDING: OutcomeUnknown,
-    Code.ENONODE: NoNode,
+    Code.ENOENTRY: NoEntry,
     Code.ECONFLICT: Conflict,
     Code.ELOCKED: Locked,
     Code.ELOST: LockLost,

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Nodes, watches and locks (txcoord/txc_names.h).  doc/guide/names.md says what is guaranteed."""
+"""Entries, watches and locks (txcoord/txc_names.h).  doc/guide/names.md says what is guaranteed."""
 from __future__ import annotations
 
 import contextlib
@@ -14,27 +14,27 @@ from typing import TYPE_CHECKING, Optional, Protocol, Union
 
 from .codes import Code, LockState
 from .errors import Error, Forgotten
-from .native import (ANY_VERSION, EPHEMERAL, FOREVER, SHARED, NodeInfo, NodesInfo, encode, lib, make_error,
+from .native import (ANY_VERSION, EPHEMERAL, FOREVER, SHARED, EntryInfo, EntriesInfo, encode, lib, make_error,
                      milliseconds, text, this_thread)
 from .uninterrupted import PerProcess, RLock, brief, finalize, interruptible, uninterrupted
 
 if TYPE_CHECKING:
     from .client import Client
 
-NO_NODE = 0  # as the expected version: the node must not exist
+NO_ENTRY = 0  # as the expected version: the entry must not exist
 Data = Union[str, bytes, bytearray, memoryview]
 
 
 @dataclasses.dataclass(frozen=True)
-class Node:
-    """A node, as it was read."""
+class Entry:
+    """An entry, as it was read."""
 
     name: str
     data: bytes
     version: int  # of its last change
     position: int = dataclasses.field(compare=False)  # at which it was read: a watch can continue there
     ephemeral: bool
-    deleted: bool  # only a watch gives such a node
+    deleted: bool  # only a watch gives such an entry
 
     @property
     def text(self) -> str:
@@ -42,17 +42,17 @@ class Node:
         return self.data.decode()
 
 
-class Nodes(list[Node]):
-    """Nodes that were read at one moment.  A watch can continue at the position."""
+class Entries(list[Entry]):
+    """Entries that were read at one moment.  A watch can continue at the position."""
 
-    def __init__(self, nodes: Iterable[Node], position: int) -> None:
-        super().__init__(nodes)
+    def __init__(self, entries: Iterable[Entry], position: int) -> None:
+        super().__init__(entries)
         self.position = position
 
 
-def read_node(info: NodeInfo) -> Node:
-    return Node(text(info.name), ctypes.string_at(info.data, info.size), info.version, info.position,
-                bool(info.ephemeral), bool(info.deleted))
+def read_entry(info: EntryInfo) -> Entry:
+    return Entry(text(info.name), ctypes.string_at(info.data, info.size), info.version, info.position,
+                 bool(info.ephemeral), bool(info.deleted))
 
 
 # --- arguments and results
@@ -131,11 +131,11 @@ class Wait:
 
 
 class Watch:
-    """An endless iterator; Client.watch makes one.  Each step waits, and gives Nodes: the latest state of each node
+    """An endless iterator; Client.watch makes one.  Each step waits, and gives Entries: the latest state of each entry
     that has changed since the step before, in the order of their versions.
 
     After an error it can be used again, and no change is lost.  The exception is Forgotten: then the next step gives
-    all nodes.
+    all entries.
     """
 
     def __init__(self, client: "Client", prefix: str, after: int, timeout: Optional[float]) -> None:
@@ -146,32 +146,32 @@ class Watch:
     def __iter__(self) -> "Watch":
         return self
 
-    def __next__(self) -> Nodes:
+    def __next__(self) -> Entries:
         return self._advance(self._read(Wait(self._client)))
 
-    def _read(self, wait: Wait) -> Optional[Nodes]:
+    def _read(self, wait: Wait) -> Optional[Entries]:
         """Does not change the position, because an interrupted caller does not get the answer.
 
         None: it is forgotten.
         """
-        nodes = POINTER(NodesInfo)()
+        entries = POINTER(EntriesInfo)()
         try:
-            wait.run(lib.txc_node_watch, self._prefix, self.position, self._wait_ms, byref(nodes))
-            return Nodes(map(read_node, nodes.contents.items[:nodes.contents.count]), nodes.contents.position)
+            wait.run(lib.txc_entry_watch, self._prefix, self.position, self._wait_ms, byref(entries))
+            return Entries(map(read_entry, entries.contents.items[:entries.contents.count]), entries.contents.position)
         except Error as error:
             if error.code != Code.FORGOTTEN:
                 raise
             return None
         finally:
-            lib.txc_nodes_destroy(byref(nodes))
+            lib.txc_entries_destroy(byref(entries))
 
-    def _advance(self, nodes: Optional[Nodes]) -> Nodes:
-        if nodes is None:
+    def _advance(self, entries: Optional[Entries]) -> Entries:
+        if entries is None:
             self.position = 0
             raise Forgotten(Code.FORGOTTEN,
-                            f"{text(self._prefix)}: deletions may have been missed: read all nodes again")
-        self.position = nodes.position
-        return nodes
+                            f"{text(self._prefix)}: deletions may have been missed: read all entries again")
+        self.position = entries.position
+        return entries
 
 
 class Acquisition(Protocol):

@@ -71,13 +71,13 @@ class SqlReply(ctypes.Structure):
                 ("warned", c_int), ("n_values", c_int), ("values", (c_char * SQL_VALUE_SIZE) * SQL_VALUES)]
 
 
-class NodeInfo(ctypes.Structure):
+class EntryInfo(ctypes.Structure):
     _fields_ = [("name", c_char_p), ("data", c_void_p), ("size", c_size_t), ("version", c_uint64),
                 ("position", c_uint64), ("ephemeral", c_int), ("deleted", c_int)]
 
 
-class NodesInfo(ctypes.Structure):
-    _fields_ = [("items", POINTER(NodeInfo)), ("count", c_size_t), ("position", c_uint64)]
+class EntriesInfo(ctypes.Structure):
+    _fields_ = [("items", POINTER(EntryInfo)), ("count", c_size_t), ("position", c_uint64)]
 
 
 class ConnectionInfo(ctypes.Structure):
@@ -139,12 +139,12 @@ _FUNCTIONS: dict[str, tuple[Any, tuple[Any, ...]]] = {
     "txc_result_kind": (c_int, (c_void_p, c_int)),
     "txc_result_values": (c_void_p, (c_void_p, POINTER(c_void_p))),
     "txc_result_tag": (c_char_p, (c_void_p,)),
-    "txc_node_get": (c_int, (c_void_p, c_char_p, c_uint, POINTER(POINTER(NodeInfo)))),
-    "txc_node_destroy": (None, (POINTER(POINTER(NodeInfo)),)),
-    "txc_node_put": (c_int, (*_PUT, POINTER(c_uint64))),
-    "txc_node_delete": (c_int, (c_void_p, c_char_p, c_uint64)),
-    "txc_node_watch": (c_int, (c_void_p, c_char_p, c_uint64, c_uint32, POINTER(POINTER(NodesInfo)))),
-    "txc_nodes_destroy": (None, (POINTER(POINTER(NodesInfo)),)),
+    "txc_entry_get": (c_int, (c_void_p, c_char_p, c_uint, POINTER(POINTER(EntryInfo)))),
+    "txc_entry_destroy": (None, (POINTER(POINTER(EntryInfo)),)),
+    "txc_entry_put": (c_int, (*_PUT, POINTER(c_uint64))),
+    "txc_entry_delete": (c_int, (c_void_p, c_char_p, c_uint64)),
+    "txc_entry_watch": (c_int, (c_void_p, c_char_p, c_uint64, c_uint32, POINTER(POINTER(EntriesInfo)))),
+    "txc_entries_destroy": (None, (POINTER(POINTER(EntriesInfo)),)),
     "txc_lock_acquire": (c_int, (c_void_p, c_char_p, c_uint, c_uint32, POINTER(c_void_p))),
     "txc_lock_release": (c_int, (POINTER(c_void_p),)),
     "txc_lock_sequencer": (c_uint64, (c_void_p,)),
@@ -152,9 +152,9 @@ _FUNCTIONS: dict[str, tuple[Any, tuple[Any, ...]]] = {
     "txc_lock_await": (c_int, (c_void_p, c_int, c_uint32)),
     "txc_client_interrupt": (None, (c_void_p, c_ulong)),
     "txc_tx_guard": (c_int, (c_void_p, c_char_p, c_uint64)),
-    "txc_tx_check_node": (c_int, (c_void_p, c_char_p, c_uint64)),
-    "txc_tx_put_node": (c_int, _PUT),
-    "txc_tx_delete_node": (c_int, (c_void_p, c_char_p, c_uint64)),
+    "txc_tx_check_entry": (c_int, (c_void_p, c_char_p, c_uint64)),
+    "txc_tx_put_entry": (c_int, _PUT),
+    "txc_tx_delete_entry": (c_int, (c_void_p, c_char_p, c_uint64)),
 }
 
 

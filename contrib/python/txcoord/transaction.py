@@ -382,7 +382,7 @@ class Transaction:
         with self._lock:
             self._call(lib.txc_tx_enlist_failed, encode(rm, "rm"), None)
 
-    # --- guards and nodes: these send nothing; the commit compares and changes all at once
+    # --- guards and entries: these send nothing; the commit compares and changes all at once
 
     @_adds_work
     @interruptible
@@ -398,25 +398,25 @@ class Transaction:
 
     @_adds_work
     @interruptible
-    def check_node(self, name: str, expected: int) -> None:
-        """The transaction commits only if the node has this version, or NO_NODE; otherwise the commit raises an error
+    def check_entry(self, name: str, expected: int) -> None:
+        """The transaction commits only if the entry has this version, or NO_ENTRY; otherwise the commit raises an error
         that is both RolledBack and Conflict."""
         with self._lock:
-            self._call(lib.txc_tx_check_node, encode(name, "name"), number(expected, "expected"))
+            self._call(lib.txc_tx_check_entry, encode(name, "name"), number(expected, "expected"))
 
     @_adds_work
     @interruptible
-    def put_node(self, name: str, data: Data, *, expected: Optional[int] = None, ephemeral: bool = False) -> None:
-        """Does the same as Client.put_node, if and when the transaction commits."""
+    def put_entry(self, name: str, data: Data, *, expected: Optional[int] = None, ephemeral: bool = False) -> None:
+        """Does the same as Client.put_entry, if and when the transaction commits."""
         with self._lock:
-            self._call(lib.txc_tx_put_node, *put_arguments(name, data, expected, ephemeral))
+            self._call(lib.txc_tx_put_entry, *put_arguments(name, data, expected, ephemeral))
 
     @_adds_work
     @interruptible
-    def delete_node(self, name: str, *, expected: Optional[int] = None) -> None:
-        """Deletes the node, if and when the transaction commits.  Without expected it need not exist."""
+    def delete_entry(self, name: str, *, expected: Optional[int] = None) -> None:
+        """Deletes the entry, if and when the transaction commits.  Without expected it need not exist."""
         with self._lock:
-            self._call(lib.txc_tx_delete_node, encode(name, "name"), expected_version(expected))
+            self._call(lib.txc_tx_delete_entry, encode(name, "name"), expected_version(expected))
 
     # --- the end
 

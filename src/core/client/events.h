@@ -31,7 +31,7 @@ typedef struct session_config {
     uint32_t timeout_ms;       /* of transactions without their own time-out [60,000] */
     uint32_t max_transactions; /* open at the same time [10,000] */
     uint32_t max_lag;          /* transactions that begin in a session after its oldest open one [4,096] */
-    uint32_t request_ms;       /* how long a request about a node or a lock waits for the leader [30,000] */
+    uint32_t request_ms;       /* how long a request about an entry or a lock waits for the leader [30,000] */
 } session_config_t;
 
 /* Routes of messages: 0 is the leader (session_leader).  A number from 1 is an agent (session_endpoint). */
@@ -77,13 +77,13 @@ typedef enum op {
     /* item: a put or a delete -> number: the version.  Or a lock, with timeout_ms if it waits (UINT32_MAX:
      * for ever) -> number: its handle */
     OP_KV_CHANGE,
-    OP_NODE_GET,     /* item: the name; flags(CACHED) -> body: the node, as an item; number: the position */
-    OP_NODE_LIST,    /* item: the prefix -> likewise */
-    OP_NODE_WATCH,   /* item: the prefix and the position; timeout_ms -> likewise */
+    OP_ENTRY_GET,    /* item: the name; flags(CACHED) -> body: the entry, as an item; number: the position */
+    OP_ENTRY_LIST,   /* item: the prefix -> likewise */
+    OP_ENTRY_WATCH,  /* item: the prefix and the position; timeout_ms -> likewise */
     OP_LOCK_RELEASE, /* lock */
     OP_LOCK_AWAIT,   /* lock seen timeout_ms -> number: its state, when that differs or the time has passed */
     OP_INTERRUPT, /* caller: its read, LOCK_AWAIT or request for a lock ends with TXC_ECANCELED.  At once */
-    OP_TX_ITEM,   /* tx item: a guard or a node, for the commit.  At once */
+    OP_TX_ITEM,   /* tx item: a guard or an entry, for the commit.  At once */
     /* tx rm (names with commas; NULL: all databases) timeout_ms pause_ms flags(DURING, POSITIONS) -> TXC_OK:
      * the transaction reads a whole cut, and COMMIT means ROLLBACK; SESSION_DURING; or an error */
     OP_SNAPSHOT,

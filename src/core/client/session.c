@@ -307,9 +307,9 @@ static int s_event (client_parts_t *self, const session_event_t *event, uint64_t
         join_reattach (self, event);
         break;
     case OP_KV_CHANGE:
-    case OP_NODE_GET:
-    case OP_NODE_LIST:
-    case OP_NODE_WATCH:
+    case OP_ENTRY_GET:
+    case OP_ENTRY_LIST:
+    case OP_ENTRY_WATCH:
     case OP_LOCK_RELEASE:
     case OP_LOCK_AWAIT:
     case OP_INTERRUPT:

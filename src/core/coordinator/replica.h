@@ -220,8 +220,8 @@ uint32_t replica_standbys (const replica_t *self, const char *rm, rm_entry_t *en
  * agent was not heard since this replica started. */
 uint32_t replica_agents (const replica_t *self, rm_entry_t *entries, uint32_t max);
 
-/* Returns the applied nodes and locks, valid until the next step.  counts, unless NULL, receives what only a
- * leader has. */
+/* Returns the applied entries and locks, valid until the next step.  counts, unless NULL, receives what only
+ * a leader has. */
 const kv_t *replica_kv (const replica_t *self, kv_server_counts_t *counts);
 
 /* As kv_server_waits; 0 unless the replica leads. */

@@ -31,7 +31,7 @@ enum { CUT_PAUSE_MAX_MS = 2000 /* the longest pause of commits for a cut */ };
     X (uint32_t, max_transactions, "transaction/max", INT, "20000", 1, 1000000)                              \
     /* How long an outcome is kept after everybody knows it. */                                              \
     X (uint32_t, keep_ms, "transaction/keep", DURATION, "1h", SECOND_MS, 720 * HOUR_MS)                      \
-    /* The limit for nodes and acquisitions of locks together. */                                            \
+    /* The limit for entries and acquisitions of locks together. */                                            \
     X (uint32_t, max_kv, "names/max", INT, "20000", 1, 200000)                                            \
     /* The longest pause of commits for a cut.  0: no pause, unless an operator asks for one. */             \
     X (uint32_t, cut_pause_ms, "snapshot/pause", DURATION, "50ms", 0, CUT_PAUSE_MAX_MS)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The caches of libraries, as the leader knows them.  A node changes only when
+ * The caches of libraries, as the leader knows them.  An entry changes only when
  * each cache that may have it has dropped it, or has outlived its lease.
  */
 #include <stdlib.h>
@@ -23,7 +23,7 @@ typedef struct interest {
     char name[];
 } interest_t;
 
-/* A copy of one node that the cache of one session may hold. */
+/* A copy of one entry that the cache of one session may hold. */
 typedef struct copy {
     hash_node_t node; /* in the server's table `kept`, until the copy is invalidated */
     list_t peer_link, interest_link;
@@ -143,7 +143,7 @@ void kv_caches_hold (kv_server_t *self, const blob_t *items)
 {
     kv_items_t rest = kv_items_of (items);
     for (kv_item_t item; kv_items_next (&rest, &item);) {
-        interest_t *interest = kv_item_changes_node (&item) ? s_interest_get (self, item.name) : NULL;
+        interest_t *interest = kv_item_changes_entry (&item) ? s_interest_get (self, item.name) : NULL;
         if (!interest || interest->changes++ > 0)
             continue;
         LIST_EACH (&interest->copies, link)
@@ -157,7 +157,7 @@ void kv_caches_release (kv_server_t *self, const blob_t *items)
 {
     kv_items_t rest = kv_items_of (items);
     for (kv_item_t item; kv_items_next (&rest, &item);) {
-        if (!kv_item_changes_node (&item))
+        if (!kv_item_changes_entry (&item))
             continue;
         interest_t *interest = s_interest (self, item.name);
         ASSERT (interest->changes > 0);
@@ -170,7 +170,7 @@ uint64_t kv_caches_used_until (kv_server_t *self, const blob_t *items)
 {
     kv_items_t rest = kv_items_of (items);
     for (kv_item_t item; kv_items_next (&rest, &item);) {
-        if (!kv_item_changes_node (&item))
+        if (!kv_item_changes_entry (&item))
             continue;
         if (self->n_unheard > 0 && self->unheard_until_ms > self->now_ms)
             return self->unheard_until_ms;
@@ -200,12 +200,12 @@ bool kv_caches_explain (const kv_server_t *self, const blob_t *items, cache_wait
     kv_items_t rest = kv_items_of (items);
     bool unheard = self->n_unheard > 0 && self->unheard_until_ms > self->now_ms;
     for (kv_item_t item; kv_items_next (&rest, &item);) {
-        const list_t *copies = kv_item_changes_node (&item) ? &s_interest (self, item.name)->copies : NULL;
+        const list_t *copies = kv_item_changes_entry (&item) ? &s_interest (self, item.name)->copies : NULL;
         if (!copies || (!unheard && list_is_empty (copies)))
             continue;
         const copy_t *copy = unheard ? NULL : CONTAINER (copies->next, const copy_t, interest_link);
         uint64_t until_ms = copy ? copy->until_ms : self->unheard_until_ms;
-        memcpy (wait->node, item.name, sizeof wait->node);
+        memcpy (wait->entry, item.name, sizeof wait->entry);
         wait->session = copy ? copy->peer->session : s_unheard (self);
         wait->left_ms = until_ms > self->now_ms ? until_ms - self->now_ms : 0;
         return true;

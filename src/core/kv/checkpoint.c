@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The key-value store as a part of a checkpoint: a list of rows, each with five
- * numbers and then an item.  Sessions come first, nodes in the order of their
+ * numbers and then an item.  Sessions come first, entries in the order of their
  * versions, acquisitions in the order of their queues, each followed by its
  * fences.
  */
@@ -18,7 +18,7 @@ enum {
     ROW_AGE,          /* position */
     ROW_USER,         /* session, low, lease, flags */
     ROW_RESULT,       /* session, number, code, version */
-    ROW_NODE,         /* session if it is ephemeral, owner; the node */
+    ROW_ENTRY,        /* session if it is ephemeral, owner; the entry */
     ROW_ACQUISITION,  /* session, number, owner, released; the lock, with the sequencer */
     ROW_FENCE         /* of the last acquisition: cluster, session, n, recorded */
 };
@@ -68,9 +68,9 @@ void kv_save (const kv_t *self, buffer_t *to)
     for (hash_node_t *at = hash_begin (&self->users, &cursor); at; at = hash_step (&self->users, &cursor))
         s_save_user (CONTAINER (at, kv_user_t, node), to);
     LIST_EACH ((list_t *) &self->changes, link) {
-        const kv_node_t *node = CONTAINER (link, kv_node_t, change_link);
-        s_row (to, (row_t){ROW_NODE, {node->user ? node->user->session : 0, node->owner}});
-        kv_node_add_item (node, to);
+        const kv_entry_t *entry = CONTAINER (link, kv_entry_t, change_link);
+        s_row (to, (row_t){ROW_ENTRY, {entry->user ? entry->user->session : 0, entry->owner}});
+        kv_entry_add_item (entry, to);
     }
     for (hash_node_t *at = hash_begin (&self->locks, &cursor); at; at = hash_step (&self->locks, &cursor))
         s_save_lock (CONTAINER (at, kv_lock_t, node), to);
@@ -91,16 +91,16 @@ static bool s_load_user (kv_t *self, const row_t *row)
     return user->lapsed || !user->forgotten;
 }
 
-static bool s_load_node (kv_t *self, const row_t *row, kv_items_t *rest)
+static bool s_load_entry (kv_t *self, const row_t *row, kv_items_t *rest)
 {
     kv_user_t *user = kv_user (self, row->n[0]);
     uint64_t last =
-        list_is_empty (&self->changes) ? 0 : CONTAINER (self->changes.prev, kv_node_t, change_link)->version;
+        list_is_empty (&self->changes) ? 0 : CONTAINER (self->changes.prev, kv_entry_t, change_link)->version;
     kv_item_t item;
-    if (!kv_items_next (rest, &item) || !kv_item_changes_node (&item) || kv_node (self, item.name) ||
+    if (!kv_items_next (rest, &item) || !kv_item_changes_entry (&item) || kv_entry (self, item.name) ||
         (user != NULL) != (item.kind == NAME_EPHEMERAL) || item.number < last || item.number > self->position)
         return false;
-    kv_node_set (self, &item, item.number, row->n[1], user);
+    kv_entry_set (self, &item, item.number, row->n[1], user);
     if (user && user->lapsed && list_is_empty (&user->orphan_link))
         list_append (&self->orphans, &user->orphan_link);
     return true;
@@ -139,8 +139,8 @@ static bool s_load_row (kv_t *self, const row_t *row, kv_items_t *rest, acquisit
             return false;
         kv_result_add (self, user, row->n[1], (int) row->n[2], row->n[3]);
         return true;
-    case ROW_NODE:
-        return s_load_node (self, row, rest);
+    case ROW_ENTRY:
+        return s_load_entry (self, row, rest);
     case ROW_ACQUISITION:
         return (*last = s_load_acquisition (self, row, rest)) != NULL;
     case ROW_FENCE:
@@ -155,7 +155,7 @@ static bool s_load_row (kv_t *self, const row_t *row, kv_items_t *rest, acquisit
 
 bool kv_load (kv_t *self, const void *bytes, size_t size)
 {
-    ASSERT (self->users.count == 0 && self->nodes.count == 0 && !self->listener.changed);
+    ASSERT (self->users.count == 0 && self->entries.count == 0 && !self->listener.changed);
     kv_items_t rest = {bytes, size};
     acquisition_t *last = NULL;
     for (row_t row; rest.left >= sizeof row;) {

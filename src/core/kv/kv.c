@@ -21,7 +21,7 @@ kv_t *kv_new (uint32_t ages)
     self->max_ages = ages;
     self->position = 1; /* no position is 0 */
     hash_init (&self->users);
-    hash_init (&self->nodes);
+    hash_init (&self->entries);
     hash_init (&self->locks);
     hash_init (&self->fences);
     hash_init (&self->usages);
@@ -38,7 +38,7 @@ void kv_destroy (kv_t **self_p)
     if (!self)
         return;
     kv_locks_fini (self);
-    kv_nodes_fini (self);
+    kv_entries_fini (self);
     hash_cursor_t cursor;
     for (hash_node_t *at = hash_begin (&self->users, &cursor); at; at = hash_step (&self->users, &cursor)) {
         kv_user_t *user = CONTAINER (at, kv_user_t, node);
@@ -58,7 +58,7 @@ uint64_t kv_next (kv_t *self, uint64_t position)
 
 kv_counts_t kv_counts (const kv_t *self)
 {
-    return (kv_counts_t){.nodes = self->nodes.count - self->n_deleted, .locks = self->locks.count};
+    return (kv_counts_t){.entries = self->entries.count - self->n_deleted, .locks = self->locks.count};
 }
 
 /* --- quotas ------------------------------------------------------------------------ */
@@ -198,7 +198,7 @@ void kv_forget (kv_t *self, uint64_t session)
     kv_user_tidy (self, user);
 }
 
-/* --- nodes ------------------------------------------------------------------------- */
+/* --- entries ------------------------------------------------------------------------- */
 
 int kv_check (const kv_t *self, kv_items_t items, errinfo_t *error)
 {
@@ -211,13 +211,13 @@ int kv_check (const kv_t *self, kv_items_t items, errinfo_t *error)
     while (kv_items_next (&items, &item))
         if (item.kind != NAME_GUARD && item.number != VERSION_ANY &&
             item.number != kv_version (self, item.name))
-            return error_set (error, TXC_ECONFLICT, "the node %s does not have the expected version",
+            return error_set (error, TXC_ECONFLICT, "the entry %s does not have the expected version",
                               item.name);
     return TXC_OK;
 }
 
 /* All items are judged by the state before the first one. */
-static int s_change_nodes (kv_t *self, const kv_origin_t *origin, const rec_t *record, uint64_t *version)
+static int s_change_entries (kv_t *self, const kv_origin_t *origin, const rec_t *record, uint64_t *version)
 {
     const kv_items_t all = {record->items, record->n_items};
     kv_items_t items = all;
@@ -228,10 +228,10 @@ static int s_change_nodes (kv_t *self, const kv_origin_t *origin, const rec_t *r
     if (code != TXC_OK)
         return code;
     while (kv_items_next (&items, &item)) {
-        const kv_node_t *node = kv_node (self, item.name);
-        bool exists = node && !node->deleted, puts = item.kind == NAME_NODE || item.kind == NAME_EPHEMERAL;
+        const kv_entry_t *entry = kv_entry (self, item.name);
+        bool exists = entry && !entry->deleted, puts = item.kind == NAME_ENTRY || item.kind == NAME_EPHEMERAL;
         created += puts && !exists;
-        own += puts && (!exists || node->owner != origin->owner);
+        own += puts && (!exists || entry->owner != origin->owner);
         any |= puts || (item.kind == NAME_DELETE && exists);
         ephemeral |= item.kind == NAME_EPHEMERAL;
     }
@@ -242,8 +242,8 @@ static int s_change_nodes (kv_t *self, const kv_origin_t *origin, const rec_t *r
         return TXC_ESESSION;
     *version = any ? kv_next (self, origin->position) : 0;
     for (items = all; kv_items_next (&items, &item);)
-        if (kv_item_changes_node (&item) && (item.kind != NAME_DELETE || kv_version (self, item.name)))
-            kv_node_set (self, &item, *version, origin->owner, item.kind == NAME_EPHEMERAL ? user : NULL);
+        if (kv_item_changes_entry (&item) && (item.kind != NAME_DELETE || kv_version (self, item.name)))
+            kv_entry_set (self, &item, *version, origin->owner, item.kind == NAME_EPHEMERAL ? user : NULL);
     return TXC_OK;
 }
 
@@ -252,7 +252,7 @@ int kv_commit (kv_t *self, const kv_origin_t *origin, const rec_t *record)
     ASSERT (record->type == REC_COMMIT && origin->session != 0);
     kv_items_t items = {record->items, record->n_items};
     uint64_t version;
-    int code = kv_items_fit_commit (items) ? s_change_nodes (self, origin, record, &version) : TXC_EINVAL;
+    int code = kv_items_fit_commit (items) ? s_change_entries (self, origin, record, &version) : TXC_EINVAL;
     for (kv_item_t item; code == TXC_OK && kv_items_next (&items, &item);)
         if (item.kind == NAME_GUARD)
             kv_fence_add (self, kv_holder (self, item.name, item.number), &record->gtrid);
@@ -350,14 +350,14 @@ static bool s_apply_request (kv_t *self, const kv_origin_t *origin, const rec_t 
     else if (name_kind_is_lock (item.kind))
         code = s_lock (self, origin, record, &item, user);
     else if (item.kind == NAME_DELETE && !kv_version (self, item.name))
-        code = TXC_ENONODE;
+        code = TXC_ENOENTRY;
     else
-        code = s_change_nodes (self, origin, record, &version);
+        code = s_change_entries (self, origin, record, &version);
     kv_result_add (self, user, record->kv.number, code, version);
     return true;
 }
 
-/* The leader deletes the ephemeral nodes of a session, each unless it has been replaced; or it breaks a
+/* The leader deletes the ephemeral entries of a session, each unless it has been replaced; or it breaks a
  * lock. */
 static bool s_apply_own (kv_t *self, uint64_t position, const rec_t *record)
 {
@@ -369,7 +369,7 @@ static bool s_apply_own (kv_t *self, uint64_t position, const rec_t *record)
             any |= kv_break (self, position, item.name);
         } else if (item.kind == NAME_DELETE && item.number && item.number == kv_version (self, item.name)) {
             version = version ? version : kv_next (self, position);
-            kv_node_set (self, &item, version, 0, NULL);
+            kv_entry_set (self, &item, version, 0, NULL);
         }
     return any || version;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * kv.h - nodes and locks, as the applied state of the coordinator's log.
+ * kv.h - entries and locks, as the applied state of the coordinator's log.
  *
  * The state depends only on the applied records and their order.  The rules are
  * in doc/internals/protocols.md, after Burrows, "The Chubby lock service", 2006.
@@ -77,7 +77,7 @@ bool kv_load (kv_t *self, const void *bytes, size_t size);
 /* --- for operators */
 
 typedef struct kv_counts {
-    uint64_t nodes, locks;
+    uint64_t entries, locks;
 } kv_counts_t;
 kv_counts_t kv_counts (const kv_t *self);
 

@@ -3,7 +3,7 @@
  * private.h - the applied state of the store, shared by the files of this folder.
  *
  *   names.c     sessions, and what each record does
- *   nodes.c     nodes, and markers of deleted ones
+ *   entries.c     entries, and markers of deleted ones
  *   locks.c     queues and fences
  *   checkpoint.c  the state as bytes
  *
@@ -23,14 +23,15 @@ enum { KV_AGES_MAX = 64 };
 /* A session that has used names. */
 typedef struct kv_user {
     hash_node_t node;
-    list_t orphan_link; /* while it has lapsed, and still has ephemeral nodes */
+    list_t orphan_link; /* while it has lapsed, and still has ephemeral entries */
     uint64_t session;
     uint64_t low;     /* requests below it are ignored */
     uint64_t highest; /* number of a request with a result */
     uint32_t lease_ms;
     uint32_t n_results, n_acquisitions;
     bool caches, lapsed;
-    bool forgotten; /* the log has forgotten the session; this struct is freed with the last ephemeral node */
+    bool
+        forgotten; /* the log has forgotten the session; this struct is freed with the last ephemeral entry */
     list_t results, acquisitions, ephemerals;
 } kv_user_t;
 
@@ -41,7 +42,7 @@ typedef struct kv_result {
     uint64_t version;
 } kv_result_t;
 
-typedef struct kv_node {
+typedef struct kv_entry {
     hash_node_t node;
     list_t change_link; /* of all, in the order of versions */
     list_t link;        /* of its user's ephemeral ones, or of the deleted ones */
@@ -52,7 +53,7 @@ typedef struct kv_node {
     size_t size;
     uint8_t *data;
     char name[];
-} kv_node_t;
+} kv_entry_t;
 
 typedef struct kv_lock {
     hash_node_t node;
@@ -82,14 +83,14 @@ typedef struct kv_fence {
 typedef struct kv_listener {
     void *arg;
     void (*granted) (void *arg, const acquisition_t *acquisition); /* to one that had to wait */
-    void (*changed) (void *arg, const kv_node_t *node);
+    void (*changed) (void *arg, const kv_entry_t *entry);
 } kv_listener_t;
 
 struct kv {
     uint64_t position;  /* the last number that was given as a version or a sequencer */
     uint64_t forgotten; /* deletions up to this position may be unknown */
-    hash_t users, nodes, locks, fences;
-    hash_t usages;  /* nodes and acquisitions of each owner */
+    hash_t users, entries, locks, fences;
+    hash_t usages;  /* entries and acquisitions of each owner */
     uint64_t usage; /* of all */
     uint64_t n_results, n_deleted;
     list_t changes, deleted, orphans;
@@ -112,19 +113,19 @@ const kv_result_t *kv_result (const kv_user_t *user, uint64_t number);
 void kv_result_add (kv_t *self, kv_user_t *user, uint64_t number, int code, uint64_t version);
 /* Returns a number that was never given: the record's position, if that is high enough. */
 uint64_t kv_next (kv_t *self, uint64_t position);
-/* An owner has one node or acquisition more (1), or less (-1). */
+/* An owner has one entry or acquisition more (1), or less (-1). */
 void kv_use (kv_t *self, uint64_t owner, int change);
 
-/* --- nodes.c */
-kv_node_t *kv_node (const kv_t *self, const char *name);  /* also a deleted one */
-uint64_t kv_version (const kv_t *self, const char *name); /* 0: there is no such node */
-/* Puts or deletes, as the item says.  user: of an ephemeral node. */
-void kv_node_set (kv_t *self, const kv_item_t *item, uint64_t version, uint64_t owner, kv_user_t *user);
-/* Adds the node to a list of items. */
-void kv_node_add_item (const kv_node_t *node, buffer_t *to);
+/* --- entries.c */
+kv_entry_t *kv_entry (const kv_t *self, const char *name); /* also a deleted one */
+uint64_t kv_version (const kv_t *self, const char *name);  /* 0: there is no such entry */
+/* Puts or deletes, as the item says.  user: of an ephemeral entry. */
+void kv_entry_set (kv_t *self, const kv_item_t *item, uint64_t version, uint64_t owner, kv_user_t *user);
+/* Adds the entry to a list of items. */
+void kv_entry_add_item (const kv_entry_t *entry, buffer_t *to);
 /* Forgets the deletions up to this position. */
 void kv_forget_deletions (kv_t *self, uint64_t position);
-void kv_nodes_fini (kv_t *self);
+void kv_entries_fini (kv_t *self);
 
 /* --- locks.c */
 /* True if a new acquisition would get the lock at once. */

@@ -198,19 +198,19 @@ void kv_server_submit (kv_server_t *self, const kv_change_t *change)
     s_submit (self, change);
 }
 
-/* Deletes the ephemeral nodes of sessions that have lapsed, as many as one record takes. */
+/* Deletes the ephemeral entries of sessions that have lapsed, as many as one record takes. */
 static void s_reap (kv_server_t *self)
 {
     if (self->reaping || list_is_empty (&self->kv->orphans))
         return;
     buffer_t items = {0};
     LIST_EACH (&self->kv->orphans, orphan) {
-        const list_t *nodes = &CONTAINER (orphan, kv_user_t, orphan_link)->ephemerals;
-        for (const list_t *link = nodes->next; link != nodes; link = link->next) {
-            const kv_node_t *node = CONTAINER (link, const kv_node_t, link);
-            if (items.size + kv_item_size (node->name, 0) > KV_ITEMS_MAX)
+        const list_t *entries = &CONTAINER (orphan, kv_user_t, orphan_link)->ephemerals;
+        for (const list_t *link = entries->next; link != entries; link = link->next) {
+            const kv_entry_t *entry = CONTAINER (link, const kv_entry_t, link);
+            if (items.size + kv_item_size (entry->name, 0) > KV_ITEMS_MAX)
                 break;
-            kv_items_add (&items, NAME_DELETE, node->name, node->version, NULL, 0);
+            kv_items_add (&items, NAME_DELETE, entry->name, entry->version, NULL, 0);
         }
     }
     kv_change_t what = {.items = kv_items_finish (&items)};
@@ -349,14 +349,14 @@ static void s_change (kv_server_t *self, kv_peer_t *peer, const msg_t *message, 
 static void s_get (kv_server_t *self, kv_peer_t *peer, const msg_t *message)
 {
     const char *name = message->kv_read.name;
-    const kv_node_t *node = kv_node (self->kv, name);
-    bool exists = node && !node->deleted;
+    const kv_entry_t *entry = kv_entry (self->kv, name);
+    bool exists = entry && !entry->deleted;
     bool keep = message->kv_read.keep && kv_cache_keep (self, peer, name);
     msg_t *reply =
-        kv_reply (self, peer->route, peer->session, message->kv_read.number, exists ? TXC_OK : TXC_ENONODE);
+        kv_reply (self, peer->route, peer->session, message->kv_read.number, exists ? TXC_OK : TXC_ENOENTRY);
     buffer_t items = {0};
     if (exists)
-        kv_node_add_item (node, &items);
+        kv_entry_add_item (entry, &items);
     reply->body = kv_items_finish (&items);
     reply->kv_reply.position = self->kv->position;
     reply->kv_reply.keep = keep;
@@ -369,11 +369,11 @@ static void s_read (kv_server_t *self, kv_peer_t *peer, const msg_t *message)
     const kv_user_t *user = kv_user (self->kv, peer->session);
     if (message->kv_read.what == READ_LOCK && user)
         s_answer (self, peer->route, user, number, NULL, message->kv_read.sent_ms);
-    else if (message->kv_read.what == READ_LOCK || !node_name_is_valid (message->kv_read.name))
+    else if (message->kv_read.what == READ_LOCK || !kv_name_is_valid (message->kv_read.name))
         kv_reply (self, peer->route, peer->session, number, TXC_EINVAL);
     else if (message->denied)
         kv_reply (self, peer->route, peer->session, number, TXC_EPERM);
-    else if (message->kv_read.what == READ_NODE)
+    else if (message->kv_read.what == READ_ENTRY)
         s_get (self, peer, message);
     else if (message->kv_read.what == READ_LIST)
         kv_list (self, message);

@@ -26,8 +26,8 @@ typedef struct kv_server_config {
     uint32_t lease_ms;   /* by which the owner renews a session at each of its messages */
     uint32_t clock_skew; /* permille */
     void *arg;
-    /* Proposes the change's record, and returns the slot.  Is called when no cache has the changed nodes any
-     * more. */
+    /* Proposes the change's record, and returns the slot.  Is called when no cache has the changed entries
+     * any more. */
     uint64_t (*propose) (void *arg, const kv_change_t *change);
 } kv_server_config_t;
 
@@ -67,8 +67,8 @@ uint64_t kv_server_next_ms (const kv_server_t *self);
 
 /* A change that waits for a cache. */
 typedef struct cache_wait {
-    char node[NODE_NAME_MAX + 1];
-    uint64_t session; /* one of those that may still have the node */
+    char entry[KV_NAME_MAX + 1];
+    uint64_t session; /* one of those that may still have the entry */
     uint64_t left_ms; /* until its lease ends */
     gtrid_t gtrid;    /* none, or the transaction that carries the change */
 } cache_wait_t;

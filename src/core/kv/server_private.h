@@ -3,7 +3,7 @@
  * server_private.h - the leader's state for names.
  *
  *   server.c   requests and their answers; changes that wait
- *   caches.c   who may have which node, and invalidations
+ *   caches.c   who may have which entry, and invalidations
  *   watches.c  reads of a prefix, and those that wait for a change
  */
 #ifndef CORE_KV_SERVER_PRIVATE_H
@@ -21,7 +21,7 @@ typedef struct kv_peer {
     uint32_t n_changes, n_watches;
     list_t watches;
     /* the session's cache */
-    bool unheard;         /* no renewal has reached this leader, so the cache may hold any node */
+    bool unheard;         /* no renewal has reached this leader, so the cache may hold any entry */
     uint64_t until_ms;    /* the end of the cache's lease */
     uint64_t invalidated; /* the number of its last invalidation */
     list_t kept;          /* copies that it may use, oldest first */
@@ -40,7 +40,7 @@ struct kv_server {
     list_t waiting, proposed;
     uint32_t n_changes, n_waiting;
     uint64_t due_ms; /* when a lease ends for which one of them waits */
-    bool reaping;    /* one of them deletes ephemeral nodes */
+    bool reaping;    /* one of them deletes ephemeral entries */
     /* caches */
     hash_t interests, kept; /* by name; copies that may be used, by session and name */
     list_t untold;
@@ -50,8 +50,8 @@ struct kv_server {
     /* watches */
     hash_t watches, watched; /* by session and number; by prefix */
     list_t by_age, woken;
-    uint64_t busy_until_us;                   /* the time that lists and watches have taken, by an estimate */
-    uint32_t prefix_sizes[NODE_NAME_MAX + 1]; /* how many watches have a prefix of each size */
+    uint64_t busy_until_us;                 /* the time that lists and watches have taken, by an estimate */
+    uint32_t prefix_sizes[KV_NAME_MAX + 1]; /* how many watches have a prefix of each size */
 };
 
 /* --- server.c */
@@ -63,14 +63,14 @@ msg_t *kv_reply (kv_server_t *self, uint64_t route, uint64_t session, uint64_t n
 uint32_t kv_lease_ms (const kv_server_t *self, uint64_t session);
 
 /* --- caches.c */
-/* A new leader does not know the contents of the caches, so it assumes that each cache holds every node. */
+/* A new leader does not know the contents of the caches, so it assumes that each cache holds every entry. */
 void kv_caches_init (kv_server_t *self);
-/* Notes that the peer keeps the node.  False: it must not. */
+/* Notes that the peer keeps the entry.  False: it must not. */
 bool kv_cache_keep (kv_server_t *self, kv_peer_t *peer, const char *name);
-/* These items will change nodes: invalidates them, and lets nobody keep them until kv_caches_release. */
+/* These items will change entries: invalidates them, and lets nobody keep them until kv_caches_release. */
 void kv_caches_hold (kv_server_t *self, const blob_t *items);
 void kv_caches_release (kv_server_t *self, const blob_t *items);
-/* Returns 0 if no cache can use a node that these items change.  Otherwise returns the time when one such
+/* Returns 0 if no cache can use an entry that these items change.  Otherwise returns the time when one such
  * copy expires; others may last longer, so the caller must ask again then. */
 uint64_t kv_caches_used_until (kv_server_t *self, const blob_t *items);
 /* Fills in *wait, except for the gtrid, with one cache that delays these items.  Returns false if none
@@ -82,7 +82,7 @@ void kv_cache_forget (kv_server_t *self, kv_peer_t *peer);
 /* --- watches.c */
 void kv_list (kv_server_t *self, const msg_t *message);
 void kv_watch (kv_server_t *self, kv_peer_t *peer, const msg_t *message);
-void kv_watches_changed (void *arg, const kv_node_t *node);
+void kv_watches_changed (void *arg, const kv_entry_t *entry);
 void kv_watches_answer (kv_server_t *self);
 void kv_watches_forget (kv_server_t *self, kv_peer_t *peer);
 

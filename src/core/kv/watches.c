@@ -2,7 +2,7 @@
 /*
  * Lists and watches.  A watch is a question that waits here until it has an
  * answer.  Nothing is queued for a watcher: its next question finds the latest
- * states in the list of nodes, which is in the order of versions.
+ * states in the list of entries, which is in the order of versions.
  */
 #include <stdlib.h>
 
@@ -15,8 +15,8 @@ enum {
     PAGE_MAX = 256 << 10, /* after so many, the answer to a watch ends with the version that it has reached */
     WATCHES_MAX = 4096,   /* of one session */
     ALL_WATCHES_MAX = 100000,
-    NODES_PER_US = 4,  /* that may be searched, */
-    BYTES_PER_US = 64, /* and sent */
+    ENTRIES_PER_US = 4, /* that may be searched, */
+    BYTES_PER_US = 64,  /* and sent */
     BURST_US = 200000,
     FRESH_MS = 5000 /* a watch that was not repeated for so long has been given up */
 };
@@ -35,11 +35,11 @@ static bool s_is_busy (const kv_server_t *self)
     return self->busy_until_us > self->now_ms * 1000 + BURST_US;
 }
 
-static void s_spend (kv_server_t *self, size_t nodes, size_t bytes)
+static void s_spend (kv_server_t *self, size_t entries, size_t bytes)
 {
     if (self->busy_until_us < self->now_ms * 1000)
         self->busy_until_us = self->now_ms * 1000;
-    self->busy_until_us += nodes / NODES_PER_US + bytes / BYTES_PER_US;
+    self->busy_until_us += entries / ENTRIES_PER_US + bytes / BYTES_PER_US;
 }
 
 void kv_list (kv_server_t *self, const msg_t *message)
@@ -52,11 +52,11 @@ void kv_list (kv_server_t *self, const msg_t *message)
         return;
     }
     for (list_t *link = kv->changes.next; link != &kv->changes && items.size <= LIST_MAX; link = link->next) {
-        const kv_node_t *node = CONTAINER (link, kv_node_t, change_link);
-        if (!node->deleted && node_name_has_prefix (node->name, message->kv_read.name))
-            kv_node_add_item (node, &items);
+        const kv_entry_t *entry = CONTAINER (link, kv_entry_t, change_link);
+        if (!entry->deleted && kv_name_has_prefix (entry->name, message->kv_read.name))
+            kv_entry_add_item (entry, &items);
     }
-    s_spend (self, kv->nodes.count, items.size);
+    s_spend (self, kv->entries.count, items.size);
     int code = items.size > LIST_MAX ? TXC_ELIMIT : TXC_OK;
     items.size = code == TXC_OK ? items.size : 0;
     msg_t *reply = kv_reply (self, message->route, message->kv_read.session, message->kv_read.number, code);
@@ -64,24 +64,24 @@ void kv_list (kv_server_t *self, const msg_t *message)
     reply->body = kv_items_finish (&items);
 }
 
-/* Adds the nodes that have changed.  Returns the position up to which it has looked. */
+/* Adds the entries that have changed.  Returns the position up to which it has looked. */
 static uint64_t s_changes (kv_server_t *self, const char *prefix, uint64_t after, buffer_t *items)
 {
     const kv_t *kv = self->kv;
     const list_t *link = &kv->changes;
     size_t passed = 0;
-    while (link->prev != &kv->changes && CONTAINER (link->prev, kv_node_t, change_link)->version > after) {
+    while (link->prev != &kv->changes && CONTAINER (link->prev, kv_entry_t, change_link)->version > after) {
         link = link->prev;
         passed++;
     }
     s_spend (self, 2 * passed, 0);
     for (; link != &kv->changes; link = link->next) {
-        const kv_node_t *node = CONTAINER (link, const kv_node_t, change_link);
-        if (items->size >= PAGE_MAX && node->version > after)
+        const kv_entry_t *entry = CONTAINER (link, const kv_entry_t, change_link);
+        if (items->size >= PAGE_MAX && entry->version > after)
             return after;
-        after = node->version;
-        if (node_name_has_prefix (node->name, prefix))
-            kv_node_add_item (node, items);
+        after = entry->version;
+        if (kv_name_has_prefix (entry->name, prefix))
+            kv_entry_add_item (entry, items);
     }
     return kv->position;
 }
@@ -172,12 +172,12 @@ void kv_watch (kv_server_t *self, kv_peer_t *peer, const msg_t *message)
     peer->n_watches++;
 }
 
-void kv_watches_changed (void *arg, const kv_node_t *node)
+void kv_watches_changed (void *arg, const kv_entry_t *entry)
 {
     kv_server_t *self = arg;
-    for (size_t size = strlen (node->name); size > 0; size--) {
+    for (size_t size = strlen (entry->name); size > 0; size--) {
         hash_node_t *at =
-            self->prefix_sizes[size] ? hash_first (&self->watched, digest64 (0, node->name, size)) : NULL;
+            self->prefix_sizes[size] ? hash_first (&self->watched, digest64 (0, entry->name, size)) : NULL;
         for (; at; at = hash_next (at)) {
             watch_t *watch = CONTAINER (at, watch_t, prefix_node);
             list_remove (&watch->link);

@@ -9,12 +9,12 @@
 
 enum { HEAD = 12 };
 
-bool node_name_is_valid (const char *name)
+bool kv_name_is_valid (const char *name)
 {
     size_t size = 0;
-    while (name && size <= NODE_NAME_MAX && name[size] > ' ' && name[size] <= '~' && name[size] != ',')
+    while (name && size <= KV_NAME_MAX && name[size] > ' ' && name[size] <= '~' && name[size] != ',')
         size++;
-    return size > 0 && size <= NODE_NAME_MAX && !name[size] && name[0] == '/';
+    return size > 0 && size <= KV_NAME_MAX && !name[size] && name[0] == '/';
 }
 
 size_t kv_item_size (const char *name, size_t size)
@@ -26,7 +26,7 @@ void kv_items_add (buffer_t *to, kv_item_kind_t kind, const char *name, uint64_t
                    size_t size)
 {
     size_t name_size = strlen (name);
-    ASSERT (name_size <= NODE_NAME_MAX && size <= NODE_DATA_MAX);
+    ASSERT (name_size <= KV_NAME_MAX && size <= KV_DATA_MAX);
     uint8_t head[HEAD] = {(uint8_t) kind, (uint8_t) name_size, (uint8_t) size, (uint8_t) (size >> 8)};
     bytes_put (head + 4, number, sizeof number);
     buffer_add (to, head, HEAD);
@@ -55,13 +55,13 @@ bool kv_items_next (kv_items_t *self, kv_item_t *item)
         return false;
     const uint8_t *head = self->at;
     size_t name_size = head[1], size = head[2] | (size_t) head[3] << 8;
-    bool is_known_kind = head[0] >= NAME_NODE && head[0] <= NAME_BREAK;
-    bool fits = name_size <= NODE_NAME_MAX && size <= NODE_DATA_MAX && name_size + size <= self->left - HEAD;
+    bool is_known_kind = head[0] >= NAME_ENTRY && head[0] <= NAME_BREAK;
+    bool fits = name_size <= KV_NAME_MAX && size <= KV_DATA_MAX && name_size + size <= self->left - HEAD;
     if (!is_known_kind || !fits || memchr (head + HEAD, '\0', name_size))
         return false;
     memcpy (item->name, head + HEAD, name_size);
     item->name[name_size] = '\0';
-    if (!node_name_is_valid (item->name))
+    if (!kv_name_is_valid (item->name))
         return false;
     item->kind = head[0];
     item->number = bytes_get (head + 4, sizeof item->number);

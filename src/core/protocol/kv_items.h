@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * kv_items.h - lists of items about nodes and locks, as the body of a message
+ * kv_items.h - lists of items about entries and locks, as the body of a message
  * or of a record.
  *
  * An item is its kind (1 byte), the size of its name (1), the size of its data
@@ -15,30 +15,30 @@
 #include "base/bounds.h"
 #include "base/buffer.h"
 
-/* In a change, the number of a node's item is the version that it must have.  In an answer it is the version
- * that it has. */
+/* In a change, the number of an entry's item is the version that it must have.  In an answer it is the
+ * version that it has. */
 typedef enum kv_item_kind {
-    NAME_NODE = 1,  /* put; a node */
+    NAME_ENTRY = 1, /* put; an entry */
     NAME_EPHEMERAL, /* the same, for as long as the session */
-    NAME_DELETE,    /* delete; a deleted node; an invalidation */
+    NAME_DELETE,    /* delete; a deleted entry; an invalidation */
     NAME_CHECK,     /* only compare */
     NAME_GUARD,     /* number: a sequencer that must hold */
     NAME_LOCK,      /* number 1: wait; 0: only try */
     NAME_LOCK_SHARED,
     NAME_UNLOCK, /* number: of the request for the lock */
-    NAME_CACHE,  /* the session will cache nodes; no name is meant */
+    NAME_CACHE,  /* the session will cache entries; no name is meant */
     NAME_BREAK   /* an operator lets the lock pass on, although guarded transactions have not ended */
 } kv_item_kind_t;
 
 #define VERSION_ANY UINT64_MAX
 
 #define KV_QUOTA_TEXT                                                                                        \
-    "there are too many nodes and locks: delete some, or raise quota= in the keyring, or names/max"
+    "there are too many entries and locks: delete some, or raise quota= in the keyring, or names/max"
 
 typedef struct kv_item {
     uint8_t kind; /* kv_item_kind_t */
     uint64_t number;
-    char name[NODE_NAME_MAX + 1];
+    char name[KV_NAME_MAX + 1];
     const uint8_t *data; /* borrowed */
     size_t size;
 } kv_item_t;
@@ -50,9 +50,9 @@ typedef struct kv_items {
 } kv_items_t;
 
 /* '/', and then printable ASCII without space and comma. */
-bool node_name_is_valid (const char *name);
+bool kv_name_is_valid (const char *name);
 
-static inline bool node_name_has_prefix (const char *name, const char *prefix)
+static inline bool kv_name_has_prefix (const char *name, const char *prefix)
 {
     while (*prefix && *prefix == *name) {
         prefix++;
@@ -66,12 +66,12 @@ static inline bool name_kind_is_lock (uint8_t kind)
     return kind == NAME_LOCK || kind == NAME_LOCK_SHARED;
 }
 
-static inline bool kv_item_changes_node (const kv_item_t *self)
+static inline bool kv_item_changes_entry (const kv_item_t *self)
 {
-    return self->kind == NAME_NODE || self->kind == NAME_EPHEMERAL || self->kind == NAME_DELETE;
+    return self->kind == NAME_ENTRY || self->kind == NAME_EPHEMERAL || self->kind == NAME_DELETE;
 }
 
-/* The name must be valid, and size at most NODE_DATA_MAX. */
+/* The name must be valid, and size at most KV_DATA_MAX. */
 void kv_items_add (buffer_t *to, kv_item_kind_t kind, const char *name, uint64_t number, const void *data,
                    size_t size);
 

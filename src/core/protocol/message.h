@@ -55,7 +55,7 @@ enum {
     FLAG_DECISION_LOGGED = 1, /* a commit returns when the decision is durable */
     FLAG_LAST = 2,            /* the branch's last statement; prepare travels with it */
     FLAG_RECORDED = 8,        /* the outcome is recorded, however many branches the transaction has */
-    FLAG_CACHED = 32          /* a node may be read from the cache, and kept there */
+    FLAG_CACHED = 32          /* an entry may be read from the cache, and kept there */
 };
 
 /* A commit or a prepared branch that has waited for so long makes the cluster unhealthy. */
@@ -98,7 +98,7 @@ static inline bool rm_state_serves (unsigned rm_state)
 
 /* The kinds of KV_READ requests. */
 typedef enum kv_read {
-    READ_NODE = 1,
+    READ_ENTRY = 1,
     READ_LIST,
     READ_WATCH,
     READ_LOCK /* whether the request with this number has got its lock */
@@ -122,7 +122,7 @@ typedef enum snapshot_step {
 /* The limits that the keyring sets for the key of a message's sender.  All 0: the sender needed no key. */
 typedef struct key_grant {
     uint64_t key;        /* digest of the key itself; msg_t.sender is the same for all keys of one owner */
-    uint32_t quota;      /* of nodes and locks */
+    uint32_t quota;      /* of entries and locks */
     uint32_t branches;   /* at one resource manager; 0: no limit */
     uint32_t timeout_ms; /* after this time, an agent rolls back a branch that has not voted */
     bool is_operator;    /* the key may ask for a longer pause than snapshot/pause */

@@ -693,9 +693,9 @@ typedef struct msg_kv_read {
     /* enum Read. */
     uint8_t what;
     /* or the prefix */
-    char name[NODE_NAME_MAX + 1];
+    char name[KV_NAME_MAX + 1];
     uint64_t after;
-    /* the client wants to cache the node */
+    /* the client wants to cache the entry */
     bool keep;
     /* answer a watch with 5 (TXC_PENDING) if nothing has changed */
     bool again;

@@ -168,7 +168,7 @@ typedef struct rec {
             bool consent;                  /* an operator has accepted this database */
         } agent;
 
-        /* KV (session, items): a request about a node or a lock.  Session 0 stands for the leader. */
+        /* KV (session, items): a request about an entry or a lock.  Session 0 stands for the leader. */
         struct {
             uint64_t number, low; /* as in KV_CHANGE */
             uint32_t lease_ms;
@@ -178,7 +178,7 @@ typedef struct rec {
          */
     };
 
-    uint32_t quota, max_kv; /* with items: nodes and locks of the session's key (0: no limit), and of all */
+    uint32_t quota, max_kv; /* with items: entries and locks of the session's key (0: no limit), and of all */
     uint32_t n_branches, n_members, n_items;
     /* The lists are large, so only the fields above them are cleared. */
     branch_ref_t branches[BRANCHES_MAX];

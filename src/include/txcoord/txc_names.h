@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * txc_names.h - nodes, locks and watches, in the log of the coordinator.
+ * txc_names.h - entries, locks and watches, in the log of the coordinator.
  *
- * A node is a small value with a name.  A lock has a name, too, and needs no
- * node.  A transaction can change nodes, and can be guarded by a lock: then it
+ * An entry is a small value with a name.  A lock has a name, too, and needs no
+ * entry.  A transaction can change entries, and can be guarded by a lock: then it
  * commits only if the lock is still held.  The design is that of Burrows, "The
  * Chubby lock service", 2006.  doc/guide/names.md says what is guaranteed.
  *
@@ -35,31 +35,31 @@ extern "C" {
 #endif
 
 #define TXC_NAME_MAX    127        /* bytes of a name */
-#define TXC_NODE_MAX    4096       /* bytes of a node's data */
+#define TXC_ENTRY_MAX   4096       /* bytes of an entry's data */
 #define TXC_ANY_VERSION UINT64_MAX /* as the expected version: do not compare */
-#define TXC_NO_NODE     0          /* as the expected version: the node must not exist */
+#define TXC_NO_ENTRY    0          /* as the expected version: the entry must not exist */
 
 /* Flags. */
-#define TXC_CACHED    1u /* txc_node_get: the library keeps the answer until the node changes */
-#define TXC_EPHEMERAL 2u /* txc_node_put: the node is deleted when this client's session has ended */
+#define TXC_CACHED    1u /* txc_entry_get: the library keeps the answer until the entry changes */
+#define TXC_EPHEMERAL 2u /* txc_entry_put: the entry is deleted when this client's session has ended */
 #define TXC_SHARED    4u /* txc_lock_acquire: other shared holders are allowed */
 
 /* Versions, positions and sequencers are places in the log: they only rise, and fit a signed BIGINT. */
-typedef struct txc_node {
+typedef struct txc_entry {
     const char *name;
     const char *data;  /* followed by a NUL byte */
     size_t size;       /* of data, in bytes */
     uint64_t version;  /* of its last change */
-    uint64_t position; /* at which it was read: txc_node_watch can continue there */
+    uint64_t position; /* at which it was read: txc_entry_watch can continue there */
     int ephemeral;
-    int deleted; /* only in the answer of txc_node_watch */
-} txc_node_t;
+    int deleted; /* only in the answer of txc_entry_watch */
+} txc_entry_t;
 
-typedef struct txc_nodes {
-    const txc_node_t *items;
+typedef struct txc_entries {
+    const txc_entry_t *items;
     size_t count;
-    uint64_t position; /* txc_node_watch can continue there */
-} txc_nodes_t;
+    uint64_t position; /* txc_entry_watch can continue there */
+} txc_entries_t;
 
 typedef struct txc_lock txc_lock_t; /* one acquisition of a lock */
 
@@ -69,37 +69,37 @@ typedef enum txc_lock_state {
     TXC_LOCK_LOST = 2       /* this is final */
 } txc_lock_state_t;
 
-/* --- nodes -------------------------------------------------------------- */
+/* --- entries -------------------------------------------------------------- */
 
-/* Reads a node.  The read is linearizable, also with the flag TXC_CACHED.  *node receives the node, which the
- * caller must destroy, or NULL.  Returns TXC_OK, TXC_ENONODE, or an error. */
-int txc_node_get (txc_client_t *client, const char *name, unsigned flags, txc_node_t **node);
+/* Reads an entry.  The read is linearizable, also with the flag TXC_CACHED.  *entry receives the entry, which
+ * the caller must destroy, or NULL.  Returns TXC_OK, TXC_ENOENTRY, or an error. */
+int txc_entry_get (txc_client_t *client, const char *name, unsigned flags, txc_entry_t **entry);
 
-/* Frees a node from txc_node_get, and sets *self_p to NULL.  Does nothing if *self_p is NULL. */
-void txc_node_destroy (txc_node_t **self_p);
+/* Frees an entry from txc_entry_get, and sets *self_p to NULL.  Does nothing if *self_p is NULL. */
+void txc_entry_destroy (txc_entry_t **self_p);
 
-/* Creates or replaces a node, if its version is the expected one.  flags: 0 or TXC_EPHEMERAL.  *version
+/* Creates or replaces an entry, if its version is the expected one.  flags: 0 or TXC_EPHEMERAL.  *version
  * receives the new version; version can be NULL.  Returns TXC_OK, TXC_ECONFLICT, TXC_ELIMIT (a quota), or an
  * error.  TXC_UNKNOWN: no answer in time; the change may have happened, or may yet happen, at most once. */
-int txc_node_put (txc_client_t *client, const char *name, const void *data, size_t size, uint64_t expected,
-                  unsigned flags, uint64_t *version);
+int txc_entry_put (txc_client_t *client, const char *name, const void *data, size_t size, uint64_t expected,
+                   unsigned flags, uint64_t *version);
 
-/* Deletes a node, if its version is the expected one.  Returns as txc_node_put, or TXC_ENONODE. */
-int txc_node_delete (txc_client_t *client, const char *name, uint64_t expected);
+/* Deletes an entry, if its version is the expected one.  Returns as txc_entry_put, or TXC_ENOENTRY. */
+int txc_entry_delete (txc_client_t *client, const char *name, uint64_t expected);
 
-/* Reads all nodes with a prefix, at one moment, sorted by name.  *nodes receives them; the caller must
+/* Reads all entries with a prefix, at one moment, sorted by name.  *entries receives them; the caller must
  * destroy them.  Returns TXC_OK, TXC_ELIMIT (more than 16 MiB), or an error. */
-int txc_node_list (txc_client_t *client, const char *prefix, txc_nodes_t **nodes);
+int txc_entry_list (txc_client_t *client, const char *prefix, txc_entries_t **entries);
 
-/* Waits up to wait_ms until a node with the prefix has changed after a position.  *nodes receives the latest
- * state of each such node, in the order of their versions, and the position for the next call.  It has no
- * node if the time has passed.  after 0: does the same as txc_node_list.  Returns TXC_OK or an error.
- * TXC_FORGOTTEN: deletions after this position are no longer known; begin again with 0. */
-int txc_node_watch (txc_client_t *client, const char *prefix, uint64_t after, uint32_t wait_ms,
-                    txc_nodes_t **nodes);
+/* Waits up to wait_ms until an entry with the prefix has changed after a position.  *entries receives the
+ * latest state of each such entry, in the order of their versions, and the position for the next call.  It
+ * has no entry if the time has passed.  after 0: does the same as txc_entry_list.  Returns TXC_OK or an
+ * error. TXC_FORGOTTEN: deletions after this position are no longer known; begin again with 0. */
+int txc_entry_watch (txc_client_t *client, const char *prefix, uint64_t after, uint32_t wait_ms,
+                     txc_entries_t **entries);
 
 /* Frees a list, and sets *self_p to NULL.  Does nothing if *self_p is NULL. */
-void txc_nodes_destroy (txc_nodes_t **self_p);
+void txc_entries_destroy (txc_entries_t **self_p);
 
 /* --- locks -------------------------------------------------------------- */
 
@@ -125,7 +125,7 @@ txc_lock_state_t txc_lock_await (txc_lock_t *self, txc_lock_state_t seen, uint32
 
 /* --- ending a wait ------------------------------------------------------ */
 
-/* Ends the call in which another thread waits at this moment.  txc_node_get, txc_node_list, txc_node_watch
+/* Ends the call in which another thread waits at this moment.  txc_entry_get, txc_entry_list, txc_entry_watch
  * and txc_lock_acquire return TXC_ECANCELED, and leave no lock behind.  txc_lock_await returns the state.
  * Other calls continue.  A call that does not wait for the leader yet is not affected: repeat this function
  * until the call has returned.  A signal handler must not call it. */
@@ -145,15 +145,15 @@ void txc_client_interrupt (txc_client_t *client, pthread_t thread);
  * process's. */
 int txc_tx_guard (txc_tx_t *tx, const char *lock, uint64_t sequencer);
 
-/* The transaction commits only if the node has this version, or TXC_NO_NODE. */
-int txc_tx_check_node (txc_tx_t *tx, const char *name, uint64_t expected);
+/* The transaction commits only if the entry has this version, or TXC_NO_ENTRY. */
+int txc_tx_check_entry (txc_tx_t *tx, const char *name, uint64_t expected);
 
-/* Does the same as txc_node_put, if and when the transaction commits. */
-int txc_tx_put_node (txc_tx_t *tx, const char *name, const void *data, size_t size, uint64_t expected,
-                     unsigned flags);
+/* Does the same as txc_entry_put, if and when the transaction commits. */
+int txc_tx_put_entry (txc_tx_t *tx, const char *name, const void *data, size_t size, uint64_t expected,
+                      unsigned flags);
 
-/* Deletes the node, if and when the transaction commits.  With TXC_ANY_VERSION it need not exist. */
-int txc_tx_delete_node (txc_tx_t *tx, const char *name, uint64_t expected);
+/* Deletes the entry, if and when the transaction commits.  With TXC_ANY_VERSION it need not exist. */
+int txc_tx_delete_entry (txc_tx_t *tx, const char *name, uint64_t expected);
 
 #if defined __GNUC__
 #pragma GCC visibility pop

@@ -546,7 +546,7 @@ static void test_each_item_needs_its_right (void **state)
                       plain = {.names = none, .readable = none};
     static const msg_type_t types[] = {MSG_KV_CHANGE, MSG_COMMIT};
     for (size_t i = 0; i < sizeof types / sizeof *types; i++)
-        for (kv_item_kind_t kind = NAME_NODE; kind <= NAME_LOCK_SHARED; kind++) {
+        for (kv_item_kind_t kind = NAME_ENTRY; kind <= NAME_LOCK_SHARED; kind++) {
             assert_false (s_denies (&shop, types[i], kind, "/mine/a"));
             assert_int_equal (s_denies (&shop, types[i], kind, "/read/a"), kind != NAME_CHECK);
             assert_true (s_denies (&shop, types[i], kind, "/other"));
@@ -570,7 +570,7 @@ static void test_a_read_needs_its_whole_prefix (void **state)
         const char *name;
         bool denied;
     } cases[] = {{"/mine/", false}, {"/read/a", false}, {"/mine", true}, {"/", true}, {"", true}};
-    static const uint8_t reads[] = {READ_NODE, READ_LIST, READ_WATCH, READ_LOCK};
+    static const uint8_t reads[] = {READ_ENTRY, READ_LIST, READ_WATCH, READ_LOCK};
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
         for (size_t j = 0; j < sizeof reads; j++) {
             msg_t message = {.type = MSG_KV_READ, .kv_read.what = reads[j]};

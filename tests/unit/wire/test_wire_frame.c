@@ -121,7 +121,7 @@ static void s_fill_required (msg_t *message)
     else if (message->type == MSG_DEADLOCK)
         message->deadlock.other = message->gtrid;
     else if (message->type == MSG_KV_READ)
-        message->kv_read.what = READ_NODE;
+        message->kv_read.what = READ_ENTRY;
     else if (message->type >= MSG_PAXOS_PREVOTE && message->type <= MSG_PAXOS_JOIN)
         message->paxos.replica = 1;
 }

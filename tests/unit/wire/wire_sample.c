@@ -627,10 +627,10 @@ static void s_fill_names (wire_sample_t *self, msg_type_t type)
         m->kv_read.number = s_u64();
         m->kv_read.sent_ms = s_u64();
         m->kv_read.after = s_u64();
-        m->kv_read.what = READ_NODE + s_below (READ_LOCK);
+        m->kv_read.what = READ_ENTRY + s_below (READ_LOCK);
         m->kv_read.keep = s_bool();
         m->kv_read.again = s_bool();
-        s_letters (m->kv_read.name, 0, NODE_NAME_MAX, "/!~az09", 7);
+        s_letters (m->kv_read.name, 0, KV_NAME_MAX, "/!~az09", 7);
         break;
     case MSG_KV_REPLY:
         m->kv_reply.session = s_u64();

@@ -86,15 +86,16 @@ void operations_add_item (client_parts_t *self, const session_event_t *event)
         return;
     }
     if (tx->joined)
-        error_set (&error, TXC_EPROTO, "only the process that began a transaction can add guards and nodes");
+        error_set (&error, TXC_EPROTO,
+                   "only the process that began a transaction can add guards and entries");
     else if (tx->gtrid.mode != MODE_2PC)
         error_set (&error, TXC_EMODE,
-                   "guards and nodes need two-phase commit: begin the transaction with TXC_MODE_2PC");
+                   "guards and entries need two-phase commit: begin the transaction with TXC_MODE_2PC");
     else if (tx->items.size + kv_item_size (item->name, item->size) > KV_ITEMS_MAX)
-        error_set (&error, TXC_ELIMIT, "the guards and nodes of one transaction can have %d bytes",
+        error_set (&error, TXC_ELIMIT, "the guards and entries of one transaction can have %d bytes",
                    KV_ITEMS_MAX);
     else if (tx->snapshot)
-        error_set (&error, TXC_EPROTO, "a snapshot commits nothing, so it cannot have guards and nodes");
+        error_set (&error, TXC_EPROTO, "a snapshot commits nothing, so it cannot have guards and entries");
     else if (!buffer_reserve (&tx->items, kv_item_size (item->name, item->size)))
         error_no_memory (&error);
     else

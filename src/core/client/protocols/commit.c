@@ -115,7 +115,7 @@ static bool s_is_all_committed (const client_tx_t *tx)
     for (uint32_t i = 0; i < tx->n_branches; i++)
         if (tx->branches[i].enlisted.state != ENLISTED_COMMITTED && tx->branches[i].phase != BRANCH_ENDED)
             return false;
-    return tx->n_branches > 0; /* only the leader knows the outcome of guards and nodes without a branch */
+    return tx->n_branches > 0; /* only the leader knows the outcome of guards and entries without a branch */
 }
 
 /* True if a rollback needs no confirmation: no branch can be prepared, so nobody can commit one by hand. */

@@ -46,7 +46,7 @@ typedef struct request {
     retry_t retry;
     uint64_t position; /* of a watch; the sequencer of a lock; the number of the lock that is awaited */
     blob_t *items;
-    char name[NODE_NAME_MAX + 1];
+    char name[KV_NAME_MAX + 1];
 } request_t;
 
 struct client_kv {
@@ -232,7 +232,7 @@ bool client_kv_renewed (client_kv_t *self, const msg_t *message)
         uint32_t lease_ms =
             message->kv_renewed.lease_ms ? message->kv_renewed.lease_ms : lease_duration_ms (self->lease);
         self->renewal.tries = 0;
-        /* A new leader changes no node until each cache has found it. */
+        /* A new leader changes no entry until each cache has found it. */
         uint64_t due_ms =
             sent_ms + (self->caching == CACHE_ON && lease_ms / 3 > AGAIN_MS ? AGAIN_MS : lease_ms / 3);
         self->renewal.due_ms = due_ms > self->context->now_ms ? due_ms : self->context->now_ms + 1;
@@ -373,7 +373,7 @@ static void s_begin_change (client_kv_t *self, const session_event_t *event)
 {
     const kv_item_t *item = event->item;
     bool locks = name_kind_is_lock (item->kind);
-    ASSERT (locks || kv_item_changes_node (item));
+    ASSERT (locks || kv_item_changes_entry (item));
     bool waits = locks && item->number;
     blob_t *items = s_encode (item);
     if (!items) {
@@ -411,7 +411,7 @@ static bool s_join (client_kv_t *self, request_t *watch)
 static void s_begin_read (client_kv_t *self, const session_event_t *event)
 {
     const kv_item_t *item = event->item;
-    bool keep = event->flags & FLAG_CACHED, watches = event->op == OP_NODE_WATCH;
+    bool keep = event->flags & FLAG_CACHED, watches = event->op == OP_ENTRY_WATCH;
     if (keep && client_cache_answer (&self->cache, item->name, self->context->now_ms, self->context->update,
                                      event->operation))
         return;
@@ -425,7 +425,7 @@ static void s_begin_read (client_kv_t *self, const session_event_t *event)
     bool quiet = watches && event->timeout_ms > 2 * AGAIN_MS;
     request_t *request =
         s_add (self, REQUEST_READING, event->operation, watches ? event->timeout_ms : s_wait_ms (self));
-    request->kind = watches ? READ_WATCH : event->op == OP_NODE_LIST ? READ_LIST : READ_NODE;
+    request->kind = watches ? READ_WATCH : event->op == OP_ENTRY_LIST ? READ_LIST : READ_ENTRY;
     request->keep = keep;
     request->caller = event->caller;
     request->position = item->number;
@@ -491,13 +491,13 @@ static const char *s_text (int code)
     case TXC_ELOCKED:
         return "another acquisition holds the lock, or waits for it";
     case TXC_ECONFLICT:
-        return "the node does not have the expected version";
+        return "the entry does not have the expected version";
     case TXC_EPERM:
         return "the keyring does not grant this name to this key (names=, read=)";
     case TXC_FORGOTTEN:
         return "the changes after this position are no longer known: begin again with position 0";
     case TXC_UNKNOWN:
-        return "the coordinator no longer knows the session, so the change may have happened: read the node";
+        return "the coordinator no longer knows the session, so the change may have happened: read the entry";
     default:
         return txc_strerror (code);
     }
@@ -511,7 +511,7 @@ static void s_finish (client_kv_t *self, request_t *request, int code, const msg
         if (code != TXC_OK)
             error_set (&completion->error, code, "%s: %s", request->name,
                        code != TXC_ELIMIT ? s_text (code)
-                       : reads            ? "the nodes have more than 16 MiB: use a longer prefix"
+                       : reads            ? "the entries have more than 16 MiB: use a longer prefix"
                                           : KV_QUOTA_TEXT);
         completion->number = reply ? reply->kv_reply.position : request->position;
         completion->body = reply ? blob_ref (reply->body) : NULL;
@@ -623,13 +623,13 @@ void client_kv_end (client_kv_t *self)
 {
     LIST_EACH (&self->all, link) {
         request_t *request = CONTAINER (link, request_t, link);
-        bool changes_node = request->state == REQUEST_CHANGING && request->kind <= NAME_DELETE;
+        bool changes_entry = request->state == REQUEST_CHANGING && request->kind <= NAME_DELETE;
         if (request->state == REQUEST_GRANTED) {
             request->state = REQUEST_LOST;
             self->n_locks--;
         } else if (request->state == REQUEST_CHANGING && request->kind == NAME_UNLOCK)
             s_finish (self, request, lease_state (self->lease) == LEASE_CLOSING ? TXC_OK : TXC_ELOST, NULL);
-        else if (request->state <= REQUEST_QUEUED && !changes_node)
+        else if (request->state <= REQUEST_QUEUED && !changes_entry)
             s_finish (self, request, TXC_ESESSION, NULL);
     }
     ASSERT (self->n_locks == 0);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * kv.h - nodes, locks and watches, on the application's side.
+ * kv.h - entries, locks and watches, on the application's side.
  *
  * Every request belongs to the session in which it was made.  A change is
  * repeated until its result is known, also when this session is lost: only the
@@ -26,7 +26,7 @@ uint64_t client_kv_sequencer (const client_kv_t *self, uint64_t lock);
 /* Takes KV_RENEWED.  False: the session has lapsed. */
 bool client_kv_renewed (client_kv_t *self, const msg_t *message);
 
-/* OP_KV_CHANGE, OP_NODE_*, OP_LOCK_* and OP_INTERRUPT. */
+/* OP_KV_CHANGE, OP_ENTRY_*, OP_LOCK_* and OP_INTERRUPT. */
 void client_kv_event (client_kv_t *self, const session_event_t *event);
 
 void client_kv_reply (client_kv_t *self, const msg_t *message);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The cache of nodes.  An entry is used only within the cache's lease.  Before a
- * node changes, the leader waits until this cache has dropped it, or until this
+ * The cache of entries.  An entry is used only within the cache's lease.  Before an
+ * entry changes, the leader waits until this cache has dropped it, or until this
  * lease is over (core/kv/caches.c).
  */
 #include <stdlib.h>
@@ -13,7 +13,7 @@
 
 typedef struct cached {
     hash_node_t node;
-    blob_t *body; /* NULL: there is no such node */
+    blob_t *body; /* NULL: there is no such entry */
     uint64_t position;
     char name[];
 } cached_t;
@@ -67,7 +67,7 @@ bool client_cache_answer (const client_cache_t *self, const char *name, uint64_t
     const cached_t *entry = now_ms < self->until_ms ? s_find (self, name) : NULL;
     if (!entry)
         return false;
-    completion_t *completion = update_complete (update, operation, entry->body ? TXC_OK : TXC_ENONODE);
+    completion_t *completion = update_complete (update, operation, entry->body ? TXC_OK : TXC_ENOENTRY);
     completion->body = blob_ref (entry->body);
     completion->number = entry->position;
     return true;
@@ -76,7 +76,7 @@ bool client_cache_answer (const client_cache_t *self, const char *name, uint64_t
 void client_cache_fill (client_cache_t *self, const char *name, const msg_t *reply)
 {
     ASSERT (reply->type == MSG_KV_REPLY);
-    /* An invalidation that has overtaken the answer may have been about this node. */
+    /* An invalidation that has overtaken the answer may have been about this entry. */
     if (!reply->kv_reply.keep || epoch_compare (reply->epoch, self->epoch) != 0 ||
         reply->kv_reply.invalidated < self->invalidated)
         return;

@@ -8,7 +8,7 @@
  * in another.  The session is used again when the old transaction has ended.
  *
  * Most clients never need more than the first session.  Only that one has locks,
- * watches and ephemeral nodes.
+ * watches and ephemeral entries.
  */
 #ifndef CORE_CLIENT_TABLES_LEASES_H
 #define CORE_CLIENT_TABLES_LEASES_H

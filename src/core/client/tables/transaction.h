@@ -131,7 +131,7 @@ typedef struct client_tx {
     /* From then on, the agents may end the database sessions of its enlisted branches; or NEVER_MS. */
     uint64_t overdue_ms;
     uint32_t databases; /* see Exec in txcoord.proto */
-    buffer_t items;     /* its guards and nodes */
+    buffer_t items;     /* its guards and entries */
     uint32_t n_branches;
     client_branch_t *branches;
     client_snapshot_t *snapshot; /* NULL: the transaction can write */

@@ -31,7 +31,7 @@ static bool s_roll_back_again (leadership_t *self, const msg_t *message)
     if (!gtx)
         return false;
     gtx->decision_logged = message->commit.decision_logged;
-    if (message->body && !message->denied) /* the reason would tell of nodes that it may not read */
+    if (message->body && !message->denied) /* the reason would tell of entries that it may not read */
         items_set_reason (self, gtx, message->body, false);
     phase2_rolled_back (self, gtx);
     return true;
@@ -190,7 +190,7 @@ static const state_session_t *s_admit (leadership_t *self, const msg_t *message)
     else if (message->body && (gtrid->mode != MODE_2PC || blob_size (message->body) > KV_ITEMS_MAX ||
                                !kv_items_fit_commit (kv_items_of (message->body))))
         s_refuse (self, message, TXC_EINVAL,
-                  "only a two-phase commit carries items, and only guards and nodes");
+                  "only a two-phase commit carries items, and only guards and entries");
     else if (self->context->space_low)
         s_refuse (self, message, TXC_ENOSPACE, "the coordinator's log is full: free space on its disk");
     else if (self->context->draining)
@@ -242,7 +242,7 @@ static bool s_admit_items (leadership_t *self, gtx_t *gtx, const msg_t *message)
     gtx->tell_client = false; /* the transaction may have no branch, so the leader answers */
     if (!message->denied)
         return true;
-    error_set (&error, TXC_EPERM, "the keyring does not grant one of its nodes or locks (names=, read=)");
+    error_set (&error, TXC_EPERM, "the keyring does not grant one of its entries or locks (names=, read=)");
     gtx_set_reason (gtx, &error);
     phase2_propose_abort (self, gtx);
     return false;

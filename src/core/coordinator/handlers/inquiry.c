@@ -344,7 +344,7 @@ void inquiry_from_client (leadership_t *self, const msg_t *message)
         code = gtx->state == GTX_COMMITTING ? TXC_OK : TXC_PENDING;
     else
         code = s_unrecorded (self, message);
-    /* The reason can name nodes and quote a database: only the transaction's own client gets it. */
+    /* The reason can name entries and quote a database: only the transaction's own client gets it. */
     const state_session_t *session = state_session (self->state, message->gtrid.session);
     bool own = !message->sender || (session && session->owner == message->sender);
     msg_t *reply = replies_answer (self, message->route, &message->gtrid, code,

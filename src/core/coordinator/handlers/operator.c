@@ -241,7 +241,7 @@ int operator_forget_agent (leadership_t *self, const char *name)
 
 int operator_break_lock (leadership_t *self, const char *lock)
 {
-    if (!node_name_is_valid (lock))
+    if (!kv_name_is_valid (lock))
         return TXC_EINVAL;
     if (!kv_is_obstructed (self->state->kv, lock))
         return TXC_ENOTA;

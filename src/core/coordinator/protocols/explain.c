@@ -56,7 +56,7 @@ static const char *s_branch_waits (const leadership_t *self, const gtx_t *gtx, c
     if (s_is_held (gtx))
         return "the end of a pause for a snapshot";
     if (gtx->waits_for_caches)
-        return "a client to drop a node from its cache (see txctl waits)";
+        return "a client to drop an entry from its cache (see txctl waits)";
     if (gtx->state == GTX_COMMIT_LOGGING || gtx->state == GTX_ABORT_LOGGING ||
         gtx->state == GTX_INTENT_LOGGING)
         return "the log";

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * items.h - proposes the records that change nodes and locks (core/kv).
+ * items.h - proposes the records that change entries and locks (core/kv).
  *
- * The items of a commit are its guards and nodes.  They are in its Commit record, so they apply with it.
+ * The items of a commit are its guards and entries.  They are in its Commit record, so they apply with it.
  */
 #ifndef CORE_COORDINATOR_PROTOCOLS_ITEMS_H
 #define CORE_COORDINATOR_PROTOCOLS_ITEMS_H
@@ -14,7 +14,7 @@
  * slot. */
 uint64_t items_propose (void *arg, const kv_change_t *change);
 
-/* Proposes the Commit record with the transaction's items, as soon as no cache has the changed nodes. */
+/* Proposes the Commit record with the transaction's items, as soon as no cache has the changed entries. */
 void items_submit (leadership_t *self, gtx_t *gtx);
 
 /* Notes which condition fails, as the reason of a rollback.  refused: its Commit was applied as an Abort. */

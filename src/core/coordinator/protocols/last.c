@@ -44,7 +44,7 @@ bool last_try (leadership_t *self, gtx_t *gtx)
         error_set (
             &error, two ? TXC_EINVAL : TXC_EMODE, "%s",
             two ? "two of its resource managers are last resources: a transaction can have one"
-                : "a transaction with guards or nodes cannot have a last resource, which would decide it");
+                : "a transaction with guards or entries cannot have a last resource, which would decide it");
         gtx_set_reason (gtx, &error);
         phase2_propose_abort (self, gtx);
         return true;

@@ -74,7 +74,7 @@ typedef struct gtx {
     errinfo_t *error;      /* the reason for the rollback; NULL: not known */
     char *label;           /* the application's name for the transaction, or NULL */
     bool waits_for_caches; /* its Commit is not proposed yet */
-    blob_t *items;         /* its guards and nodes; NULL: none */
+    blob_t *items;         /* its guards and entries; NULL: none */
     uint32_t quota;        /* of its client's key, for them */
     quorum_t quorum;       /* 3pc: the state of this terminator */
     uint64_t highest;      /* 3pc: the highest number that was received */

@@ -73,7 +73,7 @@ static int s_use_connections (void)
 static int s_call (uint32_t ms)
 {
     txc_lock_t *lock;
-    txc_nodes_t *nodes;
+    txc_entries_t *entries;
     if (s_is ("begin") || s_is ("begin_batch")) {
         s_options.timeout_ms = s_options.grace_ms = ms;
         s_options.batch = s_is ("begin_batch");
@@ -108,7 +108,7 @@ static int s_call (uint32_t ms)
     if (s_is ("lock"))
         return txc_lock_acquire (s_client, "/lock", 0, ms, &lock);
     if (s_is ("watch"))
-        return txc_node_watch (s_client, "/", 1, ms, &nodes);
+        return txc_entry_watch (s_client, "/", 1, ms, &entries);
     if (!s_is ("connect"))
         return s_use_connections();
     MUST (!txc_client_new (getenv ("TXCOORD"), &(txc_client_options_t){.connect_timeout_ms = ms}));

@@ -27,8 +27,8 @@ async def stream():
     async def lines():
         async with client.lock("/stream"), client.begin(timeout=600) as tx:
             await tx.execute("bank_pg", "UPDATE acct SET bal = bal - 1 WHERE id = 1")
-            async for nodes in client.watch("/quiet/"):
-                yield f"{len(nodes)} nodes\n"
+            async for entries in client.watch("/quiet/"):
+                yield f"{len(entries)} entries\n"
 
     return StreamingResponse(lines())
 

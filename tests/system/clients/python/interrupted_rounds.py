@@ -4,7 +4,7 @@
 A round runs one scenario, and disturbs it at a random point after one chosen call has begun.  Afterwards:
 - The scenario has ended, with the disturbance's exception and no other.
 - No lock and no row is still locked.  Sessions and transactions have long time-outs, which therefore hide nothing.
-- The databases, the nodes and the watch agree with what the program was told, and enlisted connections can be used
+- The databases, the entries and the watch agree with what the program was told, and enlisted connections can be used
   again.
 
 Each kind of disturbance runs in a process of its own.  A seed repeats the choices, but not the timing.
@@ -149,10 +149,10 @@ async def a_joined_transaction(r):
 async def a_guarded_commit(r):
     async with r.client.lock(LOCK) as lock, r.client.begin(timeout=FOREVER) as r.tx:
         await r.tx.guard(lock)
-        await r.tx.check_node("/none", txcoord.NO_NODE)
-        await r.tx.delete_node("/other")
-        r.writes_node = True
-        await r.tx.put_node("/committed", r.name)
+        await r.tx.check_entry("/none", txcoord.NO_ENTRY)
+        await r.tx.delete_entry("/other")
+        r.writes_entry = True
+        await r.tx.put_entry("/committed", r.name)
         await r.tx.execute("bank_pg", TAKE)
         await r.tx.execute("bank_my", GIVE)
 
@@ -171,19 +171,19 @@ async def a_busy_lock(r):
         pass
 
 
-async def nodes(r):
-    version = await r.client.put_node("/nodes/a", r.name)
-    assert (await r.client.get_node("/nodes/a")).version >= version, "get"
-    assert [node.text for node in await r.client.list_nodes("/nodes/")] == [r.name], "list"
-    with contextlib.suppress(txcoord.NoNode):  # a forked child may have been faster
-        await r.client.delete_node("/nodes/a")
+async def entries(r):
+    version = await r.client.put_entry("/entries/a", r.name)
+    assert (await r.client.get_entry("/entries/a")).version >= version, "get"
+    assert [entry.text for entry in await r.client.list_entries("/entries/")] == [r.name], "list"
+    with contextlib.suppress(txcoord.NoEntry):  # a forked child may have been faster
+        await r.client.delete_entry("/entries/a")
 
 
 async def a_change(r):
     r.watch = r.client.watch("/watched/", after=r.position)
     async for r.changes in r.watch:
         break
-    assert [node.name for node in r.changes] == ["/watched/a"] and r.watch.position > r.position, "the change"
+    assert [entry.name for entry in r.changes] == ["/watched/a"] and r.watch.position > r.position, "the change"
 
 
 async def no_change(r):
@@ -222,7 +222,7 @@ class Abandoned(Exception):
 
 SCENARIOS = (statements, a_long_statement, own_connections, an_explicit_commit, an_explicit_rollback, an_explicit_close,
              a_function,
-             a_joined_transaction, a_guarded_commit, a_held_lock, a_busy_lock, nodes, a_change, no_change,
+             a_joined_transaction, a_guarded_commit, a_held_lock, a_busy_lock, entries, a_change, no_change,
              a_client_of_its_own, a_client_that_is_closed_early, one_shots, a_snapshot)
 
 
@@ -302,7 +302,7 @@ class Round:
         self.name, self.target = name, target
         self.will_be_interrupted = target is not None and kind.interrupts
         self.tx = self.watch = self.changes = self.kept = self.error = None
-        self.in_driver = self.writes_node = self.disturbed = self.must_raise = False
+        self.in_driver = self.writes_entry = self.disturbed = self.must_raise = False
         # True if the program's variables and the exception are dropped before the locks are checked.  Python can raise
         # a handler's exception just outside a `with` block.  Then only the garbage collector can clean up.
         self.may_need_collector = False
@@ -324,8 +324,8 @@ class Kind:
         self.my = {"unix_socket": options.mariadb, "user": "app"}
         self.observer = txcoord.Client(self.endpoint)
         self.busy_lock = self.observer.lock(BUSY_LOCK, shared=True)
-        self.position = self.observer.put_node("/committed", "")
-        self.observer.put_node("/watched/a", "")
+        self.position = self.observer.put_entry("/committed", "")
+        self.observer.put_entry("/watched/a", "")
         self.readers = psycopg2.connect(**self.pg), pymysql.connect(database="bank", **self.my)
         self.balances = self.lock_the_rows()
         self.scenarios = without_asyncio()
@@ -405,8 +405,8 @@ class Kind:
         moved = int(outcome == Code.OK)
         expected, self.balances = (self.balances[0] - moved, self.balances[1] + moved), self.lock_the_rows()
         assert self.balances == expected, f"the balances after {outcome!r}: {self.balances}, not {expected}"
-        if r.writes_node:
-            assert (self.observer.get_node("/committed").text == r.name) == bool(moved), f"the node after {outcome!r}"
+        if r.writes_entry:
+            assert (self.observer.get_entry("/committed").text == r.name) == bool(moved), f"the entry after {outcome!r}"
 
     def run(self, rounds):
         gc.disable()  # a reference cycle in the package must not keep a lock until some later collection

@@ -57,7 +57,7 @@ def anyio_lets_the_event_loop_sleep_while_a_cancelled_commit_ends(endpoint):
         async with txcoord.aio.Client(endpoint) as client:
             with anyio.CancelScope() as scope:
                 async with client.begin() as tx:
-                    await tx.put_node("/anyio", "1")
+                    await tx.put_entry("/anyio", "1")
                     signal_coordinator(signal.SIGSTOP)
                     watcher = asyncio.create_task(watch_the_loop())
                     scope.cancel()
@@ -210,7 +210,7 @@ def a_child_does_not_wait_for_the_call_during_which_it_was_forked(endpoint):
 def a_child_s_close_frees_its_locks_although_the_parent_was_in_a_call(endpoint):
     client = txcoord.Client(endpoint)
     signal_coordinator(signal.SIGSTOP)
-    put = ThreadPoolExecutor(1).submit(client.put_node, "/parent", "1")
+    put = ThreadPoolExecutor(1).submit(client.put_entry, "/parent", "1")
     poll(lambda: client._waits, PATIENCE, "the thread is in its call")
     child = os.fork()
     signal_coordinator(signal.SIGCONT)

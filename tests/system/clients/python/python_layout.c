@@ -116,19 +116,19 @@ static void s_enlisting (void)
 
 static void s_names (void)
 {
-    STRUCT ("NodeInfo", txc_node_t);
-    MEMBER (txc_node_t, name);
-    MEMBER (txc_node_t, data);
-    MEMBER (txc_node_t, size);
-    MEMBER (txc_node_t, version);
-    MEMBER (txc_node_t, position);
-    MEMBER (txc_node_t, ephemeral);
-    MEMBER (txc_node_t, deleted);
+    STRUCT ("EntryInfo", txc_entry_t);
+    MEMBER (txc_entry_t, name);
+    MEMBER (txc_entry_t, data);
+    MEMBER (txc_entry_t, size);
+    MEMBER (txc_entry_t, version);
+    MEMBER (txc_entry_t, position);
+    MEMBER (txc_entry_t, ephemeral);
+    MEMBER (txc_entry_t, deleted);
     putchar ('\n');
-    STRUCT ("NodesInfo", txc_nodes_t);
-    MEMBER (txc_nodes_t, items);
-    MEMBER (txc_nodes_t, count);
-    MEMBER (txc_nodes_t, position);
+    STRUCT ("EntriesInfo", txc_entries_t);
+    MEMBER (txc_entries_t, items);
+    MEMBER (txc_entries_t, count);
+    MEMBER (txc_entries_t, position);
     putchar ('\n');
 }
 

@@ -461,7 +461,7 @@ def test_a_refused_call_leaves_only_rollback(cluster, client):
               (lambda tx: tx.execute("Bank My", GIVE, (1, 9)), "name of a resource manager"),
               (lambda tx: tx.execute("bank_my", GIVE, ("x" * 20_000_000, 9)), "larger than"),
               (lambda tx: tx.savepoint("bank_pg", "a b"), "savepoint"), (lambda tx: tx.guard("/lock"), "sequencer"),
-              (lambda tx: tx.put_node("/node", 5), "str or bytes"), (after_the_last_statement, "last"),
+              (lambda tx: tx.put_entry("/entry", 5), "str or bytes"), (after_the_last_statement, "last"),
               (lambda tx: tx.executemany("bank_my", GIVE, failing_rows()), "no more")]
     for call, said in calls:
         with contextlib.closing(client.begin()) as tx:

@@ -623,8 +623,8 @@ async def state(connection):
 @in_event_loop
 async def test_a_connection_comes_back_as_it_was(cluster, client):
     endings = {"one phase": lambda: tx.commit(), "rollback": lambda: tx.rollback(), "close": lambda: tx.close(),
-               "two phases": lambda: tx.put_node("/present", ""),
-               "a rollback after the prepare": lambda: tx.check_node("/absent", 7),
+               "two phases": lambda: tx.put_entry("/present", ""),
+               "a rollback after the prepare": lambda: tx.check_entry("/absent", 7),
                "a failed statement": lambda: rows(connection, "SELECT * FROM absent"),
                "COMMIT as SQL": lambda: rows(connection, "COMMIT"),
                "ROLLBACK as SQL": lambda: rows(connection, "ROLLBACK")}

@@ -552,7 +552,7 @@ def test_a_connection_comes_back_as_it_was(cluster, client, connect, rm, autocom
                "rollback": lambda: tx.rollback(), "close": lambda: tx.close(), "dropped": lambda: None,
                "cancelled": lambda: commits_after(tx.cancel),
                "a refused call": lambda: commits_after(connection.commit),
-               "a rollback after the prepare": lambda: commits_after(lambda: tx.check_node("/absent", 7)),
+               "a rollback after the prepare": lambda: commits_after(lambda: tx.check_entry("/absent", 7)),
                "a failed statement": lambda: commits_after(lambda: rows(connection, "SELECT * FROM absent")),
                "COMMIT as SQL": lambda: commits_after(lambda: rows(connection, "COMMIT")),
                "ROLLBACK as SQL": lambda: commits_after(lambda: rows(connection, "ROLLBACK"))}

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Nodes, watches, locks and guarded commits in the Python package, and the example election.py."""
+"""Entries, watches, locks and guarded commits in the Python package, and the example election.py."""
 import asyncio
 import contextlib
 import functools
@@ -16,7 +16,7 @@ import txcoord
 import txcoord.aio
 from cluster import Cluster, Process, balances, poll
 from paths import PYTHONPATH, TOP
-from txcoord import NO_NODE, Code, Conflict, LockLost, LockState, Locked, NoNode, RolledBack
+from txcoord import NO_ENTRY, Code, Conflict, LockLost, LockState, Locked, NoEntry, RolledBack
 from txcoord.native import lib
 
 BALANCE, PATIENCE = 100000, 40
@@ -62,45 +62,45 @@ def client(cluster):
         yield client
 
 
-# --- nodes and watches
+# --- entries and watches
 
 
-def test_nodes_are_put_read_and_deleted(client):
-    assert client.list_nodes("/n/") == [], "an empty list"
-    with pytest.raises(NoNode) as caught:
-        client.get_node("/n/b")
-    assert not caught.value.retryable, "no node"
-    first = client.put_node("/n/b", "grüß", expected=NO_NODE)
-    node = client.get_node("/n/b")
-    assert (node.name, node.data, node.text, node.version) == ("/n/b", "grüß".encode(), "grüß", first), f"text: {node}"
+def test_entries_are_put_read_and_deleted(client):
+    assert client.list_entries("/n/") == [], "an empty list"
+    with pytest.raises(NoEntry) as caught:
+        client.get_entry("/n/b")
+    assert not caught.value.retryable, "no entry"
+    first = client.put_entry("/n/b", "grüß", expected=NO_ENTRY)
+    entry = client.get_entry("/n/b")
+    assert (entry.name, entry.data, entry.text, entry.version) == ("/n/b", "grüß".encode(), "grüß", first)
     with pytest.raises(Conflict) as caught:
-        client.put_node("/n/b", "x", expected=NO_NODE)
+        client.put_entry("/n/b", "x", expected=NO_ENTRY)
     assert caught.value.retryable, "it exists"
     for data in (b"\0\xff\0", bytearray(b"ab"), memoryview(b"abcd").cast("H"), b"", bytes(4096)):
-        client.put_node("/n/a", data)
-        assert client.get_node("/n/a").data == bytes(data), f"bytes: {data}"
-    assert [one.name for one in client.list_nodes("/n/")] == ["/n/a", "/n/b"], "sorted by name"
-    second = client.put_node("/n/b", "x", expected=first)
+        client.put_entry("/n/a", data)
+        assert client.get_entry("/n/a").data == bytes(data), f"bytes: {data}"
+    assert [one.name for one in client.list_entries("/n/")] == ["/n/a", "/n/b"], "sorted by name"
+    second = client.put_entry("/n/b", "x", expected=first)
     with pytest.raises(Conflict):
-        client.delete_node("/n/b", expected=first)
-    client.delete_node("/n/b", expected=second)
-    with pytest.raises(NoNode):
-        client.delete_node("/n/b")
+        client.delete_entry("/n/b", expected=first)
+    client.delete_entry("/n/b", expected=second)
+    with pytest.raises(NoEntry):
+        client.delete_entry("/n/b")
 
 
 def test_wrong_arguments_are_refused(client):
     with pytest.raises(TypeError):
-        client.put_node("/w", 5)
+        client.put_entry("/w", 5)
     with pytest.raises(ValueError):
-        client.put_node("/w", "x", expected=-1)
+        client.put_entry("/w", "x", expected=-1)
     with pytest.raises(ValueError):
-        client.put_node("/w\0x", "x")
+        client.put_entry("/w\0x", "x")
     with pytest.raises(ValueError):
         client.lock("/w", timeout=-1)
     with pytest.raises(txcoord.Error) as caught:
-        client.put_node("/w", bytes(4097))
+        client.put_entry("/w", bytes(4097))
     assert caught.value.code == Code.ELIMIT, "too large"
-    for call in (client.get_node, client.list_nodes, client.lock):
+    for call in (client.get_entry, client.list_entries, client.lock):
         with pytest.raises(txcoord.Error) as caught:
             call("w")
         assert "must begin with '/'" in caught.value.text, "a name"
@@ -117,24 +117,24 @@ def test_wrong_arguments_are_refused(client):
 
 
 def test_a_watch_gives_each_change_once(cluster, client):
-    client.put_node("/watch/a", "1")
+    client.put_entry("/watch/a", "1")
     watch = client.watch("/watch/")
-    assert [node.text for node in next(watch)] == ["1"], "first all nodes"
+    assert [entry.text for entry in next(watch)] == ["1"], "first all entries"
     with txcoord.Client(cluster.endpoint) as other:
         step = apart(next, watch)
         until_waiting(client)
-        other.put_node("/elsewhere", "x")
-        other.put_node("/watch/b", "2", ephemeral=True)
-        nodes = step.result(PATIENCE)
-        assert [(node.text, node.ephemeral, node.deleted) for node in nodes] == [("2", True, False)], \
-            f"the change: {nodes}"
-    nodes = next(watch)
-    assert [(node.name, node.deleted) for node in nodes] == [("/watch/b", True)], f"gone with its session: {nodes}"
-    assert next(client.watch("/watch/", after=nodes.position, timeout=0.05)) == [], "a time-out"
-    watch = client.watch("/watch/", after=nodes.position + (1 << 50))  # the coordinator does not know this position
+        other.put_entry("/elsewhere", "x")
+        other.put_entry("/watch/b", "2", ephemeral=True)
+        entries = step.result(PATIENCE)
+        assert [(entry.text, entry.ephemeral, entry.deleted) for entry in entries] == [("2", True, False)], \
+            f"the change: {entries}"
+    entries = next(watch)
+    assert [(entry.name, entry.deleted) for entry in entries] == [("/watch/b", True)], "gone with its session"
+    assert next(client.watch("/watch/", after=entries.position, timeout=0.05)) == [], "a time-out"
+    watch = client.watch("/watch/", after=entries.position + (1 << 50))  # the coordinator does not know this position
     with pytest.raises(txcoord.Forgotten):
         next(watch)
-    assert [node.name for node in next(watch)] == ["/watch/a"], "all nodes again"
+    assert [entry.name for entry in next(watch)] == ["/watch/a"], "all entries again"
 
 
 # --- locks
@@ -158,15 +158,15 @@ def test_locks_exclude_and_are_released(client):
     apart(client.lock, "/l", timeout=PATIENCE).result()
 
 
-def test_a_commit_checks_guards_and_nodes(cluster, client):
-    client.put_node("/t/old", "x")
+def test_a_commit_checks_guards_and_entries(cluster, client):
+    client.put_entry("/t/old", "x")
     with client.lock("/t") as lock, client.begin() as tx:
         tx.guard(lock.name, lock.sequencer)
-        tx.check_node("/t/none", NO_NODE)
-        tx.put_node("/t/n", "1", ephemeral=True)
-        tx.delete_node("/t/old")
+        tx.check_entry("/t/none", NO_ENTRY)
+        tx.put_entry("/t/n", "1", ephemeral=True)
+        tx.delete_entry("/t/old")
         move(tx, 2)
-    assert [(node.name, node.ephemeral) for node in client.list_nodes("/t/")] == [("/t/n", True)], "the nodes"
+    assert [(entry.name, entry.ephemeral) for entry in client.list_entries("/t/")] == [("/t/n", True)], "the entries"
     tries = []
 
     def attempt(add, tx):
@@ -175,9 +175,9 @@ def test_a_commit_checks_guards_and_nodes(cluster, client):
         move(tx, 2)
 
     for kind, count, add in ((LockLost, 1, lambda tx: tx.guard(lock)),
-                             (Conflict, 3, lambda tx: tx.check_node("/t/n", NO_NODE)),
-                             (Conflict, 3, lambda tx: tx.put_node("/t/n", "2", expected=1)),
-                             (Conflict, 3, lambda tx: tx.delete_node("/t/n", expected=1))):
+                             (Conflict, 3, lambda tx: tx.check_entry("/t/n", NO_ENTRY)),
+                             (Conflict, 3, lambda tx: tx.put_entry("/t/n", "2", expected=1)),
+                             (Conflict, 3, lambda tx: tx.delete_entry("/t/n", expected=1))):
         tries.clear()
         with pytest.raises(kind) as caught:
             txcoord.run(client, functools.partial(attempt, add), tries=3)
@@ -216,7 +216,7 @@ def ctrl_c(when):
 
 
 def test_ctrl_c_ends_a_wait(client):
-    watch = client.watch("/int", after=client.list_nodes("/int").position)
+    watch = client.watch("/int", after=client.list_entries("/int").position)
     with client.lock("/int", shared=True) as lock:
         apart(ctrl_c, lambda: until_queued(client, "/int"))
         with pytest.raises(KeyboardInterrupt):
@@ -227,8 +227,8 @@ def test_ctrl_c_ends_a_wait(client):
             with pytest.raises(KeyboardInterrupt):
                 call()
         assert lock.state == LockState.HELD, "still held"
-    client.put_node("/int", "1")
-    assert [node.text for node in next(watch)] == ["1"], "the watch goes on"
+    client.put_entry("/int", "1")
+    assert [entry.text for entry in next(watch)] == ["1"], "the watch goes on"
 
 
 def test_a_waiting_lock_keeps_its_place(cluster, client):
@@ -256,7 +256,7 @@ def test_close_ends_the_waits_of_other_threads(cluster, client):
         for _ in range(20):  # close meets the calls at different steps
             other = txcoord.Client(cluster.endpoint)
             lock = other.lock("/close/own", timeout=0)
-            watch = other.watch("/close", after=other.list_nodes("/close").position)
+            watch = other.watch("/close", after=other.list_entries("/close").position)
             state, calls = apart(lock.wait), (apart(other.lock, "/close/busy"), apart(next, watch))
             until_waiting(other, 3)
             other.close()
@@ -295,12 +295,12 @@ def test_ctrl_c_at_the_last_moment_loses_nothing(client):
             client.lock("/late")
         kept = caught.value  # its traceback keeps the Lock alive
     assert is_free(client, "/late"), f"the lock is released: {kept}"
-    watch = client.watch("/late", after=client.list_nodes("/late").position, timeout=0)
-    client.put_node("/late", "1")
-    with behind("txc_node_watch", interrupt):
+    watch = client.watch("/late", after=client.list_entries("/late").position, timeout=0)
+    client.put_entry("/late", "1")
+    with behind("txc_entry_watch", interrupt):
         with pytest.raises(KeyboardInterrupt):
             next(watch)
-    assert [node.text for node in next(watch)] == ["1"], "the change is given again"
+    assert [entry.text for entry in next(watch)] == ["1"], "the change is given again"
 
 
 # --- asyncio
@@ -324,17 +324,17 @@ async def failure(awaitable):
 
 @in_event_loop
 async def test_asyncio_has_the_same_calls(client, aio):
-    version = await aio.put_node("/aio/a", "1", expected=NO_NODE, ephemeral=True)
-    assert (await aio.get_node("/aio/a", cached=True)).ephemeral, "get"
-    assert isinstance(await failure(aio.delete_node("/aio/a", expected=NO_NODE)), Conflict), "delete"
+    version = await aio.put_entry("/aio/a", "1", expected=NO_ENTRY, ephemeral=True)
+    assert (await aio.get_entry("/aio/a", cached=True)).ephemeral, "get"
+    assert isinstance(await failure(aio.delete_entry("/aio/a", expected=NO_ENTRY)), Conflict), "delete"
     async with aio.lock("/aio") as lock, aio.begin() as tx:
         assert lock.state == await lock.wait(timeout=0) == LockState.HELD, "held"
         assert isinstance(await failure(aio.lock("/aio", timeout=0)), Locked), "locked"
         await tx.guard(lock)
-        await tx.check_node("/aio/a", version)
-        await tx.delete_node("/aio/a", expected=version)
-        await tx.put_node("/aio/b", b"2")
-    assert [node.text for node in await aio.list_nodes("/aio/")] == ["2"], "the nodes"
+        await tx.check_entry("/aio/a", version)
+        await tx.delete_entry("/aio/a", expected=version)
+        await tx.put_entry("/aio/b", b"2")
+    assert [entry.text for entry in await aio.list_entries("/aio/")] == ["2"], "the entries"
     lock = await aio.lock("/aio", shared=True, timeout=0)
     assert is_free(client, "/aio", shared=True) and not is_free(client, "/aio"), "shared"
     del lock
@@ -349,7 +349,7 @@ async def test_a_cancelled_task_stops_waiting(client, aio):
         task.cancel()
         assert isinstance(await failure(task), asyncio.CancelledError), "cancelled"
 
-    watch = aio.watch("/cancel", after=client.list_nodes("/cancel").position)
+    watch = aio.watch("/cancel", after=client.list_entries("/cancel").position)
     async with aio.lock("/cancel", shared=True) as lock:
         await cancel(aio.lock("/cancel"), until_queued, client, "/cancel")
         poll(lambda: is_free(client, "/cancel", shared=True), PATIENCE, "the request has left the queue")
@@ -365,9 +365,9 @@ async def test_a_cancelled_task_stops_waiting(client, aio):
         task.cancel()
         return await failure(task)
 
-    await cancel_too_late(watch.__anext__(), lambda: client.put_node("/cancel", "1"))
-    assert watch.position < client.get_node("/cancel").version, "the position has not moved"
-    assert [node.text for node in await watch.__anext__()] == ["1"], "the change is given again"
+    await cancel_too_late(watch.__anext__(), lambda: client.put_entry("/cancel", "1"))
+    assert watch.position < client.get_entry("/cancel").version, "the position has not moved"
+    assert [entry.text for entry in await watch.__anext__()] == ["1"], "the change is given again"
     holder = client.lock("/cancel")
     kept = await cancel_too_late(aio.lock("/cancel"), holder.release)
     assert is_free(client, "/cancel"), f"the lock is released: {kept}"
@@ -408,14 +408,14 @@ def test_the_example_replaces_a_killed_and_a_stopped_leader(cluster, client):
     poll(lambda: said(stopped, "no longer the leader") and said(stopped, f"the leader is {last}"), PATIENCE,
          "it learns")
     assert len(said(stopped, "moved")) <= before + 1, f"at most a commit from before the stop: {cluster.tail(stopped)}"
-    assert client.get_node("/bank/leader").text == last, "the node"
+    assert client.get_entry("/bank/leader").text == last, "the entry"
     for address in (stopped, last):
         workers[address].signal(signal.SIGINT)
         poll(lambda: not workers[address].running(), PATIENCE, "Ctrl-C ends a worker")
     with client.lock("/bank/leader", timeout=PATIENCE):  # all its transactions have ended
         pg, my = balances(cluster, 1)
     assert pg + my == 2 * BALANCE and my >= BALANCE + 3, f"the money adds up: {(pg, my)}"
-    poll(lambda: not client.list_nodes("/bank/"), PATIENCE, "the node is deleted")
+    poll(lambda: not client.list_entries("/bank/"), PATIENCE, "the entry is deleted")
 
 
 # --- the last test, because the session of the shared client may end in it
@@ -423,14 +423,14 @@ def test_the_example_replaces_a_killed_and_a_stopped_leader(cluster, client):
 
 def test_a_silent_coordinator_makes_a_lock_uncertain(cluster, client):
     with txcoord.Client(cluster.endpoint, request_timeout=5) as other:
-        client.put_node("/c", "1")
-        assert other.get_node("/c", cached=True).text == "1", "cached"
-        client.put_node("/c", "2")
-        assert other.get_node("/c", cached=True).text == "2", "never stale"
+        client.put_entry("/c", "1")
+        assert other.get_entry("/c", cached=True).text == "1", "cached"
+        client.put_entry("/c", "2")
+        assert other.get_entry("/c", cached=True).text == "2", "never stale"
         lock = other.lock("/silent")
         cluster.group.process(1).signal(signal.SIGSTOP)
         try:
-            put, get = apart(other.put_node, "/silent", "x"), apart(other.get_node, "/c")
+            put, get = apart(other.put_entry, "/silent", "x"), apart(other.get_entry, "/c")
             assert lock.wait(timeout=PATIENCE) == LockState.UNCERTAIN, "uncertain"
             with pytest.raises(txcoord.OutcomeUnknown) as caught:
                 put.result(PATIENCE)

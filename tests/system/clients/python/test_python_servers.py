@@ -94,7 +94,7 @@ def test_uvicorn_frees_the_locks_of_a_client_that_leaves_a_stream(cluster):
     before = balances(cluster)
     with served(cluster, sys.executable, "-m", "uvicorn", "asgi_app:app", "--uds", "{}") as get:
         with get("/stream") as stream:
-            assert stream.readline() == b"0 nodes\n", "the first line"
+            assert stream.readline() == b"0 entries\n", "the first line"
             for what in ("lock", "row"):
                 assert get(f"/impatient/{what}").read() == b'"gave up"', f"move_on_after ends the wait for a {what}"
         with txcoord.Client(cluster.endpoint) as client, client.lock("/stream", timeout=PATIENCE), \

@@ -19,7 +19,7 @@ txc_client_t *client; txc_tx_t *tx; PGconn *pg; int rc;
 struct { int has_remote_item; } *order;
 txc_work_fn place_in_both_databases;
 int place_locally (void *), fail (txc_error_info_t);
-void forget_all (void), apply (const txc_node_t *), run (txc_step_t *), go_on (void *, int), on_result (void *, int);
+void forget_all (void), apply (const txc_entry_t *), run (txc_step_t *), go_on (void *, int), on_result (void *, int);
 """
 
 

@@ -250,9 +250,9 @@ def test_a_single_coordinator_counts_again_from_its_log_after_a_crash():
         with txcoord.Client(single.endpoint) as client:
             for _ in range(3):
                 with client.begin() as tx:
-                    tx.put_node("/setting", b"1")
+                    tx.put_entry("/setting", b"1")
             with pytest.raises(txcoord.Conflict), client.begin() as failed:
-                failed.put_node("/setting", b"2", expected=txcoord.NO_NODE)
+                failed.put_entry("/setting", b"2", expected=txcoord.NO_ENTRY)
         single.group.kill(1)
         single.group.start(1)
         await_total(gate, "commits", since, 3)

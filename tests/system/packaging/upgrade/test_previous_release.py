@@ -87,7 +87,7 @@ def test_a_drained_cluster_keeps_its_outcomes_and_goes_on(old_build, replicas):
         with txcoord.Client(site.endpoint) as client:
             transfer_on_own_connections(site, client)
             assert {client.outcome(gtrid) for gtrid in old + new} == {txcoord.Code.OK}
-            assert client.get_node("/setting").text == "kept"
+            assert client.get_entry("/setting").text == "kept"
         assert balances(site, 1) == (95, 105)
         poll(lambda: not site.postgres.markers("committed") + site.mariadb.markers("committed"), 60,
              "markers are swept")

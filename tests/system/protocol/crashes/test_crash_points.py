@@ -250,7 +250,7 @@ UNREACHABLE = {"*.FORMAT": "the group is formatted once",
                "append.*.COPY": "only a second writable copy of a database causes it: test_health.py",
                "append.*.ACKNOWLEDGE": "only an operator writes it: test_health.py",
                "append.*.DAMAGE": "only checkpoints have this record",
-               "append.*.LAPSE": "only an expired lease of locks and nodes needs it: txsim --names",
+               "append.*.LAPSE": "only an expired lease of locks and entries needs it: txsim --names",
                "append.*.AGENT": "an agent is put on record once",
                "work.*.END_SESSION": "only an application that hangs needs it: test_enlist.py"}
 ONLY_3PC = ("*.TERMINATE", "*.PARTICIPANT_STATE", "*.PRE_DECIDE", "*.PRE_DECIDED", "*.DECIDED", "*.WRITE_ROWS",

@@ -19,7 +19,7 @@ from disks import enter_mount_namespace
 from enlisted import accounts
 from power import Disk
 
-PG, MY, LAST, NODES = "bank_pg", "bank_my", "last_pg", "nodes"
+PG, MY, LAST, ENTRIES = "bank_pg", "bank_my", "last_pg", "entries"
 SERVER_OF = {PG: "postgres", MY: "mariadb"}
 BINARY_LOG = ["--log-bin=binlog", "--binlog-format=ROW", "--sync-binlog=1", "--server-id=1"]
 INSERT = "INSERT INTO kept VALUES ({})".format
@@ -99,8 +99,8 @@ class Site(contextlib.ExitStack):
 
     def kept(self, rm):
         """Returns the numbers that are committed there."""
-        if rm == NODES:
-            return {int(node.name.removeprefix("/kept/")) for node in self.client.list_nodes("/kept/")}
+        if rm == ENTRIES:
+            return {int(entry.name.removeprefix("/kept/")) for entry in self.client.list_entries("/kept/")}
         return {number for number, in self.rows(rm, "SELECT id FROM kept")}
 
     # --- faults
@@ -154,8 +154,8 @@ def through_agents(*rms, **options):
     def commit(site, number):
         with contextlib.closing(site.client.begin(**options)) as tx:
             for rm in rms:
-                if rm == NODES:
-                    tx.put_node(f"/kept/{number}", "")
+                if rm == ENTRIES:
+                    tx.put_entry(f"/kept/{number}", "")
                 else:
                     tx.execute(rm, INSERT(number))
             tx.commit()
@@ -187,9 +187,9 @@ def in_a_batch(*rms):
     return commit
 
 
-def node(site, number):
-    site.client.put_node(f"/kept/{number}", "")
-    return [NODES]
+def entry(site, number):
+    site.client.put_entry(f"/kept/{number}", "")
+    return [ENTRIES]
 
 
 # A path with one writer has a way for each database.
@@ -206,8 +206,8 @@ PATHS = {
     "three_phases": [through_agents(PG, MY, mode="3pc")],
     "last_resource": [through_agents(MY, LAST)],
     "decision_logged": [through_agents(PG, MY, commit_return=txcoord.CommitReturn.DECISION_LOGGED)],
-    "nodes": [node],
-    "nodes_and_rows": [through_agents(PG, MY, NODES)],
+    "entries": [entry],
+    "entries_and_rows": [through_agents(PG, MY, ENTRIES)],
 }
 
 
@@ -218,7 +218,7 @@ def lost_after(site, path, fault):
         number = next(site.numbers)
         for rm in commit(site, number):
             promised.setdefault(rm, set()).add(number)
-    victims = site.everything() if fault == "cut_power" or NODES in promised else list(site.servers)
+    victims = site.everything() if fault == "cut_power" or ENTRIES in promised else list(site.servers)
     getattr(site, fault)(victims)
     site.restart(victims)
     site.await_recovery()

@@ -15,7 +15,7 @@ import pytest
 import txcoord
 from cluster import poll
 from enlisted import MixedBank
-from outages import (BINARY_LOG, INSERT, LAST, MY, NODES, PATHS, PG, SERVER_OF, Site, lost_after, lost_after_stall,
+from outages import (BINARY_LOG, INSERT, LAST, MY, ENTRIES, PATHS, PG, SERVER_OF, Site, lost_after, lost_after_stall,
                      query, through_agents)
 from programs import from_conda, mariadb_of_debian
 
@@ -40,7 +40,7 @@ def site(request):
     gtids = ["--gtid-mode=ON", "--enforce-gtid-consistency=ON"] if server.startswith("mysql") else []
     with Site(mysqld=SERVERS[server](), mariadb=BINARY_LOG + gtids if suffix else [],
               postgres=["wal_retrieve_retry_interval=200ms"]) as site:
-        site.columns = {PG: f"postgresql{suffix}", LAST: f"postgresql{suffix}", MY: request.param, NODES: "log"}
+        site.columns = {PG: f"postgresql{suffix}", LAST: f"postgresql{suffix}", MY: request.param, ENTRIES: "log"}
         yield site.start(followers=bool(suffix))
 
 
@@ -235,7 +235,7 @@ def test_power_cuts_under_load(replicas, rounds, rng, record_property):
         site.await_recovery()
         assert not bank.violations()
         bank.check_money()
-        kept = {rm: site.kept(rm) for rm in (PG, MY, LAST, NODES)}
+        kept = {rm: site.kept(rm) for rm in (PG, MY, LAST, ENTRIES)}
         assert not [(rm, number) for rm, number in promised if number not in kept[rm]]
         assert not [number for number, rms in tried.items() if len({number in kept[rm] for rm in rms}) > 1]
         assert site.cluster.txctl("damage")[0] == 0

@@ -1,4 +1,4 @@
-# Nodes, locks, watches and guarded commits, on real processes and databases.
+# Entries, locks, watches and guarded commits, on real processes and databases.
 if HAVE_PGSQL
 if HAVE_MYSQL
 check_PROGRAMS += tests/system/protocol/names/names_shell

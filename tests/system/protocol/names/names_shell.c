@@ -62,44 +62,44 @@ static int s_value (uint64_t value)
     return TXC_OK;
 }
 
-/* --- nodes ---------------------------------------------------------------------------- */
+/* --- entries ---------------------------------------------------------------------------- */
 
-static void s_print (const txc_node_t *node)
+static void s_print (const txc_entry_t *entry)
 {
-    printf ("%s,%s,%zu,%" PRIu64 ",%d,%d\t", node->name, node->data, node->size, node->version,
-            node->ephemeral, node->deleted);
+    printf ("%s,%s,%zu,%" PRIu64 ",%d,%d\t", entry->name, entry->data, entry->size, entry->version,
+            entry->ephemeral, entry->deleted);
 }
 
 static int s_get (void)
 {
-    txc_node_t *node;
-    int rc = txc_node_get (s_client, s_word[1], s_small (2), &node);
-    if (node) {
-        s_value (node->position);
-        s_print (node);
+    txc_entry_t *entry;
+    int rc = txc_entry_get (s_client, s_word[1], s_small (2), &entry);
+    if (entry) {
+        s_value (entry->position);
+        s_print (entry);
     }
-    txc_node_destroy (&node);
+    txc_entry_destroy (&entry);
     return rc;
 }
 
 static int s_put (void)
 {
     uint64_t version;
-    int rc = txc_node_put (s_client, s_word[1], s_word[2], s_size (2), s_number (3), s_small (4), &version);
+    int rc = txc_entry_put (s_client, s_word[1], s_word[2], s_size (2), s_number (3), s_small (4), &version);
     s_value (version);
     return rc;
 }
 
-static int s_nodes (void)
+static int s_entries (void)
 {
-    txc_nodes_t *nodes;
-    int rc = s_is ("list") ? txc_node_list (s_client, s_word[1], &nodes)
-                           : txc_node_watch (s_client, s_word[1], s_number (2), s_small (3), &nodes);
-    if (nodes)
-        s_value (nodes->position);
-    for (size_t i = 0; nodes && i < nodes->count; i++)
-        s_print (&nodes->items[i]);
-    txc_nodes_destroy (&nodes);
+    txc_entries_t *entries;
+    int rc = s_is ("list") ? txc_entry_list (s_client, s_word[1], &entries)
+                           : txc_entry_watch (s_client, s_word[1], s_number (2), s_small (3), &entries);
+    if (entries)
+        s_value (entries->position);
+    for (size_t i = 0; entries && i < entries->count; i++)
+        s_print (&entries->items[i]);
+    txc_entries_destroy (&entries);
     return rc;
 }
 
@@ -132,9 +132,9 @@ static int s_client_command (void)
     if (s_is ("put"))
         return s_put();
     if (s_is ("delete"))
-        return txc_node_delete (s_client, s_word[1], s_number (2));
+        return txc_entry_delete (s_client, s_word[1], s_number (2));
     if (s_is ("list") || s_is ("watch"))
-        return s_nodes();
+        return s_entries();
     if (s_is ("acquire"))
         return s_acquire();
     if (s_is ("release"))
@@ -144,9 +144,9 @@ static int s_client_command (void)
     if (s_is ("await"))
         return s_value (txc_lock_await (s_lock, (txc_lock_state_t) s_small (1), s_small (2)));
     if (s_is ("get_nowhere"))
-        return txc_node_get (s_client, s_word[1], 0, NULL);
+        return txc_entry_get (s_client, s_word[1], 0, NULL);
     if (s_is ("list_nowhere"))
-        return txc_node_list (s_client, s_word[1], NULL);
+        return txc_entry_list (s_client, s_word[1], NULL);
     if (s_is ("acquire_nowhere"))
         return txc_lock_acquire (s_client, s_word[1], 0, 0, NULL);
     if (s_is ("fork"))
@@ -215,11 +215,11 @@ static int s_tx_command (void)
     if (s_is ("tx_guard"))
         return txc_tx_guard (s_tx, s_word[1], s_number (2));
     if (s_is ("tx_check"))
-        return txc_tx_check_node (s_tx, s_word[1], s_number (2));
+        return txc_tx_check_entry (s_tx, s_word[1], s_number (2));
     if (s_is ("tx_put"))
-        return txc_tx_put_node (s_tx, s_word[1], s_word[2], s_size (2), s_number (3), s_small (4));
+        return txc_tx_put_entry (s_tx, s_word[1], s_word[2], s_size (2), s_number (3), s_small (4));
     if (s_is ("tx_delete"))
-        return txc_tx_delete_node (s_tx, s_word[1], s_number (2));
+        return txc_tx_delete_entry (s_tx, s_word[1], s_number (2));
     if (s_is ("tx_rollback"))
         return txc_tx_rollback (s_tx);
     if (!s_is ("tx_commit"))
@@ -261,7 +261,7 @@ int main (int argc, char **argv)
         fprintf (stderr, "names_shell: %s\n", txc_last_error().text);
         return 1;
     }
-    for (char line[2 * TXC_NODE_MAX]; fgets (line, sizeof line, stdin);)
+    for (char line[2 * TXC_ENTRY_MAX]; fgets (line, sizeof line, stdin);)
         s_obey (line);
     txc_tx_destroy (&s_tx);
     txc_client_destroy (&s_client);

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The functions of txc_names.h on real processes: nodes, locks, watches, caches and guarded commits, while clients are
-stopped and leaders are killed.
+"""The functions of txc_names.h on real processes: entries, locks, watches, caches and guarded commits, while clients
+are stopped and leaders are killed.
 """
 import collections
 import contextlib
@@ -21,7 +21,7 @@ from processes import is_stopped
 
 pytestmark = pytest.mark.asan
 
-ANY, NO_NODE, FOREVER = 2 ** 64 - 1, 0, 2 ** 32 - 1
+ANY, NO_ENTRY, FOREVER = 2 ** 64 - 1, 0, 2 ** 32 - 1
 CACHED, EPHEMERAL, SHARED = 1, 2, 4
 HELD, UNCERTAIN, LOST = 0, 1, 2
 THREE_PHASE, DECISION_LOGGED = 1, 1
@@ -30,7 +30,7 @@ LEASE, MARGIN = 4, 3  # seconds, where leases end
 BANKS = ("bank_pg", "bank_my")
 BAD_NAMES = ("NULL", "", "no/slash", "/a b", "/a,b", "/ä", "/" + "n" * 127)
 
-Node = collections.namedtuple("Node", "name data size version ephemeral deleted")
+Entry = collections.namedtuple("Entry", "name data size version ephemeral deleted")
 
 
 class Shell:
@@ -61,7 +61,7 @@ class Shell:
         *values, self.code, self.error, self.text = line.rstrip("\n").split("\t")
         assert self.code in (expected or ["TXC_OK"]), \
             f"{self.asked} returns {' or '.join(expected or ['TXC_OK'])}: {self.code}, {self.error}, {self.text}"
-        return [int(value) if value.isdigit() else node_of(value) for value in values]
+        return [int(value) if value.isdigit() else entry_of(value) for value in values]
 
     def __call__(self, *words):
         self.send(*words)
@@ -112,9 +112,9 @@ class Shell:
         self.child.wait()
 
 
-def node_of(text):
+def entry_of(text):
     name, data, *numbers = text.split(",")
-    return Node(name, data, *map(int, numbers))
+    return Entry(name, data, *map(int, numbers))
 
 
 def enqueue(cluster, shell, name, flags=0):
@@ -179,23 +179,23 @@ with_databases = on_cluster("databases", settings={"lease": f"{LEASE}s"})
 
 
 @without_databases
-def test_nodes(cluster):
+def test_entries(cluster):
     one, other = shells(cluster, 2)
-    one.fails("TXC_ENONODE", "get", "/n")
-    one.fails("TXC_ENONODE", "delete", "/n", ANY)
-    first = one.put("/n", "first", NO_NODE)
-    assert other.get("/n") == Node("/n", "first", 5, first, 0, 0), "another client reads it"
-    other.fails("TXC_ECONFLICT", "put", "/n", "again", NO_NODE)
+    one.fails("TXC_ENOENTRY", "get", "/n")
+    one.fails("TXC_ENOENTRY", "delete", "/n", ANY)
+    first = one.put("/n", "first", NO_ENTRY)
+    assert other.get("/n") == Entry("/n", "first", 5, first, 0, 0), "another client reads it"
+    other.fails("TXC_ECONFLICT", "put", "/n", "again", NO_ENTRY)
     second = other.put("/n", "", first)
     one.fails("TXC_ECONFLICT", "put", "/n", "late", first)
     one.fails("TXC_ECONFLICT", "delete", "/n", first)
-    assert one.get("/n") == Node("/n", "", 0, second, 0, 0), "refusals change nothing"
+    assert one.get("/n") == Entry("/n", "", 0, second, 0, 0), "refusals change nothing"
     one("delete", "/n", second)
-    other.fails("TXC_ENONODE", "get", "/n")
-    assert first < second < one.put("/n", "anew", NO_NODE), "versions rise, also over a deletion"
+    other.fails("TXC_ENOENTRY", "get", "/n")
+    assert first < second < one.put("/n", "anew", NO_ENTRY), "versions rise, also over a deletion"
     name = "/" + "n" * 126
     one.put(name, "d" * 4096)
-    assert other.get(name)[:2] == (name, "d" * 4096), "the largest node"
+    assert other.get(name)[:2] == (name, "d" * 4096), "the largest entry"
 
 
 @without_databases
@@ -204,8 +204,8 @@ def test_lists(cluster):
     for name in ("/l/b", "/l/gone", "/l/a", "/l", "/l/c/d"):
         one.put(name, "x")
     one("delete", "/l/gone", ANY)
-    assert [node.name for node in one("list", "/l/")[1:]] == ["/l/a", "/l/b", "/l/c/d"], "sorted by name"
-    assert one("list", "/l/z")[1:] == [], "no node"
+    assert [entry.name for entry in one("list", "/l/")[1:]] == ["/l/a", "/l/b", "/l/c/d"], "sorted by name"
+    assert one("list", "/l/z")[1:] == [], "no entry"
 
 
 @without_databases
@@ -219,7 +219,7 @@ def test_wrong_arguments(cluster):
                   ("acquire_nowhere", "/w")):
         one.fails("TXC_EINVAL", *words)
     one.fails("TXC_ELIMIT", "put", "/w", "d" * 4097, ANY)
-    one.fails("TXC_ENONODE", "get", "/w")
+    one.fails("TXC_ENOENTRY", "get", "/w")
     assert (one("state"), one("await", HELD, FOREVER), one("release")) == ([LOST], [LOST], []), "no lock"
     one("destroy")
     for command in ("get", "put", "delete", "list", "watch", "acquire"):
@@ -242,12 +242,12 @@ def test_watches(cluster):
     watcher.send("watch", "/w/", position, FOREVER)
     version = one.put("/w/b", "new")
     position, *changed = watcher.answer()
-    assert changed == [Node("/w/b", "new", 3, version, 0, 0)], "the change"
+    assert changed == [Entry("/w/b", "new", 3, version, 0, 0)], "the change"
     for name, data in (("/w/a", "replaced"), ("/w/b", "newer"), ("/w/a", "latest")):
         one.put(name, data)
     one("delete", "/w/old", ANY)
     position, *changed = watcher("watch", "/w/", position, FOREVER)
-    assert ([(node.name, node.data, node.deleted) for node in changed] ==
+    assert ([(entry.name, entry.data, entry.deleted) for entry in changed] ==
             [("/w/b", "newer", 0), ("/w/a", "latest", 0), ("/w/old", "", 1)]), "the latest states, by version"
     watcher.fails("TXC_FORGOTTEN", "watch", "/w/", position + 2 ** 50, 0)
 
@@ -291,13 +291,13 @@ def test_destroyed_client(cluster):
     one.put("/d/kept", "x")
     one.cache("/d/kept")
     position, *found = other("list", "/d/")
-    assert [node.ephemeral for node in found] == [1, 0], "which is ephemeral"
+    assert [entry.ephemeral for entry in found] == [1, 0], "which is ephemeral"
     one("destroy")
     assert (one("state"), one("await", HELD, FOREVER)) == ([LOST], [LOST]), "its lock"
     one.fails("TXC_ELOST", "release")
     other.acquire("/d")
-    assert [(node.name, node.deleted)
-            for node in other("watch", "/d/", position, FOREVER)[1:]] == [("/d/ephemeral", 1)], \
+    assert [(entry.name, entry.deleted)
+            for entry in other("watch", "/d/", position, FOREVER)[1:]] == [("/d/ephemeral", 1)], \
         "deleted"
     other.put("/d/kept", "no cache is waited for")
 
@@ -336,9 +336,9 @@ def test_caches(cluster):
     one("tx_begin")
     one("tx_delete", "/c", ANY)
     one("tx_commit")
-    reader.fails("TXC_ENONODE", "get", "/c", CACHED)
+    reader.fails("TXC_ENOENTRY", "get", "/c", CACHED)
     with stopped(cluster.processes["txcoord"]):
-        reader.fails("TXC_ENONODE", "get", "/c", CACHED)
+        reader.fails("TXC_ENOENTRY", "get", "/c", CACHED)
     reader.put("/c", "own")
     assert reader.get("/c", CACHED).data == "own", "its own change"
 
@@ -351,8 +351,8 @@ def test_change_waits_for_a_cache(cluster):
     reader.stop()
     one.send("put", "/p", "new", ANY)
     for _ in range(10):
-        other.put("/p/other", "other nodes do not wait")
-        assert other.get("/p", CACHED).data == "old", "the node has not changed"
+        other.put("/p/other", "other entries do not wait")
+        assert other.get("/p", CACHED).data == "old", "the entry has not changed"
     reader.wake()
     one.answer()
     assert [shell.get("/p", CACHED).data for shell in (reader, other)] == ["new", "new"], "both read"
@@ -372,16 +372,16 @@ def test_no_leader_answers(cluster):
 
 
 @without_databases
-def test_nodes_in_transactions(cluster):
+def test_entries_in_transactions(cluster):
     one, other = shells(cluster, 2)
     old = one.put("/t/old", "x")
 
     def begin(expected):
         one("tx_begin")
-        one("tx_put", "/t/a", "a", NO_NODE)
+        one("tx_put", "/t/a", "a", NO_ENTRY)
         one("tx_put", "/t/b", "b", ANY, EPHEMERAL)
         one("tx_delete", "/t/never", ANY)
-        one("tx_check", "/t/never", NO_NODE)
+        one("tx_check", "/t/never", NO_ENTRY)
         one("tx_delete", "/t/old", expected)
 
     begin(old)
@@ -392,10 +392,10 @@ def test_nodes_in_transactions(cluster):
     one("tx_begin")
     one("tx_check", "/t/old", old)
     one.refused("TXC_ECONFLICT")
-    assert [node.name for node in other("list", "/t/")[1:]] == ["/t/old"], "nothing has changed"
+    assert [entry.name for entry in other("list", "/t/")[1:]] == ["/t/old"], "nothing has changed"
     begin(newer)
     one("tx_commit")
-    assert [(node.name, node.ephemeral) for node in other("list", "/t/")[1:]] == [("/t/a", 0), ("/t/b", 1)], \
+    assert [(entry.name, entry.ephemeral) for entry in other("list", "/t/")[1:]] == [("/t/a", 0), ("/t/b", 1)], \
         "all has changed"
     one.fails("TXC_EPROTO", "tx_put", "/t/late", "x", ANY)
 
@@ -411,9 +411,9 @@ def test_quota(cluster):
     one("tx_begin")
     one("tx_put", "/quota/more", "", ANY)
     one.refused("TXC_ELIMIT")
-    one.put("/quota/0", "a node can still be replaced")
-    for node in one("list", "/quota/")[1:]:
-        one("delete", node.name, ANY)
+    one.put("/quota/0", "an entry can still be replaced")
+    for entry in one("list", "/quota/")[1:]:
+        one("delete", entry.name, ANY)
 
 
 @without_databases
@@ -443,8 +443,8 @@ def test_restart_from_a_snapshot(cluster):
     assert first.answer()[0] > sequencer and not second.has_answer(), "the first waiter has it"
     first("release")
     second.answer()
-    assert [(node.name, node.deleted)
-            for node in one("watch", "/s/", position, FOREVER)[1:]] == [("/s/ephemeral", 1)], "deleted"
+    assert [(entry.name, entry.deleted)
+            for entry in one("watch", "/s/", position, FOREVER)[1:]] == [("/s/ephemeral", 1)], "deleted"
 
 
 # --- guarded commits on real databases --------------------------------------------------------------------------------
@@ -492,7 +492,7 @@ def guarded(cluster, one, other, account, command, banks, commit_return):
         f"one transfer of {command} at {banks}"
     other("tx_rollback")
     other("release")
-    other.fails("TXC_ENONODE", "get", name)
+    other.fails("TXC_ENOENTRY", "get", name)
     await_nothing_prepared(cluster)
 
 
@@ -575,7 +575,7 @@ class Takeover:
         self.new("tx_begin")
         self.new("tx_guard", self.name, sequencer)
         pg, my = read(self.new, self.account)
-        self.seen = (pg, my, [node.data for node in self.new("list", self.name)[1:]])
+        self.seen = (pg, my, [entry.data for entry in self.new("list", self.name)[1:]])
         for bank, balance in zip(BANKS, (pg - 100, my + 100)):
             self.new("tx_exec", bank, f"UPDATE acct SET bal = {balance} WHERE id = {self.account}")
         self.new("tx_commit")
@@ -661,8 +661,8 @@ def test_client_stopped_with_a_cache(cluster):
     reader.wake()
     assert (reader.answer()[1].data, bystander.get("/setting", CACHED).data) == ("new", "new"), "both read"
     reader.stop()
-    assert one("watch", "/alive", position, FOREVER)[1].deleted == 1, "its ephemeral node is deleted"
-    bystander.fails("TXC_ENONODE", "get", "/alive", CACHED)
+    assert one("watch", "/alive", position, FOREVER)[1].deleted == 1, "its ephemeral entry is deleted"
+    bystander.fails("TXC_ENOENTRY", "get", "/alive", CACHED)
     reader.wake()
 
 
@@ -761,7 +761,8 @@ def test_rights_and_quota_of_a_key(cluster):
     for words in (("get", "/secret"), ("get", "/secret", CACHED), ("list", "/s"), ("watch", "/s", sequencer, 0),
                   ("put", "/settings/a", "y", ANY), ("delete", "/settings/a", ANY), ("acquire", "/settings/a", 0, 0)):
         shop.fails("TXC_EPERM", *words)
-    for words in (("tx_put", "/settings/a", "y", ANY), ("tx_delete", "/secret", ANY), ("tx_check", "/secret", NO_NODE)):
+    for words in (("tx_put", "/settings/a", "y", ANY), ("tx_delete", "/secret", ANY),
+                  ("tx_check", "/secret", NO_ENTRY)):
         shop("tx_begin")
         shop(*words)
         shop.refused("TXC_EPERM")

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Nodes and locks as operators see them: txctl, the metrics, and the rights of keys.  Three replicas on TCP."""
+"""Entries and locks as operators see them: txctl, the metrics, and the rights of keys.  Three replicas on TCP."""
 import contextlib
 import json
 import os
@@ -28,13 +28,13 @@ KEYS = (("operator", "anna", "--names", "/"), ("operator", "plain"), ("monitor",
 HOLD = "sh", "-c", "sleep 600 & echo $TXCOORD_SEQUENCER $!; wait"
 # The same, but the child has a session of its own, has lost its parent, and ignores SIGTERM.
 STUBBORN = "sh", "-c", """(setsid sh -c 'trap "" TERM; echo $TXCOORD_SEQUENCER $$; exec sleep 600' &); exec sleep 600"""
-# Caches a node, and pauses.  The session may cache once that is in the log: the deletion comes behind it there.
+# Caches an entry, and pauses.  The session may cache once that is in the log: the deletion comes behind it there.
 CACHE = """import contextlib, os, signal, sys, txcoord
 client = txcoord.Client(sys.argv[1])
 for _ in range(2):
-    client.get_node("/settings/cached", cached=True)
-    with contextlib.suppress(txcoord.NoNode):
-        client.delete_node("/shop/none")
+    client.get_entry("/settings/cached", cached=True)
+    with contextlib.suppress(txcoord.NoEntry):
+        client.delete_entry("/shop/none")
 os.kill(os.getpid(), signal.SIGSTOP)
 """
 
@@ -104,7 +104,7 @@ def metrics(cluster):
         with urllib.request.urlopen(f"http://{cluster.gate}/metrics", timeout=30) as answer:
             found = {name: float(value)
                      for name, value in re.findall(r"^txcoord_(\w+) (\S+)$", answer.read().decode(), re.M)}
-        return "nodes" in found and found
+        return "entries" in found and found
     return poll(read, 30, "the metrics have the leader's figures")
 
 
@@ -171,18 +171,18 @@ def test_a_foreign_guard_rolls_back(cluster):
     holder.stop()
 
 
-# --- nodes
+# --- entries
 
 
-def test_a_node_changes_only_with_the_expected_version(cluster):
-    first = int(txctl(cluster, "node", "put", "/n/a", "one", "--expect", "0"))
-    assert "TXC_ECONFLICT" in txctl(cluster, "node", "put", "/n/a", "two", "--expect", "0", status=2), "it exists now"
-    second = ask(cluster, "node", "put", "/n/a", "two", "--expect", str(first))["version"]
-    txctl(cluster, "node", "delete", "/n/a", "--expect", str(first), status=2)
-    node = ask(cluster, "node", "get", "/n/a")
-    assert (node["data"], node["version"]) == ("two", second) and second > first, f"the second change stands: {node}"
-    txctl(cluster, "node", "delete", "/n/a", "--expect", str(second))
-    assert "TXC_ENONODE" in txctl(cluster, "node", "get", "/n/a", status=2), "it is gone"
+def test_an_entry_changes_only_with_the_expected_version(cluster):
+    first = int(txctl(cluster, "entry", "put", "/n/a", "one", "--expect", "0"))
+    assert "TXC_ECONFLICT" in txctl(cluster, "entry", "put", "/n/a", "two", "--expect", "0", status=2), "it exists now"
+    second = ask(cluster, "entry", "put", "/n/a", "two", "--expect", str(first))["version"]
+    txctl(cluster, "entry", "delete", "/n/a", "--expect", str(first), status=2)
+    entry = ask(cluster, "entry", "get", "/n/a")
+    assert (entry["data"], entry["version"]) == ("two", second) and second > first, f"the second change stands: {entry}"
+    txctl(cluster, "entry", "delete", "/n/a", "--expect", str(second))
+    assert "TXC_ENOENTRY" in txctl(cluster, "entry", "get", "/n/a", status=2), "it is gone"
 
     def history():
         return [(line["items"][0]["kind"], line.get("refused")) for line in records(cluster, "history")
@@ -195,54 +195,54 @@ def test_a_node_changes_only_with_the_expected_version(cluster):
     assert b"[delete /n/a] refused: TXC_ECONFLICT" in text, f"also as text: {text}"
 
 
-def test_a_node_has_any_bytes(cluster):
+def test_an_entry_has_any_bytes(cluster):
     data = bytes(range(256)) * 16
-    txctl(cluster, "node", "put", "/bytes/all", data=data)
-    txctl(cluster, "node", "put", "/bytes/all", data=data + b"x", status=1)
-    txctl(cluster, "node", "put", "/bytes/empty")
-    txctl(cluster, "node", "put", "/bytes/minus", "--", "-1")
-    assert txctl(cluster, "node", "get", "/bytes/all") == data, "they come back"
-    nodes = [(node["name"], node.get("data"), node.get("hex"))
-             for node in ask(cluster, "node", "list", "/bytes/")["nodes"]]
-    assert nodes == [("/bytes/all", None, data.hex()), ("/bytes/empty", "", None), ("/bytes/minus", "-1", None)], \
+    txctl(cluster, "entry", "put", "/bytes/all", data=data)
+    txctl(cluster, "entry", "put", "/bytes/all", data=data + b"x", status=1)
+    txctl(cluster, "entry", "put", "/bytes/empty")
+    txctl(cluster, "entry", "put", "/bytes/minus", "--", "-1")
+    assert txctl(cluster, "entry", "get", "/bytes/all") == data, "they come back"
+    entries = [(entry["name"], entry.get("data"), entry.get("hex"))
+               for entry in ask(cluster, "entry", "list", "/bytes/")["entries"]]
+    assert entries == [("/bytes/all", None, data.hex()), ("/bytes/empty", "", None), ("/bytes/minus", "-1", None)], \
         "also in JSON"
-    assert re.search(rb"/bytes/all .* 4096 ", txctl(cluster, "node", "list", "/bytes/")), "the list has the size"
+    assert re.search(rb"/bytes/all .* 4096 ", txctl(cluster, "entry", "list", "/bytes/")), "the list has the size"
 
 
-def test_a_watch_prints_the_nodes_and_their_changes(cluster):
-    version = int(txctl(cluster, "node", "put", "/w/a", "one"))
-    text, lines = Running(cluster, "watch", "/w/"), Running(cluster, "--json", "watch", "/w/")
+def test_a_watch_prints_the_entries_and_their_changes(cluster):
+    version = int(txctl(cluster, "entry", "put", "/w/a", "one"))
+    text, lines = Running(cluster, "entry", "watch", "/w/"), Running(cluster, "--json", "entry", "watch", "/w/")
     poll(lambda: metrics(cluster)["watches"] == 2, 30, "the metrics count both")
-    txctl(cluster, "node", "put", "/x", "other")
-    txctl(cluster, "node", "put", "/w/b", "two")
-    txctl(cluster, "node", "delete", "/w/a")
+    txctl(cluster, "entry", "put", "/x", "other")
+    txctl(cluster, "entry", "put", "/w/b", "two")
+    txctl(cluster, "entry", "delete", "/w/a")
     seen = [(one["event"], one["name"], one.get("data")) for one in map(json.loads, lines.lines(3))]
     assert seen == [("put", "/w/a", "one"), ("put", "/w/b", "two"), ("delete", "/w/a", None)], "in order"
     assert text.lines(3)[0] == f"put /w/a {version}" and text.lines()[2].startswith("delete /w/a "), "also as text"
-    assert metrics(cluster)["nodes"] == len(ask(cluster, "node", "list", "/")["nodes"]), "the metrics count the nodes"
+    assert metrics(cluster)["entries"] == len(ask(cluster, "entry", "list", "/")["entries"])
     text.stop()
     lines.stop()
 
 
 def change_behind_a_paused_cache(cluster):
     """Returns the paused reader, and the writer."""
-    txctl(cluster, "node", "put", "/settings/cached", "old")
+    txctl(cluster, "entry", "put", "/settings/cached", "old")
     more = {"TXCOORD_KEY": cluster.network.key("shop"), "PYTHONPATH": PYTHONPATH}
     reader = Process([sys.executable, "-B", "-c", CACHE, cluster.endpoint], cluster.path("reader.log"),
                      env=os.environ | more)
     cluster.others.append(reader)
     assert os.WIFSTOPPED(os.waitpid(reader.pid, os.WUNTRACED)[1]), f"the reader pauses: {cluster.tail('reader')}"
-    return reader, Running(cluster, "node", "put", "/settings/cached", "new")
+    return reader, Running(cluster, "entry", "put", "/settings/cached", "new")
 
 
 def test_a_change_waits_for_a_paused_cache():
     """This cluster has a long lease, so that the change still waits when a slow machine looks at it."""
     with started({}, lease="600s") as cluster:
         reader, _ = change_behind_a_paused_cache(cluster)
-        poll(lambda: metrics(cluster)["node_changes_waiting"] == 1, 30, "the metrics count the change")
+        poll(lambda: metrics(cluster)["entry_changes_waiting"] == 1, 30, "the metrics count the change")
         said = txctl(cluster, "waits").decode()
         assert re.search(rf"/settings/cached waits for a cache.*\[{reader.pid}\]", said, re.S), \
-            f"waits names the node and the reader: {said}"
+            f"waits names the entry and the reader: {said}"
 
 
 def test_a_change_is_made_when_the_lease_of_a_paused_cache_has_ended(cluster):
@@ -362,26 +362,26 @@ def test_a_paused_txctl_keeps_its_lock(cluster):
 
 
 def test_a_key_has_only_its_prefixes(cluster):
-    txctl(cluster, "node", "put", "/settings/a", "one")
-    txctl(cluster, "node", "put", "/shop/a", "two", who="shop")
-    assert txctl(cluster, "node", "get", "/settings/a", who="shop") == b"one", "it reads"
-    assert len(ask(cluster, "node", "list", "/shop/", who="shop")["nodes"]) == 1, "it lists"
-    for who, words in (("shop", "node put /settings/a two"), ("shop", "node get /small/a"),
-                       ("shop", "node delete /settings/a"),
-                       ("shop", "lock run /settings/a true"), ("shop", "node list /shop"), ("shop", "watch /"),
-                       ("plain", "node get /shop/a"), ("shop", "lock list"), ("prometheus", "-y lock break /shop/a")):
+    txctl(cluster, "entry", "put", "/settings/a", "one")
+    txctl(cluster, "entry", "put", "/shop/a", "two", who="shop")
+    assert txctl(cluster, "entry", "get", "/settings/a", who="shop") == b"one", "it reads"
+    assert len(ask(cluster, "entry", "list", "/shop/", who="shop")["entries"]) == 1, "it lists"
+    for who, words in (("shop", "entry put /settings/a two"), ("shop", "entry get /small/a"),
+                       ("shop", "entry delete /settings/a"),
+                       ("shop", "lock run /settings/a true"), ("shop", "entry list /shop"), ("shop", "entry watch /"),
+                       ("plain", "entry get /shop/a"), ("shop", "lock list"), ("prometheus", "-y lock break /shop/a")):
         assert "TXC_EPERM" in txctl(cluster, *words.split(), who=who, status=2), f"{who} may not {words}"
-    assert txctl(cluster, "node", "get", "/settings/a") == b"one", "nothing has changed"
+    assert txctl(cluster, "entry", "get", "/settings/a") == b"one", "nothing has changed"
     for message in "KV_CHANGE", "KV_READ":
         assert is_logged(cluster, f"refused {message} of client shop"), f"the refusal is logged: {message}"
 
 
 def test_a_key_has_a_quota(cluster):
     for name in "aba":
-        txctl(cluster, "node", "put", f"/small/{name}", "x", who="small")
-    for words in "node put /small/c x", "lock run /small/c true":
+        txctl(cluster, "entry", "put", f"/small/{name}", "x", who="small")
+    for words in "entry put /small/c x", "lock run /small/c true":
         assert "quota=" in txctl(cluster, *words.split(), who="small", status=2), f"it may not {words}"
-    txctl(cluster, "node", "delete", "/small/a", who="small")
+    txctl(cluster, "entry", "delete", "/small/a", who="small")
     txctl(cluster, "lock", "run", "/small/c", "true", who="small")
 
 

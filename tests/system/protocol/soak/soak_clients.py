@@ -187,7 +187,7 @@ class Clients:
         for name in *self.all, "burst":
             self.new_key(name)
         site.reload_keyring()
-        site.group.ask("node", "put", "/bank/transfers", "0")
+        site.group.ask("entry", "put", "/bank/transfers", "0")
         hosts = ",".join(site.pg.hosts)
         self.variables = configuration(site, conninfo=self.conninfo, socket=site.my.socket) | {
             "PYTHONPATH": PYTHONPATH, "TXCOORD_LIBRARY": f"{site.build}/src/libtxcoord/.libs/libtxcoord.so.2",

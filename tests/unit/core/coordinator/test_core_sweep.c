@@ -334,7 +334,7 @@ static void a_commit_that_waits_for_caches_is_unknown_after_a_loss (void **state
     s_sweep (A);
     s_restore_log (copy);
     s_hello();
-    s_send_item ((msg_t){.type = MSG_COMMIT, .gtrid = s_gtrid (2), .commit.timeout_ms = 5000}, NAME_NODE);
+    s_send_item ((msg_t){.type = MSG_COMMIT, .gtrid = s_gtrid (2), .commit.timeout_ms = 5000}, NAME_ENTRY);
     assert_null (s_sent (MSG_OUTCOME));
     assert_int_equal (s_sweep (A)->sweep.rm_state, RM_STATE_REJECTED);
     assert_int_equal (s_accept_log(), TXC_OK);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Nodes and locks: limits, checkpoints, and the rules that the simulator's small world does not reach.
+ * Entries and locks: limits, checkpoints, and the rules that the simulator's small world does not reach.
  */
 #include "../../test.h"
 
@@ -12,7 +12,7 @@
 
 enum { LEASE = 1000, AGES = 2, ANNA = 7, BEN = 8, PROPOSED_MAX = 8 };
 
-/* A leader's nodes and locks, with a log that chooses every proposal at once. */
+/* A leader's entries and locks, with a log that chooses every proposal at once. */
 typedef struct bench {
     kv_t *kv;
     kv_server_t *server;
@@ -90,7 +90,7 @@ static const msg_t *s_send (bench_t *self, msg_t message)
 static const msg_t *s_change (bench_t *self, uint64_t session, kv_item_kind_t kind, const char *name,
                               uint64_t number, size_t size)
 {
-    static const char data[NODE_DATA_MAX];
+    static const char data[KV_DATA_MAX];
     buffer_t items = {0};
     kv_items_add (&items, kind, name, number, data, size);
     self->numbers++;
@@ -104,7 +104,7 @@ static const msg_t *s_change (bench_t *self, uint64_t session, kv_item_kind_t ki
 
 static int s_put (bench_t *self, uint64_t session, const char *name)
 {
-    return s_change (self, session, NAME_NODE, name, VERSION_ANY, 1)->kv_reply.code;
+    return s_change (self, session, NAME_ENTRY, name, VERSION_ANY, 1)->kv_reply.code;
 }
 
 static const msg_t *s_read (bench_t *self, names_read_t what, const char *name, uint64_t after)
@@ -143,7 +143,7 @@ static unsigned s_count (const msg_t *message)
 
 /* --- limits ------------------------------------------------------------------------ */
 
-static void a_quota_counts_the_nodes_and_locks_of_one_key (void **state)
+static void a_quota_counts_the_entries_and_locks_of_one_key (void **state)
 {
     bench_t *b = *state;
     b->quota = 2;
@@ -152,7 +152,7 @@ static void a_quota_counts_the_nodes_and_locks_of_one_key (void **state)
     assert_int_equal (s_put (b, ANNA, "/b"), TXC_ELIMIT);
     assert_int_equal (s_put (b, ANNA, "/a"), TXC_OK);
     assert_int_equal (s_put (b, BEN, "/b"), TXC_OK);
-    /* Overwriting Ben's node would move it to Anna's quota. */
+    /* Overwriting Ben's entry would move it to Anna's quota. */
     assert_int_equal (s_put (b, ANNA, "/b"), TXC_ELIMIT);
     assert_int_equal (s_put (b, BEN, "/a"), TXC_OK);
     assert_int_equal (s_put (b, ANNA, "/c"), TXC_OK);
@@ -162,7 +162,7 @@ static void a_watch_that_is_far_behind_gets_pages (void **state)
 {
     bench_t *b = *state;
     for (unsigned i = 0; i < 100; i++)
-        s_change (b, ANNA, NAME_NODE, s_name (i), 0, NODE_DATA_MAX);
+        s_change (b, ANNA, NAME_ENTRY, s_name (i), 0, KV_DATA_MAX);
     const msg_t *reply = s_read (b, READ_WATCH, "/n/", 1);
     unsigned first = s_count (reply);
     assert_in_range (first, 1, 99);
@@ -174,7 +174,7 @@ static void a_watch_that_is_far_behind_gets_pages (void **state)
 static void a_watch_before_a_forgotten_deletion_begins_again (void **state)
 {
     bench_t *b = *state;
-    uint64_t put = s_change (b, ANNA, NAME_NODE, "/a", 0, 1)->kv_reply.position;
+    uint64_t put = s_change (b, ANNA, NAME_ENTRY, "/a", 0, 1)->kv_reply.position;
     uint64_t deleted = s_change (b, ANNA, NAME_DELETE, "/a", put, 0)->kv_reply.position;
     for (unsigned i = 0; i <= AGES; i++) {
         assert_int_equal (s_count (s_read (b, READ_WATCH, "/", put)), 1);
@@ -189,7 +189,7 @@ static void lists_leave_the_leader_time_for_other_work (void **state)
 {
     bench_t *b = *state;
     for (unsigned i = 0; i < 100; i++)
-        s_change (b, ANNA, NAME_NODE, s_name (i), 0, NODE_DATA_MAX);
+        s_change (b, ANNA, NAME_ENTRY, s_name (i), 0, KV_DATA_MAX);
     unsigned answered = 0;
     while (s_read (b, READ_LIST, "/", 0)->kv_reply.code == TXC_OK)
         assert_true (++answered < 100);
@@ -198,13 +198,13 @@ static void lists_leave_the_leader_time_for_other_work (void **state)
     assert_int_equal (s_count (s_read (b, READ_LIST, "/", 0)), 100);
 }
 
-static void a_full_cache_drops_its_oldest_node (void **state)
+static void a_full_cache_drops_its_oldest_entry (void **state)
 {
     bench_t *b = *state;
     s_change (b, BEN, NAME_CACHE, "/", 0, 0);
     s_renew (b, 0);
     unsigned kept = 0;
-    while (s_read (b, READ_NODE, s_name (kept), 0)->kv_reply.keep)
+    while (s_read (b, READ_ENTRY, s_name (kept), 0)->kv_reply.keep)
         assert_true (++kept < 10000);
     const msg_t *told = s_renew (b, 0);
     kv_items_t items = kv_items_of (told->body);
@@ -212,7 +212,7 @@ static void a_full_cache_drops_its_oldest_node (void **state)
     assert_true (kv_items_next (&items, &item));
     assert_string_equal (item.name, s_name (0));
     s_renew (b, told->kv_renewed.invalidated);
-    assert_true (s_read (b, READ_NODE, s_name (kept), 0)->kv_reply.keep);
+    assert_true (s_read (b, READ_ENTRY, s_name (kept), 0)->kv_reply.keep);
 }
 
 static void many_invalidations_empty_the_cache (void **state)
@@ -220,7 +220,7 @@ static void many_invalidations_empty_the_cache (void **state)
     bench_t *b = *state;
     s_change (b, BEN, NAME_CACHE, "/", 0, 0);
     for (unsigned i = 0; i < 100; i++)
-        s_read (b, READ_NODE, s_name (i), 0);
+        s_read (b, READ_ENTRY, s_name (i), 0);
     for (unsigned i = 0; i < 100; i++) /* the cache has no lease, so nothing waits for it */
         assert_int_equal (s_put (b, ANNA, s_name (i)), TXC_OK);
     assert_true (s_renew (b, 0)->kv_renewed.drop_all);
@@ -266,8 +266,8 @@ static void a_checkpoint_has_the_fences (void **state)
     assert_int_equal (s_send (b, ask)->kv_reply.code, TXC_PENDING);
     kv_ended (b->kv, ++b->slot, &(gtrid_t){1, ANNA, 1, MODE_2PC, false});
     assert_int_equal (s_send (b, ask)->kv_reply.code, TXC_OK);
-    /* The change must wait, because a client may still cache the node under a lease of an earlier leader. */
-    assert_null (s_change (b, ANNA, NAME_NODE, "/c", 0, 1));
+    /* The change must wait, because a client may still cache the entry under a lease of an earlier leader. */
+    assert_null (s_change (b, ANNA, NAME_ENTRY, "/c", 0, 1));
 }
 
 static bool s_loads (const buffer_t *saved, size_t size)
@@ -330,11 +330,11 @@ int main (void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown (name, s_setup, s_teardown)
     const struct CMUnitTest tests[] = {
-        TEST (a_quota_counts_the_nodes_and_locks_of_one_key),
+        TEST (a_quota_counts_the_entries_and_locks_of_one_key),
         TEST (a_watch_that_is_far_behind_gets_pages),
         TEST (a_watch_before_a_forgotten_deletion_begins_again),
         TEST (lists_leave_the_leader_time_for_other_work),
-        TEST (a_full_cache_drops_its_oldest_node),
+        TEST (a_full_cache_drops_its_oldest_entry),
         TEST (many_invalidations_empty_the_cache),
         TEST (a_checkpoint_has_the_fences),
         TEST (a_damaged_checkpoint_does_no_harm),

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* ctl_node.c - node, watch: the nodes of the coordinator, through the client library. */
+/* ctl_entry.c - entry, watch: the entries of the coordinator, through the client library. */
 #include "config.h"
 
 #include <inttypes.h>
@@ -12,23 +12,23 @@
 /* --- output ------------------------------------------------------------------------- */
 
 /* "data" if it is UTF-8 without NUL bytes, otherwise "hex". */
-static void s_set_data (json_t *object, const txc_node_t *node)
+static void s_set_data (json_t *object, const txc_entry_t *entry)
 {
-    json_t *text = strlen (node->data) == node->size ? json_string (node->data) : NULL;
-    char hex[2 * TXC_NODE_MAX + 1] = "";
-    for (size_t i = 0; !text && i < node->size && i < TXC_NODE_MAX; i++)
-        snprintf (hex + 2 * i, 3, "%02x", (unsigned char) node->data[i]);
+    json_t *text = strlen (entry->data) == entry->size ? json_string (entry->data) : NULL;
+    char hex[2 * TXC_ENTRY_MAX + 1] = "";
+    for (size_t i = 0; !text && i < entry->size && i < TXC_ENTRY_MAX; i++)
+        snprintf (hex + 2 * i, 3, "%02x", (unsigned char) entry->data[i]);
     json_object_set_new (object, text ? "data" : "hex", text ? text : json_string (hex));
 }
 
-static json_t *s_json (const txc_node_t *node)
+static json_t *s_json (const txc_entry_t *entry)
 {
-    json_t *object = json_pack ("{s:s, s:I}", "name", node->name, "version", (json_int_t) node->version);
-    if (node->deleted)
+    json_t *object = json_pack ("{s:s, s:I}", "name", entry->name, "version", (json_int_t) entry->version);
+    if (entry->deleted)
         return object;
-    json_object_set_new (object, "ephemeral", json_boolean (node->ephemeral));
-    json_object_set_new (object, "bytes", json_integer ((json_int_t) node->size));
-    s_set_data (object, node);
+    json_object_set_new (object, "ephemeral", json_boolean (entry->ephemeral));
+    json_object_set_new (object, "bytes", json_integer ((json_int_t) entry->size));
+    s_set_data (object, entry);
     return object;
 }
 
@@ -40,23 +40,23 @@ static void s_print_answer (json_t *answer)
     json_decref (answer);
 }
 
-/* --- node --------------------------------------------------------------------------- */
+/* --- entry --------------------------------------------------------------------------- */
 
 static ctl_status_t s_get (const ctl_options_t *options, txc_client_t *client, char **words)
 {
-    txc_node_t *node;
-    int rc = txc_node_get (client, words[0], 0, &node);
+    txc_entry_t *entry;
+    int rc = txc_entry_get (client, words[0], 0, &entry);
     if (rc == TXC_OK && options->json)
-        s_print_answer (s_json (node));
+        s_print_answer (s_json (entry));
     else if (rc == TXC_OK)
-        fwrite (node->data, 1, node->size, stdout);
-    txc_node_destroy (&node);
+        fwrite (entry->data, 1, entry->size, stdout);
+    txc_entry_destroy (&entry);
     return ctl_library_told (rc);
 }
 
 static ctl_status_t s_put (const ctl_options_t *options, txc_client_t *client, char **words)
 {
-    char input[TXC_NODE_MAX + 1];
+    char input[TXC_ENTRY_MAX + 1];
     uint64_t version;
     const char *progress = tool_progress_stop(); /* the user may type the data */
     size_t size = words[1] ? strlen (words[1]) : fread (input, 1, sizeof input, stdin);
@@ -65,12 +65,12 @@ static ctl_status_t s_put (const ctl_options_t *options, txc_client_t *client, c
         perror ("txctl: standard input");
         return CTL_USAGE;
     }
-    if (size > TXC_NODE_MAX) {
-        fprintf (stderr, "txctl: a node can have at most %d bytes\n", TXC_NODE_MAX);
+    if (size > TXC_ENTRY_MAX) {
+        fprintf (stderr, "txctl: an entry can have at most %d bytes\n", TXC_ENTRY_MAX);
         return CTL_USAGE;
     }
     int rc =
-        txc_node_put (client, words[0], words[1] ? words[1] : input, size, options->expected, 0, &version);
+        txc_entry_put (client, words[0], words[1] ? words[1] : input, size, options->expected, 0, &version);
     if (rc == TXC_OK && options->json)
         s_print_answer (json_pack ("{s:I}", "version", (json_int_t) version));
     else if (rc == TXC_OK)
@@ -80,7 +80,7 @@ static ctl_status_t s_put (const ctl_options_t *options, txc_client_t *client, c
 
 static ctl_status_t s_delete (const ctl_options_t *options, txc_client_t *client, char **words)
 {
-    int rc = txc_node_delete (client, words[0], options->expected);
+    int rc = txc_entry_delete (client, words[0], options->expected);
     if (rc == TXC_OK && options->json)
         s_print_answer (json_object());
     return ctl_library_told (rc);
@@ -90,25 +90,25 @@ static ctl_status_t s_list (const ctl_options_t *options, txc_client_t *client, 
 {
     static const ctl_column_t columns[] = {
         {"name", "name"}, {"version", "version"}, {"bytes", "bytes"}, {"ephemeral", "ephemeral"}};
-    txc_nodes_t *nodes;
-    int rc = txc_node_list (client, words[0], &nodes);
+    txc_entries_t *entries;
+    int rc = txc_entry_list (client, words[0], &entries);
     if (rc != TXC_OK)
         return ctl_library_told (rc);
     json_t *list = json_array();
-    for (size_t i = 0; i < nodes->count; i++)
-        json_array_append_new (list, s_json (&nodes->items[i]));
+    for (size_t i = 0; i < entries->count; i++)
+        json_array_append_new (list, s_json (&entries->items[i]));
     if (options->json)
-        s_print_answer (json_pack ("{s:O}", "nodes", list));
+        s_print_answer (json_pack ("{s:O}", "entries", list));
     else {
         ctl_print_list (list, columns, sizeof columns / sizeof *columns);
-        printf ("%zu nodes\n", nodes->count);
+        printf ("%zu entries\n", entries->count);
     }
     json_decref (list);
-    txc_nodes_destroy (&nodes);
+    txc_entries_destroy (&entries);
     return CTL_OK;
 }
 
-/* `words` has the node's name and the arguments after the name, and ends with NULL. */
+/* `words` has the entry's name and the arguments after the name, and ends with NULL. */
 typedef ctl_status_t (s_command_fn) (const ctl_options_t *options, txc_client_t *client, char **words);
 
 static ctl_status_t s_in_session (const ctl_options_t *options, s_command_fn *command, char **words)
@@ -120,7 +120,7 @@ static ctl_status_t s_in_session (const ctl_options_t *options, s_command_fn *co
     return status;
 }
 
-ctl_status_t ctl_node (const ctl_options_t *options, int n, char **words)
+ctl_status_t ctl_entry (const ctl_options_t *options, int n, char **words)
 {
     (void) n;
     s_command_fn *command = strcmp (words[0], "get") == 0      ? s_get
@@ -132,15 +132,15 @@ ctl_status_t ctl_node (const ctl_options_t *options, int n, char **words)
 
 /* --- watch -------------------------------------------------------------------------- */
 
-/* node NULL: the event is about all nodes. */
-static void s_print_event (const ctl_options_t *options, const char *event, const txc_node_t *node)
+/* entry NULL: the event is about all entries. */
+static void s_print_event (const ctl_options_t *options, const char *event, const txc_entry_t *entry)
 {
-    json_t *line = node ? s_json (node) : json_object();
+    json_t *line = entry ? s_json (entry) : json_object();
     json_object_set_new (line, "event", json_string (event));
     if (options->json)
         json_dumpf (line, stdout, JSON_COMPACT);
-    else if (node)
-        printf ("%s %s %" PRIu64, event, node->name, node->version);
+    else if (entry)
+        printf ("%s %s %" PRIu64, event, entry->name, entry->version);
     else
         fputs (event, stdout);
     putchar ('\n');
@@ -151,16 +151,16 @@ static void s_print_event (const ctl_options_t *options, const char *event, cons
 static ctl_status_t s_watch (const ctl_options_t *options, txc_client_t *client, char **words)
 {
     for (uint64_t position = 0; fflush (stdout) == 0;) {
-        txc_nodes_t *nodes;
-        int rc = txc_node_watch (client, words[0], position, TXC_FOREVER, &nodes);
+        txc_entries_t *entries;
+        int rc = txc_entry_watch (client, words[0], position, TXC_FOREVER, &entries);
         if (rc != TXC_OK && rc != TXC_FORGOTTEN)
             return ctl_library_told (rc);
         if (rc == TXC_FORGOTTEN)
             s_print_event (options, "reset", NULL);
-        for (size_t i = 0; nodes && i < nodes->count; i++)
-            s_print_event (options, nodes->items[i].deleted ? "delete" : "put", &nodes->items[i]);
-        position = nodes ? nodes->position : 0;
-        txc_nodes_destroy (&nodes);
+        for (size_t i = 0; entries && i < entries->count; i++)
+            s_print_event (options, entries->items[i].deleted ? "delete" : "put", &entries->items[i]);
+        position = entries ? entries->position : 0;
+        txc_entries_destroy (&entries);
     }
     return CTL_USAGE;
 }
@@ -168,5 +168,5 @@ static ctl_status_t s_watch (const ctl_options_t *options, txc_client_t *client,
 ctl_status_t ctl_watch (const ctl_options_t *options, int n, char **words)
 {
     (void) n;
-    return s_in_session (options, s_watch, words);
+    return s_in_session (options, s_watch, words + 1);
 }
