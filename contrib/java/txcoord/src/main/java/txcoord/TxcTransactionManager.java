@@ -447,6 +447,7 @@ public final class TxcTransactionManager
     /** Replaces the thread's transaction, and returns the previous one. Both can be null. */
     TxcTransaction associate(TxcTransaction tx) {
         TxcTransaction previous = current();
+        if (previous == tx) return previous;
         if (tx != null) tx.threads.incrementAndGet();
         if (previous != null) previous.threads.decrementAndGet();
         current.set(tx);

@@ -60,6 +60,8 @@ final class Router implements PoolWrapper.Source {
     private final DataSource guarded;
     /** The route of each target. The map is replaced when the router has a new target. */
     private volatile Map<DataSource, Route> routes = Map.of();
+    /** The keys of the routes if they are one primary and its replicas, and otherwise empty. */
+    private volatile Set<DataSource> balanced = Set.of();
     /** The primary of the database from which each EntityManager has its entities. */
     private final Map<Object, Route> managers = Collections.synchronizedMap(new WeakHashMap<>());
 
@@ -82,7 +84,9 @@ final class Router implements PoolWrapper.Source {
             present.put(target, known != null ? known : newRoute(name + "." + key, target));
         });
         routes = present;
-        return List.copyOf(present.values());
+        List<Route> all = List.copyOf(present.values());
+        balanced = all.stream().anyMatch(Route::isReplica) && databases(all) == 1 ? present.keySet() : Set.of();
+        return all;
     }
 
     private Route newRoute(String routeName, DataSource target) {
@@ -95,21 +99,18 @@ final class Router implements PoolWrapper.Source {
     }
 
     boolean hasSeveralDatabases() {
-        return routes().stream().map(this::primaryOf).distinct().count() > 1;
+        return databases(routes()) > 1;
+    }
+
+    private long databases(List<Route> all) {
+        return all.stream().map(this::primaryOf).distinct().count();
     }
 
     /** True if the targets are one primary and its replicas. Asking such a router again would disturb its balancing. */
     private boolean onlyBalances() {
-        Route primary = null;
-        boolean hasReplica = false;
-        for (DataSource target : targets.all().get().values()) {
-            Route route = routes.get(target);
-            if (route == null) return false;
-            if (primary != null && primary != primaryOf(route)) return false;
-            primary = primaryOf(route);
-            hasReplica |= route.isReplica();
-        }
-        return hasReplica;
+        Set<DataSource> known = balanced;
+        // The router can get a target in another database at any time, also during a transaction.
+        return !known.isEmpty() && known.containsAll(targets.all().get().values());
     }
 
     private Route routeOf(DataSource target) {
@@ -169,14 +170,14 @@ final class Router implements PoolWrapper.Source {
     /** Returns the route for the next statement. */
     private Route choose(Use use) {
         if (use.lastKey != null && use.lastKey.equals(targets.key().get())) return use.last;
-        Object key = onlyBalances() ? null : targets.key().get();
-        use.last = chooseAnew(use);
+        boolean onlyBalances = onlyBalances();
+        Object key = onlyBalances ? null : targets.key().get();
+        use.last = chooseAnew(use, onlyBalances);
         use.lastKey = key;
         return use.last;
     }
 
-    private Route chooseAnew(Use use) {
-        boolean onlyBalances = onlyBalances(), reads = TransactionSynchronizationManager.isCurrentTransactionReadOnly();
+    private Route chooseAnew(Use use, boolean onlyBalances) {
         if (onlyBalances && !use.targets.isEmpty()) return use.targets.values().iterator().next();
         DataSource target = onlyBalances ? targets.current().get() : currentTarget();
         Route route = routeOf(target), primary = primaryOf(route);
@@ -192,6 +193,7 @@ final class Router implements PoolWrapper.Source {
             throw refuse("has two decorators of one pool, " + other.name() + " and " + primary.name() + ", whose "
                     + "settings would mix on the transaction's one connection: use only one of them in a transaction");
         }
+        boolean reads = TransactionSynchronizationManager.isCurrentTransactionReadOnly();
         return use.targets.computeIfAbsent(primary, database -> reads ? route : primary);
     }
 

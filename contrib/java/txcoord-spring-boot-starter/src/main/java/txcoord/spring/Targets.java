@@ -49,9 +49,11 @@ record Targets(Supplier<Map<?, DataSource>> all, Supplier<Object> key, Supplier<
     }
 
     private static Map<?, DataSource> withDefault(AbstractRoutingDataSource router) {
-        Map<Object, DataSource> all = new HashMap<>(router.getResolvedDataSources());
+        Map<Object, DataSource> keyed = router.getResolvedDataSources();
         DataSource fallback = router.getResolvedDefaultDataSource();
-        if (fallback != null && !all.containsValue(fallback)) all.putIfAbsent("default", fallback);
+        if (fallback == null || keyed.containsValue(fallback)) return keyed;
+        Map<Object, DataSource> all = new HashMap<>(keyed);
+        all.putIfAbsent("default", fallback);
         return all;
     }
 
