@@ -60,7 +60,7 @@ final class Router implements PoolWrapper.Source {
     private final DataSource guarded;
     /** The route of each target. The map is replaced when the router has a new target. */
     private volatile Map<DataSource, Route> routes = Map.of();
-    /** The keys of the routes if they are one primary and its replicas, and otherwise empty. */
+    /** The targets, if they are one primary and its replicas. Otherwise the set is empty. */
     private volatile Set<DataSource> balanced = Set.of();
     /** The primary of the database from which each EntityManager has its entities. */
     private final Map<Object, Route> managers = Collections.synchronizedMap(new WeakHashMap<>());
@@ -178,7 +178,10 @@ final class Router implements PoolWrapper.Source {
     }
 
     private Route chooseAnew(Use use, boolean onlyBalances) {
-        if (onlyBalances && !use.targets.isEmpty()) return use.targets.values().iterator().next();
+        for (Route used : use.targets.values()) {
+            // The transaction may also have used another database, which has left the router since.
+            if (onlyBalances && routes.containsValue(used)) return used;
+        }
         DataSource target = onlyBalances ? targets.current().get() : currentTarget();
         Route route = routeOf(target), primary = primaryOf(route);
         if (use.first != null && use.first != primary && hasLostKey(target)) {

@@ -9,6 +9,7 @@ import com.baomidou.dynamic.datasource.toolkit.DynamicDataSourceContextHolder;
 import jakarta.persistence.EntityManagerFactory;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.CompletableFuture;
 import javax.sql.DataSource;
 import org.apache.ibatis.annotations.Insert;
 import org.apache.ibatis.mapping.Environment;
@@ -244,6 +245,21 @@ class AdoptionTest {
             });
         });
         assertThat(stored()).isEqualTo("[[], [1]]");
+    }
+
+    @Test
+    void aRemovedTargetGetsNoStatementOfAnotherKey() {
+        router("dynamic");
+        runner = runner.withPropertyValues("txcoord.replicas.db.late=bank_pg");
+        run(() -> global(() -> {
+            withKey("my", () -> db().update(INSERT, 1));
+            context.getBean(DynamicRoutingDataSource.class).removeDataSource("my");
+            context.getBean(DynamicRoutingDataSource.class).addDataSource("late", plain(PG));
+            // Another transaction shows the starter that only a primary and its replicas are left.
+            CompletableFuture.runAsync(() -> withKey("late", () -> local(() -> db().execute("SELECT 1")))).join();
+            withKey("pg", () -> db().update(INSERT, 2));
+        }));
+        assertThat(stored()).isEqualTo("[[2], [1]]");
     }
 
     @Test
