@@ -5,7 +5,7 @@ usage: bank_python.py KIND HISTORY THREADS ACCOUNTS SEED
 
     python   statements that the agents run, enlisted connections, and one-shot transactions
     batch    one-shot transactions that start together, and so form batches
-    locks    each transfer is guarded by a lock, and counts itself in the node COUNTER
+    locks    each transfer is guarded by a lock, and counts itself in the entry COUNTER
     http     transactions and one-shot transactions at txgate
     calls    the service does the work in one database, or in both
     service  joins the transactions of "calls", and writes no history
@@ -38,7 +38,7 @@ COUNTER = "/bank/transfers"
 TIMEOUT = 20  # seconds of a transaction
 TRIES = 60  # of a question or a request that may be repeated
 PAUSE = int(os.environ.get("BANK_PAUSE_MS", "1")) / 1000
-ERRORS = (txcoord.Error, psycopg2.Error, pymysql.Error, OSError, http.client.HTTPException)
+ERRORS = (txcoord.Error, psycopg2.Error, pymysql.Error)
 SERVICE = ("127.0.0.1", int(os.environ.get("BANK_SERVICE_PORT", "0")))
 
 
@@ -187,7 +187,7 @@ class Batch(Worker):
 
 
 class Burst(Batch):
-    """No fault happens during a burst.  So each transfer must commit, with as many tries as txcoord.run would make."""
+    """Only planned restarts happen during a burst.  So each transfer must commit within the tries of txcoord.run."""
 
     refused_share = 0
 
@@ -219,7 +219,9 @@ class Calls(Worker):
 
     @staticmethod
     def call(tx, statements):
-        with contextlib.closing(http.client.HTTPConnection(*SERVICE, timeout=TIMEOUT)) as connection:
+        """The caller swallows a lost response, so its commit must notice that the receipt is missing."""
+        with contextlib.suppress(OSError, http.client.HTTPException), \
+                contextlib.closing(http.client.HTTPConnection(*SERVICE, timeout=TIMEOUT)) as connection:
             connection.request("POST", "/", json.dumps(statements), {"Txcoord-Ticket": tx.export()})
             tx.reattach(connection.getresponse().getheader("Txcoord-Receipt"))
 

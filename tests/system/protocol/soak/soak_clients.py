@@ -119,11 +119,14 @@ class Burst(Client):
     def pause_ms(self):
         return BURST_PAUSE_MS
 
+    def await_commit(self):
+        before = self.progress()
+        poll(lambda: self.progress() > before, PATIENCE, "a burst is under way")
+
     @contextlib.contextmanager
     def running(self):
         self.start()
-        before = self.progress()
-        poll(lambda: self.progress() > before, PATIENCE, "the burst begins")
+        self.await_commit()
         yield
         self.stop()
 
@@ -179,8 +182,8 @@ class Clients:
                                          "GOCACHE": os.path.abspath("go-cache")})
 
     def new_key(self, name):
-        """All keys have one name, so that the agents' database sessions can serve all clients."""
-        self.site.network.new("client", "shop", *GRANTS, file=name)
+        """All keys but the service's have one name, so that the agents' database sessions can serve all clients."""
+        self.site.network.new("client", name if name == "service" else "shop", *GRANTS, file=name)
 
     def start(self):
         site = self.site

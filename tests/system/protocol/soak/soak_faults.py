@@ -136,6 +136,7 @@ class Faults:
     def restart_all(self):
         with self.clients.burst.running():
             for name in self.random.sample(self.site.daemons, len(self.site.daemons)):
+                self.clients.burst.await_commit()
                 self.site.stop(name)
                 self.site.restart(name)
                 self.site.await_whole()
