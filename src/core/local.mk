@@ -25,7 +25,7 @@ paxos_sources = \
 	src/core/paxos/witnesses.c
 src_core_paxos_libpaxos_la_SOURCES = $(paxos_sources)
 
-# nodes, locks, watches, caches
+# key-value entries, locks, watches, caches
 noinst_LTLIBRARIES += src/core/kv/libkv.la
 kv_sources = \
 	src/core/kv/caches.c src/core/kv/checkpoint.c src/core/kv/kv.c src/core/kv/kv.h src/core/kv/locks.c \

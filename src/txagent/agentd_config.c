@@ -19,7 +19,9 @@
 #define KILO 1024
 #define MEGA (1024 * 1024)
 
-enum { SERVICE_CONNECTIONS = 4 }; /* plugins/shared/findings.c leaves room for them in the server. */
+/* These connections do the work that must not wait behind statements.  plugins/shared/findings.c leaves room
+ * for them in the server. */
+enum { SERVICE_CONNECTIONS = 4 };
 
 /* clang-format off */
 const config_key_t agent_keys[] = {

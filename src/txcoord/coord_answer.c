@@ -46,12 +46,6 @@ json_t *coord_answer_error (int code, const char *text)
     return json_pack ("{s:b, s:s, s:i}", "ok", 0, "error", text, "code", code);
 }
 
-json_t *coord_answer_gtrid (const gtrid_t *gtrid)
-{
-    char text[GTRID_MAX + 1];
-    return json_string (gtrid_is_none (gtrid) ? "" : gtrid_format (gtrid, text));
-}
-
 json_t *coord_answer_hex (uint64_t number)
 {
     return json_sprintf ("%016" PRIx64, number);

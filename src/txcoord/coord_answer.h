@@ -35,7 +35,6 @@ bool coord_answer_find_leader (const replica_status_t *status, status_leader_t *
 json_t *coord_answer_leader (const replica_status_t *status);
 
 json_t *coord_answer_hex (uint64_t number);
-json_t *coord_answer_gtrid (const gtrid_t *gtrid); /* "" if it is none */
 json_t *coord_answer_u64 (uint64_t number);
 
 /* --- coord_group.c */

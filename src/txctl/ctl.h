@@ -141,6 +141,8 @@ ctl_status_t ctl_setup (const ctl_options_t *options, int n, char **words);
 /* Sets up the database of these options, and asks for the administrator's password if the server wants one.
  */
 ctl_status_t ctl_setup_database (setup_options_t *setup);
+/* Points to the rules for an administrator's other tools, which no check can see. */
+void ctl_setup_note_jobs (void);
 
 /* ctl_init.c */
 ctl_status_t ctl_init (const ctl_options_t *options, int n, char **words);

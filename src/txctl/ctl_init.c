@@ -202,5 +202,6 @@ ctl_status_t ctl_init (const ctl_options_t *options, int n, char **words)
         "%s/" DESCRIPTION_FILE
         " describes the cluster. Keep this directory safe: it has all secrets, and every change needs it.\n",
         words[0]);
+    ctl_setup_note_jobs();
     return ctl_apply (options, 1, words);
 }

@@ -28,6 +28,14 @@ ctl_status_t ctl_setup_database (setup_options_t *setup)
     return rc == TXC_ERM || is_in_use ? CTL_REFUSED : CTL_USAGE;
 }
 
+void ctl_setup_note_jobs (void)
+{
+    fputs ("Note: migrations (Alembic, Flyway), cleaners, online schema changes and restores need care with "
+           "txcoord: see "
+           "doc/operations/dba.md\n",
+           stderr);
+}
+
 ctl_status_t ctl_setup (const ctl_options_t *options, int n, char **words)
 {
     (void) n;
@@ -39,9 +47,6 @@ ctl_status_t ctl_setup (const ctl_options_t *options, int n, char **words)
     setup.out = stdout;
     ctl_status_t status = ctl_setup_database (&setup);
     if ((status == CTL_OK || status == CTL_FOUND) && !setup.database.remove)
-        fputs ("Note: migrations (Alembic, Flyway), online schema changes and restores need care with "
-               "txcoord: see "
-               "doc/operations/dba.md\n",
-               stderr);
+        ctl_setup_note_jobs();
     return status;
 }

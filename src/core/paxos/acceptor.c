@@ -147,17 +147,13 @@ typedef struct s_run {
 
 static void s_tell (paxos_t *self, const s_run_t *run)
 {
-    if (run->from > run->to)
+    const paxos_peer_t *leader = paxos_peer (self, run->ballot.replica);
+    if (run->from > run->to || !leader || leader == &self->peers[0])
         return;
-    for (uint32_t i = 1; i < self->n_peers; i++) {
-        const paxos_peer_t *peer = &self->peers[i];
-        if (peer->id != run->ballot.replica)
-            continue;
-        msg_t *message = paxos_send (self, peer, MSG_PAXOS_ACCEPTED);
-        message->epoch = run->ballot;
-        message->paxos.accepted.from = run->from;
-        message->paxos.accepted.to = run->to;
-    }
+    msg_t *message = paxos_send (self, leader, MSG_PAXOS_ACCEPTED);
+    message->epoch = run->ballot;
+    message->paxos.accepted.from = run->from;
+    message->paxos.accepted.to = run->to;
 }
 
 static void s_run_add (paxos_t *self, s_run_t *run, uint64_t slot, epoch_t ballot)
