@@ -93,8 +93,8 @@ static void take_order (customer_t *customer, int id, int item, int cents)
 
     txc_param_t stock = txc_param_int (item), invoice[] = {txc_param_int (id), txc_param_int (cents)};
     txc_statement_t statements[] = {
-        {shop, "UPDATE stock SET n = n - 1 WHERE item = $1 AND n > 0", 1, &stock, TXC_ROWS (1)},
-        {billing, "INSERT INTO invoices (order_id, cents) VALUES (?, ?)", 2, invoice, TXC_ANY_ROWS}};
+        {shop, "UPDATE stock SET n = n - 1 WHERE item = $1 AND n > 0", 1, &stock, TXC_ROWS (1), 0},
+        {billing, "INSERT INTO invoices (order_id, cents) VALUES (?, ?)", 2, invoice, TXC_ANY_ROWS, 0}};
     go_on (tx, txc_tx_oneshot (tx, cents > 0 ? 2 : 1, statements, NULL));
 }
 

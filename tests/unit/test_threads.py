@@ -21,7 +21,7 @@ def build(tmp_path_factory):
         "--without-java", "CC=gcc", "CFLAGS=-O1 -g1", cwd=directory)
     run("make", "src/wire/txcoord.pb-c.c", cwd=directory)
     run(*NICE, "make", f"-j{os.cpu_count()}", "src/txagent/txagent", "tests/lib/mem/txc_rm_mem.la",
-        *(UNIT_PROGRAMS[name] for name in WITH_THREADS), cwd=directory)
+        "tests/lib/mem/txc_rm_unmarked.la", *(UNIT_PROGRAMS[name] for name in WITH_THREADS), cwd=directory)
     return directory
 
 

@@ -284,7 +284,7 @@ static void s_caller_fini (caller_t *self, int outcome)
 
 /* The test plays a leader that keeps the turn of this kind for as long as the test likes. */
 typedef struct turn {
-    batch_call_t member;
+    shot_t shot;
     engine_t *engine;
 } turn_t;
 
@@ -301,17 +301,17 @@ static void s_unlock (turn_t *self)
 
 static void s_take_turn (turn_t *self, const txc_tx_options_t *options, uint32_t patience)
 {
-    *self = (turn_t){s_member(), client_engine (s_client)};
-    self->member.options = options;
+    *self = (turn_t){{.state = SHOT_RUNS, .batch = s_member()}, client_engine (s_client)};
+    self->shot.batch.options = options;
     s_lock (self)->patience_ms = patience;
-    batches_arrive (&self->engine->shots.batches, &self->member, runner_now_ms());
+    batches_arrive (&self->engine->shots.batches, &self->shot.batch, runner_now_ms());
     s_unlock (self);
 }
 
 /* Returns the member that leads now, or NULL. */
 static batch_call_t *s_drop_turn (turn_t *self)
 {
-    batch_call_t *next = batches_pass (s_lock (self), &self->member, runner_now_ms());
+    batch_call_t *next = batches_pass (s_lock (self), &self->shot.batch, runner_now_ms());
     if (next)
         loop_wake (&self->engine->loop, CONTAINER (next, shot_t, batch)->owner->waiter);
     s_unlock (self);

@@ -115,15 +115,13 @@ def test_two_databases_leave_connections_to_other_programs(site):
     with txcoord.Client(site.endpoint) as client, concurrent.futures.ThreadPoolExecutor(120) as threads:
         payments = [threads.submit(pay, number) for number in range(120)]
         try:
-            poll(lambda: count("pinned") + sum(payment.done() for payment in payments) == 120, 30,
-                 "each has a connection, or is refused")
+            poll(lambda: count("pinned") + count("waiting") == 120, 30, "each has a connection, or waits for one")
             assert int(site.shell("psql -Atc \"SELECT count(*) FROM pg_stat_activity WHERE usename LIKE 'txagent%'\"",
                                   "owner")) <= 75
         finally:
             for gate in gates:
                 gate.close()
-        errors = [payment.exception() for payment in payments if payment.exception()]
-        assert len(errors) < 60 and all("as many branches are open" in str(error) for error in errors), errors
+        assert not [payment.exception() for payment in payments if payment.exception()]
 
 
 def test_a_server_with_33_databases_has_restore_points(site):

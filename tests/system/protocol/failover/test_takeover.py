@@ -331,10 +331,17 @@ def lose_agent(site, rng, replacement, with_coordinator):
         return {row[-1] for row in rows}
 
     left = prepared()
-    poll(lambda: not left & prepared(), BLOCKADE, f"the standby ends {len(left)} branches")
+    # With MariaDB's binary log, even the only branch of a transaction is prepared.  Such a transaction has two
+    # participants, so it has no majority without the coordinator.
+    single = [one.gtrid for one in site.bank.read_history().begun if with_coordinator and one.kind == ONE_BRANCH]
+    waiting = {name for name in left if any(gtrid in name for gtrid in single)}
+    left -= waiting
+    poll(lambda: not left & prepared(), BLOCKADE, f"the standby ends {left}")
     took = time.monotonic() - began
     if with_coordinator:
+        print(f"    branches that wait for the coordinator: {len(waiting & prepared())}")
         cluster.start_coordinator()
+        poll(lambda: not waiting & prepared(), BLOCKADE, f"the coordinator ends {waiting}")
     poll(lambda: all(site.server_of(rm) != lost_agent for rm in BANKS), BLOCKADE, "the standby serves")
     cluster.sections[replacement] = cluster.sections[AGENTS[0]]
     cluster.start_agent(replacement)
