@@ -1,18 +1,18 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the adapters' tests with the newest frameworks and drivers of conda-forge, and with SQLAlchemy 2.0."""
+"""Runs the adapters' tests with the newest frameworks and drivers of PyPI, and with SQLAlchemy 2.0."""
 import pytest
 
-from programs import from_conda, run_tests
+from programs import from_conda, run, run_tests
 
 pytestmark = [pytest.mark.long, pytest.mark.frameworks, pytest.mark.timeout(2700)]
 
+PACKAGES = """aiomysql asyncpg django>=6 djangorestframework fastapi greenlet httpx mysqlclient protobuf psycopg
+psycopg-pool psycopg2-binary pymysql pytest pytest-timeout pyzmq uvicorn""".split()
 
-@pytest.mark.parametrize("sqlalchemy", ["sqlalchemy>=2.1", "sqlalchemy=2.0"])
-def test_the_frameworks(sqlalchemy):
-    # The client library of MySQL 9 cannot log in to MariaDB: it lacks mysql_native_password.
-    prefix = from_conda(sqlalchemy, "python", "django>=6", sqlalchemy, "greenlet", "psycopg", "psycopg-pool",
-                        "psycopg2", "pymysql", "mysqlclient", "mysql-libs<9", "pytest", "pytest-timeout",
-                        "djangorestframework", "fastapi", "httpx", "uvicorn", "pyzmq", "protobuf", "aiomysql",
-                        "asyncpg")
+
+@pytest.mark.parametrize("sqlalchemy", ["sqlalchemy>=2.1", "sqlalchemy==2.0.*"])
+def test_the_frameworks(sqlalchemy, tmp_path):
+    run(f"{from_conda('python=3.13')}/bin/python", "-m", "venv", tmp_path)  # Debian's is too old for Django.
+    run(f"{tmp_path}/bin/pip", "install", "--quiet", "--no-compile", sqlalchemy, *PACKAGES)
     run_tests("system/clients/python/test_frameworks.py", "system/clients/calls/test_calls.py",
-              PYTHON=f"{prefix}/bin/python")
+              PYTHON=f"{tmp_path}/bin/python")
