@@ -38,6 +38,7 @@ PAUSE = 0.1  # seconds between two transactions of a client
 # For so many seconds before a failure, the primary reaches no replica.  Asynchronous replication then loses commits.
 LAG = 1
 MARGIN = 5  # seconds by which an outage may be longer than that of the plain client
+OUTAGE = 15  # the default of transaction/outage, in seconds; after it, calls fail with EDOWN
 DRIVER_ERRORS = (psycopg2.Error, pymysql.Error)
 
 # name: the class, and whether the primary waits for a replica
@@ -270,7 +271,9 @@ def judge(cluster, clients, may_lose):
     assert not wrong, f"every other outcome is true: {wrong}"
     assert all(told[gtrid] != Code.ROLLED_BACK for gtrid in torn), "no torn transfer is called rolled back"
     final_errors = sum((one.final_errors for one in clients), collections.Counter())
-    assert not final_errors, f"every error is retryable: {dict(final_errors)}"
+    if max(outages.values()) >= OUTAGE:
+        final_errors = {text: count for text, count in final_errors.items() if "EDOWN" not in text}
+    assert not final_errors, f"every other error is retryable: {dict(final_errors)}"
     assert max(outages.values()) <= outages[Plain] + MARGIN, \
         f"the outage is at most {MARGIN} s longer than the plain client's"
 
