@@ -187,12 +187,13 @@ class Batch(Worker):
 
 
 class Burst(Batch):
-    """Only planned restarts happen during a burst.  So each transfer must commit within the tries of txcoord.run."""
+    """Only planned restarts happen during a burst.  So each transfer must commit, and nearly all at once."""
 
     refused_share = 0
+    retries = threading.Semaphore(10)  # of all threads together, for deadlocks with other clients
 
     def transfer(self):
-        for tries_left in reversed(range(10)):
+        while True:
             name = self.new_name()
             statements = [txcoord.Statement(rm, sql, rows=1) for rm, sql in self.begin(name)]
             self.note("call", "commit", name, "completed")
@@ -200,7 +201,7 @@ class Burst(Batch):
                 self.client.oneshot(statements)
             except txcoord.Error as error:
                 self.note("ret", "commit", name, code_of(error))
-                if not txcoord.is_retryable(error) or not tries_left:
+                if not txcoord.is_retryable(error) or not self.retries.acquire(blocking=False):
                     raise
             else:
                 self.note("ret", "commit", name, COMMITTED)

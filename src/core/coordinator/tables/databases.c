@@ -107,6 +107,12 @@ static bool s_wins (const databases_t *self, const known_agent_t *agent, const r
 
 void databases_consider (databases_t *self, const known_agent_t *agent)
 {
+    for (uint32_t i = 0; i < agent->n_rms; i++) {
+        const state_rm_t *rm = state_rm (self->state, agent->rms[i].rm);
+        if (rm && s_holds (self, agent, rm->rm))
+            databases_for_sweep (self, rm)->held_ms = self->context->now_ms;
+    }
+
     /* s_wins sees only applied Agent records, so the previous one must be applied first.  The agent's next
      * heartbeat repeats this call. */
     if (self->state->applied_slot < self->choice_slot || !agents_is_ours (self->agents, agent))
@@ -167,12 +173,13 @@ bool databases_grant_takeover (databases_t *self, const rm_entry_t *offer)
         if (!agents_silent_ms (self->agents, agent) && s_holds (self, agent, rm->rm))
             return false;
 
-    /* The holder needs some time to find a new leader, and a standby that has taken over to tell this one. */
+    /* The holder needs some time to find a new leader.  After a handover or a takeover, the next holder needs
+     * some time to tell this one. */
     database_check_t *database = databases_for_sweep (self, rm);
-    uint64_t since_ms = database->takeover_ms ? database->takeover_ms : self->context->lead_ms;
+    uint64_t since_ms = database->held_ms ? database->held_ms : self->context->lead_ms;
     if (self->context->now_ms < since_ms + AGENT_SILENT_MS)
         return false;
-    database->takeover_ms = self->context->now_ms;
+    database->held_ms = self->context->now_ms;
     return true;
 }
 

@@ -45,7 +45,7 @@ typedef struct database_check {
 
     uint64_t rival_lock;     /* of an agent that is not chosen, and seems to hold a lock, too */
     uint64_t rival_outlived; /* the lock that this agent has outlived, by its last request */
-    uint64_t takeover_ms;    /* when a standby was last ordered to take over */
+    uint64_t held_ms; /* when a holder of the lock was last heard, or a standby was ordered to take it */
 } database_check_t;
 
 static inline bool database_has_failed (const database_check_t *self)
@@ -62,7 +62,8 @@ const database_check_t *databases_known (const databases_t *self, const state_rm
 /* Returns the check of a database for sweep.c, which carries it out and writes its result. */
 database_check_t *databases_for_sweep (databases_t *self, const state_rm_t *rm);
 
-/* Proposes to choose the agent for each resource manager where it holds its lock and the place is free. */
+/* Proposes to choose the agent for each resource manager where it holds its lock and the place is free.
+ * Call this when the agent has just been heard: it also notes that these locks have a holder. */
 void databases_consider (databases_t *self, const known_agent_t *agent);
 
 /* Takes a request of an agent that holds its lock.  An agent has "outlived" another lock if it still held its

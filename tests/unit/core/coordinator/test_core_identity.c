@@ -151,6 +151,20 @@ static void a_standby_takes_over_only_from_a_silent_agent (void **state)
     assert_true (s_is_ordered());
 }
 
+/* The order would hit whoever takes the free lock first, such as the restarted agent. */
+static void a_handover_is_no_reason_for_a_takeover (void **state)
+{
+    (void) state;
+    s_pass (6000);
+    s_hello();
+    w.offers[A].lock = 0;
+    w.offers[A].up = false;
+    s_hello();
+    assert_false (s_is_ordered());
+    s_pass (6000);
+    assert_true (s_is_ordered());
+}
+
 static void a_new_leader_gives_the_holder_time_to_find_it (void **state)
 {
     (void) state;
@@ -172,6 +186,7 @@ int main (void)
         TEST (an_acknowledgement_is_no_consent),
         TEST (late_messages_of_a_replaced_agent_prove_no_second_copy),
         TEST (a_standby_takes_over_only_from_a_silent_agent),
+        TEST (a_handover_is_no_reason_for_a_takeover),
         TEST (a_new_leader_gives_the_holder_time_to_find_it),
     };
     return cmocka_run_group_tests (tests, NULL, NULL);
