@@ -34,11 +34,11 @@ enum {
 
 typedef enum account_state {
     ACCOUNT_FOREIGN,   /* The account has no label. */
-    ACCOUNT_FORMER,    /* txcoord 0.4 has set it up, and has not noted its kind. */
+    ACCOUNT_FORMER,    /* The account is from txcoord 0.4, which did not note its kind. */
     ACCOUNT_ELSEWHERE, /* Its label names only other databases. */
     ACCOUNT_HERE,      /* Its label names this database. */
-    ACCOUNT_JOINING,   /* It was ELSEWHERE.  The request names it, so this run adds to its label. */
-    ACCOUNT_UPGRADING, /* It was FORMER.  The request names it, so this run labels it. */
+    ACCOUNT_JOINING,   /* The request names an ACCOUNT_ELSEWHERE, whose label this run extends. */
+    ACCOUNT_UPGRADING, /* The request names an ACCOUNT_FORMER, which this run labels. */
     ACCOUNT_NEW        /* This run creates it. */
 } account_state_t;
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * error.h - an error with its code and its text.
+ * error.h - the code and the text of an error.
  */
 #ifndef BASE_ERROR_H
 #define BASE_ERROR_H

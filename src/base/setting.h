@@ -21,7 +21,7 @@
 
 #define SETTING_FIELD(type, field, ...) type field;
 
-/* Gives a field of *settings its default if it is 0, unless 0 is one of its values. */
+/* Replaces 0 in a field of *settings with the default, unless the setting allows 0. */
 #define SETTING_DEFAULT(type, field, key, kind, fallback, least, most)                                       \
     if (settings->field == 0 && (least) > 0)                                                                 \
         settings->field = (type) setting_number (fallback, SETTING_UNIT_##kind);

@@ -42,7 +42,7 @@ typedef enum waiter_state {
     WAITER_SLEEPS,   /* its thread sleeps on `wake` */
     WAITER_PROMOTED, /* its thread was woken to poll */
     WAITER_ARMED,    /* the program's event loop waits for it */
-    WAITER_READY     /* it is in the ready queue */
+    WAITER_READY     /* the waiter is in the ready queue */
 } waiter_state_t;
 
 /* A transaction, or a thread with a single call.  After each wait, its owner looks what has changed. */

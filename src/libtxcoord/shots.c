@@ -74,7 +74,7 @@ static void s_pass_turn (shots_t *self, shot_t *leader)
         loop_wake (self->loop, CONTAINER (next, shot_t, batch)->owner->waiter);
 }
 
-/* Gives up the shot's turn, or its wait for it. */
+/* Removes the shot from the queue, whether the shot has the turn or still waits. */
 static void s_leave_queue (shots_t *self, shot_t *shot)
 {
     if (shot->batch.state == BATCH_LEADS)

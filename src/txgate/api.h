@@ -53,7 +53,7 @@ typedef struct claim {
 typedef struct caller {
     key_pair_t key;
     principal_t principal; /* without endpoints */
-    int socket;            /* of the request; it is open until the request has its answer */
+    int socket;            /* the request's socket, which stays open until the answer */
     claim_t *claim;        /* of the request */
 } caller_t;
 

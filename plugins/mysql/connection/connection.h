@@ -156,7 +156,7 @@ typedef struct my_live {
     txc_rm_cursor_t cursor; /* that was read last */
 } my_live_t;
 
-/* What my_identify has last read on this connection (check.c). */
+/* The last answer of my_identify on this connection (check.c). */
 typedef struct my_identified {
     uint64_t until_ms; /* after this time, everything is read again; 0: nothing is known */
     uint32_t rules;    /* one bit for each rule whose question the server can answer */

@@ -43,9 +43,9 @@ typedef struct place {
     uint32_t key_limit; /* how many places this key may have; 0: any number */
     uint8_t databases;  /* a digest of the databases that the transaction has announced */
     bool is_holder;
-    uint64_t
-        since_ms; /* of a holder: when its transaction got its first branch; of a newcomer: its arrival */
-    size_t size;  /* the bytes that the request occupies while it waits */
+    /* For a holder, the time of the transaction's first branch.  For a newcomer, the time of arrival. */
+    uint64_t since_ms;
+    size_t size; /* the bytes that the request occupies while it waits */
 
     uint64_t granted_ms; /* NEVER_MS: the place is waiting */
     struct group *group;
@@ -60,7 +60,7 @@ void places_destroy (places_t **self_p);
 /* False: the key's queue is too long for this request. */
 bool places_has_room (const places_t *self, const place_t *request);
 
-/* Queues a copy of the request, and returns it.  places_leave frees it. */
+/* Queues and returns a copy of the request.  places_leave frees the copy. */
 place_t *places_request (places_t *self, const place_t *request);
 
 /* The transaction of a waiting newcomer has got a branch elsewhere, at since_ms. */

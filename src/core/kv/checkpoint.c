@@ -97,8 +97,11 @@ static bool s_load_entry (kv_t *self, const row_t *row, kv_items_t *rest)
     uint64_t last =
         list_is_empty (&self->changes) ? 0 : CONTAINER (self->changes.prev, kv_entry_t, change_link)->version;
     kv_item_t item;
-    if (!kv_items_next (rest, &item) || !kv_item_changes_entry (&item) || kv_entry (self, item.name) ||
-        (user != NULL) != (item.kind == NAME_EPHEMERAL) || item.number < last || item.number > self->position)
+    if (!kv_items_next (rest, &item) || !kv_item_changes_entry (&item) || kv_entry (self, item.name))
+        return false;
+    bool has_right_owner = (user != NULL) == (item.kind == NAME_EPHEMERAL);
+    bool is_in_order = item.number >= last && item.number <= self->position;
+    if (!has_right_owner || !is_in_order)
         return false;
     kv_entry_set (self, &item, item.number, row->n[1], user);
     if (user && user->lapsed && list_is_empty (&user->orphan_link))

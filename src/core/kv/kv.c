@@ -89,8 +89,10 @@ void kv_use (kv_t *self, uint64_t owner, int change)
 static bool s_has_room (const kv_t *self, uint64_t owner, const rec_t *record, uint64_t own, uint64_t all)
 {
     const usage_t *usage = s_usage (self, owner);
-    return (!own || !record->quota || (usage ? usage->count : 0) + own <= record->quota) &&
-           (!all || self->usage + all <= record->max_kv);
+    uint64_t used = usage ? usage->count : 0;
+    bool fits_quota = !own || !record->quota || used + own <= record->quota;
+    bool fits_store = !all || self->usage + all <= record->max_kv;
+    return fits_quota && fits_store;
 }
 
 /* --- sessions ---------------------------------------------------------------------- */

@@ -294,9 +294,10 @@ static bool s_is_overloaded (const kv_server_t *self, const kv_peer_t *peer, con
                              const msg_t *message)
 {
     bool hoards = user && user->n_results > FEW_RESULTS && message->kv_change.low <= user->low;
-    return peer->n_changes == CHANGES_MAX || (self->n_changes >= ALL_CHANGES_MAX && peer->n_changes > 0) ||
-           message->kv_change.number - message->kv_change.low >= KV_WINDOW ||
-           (hoards && self->kv->n_results >= ALL_RESULTS_MAX);
+    bool has_its_share =
+        peer->n_changes == CHANGES_MAX || (self->n_changes >= ALL_CHANGES_MAX && peer->n_changes > 0);
+    bool is_beyond_window = message->kv_change.number - message->kv_change.low >= KV_WINDOW;
+    return has_its_share || is_beyond_window || (hoards && self->kv->n_results >= ALL_RESULTS_MAX);
 }
 
 /* A refusal that is not in the log says nothing of other copies of the request.  So the library takes only

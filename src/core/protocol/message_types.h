@@ -203,7 +203,7 @@ typedef struct branch_ref {
     uint64_t voucher;
 } branch_ref_t;
 
-/* A branch as its agent sees it while there are waits for locks. */
+/* An agent's report on one branch, while some branch waits for a lock. */
 typedef struct lock_party {
     gtrid_t gtrid;
     uint64_t token;
@@ -331,7 +331,7 @@ typedef struct msg_session_keepalive {
     uint64_t low;
     /* a number that the answer repeats, which proves that the answer is newer; 0: none */
     uint64_t probe;
-    /* which process it is, for operators: at most 63 printable ASCII bytes, or empty */
+    /* the process's name, for operators: at most 63 printable ASCII bytes, or empty */
     char client[CLIENT_NAME_MAX + 1];
 } msg_session_keepalive_t;
 
@@ -419,7 +419,7 @@ typedef struct msg_exec {
     uint64_t low;
     /* of the transaction, from now */
     uint32_t timeout_ms;
-    /* Exec: the branch's last statement; its prepare travels with it */
+    /* Exec: the agent prepares the branch after this statement */
     bool last;
     uint64_t incarnation;
     uint32_t seq;
@@ -711,7 +711,7 @@ typedef struct msg_kv_reply {
     uint64_t sent_ms;
     /* of a read; the version of a change; the sequencer of a lock */
     uint64_t position;
-    /* it may be cached, unless an invalidation above `invalidated` has come */
+    /* the library may cache the entry, unless an invalidation above `invalidated` has come */
     bool keep;
     uint64_t invalidated;
 } msg_kv_reply_t;

@@ -224,7 +224,7 @@ static void s_write (store_t *self)
 ctl_status_t store_advance (store_t *self, const ctl_options_t *options)
 {
     region_t *region = &self->description.region;
-    layout_t planned;
+    layout_t planned = {0};
     if (!plan_next (&self->layout, &self->description.wanted, &planned, region))
         return CTL_USAGE;
     layout_t next = planned;

@@ -682,12 +682,12 @@ void client_kv_tick (client_kv_t *self)
 {
     for (heap_node_t *node; (node = heap_pop (&self->timers, self->context->now_ms)) != NULL;) {
         request_t *request = CONTAINER (node, request_t, timer);
+        bool waits = s_is_watch (request) || (s_is_lock (request) && !request->tries_only);
         if (request->state == REQUEST_AWAITING)
             s_look (self, request);
         else if (request->deadline_ms > self->context->now_ms)
             s_send (self, request, false);
-        else if (!s_is_heard (self, request) && !request->overdue &&
-                 (s_is_watch (request) || (s_is_lock (request) && !request->tries_only))) {
+        else if (!s_is_heard (self, request) && !request->overdue && waits) {
             /* A short wait is for a change or for the lock, not for the first answer. */
             request->overdue = true;
             request->deadline_ms = self->context->now_ms + s_wait_ms (self);

@@ -67,7 +67,8 @@ static const char *s_branch_waits (const leadership_t *self, const gtx_t *gtx, c
     bool states = gtx->state == GTX_ELECTING && !(gtx->quorum.heard & bit);
     bool attempts = gtx->state == GTX_PRECOMMITTING || gtx->state == GTX_TERMINATING;
     attempts = attempts && !(gtx->quorum.acked & bit);
-    if (branch->done || branch->heur || (!votes && !acknowledges && !states && !attempts))
+    bool is_awaited = votes || acknowledges || states || attempts;
+    if (branch->done || branch->heur || !is_awaited)
         return "";
     if (!agent)
         return "an agent that serves it: none has registered";

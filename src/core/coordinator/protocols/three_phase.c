@@ -541,9 +541,10 @@ void three_phase_receive (leadership_t *self, const msg_t *message)
 {
     const gtrid_t *gtrid = &message->gtrid;
     bool has_kind = message->participant.vote == VOTE_YES || message->participant.vote == VOTE_NO;
-    if (gtrid->mode != MODE_3PC || state_is_foreign (self->state, gtrid) ||
-        (!has_kind &&
-         (message->type == MSG_PRE_DECIDE || message->type == MSG_DECIDED || message->participant.final))) {
+    bool needs_kind =
+        message->type == MSG_PRE_DECIDE || message->type == MSG_DECIDED || message->participant.final;
+    bool is_ours = gtrid->mode == MODE_3PC && !state_is_foreign (self->state, gtrid);
+    if (!is_ours || (needs_kind && !has_kind)) {
         context_reject (self->context, message, "not of a three-phase commit of this group");
         return;
     }

@@ -294,8 +294,9 @@ bool sessions_is_foreign (const sessions_t *self, const msg_t *message)
         return false;
     }
     const state_session_t *session = state_session (self->state, number);
-    return message->sender && session && (also_closed || !session->closed) &&
-           session->owner != message->sender;
+    if (!session || (session->closed && !also_closed))
+        return false;
+    return message->sender && session->owner != message->sender;
 }
 
 void sessions_open (sessions_t *self, const msg_t *message)
