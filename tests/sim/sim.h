@@ -271,6 +271,10 @@ extern bool sim_stopped;      /* no fault but one: an application stops for good
 /* Outcomes are kept for seconds only, and databases are restored from backups that are older than that. */
 extern bool sim_forgets;
 
+/* Until the faults end, every pre-vote is granted, as a late answer to an earlier pre-vote can be.  Pre-votes
+ * hide the rules of Paxos for a candidate that is far behind. */
+extern bool sim_any_candidate;
+
 /* Maintenance locks the tables of the markers for seconds at a time. */
 extern bool sim_maintenance;
 extern unsigned sim_mode; /* of every transaction, commit_mode_t; 0: drawn from those that are served */

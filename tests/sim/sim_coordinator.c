@@ -57,7 +57,9 @@ static void s_carry_out (sim_t *sim, sim_coordinator_t *self)
         s_put (sim, self);
     }
     for (uint32_t i = 0; i < self->update.n_messages; i++) {
-        const msg_t *message = &self->update.messages[i];
+        msg_t *message = &self->update.messages[i];
+        if (sim_any_candidate && !sim->healed && message->type == MSG_PAXOS_PREVOTED)
+            message->paxos.prevoted.code = TXC_OK;
         if (s_dies (sim, self, SIM_FAULT_CRASH_BEFORE_SEND))
             return;
         sim_check_from_coordinator (sim, self, message);

@@ -49,6 +49,7 @@ static int s_usage (void)
 {
     fputs ("usage: txsim --seeds FIRST-LAST [--replicas 1|3|5|mixed] [--mode 2pc|3pc|mixed] "
            "[--group-gone] [--enlisted] [--stopped] [--goes-back] [--forgets] [--maintenance] [--hostile] "
+           "[--any-candidate] "
            "[--forger] "
            "[--services] [--calls] "
            "[--names] [--readers] [--crowded] [--lasting] [--mutant NAME] [--trace] [--verbose]\n"
@@ -225,6 +226,7 @@ int main (int argc, char **argv)
         OPT_STOPPED,
         OPT_BACK,
         OPT_FORGETS,
+        OPT_ANY_CANDIDATE,
         OPT_MAINTENANCE,
         OPT_ALONE,
         OPT_HOSTILE,
@@ -251,6 +253,7 @@ int main (int argc, char **argv)
                                           {"stopped", no_argument, NULL, OPT_STOPPED},
                                           {"goes-back", no_argument, NULL, OPT_BACK},
                                           {"forgets", no_argument, NULL, OPT_FORGETS},
+                                          {"any-candidate", no_argument, NULL, OPT_ANY_CANDIDATE},
                                           {"maintenance", no_argument, NULL, OPT_MAINTENANCE},
                                           {"hostile", no_argument, NULL, OPT_HOSTILE},
                                           {"forger", no_argument, NULL, OPT_FORGER},
@@ -305,6 +308,9 @@ int main (int argc, char **argv)
             break;
         case OPT_MAINTENANCE:
             sim_maintenance = true;
+            break;
+        case OPT_ANY_CANDIDATE:
+            sim_any_candidate = true;
             break;
         case OPT_FORGETS:
             sim_forgets = true;

@@ -35,7 +35,8 @@ enum {
 
 uint32_t sim_replicas;
 bool sim_gone, sim_enlisted, sim_stopped, sim_goes_back, sim_hostile, sim_services, sim_with_kv;
-bool sim_calls, sim_crowded, sim_forger, sim_forgets, sim_lasting, sim_maintenance, sim_readers;
+bool sim_any_candidate, sim_calls, sim_crowded, sim_forger, sim_forgets, sim_lasting, sim_maintenance,
+    sim_readers;
 unsigned sim_mode = MODE_2PC;
 
 static jmp_buf s_escape;

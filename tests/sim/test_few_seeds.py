@@ -29,6 +29,7 @@ RUNS = [
     *(f"--seeds 1-190 --mode {mode} --hostile" for mode in ("2pc", "3pc")),
     "--seeds 1-100 --forger --mode mixed",
     "--seeds 1-200 --stopped",
+    "--seeds 1-100 --any-candidate --replicas 3",
     "--seeds 1-190 --goes-back",
     "--seeds 1-150 --mode 3pc --group-gone",
     "--schedule partition",

@@ -27,6 +27,7 @@ OPTIONS = {
         NEVER_WITHOUT_REFUSAL BUSY_IS_NEVER ONE_PHASE_UNKNOWN_IS_NO""",
     "--forger --maintenance": "FORGED_AGE_ABORTS",
     "--forger": "FORGED_*",
+    "--any-candidate --replicas 3": "SNAPSHOT_SLOT_HIDDEN",
     "--forgets": "GAP_* *_BEHIND_GAP UNSWEPT_FORGOTTEN",
     "--stopped": "STALLED_* TIMEOUT_ASKS_NO_ABORT",
     "--services": "LOST_TRY_* TRY_WITHOUT_* CANCEL_LEAVES_* LAPSED_IS_* ANY_ANSWER_COUNTS HEURISTIC_LET_GO",
