@@ -125,6 +125,29 @@ def second_postgres(cluster):
     return other
 
 
+def test_consent_counts_after_the_lock_has_passed_to_another_agent(install):
+    cluster = install()
+    cluster.sections["spare"] = section(cluster, "pg")
+    cluster.start_daemons()
+    cluster.start_agent("spare")
+    cluster.postgres.rows("UPDATE txcoord.identity SET database = database # 1")
+    cluster.postgres.stop()
+    cluster.postgres.start()
+
+    def waiting_agent():
+        """Returns an agent that has reached the new database, and whose lock another agent has taken since."""
+        rm = cluster.rms()["bank_pg"]
+        agents = {one["agent"] for one in (rm, *rm.get("standby", ())) if one.get("needs_consent")}
+        if len(agents) < 2:
+            return None
+        return next((f"agent_{kind}" for kind in ("pg", "spare")
+                     if "another agent" in str(cluster.ask_agent(kind, "status"))), None)
+
+    code, out, err = cluster.txctl("accept-database", "bank_pg", poll(waiting_agent, 120, "the lock moves"), "--yes")
+    assert code == 0, out + err
+    poll(lambda: transfer(cluster), 30, "a transfer commits")
+
+
 def test_a_second_writable_copy_is_served_only_with_consent(install):
     cluster = install()
     other = second_postgres(cluster)
