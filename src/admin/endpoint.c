@@ -17,13 +17,18 @@ static const config_key_t s_keys[] = {
     {.path = "keyring", .type = KEY_STRING},
     {0}};
 
+static bool s_is_file_named (void)
+{
+    const char *named = getenv ("TXCOORD_CONFIG");
+    return named && *named;
+}
+
 /* Returns NULL if there is no file.  A file that the user has named must exist. */
 static const char *s_file (void)
 {
     static const char installed[] = SYSCONF_DIR "/" TOOL_CONFIG_FILE;
-    const char *named = getenv ("TXCOORD_CONFIG");
-    if (named && *named)
-        return named;
+    if (s_is_file_named())
+        return getenv ("TXCOORD_CONFIG");
     return access (installed, F_OK) == 0 ? installed : NULL;
 }
 
@@ -44,7 +49,7 @@ char *tool_endpoint_choose (const char *option, errinfo_t *error)
     if (option && *option)
         return mem_strdup (option);
     const char *variable = getenv ("TXCOORD");
-    if (variable && *variable)
+    if (variable && *variable && !s_is_file_named())
         return mem_strdup (variable);
     if (!s_file())
         return s_default (error);
@@ -65,9 +70,9 @@ int tool_endpoint_keys (errinfo_t *error)
         return error->code;
     const char *key = config_string (config, "key"), *keyring = config_string (config, "keyring");
     if (key)
-        setenv ("TXCOORD_KEY", key, 0);
+        setenv ("TXCOORD_KEY", key, s_is_file_named());
     if (keyring)
-        setenv ("TXCOORD_KEYRING", keyring, 0);
+        setenv ("TXCOORD_KEYRING", keyring, s_is_file_named());
     config_destroy (&config);
     return TXC_OK;
 }

@@ -8,13 +8,15 @@
 #define TOOL_CONFIG_FILE      "client.cfg"
 #define TOOL_DEFAULT_ENDPOINT "ipc:///run/txcoord/socket"
 
-/* The list of endpoints from, in this order: option (--coordinator, may be NULL), $TXCOORD, the key
- * "coordinator" of the file $TXCOORD_CONFIG or of client.cfg in the system's configuration directory, the
- * default.  The caller frees it.  NULL on failure, told in *error. */
+/* The list of endpoints from, in this order: option (--coordinator, may be NULL), the file $TXCOORD_CONFIG,
+ * $TXCOORD, client.cfg in the system's configuration directory, the default.  A named file counts first, so
+ * that a variable which was left in the shell cannot send a command to another cluster.
+ * The caller frees the list.  NULL on failure, told in *error. */
 char *tool_endpoint_choose (const char *option, errinfo_t *error);
 
-/* Sets $TXCOORD_KEY and $TXCOORD_KEYRING to the values of "key" and "keyring" in client.cfg, unless they are
- * set. The library and admin_ask read them.  TXC_OK, or an error with *error set. */
+/* Sets $TXCOORD_KEY and $TXCOORD_KEYRING to the values of "key" and "keyring" in client.cfg.  Only the file
+ * $TXCOORD_CONFIG replaces variables that are set.  The library and admin_ask read them.  TXC_OK, or an error
+ * with *error set. */
 int tool_endpoint_keys (errinfo_t *error);
 
 #endif
