@@ -137,7 +137,8 @@ static const finding_kind_t s_replica_removable = {
     .check = "reachability",
     .result = RESULT_FAILED,
     .consequence = "the group survives one failure less",
-    .remedy = "start it, or repair the network. If it is gone for good: txctl member remove NAME",
+    .remedy = "start it, or repair the network. If its disk is lost, see txctl help replace. "
+              "To go on without it: txctl member remove NAME",
     .commands = {"txctl member remove NAME"},
 };
 static const finding_kind_t s_replica_refuses = {
@@ -272,7 +273,7 @@ static const finding_kind_t s_not_served = {
     .check = "served",
     .result = RESULT_FAILED,
     .consequence = "transactions that use it cannot commit",
-    .remedy = "check that the database runs, and its section in txagent.cfg",
+    .remedy = "follow the error's advice, or check that the database runs, and its section in txagent.cfg",
 };
 static const finding_kind_t s_without_agent = {
     .check = "served",

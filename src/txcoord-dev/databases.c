@@ -461,7 +461,7 @@ static bool s_print_plan (const instance_t *self)
             "  - its account, which may read and change your tables;\n"
             "  - a second account (..._recovery), which finishes transactions after a crash and may end "
             "sessions;\n"
-            "  - a role (txcoord_...), whose members may use txcoord on their own connections.\n"
+            "  - a role (txcoord_DATABASE), whose members may use txcoord on their own connections.\n"
             "Your data is not changed. The SQL is in %s/databases/NAME.sql.\n",
             self->tutorial ? "  - the table tutorial_account with one row, for the examples;\n" : "",
             self->shown);

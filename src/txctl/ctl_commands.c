@@ -49,13 +49,14 @@ const ctl_command_t ctl_commands[] = {
      "It writes DIRECTORY/cluster.cfg, and runs \"apply\". Each replica's machine gets\n"
      "an agent for each database. To choose the machines, write NAME@HOST,...=URL.\n"
      "A HOST can have a port: m1:7401, [fd00::1]:7401.\n"
-     "Exit status 3: done, but something is left to do, such as a restart.\n",
+     "Exit status 3: a database needs something first, such as a restart.\n",
      "init cluster --replicas m1,m2,m3 bank=postgres://admin@db1/bank"},
     {"apply", "DIRECTORY", CTL_TOPIC_SETUP, LOCAL, ctl_apply, "asking the daemons and the databases",
      "carry out the changes in cluster.cfg",
      "It sets new databases up, writes the files for the machines or for Helm, and\n"
      "prints the steps that install them. The last step is \"apply\" again, which\n"
-     "verifies and finishes the change. Exit status 3: steps are still open.\n",
+     "verifies and finishes the change. Exit status 3: the steps of the last run are\n"
+"still open, or a line begins with \"To do\".\n",
      "apply cluster"},
     {"verify", "[DIGEST]", CTL_TOPIC_SETUP, REMOTE, ctl_verify, "waiting for the daemons",
      "wait until all daemons have their new files",

@@ -65,9 +65,6 @@ static const char s_not_served[] = "the agent does not serve the database on the
 static const char s_other_database[] =
     "the connection leads to another database than the resource manager's: "
     "connect to the server of the agent";
-static const char s_lacks_setup[] =
-    "the account cannot call txcoord's procedures in the resource manager's "
-    "database: grant it the role that txctl setup prints, make this a default role, and connect again";
 
 static bool s_is_true (const txc_sql_reply_t *reply, int column)
 {
@@ -81,6 +78,18 @@ static bool s_is_misplaced (const txc_sql_reply_t *reply)
            my_sql_lacks_setup (reply->native);
 }
 
+/* The library does not know the group's name, so the text can only say how it is formed. */
+static void s_set_reason_no_group (script_t *self, const txc_sql_reply_t *reply)
+{
+    errinfo_t why;
+    error_set (&why, TXC_ECONFIG,
+               "this account may not enlist. As the administrator of txctl setup or txcoord dev, run: "
+               "GRANT role TO user@host; SET DEFAULT ROLE role %s user@host; and connect again. "
+               "The role is txcoord_DATABASE, unless the setup has printed another",
+               self->my.is_mariadb ? "FOR" : "TO");
+    script_set_reason (self, why.code, reply, why.text);
+}
+
 /* Keeps the reason why a procedure has failed, with advice if the server's own text has none. */
 static void s_set_reason_procedure (script_t *self, const txc_sql_reply_t *reply)
 {
@@ -91,7 +100,7 @@ static void s_set_reason_procedure (script_t *self, const txc_sql_reply_t *reply
     else if (reply->native == MY_NOT_LOGGED)
         script_set_reason (self, TXC_EINVAL, reply, NULL);
     else if (my_sql_lacks_setup (reply->native))
-        script_set_reason (self, TXC_ECONFIG, reply, s_lacks_setup);
+        s_set_reason_no_group (self, reply);
     else
         script_set_reason (self, TXC_ERM, reply, NULL);
 }
@@ -236,7 +245,7 @@ static void s_server_answered (script_t *self, const txc_sql_reply_t *reply)
     if (!script_ok (reply))
         script_set_reason (self, TXC_ERM, reply, NULL);
     else if (s_is_true (reply, 0))
-        script_set_reason (self, TXC_ECONFIG, NULL, s_lacks_setup);
+        s_set_reason_no_group (self, NULL);
     else
         script_set_reason (self, TXC_EINVAL, NULL, s_other_database);
     s_abandon (self);

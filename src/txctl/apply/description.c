@@ -262,7 +262,7 @@ static bool s_check_url (description_t *self, const described_database_t *databa
     bool is_elsewhere = self->wanted.is_kubernetes || strpbrk (s_text (self, "replicas"), ", ");
     if (url.is_local && is_elsewhere && !*database->agents)
         return ctl_refuse ("%s: agents on other machines cannot use this URL: write the server's address "
-                           "into it, or name the hosts of its agents",
+                           "into it, or name the hosts of its agents (for init: NAME@HOST,...=URL)",
                            database->name);
     return true;
 }
