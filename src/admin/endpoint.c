@@ -11,11 +11,10 @@
 #include "base/mem.h"
 #include "config/settings.h"
 
-static const config_key_t s_keys[] = {
-    {.path = "coordinator", .type = KEY_STRING, .fallback = TOOL_DEFAULT_ENDPOINT},
-    {.path = "key", .type = KEY_STRING},
-    {.path = "keyring", .type = KEY_STRING},
-    {0}};
+static const config_key_t s_keys[] = {{.path = "coordinator", .type = KEY_STRING},
+                                      {.path = "key", .type = KEY_STRING},
+                                      {.path = "keyring", .type = KEY_STRING},
+                                      {0}};
 
 static bool s_is_file_named (void)
 {
@@ -49,14 +48,17 @@ char *tool_endpoint_choose (const char *option, errinfo_t *error)
     if (option && *option)
         return mem_strdup (option);
     const char *variable = getenv ("TXCOORD");
-    if (variable && *variable && !s_is_file_named())
+    bool has_variable = variable && *variable;
+    if (has_variable && !s_is_file_named())
         return mem_strdup (variable);
     if (!s_file())
         return s_default (error);
     config_t *config = config_load (s_file(), s_keys, error);
     if (!config)
         return NULL;
-    char *endpoints = mem_strdup (config_string (config, "coordinator"));
+    const char *listed = config_string (config, "coordinator");
+    const char *fallback = has_variable ? variable : TOOL_DEFAULT_ENDPOINT;
+    char *endpoints = mem_strdup (listed ? listed : fallback);
     config_destroy (&config);
     return endpoints;
 }

@@ -56,7 +56,7 @@ const ctl_command_t ctl_commands[] = {
      "It sets new databases up, writes the files for the machines or for Helm, and\n"
      "prints the steps that install them. The last step is \"apply\" again, which\n"
      "verifies and finishes the change. Exit status 3: the steps of the last run are\n"
-"still open, or a line begins with \"To do\".\n",
+     "still open, or a line begins with \"To do\".\n",
      "apply cluster"},
     {"verify", "[DIGEST]", CTL_TOPIC_SETUP, REMOTE, ctl_verify, "waiting for the daemons",
      "wait until all daemons have their new files",
@@ -131,7 +131,8 @@ const ctl_command_t ctl_commands[] = {
      "Use it if the log was restored from a backup, and a database shows newer\n"
      "commits. All sessions are closed.\n" CONFIRMS,
      "accept-log"},
-    {"accept-database", "RM AGENT", CTL_TOPIC_REPAIR, REMOTE, ctl_accept_database, ASKING,
+    {"accept-database", "RM AGENT", CTL_TOPIC_REPAIR, REMOTE, ctl_accept_database,
+     "waiting until the agent holds its lock",
      "use another database or copy under this name",
      "The database that this agent has reached replaces the one on record.\n" CONFIRMS,
      "accept-database bank_pg db2"},
@@ -242,7 +243,7 @@ const ctl_option_t ctl_option_rows[] = {
     {"plugins", 0, "DIRECTORY:...", CTL_TEXT, AT (setup.plugins), "setup,init,apply",
      "where the agent's plugins are"},
     {"coordinator", 'C', "ENDPOINTS", CTL_TEXT, AT (coordinator), NULL,
-     "replicas, separated by commas; one is enough\n[$TXCOORD, client.cfg, " TOOL_DEFAULT_ENDPOINT "]"},
+     "replicas, separated by commas; one is enough\n[$TXCOORD_CONFIG, $TXCOORD, client.cfg]"},
     {"timeout", 0, "DURATION", CTL_DURATION, AT (request_ms), NULL,
      "how long to wait for an answer [5s];\na duration has a unit: 500ms, 10s, 5m, 1h"},
     {"json", 'j', NULL, CTL_FLAG, AT (json), NULL, "print the answer as JSON"},

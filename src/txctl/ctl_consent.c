@@ -2,12 +2,14 @@
 /* ctl_consent.c - the commands with which an operator accepts a loss or a change, and the list of damage. */
 #include "config.h"
 
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "cli/terminal.h"
+#include "os/system.h"
 #include "txctl/ctl.h"
 #include "admin/admin.h"
 
@@ -44,18 +46,22 @@ bool ctl_confirm (const ctl_options_t *options, const char *question)
     return agrees;
 }
 
-ctl_status_t ctl_do (const ctl_options_t *options, json_t *request)
+/* Prints and releases the answer to a command that has changed something. */
+static ctl_status_t s_print_result (const ctl_options_t *options, json_t *answer)
 {
-    json_t *answer;
-    ctl_status_t status = ctl_ask (options, request, &answer);
-    if (status != CTL_OK)
-        return status;
     if (options->json)
         ctl_print_json (answer);
     else
         puts (*admin_text (answer, "text") ? admin_text (answer, "text") : "done");
     json_decref (answer);
     return CTL_OK;
+}
+
+ctl_status_t ctl_do (const ctl_options_t *options, json_t *request)
+{
+    json_t *answer;
+    ctl_status_t status = ctl_ask (options, request, &answer);
+    return status == CTL_OK ? s_print_result (options, answer) : status;
 }
 
 ctl_status_t ctl_agent (const ctl_options_t *options, int n, char **words)
@@ -90,6 +96,23 @@ ctl_status_t ctl_accept_log (const ctl_options_t *options, int n, char **words)
     return status;
 }
 
+/* Repeats the request until the named agent holds the lock in its database.  Agents that are not chosen take
+ * turns at it.  Another holder cannot stand in, because it may have reached a copy with the same identity. */
+static ctl_status_t s_do_in_turn (const ctl_options_t *options, json_t *request)
+{
+    enum { WAIT_MS = 120000, PAUSE_MS = 200 };
+    uint64_t until_ms = clock_ms() + (options->request_ms ? options->request_ms : WAIT_MS);
+    for (;;) {
+        errinfo_t error;
+        json_t *answer = admin_ask (options->endpoints, request, options->timeout_ms, &error);
+        if (answer)
+            return s_print_result (options, answer);
+        if (error.code != TXC_ELOCKED || clock_ms() >= until_ms)
+            return ctl_told (error.code, &error);
+        poll (NULL, 0, PAUSE_MS);
+    }
+}
+
 ctl_status_t ctl_accept_database (const ctl_options_t *options, int n, char **words)
 {
     (void) n;
@@ -106,7 +129,7 @@ ctl_status_t ctl_accept_database (const ctl_options_t *options, int n, char **wo
     ctl_operator (who, sizeof who);
     json_t *request = json_pack ("{s:s, s:s, s:s, s:s}", "command", "accept-database", "rm", words[0],
                                  "agent", words[1], "operator", who);
-    ctl_status_t status = ctl_do (options, request);
+    ctl_status_t status = s_do_in_turn (options, request);
     json_decref (request);
     return status;
 }

@@ -42,7 +42,7 @@ static const char s_usage[] =
     "\n"
     "  -l, --listen ADDRESS:PORT      * stands for all addresses [127.0.0.1:7480]\n"
     "  -C, --coordinator ENDPOINTS    the endpoints of the coordinator's replicas, separated by commas\n"
-    "                                 [$TXCOORD, client.cfg, " TOOL_DEFAULT_ENDPOINT "]\n"
+    "                                 [$TXCOORD_CONFIG, $TXCOORD, client.cfg]\n"
     "      --keyring FILE             the public keys of clients and monitors\n"
     "                                 [$TXCOORD_KEYRING, client.cfg, " SYSCONF_DIR "/keyring]\n"
     "      --max-transactions N       how many may be open at once; further ones wait [64]\n"

@@ -36,7 +36,7 @@ static const char s_usage[] =
     "Runs SQL statements and commands from standard input. On a terminal, it is an interactive shell.\n"
     "\n"
     "  -C, --coordinator ENDPOINTS  the endpoints of the coordinator's replicas, separated by commas\n"
-    "                               [$TXCOORD, client.cfg, " TOOL_DEFAULT_ENDPOINT "]\n"
+    "                               [$TXCOORD_CONFIG, $TXCOORD, client.cfg]\n"
     "  -c, --command TEXT           run this text, not standard input (can be repeated)\n"
     "  -f, --file FILE              run this file, not standard input\n"
     "      --csv                    print results as comma-separated values with a header\n"

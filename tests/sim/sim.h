@@ -271,8 +271,8 @@ extern bool sim_stopped;      /* no fault but one: an application stops for good
 /* Outcomes are kept for seconds only, and databases are restored from backups that are older than that. */
 extern bool sim_forgets;
 
-/* Until the faults end, every pre-vote is granted, as a late answer to an earlier pre-vote can be.  Pre-votes
- * hide the rules of Paxos for a candidate that is far behind. */
+/* Until the faults end, every pre-vote is granted.  Otherwise a candidate that is far behind rarely stands,
+ * and the rules for it go untested. */
 extern bool sim_any_candidate;
 
 /* Maintenance locks the tables of the markers for seconds at a time. */

@@ -25,7 +25,7 @@ enum { CUT_PAUSE_MAX_MS = 2000 /* the longest pause of commits for a cut */ };
     X (uint32_t, max_sessions, "session/max", INT, "10000", 1, 1000000)                                      \
     /* The time-out of a transaction that has none of its own. */                                            \
     X (uint32_t, timeout_ms, "transaction/timeout", DURATION, "60s", 100, 24 * HOUR_MS)                      \
-    /* A resource manager that no agent serves for this time is down.  Until then, calls wait. */      \
+    /* A resource manager that no agent serves for this time is down.  Until then, calls wait. */            \
     X (uint32_t, outage_ms, "transaction/outage", DURATION, "15s", 100, HOUR_MS)                             \
     /* How many transactions can run at the same time. */                                                    \
     X (uint32_t, max_transactions, "transaction/max", INT, "20000", 1, 1000000)                              \

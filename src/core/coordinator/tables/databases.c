@@ -183,45 +183,22 @@ bool databases_grant_takeover (databases_t *self, const rm_entry_t *offer)
     return true;
 }
 
-static bool s_is_usable (const databases_t *self, const known_agent_t *agent, const rm_entry_t *offer)
-{
-    return offer && offer->up && offer->database && !agents_silent_ms (self->agents, agent);
-}
-
-/* Returns the agent that holds the lock in the database which the named agent has reached, or NULL.  Agents
- * that are not chosen take turns at a lock, so that can be another agent by the time an operator has typed
- * the name. */
-static const known_agent_t *s_holder_for (const databases_t *self, const state_rm_t *rm,
-                                          const known_agent_t *named)
-{
-    const rm_entry_t *reached = agents_offer (named, rm->rm);
-    if (s_is_usable (self, named, reached))
-        return named;
-    if (reached->code != TXC_ELOCKED || agents_silent_ms (self->agents, named))
-        return NULL;
-    if (reached->database == rm->database)
-        return NULL; /* Copies have the same identity, so only a lock shows which one is meant. */
-    AGENTS_EACH (self->agents, agent) {
-        const rm_entry_t *offer = agents_offer (agent, rm->rm);
-        if (s_is_usable (self, agent, offer) && offer->database == reached->database)
-            return agent;
-    }
-    return NULL;
-}
-
 int databases_consent (databases_t *self, const char *name, const char *agent_name)
 {
     const state_rm_t *rm = state_rm (self->state, name);
-    const known_agent_t *named = agents_find (self->agents, agent_name);
-    if (!rm || !named || !agents_offer (named, name))
+    const known_agent_t *agent = agents_find (self->agents, agent_name);
+    const rm_entry_t *offer = agent ? agents_offer (agent, name) : NULL;
+    if (!rm || !offer)
         return TXC_EINVAL;
-    const known_agent_t *agent = s_holder_for (self, rm, named);
-    if (!agent || self->state->applied_slot < self->choice_slot)
+    bool is_heard = !agents_silent_ms (self->agents, agent);
+    if (is_heard && offer->code == TXC_ELOCKED)
+        return TXC_ELOCKED;
+    bool is_usable = is_heard && offer->up && offer->database;
+    if (!is_usable || self->state->applied_slot < self->choice_slot)
         return TXC_ENOTREADY;
-    const rm_entry_t *offer = agents_offer (agent, name);
     if (offer->database == rm->database && rm->floor != 0)
         s_propose_copy (self, name, offer->lock, "");
-    s_propose_agent (self, name, agent->name, offer->database, true);
+    s_propose_agent (self, name, agent_name, offer->database, true);
     return TXC_OK;
 }
 

@@ -445,9 +445,10 @@ def test_a_removal_is_told_by_status_and_by_the_replica_that_returns():
         assert [number for number in (1, 2, 3, 4) if "was removed" in says(number)] == [gone]
 
 
-def test_a_named_file_counts_before_the_variables_of_another_cluster(tmp_path):
-    Path(tmp_path, "client.cfg").write_text(f'coordinator = "{NOBODY}"\n')
+@pytest.mark.parametrize("line, chosen", [(f'coordinator = "{NOBODY}"', NOBODY), ("# empty", "ipc:///another/cluster")])
+def test_the_values_of_a_named_file_count_before_the_variables(tmp_path, line, chosen):
+    Path(tmp_path, "client.cfg").write_text(line + "\n")
     variables = {"TXCOORD_CONFIG": f"{tmp_path}/client.cfg", "TXCOORD": "ipc:///another/cluster"}
     done = subprocess.run([path_of("txctl"), "status", "--timeout", "100ms"], env=os.environ | variables,
                           capture_output=True, text=True, timeout=PATIENCE, check=False)
-    assert NOBODY in done.stdout + done.stderr
+    assert chosen in done.stdout + done.stderr
