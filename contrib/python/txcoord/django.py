@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import functools
 import logging
+import os
 import threading
 import weakref
 from collections.abc import Callable, Iterator, Mapping
@@ -38,6 +39,10 @@ Returned = TypeVar("Returned")
 Function = TypeVar("Function", bound=Callable[..., Any])
 
 
+def _endpoint() -> str:
+    return getattr(settings, "TXCOORD_ENDPOINT", os.environ.get("TXCOORD", ""))
+
+
 class _ConfiguredClient:
     """Stands for the Client of settings.TXCOORD_ENDPOINT.  It connects at its first use, so that a module can import it
     before a test runner has changed the setting, and so that commands such as migrate need no coordinator."""
@@ -45,15 +50,16 @@ class _ConfiguredClient:
     def __getattr__(self, name: str) -> Any:
         if not hasattr(Client, name):  # Tools that search modules for tests must not make it connect.
             raise AttributeError(name)
-        endpoint = getattr(settings, "TXCOORD_ENDPOINT", None)
+        endpoint = _endpoint()
         if not endpoint:
             raise ImproperlyConfigured(
-                "set TXCOORD_ENDPOINT; in a test, list the aliases in the test class's `databases`")
+                "set TXCOORD_ENDPOINT in Django's settings, or $TXCOORD; "
+                "in a test, list the aliases in the test class's `databases`")
         return getattr(shared_client(endpoint), name)
 
     def close(self) -> None:
         """The next use connects again."""
-        close_shared_client(getattr(settings, "TXCOORD_ENDPOINT", ""))
+        close_shared_client(_endpoint())
 
 
 client = cast(Client, _ConfiguredClient())

@@ -164,9 +164,9 @@ def _load() -> ctypes.CDLL:
     try:
         library = ctypes.CDLL(name)
     except OSError as failure:
-        raise ImportError(f"cannot load {name}: {failure}; txcoord supports Linux with 64 bits: there, run "
-                          '"pip install ./contrib/python" in a checkout, or let TXCOORD_LIBRARY name '
-                          'the file') from failure
+        raise ImportError(f"cannot load {name}: {failure}; let TXCOORD_LIBRARY name the file, or run "
+                          '"pip install ./contrib/python" in a checkout, without TXCOORD_SYSTEM.  '
+                          "txcoord supports Linux with 64 bits") from failure
     for function, (result, arguments) in _FUNCTIONS.items():
         try:
             entry = getattr(library, function)

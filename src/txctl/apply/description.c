@@ -247,6 +247,17 @@ static bool s_read_pods (description_t *self)
 
 /* --- databases ----------------------------------------------------------------------------------- */
 
+static bool s_has_several_machines (description_t *self)
+{
+    const char *list = s_text (self, "replicas");
+    if (!strpbrk (list, ", "))
+        return false;
+    for (const char *host; (host = names_next (&list, &self->region)) != NULL;)
+        if (strncmp (description_text (self, "hosts", host, "address"), "127.", strlen ("127.")) != 0)
+            return true;
+    return false;
+}
+
 /* No error shows the URL, because it can contain a password. */
 static bool s_check_url (description_t *self, const described_database_t *database)
 {
@@ -259,10 +270,11 @@ static bool s_check_url (description_t *self, const described_database_t *databa
         return ctl_refuse ("%s: leave the password out of the URL. txctl asks for it, unless $PGPASSWORD, "
                            "~/.pgpass or $MYSQL_PWD has it",
                            database->name);
-    bool is_elsewhere = self->wanted.is_kubernetes || strpbrk (s_text (self, "replicas"), ", ");
+    bool is_elsewhere = self->wanted.is_kubernetes || s_has_several_machines (self);
     if (url.is_local && is_elsewhere && !*database->agents)
         return ctl_refuse ("%s: agents on other machines cannot use this URL: write the server's address "
-                           "into it, or name the hosts of its agents (for init: NAME@HOST,...=URL)",
+                           "into it, or name the hosts of its agents with NAME@HOST,...=URL, "
+                           "or with the key agents in " DESCRIPTION_FILE,
                            database->name);
     return true;
 }

@@ -664,6 +664,12 @@ def test_a_request_ends_as_with_atomic_requests(cluster, browser):
         assert browser.get("/login").status_code == 200, "a local view needs no txcoord"
 
 
+def test_the_variable_stands_in_for_the_setting(cluster, monkeypatch):
+    monkeypatch.setenv("TXCOORD", cluster.endpoint)
+    with contextlib.closing(txcoord.django.client) as shared, moves(cluster, 18, 5):
+        txcoord.django.run(shared, GLOBAL, lambda: move(18))
+
+
 def test_work_that_would_run_after_its_block_is_refused(cluster, client):
     async def later(*_arguments):
         pass

@@ -203,6 +203,11 @@ for address in 127.0.0.1 ::1; do : </dev/tcp/$address/7400 </dev/tcp/$address/74
     assert "committed" in site.must("unshare --pid --mount-proc --kill-child setpriv --reuid=nobody bash -e by_hand")
 
 
+def test_a_cluster_on_one_machine_may_use_a_local_database(site):
+    said = site.refused("txctl init local --replicas 127.0.0.2,127.0.0.3,127.0.0.4 a=postgres://127.0.0.1:1/a")
+    assert "Preparing the database a" in said
+
+
 def test_a_url_cannot_add_lines_to_a_configuration_and_printed_paths_are_quoted(site):
     site.postgres.psql("-c", 'CREATE DATABASE "bank\nnote"', "-c", "CREATE DATABASE odd", database="postgres")
     options = f"--replicas 10.77.0.1 --work odd bank={SERVER}"
