@@ -72,9 +72,9 @@ int tool_endpoint_keys (errinfo_t *error)
         return error->code;
     const char *key = config_string (config, "key"), *keyring = config_string (config, "keyring");
     if (key)
-        setenv ("TXCOORD_KEY", key, s_is_file_named());
+        setenv ("TXCOORD_KEY", key, 0);
     if (keyring)
-        setenv ("TXCOORD_KEYRING", keyring, s_is_file_named());
+        setenv ("TXCOORD_KEYRING", keyring, 0);
     config_destroy (&config);
     return TXC_OK;
 }

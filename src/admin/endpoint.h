@@ -14,9 +14,8 @@
  * The caller frees the list.  NULL on failure, told in *error. */
 char *tool_endpoint_choose (const char *option, errinfo_t *error);
 
-/* Sets $TXCOORD_KEY and $TXCOORD_KEYRING to the values of "key" and "keyring" in client.cfg.  Only the file
- * $TXCOORD_CONFIG replaces variables that are set.  The library and admin_ask read them.  TXC_OK, or an error
- * with *error set. */
+/* Sets $TXCOORD_KEY and $TXCOORD_KEYRING to the values of "key" and "keyring" in client.cfg, unless they are
+ * set. The library and admin_ask read them.  TXC_OK, or an error with *error set. */
 int tool_endpoint_keys (errinfo_t *error);
 
 #endif

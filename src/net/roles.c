@@ -210,7 +210,8 @@ const char *role_refuses_command (const principal_t *sender, const char *command
 {
     const char *why = NULL;
     if (sender && sender->role != ROLE_OPERATOR && sender->role != ROLE_MONITOR)
-        why = "only the keys of operators and monitors may give commands";
+        why = "only the keys of operators and monitors may give commands ($TXCOORD_KEY counts before "
+              "client.cfg)";
     else if (sender && sender->role == ROLE_MONITOR && !only_reads)
         why = "only the key of an operator may give this command";
     audit[0] = '\0';

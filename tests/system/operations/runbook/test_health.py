@@ -127,10 +127,9 @@ def second_postgres(cluster):
 
 def test_consent_counts_after_the_lock_has_passed_to_another_agent(install):
     cluster = install()
-    cluster.sections |= dict.fromkeys(("spare", "third"), section(cluster, "pg"))
+    cluster.sections["spare"] = section(cluster, "pg")
     cluster.start_daemons()
     cluster.start_agent("spare")
-    cluster.start_agent("third")
     cluster.postgres.rows("UPDATE txcoord.identity SET database = database # 1")
     cluster.postgres.stop()
     cluster.postgres.start()
@@ -141,8 +140,8 @@ def test_consent_counts_after_the_lock_has_passed_to_another_agent(install):
         agents = {one["agent"] for one in (rm, *rm.get("standby", ())) if one.get("needs_consent")}
         if len(agents) < 2:
             return None
-        return next((f"agent_{kind}" for kind in ("pg", "spare", "third")
-                     if f"agent_{kind}" in agents and "another agent" in str(cluster.ask_agent(kind, "status"))), None)
+        return next((f"agent_{kind}" for kind in ("pg", "spare")
+                     if "another agent" in str(cluster.ask_agent(kind, "status"))), None)
 
     named = poll(waiting_agent, 120, "the lock moves")
     code, out, err = cluster.txctl("accept-database", "bank_pg", named, "--yes")

@@ -446,7 +446,7 @@ def test_a_removal_is_told_by_status_and_by_the_replica_that_returns():
 
 
 @pytest.mark.parametrize("line, chosen", [(f'coordinator = "{NOBODY}"', NOBODY), ("# empty", "ipc:///another/cluster")])
-def test_the_values_of_a_named_file_count_before_the_variables(tmp_path, line, chosen):
+def test_the_endpoints_of_a_named_file_count_before_the_variable(tmp_path, line, chosen):
     Path(tmp_path, "client.cfg").write_text(line + "\n")
     variables = {"TXCOORD_CONFIG": f"{tmp_path}/client.cfg", "TXCOORD": "ipc:///another/cluster"}
     done = subprocess.run([path_of("txctl"), "status", "--timeout", "100ms"], env=os.environ | variables,
