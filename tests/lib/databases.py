@@ -176,9 +176,9 @@ class Postgres:
         """How many markers have this state: committed, one-phase, refused, lost or unsure."""
         return int(self.psql("-c", f"SELECT count(*) FROM txcoord.branch WHERE state = '{state}'"))
 
-    def swept_slot(self):
+    def swept_slot(self, database="bank"):
         """The slot of the coordinator's log up to which the markers have been swept."""
-        return int(self.psql("-c", "SELECT coalesce(max(slot), 0) FROM txcoord.swept"))
+        return int(self.psql("-c", "SELECT coalesce(max(slot), 0) FROM txcoord.swept", database=database))
 
     # --- standbys
 
@@ -375,9 +375,9 @@ class MariaDb:
         """How many markers have this state: committed, one-phase, refused, lost or unsure."""
         return int(self.sql(f"SELECT count(*) FROM txcoord_branch WHERE state = '{state}'"))
 
-    def swept_slot(self):
+    def swept_slot(self, database="bank"):
         """The slot of the coordinator's log up to which the markers have been swept."""
-        return int(self.sql("SELECT coalesce(max(slot), 0) FROM txcoord_swept"))
+        return int(self.sql("SELECT coalesce(max(slot), 0) FROM txcoord_swept", database=database))
 
     # --- replicas
 

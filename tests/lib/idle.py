@@ -23,7 +23,7 @@ def _counters(cluster):
 
 def _has_swept_all(cluster):
     slot = cluster.group.await_status(1)["applied_slot"]
-    return cluster.postgres.swept_slot() == cluster.mariadb.swept_slot() == slot
+    return cluster.postgres.swept_slot(cluster.database) == cluster.mariadb.swept_slot(cluster.database) == slot
 
 
 def requests(cluster, periods=1):

@@ -166,6 +166,10 @@ class Comparison:
         end = self.step("commit")
         if answers[-1] == "error 25P02":  # Most drivers do not tell that PostgreSQL has rolled back.
             end = answers[-1]
+            own = [answer for step, answer in zip(steps, answers) if not step.startswith("other")]
+            cause = [answer for answer in own if answer.startswith("error") and answer != end][-1]
+            if self.puppet.client == "libpq_libmariadb" and cause in ("error 40001", "error 55P03", "error 25006"):
+                end = "retry"  # libpq shows the error to the library, so that txc_run can try again.
         end = "committed" if end.startswith("ok") else "retry" if end == "error 40001" \
             else end.replace("error", "rolled back")
         return [*answers, end, *self.remains()]
