@@ -26,6 +26,14 @@ def _has_swept_all(cluster):
     return cluster.postgres.swept_slot(cluster.database) == cluster.mariadb.swept_slot(cluster.database) == slot
 
 
+def _await_floor(mariadb):
+    """In its first seconds, the agent finds the stamp below which it need not read markers."""
+    mariadb.sql("SET GLOBAL log_output = 'TABLE', GLOBAL general_log = 1")
+    used = "SELECT 1 FROM mysql.general_log WHERE user_host NOT LIKE 'root%' AND argument LIKE '%(stamp >= %' LIMIT 1"
+    poll(lambda: mariadb.sql(used), 60, "the agent has a floor")
+    mariadb.sql("SET GLOBAL general_log = 0")
+
+
 def requests(cluster, periods=1):
     """Returns the statements a second that each server gets, and how many of them write to a disk."""
     # Autovacuum would analyze the new catalogs, and these writes are not the agent's.
@@ -34,6 +42,7 @@ def requests(cluster, periods=1):
     poll(lambda: _counters(cluster)["PostgreSQL"], 30, "PostgreSQL logs its statements")
     # A database is served before the first sweep has written the log's position into it.
     poll(lambda: _has_swept_all(cluster), 30, "the agent has finished its start")
+    _await_floor(cluster.mariadb)
     began, before = time.monotonic(), _counters(cluster)
     time.sleep(periods * PERIOD)
     after = _counters(cluster)

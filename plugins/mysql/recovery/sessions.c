@@ -95,8 +95,10 @@ static int s_read_candidates (txc_rm_conn_t *conn, s_candidates_t *list, txc_rm_
     int rc = my_query_uncommitted (conn, (const char *) sql.bytes, "*iiini", s_candidate_row, list, error);
     free (sql.bytes);
 
-    /* Without new markers, no deleted ones pile up, so the floor can wait for the next list of markers. */
-    return rc == 0 && list->has_markers ? my_live_advance (conn, error) : rc;
+    /* Without new markers, no deleted ones pile up, so the floor can wait for the next list of markers.
+     * But the first floor must not wait: until then, each of these queries reads all deleted markers. */
+    bool is_floor_due = list->has_markers || conn->live.floor == 0;
+    return rc == 0 && is_floor_due ? my_live_advance (conn, error) : rc;
 }
 
 static void s_committed_row (void *arg, char **values, const unsigned long *sizes)
