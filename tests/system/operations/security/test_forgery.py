@@ -374,6 +374,8 @@ def test_a_swap_beside_a_living_session_is_prevented_or_told(site, shop, is_enli
     as_decided = txcoord.Code.OK if ending == "commit" else txcoord.Code.ROLLED_BACK
     is_torn = sum(balances(site, account)) != 2 * BALANCE
     assert (is_torn, told) == ((True, txcoord.Code.MIXED) if MYSQLD else (False, as_decided))
+    if MYSQLD and site.mariadb.prepared():  # The agent ignores a forgery that one of its scans has seen.
+        follow_remedy(site, "my")
 
 
 def test_the_check_after_a_commit_gives_way_to_maintenance_and_leaves_no_trace(site):
