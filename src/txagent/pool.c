@@ -42,12 +42,14 @@ struct pool {
     list_t retired; /* branch workers without a connection, which a lowered limit has left over */
     /* The worker that was used last comes first.  Workers without a connection come last. */
     list_t idle[WORKER_KINDS];
-    hash_t pinned;                /* workers, by the number of their branch */
-    list_t waiting[WORKER_KINDS]; /* items that need this kind of worker */
-    list_t finishing;             /* COMMIT and ROLLBACK that can use a branch worker or a service worker */
-    list_t items;                 /* all that have not come back yet, by their node `owned` */
-    list_t lost;                  /* lost_t */
-    uint64_t next_ms;             /* not later than the earliest due_ms */
+    hash_t pinned;                  /* workers, by the number of their branch */
+    list_t waiting[WORKER_KINDS];   /* items that need this kind of worker */
+    list_t urgent[WORKER_KINDS];    /* the same for votes, COMMIT and ROLLBACK */
+    bool took_urgent[WORKER_KINDS]; /* the last item that has left these two queues was urgent */
+    list_t finishing;               /* COMMIT and ROLLBACK that can use a branch worker or a service worker */
+    list_t items;                   /* all that have not come back yet, by their node `owned` */
+    list_t lost;                    /* lost_t */
+    uint64_t next_ms;               /* not later than the earliest due_ms */
 
     /* For the pool's own items: the lock that the recovery worker holds, or 0, and the cluster of its last
      * scan. */
@@ -152,6 +154,14 @@ static void s_retire (pool_t *self, worker_t *worker)
     list_append (&self->retired, &worker->node);
 }
 
+/* Urgent items and others take turns, so that a stream of one kind cannot hold up the other kind. */
+static list_t *s_take_waiting (pool_t *self, worker_kind_t kind)
+{
+    bool is_urgent_turn = !self->took_urgent[kind] || list_is_empty (&self->waiting[kind]);
+    self->took_urgent[kind] = is_urgent_turn && !list_is_empty (&self->urgent[kind]);
+    return list_take_first (self->took_urgent[kind] ? &self->urgent[kind] : &self->waiting[kind]);
+}
+
 /* Gives a free worker its next item.  COMMIT and ROLLBACK come first, because they release locks. */
 static void s_release (pool_t *self, worker_t *worker)
 {
@@ -161,7 +171,7 @@ static void s_release (pool_t *self, worker_t *worker)
     }
     list_t *node = worker->kind == WORKER_RECOVERY ? NULL : list_take_first (&self->finishing);
     if (!node)
-        node = list_take_first (&self->waiting[worker->kind]);
+        node = s_take_waiting (self, worker->kind);
     if (node)
         s_post (self, worker, CONTAINER (node, item_t, node));
     else if (worker->conn) {
@@ -173,7 +183,7 @@ static void s_release (pool_t *self, worker_t *worker)
 }
 
 /* Runs the item on a fitting worker of this kind, or else on the one that has been idle longest.  If all are
- * busy, the item waits in the queue.  A vote goes to the front, because its transaction can time out. */
+ * busy, the item waits in the queue. */
 static void s_run_on (pool_t *self, worker_kind_t kind, list_t *queue, item_t *item)
 {
     worker_t *worker = s_fitting_worker (self, kind, item);
@@ -182,12 +192,19 @@ static void s_run_on (pool_t *self, worker_kind_t kind, list_t *queue, item_t *i
     if (worker)
         s_post (self, worker, item);
     else
-        list_append (item->work.for_vote ? queue->next : queue, &item->node);
+        list_append (queue, &item->node);
 }
 
 static bool s_is_finish (const work_t *work)
 {
     return work->op == WORK_COMMIT || work->op == WORK_ROLLBACK;
+}
+
+/* A vote is urgent because its transaction can time out, and the end of a branch because it releases locks.
+ */
+static list_t *s_queue_for (pool_t *self, worker_kind_t kind, const item_t *item)
+{
+    return item->work.for_vote || s_is_finish (&item->work) ? &self->urgent[kind] : &self->waiting[kind];
 }
 
 /* True for the operations that are possible only on the connection on which the branch is open. */
@@ -210,7 +227,7 @@ static void s_run_unpinned (pool_t *self, item_t *item)
         return;
     }
     if (!s_is_finish (&item->work) || !item->work.own || item->dead) {
-        s_run_on (self, WORKER_SERVICE, &self->waiting[WORKER_SERVICE], item);
+        s_run_on (self, WORKER_SERVICE, s_queue_for (self, WORKER_SERVICE, item), item);
         return;
     }
     worker_t *worker = s_fitting_worker (self, WORKER_BRANCH, item);
@@ -628,7 +645,7 @@ static bool s_pass_to_recovery_worker (pool_t *self, item_t *item)
         return false; /* These need further connections anyway. */
     s_take_worker (self, item->worker, item);
     item_rewind (item);
-    s_run_on (self, WORKER_RECOVERY, &self->waiting[WORKER_RECOVERY], item);
+    s_run_on (self, WORKER_RECOVERY, s_queue_for (self, WORKER_RECOVERY, item), item);
     return true;
 }
 
@@ -711,6 +728,7 @@ pool_t *pool_new (const target_t *target, scheduler_t *scheduler, budget_t *budg
     for (int kind = 0; kind < WORKER_KINDS; kind++) {
         list_init (&self->idle[kind]);
         list_init (&self->waiting[kind]);
+        list_init (&self->urgent[kind]);
     }
     self->connections = target->connections;
     self->progress = progress_new (target->plugin->connection->examine != NULL);

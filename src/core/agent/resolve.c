@@ -20,6 +20,9 @@ enum {
     ASKED_BY_KEY_MAX = 1024  /* the same for the requests of one key name */
 };
 
+/* A database has a backlog if so many questions have waited so long for its answer. */
+enum { BACKLOG_QUESTIONS = 16, BACKLOG_MS = 250 };
+
 typedef enum state {
     UNKNOWN,
     SETTLING,
@@ -71,6 +74,8 @@ typedef struct branch {
     hash_node_t node;
     list_t link;
     heap_node_t timer;
+    list_t question;   /* in resolve.questions */
+    uint64_t asked_ms; /* when the branch has entered that list */
     uint64_t lock;     /* the agent's lock under which it was prepared or settled; 0: neither */
     uint64_t seen_ms;  /* when the branch was last known to be prepared */
     uint64_t since_ms; /* since when it has been in doubt, or decided */
@@ -93,6 +98,7 @@ struct resolve {
     context_t *context;
     hash_t branches; /* by gtrid */
     list_t all;
+    list_t questions; /* the branches in SETTLING or SUPERSEDED, the oldest question first */
     heap_t timers;
 };
 
@@ -135,6 +141,7 @@ resolve_t *resolve_new (context_t *context)
     self->context = context;
     hash_init (&self->branches);
     list_init (&self->all);
+    list_init (&self->questions);
     heap_init (&self->timers);
     return self;
 }
@@ -398,6 +405,8 @@ static void s_settle (resolve_t *self, branch_t *branch)
     bool needs_final_no =
         request && (request->type == MSG_BRANCH_COMMIT || s_rm (self, branch)->last_resource);
     work_t *work = s_work (self, branch, SETTLING, WORK_SETTLE);
+    branch->asked_ms = self->context->now_ms;
+    list_append (&self->questions, &branch->question);
     work->for_vote = request && request->type == MSG_PREPARE;
     work->refuse = needs_final_no && s_rm (self, branch)->markers;
 
@@ -660,6 +669,8 @@ void resolve_work_done (resolve_t *self, const work_done_t *done)
     branch_t *branch = s_find (self, &done->id);
     ASSERT (branch != NULL && branch->number == done->branch);
     s_note_obstacle (branch, done);
+    if (branch->state == SETTLING || branch->state == SUPERSEDED)
+        list_remove (&branch->question);
     bool lost_own_connection =
         branch->state == FINISHING && (done->connection_lost || done->status == WORK_LOST);
     if (lost_own_connection && branch->connection == CONNECTION_PINNED)
@@ -885,12 +896,33 @@ static void s_set_verdict (resolve_t *self, branch_t *branch, bool commit)
         msg_destroy (&branch->request);
 }
 
+static bool s_has_backlog (const resolve_t *self, uint8_t rm)
+{
+    uint32_t count = 0;
+    LIST_EACH (&self->questions, link) {
+        const branch_t *branch = CONTAINER (link, branch_t, question);
+        if (self->context->now_ms < branch->asked_ms + BACKLOG_MS)
+            return false;
+        if (branch->id.rm == rm && ++count == BACKLOG_QUESTIONS)
+            return true;
+    }
+    return false;
+}
+
 void resolve_decide (resolve_t *self, const branch_id_t *id, const msg_t *order, uint64_t client_route)
 {
     context_t *context = self->context;
     bool commit = order->type == MSG_PHASE2_COMMIT;
     if (order->phase2.read_only && !s_find (self, id)) { /* The branch has left nothing in its database. */
         context_acknowledge (context, id, commit, context->rms[id->rm].lock);
+        return;
+    }
+
+    /* On a slow machine, most orders for unknown branches come after the branch has ended.  Nobody waits for
+     * them, so they would pile up without limit.  The leader repeats an order that it still needs, and the
+     * next scan makes a prepared branch known. */
+    if (!s_find (self, id) && s_has_backlog (self, id->rm)) {
+        context_drop (context, order, "the database has not answered the earlier questions yet");
         return;
     }
     branch_t *branch = s_branch_for (self, id, order);

@@ -599,6 +599,22 @@ static void test_commits_do_not_queue_for_the_service_connections (void **state)
     pthread_barrier_destroy (&together);
 }
 
+static void test_votes_and_commits_take_turns_with_other_items (void **state)
+{
+    (void) state;
+    fixture_t f;
+    s_open (&f, 2);
+    for (uint64_t b = 1; b <= 6; b++) { /* The first item occupies the only service worker. */
+        work_t work = s_work (b == 5 ? WORK_COMMIT : WORK_SETTLE, b);
+        work.for_vote = b == 4 || b == 6;
+        pool_submit (f.pool, &work);
+    }
+    static const uint64_t order[] = {1, 4, 2, 5, 3, 6};
+    for (size_t i = 0; i < sizeof order / sizeof *order; i++)
+        assert_int_equal (s_next (&f)->branch, order[i]);
+    s_close (&f);
+}
+
 static void test_a_commit_goes_on_when_the_server_takes_no_more_work_connections (void **state)
 {
     (void) state;
@@ -1156,6 +1172,7 @@ int main (void)
         TEST (test_a_branch_of_an_earlier_lock_does_not_commit),
         TEST (test_the_recovery_worker_does_not_stay_at_a_server_that_nobody_reaches),
         TEST (test_commits_do_not_queue_for_the_service_connections),
+        TEST (test_votes_and_commits_take_turns_with_other_items),
         TEST (test_a_commit_goes_on_when_the_server_takes_no_more_work_connections),
         TEST (test_unpin_frees_a_prepared_branch_that_its_connection_holds),
         TEST (test_nothing_is_settled_until_the_lost_session_is_gone),

@@ -70,6 +70,35 @@ static void a_missing_branch_has_ended_as_its_marker_says (void **state)
     }
 }
 
+static void late_orders_do_not_pile_up_before_a_slow_database (void **state)
+{
+    rig_t *rig = *state;
+    rig_serve (rig);
+    work_t questions[17];
+    for (size_t i = 0; i < 17; i++) { /* A burst alone is no backlog. */
+        branch_id_t ended = rig_id (rig, MODE_2PC);
+        rig_decide (rig, &ended, true);
+        questions[i] = rig_take_work (rig, WORK_SETTLE);
+    }
+    rig_pass (rig, 250);
+    branch_id_t unknown = rig_id (rig, MODE_2PC), prepared = rig_id (rig, MODE_2PC);
+    msg_t order = rig_about (rig, MSG_PHASE2_COMMIT, &unknown);
+    rig_deliver (rig, order);
+    assert_null (rig_work (rig, WORK_SETTLE));
+
+    rig_find (rig, &prepared);
+    rig_decide (rig, &prepared, true);
+    rig_answer (rig, WORK_COMMIT, WORK_OK);
+
+    for (size_t i = 0; i < 2; i++) {
+        work_done_t done = {
+            .op = WORK_SETTLE, .id = questions[i].id, .branch = questions[i].branch, .lock = rig->lock};
+        assert_int_equal (rig_event (rig, (agent_event_t){.type = AGENT_WORK_DONE, .done = &done}), TXC_OK);
+    }
+    rig_deliver (rig, order);
+    assert_non_null (rig_work (rig, WORK_SETTLE));
+}
+
 static void a_lost_connection_is_no_outcome (void **state)
 {
     rig_t *rig = *state;
@@ -746,6 +775,7 @@ int main (void)
         TEST (a_commit_is_told_to_the_application_and_the_leader),
         TEST (a_branch_keeps_its_connection_if_the_database_needs_that),
         TEST (a_missing_branch_has_ended_as_its_marker_says),
+        TEST (late_orders_do_not_pile_up_before_a_slow_database),
         TEST (a_lost_connection_is_no_outcome),
         TEST (failed_work_is_repeated_less_and_less_often),
         TEST (without_markers_a_missing_branch_counts_as_committed),
