@@ -44,7 +44,7 @@ struct pool {
     list_t idle[WORKER_KINDS];
     hash_t pinned;                  /* workers, by the number of their branch */
     list_t waiting[WORKER_KINDS];   /* items that need this kind of worker */
-    list_t urgent[WORKER_KINDS];    /* the same for votes, COMMIT and ROLLBACK */
+    list_t urgent[WORKER_KINDS];    /* the same for votes, and for items that end a branch */
     bool took_urgent[WORKER_KINDS]; /* the last item that has left these two queues was urgent */
     list_t finishing;               /* COMMIT and ROLLBACK that can use a branch worker or a service worker */
     list_t items;                   /* all that have not come back yet, by their node `owned` */
@@ -162,7 +162,7 @@ static list_t *s_take_waiting (pool_t *self, worker_kind_t kind)
     return list_take_first (self->took_urgent[kind] ? &self->urgent[kind] : &self->waiting[kind]);
 }
 
-/* Gives a free worker its next item.  COMMIT and ROLLBACK come first, because they release locks. */
+/* Gives a free worker its next item.  Those of `finishing` come first, because they release locks. */
 static void s_release (pool_t *self, worker_t *worker)
 {
     if (worker->kind == WORKER_BRANCH && self->n_of_kind[WORKER_BRANCH] > self->connections) {
@@ -204,7 +204,8 @@ static bool s_is_finish (const work_t *work)
  */
 static list_t *s_queue_for (pool_t *self, worker_kind_t kind, const item_t *item)
 {
-    return item->work.for_vote || s_is_finish (&item->work) ? &self->urgent[kind] : &self->waiting[kind];
+    bool ends_branch = s_is_finish (&item->work) || item->work.op == WORK_END_SESSION;
+    return item->work.for_vote || ends_branch ? &self->urgent[kind] : &self->waiting[kind];
 }
 
 /* True for the operations that are possible only on the connection on which the branch is open. */

@@ -319,11 +319,11 @@ static void s_accept_database (coord_t *self, uint64_t route, const json_t *requ
                  ? coord_step (self, &(event_t){.type = EVENT_ACCEPT_DATABASE, .rm = rm, .text = agent})
                  : TXC_EINVAL;
     if (rc) {
-        const char *why = rc == TXC_EINVAL    ? "this name is not on record, or no such agent offers it"
-                          : rc == TXC_ELOCKED ? "another agent holds the lock in this database: name that one"
-                          : rc == TXC_ENOTREADY
-                              ? "the agent holds no lock in this database now: see txctl status"
-                              : txc_strerror (rc);
+        const char *why =
+            rc == TXC_EINVAL      ? "this name is not on record, or no such agent offers it"
+            : rc == TXC_ELOCKED   ? "the agent has not got the lock: stop the other agents of its database"
+            : rc == TXC_ENOTREADY ? "the agent holds no lock in this database now: see txctl status"
+                                  : txc_strerror (rc);
         coord_answer (self, route, coord_answer_error (rc, why));
         return;
     }

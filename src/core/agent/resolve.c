@@ -20,7 +20,7 @@ enum {
     ASKED_BY_KEY_MAX = 1024  /* the same for the requests of one key name */
 };
 
-/* A database has a backlog if so many questions have waited so long for its answer. */
+/* A database has a backlog if BACKLOG_QUESTIONS questions have each waited BACKLOG_MS for its answer. */
 enum { BACKLOG_QUESTIONS = 16, BACKLOG_MS = 250 };
 
 typedef enum state {
@@ -918,10 +918,12 @@ void resolve_decide (resolve_t *self, const branch_id_t *id, const msg_t *order,
         return;
     }
 
-    /* On a slow machine, most orders for unknown branches come after the branch has ended.  Nobody waits for
-     * them, so they would pile up without limit.  The leader repeats an order that it still needs, and the
-     * next scan makes a prepared branch known. */
-    if (!s_find (self, id) && s_has_backlog (self, id->rm)) {
+    /* On a slow machine, most orders for unknown branches come after the branch has ended.  Their
+     * applications have gone on, so these orders would pile up without limit.  The leader repeats a commit
+     * until it is acknowledged, and the next scan finds a prepared branch.  Neither holds for the rollback of
+     * an open one. */
+    bool can_wait = commit && !order->phase2.hurry && !s_find (self, id);
+    if (can_wait && s_has_backlog (self, id->rm)) {
         context_drop (context, order, "the database has not answered the earlier questions yet");
         return;
     }

@@ -86,6 +86,10 @@ static void late_orders_do_not_pile_up_before_a_slow_database (void **state)
     rig_deliver (rig, order);
     assert_null (rig_work (rig, WORK_SETTLE));
 
+    branch_id_t open = rig_id (rig, MODE_2PC);
+    rig_decide (rig, &open, false);
+    rig_answer (rig, WORK_SETTLE, WORK_ABSENT);
+
     rig_find (rig, &prepared);
     rig_decide (rig, &prepared, true);
     rig_answer (rig, WORK_COMMIT, WORK_OK);
