@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Costs that hardly depend on the machine's load, compared with the figures in budgets.json.
+"""The costs of a transfer, compared with the figures in budgets.json.
 
 Callgrind counts the instructions and system calls of each process, with its libraries.  The stored figures are those of
 Debian 12 on x86-64, with the build of contrib/check.  `run budgets --json tests/bench/budgets.json` renews them.
+
+The counts include heartbeats and scans.  On an overloaded machine, fewer transfers share those, and the budgets fail.
 """
 import json
 import re
