@@ -306,6 +306,22 @@ static void s_accept_log (coord_t *self, uint64_t route, const json_t *request)
                                   "txctl status says what is left to do"));
 }
 
+static const char *s_why_no_consent (int rc)
+{
+    switch (rc) {
+    case TXC_EINVAL:
+        return "this name is not on record, or no such agent offers it";
+    case TXC_ELOCKED:
+        return "another agent has kept the lock in this database: txctl status names the agents that need "
+               "consent";
+    case TXC_ENOTREADY:
+        return "the agent holds no lock in this database now: txctl status names the agents that need "
+               "consent";
+    default:
+        return txc_strerror (rc);
+    }
+}
+
 static void s_accept_database (coord_t *self, uint64_t route, const json_t *request)
 {
     const char *rm = json_string_value (json_object_get (request, "rm"));
@@ -319,12 +335,7 @@ static void s_accept_database (coord_t *self, uint64_t route, const json_t *requ
                  ? coord_step (self, &(event_t){.type = EVENT_ACCEPT_DATABASE, .rm = rm, .text = agent})
                  : TXC_EINVAL;
     if (rc) {
-        const char *why =
-            rc == TXC_EINVAL      ? "this name is not on record, or no such agent offers it"
-            : rc == TXC_ELOCKED   ? "the agent has not got the lock: stop the other agents of its database"
-            : rc == TXC_ENOTREADY ? "the agent holds no lock in this database now: see txctl status"
-                                  : txc_strerror (rc);
-        coord_answer (self, route, coord_answer_error (rc, why));
+        coord_answer (self, route, coord_answer_error (rc, s_why_no_consent (rc)));
         return;
     }
     report_line (REPORT_WARNING, NULL, "operator %.60s accepts the database of agent %s as %s",

@@ -183,6 +183,14 @@ bool databases_grant_takeover (databases_t *self, const rm_entry_t *offer)
     return true;
 }
 
+/* True if an agent that waits for its lock can turn out to need consent.  An agent without a lock knows the
+ * identity of its database, but not which copy it is. */
+static bool s_may_need_consent (const state_rm_t *rm, const rm_entry_t *offer)
+{
+    bool had_two_copies = rm->floor != 0;
+    return offer->database && (offer->database != rm->database || had_two_copies);
+}
+
 int databases_consent (databases_t *self, const char *name, const char *agent_name)
 {
     const state_rm_t *rm = state_rm (self->state, name);
@@ -191,7 +199,7 @@ int databases_consent (databases_t *self, const char *name, const char *agent_na
     if (!rm || !offer)
         return TXC_EINVAL;
     bool is_heard = !agents_silent_ms (self->agents, agent);
-    if (is_heard && offer->code == TXC_ELOCKED)
+    if (is_heard && offer->code == TXC_ELOCKED && s_may_need_consent (rm, offer))
         return TXC_ELOCKED;
     bool is_usable = is_heard && offer->up && offer->database;
     if (!is_usable || self->state->applied_slot < self->choice_slot)

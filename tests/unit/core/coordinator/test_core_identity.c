@@ -90,6 +90,26 @@ static void a_second_copy_is_served_only_with_consent (void **state)
     assert_int_equal (s_sweep (A)->sweep.rm_state, RM_STATE_STANDBY);
 }
 
+/* Returns the answer to a consent for the spare agent, which waits for the lock in this database. */
+static int s_consent_while_waiting (uint64_t database)
+{
+    rm_entry_t offer = {.rm = "bank_a", .markers = true, .code = TXC_ELOCKED, .database = database};
+    s_send (SPARE,
+            (msg_t){.type = MSG_AGENT_HELLO,
+                    .agent_hello = {.agent = "spare", .incarnation = 2, .n_entries = 1, .entries = &offer}});
+    return s_consent ("spare");
+}
+
+static void consent_does_not_wait_for_an_ordinary_standby (void **state)
+{
+    (void) state;
+    assert_int_equal (s_consent_while_waiting (0), TXC_ENOTREADY);
+    assert_int_equal (s_consent_while_waiting (w.offers[A].database), TXC_ENOTREADY);
+    assert_int_equal (s_consent_while_waiting (99), TXC_ELOCKED);
+    s_find_second_copy();
+    assert_int_equal (s_consent_while_waiting (w.offers[A].database), TXC_ELOCKED);
+}
+
 static void the_served_copy_fails_over_without_consent (void **state)
 {
     (void) state;
@@ -182,6 +202,7 @@ int main (void)
         TEST (another_database_needs_consent),
         TEST (the_answer_of_an_unrelated_database_makes_no_commit_mixed),
         TEST (a_second_copy_is_served_only_with_consent),
+        TEST (consent_does_not_wait_for_an_ordinary_standby),
         TEST (the_served_copy_fails_over_without_consent),
         TEST (an_acknowledgement_is_no_consent),
         TEST (late_messages_of_a_replaced_agent_prove_no_second_copy),
