@@ -77,9 +77,9 @@ static int s_is_old_plan (const txc_error_info_t *error)
 /* True if the resource manager's own error (SQLSTATE, number or text) is a temporary one. */
 static int s_reason_is_retryable (const txc_error_info_t *error)
 {
-    return s_is_read_only (error) || s_is_old_plan (error) ||
-           (error->sqlstate && s_sqlstate_is_retryable (error->sqlstate)) ||
-           s_native_is_retryable (error->native);
+    if (error->sqlstate && s_sqlstate_is_retryable (error->sqlstate))
+        return 1;
+    return s_is_read_only (error) || s_is_old_plan (error) || s_native_is_retryable (error->native);
 }
 
 static int s_has_reason (const txc_error_info_t *error)

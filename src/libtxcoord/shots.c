@@ -106,7 +106,8 @@ static void s_run_free (run_t *run)
     free (run);
 }
 
-/* Gives a shot the answer of its run, or lets it run again alone. */
+/* Copies the result of a run to one of the shots in that run.  After a failed batch, the shot may be queued
+ * to run alone instead. */
 static void s_answer (const run_t *run, shot_t *shot)
 {
     int code = run->call.code;

@@ -235,10 +235,10 @@ static bool s_ask_password (const instance_t *self, database_t *database)
 /* Debian and its relatives give postgres and root no password, so that the usual URLs cannot log in. */
 static const char *s_login_advice (const database_t *database, const txc_rm_error_t *error)
 {
-    bool is_refused = error->code == TXC_EPERM || strstr (error->text, "authentication failed") ||
-                      strstr (error->text, "FATAL:  role") || strstr (error->text, "Access denied") ||
-                      strstr (error->text, "command denied");
-    if (!is_refused)
+    bool is_refused_by_pg =
+        strstr (error->text, "authentication failed") || strstr (error->text, "FATAL:  role");
+    bool is_refused_by_my = strstr (error->text, "Access denied") || strstr (error->text, "command denied");
+    if (error->code != TXC_EPERM && !is_refused_by_pg && !is_refused_by_my)
         return "";
     return text_of ("\nThe URL needs an administrator who logs in with a password. To create one on this "
                     "machine, with a\n"

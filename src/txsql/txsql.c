@@ -83,7 +83,7 @@ static void s_run_commands (sql_shell_t *shell, const s_arguments_t *arguments)
     }
 }
 
-/* The caller drops the unfinished statement, because it may lack its WHERE clause. */
+/* The caller drops the unfinished statement, because the WHERE clause may be in the unread part. */
 static void s_refuse_script (sql_shell_t *shell, const char *why)
 {
     fprintf (shell->errors, "txsql: cannot read the script: %s\n", why);

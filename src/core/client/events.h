@@ -59,7 +59,7 @@ typedef enum op {
     OP_SET_ROLLBACK_ONLY,
     /* gtrid flags(TWO_PHASE) -> TXC_OK, ROLLED_BACK, MIXED, HAZARD, UNKNOWN, FORGOTTEN, PENDING */
     OP_OUTCOME,
-    OP_FORGET, /* tx: the application releases its handle; all its operations complete at once */
+    OP_FORGET, /* tx: the application releases the handle.  Pending operations on tx complete at once */
     OP_EXPORT, /* tx -> body: the text of a ticket.  At once */
     OP_JOIN,   /* text (a ticket) timeout_ms -> tx; number: its time left.  Completes with the leader's answer
                 */

@@ -310,6 +310,7 @@ static void s_change (kv_server_t *self, kv_peer_t *peer, const msg_t *message, 
     const kv_user_t *user = kv_user (self->kv, of);
     const kv_result_t *result = user ? kv_result (user, number) : NULL;
     change_t *change = s_pending (peer, number);
+    bool has_acquisitions = user && user->n_acquisitions;
     kv_item_t item;
     if (session == KV_SESSION_CLOSED) /* first, so that its caller tries again in a new session */
         s_say_lapsed (self, message->route, of);
@@ -326,7 +327,7 @@ static void s_change (kv_server_t *self, kv_peer_t *peer, const msg_t *message, 
     else if (!change && (!kv_items_fit_request (kv_items_of (message->body), &item) ||
                          message->kv_change.low > number || number == UINT64_MAX))
         kv_reply (self, message->route, of, number, TXC_EINVAL);
-    else if (!change && message->denied && !(item.kind == NAME_UNLOCK && user && user->n_acquisitions))
+    else if (!change && message->denied && !(item.kind == NAME_UNLOCK && has_acquisitions))
         kv_reply (self, message->route, of, number, TXC_EPERM);
     else if (!change && refusal != TXC_OK && item.kind != NAME_UNLOCK && item.kind != NAME_DELETE)
         kv_reply (self, message->route, of, number, refusal); /* its library goes on asking */

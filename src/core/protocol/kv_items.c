@@ -9,10 +9,15 @@
 
 enum { HEAD = 12 };
 
+static bool s_is_name_character (char c)
+{
+    return c > ' ' && c <= '~' && c != ',';
+}
+
 bool kv_name_is_valid (const char *name)
 {
     size_t size = 0;
-    while (name && size <= KV_NAME_MAX && name[size] > ' ' && name[size] <= '~' && name[size] != ',')
+    while (name && size <= KV_NAME_MAX && s_is_name_character (name[size]))
         size++;
     return size > 0 && size <= KV_NAME_MAX && !name[size] && name[0] == '/';
 }
@@ -82,6 +87,7 @@ bool kv_items_fit_commit (kv_items_t items)
 
 bool kv_items_fit_request (kv_items_t items, kv_item_t *item)
 {
-    return kv_items_next (&items, item) && items.left == 0 && item->kind != NAME_CHECK &&
-           item->kind != NAME_GUARD && item->kind != NAME_BREAK;
+    if (!kv_items_next (&items, item) || items.left != 0)
+        return false;
+    return item->kind != NAME_CHECK && item->kind != NAME_GUARD && item->kind != NAME_BREAK;
 }
