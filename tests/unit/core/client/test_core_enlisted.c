@@ -185,6 +185,39 @@ static void enlisting_waits_until_the_database_is_served (void **state)
     assert_int_equal (app->codes[enlist], TXC_OK);
 }
 
+static void a_commit_waits_for_the_successor_of_its_agent (void **state)
+{
+    app_t *app = *state;
+    rm_entry_t *entry = &app->entries[PG];
+    entry->incarnation = 7;
+    app_send_directory (app);
+    s_enlist (app, PG);
+    s_enlist (app, MY);
+
+    entry->up = false;
+    entry->code = TXC_ENOTREADY;
+    entry->left = 7;
+    app_send_directory (app);
+    assert_int_equal (app_end (app, OP_COMMIT), TXC_PENDING);
+
+    entry->up = true;
+    entry->code = TXC_OK;
+    entry->incarnation = 8;
+    app_send_directory (app);
+    assert_int_equal (app_told (app), SESSION_WORK);
+}
+
+static void a_connection_counts_as_held_since_its_first_statement_was_sent (void **state)
+{
+    app_t *app = *state;
+    s_start_statement (app, PG, 0);
+    app_pass (app, 200);
+    s_reply (app, PG, 31, TXC_OK, VOTE_NONE);
+    app_pass (app, 100);
+    s_start_statement (app, MY, 0);
+    assert_in_range (app_last (app, MSG_EXEC)->exec.held_ms, 300, 400); /* with the time for the transit */
+}
+
 static void enlisting_waits_at_most_until_the_time_out (void **state)
 {
     app_t *app = *state;
@@ -1334,6 +1367,8 @@ int main (void)
         TEST (a_branch_has_one_way_to_run_statements),
         TEST (only_two_phase_commit_allows_enlisting),
         TEST (enlisting_waits_until_the_database_is_served),
+        TEST (a_commit_waits_for_the_successor_of_its_agent),
+        TEST (a_connection_counts_as_held_since_its_first_statement_was_sent),
         TEST (enlisting_waits_at_most_until_the_time_out),
         TEST (enlisting_does_not_wait_for_an_operator),
         TEST (a_cancel_ends_an_enlist_that_waits),

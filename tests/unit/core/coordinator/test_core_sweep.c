@@ -321,14 +321,31 @@ static void s_send_item (msg_t message, kv_item_kind_t kind)
     blob_destroy (&message.body);
 }
 
-/* The lost part of the log may have had the Commit of an earlier request. */
-static void a_commit_that_waits_for_caches_is_unknown_after_a_loss (void **state)
+static void s_start_caching (void)
 {
-    (void) state;
     s_send_item ((msg_t){.type = MSG_KV_CHANGE,
                          .kv_change = {.session = w.session, .cluster = CLUSTER, .number = 1, .low = 1}},
                  NAME_CACHE);
     assert_int_equal (s_expect (MSG_KV_REPLY)->kv_reply.code, TXC_OK);
+}
+
+static void a_commit_that_waits_for_caches_rolls_back_with_its_session (void **state)
+{
+    (void) state;
+    s_start_caching();
+    s_restore_log (w.log_size);
+    s_serve();
+    s_send_item ((msg_t){.type = MSG_COMMIT, .gtrid = s_gtrid (1), .commit.timeout_ms = 5000}, NAME_ENTRY);
+    assert_null (s_sent (MSG_OUTCOME));
+    s_close();
+    assert_int_equal (s_expect (MSG_OUTCOME)->outcome.code, TXC_ROLLED_BACK);
+}
+
+/* The lost part of the log may have had the Commit of an earlier request. */
+static void a_commit_that_waits_for_caches_is_unknown_after_a_loss (void **state)
+{
+    (void) state;
+    s_start_caching();
     unsigned copy = w.log_size;
     s_commit (1);
     s_sweep (A);
@@ -540,6 +557,22 @@ static void an_unchecked_log_learns_no_abort_from_participants (void **state)
     s_accept (B);
     s_send (AGENT, decided);
     assert_int_equal (w.records[REC_ABORT], 1);
+}
+
+/* The earlier leader may have sent PreCommit, so the participants may have decided already. */
+static void a_vote_for_an_earlier_leader_starts_the_termination (void **state)
+{
+    (void) state;
+    gtrid_t gtrid = s_gtrid (1);
+    gtrid.mode = MODE_3PC;
+    s_ask (MSG_COMMIT, gtrid, (branch_ref_t){.count = 1});
+    msg_t vote = s_about (MSG_VOTE, A, gtrid);
+    vote.vote.vote = VOTE_YES;
+    vote.vote.lock = LOCK;
+    vote.vote.cast = vote.epoch;
+    vote.vote.cast.round--;
+    s_send (AGENT, vote);
+    s_expect (MSG_TERMINATE);
 }
 
 /* The participants may have committed meanwhile, although every vote was cast for this leader. */
@@ -1036,6 +1069,7 @@ int main (void)
         TEST (a_branch_that_an_operator_has_rolled_back_is_not_swept),
         TEST (a_row_with_an_impossible_name_harms_nobody),
         TEST (a_log_that_lacks_the_cursor_is_rejected_until_it_is_accepted),
+        TEST (a_commit_that_waits_for_caches_rolls_back_with_its_session),
         TEST (a_commit_that_waits_for_caches_is_unknown_after_a_loss),
         TEST (a_restored_log_does_not_roll_back_half_of_a_commit),
         TEST (an_operator_can_say_that_a_marker_was_committed_by_hand),
@@ -1052,6 +1086,7 @@ int main (void)
         TEST (a_commit_of_participants_is_not_shown_while_the_log_can_learn_it),
         TEST (an_early_report_of_a_participant_is_awaited_again),
         TEST (an_operator_cannot_abort_in_a_log_that_is_known_to_be_old),
+        TEST (a_vote_for_an_earlier_leader_starts_the_termination),
         TEST (a_leader_that_has_forgotten_its_precommit_does_not_abort_alone),
         TEST (an_operator_is_not_promised_an_abort_that_only_participants_can_decide),
         TEST (a_database_without_markers_accepts_by_its_cursor),

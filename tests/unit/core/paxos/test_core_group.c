@@ -33,6 +33,7 @@ static struct {
     mail_t *queue[MAIL];
     unsigned head, tail;
     bool slow, no_lease, no_checkpoints;
+    uint32_t stalled;             /* the replica whose disk makes nothing durable; 0: none */
     bool lazy;                    /* an entry that is not forced waits for the next one that is */
     uint32_t accepted, beats;     /* messages that were sent: PAXOS_ACCEPTED, PAXOS_HEARTBEAT */
     uint32_t hints[REPLICAS + 1]; /* entries that say what is chosen */
@@ -116,7 +117,7 @@ static int s_step (uint32_t id, event_t event)
     update_fini (&update);
     if (number)
         s_world.number = number;
-    if (number && !s_world.slow)
+    if (number && !s_world.slow && id != s_world.stalled)
         s_step (id, (event_t){.type = EVENT_DURABLE, .number = number});
     if (checkpoint) {
         parts_t parts = replica_checkpoint (s_world.replicas[id], &slot);
@@ -487,6 +488,28 @@ static void strangers_beyond_number_do_no_harm (void **state)
         s_step (follower, (event_t){.type = EVENT_MESSAGE,
                                     .message = &(msg_t){.type = MSG_PAXOS_PREVOTE, .paxos.replica = id}});
     assert_int_equal (paxos->n_peers, PAXOS_PEERS_MAX);
+}
+
+static void leader_with_a_stalled_disk_hands_over (void **state)
+{
+    (void) state;
+    uint32_t old = s_world.stalled = s_three();
+    assert_true (s_open (old) != 0);
+    s_pass (2000);
+    assert_int_equal (s_leader(), old);
+    s_pass (4000);
+    assert_true (s_leader() != 0 && s_leader() != old);
+}
+
+static void new_entries_do_not_hide_how_long_the_disk_has_stalled (void **state)
+{
+    (void) state;
+    uint32_t leader = s_world.stalled = s_three();
+    uint64_t since_ms = s_world.now_ms;
+    for (int i = 0; i < 5; i++)
+        s_open (leader);
+    uint64_t wait_ms = replica_disk_wait_ms (s_world.replicas[leader], s_world.now_ms);
+    assert_int_equal (wait_ms, s_world.now_ms - since_ms);
 }
 
 /* A leader with a full log would refuse every commit, so it hands over to a replica that has space. */
@@ -1265,6 +1288,8 @@ int main (void)
         TEST (a_checkpoint_that_was_sent_is_not_kept_for_ever),
         TEST (an_old_checkpoint_is_kept_only_while_it_is_fetched),
         TEST (strangers_beyond_number_do_no_harm),
+        TEST (leader_with_a_stalled_disk_hands_over),
+        TEST (new_entries_do_not_hide_how_long_the_disk_has_stalled),
         TEST (leader_without_space_hands_over),
         TEST (candidate_that_is_behind_learns_from_whom_it_asks),
         TEST (each_member_knows_its_group_before_anything_is_chosen),
