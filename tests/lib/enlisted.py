@@ -146,7 +146,8 @@ def bank_for(cluster, threads, mode="2pc", load="executed"):
 def crash(bank, cell, rng):
     """The application dies, or stops for longer than its agents wait for it."""
     how, where, verb = cell.split(" ", 2)
-    bank.start_with(f"{how} {where} {rng.randint(1, 15)} {verb}")
+    last_pass = 3 if "ROLLBACK" in verb else 15  # The load seldom rolls back.
+    bank.start_with(f"{how} {where} {rng.randint(1, last_pass)} {verb}")
     if how == "kill":
         poll(lambda: not bank.load.running(), 60, f"{cell} is hit")
         prepared = bank.prepared()

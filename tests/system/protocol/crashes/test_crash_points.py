@@ -92,14 +92,15 @@ def is_hit(process, how):
 def await_hit(bank, name, point, rng, how):
     cluster = bank.cluster
     end = time.monotonic() + HIT_WITHIN
-    helper_at = time.monotonic() + 1
+    helper_at, commits = time.monotonic() + 1, bank.count()
     process = cluster.processes[name]
     while not is_hit(process, how):
         if time.monotonic() > end:
             raise NotHit(f"not hit within {HIT_WITHIN} s")
-        if time.monotonic() > helper_at:
-            helper_at = time.monotonic() + 1
+        # The load must recover first.  Otherwise the next cut of sessions finds no commit to interrupt.
+        if time.monotonic() > helper_at and bank.count() >= commits + PROGRESS:
             helper(bank, name, point, rng)
+            helper_at, commits = time.monotonic() + 1, bank.count()
         provoke(cluster, point)
         time.sleep(0.02)
 
@@ -219,10 +220,11 @@ RARE = {"FORMAT", "BARRIER", "SESSION_OPEN", "SESSION_CLOSE", "SESSION_OPENED", 
         "CHECKPOINT", "AGENT_HELLO", "INQUIRY", "BRANCH_ENDED", "RECOVER", "SCAN", "SWEEP", "SWEEP_REQUEST", "SWEPT",
         "SETTLE",
         "END_SESSION", "CANCEL", "COMMIT_ONE_PHASE", "ROLLBACK", "PHASE2_ROLLBACK", "LOCK_WAITS", "DEADLOCK", "KV",
-        "KV_REPLY", "KV_RENEWED", "CUT_READY", "CUT_CLOSED", "READ_ROWS"}
+        "KV_REPLY", "KV_RENEWED", "CUT_READY", "CUT_CLOSED", "READ_ROWS", "JOIN_REPLY"}
 
 # Points that are reached only after another event, and the event that helper() causes for each.
-HELPED = {"SETTLE": "session", "ROLLBACK": "session", "AGENT_WELCOME": "agents",
+HELPED = {"SETTLE": "session", "ROLLBACK": "session", "ABORT": "session", "PHASE2_ROLLBACK": "session",
+          "AGENT_WELCOME": "agents",
           "SESSION_OPEN": "visitor", "SESSION_OPENED": "visitor", "SESSION_CLOSE": "visitor",
           "DIRECTORY_REPLY": "visitor",
           "LOCK_WAITS": "deadlock", "DEADLOCK": "deadlock", "KV": "lock", "KV_REPLY": "lock", "KV_RENEWED": "lock",
@@ -341,6 +343,8 @@ class Variant:
             absent += ["send.*.BRANCH_ENDED"]
         if self.mode != "3pc":
             absent += ONLY_3PC
+        else:  # A three-phase transaction gives no tickets.
+            absent += ["send.*.JOIN_REPLY"]
         if self.load == "executed":
             absent += ["send.*.DECISION"]
         if not self.last_resource:
