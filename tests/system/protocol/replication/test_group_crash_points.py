@@ -108,6 +108,11 @@ class Behind(Cell):
         tells = far or self.point.endswith("PAXOS_CHOSEN")
         late = self.other if tells else self.victim
         agent = self.rng.choice(("agent_pg", "agent_my"))
+
+        def has_crashed():
+            """A victim that is the late replica does not run either, but it was only stopped."""
+            return tells and self.dead()
+
         self.bank.start_load()
         self.bank.await_progress(PROGRESS)
         if tells:
@@ -115,12 +120,12 @@ class Behind(Cell):
         self.group.process(late).stop()
         missed = self.bank.count() + (FAR if far else FEW)
         # A death is noticed at once.
-        poll(lambda: self.dead() or self.bank.count() >= missed, HIT_WITHIN, "some transfers commit")
+        poll(lambda: has_crashed() or self.bank.count() >= missed, HIT_WITHIN, "some transfers commit")
         cluster.processes[agent].stop()
         cluster.restart(agent, "--stop-at", f"work.after.PREPARE:{self.rng.randint(1, 5)}")
         asleep = cluster.processes[agent]
         try:
-            members.until(lambda: self.dead() or is_stopped(asleep.pid), "an agent has prepared a branch")
+            members.until(lambda: has_crashed() or is_stopped(asleep.pid), "an agent has prepared a branch")
             self.group.start(late, *(() if tells else ("--crash-at", f"{self.point}:1")))
             until = time.monotonic() + HIT_WITHIN
             while not self.dead():
