@@ -312,8 +312,8 @@ static const char *s_why_no_consent (int rc)
     case TXC_EINVAL:
         return "this name is not on record, or no such agent offers it";
     case TXC_ELOCKED:
-        return "another agent has kept the lock in this database: txctl status names the agents that need "
-               "consent";
+        return "another agent keeps the lock: if txctl status asks for this consent, stop the other agents "
+               "of this database";
     case TXC_ENOTREADY:
         return "the agent holds no lock in this database now: txctl status names the agents that need "
                "consent";

@@ -66,7 +66,7 @@ typedef enum event_type {
     EVENT_ACCEPT_LOG,
     /* an operator consents that the database which the agent `text` has reached is the one for the name `rm`.
        TXC_ENOTLEADER; TXC_EINVAL: no such agent offers it; TXC_ELOCKED: the agent waits for its turn at the
-       lock; TXC_ENOTREADY: it is an ordinary standby, or holds no lock for another reason */
+       lock; TXC_ENOTREADY: it holds no lock, and a wait for its turn would not help */
     EVENT_ACCEPT_DATABASE,
     /* an operator has seen the damage up to `number`.  TXC_ENOTLEADER; TXC_EINVAL: no damage can have this
        number yet */

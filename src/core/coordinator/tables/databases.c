@@ -183,8 +183,8 @@ bool databases_grant_takeover (databases_t *self, const rm_entry_t *offer)
     return true;
 }
 
-/* True if an agent that waits for its lock can turn out to need consent.  An agent without a lock knows the
- * identity of its database, but not which copy it is. */
+/* True if an agent that waits for its lock can turn out to need consent.  Such an agent reports the
+ * database in which it last held a lock (0: none), but not which copy that was. */
 static bool s_may_need_consent (const state_rm_t *rm, const rm_entry_t *offer)
 {
     bool had_two_copies = rm->floor != 0;

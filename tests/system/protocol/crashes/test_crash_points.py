@@ -97,8 +97,9 @@ def await_hit(bank, name, point, rng, how):
     while not is_hit(process, how):
         if time.monotonic() > end:
             raise NotHit(f"not hit within {HIT_WITHIN} s")
-        # The load must recover first.  Otherwise the next cut of sessions finds no commit to interrupt.
-        if time.monotonic() > helper_at and bank.count() >= commits + PROGRESS:
+        # After a cut of sessions, the load must recover.  Otherwise the next cut finds no commit to interrupt.
+        is_recovering = HELPED.get(what(point)) == "session" and bank.count() < commits + PROGRESS
+        if time.monotonic() > helper_at and not is_recovering:
             helper(bank, name, point, rng)
             helper_at, commits = time.monotonic() + 1, bank.count()
         provoke(cluster, point)

@@ -110,7 +110,7 @@ class Behind(Cell):
         agent = self.rng.choice(("agent_pg", "agent_my"))
 
         def has_crashed():
-            """A victim that is the late replica does not run either, but it was only stopped."""
+            """True if the victim has died at its point.  As the late replica, it was only stopped by this test."""
             return tells and self.dead()
 
         self.bank.start_load()
