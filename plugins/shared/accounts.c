@@ -10,6 +10,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
+#include "dialect/group_name.h"
 
 typedef struct s_choice {
     accounts_t *accounts;
@@ -260,7 +261,6 @@ static account_t *s_choose_recovery (const s_choice_t *self)
     return s_take_numbered (self, ACCOUNT_RECOVERY, work->name, "_recovery", work->host);
 }
 
-/* The default name needs no quotes, and leaves room for a number in MySQL's 32 characters. */
 static account_t *s_choose_group (const s_choice_t *self, const char *database)
 {
     account_t *labelled = s_labelled (self->accounts, ACCOUNT_GROUP);
@@ -268,14 +268,8 @@ static account_t *s_choose_group (const s_choice_t *self, const char *database)
         return s_take_option (self, ACCOUNT_GROUP, self->request->group);
     if (labelled)
         return labelled;
-    char stem[32];
-    snprintf (stem, sizeof stem, "txcoord_%.20s", database);
-    for (char *at = stem; *at; at++) {
-        if (*at >= 'A' && *at <= 'Z')
-            *at = (char) (*at - 'A' + 'a');
-        else if (!strchr ("abcdefghijklmnopqrstuvwxyz0123456789", *at))
-            *at = '_';
-    }
+    char stem[GROUP_NAME_SIZE];
+    group_default_name (stem, database);
     return s_take_numbered (self, ACCOUNT_GROUP, stem, "", NULL);
 }
 

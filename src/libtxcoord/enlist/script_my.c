@@ -23,6 +23,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "dialect/group_name.h"
 #include "libtxcoord/enlist/script.h"
 
 enum {
@@ -78,18 +79,6 @@ static bool s_is_misplaced (const txc_sql_reply_t *reply)
            my_sql_lacks_setup (reply->native);
 }
 
-/* The library does not know the group's name, so the text can only say how it is formed. */
-static void s_set_reason_no_group (script_t *self, const txc_sql_reply_t *reply)
-{
-    errinfo_t why;
-    error_set (&why, TXC_ECONFIG,
-               "this account may not enlist. As the administrator of txctl setup or txcoord dev, run: "
-               "GRANT role TO user@host; SET DEFAULT ROLE role %s user@host; and connect again. "
-               "The role is txcoord_DATABASE, unless the setup has printed another",
-               self->my.is_mariadb ? "FOR" : "TO");
-    script_set_reason (self, why.code, reply, why.text);
-}
-
 /* Keeps the reason why a procedure has failed, with advice if the server's own text has none. */
 static void s_set_reason_procedure (script_t *self, const txc_sql_reply_t *reply)
 {
@@ -100,7 +89,9 @@ static void s_set_reason_procedure (script_t *self, const txc_sql_reply_t *reply
     else if (reply->native == MY_NOT_LOGGED)
         script_set_reason (self, TXC_EINVAL, reply, NULL);
     else if (my_sql_lacks_setup (reply->native))
-        s_set_reason_no_group (self, reply);
+        script_set_reason (self, TXC_ECONFIG, reply,
+                           "txcoord's procedures, or this account's right to call them, have gone during the "
+                           "transaction: run txctl setup, and the grants that it prints");
     else
         script_set_reason (self, TXC_ERM, reply, NULL);
 }
@@ -232,11 +223,48 @@ static void s_begun (script_t *self, bool marked)
     script_end (self, WORK_OK);
 }
 
-/* Asks whether the agent holds its lock on this server. */
+/* These are the columns of the reply to s_ask_server. */
+enum { SERVER_HAS_LOCK, SERVER_ACCOUNT, SERVER_ROLE, SERVER_DATABASE, SERVER_SCHEMA };
+
+/* Asks whether the agent holds its lock on this server, and for the names in the missing grant.  The last
+ * column is the quoted schema that would have the procedures of the connection's database. */
 static void s_ask_server (script_t *self)
 {
     script_step (self, STEP_SERVER);
-    script_add (self, "SELECT IS_USED_LOCK(" MY_SERVER_LOCK ") IS NOT NULL", (int64_t) self->lock);
+    script_add (self,
+                "SELECT IS_USED_LOCK(" MY_SERVER_LOCK ") IS NOT NULL, CURRENT_USER(), "
+                "NULLIF(CURRENT_ROLE(), 'NONE'), DATABASE(), "
+                "CONCAT('`txcoord_', LEFT(SHA2(DATABASE(), 256), 16), '`')",
+                (int64_t) self->lock);
+}
+
+#define S_MAY_NOT_ENLIST "this account may not enlist. As the administrator of txctl setup or txcoord dev, "
+
+/* Says how to grant the group.  Only the setup knows whether the group has its default name. */
+static void s_set_reason_no_group (script_t *self, const txc_sql_reply_t *reply)
+{
+    char group[GROUP_NAME_SIZE] = "txcoord_DATABASE";
+    bool is_database_of_rm = strcmp (reply->values[SERVER_SCHEMA], self->my.schema) == 0;
+    if (is_database_of_rm)
+        group_default_name (group, reply->values[SERVER_DATABASE]);
+
+    const char *user = reply->values[SERVER_ACCOUNT], *at = strrchr (user, '@');
+    char account[TXC_SQL_VALUE_SIZE + sizeof "''@''"] = "user@host";
+    if (at)
+        snprintf (account, sizeof account, "'%.*s'@'%s'", (int) (at - user), user, at + 1);
+
+    errinfo_t why;
+    if (*reply->values[SERVER_ROLE]) /* SET DEFAULT ROLE would take this role away. */
+        error_set (&why, TXC_ECONFIG,
+                   S_MAY_NOT_ENLIST "grant %s to the account's role %s, and connect again. "
+                                    "The setup may have named another role",
+                   group, reply->values[SERVER_ROLE]);
+    else
+        error_set (&why, TXC_ECONFIG,
+                   S_MAY_NOT_ENLIST "run: GRANT %s TO %s; SET DEFAULT ROLE %s %s %s; and connect again. "
+                                    "The setup may have named another role",
+                   group, account, group, self->my.is_mariadb ? "FOR" : "TO", account);
+    script_set_reason (self, why.code, NULL, why.text);
 }
 
 /* The answer only explains why the procedure could not be called. */
@@ -244,8 +272,8 @@ static void s_server_answered (script_t *self, const txc_sql_reply_t *reply)
 {
     if (!script_ok (reply))
         script_set_reason (self, TXC_ERM, reply, NULL);
-    else if (s_is_true (reply, 0))
-        s_set_reason_no_group (self, NULL);
+    else if (s_is_true (reply, SERVER_HAS_LOCK))
+        s_set_reason_no_group (self, reply);
     else
         script_set_reason (self, TXC_EINVAL, NULL, s_other_database);
     s_abandon (self);

@@ -62,7 +62,7 @@ static void s_name (s_app_t *app, MYSQL *my)
                    .lock = FX_LOCK,
                    .database = strtoull (fx_value ("SELECT id FROM bank.txcoord_database"), NULL, 10),
                    .markers = true,
-                   .my = {.schema = FX_PROCEDURES, .is_mariadb = !fx_is_mysql}};
+                   .my = {.schema = "`" FX_PROCEDURES "`", .is_mariadb = !fx_is_mysql}};
     snprintf (app->script.my.xid, sizeof app->script.my.xid, "'%s','%s',%d", xid->gtrid, xid->bqual,
               xid->format_id);
 }
@@ -202,6 +202,57 @@ static void account_without_the_grant_is_told_the_script (void **state)
     assert_int_equal (status, WORK_ERROR);
     assert_int_equal (app.script.done.error.code, TXC_ECONFIG);
     assert_says (app.script.done.error, "txctl setup");
+}
+
+/* Enlists a new connection of this account, and closes it.  Returns the error of the enlisting. */
+static errinfo_t s_try_to_enlist (const char *user, const char *database)
+{
+    s_app_t app;
+    s_name (&app, fx_connection_of (user, database));
+    s_script (&app, SCRIPT_BEGIN, false);
+    mysql_close (app.my);
+    return app.script.done.error;
+}
+
+static void new_account_can_enlist_after_the_statements_of_its_error (void **state)
+{
+    (void) state;
+    fx_admin ("CREATE USER 'new@shop'@localhost");
+    fx_admin ("GRANT SELECT ON bank.acct TO 'new@shop'@localhost");
+    errinfo_t error = s_try_to_enlist ("new@shop", "bank");
+    char grant[TEXT_MAX + 1], set_default[TEXT_MAX + 1];
+    assert_says (error, "run: ");
+    assert_int_equal (sscanf (strstr (error.text, "run: "), "run: %[^;]; %[^;]", grant, set_default), 2);
+    fx_admin ("%s", grant);
+    fx_admin ("%s", set_default);
+    assert_int_equal (s_try_to_enlist ("new@shop", "bank").code, TXC_OK);
+    fx_admin ("DROP USER 'new@shop'@localhost");
+}
+
+/* SET DEFAULT ROLE would take the account's present role away. */
+static void account_with_a_role_is_not_told_to_replace_it (void **state)
+{
+    (void) state;
+    fx_admin ("CREATE USER clerk@localhost");
+    fx_admin ("CREATE ROLE clerks");
+    fx_admin ("GRANT SELECT ON bank.acct TO clerk@localhost");
+    fx_admin ("GRANT clerks TO clerk@localhost");
+    fx_admin ("SET DEFAULT ROLE clerks %s clerk@localhost", fx_is_mysql ? "TO" : "FOR");
+    errinfo_t error = s_try_to_enlist ("clerk", "bank");
+    assert_says (error, "grant txcoord_bank to");
+    assert_says (error, "clerks");
+    assert_null (strstr (error.text, "SET DEFAULT ROLE"));
+    fx_admin ("DROP USER clerk@localhost");
+    fx_admin ("DROP ROLE clerks");
+}
+
+static void group_is_not_named_after_another_database (void **state)
+{
+    (void) state;
+    fx_admin ("CREATE USER visitor@localhost");
+    errinfo_t error = s_try_to_enlist ("visitor", "information_schema");
+    assert_says (error, "GRANT txcoord_DATABASE TO 'visitor'@'localhost'");
+    fx_admin ("DROP USER visitor@localhost");
 }
 
 static void application_cannot_change_markers (void **state)
@@ -527,6 +578,9 @@ int my_enlisted_tests (void)
         cmocka_unit_test_setup (marker_does_not_go_to_a_copy_on_the_same_server, fx_fresh),
         cmocka_unit_test_setup (branch_does_not_begin_or_commit_without_the_agents_lock, fx_fresh),
         cmocka_unit_test_setup (account_without_the_grant_is_told_the_script, fx_fresh),
+        cmocka_unit_test_setup (new_account_can_enlist_after_the_statements_of_its_error, fx_fresh),
+        cmocka_unit_test_setup (account_with_a_role_is_not_told_to_replace_it, fx_fresh),
+        cmocka_unit_test_setup (group_is_not_named_after_another_database, fx_fresh),
         cmocka_unit_test_setup (application_cannot_change_markers, fx_fresh),
         cmocka_unit_test_setup (read_only_branch_is_not_prepared_without_a_marker, fx_fresh),
         cmocka_unit_test_setup (branch_that_escapes_the_binary_log_is_refused, fx_fresh),

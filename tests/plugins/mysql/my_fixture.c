@@ -43,12 +43,17 @@ MYSQL *fx_admin_connection (void)
     return my;
 }
 
-MYSQL *fx_app_connection (void)
+MYSQL *fx_connection_of (const char *user, const char *database)
 {
     MYSQL *my = mysql_init (NULL);
-    if (!mysql_real_connect (my, NULL, "app", NULL, NULL, 0, s_socket, CLIENT_MULTI_RESULTS))
-        fail_msg ("the application cannot connect: %s", mysql_error (my));
+    if (!mysql_real_connect (my, NULL, user, NULL, database, 0, s_socket, CLIENT_MULTI_RESULTS))
+        fail_msg ("%s cannot connect: %s", user, mysql_error (my));
     return my;
+}
+
+MYSQL *fx_app_connection (void)
+{
+    return fx_connection_of ("app", NULL);
 }
 
 unsigned int fx_try (MYSQL *my, const char *format, ...)

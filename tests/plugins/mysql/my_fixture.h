@@ -102,6 +102,7 @@ void fx_hold_lock (bool held);
 void fx_install (const char *database);
 /* A connection of the account app, without a default database; the caller closes it. */
 MYSQL *fx_app_connection (void);
+MYSQL *fx_connection_of (const char *user, const char *database);
 /* Runs a statement, and returns the number of its error; 0: none. */
 unsigned int fx_try (MYSQL *my, const char *format, ...) __attribute__ ((format (printf, 2, 3)));
 /* Waits until the server has no session with this number. */
