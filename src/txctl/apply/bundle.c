@@ -13,14 +13,6 @@
 
 EMBED_FILE (bundle_install_script, "src/txctl/apply/install.sh");
 
-static const char *const s_daemons[] = {
-    [OWNER_REPLICA] = "txcoord", [OWNER_AGENT] = "txagent", [OWNER_HOST] = "txgate"};
-
-static bool s_is_daemon (const owner_t *owner)
-{
-    return owner->port != 0 && owner->phase != OWNER_LEAVING;
-}
-
 /* install.sh explains the variables and the function that follow it. */
 static void s_add_script (rendering_t *self, const owner_t *host)
 {
@@ -32,8 +24,8 @@ static void s_add_script (rendering_t *self, const owner_t *host)
     fprintf (out, "gate_options='--listen=*:%" PRIu64 " --host=%s'\n\nunpack () {\n", host->port,
              owner_url_host (host, self->region));
     OWNERS_EACH (self->layout, owner)
-        if (s_is_daemon (owner) && strcmp (owner->directory, host->directory) == 0)
-            fprintf (out, "put .%s.start %s\n", s_daemons[owner->kind], render_start_digest (self, owner));
+        if (owner_is_daemon (owner) && strcmp (owner->directory, host->directory) == 0)
+            fprintf (out, "put .%s.start %s\n", owner_programs[owner->kind], owner->start_digest);
     const char *name;
     json_t *content;
     json_object_foreach (json_object_get (self->directories, host->directory), name, content)
@@ -62,12 +54,12 @@ static void s_add_values (rendering_t *self)
 {
     json_t *sets = json_object(), *secrets = json_object();
     OWNERS_EACH (self->layout, pod) {
-        if (!s_is_daemon (pod))
+        if (!owner_is_daemon (pod))
             continue;
         if (!json_object_get (sets, pod->directory)) {
             json_object_set_new (sets, pod->directory,
-                                 json_pack ("{s:s, s:i, s:s}", "daemon", s_daemons[pod->kind], "count", 0,
-                                            "checksum", render_start_digest (self, pod)));
+                                 json_pack ("{s:s, s:i, s:s}", "daemon", owner_programs[pod->kind], "count",
+                                            0, "checksum", pod->start_digest));
             json_object_set (secrets, pod->directory, json_object_get (self->directories, pod->directory));
         }
         json_t *count = json_object_get (json_object_get (sets, pod->directory), "count");

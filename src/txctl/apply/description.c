@@ -115,7 +115,7 @@ static owner_t s_owner (owner_kind_t kind, const char *name, const char *directo
                      .address = "",
                      .databases = "",
                      .attributes = "",
-
+                     .start_digest = "",
                      .key = "",
                      .spare_key = "",
                      .former_key = ""};

@@ -9,6 +9,8 @@
 
 const char *const owner_kind_names[] = {"replica",  "agent",   "host", "application",
                                         "operator", "monitor", NULL};
+const char *const owner_programs[] = {
+    [OWNER_REPLICA] = "txcoord", [OWNER_AGENT] = "txagent", [OWNER_HOST] = "txgate"};
 const char *const owner_phase_names[] = {"new", "present", "leaving", NULL};
 const char *const database_phase_names[] = {"served", "retiring", "removed", NULL};
 
@@ -75,6 +77,11 @@ const char *layout_endpoints (const layout_t *self, region_t *region)
 bool owner_is_in_cluster (const owner_t *self)
 {
     return self->kind <= OWNER_HOST;
+}
+
+bool owner_is_daemon (const owner_t *self)
+{
+    return self->port != 0 && self->phase != OWNER_LEAVING;
 }
 
 const char *owner_url_host (const owner_t *self, region_t *region)

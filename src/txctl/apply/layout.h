@@ -41,6 +41,7 @@ typedef enum database_phase {
 } database_phase_t;
 
 extern const char *const owner_kind_names[];
+extern const char *const owner_programs[]; /* for the kinds up to OWNER_HOST */
 extern const char *const owner_phase_names[];
 extern const char *const database_phase_names[];
 
@@ -57,6 +58,8 @@ extern const char *const database_phase_names[];
     X (TEXT, databases, )                                                                                    \
     X (FLAG, loses_database, ) /* since the last verified revision */                                        \
     X (TEXT, attributes, )     /* the rest of its line in the keyring */                                     \
+    X (TEXT, start_digest, )   /* of all that its daemon can take only by a restart */                       \
+    X (FLAG, needs_restart, )  /* this digest has changed since the last verified revision */                \
     X (COUNT, number, )        /* of a replica */                                                            \
     X (FLAG, joins, )          /* the replica is no founder */                                               \
     X (COUNT, version, )       /* of `key`, as the description counts */                                     \
@@ -120,6 +123,9 @@ const char *layout_endpoints (const layout_t *self, region_t *region);
 
 /* True for replicas, agents and hosts. */
 bool owner_is_in_cluster (const owner_t *self);
+
+/* True if the owner has a daemon that runs in this revision. */
+bool owner_is_daemon (const owner_t *self);
 
 /* Returns the address as a URL has it: that of IPv6 is in brackets. */
 const char *owner_url_host (const owner_t *self, region_t *region);

@@ -36,7 +36,7 @@ layout_t plan_verified (const layout_t *present, region_t *region)
         owner.phase = OWNER_PRESENT;
         owner.is_spare_known = true;
         owner.former_key = "";
-        owner.keeps_former_key = owner.loses_database = false;
+        owner.keeps_former_key = owner.loses_database = owner.needs_restart = false;
         if (old->phase != OWNER_LEAVING)
             layout_add_owner (&next, &owner, region);
     }

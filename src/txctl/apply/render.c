@@ -180,7 +180,7 @@ static const char *s_agent (const rendering_t *self, const owner_t *agent)
 
 /* A replica's number is left out.  It changes only after the replica has lost its log, and the other pods of
  * its StatefulSet must not restart then. */
-const char *render_start_digest (const rendering_t *self, const owner_t *owner)
+static const char *s_start_digest (const rendering_t *self, const owner_t *owner)
 {
     const char *settings = self->endpoints, *log = "";
     if (owner->kind == OWNER_AGENT)
@@ -192,6 +192,20 @@ const char *render_start_digest (const rendering_t *self, const owner_t *owner)
     const char *all = region_printf (self->region, "%s %s %s %s", owner->key,
                                      owner_endpoint (owner, self->region), log, settings);
     return region_printf (self->region, "%016" PRIx64, s_digest (all));
+}
+
+static void s_update_start_digests (rendering_t *self)
+{
+    const layout_t before = *self->layout;
+    layout_t after = before;
+    after.owners.n = 0;
+    OWNERS_EACH (&before, old) {
+        owner_t owner = *old;
+        owner.start_digest = owner_is_daemon (old) ? s_start_digest (self, old) : "";
+        owner.needs_restart |= strcmp (owner.start_digest, old->start_digest) != 0;
+        layout_add_owner (&after, &owner, self->region);
+    }
+    *self->layout = after;
 }
 
 /* --- directories --------------------------------------------------------------------------------- */
@@ -250,8 +264,8 @@ static uint64_t s_digest_daemons (const rendering_t *self)
     fputs (s_lines (self, FOR_DAEMONS), out);
     json_dumpf (self->directories, out, JSON_SORT_KEYS);
     OWNERS_EACH (self->layout, owner)
-        if (owner->port && owner->phase != OWNER_LEAVING)
-            fputs (render_start_digest (self, owner), out);
+        if (owner_is_daemon (owner))
+            fputs (owner->start_digest, out);
     return s_digest (text_keep (&text, self->region));
 }
 
@@ -282,6 +296,7 @@ rendering_t render (description_t *description, layout_t *layout)
                         .region = &description->region,
                         .directories = json_object(),
                         .endpoints = layout_endpoints (layout, &description->region)};
+    s_update_start_digests (&self);
     OWNERS_EACH (layout, owner)
         if (owner_is_in_cluster (owner) && owner->phase != OWNER_LEAVING)
             s_put_daemon (&self, owner);

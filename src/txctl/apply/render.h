@@ -15,14 +15,11 @@ typedef struct rendering {
 } rendering_t;
 
 /* If the daemons' files differ from those of the layout's revision, the layout gets a new revision.  The
- * caller owns `directories`. */
+ * layout's daemons get their start_digest.  The caller owns `directories`. */
 rendering_t render (description_t *description, layout_t *layout);
 
 /* directory: "." for the cluster's directory itself. */
 void render_put (rendering_t *self, const char *directory, const char *name, const char *text);
-
-/* Returns a digest of all that the owner's daemon can take only by a restart. */
-const char *render_start_digest (const rendering_t *self, const owner_t *owner);
 
 /* Returns the path below which an agent finds the password files of this database: "" or a directory with a
  * leading slash. */

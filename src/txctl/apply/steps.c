@@ -156,14 +156,34 @@ static turn_t s_turn (const layout_t *layout, const owner_t *host)
     return turn;
 }
 
+/* The install scripts find this out by themselves, but an operator without systemd cannot run them. */
+static void s_print_starts (const steps_t *self, owner_kind_t kind, owner_phase_t phase, const char *words)
+{
+    const char *hosts = "";
+    OWNERS_EACH (self->layout, owner) {
+        bool must_start = owner_is_daemon (owner) && (owner->needs_restart || owner->phase == OWNER_NEW);
+        if (must_start && owner->kind == kind && owner->phase == phase)
+            hosts = region_printf (self->region, "%s%s%s", hosts, *hosts ? ", " : "", owner->directory);
+    }
+    if (*hosts)
+        printf ("- %s %s on %s.\n", owner_programs[kind], words, hosts);
+}
+
+static void s_print_daemon_changes (const steps_t *self)
+{
+    for (owner_kind_t kind = OWNER_REPLICA; kind <= OWNER_HOST; kind++) {
+        s_print_starts (self, kind, OWNER_NEW, "is new");
+        s_print_starts (self, kind, OWNER_PRESENT, "needs a restart");
+    }
+}
+
 static void s_print_stop (const steps_t *self, const owner_t *host)
 {
     const char *units = "";
     OWNERS_EACH (self->layout, owner) {
         bool has_run = owner->port && owner->phase == OWNER_LEAVING;
         if (has_run && strcmp (owner->directory, host->directory) == 0)
-            units = region_printf (self->region, "%s %s", units,
-                                   owner->kind == OWNER_HOST ? "txgate" : owner->stem);
+            units = region_printf (self->region, "%s %s", units, owner_programs[owner->kind]);
     }
     if (*units)
         printf ("    ssh root@%s systemctl disable --now%s    # unless the machine is gone\n", host->address,
@@ -221,6 +241,9 @@ void steps_print (description_t *description, const layout_t *layout, const char
                                     layout_owner (layout, OWNER_OPERATOR, NULL)->directory);
 
     s_print_changes (layout, &description->wanted);
+    bool has_run = layout->verified_replica_keys != 0;
+    if (has_run && !layout->is_kubernetes)
+        s_print_daemon_changes (&self);
     printf ("To install revision %" PRIu64 ", take these steps in their order. Stop if one fails.\n\n",
             layout->revision);
     s_print_programs_before (&self);

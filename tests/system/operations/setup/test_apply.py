@@ -116,6 +116,29 @@ def test_the_steps_name_the_files_of_a_new_operator(machines):
     assert "/berta to its operator" in machines.apply()
 
 
+def restarts(said):
+    return [line for line in said.splitlines() if line.startswith("- tx")]
+
+
+def test_the_daemons_that_need_a_start_are_named(machines):
+    machines.edit("anna", "berta")
+    assert restarts(machines.apply()) == []
+    machines.edit("    b\n", "    b\n        replica_key = 2\n")
+    machines.edit("url = http://pay.example/", "url = http://pay2.example/")
+    assert restarts(machines.apply()) == ["- txcoord needs a restart on b.", "- txagent needs a restart on a, b, c."]
+    machines.verify()
+    machines.edit("a, b, c", "a, b, d")
+    assert "- txcoord is new on d." in restarts(machines.apply())
+
+
+def test_a_change_that_is_taken_back_still_needs_a_restart(machines):
+    """Some machines may have installed the revision in between."""
+    machines.edit("pay.example", "pay2.example")
+    machines.apply()
+    machines.edit("pay2.example", "pay.example")
+    assert restarts(machines.apply()) == ["- txagent needs a restart on a, b, c."]
+
+
 def test_two_files_give_all_others(machines):
     def texts():
         return {path: path.read_text() for path in machines.path.rglob("*") if path.is_file()}
