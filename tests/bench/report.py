@@ -73,9 +73,9 @@ class Figures:
         """Returns the rows of the order-entry load, one for each case."""
         return [row for row in self.rows if row["name"] == f"orders/{way}"]
 
-    def usual_ratio(self, way):
-        """Returns the rate relative to plain commits, in the first case in which a tenth crosses."""
-        return next(row for row in self.orders(way) if row["cross_percent"] == 10)["ratios"]["plain"][0]
+    def usual_ratios(self, way):
+        """Returns the median, lowest and highest ratio to plain commits, in the first case in which a tenth crosses."""
+        return next(row for row in self.orders(way) if row["cross_percent"] == 10)["ratios"]["plain"]
 
     def counts(self, name):
         return sorted(row["clients"] for row in self.rows if row["name"] == name)
@@ -420,11 +420,13 @@ def sizing_page(figures):
 def readme_lines(figures):
     few = figures.counts("plain")[0]
     own, plain = (times(figures.row(name, few))[0] for name in ("enlisted", "plain"))
+    crossing, lowest, highest = figures.usual_ratios("crossing")
     return bullets([f"**Time**: a transfer of two statements takes {own} instead of {plain}, on {figures.machine} "
                     "([benchmarks](doc/operations/benchmarks.md)). Keep your own connections, and use txcoord only "
                     "where two databases change: a shop with a tenth of such transactions keeps "
-                    f"{figures.usual_ratio('crossing'):.2f} of its rate. If txcoord's agents run all its SQL, it needs "
-                    f"no database driver, and keeps {figures.usual_ratio('lists'):.2f}."]) + "\n"
+                    f"{crossing:.2f} of its rate (single rounds: {lowest:.2f} to {highest:.2f}). "
+                    "If txcoord's agents run all its SQL, it needs "
+                    f"no database driver, and keeps {figures.usual_ratios('lists')[0]:.2f}."]) + "\n"
 
 
 def plot(figures):
@@ -449,7 +451,7 @@ def plot(figures):
         f'<rect width="{width}" height="{height}" fill="#fff"/>',
         *(text(180, top + step * row + 21, WAYS[way], 'text-anchor="end"') for row, way in enumerate(ways)),
         *panel(190, "Rate of transactions", "10 % of them change both databases",
-               [100 * figures.usual_ratio(way) for way in ways], " %", "#4c8fd6"),
+               [100 * figures.usual_ratios(way)[0] for way in ways], " %", "#4c8fd6"),
         *panel(500, f"Wrong balances after {figures.row('kills/plain')['kills']} kills",
                "of the program; 88 % change both databases",
                [figures.row(f"kills/{way}")["wrong"] for way in ways], "", "#cf222e"),
