@@ -21,6 +21,7 @@ import pytest
 
 import matrix
 import members
+import txcoord
 from bank import ACCOUNTS
 from cluster import Failure, poll
 from matrix import conclude, count_hit, crash_points, matches
@@ -187,6 +188,22 @@ def orphans(bank, name, point, how):
             members.wake(cluster, late)
 
 
+@contextlib.contextmanager
+def beside_an_open_transaction(bank, name, point, rng):
+    """Another application keeps a branch prepared in MariaDB, until the victim has died at its point."""
+    cluster = bank.cluster
+    members.arm(cluster, name, *option_for("kill", point, rng.randint(1, 40)))
+    with txcoord.Client(cluster.endpoint) as client:
+        tx = client.begin(timeout=2 * HIT_WITHIN, recorded=True)
+        tx.execute("bank_my", f"INSERT INTO acct (id, bal) VALUES ({ACCOUNTS + 1}, 1)", last=True)
+        poll(lambda: cluster.mariadb.prepared() > 0, 30, "the other application's branch is prepared")
+        bank.start_load()
+        await_hit(bank, name, point, rng, "kill")
+        yield
+        cluster.restart(name)  # The rollback waits for the agent.
+        tx.rollback()
+
+
 def bring_back(cluster, name, rng):
     """What died at its point is started again; what sleeps there wakes up, later than it is waited for, at times."""
     process = cluster.processes[name]
@@ -236,6 +253,9 @@ AT_START = {"RECOVER", "READ_ROWS", "BARRIER"}
 
 # Points that are passed for branches which nobody else knows of.
 ORPHANS = {"INQUIRY", "INQUIRY_PENDING"}
+
+# At these points, the agent's branch has ended.  Beside a last resource, it was its transaction's only prepared one.
+AFTER_THE_BRANCH = ("work.after.COMMIT", "send.*.BRANCH_ENDED", "send.*.PHASE2_DONE")
 
 # No load reaches these points.  Unit tests and the simulator cover them.
 UNREACHABLE = {"*.FORMAT": "the group is formatted once",
@@ -361,7 +381,9 @@ class Variant:
                 if not self.reaches(victim, point):
                     continue
                 situations, load_reaches = members.situations(victim, point) if self.mode == "3pc" else ([], True)
-                if load_reaches:
+                if self.last_resource and victim == "agent_my" and matches(point, AFTER_THE_BRANCH):
+                    cells[f"{victim}-{point}"] = victim, point, beside_an_open_transaction
+                elif load_reaches:
                     cells[f"{victim}-{point}"] = victim, point, None
                 cells |= {f"{victim}-{words}-{point}": (victim, point, make) for words, make in situations}
         for victim in (*MID_COMMIT, "postgres", "mariadb", "client"):
@@ -424,7 +446,7 @@ def test_commits_of_the_cell_before_do_not_reach_the_crash_point_of_the_next(ban
 
 
 def test_each_excuse_names_a_crash_point():
-    matrix.select(crash_points("txcoord") + crash_points("agent"), [*UNREACHABLE, *ONLY_3PC])
+    matrix.select(crash_points("txcoord") + crash_points("agent"), [*UNREACHABLE, *ONLY_3PC, *AFTER_THE_BRANCH])
 
 
 @pytest.mark.parametrize("sql, finding", [("DELETE FROM ledger LIMIT 1", "1 TORN"),
