@@ -59,7 +59,8 @@ SHAPE (s_rm_entry_t, rm_entry,
        {SHAPE_SUB (cursor, cursor, cursor_t)},
        {SHAPE_SUB (secret, secret, proof_key_t)},
        {SHAPE_BOOL (needs_prepare, needs_prepare)},
-       {SHAPE_U64 (left, left)})
+       {SHAPE_U64 (left, left)},
+       {SHAPE_U64 (age_ms, age_ms)})
 #undef WIRE
 #undef CORE
 

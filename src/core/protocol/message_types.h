@@ -177,6 +177,7 @@ typedef struct rm_entry {
     /* a crash can undo a commit in one phase on the server with this lock */
     bool needs_prepare;
     uint64_t left;
+    uint64_t age_ms;
     /* for operators: the agent has reached another database or copy than the recorded one */
     bool needs_consent;
     /* for operators: how long the agent has been unreachable, or 0 */

@@ -10,10 +10,8 @@
 #include "core/client/tables/transaction.h"
 #include "core/client/tables/tx_table.h"
 
-/* An agent that loses its lock tells the leader within a scan, and the leader notices a dead agent after 2 s.
- * If the directory still lists a lock after this time, the agent holds it on another server than the one that
- * the application has reached. */
-enum { STALE_LOCK_MS = 3000 };
+/* An agent that has lost its lock tells the leader within this time. */
+enum { LOCK_LOSS_REPORTED_MS = 3000 };
 
 static _Thread_local uint64_t s_reached[STATES_MAX][STATES_MAX];
 
@@ -280,6 +278,18 @@ uint64_t enlisted_send_due (client_parts_t *self, const client_tx_t *tx, client_
     return branch->retry.due_ms;
 }
 
+/* True if the agent holds its lock on another server than the application's.  The branch has found the lock
+ * free, and the agent has still claimed it a while later.  The directory alone proves nothing, because it
+ * still lists the lock of a dead agent. */
+static bool s_is_lock_elsewhere (const client_parts_t *self, const client_branch_t *branch,
+                                 const rm_entry_t *entry)
+{
+    if (!entry->up || entry->lock != branch->enlisted.lock)
+        return false;
+    uint64_t waited_ms = self->context->now_ms - branch->enlisted.since_ms;
+    return waited_ms >= LOCK_LOSS_REPORTED_MS && entry->age_ms <= waited_ms - LOCK_LOSS_REPORTED_MS;
+}
+
 /* Returns TXC_OK if waiting can help.  Otherwise returns the reason why the branch cannot begin. */
 static int s_obstacle (const client_parts_t *self, const client_branch_t *branch, errinfo_t *error)
 {
@@ -309,8 +319,7 @@ static int s_obstacle (const client_parts_t *self, const client_branch_t *branch
                           "the agent of \"%s\" could not end this session if the application stopped: run "
                           "txctl setup, which says how to grant CONNECTION ADMIN, or names another way",
                           rm);
-    if (entry->up && entry->lock == branch->enlisted.lock &&
-        self->context->now_ms >= branch->enlisted.since_ms + STALE_LOCK_MS)
+    if (s_is_lock_elsewhere (self, branch, entry))
         return error_set (error, TXC_ERMFAIL,
                           "the connection leads to a copy of the database that the agent of \"%s\" does not "
                           "serve, such as a replica or an old primary: connect to the agent's server",

@@ -335,6 +335,7 @@ rm_entry_t agents_entry (const agents_t *self, const known_agent_t *agent, const
     rm_entry_t entry = *offer;
     entry.secret = (proof_key_t){0};
     entry.incarnation = agent->incarnation;
+    entry.age_ms = self->context->now_ms - agent->heard_ms;
     entry.silent_ms = agents_silent_ms (self, agent);
     copy_text (entry.agent, sizeof entry.agent, agent->name);
     errinfo_t error;

@@ -208,6 +208,26 @@ def test_own_connections_commit_between_two_agents(cluster, client, threads, rms
         started.result()
 
 
+def test_an_own_connection_waits_for_a_killed_agent(cluster, client, threads):
+    """The directory still lists the dead agent's lock, which must not make the server look like a copy."""
+    def restart_when_missed():
+        poll(lambda: not cluster.rms()["bank_my"]["up"], 30, "the leader misses the agent")
+        cluster.restart("agent_my")
+        cluster.wait_ready()
+
+    cluster.processes["agent_my"].kill()
+    poll(lambda: not cluster.mariadb.rows("SELECT 1 FROM information_schema.PROCESSLIST WHERE USER LIKE 'txagent%'"),
+         30, "the agent's lock is free")
+    restarted = threads.submit(restart_when_missed)
+    try:
+        with pymysql.connect(unix_socket=cluster.mariadb.socket, user="app", database="bank") as my, \
+                client.begin() as tx:
+            tx.enlist("bank_my", my)
+            my.cursor().execute(TOUCH)
+    finally:
+        restarted.result()
+
+
 def test_the_restart_of_a_lone_coordinator_fails_no_call(cluster):
     with Callers.in_c(cluster, "agents", range(8)) as callers:
         callers.await_calls(20)

@@ -306,6 +306,20 @@ static void a_connection_to_a_clone_does_not_wait_for_the_time_out (void **state
     assert_true (session_rollback_only (app->session, app->tx));
 }
 
+static void the_lock_of_a_dead_agent_does_not_prove_a_clone (void **state)
+{
+    app_t *app = *state;
+    s_enlist (app, PG);
+    unsigned again = s_start_enlist (app, PG, 11);
+    app_pass (app, 4000);
+    app->entries[PG].age_ms = 4000;
+    app_send_directory (app);
+    assert_int_equal (app->codes[again], TXC_PENDING);
+    app->entries[PG].lock = 13;
+    app_send_directory (app);
+    assert_int_equal (app->codes[again], TXC_OK);
+}
+
 static void a_branch_that_could_not_begin_dooms_the_transaction (void **state)
 {
     app_t *app = *state;
@@ -1375,6 +1389,7 @@ int main (void)
         TEST (a_lock_that_was_not_held_is_not_tried_again),
         TEST (a_branch_begins_with_the_facts_that_opened_it),
         TEST (a_connection_to_a_clone_does_not_wait_for_the_time_out),
+        TEST (the_lock_of_a_dead_agent_does_not_prove_a_clone),
         TEST (a_branch_that_could_not_begin_dooms_the_transaction),
         TEST (work_that_was_not_requested_is_refused),
         TEST (the_library_prepares_votes_and_commits),
