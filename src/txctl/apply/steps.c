@@ -156,24 +156,26 @@ static turn_t s_turn (const layout_t *layout, const owner_t *host)
     return turn;
 }
 
-/* The install scripts find this out by themselves, but an operator without systemd cannot run them. */
-static void s_print_starts (const steps_t *self, owner_kind_t kind, owner_phase_t phase, const char *words)
+static void s_print_changed_daemons (const steps_t *self, owner_kind_t kind, bool will_run)
 {
     const char *hosts = "";
     OWNERS_EACH (self->layout, owner) {
-        bool must_start = owner_is_daemon (owner) && (owner->needs_restart || owner->phase == OWNER_NEW);
-        if (must_start && owner->kind == kind && owner->phase == phase)
+        bool has_changed = owner->needs_restart || (owner->phase == OWNER_NEW && owner_is_daemon (owner));
+        if (owner->kind == kind && has_changed && owner_is_daemon (owner) == will_run)
             hosts = region_printf (self->region, "%s%s%s", hosts, *hosts ? ", " : "", owner->directory);
     }
     if (*hosts)
-        printf ("- %s %s on %s.\n", owner_programs[kind], words, hosts);
+        printf ("- %s must be %s on %s.\n", owner_programs[kind],
+                will_run ? "started or restarted" : "stopped", hosts);
 }
 
+/* Prints the daemons that the install scripts will stop and start.  An operator without systemd cannot run
+ * these scripts. */
 static void s_print_daemon_changes (const steps_t *self)
 {
     for (owner_kind_t kind = OWNER_REPLICA; kind <= OWNER_HOST; kind++) {
-        s_print_starts (self, kind, OWNER_NEW, "is new");
-        s_print_starts (self, kind, OWNER_PRESENT, "needs a restart");
+        s_print_changed_daemons (self, kind, false);
+        s_print_changed_daemons (self, kind, true);
     }
 }
 
@@ -241,8 +243,7 @@ void steps_print (description_t *description, const layout_t *layout, const char
                                     layout_owner (layout, OWNER_OPERATOR, NULL)->directory);
 
     s_print_changes (layout, &description->wanted);
-    bool has_run = layout->verified_replica_keys != 0;
-    if (has_run && !layout->is_kubernetes)
+    if (layout->revision > 1 && !layout->is_kubernetes)
         s_print_daemon_changes (&self);
     printf ("To install revision %" PRIu64 ", take these steps in their order. Stop if one fails.\n\n",
             layout->revision);

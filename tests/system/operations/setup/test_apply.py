@@ -26,6 +26,7 @@ operators
 MACHINES = "replicas = a, b, c\nhosts\n" + "".join(
     f"    {name}\n        address = 127.0.0.{number}\n        replica_port = 1\n"
     for number, name in enumerate("abcd", 1))
+ALL_AGENTS = "- txagent must be started or restarted on a, b, c."
 PODS = "kubernetes\n    agent_key = 1\n"
 
 
@@ -125,10 +126,19 @@ def test_the_daemons_that_need_a_start_are_named(machines):
     assert restarts(machines.apply()) == []
     machines.edit("    b\n", "    b\n        replica_key = 2\n")
     machines.edit("url = http://pay.example/", "url = http://pay2.example/")
-    assert restarts(machines.apply()) == ["- txcoord needs a restart on b.", "- txagent needs a restart on a, b, c."]
+    assert restarts(machines.apply()) == ["- txcoord must be started or restarted on b.", ALL_AGENTS]
     machines.verify()
     machines.edit("a, b, c", "a, b, d")
-    assert "- txcoord is new on d." in restarts(machines.apply())
+    assert restarts(machines.apply())[:2] == ["- txcoord must be stopped on c.",
+                                              "- txcoord must be started or restarted on d."]
+
+
+def test_a_gate_that_comes_or_goes_is_named(machines):
+    machines.edit("hosts", "gates = a\nhosts")
+    assert restarts(machines.apply()) == ["- txgate must be started or restarted on a."]
+    machines.verify()
+    machines.edit("gates = a\n", "")
+    assert restarts(machines.apply()) == ["- txgate must be stopped on a."]
 
 
 def test_a_change_that_is_taken_back_still_needs_a_restart(machines):
@@ -136,7 +146,7 @@ def test_a_change_that_is_taken_back_still_needs_a_restart(machines):
     machines.edit("pay.example", "pay2.example")
     machines.apply()
     machines.edit("pay2.example", "pay.example")
-    assert restarts(machines.apply()) == ["- txagent needs a restart on a, b, c."]
+    assert restarts(machines.apply()) == [ALL_AGENTS]
 
 
 def test_two_files_give_all_others(machines):
