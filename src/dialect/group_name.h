@@ -6,12 +6,14 @@
 #include <stdio.h>
 #include <string.h>
 
+#define GROUP_PREFIX "txcoord_"
+
 enum { GROUP_NAME_SIZE = 32 };
 
 /* The name needs no quotes, and leaves room for a number in MySQL's 32 characters. */
 static inline void group_default_name (char name[GROUP_NAME_SIZE], const char *database)
 {
-    snprintf (name, GROUP_NAME_SIZE, "txcoord_%.20s", database);
+    snprintf (name, GROUP_NAME_SIZE, GROUP_PREFIX "%.20s", database);
     for (char *at = name; *at; at++) {
         if (*at >= 'A' && *at <= 'Z')
             *at = (char) (*at - 'A' + 'a');

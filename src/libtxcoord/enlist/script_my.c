@@ -63,6 +63,9 @@ enum {
 
 static const char s_not_served[] = "the agent does not serve the database on the server of this connection "
                                    "now: try again, or connect to the agent's server";
+static const char s_needs_setup[] =
+    "this account may not enlist: an administrator must run txctl setup for this "
+    "database, and the grants that it prints. Then connect again";
 static const char s_other_database[] =
     "the connection leads to another database than the resource manager's: "
     "connect to the server of the agent";
@@ -89,9 +92,7 @@ static void s_set_reason_procedure (script_t *self, const txc_sql_reply_t *reply
     else if (reply->native == MY_NOT_LOGGED)
         script_set_reason (self, TXC_EINVAL, reply, NULL);
     else if (my_sql_lacks_setup (reply->native))
-        script_set_reason (self, TXC_ECONFIG, reply,
-                           "txcoord's procedures, or this account's right to call them, have gone during the "
-                           "transaction: run txctl setup, and the grants that it prints");
+        script_set_reason (self, TXC_ECONFIG, reply, s_needs_setup);
     else
         script_set_reason (self, TXC_ERM, reply, NULL);
 }
@@ -226,8 +227,8 @@ static void s_begun (script_t *self, bool marked)
 /* These are the columns of the reply to s_ask_server. */
 enum { SERVER_HAS_LOCK, SERVER_ACCOUNT, SERVER_ROLE, SERVER_DATABASE, SERVER_SCHEMA };
 
-/* Asks whether the agent holds its lock on this server, and for the names in the missing grant.  The last
- * column is the quoted schema that would have the procedures of the connection's database. */
+/* Asks whether the agent holds its lock on this server, and for the facts that the advice needs.  The last
+ * column equals the script's schema if the connection's database has the name of the resource manager's. */
 static void s_ask_server (script_t *self)
 {
     script_step (self, STEP_SERVER);
@@ -238,42 +239,47 @@ static void s_ask_server (script_t *self)
                 (int64_t) self->lock);
 }
 
-#define S_MAY_NOT_ENLIST "this account may not enlist. As the administrator of txctl setup or txcoord dev, "
-
-/* Says how to grant the group.  Only the setup knows whether the group has its default name. */
-static void s_set_reason_no_group (script_t *self, const txc_sql_reply_t *reply)
+static bool s_has_database_of_rm (const script_t *self, const txc_sql_reply_t *reply)
 {
-    char group[GROUP_NAME_SIZE] = "txcoord_DATABASE";
-    bool is_database_of_rm = strcmp (reply->values[SERVER_SCHEMA], self->my.schema) == 0;
-    if (is_database_of_rm)
-        group_default_name (group, reply->values[SERVER_DATABASE]);
+    return strcmp (reply->values[SERVER_SCHEMA], self->my.schema) == 0;
+}
 
-    const char *user = reply->values[SERVER_ACCOUNT], *at = strrchr (user, '@');
-    char account[TXC_SQL_VALUE_SIZE + sizeof "''@''"] = "user@host";
-    if (at)
-        snprintf (account, sizeof account, "'%.*s'@'%s'", (int) (at - user), user, at + 1);
-
-    errinfo_t why;
+/* Writes the advice with the statements that grant the group.  Returns false if these statements could be
+ * wrong, or do not fit.  An administrator will run them as they are. */
+static bool s_write_grants (const script_t *self, const txc_sql_reply_t *reply, char text[TEXT_MAX + 1])
+{
+    const char *database = reply->values[SERVER_DATABASE], *user = reply->values[SERVER_ACCOUNT];
+    const char *at = strrchr (user, '@');
+    if (!s_has_database_of_rm (self, reply) || !at || strpbrk (user, "'\\"))
+        return false;
     if (*reply->values[SERVER_ROLE]) /* SET DEFAULT ROLE would take this role away. */
-        error_set (&why, TXC_ECONFIG,
-                   S_MAY_NOT_ENLIST "grant %s to the account's role %s, and connect again. "
-                                    "The setup may have named another role",
-                   group, reply->values[SERVER_ROLE]);
-    else
-        error_set (&why, TXC_ECONFIG,
-                   S_MAY_NOT_ENLIST "run: GRANT %s TO %s; SET DEFAULT ROLE %s %s %s; and connect again. "
-                                    "The setup may have named another role",
-                   group, account, group, self->my.is_mariadb ? "FOR" : "TO", account);
-    script_set_reason (self, why.code, NULL, why.text);
+        return false;
+    char group[GROUP_NAME_SIZE];
+    group_default_name (group, database);
+    if (strcmp (group + strlen (GROUP_PREFIX), database) != 0) /* Another database may have got this name. */
+        return false;
+
+    char account[TXC_SQL_VALUE_SIZE + sizeof "''@''"];
+    snprintf (account, sizeof account, "'%.*s'@'%s'", (int) (at - user), user, at + 1);
+    int size = snprintf (text, TEXT_MAX + 1,
+                         "this account may not enlist. As the administrator who set the database up, run: "
+                         "GRANT %s TO %s; SET DEFAULT ROLE %s %s %s; and connect again. "
+                         "txctl setup confirms the role",
+                         group, account, group, self->my.is_mariadb ? "FOR" : "TO", account);
+    return size <= TEXT_MAX;
 }
 
 /* The answer only explains why the procedure could not be called. */
 static void s_server_answered (script_t *self, const txc_sql_reply_t *reply)
 {
+    char grants[TEXT_MAX + 1];
     if (!script_ok (reply))
         script_set_reason (self, TXC_ERM, reply, NULL);
     else if (s_is_true (reply, SERVER_HAS_LOCK))
-        s_set_reason_no_group (self, reply);
+        script_set_reason (self, TXC_ECONFIG, NULL,
+                           s_write_grants (self, reply, grants) ? grants : s_needs_setup);
+    else if (s_has_database_of_rm (self, reply)) /* The agent may be restarting. */
+        script_set_reason (self, TXC_ENOTREADY, NULL, s_not_served);
     else
         script_set_reason (self, TXC_EINVAL, NULL, s_other_database);
     s_abandon (self);

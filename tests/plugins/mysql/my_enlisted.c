@@ -239,9 +239,7 @@ static void account_with_a_role_is_not_told_to_replace_it (void **state)
     fx_admin ("GRANT clerks TO clerk@localhost");
     fx_admin ("SET DEFAULT ROLE clerks %s clerk@localhost", fx_is_mysql ? "TO" : "FOR");
     errinfo_t error = s_try_to_enlist ("clerk", "bank");
-    assert_says (error, "grant txcoord_bank to");
-    assert_says (error, "clerks");
-    assert_null (strstr (error.text, "SET DEFAULT ROLE"));
+    assert_says (error, "run txctl setup");
     fx_admin ("DROP USER clerk@localhost");
     fx_admin ("DROP ROLE clerks");
 }
@@ -251,7 +249,7 @@ static void group_is_not_named_after_another_database (void **state)
     (void) state;
     fx_admin ("CREATE USER visitor@localhost");
     errinfo_t error = s_try_to_enlist ("visitor", "information_schema");
-    assert_says (error, "GRANT txcoord_DATABASE TO 'visitor'@'localhost'");
+    assert_says (error, "run txctl setup");
     fx_admin ("DROP USER visitor@localhost");
 }
 

@@ -115,6 +115,41 @@ static void missing_procedure_is_told_from_a_wrong_server (void **state)
     }
 }
 
+/* Returns the error of an account without the group, which has selected the resource manager's database. */
+static errinfo_t s_refusal (bool is_served, const char *account, const char *database)
+{
+    script_t self = s_new (true);
+    s_run (&self, SCRIPT_BEGIN, false);
+    s_error (&self, JOINED START, 1370);
+    txc_sql_reply_t reply = {.n_values = 5, .values[0][0] = is_served ? '1' : '0', .values[4] = "`bank`"};
+    snprintf (reply.values[1], sizeof reply.values[1], "%s", account);
+    snprintf (reply.values[3], sizeof reply.values[3], "%s", database);
+    s_reply (&self, SERVER, reply);
+    return self.done.error;
+}
+
+static bool s_advises_grant (const char *account, const char *database)
+{
+    errinfo_t error = s_refusal (true, account, database);
+    assert_int_equal (error.code, TXC_ECONFIG);
+    return strstr (error.text, "GRANT") != NULL;
+}
+
+static void grant_is_only_advised_if_it_is_whole_and_right (void **state)
+{
+    (void) state;
+    assert_true (s_advises_grant ("orders_app@localhost", "orders"));
+    assert_false (s_advises_grant ("orders_service@%.production.example.com", "orders_production"));
+    assert_false (s_advises_grant ("app@localhost", "bank-eu"));
+    assert_false (s_advises_grant ("o'neil@localhost", "bank"));
+}
+
+static void restart_of_the_agent_is_not_taken_for_another_database (void **state)
+{
+    (void) state;
+    assert_int_equal (s_refusal (false, "app@localhost", "bank").code, TXC_ENOTREADY);
+}
+
 static void resource_manager_of_another_kind_is_refused_before_any_statement (void **state)
 {
     (void) state;
@@ -395,6 +430,8 @@ int main (void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test (mariadb_begins_with_one_statement),
         cmocka_unit_test (missing_procedure_is_told_from_a_wrong_server),
+        cmocka_unit_test (grant_is_only_advised_if_it_is_whole_and_right),
+        cmocka_unit_test (restart_of_the_agent_is_not_taken_for_another_database),
         cmocka_unit_test (resource_manager_of_another_kind_is_refused_before_any_statement),
         cmocka_unit_test (database_that_moved_to_mysql_gets_single_statements),
         cmocka_unit_test (transaction_of_the_application_is_not_rolled_back),

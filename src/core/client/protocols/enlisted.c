@@ -10,7 +10,7 @@
 #include "core/client/tables/transaction.h"
 #include "core/client/tables/tx_table.h"
 
-/* An agent that has lost its lock tells the leader within this time. */
+/* An agent that has lost its lock tells the leader within this time, unless its connection hangs. */
 enum { LOCK_LOSS_REPORTED_MS = 3000 };
 
 static _Thread_local uint64_t s_reached[STATES_MAX][STATES_MAX];
@@ -279,8 +279,8 @@ uint64_t enlisted_send_due (client_parts_t *self, const client_tx_t *tx, client_
 }
 
 /* True if the agent holds its lock on another server than the application's.  The branch has found the lock
- * free, and the agent has still claimed it a while later.  The directory alone proves nothing, because it
- * still lists the lock of a dead agent. */
+ * free at since_ms, and the leader has heard the agent claim it at least LOCK_LOSS_REPORTED_MS later.  An
+ * entry without its age would prove nothing, because the leader still lists the lock of a dead agent. */
 static bool s_is_lock_elsewhere (const client_parts_t *self, const client_branch_t *branch,
                                  const rm_entry_t *entry)
 {
