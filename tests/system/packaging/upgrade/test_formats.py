@@ -16,6 +16,7 @@ from google.protobuf import descriptor_pb2
 import txcoord
 from cluster import Cluster, poll
 from paths import TOP
+from programs import run
 
 RELEASES = os.path.join(TOP, "tests", "formats")
 PROTO = os.path.join(TOP, "src", "wire", "txcoord.proto")
@@ -168,6 +169,18 @@ def test_the_cluster_goes_on(cluster, expected):
         with client.begin() as tx:
             money = [int(tx.execute(rm, "get money").rows[0][-1]) for rm in RMS]
     assert money == [-moved, moved], "both resource managers have every transfer"
+
+
+# Version 0.4 had no txctl apply.
+@pytest.mark.parametrize("archive", [one for one in ARCHIVES if not one.endswith("/0.4.tar.xz")], ids=os.path.basename)
+def test_the_directory_of_txctl_apply_keeps_its_keys(archive, tmp_path):
+    run("tar", "--no-same-owner", "-C", tmp_path, "-xf", archive, "described")
+    directory = tmp_path / "described"
+    owners = json.loads((directory / "state.json").read_text())["owners"]
+    run("src/txctl/txctl", "apply", directory)
+    assert owners
+    for owner in owners:
+        assert owner["key"] in (directory / owner["directory"] / f"{owner['stem']}.key").read_text()
 
 
 @pytest.mark.parametrize("cluster", [REFUSED], ids=["refused"], indirect=True)
