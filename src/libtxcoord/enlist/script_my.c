@@ -64,7 +64,7 @@ enum {
 static const char s_not_served[] = "the agent does not serve the database on the server of this connection "
                                    "now: try again, or connect to the agent's server";
 static const char s_needs_setup[] =
-    "this account may not enlist: an administrator must run txctl setup for this "
+    "this account may not enlist: an administrator must run txctl setup with the URL of this "
     "database, and the grants that it prints. Then connect again";
 static const char s_other_database[] =
     "the connection leads to another database than the resource manager's: "
@@ -262,9 +262,9 @@ static bool s_write_grants (const script_t *self, const txc_sql_reply_t *reply, 
     char account[TXC_SQL_VALUE_SIZE + sizeof "''@''"];
     snprintf (account, sizeof account, "'%.*s'@'%s'", (int) (at - user), user, at + 1);
     int size = snprintf (text, TEXT_MAX + 1,
-                         "this account may not enlist. As the administrator who set the database up, run: "
+                         "this account may not enlist. As the account that set the database up, run: "
                          "GRANT %s TO %s; SET DEFAULT ROLE %s %s %s; and connect again. "
-                         "txctl setup confirms the role",
+                         "If the setup printed another role, use it",
                          group, account, group, self->my.is_mariadb ? "FOR" : "TO", account);
     return size <= TEXT_MAX;
 }

@@ -245,6 +245,8 @@ void steps_print (description_t *description, const layout_t *layout, const char
     s_print_changes (layout, &description->wanted);
     if (layout->revision > 1 && !layout->is_kubernetes)
         s_print_daemon_changes (&self);
+    if (!layout->is_kubernetes)
+        puts ("The steps need systemd. Otherwise see \"Without systemd\" in doc/operations/cluster.md.");
     printf ("To install revision %" PRIu64 ", take these steps in their order. Stop if one fails.\n\n",
             layout->revision);
     s_print_programs_before (&self);
