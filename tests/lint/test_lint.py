@@ -47,6 +47,7 @@ def lint(command, files, planted, fault):
 
 
 @pytest.mark.computing
+@pytest.mark.timeout(3600)
 def test_c(tmp_path):
     command = ["cppcheck", "--quiet", "--error-exitcode=1", "--enable=warning,portability", "--library=posix,gnu",
                "--std=c11", "-D__GNUC__", "-D_Noreturn=__attribute__((noreturn))",
