@@ -110,6 +110,14 @@ static void s_send_prepare (paxos_t *self, const paxos_peer_t *to)
     message->paxos.prepare.prior = self->prior;
 }
 
+/* Begins or continues the recovery.  The recovery stops at a list of members that it finds chosen, and no
+ * message will follow for this slot.  So the list must be applied now, and paxos_advance then goes on. */
+static void s_recover_and_apply (paxos_t *self)
+{
+    paxos_recover (self);
+    paxos_advance (self);
+}
+
 void paxos_prepare (paxos_t *self)
 {
     if (self->role != PAXOS_PREPARING && self->role != PAXOS_RECOVERING)
@@ -120,7 +128,7 @@ void paxos_prepare (paxos_t *self)
     for (uint32_t i = 1; i < self->n_peers; i++)
         if (self->voters & UINT32_C (1) << i && !self->peers[i].promised)
             s_send_prepare (self, &self->peers[i]);
-    paxos_recover (self);
+    s_recover_and_apply (self);
 }
 
 int paxos_on_promise (paxos_t *self, paxos_peer_t *from, const msg_t *message)
@@ -150,8 +158,7 @@ int paxos_on_promise (paxos_t *self, paxos_peer_t *from, const msg_t *message)
     from->promised_run = is_one_run ? message->paxos.promise.run : 0;
     if (message->paxos.promise.to >= message->paxos.promise.last) {
         from->promised = true;
-        paxos_recover (self);
-        paxos_advance (self);
+        s_recover_and_apply (self);
         return TXC_OK;
     }
     from->promise_next = message->paxos.promise.to + 1;

@@ -380,6 +380,28 @@ static void candidate_leads_without_a_witness_that_stays_silent (void **state)
     assert_false (replica_is_accepted (s_world.replicas[candidate]));
 }
 
+/* The candidate waits in vain for the removed replica, which is a witness.  So its recovery begins with a
+ * timer, and no further message will come that could make it apply the chosen removal. */
+static void candidate_leads_after_a_removal_that_it_finds_chosen (void **state)
+{
+    (void) state;
+    uint32_t old = s_three(), candidate = old % 3 + 1, removed = candidate % 3 + 1;
+    s_make_witnesses (old);
+    s_world.cut[removed] = true;
+    assert_int_equal (s_step (old, (event_t){.type = EVENT_MEMBER_REMOVE, .replica = removed}), TXC_OK);
+    s_deliver();
+    assert_int_equal (s_status (old).n_members, 2);
+    assert_int_equal (s_status (candidate).n_members, 3);
+
+    s_world.seed++;
+    s_restart (old, 3);
+    s_world.lost[old] = MSG_PAXOS_PREVOTED;
+    s_world.lost[candidate] = MSG_PAXOS_CHOSEN; /* The candidate learns of the removal only in phase 1. */
+    s_pass (3000);
+    assert_int_equal (s_leader(), candidate);
+    assert_int_equal (s_status (candidate).n_members, 2);
+}
+
 static void leadership_is_handed_to_the_replica_that_has_learned_most (void **state)
 {
     (void) state;
@@ -1317,6 +1339,7 @@ int main (void)
         TEST (handing_over_that_comes_late_ends_no_later_lease),
         TEST (candidate_waits_for_the_promise_of_a_slow_witness),
         TEST (candidate_leads_without_a_witness_that_stays_silent),
+        TEST (candidate_leads_after_a_removal_that_it_finds_chosen),
         TEST (stamps_follow_causes_not_clocks),
         TEST (outcome_of_an_earlier_leadership_tells_nobody_anything),
         TEST (disk_that_was_formatted_again_does_not_vote),
