@@ -83,7 +83,8 @@ func TestAMissingGrantSaysWhatToDo(t *testing.T) {
 	b.exec(myAdmin, "GRANT SELECT, INSERT ON bank.booked TO plain@localhost")
 	b.my, _ = sql.Open("mysql", strings.Replace(os.Getenv("MYSQL_DSN"), "app@", "plain@", 1))
 	defer b.my.Close()
-	if err := b.book(background, nil); err == nil || !strings.Contains(err.Error(), "txctl setup") {
+	const remedy = "GRANT txcoord_bank TO 'plain'@'localhost'"
+	if err := b.book(background, nil); err == nil || !strings.Contains(err.Error(), remedy) {
 		t.Error(err)
 	}
 }
