@@ -91,7 +91,7 @@ void paxos_members_chosen (paxos_t *self, uint64_t slot, bool valid, const uint8
     INVARIANT (slot == self->chosen);
     if (!valid)
         return; /* a void list of members has no effect */
-    bool leads = self->role == PAXOS_LEADING;
+    bool proposes = self->role >= PAXOS_RECOVERING;
     bool alone = paxos_is_alone (self);
     paxos_members_set (self, slot, record);
     /* After a restart, the replica must know the members without asking: the old ones may be gone. */
@@ -101,7 +101,7 @@ void paxos_members_chosen (paxos_t *self, uint64_t slot, bool valid, const uint8
         paxos_follow (self, 0); /* this replica has been removed, and the others continue without it */
         return;
     }
-    if (leads && self->n_members > 1 && self->heartbeat_due_ms == NEVER_MS) {
+    if (proposes && self->n_members > 1 && self->heartbeat_due_ms == NEVER_MS) {
         self->majority_ms = self->now_ms; /* this replica was the only member until now */
         self->heartbeat_due_ms = self->now_ms;
     }

@@ -131,6 +131,16 @@ void paxos_prepare (paxos_t *self)
     s_recover_and_apply (self);
 }
 
+/* A promise may count only if the candidate gets all its values for the open slots.  The sender may no longer
+ * keep the first ones, and s_found_add has no room for those beyond the window.  In both cases the candidate
+ * lacks chosen values, which it can fetch. */
+static bool s_must_catch_up (const paxos_t *self, const msg_t *message)
+{
+    bool begins_too_late = message->paxos.promise.first > self->chosen + 1;
+    bool ends_beyond_window = message->paxos.promise.last >= self->found_first + PAXOS_WINDOW;
+    return begins_too_late || ends_beyond_window;
+}
+
 int paxos_on_promise (paxos_t *self, paxos_peer_t *from, const msg_t *message)
 {
     ASSERT (message->type == MSG_PAXOS_PROMISE);
@@ -140,9 +150,7 @@ int paxos_on_promise (paxos_t *self, paxos_peer_t *from, const msg_t *message)
         return update_refuse (self->update, message, TXC_ESTALE, "a promise that nobody waits for");
     if (!paxos_values_are_read (self, message->body) || message->paxos.promise.first == 0)
         return update_refuse (self->update, message, TXC_EPROTO, "values that cannot be read");
-    if (message->paxos.promise.first > self->chosen + 1) {
-        /* The other replica no longer keeps these values.  So they are chosen, and this candidate must fetch
-         * them first. */
+    if (s_must_catch_up (self, message)) {
         paxos_follow (self, 0);
         paxos_fetch (self, from->id);
         return TXC_OK;

@@ -32,7 +32,9 @@ static struct {
     uint8_t lost[REPLICAS + 1]; /* the type of message that does not come to it; 0: none */
     mail_t *queue[MAIL];
     unsigned head, tail;
+    uint64_t keep_bytes;
     bool slow, no_lease, no_checkpoints;
+    bool no_restarts;             /* the test needs no copy of the logs */
     uint32_t stalled;             /* the replica whose disk makes nothing durable; 0: none */
     bool lazy;                    /* an entry that is not forced waits for the next one that is */
     uint32_t accepted, beats;     /* messages that were sent: PAXOS_ACCEPTED, PAXOS_HEARTBEAT */
@@ -111,7 +113,8 @@ static int s_step (uint32_t id, event_t event)
     }
     for (uint32_t i = 0; i < update.n_entries; i++) {
         s_world.hints[id] += update.entries[i].form == ENTRY_CHOSEN;
-        s_log (id, &update.entries[i]);
+        if (!s_world.no_restarts)
+            s_log (id, &update.entries[i]);
     }
     bool checkpoint = update.checkpoint && !s_world.no_checkpoints;
     update_fini (&update);
@@ -169,7 +172,7 @@ static replica_t *s_new (uint32_t id, uint32_t members)
                                .new_cluster = members ? 0xc1u : 0,
                                .new_disk = (uint64_t) rand() << 8 | id,
                                .n_members = members ? members : 3,
-                               .keep_bytes = 1000,
+                               .keep_bytes = s_world.keep_bytes,
                                .checkpoint_chunk = 200,
                                .clock_skew = s_world.no_lease ? 1000 : 0,
                                .codec = &record_codec};
@@ -254,6 +257,7 @@ static int s_setup (void **state)
     (void) state;
     memset (&s_world, 0, sizeof s_world);
     s_world.now_ms = 1000;
+    s_world.keep_bytes = 1000;
     return 0;
 }
 
@@ -755,6 +759,78 @@ static void candidate_that_learns_of_a_higher_barrier_gives_up (void **state)
                         .epoch = ballot});
     assert_int_equal (s_status (1).applied_slot, 1);
     assert_int_equal (s_status (1).leader, 0);
+}
+
+/* Tells a follower that the leader has chosen so many further empty values. */
+static void s_forge_chosen (uint32_t to, uint32_t leader, unsigned n)
+{
+    uint8_t bytes[RECORD_MAX];
+    rec_t nothing = {.type = REC_NOOP, .epoch = s_status (leader).epoch};
+    paxos_value_t value = {.slot = s_status (to).applied_slot,
+                           .kind = REC_NOOP,
+                           .chosen = true,
+                           .size = (uint32_t) record_codec.encode (&nothing, bytes),
+                           .bytes = bytes};
+    blob_t *body = blob_new (NULL, n * paxos_value_size (&value));
+    uint8_t *end = blob_edit (body);
+    for (unsigned i = 0; i < n; i++) {
+        value.slot++;
+        end = paxos_value_pack (&value, end);
+    }
+    s_forge (to, (msg_t){.type = MSG_PAXOS_CHOSEN,
+                         .paxos = {.replica = leader, .disk = s_status (leader).disk},
+                         .body = body});
+    blob_destroy (&body);
+    assert_int_equal (s_status (to).applied_slot, value.slot);
+}
+
+/* With a large group/keep, a promise can have more values than the candidate takes.  If the candidate led
+ * without the last ones, it would choose other values for their slots. */
+static void candidate_that_lacks_more_than_a_window_catches_up_before_it_leads (void **state)
+{
+    (void) state;
+    enum { PART = 4096 };
+    s_world.keep_bytes = 1 << 30;
+    s_world.no_restarts = true;
+    uint32_t old = s_three(), candidate = old % 3 + 1, ahead = candidate % 3 + 1;
+    s_world.cut[old] = true;
+    for (unsigned i = 0; i < PAXOS_WINDOW / PART; i++)
+        s_forge_chosen (ahead, old, PART);
+    s_forge_chosen (ahead, old, 1);
+
+    s_world.lost[ahead] = MSG_PAXOS_PREVOTED;
+    s_world.lost[candidate] = MSG_PAXOS_CHOSEN;
+    s_pass (1500);
+    assert_int_equal (s_status (ahead).promised.replica, candidate);
+    s_world.lost[candidate] = 0;
+    s_pass (10000);
+    assert_int_equal (s_leader(), candidate);
+    assert_true (s_open (candidate) != 0);
+    s_pass (200);
+    s_assert_equal_states (candidate, ahead);
+}
+
+/* An agent's higher epoch makes the only member campaign again.  Its recovery then applies the addition, and
+ * needs the promise of the new member. */
+static void group_of_one_that_grows_during_its_recovery_gets_a_leader (void **state)
+{
+    (void) state;
+    s_start (1, 1);
+    s_start (2, 0);
+    s_pass (3000);
+    s_world.slow = true;
+    assert_int_equal (s_add (1, 2), TXC_OK);
+    s_world.slow = false;
+    s_forge (1,
+             (msg_t){.type = MSG_AGENT_HELLO,
+                     .route = CLIENT,
+                     .epoch = {s_status (1).epoch.round + 1, 1},
+                     .agent_hello = {.agent = "agent", .cluster = s_status (1).cluster, .incarnation = 1}});
+    assert_int_equal (s_status (1).n_members, 2);
+    assert_false (s_status (1).leading);
+    s_pass (3000);
+    assert_int_equal (s_leader(), 1);
+    s_assert_equal_states (1, 2);
 }
 
 /* No time passes after the answers, so the timer that repeats a fetch plays no part. */
@@ -1340,6 +1416,8 @@ int main (void)
         TEST (candidate_waits_for_the_promise_of_a_slow_witness),
         TEST (candidate_leads_without_a_witness_that_stays_silent),
         TEST (candidate_leads_after_a_removal_that_it_finds_chosen),
+        TEST (candidate_that_lacks_more_than_a_window_catches_up_before_it_leads),
+        TEST (group_of_one_that_grows_during_its_recovery_gets_a_leader),
         TEST (stamps_follow_causes_not_clocks),
         TEST (outcome_of_an_earlier_leadership_tells_nobody_anything),
         TEST (disk_that_was_formatted_again_does_not_vote),
