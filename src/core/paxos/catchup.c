@@ -230,8 +230,11 @@ int paxos_on_checkpoint (paxos_t *self, paxos_peer_t *from, const msg_t *message
         message->paxos.checkpoint.offset > message->paxos.checkpoint.size ||
         size > message->paxos.checkpoint.size - message->paxos.checkpoint.offset)
         return update_refuse (self->update, message, TXC_EPROTO, "a chunk that does not fit its checkpoint");
-    if (self->role >= PAXOS_RECOVERING || message->paxos.checkpoint.slot <= self->chosen)
+    if (self->role >= PAXOS_RECOVERING || message->paxos.checkpoint.slot <= self->chosen) {
+        /* With an unfinished checkpoint, paxos_fetch would ask for this chunk again, and never for values. */
+        s_forget_incoming (self);
         return update_refuse (self->update, message, TXC_ESTALE, "the checkpoint is not needed");
+    }
     bool same = self->incoming.whole && self->incoming.slot == message->paxos.checkpoint.slot &&
                 blob_size (self->incoming.whole) == message->paxos.checkpoint.size;
     if (message->paxos.checkpoint.offset ==

@@ -833,6 +833,32 @@ static void group_of_one_that_grows_during_its_recovery_gets_a_leader (void **st
     s_assert_equal_states (1, 2);
 }
 
+/* A late fetch brings the first chunk of a checkpoint, and a heartbeat then makes the rest unnecessary. */
+static void unfinished_checkpoint_does_not_keep_a_replica_from_fetching_values (void **state)
+{
+    (void) state;
+    uint32_t leader = s_three(), other = leader % 3 + 1;
+    for (int i = 0; i < 40; i++)
+        assert_true (s_open (leader) != 0);
+    s_world.lost[other] = MSG_PAXOS_HEARTBEAT;
+    assert_true (s_open (leader) != 0);
+    s_world.lost[other] = 0;
+    s_world.lost[leader] = MSG_PAXOS_CHECKPOINT_FETCH;
+    s_forge (leader, (msg_t){.type = MSG_PAXOS_FETCH,
+                             .paxos = {.replica = other, .disk = s_status (other).disk, .fetch.from = 1}});
+    s_deliver();
+    assert_non_null (replica_parts (s_world.replicas[other]).context->paxos->incoming.whole);
+    s_pass (100);
+    s_assert_equal_states (leader, other);
+    s_world.lost[leader] = 0;
+
+    s_world.lost[other] = MSG_PAXOS_ACCEPT;
+    assert_true (s_open (leader) != 0);
+    s_world.lost[other] = 0;
+    s_pass (3000);
+    assert_int_equal (s_status (other).applied_slot, s_status (leader).applied_slot);
+}
+
 /* No time passes after the answers, so the timer that repeats a fetch plays no part. */
 static void replica_fetches_more_at_once_only_if_the_answer_brought_progress (void **state)
 {
@@ -1385,6 +1411,7 @@ int main (void)
         TEST (nothing_is_noted_as_chosen_before_the_checkpoint_below_it_is_durable),
         TEST (a_checkpoint_that_was_sent_is_not_kept_for_ever),
         TEST (an_old_checkpoint_is_kept_only_while_it_is_fetched),
+        TEST (unfinished_checkpoint_does_not_keep_a_replica_from_fetching_values),
         TEST (strangers_beyond_number_do_no_harm),
         TEST (leader_with_a_stalled_disk_hands_over),
         TEST (new_entries_do_not_hide_how_long_the_disk_has_stalled),
