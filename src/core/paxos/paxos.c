@@ -71,7 +71,7 @@ static void s_check (const paxos_t *self)
     /* Values are held behind a membership that is not chosen, and nowhere else. */
     INVARIANT (!self->members_open || (proposes && self->members_open > self->chosen));
     INVARIANT (self->members_open || list_is_empty (&self->held));
-    /* A proposer has no election timer, so only its heartbeats repeat requests or make it step down. */
+    /* A replica that recovers or leads has no election timer.  Without heartbeats it could wait for ever. */
     INVARIANT (!proposes || paxos_is_alone (self) || self->heartbeat_due_ms != NEVER_MS);
     ASSERT (!proposes || self->leader == self->config.id);
     ASSERT (!self->transfer_to || self->role == PAXOS_LEADING);

@@ -131,9 +131,9 @@ void paxos_prepare (paxos_t *self)
     s_recover_and_apply (self);
 }
 
-/* A promise may count only if the candidate gets all its values for the open slots.  The sender may no longer
- * keep the first ones, and s_found_add has no room for those beyond the window.  In both cases the candidate
- * lacks chosen values, which it can fetch. */
+/* A promise may count only if the candidate gets all values that the sender has had for the open slots.
+ * Returns true if the sender no longer keeps the first ones, or if s_found_add has no room for the last ones.
+ * The candidate must then fetch what is chosen, or leave the leadership to the sender. */
 static bool s_must_catch_up (const paxos_t *self, const msg_t *message)
 {
     bool begins_too_late = message->paxos.promise.first > self->chosen + 1;

@@ -244,9 +244,9 @@ static bool s_has_database_of_rm (const script_t *self, const txc_sql_reply_t *r
     return strcmp (reply->values[SERVER_SCHEMA], self->my.schema) == 0;
 }
 
-/* Writes the advice with the statements that grant the group.  An administrator will run them as they are,
- * so it returns false if they are doubtful or do not fit.  The account cannot see whether the setup has added
- * a number to the group's name, so the advice also refers to the setup's output. */
+/* Writes the advice with the statements that grant the group.  Returns false if they are doubtful or do not
+ * fit, because an administrator will run them as they are.  The account cannot see whether the setup has
+ * added a number to the group's name, so the advice also refers to the setup's output. */
 static bool s_write_grants (const script_t *self, const txc_sql_reply_t *reply, char text[TEXT_MAX + 1])
 {
     const char *database = reply->values[SERVER_DATABASE], *user = reply->values[SERVER_ACCOUNT];
