@@ -138,6 +138,14 @@ static void s_advertise (coord_t *self, const replica_status_t *status)
 
 /* --- the rounds -------------------------------------------------------------------------- */
 
+/* The log's size includes the latest checkpoint.  The next one waits until the log is twice as large as that,
+ * so that the cost of checkpoints stays in proportion to the new entries, however large the state is. */
+static bool s_log_has_grown (const coord_t *self)
+{
+    uint64_t size = log_size (self->log);
+    return size > self->checkpoint_size && size > 2 * self->latest_checkpoint_size;
+}
+
 /* Checks the log for failure and for lack of space, and starts a checkpoint when one is due.  A failure ends
  * the daemon.  That is safe, because no reply was sent for an entry that is not durable. */
 static int s_check_log (coord_t *self, errinfo_t *error)
@@ -155,13 +163,10 @@ static int s_check_log (coord_t *self, errinfo_t *error)
                          : "the log has space again: new sessions and commits are accepted");
         coord_step (self, &(event_t){.type = EVENT_SPACE, .low = low});
     }
-    uint64_t slot, limit = self->checkpoint_size;
-    /* Wait until the log is twice as large as the last checkpoint, so that a checkpoint frees more than it
-     * writes. */
-    limit = limit > 2 * self->latest_checkpoint_size ? limit : 2 * self->checkpoint_size;
+    uint64_t slot;
     if (coord_log_checkpointed (self, &slot))
         coord_step (self, &(event_t){.type = EVENT_CHECKPOINTED, .slot = slot});
-    bool due = (low && log_can_shrink (self->log)) || self->checkpoint_wanted || log_size (self->log) > limit;
+    bool due = (low && log_can_shrink (self->log)) || self->checkpoint_wanted || s_log_has_grown (self);
     if (due && !log_is_checkpointing (self->log))
         rc = coord_log_checkpoint (self);
     if (rc == TXC_OK || rc == TXC_PENDING)

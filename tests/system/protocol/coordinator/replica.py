@@ -26,6 +26,7 @@ class Replica:
         self.endpoint = f"ipc://{cluster.path(self.name)}.sock"
         self.log = cluster.path(f"log_{number}")
         self.drain = "500ms"
+        self.checkpoint_size = "1M"
         self.coordinator = ""  # more lines for the section coordinator
         self.sections = ""  # more sections
         self.prefix = []  # a command that runs the daemon
@@ -45,7 +46,7 @@ class Replica:
 {self.coordinator}log
     directory = {self.log}
     segment_size = 1M
-    checkpoint_size = 1M
+    checkpoint_size = {self.checkpoint_size}
 {self.sections}""")
 
     def launch(self, *options):

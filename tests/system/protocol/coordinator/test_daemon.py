@@ -140,6 +140,21 @@ def test_a_full_disk(daemon):
         assert status["space_low"] and status["log"]["checkpoints"] == 0
 
 
+def test_a_large_state_is_not_written_again_for_each_small_change(daemon):
+    def put(names, data):
+        """Returns the number of checkpoints that were written meanwhile."""
+        before = daemon.admin("status")["log"]["checkpoints"]
+        for name in names:
+            code, _, said = daemon.cluster.tool("txctl", "--coordinator", daemon.endpoint, "entry", "put", name, data)
+            assert code == 0, said
+        return daemon.admin("status")["log"]["checkpoints"] - before
+
+    daemon.checkpoint_size = "64K"
+    daemon.format_and_start()
+    assert put([f"/large/{n}" for n in range(60)], "d" * 4000) >= 1  # The state is now over three times that size.
+    assert put(["/small"] * 20, "d") <= 1
+
+
 def test_sigterm_and_sighup(running):
     running.sections = "session\n    lease = 20s\nreport\n    level = debug\n"
     running.configure()
