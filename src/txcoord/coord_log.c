@@ -156,6 +156,7 @@ typedef struct s_replay {
     replica_t *replica;
     uint64_t entries;
     uint64_t slot; /* the last one read */
+    size_t checkpoint_size;
 } s_replay_t;
 
 static int s_replay_entry (void *arg, uint64_t lsn, uint32_t kind, const void *bytes, size_t size)
@@ -164,8 +165,10 @@ static int s_replay_entry (void *arg, uint64_t lsn, uint32_t kind, const void *b
     s_replay_t *replay = arg;
     entry_t entry;
     replay->entries++;
-    if (kind == KIND_CHECKPOINT)
+    if (kind == KIND_CHECKPOINT) {
+        replay->checkpoint_size = size;
         return replica_restore (replay->replica, bytes, size);
+    }
     if (kind != KIND_ENTRY || !entry_unpack (bytes, size, &entry))
         return TXC_ECORRUPT;
     replay->slot = entry.slot;
@@ -228,6 +231,7 @@ int coord_log_open (coord_t *self, bool init, errinfo_t *error)
     s_replay_t replay = {.replica = self->replica};
     error_set (error, TXC_OK, "%s", "");
     int rc = log_replay (self->log, s_replay_entry, &replay, error);
+    self->latest_checkpoint_size = replay.checkpoint_size;
     bool has_outdated_checkpoint = rc == TXC_EVERSION && !error->text[0];
     if (rc == TXC_ECONFIG && !error->text[0])
         error_set (error, rc, "%.120s: this log belongs to another replica, not to number %u", directory,

@@ -138,8 +138,8 @@ static void s_advertise (coord_t *self, const replica_status_t *status)
 
 /* --- the rounds -------------------------------------------------------------------------- */
 
-/* The log's size includes the latest checkpoint.  The next one waits until the log is twice as large as that,
- * so that the cost of checkpoints stays in proportion to the new entries, however large the state is. */
+/* The log's size includes the latest checkpoint.  A new checkpoint waits until the log is twice as large as
+ * the latest checkpoint.  So the cost of checkpoints grows with the new entries, and not with the state. */
 static bool s_log_has_grown (const coord_t *self)
 {
     uint64_t size = log_size (self->log);
@@ -166,8 +166,10 @@ static int s_check_log (coord_t *self, errinfo_t *error)
     uint64_t slot;
     if (coord_log_checkpointed (self, &slot))
         coord_step (self, &(event_t){.type = EVENT_CHECKPOINTED, .slot = slot});
-    bool due = (low && log_can_shrink (self->log)) || self->checkpoint_wanted || s_log_has_grown (self);
-    if (due && !log_is_checkpointing (self->log))
+    /* A running checkpoint is about to shrink the log, so the size counts only after that has ended. */
+    if (log_is_checkpointing (self->log))
+        return TXC_OK;
+    if ((low && log_can_shrink (self->log)) || self->checkpoint_wanted || s_log_has_grown (self))
         rc = coord_log_checkpoint (self);
     if (rc == TXC_OK || rc == TXC_PENDING)
         return TXC_OK;

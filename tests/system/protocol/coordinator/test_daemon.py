@@ -152,7 +152,11 @@ def test_a_large_state_is_not_written_again_for_each_small_change(daemon):
     daemon.checkpoint_size = "64K"
     daemon.format_and_start()
     assert put([f"/large/{n}" for n in range(60)], "d" * 4000) >= 1  # The state is now over three times that size.
-    assert put(["/small"] * 20, "d") <= 1
+    assert put(["/small"] * 5, "d") <= 1
+    assert daemon.process.stop() == 0  # It writes a last checkpoint.
+    daemon.start()
+    put(["/small"] * 5, "d")
+    assert daemon.admin("status")["log"]["checkpoints"] == 0
 
 
 def test_sigterm_and_sighup(running):
