@@ -37,8 +37,7 @@ static bool s_numbers (txc_rm_t *rm, txc_rm_config_fn *config, void *arg, txc_rm
     const number_key_t keys[] = {{"statement_cache", UNIT_NONE, 0, 100000, &rm->statement_cache},
                                  /* A running agent contacts the database every second. */
                                  {"takeover", UNIT_MS, PG_TAKEOVER_MIN_MS, 86400000, &rm->takeover_ms},
-                                 /* The agent's own keys are compared with max_prepared_transactions.  The
-                                    second overrides the first. */
+                                 /* This key of the agent is compared with max_prepared_transactions. */
                                  {"connections", UNIT_NONE, 0, UINT32_MAX, &rm->connections},
                                  {0}};
     return numbers_read (keys, config, arg, error);

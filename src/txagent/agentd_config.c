@@ -97,13 +97,16 @@ static bool s_is_plugins (const txc_rm_switch_t *plugin, const char *key)
     return *at != NULL;
 }
 
-/* Gives a plugin the value of one of its own keys, or of a common key.  last_resource is "0" or "1". */
+/* Gives a plugin the value of one of its own keys, or of a common key.  last_resource is "0" or "1".
+ * connections has no default here, because without the key the server's limit decides. */
 static const char *s_value (void *arg, const char *key)
 {
     const section_t *section = arg;
     char path[128];
     if (strcmp (key, "last_resource") == 0)
         return s_int (section, key) ? "1" : "0";
+    if (strcmp (key, "connections") == 0 && !s_is_given (section, key))
+        return NULL;
     return config_string (section->config, s_path (section, key, path));
 }
 

@@ -19,6 +19,8 @@
 #include "shared/accounts.h"
 #include "shared/findings.h"
 
+enum { PG_DEFAULT_CONNECTIONS = 64 }; /* the default of the agent's key connections */
+
 /* --- rights.c ------------------------------------------------------- */
 
 /* A role's label (accounts.h) is its comment, such as: txctl setup --recovery {bank} */

@@ -47,21 +47,42 @@ static const char s_settings[] =
     " EXISTS (SELECT FROM pg_replication_slots WHERE active_pid = pid AND slot_type = 'logical')"
     " AS is_standby FROM pg_stat_replication) senders";
 
+/* Returns how many connections this agent may use for branches. */
+static uint64_t s_connections (const txc_rm_t *rm, uint64_t max_connections, uint64_t n_served)
+{
+    if (rm->connections)
+        return rm->connections;
+    uint64_t share = findings_connection_share (max_connections, n_served);
+    return share < PG_DEFAULT_CONNECTIONS ? share : PG_DEFAULT_CONNECTIONS;
+}
+
+/* Each connection of an agent can hold one prepared branch, and the setting counts for the whole server.  The
+ * agents of the other databases are assumed to have as many connections as this agent. */
+static uint64_t s_slots_needed (const txc_rm_t *rm, const PGresult *settings)
+{
+    uint64_t n_served = pg_get_int8 (settings, 0, S_SERVED);
+    uint64_t each = s_connections (rm, pg_get_int8 (settings, 0, S_MAX_CONNECTIONS), n_served);
+    return n_served > 1 ? n_served * each : each;
+}
+
 static void s_examine_slots (const txc_rm_t *rm, const PGresult *settings, const findings_t *findings)
 {
-    char fine[64], wrong[128];
-    uint64_t slots = pg_get_int8 (settings, 0, S_MAX_PREPARED);
+    char fine[64], wrong[160], remedy[128];
+    uint64_t slots = pg_get_int8 (settings, 0, S_MAX_PREPARED), needed = s_slots_needed (rm, settings);
     snprintf (fine, sizeof fine, "max_prepared_transactions is %" PRIu64, slots);
     snprintf (wrong, sizeof wrong,
-              "max_prepared_transactions (%" PRIu64 ") is smaller than the agent's connections (%" PRIu32 ")",
-              slots, rm->connections);
+              "max_prepared_transactions (%" PRIu64 ") is smaller than the %" PRIu64
+              " connections that agents may open to this server",
+              slots, needed);
+    snprintf (remedy, sizeof remedy,
+              "raise it to %" PRIu64 ", and restart PostgreSQL; or lower connections in txagent.cfg", needed);
     findings_judge (
-        findings, rm->connections > slots && !rm->last_resource, fine,
+        findings, needed > slots && !rm->last_resource, fine,
         &(txc_rm_finding_t){.check = "max_prepared_transactions",
                             .result = TXC_RM_WARNING,
                             .text = wrong,
                             .consequence = "if many branches are prepared, others are rolled back",
-                            .remedy = "raise it, and restart PostgreSQL; or lower connections"});
+                            .remedy = remedy});
 }
 
 static void s_examine_settings (const PGresult *settings, const findings_t *findings)

@@ -23,8 +23,6 @@
 #include "os/embed.h"
 #include "shared/schema.h"
 
-enum { S_CONNECTIONS = 64 }; /* the agent's default */
-
 EMBED_FILE (pg_schema_sql, "sql/postgresql/schema.sql");
 
 /* --- what the administrator is told ----------------------------------------------------------- */
@@ -45,7 +43,7 @@ static void s_tell_restart (administrator_t *self)
     if (!result)
         return;
     const char *slots = PQgetvalue (result, 0, 0);
-    if (atoi (slots) >= S_CONNECTIONS)
+    if (atoi (slots) >= PG_DEFAULT_CONNECTIONS)
         administrator_say (self, TXC_RM_SAY_NOTE, "No setting of the server needs a restart.");
     else if (pg_is_true (result, 1))
         administrator_say (self, TXC_RM_SAY_TASK,
@@ -58,7 +56,7 @@ static void s_tell_restart (administrator_t *self)
             "with "
             "ALTER SYSTEM or in the service's parameters, and restart PostgreSQL: first the standbys, then "
             "the primary. A last resource does not need this.",
-            slots, S_CONNECTIONS);
+            slots, PG_DEFAULT_CONNECTIONS);
     PQclear (result);
 }
 
@@ -76,7 +74,7 @@ static void s_require_prepared_transactions (administrator_t *self)
         "         sudo systemctl restart postgresql\n"
         "         docker restart CONTAINER\n"
         "  3. Repeat your command, with the same URLs.",
-        S_CONNECTIONS);
+        PG_DEFAULT_CONNECTIONS);
     pg_fail (self->error, TXC_RM_ERROR, TXC_ECONFIG, "max_prepared_transactions is 0; nothing was changed");
 }
 

@@ -140,6 +140,25 @@ def test_too_few_prepared_transactions(cluster):
         says(finds(cluster, "bank_pg max_prepared_transactions"), "max_prepared_transactions", "(300)")
 
 
+@pytest.mark.parametrize("max_connections, key, needed", [(100, "connections = 45", 90), (100, "", 62), (400, "", 128)],
+                         ids=["configured", "shared", "default"])
+def test_two_databases_of_one_server_share_its_prepared_transactions(max_connections, key, needed):
+    settings = [f"max_connections={max_connections}", f"max_prepared_transactions={needed - 1}"]
+    with Cluster(agents=("pg",), settings={"postgres": settings}) as cluster:
+        cluster.start_databases(rows=10)
+        cluster.postgres.psql("-c", "CREATE DATABASE shop")
+        cluster.postgres.install("shop")
+        section = cluster.agent_config("pg").split("\nrm\n")[1].replace("connections = 80", key)
+        cluster.sections["pg"] = section + section.replace("bank_pg", "shop").replace("dbname=bank", "dbname=shop")
+        cluster.start_daemons()
+        report = finds(cluster, "bank_pg max_prepared_transactions", "shop max_prepared_transactions")
+        says(report, "max_prepared_transactions", f"is smaller than the {needed} connections")
+        cluster.postgres.stop()
+        cluster.postgres.settings.append(f"max_prepared_transactions={needed}")
+        cluster.postgres.start()
+        finds(cluster)
+
+
 def test_a_database_that_is_refused(cluster):
     def is_refused():
         """On a slow machine, the database can first be down for another reason."""
