@@ -127,7 +127,7 @@ static bool s_print_database (draft_t *self, FILE *out, const char *word)
     setup_print_line (out, 2, "url", word + head_size + 1);
     if (self->options->setup.database.work)
         setup_print_line (out, 2, "work", self->options->setup.database.work);
-    fprintf (out, "%s        password = 1\n", self->options->no_grants ? "        grant_tables = 0\n" : "");
+    fputs ("        password = 1\n", out);
     if (word[name_size] != '@')
         return true;
     const char *hosts =
@@ -143,6 +143,8 @@ static bool s_print_description (draft_t *self, FILE *out, int n, char **databas
            "every key.\n"
            "# The numbers of keys and passwords are versions: raise one to replace that secret.\n\n",
            out);
+    if (self->options->no_grants)
+        fputs ("grant_tables = 0\n", out);
     if (self->options->kubernetes)
         s_print_kubernetes (self->options, out);
     else if (!s_print_machines (self, out))

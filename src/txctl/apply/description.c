@@ -29,6 +29,7 @@ static const config_key_t s_keys[] = {
     TEXT ("replicas", NULL),
     TEXT ("gates", NULL),
     TEXT ("cluster", NULL),
+    {"grant_tables", KEY_BOOL, 0, "1", 0, 0, NULL},
     {"hosts/?/address", KEY_STRING, KEY_REQUIRED, NULL, 0, 0, "the host's name in DNS, or its IP address"},
     NUMBER ("hosts/?/replica_port", "7400", 1, 65535),
     NUMBER ("hosts/?/agent_port", "7410", 1, 65535),
@@ -297,13 +298,19 @@ static bool s_choose_agents (description_t *self, described_database_t *database
     return true;
 }
 
+static bool s_grants_tables (description_t *self, const char *database)
+{
+    const char *own = region_printf (&self->region, "databases/%s/grant_tables", database);
+    return config_int (self->config, config_line (self->config, own) > 0 ? own : "grant_tables") != 0;
+}
+
 static bool s_read_database (description_t *self, const char *name)
 {
     described_database_t database = {
         .name = name,
         .url = description_text (self, "databases", name, "url"),
         .work = description_text (self, "databases", name, "work"),
-        .grants_tables = s_number (self, "databases", name, "grant_tables") != 0,
+        .grants_tables = s_grants_tables (self, name),
         .agents = description_text (self, "databases", name, "agents"),
         .verified_agents = "",
         .section = "",

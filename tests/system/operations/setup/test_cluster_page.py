@@ -218,6 +218,29 @@ def test_a_url_cannot_add_lines_to_a_configuration_and_printed_paths_are_quoted(
         [f"<{directory}/host1/install", directory]
 
 
+def test_no_grants_also_holds_for_a_database_that_is_added_later(site):
+    def may_read(name):
+        return site.postgres.psql("-c", f"SELECT has_table_privilege('{name}', 'own', 'SELECT')", database=name)
+
+    for database in "first", "later", "shared":
+        site.postgres.psql("-c", f"CREATE DATABASE {database}", database="postgres")
+        site.postgres.psql("-c", "CREATE TABLE own ()", database=database)
+    site.must(f"txctl init private --replicas 10.77.0.1 --no-grants --work first first={SERVER}/first")
+    description = site.home / "private/cluster.cfg"
+    description.write_text(description.read_text().replace("\ndatabases\n", f"""
+databases
+    later
+        url = {SERVER}/later
+        work = later
+    shared
+        url = {SERVER}/shared
+        work = shared
+        grant_tables = 1
+"""))
+    site.must("txctl apply private")
+    assert [may_read(name) for name in ("first", "later", "shared")] == ["f", "f", "t"]
+
+
 @pytest.mark.parametrize("arguments, says", [
     ("a=postgres://u:secret@db/a", "--replicas"),
     ("--replicas a a=postgres://u:secret@db/a", "leave the password out"),
