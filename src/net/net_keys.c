@@ -3,10 +3,12 @@
  * handshake. */
 #include "config.h"
 
+#include <errno.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/check.h"
 #include "base/mem.h"
@@ -105,11 +107,19 @@ int net_use_keys (net_t *self, const char *key, const char *keyring, bool follow
 
 int net_use_client_key (net_t *self, const char *key, const char *keyring, errinfo_t *error)
 {
+    static const char installed[] = SYSCONF_DIR "/keyring";
     key = key ? key : getenv ("TXCOORD_KEY");
     keyring = keyring ? keyring : getenv ("TXCOORD_KEYRING");
     if (!key || !*key)
         return TXC_OK;
-    return net_use_keys (self, key, keyring && *keyring ? keyring : SYSCONF_DIR "/keyring", true, error);
+    if (keyring && *keyring)
+        return net_use_keys (self, key, keyring, true, error);
+    if (access (installed, F_OK) != 0 && errno == ENOENT)
+        return error_set (error, TXC_ECONFIG,
+                          "a key needs the cluster's keyring, but %s does not exist: set TXCOORD_KEYRING to "
+                          "the keyring's path",
+                          installed);
+    return net_use_keys (self, key, installed, true, error);
 }
 
 const keyring_t *net_keys (const net_t *self)

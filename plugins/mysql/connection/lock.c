@@ -61,8 +61,8 @@ static txc_rm_status_t s_blame_holder (txc_rm_conn_t *conn, const char *instance
     if (user[0] && strcmp (user, my_info (conn->my).user) != 0)
         return my_fail (
             error, TXC_RM_ERROR, TXC_ELOCKED,
-            "a session of the account %.80s, which is not the recovery account, has the agent's lock: "
-            "unless it is an agent, run KILL %lu",
+            "the account %.80s has the agent's lock. It may belong to an agent of another cluster. "
+            "If it does not, run KILL %lu",
             user, holder);
     return my_fail (error, TXC_RM_ERROR, TXC_ELOCKED,
                     "another agent serves this resource manager (session %lu has its lock); %.64s can take "

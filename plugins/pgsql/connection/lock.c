@@ -109,8 +109,8 @@ static const char s_stranger[] =
     " pg_prepared_xacts WHERE transaction = %L, and run ROLLBACK PREPARED', owner, transaction)"
     "  FROM pg_prepared_xacts JOIN l id ON id.transactionid = transaction AND id.pid IS NULL"
     "  WHERE id.virtualtransaction = l.virtualtransaction LIMIT 1)"
-    " ELSE (SELECT format('a session of role %I, which is not the recovery role, has the agent''s lock:"
-    " unless it is an agent, run SELECT pg_terminate_backend(%s)', usename, pid)"
+    " ELSE (SELECT format('the role %I has the agent''s lock. It may belong to an agent of another"
+    " cluster. If it does not, run SELECT pg_terminate_backend(%s)', usename, pid)"
     "  FROM pg_stat_activity WHERE pid = l.pid AND usename <> session_user) END"
     " FROM l WHERE locktype = 'advisory' AND objsubid = 1 AND (classid::int8 << 32 | objid::int8) = " S_NUMBER
     " AND database = (SELECT oid FROM pg_database WHERE datname = current_database()) ORDER BY 1 LIMIT 1";

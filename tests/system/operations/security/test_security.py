@@ -390,6 +390,12 @@ def test_only_operators_give_commands(cluster, proto):
     assert "monitor prometheus may not give the command agent-forget" in logs, f"so is the refusal: {logs}"
 
 
+def test_a_key_without_a_keyring_names_the_variable(cluster, monkeypatch):
+    monkeypatch.delenv("TXCOORD_KEYRING", raising=False)
+    with pytest.raises(txcoord.Error, match="set TXCOORD_KEYRING"):
+        txcoord.Client(cluster.endpoint, key=cluster.network.key("stranger"))
+
+
 def test_an_unknown_key_is_not_retryable(cluster):
     """Nobody knows the key "stranger", only the replicas know "early", and only txgate knows its own client."""
     def connect():
