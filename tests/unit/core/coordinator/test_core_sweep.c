@@ -2,6 +2,8 @@
 /* The leader and the databases: the choice of an agent, sweeps, cursors, and the check of the log. */
 #include "played.h"
 
+#include "core/coordinator/state/state.h"
+
 /* --- sweeps ------------------------------------------------------------------------------ */
 
 static void a_marker_is_not_swept_while_phase_2_may_need_it (void **state)
@@ -63,6 +65,19 @@ static void a_restored_database_is_checked_for_every_commit_in_parts (void **sta
         assert_false (sweep->sweep.more || sweep->sweep.to.gap);
         assert_int_equal (s_count (sweep, MARKER_COMMITTED), 10);
     }
+}
+
+/* The cursor comes from a leadership that a restored log has lost.  A sweep from a later slot would skip
+ * commits that the database was never asked for. */
+static void a_cursor_of_an_unknown_leadership_goes_back_to_the_one_before_it (void **state)
+{
+    (void) state;
+    state_barrier_t barriers[] = {
+        {.epoch.round = 2, .slot = 10}, {.epoch.round = 4, .slot = 20}, {.epoch.round = 6, .slot = 30}};
+    const state_t log = {.barriers = barriers, .n_barriers = 3};
+    assert_int_equal (state_common_slot (&log, (epoch_t){.round = 5}, 50), 20);
+    assert_int_equal (state_common_slot (&log, (epoch_t){.round = 5}, 15), 15);
+    assert_int_equal (state_common_slot (&log, (epoch_t){.round = 1}, 50), 0);
 }
 
 /* The tables of txcoord are created again in bank_a, so it has a new identity and no cursor. */
@@ -1058,6 +1073,7 @@ int main (void)
         TEST (a_swept_commit_is_not_listed_again_and_called_lost),
         TEST (a_missing_marker_after_the_end_is_no_heuristic),
         TEST (a_restored_database_is_checked_for_every_commit_in_parts),
+        TEST (a_cursor_of_an_unknown_leadership_goes_back_to_the_one_before_it),
         TEST (new_tables_do_not_make_good_commits_lost),
         TEST (agent_forget_neither_hides_nor_invents_new_tables),
         TEST (a_commit_learned_from_participants_leaves_no_marker),
