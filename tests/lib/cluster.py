@@ -296,6 +296,8 @@ rm
             for name, process in self.processes.items():
                 if name.startswith(("txcoord", "agent_")) and name not in self.group.dead and not process.running():
                     raise Failure(f"{name} ended at start: see {process.log}:\n" + self.tail(name))
+            if not self.agents:
+                return self.group.find_leader()
             accepted = [rm for rm in self.rms().values() if rm["up"] and rm["rm_state"] == "accepted"]
             return len(accepted) >= expected and not any(self._is_stale(rm) for rm in accepted)
 

@@ -101,3 +101,10 @@ def test_a_daemon_that_aborts_unnoticed_fails_its_cluster():
         cluster.processes["txcoord"].signal(signal.SIGABRT)
         cluster.processes["txcoord"].child.wait()
         cluster.restart("txcoord")
+
+
+def test_a_cluster_without_agents_is_ready_only_with_a_leader():
+    with Cluster(agents=(), replicas=3) as cluster:
+        cluster.group.start(1)
+        with pytest.raises(Failure, match="the cluster is ready"):
+            cluster.wait_ready(seconds=0)
