@@ -177,6 +177,12 @@ static const finding_kind_t s_disk_stalled = {
     .consequence = "it cannot help to decide a transaction",
     .remedy = "repair the disk of log/directory. Until then, stop no other replica",
 };
+static const finding_kind_t s_disk_slow = {
+    .check = "disk",
+    .result = RESULT_FAILED,
+    .consequence = "transactions can time out if their decision needs this replica",
+    .remedy = "if this lasts, check the disk of log/directory. Until then, stop no other replica",
+};
 static const finding_kind_t s_replica_behind = {
     .check = "group",
     .result = RESULT_WARNING,
@@ -212,6 +218,9 @@ static void s_judge_log (json_t *findings, const survey_t *survey, const survey_
     if (status->log.wait_ms >= LATE_MS)
         health_add (findings, &s_disk_stalled, daemon->subject, "its disk has not finished a write for %s",
                     duration_format (status->log.wait_ms, duration));
+    else if (status->log.latest_write_ms >= LATE_MS)
+        health_add (findings, &s_disk_slow, daemon->subject, "its disk is slow: the latest write took %s",
+                    duration_format (status->log.latest_write_ms, duration));
     else if (follows && status->lag_ms >= LATE_MS)
         health_add (findings, &s_replica_behind, daemon->subject, "it has been behind the leader for %s",
                     duration_format (status->lag_ms, duration));

@@ -117,7 +117,8 @@ FIELDS_DECLARE (status_latency, STATUS_LATENCY);
     X (COUNT, groups, )                                                                                      \
     X (COUNT, forced, )                                                                                      \
     X (COUNT, forced_us, )                                                                                   \
-    X (COUNT, wait_ms, ) /* for how long a write has not finished */                                         \
+    X (COUNT, wait_ms, )         /* for how long a write has not finished */                                 \
+    X (COUNT, latest_write_ms, ) /* how long the latest write took; 0: none has ended recently */            \
     X (COUNT, checkpoints, )                                                                                 \
     X (COUNT, segments, )                                                                                    \
     X (COUNT, free_bytes, )

@@ -21,12 +21,17 @@ typedef struct streak {
     uint64_t first_ms, last_ms;
 } streak_t;
 
+typedef struct slow_write {
+    uint64_t ended_ms, took_ms;
+} slow_write_t;
+
 /* Each time is 0 until its event has happened. */
 struct progress {
     bool has_probe;
-    uint64_t committed_ms;
-    uint64_t read_ms;  /* when a branch that has only read last ended well */
-    uint64_t ended_ms; /* when a branch last ended in any way */
+    uint64_t committed_ms; /* when a commit last ended that was not slow */
+    slow_write_t slow;     /* the latest slow write since then */
+    uint64_t read_ms;      /* when a branch that has only read last ended well */
+    uint64_t ended_ms;     /* when a branch last ended in any way */
     streak_t failures, timeouts;
     errinfo_t failure; /* the last of the failures */
     uint64_t probed_ms;
@@ -77,6 +82,18 @@ static bool s_shows_commit (const item_t *item)
     return item->work.op == WORK_COMMIT || item->work.op == WORK_COMMIT_ONE_PHASE;
 }
 
+static bool s_shows_write (const item_t *item)
+{
+    work_op_t op = item->work.op;
+    bool ends_branch = op == WORK_COMMIT || op == WORK_COMMIT_ONE_PHASE || op == WORK_ROLLBACK;
+    return (op == WORK_PREPARE || ends_branch) && item->done.status == WORK_OK;
+}
+
+static bool s_may_be_preparing (const item_t *item)
+{
+    return item->work.op == WORK_EXEC && item->work.last;
+}
+
 static bool s_shows_failure (const item_t *item)
 {
     work_op_t op = item->work.op;
@@ -101,8 +118,35 @@ static void s_note_connection (progress_t *self, uint64_t now_ms)
         self->failures = (streak_t){0};
 }
 
+static bool s_was_slow (const progress_t *self, uint64_t now_ms)
+{
+    return s_is_within (self->slow.ended_ms, WRITE_EVIDENCE_MS, now_ms);
+}
+
+/* Only a quick commit shows that transactions end within their time-outs, since each needs several writes. */
+static void s_note_speed (progress_t *self, const item_t *item, uint64_t now_ms)
+{
+    bool is_slow = now_ms >= item->began_ms + DATABASE_SLOW_MS && item->lock_wait_ms == 0;
+    /* A last statement includes a prepare.  But its SQL can be the slow part, so it only confirms a slow
+     * write. */
+    bool is_write = s_shows_write (item) || (s_may_be_preparing (item) && s_was_slow (self, now_ms));
+    /* A resource manager without a probe can be a service, whose calls may normally take seconds. */
+    if (is_slow && is_write && self->has_probe) {
+        self->slow = (slow_write_t){.ended_ms = now_ms, .took_ms = now_ms - item->began_ms};
+        return;
+    }
+    /* A sweep finds earlier commits, and cannot tell how long they took. */
+    if (item->work.op == WORK_SWEEP && s_was_slow (self, now_ms))
+        return;
+    if (s_shows_commit (item)) {
+        self->committed_ms = now_ms;
+        self->slow = (slow_write_t){0};
+    }
+}
+
 void progress_note (progress_t *self, const item_t *item, uint64_t now_ms)
 {
+    s_note_speed (self, item, now_ms);
     if (item->work.op == WORK_RECOVER) /* The new lock may be on another server. */
         *self = (progress_t){.has_probe = self->has_probe, .ended_ms = now_ms};
     else if (item->purpose == ITEM_PROBE) {
@@ -111,7 +155,7 @@ void progress_note (progress_t *self, const item_t *item, uint64_t now_ms)
         if (self->probe_error.code == TXC_OK)
             s_note_connection (self, now_ms);
     } else if (s_shows_commit (item)) {
-        self->committed_ms = self->ended_ms = now_ms;
+        self->ended_ms = now_ms;
         self->failures = self->timeouts = (streak_t){0};
     } else if (s_shows_failure (item)) {
         s_extend (&self->failures, now_ms);
@@ -135,11 +179,6 @@ bool progress_wants_probe (const progress_t *self, uint64_t now_ms)
 static bool s_must_be_quick (const item_t *item)
 {
     return item->work.op != WORK_EXEC && item->purpose != ITEM_EXAMINE;
-}
-
-static bool s_may_be_preparing (const item_t *item)
-{
-    return item->work.op == WORK_EXEC && item->work.last;
 }
 
 /* Returns the age of the oldest item of this kind that does not wait for a lock, or 0. */
@@ -170,6 +209,15 @@ static progress_verdict_t s_by_wait (status_progress_t progress, const char *wha
     return verdict;
 }
 
+static progress_verdict_t s_by_slow_write (uint64_t took_ms)
+{
+    char duration[DURATION_SIZE];
+    progress_verdict_t verdict = {.progress = PROGRESS_FAILING};
+    snprintf (verdict.text, sizeof verdict.text, "the database is slow: a recent write took %s",
+              duration_format (took_ms, duration));
+    return verdict;
+}
+
 progress_verdict_t progress_judge (const progress_t *self, const list_t *items, uint64_t queued_ms,
                                    uint64_t now_ms)
 {
@@ -187,6 +235,8 @@ progress_verdict_t progress_judge (const progress_t *self, const list_t *items, 
     bool needs_probe = self->has_probe && !s_is_within (self->read_ms, RECENT_MS, now_ms);
     if (needs_probe && is_probed && self->probe_error.code != TXC_OK)
         return s_by_error ("the agent's probe fails", &self->probe_error);
+    if (s_was_slow (self, now_ms))
+        return s_by_slow_write (self->slow.took_ms);
 
     uint64_t last_ms = s_longest_ms (items, s_may_be_preparing, now_ms);
     if (last_ms >= STUCK_MS)

@@ -5,11 +5,15 @@
  * The absence of errors proves nothing, so the verdict needs a recent success.
  * The first of these lines that applies gives the verdict:
  *
- *   ok        A branch has committed in the last 5 s.
+ *   ok        A branch has committed in the last 5 s, and its commit was not slow.
  *   failing   Branches have failed for 5 s, and not by the fault of their SQL.
  *   failing   The database has not answered a request of the agent's own for 10 s.
  *   failing   Branches wait for a connection, and no branch has ended for 10 s.
  *   failing   The probe has failed.  It connects like a branch, and writes nothing.
+ *   failing   A prepare, commit or rollback was slow: it took 3 s, and no known lock
+ *             explains that.  It has ended in the last 15 s, and no commit under 3 s
+ *             has followed.  A slow last statement renews the 15 s.  This line applies
+ *             only to resource managers with a probe.
  *   unknown   Last statements have run for 10 s, and wait for no lock.  They share a
  *             round trip with the prepare, so the agent cannot tell which is slow.
  *   unknown   Statements time out without a wait for a lock; or the failures have

@@ -166,6 +166,7 @@ static status_log_t s_log (const coord_t *self)
                           .forced = stats.forced,
                           .forced_us = stats.forced_us,
                           .wait_ms = replica_disk_wait_ms (self->replica, self->now_ms),
+                          .latest_write_ms = replica_latest_write_ms (self->replica, self->now_ms),
                           .checkpoints = stats.checkpoints,
                           .segments = stats.segments,
                           .free_bytes = stats.free_bytes};

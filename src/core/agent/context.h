@@ -23,9 +23,8 @@
 #include "core/protocol/update.h"
 
 enum {
-    INQUIRY_MAX_MS = 5000,   /* the longest pause between two questions about a branch in doubt */
-    OPEN_INQUIRY_MS = 10000, /* the pause between two questions about a branch that has not voted */
-    DATABASE_SLOW_MS = 3000  /* a database usually prepares or ends a branch in milliseconds */
+    INQUIRY_MAX_MS = 5000,  /* the longest pause between two questions about a branch in doubt */
+    OPEN_INQUIRY_MS = 10000 /* the pause between two questions about a branch that has not voted */
 };
 
 /* The text that operators see for a branch after DATABASE_SLOW_MS. */

@@ -161,8 +161,10 @@ typedef struct replica_status {
     cut_view_t cuts;
 } replica_status_t;
 
-/* See paxos_disk_wait_ms and paxos_lag_ms.  Both grow between steps, so the caller gives the time. */
+/* See the functions of these names in paxos.h.  The results change between steps, so the caller gives the
+ * time. */
 uint64_t replica_disk_wait_ms (const replica_t *self, uint64_t now_ms);
+uint64_t replica_latest_write_ms (const replica_t *self, uint64_t now_ms);
 uint64_t replica_lag_ms (const replica_t *self, uint64_t now_ms);
 void replica_status (const replica_t *self, replica_status_t *status);
 

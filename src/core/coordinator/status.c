@@ -40,6 +40,11 @@ uint64_t replica_disk_wait_ms (const replica_t *self, uint64_t now_ms)
     return paxos_disk_wait_ms (s_context (self)->paxos, now_ms);
 }
 
+uint64_t replica_latest_write_ms (const replica_t *self, uint64_t now_ms)
+{
+    return paxos_latest_write_ms (s_context (self)->paxos, now_ms);
+}
+
 uint64_t replica_lag_ms (const replica_t *self, uint64_t now_ms)
 {
     return paxos_lag_ms (s_context (self)->paxos, now_ms);

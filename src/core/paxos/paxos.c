@@ -80,10 +80,16 @@ static void s_check (const paxos_t *self)
 /* The goal stays until it is reached, so that a steady stream of new work cannot hide a delay. */
 static void s_track (paxos_backlog_t *backlog, uint64_t done, uint64_t wanted, uint64_t now_ms)
 {
+    if (backlog->goal != 0 && done >= backlog->goal) {
+        backlog->reached_ms = now_ms;
+        backlog->took_ms = now_ms - backlog->since_ms;
+    }
     if (done >= wanted)
         backlog->goal = 0;
-    else if (done >= backlog->goal || wanted < backlog->goal)
-        *backlog = (paxos_backlog_t){wanted, now_ms};
+    else if (done >= backlog->goal || wanted < backlog->goal) {
+        backlog->goal = wanted;
+        backlog->since_ms = now_ms;
+    }
 }
 
 static uint64_t s_age_ms (const paxos_backlog_t *backlog, uint64_t now_ms)
@@ -456,6 +462,12 @@ uint64_t paxos_lag (const paxos_t *self)
 uint64_t paxos_disk_wait_ms (const paxos_t *self, uint64_t now_ms)
 {
     return s_age_ms (&self->unwritten, now_ms);
+}
+
+uint64_t paxos_latest_write_ms (const paxos_t *self, uint64_t now_ms)
+{
+    bool is_recent = now_ms < self->unwritten.reached_ms + WRITE_EVIDENCE_MS;
+    return is_recent ? self->unwritten.took_ms : 0;
 }
 
 uint64_t paxos_lag_ms (const paxos_t *self, uint64_t now_ms)

@@ -74,6 +74,7 @@ typedef struct paxos_condition {
 typedef struct paxos_backlog {
     uint64_t goal; /* 0: nothing is outstanding */
     uint64_t since_ms;
+    uint64_t reached_ms, took_ms; /* when a goal was last reached, and after which wait */
 } paxos_backlog_t;
 
 /* Another replica.  Place 0 is this replica itself. */

@@ -61,6 +61,10 @@ enum {
 /* A commit or a prepared branch that has waited for so long makes the cluster unhealthy. */
 enum { STUCK_MS = 10000 };
 
+/* A slow write makes the cluster unhealthy for this time after its end, unless a quick one follows. Otherwise
+ * a disk that is always slow would look healthy whenever its next write has only just begun. */
+enum { WRITE_EVIDENCE_MS = 15000 };
+
 /* A living application has this time to end a decided branch.  Then the agent ends its database session. */
 enum { ENLISTED_GRACE_MS = 3000 };
 

@@ -85,6 +85,9 @@
 typedef enum work_op { WORK_NONE, WORK_MAP (WORK_ENUM) WORK_OPS } work_op_t;
 #undef WORK_ENUM
 
+/* A database usually prepares or ends a branch in milliseconds.  Operators are told if it needs this time. */
+enum { DATABASE_SLOW_MS = 3000 };
+
 const char *work_name (work_op_t op);
 
 typedef enum work_status {

@@ -1,7 +1,8 @@
 # Unit tests of src/txagent.
 if HAVE_CMOCKA
 check_PROGRAMS += tests/unit/txagent/test_agent_pool tests/unit/txagent/test_agent_daemon \
-	tests/unit/txagent/test_agent_leader tests/unit/txagent/test_agent_config
+	tests/unit/txagent/test_agent_leader tests/unit/txagent/test_agent_config \
+	tests/unit/txagent/test_agent_progress
 endif
 
 tests_unit_txagent_test_agent_pool_SOURCES = tests/unit/txagent/test_agent_pool.c
@@ -29,3 +30,7 @@ tests_unit_txagent_test_agent_config_CPPFLAGS = $(tests_unit_lib_test_mem_rm_CPP
 	-DTEST_SOURCES='"$(abs_top_srcdir)"'
 tests_unit_txagent_test_agent_config_CFLAGS = $(tests_unit_lib_test_mem_rm_CFLAGS)
 tests_unit_txagent_test_agent_config_LDADD = $(src_txagent_txagent_LDADD) $(CMOCKA_LIBS)
+
+tests_unit_txagent_test_agent_progress_SOURCES = tests/unit/txagent/test_agent_progress.c
+tests_unit_txagent_test_agent_progress_CFLAGS = $(tests_unit_lib_test_mem_rm_CFLAGS) $(JANSSON_CFLAGS)
+tests_unit_txagent_test_agent_progress_LDADD = $(src_txagent_txagent_LDADD) $(CMOCKA_LIBS)

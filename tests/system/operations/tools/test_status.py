@@ -151,6 +151,7 @@ CASES = [
     ({"follower": None} | UNHEARD, "replica N: reachability failed [txctl member remove N]", "does not answer at ipc:"),
     ({"follower": None} | HEARD, "replica N: reachability unknown []", "although it runs"),
     ({"follower.log.wait_ms": 6000}, "replica N: disk failed []", "not finished a write"),
+    ({"follower.log.latest_write_ms": 6000}, "replica N: disk failed []", "latest write took 6"),
     ({"follower.lag_ms": 6000}, "replica N: group warning []", "behind the leader"),
     ({"leader.lag_ms": 6000}, "cluster: decisions failed []", "for a majority"),
     ({"agent.leader_silent_ms": 6000}, "mem_a: served failed []", "has not heard a leader"),

@@ -41,6 +41,18 @@ def test_a_leader_whose_disk_hangs_is_reported_and_hands_over(site):
         await_health(site, HEALTHY)
 
 
+@pytest.mark.parametrize("disk", ["log", "pg", "my"])
+def test_a_slow_write_is_reported_after_it_has_ended(site, disk):
+    directory, subject = {"log": (site.group.log(site.group.followers()[0]), r"replica \d"),
+                          "pg": (site.postgres.folder, "bank_pg"), "my": (site.mariadb.folder, "bank_my")}[disk]
+    with Judge(site) as judge:
+        site.disks.spoil("slow", directory, 6000 if disk == "log" else 4000)
+        await_health(site, NOT_HEALTHY, f"{subject}: .* is slow: .* write took")
+        site.disks.heal()
+        judge.await_commit()
+        await_health(site, HEALTHY)
+
+
 @pytest.mark.parametrize("site", ["election = 300ms"], indirect=True, ids=[""])
 def test_slow_disks_elect_a_leader(site):
     leader = site.group.leader()

@@ -538,6 +538,25 @@ static void new_entries_do_not_hide_how_long_the_disk_has_stalled (void **state)
     assert_int_equal (wait_ms, s_world.now_ms - since_ms);
 }
 
+static void a_slow_write_is_known_until_the_next_one_or_for_a_limited_time (void **state)
+{
+    (void) state;
+    uint32_t leader = s_world.stalled = s_three();
+    const replica_t *replica = s_world.replicas[leader];
+    uint64_t since_ms = s_world.now_ms;
+    s_open (leader);
+    s_pass (500);
+    s_world.stalled = 0;
+    uint64_t n_entries = replica_parts (s_world.replicas[leader]).context->paxos->entries;
+    s_step (leader, (event_t){.type = EVENT_DURABLE, .number = n_entries});
+
+    uint64_t took_ms = s_world.now_ms - since_ms, end_ms = s_world.now_ms + WRITE_EVIDENCE_MS;
+    assert_int_equal (replica_latest_write_ms (replica, end_ms - 1), took_ms);
+    assert_int_equal (replica_latest_write_ms (replica, end_ms), 0);
+    s_open (leader);
+    assert_int_equal (replica_latest_write_ms (replica, s_world.now_ms), 0);
+}
+
 /* A leader with a full log would refuse every commit, so it hands over to a replica that has space. */
 static void leader_without_space_hands_over (void **state)
 {
@@ -1415,6 +1434,7 @@ int main (void)
         TEST (strangers_beyond_number_do_no_harm),
         TEST (leader_with_a_stalled_disk_hands_over),
         TEST (new_entries_do_not_hide_how_long_the_disk_has_stalled),
+        TEST (a_slow_write_is_known_until_the_next_one_or_for_a_limited_time),
         TEST (leader_without_space_hands_over),
         TEST (candidate_that_is_behind_learns_from_whom_it_asks),
         TEST (each_member_knows_its_group_before_anything_is_chosen),
