@@ -388,10 +388,22 @@ static void s_tell_stop (const agentd_t *self)
 
 /* --- a turn ---------------------------------------------------------------------------------------- */
 
+/* MariaDB lists a branch until its end is on disk, but its marker is released earlier.  So a branch that this
+ * agent is ending can look forged. */
+static bool s_clear_suspect (void *arg, const branch_view_t *view)
+{
+    item_t *scan = arg;
+    if (view->id.rm == scan->done.id.rm && view->phase == BRANCH_ENDING)
+        item_remove_suspect (scan, &view->id);
+    return scan->suspects.size > 0;
+}
+
 static void s_tell_core (agentd_t *self, item_t *item)
 {
     served_t *rm = &self->served.items[item->done.id.rm];
     uint8_t op = item->done.op;
+    if (item->suspects.size > 0)
+        agent_each (self->agent, s_clear_suspect, item);
     if (op == WORK_RECOVER || op == WORK_SCAN || op == WORK_SWEEP)
         watch_result (&rm->watch, item);
     agentd_step (self, &(agent_event_t){.type = AGENT_WORK_DONE, .done = &item->done});

@@ -56,6 +56,18 @@ void item_rewind (item_t *self)
     self->reader = NULL;
 }
 
+void item_remove_suspect (item_t *self, const branch_id_t *id)
+{
+    suspect_t *suspects = ARRAY_OF (suspect_t, self->suspects);
+    uint32_t n = ARRAY_COUNT (suspect_t, self->suspects);
+    for (uint32_t i = 0; i < n; i++)
+        if (suspects[i].found.token == id->token && gtrid_equal (&suspects[i].found.gtrid, &id->gtrid)) {
+            suspects[i] = suspects[n - 1];
+            self->suspects.size -= sizeof *suspects;
+            return;
+        }
+}
+
 void array_move (buffer_t *to, buffer_t *from)
 {
     free (to->bytes);

@@ -126,6 +126,9 @@ bool item_is_for_recovery_worker (const item_t *self);
 /* Clears the result of an item that has not run, so that another worker can run it. */
 void item_rewind (item_t *self);
 
+/* Removes this branch from the item's suspects, if it is one.  The order of the others can change. */
+void item_remove_suspect (item_t *self, const branch_id_t *id);
+
 /* Frees *to, and moves the content of *from there. */
 void array_move (buffer_t *to, buffer_t *from);
 

@@ -7,7 +7,7 @@ from cluster import Process, poll
 from copies import Template
 from network import HUB
 from programs import run
-from troubles import AGENT_HOSTS, CANNOT_SEE, HEALTHY, NOT_HEALTHY, REPLICAS, Judge, Site, await_health
+from troubles import AGENT_HOSTS, CANNOT_SEE, HEALTHY, NOT_HEALTHY, REPLICAS, Judge, Repeater, Site, await_health
 
 pytestmark = pytest.mark.skipif(network.missing() is not None, reason="needs network namespaces")
 
@@ -51,6 +51,16 @@ def test_a_slow_write_is_reported_after_it_has_ended(site, disk):
         site.disks.heal()
         judge.await_commit()
         await_health(site, HEALTHY)
+
+
+def test_a_branch_that_commits_slowly_is_not_called_forged(site):
+    """The mistake needs two scans during one commit, which only some of these commits have."""
+    with Judge(site) as judge, Repeater(lambda: site.txctl("status"), 1):
+        site.disks.spoil("slow", site.folder, 2000)
+        for _ in range(3):
+            judge.await_commit(120)
+        site.disks.heal()
+    assert "lacks the marker" not in site.tail("agent_my", 1000)
 
 
 @pytest.mark.parametrize("site", ["election = 300ms"], indirect=True, ids=[""])
