@@ -402,7 +402,7 @@ static void s_tell_core (agentd_t *self, item_t *item)
 {
     served_t *rm = &self->served.items[item->done.id.rm];
     uint8_t op = item->done.op;
-    if (item->suspects.size > 0)
+    if (op == WORK_SCAN && item->suspects.size > 0)
         agent_each (self->agent, s_clear_suspect, item);
     if (op == WORK_RECOVER || op == WORK_SCAN || op == WORK_SWEEP)
         watch_result (&rm->watch, item);

@@ -23,6 +23,7 @@ typedef struct streak {
 
 typedef struct slow_write {
     uint64_t ended_ms, took_ms;
+    bool has_work_followed; /* statements have run since then, so the database is not simply idle */
 } slow_write_t;
 
 /* Each time is 0 until its event has happened. */
@@ -89,11 +90,6 @@ static bool s_shows_write (const item_t *item)
     return (op == WORK_PREPARE || ends_branch) && item->done.status == WORK_OK;
 }
 
-static bool s_may_be_preparing (const item_t *item)
-{
-    return item->work.op == WORK_EXEC && item->work.last;
-}
-
 static bool s_shows_failure (const item_t *item)
 {
     work_op_t op = item->work.op;
@@ -118,25 +114,27 @@ static void s_note_connection (progress_t *self, uint64_t now_ms)
         self->failures = (streak_t){0};
 }
 
-static bool s_was_slow (const progress_t *self, uint64_t now_ms)
+/* True if the latest slow write still speaks against the database. */
+static bool s_may_be_slow (const progress_t *self, uint64_t now_ms)
 {
-    return s_is_within (self->slow.ended_ms, WRITE_EVIDENCE_MS, now_ms);
+    uint64_t span_ms = self->slow.has_work_followed ? DOUBT_MS : WRITE_EVIDENCE_MS;
+    return s_is_within (self->slow.ended_ms, span_ms, now_ms);
 }
 
-/* Only a quick commit shows that transactions end within their time-outs, since each needs several writes. */
+/* Remembers a slow write, or a quick commit.  A slow commit is no evidence of health: a transaction needs
+ * several writes, and times out if all of them are slow. */
 static void s_note_speed (progress_t *self, const item_t *item, uint64_t now_ms)
 {
     bool is_slow = now_ms >= item->began_ms + DATABASE_SLOW_MS && item->lock_wait_ms == 0;
-    /* A last statement includes a prepare.  But its SQL can be the slow part, so it only confirms a slow
-     * write. */
-    bool is_write = s_shows_write (item) || (s_may_be_preparing (item) && s_was_slow (self, now_ms));
     /* A resource manager without a probe can be a service, whose calls may normally take seconds. */
-    if (is_slow && is_write && self->has_probe) {
+    if (is_slow && s_shows_write (item) && self->has_probe) {
         self->slow = (slow_write_t){.ended_ms = now_ms, .took_ms = now_ms - item->began_ms};
         return;
     }
+    if (item->work.op == WORK_EXEC && s_may_be_slow (self, now_ms))
+        self->slow.has_work_followed = true;
     /* A sweep finds earlier commits, and cannot tell how long they took. */
-    if (item->work.op == WORK_SWEEP && s_was_slow (self, now_ms))
+    if (item->work.op == WORK_SWEEP && s_may_be_slow (self, now_ms))
         return;
     if (s_shows_commit (item)) {
         self->committed_ms = now_ms;
@@ -179,6 +177,11 @@ bool progress_wants_probe (const progress_t *self, uint64_t now_ms)
 static bool s_must_be_quick (const item_t *item)
 {
     return item->work.op != WORK_EXEC && item->purpose != ITEM_EXAMINE;
+}
+
+static bool s_may_be_preparing (const item_t *item)
+{
+    return item->work.op == WORK_EXEC && item->work.last;
 }
 
 /* Returns the age of the oldest item of this kind that does not wait for a lock, or 0. */
@@ -235,7 +238,7 @@ progress_verdict_t progress_judge (const progress_t *self, const list_t *items, 
     bool needs_probe = self->has_probe && !s_is_within (self->read_ms, RECENT_MS, now_ms);
     if (needs_probe && is_probed && self->probe_error.code != TXC_OK)
         return s_by_error ("the agent's probe fails", &self->probe_error);
-    if (s_was_slow (self, now_ms))
+    if (s_is_within (self->slow.ended_ms, WRITE_EVIDENCE_MS, now_ms))
         return s_by_slow_write (self->slow.took_ms);
 
     uint64_t last_ms = s_longest_ms (items, s_may_be_preparing, now_ms);
@@ -244,6 +247,9 @@ progress_verdict_t progress_judge (const progress_t *self, const list_t *items, 
     if (s_persists (&self->failures, DOUBT_MS, now_ms) || s_persists (&self->timeouts, FAILURE_MS, now_ms))
         return (progress_verdict_t){PROGRESS_UNKNOWN,
                                     "nothing has committed since transactions failed or timed out"};
+    if (s_may_be_slow (self, now_ms))
+        return (progress_verdict_t){PROGRESS_UNKNOWN,
+                                    "statements run, but no quick commit has followed a slow write"};
     if (needs_probe && !is_probed)
         return (progress_verdict_t){PROGRESS_UNKNOWN,
                                     "nothing commits, and the agent's probe has no result yet"};

@@ -11,13 +11,14 @@
  *   failing   Branches wait for a connection, and no branch has ended for 10 s.
  *   failing   The probe has failed.  It connects like a branch, and writes nothing.
  *   failing   A prepare, commit or rollback was slow: it took 3 s, and no known lock
- *             explains that.  It has ended in the last 15 s, and no commit under 3 s
- *             has followed.  A slow last statement renews the 15 s.  This line applies
- *             only to resource managers with a probe.
+ *             explains that.  It has ended in the last 15 s, and only slow commits have
+ *             followed.  This applies only to resource managers with a probe.
  *   unknown   Last statements have run for 10 s, and wait for no lock.  They share a
  *             round trip with the prepare, so the agent cannot tell which is slow.
  *   unknown   Statements time out without a wait for a lock; or the failures have
  *             stopped less than a minute ago, and no commit has followed.
+ *   unknown   A slow write has ended less than a minute ago.  Statements have followed,
+ *             but no quick commit.
  *   unknown   No probe has ended in the last 5 s.
  *   ok        The probe has succeeded.
  *

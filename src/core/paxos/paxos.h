@@ -145,8 +145,8 @@ uint64_t paxos_confirm (paxos_t *self);
 uint64_t paxos_confirmed (const paxos_t *self);
 /* Returns for how long the disk has not finished the entries that it was given.  0: all are durable. */
 uint64_t paxos_disk_wait_ms (const paxos_t *self, uint64_t now_ms);
-/* Returns how long the latest finished write took, including its wait for the write before it.  0: none has
- * ended within WRITE_EVIDENCE_MS. */
+/* Returns what paxos_disk_wait_ms had reached when the latest write ended.  0: none has ended within
+ * WRITE_EVIDENCE_MS. */
 uint64_t paxos_latest_write_ms (const paxos_t *self, uint64_t now_ms);
 /* Returns for how long this replica has lacked a chosen value, or the leader has waited for a majority. */
 uint64_t paxos_lag_ms (const paxos_t *self, uint64_t now_ms);

@@ -85,19 +85,18 @@ static void a_quick_sweep_does_not_disprove_a_slow_write (void **state)
     assert_int_equal (s_verdict(), PROGRESS_FAILING);
 }
 
-static void a_slow_last_statement_only_confirms_a_slow_write (void **state)
+/* Transactions that time out can leave more than WRITE_EVIDENCE_MS between two writes. */
+static void statements_without_a_commit_prolong_the_doubt_to_a_minute (void **state)
 {
     (void) state;
-    item_t last = {.work = {.op = WORK_EXEC, .last = true}, .began_ms = s_now_ms - DATABASE_SLOW_MS};
-    progress_note (s_progress, &last, s_now_ms);
-    assert_int_equal (s_verdict(), PROGRESS_OK);
-
     s_succeed (WORK_ROLLBACK, DATABASE_SLOW_MS);
-    s_now_ms += WRITE_EVIDENCE_MS - 1;
-    last.began_ms = s_now_ms - DATABASE_SLOW_MS;
-    progress_note (s_progress, &last, s_now_ms);
-    s_now_ms += WRITE_EVIDENCE_MS - 1;
-    assert_int_equal (s_verdict(), PROGRESS_FAILING);
+    for (int seconds = 5; seconds < 60; seconds += 5) {
+        s_now_ms += 5000;
+        s_succeed (WORK_EXEC, DATABASE_SLOW_MS);
+        assert_int_equal (s_verdict(), seconds < 15 ? PROGRESS_FAILING : PROGRESS_UNKNOWN);
+    }
+    s_now_ms += 5000;
+    assert_int_equal (s_verdict(), PROGRESS_OK);
 }
 
 static void a_service_may_be_slow (void **state)
@@ -131,7 +130,7 @@ int main (void)
         TEST (a_quick_commit_ends_the_problem_for_good),
         TEST (a_slow_write_beside_quick_commits_is_no_problem),
         TEST (a_quick_sweep_does_not_disprove_a_slow_write),
-        TEST (a_slow_last_statement_only_confirms_a_slow_write),
+        TEST (statements_without_a_commit_prolong_the_doubt_to_a_minute),
         TEST (a_service_may_be_slow),
         TEST (slow_statements_and_waits_for_locks_are_no_slow_writes),
     };
