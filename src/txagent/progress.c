@@ -23,7 +23,7 @@ typedef struct streak {
 
 typedef struct slow_write {
     uint64_t ended_ms, took_ms;
-    bool has_work_followed; /* statements have run since then, so the database is not simply idle */
+    bool has_work_followed; /* statements have ended since then, so the database is not simply idle */
 } slow_write_t;
 
 /* Each time is 0 until its event has happened. */
@@ -83,6 +83,11 @@ static bool s_shows_commit (const item_t *item)
     return item->work.op == WORK_COMMIT || item->work.op == WORK_COMMIT_ONE_PHASE;
 }
 
+static bool s_is_statement (const item_t *item)
+{
+    return item->work.op == WORK_EXEC;
+}
+
 static bool s_shows_write (const item_t *item)
 {
     work_op_t op = item->work.op;
@@ -114,13 +119,6 @@ static void s_note_connection (progress_t *self, uint64_t now_ms)
         self->failures = (streak_t){0};
 }
 
-/* True if the latest slow write still speaks against the database. */
-static bool s_may_be_slow (const progress_t *self, uint64_t now_ms)
-{
-    uint64_t span_ms = self->slow.has_work_followed ? DOUBT_MS : WRITE_EVIDENCE_MS;
-    return s_is_within (self->slow.ended_ms, span_ms, now_ms);
-}
-
 /* Remembers a slow write, or a quick commit.  A slow commit is no evidence of health: a transaction needs
  * several writes, and times out if all of them are slow. */
 static void s_note_speed (progress_t *self, const item_t *item, uint64_t now_ms)
@@ -131,10 +129,10 @@ static void s_note_speed (progress_t *self, const item_t *item, uint64_t now_ms)
         self->slow = (slow_write_t){.ended_ms = now_ms, .took_ms = now_ms - item->began_ms};
         return;
     }
-    if (item->work.op == WORK_EXEC && s_may_be_slow (self, now_ms))
+    if (s_is_statement (item))
         self->slow.has_work_followed = true;
     /* A sweep finds earlier commits, and cannot tell how long they took. */
-    if (item->work.op == WORK_SWEEP && s_may_be_slow (self, now_ms))
+    if (item->work.op == WORK_SWEEP && s_is_within (self->slow.ended_ms, DOUBT_MS, now_ms))
         return;
     if (s_shows_commit (item)) {
         self->committed_ms = now_ms;
@@ -247,7 +245,8 @@ progress_verdict_t progress_judge (const progress_t *self, const list_t *items, 
     if (s_persists (&self->failures, DOUBT_MS, now_ms) || s_persists (&self->timeouts, FAILURE_MS, now_ms))
         return (progress_verdict_t){PROGRESS_UNKNOWN,
                                     "nothing has committed since transactions failed or timed out"};
-    if (s_may_be_slow (self, now_ms))
+    bool has_work = self->slow.has_work_followed || s_longest_ms (items, s_is_statement, now_ms) > 0;
+    if (has_work && s_is_within (self->slow.ended_ms, DOUBT_MS, now_ms))
         return (progress_verdict_t){PROGRESS_UNKNOWN,
                                     "statements run, but no quick commit has followed a slow write"};
     if (needs_probe && !is_probed)

@@ -17,8 +17,8 @@
  *             round trip with the prepare, so the agent cannot tell which is slow.
  *   unknown   Statements time out without a wait for a lock; or the failures have
  *             stopped less than a minute ago, and no commit has followed.
- *   unknown   A slow write has ended less than a minute ago.  Statements have followed,
- *             but no quick commit.
+ *   unknown   A slow write has ended less than a minute ago.  Statements run or have
+ *             run since then, but no quick commit has followed.
  *   unknown   No probe has ended in the last 5 s.
  *   ok        The probe has succeeded.
  *

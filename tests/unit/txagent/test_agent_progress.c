@@ -9,12 +9,14 @@
 #include "txagent/progress.h"
 
 static progress_t *s_progress;
+static list_t s_running; /* the items without a result */
 static uint64_t s_now_ms;
 
 static int s_setup (void **state)
 {
     (void) state;
     s_progress = progress_new (true);
+    list_init (&s_running);
     s_now_ms = 100000;
     return 0;
 }
@@ -36,9 +38,7 @@ static void s_succeed (work_op_t op, uint64_t took_ms)
 static status_progress_t s_verdict (void)
 {
     progress_note (s_progress, &(item_t){.purpose = ITEM_PROBE}, s_now_ms);
-    list_t no_items;
-    list_init (&no_items);
-    return progress_judge (s_progress, &no_items, 0, s_now_ms).progress;
+    return progress_judge (s_progress, &s_running, 0, s_now_ms).progress;
 }
 
 static void a_slow_write_counts_for_some_time_after_its_end (void **state)
@@ -99,6 +99,21 @@ static void statements_without_a_commit_prolong_the_doubt_to_a_minute (void **st
     assert_int_equal (s_verdict(), PROGRESS_OK);
 }
 
+static void a_late_statement_renews_the_doubt_as_soon_as_it_runs (void **state)
+{
+    (void) state;
+    s_succeed (WORK_ROLLBACK, DATABASE_SLOW_MS);
+    s_now_ms += WRITE_EVIDENCE_MS;
+    assert_int_equal (s_verdict(), PROGRESS_OK);
+
+    item_t statement = {.work.op = WORK_EXEC, .began_ms = s_now_ms++};
+    list_append (&s_running, &statement.owned);
+    assert_int_equal (s_verdict(), PROGRESS_UNKNOWN);
+    list_remove (&statement.owned);
+    progress_note (s_progress, &statement, s_now_ms);
+    assert_int_equal (s_verdict(), PROGRESS_UNKNOWN);
+}
+
 static void a_service_may_be_slow (void **state)
 {
     (void) state;
@@ -131,6 +146,7 @@ int main (void)
         TEST (a_slow_write_beside_quick_commits_is_no_problem),
         TEST (a_quick_sweep_does_not_disprove_a_slow_write),
         TEST (statements_without_a_commit_prolong_the_doubt_to_a_minute),
+        TEST (a_late_statement_renews_the_doubt_as_soon_as_it_runs),
         TEST (a_service_may_be_slow),
         TEST (slow_statements_and_waits_for_locks_are_no_slow_writes),
     };
