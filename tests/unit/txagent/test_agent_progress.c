@@ -31,7 +31,7 @@ static int s_teardown (void **state)
 /* An operation that began took_ms ago succeeds now. */
 static void s_succeed (work_op_t op, uint64_t took_ms)
 {
-    item_t item = {.work.op = op, .done.status = WORK_OK, .began_ms = s_now_ms - took_ms};
+    item_t item = {.work.op = (uint8_t) op, .done.status = WORK_OK, .began_ms = s_now_ms - took_ms};
     progress_note (s_progress, &item, s_now_ms);
 }
 
