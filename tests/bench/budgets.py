@@ -4,12 +4,14 @@
 Callgrind counts the instructions and system calls of each process, with its libraries.  The stored figures are those of
 Debian 12 on x86-64, with the build of contrib/check.  `run budgets --json tests/bench/budgets.json` renews them.
 
-The counts include heartbeats and scans.  On an overloaded machine, fewer transfers share those, and the budgets fail.
+The figures leave out what an idle daemon does in the same time, such as heartbeats and scans.  Otherwise they would
+depend on the speed of the machine, because on a slow one fewer transfers share that work.
 """
 import json
 import re
 import shutil
 import subprocess
+import time
 from pathlib import Path
 
 import idle
@@ -19,10 +21,12 @@ from costs import start
 
 STORED = Path(__file__).with_name("budgets.json")
 KINDS = ("threads", "oneshot", "enlisted", "threads:3pc")
+IDLE_SECONDS = 10
 DAEMONS = {"agent": "agent_both", "leader": "txcoord"}
 # By so much may a figure exceed its budget.  The system calls depend on the order in which threads wake up.
 TOLERANCE = {"instructions": 0.05, "system_calls": 0.2, "requests": 0.1}
-# A daemon's periodic work is divided among the transfers, so a slower run adds a little to each of them.
+# Some periodic work occurs only under load, such as questions for lock waits.  A slower run adds a little of it to each
+# transfer.
 SLACK = {"instructions": 10000, "system_calls": 5, "requests": 0}
 
 
@@ -32,14 +36,38 @@ def callgrind(output):
 
 
 class Counted(Cluster):
+    """A cluster whose daemons run under Callgrind."""
+
+    def __init__(self, **settings):
+        super().__init__(**settings)
+        self.dumped = {}  # daemon -> time of its last dump
+        self.idle_rates = {}  # daemon -> unit -> count in a second
+
     def start_daemon(self, name, arguments, program, prefix=()):
         super().start_daemon(name, arguments, program, [*prefix, *callgrind(self.path(f"{name}.counts"))])
+        self.dumped[name] = time.monotonic()
 
-    def dump(self, name, path):
-        """Moves all that was counted for a daemon since its last dump into a file."""
+    def _dump(self, name, path):
+        """Moves all that was counted for a daemon since its last dump into a file.  Returns the seconds since then."""
         subprocess.run(["vgdb", f"--pid={self.processes[name].pid}", "dump"], check=True, capture_output=True)
+        before, self.dumped[name] = self.dumped[name], time.monotonic()
         (written,) = Path(self.folder).glob(f"{name}.counts.*")
         shutil.move(written, path)
+        return self.dumped[name] - before
+
+    def measure_idle_rates(self, seconds):
+        path = Path(self.folder, "idle")
+        for name in DAEMONS.values():
+            self._dump(name, path)
+        time.sleep(seconds)
+        for name in DAEMONS.values():
+            elapsed = self._dump(name, path)
+            self.idle_rates[name] = {unit: total / elapsed for unit, total in totals(path).items()}
+
+    def collect(self, name, path):
+        """Returns a daemon's totals since its last dump, less those of an idle daemon.  The profile goes to `path`."""
+        elapsed = self._dump(name, path)
+        return {unit: total - self.idle_rates[name][unit] * elapsed for unit, total in totals(path).items()}
 
 
 def totals(path):
@@ -58,9 +86,8 @@ def count(cluster, options, kind, seconds):
                       cluster.endpoint, kind], cluster.environment())
     poll(lambda: cluster.postgres.psql("-c", "SELECT count(*) FROM txcoord.branch", database="bench") == "0", 60,
          "the markers are swept")
-    for role, name in DAEMONS.items():
-        cluster.dump(name, files[role])
-    return result["all_commits"], {role: totals(path) for role, path in files.items()}
+    counts = {role: cluster.collect(name, files[role]) for role, name in DAEMONS.items()}
+    return result["all_commits"], {"library": totals(files["library"]), **counts}
 
 
 def transfers(cluster, options, kind):
@@ -80,6 +107,7 @@ def measure(options):
                 for name, rate in idle.requests(cluster, 2).items()]
     with Counted(**settings) as cluster:
         start(cluster)
+        cluster.measure_idle_rates(IDLE_SECONDS)
         return rows + [row for kind in options.kinds or KINDS for row in transfers(cluster, options, kind)]
 
 
