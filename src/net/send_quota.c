@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "os/sanitizer.h"
 
 enum { SMALL = 16 << 10 }; /* smaller frames are not counted */
 
@@ -35,6 +36,7 @@ static void s_sent (void *bytes, void *hint)
 {
     parcel_t *parcel = hint;
     (void) bytes;
+    WITH_TSAN (__tsan_acquire (parcel));
     atomic_fetch_sub (&parcel->send_quota->bytes, parcel->size);
     atomic_fetch_sub (&s_all, parcel->size);
     s_release (parcel->send_quota);
@@ -75,6 +77,8 @@ bool send_quota_send (send_quota_t **self_p, socket_t *socket, const void *bytes
     atomic_fetch_add (&parcel->send_quota->users, 1);
     atomic_fetch_add (&parcel->send_quota->bytes, size);
     atomic_fetch_add (&s_all, size);
+    /* ZeroMQ's queue hands the parcel to s_sent.  ThreadSanitizer does not see the fences of that queue. */
+    WITH_TSAN (__tsan_release (parcel));
     return socket_send_own (socket, parcel->bytes, size, s_sent, parcel);
 }
 

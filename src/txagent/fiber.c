@@ -17,25 +17,9 @@
 #include "base/check.h"
 #include "base/list.h"
 #include "base/mem.h"
+#include "os/sanitizer.h" /* A sanitizer must be told of each change of the stack. */
 #include "daemon/report.h"
 #include "os/system.h"
-
-/* A sanitizer must be told of each change of the stack.  gcc and clang announce sanitizers differently. */
-#ifndef __has_feature
-#define __has_feature(feature) 0
-#endif
-#if defined __SANITIZE_ADDRESS__ || __has_feature(address_sanitizer)
-#include <sanitizer/asan_interface.h>
-#define WITH_ASAN(call) call
-#else
-#define WITH_ASAN(call)
-#endif
-#if defined __SANITIZE_THREAD__ || __has_feature(thread_sanitizer)
-#include <sanitizer/tsan_interface.h>
-#define WITH_TSAN(call) call
-#else
-#define WITH_TSAN(call)
-#endif
 
 enum {
     STACK = 1024 * 1024, /* of a fiber or a thread; only the pages that are touched take memory */

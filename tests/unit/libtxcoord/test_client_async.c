@@ -136,6 +136,20 @@ static void test_many_shots_get_their_own_results (void **state)
     s_run_many ((txc_tx_options_t){.timeout_ms = LATE_MS, .nonblocking = 1, .batch = 1});
 }
 
+/* ZeroMQ's own thread releases a large frame.  ThreadSanitizer runs this test, and so checks that path. */
+static void test_a_large_statement_gets_its_large_result (void **state)
+{
+    (void) state;
+    static char sql[64 << 10];
+    memset (sql, 'x', sizeof sql - 1);
+    txc_result_t *result;
+    txc_tx_t *tx = txc_tx_begin (s_client, &s_options);
+    assert_int_equal (s_await (tx, txc_tx_exec (tx, "a", sql, 0, NULL, &result)), TXC_OK);
+    s_assert_result (&result, sql);
+    assert_int_equal (s_await (tx, txc_tx_commit (tx)), TXC_OK);
+    txc_tx_destroy (&tx);
+}
+
 /* --- txc_run -------------------------------------------------------------------------- */
 
 typedef struct job {
@@ -191,6 +205,7 @@ int main (void)
     const struct CMUnitTest tests[] = {WITH_PEER (test_statements_make_the_descriptor_readable),
                                        WITH_PEER (test_a_pending_statement_can_be_given_up),
                                        WITH_PEER (test_many_shots_get_their_own_results),
+                                       WITH_PEER (test_a_large_statement_gets_its_large_result),
                                        WITH_PEER (test_run_repeats_only_a_retryable_rollback)};
     if (!mkdtemp (s_folder))
         return 1;
