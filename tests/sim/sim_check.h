@@ -122,8 +122,9 @@ bool sim_check_lists (const blob_t *markers, const sim_branch_t *branch, marker_
 /* Checks from now on, again and again, that health objects while a branch is stuck. */
 void sim_check_health_watch (sim_t *sim);
 
-/* At the end: the transaction has changed the sum of all accounts, so health must object. */
-void sim_check_health_torn (sim_t *sim, sim_tx_t *tx);
+/* At the end: the transaction has changed the sum of all accounts, so health must object.  is_visible: a
+ * branch that has ended against the decision has left a trace that txcoord can read. */
+void sim_check_health_torn (sim_t *sim, sim_tx_t *tx, bool is_visible);
 
 /* Notes that this Agent record is durable. */
 void sim_check_chosen (sim_t *sim, const rec_t *record);

@@ -228,13 +228,22 @@ static void s_check_tear_is_logged (sim_t *sim, sim_tx_t *tx)
                        tx->told_torn->name, sim_tx_name (tx));
 }
 
+/* True if something that txcoord can read shows how the branch has ended. */
+static bool s_has_witness (const sim_branch_t *branch)
+{
+    return branch->rm->markers && !branch->by_library;
+}
+
 static void s_transaction (sim_t *sim, sim_tx_t *tx)
 {
     const sim_branch_t *committed = NULL;
-    bool is_whole = true;
+    bool is_whole = true, is_tear_visible = false;
     int64_t money = 0;
     SIM_EACH_BRANCH (branch, tx) {
-        is_whole &= s_branch (sim, branch);
+        if (!s_branch (sim, branch)) {
+            is_whole = false;
+            is_tear_visible |= s_has_witness (branch);
+        }
         if (!s_has_work (branch))
             continue;
         committed = branch;
@@ -247,7 +256,7 @@ static void s_transaction (sim_t *sim, sim_tx_t *tx)
     sim->stats->heuristic += tx->reported;
     is_whole &= !tx->operator_commit || money == 0; /* The operator cannot list a branch that is gone. */
     if (!is_whole && money != 0)
-        sim_check_health_torn (sim, tx);
+        sim_check_health_torn (sim, tx, is_tear_visible);
     if (!is_whole)
         return;
     if (money != 0)

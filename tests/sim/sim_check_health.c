@@ -152,23 +152,16 @@ static bool s_is_acknowledged (const sim_branch_t *branch)
     return branch->rows[server->index].marker == SIM_MARKER_REPAIRED || server->had_gap;
 }
 
-/* True if nothing that txcoord can read shows how the branch has ended. */
-static bool s_has_no_witness (const sim_branch_t *branch)
+void sim_check_health_torn (sim_t *sim, sim_tx_t *tx, bool is_visible)
 {
-    return branch->wrote && (!branch->rm->markers || branch->by_library);
-}
-
-void sim_check_health_torn (sim_t *sim, sim_tx_t *tx)
-{
-    bool objects = s_leader_objects (sim, tx), has_no_witness = false;
-    SIM_EACH_BRANCH (branch, tx) {
+    bool objects = s_leader_objects (sim, tx);
+    SIM_EACH_BRANCH (branch, tx)
         objects |= s_agent_objects (sim, branch) || s_is_acknowledged (branch);
-        has_no_witness |= s_has_no_witness (branch);
-    }
     if (objects)
         return;
-    if (has_no_witness)
-        sim_waive (sim, tx, SIM_WAIVER_TORN_UNSEEN);
-    else
+
+    if (is_visible)
         sim_violation (sim, "torn-but-healthy", "%s is torn, and health does not object", sim_tx_name (tx));
+    else
+        sim_waive (sim, tx, SIM_WAIVER_TORN_UNSEEN);
 }
