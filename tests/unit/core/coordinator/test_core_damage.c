@@ -143,6 +143,50 @@ static void an_operator_commits_the_rest_after_the_session_is_closed (void **sta
     assert_int_equal (s_last_damage().kind, DAMAGE_HAZARD);
 }
 
+/* Returns a transaction whose application has asked for the commit, and which the vote of bank_b has aborted.
+ */
+static gtrid_t s_abort_by_vote (void)
+{
+    gtrid_t gtrid = s_gtrid (1);
+    s_ask (MSG_COMMIT, gtrid, (branch_ref_t){.count = 1});
+    s_vote (A, gtrid, VOTE_YES, LOCK);
+    s_vote (B, gtrid, VOTE_NO_NOT_FINAL, LOCK);
+    assert_int_equal (w.records[REC_ABORT], 1);
+    return gtrid;
+}
+
+static void an_operator_cannot_commit_even_after_the_log_has_dropped_the_abort (void **state)
+{
+    (void) state;
+    const branch_ref_t branches[] = {{.rm = "bank_a", .token = 10, .marked = true},
+                                     {.rm = "bank_b", .token = 11}};
+    gtrid_t gtrid = s_abort_by_vote();
+    event_t commit = {
+        .type = EVENT_RESOLVE, .gtrid = gtrid, .vote = VOTE_YES, .branches = branches, .n_branches = RMS};
+    s_step (commit);
+    assert_int_equal (w.records[REC_COMMIT], 0);
+
+    s_forget();
+    s_step (commit);
+    assert_int_equal (w.records[REC_COMMIT], 0);
+    assert_int_equal (s_outcome (gtrid), TXC_FORGOTTEN);
+}
+
+static void a_restored_log_that_lacks_the_abort_does_not_commit (void **state)
+{
+    (void) state;
+    unsigned copy = w.log_size;
+    gtrid_t gtrid = s_abort_by_vote();
+    s_restore_log (copy);
+    s_serve();
+
+    /* The session is still open, so the branch waits.  Only the end of the session presumes the abort. */
+    assert_int_equal (s_inquire (A, gtrid, w.cursors[A].slot), TXC_PENDING);
+    s_close();
+    assert_int_equal (s_inquire (A, gtrid, w.cursors[A].slot), TXC_ROLLED_BACK);
+    assert_int_equal (w.records[REC_COMMIT], 0);
+}
+
 static void a_rollback_by_an_operator_does_not_deny_a_one_phase_commit (void **state)
 {
     (void) state;
@@ -252,6 +296,8 @@ int main (void)
         TEST (a_questioned_database_still_commits),
         TEST (a_rollback_that_comes_after_the_last_vote_does_nothing),
         TEST (a_rollback_by_an_operator_does_not_deny_a_one_phase_commit),
+        TEST (an_operator_cannot_commit_even_after_the_log_has_dropped_the_abort),
+        TEST (a_restored_log_that_lacks_the_abort_does_not_commit),
         TEST (a_blocked_database_ends_only_its_own_branch),
         TEST (an_operator_commits_the_rest_after_the_session_is_closed),
     };
