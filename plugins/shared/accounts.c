@@ -55,14 +55,9 @@ char *account_quote (char *at, const char *name, char quote)
     return at;
 }
 
-bool account_is_first_run (const account_t *account)
-{
-    return account->state == ACCOUNT_NEW || account->state == ACCOUNT_UPGRADING;
-}
-
 bool account_is_arriving (const account_t *account)
 {
-    return account_is_first_run (account) || account->state == ACCOUNT_JOINING;
+    return account->state == ACCOUNT_NEW || account->state == ACCOUNT_JOINING;
 }
 
 bool account_is_among (const account_t *account, unsigned kinds)
@@ -186,7 +181,7 @@ static account_t *s_take (const s_choice_t *self, account_kind_t kind, const cha
                          "the account %.80s exists, and lacks the label that txctl setup gives its own "
                          "accounts: give --%s a new name, or drop the account",
                          name, account_kind_name (kind));
-    if (account && account->state != ACCOUNT_FORMER && account->kind != kind)
+    if (account && account->kind != kind)
         return s_refuse (self,
                          "txcoord uses the account %.80s for another purpose: give --%s a name of its own",
                          name, account_kind_name (kind));
@@ -196,8 +191,7 @@ static account_t *s_take (const s_choice_t *self, account_kind_t kind, const cha
     if (account->state == ACCOUNT_ELSEWHERE) {
         s_tell (self, account, "was set up for another database, so it does not separate the two");
         account->state = ACCOUNT_JOINING;
-    } else if (account->state == ACCOUNT_FORMER)
-        account->state = ACCOUNT_UPGRADING;
+    }
     account->kind = kind;
     return account;
 }
@@ -253,8 +247,7 @@ static account_t *s_choose_recovery (const s_choice_t *self)
     const account_t *partner = s_find (self->accounts, name, work->host);
     if (partner && account_is_among (partner, FOR_RECOVERY))
         return s_take (self, ACCOUNT_RECOVERY, name, work->state == ACCOUNT_NEW ? work->host : NULL);
-    bool has_existed = work->state == ACCOUNT_JOINING || work->state == ACCOUNT_UPGRADING;
-    if (partner && has_existed)
+    if (partner && work->state == ACCOUNT_JOINING)
         return s_take (self, ACCOUNT_RECOVERY, name, work->host);
     if (labelled && !request->needs_own_accounts)
         return labelled;
@@ -273,16 +266,10 @@ static account_t *s_choose_group (const s_choice_t *self, const char *database)
     return s_take_numbered (self, ACCOUNT_GROUP, stem, "", NULL);
 }
 
-void accounts_choose (accounts_t *self, const txc_rm_setup_t *request, const char *database, bool is_former,
+void accounts_choose (accounts_t *self, const txc_rm_setup_t *request, const char *database,
                       txc_rm_error_t *error)
 {
     const s_choice_t choice = {self, request, error};
-    bool are_known = request->work || request->recovery || s_labelled (self, ACCOUNT_RECOVERY);
-    if (is_former && !are_known) {
-        s_refuse (&choice, "txcoord 0.4 has set this database up: give --work and --recovery with the "
-                           "accounts in txagent.cfg");
-        return;
-    }
     self->chosen[ACCOUNT_WORK] = s_choose_work (&choice);
     self->chosen[ACCOUNT_RECOVERY] = s_choose_recovery (&choice);
     if (request->account)

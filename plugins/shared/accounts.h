@@ -34,11 +34,9 @@ enum {
 
 typedef enum account_state {
     ACCOUNT_FOREIGN,   /* The account has no label. */
-    ACCOUNT_FORMER,    /* The account is from txcoord 0.4, which did not note its kind. */
     ACCOUNT_ELSEWHERE, /* Its label names only other databases. */
     ACCOUNT_HERE,      /* Its label names this database. */
     ACCOUNT_JOINING,   /* The request names an ACCOUNT_ELSEWHERE, whose label this run extends. */
-    ACCOUNT_UPGRADING, /* The request names an ACCOUNT_FORMER, which this run labels. */
     ACCOUNT_NEW        /* This run creates it. */
 } account_state_t;
 
@@ -85,8 +83,8 @@ char *account_quote (char *at, const char *name, char quote);
 account_t *accounts_add (accounts_t *self, const char *name, const char *host, const char *kind,
                          account_state_t state);
 
-/* Fills `chosen`, or sets the error.  is_former: the database has the schema of txcoord 0.4. */
-void accounts_choose (accounts_t *self, const txc_rm_setup_t *request, const char *database, bool is_former,
+/* Fills `chosen`, or sets the error. */
+void accounts_choose (accounts_t *self, const txc_rm_setup_t *request, const char *database,
                       txc_rm_error_t *error);
 
 /* True if the account belongs to this database after the run, and its kind is in the set. */
@@ -94,9 +92,6 @@ bool account_is_among (const account_t *account, unsigned kinds);
 
 /* True if this run is the first to give the account rights in this database. */
 bool account_is_arriving (const account_t *account);
-
-/* True if this run is the first to give the account the rights that concern the whole server. */
-bool account_is_first_run (const account_t *account);
 
 void accounts_fini (accounts_t *self);
 

@@ -78,7 +78,7 @@ BEGIN
 END;
 
 -- Changes the marker of the caller's open branch, because the branch will commit in one phase.  In MariaDB with a
--- binary log, a crash can undo such a commit.  The library of version 0.4 does not know this, so it gets an error.
+-- binary log, a crash can undo such a commit.  A library that tries it there nevertheless gets an error.
 CREATE PROCEDURE txcoord_one_phase (database_id BIGINT, agent BIGINT,
     rm_id BIGINT, session_id BIGINT, number BIGINT, token_id BIGINT, proof BIGINT)
 MODIFIES SQL DATA SQL SECURITY DEFINER

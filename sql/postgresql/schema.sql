@@ -17,10 +17,6 @@ BEGIN
     IF (SELECT substring(prosrc FROM '[0-9]+')::int FROM pg_proc WHERE oid = to_regproc('txcoord.version')) > 1 THEN
         RAISE 'the schema txcoord is newer than this script: use the script of a later release';
     END IF;
-    IF to_regproc('txcoord.mark_enlisted') IS NOT NULL THEN
-        RAISE 'this database was set up by version 0.3, which is no longer supported: '
-              'run txctl setup of version 0.4 first';
-    END IF;
 
     -- A new table would lack the vote of a prepared three-phase commit, so the agent would refuse that branch falsely.
     IF to_regclass('txcoord.participant') IS NULL AND EXISTS (
@@ -246,9 +242,6 @@ BEGIN
     RETURN wrote;
 END
 $$;
-
--- txcoord 0.4 had this function with other parameters.
-DROP FUNCTION IF EXISTS txcoord.mark_enlisted_branch(text, name, int8, int8, int8, int8, int8, text, int8, bool, bool);
 
 -- This function is for the branches on an application's own connection.  Only the role that has prepared a branch can
 -- end it.  So the branch is prepared as "owner": a group of which both the application and the agent are members.

@@ -108,13 +108,6 @@ static int s_check_header (segments_t *self, segment_t *segment, disk_t *disk, c
 {
     segment_header_t header;
     int rc = segment_header_decode (bytes, &header);
-    if (rc == TXC_EVERSION && header.version < VERSION_OLDEST)
-        return error_set (
-            error, rc,
-            "%.60s was written by txcoord 0.2, and cannot be converted. Stop the applications, let "
-            "0.2 run until txctl in-doubt lists nothing, then start anew with empty directories "
-            "(txcoord --init)",
-            disk->directory);
     if (rc == TXC_EVERSION)
         return error_set (error, rc, "%s/%s has the log format %" PRIu32 ", but this program reads format %d",
                           disk->directory, segment->name, header.version, VERSION_READS);

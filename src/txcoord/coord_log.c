@@ -241,8 +241,8 @@ int coord_log_open (coord_t *self, bool init, errinfo_t *error)
                    (unsigned long long) replay.slot, txc_strerror (rc));
     if (has_outdated_checkpoint || replica_log_is_outdated (self->replica))
         rc = error_set (error, TXC_ECONFIG,
-                        "%.120s: this log was written by version 0.3, which is no longer supported: see "
-                        "\"Upgrading from 0.4\" in CHANGELOG.md",
+                        "%.120s: this log was written by version 0.3, which is no longer supported: "
+                        "end its transactions with that version, and start anew with an empty directory",
                         directory);
     if (rc == TXC_OK)
         rc = s_check_group (self, directory, replay.entries, init, error);

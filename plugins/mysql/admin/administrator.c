@@ -96,14 +96,6 @@ bool administrator_has_table (administrator_t *self, const char *name)
                               name);
 }
 
-bool administrator_has_own_table (administrator_t *self, const char *name)
-{
-    return administrator_ask (
-        self,
-        "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_SCHEMA = '%s' AND TABLE_NAME = '%s'",
-        self->schema, name);
-}
-
 void administrator_each (administrator_t *self, const char *shape, my_row_fn *row, const char *format, ...)
 {
     va_list args;

@@ -63,9 +63,6 @@ bool administrator_ask (administrator_t *self, const char *format, ...)
 /* True if the application's database has this table. */
 bool administrator_has_table (administrator_t *self, const char *name);
 
-/* True if the database of txcoord's procedures has this table. */
-bool administrator_has_own_table (administrator_t *self, const char *name);
-
 /* Runs a query, and calls `row` with self for each of its rows. */
 void administrator_each (administrator_t *self, const char *shape, my_row_fn *row, const char *format, ...)
     __attribute__ ((format (printf, 4, 5)));
@@ -78,8 +75,8 @@ my_row_fn administrator_change_row;
 /* Fills self->accounts with the server's accounts. */
 void administrator_read_accounts (administrator_t *self);
 
-/* Chooses the accounts, and creates those that are new.  is_former: the tables are those of txcoord 0.4. */
-void administrator_make_logins (administrator_t *self, bool is_former);
+/* Chooses the accounts, and creates those that are new. */
+void administrator_make_logins (administrator_t *self);
 
 /* --- grants.c --- */
 

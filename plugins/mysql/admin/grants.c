@@ -120,7 +120,7 @@ static void s_grant_or_tell (administrator_t *self, const my_right_t *right, boo
         if (!account_is_among (account, right->kinds))
             continue;
         bool is_global = right->level == MY_ON_SERVER || right->level == MY_ON_PERFORMANCE;
-        bool is_account_new = is_global ? account_is_first_run (account) : account_is_arriving (account);
+        bool is_account_new = is_global ? account->state == ACCOUNT_NEW : account_is_arriving (account);
         if (is_object_new || is_account_new)
             s_grant (self, account, right);
         else if (!s_holds (self, account, right)) {
@@ -209,7 +209,7 @@ static void s_grant_ending (administrator_t *self, const account_t *recovery)
 {
     const txc_rm_setup_t *request = self->request;
     const char *right = self->is_mariadb ? "CONNECTION ADMIN ON *.*" : "CONNECTION_ADMIN ON *.*";
-    bool is_new = account_is_first_run (recovery);
+    bool is_new = recovery->state == ACCOUNT_NEW;
     if (!request->kill_procedure && s_has_kill (self, recovery))
         return;
     if (!request->kill_procedure && is_new && s_may_grant_kill (self)) {

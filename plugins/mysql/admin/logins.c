@@ -27,10 +27,10 @@ static void s_add_definer (administrator_t *self, account_state_t state)
 
 static void s_account_row (void *arg, char **values, const unsigned long *sizes)
 {
-    enum { USER, HOST, KIND, IS_HERE, IS_FORMER };
+    enum { USER, HOST, KIND, IS_HERE };
     administrator_t *self = arg;
     (void) sizes;
-    account_state_t state = *values[IS_FORMER] == '1' ? ACCOUNT_FORMER : ACCOUNT_FOREIGN;
+    account_state_t state = ACCOUNT_FOREIGN;
     if (*values[KIND])
         state = *values[IS_HERE] == '1' ? ACCOUNT_HERE : ACCOUNT_ELSEWHERE;
     if (strcmp (values[USER], self->schema) == 0 && strcmp (values[HOST], "localhost") == 0)
@@ -39,20 +39,16 @@ static void s_account_row (void *arg, char **values, const unsigned long *sizes)
         accounts_add (&self->accounts, values[USER], values[HOST], values[KIND], state);
 }
 
-/* txcoord 0.4 has listed its accounts in a table. */
 void administrator_read_accounts (administrator_t *self)
 {
-    char former[SCHEMA_MAX + 32] = "X''";
-    if (administrator_has_own_table (self, "account"))
-        snprintf (former, sizeof former, "SELECT name FROM %s.account", self->schema);
     self->accounts.quote = '`';
     administrator_each (
-        self, "*tttii", s_account_row,
-        "SELECT User, Host, IFNULL(kind, ''), is_here IS TRUE, CAST(" SQL_ACCOUNT " AS BINARY) IN (%s)"
+        self, "*ttti", s_account_row,
+        "SELECT User, Host, IFNULL(kind, ''), is_here IS TRUE"
         " FROM mysql.user LEFT JOIN (SELECT User, Host, MAX(Column_name) AS kind, MAX(Db = '%s') AS is_here"
         " FROM mysql.columns_priv WHERE Table_name = 'label' AND Db REGEXP '^txcoord_[0-9a-f]{16}$'"
         " GROUP BY User, Host) labels USING (User, Host) ORDER BY User, Host",
-        former, self->schema);
+        self->schema);
 }
 
 static void s_make_labels (administrator_t *self)
@@ -203,13 +199,13 @@ static void s_print_guards (administrator_t *self)
                 administrator_literal (account->name).sql, account_kind_name (account->kind));
 }
 
-void administrator_make_logins (administrator_t *self, bool is_former)
+void administrator_make_logins (administrator_t *self)
 {
     s_choose_host (self, self->accounts.host);
     self->accounts.group_host = self->is_mariadb ? "" : "%";
     administrator_read_accounts (self);
     if (!administrator_failed (self))
-        accounts_choose (&self->accounts, self->request, self->database, is_former, self->error);
+        accounts_choose (&self->accounts, self->request, self->database, self->error);
     if (self->request->dry_run)
         s_print_guards (self);
     s_make_labels (self);

@@ -107,13 +107,9 @@ static void s_remove_accounts (administrator_t *self)
     administrator_read_accounts (self);
     administrator_each (self, "*T", administrator_change_row, S_REVOKE_ROUTINES "Db = '%s'", self->schema);
     administrator_each (self, "*T", administrator_change_row, S_REVOKE_TABLES "Table_name IN " MY_TABLES);
-    for (const account_t *account = self->accounts.all; account; account = account->next) {
+    for (const account_t *account = self->accounts.all; account; account = account->next)
         if (account_is_among (account, FOR_RECOVERY | FOR_WORK | FOR_GROUP))
             s_remove_account (self, account);
-        else if (account->state == ACCOUNT_FORMER)
-            administrator_say (self, TXC_RM_SAY_NOTE,
-                               "The account %s of txcoord 0.4 stays: drop it yourself.", account->sql);
-    }
 }
 
 /* Of two setups that start together, the lock lets only one find the database new. */

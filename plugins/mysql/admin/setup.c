@@ -120,25 +120,25 @@ static void s_renew_identity (administrator_t *self)
         administrator_change (self, "UPDATE txcoord_database SET id = %" PRIu64, s_draw_identity());
 }
 
-/* True if txcoord_database exists without this column. */
-static bool s_lacks_column (administrator_t *self, const char *column)
-{
-    return administrator_ask (self,
-                              "SELECT MIN(COLUMN_NAME <> '%s') FROM information_schema.COLUMNS WHERE "
-                              "TABLE_SCHEMA = DATABASE() AND TABLE_NAME = 'txcoord_database'",
-                              column);
-}
-
 static void s_refuse_unknown_schema (administrator_t *self)
 {
-    if (s_lacks_column (self, "secret_0"))
+    if (!administrator_has_table (self, "txcoord_database"))
+        return;
+
+    bool has_version =
+        administrator_ask (self, "SELECT COUNT(*) FROM information_schema.COLUMNS WHERE "
+                                 "TABLE_SCHEMA = DATABASE() AND TABLE_NAME = 'txcoord_database' "
+                                 "AND COLUMN_NAME = 'version'");
+    if (administrator_failed (self))
+        return;
+    if (!has_version) {
         my_fail (self->error, TXC_RM_ERROR, TXC_ERM,
-                 "this database was set up by version 0.3, which is no longer supported: run txctl setup of "
-                 "version 0.4 first");
+                 "this database was set up by a version before 0.5: upgrade the cluster to 0.5 first");
+        return;
+    }
+
     char version[24] = "";
-    if (!s_lacks_column (self, "version") && administrator_has_table (self, "txcoord_database"))
-        my_value (self->conn, "SELECT MAX(version) FROM txcoord_database", version, sizeof version,
-                  self->error);
+    my_value (self->conn, "SELECT MAX(version) FROM txcoord_database", version, sizeof version, self->error);
     if (strtoull (version, NULL, 10) > SCHEMA_VERSION)
         schema_refuse (strtoull (version, NULL, 10), self->error);
 }
@@ -164,8 +164,6 @@ static bool s_server_draws (const administrator_t *self)
 static void s_make_tables (administrator_t *self)
 {
     s_renew_identity (self);
-    if (s_lacks_column (self, "version")) /* The table is from txcoord 0.4. */
-        administrator_change (self, "ALTER TABLE txcoord_database ADD version INT NOT NULL DEFAULT 0");
     s_each_statement (self, my_tables_sql, s_run_statement);
     char secret[2 * S_SECRET_SIZE + 1];
     if (!self->request->dry_run)
@@ -375,7 +373,7 @@ static void s_tell_consequences (administrator_t *self)
 static void s_set_up (administrator_t *self)
 {
     s_refuse_branches_without_rows (self);
-    administrator_make_logins (self, s_lacks_column (self, "version"));
+    administrator_make_logins (self);
     if (administrator_failed (self))
         return;
     s_make_tables (self);

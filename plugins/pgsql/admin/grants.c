@@ -79,7 +79,7 @@ static void s_grant_rights (administrator_t *self, const account_t *role, const 
             snprintf (what, sizeof what, "%s ON %s %s", right->privileges, right->type,
                       *right->object ? right->object : database);
         bool is_new =
-            is_role ? account_is_first_run (role) : account_is_arriving (role) || earlier->is_undecided[i];
+            is_role ? role->state == ACCOUNT_NEW : account_is_arriving (role) || earlier->is_undecided[i];
         if (is_new && s_may_grant (self, right))
             administrator_change (self, "GRANT %s TO %s", what, role->sql);
         else if (!s_is_true (held, i, PG_RIGHT_IS_HELD))
@@ -104,7 +104,7 @@ static void s_grant_memberships (administrator_t *self, const account_t *recover
         if (!account_is_among (role, FOR_GROUP | FOR_WORK))
             continue;
         /* Two roles that were both here, or both elsewhere, may have been separated on purpose. */
-        if (account_is_first_run (recovery) || recovery->state != role->state)
+        if (recovery->state == ACCOUNT_NEW || recovery->state != role->state)
             administrator_change (self, "GRANT %s TO %s", role->sql, recovery->sql);
         else if (!s_is_member (self, recovery, role))
             s_tell_missing (self, role->sql, recovery, NULL);

@@ -19,8 +19,6 @@ enum { S_NAME_MAX = 63 }; /* The server would cut a longer name. */
  * which has no trace of a setup, and the role has rights in a database that the label does not name. */
 static const char s_roles[] =
     "SELECT rolname, " PG_LABEL_KIND ", current_database() = ANY (" PG_LABEL_DATABASES "),"
-    " shobj_description(r.oid, 'pg_authid') IN ('txctl setup has created this role',"
-    "                                           'txctl setup has found this role without privileges'),"
     " current_database() = ANY (" PG_LABEL_DATABASES ") AND to_regnamespace('txcoord') IS NULL"
     " AND NOT EXISTS (SELECT FROM pg_database, aclexplode(datacl) JOIN pg_roles r ON r.oid = grantee"
     "                 WHERE datname = current_database() AND " PG_LABEL_KIND " IS NOT NULL)"
@@ -31,8 +29,8 @@ static const char s_roles[] =
 
 static void s_read_roles (administrator_t *self)
 {
-    enum { NAME, KIND, IS_HERE, IS_FORMER, HAS_MOVED };
-    PGresult *roles = administrator_query (self, "*nTBBB", s_roles, 0, NULL);
+    enum { NAME, KIND, IS_HERE, HAS_MOVED };
+    PGresult *roles = administrator_query (self, "*nTBB", s_roles, 0, NULL);
     for (int row = 0; row < PQntuples (roles); row++) {
         const char *name = PQgetvalue (roles, row, NAME), *kind = PQgetvalue (roles, row, KIND);
         account_state_t state = *kind ? ACCOUNT_ELSEWHERE : ACCOUNT_FOREIGN;
@@ -40,8 +38,6 @@ static void s_read_roles (administrator_t *self)
             administrator_label (self, name, kind, false);
         else if (*PQgetvalue (roles, row, IS_HERE) == 't')
             state = ACCOUNT_HERE;
-        else if (*PQgetvalue (roles, row, IS_FORMER) == 't')
-            state = ACCOUNT_FORMER;
         accounts_add (&self->accounts, name, "", kind, state);
     }
     PQclear (roles);
@@ -112,14 +108,6 @@ static void s_give_settings (administrator_t *self, const account_t *role)
         administrator_change (self, "ALTER ROLE %s SET default_transaction_read_only = off", role->sql);
 }
 
-/* txcoord 0.4 has exempted its work roles from a freeze, too. */
-static void s_join (administrator_t *self, const account_t *role)
-{
-    if (role->state == ACCOUNT_UPGRADING && role->kind != ACCOUNT_RECOVERY)
-        administrator_change (self, "ALTER ROLE %s RESET default_transaction_read_only", role->sql);
-    administrator_label (self, role->name, account_kind_name (role->kind), true);
-}
-
 static void s_make_role (administrator_t *self, const account_t *role)
 {
     const txc_rm_setup_t *request = self->request;
@@ -135,7 +123,7 @@ static void s_make_role (administrator_t *self, const account_t *role)
                               role->kind == ACCOUNT_GROUP ? "NOLOGIN" : "LOGIN");
         s_label_new (self, role);
     } else if (account_is_arriving (role))
-        s_join (self, role);
+        administrator_label (self, role->name, account_kind_name (role->kind), true);
     if (role->kind == ACCOUNT_GROUP || administrator_failed (self))
         return;
 
@@ -149,13 +137,10 @@ static void s_make_role (administrator_t *self, const account_t *role)
 
 void administrator_make_logins (administrator_t *self)
 {
-    bool is_former = administrator_ask (
-        self, "SELECT to_regproc('txcoord.settle') IS NOT NULL AND to_regproc('txcoord.version') IS NULL",
-        NULL);
     self->accounts = (accounts_t){.quote = '"', .host = "", .group_host = ""};
     s_read_roles (self);
     if (!administrator_failed (self))
-        accounts_choose (&self->accounts, self->request, self->database, is_former, self->error);
+        accounts_choose (&self->accounts, self->request, self->database, self->error);
     for (int kind = 0; kind < ACCOUNT_KINDS && !administrator_failed (self); kind++)
         if (self->accounts.chosen[kind])
             s_make_role (self, self->accounts.chosen[kind]);

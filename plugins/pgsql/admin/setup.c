@@ -235,7 +235,7 @@ static void s_print_guard (administrator_t *self)
 }
 
 /* The function's source is read, because a call could run the code of the database's owner. */
-static void s_refuse_newer_schema (administrator_t *self)
+static void s_refuse_unknown_schema (administrator_t *self)
 {
     PGresult *result = administrator_query (
         self, "?I",
@@ -244,6 +244,15 @@ static void s_refuse_newer_schema (administrator_t *self)
     if (PQntuples (result) > 0 && pg_get_int8 (result, 0, 0) > SCHEMA_VERSION)
         schema_refuse (pg_get_int8 (result, 0, 0), self->error);
     PQclear (result);
+
+    /* Schemas before 0.5 have no version, so a function's name or its number of parameters identifies them.
+     */
+    static const char is_too_old[] =
+        "SELECT count(*) > 0 FROM pg_proc WHERE pronamespace = to_regnamespace('txcoord')"
+        " AND (proname = 'mark_enlisted' OR proname = 'mark_enlisted_branch' AND pronargs = 11)";
+    if (administrator_ask (self, is_too_old, NULL))
+        pg_fail (self->error, TXC_RM_ERROR, TXC_ERM,
+                 "this database was set up by a version before 0.5: upgrade the cluster to 0.5 first");
 }
 
 /* The script fills these tables only when it creates them, because plain SQL cannot read them safely. */
@@ -289,7 +298,7 @@ txc_rm_status_t pg_setup (const txc_rm_setup_t *request, txc_rm_error_t *error)
                  "--kill-procedure is only for MariaDB and MySQL: leave it out");
     s_connect (&self);
     s_begin (&self);
-    s_refuse_newer_schema (&self);
+    s_refuse_unknown_schema (&self);
     s_name_database (&self);
     if (request->dry_run)
         s_print_guard (&self);

@@ -64,11 +64,10 @@ def test_agents_write_nothing_new_and_end_what_is_prepared(cluster, rm):
         client.oneshot([(rm, WRITE(2))])
 
 
-def test_setup_removes_the_setting_with_which_version_0_4_ignored_a_freeze(cluster):
+def test_doctor_names_a_role_that_ignores_a_freeze(cluster):
     cluster.postgres.psql("-c", "ALTER ROLE txagent SET default_transaction_read_only = off")
     assert "would write through a freeze" in cluster.txctl("doctor")[1]
-    cluster.postgres.psql("-c", "COMMENT ON ROLE txagent IS 'txctl setup has created this role'")
-    cluster.postgres.install()
+    cluster.postgres.psql("-c", "ALTER ROLE txagent RESET default_transaction_read_only")
     assert "would write through a freeze" not in cluster.txctl("doctor")[1]
 
 

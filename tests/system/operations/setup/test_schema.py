@@ -12,7 +12,12 @@ from paths import TOP
 FILES = {"pg": ["postgresql/schema.sql"], "my": ["mariadb/tables.sql", "mariadb/procedures.sql"]}
 SET_VERSION = {"pg": "CREATE OR REPLACE FUNCTION txcoord.version() RETURNS int LANGUAGE sql AS 'SELECT {}'",
                "my": "UPDATE txcoord_database SET version = {}"}
-DROP_VERSION = {"pg": "DROP FUNCTION txcoord.version", "my": "ALTER TABLE txcoord_database DROP version"}
+# These statements give the schema the mark by which txctl setup recognises version 0.4, and take it away again.
+MAKE_OLD = {"pg": "CREATE FUNCTION txcoord.mark_enlisted_branch(" + ", ".join(["int"] * 11) + ") RETURNS int RETURN 0",
+            "my": "ALTER TABLE txcoord_database RENAME COLUMN version TO hidden"}
+MAKE_NEW = {"pg": "DROP FUNCTION txcoord.mark_enlisted_branch(" + ", ".join(["int"] * 11) + ")",
+            "my": "ALTER TABLE txcoord_database RENAME COLUMN hidden TO version"}
+DROP_VERSION = {"pg": "DROP FUNCTION txcoord.version", "my": SET_VERSION["my"].format(0)}
 IDENTITY_AND_CURSOR = {"pg": "SELECT database, slot FROM txcoord.identity, txcoord.swept",
                        "my": "SELECT id, slot FROM txcoord_database, txcoord_swept"}
 
@@ -62,6 +67,16 @@ def test_a_database_without_a_version_is_refused_until_the_setup_has_run(cluster
     server.install()
     assert server.rows(IDENTITY_AND_CURSOR[kind]) == before
     cluster.start_agent(kind)
+    cluster.wait_ready()
+
+
+@each_kind
+def test_the_setup_refuses_the_schema_of_an_unsupported_release(cluster, server, kind):
+    server.rows(MAKE_OLD[kind])
+    for options in [], ["--work=root" if kind == "my" else "--work=postgres"], ["--remove", "--force"]:
+        with pytest.raises(Failure, match="upgrade the cluster to 0.5 first"):
+            set_up(server.url(), *options)
+    server.rows(MAKE_NEW[kind])
     cluster.wait_ready()
 
 

@@ -22,7 +22,6 @@ RELEASES = os.path.join(TOP, "tests", "formats")
 PROTO = os.path.join(TOP, "src", "wire", "txcoord.proto")
 RMS = ("mem_a", "mem_b")
 ARCHIVES = sorted(glob.glob(os.path.join(RELEASES, "*.tar.xz")))
-REFUSED = os.path.join(RELEASES, "refused", "0.2.tar.xz")  # its format has no commit markers
 # Two of these logs have a vote of Paxos Commit, which cannot even be decoded.
 OUTDATED = [os.path.join(RELEASES, "refused", f"0.3{kind}.tar.xz")
             for kind in ("", "-vote-in-entry", "-vote-in-checkpoint")]
@@ -117,8 +116,7 @@ def cluster(request):
 @pytest.fixture
 def expected(cluster):
     with open(cluster.path("expected.json"), encoding="utf-8") as file:
-        # A session's nonce seals its tickets, so txctl no longer prints it.
-        return json.load(file, object_hook=lambda fields: {key: fields[key] for key in fields if key != "nonce"})
+        return json.load(file)
 
 
 def test_there_are_files_of_a_release():
@@ -128,9 +126,6 @@ def test_there_are_files_of_a_release():
 def test_messages_keep_their_meaning(cluster, expected):
     changed = changes(definitions(cluster.path("txcoord.proto")), definitions(PROTO))
     assert not changed, f"no field and no value was changed or removed: {changed}"
-    expected["codes"].pop("EATTACHED", None)  # Only the library of 0.4 returned this code, and no message had it.
-    if "ENONODE" in expected["codes"]:  # Version 0.5 has renamed this code.
-        expected["codes"]["ENOENTRY"] = expected["codes"].pop("ENONODE")
     assert is_part_of(expected["codes"], codes()), "no code was changed or removed"
 
 
@@ -171,8 +166,7 @@ def test_the_cluster_goes_on(cluster, expected):
     assert money == [-moved, moved], "both resource managers have every transfer"
 
 
-# Version 0.4 had no txctl apply.
-@pytest.mark.parametrize("archive", [one for one in ARCHIVES if not one.endswith("/0.4.tar.xz")], ids=os.path.basename)
+@pytest.mark.parametrize("archive", ARCHIVES, ids=os.path.basename)
 def test_the_directory_of_txctl_apply_keeps_its_keys(archive, tmp_path):
     run("tar", "--no-same-owner", "-C", tmp_path, "-xf", archive, "described")
     directory = tmp_path / "described"
@@ -181,22 +175,6 @@ def test_the_directory_of_txctl_apply_keeps_its_keys(archive, tmp_path):
     assert owners
     for owner in owners:
         assert owner["key"] in (directory / owner["directory"] / f"{owner['stem']}.key").read_text()
-
-
-@pytest.mark.parametrize("cluster", [REFUSED], ids=["refused"], indirect=True)
-def test_a_log_of_0_2_is_refused_with_the_procedure(cluster):
-    def segments():
-        return {path: os.stat(path).st_mtime_ns for path in glob.glob(cluster.path("log") + "/*.seg")}
-
-    before = segments()
-    config = cluster.group.config(1, join=False)
-    for options in ([], ["--init"]):
-        ended = subprocess.run(["src/txcoord/txcoord", "--config", config, *options], capture_output=True, text=True,
-                               timeout=60)
-        assert ended.returncode != 0, f"the coordinator does not start: {ended.stderr}"
-        assert all(part in ended.stderr for part in ("0.2", "txctl in-doubt", "--init")), \
-            f"it gives the procedure: {ended.stderr}"
-    assert before and segments() == before, "the log is unchanged"
 
 
 @pytest.mark.parametrize("archive", OUTDATED, ids=os.path.basename)
