@@ -1,5 +1,5 @@
 # contrib: what is beside the product.
-EXTRA_DIST += contrib/bundle contrib/check contrib/demo contrib/demo.py contrib/packages contrib/release contrib/sbom
+EXTRA_DIST += contrib/bundle contrib/check contrib/check.py contrib/demo contrib/demo.py contrib/packages contrib/release contrib/sbom
 EXTRA_DIST += contrib/abi contrib/calls contrib/common.sh contrib/coverage contrib/dev contrib/dev.py contrib/screenshots
 EXTRA_DIST += contrib/container contrib/debian contrib/helm
 # Completion in shells.  bash looks for a file with the name of the program.

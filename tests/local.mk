@@ -1,7 +1,8 @@
 # make only builds the tests.  pytest finds and runs them (tests/run, contrib/check).
-EXTRA_DIST += tests/run tests/pytest.ini tests/suites tests/durations tests/inputs tests/nightly
+EXTRA_DIST += tests/run tests/pytest.ini tests/durations
 EXTRA_DIST += $(wildcard $(foreach directory,tests tests/* tests/*/* tests/system/*/*, \
 	$(addprefix $(srcdir)/$(directory)/*.,py java go cpp pml)))
+EXTRA_DIST += tests/system/clients/python/current_frameworks.txt
 EXTRA_DIST += tests/bench/boot tests/system/clients/java/txcoord tests/system/clients/ecosystem/requirements.txt \
 	tests/system/clients/ecosystem/adapters tests/system/clients/ecosystem/artemis tests/system/clients/ecosystem/starter \
 	tests/system/clients/ecosystem/calls
@@ -10,7 +11,7 @@ EXTRA_DIST += tests/bench/boot tests/system/clients/java/txcoord tests/system/cl
 check-programs: all
 	$(MAKE) $(AM_MAKEFLAGS) $(check_PROGRAMS) $(check_LTLIBRARIES)
 
-# "make check" runs the suite quick.  The other modules are not even imported, because they need more packages.
+# "make check" runs the quick tests.  The other modules are not even imported, because they need more packages.
 CHECK_OPTIONS =
 check-local:
 	PYTHON='$(PYTHON)' $(srcdir)/tests/run -m quick $(CHECK_OPTIONS) \

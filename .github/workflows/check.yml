@@ -1,4 +1,5 @@
-# Each job runs a script that also works on a developer's machine.
+# Each job runs a script that also works on a developer's machine.  .ci/run has the first two commands of contrib/check,
+# and the other two run each night.
 name: check
 on:
   push:
@@ -6,6 +7,7 @@ on:
   pull_request:
   schedule:
     - cron: "17 2 * * *"
+  workflow_dispatch:
 permissions:
   contents: read
 concurrency:
@@ -18,18 +20,26 @@ jobs:
       fail-fast: false
       matrix:
         script: >-
-          ${{ fromJSON(github.event_name == 'schedule' && '["contrib/check quick full", "contrib/coverage"]' ||
-          '[".ci/run"]') }}
+          ${{ fromJSON((github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') &&
+          '["contrib/check all", "contrib/check hunt 60", "contrib/coverage"]' || '[".ci/run"]') }}
     runs-on: ubuntu-latest
-    timeout-minutes: 120
+    timeout-minutes: 300
     container:
       image: debian:12
-      # The tests create network namespaces, and mount file systems on loop devices.
+      # The tests create network namespaces and control groups, and mount file systems on loop devices.
       options: --privileged --init --volume /dev:/dev
     steps:
-      - run: apt-get update && apt-get install -y --no-install-recommends git ca-certificates
+      - run: apt-get update && apt-get install -y --no-install-recommends git ca-certificates curl bzip2 zstd
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # The test of the upgrade builds the previous release.
       - run: git config --global --add safe.directory "$PWD"
+      # The slow tests take other versions of the databases from conda-forge.
+      - if: matrix.script != '.ci/run'
+        uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
       - run: ${{ matrix.script }}
       - uses: actions/upload-artifact@v4
         if: always()

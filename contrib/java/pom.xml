@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
 
   <!-- "mvn install" also compiles the C code; "contrib/packages build bundle" installs what that needs.
-       The tests need databases, so "contrib/check java ecosystem" runs them. -->
+       The tests need databases, so "contrib/check tests/system/clients" runs them. -->
   <groupId>txcoord</groupId>
   <artifactId>txcoord-parent</artifactId>
   <version>0.5.0</version>

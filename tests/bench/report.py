@@ -159,7 +159,7 @@ def application(figures):
                      "and each database with its agent."]),
             wrap(f"With 88 % crossing, the program was killed {killed['kills']} times in each way. "
                  f"After plain commits, the databases disagreed on {killed['wrong']} customers and items of the stock. "
-                 "With txcoord, all consistency conditions held. `contrib/check order-entry` also kills the agents, "
+                 "With txcoord, all consistency conditions held. `test_order_entry.py` also kills the agents, "
                  "the leader and the databases.")]
 
 

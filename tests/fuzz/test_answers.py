@@ -16,13 +16,9 @@ import liar
 import txcoord
 from cluster import Cluster
 
-pytestmark = pytest.mark.answers
+pytestmark = [pytest.mark.slow, pytest.mark.asan, pytest.mark.hunt(minutes=4, rounds=10)]
 RMS = {"bank_pg": "$1", "bank_my": "?"}
 ROUND_S = 20
-
-
-def pytest_generate_tests(metafunc):
-    metafunc.parametrize("number", range(metafunc.config.getoption("rounds") or 1))
 
 
 class Deceived(Cluster):
@@ -49,7 +45,7 @@ def transact(client, dice):
                        f" WHERE id = {RMS[rm]}", (dice.randrange(20),))
 
 
-def test_no_answer_ends_a_daemon(request, number):
+def deceive_for_one_round(dice, asan_build):
     def work(seed):
         dice, commits = random.Random(seed), 0
         while time.monotonic() < until:
@@ -59,9 +55,7 @@ def test_no_answer_ends_a_daemon(request, number):
             time.sleep(0.02)
         return commits
 
-    dice = random.Random(request.config.getoption("seed") + number)
-    with Deceived(settings={"scan": "100ms", "lease": "2s", "lock_timeout": "1s",
-                            "asan_build": request.config.getoption("asan_build")}) as cluster:
+    with Deceived(settings={"scan": "100ms", "lease": "2s", "lock_timeout": "1s", "asan_build": asan_build}) as cluster:
         cluster.start_databases(rows=20)
         liars = [liar.Liar(cluster.path(".s.PGSQL.5432"), f"{cluster.postgres.folder}/.s.PGSQL.5432", liar.postgres,
                            dice.random()),
@@ -84,3 +78,8 @@ def test_no_answer_ends_a_daemon(request, number):
         print(f"{[one.count for one in liars]} changed results, {sum(worker.result() for worker in workers)} commits")
         assert all(process.running() for process in cluster.processes.values()), cluster.crashes()
         assert all(one.count > 0 for one in liars)
+
+
+def test_no_answer_ends_a_daemon(pytestconfig, rng, rounds):
+    for _ in range(rounds or 1):
+        deceive_for_one_round(rng, pytestconfig.getoption("asan_build"))

@@ -1,10 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 import pytest
 
-from systems import kept_systems
+from systems import Systems
 
 
 @pytest.fixture(scope="session")
 def systems():
-    with kept_systems() as made:
-        yield made
+    return Systems()

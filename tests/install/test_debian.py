@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The README's commands on new systems with Debian 12 and 13, as a user with sudo, from a clone of the last commit.
 
-Run "contrib/check debian" as root.  debootstrap makes the systems, which have nothing but git and sudo.  If TXC_SYSTEMS
+The tests need root.  debootstrap makes the systems, which have nothing but git and sudo.  If TXC_SYSTEMS
 names a directory, they stay there afterwards, for a look at a failure.
 """
 import os
@@ -17,7 +17,7 @@ from examples import blocks
 from paths import TOP
 from programs import run
 
-pytestmark = [pytest.mark.long, pytest.mark.debian, pytest.mark.timeout(2700)]
+pytestmark = [pytest.mark.environment("install"), pytest.mark.timeout(2700)]
 
 # The directory /opt/first has programs that only fail, in place of other versions of Python, Go and Java.
 USER_PATH = "/opt/first:/usr/local/bin:/usr/bin:/bin"
@@ -66,8 +66,8 @@ def test_the_check(system):
 
 
 def test_the_plugins_and_tls_with_the_servers_of_the_system(system):
-    inside(system, "cd txcoord/tests; ./run --build=../build-check/gcc -n 4 --dist=loadgroup plugins "
-                   "system/operations/security/test_tls.py system/protocol/transactions/test_one_loop.py")
+    inside(system, "cd txcoord/tests; ./run --build=../build-check/gcc -n 4 --dist=loadgroup -m 'not environment' "
+                   "plugins system/operations/security/test_tls.py system/protocol/transactions/test_one_loop.py")
 
 
 def test_the_tutorial_on_the_services_of_the_system(system):

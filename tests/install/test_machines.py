@@ -13,7 +13,7 @@ from machines import Machines, child_of
 from processes import Process, poll
 from systems import ENVIRONMENT, NSPAWN, call, control_groups, joining
 
-pytestmark = [pytest.mark.long, pytest.mark.install, pytest.mark.timeout(2700)]
+pytestmark = [pytest.mark.environment("install"), pytest.mark.timeout(2700)]
 
 
 class RealMachines(Machines):

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Installs txcoord as its users do, on new Debian 12 systems that run systemd.
 
-Run "contrib/check install" as root.  It downloads Debian's packages.
+The tests need root, and download Debian's packages.
 """
 import contextlib
 import glob
@@ -20,7 +20,7 @@ from paths import TOP, copy_sources
 from processes import Process, poll
 from systems import CONTAINER, ENVIRONMENT, NSPAWN, call, stages
 
-pytestmark = [pytest.mark.long, pytest.mark.install, pytest.mark.timeout(2700)]
+pytestmark = [pytest.mark.environment("install"), pytest.mark.timeout(2700)]
 
 TRANSFER = ("txsql -c '\\begin' -c '@bank_pg UPDATE acct SET bal = bal - 5 WHERE id = 1' "
             "-c '@bank_my UPDATE acct SET bal = bal + 5 WHERE id = 1' -c '\\commit'")

@@ -8,7 +8,6 @@ import shutil
 import txcoord
 from bank import ACCOUNTS, BALANCE, Bank
 from cluster import Cluster, poll
-from copies import SMALL
 from manual import Machine, read_procedures
 
 PROCEDURES = read_procedures("operations/backups.md")
@@ -25,8 +24,7 @@ class Site(Machine):
         shutil.chown(self.archive, "postgres")
         settings = PROCEDURES["postgresql-settings"].replace("/var/backups/txcoord/wal", self.archive)
         cluster.settings["postgres"] = settings.replace(" = ", "=").replace("'", "").splitlines()
-        cluster.settings["mariadb"] = [*SMALL, *(f"--{line}"
-                                                 for line in PROCEDURES["mariadb-settings"].replace(" ", "").split())]
+        cluster.settings["mariadb"] = [f"--{line}" for line in PROCEDURES["mariadb-settings"].replace(" ", "").split()]
         cluster.settings["early_prepare"] = True  # for half_prepared
         cluster.start_databases(ACCOUNTS, BALANCE)
         cluster.start_daemons()

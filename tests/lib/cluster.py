@@ -15,7 +15,7 @@ import subprocess
 import sys
 import tempfile
 
-from databases import MariaDb, Postgres
+from databases import MariaDb, Postgres, Template
 from group import Group
 from processes import Failure, Process, is_stopped, poll
 
@@ -25,6 +25,7 @@ __all__ = ["Cluster", "Failure", "Process", "await_nothing_in_doubt", "balances"
 class Cluster:
     """The whole of it.  Use as a context manager."""
 
+    parent = None  # of the clusters' directories.  None: the usual temporary directory.
     entered = []  # the clusters that are running
     last_logs = []  # logs() of the last cluster that an exception has ended; its directory is gone
 
@@ -36,7 +37,7 @@ class Cluster:
         self.source = source or os.path.dirname(os.path.dirname(here))
         self.build = os.path.abspath(build or os.environ.get("TXC_BUILD", "."))
         os.environ["TXC_BUILD"] = self.build  # databases.set_up runs its txctl
-        self.folder = tempfile.mkdtemp(prefix="txc.", dir=os.environ.get("TMPDIR", "/tmp"))
+        self.folder = tempfile.mkdtemp(prefix="txc.", dir=self.parent)
         os.chmod(self.folder, 0o755)
         self.agents = agents
         self.keep = keep
@@ -75,6 +76,8 @@ class Cluster:
             self.network.remove()
         for server in (self.postgres, self.mariadb):
             if server and server.process:
+                if isinstance(server, Postgres):
+                    server.quit()
                 server.kill()
         if not self.keep:
             shutil.rmtree(self.folder, ignore_errors=True)
@@ -131,22 +134,37 @@ class Cluster:
     # --- databases
 
     def start_databases(self, rows=1000, balance=1000000):
+        """Starts both servers.  Each has a database `bank` with so many accounts, in which txctl setup has run."""
         last = bool(self.settings.get("last_resource"))
-        self.postgres = Postgres(self.path("pg"), ["max_prepared_transactions=0"] if last
-                                 else self.settings.get("postgres", ()), template="postgres")
-        self.mariadb = MariaDb(self.path("my"), self.settings.get("mariadb", ()), template="mariadb",
-                               program=self.settings.get("mysqld"))
+        postgres_settings = ["max_prepared_transactions=0"] if last else self.settings.get("postgres", ())
+        mariadb_options = self.settings.get("mariadb", ())
+        # The setup can depend on a server's settings, so only a server without own settings takes it from a template.
+        key = self.build, bool(self.settings.get("managed")), self.settings.get("whole_database", True)
+        self.postgres = Postgres(self.path("pg"), postgres_settings,
+                                 template=None if postgres_settings else Template(key, self._set_up_postgres))
+        self.mariadb = MariaDb(self.path("my"), mariadb_options, program=self.settings.get("mysqld"),
+                               template=None if mariadb_options else Template(key, self._set_up_mariadb))
+
         self.postgres.start()
+        if postgres_settings:
+            self._set_up_postgres(self.postgres)
+        self.postgres.psql("-c", f"INSERT INTO acct SELECT id, {balance} FROM generate_series(0, {rows - 1}) id",
+                           "-c", "ANALYZE acct")
+
         self.mariadb.start()
-        self.postgres.psql("-c", "CREATE DATABASE bank", database="postgres")
-        sql = os.path.join(self.source, "sql")
-        self.postgres.install(managed=bool(self.settings.get("managed")))
-        self.postgres.psql("-v", "agent=txagent", "-v", f"rows={rows}", "-v", f"balance={balance}",
-                           "-f", f"{sql}/postgresql/bank.sql")
-        with open(f"{sql}/mariadb/bank.sql", encoding="utf-8") as file:
-            self.mariadb.sql(file.read(), database=None)
+        if mariadb_options:
+            self._set_up_mariadb(self.mariadb)
         self.mariadb.sql(f"CALL bank_fill ({rows}, {balance})")
-        self.mariadb.install(whole_database=self.settings.get("whole_database", True))
+
+    def _set_up_postgres(self, server):
+        server.psql("-c", "CREATE DATABASE bank", database="postgres")
+        server.install(managed=bool(self.settings.get("managed")))
+        server.psql("-v", "agent=txagent", "-v", "rows=0", "-f", f"{self.source}/sql/postgresql/bank.sql")
+
+    def _set_up_mariadb(self, server):
+        with open(f"{self.source}/sql/mariadb/bank.sql", encoding="utf-8") as file:
+            server.sql(file.read(), database=None)
+        server.install(whole_database=self.settings.get("whole_database", True))
 
     def allow_enlisting(self, app, database="bank"):
         """Lets the existing accounts with this name enlist their connections to both databases."""

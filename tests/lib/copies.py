@@ -108,14 +108,11 @@ class Copy:
 # --- databases from a template ----------------------------------------------------------------------------------------
 
 
-SMALL = ("--loose-innodb-log-file-size=8M", "--innodb-buffer-pool-size=32M")
-
-
 class Template:
     """Both databases of the bank, stopped.  Use as a context manager."""
 
     def __init__(self, rows=10, balance=1000):
-        self.cluster = Cluster(settings={"mariadb": SMALL, "managed": True})
+        self.cluster = Cluster(settings={"managed": True})
         self.rows, self.balance = rows, balance
 
     def __enter__(self):

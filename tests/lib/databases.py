@@ -4,8 +4,10 @@
 TXC_PG_BIN can name the folder of another PostgreSQL's programs, and TXC_MYSQLD a MySQL server that takes MariaDB's
 place.
 """
+import collections
 import contextlib
 import copy
+import fcntl
 import hashlib
 import os
 import re
@@ -15,9 +17,14 @@ import socket
 import subprocess
 import urllib.parse
 
-from processes import Failure, Process, as_user, has_ended, poll
+import psycopg2
+import psycopg2.extensions
+import pymysql
+
+from processes import Failure, Process, as_user, children_of, has_ended, poll
 
 MYSQLD = os.environ.get("TXC_MYSQLD")
+BATCH_ESCAPES = str.maketrans({"\\": r"\\", "\n": r"\n", "\t": r"\t", "\0": r"\0"})  # of mariadb --batch
 _port_holders = []
 
 
@@ -69,24 +76,53 @@ def missing_grants(notes):
     return "".join(re.findall(r"^    (GRANT (?!.*your_).*;)$", notes, re.MULTILINE))
 
 
-def fill(data, make, template):
-    """Makes a new server's data, or copies what was made before: the environment names a folder for it, TXC_TEMPLATES.
-    template: its name there, if any."""
+# Contents that many new servers need.  prepare(server) makes them in a running server.  The key holds all that they
+# depend on.
+Template = collections.namedtuple("Template", "key prepare")
+
+
+def fill(data, make, key):
+    """Fills a new server's data directory.
+
+    The first caller with a key calls make(), and leaves a template in the directory that TXC_TEMPLATES names.  Later
+    callers with the same key copy that template.  Without this variable, each caller calls make().
+    """
     templates = os.environ.get("TXC_TEMPLATES")
-    if not templates or not template:
+    if not templates:
         make()
         return
-    ready = os.path.join(templates, template)
-    if not os.path.exists(ready):
-        make()
-        copied = f"{ready}.{os.getpid()}"
-        subprocess.run(["cp", "-a", data, copied], check=True)
+
+    template = os.path.join(templates, hashlib.sha256(repr(key).encode()).hexdigest()[:16])
+    with open(f"{template}.lock", "w", encoding="ascii") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)  # All workers start at the same time, and one of them is enough.
+        if not os.path.exists(template):
+            make()
+            subprocess.run(["cp", "-a", "-T", data, f"{template}.new"], check=True)
+            os.rename(f"{template}.new", template)
+            return
+
+    subprocess.run(["cp", "-a", "-T", template, data], check=True)
+
+
+def _is_one_query(sql):
+    """True if a driver can run this SQL in place of the server's shell, whose start costs more than most queries."""
+    return sql.startswith(("SELECT ", "XA RECOVER")) and ";" not in sql
+
+
+def _make_data(server, initialize, template):
+    """Fills the data directory of a new server.  `initialize` runs the server's own tool for this."""
+    def initialize_and_prepare():
+        fill(server.data, initialize, server.program)
+        server.start()
         try:
-            os.rename(copied, ready)
-        except OSError:  # somebody else was first
-            shutil.rmtree(copied)
-        return
-    subprocess.run(["cp", "-a", "-T", ready, data], check=True)
+            template.prepare(server)
+        finally:
+            server.stop()
+
+    if template:
+        fill(server.data, initialize_and_prepare, (server.program, template.key))
+    else:
+        fill(server.data, initialize, server.program)
 
 
 def twin(server, folder):
@@ -106,10 +142,11 @@ def twin(server, folder):
 
 class Postgres:
     """One database server; its database is `bank`.  primary: the server that it is a copy of, and follows by streaming;
-    template: see fill."""
+    template: a Template of its first contents."""
 
     def __init__(self, folder, settings=(), primary=None, template=None):
         self.bin = os.environ.get("TXC_PG_BIN") or subprocess.check_output(["pg_config", "--bindir"], text=True).strip()
+        self.program = f"{self.bin}/postgres"
         self.folder = folder
         self.data = os.path.join(folder, "data")
         self.extra = settings
@@ -126,8 +163,8 @@ class Postgres:
             self._run([f"{self.bin}/pg_basebackup", "-D", self.data, "-R", "--checkpoint=fast", "--wal-method=stream",
                        "-d", f"host={primary.folder} user=postgres application_name={name}"])
             return
-        fill(self.data, lambda: self._run([f"{self.bin}/initdb", "-D", self.data, "-A", "trust", "-U", "postgres",
-                                           "-E", "UTF8", "--locale=C"]), template)
+        initdb = [f"{self.bin}/initdb", "-D", self.data, "-A", "trust", "-U", "postgres", "-E", "UTF8", "--locale=C"]
+        _make_data(self, lambda: self._run(initdb), template)
 
     def _run(self, arguments):
         done = subprocess.run(arguments, capture_output=True, text=True, **self.user)
@@ -146,8 +183,11 @@ class Postgres:
     def _ready(self):
         if not self.process.running():
             raise Failure("PostgreSQL ended at start: see postgres.log")
-        return subprocess.run([f"{self.bin}/pg_isready", "-q", "-h", self.folder, "-U", "postgres"],
-                              check=False).returncode == 0
+        # The eighth line of this file has the server's state.  pg_ctl waits for it in the same way.
+        with contextlib.suppress(FileNotFoundError), open(f"{self.data}/postmaster.pid", encoding="utf-8") as file:
+            state = "".join(file.readlines()[7:8]).strip()
+            return state in ("ready", "standby")
+        return False
 
     # --- txcoord's roles and markers
 
@@ -231,32 +271,35 @@ class Postgres:
 
     # --- processes
 
-    def _children(self):
-        return subprocess.run(["pgrep", "-P", str(self.process.pid)], capture_output=True, text=True,
-                              check=False).stdout.split()
-
     def signal(self, number):
         """To the server and to every process of it; SIGSTOP reaches the one that starts others first."""
         if number == signal.SIGSTOP:
             self.process.suspend()
         else:
             self.process.signal(number)
-        for child in self._children():
+        for child in children_of(self.process.pid):
             with contextlib.suppress(ProcessLookupError):
-                os.kill(int(child), number)
+                os.kill(child, number)
 
     def kill(self):
         """kill -9 of the server and of every process of it."""
         # A running server could fork a child that the list lacks.  That child would keep the shared memory, and the
         # next start would fail.
         self.process.suspend()
-        children = self._children()
+        children = children_of(self.process.pid)
         self.process.kill()
         for child in children:
             with contextlib.suppress(ProcessLookupError):
-                os.kill(int(child), signal.SIGKILL)
+                os.kill(child, signal.SIGKILL)
         for child in children:
             poll(lambda pid=child: has_ended(pid), 30, "PostgreSQL's processes end")
+
+    def quit(self):
+        """Asks for an immediate shutdown.  Unlike kill -9, it frees the server's shared memory.  It can fail."""
+        self.signal(signal.SIGCONT)
+        self.process.signal(signal.SIGQUIT)
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            self.process.child.wait(10)
 
     def stop(self):
         if self.process:
@@ -267,7 +310,24 @@ class Postgres:
     def conninfo(self, user="postgres", database="bank"):
         return f"host={self.folder} user={user} dbname={database}"
 
+    def _query(self, sql, database):
+        """Returns the rows as psql prints them."""
+        as_text = psycopg2.extensions.new_type(tuple(psycopg2.extensions.string_types), "TEXT", lambda text, _: text)
+        try:
+            with contextlib.closing(psycopg2.connect(self.conninfo(database=database), connect_timeout=600)) as session:
+                psycopg2.extensions.register_type(as_text, session)
+                session.autocommit = True
+                cursor = session.cursor()
+                cursor.execute(sql)
+                rows = cursor.fetchall() if cursor.description else []
+        except psycopg2.Error as error:
+            raise Failure(f"PostgreSQL: {error.pgerror or error}") from None
+        return "\n".join("|".join(value or "" for value in row) for row in rows).strip()
+
     def psql(self, *arguments, database="bank"):
+        if len(arguments) == 2 and arguments[0] == "-c" and _is_one_query(arguments[1]):
+            return self._query(arguments[1], database)
+
         done = subprocess.run([f"{self.bin}/psql", "-X", "-q", "-A", "-t", "-v", "ON_ERROR_STOP=1", *arguments,
                                self.conninfo(database=database)], capture_output=True, text=True, check=False)
         if done.returncode:
@@ -282,8 +342,11 @@ class Postgres:
 
 
 class MariaDb:
-    """One database server; its database is `bank`.  template: see fill.  program: the mariadbd or MySQL's mysqld of
-    another installation than the system's."""
+    """One database server; its database is `bank`.  template: a Template of its first contents.  program: the
+    mariadbd or MySQL's mysqld of another installation than the system's."""
+
+    # Benchmarks and the demo need these sizes.  conftest.py sets smaller ones, with which a server starts faster.
+    buffer_pool, redo_log = "256M", "128M"
 
     def __init__(self, folder, options=(), template=None, program=None):
         self.program = program or MYSQLD or shutil.which("mariadbd") or "/usr/sbin/mariadbd"
@@ -302,7 +365,9 @@ class MariaDb:
             os.chown(folder, self.user["user"], self.user["group"])
             os.chown(self.data, self.user["user"], self.user["group"])
         os.chmod(folder, 0o755)
-        fill(self.data, self._install, None if program else template)
+        _make_data(self, self._install, template)
+        with contextlib.suppress(FileNotFoundError):
+            os.remove(f"{self.data}/auto.cnf")  # MySQL must not take the UUID of its template.
 
     def _directories(self):
         """The first options of the server's programs."""
@@ -321,8 +386,8 @@ class MariaDb:
     def start(self, **process_options):
         self.process = Process([self.program, *self._directories(), f"--socket={self.socket}",
                                 "--skip-networking", "--skip-log-bin", "--max-connections=400",
-                                "--innodb-buffer-pool-size=256M", "--loose-innodb-log-file-size=128M",
-                                "--loose-mysqlx=0", *self.options],
+                                f"--innodb-buffer-pool-size={self.buffer_pool}",
+                                f"--loose-innodb-log-file-size={self.redo_log}", "--loose-mysqlx=0", *self.options],
                                os.path.join(os.path.dirname(self.folder), "mariadb.log"), env=self.environment,
                                **self.user, **process_options)
         poll(self._ready, 60, "MariaDB answers")
@@ -330,8 +395,11 @@ class MariaDb:
     def _ready(self):
         if not self.process.running():
             raise Failure("MariaDB ended at start: see mariadb.log")
-        return subprocess.run(["mariadb-admin", "--no-defaults", "--skip-ssl", "-u", "root", "-S", self.socket, "ping"],
-                              stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, check=False).returncode == 0
+        with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX) as probe:
+            probe.settimeout(60)
+            probe.connect(self.socket)
+            return bool(probe.recv(1))  # The server greets a client only when it has finished its start.
+        return False
 
     # --- txcoord's accounts and markers
 
@@ -462,7 +530,28 @@ class MariaDb:
                    "--unbuffered"]
         return command + ([database] if database else [])
 
+    def _query(self, sql, database):
+        """Returns the rows as the client `mariadb` prints them."""
+        def printed(value):
+            if value is None:
+                return "NULL"
+            text = value if isinstance(value, str) else value.decode(errors="replace")
+            return text.translate(BATCH_ESCAPES)
+
+        try:
+            with pymysql.connect(unix_socket=self.socket, user="root", database=database, autocommit=True,
+                                 conv={}) as session:
+                cursor = session.cursor()
+                cursor.execute(sql)
+                rows = cursor.fetchall()
+        except pymysql.Error as error:
+            raise Failure(f"MariaDB: {error}") from None
+        return "\n".join("\t".join(map(printed, row)) for row in rows).strip()
+
     def sql(self, sql, database="bank"):
+        if _is_one_query(sql):
+            return self._query(sql, database)
+
         done = subprocess.run(self.client(database), input=sql, capture_output=True, text=True, check=False)
         if done.returncode:
             raise Failure(f"mariadb: {done.stderr}")

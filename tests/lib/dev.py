@@ -30,10 +30,9 @@ class Servers:
         self.pg_url = f"postgresql://postgres:{ENCODED_PASSWORD}@127.0.0.1:{self.pg_port}/shop"
         self.my_url = f"mysql://admin:{ENCODED_PASSWORD}@127.0.0.1:{self.my_port}/billing"
         self.postgres = cluster.postgres = Postgres(
-            cluster.path("pg"), ["listen_addresses=127.0.0.1,::1", f"port={self.pg_port}"], template="postgres")
+            cluster.path("pg"), ["listen_addresses=127.0.0.1,::1", f"port={self.pg_port}"])
         self.mariadb = cluster.mariadb = MariaDb(
-            cluster.path("my"), ["--skip-networking=0", "--bind-address=127.0.0.1", f"--port={self.my_port}"],
-            template="mariadb")
+            cluster.path("my"), ["--skip-networking=0", "--bind-address=127.0.0.1", f"--port={self.my_port}"])
 
     def start(self):
         Path(self.postgres.data, "pg_hba.conf").write_text(

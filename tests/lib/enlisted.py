@@ -9,8 +9,7 @@ from cluster import poll
 from processes import Process, is_stopped
 
 LOADS = ("executed", "enlisted", "mixed")
-VERBS = ("BEGIN", "PREPARE TRANSACTION", "COMMIT PREPARED", "ROLLBACK PREPARED", "COMMIT", "ROLLBACK",
-         "SELECT txcoord.mark_enlisted", "XA START", "XA END", "XA PREPARE", "XA COMMIT", "XA ROLLBACK")
+SERVER_KILLS = [f"{name} killed" for name in ("txcoord", "agent_pg", "agent_my", "postgres", "mariadb")]
 
 
 def configuration(cluster, more="", rms="", name="tx.cfg", user="app", conninfo=None, socket=None,
@@ -199,16 +198,11 @@ def asleep(bank, _cell, _rng):
     return prepared
 
 
-def cells_of(verbs):
-    """Returns the names of all faults that `play` knows for these statements."""
-    cells = [f"{how} {where} {verb}" for verb in verbs for where in ("before", "sent", "after")
-             for how in ("kill", "stop")]
-    return [*cells, *(f"{name} killed" for name in ("txcoord", "agent_pg", "agent_my", "postgres", "mariadb")),
-            "asleep"]
-
-
 def play(bank, cell, rng):
-    """Causes the fault of a cell under load, and checks the bank."""
+    """Causes the fault of a cell under load, and checks the bank.
+
+    A cell is "asleep", one of SERVER_KILLS, or a signal at a statement, such as "stop before XA COMMIT".
+    """
     fault = kill if cell.endswith("killed") else asleep if cell == "asleep" else crash
     try:
         prepared = fault(bank, cell, rng)

@@ -11,6 +11,8 @@ class Group:
 
     # The election time of a group whose settings name none.  None: the shipped one.  conftest.py sets a patient one.
     election = None
+    # The lines of the section "log" of a group whose settings have none.  conftest.py sets small segments.
+    log_settings = ""
 
     def __init__(self, cluster, size, network=None):
         self.cluster = cluster
@@ -68,7 +70,7 @@ class Group:
         return self.cluster.write(f"{self.name(number)}.cfg", "\n".join([
             "coordinator", *(f"    {line}" for line in lines),
             "group", *(f"    {line.strip()}" for line in group),
-            "log", f'    directory = "{self.log(number)}"', settings.get("log", ""),
+            "log", f'    directory = "{self.log(number)}"', settings.get("log", self.log_settings),
             "session", f"    lease = {settings.get('lease', '5s')}", settings.get("txcoord", ""), ""]))
 
     def start(self, number, *options, join=False):

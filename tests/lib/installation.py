@@ -86,11 +86,10 @@ class Installation(contextlib.ExitStack):
     def _start_databases(self):
         table = ("CREATE TABLE acct (id int PRIMARY KEY, bal int); INSERT INTO acct VALUES " +
                  ", ".join(f"({account}, 0)" for account in range(10)))
-        self.postgres = Postgres(f"{self.folder}/pg", ["listen_addresses=*", "max_connections=100"],
-                                 template="postgres")
+        self.postgres = Postgres(f"{self.folder}/pg", ["listen_addresses=*", "max_connections=100"])
         Path(self.postgres.data, "pg_hba.conf").write_text("local all all trust\nhost all all all scram-sha-256\n")
         self.mariadb = MariaDb(f"{self.folder}/my", ["--skip-networking=0", "--bind-address=*", "--skip-name-resolve",
-                                                     "--max-connections=151", *self.mariadb_options], "mariadb")
+                                                     "--max-connections=151", *self.mariadb_options])
         for server in (self.postgres, self.mariadb):
             self.callback(server.stop)
             with self.network.entered(HUB):

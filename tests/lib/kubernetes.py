@@ -29,7 +29,7 @@ KERNEL_PARAMETERS = {"vm/overcommit_memory": 1, "vm/panic_on_oom": 0, "kernel/pa
 def tools():
     """Returns the directory of helm, kubectl, and the servers."""
     packages = (f"kubernetes-{part}=1.34" for part in ("server", "node", "client"))
-    return from_conda("kubernetes-node", *packages, "kubernetes-helm", "coredns", "etcd") / "bin"
+    return from_conda(*packages, "kubernetes-helm=4", "coredns=1", "etcd=3") / "bin"
 
 
 def write_images(root, images, archive):

@@ -1,4 +1,4 @@
-# tests/lib: what several suites use.
+# tests/lib: what several subjects use.
 noinst_LTLIBRARIES += tests/lib/libfakedisk.la
 tests_lib_libfakedisk_la_SOURCES = tests/lib/fake_disk.c tests/lib/fake_disk.h
 

@@ -2,7 +2,7 @@
 """The three machines of doc/operations/cluster.md, which the operator reaches with a stand-in for ssh.
 
 A machine is a set of namespaces.  It has its own network address, processes, /etc and /var/lib, and its disk is gone
-when it is switched off.  It has the programs of the build, and a stand-in for systemctl.  The suite "install" has
+when it is switched off.  It has the programs of the build, and a stand-in for systemctl.  tests/install has
 machines with packages and systemd.
 """
 import glob

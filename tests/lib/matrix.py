@@ -1,28 +1,24 @@
 # SPDX-License-Identifier: Apache-2.0
 """What the matrices of faults share.
 
-A cell of a matrix is one test: one fault under the bank's load, and the check.
+A cell of a matrix is one test: one fault under the bank's load, and the check.  Most faults can happen in several
+variants, for example with another commit protocol or another kind of connection.  The simulator tries the combinations
+of the protocols, so a run on real servers has each fault only once, in a variant that the seed chooses.
 """
 import collections
 import contextlib
 import fnmatch
 import functools
 import os
+import random
 import subprocess
-
-import pytest
 
 from bank import ACCOUNTS, BALANCE
 from cluster import Cluster
 from enlisted import bank_for
-from members import NotHit
 
 THREADS = 8
 SMALL_LOG = "    segment_size = 1M\n    checkpoint_size = 256K"
-LONG = (pytest.mark.long, pytest.mark.matrices)
-MORE_ROUNDS = 6  # of a cell, for faults that have found no prepared branch
-MISSES = 2  # rounds of a cell that may miss their crash point, because the machine is busy
-CELLS_PER_GROUP = 40  # of the long cells, so that the workers of xdist can share a variant
 # Each check reads the whole ledgers, so a cluster is replaced when it has run this many transactions.
 TRANSACTIONS_PER_CLUSTER = 10000
 
@@ -39,27 +35,19 @@ def select(names, patterns):
     return [name for name in names if matches(name, patterns)]
 
 
-def cases(variant, cells, short, group):
-    """Returns pytest's parameters for the cells of one variant of a matrix.
+def each_fault_once(metafunc, names, cells):
+    """Gives a test one cell for each fault.  Call this in pytest_generate_tests.
 
-    cells: the arguments of each cell, by its name.  short: patterns of the names that "contrib/check full" runs; the
-    suite "matrices" has the others.  group: gives the xdist group for a name.
+    names: the test's parameters.  cells: pairs of a fault's name and a pytest.param.  The chosen cells keep their
+    order, so that those of a variant can share a cluster.
     """
-    chosen = select(cells, short)
+    variants = collections.defaultdict(list)
+    for index, (fault, _) in enumerate(cells):
+        variants[fault].append(index)
 
-    def marks(index, name):
-        if name in chosen:
-            return [pytest.mark.xdist_group(group(name))]
-        return [pytest.mark.xdist_group(f"{group(name)}_{index // CELLS_PER_GROUP}"), *LONG]
-
-    return [pytest.param(variant, *arguments, id=f"{variant}-{name}".replace(" ", "_"), marks=marks(index, name))
-            for index, (name, arguments) in enumerate(cells.items())]
-
-
-def named_cases(names, short):
-    """Does the same as cases, for a matrix without variants whose cells are only names."""
-    chosen = select(names, short)
-    return [pytest.param(name, id=name.replace(" ", "_"), marks=() if name in chosen else LONG) for name in names]
+    seed = metafunc.config.getoption("seed")
+    chosen = sorted(random.Random(f"{seed} {fault}").choice(indexes) for fault, indexes in variants.items())
+    metafunc.parametrize(names, [cells[index][1] for index in chosen])
 
 
 @functools.cache
@@ -125,28 +113,3 @@ def conclude(bank, row, pause):
     bank.stop_load()
     row["pause_s"] = max(row["pause_s"], round(pause, 2))
     row["clean_s"] = max(row["clean_s"], round(bank.check(row), 2))
-
-
-def repeat(bank, one_round, rounds, needs_prepared=True):
-    """Calls one_round(row) until so many faults have found a prepared branch, and prints the figures."""
-    row = new_row()
-    while row["hits_with_prepared" if needs_prepared else "hits"] < rounds:
-        if row["hits"] == rounds + MORE_ROUNDS:
-            raise NotHit(f"only {row['hits_with_prepared']} of {row['hits']} faults have found a prepared branch")
-        try:
-            one_round(row)
-        except NotHit:
-            row["missed"] += 1
-            if row["missed"] > MISSES:
-                raise
-            disarm(bank)
-    print(dict(row))
-
-
-def disarm(bank):
-    """Restarts all daemons without crash points."""
-    bank.stop_load(kill=True)
-    for name, process in list(bank.cluster.processes.items()):
-        process.kill()
-        bank.cluster.restart(name)
-    bank.cluster.wait_ready()

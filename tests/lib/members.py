@@ -12,16 +12,12 @@ import contextlib
 import fnmatch
 import signal
 
-from processes import Failure, is_stopped, poll
+from processes import is_stopped, poll
 from transfer import Coordinators
 
 ASKS, WAITS = "500ms", "5s"  # agent/terminate: of who is to become the terminator, and of who is to be asked
 VOTED = ("yes", "read-only")  # members, whether they wrote something or not
 HIT_WITHIN = 40
-
-
-class NotHit(Failure):
-    """The point was not reached: a failure, but nothing is wrong with the data."""
 
 
 def other_kind(kind):
@@ -53,11 +49,8 @@ def _processes(cluster, name):
 
 
 def until(condition, what):
-    """As poll, for something without which a point is not reached."""
-    try:
-        poll(condition, HIT_WITHIN, what)
-    except Failure as failure:
-        raise NotHit(str(failure)) from None
+    """Waits for something without which a point is not reached."""
+    poll(condition, HIT_WITHIN, what)
 
 
 def _await(cluster, name, condition, what):
@@ -80,23 +73,20 @@ def arm(cluster, name, *options):
     """Restarts a daemon with these crash points, and waits until the cluster is ready.
 
     A restarted daemon continues the transactions that have not ended, and would reach its points before the load
-    begins.  So this function first waits until they have ended.  An agent can still reach a point while it cleans up
-    their rows.  Then this function raises NotHit, and the caller tries again.
+    begins.  So this function first waits until they have ended, and until the agents have deleted their rows.
     """
     cluster.wait_ready()
     Coordinators(cluster).await_end()
+    poll(lambda: not cluster.postgres.rows("SELECT 1 FROM txcoord.participant") and
+         not cluster.mariadb.rows("SELECT 1 FROM txcoord_participant"), 60, "the agents delete the participants' rows")
+
     for process in _processes(cluster, name):
         process.kill()
     if name == "txcoord":
         _start_replicas(cluster, *options)
     else:
         cluster.restart(name, *options)
-    try:
-        cluster.wait_ready()
-    except Failure:
-        if any(_is_down(process) for process in _processes(cluster, name)):
-            raise NotHit(f"{name} has reached a crash point before the load began") from None
-        raise
+    cluster.wait_ready()
 
 
 def wake(cluster, name):

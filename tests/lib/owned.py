@@ -8,7 +8,6 @@ import subprocess
 
 from bank import ACCOUNTS, BALANCE
 from cluster import Cluster, Failure, poll
-from copies import SMALL
 from databases import MYSQLD, MariaDb, Postgres, free_port, setup_command
 from manual import read_procedures
 from paths import TOP
@@ -27,9 +26,9 @@ class Owned(Cluster):
 
     def start_servers(self, postgres=(), mariadb=()):
         self.port = free_port()
-        self.postgres = Postgres(self.path("pg"), ["max_connections=100", *postgres], template="postgres")
-        self.mariadb = MariaDb(self.path("my"), [*SMALL, "--max-connections=151", *mariadb, "--skip-networking=0",
-                                                 "--bind-address=127.0.0.1", f"--port={self.port}"], template="mariadb")
+        self.postgres = Postgres(self.path("pg"), ["max_connections=100", *postgres])
+        self.mariadb = MariaDb(self.path("my"), ["--max-connections=151", *mariadb, "--skip-networking=0",
+                                                 "--bind-address=127.0.0.1", f"--port={self.port}"])
         self.postgres.start()
         self.mariadb.start()
         self.postgres.psql("-c", "CREATE ROLE owner LOGIN CREATEDB", database="postgres")

@@ -1,7 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Where the tests find the source tree."""
+import hashlib
 import os
 import shutil
+import subprocess
+from pathlib import Path
 
 TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", ".."))
 # A Python program that a test starts finds the same modules as the test with this PYTHONPATH.
@@ -14,3 +17,18 @@ def copy_sources(directory):
                                        "config.*", "Makefile.in")
     shutil.copytree(TOP, directory, dirs_exist_ok=True, copy_function=shutil.copy,
                     ignore=lambda parent, names: generated(parent, names) if parent == TOP else [])
+
+
+def hash_of_sources():
+    """Returns a hash of the commit and of all uncommitted changes, or None outside of a checkout."""
+    def git(*arguments):
+        return subprocess.check_output(["git", "-c", "safe.directory=*", "-C", TOP, *arguments])
+
+    if not Path(TOP, ".git").exists():
+        return None
+    digest = hashlib.sha256(git("rev-parse", "HEAD") + git("diff", "--binary", "HEAD"))
+    for name in git("ls-files", "-z", "--others", "--exclude-standard").split(b"\0"):
+        path = Path(TOP, os.fsdecode(name))
+        if path.is_file():
+            digest.update(name + path.read_bytes())
+    return digest.hexdigest()

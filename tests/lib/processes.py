@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Processes of a test: started, watched, and ended whatever happens."""
+import contextlib
+import glob
 import os
 import pwd
 import signal
@@ -45,6 +47,25 @@ def has_ended(pid):
 def is_stopped(pid):
     """True if SIGSTOP has reached the process."""
     return state_of(pid) == "T"
+
+
+def children_of(pid):
+    """Returns the pids of the children of a process, or nothing if the process is gone."""
+    children = []
+    for path in glob.glob(f"/proc/{pid}/task/*/children"):
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError), open(path, encoding="ascii") as file:
+            children += map(int, file.read().split())
+    return children
+
+
+def processor_seconds(pid):
+    """Returns the processor time of a process and of all its descendants, whether these still run or have ended."""
+    try:
+        with open(f"/proc/{pid}/stat", encoding="ascii", errors="replace") as file:
+            ticks = file.read().rpartition(")")[2].split()[11:15]  # utime, stime, cutime and cstime of proc(5)
+    except (FileNotFoundError, ProcessLookupError):
+        return 0
+    return sum(map(int, ticks)) / os.sysconf("SC_CLK_TCK") + sum(map(processor_seconds, children_of(pid)))
 
 
 def as_user(name):

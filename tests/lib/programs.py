@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs a test's own programs: cmocka programs, the simulator, and scripts."""
 import contextlib
+import datetime
 import fcntl
 import os
 import platform
@@ -15,8 +16,16 @@ from pathlib import Path
 import pytest
 
 from paths import TOP
-from processes import Failure
+from processes import Failure, children_of
 
+# The tests name a release series, and get this version of it from conda-forge.  So a commit gives the same result at
+# any time.  The tests of a hunt that ask for the newest version of a package bypass this table.
+PINNED = {"postgresql=16": "16.14", "postgresql=17": "17.10", "postgresql=18": "18.6",
+          "mysql-server=8.4": "8.4.2", "mysql-client=8.4": "8.4.2", "mysql-devel=8.4": "8.4.2",
+          "mysql-server=9": "9.6.0",
+          "openjdk=21": "21.0.10", "openjdk=25": "25.0.2", "go-nocgo=1.26": "1.26.3", "python=3.13": "3.13.16",
+          "kubernetes-server=1.34": "1.34.3", "kubernetes-node=1.34": "1.34.3", "kubernetes-client=1.34": "1.34.3",
+          "kubernetes-helm=4": "4.2.0", "coredns=1": "1.8.4", "etcd=3": "3.4.16"}
 # A program that only computes begins with this.  It leaves the processor to the tests that have time-outs.
 NICE = ("nice", "-n", "5")
 UNIT_PROGRAMS = {path.stem: str(path.relative_to(TOP).with_suffix(""))
@@ -28,8 +37,8 @@ def print_stacks(pid):
     if shutil.which("gdb"):
         subprocess.run(["timeout", "30", "gdb", "--batch", "--nx", f"--pid={pid}", "-ex", "thread apply all bt 24"],
                        stdin=subprocess.DEVNULL, check=False)
-    for child in subprocess.run(["pgrep", "-P", str(pid)], capture_output=True, check=False).stdout.split():
-        print_stacks(int(child))
+    for child in children_of(pid):
+        print_stacks(child)
 
 
 def run(*command, status=0, env=None, meanwhile=None, stdin=subprocess.DEVNULL, **options):
@@ -93,17 +102,14 @@ def run_cmocka_with_server(*command, verbs, **options):
 def run_tests(*arguments, **variables):
     """Runs other tests in a new process with more variables, such as those that choose another database server."""
     command = [f"{TOP}/tests/run", f"--build={variables.get('TXC_BUILD', os.getcwd())}", *arguments]
-    # The caller's templates hold the data of the system's own servers.
-    with tempfile.TemporaryDirectory(prefix="txc-templates.") as templates:
-        environment = os.environ | {"TXC_TEMPLATES": templates} | variables
-        with subprocess.Popen(command, cwd=f"{TOP}/tests", env=environment) as child:
-            try:
-                child.wait()
-            finally:
-                child.terminate()  # After a time-out, SIGKILL would leave the child's servers running.
-                with contextlib.suppress(subprocess.TimeoutExpired):
-                    child.wait(120)
-                child.kill()
+    with subprocess.Popen(command, cwd=f"{TOP}/tests", env=os.environ | variables) as child:
+        try:
+            child.wait()
+        finally:
+            child.terminate()  # After a time-out, SIGKILL would leave the child's servers running.
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                child.wait(120)
+            child.kill()
     if child.returncode != 0:
         raise Failure(f"{' '.join(command)}: exit status {child.returncode}")
 
@@ -118,29 +124,37 @@ def downloads():
     return parent
 
 
-def _install_once(name, install):
+def install_once(name, install):
     """Calls install with a new directory, unless an earlier call has succeeded.  Returns the directory."""
     directory = downloads() / name
+    is_complete = Path(f"{directory}.complete")  # A run that was killed can have left half a directory.
     with open(f"{directory}.lock", "w", encoding="ascii") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)  # Several workers may want the same server.
-        if not directory.exists():
-            try:
-                install(directory)
-            except BaseException:
-                subprocess.run(["rm", "-rf", "--one-file-system", directory], check=False)
-                raise
+        if not (directory.exists() and is_complete.exists()):
+            is_complete.unlink(missing_ok=True)
+            subprocess.run(["rm", "-rf", "--one-file-system", directory], check=True)
+            install(directory)
+            is_complete.touch()
     return directory
 
 
-def from_conda(name, *packages):
-    """Installs packages of conda-forge once.  Returns their prefix."""
-    def install(prefix):
-        if not shutil.which("micromamba"):
-            raise Failure(f"{name} needs micromamba: https://mamba.readthedocs.io")
-        subprocess.run(["micromamba", "create", "--quiet", "--yes", "--prefix", prefix, "--override-channels",
-                        "--channel", "conda-forge", *(packages or [name])], check=True)
+def _create_prefix(prefix, specifications):
+    if not shutil.which("micromamba"):
+        raise Failure(f"{specifications[0]} needs micromamba: https://mamba.readthedocs.io")
+    subprocess.run(["micromamba", "create", "--quiet", "--yes", "--prefix", prefix, "--override-channels",
+                    "--channel", "conda-forge", *specifications], check=True)
 
-    return _install_once(re.sub(r"[>=]+", "-", name), install)
+
+def from_conda(*packages):
+    """Installs the pinned versions of these packages once.  Returns their prefix."""
+    specifications = [f"{package.partition('=')[0]}=={PINNED[package]}" for package in packages]
+    name = "+".join(specifications).replace("==", "-")
+    return install_once(name, lambda prefix: _create_prefix(prefix, specifications))
+
+
+def newest_from_conda(package):
+    """Installs the version of a package that is the newest today.  Returns its prefix."""
+    return install_once(f"{package}-of-{datetime.date.today()}", lambda prefix: _create_prefix(prefix, [package]))
 
 
 def mariadb_of_debian(release):
@@ -154,4 +168,4 @@ def mariadb_of_debian(release):
 
     if platform.freedesktop_os_release().get("VERSION_CODENAME") == release:
         return "/usr/sbin/mariadbd"
-    return f"{_install_once(f'mariadb-{release}', install)}/usr/sbin/mariadbd"
+    return f"{install_once(f'mariadb-{release}', install)}/usr/sbin/mariadbd"

@@ -37,9 +37,8 @@ class Services(Cluster):
     def start_databases(self):
         """Other users of this machine reach only the port of PostgreSQL, which asks for a password."""
         rules = self.write("pg_hba.conf", "local all all trust\nhost orders orders 127.0.0.1/32 scram-sha-256\n")
-        self.postgres = Postgres(self.path("pg"), ["listen_addresses=127.0.0.1", f"hba_file={rules}"],
-                                 template="postgres")
-        self.mariadb = MariaDb(self.path("my"), template="mariadb")
+        self.postgres = Postgres(self.path("pg"), ["listen_addresses=127.0.0.1", f"hba_file={rules}"])
+        self.mariadb = MariaDb(self.path("my"))
         for server in self.postgres, self.mariadb:
             os.chmod(server.folder, 0o700)
             server.start()

@@ -1,18 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
 """Root directories of Debian systems, the packages, and the stages of the container file.  This needs root.
 
-If TXC_SYSTEMS names a directory, they are kept there for the next run: remove those that are to be made anew.
+Each is made once, and kept in the directory for downloads.  Those that contain txcoord are made again when its sources
+have changed.
 """
 import contextlib
 import os
 import re
 import shutil
 import subprocess
-import tempfile
 from pathlib import Path
 
-from paths import TOP, copy_sources
+from paths import TOP, copy_sources, hash_of_sources
 from processes import poll
+from programs import downloads, install_once
 
 CONTAINER = os.path.join(TOP, "contrib", "container")
 ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "HOME": "/root", "DEBIAN_FRONTEND": "noninteractive",
@@ -42,16 +43,22 @@ def call(*arguments, **options):
 class Systems:
     """Root folders of Debian systems, each of which is made once."""
 
-    def __init__(self, folder):
-        self.folder = folder
+    def __init__(self):
+        assert os.geteuid() == 0, "run these tests as root"
+        self.sources = hash_of_sources()
+        assert self.sources, "these tests need a checkout of git"
+        self.folder = downloads()
 
-    def _once(self, name, make):
-        root = os.path.join(self.folder, name)
-        if not os.path.exists(root):
-            shutil.rmtree(f"{root}.new", ignore_errors=True)
-            make(f"{root}.new")
-            os.rename(f"{root}.new", root)
-        return root
+    def _once(self, name, make, has_txcoord=True):
+        if not has_txcoord:
+            return str(install_once(f"system-{name}", lambda root: make(str(root))))
+
+        def replace(root):
+            for outdated in self.folder.glob(f"system-{name}-*/"):  # Each takes up to 2 GB.
+                if outdated.is_dir():
+                    call("rm", "-rf", "--one-file-system", str(outdated))
+            make(str(root))
+        return str(install_once(f"system-{name}-{self.sources[:12]}", replace))
 
     def minimal(self):
         """What the image debian:12-slim is."""
@@ -60,7 +67,7 @@ class Systems:
             shutil.copy("/etc/hosts", f"{root}/etc/hosts")
             Path(root, "etc/dpkg/dpkg.cfg.d/fast").write_text("force-unsafe-io\n")
             call("chroot", root, "apt-get", "clean")
-        return self._once("minimal", make)
+        return self._once("minimal", make, has_txcoord=False)
 
     def with_databases(self):
         def make(root):
@@ -68,7 +75,7 @@ class Systems:
             inside(root, "apt-get update; apt-get install -y --no-install-recommends systemd systemd-sysv dbus procps "
                    "postgresql "
                          "mariadb-server")
-        return self._once("databases", make)
+        return self._once("databases", make, has_txcoord=False)
 
     def stage(self, name):
         """A stage of the container file, which is carried out step by step."""
@@ -123,13 +130,6 @@ def stages():
 def inside(root, script):
     return call(*NSPAWN, "-D", root, *(f"--setenv={name}={value}" for name, value in ENVIRONMENT.items()), "bash",
                 "-ec", script)
-
-
-@contextlib.contextmanager
-def kept_systems():
-    assert os.geteuid() == 0, "run these tests as root"
-    with tempfile.TemporaryDirectory(prefix="txc-install.", dir="/var/tmp") as folder:
-        yield Systems(os.environ.get("TXC_SYSTEMS", folder))
 
 
 @contextlib.contextmanager

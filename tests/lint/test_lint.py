@@ -46,6 +46,7 @@ def lint(command, files, planted, fault):
     assert planted.name in run(*command, planted, status=1, cwd=TOP)
 
 
+@pytest.mark.slow
 @pytest.mark.computing
 @pytest.mark.timeout(3600)
 def test_c(tmp_path):

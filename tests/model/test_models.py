@@ -1,14 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 """Checks the models with spin, exhaustively, and that each of their mutants is caught.  A search may take 4 GB."""
+import hashlib
 import re
 import shutil
 from pathlib import Path
 
 import pytest
 
-from programs import NICE, run
+from programs import NICE, downloads, run
 
-pytestmark = [pytest.mark.computing, pytest.mark.model_all, pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.slow, pytest.mark.computing, pytest.mark.timeout(3600)]
 
 # Each line has the expected result, the model, and the macros that it is compiled with (see the models).
 #   ok    no error, in the model as it is
@@ -160,25 +161,31 @@ PAN_FLAGS = ["-O1", "-w", "-DSAFETY", "-DNOREDUCE", "-DMEMLIM=4000"]
 
 
 def searches():
-    """The short suite has each model as it is, and its first mutant as a control."""
-    controlled = set()
     for expected, model, *macros in map(str.split, TABLE.strip().splitlines()):
-        is_control = expected == "error" and model not in controlled
-        if is_control:
-            controlled.add(model)
-        yield pytest.param(expected, model, macros, id="-".join([expected, model, *macros]),
-                           marks=[] if expected == "ok" or is_control else [pytest.mark.long])
+        name = "-".join([expected, model, *macros])
+        yield pytest.param(expected, model, macros, id=name, marks=pytest.mark.xdist_group(f"model_{model}"))
 
 
 @pytest.mark.parametrize("expected, model, macros", searches())
 def test_the_search(tmp_path, expected, model, macros):
-    shutil.copy(Path(__file__).with_name(f"{model}.pml"), tmp_path)
-    run("spin", "-a", *(f"-D{macro}" for macro in macros), f"{model}.pml", cwd=tmp_path)
+    """A search is exhaustive, so its result changes only with the model, this file or spin.  It then runs again."""
+    source = Path(__file__).with_name(f"{model}.pml")
+    inputs = [source.read_bytes(), Path(__file__).read_bytes(), run("spin", "-V"), expected, macros]
+    passed = downloads() / "models" / hashlib.sha256(repr(inputs).encode()).hexdigest()
+    if passed.exists():
+        print(passed.read_text(encoding="utf-8"))
+        return
+
+    shutil.copy(source, tmp_path)
+    run("spin", "-a", *(f"-D{macro}" for macro in macros), source.name, cwd=tmp_path)
     run(*NICE, "gcc", *PAN_FLAGS, "-o", "pan", "pan.c", cwd=tmp_path)
     output = run(*NICE, "./pan", "-m100000", cwd=tmp_path)
     assert not re.search("max search depth too small|out of memory|MEMLIM bound", output), "the search was cut short"
     assert "\nFull statespace search" in output
     assert ("assertion violated" if expected == "error" else "errors: 0\n") in output
+
+    passed.parent.mkdir(exist_ok=True)
+    passed.write_text(output, encoding="utf-8")
 
 
 def test_each_macro_occurs_in_its_model():

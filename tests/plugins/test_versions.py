@@ -5,51 +5,48 @@ import os
 import pytest
 
 from paths import TOP
-from programs import from_conda, run, run_tests
+from programs import from_conda, newest_from_conda, run, run_tests
 
-pytestmark = [pytest.mark.long, pytest.mark.timeout(2700)]
+pytestmark = [pytest.mark.environment, pytest.mark.timeout(2700)]
+
+NEWEST = pytest.param("newest", marks=pytest.mark.hunt(minutes=8, only=True))
+
+
+def prefix_of(package, version):
+    return newest_from_conda(package) if version == "newest" else from_conda(f"{package}={version}")
 
 
 def kill_at_random(agent, server, **variables):
-    run_tests("system/protocol/crashes/test_crash_points.py", "--long", "--rounds=2",
-              "-k", f"mixed-{agent}-SIG or mixed-{server}-SIG", **variables)
+    run_tests("system/protocol/crashes/test_crash_points.py", "-k", f"mixed and ({agent}-SIG or {server}-SIG)",
+              **variables)
 
 
-@pytest.mark.versions
-@pytest.mark.parametrize("version", ["system", 16, 17, 18])
+@pytest.mark.parametrize("version", ["16", "17", "18", NEWEST])
 def test_postgresql(version):
-    variables = {} if version == "system" else {"TXC_PG_BIN": f"{from_conda(f'postgresql={version}')}/bin"}
+    variables = {"TXC_PG_BIN": f"{prefix_of('postgresql', version)}/bin"}
     # The rights of an administrator who is no superuser differ between the versions.
     run_tests("plugins/pgsql", "system/operations/setup/test_setup.py", **variables)
     kill_at_random("agent_pg", "postgres", **variables)
 
 
-@pytest.mark.versions
-@pytest.mark.parametrize("version", ["system", 8, 9])
+@pytest.mark.xdist_group("versions_of_mysql")
+@pytest.mark.parametrize("version", ["8.4", "9", NEWEST])
 def test_mysql(version):
-    variables = {} if version == "system" else {"TXC_MYSQLD": f"{from_conda(f'mysql-server={version}')}/bin/mysqld"}
-    run_tests("plugins/mysql", "system/operations/setup/test_setup.py", **variables)
+    variables = {"TXC_MYSQLD": f"{prefix_of('mysql-server', version)}/bin/mysqld"}
+    run_tests("plugins/mysql", "system/operations/setup/test_setup.py",
+              "system/clients/enlist/test_borrowed_connections.py", "system/operations/security/test_forgery.py",
+              "system/operations/security/test_untrusted.py", **variables)
     kill_at_random("agent_my", "mariadb", **variables)
 
 
-@pytest.mark.versions
-@pytest.mark.parametrize("version", ["8.4", "9"])
-def test_borrowed_connections_and_forgeries_in_mysql(version):
-    server = from_conda(f"mysql-server={version}")
-    run_tests("system/clients/enlist/test_borrowed_connections.py", "system/operations/security/test_forgery.py",
-              "system/operations/security/test_untrusted.py", TXC_MYSQLD=f"{server}/bin/mysqld")
-
-
-@pytest.mark.versions
 def test_every_client_with_mysql():
     # MySQL flushes its log in a thread of its own, so its fsyncs do not belong to single commits.
     run_tests("system/clients/connections", "-k", "not test_fsyncs",
               TXC_MYSQLD=f"{from_conda('mysql-server=8.4')}/bin/mysqld")
 
 
-@pytest.mark.mysqlclient
 def test_the_client_library_of_mysql(tmp_path):
-    mysql = from_conda("mysql-devel=8", "mysql-devel=8", "mysql-server=8")
+    mysql = from_conda("mysql-devel=8.4", "mysql-server=8.4")
     run(f"{TOP}/configure", "--enable-werror", "--without-java", "CFLAGS=-O0", f"MYSQL_CFLAGS=-I{mysql}/include/mysql",
         f"MYSQL_LIBS=-L{mysql}/lib -lmysqlclient -Wl,-rpath,{mysql}/lib", cwd=tmp_path)
     for target in "all", "tests/plugins/contract/rm_contract":

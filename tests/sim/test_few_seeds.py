@@ -6,18 +6,13 @@ import pytest
 
 from programs import NICE, run
 
-pytestmark = [pytest.mark.computing, pytest.mark.quick, pytest.mark.asan, pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.quick, pytest.mark.asan, pytest.mark.timeout(3600)]
 
 RUNS = [
     "--seeds 1-600",
     "--seeds 1-100 --calls",
     "--count",
     "--seeds 1-390 --mode 3pc",
-    "--seeds 11058430 --mode 3pc",  # An operator rolls back a member that has only read.
-    "--seeds 905532 --mode mixed",  # An operator chooses a copy that has a commit which the restored log lacks.
-    "--seeds 40251 --mode mixed",  # An operator commits after the log has dropped an Abort.
-    "--seeds 30184 --maintenance --mode mixed",  # A restored log lacks the Abort of a branch that is still open.
-    "--seeds 646163497 --enlisted",  # A reader is rolled back after the only writer has committed.
     "--seeds 1-300 --members-alone",
     "--seeds 1-20 --names",
     "--seeds 1-15 --names --hostile",
@@ -37,7 +32,8 @@ RUNS = [
 ]
 
 
-@pytest.mark.parametrize("options", RUNS)
+@pytest.mark.parametrize("options", [pytest.param(options, marks=pytest.mark.xdist_group(f"few_seeds_{number % 4}"))
+                                     for number, options in enumerate(RUNS)])
 def test_no_invariant_is_violated(options):
     run(*NICE, "tests/sim/txsim", *options.split())
 

@@ -1,14 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The simulator over thousands of fixed seeds, and over some that change with each commit."""
-import subprocess
-import zlib
+"""The simulator over thousands of fixed seeds, and over new seeds with random options."""
+import re
 
 import pytest
 
-from paths import TOP
 from programs import NICE, run
 
-pytestmark = [pytest.mark.computing, pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.slow, pytest.mark.computing, pytest.mark.timeout(3600)]
 
 FIXED = ["1-2000", "2001-3000 --mode mixed", "3001-4000 --services", "201-1000 --stopped",
          "5001-6000 --enlisted --mode mixed", "6001-6190 --enlisted --goes-back", "1-190 --forgets",
@@ -20,16 +18,32 @@ FIXED = ["1-2000", "2001-3000 --mode mixed", "3001-4000 --services", "201-1000 -
          "12001-13000 --calls", "13001-13300 --calls --enlisted", "1-190 --calls --readers", "1-190 --calls --hostile",
          "9001-9300 --forger --enlisted --maintenance", "9301-9490 --forger --readers --mode mixed"]
 
+FEATURES = ["--enlisted", "--maintenance", "--forger", "--services", "--calls", "--names", "--readers", "--crowded"]
+# Each of these options changes how a seed ends, or what is checked then.  So a run takes at most one of them.
+WORLDS = ["--goes-back", "--forgets", "--stopped", "--lasting", "--hostile"]
+
 
 @pytest.mark.parametrize("options", FIXED)
 def test_fixed_seeds(options):
     run(*NICE, "tests/sim/txsim", "--seeds", *options.split())
 
 
-@pytest.mark.parametrize("options", ["--mode mixed", "--enlisted"])
-def test_the_seeds_of_this_commit(options):
-    """A failure repeats on the same commit.  A tarball has no commit, and so always gets the same seeds."""
-    commit = subprocess.run(["git", "-c", "safe.directory=*", "-C", TOP, "rev-parse", "HEAD"], capture_output=True,
-                            check=False).stdout
-    first = 10000 + zlib.crc32(commit)
-    run(*NICE, "tests/sim/txsim", "--seeds", f"{first}-{first + 149}", *options.split())
+def draw_options(rng):
+    """Returns options for txsim.  Each feature is present or absent by itself, so that features meet in new ways."""
+    options = [f"--mode={rng.choice(['2pc', '3pc', 'mixed', 'mixed'])}"]
+    options += [feature for feature in FEATURES if rng.random() < 0.2]
+    if rng.random() < 0.5:
+        options.append(rng.choice(WORLDS))
+    return options
+
+
+@pytest.mark.hunt(minutes=1, rounds=100, weight=6)
+@pytest.mark.parametrize("part", [pytest.param(part, marks=pytest.mark.xdist_group(f"random_seeds_{part}"))
+                                  for part in range(2)])
+def test_seeds_with_random_options(part, rng, rounds):
+    """--rounds counts the sets of options.  Each gets too few seeds to meet every fault, so only violations count."""
+    for _ in range(rounds or 20):
+        first = rng.randrange(1, 1 << 40)
+        command = ["tests/sim/txsim", f"--seeds={first}-{first + 24}", *draw_options(rng)]
+        output = run(*NICE, *command, "--quiet", status=None)
+        assert re.search(r"^25 seeds, 0 violations$", output, re.MULTILINE), " ".join(command)

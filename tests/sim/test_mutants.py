@@ -9,7 +9,7 @@ from matrix import matches, select
 from mutate import mutate
 from programs import NICE, run
 
-pytestmark = [pytest.mark.computing, pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.slow, pytest.mark.computing, pytest.mark.timeout(3600)]
 
 SEEDS = 6000
 MUTANTS = re.findall(r"^    X \((\w+),", Path(__file__).with_name("mutant.h").read_text(encoding="utf-8"), re.MULTILINE)

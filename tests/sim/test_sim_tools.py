@@ -8,10 +8,11 @@ import pytest
 from paths import TOP
 from programs import NICE, run
 
-pytestmark = [pytest.mark.computing, pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.slow, pytest.mark.computing, pytest.mark.timeout(3600)]
 
 FLIPS = (*NICE, sys.executable, f"{TOP}/tests/sim/flips")
-ONE_FLIP = (*FLIPS, "--seeds=3", "--last=1", r"--only=event->now_ms <= self->context.now_ms")  # The clock stands still.
+ONE_FLIP = (*FLIPS, "--seed=1", "--seeds=3", "--last=1",
+            r"--only=event->now_ms <= self->context.now_ms")  # The clock stands still.
 
 
 def script(directory, text):
@@ -21,10 +22,9 @@ def script(directory, text):
     return str(path)
 
 
-@pytest.mark.long
-@pytest.mark.flips
-def test_nine_in_ten_flips_are_caught():
-    run(*FLIPS)
+@pytest.mark.hunt(minutes=15, only=True)
+def test_nine_in_ten_flips_are_caught(seed):
+    run(*FLIPS, f"--seed={seed}")
 
 
 def test_a_harmful_flip_is_caught():

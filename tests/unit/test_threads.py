@@ -7,7 +7,7 @@ import pytest
 from paths import TOP
 from programs import NICE, UNIT_PROGRAMS, run, run_cmocka
 
-pytestmark = [pytest.mark.tsan, pytest.mark.timeout(600, func_only=True)]
+pytestmark = [pytest.mark.slow, pytest.mark.computing, pytest.mark.timeout(600, func_only=True)]
 
 WITH_THREADS = ["test_client_api", "test_client_loop", "test_client_leader", "test_client_batch", "test_log",
                 "test_agent_pool", "test_agent_daemon", "test_client_async"]

@@ -29,7 +29,12 @@ def replace(path, old, new):
 @pytest.mark.parametrize("script", ["test_purity", "test_documentation", "libtxcoord/test_client_symbols",
                                     "libtxcoord-tx/test_tx_symbols"])
 def test_the_script_passes(script):
-    run(HERE / script)  # test_purity plants its own faults.
+    run(HERE / script)
+
+
+@pytest.mark.slow
+def test_each_kind_of_impurity_is_found():
+    run(HERE / "test_purity", "--plant")
 
 
 @pytest.mark.quick
@@ -102,6 +107,7 @@ def test_no_code_searches_a_sentence_of_txcoord():
     assert own_words_searched(code + 'strstr (error->text, " refuses the key ");') == {" refuses the key "}
 
 
+@pytest.mark.slow
 def test_wrong_documentation_is_found(copy):
     faults = {"shows another": ("doc/examples/transfer.c", "bal - 5", "bal - 6"),
               "there is no doc/absent.md": ("README.md", "(doc/guide/c.md)", "(doc/absent.md)"),
@@ -124,6 +130,7 @@ def test_a_function_that_is_not_exported_is_found(copy, script, header, function
     assert f"{function}_absent" in run(HERE / script, status=1, env={"srcdir": str(copy)})
 
 
+@pytest.mark.slow
 def test_the_api_reference_explains_each_function(copy):
     run(HERE / "test_reference")
     replace(copy / "src/libtxcoord/libtxcoord.map", "txc_tx_commit;", "txc_absent;")
@@ -148,6 +155,7 @@ def test_every_source_file_is_formatted(copy):
     run(*check, copy / "src/base/mem.c", status=1)
 
 
+@pytest.mark.slow
 @pytest.mark.computing
 @pytest.mark.xdist_group("distcheck")
 @pytest.mark.timeout(3600)
@@ -163,6 +171,7 @@ def test_the_tarball_is_complete_and_builds_with_clang(tmp_path):
         assert [name for name in tracked if name not in packed and "/." not in f"/{name}"] == []
 
 
+@pytest.mark.slow
 def test_configure_names_each_missing_package(tmp_path):
     output = run(f"{TOP}/configure", status=1, cwd=tmp_path,
                  env={"PKG_CONFIG_LIBDIR": "/nowhere", "PKG_CONFIG_PATH": ""})

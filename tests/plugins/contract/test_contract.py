@@ -32,7 +32,7 @@ def cluster():
 
 @pytest.fixture
 def postgres(cluster):
-    server = cluster.postgres = Postgres(cluster.path("pg"), template="postgres")
+    server = cluster.postgres = Postgres(cluster.path("pg"))
     server.start()
     server.psql("-c", "CREATE DATABASE bank", database="postgres")
     return server
@@ -54,7 +54,7 @@ def test_pgsql(postgres):
 
 
 def test_mysql(cluster):
-    server = cluster.mariadb = MariaDb(cluster.path("my"), template="mariadb")
+    server = cluster.mariadb = MariaDb(cluster.path("my"))
     server.start()
     server.sql(f"CREATE DATABASE bank; USE bank; {COUNTERS}", database=None)
     server.install()

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from cases import slow_except
 from cluster import Cluster
 from databases import MYSQLD, MariaDb, set_up
 from paths import TOP
@@ -21,7 +22,7 @@ SERVERS = {
                *(["--xa-detach-on-prepare=OFF"] if MYSQLD else [])]}
 
 
-@pytest.mark.parametrize("kind", SERVERS)
+@pytest.mark.parametrize("kind", slow_except(SERVERS, "plain"))
 def test_the_plugin(kind):
     def restart():
         server.kill()
@@ -33,7 +34,7 @@ def test_the_plugin(kind):
 
     with Cluster() as cluster:
         options = ["--innodb-lock-wait-timeout=20", "--lock-wait-timeout=20", *SERVERS[kind]]
-        server = cluster.mariadb = MariaDb(cluster.path("my"), options, template="mariadb")
+        server = cluster.mariadb = MariaDb(cluster.path("my"), options)
         server.start()
         server.sql(Path(TOP, "sql/mariadb/bank.sql").read_text(), database=None)
         set_up(server.url(), work="txagent")

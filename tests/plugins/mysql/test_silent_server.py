@@ -20,8 +20,7 @@ def cluster():
         subprocess.run(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=test", "-keyout", key,
                         "-out", certificate], check=True, capture_output=True)
         subprocess.run(["chmod", "644", key], check=True)  # The server runs as another user.
-        cluster.mariadb = MariaDb(cluster.path("my"), [f"--ssl-cert={certificate}", f"--ssl-key={key}"],
-                                  template="mariadb")
+        cluster.mariadb = MariaDb(cluster.path("my"), [f"--ssl-cert={certificate}", f"--ssl-key={key}"])
         cluster.mariadb.start()
         cluster.mariadb.sql("CREATE DATABASE bank; SET GLOBAL log_output = 'TABLE', GLOBAL general_log = 1",
                             database=None)

@@ -39,7 +39,7 @@ def verbs_of(cluster):
 
 def test_the_plugin():
     with Cluster() as cluster:
-        server = cluster.postgres = Postgres(cluster.path("pg"), ["max_prepared_transactions=100"], template="postgres")
+        server = cluster.postgres = Postgres(cluster.path("pg"), ["max_prepared_transactions=100"])
         rules = Path(server.data, "pg_hba.conf")
         rules.write_text("local all locked scram-sha-256\n" + rules.read_text())  # This role needs its password.
         server.start()

@@ -4,6 +4,7 @@ import contextlib
 import os
 import shutil
 import signal
+import unittest.mock
 from pathlib import Path
 
 import pytest
@@ -16,6 +17,7 @@ from paths import TOP
 from programs import run, run_cmocka
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("body, options, status", [
     ("def test_it(): pass", [], 0),
     ("def test_it(): assert False", [], 1),
@@ -25,43 +27,13 @@ from programs import run, run_cmocka
     ("def test_it(): pytest.skip()", ["--fail-skipped"], 1),
     ("pytest.importorskip('absent')", ["--fail-skipped"], 2),
     ("@pytest.mark.parametrize('cell', [])\ndef test_it(cell): pass", [], 2),
-    ("def test_it(): pass", ["-m", "nightly"], 5),
-    ("@pytest.mark.long\ndef test_it(): pass", ["--long"], 4),
-], ids=["pass", "fail", "thread", "no_match", "no_rounds", "skip", "skipped_module", "no_cells", "in_the_gate",
-        "no_suite"])
+], ids=["pass", "fail", "thread", "no_match", "no_rounds", "skip", "skipped_module", "no_cells"])
 def test_the_exit_status(tmp_path, body, options, status):
-    for name in "conftest.py", "pytest.ini", "suites", "nightly":
+    for name in "conftest.py", "pytest.ini":
         shutil.copy(Path(TOP, "tests", name), tmp_path)
     (tmp_path / "lib").symlink_to(Path(TOP, "tests/lib"))
     (tmp_path / "test_planted.py").write_text(f"import pytest, threading\n{body}\n")
     run(f"{TOP}/tests/run", tmp_path / "test_planted.py", f"--build={os.getcwd()}", *options, status=status)
-
-
-def test_an_unknown_suite_is_refused():
-    assert "no such suite" in run(f"{TOP}/contrib/check", "absent", status=2)
-
-
-def rows_of(name):
-    lines = Path(TOP, "tests", name).read_text().splitlines()
-    return {line.split()[0]: line.split()[2:] for line in lines if line[:1].isalpha()}
-
-
-def test_each_long_suite_names_inputs_that_exist():
-    suites, inputs = rows_of("suites"), rows_of("inputs")
-    assert {name for name, words in suites.items() if "--long" in words} <= inputs.keys() <= suites.keys()
-    paths = {path for paths in inputs.values() for path in paths if not path.startswith("*")}
-    assert [path for path in paths if not list(Path(TOP).glob(path))] == []
-
-
-def test_a_change_concerns_the_suites_that_name_its_path(tmp_path):
-    for name in "contrib/check", "contrib/common.sh", "tests/inputs", "tests/model/log.pml":
-        (tmp_path / name).parent.mkdir(exist_ok=True)
-        shutil.copy(Path(TOP, name), tmp_path / name)
-    run("sh", "-ec", "git init; git add .; git -c user.name=a -c user.email=a@example.org commit -m a", cwd=tmp_path)
-    assert run(tmp_path / "contrib/check", "--since", "HEAD") == ""
-    (tmp_path / "tests/model/log.pml").unlink()
-    assert run(tmp_path / "contrib/check", "--since", "HEAD").split() == ["model", "model-all"]
-    assert "needs a commit" in run(tmp_path / "contrib/check", "--since", "absent", status=2)
 
 
 def test_each_kind_of_leftover_is_found_once():
@@ -88,6 +60,30 @@ def test_each_pattern_of_a_matrix_must_match():
     assert matrix.select(["a.b", "a.c"], ["*.b"]) == ["a.b"]
     with pytest.raises(ValueError, match="nothing matches"):
         matrix.select(["a.b", "a.c"], ["*.b", "*.renamed"])
+
+
+def test_a_matrix_has_each_fault_once_in_a_variant_that_the_seed_draws():
+    def chosen(seed):
+        metafunc = unittest.mock.Mock(**{"config.getoption.return_value": seed})
+        cells = [(fault, (fault, variant)) for variant in "abc" for fault in range(20)]
+        matrix.each_fault_once(metafunc, "cell", cells)
+        return metafunc.parametrize.call_args.args[1]
+
+    assert sorted(fault for fault, _ in chosen(1)) == list(range(20))
+    assert chosen(1) == chosen(1) != chosen(2)
+    assert len({cell for seed in range(30) for cell in chosen(seed)}) == 60
+
+
+def test_a_driver_answers_a_query_as_the_shell_of_its_server_does():
+    """A semicolon sends a query to the shell."""
+    with Cluster() as cluster:
+        cluster.start_databases(rows=2)
+        common = "SELECT id, NULL, id = 1, 1.50, 'a\tb\\\\c', CAST('2026-03-04' AS date), '100%' FROM acct ORDER BY id"
+        for server, extra in (cluster.postgres, "ARRAY[1, 2], '{}'::json, 'a'::bytea"), (cluster.mariadb, "X'41'"):
+            for sql in common, f"SELECT {extra}", "SELECT 1 FROM acct WHERE id < 0":
+                assert server.rows(sql) == server.rows(f"{sql};")
+            with pytest.raises(Failure, match="absent"):
+                server.rows("SELECT absent FROM acct")
 
 
 def test_a_cmocka_program_must_run_a_test():

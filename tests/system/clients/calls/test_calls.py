@@ -19,6 +19,7 @@ import pytest
 
 import txcoord
 from accounts import BALANCE, Bank
+from cases import slow_except
 from cluster import Process, balances, poll
 from databases import MYSQLD, free_port
 from enlisted import accounts
@@ -120,7 +121,7 @@ class Call:
         return error
 
 
-@pytest.fixture(params=OTHER)
+@pytest.fixture(params=slow_except(OTHER, "my"))
 def call(site, request):
     call = Call(site, request.param)
     with contextlib.closing(call.tx):
@@ -238,6 +239,7 @@ def test_a_middle_service_needs_the_receipts_of_its_own_calls(call):
     call.rolls_back("no receipt")
 
 
+@pytest.mark.slow
 def test_the_death_of_the_root_frees_the_rows(call):
     program = "import os, txcoord; tx = txcoord.Client(os.environ['TXCOORD']).begin(); print(tx.export()); input()"
     with subprocess.Popen([sys.executable, "-uc", program], env=environment_of(call.site, "nobody"), text=True,
@@ -247,6 +249,7 @@ def test_the_death_of_the_root_frees_the_rows(call):
     assert call.is_undone()
 
 
+@pytest.mark.slow
 def test_the_time_out_of_a_root_that_hangs_frees_the_rows(call):
     with contextlib.closing(call.caller.begin(timeout=5)) as tx:
         call.serve(tx.export())
@@ -392,6 +395,7 @@ def test_each_failure_of_a_service_rolls_back(call, ask, path, then, status):
     call.rolls_back()
 
 
+@pytest.mark.slow
 @each_framework
 def test_a_get_cannot_write(call, ask, path):
     assert ask(path, method="GET").status_code == 500
@@ -458,6 +462,7 @@ def test_whoever_empties_a_receipt_tears(call):
     assert call.changes() == [-1, 0]
 
 
+@pytest.mark.slow
 @only_mariadb
 def test_which_changes_of_a_table_wait_for_a_detached_branch(call):
     def waits(sql):
@@ -499,7 +504,6 @@ def test_the_caller_and_operators_hear_of_a_callees_own_commit(call, is_late):
     assert call.tx.gtrid in call.site.txctl("damage")[1]
 
 
-@pytest.mark.long
-@pytest.mark.versions
+@pytest.mark.environment
 def test_all_of_this_with_mysql():
-    run_tests(__file__, TXC_MYSQLD=f"{from_conda('mysql-server=8.4')}/bin/mysqld")
+    run_tests(__file__, "-m", "not environment", TXC_MYSQLD=f"{from_conda('mysql-server=8.4')}/bin/mysqld")

@@ -18,7 +18,8 @@ from customers import BALANCE, check_answers, place
 from services import PROGRAMS, installation
 from shop import send
 
-pytestmark = [pytest.mark.long, pytest.mark.three_services, pytest.mark.timing, pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.environment("calls"), pytest.mark.hunt(minutes=10, rounds=2500), pytest.mark.timing,
+              pytest.mark.timeout(3600)]
 
 VICTIMS = ["stock1", "leader", "billing", "agent_stock", "orders", "agent_billing", "stock2", "agent_orders", "leader"]
 FAULTS = {None: 985, "lost": 3, "doubled request": 3, "doubled response": 3, "late request": 3, "late response": 3}

@@ -19,9 +19,12 @@ from pathlib import Path
 
 import pytest
 
+from cases import slow_except
 from databases import MYSQLD
 from processes import poll
 from puppets import DATABASES, GO, stage
+
+pytestmark = pytest.mark.disk
 
 WRITE, READ = "UPDATE t SET n = n + 1 WHERE id = 1", "SELECT n FROM t WHERE id = 1"
 LOADS = {"both": {"pg": WRITE, "my": WRITE}, "only_pg": {"pg": WRITE}, "only_my": {"my": WRITE},
@@ -41,6 +44,9 @@ TRIPS = {
 MORE_IN_MYSQL = {"both": 3, "only_pg": 0, "only_my": 3}
 PREPARES = re.compile(rb"PREPARE TRANSACTION|XA PREPARE")
 PHASES = re.compile(rb"PREPARE TRANSACTION|COMMIT PREPARED|XA PREPARE|XA COMMIT")
+
+IN_THE_GATE = "libpq_libmariadb", "psycopg_mysqlclient", "go_pq"
+EACH_CLIENT = slow_except(TRIPS, *IN_THE_GATE)
 
 
 class Counter(socketserver.ThreadingTCPServer):
@@ -90,7 +96,6 @@ def cluster():
         directory.chmod(0o755)
         library = shutil.copy("tests/system/clients/connections/.libs/count_fsyncs.so", directory)
         stack.enter_context(unittest.mock.patch.dict(os.environ, LD_PRELOAD=library, TXC_FSYNCS=str(fsyncs)))
-        os.environ["TMPDIR"] = "/var/tmp"  # In /dev/shm, MariaDB writes its log without fsync.
         cluster = stack.enter_context(stage(postgres=["log_statement=all", "log_line_prefix=%u "]))
         del os.environ["LD_PRELOAD"]
         cluster.fsyncs = fsyncs
@@ -127,7 +132,7 @@ def new_lines(cluster):
 
 
 @pytest.mark.parametrize("load", LEAST)
-@pytest.mark.parametrize("client", TRIPS)
+@pytest.mark.parametrize("client", EACH_CLIENT)
 def test_round_trips_and_waits(cluster, puppet, client, load):
     most_pg, most_my, most_waits = TRIPS[client][load]
     more = MORE_IN_MYSQL[load] if MYSQLD else 0
@@ -154,9 +159,10 @@ def is_at_rest(cluster):
     return status and status["transactions"] == 0 and status["applied_slot"] == status["proposed_slot"]
 
 
-@pytest.mark.parametrize("client, load", [(client, load) for client in TRIPS for load in LOADS
-                                          # See "open" in puppets.py.
-                                          if load != "read_only" or client in ("jdbc", *GO)])
+@pytest.mark.parametrize("client, load", [
+    pytest.param(client, load, marks=[] if client in IN_THE_GATE else pytest.mark.slow)
+    for client in TRIPS for load in LOADS
+    if load != "read_only" or client in ("jdbc", *GO)])  # See "open" in puppets.py.
 def test_fsyncs(cluster, puppet, load):
     """Counts in both databases and all daemons.
 
@@ -178,7 +184,7 @@ def test_fsyncs(cluster, puppet, load):
     assert cost == FSYNCS[load], tries
 
 
-@pytest.mark.parametrize("client", TRIPS)
+@pytest.mark.parametrize("client", EACH_CLIENT)
 def test_no_commit_leaves_an_error_in_a_log_and_only_go_needs_the_agent(cluster, puppet, client):
     with new_lines(cluster) as lines:
         warm_up(puppet, "both")

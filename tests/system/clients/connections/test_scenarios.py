@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 import pytest
 
+from cases import slow_except
 from cluster import poll
 from databases import MYSQLD
 from puppets import CLIENTS, DATABASES, GO, reset, stage
@@ -176,7 +177,7 @@ def cluster():
 
 
 @pytest.mark.parametrize("name", SCENARIOS, ids=lambda name: name.replace(" ", "_"))
-@pytest.mark.parametrize("client", CLIENTS)
+@pytest.mark.parametrize("client", slow_except(CLIENTS, "libpq_libmariadb", "psycopg2_pymysql", "jdbc"))
 def test_scenario(puppet, name):
     scenario = SCENARIOS[name]
     for database in DATABASES:

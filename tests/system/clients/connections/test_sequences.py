@@ -5,7 +5,7 @@ Each sequence runs in a local transaction, as the only branch, and beside a bran
 The test compares all answers, those of a second writer, the outcome, the data, and the session's settings afterwards.
 Only the differences of doc/guide/differences.md may appear, and the test prints how often they did.
 
---rounds is the number of sequences for all clients together (default: 360).  "contrib/check sequences" runs 10,000.
+--rounds is the number of sequences for all clients together (default: 360).
 """
 import collections
 import math
@@ -244,7 +244,8 @@ def cluster():
         yield cluster
 
 
-@pytest.mark.sequences
+@pytest.mark.slow
+@pytest.mark.hunt(minutes=3, rounds=5000)
 @pytest.mark.parametrize("database", DATABASES)
 @pytest.mark.parametrize("client", CLIENTS)
 def test_a_branch_behaves_like_a_local_transaction(puppet, database, rng, rounds):

@@ -10,7 +10,7 @@ import jvm
 from databases import free_port
 from ecosystem import TESTS
 
-pytestmark = [pytest.mark.long, pytest.mark.ecosystem]
+pytestmark = [pytest.mark.environment("ecosystem")]
 
 OPTIONAL = ("jpa|hibernate|jakarta.persistence|spring-orm|-data-|jms|artemis|flyway|actuator|health"
             "|mybatis|dynamic|jooq")

@@ -21,7 +21,7 @@ from processes import Failure, Process, poll
 from programs import run_tests
 from shop import Gate, listens
 
-pytestmark = [pytest.mark.long, pytest.mark.ecosystem, pytest.mark.timing]
+pytestmark = [pytest.mark.environment("ecosystem"), pytest.mark.timing]
 
 ORDERS = 2000
 VICTIMS = ["program", "agent", "leader"] * 3

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A borrowed connection behaves as in a local transaction, and the answer about its branch is true.
 
-The suite `versions` also runs this module on MySQL (tests/plugins/test_versions.py).
+tests/plugins/test_versions.py also runs this module on MySQL.
 """
 import concurrent.futures
 import contextlib

@@ -7,15 +7,15 @@ every step of the library, and groups of three.
 """
 import pytest
 
-import matrix
 from bank import ACCOUNTS, BALANCE
 from cluster import Cluster, poll
-from enlisted import VERBS, EnlistBank, accounts, cells_of, play
+from enlisted import SERVER_KILLS, EnlistBank, accounts, play
 
 pytestmark = [pytest.mark.asan, pytest.mark.damages]
 
-SHORT = ("kill sent PREPARE TRANSACTION", "kill after XA PREPARE", "kill before XA COMMIT",
-         "stop before COMMIT PREPARED", "txcoord killed", "agent_my killed", "asleep")
+CELLS = ["kill after XA PREPARE", "stop before COMMIT PREPARED", "asleep",
+         *(pytest.param(cell, marks=pytest.mark.slow) for cell in (
+             "kill sent PREPARE TRANSACTION", "kill before XA COMMIT", *SERVER_KILLS))]
 
 
 @pytest.fixture(scope="module")
@@ -32,6 +32,7 @@ def bank(cluster):
     return EnlistBank(cluster, threads=6)
 
 
+@pytest.mark.slow
 def test_without_a_fault(bank):
     bank.start_load()
     bank.await_progress(100)
@@ -39,7 +40,7 @@ def test_without_a_fault(bank):
     bank.check()
 
 
-@pytest.mark.parametrize("cell", matrix.named_cases(cells_of(VERBS), SHORT))
+@pytest.mark.parametrize("cell", CELLS)
 def test_all_is_clean_after(bank, cell, rng, rounds):
     for _ in range(rounds or 1):
         play(bank, cell, rng)

@@ -6,6 +6,7 @@ A step is a moment before, during or after a statement on an enlisted connection
 time than agents and coordinator wait.  Then transfers go on, and everything must be clean as in test_crash_points.py.
 """
 import dataclasses
+import itertools
 import signal
 import time
 
@@ -15,10 +16,9 @@ import matrix
 from bank import ACCOUNTS, BALANCE
 from cluster import Failure, poll
 from enlisted import EnlistBank, accounts
-from members import NotHit
 from processes import is_stopped
 
-pytestmark = [pytest.mark.matrices, pytest.mark.timing]
+pytestmark = [pytest.mark.slow, pytest.mark.timing, pytest.mark.hunt(minutes=4)]
 
 THREADS = 6
 HIT_WITHIN = 60
@@ -50,7 +50,6 @@ NOT_LAST = {"send ROLLBACK": "a statement that fails at the agent is known befor
 
 @dataclasses.dataclass
 class Variant:
-    short: tuple = ()  # patterns of the cells that "contrib/check full" runs
     replicas: int = 1
     load: str = "enlisted"  # "mixed": every other transfer also has a branch that its agent executes
     last_resource: bool = False  # PostgreSQL cannot prepare
@@ -63,8 +62,7 @@ VARIANTS = {
     "mixed": Variant(load="mixed", victims=("app", "agent")),
     "last": Variant(last_resource=True),
     "member": Variant(role="member", victims=("app",)),
-    "group": Variant(("app+leader kill sent * PREPARED", "leader kill after send ENLISTED_DONE",
-                      "app stop before XA COMMIT", "app kill after send COMMIT"), replicas=3, load="mixed"),
+    "group": Variant(replicas=3, load="mixed"),
 }
 
 
@@ -91,11 +89,17 @@ def elsewhere(variant, what):
     return table.get(what)
 
 
-def cases(name):
-    variant = VARIANTS[name]
-    cells = [(who, how, *step) for who in variant.victims for how in ("kill", "stop") for step in steps(variant)]
-    reached = {" ".join(cell[:4]): (cell,) for cell in cells if not elsewhere(variant, cell[3])}
-    return matrix.cases(name, reached, variant.short, lambda _: f"enlist_crash_{name}")
+def pytest_generate_tests(metafunc):
+    cells = []
+    for name, variant in VARIANTS.items():
+        for who, how, (where, what, last) in itertools.product(variant.victims, ("kill", "stop"), steps(variant)):
+            if not elsewhere(variant, what):
+                cell = pytest.param(name, (who, how, where, what, last),
+                                    id=f"{name}-{who} {how} {where} {what}".replace(" ", "_"),
+                                    marks=pytest.mark.xdist_group(f"enlist_crash_{name}"))
+                # Each step runs once with the application as the only victim, and once with a daemon among them.
+                cells.append((f"{where} {what} {who == 'app'}", cell))
+    matrix.each_fault_once(metafunc, "variant, cell", cells)
 
 
 class Cell:
@@ -129,11 +133,11 @@ class Cell:
                 self.bank.await_progress(PROGRESS)
                 self.bank.load.signal(signal.SIGTERM)
             poll(self.is_hit, HIT_WITHIN, "the step")
-        except Failure as failure:
+        except Failure:
             for process in self.processes:
                 process.signal(signal.SIGCONT)
             self.bank.stop_load(kill=True)
-            raise NotHit(f"not hit: {failure}") from None
+            raise
 
     def bring_back(self):
         """Returns how long it took until transfers went on."""
@@ -184,7 +188,6 @@ def start(banks, name):
     return EnlistBank(cluster, THREADS, mix="both" if variant.load == "enlisted" else "any", role=variant.role)
 
 
-@pytest.mark.parametrize("variant, cell", [case for name in VARIANTS for case in cases(name)])
 def test_all_is_clean_after(banks, variant, cell, rng, rounds):
     row = matrix.new_row()
     with banks.use(variant, start) as bank:

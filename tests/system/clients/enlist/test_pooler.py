@@ -111,6 +111,7 @@ def test_shared_sessions(bank, pooler):
     transfers(bank, pooler)
 
 
+@pytest.mark.slow
 def test_sessions_of_their_own(bank, own):
     transfers(bank, own)
 
@@ -207,6 +208,7 @@ def test_a_rollback_does_not_wait_for_a_second_session(apart):
     assert (caught.value.sqlstate, caught.value.retryable) == ("23505", False)
 
 
+@pytest.mark.slow
 def test_the_application_dies_or_stops(bank, pooler):
     bank.pooler, bank.role = pooler, "app"
     for cell in ("kill sent PREPARE TRANSACTION", "kill after XA PREPARE", "stop before PREPARE TRANSACTION"):

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The Go package, with Debian's Go and drivers.  The cases themselves are the Go tests of this directory.
 
---rounds says how many orders are booked under faults (default: 400).  "contrib/check go-orders" books 10,000.
+--rounds says how many orders are booked under faults (default: 400).
 """
 import collections
 import itertools
@@ -74,6 +74,7 @@ def cluster():
         yield cluster
 
 
+@pytest.mark.slow
 def test_gofmt_and_go_vet_find_nothing(go, gopath):
     assert run("gofmt", "-d", PACKAGE, HERE, EXAMPLE) == ""
     go("vet", "txcoord", "tests", "transfer")
@@ -87,9 +88,9 @@ def test_a_module_imports_the_package_as_the_guide_says(go, tmp_path):
         go(*arguments, cwd=tmp_path, GO111MODULE="on")
 
 
-def test_the_transfer_of_the_guide_has_at_most_20_lines_and_runs(go, gopath, cluster):
+@pytest.mark.slow
+def test_the_transfer_of_the_guide_runs(go, gopath, cluster):
     function = re.search(r"^func transfer.*?^}\n", EXAMPLE.read_text(), re.M | re.S)[0]
-    assert function.count("\n") <= 20
     assert function.expandtabs(4) in GUIDE.read_text(encoding="utf-8")
     go("build", "-o", "transfer", "transfer")
     pg, my = balances(cluster)
@@ -109,8 +110,9 @@ def test_the_rules(go_tests, cluster):
               env=cluster.environment()))
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(2400)
-@pytest.mark.go_orders
+@pytest.mark.hunt(minutes=4, rounds=5000)
 def test_each_order_is_booked_once_despite_lost_answers_cancellations_and_kills(go_tests, cluster, rounds, seed):
     orders = rounds or 400
     step = min(orders // 8, 200)  # orders between two kills

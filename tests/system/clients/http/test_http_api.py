@@ -132,6 +132,7 @@ def shop():
 # --- statements and ends
 
 
+@pytest.mark.slow
 def test_memory_is_given_back_after_a_burst(shop):
     """Each body is parsed into many small blocks, which the C library would keep."""
     def megabytes():

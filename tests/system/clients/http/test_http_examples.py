@@ -16,6 +16,8 @@ import examples
 from cluster import balances, poll
 from shop import EXAMPLES, Shop, example
 
+pytestmark = pytest.mark.slow
+
 order = example("order")
 
 

@@ -532,6 +532,7 @@ def send_random_requests(gate, seed):
             break
 
 
+@pytest.mark.hunt(minutes=2, rounds=1500)
 def test_no_order_of_requests_and_no_false_reply_ends_a_daemon(shop, rounds, seed):
     """This test comes last, because it leaves mixed transactions."""
     gate = Gate(shop, "--max-transactions", "500", name="misled", keys=shop.gate).start()

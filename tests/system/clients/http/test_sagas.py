@@ -104,6 +104,7 @@ def client(shop):
         yield client
 
 
+@pytest.mark.slow
 def test_the_example_ships_or_compensates(shop):
     def order(*arguments):
         return shop.run(sys.executable, "-B", os.path.join(TOP, "doc/examples/saga_order.py"), *arguments,
@@ -570,6 +571,7 @@ with txcoord.Client(sys.argv[1]) as client:
 """
 
 
+@pytest.mark.slow
 def test_killed_workers_lose_and_repeat_nothing(shop, client):
     def worker():
         shop.others.append(Process([sys.executable, "-B", "-c", WORKER, shop.endpoint], shop.path("worker.log"),

@@ -56,6 +56,7 @@ def shop():
         yield shop
 
 
+@pytest.mark.slow
 def test_calls_in_any_order_have_their_effect_once(shop):
     """Every sequence of three calls, which has all ways to lose, repeat and reorder them; and calls at the same
     moment."""
@@ -396,6 +397,7 @@ class Cell(order.Gate):
         assert not {"confirm", "cancel"} <= set(calls), f"one kind of end: {calls}"
 
 
+@pytest.mark.slow
 def test_a_kill_at_any_step_tears_nothing(shop):
     shop.postgres.psql("-c", """
         CREATE FUNCTION pause() RETURNS trigger LANGUAGE plpgsql

@@ -15,7 +15,7 @@ from cluster import poll
 from databases import free_port
 from paths import TOP
 
-pytestmark = [pytest.mark.activemq, pytest.mark.damages]
+pytestmark = [pytest.mark.slow, pytest.mark.damages]
 
 CLIENT = ["activemq-client", "geronimo-jms_1.1_spec", "geronimo-j2ee-management-1.1-spec", "hawtbuf", "slf4j-api",
           "slf4j-nop", "postgresql", "mariadb-java-client"]
@@ -297,6 +297,7 @@ def test_the_jvm_is_stopped_at_every_step(world):
     world.check(orders, committed)
 
 
+@pytest.mark.hunt(minutes=5, rounds=10)
 def test_random_kills_under_load(world, rounds, seed):
     """The time counts from the signal, or from the return of the broker."""
     chance = random.Random(seed)
@@ -326,7 +327,6 @@ def test_random_kills_under_load(world, rounds, seed):
         assert world.settle() == committed
 
 
-@pytest.mark.long
 def test_the_broker_takes_a_received_message_back_from_a_stopped_jvm(world):
     """ActiveMQ ignores setTransactionTimeout.  It closes a silent connection after about a minute."""
     shop = world.shop()

@@ -17,7 +17,7 @@ from cluster import poll
 from processes import is_stopped
 from teller import SOURCES, Order, Teller, ledgers, locked, prepared
 
-pytestmark = pytest.mark.java_kills
+pytestmark = pytest.mark.slow
 
 ACCOUNTS, BALANCE = 100, 1000000
 PATIENCE = 120
@@ -172,6 +172,7 @@ def check_load(cluster, teller, file):
     return found
 
 
+@pytest.mark.hunt(minutes=5, rounds=10)
 @signals
 def test_at_random_under_load(cluster, path, number, limit, rounds, seed):
     rng, times, left = random.Random(seed), [], []

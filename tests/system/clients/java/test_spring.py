@@ -4,7 +4,7 @@ import examples
 import jvm
 import pytest
 
-pytestmark = pytest.mark.damages
+pytestmark = [pytest.mark.slow, pytest.mark.damages]
 
 CLASSES = ["SpringTest", "JpaTest"]
 

@@ -5,7 +5,7 @@ import pytest
 from cluster import poll
 from programs import from_conda
 
-pytestmark = [pytest.mark.long, pytest.mark.java_threads]
+pytestmark = [pytest.mark.environment]
 
 # The test stops the coordinator while 1,000 transactions prepare.  Nobody may give them up in that time.
 PATIENT = {"lease": "60s", "scan": "60s", "inquiry": "30s", "heartbeat": "2s"}
@@ -14,7 +14,7 @@ PATIENT = {"lease": "60s", "scan": "60s", "inquiry": "30s", "heartbeat": "2s"}
 @pytest.mark.parametrize("version", [21, 25])
 def test_virtual_threads(tmp_path, monkeypatch, version):
     path = jvm.javac(tmp_path, [f"{jvm.TESTS}/txcoord/VirtualThreadsTest.java"], *jvm.JUNIT, *jvm.JDBC)
-    monkeypatch.setenv("JAVA_HOME", f"{from_conda(f'openjdk{version}', f'openjdk={version}')}/lib/jvm")
+    monkeypatch.setenv("JAVA_HOME", f"{from_conda(f'openjdk={version}')}/lib/jvm")
     with jvm.jdbc_cluster(rows=1000, settings=PATIENT, agents=("pg", "my", "xa")) as cluster:
         cluster.sections["xa"] = jvm.purse(cluster, "a") + jvm.purse(cluster, "b")
         cluster.start_daemons()

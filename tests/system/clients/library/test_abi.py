@@ -70,6 +70,7 @@ def transfer_in_each_way(cluster, program, **variables):
     assert balances(cluster) == (pg - 15, my + 15)
 
 
+@pytest.mark.slow
 def test_a_program_runs_with_a_library_whose_structs_have_grown(cluster, grown, tmp_path):
     """AddressSanitizer sees a read beyond one of the program's structs."""
     sources = [path for path in Path(TOP, "src/libtxcoord").rglob("*.c") if not path.name.startswith("enlist_")]

@@ -43,6 +43,7 @@ def with_pqxx(cluster, text):
     return program, cluster.endpoint, cluster.postgres.conninfo("app")
 
 
+@pytest.mark.slow
 def test_the_example_with_pqxx(cluster):
     transfer = examples.runner(cluster, *with_pqxx(cluster, EXAMPLE.read_text()))
     examples.check_commit(cluster, transfer, 5)
@@ -50,6 +51,7 @@ def test_the_example_with_pqxx(cluster):
     assert examples.blocks("doc/guide/cpp.md", "cpp")[0] in EXAMPLE.read_text()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("refuses, debited", [(1, 0), (0, 5)])
 def test_a_work_of_pqxx_tears_only_without_the_option(cluster, refuses, debited):
     text = EXAMPLE.read_text().replace("nontransaction", "work").replace("commit = 1", f"commit = {refuses}")
@@ -59,10 +61,9 @@ def test_a_work_of_pqxx_tears_only_without_the_option(cluster, refuses, debited)
     assert balances(cluster) == (pg - debited, my)
 
 
-@pytest.mark.long
-@pytest.mark.mysqlclient
+@pytest.mark.environment
 def test_the_library_of_mysql_is_refused(cluster):
-    mysql = from_conda("mysql-devel=8", "mysql-devel=8", "mysql-server=8")
+    mysql = from_conda("mysql-devel=8.4", "mysql-server=8.4")
     program = compile_program(cluster, cluster.write("other.c", OTHER_LIBRARY), f"-I{mysql}/include/mysql",
                               f"{mysql}/lib/libmysqlclient.so", f"-Wl,-rpath,{mysql}/lib")
     assert "the program uses another client library" in run(program, env=cluster.environment())

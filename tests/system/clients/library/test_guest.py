@@ -32,6 +32,7 @@ def test_a_thread_ends_after_dlclose(cluster):
     run(cluster.path("unload"), "libtxcoord-tx.so.2", env=cluster.environment())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way", ["exec", "oneshot", "batch", "own"])
 def test_each_request_for_a_resource_is_refused_in_turn(cluster, way):
     """Each run has an account of its own, because an aborted one keeps its locks until its lease ends."""

@@ -57,6 +57,7 @@ def silent(cluster, part):
         victim.signal(signal.SIGCONT)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("words, amount", [
     ("begin list commit", 5), ("begin oneshot", 5), ("begin_batch oneshot", 5), ("run", 5), ("run_shot", 5),
     (f"{OWN} commit are_reusable", 5), (f"{OWN} rollback are_reusable", 0), ("begin enlist_pg debit exec_my commit", 5),

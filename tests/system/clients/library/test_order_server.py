@@ -14,7 +14,7 @@ from library import LATE_MS, bank, compile_program, flags_of
 from paths import TOP
 from processes import is_stopped
 
-pytestmark = pytest.mark.asan
+pytestmark = [pytest.mark.slow, pytest.mark.asan]
 ORDERS = range(1, 1001)
 
 

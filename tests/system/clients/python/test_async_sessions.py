@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""SQLAlchemy's AsyncSession.  The suite "ecosystem" runs this module again with the current versions."""
+"""SQLAlchemy's AsyncSession.  test_shops.py runs this module again with the current versions."""
 import asyncio
 
 import pytest

@@ -17,6 +17,8 @@ import txcoord
 from cluster import Cluster
 from databases import MYSQLD
 
+pytestmark = [pytest.mark.hunt(minutes=2, rounds=5000), pytest.mark.slow]
+
 D = decimal.Decimal
 MOMENT = datetime.datetime(2026, 6, 30, 23, 30, 0, 250000)
 VALUES = {

@@ -1694,6 +1694,7 @@ def test_the_example_runs(cluster):
     assert balances(cluster, 1) == (before[0] - 5, before[1] + 5), "moved"
 
 
+@pytest.mark.slow
 def test_its_types_are_right(cluster):
     done = subprocess.run([sys.executable, "-m", "mypy", "--strict", "--cache-dir=/dev/null", "-p", "txcoord"],
                           cwd=cluster.folder, text=True,

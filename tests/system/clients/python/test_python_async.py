@@ -664,6 +664,7 @@ async def test_a_cancelled_statement_of_an_enlisted_connection_rolls_back(cluste
     assert balances(cluster, 18) == (BALANCE, BALANCE), "nothing moved"
 
 
+@pytest.mark.slow
 @in_event_loop
 async def test_a_task_that_is_cancelled_at_any_moment_knows_the_outcome(cluster, client):
     """Until all has happened: a rollback, and a commit that went on, with connections of each kind."""
@@ -902,6 +903,7 @@ async def served(cluster):
     assert await asyncio.to_thread(server.stop) in (0, -signal.SIGTERM), "it ends"
 
 
+@pytest.mark.slow
 @in_event_loop
 async def test_the_fastapi_example_transfers(cluster, client):
     def order(debit, credit, amount):

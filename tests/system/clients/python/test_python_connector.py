@@ -11,6 +11,8 @@ from cluster import Cluster, balances
 from enlisted import accounts
 from programs import run
 
+pytestmark = pytest.mark.slow
+
 connector = None  # the module, which the fixture `driver` installs
 
 GIVE = "UPDATE acct SET bal = bal + 5 WHERE id = 1"

@@ -245,6 +245,7 @@ def late(*_):
     raise Late
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(0)  # The test has its own handler for SIGALRM.
 def test_an_interrupt_at_any_step_is_raised_and_tears_nothing(cluster, client):
     signal.signal(signal.SIGALRM, late)

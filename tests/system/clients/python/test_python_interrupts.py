@@ -13,7 +13,7 @@ import pytest
 from cluster import Cluster
 from paths import PYTHONPATH
 
-pytestmark = pytest.mark.interrupts
+pytestmark = [pytest.mark.slow, pytest.mark.hunt(minutes=5, rounds=3000)]
 
 PROGRAM = os.path.join(os.path.dirname(__file__), "interrupted_rounds.py")
 KINDS = ("signals", "forks", "greenlets", "tasks")

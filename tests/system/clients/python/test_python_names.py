@@ -376,6 +376,7 @@ async def test_a_cancelled_task_stops_waiting(client, aio):
 # --- the example
 
 
+@pytest.mark.slow
 def test_the_example_replaces_a_killed_and_a_stopped_leader(cluster, client):
     workers = {}
 

@@ -19,6 +19,8 @@ import txcoord
 from cluster import Cluster, Process, balances, poll
 from paths import PYTHONPATH
 
+pytestmark = pytest.mark.slow
+
 PATIENCE = 60  # seconds
 REQUESTS = 6
 

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Users' own tests: txcoord dev --temporary, the fixtures for pytest, and the runner for Django leave nothing behind.
 
-The suite "ecosystem" runs this module again, with TXC_USERS_PYTHON set to a Python into which pip has installed
+test_shops.py runs this module again, with TXC_USERS_PYTHON set to a Python into which pip has installed
 txcoord.
 """
 import os
@@ -167,6 +167,7 @@ def test_the_fixture_with_pytest_django(django_project, python):
     assert "4 passed" in python("-m", "pytest", *plugin, "--ds=settings", "-o", "usefixtures=txcoord_endpoint")
 
 
+@pytest.mark.slow
 def test_the_runner_for_django(django_project, python):
     for options in ["--keepdb"], ["--keepdb", "--parallel=2"], []:
         assert "Ran 4 tests" in python("-m", "django", "test", "--settings=settings", "--noinput", *options)

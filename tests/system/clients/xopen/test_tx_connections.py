@@ -4,7 +4,7 @@
 In each cell a load of such programs (bank_tx) is killed (SIGKILL) or stopped (SIGSTOP) before, while or after a
 statement of tx_commit or tx_rollback, or a server is killed while it goes on; then everything must be clean without an
 operator: nothing prepared, both ledgers equal, all that was told true.  Behind that: what programs do right and wrong,
-an XA switch, examples.  With --long there is a cell for every statement, every place and both signals.
+an XA switch, examples.
 """
 import os
 import subprocess
@@ -14,11 +14,12 @@ import pytest
 import matrix
 from bank import ACCOUNTS, BALANCE
 from cluster import Cluster, balances, poll
-from enlisted import VERBS, EnlistBank, accounts, cells_of, configuration, play
+from enlisted import SERVER_KILLS, EnlistBank, accounts, configuration, play
 
 pytestmark = [pytest.mark.asan, pytest.mark.damages]
 
-SHORT = ("kill after XA PREPARE", "kill before XA COMMIT", "postgres killed")
+VERBS = ("BEGIN", "PREPARE TRANSACTION", "COMMIT PREPARED", "ROLLBACK PREPARED", "ROLLBACK",
+         "SELECT txcoord.mark_enlisted", "XA START", "XA END", "XA PREPARE", "XA COMMIT", "XA ROLLBACK")
 THREADS = 6
 CASES = 17  # of tx_connection_calls
 
@@ -97,6 +98,19 @@ def purse(cluster):
     return cluster.purse
 
 
+def pytest_generate_tests(metafunc):
+    if "cell" not in metafunc.fixturenames:
+        return
+
+    def case(fault, cell):
+        return fault, pytest.param(cell, id=cell.replace(" ", "_"),
+                                   marks=[] if fault == "before XA COMMIT" else pytest.mark.slow)
+
+    cells = [case(f"{where} {verb}", f"{how} {where} {verb}")
+             for verb in VERBS for where in ("before", "sent", "after") for how in ("kill", "stop")]
+    matrix.each_fault_once(metafunc, "cell", cells + [case(cell, cell) for cell in (*SERVER_KILLS, "asleep")])
+
+
 class TestUnderLoad:
     @pytest.fixture(scope="class")
     def bank(self, cluster):
@@ -105,13 +119,14 @@ class TestUnderLoad:
         cluster.postgres.psql("-c", "UPDATE acct SET bal = 1000")
         cluster.mariadb.sql("UPDATE acct SET bal = 1000")
 
+    @pytest.mark.slow
     def test_without_a_fault(self, bank):
         bank.start_load()
         bank.await_progress(100)
         bank.stop_load()
         bank.check()
 
-    @pytest.mark.parametrize("cell", matrix.named_cases(cells_of(verb for verb in VERBS if verb != "COMMIT"), SHORT))
+    @pytest.mark.hunt(minutes=2)
     def test_all_is_clean_after(self, bank, cell, rng, rounds):
         for _ in range(rounds or 1):
             play(bank, cell, rng)

@@ -9,6 +9,7 @@ import pytest
 
 import txcoord
 from advice import await_problem, follow_until_healthy
+from cases import slow_except
 from cluster import Cluster, poll
 from copies import commit_in_mariadb, commit_in_postgres
 from databases import MYSQLD, Postgres
@@ -39,7 +40,7 @@ def replica_survives_two_carts(site, replica, cart):
     return "Lock wait" not in replica.sql("SHOW SLAVE STATUS")
 
 
-@pytest.mark.parametrize("choice", ["repair", "accept"])
+@pytest.mark.parametrize("choice", slow_except(["repair", "accept"], "repair"))
 def test_the_default_binlog_format_is_unhealthy(site, choice):
     site.start_servers(mariadb=["--log-bin=bin", "--server-id=1"])
     site.mariadb.sql("CREATE TABLE item (cart INT, sku INT, n INT, PRIMARY KEY (cart, sku))")
@@ -61,6 +62,7 @@ def test_the_default_binlog_format_is_unhealthy(site, choice):
     assert replica_survives_two_carts(site, replica, 1) == (choice == "repair")
 
 
+@pytest.mark.slow
 def test_a_table_without_a_key_is_a_warning_with_a_binary_log(site):
     site.start_servers(mariadb=BINARY_LOG)
     site.mariadb.sql("CREATE DATABASE `bank-2`; CREATE TABLE `bank-2`.remote (n INT); CREATE TABLE notes (n INT)")
@@ -76,6 +78,7 @@ def test_a_table_without_a_key_is_a_warning_with_a_binary_log(site):
 # --- neighbours
 
 
+@pytest.mark.slow
 def test_a_cluster_ignores_the_branches_of_another_database_of_its_server(site):
     site.start_servers().adopt().create("bank_staging")
     program = start_program(site)
@@ -93,6 +96,7 @@ def test_a_cluster_ignores_the_branches_of_another_database_of_its_server(site):
         assert prepared(site) == 2
 
 
+@pytest.mark.slow
 def test_two_databases_leave_connections_to_other_programs(site):
     site.start_servers().create("bank2")
     site.agents = ("both",)
@@ -124,6 +128,7 @@ def test_two_databases_leave_connections_to_other_programs(site):
         assert not [payment.exception() for payment in payments if payment.exception()]
 
 
+@pytest.mark.slow
 def test_a_server_with_33_databases_has_restore_points(site):
     site.start_servers(mariadb=[*BINARY_LOG, "--max-connections=400", "--loose-gtid-mode=ON",
                                 "--loose-enforce-gtid-consistency"])
@@ -140,6 +145,7 @@ def test_a_server_with_33_databases_has_restore_points(site):
 # --- existing jobs
 
 
+@pytest.mark.slow
 def test_the_owner_dumps_and_restores(site):
     site.start_servers().adopt()
     assert site.transfer()
@@ -154,6 +160,7 @@ def test_the_owner_dumps_and_restores(site):
     assert site.transfer()
 
 
+@pytest.mark.slow
 def test_a_dump_from_before_the_setup_is_noticed_in_an_empty_database(site):
     site.start_servers().shell(f"pg_dump -Fc >bank.dump; {MY_DUMP} bank >bank.sql")
     assert all("restores need care" in site.setup(kind, "--dry-run").stderr for kind in KINDS)
@@ -167,6 +174,7 @@ def test_a_dump_from_before_the_setup_is_noticed_in_an_empty_database(site):
         await_problem(site, f"bank_{kind}: .*another database")
 
 
+@pytest.mark.slow
 def test_other_roles_that_dump_are_named(site):
     site.start_servers()
     site.postgres.psql("-c", "ALTER DATABASE bank OWNER TO postgres; CREATE ROLE backup LOGIN; GRANT SELECT ON acct, "
@@ -177,10 +185,10 @@ def test_other_roles_that_dump_are_named(site):
     site.shell(PROCEDURES["dump-role"] + "pg_dump -U backup", ROLE="backup")
 
 
+@pytest.mark.slow
 def test_a_subscriber_of_all_tables_is_named_and_goes_on(site):
     site.start_servers(postgres=["wal_level=logical"])
-    site.others.append(subscriber := Postgres(site.path("pg2"), ["wal_retrieve_retry_interval=200"],
-                                              template="postgres"))
+    site.others.append(subscriber := Postgres(site.path("pg2"), ["wal_retrieve_retry_interval=200"]))
     subscriber.start()
     subscriber.psql("-c", "CREATE DATABASE bank", database="postgres")
     site.shell(f"pg_dump --schema-only --no-owner | psql '{subscriber.conninfo()}'; psql -c 'CREATE PUBLICATION "
@@ -197,6 +205,7 @@ def test_a_subscriber_of_all_tables_is_named_and_goes_on(site):
     poll(lambda: subscriber.rows(total) == site.postgres.rows(total), 60, "the subscriber has all transfers")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_a_cleaner_is_named_and_its_damage_is_repaired(site, kind):
     site.start_servers()
@@ -214,6 +223,7 @@ def test_a_cleaner_is_named_and_its_damage_is_repaired(site, kind):
     poll(site.transfer, 30, "a transfer commits")
 
 
+@pytest.mark.slow
 def test_a_restore_of_everything_is_reported_as_that(site):
     site.start_servers().adopt()
     site.mariadb.sql("ALTER TABLE acct ADD twice BIGINT AS (2 * bal)")
@@ -261,6 +271,7 @@ def test_the_removal_leaves_nothing(site):
     assert site.definitions() == before
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("grant", ["GRANT RELOAD ON *.*", "GRANT EXECUTE ON PROCEDURE bank2.bank_fill",
                                    "CREATE ROLE staff; GRANT staff"])
 def test_the_removal_keeps_an_account_that_has_got_other_privileges(site, grant):

@@ -14,7 +14,7 @@ from databases import MYSQLD, MariaDb, Postgres, free_port
 from owned import BINARY_LOG, KINDS, MY_DUMP, MY_SHELL, PROCEDURES, Owned
 from programs import from_conda, run_tests
 
-pytestmark = [pytest.mark.long, pytest.mark.jobs, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.environment("jobs"), pytest.mark.timeout(1800)]
 
 OWNER, ADMINISTRATOR = BOTH = ("owner", "administrator")
 MY_CHECK = "mysqlcheck" if MYSQLD else "mariadb-check"
@@ -197,13 +197,12 @@ def test_replicas_are_seeded(site):
     replicas = []
 
     def seed_mariadb():
-        replicas.append(replica := MariaDb(site.path(f"seed{len(replicas)}"), [f"--server-id={len(replicas) + 2}"],
-                                           template="mariadb"))
+        replicas.append(replica := MariaDb(site.path(f"seed{len(replicas)}"), [f"--server-id={len(replicas) + 2}"]))
         return site.start_shell(f"rm -r $SEED; {PROCEDURES['seed']} chown -R --reference=$SEED/.. $SEED",
                                 SEED=replica.data)
 
     seed_mariadb().finish()
-    site.others.append(subscriber := Postgres(site.path("subscriber"), template="postgres"))
+    site.others.append(subscriber := Postgres(site.path("subscriber")))
     subscriber.start()
     subscriber.psql("-c", "CREATE DATABASE bank", database="postgres")
     site.shell(f"pg_dump --schema-only --no-owner | psql '{subscriber.conninfo()}'; psql -c 'CREATE PUBLICATION "
@@ -244,7 +243,6 @@ def upgrade(site, version):
 def postgresql_16(monkeypatch):
     """pg_upgrade can fail if the old server has a later patch than the new one.  So all come from one source."""
     monkeypatch.setenv("TXC_PG_BIN", f"{from_conda('postgresql=16')}/bin")
-    monkeypatch.setenv("TXC_TEMPLATES", "")
 
 
 def test_the_servers_are_upgraded(postgresql_16, site):
@@ -279,8 +277,7 @@ def test_the_databases_are_restored_renamed_moved_and_given_up(site):
     for victim in site.postgres, site.mariadb:
         victim.kill()
     site.shell("rm -r ../pg ../my")
-    site.postgres, site.mariadb = Postgres(site.path("pg"),
-                                           template="postgres"), MariaDb(site.path("my"), template="mariadb")
+    site.postgres, site.mariadb = Postgres(site.path("pg")), MariaDb(site.path("my"))
     site.postgres.start()
     site.mariadb.start()
     site.shell(f"""psql -f ../roles.sql postgres; pg_restore --create --exit-on-error -d postgres ../bank.dump
@@ -298,8 +295,8 @@ def test_the_databases_are_restored_renamed_moved_and_given_up(site):
 
 
 def test_the_same_with_mysql():
-    mysql = from_conda("mysql=8.4", "mysql-server=8.4", "mysql-client=8.4")
+    mysql = from_conda("mysql-server=8.4", "mysql-client=8.4")
     # Debian's Percona Toolkit predates MySQL 8.4.
     mariadb_only = "binlog_format or seeded or upgraded or online or same_with"
-    run_tests("system/operations/dba", "--long", "-k", f"not ({mariadb_only} or (test_a_job and not my))",
+    run_tests("system/operations/dba", "-k", f"not ({mariadb_only} or (test_a_job and not my))",
               TXC_MYSQLD=f"{mysql}/bin/mysqld")

@@ -39,6 +39,7 @@ def start_waiting(site, kind, statement):
     return shell
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind, statement", STATEMENTS)
 def test_a_dead_programs_branch_ends_after_a_restart_of_all_daemons(site, kind, statement):
     site.start_servers().adopt()
@@ -53,7 +54,8 @@ def test_a_dead_programs_branch_ends_after_a_restart_of_all_daemons(site, kind, 
     site.await_health()
 
 
-@pytest.mark.parametrize("point", ["append.before.COMMIT", "send.before.PHASE2_COMMIT"])
+@pytest.mark.parametrize("point", ["send.before.PHASE2_COMMIT",
+                                   pytest.param("append.before.COMMIT", marks=pytest.mark.slow)])
 @pytest.mark.parametrize("kind, statement", STATEMENTS[1:3])
 def test_a_commit_ends_after_a_restart_of_the_coordinator(site, kind, statement, point):
     site.settings["lease"] = "60s"
@@ -69,6 +71,7 @@ def test_a_commit_ends_after_a_restart_of_the_coordinator(site, kind, statement,
     site.await_health()
 
 
+@pytest.mark.slow
 def test_a_lock_that_the_agent_cannot_pass_is_named(site):
     site.start_servers().adopt()
     start_program(site)
@@ -130,6 +133,7 @@ def pages_read(site):
             int(site.mariadb.rows("SHOW GLOBAL STATUS LIKE 'Innodb_buffer_pool_read_requests'")[0][1]))
 
 
+@pytest.mark.slow
 def test_the_agent_does_not_read_deleted_markers(site):
     site.settings["scan"] = "1s"
     # The pages that autovacuum reads would be counted, too.  MariaDB gets its default sizes.
@@ -184,8 +188,8 @@ def processor_seconds(server):
     return ticks / os.sysconf("SC_CLK_TCK")
 
 
-@pytest.mark.long
-@pytest.mark.jobs
+@pytest.mark.slow
+@pytest.mark.timing
 def test_the_cost_of_an_idle_agent_beside_three_million_deleted_markers(site):
     site.start_servers(mariadb=["--innodb-buffer-pool-size=2G", "--loose-innodb-log-file-size=1G"]).adopt()
     site.stop_agents()  # They would read the markers again and again, while one transaction inserts them all.

@@ -11,7 +11,6 @@ import pytest
 import txcoord
 from backups import PROCEDURES, RMS, entry, new_site
 from cluster import poll
-from copies import SMALL
 from databases import MariaDb
 
 DUMP = 'txctl dump "$DUMP"'
@@ -51,7 +50,7 @@ def test_a_dump_that_could_be_wrong_fails_and_leaves_no_file(site, words, status
 
 
 def test_a_dump_of_another_server_is_refused(site):
-    other = MariaDb(site.cluster.path("other"), SMALL, template="mariadb")
+    other = MariaDb(site.cluster.path("other"))
     site.cluster.others.append(other)
     other.start()
     other.sql("CREATE DATABASE bank", database=None)
@@ -112,6 +111,7 @@ def test_a_point_warns_of_a_table_whose_changes_may_not_replay(site):
     assert "bank_my: the table keyless has no primary key" in said
 
 
+@pytest.mark.slow
 def test_a_row_beyond_the_default_packet_size_is_dumped_and_restored(site):
     mariadb, size = site.cluster.mariadb, 26_000_000
     mariadb.sql("SET GLOBAL max_allowed_packet = 32 * 1024 * 1024")
@@ -124,6 +124,7 @@ def test_a_row_beyond_the_default_packet_size_is_dumped_and_restored(site):
         mariadb.sql("DROP TABLE IF EXISTS large; RESET MASTER")
 
 
+@pytest.mark.slow
 def test_a_dump_is_whole_after_a_void_attempt(site):
     """The first mariadb-dump misses a commit, which passes when the pause has reached its limit."""
     cluster, real = site.cluster, shutil.which("mariadb-dump")

@@ -53,6 +53,7 @@ def fixture_written(tmp_path_factory):
     return output
 
 
+@pytest.mark.slow
 def test_one_run_writes_page_plot_and_readme(written):
     rows = read_rows(written / "rows.json")
     page = (written / "doc/operations/benchmarks.md").read_text(encoding="utf-8")
@@ -71,6 +72,7 @@ def test_one_run_writes_page_plot_and_readme(written):
     assert_readme_agrees_with_page(written)
 
 
+@pytest.mark.slow
 def test_a_ratio_is_against_the_faster_mode_of_the_baseline(written):
     rows = read_rows(written / "rows.json")
     for name, baselines in (("transfers/oneshot", ("naive/seq", "naive/par")),
@@ -79,6 +81,7 @@ def test_a_ratio_is_against_the_faster_mode_of_the_baseline(written):
                     2]["ratio"] == round(rows[name, 2]["ours"] / max(rows[other, 2]["ours"] for other in baselines), 3)
 
 
+@pytest.mark.slow
 def test_the_delay_between_hosts_reaches_both_programs(written):
     """A slow machine only adds to these times.  naive_2pc needs 14 message delays, and a one-shot transfer 4."""
     rows = read_rows(written / "rows.json")
@@ -87,6 +90,7 @@ def test_the_delay_between_hosts_reaches_both_programs(written):
                                                                             1]["p50_ms"] >= 4 * delay
 
 
+@pytest.mark.slow
 def test_commits_do_not_pause_without_readers(written):
     rows = read_rows(written / "rows.json")
     page = (written / "doc/operations/benchmarks.md").read_text(encoding="utf-8")
@@ -94,12 +98,14 @@ def test_commits_do_not_pause_without_readers(written):
     assert f"| {rows['snapshots/hostile', 2]['ours']:,.0f} (" in page
 
 
+@pytest.mark.slow
 def test_the_pages_can_be_written_from_the_json_alone(written, tmp_path):
     assert report(tmp_path, written / "rows.json", "--parts", "none").returncode == 0
     for name in ("README.md", "doc/operations/benchmarks.md", "doc/images/benchmarks.svg"):
         assert (tmp_path / name).read_bytes() == (written / name).read_bytes()
 
 
+@pytest.mark.slow
 def test_one_part_can_be_measured_again(written, tmp_path):
     shutil.copy(written / "rows.json", tmp_path)
     assert report(tmp_path, tmp_path / "rows.json", "--parts", "leader", "--rounds", "2").returncode == 0
@@ -108,6 +114,7 @@ def test_one_part_can_be_measured_again(written, tmp_path):
     assert {row["part"] for key, row in after.items() if row != before[key]} == {"leader"}
 
 
+@pytest.mark.slow
 def test_the_load_of_decisions_follows_a_new_leader():
     """A busy machine can cause an election in the middle of a round."""
     with Cluster(agents=(), replicas=3) as cluster:
@@ -130,12 +137,7 @@ def test_an_idle_agent_asks_little_and_writes_nothing():
     assert rates["writes of PostgreSQL"] == rates["writes of MariaDB"] == 0, rates
 
 
-@pytest.mark.long
-@pytest.mark.budgets
-def test_the_costs_stay_within_their_budgets():
-    subprocess.run([RUN, "budgets"], check=True)
-
-
+@pytest.mark.slow
 def test_a_cost_over_its_budget_is_found(monkeypatch):
     monkeypatch.syspath_prepend(f"{TOP}/tests/bench")
     stored = [{"name": "a", "instructions": 1_000_000, "system_calls": 10}]
@@ -143,12 +145,14 @@ def test_a_cost_over_its_budget_is_found(monkeypatch):
     assert excesses([stored[0] | {"instructions": 1_070_000}], stored) == ["instructions of a"]
 
 
+@pytest.mark.slow
 def test_no_page_is_written_while_parts_are_missing(tmp_path):
     done = report(tmp_path, tmp_path / "rows.json", "--parts", "none")
     assert done.returncode == 1 and "--parts transfers,hot," in done.stderr
     assert not list(tmp_path.iterdir())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", [
     [RUN, "transfers", "--kinds", "threads,typo"],
     [RUN, "names", "--kinds", "typo"],

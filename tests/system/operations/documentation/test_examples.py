@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from cases import slow_except
 from cluster import Cluster
 from enlisted import accounts, configuration
 from examples import blocks, check_commit, check_refusals, check_unknown_outcome, runner
@@ -66,12 +67,14 @@ def program(cluster, name):
     return runner(cluster, *command, *arguments_of(cluster, name))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", PROGRAMS)
 def test_the_program_moves_all_or_nothing(cluster, name):
     check_commit(cluster, program(cluster, name), PROGRAMS[name][1])
     check_refusals(cluster, program(cluster, name))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", PROGRAMS)
 def test_the_program_reports_an_unknown_outcome(cluster, name):
     check_unknown_outcome(cluster, program(cluster, name), 100 if name == "tutorial.c" else 5)
@@ -95,7 +98,7 @@ def completed(cluster, block):
     return runner(cluster, sys.executable, "-c", block, *arguments_of(cluster, "transfer_django.py"))
 
 
-@pytest.mark.parametrize("name", transfers_of("python"))
+@pytest.mark.parametrize("name", slow_except(transfers_of("python"), "README.md-0"))
 def test_the_python_of_a_page_moves_all_or_nothing(cluster, name):
     block = transfers_of("python")[name]
     check_commit(cluster, completed(cluster, block), 10 if "django" in block else 5)  # That block shows two ways.

@@ -2,7 +2,7 @@
 """Many backups under load by the commands of doc/operations/backups.md, and the restores that show why the page has its
 steps.
 
-Needs root.  The suite "backups" of contrib/check runs this module.
+The tests need root.
 """
 import os
 import shlex
@@ -14,9 +14,7 @@ from backups import PROCEDURES, RESTORE, new_site
 from cluster import poll
 from databases import setup_command
 
-pytestmark = [pytest.mark.long, pytest.mark.backups]
-
-DUMPS, RESTORES = 20, 5
+pytestmark = pytest.mark.slow
 
 
 @pytest.fixture
@@ -25,10 +23,11 @@ def site():
         yield site
 
 
-def test_dumps_under_load(site):
+@pytest.mark.hunt(minutes=8, rounds=8)
+def test_dumps_under_load(site, rounds):
     dumps = []
     with site.load() as bank:
-        for _ in range(DUMPS):
+        for _ in range(rounds or 3):
             site.use_new_directory()
             before = site.commit()
             site.do("dump")
@@ -38,7 +37,7 @@ def test_dumps_under_load(site):
     for site.directory, before, after in dumps:
         site.do("dump-restore", "start")
         sizes.append(len(site.assert_whole(has=[before], lacks=[after])))
-    print(f"\n{DUMPS} dumps are whole; their transfers: {sizes}")
+    print(f"\n{len(dumps)} dumps are whole; their transfers: {sizes}")
 
 
 def test_a_dump_is_restored_on_servers_without_its_accounts(site):
@@ -65,9 +64,10 @@ def test_a_dump_is_restored_on_servers_without_its_accounts(site):
     site.commit()
 
 
-def test_restores_under_load(site):
+@pytest.mark.hunt(minutes=8, rounds=8)
+def test_restores_under_load(site, rounds):
     """The agent is killed under load, so the coordinator has commits that have not ended."""
-    for _ in range(RESTORES):
+    for _ in range(rounds or 1):
         site.use_new_directory()
         with site.load(kill=True) as bank:
             site.do("base")

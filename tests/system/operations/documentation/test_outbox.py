@@ -185,6 +185,7 @@ def test_a_paused_relay_sends_only_copies_and_gives_way(outbox):
     assert outbox.drained()[4:] in (["b", "d"], ["d"])
 
 
+@pytest.mark.slow
 def test_kills_under_load_lose_nothing_and_keep_the_order_of_each_account(cluster, outbox):
     """Two threads share each account.  A message has the account's new balance, so the right order is known."""
     accounts, done = (3, 4), threading.Event()

@@ -18,6 +18,8 @@ from fates import judge, prepared, worst_of_each
 from manual import Machine, read_procedures
 from transfer import balances, transferred
 
+pytestmark = pytest.mark.slow
+
 PROCEDURES = read_procedures("operations/runbook.md")
 FOUND = 3  # exit status of "txctl lost": there is something
 

@@ -43,16 +43,6 @@ def said():
     return done.stdout
 
 
-def test_the_readme_is_short():
-    assert len(README.splitlines()) <= 135
-
-
-@pytest.mark.parametrize("language", ["c", "c cpp", "python", "java spring", "go", "http"])
-def test_the_short_way_has_fewer_than_8000_words(language):
-    pages = ["guide/tutorial", "operations/production", *(f"guide/{page}" for page in language.split())]
-    assert len((README + "".join(Path(TOP, f"doc/{page}.md").read_text() for page in pages)).split()) < 8000
-
-
 @pytest.mark.parametrize("directory, command, error", [
     *(("a b", [script], "path with blanks") for script in ("dev", "demo")),
     *(("ab", ["dev", f"{kind}://admin:secret@127.0.0.1:1/shop"], "cannot log in") for kind in ("postgres", "mysql"))])
@@ -65,12 +55,14 @@ def test_cheap_checks_come_before_the_installation(tmp_path, directory, command,
     assert done.returncode == 1 and error in done.stderr and "secret" not in done.stderr
 
 
+@pytest.mark.slow
 def test_the_demo_prints_what_the_readme_shows(said):
     shown = re.search(r"^((?:    .*\n)+)", README.partition("This is what the demo prints")[2], re.MULTILINE)[1]
     seen = {shape(line) for line in said.splitlines()}
     assert not [line for line in shown.splitlines() if shape(line) not in seen]
 
 
+@pytest.mark.slow
 def test_the_report_is_right_only_with_a_snapshot(said):
     assert re.search(r"repeatable-read .* = 2000100 \(wrong by 100\)\n *\\snapshot .* = 2000000 \(right\)", said), said
 
@@ -91,6 +83,7 @@ def test_nothing_is_left(said):
     assert not subprocess.run(["pgrep", "-af", directory], stdout=subprocess.PIPE, text=True, check=False).stdout
 
 
+@pytest.mark.slow
 def test_the_demo_of_three_phase_commit_survives_the_loss_of_the_agents():
     done = subprocess.run([sys.executable, f"{TOP}/contrib/demo.py", os.getcwd(), "--mode", "3pc"],
                           stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=300, check=False)

@@ -40,6 +40,7 @@ def refusal(source):
     return done.stderr
 
 
+@pytest.mark.slow
 def test_the_search_covers_every_page_and_manual_page(site):
     index = json.loads((site / "search/search_index.json").read_text(encoding="utf-8"))["docs"]
     pages = {f"doc/{part}/{path.stem}.html" for part in ("guide", "operations", "internals")
@@ -50,11 +51,13 @@ def test_the_search_covers_every_page_and_manual_page(site):
                if entry["location"].startswith("doc/man/txcoord.cfg.5"))
 
 
+@pytest.mark.slow
 def test_commands_in_a_numbered_list_stay_commands(site):
     assert re.search(r"<pre>(<span></span>)?<code>GTRID=txc-",
                      (site / "doc/operations/runbook.html").read_text(encoding="utf-8"))
 
 
+@pytest.mark.slow
 def test_a_missing_anchor_and_a_file_from_another_site_are_refused(source):
     with open(source / "doc/guide/c.md", "a", encoding="utf-8") as page:
         page.write("\n[a](python.md#nowhere) ![b](https://example.org/b.png)\n")

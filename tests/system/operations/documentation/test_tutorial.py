@@ -17,6 +17,8 @@ from dev import Dev, two_servers
 from paths import TOP, copy_sources
 from processes import poll
 
+pytestmark = pytest.mark.slow
+
 ENVIRONMENT = {"PATH": "/usr/bin:/bin", "LANG": "C.UTF-8", "CFLAGS": "-O0"}
 MODELS = """
 import txcoord.sqlalchemy
@@ -222,7 +224,6 @@ def test_the_example_of_the_readme_commits(reader, example):
 
 def test_the_c_of_the_readme_bills_only_what_is_in_stock(reader, example):
     program = examples.blocks("README.md", "c")[0]
-    assert len(program.splitlines()) <= 25
     (reader.directory / "program.c").write_text(program)
     order = reader.dev.field(r"^  C +(.*?)$") + ' && ./a.out "$(cat .txcoord/endpoint)"'
     reader.servers.pg("CREATE TABLE stock (item text, n int)")

@@ -12,6 +12,7 @@ import pytest
 import txcoord
 from address import Address
 from advice import COMMAND, await_problem, follow, follow_until_healthy, paste
+from cases import slow_except
 from cluster import Cluster, balances, poll
 from copies import Copy, Template, parts_of
 from databases import procedures_of, twin
@@ -93,6 +94,7 @@ def every_tool_objects(cluster):
 # --- takeover
 
 
+@pytest.mark.slow
 def test_a_standby_takes_over_from_an_agent_that_reaches_no_coordinator(install, monkeypatch):
     cluster = install(agents=("a", "b"))
     cluster.sections |= dict.fromkeys("ab", section(cluster, "both"))
@@ -125,6 +127,7 @@ def second_postgres(cluster):
     return other
 
 
+@pytest.mark.slow
 def test_consent_counts_after_the_lock_has_passed_to_another_agent(install):
     cluster = install()
     cluster.sections["spare"] = section(cluster, "pg")
@@ -149,6 +152,7 @@ def test_consent_counts_after_the_lock_has_passed_to_another_agent(install):
     poll(lambda: transfer(cluster), 30, "a transfer commits")
 
 
+@pytest.mark.slow
 def test_a_second_writable_copy_is_served_only_with_consent(install):
     cluster = install()
     other = second_postgres(cluster)
@@ -216,6 +220,7 @@ def lose_third_database_program_and_leader(cluster):
     cluster.group.start(leader)
 
 
+@pytest.mark.slow
 def test_replicas_vouch_for_the_log_while_an_unused_database_is_down(install):
     cluster = install(agents=("pg", "my", "mem_a"), replicas=3)
     cluster.start_daemons()
@@ -227,6 +232,7 @@ def test_replicas_vouch_for_the_log_while_an_unused_database_is_down(install):
         assert snapshot.execute("bank_pg", "SELECT bal FROM acct WHERE id = 2")[0][0] == 1000
 
 
+@pytest.mark.slow
 def test_a_lone_coordinator_names_the_database_that_it_waits_for(install):
     cluster = install(agents=("pg", "my", "mem_a"))
     cluster.start_daemons()
@@ -278,6 +284,7 @@ def test_a_program_is_not_told_rolled_back_after_both_branches_were_committed_by
         assert client.outcome(waiting.gtrid) != txcoord.Code.ROLLED_BACK
 
 
+@pytest.mark.slow
 def test_opposite_endings_by_hand_are_resolved_while_the_program_waits(cluster):
     cluster.start_coordinator("--crash-at", "append.before.COMMIT")
     cluster.wait_ready()
@@ -296,6 +303,7 @@ def test_opposite_endings_by_hand_are_resolved_while_the_program_waits(cluster):
     assert "acknowledge" in follow_until_healthy(cluster)
 
 
+@pytest.mark.slow
 def test_a_three_phase_commit_that_was_torn_by_hand_ends_with_a_true_report(cluster):
     cluster.start_coordinator("--crash-at", "send.before.PRE_DECIDE")
     cluster.wait_ready()
@@ -322,6 +330,7 @@ def test_no_commit_is_advised_while_a_database_may_hide_a_prepared_branch(cluste
     poll(lambda: balances(cluster, 2) == MOVED, 30, "it is whole")
 
 
+@pytest.mark.slow
 def test_one_branch_of_an_undecided_transaction_needs_force(cluster):
     program = start_program(cluster)
     code, _, said = cluster.txctl("--agent", cluster.agent_endpoint("pg"), "--yes", "resolve", program.gtrid,
@@ -361,6 +370,7 @@ def test_a_mixed_outcome_is_shown_until_it_is_acknowledged(cluster):
     assert re.search(f"{program.gtrid} is mixed.*bank_pg", said), said
 
 
+@pytest.mark.slow
 def test_an_accepted_log_is_damage_with_a_span_of_time(cluster):
     parts = parts_of(cluster)
     copy = Copy([parts["postgres"], parts["replica_1"]], cluster.path("snapshot"))
@@ -379,6 +389,7 @@ def test_an_accepted_log_is_damage_with_a_span_of_time(cluster):
     assert transfer(cluster)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("table", ["branch", "swept"])
 @pytest.mark.parametrize("kind", ["pg", "my"])
 def test_a_dropped_table_makes_no_commit_certainly_lost(cluster, kind, table):
@@ -397,6 +408,7 @@ def test_a_dropped_table_makes_no_commit_certainly_lost(cluster, kind, table):
     assert balances(cluster, 3) == (990, 1010)
 
 
+@pytest.mark.slow
 def test_a_branch_under_a_forgotten_name_is_found_and_ended(cluster):
     program = start_program(cluster)
     cluster.processes["agent_pg"].kill()
@@ -412,7 +424,7 @@ def test_a_branch_under_a_forgotten_name_is_found_and_ended(cluster):
     assert prepared(cluster) == (0, 0) and balances(cluster, 2) == START
 
 
-@pytest.mark.parametrize("rm", ["bank_pg", "bank_my"])
+@pytest.mark.parametrize("rm", slow_except(["bank_pg", "bank_my"], "bank_pg"))
 def test_a_lost_grant_is_unhealthy(cluster, rm):
     if rm == "bank_pg":
         server = cluster.postgres
@@ -428,6 +440,7 @@ def test_a_lost_grant_is_unhealthy(cluster, rm):
     poll(lambda: cluster.txctl("status")[0] == 0 and transfer(cluster), 30, "the cluster is healthy, and commits")
 
 
+@pytest.mark.slow
 def test_postgresql_without_room_for_a_prepare_is_unhealthy(cluster):
     room = int(cluster.postgres.psql("-c", "SHOW max_prepared_transactions"))
     cluster.postgres.psql(*(word for n in range(room) for word in ("-c", f"BEGIN; PREPARE TRANSACTION 'other{n}'")))
@@ -450,6 +463,7 @@ def test_rows_that_cannot_be_written_are_unhealthy(cluster):
 # --- the remaining remedies
 
 
+@pytest.mark.slow
 def test_a_replica_that_is_gone_is_removed(install):
     cluster = install(replicas=3)
     cluster.start_daemons()
@@ -460,6 +474,7 @@ def test_a_replica_that_is_gone_is_removed(install):
     assert transfer(cluster)
 
 
+@pytest.mark.slow
 def test_the_branches_of_a_cluster_that_is_gone_need_force(cluster):
     program = start_program(cluster)
     for name in ("txcoord", "agent_pg", "agent_my"):

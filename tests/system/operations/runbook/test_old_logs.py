@@ -186,6 +186,7 @@ def test_a_database_whose_agent_is_away_may_know_more(cluster):
     whole(cluster, before)
 
 
+@pytest.mark.slow
 def test_an_agent_that_is_gone_can_be_struck(cluster):
     before = balances(cluster)
     cluster.processes["txcoord"].kill()

@@ -205,6 +205,7 @@ def awaited(cluster, transfer):
     return code == 0 and [one["rm"] for one in json.loads(out)["transactions"][0]["branches"] if one["waits"]]
 
 
+@pytest.mark.slow
 def test_a_resolution_holds_for_a_database_that_is_away(cluster):
     """It is committed, and one database does not hear of it before an operator has answered for it."""
     for verdict, told in (("commit", 0), ("rollback", 4)):

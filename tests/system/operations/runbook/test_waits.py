@@ -113,6 +113,7 @@ def test_locks_of_others(cluster):
     poll(lambda: "0 waits for locks" in output(cluster, "waits"), 30, "nobody waits any more")
 
 
+@pytest.mark.slow
 def test_a_read_only_server(cluster):
     transfer = prepared_then(cluster, lambda: cluster.mariadb.sql("SET GLOBAL read_only = 1"))
     cluster.start_agent("my")
@@ -127,6 +128,7 @@ def test_a_read_only_server(cluster):
     cluster.wait_ready()
 
 
+@pytest.mark.slow
 def test_a_dead_agent(cluster):
     transfer = prepared_then(cluster, lambda: None)
     told_everywhere(cluster, transfer, f"unreachable for {DURATION}", "agent_my does not answer at .* Start it")
@@ -260,6 +262,7 @@ def test_a_database_that_refuses_its_agent(cluster):
     cluster.processes["stranger"].kill()
 
 
+@pytest.mark.slow
 def test_a_silent_agent_is_unreachable_for_each_leader():
     """Those that follow have heard it, too, and know since when it is silent."""
     def silent():

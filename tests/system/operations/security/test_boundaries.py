@@ -132,6 +132,7 @@ def cluster():
 # --- rights come from the key
 
 
+@pytest.mark.slow
 def test_a_chosen_routing_id_gives_no_rights(cluster, proto):
     """Local users have had the first ids that libzmq generates, and were gone again."""
     restart(cluster, *DAEMONS)
@@ -153,6 +154,7 @@ def test_a_chosen_routing_id_gives_no_rights(cluster, proto):
     check_running(cluster)
 
 
+@pytest.mark.slow
 def test_claiming_the_ids_of_libzmq_ends_no_daemon(cluster, proto):
     """libzmq 4.3.4 aborts when it generates an id that a peer has."""
     restart(cluster, *DAEMONS)
@@ -256,6 +258,7 @@ def test_a_key_has_a_limit_of_connections(cluster, proto):
         transfer(client)
 
 
+@pytest.mark.slow
 def test_a_message_without_end_is_logged_with_the_keys_that_are_connected(cluster):
     """ZeroMQ has no limit for the parts of a message, so only the system's limit of memory ends this."""
     restart(cluster, "txcoord")
@@ -333,6 +336,7 @@ def probe(endpoint, number):
             connection.recv(10)
 
 
+@pytest.mark.slow
 def test_probes_and_resets_fail_no_transaction(cluster):
     """The agent opens its connections to the databases meanwhile, under descriptors that probes have had."""
     restart(cluster, "agent_both")
@@ -416,6 +420,7 @@ def test_a_shortage_of_descriptors_is_logged(cluster):
     restart(cluster, "txcoord")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("when", ["before", "after"])
 @pytest.mark.parametrize("name, message", [("agent_both", "OWNER_QUERY"), ("txcoord", "OWNER_REPLY")])
 def test_a_crash_during_the_question_for_the_owner_of_a_session(cluster, name, message, when):
@@ -553,6 +558,7 @@ def test_revocation_rolls_back_the_open_branches_of_the_key(cluster, proto):
     poll(lambda: not branches(cluster), 30, "it is rolled back, too")
 
 
+@pytest.mark.slow
 def test_a_prepared_branch_of_a_revoked_key_ends_with_its_session(cluster):
     new_client(cluster, "late")
     script = ("import sys, txcoord; client = txcoord.Client(sys.argv[1]); tx = client.begin(timeout=600); "
@@ -574,6 +580,7 @@ def test_a_prepared_branch_of_a_revoked_key_ends_with_its_session(cluster):
             program.kill()
 
 
+@pytest.mark.slow
 def test_refusals_are_logged_at_a_bounded_rate_with_a_count(cluster, proto):
     """Refused commands, refused messages, frames that are none, and connections with an unknown key."""
     restart(cluster, *DAEMONS)

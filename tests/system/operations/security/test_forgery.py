@@ -241,6 +241,7 @@ def test_a_new_secret_keeps_prepared_branches_valid(site, shop):
     assert balances(site, account) == (BALANCE, BALANCE + 2)
 
 
+@pytest.mark.slow
 def test_a_flood_of_markers_stops_no_commit(site, shop, kind):
     """A client could compute the proofs for its own session.  The administrator's INSERT is only faster."""
     numbers = "WITH RECURSIVE d (i) AS (SELECT 1 UNION SELECT i + 1 FROM d WHERE i < 450)"

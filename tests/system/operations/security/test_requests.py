@@ -8,6 +8,7 @@ import re
 import pytest
 
 import txcoord
+from cases import slow_except
 from cluster import Cluster
 from keys import Keyed, KeyedPeer
 from matrix import matches
@@ -144,7 +145,8 @@ def test_a_rollback_reaches_only_granted_databases(site):
         site.wait_ready()
 
 
-@pytest.mark.parametrize("kind", RECEIVERS)
+@pytest.mark.parametrize("kind", slow_except(RECEIVERS, *(
+    kind for kind in RECEIVERS if not kind.startswith("paxos_") and not kind.endswith("_reply"))))
 def test_who_may_send(site, kind):
     descriptor = site.proto.Message.DESCRIPTOR.fields_by_name[kind].message_type
     foreign, wrong = site.open_session("shop"), []

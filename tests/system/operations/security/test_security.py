@@ -434,6 +434,7 @@ def test_an_unknown_key_is_not_retryable(cluster):
 # --- replaced keys
 
 
+@pytest.mark.slow
 def test_keys_are_replaced_and_revoked_under_load(cluster):
     """Money moves all the time; every key but one is replaced, and one is revoked."""
     keys, stop, done, failures = cluster.network, threading.Event(), [], []

@@ -14,6 +14,7 @@ import pytest
 
 import txcoord
 from advice import await_problem
+from cases import slow_except
 from cluster import Failure, poll
 from databases import printed_sql, setup_command
 from owned import KINDS, Owned
@@ -39,6 +40,7 @@ def test_a_result_can_have_more_columns_than_a_query(site):
                        ", ".join("*" * 833)).columns) == 1666
 
 
+@pytest.mark.slow
 def test_memory_returns_after_large_values(site):
     def megabytes(kind):
         return int(re.search(r"RssAnon:\s+(\d+)",
@@ -66,6 +68,7 @@ def test_a_client_that_replaces_the_agents_queries_harms_only_itself(site, answe
     assert site.transfer() and "unexpected answer" in site.tail("agent_pg")
 
 
+@pytest.mark.slow
 def test_a_token_does_not_tell_the_next_ones(site):
     def state_of_splitmix64(number):
         for shift, factor in (31, 0x94d049bb133111eb), (27, 0xbf58476d1ce4e5b9), (30, 1):
@@ -81,7 +84,8 @@ def test_a_token_does_not_tell_the_next_ones(site):
 # --- the agent's lock
 
 
-@pytest.mark.parametrize("function", ["pg_advisory_lock", "pg_advisory_lock_shared", "pg_advisory_xact_lock"])
+@pytest.mark.parametrize("function", slow_except(
+    ["pg_advisory_lock", "pg_advisory_lock_shared", "pg_advisory_xact_lock"], "pg_advisory_lock"))
 def test_a_role_that_has_the_agents_lock_is_named(site, function):
     site.adopt().stop_agents()
     site.postgres.rows("CREATE ROLE guest LOGIN")
@@ -142,6 +146,7 @@ def test_setup_gives_exact_rights_and_doctor_compares_them(site):
         assert rights() == exact
 
 
+@pytest.mark.slow
 def test_each_database_of_a_server_has_its_own_accounts(site):
     site.create("bank2")
     urls = [f"{name}_{kind}={site.server(kind).url(database=name)}" for kind in KINDS for name in ("bank", "bank2")]

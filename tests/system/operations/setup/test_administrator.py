@@ -122,9 +122,9 @@ def site():
 
 
 @pytest.mark.parametrize("server", [Postgres, MariaDb])
-@pytest.mark.parametrize("runs", [20, pytest.param(1000, marks=[pytest.mark.long, pytest.mark.jobs])])
-def test_no_run_undoes_a_change_or_touches_another_account(site, server, runs):
-    dice, statuses = random.Random(runs), []
+@pytest.mark.hunt(minutes=3, rounds=1000)
+def test_no_run_undoes_a_change_or_touches_another_account(site, server, rounds, seed):
+    runs, dice, statuses = rounds or 20, random.Random(seed), []
     for _ in range(runs // RUNS_PER_RESTORE):
         site.shell(server.RESTORE)
         with contextlib.closing(server.connect(site)) as connection, connection.cursor() as cursor:

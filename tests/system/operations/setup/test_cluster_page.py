@@ -15,6 +15,8 @@ from installation import PASSWORD, PATIENCE, TRANSFER, blocks, lines, steps
 from machines import Machines
 from processes import poll
 
+pytestmark = pytest.mark.slow
+
 SERVER = "postgres://postgres@10.77.0.254"
 
 
@@ -109,7 +111,7 @@ def test_a_name_keeps_its_database(site, edit, says):
 
 
 def test_a_name_keeps_its_server(site):
-    other = Postgres(f"{site.folder}/other", template="postgres")
+    other = Postgres(f"{site.folder}/other")
     try:
         other.start()
         other.psql("-c", "CREATE DATABASE bank", database="postgres")

@@ -140,6 +140,7 @@ def test_too_few_prepared_transactions(cluster):
         says(finds(cluster, "bank_pg max_prepared_transactions"), "max_prepared_transactions", "(300)")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("max_connections, key, needed", [(100, "connections = 45", 90), (100, "", 62), (400, "", 128)],
                          ids=["configured", "shared", "default"])
 def test_two_databases_of_one_server_share_its_prepared_transactions(max_connections, key, needed):
@@ -196,6 +197,7 @@ def test_an_old_prepared_branch(cluster):
     finds(cluster)
 
 
+@pytest.mark.slow
 def test_warnings_reach_status_console_and_metrics(cluster):
     """Nobody runs doctor here until the end: the agent finds the setting by itself."""
     address = f"127.0.0.1:{free_port()}"
@@ -231,6 +233,7 @@ def test_warnings_reach_status_console_and_metrics(cluster):
     gate.kill()
 
 
+@pytest.mark.slow
 def test_standbys_of_postgresql(cluster):
     standby = cluster.postgres.replica(cluster.path("standby"))
     cluster.others.append(standby)
@@ -246,6 +249,7 @@ def test_standbys_of_postgresql(cluster):
     finds(cluster)
 
 
+@pytest.mark.slow
 def test_standbys_that_only_seem_synchronous(cluster):
     """Commits would wait for ever in some of these states, so the roles are changed before."""
     postgres = cluster.postgres

@@ -1,7 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """A cluster of txctl init on machines that have no IPv4 address, with other ports than the usual ones."""
+import pytest
+
 from machines import Machines
 from network import HUB
+
+pytestmark = pytest.mark.slow
 
 
 def test_a_cluster_on_ipv6_alone_commits():

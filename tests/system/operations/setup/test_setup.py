@@ -55,13 +55,12 @@ class Managed(Cluster):
         self.address = self.replica = None
 
     def start_service(self):
-        self.postgres = Postgres(self.path("pg"), template="postgres")
+        self.postgres = Postgres(self.path("pg"))
         with open(f"{self.postgres.data}/pg_hba.conf", "w", encoding="utf-8") as file:
             file.write("local all postgres trust\nlocal replication postgres trust\nlocal all all scram-sha-256\n")
         self.postgres.start()
         self.postgres.psql("-c", PG_SERVICE, "-c", PG_DENIED, database="template1")
-        self.mariadb = MariaDb(self.path("my"), ["--log-bin=bin", "--binlog-format=ROW", "--server-id=1"],
-                               template="mariadb")
+        self.mariadb = MariaDb(self.path("my"), ["--log-bin=bin", "--binlog-format=ROW", "--server-id=1"])
         self.mariadb.start()
         self.mariadb.sql(MY_SERVICE, database=None)
         if not MYSQLD:
@@ -150,6 +149,7 @@ def bank():
 # --- the command
 
 
+@pytest.mark.slow
 def test_a_dry_run_changes_nothing_and_prints_what_a_run_does(bank):
     for kind in "pg", "my":
         bank.master(kind, "CREATE DATABASE paper", None)
@@ -400,7 +400,7 @@ def test_a_name_is_no_privilege(bank):
 
 
 def test_what_is_left_to_do_is_named(bank):
-    server = Postgres(bank.path("plain"), template="postgres")
+    server = Postgres(bank.path("plain"))
     server.settings.remove("max_prepared_transactions=300")
     server.start()
     try:
@@ -473,6 +473,7 @@ def stopped_applications_lose_their_locks(bank, open_account, prepared_account):
     second.kill()
 
 
+@pytest.mark.slow
 def test_an_idle_limit_lets_applications_enlist(bank):
     said = bank.set_up("my").stderr
     assert IDLE_LIMIT in said, f"txctl setup names the setting: {said}"
@@ -506,6 +507,7 @@ def test_the_services_procedure_ends_sessions(bank):
     stopped_applications_lose_their_locks(bank, 6, 7)
 
 
+@pytest.mark.slow
 def test_a_failover_keeps_a_prepared_transfer(bank):
     """Both primaries die after the decision.  The tests make no replica of MySQL, so this server is only restarted."""
     def fail_over():

@@ -22,6 +22,8 @@ from databases import free_port
 from shop import Gate, listens
 from transfer import Transfer
 
+pytestmark = pytest.mark.slow
+
 PICTURES = os.path.abspath("tests/system/operations/tools/console.png")
 PAGES = ("cluster", "transactions", "doubt", "waits")
 WIDE, PHONE = (1280, 1000), (420, 1400)

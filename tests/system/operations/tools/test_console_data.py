@@ -111,6 +111,7 @@ def test_idle_time_has_steps_with_zeros(gate):
     assert {step["commits"] for step in poll(lambda: steps(gate, since), 60, "there is a step")} == {0}
 
 
+@pytest.mark.slow
 def test_commits_outlive_the_leader_and_do_not_count_again_when_it_returns(cluster, gate, client):
     since = next_step(gate)
     commit(client, 5)

@@ -185,6 +185,7 @@ def test_a_dollar_sign_in_a_path_or_a_url_is_no_variable(servers, start):
     assert paste_example(dev) == ["odd"]
 
 
+@pytest.mark.slow
 def test_the_next_start_recovers_also_a_database_that_it_does_not_name(servers, start):
     before = counters(servers)
     kill_with_prepared_branches(servers, start("--yes", servers.pg_url, servers.my_url).ready())
@@ -197,6 +198,7 @@ def test_the_next_start_recovers_also_a_database_that_it_does_not_name(servers, 
     assert counters(servers) == (before[0] + 1, before[1] + 1)
 
 
+@pytest.mark.slow
 def test_branches_of_a_deleted_directory_are_reported_and_can_be_ended(servers, start, tmp_path):
     kill_with_prepared_branches(servers, start("--yes", servers.pg_url, servers.my_url).ready())
     shutil.rmtree(tmp_path / ".txcoord")
@@ -216,6 +218,7 @@ def test_branches_of_a_deleted_directory_are_reported_and_can_be_ended(servers, 
     assert dev.has_left_nothing()
 
 
+@pytest.mark.slow
 def test_a_database_that_was_created_again_or_is_gone(servers, start, tmp_path):
     url = servers.pg_url.replace("/shop", "/scratch")
     for _ in range(2):
@@ -232,6 +235,7 @@ def test_a_database_that_was_created_again_or_is_gone(servers, start, tmp_path):
     assert "scratch" not in start().ready().said()
 
 
+@pytest.mark.slow
 def test_urls_as_people_write_them_in_a_deep_directory_with_a_busy_port(servers, start, tmp_path):
     pg, my = f"127.0.0.1:{servers.pg_port}", f"admin:{ENCODED_PASSWORD}@"
     servers.pg('CREATE DATABASE "My Shop"')
@@ -267,6 +271,7 @@ def test_urls_as_people_write_them_in_a_deep_directory_with_a_busy_port(servers,
     assert not sockets.exists()
 
 
+@pytest.mark.slow
 def test_the_manual_says_how_another_account_can_enlist(servers, start):
     servers.pg(f"CREATE ROLE app LOGIN PASSWORD '{PASSWORD}'; GRANT ALL ON counter TO app")
     servers.my(f"CREATE USER app IDENTIFIED BY '{PASSWORD}'; GRANT ALL ON counter TO app")
@@ -353,6 +358,7 @@ def test_a_directory_that_others_can_have_filled_is_refused(servers, start, tmp_
     assert "chmod 700" in said
 
 
+@pytest.mark.slow
 def test_it_does_not_wait_to_take_a_database_from_another_cluster(servers, start):
     assert start("--yes", servers.pg_url).ready().stop() == 0
     other = start("--yes", "--directory", "other", servers.pg_url).ready()
@@ -364,7 +370,7 @@ def test_it_does_not_wait_to_take_a_database_from_another_cluster(servers, start
 
 def test_it_says_what_a_new_postgresql_needs(servers, start):
     """The server has the defaults of Debian: no prepared transactions, and no passwords on its Unix socket."""
-    server = Postgres(servers.cluster.path("new"), template="postgres")
+    server = Postgres(servers.cluster.path("new"))
     server.settings.remove("max_prepared_transactions=300")
     hba = Path(server.data, "pg_hba.conf")
     hba.write_text("local all postgres trust\nlocal all all peer\n")

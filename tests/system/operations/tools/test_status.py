@@ -14,6 +14,7 @@ import tempfile
 import pytest
 import zmq
 
+from cases import slow_except
 from cluster import Cluster, poll
 from wire import VERSION, Peer
 
@@ -107,7 +108,7 @@ def each_dropped(answer):
             parent[path[-1]] = value
 
 
-@pytest.mark.parametrize("daemon", ["leader", "follower", "agent"])
+@pytest.mark.parametrize("daemon", slow_except(["leader", "follower", "agent"], "leader"))
 def test_a_status_without_any_one_field_is_not_healthy(replay, daemon):
     answers = replay.changed({"leader.rms.0.standby": [STANDBY], "agent.rms.0.warnings": [WARNING]})
     assert replay.txctl(answers, "leader", "status")[0] == 0

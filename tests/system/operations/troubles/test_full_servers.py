@@ -9,6 +9,7 @@ import psycopg2
 import pytest
 
 import txcoord
+from cases import slow_except
 from cluster import Cluster, balances, poll
 from copies import Template
 from programs import from_conda
@@ -44,7 +45,8 @@ def leave_prepared(cluster, crowd, mode="2pc"):
     return transfer
 
 
-@pytest.mark.parametrize("kind, mode", [("pg", "2pc"), ("pg", "3pc"), ("my", "2pc"), ("my", "3pc")])
+@pytest.mark.parametrize("kind, mode", slow_except([("pg", "2pc"), ("pg", "3pc"), ("my", "2pc"), ("my", "3pc")],
+                                                   ("my", "2pc")))
 def test_one_connection_is_enough_to_end_a_branch(cluster, kind, mode, record_property):
     with Crowd(cluster, kind) as crowd:
         transfer = leave_prepared(cluster, crowd, mode)
@@ -61,11 +63,9 @@ def test_one_connection_is_enough_to_end_a_branch(cluster, kind, mode, record_pr
     assert balances(cluster) == (995, 1005)
 
 
-@pytest.mark.long
-@pytest.mark.versions
+@pytest.mark.environment
 def test_the_agent_uses_a_reserved_connection(monkeypatch):
     monkeypatch.setenv("TXC_PG_BIN", f"{from_conda('postgresql=18')}/bin")
-    monkeypatch.delenv("TXC_TEMPLATES", raising=False)
     with Cluster(settings={"postgres": [f"max_connections={MAX_CONNECTIONS}", "reserved_connections=1"]}) as cluster:
         cluster.start_databases(rows=10)
         cluster.start_daemons()
@@ -118,7 +118,7 @@ def test_the_remedy_frees_a_server_whose_connections_all_wait_for_a_branch(clust
     assert transfer.outcome()[0] == 0
 
 
-@pytest.mark.parametrize("kind", ["pg", "my"])
+@pytest.mark.parametrize("kind", slow_except(["pg", "my"], "pg"))
 def test_a_full_server_is_not_healthy(cluster, kind):
     with Crowd(cluster, kind) as crowd, Repeater(crowd.displace_branches, 0.2):
         await_health(cluster, NOT_HEALTHY, f"bank_{kind}: .*no free connection", 30)
@@ -135,11 +135,13 @@ def test_a_database_that_fails_each_write_is_not_healthy_although_its_probe_succ
         await_health(cluster, HEALTHY)
 
 
+@pytest.mark.slow
 def test_statements_that_only_time_out_are_no_evidence(cluster):
     with Repeater(lambda: cluster.txsql("\\begin 3s", "@bank_pg SELECT pg_sleep(60);"), 0.1):
         await_health(cluster, CANNOT_SEE, "bank_pg: .*timed out")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["pg", "my"])
 def test_a_last_statement_that_waits_for_a_row_is_healthy(cluster, kind):
     def update():
@@ -174,6 +176,7 @@ def test_in_doubt_does_not_vouch_for_a_database_that_nobody_has_searched(cluster
     assert code == 3 and "nothing is in doubt" not in out and "bank_pg" in out + err, out + err
 
 
+@pytest.mark.slow
 def test_a_table_without_a_key_is_only_advice(cluster):
     cluster.mariadb.sql("CREATE TABLE DATABASECHANGELOG (id int)")
     cluster.mariadb.stop()

@@ -137,8 +137,8 @@ def test_the_judge_notices_a_false_answer():
     assert [judge_health(0, asked, HEALTHY) for asked in (14, 15)] == [None, "FALSE-HEALTHY"]
 
 
-@pytest.mark.long
-@pytest.mark.random_faults
+@pytest.mark.slow
+@pytest.mark.hunt(minutes=8, rounds=8)
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("number", [pytest.param(n, marks=pytest.mark.xdist_group(f"faults_{n}")) for n in range(8)])
 def test_random_faults(number, rng, rounds, record_property):
@@ -150,7 +150,7 @@ def test_random_faults(number, rng, rounds, record_property):
         site.start(template, small_disks=True)
         with Judge(site) as judge:
             judge.await_commit()
-            for _ in range(rounds or 3):
+            for _ in range(rounds or 2):
                 part, how = rng.choice(KINDS)
                 with contextlib.ExitStack() as undo:
                     fault = f"{part} {how} {SPOILERS[part](site, rng, how, undo)}"

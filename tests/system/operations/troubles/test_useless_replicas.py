@@ -41,6 +41,7 @@ def test_a_leader_whose_disk_hangs_is_reported_and_hands_over(site):
         await_health(site, HEALTHY)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("disk", ["log", "pg", "my"])
 def test_a_slow_write_is_reported_after_it_has_ended(site, disk):
     directory, subject = {"log": (site.group.log(site.group.followers()[0]), r"replica \d"),
@@ -53,6 +54,7 @@ def test_a_slow_write_is_reported_after_it_has_ended(site, disk):
         await_health(site, HEALTHY)
 
 
+@pytest.mark.slow
 def test_a_branch_that_commits_slowly_is_not_called_forged(site):
     """The mistake needs two scans during one commit, which only some of these commits have."""
     with Judge(site) as judge, Repeater(lambda: site.txctl("status"), 1):
@@ -63,6 +65,7 @@ def test_a_branch_that_commits_slowly_is_not_called_forged(site):
     assert "lacks the marker" not in site.tail("agent_my", 1000)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("site", ["election = 300ms"], indirect=True, ids=[""])
 def test_slow_disks_elect_a_leader(site):
     leader = site.group.leader()
@@ -74,6 +77,7 @@ def test_slow_disks_elect_a_leader(site):
         judge.await_commit()
 
 
+@pytest.mark.slow
 def test_a_leader_that_only_the_other_replicas_reach_hands_over(site):
     leader = site.group.leader()
     with Judge(site) as judge:
@@ -83,6 +87,7 @@ def test_a_leader_that_only_the_other_replicas_reach_hands_over(site):
     await_health(site, CANNOT_SEE, f"replica {leader}: ")
 
 
+@pytest.mark.slow
 def test_a_distant_operator_sees_a_sound_group(site):
     """With keys, a request takes six round trips.  These links have no keys, and are twice as slow as 200 ms."""
     for host in *REPLICAS, *AGENT_HOSTS.values():
@@ -91,6 +96,7 @@ def test_a_distant_operator_sees_a_sound_group(site):
     assert code == HEALTHY and "3 of 3 replicas answer" in out, out + err
 
 
+@pytest.mark.slow
 def test_a_blind_observer_says_that_it_cannot_see(site):
     def metrics():
         return run(*site.outside(), "curl", "-s", "--noproxy", "*", "http://127.0.0.1:7480/metrics", status=None)

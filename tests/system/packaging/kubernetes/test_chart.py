@@ -13,7 +13,7 @@ from kubernetes import tools
 from paths import TOP
 from programs import run
 
-pytestmark = [pytest.mark.long, pytest.mark.kubernetes]
+pytestmark = [pytest.mark.environment("kubernetes")]
 
 CHART = f"{TOP}/contrib/helm"
 DESCRIPTION = """kubernetes

@@ -15,9 +15,9 @@ from installation import PATIENCE, TRANSFER, blocks, lines
 from kubernetes import Node
 from paths import TOP
 from processes import Process, poll
-from systems import kept_systems
+from systems import Systems
 
-pytestmark = [pytest.mark.long, pytest.mark.kubernetes, pytest.mark.timeout(2700)]
+pytestmark = [pytest.mark.environment("kubernetes"), pytest.mark.timeout(2700)]
 
 PAGE = "kubernetes.md"
 DOMAIN = "txcoord.svc.cluster.local"
@@ -57,7 +57,8 @@ def site():
     """The cluster after "Install"."""
     with open(f"{TOP}/contrib/helm/Chart.yaml", encoding="utf-8") as file:
         tags = yaml.safe_load(file)["appVersion"], "next"
-    with kept_systems() as systems, Site() as site:
+    systems = Systems()
+    with Site() as site:
         site.start_node(systems.stage("image"), {f"registry.example/txcoord:{tag}": {} for tag in tags})
         site.must("kubectl create namespace txcoord;"
                   "kubectl label namespace txcoord pod-security.kubernetes.io/enforce=restricted")

@@ -10,6 +10,8 @@ import pytest
 from cluster import Cluster
 from dev import Dev, two_servers
 
+pytestmark = pytest.mark.slow
+
 SYSTEM = re.compile(r"(ld-linux.*|lib(c|m|dl|rt|pthread|resolv|gcc_s|stdc\+\+|nss_\w+))\.so")
 
 

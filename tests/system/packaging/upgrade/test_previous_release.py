@@ -1,94 +1,143 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The real programs of version 0.4 run a cluster.  It is then drained and upgraded, as the changelog says."""
+"""The real programs of version 0.5 run a cluster.  Under load, its daemons are then replaced one at a time.
+
+The steps are those of "Upgrading" in doc/operations/runbook.md, and the promises those of releases.md.  The load uses
+the library of 0.5 throughout, and none of its calls may fail.  The test needs the history of git.
+"""
 import contextlib
 import os
-import re
+from pathlib import Path
 
-import psycopg2
-import pymysql
 import pytest
 
 import txcoord
-import txcoord.psycopg2
-from cluster import Cluster, Failure, await_nothing_in_doubt, balances, poll
-from databases import printed_sql, set_up
+from cluster import await_nothing_in_doubt, poll
+from day import PROGRAMS, Callers, default_cluster, stop_as_planned
 from paths import TOP
-from programs import NICE, downloads, run
+from programs import NICE, install_once, run
+from shop import Gate
 
-pytestmark = [pytest.mark.long, pytest.mark.previous]
+pytestmark = pytest.mark.environment
 
-COMMIT_OF_0_4 = "cb9c0190"
+COMMIT_OF_0_5 = "fa36e23d"
+CALLS_PER_STEP = 30  # of each program
 
 
 @pytest.fixture(scope="module")
 def old_build():
-    tree = downloads() / f"txcoord-{COMMIT_OF_0_4}"
-    if not (tree / "Makefile").exists():
-        tree.mkdir(exist_ok=True)
-        run("git", "-C", TOP, "archive", f"--output={tree}/source.tar", COMMIT_OF_0_4)
+    def build(tree):
+        tree.mkdir()
+        run("git", "-c", "safe.directory=*", "-C", TOP, "archive", f"--output={tree}/source.tar", COMMIT_OF_0_5)
         run("sh", "-ec", "tar -xf source.tar; ./bootstrap; ./configure --without-java CFLAGS=-O0", cwd=tree)
-    run(*NICE, "make", f"-j{os.cpu_count()}", cwd=tree)
-    return str(tree)
+        for target in "all", f"{PROGRAMS}/callers":
+            run(*NICE, "make", f"-j{os.cpu_count()}", target, cwd=tree)
+
+    return str(install_once(f"txcoord-{COMMIT_OF_0_5}", build))
 
 
-class Site(Cluster):
-    def wait_ready(self):
-        poll(lambda: self.txctl("status")[0] == 0 and len(self.rms()) == 2, 60, "the cluster is healthy")
-
-    def identities_and_cursors(self):
-        return (self.postgres.rows("SELECT database, swept.* FROM txcoord.identity, txcoord.swept"),
-                self.mariadb.rows("SELECT id, txcoord_swept.* FROM txcoord_database, txcoord_swept"))
-
-    def transfer(self, mode):
-        """Returns the gtrid."""
-        status, out, errors = self.txsql(f"\\begin {mode}", "@bank_pg UPDATE acct SET bal = bal - 1 WHERE id = 1;",
-                                         "@bank_my UPDATE acct SET bal = bal + 1 WHERE id = 1;", "\\commit")
-        assert status == 0, errors
-        return re.search(r"txc-[\w.]+", out)[0]
+def use_build(cluster, build):
+    """The daemons that start from now on, and txctl, come from this build."""
+    cluster.build = os.environ["TXC_BUILD"] = build
 
 
-def transfer_on_own_connections(site, client):
-    pg = psycopg2.connect(site.postgres.conninfo("app"), connection_factory=txcoord.psycopg2.Connection)
-    my = pymysql.connect(unix_socket=site.mariadb.socket, user="app", database="bank")
-    with contextlib.closing(pg), my, client.begin() as tx:
-        for rm, connection, amount in ("bank_pg", pg, -1), ("bank_my", my, 1):
-            tx.enlist(rm, connection)
-            connection.cursor().execute(f"UPDATE acct SET bal = bal + {amount} WHERE id = 1")
+def builds_in(pid, *builds):
+    """Returns those of the builds from which a process has loaded its program, a library or a plugin."""
+    mapped = Path(f"/proc/{pid}/maps").read_text(encoding="utf-8")
+    return [build for build in builds if f" {os.path.realpath(build)}/" in mapped]
 
 
-@pytest.mark.parametrize("replicas", [1, 3])
-def test_a_drained_cluster_keeps_its_outcomes_and_goes_on(old_build, replicas):
-    with Site(build=old_build, replicas=replicas, settings={"whole_database": False}) as site:
-        assert "0.4.0" in site.tool("txctl", "--version")[1]
-        site.start_databases(rows=10, balance=100)
-        site.postgres.rows("CREATE ROLE app LOGIN; GRANT ALL ON acct TO app")
-        site.mariadb.sql("CREATE USER app@localhost; GRANT SELECT, UPDATE ON acct TO app@localhost")
-        for server in site.postgres, site.mariadb:
-            set_up(server.url(), app="app")
-        site.start_daemons()
-        old = [site.transfer(mode) for mode in ("3pc", "2pc")]
-        assert site.txctl("node", "put", "/setting", "kept")[0] == 0
-        poll(lambda: "txc-" not in site.txctl("list")[1], 60, "no transaction is left")
-        await_nothing_in_doubt(site)
-        for process in site.processes.values():
-            assert process.stop() == 0
+def total(server):
+    return int(server.rows("SELECT sum(bal) FROM acct")[0][0])
 
-        site.build = os.environ["TXC_BUILD"] = os.getcwd()
-        before = site.identities_and_cursors()
-        for server, app in (site.postgres, "app"), (site.mariadb, "app@localhost"):
-            with pytest.raises(Failure, match="give --work and --recovery"):
-                set_up(server.url())
-            notes = set_up(server.url(), work="txagent", recovery="txagent_recovery").stderr
-            server.rows(printed_sql(notes, application=app) + printed_sql(notes))
-        assert site.postgres.psql("-c", "SELECT pg_has_role('txagent_recovery', 'app', 'MEMBER')") == "f"
-        assert all(before) and site.identities_and_cursors() == before
-        site.start_daemons()
-        new = [site.transfer(mode) for mode in ("3pc", "2pc")]
-        with txcoord.Client(site.endpoint) as client:
-            transfer_on_own_connections(site, client)
-            assert {client.outcome(gtrid) for gtrid in old + new} == {txcoord.Code.OK}
+
+def transfer_in_three_phases(cluster):
+    """Returns the gtrid.  The callers use only two-phase commit."""
+    def commits():
+        status, out, _ = cluster.txsql("\\begin 3pc", "@bank_pg UPDATE acct SET bal = bal - 1 WHERE id = 100;",
+                                       "@bank_my UPDATE acct SET bal = bal + 1 WHERE id = 100;", "\\commit")
+        assert status in (0, 3), out  # 3: rolled back, for example because the new leader lacks an agent
+        return status == 0 and next(word for word in out.split() if word.startswith("txc-"))
+
+    return poll(commits, 60, "a three-phase commit succeeds")
+
+
+class Upgrade(contextlib.ExitStack):
+    """A running cluster of the old build, and its callers."""
+
+    def start(self, old, new):
+        self.old, self.new = old, new
+        self.cluster = self.enter_context(default_cluster(build=old, pools=10, standbys=["pg"], replicas=3,
+                                                          settings={"whole_database": False}))
+        self.gate = Gate(self.cluster).start()
+        self.cluster.variables |= self.gate.environment()
+        self.before = total(self.cluster.postgres), total(self.cluster.mariadb)
+        self.gtrids = []  # of the three-phase commits
+
+        self.load = self.enter_context(contextlib.ExitStack())
+        accounts = {"agents": (1, 2, 3), "oneshot": (4, 6), "own": (7, 8, 9)}
+        self.callers = [self.load.enter_context(Callers.in_c(self.cluster, kind, accounts[kind])) for kind in accounts]
+        self.check_commits()
+        assert [builds_in(callers.child.pid, old, new) for callers in self.callers] == [[old]] * len(accounts)
+
+    def check_commits(self):
+        for callers in self.callers:
+            callers.await_calls(CALLS_PER_STEP)
+            assert not callers.failures
+        self.gtrids.append(transfer_in_three_phases(self.cluster))
+
+    def replace(self, name, build):
+        print(f"{name} becomes that of {build}")
+        stop_as_planned(self.cluster, name)
+        use_build(self.cluster, build)
+        if name == "txgate":
+            self.gate.start()
+        else:
+            self.cluster.restart(name)
+        self.cluster.group.await_settled()
+        self.cluster.wait_ready()
+        poll(lambda: builds_in(self.cluster.processes[name].pid, self.old, self.new) == [build], 30,
+             f"{name} runs the programs of {build}")
+        self.check_commits()
+
+    def let_lead(self, replica):
+        self.cluster.group.transfer(replica)
+        self.cluster.wait_ready()
+        self.check_commits()
+
+
+def test_the_daemons_are_replaced_one_at_a_time(old_build):
+    new_build = os.getcwd()
+    with Upgrade() as upgrade:
+        upgrade.start(old_build, new_build)
+        cluster = upgrade.cluster
+        assert cluster.txctl("entry", "put", "/setting", "kept")[0] == 0
+
+        # Each version leads the other one.  A replica can also return to the old version, after it has led.
+        upgrade.replace("txcoord_1", new_build)
+        upgrade.let_lead(2)
+        upgrade.let_lead(1)
+        upgrade.replace("txcoord_1", old_build)
+        for replica in 1, 2, 3:
+            upgrade.replace(f"txcoord_{replica}", new_build)
+
+        # Until the setup has run, an agent can return, too.
+        upgrade.replace("agent_my", new_build)
+        upgrade.replace("agent_my", old_build)
+        for name in "agent_pg2", "agent_pg", "agent_my", "txgate":
+            upgrade.replace(name, new_build)
+
+        cluster.postgres.install()
+        cluster.mariadb.install(whole_database=False)
+        upgrade.check_commits()
+
+        upgrade.load.close()
+        assert [callers.failures for callers in upgrade.callers if callers.failures] == []
+        await_nothing_in_doubt(cluster)
+        commits = len(upgrade.gtrids) + sum(callers.commits for callers in upgrade.callers)
+        assert (total(cluster.postgres), total(cluster.mariadb)) == (upgrade.before[0] - commits,
+                                                                     upgrade.before[1] + commits)
+        with txcoord.Client(cluster.endpoint) as client:
+            assert {client.outcome(gtrid) for gtrid in upgrade.gtrids} == {txcoord.Code.OK}
             assert client.get_entry("/setting").text == "kept"
-        assert balances(site, 1) == (95, 105)
-        poll(lambda: not site.postgres.markers("committed") + site.mariadb.markers("committed"), 60,
-             "markers are swept")
-        assert [site.txctl(*words)[0] for words in (["lost", "bank_pg"], ["lost", "bank_my"], ["status"])] == [0, 0, 0]
+        poll(lambda: cluster.txctl("status")[0] == 0, 90, "the cluster is healthy")
+        print(f"{commits} commits, {sum(callers.retries for callers in upgrade.callers)} retries")

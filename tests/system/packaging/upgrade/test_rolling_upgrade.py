@@ -9,7 +9,7 @@ import pytest
 
 from cluster import Cluster, await_nothing_in_doubt, mem_value, poll
 
-pytestmark = pytest.mark.asan
+pytestmark = [pytest.mark.slow, pytest.mark.asan]
 
 THIS, NEXT = "txcoord", "tests/system/packaging/upgrade/txcoord_next"
 ROLLED_BACK = 3  # an exit status of txsql

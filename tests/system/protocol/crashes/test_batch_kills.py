@@ -359,6 +359,8 @@ def test_requests_with_a_unique_key_are_repeated_safely_after_txgate_has_died(ba
     pytest.fail(f"no batch has committed without an answer: {calls}")
 
 
+@pytest.mark.hunt(minutes=2, rounds=60)
+@pytest.mark.slow
 @pytest.mark.timeout(0)  # Each wait has a limit of its own.
 def test_random_kills(bank, rounds, seed):
     chance, ends, first = random.Random(seed), threading.Event(), len(bank.calls)

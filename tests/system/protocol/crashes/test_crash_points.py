@@ -8,11 +8,12 @@ without a leader, or with a later one.
 
 Then everything must be clean within 30 s, without an operator: nothing is prepared, both ledgers are equal, the totals
 are exact, and all answers to the clients agree with the ledgers (tests/lib/history.py).  A cell also fails if its point
-is never reached, or if its faults find no prepared branch.  --rounds repeats each cell.
+is never reached.  --rounds repeats each cell.
+
+test_commit_points.py has the points of the commit itself in every variant, with one scripted transaction.
 """
 import contextlib
 import dataclasses
-import random
 import signal
 import subprocess
 import time
@@ -25,10 +26,7 @@ import txcoord
 from bank import ACCOUNTS
 from cluster import Failure, poll
 from matrix import conclude, count_hit, crash_points, matches
-from members import NotHit
 from processes import is_stopped
-
-pytestmark = pytest.mark.matrices
 
 HIT_WITHIN = 120  # on a machine that does other things as well
 PROGRESS = 10  # transfers after each fault
@@ -66,9 +64,9 @@ def option_for(how, point, count=1):
     return "--stop-at" if how == "stop" else "--crash-at", f"{point}:{count}"
 
 
-def in_mid_commit(name):
+def in_mid_commit(name, rng):
     """The option with which a daemon sleeps in the middle of one of its first commits."""
-    return option_for("stop", MID_COMMIT[name], random.randint(1, 20))
+    return option_for("stop", MID_COMMIT[name], rng.randint(1, 20))
 
 
 def start_armed(bank, name, *options):
@@ -97,7 +95,7 @@ def await_hit(bank, name, point, rng, how):
     process = cluster.processes[name]
     while not is_hit(process, how):
         if time.monotonic() > end:
-            raise NotHit(f"not hit within {HIT_WITHIN} s")
+            raise Failure(f"not hit within {HIT_WITHIN} s")
         # After a cut of sessions, the load must recover.  Otherwise the next cut finds no commit to interrupt.
         is_recovering = HELPED.get(what(point)) == "session" and bank.count() < commits + PROGRESS
         if time.monotonic() > helper_at and not is_recovering:
@@ -112,20 +110,20 @@ def by_load(bank, name, point, rng, how):
     """The load brings the victim to its point, with some help."""
     count = 1 if rng.random() < 0.3 or what(point) in RARE else rng.randint(2, 40)
     if what(point) in ORPHANS:
-        with orphans(bank, name, point, how):
+        with orphans(bank, name, point, rng, how):
             yield
         return
     cluster, armed = bank.cluster, option_for(how, point, count)
     # A daemon has only one point for sleeping.  So for a sleep at a rare point, which it may pass before any branch is
     # prepared, it is restarted in the middle of a commit.
     if what(point) in (RARE if how == "stop" else AT_START):
-        start_armed(bank, name, *in_mid_commit(name))
+        start_armed(bank, name, *in_mid_commit(name, rng))
         await_mid_commit(cluster, name).kill()
         cluster.restart(name, *armed)
     elif how == "stop":
         start_armed(bank, name, *armed)
     else:
-        start_armed(bank, name, *in_mid_commit(name), *armed)
+        start_armed(bank, name, *in_mid_commit(name, rng), *armed)
         process = await_mid_commit(cluster, name)
         helper(bank, name, point, rng)
         process.signal(signal.SIGCONT)
@@ -133,7 +131,7 @@ def by_load(bank, name, point, rng, how):
     yield
 
 
-def await_other_vote(cluster, late, kind):
+def await_other_vote(cluster, late, kind, rng):
     """Waits until the agent `late` sleeps before its vote, while the agent of this kind has voted.
 
     The other branch may only read, or may not have been asked yet.  Then `late` is restarted, for another transaction.
@@ -148,33 +146,33 @@ def await_other_vote(cluster, late, kind):
         try:
             poll(lambda: members.has_voted(cluster, kind) or has_hit(), 5, "the other branch has voted")
             return
-        except Failure as failure:
+        except Failure:
             if time.monotonic() > end:
-                raise NotHit(str(failure)) from None
+                raise
         cluster.processes[late].kill()
-        cluster.restart(late, *in_mid_commit(late))
+        cluster.restart(late, *in_mid_commit(late, rng))
 
 
 @contextlib.contextmanager
-def orphans(bank, name, point, how):
+def orphans(bank, name, point, rng, how):
     """A branch has voted, or is about to, another one has not, their application sleeps, and a coordinator is started
     that has never heard of them: an agent asks, and nothing is known."""
     cluster = bank.cluster
     of_agent = name != "txcoord"
     early_voters = ("my",) if cluster.settings["last_resource"] else ("pg", "my")
-    kind = name.removeprefix("agent_") if of_agent else random.choice(early_voters)
+    kind = name.removeprefix("agent_") if of_agent else rng.choice(early_voters)
     late = name if of_agent and how == "kill" else f"agent_{members.other_kind(kind)}"  # sleeps before it votes
     armed = option_for(how, point)
     for agent in {late} | ({name} if of_agent else set()):
         cluster.processes[agent].stop()
-        stops = in_mid_commit(agent) if agent == late else ()
+        stops = in_mid_commit(agent, rng) if agent == late else ()
         cluster.restart(agent, *stops, *(armed if agent == name else ()))
     bank.start_load()
     try:
         if late == name:
             await_mid_commit(cluster, late)
         else:
-            await_other_vote(cluster, late, kind)
+            await_other_vote(cluster, late, kind, rng)
         bank.load.signal(signal.SIGSTOP)
         cluster.processes["txcoord"].kill()
         cluster.restart("txcoord", *(() if of_agent else armed))
@@ -352,7 +350,6 @@ def random_round(bank, name, point, rng, row):
 
 @dataclasses.dataclass
 class Variant:
-    short: tuple = ()  # patterns of the cells that "contrib/check full" runs
     mode: str = "2pc"
     load: str = "executed"  # "mixed": also branches on the application's own connections
     last_resource: bool = False  # PostgreSQL cannot prepare
@@ -392,23 +389,27 @@ class Variant:
 
 
 VARIANTS = {
-    "2pc": Variant(("*",)),
-    "3pc": Variant(("*-work.after.WRITE_ROWS", "*-append.after.ELECTED", "*-send.before.TERMINATE",
-                    "*-send.before.PARTICIPANT_STATE", "*-send.before.*DECIDE*"), mode="3pc"),
-    "last": Variant(("*.INTENT", "*-work.*.PREPARE"), last_resource=True),
-    "mixed": Variant(("*-send.*.DECISION", "*-work.after.SWEEP"), load="mixed"),
+    "2pc": Variant(),
+    "3pc": Variant(mode="3pc"),
+    "last": Variant(last_resource=True),
+    "mixed": Variant(load="mixed"),
     "mixed_last": Variant(load="mixed", last_resource=True),
     "mixed_stop": Variant(load="mixed", how="stop"),
 }
 
 
-def cases(name):
-    def group(cell):
-        """Only the whole matrix of two-phase commit is long enough for several clusters."""
-        victim = cell.partition("-")[0]
-        return f"crash_{name}_{victim}" if name == "2pc" and victim in MID_COMMIT else f"crash_{name}"
+def pytest_generate_tests(metafunc):
+    if "point" not in metafunc.fixturenames:
+        return
 
-    return matrix.cases(name, VARIANTS[name].cells(), VARIANTS[name].short, group)
+    cells = []
+    for name, variant in VARIANTS.items():
+        for cell, (victim, point, make) in variant.cells().items():
+            # A signal at a random moment meets other code with each kind of connection, so it runs once with each.
+            fault = f"{cell} {variant.load}" if point in SIGNALS else cell
+            cells.append((fault, pytest.param(name, victim, point, make, id=f"{name}-{cell}".replace(" ", "_"),
+                                              marks=pytest.mark.xdist_group(f"crash_{name}"))))
+    matrix.each_fault_once(metafunc, "variant, victim, point, make", cells)
 
 
 def start(banks, name):
@@ -418,19 +419,21 @@ def start(banks, name):
     return matrix.start_bank(cluster, variant.mode, variant.load)
 
 
-@pytest.mark.parametrize("variant, victim, point, make", [case for name in VARIANTS for case in cases(name)])
+@pytest.mark.slow
+@pytest.mark.hunt(minutes=5)
 def test_all_is_clean_after(banks, variant, victim, point, make, rng, rounds, request):
-    def one_round(row):
-        if point in SIGNALS:
-            random_round(bank, victim, point, rng, row)
-        else:
-            cell_round(bank, victim, point, make, VARIANTS[variant].how, rng, row)
-
     request.addfinalizer(end_visits)
+    row = matrix.new_row()
     with banks.use(variant, start) as bank:
-        matrix.repeat(bank, one_round, rounds or 1, needs_prepared=not matches(point, SIGNALS))
+        for _ in range(rounds or 1):
+            if point in SIGNALS:
+                random_round(bank, victim, point, rng, row)
+            else:
+                cell_round(bank, victim, point, make, VARIANTS[variant].how, rng, row)
+    print(dict(row))
 
 
+@pytest.mark.slow
 @pytest.mark.xdist_group("crash_3pc")
 def test_commits_of_the_cell_before_do_not_reach_the_crash_point_of_the_next(banks):
     with banks.use("3pc", start) as bank:
@@ -442,7 +445,7 @@ def test_commits_of_the_cell_before_do_not_reach_the_crash_point_of_the_next(ban
         cluster.restart("txcoord")
         members.arm(cluster, "txcoord", "--stop-at", f"{MID_COMMIT['txcoord']}:1")
         assert not is_stopped(cluster.processes["txcoord"].pid)
-        matrix.disarm(bank)
+        cluster.restart("txcoord")
 
 
 def test_each_excuse_names_a_crash_point():

@@ -67,6 +67,7 @@ def client(cluster):
 # --- cases
 
 
+@pytest.mark.slow
 def test_a_commit_that_waits_for_ever_stops_nobody(cluster, client):
     restart(cluster, "mem_b", options=("--stop-at", "work.before.COMMIT"))
     cluster.wait_ready()

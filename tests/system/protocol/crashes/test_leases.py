@@ -178,6 +178,7 @@ def test_local_transactions_outlive_the_client(cluster):
         holder.end()
 
 
+@pytest.mark.slow
 def test_stopped_while_nobody_is_there(cluster):
     """PostgreSQL ends the session by itself; the next agent of MariaDB finds the session by its marker."""
     daemons, seconds = ("txcoord", "agent_pg", "agent_my"), 5
@@ -243,6 +244,7 @@ def test_prepared_and_stopped(cluster):
         die_while_committing(cluster, "enlisted", f"stop after 1 {step}")
 
 
+@pytest.mark.slow
 def test_sessions_outlive_their_leaders(cluster):
     """A new leader sends each agent the commits that the last one had begun.  Their applications have ended most of
     them, and use the same sessions for others."""

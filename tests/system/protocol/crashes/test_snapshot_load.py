@@ -20,7 +20,7 @@ from cluster import Cluster, poll
 from enlisted import accounts
 from network import Loopback
 
-pytestmark = [pytest.mark.snapshots, pytest.mark.timing]
+pytestmark = [pytest.mark.slow, pytest.mark.hunt(minutes=5, rounds=10), pytest.mark.timing]
 
 PATIENCE = 240  # seconds
 BATCHES = ["batch"] * 4

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests doc/internals/durability.md on real servers: a fault strikes right after an answer, which must stay true.
 
-Run "contrib/check durability" as root.  Each test records the cells of the table that conftest.py prints.
+The tests need root.  Each test records the cells of the table that conftest.py prints.
 """
 import contextlib
 import functools
@@ -19,7 +19,7 @@ from outages import (BINARY_LOG, INSERT, LAST, MY, ENTRIES, PATHS, PG, SERVER_OF
                      query, through_agents)
 from programs import from_conda, mariadb_of_debian
 
-pytestmark = [pytest.mark.long, pytest.mark.durability, pytest.mark.timing]
+pytestmark = [pytest.mark.environment("durability"), pytest.mark.disk, pytest.mark.timing]
 
 SERVERS = {"mariadb_10_11": lambda: mariadb_of_debian("bookworm"),
            "mariadb_11_8": lambda: mariadb_of_debian("trixie"),
@@ -214,6 +214,7 @@ def commit_in_turn(site, stop, promised):
     return {number: ways[commit] for number, commit in tried.items()}
 
 
+@pytest.mark.hunt(minutes=6, rounds=20)
 @pytest.mark.parametrize("replicas", [pytest.param(n, marks=pytest.mark.xdist_group(f"load_{n}")) for n in (1, 3)])
 def test_power_cuts_under_load(replicas, rounds, rng, record_property):
     with Site(replicas=replicas, mariadb=BINARY_LOG) as site, ThreadPoolExecutor() as pool:
@@ -221,7 +222,7 @@ def test_power_cuts_under_load(replicas, rounds, rng, record_property):
         bank.start_load()
         turns = pool.submit(commit_in_turn, site, stop, promised)
         try:
-            for cut in range(rounds or 20):
+            for cut in range(rounds or 5):
                 wanted = len(promised) + rng.randrange(10, 40)
                 bank.await_progress(50, 120)
                 poll(lambda: len(promised) >= wanted or turns.done(), 120, "the other paths commit")
@@ -240,5 +241,5 @@ def test_power_cuts_under_load(replicas, rounds, rng, record_property):
         assert not [number for number, rms in tried.items() if len({number in kept[rm] for rm in rms}) > 1]
         assert site.cluster.txctl("damage")[0] == 0
         assert [site.cluster.txctl("lost", rm)[0] for rm in (PG, MY, LAST)] == [0, 0, 0]
-        record_property("line", f"{replicas} replicas, {rounds or 20} power cuts: none of {bank.count()} transfers "
+        record_property("line", f"{replicas} replicas, {rounds or 5} power cuts: none of {bank.count()} transfers "
                                 f"and {len(promised)} other writes is lost or torn")

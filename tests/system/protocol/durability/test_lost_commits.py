@@ -17,6 +17,7 @@ def test_a_single_writer_survives_a_kill_of_mariadb_with_a_binary_log(site, path
     assert lost_after(site, path, "kill") == {PG: 0, MY: 0}
 
 
+@pytest.mark.slow
 def test_running_programs_notice_a_restart_with_a_binary_log():
     with Site() as site:
         site.start(disks=False)
@@ -25,6 +26,7 @@ def test_running_programs_notice_a_restart_with_a_binary_log():
             assert lost_after(site, path, "kill") == {PG: 0, MY: 0}
 
 
+@pytest.mark.slow
 def test_a_commit_that_waits_for_its_disk_is_not_told_committed():
     if disks.missing():
         pytest.skip(f"needs {disks.missing()}")

@@ -308,21 +308,25 @@ def documented_rows():
     return [tuple(cell.strip() for cell in line.split("|")[1:-1]) for line in table.splitlines()[2:]]
 
 
-each_case = pytest.mark.parametrize("name", [
-    pytest.param(name, id=kind.__name__, marks=pytest.mark.xdist_group(f"copies_{kind.__name__}"))
-    for name, kind in CASES.items()])
+def each_case(*in_the_gate):
+    def marks(kind):
+        return [pytest.mark.xdist_group(f"copies_{kind}"), *([] if kind in in_the_gate else [pytest.mark.slow])]
+
+    return pytest.mark.parametrize("name", [pytest.param(name, id=kind.__name__, marks=marks(kind.__name__))
+                                            for name, kind in CASES.items()])
 
 
-@each_case
+@each_case()
 def test_an_application_that_lives_on_sees_what_the_manual_says(template, name):
     seen = rows_of([run_case(name, age, template) for age in ("new", "old")])
     assert seen == [row[1:] for row in documented_rows() if row[0] == name]
 
 
-@each_case
+@each_case("Log", "PostgresStandby")
 def test_without_the_application(template, name):
     run_case(name, "alone", template)
 
 
+@pytest.mark.slow
 def test_the_manual_has_no_other_case():
     assert {row[0] for row in documented_rows()} == set(CASES)

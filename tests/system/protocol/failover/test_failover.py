@@ -174,6 +174,7 @@ def begin_enlisted(client, postgres, mariadb):
 # --- cases
 
 
+@pytest.mark.slow
 def test_a_planned_failover_leaves_everything_as_it_was(cluster, pair):
     pair.follow()
     serves(cluster)
@@ -293,6 +294,7 @@ def put_back(server):
     server.start()
 
 
+@pytest.mark.slow
 def test_commits_behind_a_backup_are_named(cluster, pair):
     pair.follow()
     save(cluster.postgres)
@@ -304,6 +306,7 @@ def test_commits_behind_a_backup_are_named(cluster, pair):
     serves(cluster)
 
 
+@pytest.mark.slow
 def test_commits_behind_a_dump_are_named(cluster, pair):
     """It is restored into another database of the same server, which then gets the name of the first one."""
     pair.follow()
@@ -392,6 +395,7 @@ def test_an_enlisted_branch_that_the_replica_of_mariadb_lacks_is_told(cluster, p
     serves(cluster)
 
 
+@pytest.mark.slow
 def test_no_connection_keeps_a_branch_that_a_read_only_mariadb_cannot_end(cluster, pair):
     """A switchover begins while the branch is open.  The server then refuses even XA ROLLBACK."""
     serves(cluster)

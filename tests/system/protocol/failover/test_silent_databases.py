@@ -129,6 +129,7 @@ def test_no_step_waits_for_an_answer_that_was_lost(cluster, client):
     assert not problems, f"all: {'; '.join(problems)}"
 
 
+@pytest.mark.slow
 def test_a_silent_scan_and_a_silent_fence_are_repeated(cluster, client):
     traps = [cluster.proxies["pg"].set(Trap("pg_prepared_xacts", answer=True)),
              cluster.proxies["my"].set(Trap("XA RECOVER", answer=True)),
@@ -181,6 +182,7 @@ def waits_for_standby(server):
     return server.psql("-c", "SELECT pid || ' ' || query FROM pg_stat_activity WHERE wait_event = 'SyncRep'")
 
 
+@pytest.mark.slow
 def test_a_wait_for_the_synchronous_standby_is_not_cut_off(cluster, client):
     server, before = cluster.postgres, balances(cluster, 25)
     for prepared, step in ((False, "PREPARE TRANSACTION"), (True, "COMMIT PREPARED")):
@@ -201,6 +203,7 @@ def test_a_wait_for_the_synchronous_standby_is_not_cut_off(cluster, client):
     poll(lambda: balances(cluster, 25) == (before[0] - 10, before[1] + 10), 30, "both committed")
 
 
+@pytest.mark.slow
 def test_what_was_ended_in_that_wait_is_at_the_standby_before_it_counts(cluster, client):
     """A new agent ends the sessions of the old one; a step that waited there is done at this server only."""
     server = cluster.postgres
@@ -223,6 +226,7 @@ def test_what_was_ended_in_that_wait_is_at_the_standby_before_it_counts(cluster,
         tx.close()
 
 
+@pytest.mark.slow
 def test_an_agent_that_lives_is_not_replaced(cluster, client):
     """Not either one that was stopped for a moment, again and again."""
     for kind in ("pg_second", "my_second"):
@@ -242,6 +246,7 @@ def test_an_agent_that_lives_is_not_replaced(cluster, client):
         cluster.processes[name].stop()
 
 
+@pytest.mark.slow
 def test_an_agent_that_has_lost_its_database_is_replaced(cluster):
     replaced(cluster, "pg", range(61, 65), stops=False)
 
@@ -332,10 +337,12 @@ def replaced(cluster, kind, accounts, stops=True):
     poll(lambda: is_served_anew(cluster, 92), 30, "the old one serves again")
 
 
+@pytest.mark.slow
 def test_a_dead_agent_of_postgresql_is_replaced(cluster):
     replaced(cluster, "pg", range(31, 39))
 
 
+@pytest.mark.slow
 def test_a_dead_agent_of_mariadb_is_replaced(cluster):
     replaced(cluster, "my", range(41, 49))
 

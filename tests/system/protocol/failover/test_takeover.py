@@ -194,6 +194,7 @@ def test_a_standby_takes_over_from_a_killed_agent(site):
     site.is_whole()
 
 
+@pytest.mark.slow
 @mixed_load
 def test_a_standby_takes_over_from_a_frozen_agent(site):
     kind = site.server_of("bank_pg")
@@ -204,6 +205,7 @@ def test_a_standby_takes_over_from_a_frozen_agent(site):
     site.is_whole()
 
 
+@pytest.mark.slow
 @mixed_load
 def test_two_agents_that_each_have_one_database_commit_together(site):
     """While the first agent sleeps, only MariaDB is restarted, so that the second one gets the lock there."""
@@ -224,12 +226,14 @@ def test_two_agents_that_each_have_one_database_commit_together(site):
     site.is_whole()
 
 
+@pytest.mark.slow
 @executed_load
 def test_lost_commits_are_listed_if_the_agent_dies_with_postgresql(site):
     site.fail_over_postgres(lossless=False, with_agent=True)
     site.lists_exactly_what_is_torn("bank_pg")
 
 
+@pytest.mark.slow
 @executed_load
 def test_lost_commits_are_listed_once_if_the_agent_dies_with_mariadb(site):
     site.fail_over_mariadb(lossless=False, with_agent=True)
@@ -243,6 +247,7 @@ def test_lost_commits_are_listed_once_if_the_agent_dies_with_mariadb(site):
     assert code == 0, f"the next failover does not bring it back: {out + err}"
 
 
+@pytest.mark.slow
 @executed_load
 def test_lossless_failovers_list_nothing(site):
     for fail_over in (site.fail_over_mariadb, site.fail_over_postgres, site.fail_over_mariadb):
@@ -293,9 +298,10 @@ def faults_of(site, rng):
             "MariaDB fails over with its agent": lambda: fail_over_with_agent(site.fail_over_mariadb)}
 
 
+@pytest.mark.slow
 @executed_load
 @pytest.mark.timeout(0)  # --rounds has no limit, and each wait has its own.
-@pytest.mark.takeover_all
+@pytest.mark.hunt(minutes=6, rounds=30)
 def test_restarts_and_failovers_in_random_order_block_nothing(site, seed, rounds):
     rng, rounds = random.Random(seed), rounds or ROUNDS
     faults = faults_of(site, rng)
@@ -349,8 +355,9 @@ def lose_agent(site, rng, replacement, with_coordinator):
     return len(left), took
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(0)  # --rounds has no limit, and each wait has its own.
-@pytest.mark.takeover_all
+@pytest.mark.hunt(minutes=6, rounds=30)
 def test_three_phase_commit_needs_no_operator_after_an_agent_is_lost(template, seed, rounds):
     rng, losses = random.Random(seed), {False: [], True: []}
     with Cluster(settings=DEFAULTS, agents=AGENTS) as cluster:

@@ -30,7 +30,7 @@ from replicated import GroupReplication, MariaDbPair, Patroni
 from transfer import prepared
 from txcoord import Code
 
-pytestmark = [pytest.mark.long, pytest.mark.topologies]
+pytestmark = [pytest.mark.environment("topologies")]
 
 MYSQL = "mysql-server=8.4"
 GALERA = "/usr/lib/galera/libgalera_smm.so"
@@ -207,7 +207,6 @@ def installation(kind=None, synchronous=True):
         if kind is GroupReplication:
             patch = stack.enter_context(pytest.MonkeyPatch.context())
             patch.setattr(databases, "MYSQLD", f"{from_conda(MYSQL)}/bin/mysqld")
-            patch.setenv("TXC_TEMPLATES", "")  # The templates hold data of MariaDB.
         stack.enter_context(network.entered(HUB))
         cluster = stack.enter_context(Cluster(settings=settings, keep="TXC_KEEP" in os.environ))
         if cluster.keep:

@@ -720,6 +720,7 @@ def test_leader_killed(cluster):
         assert waiting[0].answer()[0] > position, "the sequencer is above all earlier numbers"
 
 
+@pytest.mark.slow
 @on_cluster("three_replicas", agents=(), replicas=3, settings={"lease": f"{LEASE}s"})
 def test_leader_killed_while_a_client_is_stopped(cluster):
     """The new leader does not know what the client caches, or how much is left of its lease."""

@@ -431,6 +431,7 @@ def test_a_failed_guard_is_not_called_committed(cluster):
     assert told("log", "dump") == {good[2]: "COMMIT_IF", bad[2]: "COMMIT_IF"}, "the dump claims no outcome"
 
 
+@pytest.mark.slow
 def test_a_lock_waits_for_a_stopped_agent_until_it_is_broken(cluster):
     cluster.processes["agent_my"].stop()
     cluster.start_agent("my", "--crash-at", "work.before.COMMIT")

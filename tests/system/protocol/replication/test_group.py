@@ -20,7 +20,7 @@ import network
 from cluster import Failure, poll
 from enlisted import LOADS
 
-pytestmark = [pytest.mark.matrices, pytest.mark.timing]
+pytestmark = pytest.mark.timing
 
 PROGRESS = 30  # transfers that tell that the group is at work: more than there are threads
 LEASE = 0.3  # group/election
@@ -340,13 +340,24 @@ WORLDS = {
 }
 
 
+# The gate has one fault of each kind.
+IN_THE_GATE = (kill_the_leader, kill_two_of_three, kill_the_leader_and_a_database, the_leader_sleeps_past_its_lease,
+               a_lost_log_is_refused_and_its_replica_replaced, a_group_of_one_grows_to_three, the_leader_is_cut_off)
+
+
 def case(world, load, fault):
     marks = [pytest.mark.xdist_group(f"group_{world}_{load}")]
-    if load != "executed":
-        marks += matrix.LONG
-    elif fault in KILLS:
-        marks += [pytest.mark.quick]
+    if fault not in IN_THE_GATE:
+        marks.append(pytest.mark.slow)
+    if fault is kill_the_leader:
+        marks.append(pytest.mark.quick)
     return pytest.param((world, load), fault, id=f"{load}-{fault.__name__}", marks=marks)
+
+
+def pytest_generate_tests(metafunc):
+    cells = [(fault.__name__, case(name, load, fault))
+             for load in LOADS for name, world in WORLDS.items() for fault in world.faults]
+    matrix.each_fault_once(metafunc, "variant, fault", cells)
 
 
 def start(banks, variant):
@@ -361,8 +372,7 @@ def start(banks, variant):
     return matrix.start_bank(cluster, load=load)
 
 
-@pytest.mark.parametrize("variant, fault", [case(name, load, fault) for load in LOADS for name, world in WORLDS.items()
-                                            for fault in world.faults])
+@pytest.mark.hunt(minutes=3)
 def test_all_is_clean_after(banks, variant, fault, rng, rounds):
     with banks.use(variant, start) as bank:
         scene = Scene(bank, rng)

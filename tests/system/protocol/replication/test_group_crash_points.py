@@ -12,12 +12,11 @@ import pytest
 
 import matrix
 import members
-from cluster import poll
+from cluster import Failure, poll
 from matrix import conclude, count_hit, crash_points, matches
-from members import NotHit
 from processes import is_stopped
 
-pytestmark = pytest.mark.matrices
+pytestmark = [pytest.mark.slow, pytest.mark.hunt(minutes=4)]
 
 HIT_WITHIN = 90
 PROGRESS = 20
@@ -75,7 +74,7 @@ class Cell:
         end, turn = time.monotonic() + HIT_WITHIN, 0
         while not self.dead():
             if time.monotonic() > end:
-                raise NotHit(f"not hit within {HIT_WITHIN} s")
+                raise Failure(f"not hit within {HIT_WITHIN} s")
             self.provoke(turn % 4)
             turn += 1
             until = time.monotonic() + 1.5
@@ -130,7 +129,7 @@ class Behind(Cell):
             until = time.monotonic() + HIT_WITHIN
             while not self.dead():
                 if time.monotonic() > until:
-                    raise NotHit(f"not hit within {HIT_WITHIN} s")
+                    raise Failure(f"not hit within {HIT_WITHIN} s")
                 time.sleep(0.02)
             killed = time.monotonic()
             count_hit(self.bank, row)
@@ -190,31 +189,35 @@ class Situation:
         conclude(self.bank, row, time.monotonic() - killed)
 
 
-# name: the mode, the load, and patterns of the cells that "contrib/check full" runs
-VARIANTS = {"2pc": ("2pc", "executed", ["*-send.*.PAXOS_[AG]*", "*-send.after.SWEEP"]),
-            "3pc": ("3pc", "executed", ["*-append.before.ELECTED"]),
-            "mixed": ("2pc", "mixed", [])}
+# name: the mode, and the load
+VARIANTS = {"2pc": ("2pc", "executed"), "3pc": ("3pc", "executed"), "mixed": ("2pc", "mixed")}
 
 
-def cases(name):
-    mode, _, short = VARIANTS[name]
+def cells_of(name):
+    mode, _ = VARIANTS[name]
     absent = [*ELSEWHERE, *(point for other, points in OF_MODE.items() if other != mode for point in points)]
     points = matrix.select(crash_points("txcoord"), OF_A_GROUP + OF_MODE[mode])
     cells = {f"replica-{point}": ("replica", point, None) for point in points if not matches(point, absent)}
     if mode == "3pc":
         cells |= {f"{victim}-{words}-{point}": (victim, point, make) for victim in ("txcoord", "agent_pg", "agent_my")
                   for point in crash_points(victim) for words, make in members.situations(victim, point)[0]}
-    return matrix.cases(name, cells, short, lambda _: f"group_crash_{name}")
+    return [(cell, pytest.param(name, *arguments, id=f"{name}-{cell}".replace(" ", "_"),
+                                marks=pytest.mark.xdist_group(f"group_crash_{name}")))
+            for cell, arguments in cells.items()]
+
+
+def pytest_generate_tests(metafunc):
+    cells = [cell for name in VARIANTS for cell in cells_of(name)]
+    matrix.each_fault_once(metafunc, "variant, victim, point, make", cells)
 
 
 def start(banks, variant):
     name, election = variant
-    mode, load, _ = VARIANTS[name]
+    mode, load = VARIANTS[name]
     settings = {"log": matrix.SMALL_LOG, "group": f"keep = 16K\nelection = {election}"}
     return matrix.start_bank(banks.cluster(settings=settings, replicas=3), mode, load)
 
 
-@pytest.mark.parametrize("variant, victim, point, make", [case for name in VARIANTS for case in cases(name)])
 def test_all_is_clean_after(banks, variant, victim, point, make, rng, rounds):
     def one_round(row):
         if make:
@@ -228,4 +231,7 @@ def test_all_is_clean_after(banks, variant, victim, point, make, rng, rounds):
 
     election = "3s" if victim == "txcoord" and matches(point, PATIENT) else "300ms"
     with banks.use((variant, election), start) as bank:
-        matrix.repeat(bank, one_round, rounds or 1)
+        row = matrix.new_row()
+        for _ in range(rounds or 1):
+            one_round(row)
+    print(dict(row))

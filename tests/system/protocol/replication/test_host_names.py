@@ -124,6 +124,7 @@ def dns():
         yield name_server.Dns()
 
 
+@pytest.mark.slow
 def test_commits_go_on_while_a_replica_is_down_and_dns_is_silent(dns):
     with installation(dns) as (cluster, application):
         group = cluster.group
@@ -177,11 +178,13 @@ def move_everybody(cluster, application):
     application.end()
 
 
+@pytest.mark.slow
 def test_new_addresses_are_followed(dns):
     with installation(dns) as (cluster, application):
         move_everybody(cluster, application)
 
 
+@pytest.mark.slow
 def test_new_addresses_are_followed_without_keys(dns):
     with installation(dns, has_keys=False) as (cluster, application):
         move_everybody(cluster, application)

@@ -7,13 +7,12 @@ import pytest
 
 import txcoord
 from cluster import Cluster, balances, poll
-from copies import SMALL
 from test_oneshot import NOBODY, add, run
 
 
 @pytest.fixture
 def cluster(early_prepare):
-    options = (*SMALL, "--log-bin=bin", "--server-id=1", "--binlog-format=ROW")
+    options = ("--log-bin=bin", "--server-id=1", "--binlog-format=ROW")
     with Cluster(settings={"mariadb": options, "connections": 4, "lease": "60s"}) as cluster:
         cluster.start_databases(rows=10, balance=1000)
         if early_prepare is not None:

@@ -10,6 +10,8 @@ import order_entry
 from cluster import Cluster, await_nothing_in_doubt, poll
 from order_entry import await_payments, payments
 
+pytestmark = pytest.mark.slow
+
 CLIENTS = 4
 VICTIMS = ["program", "agent_pg", "leader", "postgres", "agent_my", "mariadb"]
 
@@ -65,8 +67,7 @@ def kill_each_victim(cluster, way, rng):
     order_entry.await_rest(cluster)
 
 
-@pytest.mark.long
-@pytest.mark.order_entry
+@pytest.mark.hunt(minutes=6, rounds=4)
 @pytest.mark.parametrize("way, cluster", [*((way, "nolog") for way in ("crossing", "lists", "enlisted", "agents_3pc")),
                                           ("crossing", "binlog"), ("lists", "binlog")], indirect=["cluster"])
 def test_kills_tear_nothing(cluster, way, rounds, seed):
@@ -77,8 +78,6 @@ def test_kills_tear_nothing(cluster, way, rounds, seed):
     print(f"\n    {way}: {(rounds or 1) * (len(VICTIMS) + 1)} kills, {payments(cluster)} payments")
 
 
-@pytest.mark.long
-@pytest.mark.order_entry
 def test_kills_tear_plain_commits(cluster, seed):
     rng = random.Random(seed)
     for turn in range(1, 31):

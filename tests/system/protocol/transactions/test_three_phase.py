@@ -20,7 +20,8 @@ def logs(cluster):
     return {kind: cluster.tail(f"agent_{kind}", 10000) for kind in ("pg", "my")}
 
 
-@pytest.fixture(scope="module", params=[1, 3], ids=["one_replica", "three_replicas"])
+@pytest.fixture(scope="module", params=[pytest.param(1, marks=pytest.mark.slow), 3],
+                ids=["one_replica", "three_replicas"])
 def cluster(request):
     # No replica takes over before it is killed.
     settings = {"agent": "    terminate = 1s", "lease": "60s", "group": "election = 1s"}
@@ -89,10 +90,12 @@ def test_gone_before_the_log_has_it(cluster):
     ends_without(cluster, "append.before.COMMIT:1", True)
 
 
+@pytest.mark.slow
 def test_gone_before_anybody_is_told(cluster):
     ends_without(cluster, "send.before.PHASE2_COMMIT:1", True)
 
 
+@pytest.mark.slow
 def test_gone_when_one_is_told(cluster):
     ends_without(cluster, "send.after.PHASE2_COMMIT:1", True)
 

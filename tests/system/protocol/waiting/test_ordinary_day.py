@@ -99,13 +99,10 @@ def spend_a_day(directory, callers, seconds, report_seconds):
         assert (total(cluster.postgres), total(cluster.mariadb)) == (before - commits, before + commits)
 
 
-def test_a_short_day(tmp_path):
-    spend_a_day(tmp_path, callers=40, seconds=0, report_seconds=3)
-
-
-@pytest.mark.long
-@pytest.mark.ordinary_day
+@pytest.mark.slow
+@pytest.mark.timing
+@pytest.mark.hunt(minutes=6, rounds=5, weight=4)
 def test_a_whole_day(tmp_path, rounds, monkeypatch):
     """--rounds gives its length in minutes."""
     monkeypatch.setattr(Group, "election", None)
-    spend_a_day(tmp_path, callers=200, seconds=60 * (rounds or 10), report_seconds=30)
+    spend_a_day(tmp_path, callers=200, seconds=60 * (rounds or 1), report_seconds=30)

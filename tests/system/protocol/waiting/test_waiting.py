@@ -86,6 +86,7 @@ def gate_metric(gate, name):
 # --- connections and rows
 
 
+@pytest.mark.slow
 def test_a_burst_in_both_orders_waits(cluster):
     with Callers.in_c(cluster, "agents", range(300)) as callers:
         callers.await_calls(600)
@@ -305,6 +306,7 @@ def growth_below(cluster, name, most):
     assert peak() - before < most
 
 
+@pytest.mark.slow
 def test_a_long_transaction_stops_no_others(cluster, client):
     with contextlib.closing(psycopg.connect(cluster.postgres.conninfo("app"))) as own, \
             client.begin(timeout=600) as long:
@@ -319,6 +321,7 @@ def test_a_long_transaction_stops_no_others(cluster, client):
         long.execute("bank_my", TOUCH)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [200000, 1000000])
 def test_a_long_transaction_keeps_no_later_results(cluster, client, size):
     with client.begin(timeout=600), growth_below(cluster, agent_of(cluster, "bank_pg"), 30 * MIB):
@@ -326,6 +329,7 @@ def test_a_long_transaction_keeps_no_later_results(cluster, client, size):
             client.oneshot([("bank_pg", f"SELECT repeat('x', {size})"), ("bank_my", "SELECT 1")])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rows", [1, 1000])
 @pytest.mark.parametrize("rm", ["bank_pg", "bank_my"])
 def test_large_results_stay_within_the_budget(cluster, client, threads, rm, rows):
@@ -338,6 +342,7 @@ def test_large_results_stay_within_the_budget(cluster, client, threads, rm, rows
         assert set(threads.map(read, range(40))) == {15000000}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rows", [1, 40000])
 def test_large_results_stay_within_the_budget_of_the_gate(cluster, gate, threads, rows):
     def read(_):
