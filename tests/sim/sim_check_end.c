@@ -67,12 +67,19 @@ static bool s_is_shown_unlogged (const sim_tx_t *tx)
     return false;
 }
 
-static bool s_has_unmarked_work (const sim_tx_t *tx)
+/* True if the transaction has committed somewhere, but neither the log nor a marker shows that. */
+static bool s_has_committed_unseen (const sim_tx_t *tx)
 {
-    SIM_EACH_BRANCH (branch, tx)
-        if (s_has_work (branch) && !branch->marked)
-            return true;
-    return false;
+    if (tx->logged == SIM_OUTCOME_COMMIT)
+        return false;
+
+    bool has_work = false;
+    SIM_EACH_BRANCH (branch, tx) {
+        if (s_has_work (branch) && branch->marked && !branch->by_library)
+            return false;
+        has_work |= s_has_work (branch);
+    }
+    return has_work;
 }
 
 /* True if nothing of a three-phase commit is committed, nobody was told so, and the log may never learn it.
@@ -130,7 +137,7 @@ static void s_missing (sim_t *sim, sim_branch_t *branch)
         sim_waive (sim, tx, SIM_WAIVER_MEMBER_UNDECIDED);
     else if (branch->rm->primary->had_gap && sim_reflog_forgotten (sim->reflog, sim, tx))
         sim_waive (sim, tx, SIM_WAIVER_BEYOND_HISTORY);
-    else if (!is_logged && s_has_unmarked_work (tx))
+    else if (s_has_committed_unseen (tx))
         sim_waive (sim, tx, SIM_WAIVER_NO_MARKERS);
     else if (!is_logged && s_is_shown_unlogged (tx))
         sim->stats->tears_reported++;
@@ -228,10 +235,13 @@ static void s_check_tear_is_logged (sim_t *sim, sim_tx_t *tx)
                        tx->told_torn->name, sim_tx_name (tx));
 }
 
-/* True if something that txcoord can read shows how the branch has ended. */
+/* True if txcoord can read that this branch has ended against the decision.  For a branch that is missing, it
+ * also needs to see that the transaction has committed. */
 static bool s_has_witness (const sim_branch_t *branch)
 {
-    return branch->rm->markers && !branch->by_library;
+    if (!branch->rm->markers || branch->by_library)
+        return false;
+    return s_has_work (branch) || !s_has_committed_unseen (branch->tx);
 }
 
 static void s_transaction (sim_t *sim, sim_tx_t *tx)
