@@ -5,6 +5,7 @@
 
 #include "sim_check.h"
 #include "sim_coordinator.h"
+#include "sim_forger.h"
 #include "sim_kv.h"
 #include "sim_reflog.h"
 #include "sim_rm.h"
@@ -344,7 +345,10 @@ static void s_check_silent (sim_t *sim, const sim_coordinator_t *replica, const 
 
 void sim_kv_check_step (sim_t *sim, const sim_coordinator_t *replica, const msg_t *message, uint64_t waiting)
 {
-    s_check_silent (sim, replica, message);
+    /* The leader must ignore the forger, whose messages neither renew nor close a session. */
+    bool is_forged = message && message->sender == SIM_FORGERS_KEY;
+    s_check_silent (sim, replica, is_forged ? NULL : message);
+
     sim_kv_t *self = sim->names;
     uint64_t now_ms = sim_proc_ms (sim, &replica->proc), left = sim_kv_waiting (replica);
     for (uint32_t i = self->n_waits; i-- > 0;) {
