@@ -2,6 +2,8 @@
 /* src/wire: every message survives encoding and decoding unchanged, and stays within the size limits. */
 #include "../test.h"
 
+#include <malloc.h>
+
 #include "base/version.h"
 #include "core/protocol/markers.h"
 #include "wire/frame.h"
@@ -180,6 +182,28 @@ static void s_frame_of_the_largest_body_can_be_read (void **state)
     frame_reset (frame);
     assert_int_equal (frame_add (frame, &sample->message), TXC_EINVAL);
     assert_int_equal (frame_count (frame), 0);
+    wire_sample_fini (sample);
+    free (sample);
+    frame_destroy (&frame);
+}
+
+/* A process keeps many frames for reuse, and each of them has carried a large message at some time. */
+static void s_reset_frame_gives_its_memory_back (void **state)
+{
+    (void) state;
+    enum { LARGE = 1 << 20, MOST_KEPT = 32 << 10 };
+    frame_t *frame = frame_new();
+    wire_sample_t *sample = malloc (sizeof *sample);
+    wire_sample_fill (sample, MSG_EXEC_REPLY);
+    blob_destroy (&sample->message.body);
+    sample->message.body = blob_new (NULL, LARGE);
+    memset (blob_edit (sample->message.body), 'x', LARGE);
+    assert_int_equal (frame_add (frame, &sample->message), TXC_OK);
+
+    size_t size;
+    frame_reset (frame);
+    assert_in_range (malloc_usable_size ((void *) (uintptr_t) frame_data (frame, &size)), 1, MOST_KEPT);
+
     wire_sample_fini (sample);
     free (sample);
     frame_destroy (&frame);
@@ -460,6 +484,7 @@ int main (void)
         cmocka_unit_test (s_body_outlives_the_visit),
         cmocka_unit_test (s_full_frames_can_be_read),
         cmocka_unit_test (s_frame_of_the_largest_body_can_be_read),
+        cmocka_unit_test (s_reset_frame_gives_its_memory_back),
         cmocka_unit_test (s_frame_of_the_whole_directory_can_be_read),
         cmocka_unit_test (s_the_longest_list_of_markers_is_not_too_large_for_a_daemon),
         cmocka_unit_test (s_too_large_frame_is_refused_unread),
