@@ -120,7 +120,8 @@ class Behind(Cell):
         missed = self.bank.count() + (FAR if far else FEW)
         # A death is noticed at once.
         poll(lambda: has_crashed() or self.bank.count() >= missed, HIT_WITHIN, "some transfers commit")
-        cluster.processes[agent].stop()
+        # A planned stop would wait for the transactions, which cannot end if the victim has already died.
+        cluster.processes[agent].kill()
         cluster.restart(agent, "--stop-at", f"work.after.PREPARE:{self.rng.randint(1, 5)}")
         asleep = cluster.processes[agent]
         try:
