@@ -37,11 +37,12 @@ QUICK_PACKAGES = ["build", "databases", "test"]
 PACKAGES = [*QUICK_PACKAGES, "demo", "tutorial", "bundle", "check", "site", "java", "java-test", "go"]
 
 # The queues in their order, each with its number of workers.  Most tests wait for their servers much of the time, so
-# the first queue has more workers than cores.  The tests of the other queues need a processor that is not overloaded.
+# the main queue has more workers than cores.  Tests with the marker `timing` need a processor that is not overloaded.
+# In the last queue, the tests that only compute have a low priority, and so fill the waits of the other ones.
 CORES = len(os.sched_getaffinity(0))
-QUEUES = {"main": min(4 * CORES, 16), "timing": CORES, "computing": CORES, "environments": min(CORES, 4)}
+QUEUES = {"main": min(4 * CORES, 16), "timing": CORES, "long": min(CORES + 1, 8)}
 
-QUEUES_IN_MEMORY = ("main", "timing")  # The others make whole builds and systems, which are too large.
+QUEUES_IN_MEMORY = ("main", "timing")  # The long tests make whole builds and systems, which are too large.
 MEMORY_PER_WORKER = 900 << 20  # bytes, for its servers and their files
 
 GATE_BUDGET = 8  # processor seconds for each module
@@ -141,10 +142,9 @@ class Test:
 
     @property
     def queue(self):
-        for marker, queue in ("environment", "environments"), ("computing", "computing"), ("timing", "timing"):
-            if marker in self.markers:
-                return queue
-        return "main"
+        if "environment" in self.markers or "computing" in self.markers:
+            return "long"
+        return "timing" if "timing" in self.markers else "main"
 
     @property
     def duration_key(self):

@@ -39,13 +39,13 @@ def inside(root, script, user="ann", **options):
                "bash", "-ec", f"PATH={path}; cd\n{script}\ntrue", **options)
 
 
-@pytest.fixture(scope="module", params=["bookworm", "trixie"])
+@pytest.fixture(scope="class")
 def system(request):
     assert os.geteuid() == 0, "run these tests as root"
     with tempfile.TemporaryDirectory(prefix="txc-debian.", dir="/var/tmp") as directory:
-        root = Path(os.environ.get("TXC_SYSTEMS", directory), request.param)
+        root = Path(os.environ.get("TXC_SYSTEMS", directory), request.cls.RELEASE)
         assert not root.exists(), f"remove {root} first"
-        run("debootstrap", "--variant=minbase", "--include=sudo,git", request.param, root)
+        run("debootstrap", "--variant=minbase", "--include=sudo,git", request.cls.RELEASE, root)
         shutil.copy("/etc/hosts", root / "etc/hosts")
         run("git", "-c", "safe.directory=*", "-C", TOP, "bundle", "create", root / "srv/txcoord.bundle", "HEAD")
         inside(root, NEW_SYSTEM, user="root")
@@ -53,50 +53,58 @@ def system(request):
         yield root
 
 
-def test_bootstrap_names_what_is_missing(system):
-    assert "autoconf automake libtool autoconf-archive pkg-config" in inside(system, "txcoord/bootstrap", status=1)
+class EachRelease:
+    def test_bootstrap_names_what_is_missing(self, system):
+        assert "autoconf automake libtool autoconf-archive pkg-config" in inside(system, "txcoord/bootstrap", status=1)
+
+    def test_the_demo(self, system):
+        assert "Done: no money was lost" in inside(system, "cd txcoord; contrib/demo")
+
+    def test_the_tutorial_on_the_services_of_the_system(self, system):
+        """The servers have Debian's configuration, except for their ports."""
+        pg_port, my_port = free_port(), free_port()
+        accounts, _, in_c, in_python, *_ = blocks("doc/guide/tutorial.md", "sh")
+        said = inside(system, f"""
+            printf '[mysqld]\\nport = {my_port}\\n' | sudo tee /etc/mysql/conf.d/port.cnf
+            sudo pg_conftool set port {pg_port}
+            sudo service postgresql start; sudo service mariadb start
+            {accounts}
+            sudo -u postgres psql -c {shlex.quote(blocks("doc/guide/tutorial.md", "sql")[0])}
+            sudo service postgresql restart
+            cd txcoord
+            mkfifo ../output
+            contrib/dev --yes postgresql://dev:SECRET@127.0.0.1:{pg_port}/shop \\
+                mysql://dev:SECRET@127.0.0.1:{my_port}/billing >../output &
+            exec <../output
+            sed '/Press Ctrl-C/q'
+            {in_c}
+            {in_python}""")
+        assert said.count("\ncommitted txc-") == 2 and "shop has 800, billing has 1200" in said
 
 
-def test_the_demo(system):
-    assert "Done: no money was lost" in inside(system, "cd txcoord; contrib/demo")
+@pytest.mark.xdist_group("debian_12")
+class TestDebian12(EachRelease):
+    """All other tests run on this release, so it needs no second contrib/check."""
+
+    RELEASE = "bookworm"
 
 
-def test_the_check(system):
-    assert inside(system, "cd txcoord; contrib/check").endswith(" passed, 0 failed\n")
+@pytest.mark.xdist_group("debian_13")
+class TestDebian13(EachRelease):
+    RELEASE = "trixie"
 
+    def test_the_check(self, system):
+        assert inside(system, "cd txcoord; contrib/check").endswith(" passed, 0 failed\n")
 
-def test_the_plugins_and_tls_with_the_servers_of_the_system(system):
-    inside(system, "cd txcoord/tests; ./run --build=../build-check/gcc -n 4 --dist=loadgroup -m 'not environment' "
-                   "plugins system/operations/security/test_tls.py system/protocol/transactions/test_one_loop.py")
+    def test_the_plugins_and_tls_with_the_servers_of_the_system(self, system):
+        inside(system, "cd txcoord/tests; ./run --build=../build-check/gcc -n 4 --dist=loadgroup -m 'not environment' "
+                       "plugins system/operations/security/test_tls.py system/protocol/transactions/test_one_loop.py")
 
-
-def test_the_tutorial_on_the_services_of_the_system(system):
-    """The servers have Debian's configuration, except for their ports."""
-    pg_port, my_port = free_port(), free_port()
-    accounts, _, in_c, in_python, *_ = blocks("doc/guide/tutorial.md", "sh")
-    said = inside(system, f"""
-        printf '[mysqld]\\nport = {my_port}\\n' | sudo tee /etc/mysql/conf.d/port.cnf
-        sudo pg_conftool set port {pg_port}
-        sudo service postgresql start; sudo service mariadb start
-        {accounts}
-        sudo -u postgres psql -c {shlex.quote(blocks("doc/guide/tutorial.md", "sql")[0])}
-        sudo service postgresql restart
-        cd txcoord
-        mkfifo ../output
-        contrib/dev --yes postgresql://dev:SECRET@127.0.0.1:{pg_port}/shop \\
-            mysql://dev:SECRET@127.0.0.1:{my_port}/billing >../output &
-        exec <../output
-        sed '/Press Ctrl-C/q'
-        {in_c}
-        {in_python}""")
-    assert said.count("\ncommitted txc-") == 2 and "shop has 800, billing has 1200" in said
-
-
-def test_the_usual_installation(system):
-    said = inside(system, """
-        git clone --quiet txcoord usual; cd usual
-        ./bootstrap; ./configure CFLAGS=-O0; make -j"$(nproc)"; sudo make install
-        txctl --version
-        cc doc/examples/enlisted.c $(pkg-config --cflags --libs libtxcoord-pg libtxcoord-mysql) -o enlisted
-        ./enlisted || true""")
-    assert "usage: enlisted" in said
+    def test_the_usual_installation(self, system):
+        said = inside(system, """
+            git clone --quiet txcoord usual; cd usual
+            ./bootstrap; ./configure CFLAGS=-O0; make -j"$(nproc)"; sudo make install
+            txctl --version
+            cc doc/examples/enlisted.c $(pkg-config --cflags --libs libtxcoord-pg libtxcoord-mysql) -o enlisted
+            ./enlisted || true""")
+        assert "usage: enlisted" in said

@@ -58,7 +58,8 @@ def catch(name, options, last):
     return None
 
 
-@pytest.mark.parametrize("name", MUTANTS)
+@pytest.mark.parametrize("name", [pytest.param(name, marks=pytest.mark.xdist_group(f"mutants_{number % 3}"))
+                                  for number, name in enumerate(MUTANTS)])
 def test_the_simulator_catches(name):
     options = next(options for options, patterns in OPTIONS.items() if matches(name, patterns.split()))
     # With members alone, seeds are much shorter, and fewer of them meet a rule.
