@@ -89,11 +89,16 @@ static void s_cut_one_way (sim_t *sim, const sim_coordinator_t *replica, sim_kin
             sim->cut[is_deaf ? i : own][is_deaf ? own : i] = 1;
 }
 
+/* A leader whose writes wait for a second rightly gives way to a replica whose writes do not.  Here it must
+ * stay, so all disks are on the same side of that limit.  A write can also wait for the one before it. */
 static void s_slow_disks (sim_t *sim, sim_coordinator_t *leader)
 {
     sim_trace (sim, "world", "has slow disks");
-    for (uint32_t i = 0; i < sim->n_replicas; i++)
-        sim_log_slow_down (sim->coordinators[i]->log, sim_between (sim, 350, 3000) * SIM_MS);
+    bool are_above_limit = sim_percent (sim, 75);
+    for (uint32_t i = 0; i < sim->n_replicas; i++) {
+        uint64_t ms = are_above_limit ? sim_between (sim, 1100, 3000) : sim_between (sim, 350, 450);
+        sim_log_slow_down (sim->coordinators[i]->log, ms * SIM_MS);
+    }
     s_restart (sim, leader);
     s_await_leader (sim, NULL, SLOW_WORLD_S);
 }
