@@ -83,7 +83,7 @@ VARIANTS = {
     "enlisted_orphan": Variant(enlisted=("pg", "my"), application_dies=True),
 }
 
-IN_THE_GATE = ("2pc-txcoord-append.*.COMMIT", "2pc-agent_*-work.after.*", "2pc_orphan-txcoord-append.after.COMMIT",
+IN_THE_GATE = ("2pc-txcoord-append.*.COMMIT", "2pc-agent_*-work.after.*", "2pc_orphan-txcoord-append.before.END",
                "3pc-agent_pg-work.after.WRITE_ROWS", "last-agent_pg-work.after.PREPARE",
                "enlisted_orphan-txcoord-append.after.COMMIT")
 
@@ -172,10 +172,12 @@ def test_the_transfer_ends_alike_in_both_databases(clusters, variant, victim, po
             application.kill()
         answer = application.stdout.read().strip()
 
-    # The log must record the end, too.  Otherwise the coordinator would keep the transaction for ever.
     cluster.wait_ready()
     poll(lambda: prepared(cluster) == 0, PATIENCE, "no branch is prepared")
     Coordinators(cluster).await_end()
+    # A marker is swept only after the log has recorded the end of its commit.  So a forgotten commit shows here.
+    poll(lambda: cluster.postgres.markers("committed") + cluster.mariadb.markers("committed") == 0, PATIENCE,
+         "the markers are swept")
 
     after = balances(cluster)
     assert after in (before, transferred(before)), "the databases disagree"
