@@ -61,13 +61,22 @@ static sim_coordinator_t *s_await_leader (sim_t *sim, const sim_coordinator_t *u
     return NULL;
 }
 
+/* The leader must stay as long as its log has space.  On a slow disk the small simulated log can fill up, and
+ * the leader then rightly gives way at once. */
 static void s_check_stays (sim_t *sim, uint32_t seconds)
 {
     epoch_t epoch = s_leadership (sim);
-    s_run_for (sim, seconds * SIM_S);
-    if (epoch_compare (epoch, s_leadership (sim)) != 0)
-        sim_violation (sim, "restless-leader", "replica %u has led for less than %u s", epoch.replica,
-                       seconds);
+    uint64_t until = sim->now + seconds * SIM_S;
+    while (!sim->violation && sim->now < until && sim_world_step (sim)) {
+        if (epoch_compare (epoch, s_leadership (sim)) == 0)
+            continue;
+
+        bool lacks_space = epoch.replica != 0 && sim->coordinators[epoch.replica - 1]->low;
+        if (!lacks_space)
+            sim_violation (sim, "restless-leader", "replica %u has led for less than %u s", epoch.replica,
+                           seconds);
+        return;
+    }
 }
 
 /* --- the faults ---------------------------------------------------------------------------- */
