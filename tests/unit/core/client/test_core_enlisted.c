@@ -600,7 +600,9 @@ static void a_branch_that_its_agent_has_committed_is_no_hazard (void **state)
 static int s_confirm_tear (app_t *app, int told)
 {
     assert_int_equal (told, TXC_PENDING);
-    s_answer (app, MSG_OUTCOME, app_last (app, MSG_TEAR)->tear.is_hazard ? TXC_HAZARD : TXC_MIXED);
+    int reported = app_last (app, MSG_TEAR)->tear.is_hazard ? TXC_HAZARD : TXC_MIXED;
+    s_answer (app, MSG_OUTCOME, reported);
+    assert_int_equal (app_told (app), reported);
     return app_told (app);
 }
 
@@ -1339,6 +1341,33 @@ static void a_statement_waits_quietly_for_an_agent_that_was_not_heard (void **st
     assert_int_equal (app_count (app, MSG_EXEC), 1);
 }
 
+/* An agent that is not up can be replaced at any moment, and a statement cannot be sent a second time. */
+static void a_statement_is_not_sent_to_an_agent_that_is_not_up (void **state)
+{
+    app_t *app = *state;
+    static const int codes[] = {TXC_ENOTREADY, TXC_EDOWN};
+    for (size_t i = 0; i < sizeof codes / sizeof *codes; i++) {
+        app->entries[PG].up = false;
+        app->entries[PG].code = codes[i];
+        app_send_directory (app);
+        app_begin (app, (session_event_t){0});
+        app_forget_sent (app);
+
+        s_start_statement (app, PG, 0);
+        assert_int_equal (app_count (app, MSG_EXEC), 0);
+    }
+}
+
+static void a_rollback_is_overdue_only_long_after_the_time_out (void **state)
+{
+    app_t *app = *state;
+    s_enlist (app, PG);
+    assert_false (session_is_overdue (app->session, app->tx, app->now_ms));
+
+    app_pass (app, TIMEOUT_MS + 1);
+    assert_true (session_is_overdue (app->session, app->tx, app->now_ms + ENLISTED_GRACE_MS));
+}
+
 static void an_overtaken_directory_is_ignored (void **state)
 {
     app_t *app = *state;
@@ -1456,6 +1485,8 @@ int main (void)
         TEST (a_pushed_directory_redirects_an_unanswered_request_at_once),
         TEST (a_statement_is_repeated_at_once_when_its_agent_is_ready),
         TEST (a_statement_waits_quietly_for_an_agent_that_was_not_heard),
+        TEST (a_statement_is_not_sent_to_an_agent_that_is_not_up),
+        TEST (a_rollback_is_overdue_only_long_after_the_time_out),
         TEST (an_overtaken_directory_is_ignored),
         TEST (the_answer_of_a_new_leader_refreshes_the_directory),
         TEST (an_agents_vote_travels_with_its_lock_and_marker),

@@ -158,6 +158,26 @@ static void a_quota_counts_the_entries_and_locks_of_one_key (void **state)
     assert_int_equal (s_put (b, ANNA, "/c"), TXC_OK);
 }
 
+static void a_change_whose_number_is_below_its_own_low_mark_is_refused (void **state)
+{
+    buffer_t items = {0};
+    kv_items_add (&items, NAME_ENTRY, "/entry", VERSION_ANY, "x", 1);
+    msg_t change = {.type = MSG_KV_CHANGE,
+                    .kv_change = {.session = ANNA, .number = 1, .low = 2},
+                    .body = kv_items_finish (&items)};
+    assert_int_equal (s_send (*state, change)->kv_reply.code, TXC_EINVAL);
+}
+
+/* An unlock can overtake only an earlier request of its session. */
+static void an_unlock_does_not_cancel_a_later_request (void **state)
+{
+    bench_t *b = *state;
+    uint64_t later = b->numbers + 2;
+    s_change (b, ANNA, NAME_UNLOCK, "/lock", later, 0);
+    assert_int_equal (s_change (b, ANNA, NAME_LOCK, "/lock", 0, 0)->kv_reply.code, TXC_OK);
+    assert_int_equal (b->numbers, later);
+}
+
 static void a_watch_that_is_far_behind_gets_pages (void **state)
 {
     bench_t *b = *state;
@@ -331,6 +351,8 @@ int main (void)
 #define TEST(name) cmocka_unit_test_setup_teardown (name, s_setup, s_teardown)
     const struct CMUnitTest tests[] = {
         TEST (a_quota_counts_the_entries_and_locks_of_one_key),
+        TEST (a_change_whose_number_is_below_its_own_low_mark_is_refused),
+        TEST (an_unlock_does_not_cancel_a_later_request),
         TEST (a_watch_that_is_far_behind_gets_pages),
         TEST (a_watch_before_a_forgotten_deletion_begins_again),
         TEST (lists_leave_the_leader_time_for_other_work),
