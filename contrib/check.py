@@ -72,7 +72,10 @@ def parse_arguments(arguments):
     parser.add_argument("--seed", type=int)
     parser.add_argument("--continue", dest="continues", action="store_true")
     parser.add_argument("--record-durations", action="store_true")
-    options = parser.parse_intermixed_args(arguments)
+    options, unknown = parser.parse_known_intermixed_args(arguments)
+    if unknown := [word for word in unknown + options.paths if word.startswith("-")]:
+        parser.error(f"there is no option {unknown[0]}.  For the options of pytest, use: "
+                     f"tests/run --build={os.path.relpath(BUILD)} PATH {unknown[0]}")
 
     options.command = options.minutes = None
     if options.paths and options.paths[0] in COMMANDS:
@@ -91,8 +94,12 @@ def parse_arguments(arguments):
         parser.error("each hunt is new, so it takes neither --continue nor --record-durations")
     for path in options.paths:
         file = Path(path.partition("::")[0]).resolve()
-        if not file.exists() or not file.is_relative_to(TESTS):
-            parser.error(f"{path} is neither a command nor a path below tests/")
+        if not file.exists():
+            parser.error(f"{path} is neither a command nor a path that exists")
+        if file.suffix == ".c" and file.is_relative_to(TESTS / "unit"):
+            parser.error(f"to run a program of cmocka, use: contrib/check -k {file.stem}")
+        if not file.is_relative_to(TESTS) or not (file.is_dir() or file.match("test_*.py")):
+            parser.error(f"{path} has no tests: give a directory below tests/, or a module test_*.py")
     return options
 
 
@@ -409,7 +416,8 @@ class Run:
         """Returns the command that repeats a failure.  A test of a story needs the tests before it."""
         test = failure.test
         name = test.module if "story" in test.markers else test.id
-        words = [self.options.command, f"{os.path.relpath(TESTS)}/{name}"]
+        module, separator, rest = name.partition("::")
+        words = [self.options.command, os.path.relpath(TESTS / module) + separator + rest]
         if failure.seed is not None:
             words += ["--seed", str(failure.seed)]
         return own_command(filter(None, words))
@@ -454,6 +462,8 @@ class Check(Run):
             print(f"pytest itself has failed in the previous run; see {os.path.relpath(self.options.logs)}")
         if len(self.planned) < len(self.tests):
             print(f"the previous run has finished {len(self.tests) - len(self.planned)} tests")
+        if repeated := sum(1 for test in self.planned if self.progress.result_of(test)):
+            print(f"{repeated} tests run again, because they share their servers with tests that have not run")
         print(f"running {len(self.planned)} tests, for {self.time_left()}")
 
         seed = [] if self.options.seed is None else [f"--seed={self.options.seed}"]
@@ -556,7 +566,9 @@ class Hunt(Run):
         counts = f"{self.passed} passed, {len(self.failures)} failed"
         if self.options.minutes is None:
             return counts
-        return f"{counts}, about {max(round(self.minutes_left()), 1)} min left"
+        if self.minutes_left() < 0.5:
+            return f"{counts}, waiting for the end of the last search"
+        return f"{counts}, about {round(self.minutes_left())} min left"
 
 
 def own_command(arguments):

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """The simulator over thousands of fixed seeds, and over new seeds with random options."""
+import os
 import re
+import subprocess
 
 import pytest
 
@@ -44,6 +46,11 @@ def test_seeds_with_random_options(part, rng, rounds):
     """--rounds counts the sets of options.  Each gets too few seeds to meet every fault, so only violations count."""
     for _ in range(rounds or 20):
         first = rng.randrange(1, 1 << 40)
-        command = ["tests/sim/txsim", f"--seeds={first}-{first + 24}", *draw_options(rng)]
-        output = run(*NICE, *command, "--quiet", status=None)
-        assert re.search(r"^25 seeds, 0 violations$", output, re.MULTILINE), " ".join(command)
+        txsim, options = os.path.abspath("tests/sim/txsim"), draw_options(rng)
+        done = subprocess.run([*NICE, txsim, f"--seeds={first}-{first + 24}", *options, "--quiet"], check=False,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+
+        if violation := re.search(r"^seed (\d+): .*", done.stdout, re.MULTILINE):
+            pytest.fail(f"{violation[0]}\nIts trace: {txsim} --seeds={violation[1]} {' '.join(options)} --trace",
+                        pytrace=False)
+        assert done.stdout.endswith("\n25 seeds, 0 violations\n"), done.args

@@ -95,7 +95,8 @@ def test_each_command_runs_its_tests(checkout, arguments, expected):
 
 
 @pytest.mark.parametrize("arguments, error", [
-    ("full", "neither a command nor a path"), ("hunt", "its minutes"), ("hunt 0", "needs 1 min"),
+    ("full", "neither a command nor a path"), ("-x", "tests/run"), ("gate -- -s", "tests/run"),
+    ("tests/conftest.py", "has no tests"), ("hunt", "its minutes"), ("hunt 0", "needs 1 min"),
     ("-k absent", "no test matches"), ("gate -k slow", "only in contrib/check all")])
 def test_a_run_without_tests_is_an_error(checkout, arguments, error):
     checkout.plant("a", ONE_OF_EACH)
