@@ -18,6 +18,13 @@ BEGIN
         RAISE 'the schema txcoord is newer than this script: use the script of a later release';
     END IF;
 
+    -- Schemas before 0.5 have no version, so a function's name or its number of parameters identifies them.
+    IF EXISTS (SELECT FROM pg_proc WHERE pronamespace = to_regnamespace('txcoord')
+               AND (proname = 'mark_enlisted' OR proname = 'mark_enlisted_branch' AND pronargs = 11))
+    THEN
+        RAISE 'this database was set up by a version before 0.5: upgrade the cluster to 0.5 first';
+    END IF;
+
     -- A new table would lack the vote of a prepared three-phase commit, so the agent would refuse that branch falsely.
     IF to_regclass('txcoord.participant') IS NULL AND EXISTS (
         SELECT FROM pg_prepared_xacts WHERE database = current_database() AND gid ~ '^txc-[0-9a-f.]+[qt]:')

@@ -93,13 +93,19 @@ def test_nobody_uses_or_changes_a_newer_schema(cluster, server, kind):
     cluster.wait_ready()
 
 
-def test_psql_can_repeat_the_file_but_not_on_a_newer_schema(cluster):
+def test_psql_can_repeat_the_file_but_not_on_a_schema_of_an_unknown_release(cluster):
     def psql(*arguments):
         return cluster.postgres.psql(*arguments, database="migrated")
 
     cluster.postgres.rows("CREATE DATABASE migrated")
     install = "-1", "-f", f"{TOP}/sql/postgresql/schema.sql", "-c", "SELECT * FROM txcoord.identity, txcoord.secret"
     assert psql(*install) == psql(*install) != ""
+
+    psql("-c", MAKE_OLD["pg"])
+    with pytest.raises(Failure, match="upgrade the cluster to 0.5 first"):
+        psql(*install)
+    psql("-c", MAKE_NEW["pg"])
+
     psql("-c", SET_VERSION["pg"].format(2))
     with pytest.raises(Failure, match="newer"):
         psql(*install)
