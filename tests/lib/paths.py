@@ -20,11 +20,11 @@ def copy_sources(directory):
 
 
 def hash_of_sources():
-    """Returns a hash of the commit and of all uncommitted changes, or None outside of a checkout."""
+    """Returns a hash of the commit and of all uncommitted changes, or None if git cannot tell them."""
     def git(*arguments):
         return subprocess.check_output(["git", "-c", "safe.directory=*", "-C", TOP, *arguments])
 
-    if not Path(TOP, ".git").exists():
+    if not Path(TOP, ".git").exists() or not shutil.which("git"):
         return None
     digest = hashlib.sha256(git("rev-parse", "HEAD") + git("diff", "--binary", "HEAD"))
     for name in git("ls-files", "-z", "--others", "--exclude-standard").split(b"\0"):
