@@ -82,7 +82,7 @@ class Upgrade(contextlib.ExitStack):
     def check_commits(self):
         for callers in self.callers:
             callers.await_calls(CALLS_PER_STEP)
-            assert not callers.failures
+            assert not callers.failures, "calls have failed"
         self.gtrids.append(transfer_in_three_phases(self.cluster))
 
     def replace(self, name, build):
@@ -141,3 +141,11 @@ def test_the_daemons_are_replaced_one_at_a_time(old_build):
             assert client.get_entry("/setting").text == "kept"
         poll(lambda: cluster.txctl("status")[0] == 0, 90, "the cluster is healthy")
         print(f"{commits} commits, {sum(callers.retries for callers in upgrade.callers)} retries")
+
+
+def test_control_a_setup_that_drops_a_function_of_the_old_library_is_noticed(old_build):
+    with Upgrade() as upgrade:
+        upgrade.start(old_build, os.getcwd())
+        upgrade.cluster.postgres.rows("DROP FUNCTION txcoord.mark_enlisted_branch")
+        with pytest.raises(AssertionError, match="calls have failed"):
+            upgrade.check_commits()
