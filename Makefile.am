@@ -53,5 +53,6 @@ include plugins/local.mk
 include tests/local.mk
 include sql/local.mk
 include etc/local.mk
+include clients/local.mk
 include contrib/local.mk
 include doc/local.mk

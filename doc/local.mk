@@ -10,11 +10,11 @@ dist_doc_DATA = README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md LICENSE
 nobase_dist_doc_DATA = doc/README.md doc/guide/cpp.md doc/guide/spring.md \
 	doc/guide/c.md doc/guide/coming-from.md doc/guide/connections.md \
 	doc/guide/differences.md doc/guide/glossary.md doc/guide/go.md doc/guide/http.md doc/guide/isolation.md \
-	doc/guide/java.md doc/guide/java-xa.md doc/guide/limits.md doc/guide/modes.md doc/guide/names.md \
-	doc/guide/lists.md doc/guide/calls.md doc/guide/python-reference.md \
+	doc/guide/java.md doc/guide/java-xa.md doc/guide/limits.md doc/guide/commit-protocols.md doc/guide/locks.md \
+	doc/guide/lists.md doc/guide/propagation.md doc/guide/python-reference.md \
 	doc/guide/oneshot.md doc/guide/outbox.md doc/guide/outcomes.md doc/guide/python.md doc/guide/sagas.md \
-	doc/guide/services.md doc/guide/shops.md doc/guide/snapshots.md doc/guide/tutorial.md doc/guide/waiting.md doc/guide/xopen.md \
-	doc/internals/architecture.md doc/internals/bank.md doc/internals/clients.md doc/internals/found-bugs.md \
+	doc/guide/tcc.md doc/guide/example-projects.md doc/guide/snapshots.md doc/guide/tutorial.md doc/guide/waiting.md doc/guide/xopen.md \
+	doc/internals/architecture.md doc/internals/crash-tests.md doc/internals/clients.md doc/internals/found-bugs.md \
 	doc/internals/durability.md \
 	doc/internals/model.md doc/internals/protocols.md doc/internals/simulator.md doc/operations/backups.md \
 	doc/operations/benchmarks.md doc/operations/cluster.md doc/operations/dba.md doc/operations/doctor.md \
@@ -34,7 +34,7 @@ nobase_dist_doc_DATA += doc/examples/shop-go/go.mod doc/examples/shop-go/go.sum 
 	doc/examples/shop-java/pom.xml doc/examples/shop-java/src/main/resources/application.properties \
 	doc/examples/shop-java/src/test/java/shop/CheckoutTest.java $(java_shop)/Application.java \
 	$(java_shop)/Checkout.java $(java_shop)/Order.java $(java_shop)/OrderController.java $(java_shop)/Orders.java
-calls = doc/examples/calls
+calls = doc/examples/propagation
 nobase_dist_doc_DATA += $(calls)/billing.c $(calls)/nginx.conf $(calls)/stock.py $(calls)/stock.sql \
 	$(calls)/orders/pom.xml $(calls)/orders/src/main/resources/application.properties \
 	$(calls)/orders/src/main/java/orders/Application.java $(calls)/orders/src/main/java/orders/Checkout.java \

@@ -1,6 +1,6 @@
 """Transfers from accounts in PostgreSQL to accounts in MariaDB, over HTTP: wholly or not at all.
 
-    PYTHONPATH=contrib/python:doc/examples uvicorn fastapi_transfer:app
+    PYTHONPATH=clients/python:doc/examples uvicorn fastapi_transfer:app
     curl -d '{"debit": 1, "credit": 2, "amount": 5}' -H content-type:application/json localhost:8000/transfers
 
 COORDINATORS says where the coordinators are, POSTGRES to which database the pool connects.

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Moves 5 from an account in PostgreSQL to one in MariaDB, wholly or not at all.
 
-usage: transfer.py [ENDPOINTS]      with contrib/python in PYTHONPATH, or installed
+usage: transfer.py [ENDPOINTS]      with clients/python in PYTHONPATH, or installed
 """
 import sys
 

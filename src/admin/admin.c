@@ -11,7 +11,7 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "net/calls.h"
+#include "net/replica_links.h"
 #include "status/status.h"
 
 enum {

@@ -44,10 +44,10 @@ coordinator_sources = \
 	src/core/coordinator/handlers/hello.c src/core/coordinator/handlers/hello.h \
 	src/core/coordinator/handlers/inquiry.c src/core/coordinator/handlers/inquiry.h \
 	src/core/coordinator/handlers/operator.c src/core/coordinator/handlers/operator.h \
-	src/core/coordinator/handlers/readers.c src/core/coordinator/handlers/readers.h \
+	src/core/coordinator/handlers/snapshot.c src/core/coordinator/handlers/snapshot.h \
 	src/core/coordinator/handlers/reports.c src/core/coordinator/handlers/reports.h \
 	src/core/coordinator/tables/log_trust.c src/core/coordinator/tables/log_trust.h \
-	src/core/coordinator/tables/tears.c src/core/coordinator/tables/tears.h \
+	src/core/coordinator/tables/mixed_reports.c src/core/coordinator/tables/mixed_reports.h \
 	src/core/coordinator/handlers/callees.c src/core/coordinator/handlers/callees.h \
 	src/core/coordinator/handlers/rollback.c src/core/coordinator/handlers/rollback.h \
 	src/core/coordinator/handlers/sweep.c src/core/coordinator/handlers/sweep.h \
@@ -55,9 +55,9 @@ coordinator_sources = \
 	src/core/coordinator/handlers/votes.c src/core/coordinator/handlers/votes.h \
 	src/core/coordinator/protocols/explain.c src/core/coordinator/protocols/explain.h \
 	src/core/coordinator/protocols/heuristic.c src/core/coordinator/protocols/heuristic.h \
-	src/core/coordinator/protocols/items.c src/core/coordinator/protocols/items.h \
+	src/core/coordinator/protocols/kv_records.c src/core/coordinator/protocols/kv_records.h \
 	src/core/coordinator/protocols/last.c src/core/coordinator/protocols/last.h \
-	src/core/coordinator/protocols/missing.c src/core/coordinator/protocols/missing.h \
+	src/core/coordinator/protocols/presumed_abort.c src/core/coordinator/protocols/presumed_abort.h \
 	src/core/coordinator/protocols/orders.c src/core/coordinator/protocols/orders.h \
 	src/core/coordinator/protocols/phase2.c src/core/coordinator/protocols/phase2.h \
 	src/core/coordinator/protocols/protocol.h src/core/coordinator/protocols/replies.c \
@@ -70,7 +70,7 @@ coordinator_sources = \
 	src/core/coordinator/state/state_damage.c \
 	src/core/coordinator/state/state_history.c src/core/coordinator/state/state_intent.c \
 	src/core/coordinator/state/state_participant.c src/core/coordinator/tables/agents.c \
-	src/core/coordinator/tables/agents.h src/core/coordinator/tables/cut.c src/core/coordinator/tables/cut.h \
+	src/core/coordinator/tables/agents.h src/core/coordinator/tables/snapshots.c src/core/coordinator/tables/snapshots.h \
 	src/core/coordinator/tables/databases.c src/core/coordinator/tables/databases.h \
 	src/core/coordinator/tables/deadlock.c src/core/coordinator/tables/deadlock.h \
 	src/core/coordinator/tables/directory.c src/core/coordinator/tables/directory.h \
@@ -86,9 +86,9 @@ agent_sources = \
 	src/core/agent/agent.c src/core/agent/agent.h src/core/agent/context.c src/core/agent/context.h \
 	src/core/agent/database.c src/core/agent/database.h src/core/agent/db_sessions.c \
 	src/core/agent/db_sessions.h src/core/agent/open.c src/core/agent/open.h \
-	src/core/agent/owners.c src/core/agent/owners.h src/core/agent/registration.c \
+	src/core/agent/principals.c src/core/agent/principals.h src/core/agent/registration.c \
 	src/core/agent/registration.h src/core/agent/resolve.c src/core/agent/resolve.h src/core/agent/settings.h \
-	src/core/agent/places.c src/core/agent/places.h src/core/agent/stop.c src/core/agent/stop.h \
+	src/core/agent/admission.c src/core/agent/admission.h src/core/agent/stop.c src/core/agent/stop.h \
 	src/core/agent/statements.c src/core/agent/statements.h src/core/agent/view.h \
 	src/core/agent/three_phase/participant.c src/core/agent/three_phase/participant.h \
 	src/core/agent/three_phase/peers.c src/core/agent/three_phase/peers.h src/core/agent/three_phase/terminate.c \
@@ -100,20 +100,20 @@ src_core_agent_libagent_la_SOURCES = $(agent_sources)
 noinst_LTLIBRARIES += src/core/client/libclient.la
 client_sources = \
 	src/core/client/context.c src/core/client/context.h src/core/client/events.h src/core/client/parts.h \
-	src/core/client/session.c src/core/client/session.h src/core/client/handlers/answers.c \
+	src/core/client/client.c src/core/client/client.h src/core/client/handlers/answers.c \
 	src/core/client/handlers/answers.h src/core/client/handlers/join.c src/core/client/handlers/join.h \
 	src/core/client/protocols/callee.c src/core/client/protocols/callee.h \
 	src/core/client/tables/ticket.c src/core/client/tables/ticket.h \
 	src/core/client/handlers/operations.c src/core/client/handlers/operations.h \
-	src/core/client/protocols/tear.c src/core/client/protocols/tear.h \
+	src/core/client/protocols/mixed.c src/core/client/protocols/mixed.h \
 	src/core/client/protocols/commit.c src/core/client/protocols/commit.h src/core/client/protocols/enlisted.c \
 	src/core/client/protocols/enlisted.h src/core/client/protocols/exec.c src/core/client/protocols/exec.h \
 	src/core/client/protocols/kv.c src/core/client/protocols/kv.h src/core/client/protocols/queries.c \
 	src/core/client/protocols/queries.h src/core/client/protocols/queues.c src/core/client/protocols/queues.h \
 	src/core/client/protocols/snapshot.c src/core/client/protocols/snapshot.h src/core/client/tables/cache.c \
 	src/core/client/tables/cache.h src/core/client/tables/directory.c src/core/client/tables/directory.h \
-	src/core/client/tables/leases.c src/core/client/tables/leases.h \
-	src/core/client/tables/lease.c src/core/client/tables/lease.h src/core/client/tables/transaction.c \
+	src/core/client/tables/sessions.c src/core/client/tables/sessions.h \
+	src/core/client/tables/session.c src/core/client/tables/session.h src/core/client/tables/transaction.c \
 	src/core/client/tables/transaction.h src/core/client/tables/tx_table.c src/core/client/tables/tx_table.h
 src_core_client_libclient_la_SOURCES = $(client_sources)
 

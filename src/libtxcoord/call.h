@@ -11,7 +11,7 @@
 #include <stdatomic.h>
 
 #include "base/list.h"
-#include "core/client/session.h"
+#include "core/client/client.h"
 
 typedef struct session_call {
     /* The caller sets either `waiter`, or `on_done` and `arg`. */

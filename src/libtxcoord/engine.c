@@ -13,7 +13,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "libtxcoord/fork.h"
-#include "net/calls.h"
+#include "net/replica_links.h"
 #include "os/guest.h"
 
 enum { ENGINE_MAGIC = 0x7c0e9619 };

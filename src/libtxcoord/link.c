@@ -10,7 +10,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "libtxcoord/resources.h"
-#include "net/calls.h"
+#include "net/replica_links.h"
 
 enum {
     LINK_MAGIC = 0x7c0117c5,

@@ -10,7 +10,7 @@
 #include <poll.h>
 #include <stdbool.h>
 
-#include "core/client/session.h"
+#include "core/client/client.h"
 
 typedef struct link link_t;
 

@@ -1,7 +1,7 @@
 # src/libtxcoord: the client library.
 pkginclude_HEADERS += src/include/txcoord/txcoord.h src/include/txcoord/txc_rm.h src/include/txcoord/txc_enlist.h \
-	src/include/txcoord/txc_names.h src/include/txcoord/txc_steps.h src/include/txcoord/txc_async.h \
-	src/include/txcoord/txc_control.h src/include/txcoord/txc_share.h src/include/txcoord/txc_snapshot.h
+	src/include/txcoord/txc_kv.h src/include/txcoord/txc_steps.h src/include/txcoord/txc_async.h \
+	src/include/txcoord/txc_control.h src/include/txcoord/txc_propagation.h src/include/txcoord/txc_snapshot.h
 pkginclude_HEADERS += src/include/txcoord/txcoord.hpp
 pkgconfig_DATA += src/libtxcoord/libtxcoord.pc
 EXTRA_DIST += src/libtxcoord/libtxcoord.map src/libtxcoord/public.abi
@@ -24,16 +24,16 @@ src_libtxcoord_libclient_la_SOURCES = \
 	src/libtxcoord/enlist/script.h src/libtxcoord/steps.c src/dialect/xa_code.c src/dialect/xa_code.h \
 	src/libtxcoord/fork.c src/libtxcoord/fork.h src/libtxcoord/enlist/session_cache.c src/libtxcoord/enlist/session_cache.h \
 	src/libtxcoord/link.c src/libtxcoord/link.h \
-	src/libtxcoord/names.c src/libtxcoord/param.c \
-	src/libtxcoord/runner.c src/libtxcoord/runner.h \
+	src/libtxcoord/kv.c src/libtxcoord/param.c \
+	src/libtxcoord/shell.c src/libtxcoord/shell.h \
 	src/libtxcoord/result.c src/libtxcoord/retryable.c \
 	src/libtxcoord/enlist/script.c src/libtxcoord/enlist/script_xa.c src/libtxcoord/enlist/script_my.c src/libtxcoord/enlist/script_pg.c \
 	src/libtxcoord/enlist/script_step.c src/dialect/group_name.h \
 	src/dialect/my_sql.c src/dialect/my_sql.h src/dialect/pg_sql.c src/dialect/pg_sql.h \
 	src/libtxcoord/transaction.c src/libtxcoord/transaction.h \
-	src/libtxcoord/life.c \
-	src/libtxcoord/commit.c src/libtxcoord/exec.c src/libtxcoord/share.c src/libtxcoord/snapshot.c \
-	src/libtxcoord/execution.c \
+	src/libtxcoord/begin.c \
+	src/libtxcoord/commit.c src/libtxcoord/exec.c src/libtxcoord/propagation.c src/libtxcoord/snapshot.c \
+	src/libtxcoord/statement_list.c \
 	src/libtxcoord/run.c
 # An exception of C++ can pass through txc_run, whose cleanups must then run.
 unwinding_objects = src/libtxcoord/run.lo

@@ -26,7 +26,7 @@
 #include <stdatomic.h>
 
 #include "base/heap.h"
-#include "libtxcoord/runner.h"
+#include "libtxcoord/shell.h"
 
 /* The state of a polling thread, which is either the thread of a call or the background thread. */
 typedef struct poller {

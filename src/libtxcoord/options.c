@@ -4,7 +4,7 @@
 #include "libtxcoord/options.h"
 
 #include "base/sized.h"
-#include "libtxcoord/runner.h"
+#include "libtxcoord/shell.h"
 
 enum { TX_NAME_MAX = 32, DEFAULT_TRIES = 10 };
 

@@ -5,14 +5,14 @@
  * Each file calls only those above it:
  *
  *   transaction.c  errors, and calls of the session
- *   execution.c    a running list of statements
+ *   statement_list.c    a running list of statements
  *   snapshot.c     the facts of a transaction that reads a cut
  *   steps.c        the course of each operation, and its waits
  *   exec.c         statements and savepoints
  *   oneshot.c      all statements and the commit in one call
  *   commit.c       the calls that commit and roll back
- *   life.c         begin and destroy
- *   share.c        one transaction across services
+ *   begin.c         begin and destroy
+ *   propagation.c        one transaction across services
  *   run.c          txc_run
  *
  * Each function that can wait starts an operation, and calls tx_operate.  The code of an operation never
@@ -22,7 +22,7 @@
 #define LIBTXCOORD_TRANSACTION_H
 
 #include <txcoord/txc_control.h>
-#include <txcoord/txc_share.h>
+#include <txcoord/txc_propagation.h>
 #include <txcoord/txc_snapshot.h>
 
 #include "libtxcoord/engine.h"

@@ -1,7 +1,7 @@
 # src/net: messages over ZeroMQ, which is named here and nowhere above.
 noinst_LTLIBRARIES += src/net/libnet.la
 src_net_libnet_la_SOURCES = \
-	src/net/calls.c src/net/calls.h \
+	src/net/replica_links.c src/net/replica_links.h \
 	src/net/endpoint.c src/net/endpoint.h \
 	src/net/host.c src/net/host.h \
 	src/net/keyring.c src/net/keyring.h \

@@ -17,7 +17,7 @@
 
 #include "core/agent/agent.h"
 #include "daemon/crash.h"
-#include "net/calls.h"
+#include "net/replica_links.h"
 #include "daemon/activity.h"
 #include "daemon/own_key.h"
 #include "daemon/reload.h"

@@ -264,7 +264,7 @@ void coord_admin_fini (coord_t *self);
 /* Call this in each round. */
 void coord_removal_review (coord_t *self);
 
-/* --- coord_gates.c */
+/* --- coord_gateways.c */
 
 /* Takes the command "gate-report".  False: a field is missing. */
 bool coord_gates_take (coord_t *self, const json_t *request);

@@ -2,7 +2,7 @@
 sbin_PROGRAMS += src/txcoord/txcoord
 src_txcoord_txcoord_SOURCES = \
 	src/txcoord/coord.h src/txcoord/coord_answer.h \
-	src/txcoord/coord_activity.c src/txcoord/coord_gates.c \
+	src/txcoord/coord_activity.c src/txcoord/coord_gateways.c \
 	src/txcoord/coord_admin.c src/txcoord/coord_answer.c src/txcoord/coord_config.c \
 	src/txcoord/coord_damage.c src/txcoord/coord_damage.h \
 	src/txcoord/coord_group.c src/txcoord/coord_log.c src/txcoord/coord_loop.c \

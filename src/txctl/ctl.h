@@ -7,7 +7,7 @@
 
 #include <jansson.h>
 #include <stdio.h>
-#include <txcoord/txc_names.h>
+#include <txcoord/txc_kv.h>
 
 #include "cli/table.h"
 #include "core/protocol/message.h"

@@ -10,7 +10,7 @@
  *   snapshot.c      the begin of a transaction that reads a snapshot
  *   statement.c     the statements of a request, and their answer
  *   values.c        parameters and results
- *   own.c           the steps on the program's own connections
+ *   enlist.c           the steps on the program's own connections
  *
  * doc/guide/http.md and openapi.json describe the interface.  Every function may be
  * called by any thread.
@@ -266,7 +266,7 @@ size_t values_size (const txc_result_t *result);
 /* Returns {"columns", "rows", "affected"}; NULL: a text is not UTF-8. */
 json_t *values_result (const txc_result_t *result);
 
-/* --- own.c */
+/* --- enlist.c */
 
 typedef enum own_task { OWN_IDLE, OWN_ENLIST, OWN_COMMIT, OWN_ROLLBACK } own_task_t;
 

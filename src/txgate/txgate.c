@@ -19,7 +19,7 @@
 #include "admin/admin.h"
 #include "base/mem.h"
 #include "daemon/reload.h"
-#include "net/calls.h"
+#include "net/replica_links.h"
 #include "status/status.h"
 #include "daemon/report.h"
 #include "os/system.h"

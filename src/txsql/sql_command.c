@@ -8,7 +8,7 @@
 
 #include <txcoord/txc_control.h>
 #include <txcoord/txc_snapshot.h>
-#include <txcoord/txc_names.h>
+#include <txcoord/txc_kv.h>
 
 #include "base/bounds.h"
 #include "base/mem.h"

@@ -21,7 +21,7 @@
 #include <string.h>
 
 #include <txcoord/txc_control.h>
-#include <txcoord/txc_share.h>
+#include <txcoord/txc_propagation.h>
 
 #include "../lib/last.h"
 

@@ -102,7 +102,7 @@ class OwnConnections:
     """A Python program that transfers on its own connections, through txgate or with the library."""
 
     def __init__(self, cluster, gate):
-        sys.path.insert(0, os.path.join(TOP, "contrib", "python"))
+        sys.path.insert(0, os.path.join(TOP, "clients", "python"))
         os.environ.setdefault("TXCOORD_LIBRARY", os.path.join(cluster.build, "src/libtxcoord/.libs/libtxcoord.so.2"))
         import psycopg2  # only this benchmark needs the drivers
         import pymysql
@@ -229,7 +229,7 @@ def scraped(options):
 def deadlocks(options):
     """two clients that update one row in each database: in opposite order, against the same order"""
     top = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-    sys.path.insert(0, os.path.join(top, "contrib", "python"))
+    sys.path.insert(0, os.path.join(top, "clients", "python"))
     os.environ["TXCOORD_LIBRARY"] = os.path.abspath(os.path.join(options.build, "src/libtxcoord/.libs/libtxcoord.so.2"))
     import txcoord
     steps = (("bank_pg", "UPDATE acct SET bal = bal - 1 WHERE id = 1"),

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// What etcd_puts and etcd_names share: connections to the leader.
+// What etcd_puts and etcd_kv share: connections to the leader.
 package main
 
 import (

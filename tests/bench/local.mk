@@ -27,9 +27,9 @@ tests_bench_latency_LDADD = src/libtxcoord/libtxcoord.la
 EXTRA_PROGRAMS += tests/bench/snapshots
 tests_bench_snapshots_SOURCES = tests/bench/snapshots.c
 tests_bench_snapshots_LDADD = src/libtxcoord/libtxcoord.la
-EXTRA_PROGRAMS += tests/bench/names
-tests_bench_names_SOURCES = tests/bench/names.c
-tests_bench_names_LDADD = src/libtxcoord/libtxcoord.la
+EXTRA_PROGRAMS += tests/bench/kv
+tests_bench_kv_SOURCES = tests/bench/kv.c
+tests_bench_kv_LDADD = src/libtxcoord/libtxcoord.la
 EXTRA_PROGRAMS += tests/bench/outcomes
 tests_bench_outcomes_SOURCES = tests/bench/outcomes.c
 tests_bench_outcomes_LDADD = src/wire/libwire.la src/core/libcore.la src/base/libbase.la
@@ -62,11 +62,11 @@ EXTRA_DIST += tests/bench/budgets.json tests/bench/run tests/bench/run_etcd $(et
 CLEANFILES += $(EXTRA_PROGRAMS)
 
 # Of the packages that "contrib/packages etcd" installs; no other program needs them.
-etcd_sources = tests/bench/etcd.go tests/bench/etcd_names.go tests/bench/etcd_puts.go
-tests/bench/etcd_names tests/bench/etcd_puts: $(etcd_sources)
+etcd_sources = tests/bench/etcd.go tests/bench/etcd_kv.go tests/bench/etcd_puts.go
+tests/bench/etcd_kv tests/bench/etcd_puts: $(etcd_sources)
 	GO111MODULE=off GOPATH=/usr/share/gocode GOCACHE=$(abs_builddir)/tests/bench/go-cache \
 		go build -o $@ $(srcdir)/$@.go $(srcdir)/tests/bench/etcd.go
-CLEANFILES += tests/bench/etcd_names tests/bench/etcd_puts
+CLEANFILES += tests/bench/etcd_kv tests/bench/etcd_puts
 clean-local:
 	-rm -rf tests/bench/go-cache
 

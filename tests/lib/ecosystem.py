@@ -39,7 +39,7 @@ def mvn(project, *arguments, **variables):
 
 @functools.cache
 def install_jars():
-    mvn(f"{TOP}/contrib/java", "install")
+    mvn(f"{TOP}/clients/java", "install")
 
 
 def class_path(project):
@@ -51,7 +51,7 @@ def class_path(project):
 def python_environment(directory):
     """Makes a virtual environment with txcoord and the frameworks, and returns the directory of its programs."""
     call(sys.executable, "-m", "venv", directory)
-    call(directory / "bin/pip", "install", "--no-compile", "./contrib/python", "-r", TESTS / "requirements.txt",
+    call(directory / "bin/pip", "install", "--no-compile", "./clients/python", "-r", TESTS / "requirements.txt",
          cwd=TOP)
     return directory / "bin"
 
@@ -64,6 +64,6 @@ def go(project, *arguments, **variables):
 def go_project(source, directory):
     """Copies a project, and puts it into a workspace with txcoord's modules."""
     project, modules = copy(source, directory), directory / "modules"
-    call(f"{TOP}/contrib/go/export", modules)
+    call(f"{TOP}/clients/go/export", modules)
     go(project, "work", "init", ".", modules, modules / "txgorm", modules / "txpgx")
     return project

@@ -39,7 +39,7 @@ def jars(*names):
 
 def built():
     """The path of the jar that make has built, which is for javax.transaction."""
-    path = os.path.abspath(f"{os.environ.get('TXC_BUILD', '.')}/contrib/java/txcoord.jar")
+    path = os.path.abspath(f"{os.environ.get('TXC_BUILD', '.')}/clients/java/txcoord.jar")
     if not os.path.exists(path):
         raise Failure(f'{path} is missing: run "contrib/packages java", configure again, and run make')
     return path

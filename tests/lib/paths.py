@@ -8,7 +8,7 @@ from pathlib import Path
 
 TOP = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", ".."))
 # A Python program that a test starts finds the same modules as the test with this PYTHONPATH.
-PYTHONPATH = f"{TOP}/tests/lib:{TOP}/contrib/python"
+PYTHONPATH = f"{TOP}/tests/lib:{TOP}/clients/python"
 
 
 def copy_sources(directory):

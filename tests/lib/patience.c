@@ -3,7 +3,7 @@
 
 #include "patience.h"
 
-#include "core/client/session.h"
+#include "core/client/client.h"
 
 uint32_t patience_ms;
 

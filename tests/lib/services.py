@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the three services of doc/examples/calls, each with its own database, account and key."""
+"""Runs the three services of doc/examples/propagation, each with its own database, account and key."""
 import contextlib
 import os
 import secrets
@@ -31,7 +31,7 @@ class Services(Cluster):
         self.variables = {"TXCOORD_KEY": keys.key("operator"), "TXCOORD_KEYRING": keys.keyring}
         self.ports = {name: free_port() for name in PROGRAMS}
         self.called = {"STOCK": self.ports["nginx"], "BILLING": self.ports["billing"]}
-        self.sources = ecosystem.copy(EXAMPLES / "calls", self.folder)
+        self.sources = ecosystem.copy(EXAMPLES / "propagation", self.folder)
         self.password, self.class_path = secrets.token_hex(), None
 
     def start_databases(self):
@@ -91,7 +91,7 @@ class Services(Cluster):
                 self.processes[name].kill()
             command, own = self.command(name)
             own |= {"TXCOORD": self.endpoint, "TXCOORD_KEY": self.network.key(name.rstrip("12")),
-                    "PYTHONPATH": f"{TOP}/contrib/python"}
+                    "PYTHONPATH": f"{TOP}/clients/python"}
             self.processes[name] = Process(command, self.path(f"{name}.log"), env=self.environment() | own)
         for name in names:
             poll(lambda: listens(self.ports[name]) or not self.processes[name].running(), 120, f"{name} listens")
@@ -131,4 +131,4 @@ if __name__ == "__main__":
     try:
         main()
     except Failure as failure:
-        sys.exit(f"contrib/calls: {failure}")
+        sys.exit(f"contrib/propagation: {failure}")

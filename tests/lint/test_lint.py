@@ -10,7 +10,8 @@ from paths import TOP
 from programs import NICE, run
 
 GENERATED = {"target", "build", "node_modules", "__pycache__", ".libs"}
-FILES = [path for name in ("src", "plugins", "tests", "contrib", "doc") for path in sorted(Path(TOP, name).rglob("*"))
+FILES = [path for name in ("src", "plugins", "clients", "tests", "contrib", "doc")
+         for path in sorted(Path(TOP, name).rglob("*"))
          if path.is_file() and not GENERATED & set(path.relative_to(TOP).parent.parts)]
 
 # These findings of cppcheck are no faults, for the given reasons.

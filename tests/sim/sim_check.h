@@ -94,13 +94,13 @@ void sim_check_session_ended (sim_t *sim, const sim_branch_t *branch);
 void sim_check_cursor (sim_t *sim, const sim_server_t *server, const cursor_t *to);
 void sim_check_swept (sim_t *sim, const sim_server_t *server, sim_branch_t *branch, sim_marker_t marker);
 
-/* --- cuts, sim_check_cut.c */
+/* --- cuts, sim_check_snapshot.c */
 
 /* A statement runs in this branch, of a reader or of a writer. */
 void sim_check_read (sim_t *sim, sim_branch_t *branch);
 
 /* A reader is told that its cut is whole.  sights: by the index of the resource manager. */
-void sim_check_cut (sim_t *sim, const sim_tx_t *reader, const sim_sight_t *const *sights);
+void sim_check_snapshot (sim_t *sim, const sim_tx_t *reader, const sim_sight_t *const *sights);
 
 /* CUT_READY or CUT_CLOSED leaves a replica. */
 void sim_check_cut_reply (sim_t *sim, const msg_t *message, sim_tx_t *reader);

@@ -9,7 +9,7 @@
 #ifndef SIM_SIM_CLIENT_H
 #define SIM_SIM_CLIENT_H
 
-#include "core/client/session.h"
+#include "core/client/client.h"
 #include "sim.h"
 #include "sim_reader.h"
 #include "sim_rm.h"

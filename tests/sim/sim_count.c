@@ -10,7 +10,7 @@
 #include "core/agent/agent.h"
 #include "core/paxos/values.h"
 #include "core/coordinator/replica.h"
-#include "core/client/session.h"
+#include "core/client/client.h"
 #include "wire/codec.h"
 
 enum { REPLICAS = 5, AGENTS = 16, MAIL = 4096, CLIENT = 0, OF_REPLICA = 1, OF_AGENT = 100 };

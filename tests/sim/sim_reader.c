@@ -311,12 +311,12 @@ static void s_whole (sim_t *sim, sim_client_t *client)
     for (uint32_t i = 0; i < sim->n_rms; i++)
         if (self->unread & 1u << i)
             sights[i] = s_agents_sight (sim, client, sim->rms[i]->proc.name);
-    sim_check_cut (sim, self->truth, sights);
+    sim_check_snapshot (sim, self->truth, sights);
     for (uint32_t i = 0; i < sim->n_rms; i++)
         if (self->unread & self->own & 1u << i)
             sights[i] = cut->own[i];
     if (self->own)
-        sim_check_cut (sim, self->truth, sights);
+        sim_check_snapshot (sim, self->truth, sights);
     s_later (sim, client, sim_between (sim, 1, 500), s_on_read);
 }
 

@@ -5,7 +5,7 @@ include tests/system/protocol/crashes/local.mk
 include tests/system/operations/documentation/local.mk
 include tests/system/clients/enlist/local.mk
 include tests/system/clients/library/local.mk
-include tests/system/protocol/names/local.mk
+include tests/system/protocol/kv/local.mk
 include tests/system/clients/python/local.mk
 include tests/system/operations/setup/local.mk
 include tests/system/protocol/soak/local.mk

@@ -15,7 +15,7 @@
 #include "core/agent/database.h"
 #include "core/agent/registration.h"
 #include "core/agent/open.h"
-#include "core/agent/owners.h"
+#include "core/agent/principals.h"
 #include "core/agent/resolve.h"
 #include "core/agent/db_sessions.h"
 #include "core/agent/stop.h"

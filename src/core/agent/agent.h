@@ -10,7 +10,7 @@
  * The agent consists of eight machines, none of which knows another one:
  *
  *   registration.h registration with the coordinator, and its epoch
- *   owners.h       the key that may use each session
+ *   principals.h       the key that may use each session
  *   database.h     one for each resource manager: lock, scan, sweep
  *   open.h         open branches: statements, prepare, one-phase commit
  *   resolve.h      branches that may be prepared: carries out the decision

@@ -17,7 +17,7 @@
 
 #include "base/buffer.h"
 #include "base/list.h"
-#include "core/agent/places.h"
+#include "core/agent/admission.h"
 #include "core/agent/settings.h"
 #include "core/agent/view.h"
 #include "core/protocol/update.h"

@@ -542,7 +542,7 @@ static int s_check_mode (const open_t *self, const branch_id_t *id, const msg_t 
     if (rm->service && !exec->exec.last)
         return error_set (error, TXC_EMODE,
                           "a service takes one call, as the only statement of its branch: mark it as the "
-                          "last one (doc/guide/services.md)");
+                          "last one (doc/guide/tcc.md)");
     if (id->gtrid.mode == MODE_3PC && !rm->markers)
         return error_set (
             error, TXC_EMODE,

@@ -6,7 +6,7 @@
  * An open branch lives in one connection and is lost with it, or with the
  * agent.  The agent may roll it back at any time, because it has not voted yes.
  *
- *   waiting       The first statement waits for a place (places.h).  The database
+ *   waiting       The first statement waits for a place (admission.h).  The database
  *                 knows nothing of the branch yet.
  *   active        The branch waits for its application.
  *   executing     A statement is running.

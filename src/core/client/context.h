@@ -2,7 +2,7 @@
 /*
  * context.h - the time, the settings and the search for the leader, which every part of the client may use.
  *
- * session.c sets the time and the update of each step.
+ * client.c sets the time and the update of each step.
  */
 #ifndef CORE_CLIENT_CONTEXT_H
 #define CORE_CLIENT_CONTEXT_H

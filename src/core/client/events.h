@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * events.h - the settings of a session, the events that it takes, and the values that it returns.  See
- * session.h.
+ * client.h.
  */
 #ifndef CORE_CLIENT_EVENTS_H
 #define CORE_CLIENT_EVENTS_H

@@ -11,7 +11,7 @@
 #include "core/coordinator/tables/log_trust.h"
 #include "core/coordinator/tables/read_index.h"
 #include "core/coordinator/tables/sessions.h"
-#include "core/coordinator/tables/tears.h"
+#include "core/coordinator/tables/mixed_reports.h"
 
 leadership_t *leadership_new (replica_context_t *context, struct agents *agents, struct cut *cut,
                               const leadership_hooks_t *hooks)

@@ -11,7 +11,7 @@
 #include "core/coordinator/context.h"
 #include "core/coordinator/dispatch.h"
 #include "core/coordinator/handlers/operator.h"
-#include "core/coordinator/handlers/readers.h"
+#include "core/coordinator/handlers/snapshot.h"
 #include "core/coordinator/handlers/hello.h"
 #include "core/coordinator/handlers/votes.h"
 #include "core/coordinator/leadership.h"

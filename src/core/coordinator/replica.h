@@ -26,7 +26,7 @@
 #include "base/parts.h"
 #include "core/protocol/update.h"
 #include "core/coordinator/settings.h"
-#include "core/coordinator/tables/cut.h"
+#include "core/coordinator/tables/snapshots.h"
 #include "core/coordinator/view.h"
 #include "core/kv/server.h"
 

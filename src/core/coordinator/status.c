@@ -5,7 +5,7 @@
 
 #include "base/check.h"
 #include "core/coordinator/protocols/explain.h"
-#include "core/coordinator/protocols/missing.h"
+#include "core/coordinator/protocols/presumed_abort.h"
 #include "core/coordinator/replica.h"
 #include "core/coordinator/tables/agents.h"
 #include "core/coordinator/tables/databases.h"

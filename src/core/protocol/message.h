@@ -49,7 +49,7 @@ typedef enum heur {
 const char *vote_name (vote_t vote);
 const char *heur_name (heur_t heur);
 
-/* Options of the library's operations (client/session.h), of statements and of work items.  A message has a
+/* Options of the library's operations (client/client.h), of statements and of work items.  A message has a
  * bool for each option instead. */
 enum {
     FLAG_DECISION_LOGGED = 1, /* a commit returns when the decision is durable */
@@ -108,7 +108,7 @@ typedef enum kv_read {
     READ_LOCK /* whether the request with this number has got its lock */
 } names_read_t;
 
-/* The steps by which a branch gets its snapshot for a cut (coordinator/tables/cut.h).  Each step is a
+/* The steps by which a branch gets its snapshot for a cut (coordinator/tables/snapshots.h).  Each step is a
  * statement. */
 typedef enum snapshot_step {
     SNAPSHOT_NONE,

@@ -12,8 +12,8 @@
  *   txc_async.h            event loops
  *   txc_control.h          savepoints, the state of a transaction
  *   txc_snapshot.h         read several databases at one moment
- *   txc_share.h            one transaction across services
- *   txc_names.h            locks, and a key-value store
+ *   txc_propagation.h            one transaction across services
+ *   txc_kv.h            locks, and a key-value store
  *
  * Results (txc_codes.h): 0 is success.  A positive value is an outcome other
  * than "committed".  A negative value is an error.
@@ -71,7 +71,7 @@ typedef struct txc_client_options {
     uint32_t max_transactions;   /* how many transactions can be open at the same time [10,000] */
     const char *key; /* the file of this program's secret key, for tcp [$TXCOORD_KEY; none: without keys] */
     const char *keyring; /* the file with the public keys [$TXCOORD_KEYRING, or keyring in /etc/txcoord] */
-    uint32_t request_timeout_ms; /* how long a function of txc_names.h waits for a leader, in ms [30,000] */
+    uint32_t request_timeout_ms; /* how long a function of txc_kv.h waits for a leader, in ms [30,000] */
     uint32_t unused;             /* is ignored */
 } txc_client_options_t;
 
@@ -165,7 +165,7 @@ static inline txc_client_t *txc_client_new (const char *endpoints, const txc_cli
 void txc_client_destroy (txc_client_t **self_p);
 
 /* Returns the result of this thread's last txc_run, or the error of its last failed txc_client_new,
- * txc_tx_begin, txc_tx_join, or function of a client or a lock in txc_names.h.  The next such event in this
+ * txc_tx_begin, txc_tx_join, or function of a client or a lock in txc_kv.h.  The next such event in this
  * thread overwrites its strings, so copy a gtrid that you want to keep. */
 txc_error_info_t txc_last_error (void);
 

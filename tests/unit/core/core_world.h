@@ -10,7 +10,7 @@
 
 #include "core/agent/agent.h"
 #include "core/coordinator/replica.h"
-#include "core/client/session.h"
+#include "core/client/client.h"
 #include "core_database.h"
 
 enum { WORLD_QUEUE = 256, WORLD_RMS = 2, WORLD_TRACE = 65536, WORLD_HOLD = 255 };

@@ -17,7 +17,7 @@
 
 #include <txcoord/txc_steps.h>
 #include <txcoord/txc_control.h>
-#include <txcoord/txc_share.h>
+#include <txcoord/txc_propagation.h>
 
 #include "../../lib/last.h"
 

@@ -14,7 +14,7 @@
 
 #include <txcoord/txc_steps.h>
 
-#include "net/calls.h"
+#include "net/replica_links.h"
 #include "fake_peer.h"
 #include "patience.h"
 

@@ -5,8 +5,8 @@
 #include "core/client/protocols/commit.h"
 #include "core/client/protocols/enlisted.h"
 #include "core/client/protocols/queries.h"
-#include "core/client/protocols/tear.h"
-#include "core/client/tables/leases.h"
+#include "core/client/protocols/mixed.h"
+#include "core/client/tables/sessions.h"
 #include "core/client/tables/transaction.h"
 #include "core/client/tables/tx_table.h"
 

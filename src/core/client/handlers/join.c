@@ -11,8 +11,8 @@
 #include "core/client/protocols/commit.h"
 #include "core/client/protocols/enlisted.h"
 #include "core/client/protocols/exec.h"
-#include "core/client/protocols/tear.h"
-#include "core/client/tables/leases.h"
+#include "core/client/protocols/mixed.h"
+#include "core/client/tables/sessions.h"
 #include "core/client/tables/tx_table.h"
 
 /* The work of the call is missing, so the transaction can only be rolled back.  tx can be NULL. */

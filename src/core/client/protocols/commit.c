@@ -11,9 +11,9 @@
 #include "core/client/protocols/exec.h"
 #include "core/client/protocols/queries.h"
 #include "core/client/protocols/snapshot.h"
-#include "core/client/protocols/tear.h"
+#include "core/client/protocols/mixed.h"
 #include "core/client/tables/directory.h"
-#include "core/client/tables/leases.h"
+#include "core/client/tables/sessions.h"
 #include "core/client/tables/transaction.h"
 #include "core/client/tables/tx_table.h"
 

@@ -11,7 +11,7 @@
 #include "core/client/protocols/queues.h"
 #include "core/client/protocols/snapshot.h"
 #include "core/client/tables/directory.h"
-#include "core/client/tables/leases.h"
+#include "core/client/tables/sessions.h"
 #include "core/client/tables/transaction.h"
 #include "core/client/tables/tx_table.h"
 

@@ -8,7 +8,7 @@
 #include "base/mem.h"
 #include "core/client/context.h"
 #include "core/client/tables/cache.h"
-#include "core/client/tables/lease.h"
+#include "core/client/tables/session.h"
 
 enum {
     REQUEST_WAIT_MS = 30000, /* a change may wait for an election, and then for a lease */

@@ -10,7 +10,7 @@
 #ifndef CORE_CLIENT_PROTOCOLS_KV_H
 #define CORE_CLIENT_PROTOCOLS_KV_H
 
-#include "core/client/tables/lease.h"
+#include "core/client/tables/session.h"
 
 typedef struct client_kv client_kv_t;
 

@@ -6,7 +6,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 #include "core/coordinator/protocols/heuristic.h"
-#include "core/coordinator/protocols/missing.h"
+#include "core/coordinator/protocols/presumed_abort.h"
 #include "core/coordinator/protocols/orders.h"
 #include "core/coordinator/protocols/phase2.h"
 #include "core/coordinator/protocols/protocol.h"

@@ -5,13 +5,13 @@
 #include "core/coordinator/handlers/callees.h"
 #include "core/coordinator/context.h"
 #include "core/coordinator/protocols/heuristic.h"
-#include "core/coordinator/protocols/missing.h"
+#include "core/coordinator/protocols/presumed_abort.h"
 #include "core/coordinator/protocols/phase2.h"
 #include "core/coordinator/protocols/protocol.h"
 #include "core/coordinator/protocols/replies.h"
 #include "core/coordinator/tables/databases.h"
 #include "core/coordinator/tables/gtx_table.h"
-#include "core/coordinator/tables/tears.h"
+#include "core/coordinator/tables/mixed_reports.h"
 
 /* True if the transaction still takes this report of a branch. */
 static bool s_awaits_report (const gtx_t *gtx, const msg_t *message)

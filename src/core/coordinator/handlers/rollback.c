@@ -3,7 +3,7 @@
 
 #include "base/check.h"
 #include "core/coordinator/handlers/callees.h"
-#include "core/coordinator/protocols/missing.h"
+#include "core/coordinator/protocols/presumed_abort.h"
 #include "core/coordinator/protocols/phase2.h"
 #include "core/coordinator/protocols/protocol.h"
 #include "core/coordinator/protocols/replies.h"

@@ -3,7 +3,7 @@
 
 #include "base/check.h"
 #include "core/coordinator/context.h"
-#include "core/coordinator/protocols/items.h"
+#include "core/coordinator/protocols/kv_records.h"
 #include "core/coordinator/protocols/orders.h"
 #include "core/coordinator/protocols/protocol.h"
 #include "core/coordinator/protocols/replies.h"

@@ -8,7 +8,7 @@
 #include "core/coordinator/tables/log_trust.h"
 #include "core/protocol/roster.h"
 #include "core/coordinator/context.h"
-#include "core/coordinator/protocols/missing.h"
+#include "core/coordinator/protocols/presumed_abort.h"
 #include "core/coordinator/protocols/orders.h"
 #include "core/coordinator/protocols/phase2.h"
 #include "core/coordinator/tables/agents.h"

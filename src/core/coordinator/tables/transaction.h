@@ -16,7 +16,7 @@
 #include "core/protocol/quorum.h"
 #include "core/protocol/record.h"
 #include "core/protocol/retry.h"
-#include "core/coordinator/tables/cut.h"
+#include "core/coordinator/tables/snapshots.h"
 
 /* clang-format off */
 #define GTX_MAP(X)                                                                                  \
@@ -63,7 +63,7 @@ typedef struct gtx {
     bool tell_client;     /* the client hears from the agents that the branches are committed */
     bool by_operator;     /* an operator commits it, because a branch has committed without a record */
     bool recovered;       /* the log had an Abort record before this leader began the rollback */
-    bool passed;          /* the cuts know that a branch may commit from now on (cut.h) */
+    bool passed;          /* the cuts know that a branch may commit from now on (snapshots.h) */
     list_t held_link;     /* among the commits that wait for the end of a pause */
     /* The transaction is known to have two or more branches, so the application can be told "rolled back". */
     bool multi_branch;

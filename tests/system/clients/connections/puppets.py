@@ -66,7 +66,7 @@ class Programs:
     @functools.cached_property
     def go(self):
         (self.directory / "src").mkdir()
-        (self.directory / "src/txcoord").symlink_to(f"{TOP}/contrib/go")
+        (self.directory / "src/txcoord").symlink_to(f"{TOP}/clients/go")
         run("go", "build", "-o", self.directory / "puppet", HERE / "puppet.go",
             env={"GO111MODULE": "off", "GOPROXY": "off", "GOPATH": f"{self.directory}:/usr/share/gocode",
                  "GOFLAGS": "-buildvcs=false", "GOCACHE": os.path.abspath("go-cache")})

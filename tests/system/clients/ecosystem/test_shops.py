@@ -195,7 +195,7 @@ def test_txgate_keeps_an_idle_connection_longer_than_a_balancer(cluster):
 
 
 def test_the_go_modules_build_under_another_path(tmp_path):
-    call(f"{ecosystem.TOP}/contrib/go/export", tmp_path, "example.com/team/txcoord")
+    call(f"{ecosystem.TOP}/clients/go/export", tmp_path, "example.com/team/txcoord")
     for module in "", "/txgorm", "/txpgx":
         assert ecosystem.go(f"{tmp_path}{module}", "list", "-m").strip() == f"example.com/team/txcoord{module}"
         ecosystem.go(f"{tmp_path}{module}", "build")

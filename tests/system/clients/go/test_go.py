@@ -22,7 +22,7 @@ from shop import TOP, Gate
 pytestmark = pytest.mark.damages
 
 HERE = Path(__file__).parent
-PACKAGE, EXAMPLE, GUIDE = Path(TOP, "contrib/go"), Path(TOP, "doc/examples/transfer.go"), Path(TOP, "doc/guide/go.md")
+PACKAGE, EXAMPLE, GUIDE = Path(TOP, "clients/go"), Path(TOP, "doc/examples/transfer.go"), Path(TOP, "doc/guide/go.md")
 
 
 def run(*command, **options):

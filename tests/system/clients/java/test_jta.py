@@ -9,7 +9,7 @@ from cluster import poll
 from paths import TOP
 
 CLASSES = ["TransactionManagerTest", "SqlStepsTest", "XaCodesTest"]
-SOURCES = pathlib.Path(TOP, "contrib/java/txcoord/src/main/java/txcoord")
+SOURCES = pathlib.Path(TOP, "clients/java/txcoord/src/main/java/txcoord")
 # Java has these numbers without names.
 LAYOUT = {
     "txc_tx_options_t": {"timeout_ms": 0, "isolation": 4, "recorded": 16},

@@ -6,7 +6,7 @@
  */
 #include <time.h>
 
-#include <txcoord/txc_names.h>
+#include <txcoord/txc_kv.h>
 #include <txcoord/txc_snapshot.h>
 
 #include "../../../lib/last.h"

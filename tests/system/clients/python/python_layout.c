@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* python_layout - how the compiler lays out the structures of the public headers, for what contrib/python
+/* python_layout - how the compiler lays out the structures of the public headers, for what clients/python
  * says of them: a line for each, with its size, and the place of each member. */
 #include <stddef.h>
 #include <stdio.h>
 
 #include <txcoord/txc_snapshot.h>
-#include <txcoord/txc_names.h>
+#include <txcoord/txc_kv.h>
 #include <txcoord/txc_steps.h>
 
 #define STRUCT(name, type)   printf ("%s %zu", name, sizeof (type))

@@ -32,7 +32,7 @@ from txcoord import Code, native
 
 pytestmark = pytest.mark.damages
 
-PACKAGE = os.path.join(TOP, "contrib", "python")
+PACKAGE = os.path.join(TOP, "clients", "python")
 ROWS, BALANCE = 31, 1000
 MULTI_STATEMENTS = 1 << 16  # a client's flag, of all MySQL drivers
 TAKE, GIVE = "UPDATE acct SET bal = bal - $1 WHERE id = $2", "UPDATE acct SET bal = bal + ? WHERE id = ?"

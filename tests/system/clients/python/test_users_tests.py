@@ -93,7 +93,7 @@ def python(servers, tmp_path):
     """Runs the user's Python.  After the test, the servers and the temporary directory must be as before."""
     temporary = tmp_path / "temporary"
     temporary.mkdir()
-    from_tree = {"PYTHONPATH": f"{TOP}/contrib/python", "PYTEST_PLUGINS": "txcoord.pytest_plugin",
+    from_tree = {"PYTHONPATH": f"{TOP}/clients/python", "PYTEST_PLUGINS": "txcoord.pytest_plugin",
                  "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
                  "PATH": f"{os.environ['TXC_BUILD']}/src/txcoord-dev:{os.environ['PATH']}"}
     variables = (ecosystem.environment() if INSTALLED else os.environ | from_tree) | {"TMPDIR": str(temporary)}

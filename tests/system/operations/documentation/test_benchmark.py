@@ -155,7 +155,7 @@ def test_no_page_is_written_while_parts_are_missing(tmp_path):
 @pytest.mark.slow
 @pytest.mark.parametrize("command", [
     [RUN, "transfers", "--kinds", "threads,typo"],
-    [RUN, "names", "--kinds", "typo"],
+    [RUN, "kv", "--kinds", "typo"],
     [RUN, "report", "--kinds", "typo"],
     [RUN, "report", "--parts", "hot,typo"],
     ["tests/bench/naive_2pc", "1", "1", "host=/nowhere", "/nowhere", "1", "par", "ipc:///nowhere", "typo"],

@@ -37,7 +37,7 @@ PROGRAMS = {
 
 def transfers_of(language):
     """Returns the code blocks of all pages that add to an account or take from it, by page and number."""
-    pages = [Path(TOP, "contrib/python/README.md"), *sorted(Path(TOP, "doc").glob("*/*.md"))]
+    pages = [Path(TOP, "clients/python/README.md"), *sorted(Path(TOP, "doc").glob("*/*.md"))]
     return {f"{page.name}-{number}": block for page in pages for number, block in enumerate(blocks(page, language))
             if re.search(r"UPDATE (acct|tutorial_account)(?! SET bal = \$)|update\(bal", block)}
 

@@ -566,7 +566,7 @@ def test_a_prepared_branch_of_a_revoked_key_ends_with_its_session(cluster):
               "sys.stdin.read()")
     environment = cluster.environment() | {"TXCOORD_KEY": cluster.network.key("late"),
                                            "TXCOORD_KEYRING": cluster.network.keyring,
-                                           "PYTHONPATH": os.path.join(TOP, "contrib", "python"),
+                                           "PYTHONPATH": os.path.join(TOP, "clients", "python"),
                                            "PYTHONDONTWRITEBYTECODE": "1"}
     with subprocess.Popen([sys.executable, "-c", script, cluster.endpoint], env=environment, stdin=subprocess.PIPE,
                           stdout=subprocess.PIPE) as program:

@@ -155,7 +155,7 @@ def test_who_may_send(site, kind):
         for is_own, rm in itertools.product((True, False), AGENTS):
             gtrid = own if is_own else foreign
             fields = fill(descriptor, gtrid | {
-                "voucher": 0,  # test_calls.py has the requests with vouchers.
+                "voucher": 0,  # test_propagation.py has the requests with vouchers.
                 "gtrid": gtrid, "rm": rm.encode(), "agent": key.encode() if is_own else b"agent_mem_b", "replica": 1
                 if is_own else 2, "nonce": next(site.nonces), "flags": 0, "name": b"/x", "endpoint": b"ipc://nowhere"})
             for where in {rm if receiver == "A" else 1 for receiver in RECEIVERS[kind].split(", ")}:

@@ -22,7 +22,7 @@ from paths import TOP
 from processes import poll
 
 BUILD = os.environ["TXC_BUILD"]
-PYTHON = os.environ | {"PYTHONPATH": f"{TOP}/contrib/python"}
+PYTHON = os.environ | {"PYTHONPATH": f"{TOP}/clients/python"}
 
 # Commits a transfer on the administrators' own connections.  With pids, it freezes these processes and dies when
 # both databases have prepared, the coordinator has decided, and no database has committed.

@@ -174,7 +174,7 @@ class Clients:
     def compile(self):
         self.class_path = jvm.javac(self.site.path("classes"), [f"{TOP}/tests/bank/BankJava.java"], *jvm.JDBC)
         gopath, self.go_program = self.site.path("go"), self.site.path("bank_go")
-        shutil.copytree(f"{TOP}/contrib/go", f"{gopath}/src/txcoord")
+        shutil.copytree(f"{TOP}/clients/go", f"{gopath}/src/txcoord")
         subprocess.run(["go", "build", "-buildvcs=false", "-o", self.go_program, f"{TOP}/tests/bank/bank_go.go"],
                        check=True,
                        env=os.environ | {"GO111MODULE": "off", "GOPROXY": "off",

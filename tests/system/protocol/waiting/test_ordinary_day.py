@@ -28,14 +28,14 @@ OWN_SHARES = 8
 
 
 def commands(cluster, directory):
-    shutil.copytree(f"{TOP}/contrib/go", directory / "src/txcoord")
+    shutil.copytree(f"{TOP}/clients/go", directory / "src/txcoord")
     subprocess.run(["go", "build", "-o", directory / "go", HERE / "callers.go"], check=True, env=os.environ | {
         "GO111MODULE": "off", "GOPATH": f"{directory}:/usr/share/gocode", "GOCACHE": os.path.abspath("go-cache")})
     classes = jvm.javac(directory, [HERE / "Callers.java"], *jvm.JDBC)
     c = f"{cluster.build}/tests/system/protocol/waiting/callers"
     return {"C, agents": [c, "agents"], "C, agents, too": [c, "agents"], "C, one shot": [c, "oneshot"],
             "C, own connections": [c, "own"], "Go": [directory / "go"],
-            "Python": ["env", f"PYTHONPATH={TOP}/contrib/python", sys.executable, "-B", HERE / "callers.py"],
+            "Python": ["env", f"PYTHONPATH={TOP}/clients/python", sys.executable, "-B", HERE / "callers.py"],
             "Java": jvm.java(classes, "Callers", properties=cluster.properties)}
 
 

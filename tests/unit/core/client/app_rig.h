@@ -3,7 +3,7 @@
 #ifndef UNIT_APP_RIG_H
 #define UNIT_APP_RIG_H
 
-#include "core/client/session.h"
+#include "core/client/client.h"
 
 enum { SESSION = 9, CLUSTER = 8, LEASE_MS = 9000, TIMEOUT_MS = 20000, SENT_MAX = 2048, OPERATIONS_MAX = 256 };
 enum { PG, MY, RMS };

@@ -1,12 +1,12 @@
 # Unit tests of src/core/client.
 if HAVE_CMOCKA
-check_PROGRAMS += tests/unit/core/client/test_core_session tests/unit/core/client/test_core_ticket \
+check_PROGRAMS += tests/unit/core/client/test_core_client tests/unit/core/client/test_core_ticket \
 	tests/unit/core/client/test_core_enlisted tests/unit/core/client/test_core_snapshot
 endif
 
-tests_unit_core_client_test_core_session_SOURCES = tests/unit/core/client/test_core_session.c
-tests_unit_core_client_test_core_session_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-tests_unit_core_client_test_core_session_LDADD = $(core_ldadd)
+tests_unit_core_client_test_core_client_SOURCES = tests/unit/core/client/test_core_client.c
+tests_unit_core_client_test_core_client_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_client_test_core_client_LDADD = $(core_ldadd)
 
 tests_unit_core_client_test_core_ticket_SOURCES = tests/unit/core/client/test_core_ticket.c
 tests_unit_core_client_test_core_ticket_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)

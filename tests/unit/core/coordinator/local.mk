@@ -4,8 +4,8 @@ check_PROGRAMS += tests/unit/core/coordinator/test_core_past \
 	tests/unit/core/coordinator/test_core_participant tests/unit/core/coordinator/test_core_replica \
 	tests/unit/core/coordinator/test_core_last tests/unit/core/coordinator/test_core_leader \
 	tests/unit/core/coordinator/test_core_told tests/unit/core/coordinator/test_core_deadlock \
-	tests/unit/core/coordinator/test_core_sweep tests/unit/core/coordinator/test_core_cut \
-	tests/unit/core/coordinator/test_core_missing tests/unit/core/coordinator/test_core_closed \
+	tests/unit/core/coordinator/test_core_sweep tests/unit/core/coordinator/test_core_snapshots \
+	tests/unit/core/coordinator/test_core_presumed_abort tests/unit/core/coordinator/test_core_closed \
 	tests/unit/core/coordinator/test_core_identity tests/unit/core/coordinator/test_core_damage
 endif
 
@@ -45,15 +45,15 @@ tests_unit_core_coordinator_test_core_sweep_LDADD = src/core/coordinator/libcoor
 	src/core/kv/libkv.la src/wire/libwire.la src/core/protocol/libprotocol.la src/base/libbase.la \
 	$(PROTOBUF_C_LIBS) $(CMOCKA_LIBS)
 
-tests_unit_core_coordinator_test_core_cut_SOURCES = tests/unit/core/coordinator/test_core_cut.c \
+tests_unit_core_coordinator_test_core_snapshots_SOURCES = tests/unit/core/coordinator/test_core_snapshots.c \
 	tests/unit/core/coordinator/played.h tests/unit/test.h
-tests_unit_core_coordinator_test_core_cut_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-tests_unit_core_coordinator_test_core_cut_LDADD = $(tests_unit_core_coordinator_test_core_sweep_LDADD)
+tests_unit_core_coordinator_test_core_snapshots_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_coordinator_test_core_snapshots_LDADD = $(tests_unit_core_coordinator_test_core_sweep_LDADD)
 
-tests_unit_core_coordinator_test_core_missing_SOURCES = tests/unit/core/coordinator/test_core_missing.c \
+tests_unit_core_coordinator_test_core_presumed_abort_SOURCES = tests/unit/core/coordinator/test_core_presumed_abort.c \
 	tests/unit/core/coordinator/played.h tests/unit/test.h
-tests_unit_core_coordinator_test_core_missing_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
-tests_unit_core_coordinator_test_core_missing_LDADD = $(tests_unit_core_coordinator_test_core_sweep_LDADD)
+tests_unit_core_coordinator_test_core_presumed_abort_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
+tests_unit_core_coordinator_test_core_presumed_abort_LDADD = $(tests_unit_core_coordinator_test_core_sweep_LDADD)
 
 tests_unit_core_coordinator_test_core_closed_SOURCES = tests/unit/core/coordinator/test_core_closed.c \
 	tests/unit/core/coordinator/played.h tests/unit/test.h

@@ -5,7 +5,7 @@
 
 #include "core/agent/agent.h"
 #include "core/protocol/leader.h"
-#include "core/client/session.h"
+#include "core/client/client.h"
 #include "wire/codec.h"
 
 static const char s_configured[3][ENDPOINT_MAX + 1] = {"tcp://a:1", "tcp://b:1", "tcp://alias:1"};

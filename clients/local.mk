@@ -1,0 +1,15 @@
+# The client libraries for other languages than C.
+
+# The Python package: installed by pip, not by make.
+EXTRA_DIST += clients/python/README.md clients/python/pyproject.toml clients/python/setup.py \
+	clients/python/txcoord/py.typed $(wildcard $(srcdir)/clients/python/txcoord/*.py)
+
+# The Go package is installed as source, where Debian keeps its own.  The program's build compiles it.
+EXTRA_DIST += clients/go/example_test.go clients/go/export clients/go/txgorm clients/go/txpgx
+if HAVE_GO
+gopackagedir = $(datadir)/gocode/src/txcoord
+dist_gopackage_DATA = clients/go/go.mod clients/go/branch.go clients/go/client.go clients/go/conn.go \
+	clients/go/db.go clients/go/errors.go clients/go/steps.go clients/go/tx.go
+endif
+
+include clients/java/local.mk

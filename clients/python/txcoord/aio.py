@@ -1,0 +1,449 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The same for asyncio: the classes of txcoord, with coroutines for methods.
+
+    async with txcoord.aio.Client("tcp://127.0.0.1:7400") as client:
+        async with client.begin(timeout=5) as tx:
+            await tx.execute("bank_my", "INSERT INTO invoices VALUES (?, ?)", (17, 1290))
+            await tx.enlist("bank_pg", connection)  # of asyncpg, say
+            await connection.execute("INSERT INTO orders VALUES (17)")
+
+Each call runs in a worker thread (uninterrupted.py).  A task that is cancelled interrupts its call, and leaves the
+block when the transaction has ended: rolled back, or as Transaction.outcome tells if it was being committed.
+"""
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import inspect
+import sys
+from collections.abc import AsyncIterator, Awaitable, Callable, Generator, Iterable, Sequence
+from types import TracebackType
+from typing import Any, Optional, TypeVar, Union, cast
+
+from . import client as blocking
+from . import kv, transaction
+from . import snapshot as snapshots
+from .aio_enlist import driver_for
+from .codes import Code, LockState
+from .kv import Acquisition, Data, Entry, Entries, Wait
+from .native import plain_error
+from .parameters import Parameter
+from .result import Result
+from .statement import Results, Statements
+from .uninterrupted import Call, in_background
+
+__all__ = ["Client", "Lock", "Part", "Transaction", "Watch", "run"]
+
+Returned = TypeVar("Returned")
+
+
+def _shield() -> Any:
+    """anyio, on which Starlette and FastAPI run, cancels a task again at each turn of the event loop until the task has
+    left the cancelled scope.  Only anyio's own shield stops this, and lets the event loop sleep.  The shield cannot
+    cover another task that waits for this one, for example in asyncio.gather."""
+    anyio = sys.modules.get("anyio")
+    return contextlib.nullcontext() if anyio is None else anyio.CancelScope(shield=True)
+
+
+async def _call(function: Callable[..., Returned], *arguments: Any, cancel: Optional[Callable[[], None]] = None,
+                **more: Any) -> Returned:
+    """Calls a function that blocks, and waits for its end, also if the task is cancelled meanwhile.
+
+    cancel ends it early then.
+    """
+    woken = asyncio.Event()
+    wake = functools.partial(asyncio.get_running_loop().call_soon_threadsafe, woken.set)
+    call = Call(functools.partial(function, *arguments, **more), cancel, wake)
+    try:
+        with contextlib.ExitStack() as shields:
+            while not call.advance():
+                try:
+                    await woken.wait()
+                except asyncio.CancelledError as interrupt:
+                    if not call.interrupts:
+                        shields.enter_context(_shield())
+                    call.interrupts.append(interrupt)
+                    del call.interrupts[:-1]
+                woken.clear()
+    except BaseException:  # the event loop ends, or the coroutine is closed: the task cannot wait any more
+        if cancel is not None:
+            in_background(cancel)
+        raise
+    return cast(Returned, call.result())
+
+
+class Client:
+    """A session with the group of coordinators, for the tasks of one event loop.  Arguments: of txcoord.Client.
+
+    `async with` opens and closes it; or await open and close.
+    """
+
+    def __init__(self, endpoints: str, *, connect_timeout: Optional[float] = None, max_transactions: int = 0,
+                 key: Optional[str] = None, keyring: Optional[str] = None,
+                 request_timeout: Optional[float] = None) -> None:
+        self._connect = functools.partial(blocking.Client, endpoints, connect_timeout=connect_timeout,
+                                          max_transactions=max_transactions, key=key, keyring=keyring,
+                                          request_timeout=request_timeout)
+        self._client: Optional[blocking.Client] = None
+
+    def _opened(self) -> blocking.Client:
+        if self._client is None:
+            raise plain_error(Code.EPROTO, "the client is not open: use it in `async with`, or await open() before")
+        return self._client
+
+    async def open(self) -> None:
+        """Connects.  A task that is cancelled meanwhile leaves no session open."""
+        if self._client is not None:
+            return
+        opened: list[blocking.Client] = []
+        try:
+            await _call(lambda: opened.append(self._connect()))
+        except asyncio.CancelledError:
+            if opened:
+                await _call(opened[0].close)
+            raise
+        if self._client is None:
+            self._client = opened[0]
+        else:  # another task was faster
+            await _call(opened[0].close)
+
+    async def close(self) -> None:
+        """Rolls back what is open and closes the session.  May be called again; a closed client stays closed."""
+        if self._client is not None:
+            await _call(self._client.close)
+
+    async def __aenter__(self) -> "Client":
+        await self.open()
+        return self
+
+    async def __aexit__(self, kind: Optional[type[BaseException]], value: Optional[BaseException],
+                        traceback: Optional[TracebackType]) -> None:
+        await self.close()
+
+    def begin(self, **options: Any) -> "Transaction":
+        """Begins a transaction, for `async with`.  options: of txcoord.Client.begin."""
+        return Transaction(self._opened().begin(**options))
+
+    def snapshot(self, *rms: str, **options: Any) -> contextlib.AbstractAsyncContextManager["Transaction"]:
+        """Begins a transaction that only reads, for `async with`.  options: of txcoord.Client.snapshot.  connections
+        are those that Transaction.enlist takes, and during may be a coroutine function."""
+        return _snapshot(self._opened(), rms, options)
+
+    async def oneshot(self, statements: Statements, *, parallel: bool = False, batch: bool = False,
+                      **options: Any) -> Results:
+        """Runs the statements in a new transaction and commits it, as txcoord.Client.oneshot does.  A task that is
+        cancelled meanwhile may have committed: Transaction.oneshot leaves the outcome in the transaction."""
+        async with self.begin(parallel=parallel, batch=batch, **options) as tx:
+            return await tx.oneshot(statements)
+
+    async def join(self, ticket: Optional[str], **options: Any) -> "Part":
+        """Joins the transaction of a caller.  options: of txcoord.Client.join."""
+        return Part(await _call(self._opened().join, ticket, **options))
+
+    async def outcome(self, gtrid: str, *, timeout: Optional[float] = None) -> Code:
+        """What became of a transaction; as txcoord.Client.outcome."""
+        return await _call(self._opened().outcome, gtrid, timeout=timeout)
+
+    async def get_entry(self, name: str, *, cached: bool = False) -> Entry:
+        """Reads an entry, or raises NoEntry."""
+        wait = Wait(self._opened())
+        return await _call(self._opened()._get_entry, wait, name, cached, cancel=wait.cancel)
+
+    async def put_entry(self, name: str, data: Data, *, expected: Optional[int] = None, ephemeral: bool = False) -> int:
+        """Creates or replaces an entry, and returns its version."""
+        return await _call(self._opened().put_entry, name, data, expected=expected, ephemeral=ephemeral)
+
+    async def delete_entry(self, name: str, *, expected: Optional[int] = None) -> None:
+        """Deletes an entry."""
+        await _call(self._opened().delete_entry, name, expected=expected)
+
+    async def list_entries(self, prefix: str) -> Entries:
+        """Reads all entries whose names begin with the prefix, at one moment, sorted by name."""
+        return await self.watch(prefix).__anext__()
+
+    def watch(self, prefix: str, *, after: int = 0, timeout: Optional[float] = None) -> "Watch":
+        """Returns the changes of entries with the prefix, for `async for`."""
+        return Watch(self, self._opened().watch(prefix, after=after, timeout=timeout))
+
+    def lock(self, name: str, *, shared: bool = False, timeout: Optional[float] = None) -> "_LockRequest":
+        """`async with` or `await` acquires the lock, and gives a Lock.
+
+        A task that is cancelled meanwhile leaves the queue.
+        """
+        return _LockRequest(self, name, shared, timeout)
+
+
+class Watch:
+    """A txcoord.Watch, for `async for`.  A task that is cancelled loses no change: the next step gives it."""
+
+    def __init__(self, client: Client, blocked: kv.Watch) -> None:
+        self._client = client
+        self._watch = blocked
+
+    @property
+    def position(self) -> int:
+        """As txcoord.Watch.position."""
+        return self._watch.position
+
+    def __aiter__(self) -> "Watch":
+        return self
+
+    async def __anext__(self) -> Entries:
+        wait = Wait(self._client._opened())
+        return self._watch._advance(await _call(self._watch._read, wait, cancel=wait.cancel))
+
+
+class Lock:
+    """A txcoord.Lock, whose methods say more; Client.lock makes one."""
+
+    def __init__(self, client: Client, blocked: kv.Lock) -> None:
+        self._client = client
+        self._lock = blocked
+        self.name, self.sequencer = blocked.name, blocked.sequencer
+
+    def __repr__(self) -> str:
+        return f"<txcoord.aio.Lock {self.name} {self.sequencer}>"
+
+    def __del__(self) -> None:
+        """A forgotten lock is released in a thread, so that the event loop does not wait."""
+        if self._lock._handles:
+            in_background(self._lock._drop)
+
+    async def __aenter__(self) -> "Lock":
+        return self
+
+    async def __aexit__(self, kind: Optional[type[BaseException]], value: Optional[BaseException],
+                        traceback: Optional[TracebackType]) -> None:
+        await _call(self._lock.__exit__, kind, value, traceback)
+
+    @property
+    def state(self) -> LockState:
+        """The state at this moment; costs no message."""
+        return self._lock.state
+
+    async def wait(self, seen: LockState = LockState.HELD, *, timeout: Optional[float] = None) -> LockState:
+        """Waits until the state differs from seen or is LOST, and returns it."""
+        wait = Wait(self._client._opened(), self._lock)
+        return await _call(self._lock._await, wait, seen, timeout, cancel=wait.cancel)
+
+    async def release(self) -> None:
+        """Releases the lock; raises LockLost if it was lost before."""
+        await _call(self._lock.release)
+
+
+class _LockRequest:
+    """What Client.lock returns.  It can be used once."""
+
+    def __init__(self, client: Client, name: str, shared: bool, timeout: Optional[float]) -> None:
+        self._client, self._name, self._shared, self._timeout = client, name, shared, timeout
+        self._used = False
+
+    async def _acquire(self) -> Lock:
+        if self._used:
+            raise plain_error(Code.EPROTO, "call Client.lock again for each acquisition")
+        self._used = True
+        client = self._client._opened()
+        lock, wait = kv.Lock(client, self._name), Wait(client)
+        try:
+            await _call(lock._acquire, wait, self._shared, self._timeout, cancel=wait.cancel)
+        except asyncio.CancelledError:
+            await _call(lock._drop)  # it may have been granted at the same moment
+            raise
+        return Lock(self._client, lock)
+
+    def __await__(self) -> Generator[Any, None, Lock]:
+        return self._acquire().__await__()
+
+    async def __aenter__(self) -> Lock:
+        self._lock = await self._acquire()
+        return self._lock
+
+    async def __aexit__(self, kind: Optional[type[BaseException]], value: Optional[BaseException],
+                        traceback: Optional[TracebackType]) -> None:
+        await self._lock.__aexit__(kind, value, traceback)
+
+
+class Transaction:
+    """A txcoord.Transaction, whose methods say more; Client.begin makes one."""
+
+    def __init__(self, blocked: transaction.Transaction) -> None:
+        self._transaction = blocked
+
+    def __repr__(self) -> str:
+        return f"<txcoord.aio.Transaction {self.gtrid}>"
+
+    def __del__(self) -> None:
+        """A forgotten transaction is rolled back in a thread, because its enlisted connections need the event loop for
+        that."""
+        if hasattr(self, "_transaction") and self._transaction._handle.value:
+            in_background(self._transaction.close)
+
+    @property
+    def gtrid(self) -> str:
+        """As txcoord.Transaction.gtrid."""
+        return self._transaction.gtrid
+
+    @property
+    def outcome(self) -> Optional[Code]:
+        """As txcoord.Transaction.outcome: also when a task was cancelled while it committed."""
+        return self._transaction.outcome
+
+    @property
+    def rms(self) -> tuple[str, ...]:
+        """As txcoord.Snapshot.rms; empty unless this is a snapshot."""
+        return self._transaction.rms if isinstance(self._transaction, snapshots.Snapshot) else ()
+
+    async def __aenter__(self) -> "Transaction":
+        return self
+
+    async def __aexit__(self, kind: Optional[type[BaseException]], value: Optional[BaseException],
+                        traceback: Optional[TracebackType]) -> None:
+        await _call(self._transaction.__exit__, kind, value, traceback)
+
+    async def close(self) -> None:
+        """Rolls back what is still open.  May be called again."""
+        await _call(self._transaction.close)
+
+    async def _do(self, function: Callable[..., Returned], *arguments: Any, **more: Any) -> Returned:
+        """A call before the end: a task that is cancelled interrupts it."""
+        return await _call(function, *arguments, cancel=self._transaction.cancel, **more)
+
+    async def _take_snapshot(self) -> None:
+        """Does the same as Snapshot._take, if this is a snapshot."""
+        snapshot = self._transaction
+        if not isinstance(snapshot, snapshots.Snapshot):
+            return
+        for rm, connection in snapshot._request.connections.items():
+            await self.enlist(rm, connection)
+        while await self._do(snapshot._advance) and snapshot._request.during:
+            called = snapshot._request.during()
+            if inspect.isawaitable(called):
+                await called
+
+    async def execute(self, rm: str, sql: str, params: Sequence[Parameter] = (), *, last: bool = False) -> Result:
+        """Runs a statement in the branch at a resource manager."""
+        return await self._do(self._transaction.execute, rm, sql, params, last=last)
+
+    async def execute_list(self, statements: Statements) -> Results:
+        """Runs a list of statements, and returns a Result for each.  Another thread reads the statements."""
+        return await self._do(self._transaction.execute_list, statements)
+
+    async def executemany(self, rm: str, sql: str, rows: Iterable[Sequence[Parameter]]) -> int:
+        """Runs a statement once for each sequence of parameters, and returns how many rows were changed in all.
+        Another thread reads rows."""
+        return await self._do(self._transaction.executemany, rm, sql, rows)
+
+    async def call(self, rm: str, name: str, body: Any = None) -> Any:
+        """Calls a service, and returns its result."""
+        return await self._do(self._transaction.call, rm, name, body)
+
+    async def savepoint(self, rm: str, name: str) -> None:
+        """Sets a savepoint at a resource manager."""
+        await self._do(self._transaction.savepoint, rm, name)
+
+    async def rollback_to(self, rm: str, name: str) -> None:
+        """Undoes what was done since the savepoint."""
+        await self._do(self._transaction.rollback_to, rm, name)
+
+    async def release(self, rm: str, name: str) -> None:
+        """Forgets a savepoint."""
+        await self._do(self._transaction.release, rm, name)
+
+    async def enlist(self, rm: str, connection: Any) -> None:
+        """Makes a connection of asyncpg, psycopg or aiomysql, or of SQLAlchemy on top, the branch at a resource
+        manager."""
+        try:
+            driver = await driver_for(connection)
+        except Exception as error:
+            await self._do(self._transaction._refuse, error)
+            raise
+        await self._do(self._transaction.enlist, rm, driver)
+
+    async def fail(self, rm: str) -> None:
+        """Says that a statement on the enlisted connection has failed, and that the transaction must not commit."""
+        await self._do(self._transaction.fail, rm)
+
+    async def guard(self, lock: Union[Acquisition, str], sequencer: Optional[int] = None) -> None:
+        """The transaction commits only if the lock is still held."""
+        await self._do(self._transaction.guard, lock, sequencer)
+
+    async def check_entry(self, name: str, expected: int) -> None:
+        """The transaction commits only if the entry has this version, or NO_ENTRY."""
+        await self._do(self._transaction.check_entry, name, expected)
+
+    async def put_entry(self, name: str, data: Data, *, expected: Optional[int] = None,
+                        ephemeral: bool = False) -> None:
+        """Creates or replaces an entry, if and when the transaction commits."""
+        await self._do(self._transaction.put_entry, name, data, expected=expected, ephemeral=ephemeral)
+
+    async def delete_entry(self, name: str, *, expected: Optional[int] = None) -> None:
+        """Deletes an entry, if and when the transaction commits."""
+        await self._do(self._transaction.delete_entry, name, expected=expected)
+
+    async def commit(self, *, wait: Optional[float] = None) -> None:
+        """Commits; raises what txcoord.Transaction.commit does."""
+        await _call(self._transaction.commit, wait=wait)
+
+    async def oneshot(self, statements: Statements) -> Results:
+        """Runs the statements and commits, as txcoord.Transaction.oneshot does.
+
+        Another thread reads the statements.
+        """
+        return await self._do(self._transaction.oneshot, statements)
+
+    async def rollback(self) -> None:
+        """Rolls back."""
+        await _call(self._transaction.rollback)
+
+    async def set_rollback_only(self, reason: str = "the program has set the transaction to rollback-only") -> None:
+        """Makes sure that the transaction never commits."""
+        await self._do(self._transaction.set_rollback_only, reason)
+
+    async def export(self) -> str:
+        """Returns the ticket for one call."""
+        return await self._do(self._transaction.export)
+
+    async def reattach(self, receipt: Optional[str]) -> None:
+        """Adds the work of a call."""
+        await _call(self._transaction.reattach, receipt)
+
+
+class Part(Transaction):
+    """A txcoord.Part; Client.join makes one."""
+
+    _transaction: transaction.Part
+
+    async def __aenter__(self) -> "Part":
+        return self
+
+    @property
+    def receipt(self) -> Optional[str]:
+        """As txcoord.Part.receipt."""
+        return self._transaction.receipt
+
+    async def detach(self) -> str:
+        """Prepares the work, and returns the receipt."""
+        return await _call(self._transaction.detach)
+
+
+@contextlib.asynccontextmanager
+async def _snapshot(client: blocking.Client, rms: Sequence[str], options: dict[str, Any]) -> AsyncIterator[Transaction]:
+    async with Transaction(client._new_snapshot(rms, **options)) as tx:
+        await tx._take_snapshot()
+        yield tx
+
+
+async def run(client: Client, function: Callable[[Transaction], Awaitable[Returned]], *, tries: int = 10,
+              snapshot: Union[Sequence[str], bool] = False, **options: Any) -> Returned:
+    """Awaits function with a new transaction, commits it, and returns what the function gave; after an error that may
+    go away again from the start, as txcoord.run does it."""
+    retries = blocking.Retries(tries, options)
+    while True:
+        tx = Transaction(client._opened()._begin_try(snapshot, retries.options))
+        with retries.attempt(tx._transaction):
+            async with tx:
+                await tx._take_snapshot()
+                returned = await function(tx)
+            return returned
+        await asyncio.sleep(retries.pause)

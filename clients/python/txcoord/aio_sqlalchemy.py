@@ -1,0 +1,48 @@
+# SPDX-License-Identifier: Apache-2.0
+# mypy: allow-untyped-calls
+"""txcoord.sqlalchemy for asyncio.  An AsyncSession runs an ordinary Session in a greenlet."""
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Awaitable, Callable
+from typing import Any, TypeVar, cast
+
+from sqlalchemy.ext.asyncio import AsyncSession
+
+from . import aio
+from .client import Retries
+from .kv import Acquisition
+from .sqlalchemy import GlobalSession, _SessionBlock
+
+__all__ = ["AsyncGlobalSession"]
+
+Returned = TypeVar("Returned")
+
+
+class AsyncGlobalSession(AsyncSession):
+    """An AsyncSession whose transactions are global.  It takes the arguments of GlobalSession, with AsyncEngines."""
+
+    sync_session_class = GlobalSession
+
+    async def run(self, function: Callable[[Any], Awaitable[Returned]], *, tries: int = 10, **options: Any) -> Returned:
+        """As GlobalSession.run, with a coroutine function."""
+        session = cast(GlobalSession, self.sync_session)
+        retries = Retries(tries, session._options | options)
+        while True:
+            tx = await aio._call(lambda: session._connected().begin(**retries.options))
+            block = session._must_commit(_SessionBlock(tx, session, retries.options))
+            with retries.attempt(tx):
+                async with aio.Transaction(tx), contextlib.AsyncExitStack() as stack:
+                    await self.run_sync(lambda _: block.__enter__())
+                    stack.push_async_exit(lambda *error: self.run_sync(lambda _: block.__exit__(*error)))
+                    return await function(self)
+            await asyncio.sleep(retries.pause)
+
+    async def gtrid(self) -> str:
+        """As GlobalSession.gtrid."""
+        return str(await self.run_sync(GlobalSession.gtrid))
+
+    async def guard(self, lock: Acquisition) -> None:
+        """As GlobalSession.guard."""
+        await self.run_sync(GlobalSession.guard, lock)

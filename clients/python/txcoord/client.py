@@ -1,0 +1,416 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A connection to the coordinators."""
+from __future__ import annotations
+
+import contextlib
+import functools
+import inspect
+import random
+import time
+import weakref
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from ctypes import POINTER, byref, c_uint64, c_void_p
+from types import TracebackType
+from typing import Any, Optional, TypeVar, Union
+
+from .codes import Code, CommitReturn, Isolation, Mode
+from .errors import Error, has_no_server, is_driver_error, server_number, with_causes
+from .kv import Data, Lock, Entry, Entries, Wait, Watch, check, expected_version, put_arguments, read_entry
+from .native import (CACHED, ClientOptions, DEFAULT_WAIT, ErrorInfo, EntryInfo, TxOptions, client_new, count, encode,
+                     lib, make_error, milliseconds, plain_error, tx_begin, tx_join)
+from .snapshot import Request, Snapshot
+from .statement import Results, Statements
+from .transaction import MARK, Part, Transaction
+from .uninterrupted import PerProcess, finalize, sleep, uninterrupted
+
+Returned = TypeVar("Returned")
+Made = TypeVar("Made", bound=Transaction)
+
+
+class Client:
+    """A session with the group of coordinators at endpoints, "tcp://a:7400,tcp://b:7400".
+
+    Any number of threads may use one client, which is cheaper than one each.  A forked child may go on to use its
+    parent's: it gets a session of its own; transactions stay the parent's.
+    """
+
+    def __init__(self, endpoints: str, *, connect_timeout: Optional[float] = None, max_transactions: int = 0,
+                 key: Optional[str] = None, keyring: Optional[str] = None,
+                 request_timeout: Optional[float] = None) -> None:
+        """connect_timeout: seconds to wait for a coordinator [5]; max_transactions: open at once, 0: the library's
+        default.
+        key: the file of this program's secret key, for tcp [$TXCOORD_KEY]; keyring: the file with the public keys
+        [$TXCOORD_KEYRING, or keyring in /etc/txcoord].  request_timeout: seconds that a call about an entry or a lock
+        waits for a leader [30]."""
+        options = ClientOptions(milliseconds(connect_timeout, "connect_timeout"),
+                                count(max_transactions, "max_transactions"),
+                                encode(key, "key") if key else None, encode(keyring, "keyring") if keyring else None,
+                                milliseconds(request_timeout, "request_timeout"))
+        self._transactions: dict[int, weakref.ref[Transaction]] = {}
+        self._calls: PerProcess[set[Wait]] = PerProcess(set)
+        self._closed = False
+        self._open_session(encode(endpoints, "endpoints"), options)
+
+    @uninterrupted
+    def _open_session(self, endpoints: bytes, options: ClientOptions) -> None:
+        self._handle = c_void_p(client_new(endpoints, byref(options)))
+        if not self._handle.value:
+            raise make_error(lib.txc_last_error())
+        self._handles = [self._handle]  # the thread that takes the handle from here frees it
+
+    def __enter__(self) -> "Client":
+        return self
+
+    @uninterrupted
+    def __exit__(self, kind: Optional[type[BaseException]], value: Optional[BaseException],
+                 traceback: Optional[TracebackType]) -> None:
+        self.close()
+
+    def __del__(self) -> None:
+        if getattr(self, "_handles", None):
+            self._closed = True
+            finalize(self._free_if_unused)
+
+    @uninterrupted
+    def close(self) -> None:
+        """Rolls back what is open and closes the session: its locks are lost, and other threads stop waiting for
+        statements, locks and watches.  May be called again."""
+        self._closed = True
+        for wait in self._waits.copy():
+            wait.cancel()
+        transactions = [transaction for one in self._transactions.copy().values() if (transaction := one()) is not None]
+        for transaction in transactions:  # all of them first: one may wait for a row that another one has locked
+            transaction.cancel()
+        for transaction in transactions:
+            transaction.close()
+        self._free_if_unused()
+
+    # --- uses of the handle
+    #
+    # A call first registers itself, and then checks that the client is open.  close does it in the opposite order.  So
+    # the handle is never freed during a call.  No lock is needed, which matters because the garbage collector calls
+    # _leave at any moment.
+
+    @property
+    def _waits(self) -> set[Wait]:
+        """The calls of this process that use the handle."""
+        return self._calls.get()
+
+    def _check_open(self) -> None:
+        if self._closed:
+            raise plain_error(Code.EPROTO, "the client is closed")
+
+    @contextlib.contextmanager
+    def _use(self, wait: Optional[Wait] = None) -> Iterator[c_void_p]:
+        """Gives the handle to one call.  wait: the call, if close can end it early."""
+        wait = wait or Wait(self)
+        self._waits.add(wait)
+        try:
+            self._check_open()
+            yield self._handle
+        finally:
+            self._waits.discard(wait)
+            self._free_if_unused()
+
+    def _free_if_unused(self) -> None:
+        if not self._closed or self._waits or self._transactions:
+            return
+        try:
+            handle = self._handles.pop()
+        except IndexError:
+            return
+        lib.txc_client_destroy(byref(handle))
+
+    def _leave(self, transaction: Transaction) -> None:
+        """Notes that a transaction of this client is closed.  May be called again."""
+        self._transactions.pop(id(transaction), None)
+        self._free_if_unused()
+
+    def _new_transaction(self, function: Callable[..., Any], argument: object,
+                         make: Callable[[Client, int], Made]) -> Made:
+        with self._use() as client:
+            handle = function(client, argument)
+            if not handle:
+                raise make_error(lib.txc_last_error())
+            transaction = make(self, handle)
+            self._transactions[id(transaction)] = weakref.ref(transaction)
+            if self._closed:  # another thread has closed the client meanwhile, and may have missed this transaction
+                transaction.close()
+                self._check_open()
+        return transaction
+
+    # --- transactions
+
+    @uninterrupted
+    def begin(self, *, timeout: Optional[float] = None, isolation: Union[Isolation, str] = Isolation.DEFAULT,
+              commit_return: CommitReturn = CommitReturn.COMPLETED, mode: Union[Mode, str] = Mode.TWO_PHASE,
+              recorded: bool = False, name: Optional[str] = None, traceparent: Optional[str] = None,
+              parallel: bool = False, batch: bool = False, read_only: bool = False) -> Transaction:
+        """Begins a transaction; costs no round trip.  timeout: seconds from here to the decision [60].  isolation: an
+        Isolation, or its name: "serializable"; it holds within each database, not across them (doc/guide/isolation.md).
+        mode: a Mode, or its name: "2pc" or "3pc".  recorded: outcome() shall
+        tell everybody how it ended, even if it writes to one database only.  name: what it is for, at most 32
+        characters;
+        traceparent: of the caller's trace (W3C Trace Context).  Operators see both beside the gtrid, also in the logs.
+        read_only: the databases refuse writes.
+        parallel: for Transaction.execute_list and oneshot.  batch: only for oneshot.  Client.oneshot explains both."""
+        if isinstance(isolation, str):
+            isolation = Isolation.named(isolation)
+        if isinstance(mode, str):
+            mode = Mode.named(mode)
+        options = TxOptions(milliseconds(timeout, "timeout"), isolation, commit_return, mode, recorded,
+                            None if name is None else encode(name, "name"),
+                            None if traceparent is None else encode(traceparent, "traceparent"),
+                            batch=bool(batch), parallel=bool(parallel), read_only=bool(read_only))
+        return self._new_transaction(tx_begin, byref(options), Transaction)
+
+    def snapshot(self, *rms: str, connections: Optional[Mapping[str, Any]] = None,
+                 during: Optional[Callable[[], object]] = None,
+                 timeout: Optional[float] = None, wait: Optional[float] = None, pause: Optional[float] = None,
+                 name: Optional[str] = None, traceparent: Optional[str] = None, parallel: bool = False) -> Snapshot:
+        """Begins a transaction that only reads.  It sees each global transaction in all of its databases or in none,
+        and all commits that were answered before this call (doc/guide/snapshots.md).
+
+        rms: the databases; none: all, or those of connections.  connections: the program's own, by resource manager;
+        they read the snapshot until it ends.  during: is called in each attempt, while commits pause.  wait: seconds to
+        try [30].  pause: the longest pause of commits, in seconds [snapshot/pause].  timeout, name, traceparent and
+        parallel: as for begin.
+        """
+        snapshot = self._new_snapshot(rms, connections=connections, during=during, timeout=timeout, wait=wait,
+                                      pause=pause, name=name, traceparent=traceparent, parallel=parallel)
+        try:
+            snapshot._take()
+        except BaseException as error:
+            snapshot.__exit__(type(error), error, None)
+            raise
+        return snapshot
+
+    @uninterrupted
+    def _new_snapshot(self, rms: Sequence[str], *, connections: Optional[Mapping[str, Any]] = None,
+                      during: Optional[Callable[[], object]] = None, timeout: Optional[float] = None,
+                      wait: Optional[float] = None, parallel: bool = False,
+                      pause: Optional[float] = None, name: Optional[str] = None,
+                      traceparent: Optional[str] = None) -> Snapshot:
+        """Returns a Snapshot whose _take must be called before the program gets it."""
+        options = TxOptions(timeout_ms=milliseconds(timeout, "timeout"), name=None if name is None
+                            else encode(name, "name"), parallel=bool(parallel),
+                            traceparent=None if traceparent is None else encode(traceparent, "traceparent"))
+        request = Request(rms, connections or {}, during, wait, pause)
+        return self._new_transaction(tx_begin, byref(options), functools.partial(Snapshot, request=request))
+
+    def _begin_try(self, snapshot: Union[Sequence[str], bool], options: Mapping[str, Any]) -> Transaction:
+        """Begins the transaction for one try of run."""
+        if isinstance(snapshot, bool):
+            return self._new_snapshot((), **options) if snapshot else self.begin(**options)
+        if isinstance(snapshot, str) or not snapshot:
+            raise TypeError("snapshot is to be a list with at least one resource manager, or True for all")
+        return self._new_snapshot(snapshot, **options)
+
+    def oneshot(self, statements: Statements, *, parallel: bool = False, batch: bool = False,
+                **options: Any) -> Results:
+        """Runs the statements in a new transaction, commits it, and returns a Result for each (doc/guide/oneshot.md).
+
+        parallel: the databases work at the same time, which is faster, but deadlocks on busy rows.  batch: the call may
+        share one transaction with the calls that other threads make on this client at the same time.  options: of
+        begin.
+
+        Raises as Transaction.commit does; error.statement is the index of the statement that has failed.  After
+        OutcomeUnknown, do not run the statements again: ask outcome with error.gtrid.
+        """
+        with self.begin(parallel=parallel, batch=batch, **options) as transaction:
+            return transaction.oneshot(statements)
+
+    @uninterrupted
+    def join(self, ticket: Optional[str], *, timeout: Optional[float] = None,
+             isolation: Union[Isolation, str] = Isolation.DEFAULT, read_only: bool = False) -> Part:
+        """Joins the transaction of a caller (doc/guide/propagation.md).  timeout, isolation: as for begin.  Raises Error
+        with EINVAL if the ticket is None or not valid, and with ENOTA if its transaction is no longer open."""
+        text = None if ticket is None else ticket.encode(errors="replace")
+        options = TxOptions(milliseconds(timeout, "timeout"),
+                            Isolation.named(isolation) if isinstance(isolation, str) else isolation,
+                            read_only=bool(read_only))
+        return self._new_transaction(lambda client, given: tx_join(client, text, given), byref(options),
+                                     functools.partial(Part, read_only=read_only))
+
+    @uninterrupted
+    def outcome(self, gtrid: str, *, timeout: Optional[float] = None) -> Code:
+        """What became of a transaction: OK (committed), ROLLED_BACK, MIXED, HAZARD; UNKNOWN or PENDING when it cannot
+        be told yet; FORGOTTEN when it is no longer kept.  timeout: seconds to wait for it [10]."""
+        text, wait = encode(gtrid, "gtrid"), milliseconds(timeout, "timeout") or DEFAULT_WAIT
+        with self._use() as handle:
+            code = lib.txc_client_outcome(handle, text, wait)
+        if code < 0:
+            said = f"{gtrid!r} is not a transaction's id: pass the gtrid of a Transaction" if code == Code.EINVAL \
+                else ""
+            error = plain_error(code, said, gtrid)
+            error.retryable = False  # the transaction may have been committed
+            raise error
+        return Code(code)
+
+    # --- entries and locks
+
+    @uninterrupted
+    def _call(self, function: Callable[..., int], *arguments: object) -> None:
+        with self._use() as handle:
+            check(function(handle, *arguments))
+
+    def get_entry(self, name: str, *, cached: bool = False) -> Entry:
+        """Reads an entry, or raises NoEntry.  cached: the library keeps the answer until the entry changes.  The
+        answer is never stale, but a change of the entry then waits for this client, for one lease at most."""
+        return self._get_entry(Wait(self), name, cached)
+
+    @staticmethod
+    def _get_entry(wait: Wait, name: str, cached: bool) -> Entry:
+        entry = POINTER(EntryInfo)()
+        try:
+            wait.run(lib.txc_entry_get, encode(name, "name"), CACHED if cached else 0, byref(entry))
+            return read_entry(entry.contents)
+        finally:
+            lib.txc_entry_destroy(byref(entry))
+
+    def put_entry(self, name: str, data: Data, *, expected: Optional[int] = None, ephemeral: bool = False) -> int:
+        """Creates or replaces an entry, and returns its version.  A str is stored as UTF-8.  expected: the version that
+        it must have, or NO_ENTRY; otherwise this raises Conflict.  ephemeral: it is deleted when this client's session
+        has ended.
+
+        OutcomeUnknown: the change may have happened, or may yet happen.
+        """
+        version = c_uint64()
+        self._call(lib.txc_entry_put, *put_arguments(name, data, expected, ephemeral), byref(version))
+        return version.value
+
+    def delete_entry(self, name: str, *, expected: Optional[int] = None) -> None:
+        """Deletes an entry.  Raises as put_entry does, or NoEntry."""
+        self._call(lib.txc_entry_delete, encode(name, "name"), expected_version(expected))
+
+    def list_entries(self, prefix: str) -> Entries:
+        """Reads all entries whose names begin with the prefix, at one moment, sorted by name."""
+        return next(self.watch(prefix))
+
+    def watch(self, prefix: str, *, after: int = 0, timeout: Optional[float] = None) -> Watch:
+        """Returns an endless iterator over the changes of entries with the prefix.  after: the position of an earlier
+        read; with 0 it first gives all entries.  timeout: after so many seconds without a change it gives an empty
+        list."""
+        return Watch(self, prefix, after, timeout)
+
+    def lock(self, name: str, *, shared: bool = False, timeout: Optional[float] = None) -> Lock:
+        """Acquires a lock, for `with`.  Clients get it in the order of their requests.  It is not recursive.  shared:
+        other shared holders are allowed.  timeout: seconds until this raises Locked; 0: only tries; None: no limit."""
+        lock = Lock(self, name)
+        lock._acquire(Wait(self), shared, timeout)
+        return lock
+
+
+_shared: dict[str, Client] = {}  # by their endpoints
+
+
+def shared_client(endpoints: str) -> Client:
+    """Returns the process's client for these endpoints.  The first call connects."""
+    if endpoints not in _shared:
+        new = Client(endpoints)
+        if _shared.setdefault(endpoints, new) is not new:  # Another thread was faster.
+            new.close()
+    return _shared[endpoints]
+
+
+def close_shared_client(endpoints: str) -> None:
+    if client := _shared.pop(endpoints, None):
+        client.close()
+
+
+_RUNS_LATER = ("{} would do its work after the transaction has ended, because it is asynchronous or a generator: move "
+               "the work into a plain function, or use txcoord.aio.  In Django, call that function with sync_to_async")
+
+
+def refuse_deferred(function: Callable[..., Any]) -> None:
+    """Raises TypeError if a call of the function does not run its body."""
+    # A decorator such as async_to_sync runs a coroutine at once, but one such as contextmanager runs no generator.
+    is_generator = any(inspect.isgeneratorfunction(one) or inspect.isasyncgenfunction(one)
+                       for one in (function, inspect.unwrap(function)))
+    if is_generator or inspect.iscoroutinefunction(function):
+        raise TypeError(_RUNS_LATER.format(getattr(function, "__name__", function)))
+
+
+def call_now(function: Callable[..., Returned], /, *arguments: Any, **more: Any) -> Returned:
+    """Calls a function whose work must be done when it returns.  A decorator or a lambda can hide a coroutine."""
+    refuse_deferred(function)
+    returned = function(*arguments, **more)
+    if inspect.iscoroutine(returned):
+        returned.close()
+        raise TypeError(_RUNS_LATER.format(returned.__name__))
+    return returned
+
+
+def is_retryable(error: BaseException) -> bool:
+    """Whether the transaction whose block the error has left, run again from its start, may succeed.  The error is one
+    of this package, or of the driver of an enlisted connection, or raised from such a one: by SQLAlchemy, Django, the
+    application.  Never true where the transaction may have been committed."""
+    state, native, said = "", 0, ""
+    for one in with_causes(error):
+        if hasattr(one, MARK):
+            return bool(getattr(one, MARK))
+        if isinstance(one, Error):
+            return one.retryable
+        # SQLAlchemy sets connection_invalidated if it has found the connection lost.
+        if has_no_server(one) or getattr(one, "connection_invalidated", False):
+            return True
+        state = state or getattr(one, "sqlstate", None) or getattr(one, "pgcode", None) or ""
+        if is_driver_error(one):  # others' numbers are not a server's
+            native = native or server_number(one)
+        if is_driver_error(one) or state:  # asyncpg's have no class Error
+            said = str(one)
+    info = ErrorInfo(Code.ERM, native, str(state).encode(), b"", said.encode(errors="replace"))
+    return bool(lib.txc_error_is_retryable(byref(info)))
+
+
+class Retries:
+    """The tries of one call of run, which share one time-out."""
+
+    DEFAULT_TIMEOUT = 60
+    LEAST_TRY = 0.01  # A try with fewer seconds would only replace the real error with a time-out.
+
+    def __init__(self, tries: int, options: dict[str, Any]) -> None:
+        if tries < 1:
+            raise ValueError("tries is to be at least 1")
+        self.options = options  # for the next try
+        self.pause = 0.0  # the seconds to wait before it
+        self._tries, self._failures = tries, 0
+        self._timeout = options.get("timeout") or self.DEFAULT_TIMEOUT
+        self._began = time.monotonic()
+
+    @contextlib.contextmanager
+    def attempt(self, transaction: Transaction) -> Iterator[None]:
+        """Ends the block without an error if the transaction should be run again from its start."""
+        try:
+            yield
+        except Exception as error:
+            if transaction._may_be_committed() or not is_retryable(error):
+                raise
+            self.pause = random.uniform(0, 0.01 * 2**min(self._failures, 6))
+            self._failures += 1
+            left = self._began + self._timeout - time.monotonic() - self.pause
+            if self._failures == self._tries or left < self.LEAST_TRY:
+                raise
+            self.options = self.options | {"timeout": left}
+
+
+def run(client: Client, function: Callable[[Transaction], Returned], *, tries: int = 10,
+        snapshot: Union[Sequence[str], bool] = False, **options: Any) -> Returned:
+    """Calls function with a new transaction, commits it, and returns what the function gave; after an error that may go
+    away (a deadlock, a lost agent) again from the start, tries times at most, with growing pauses.  options: of
+    Client.begin; their timeout covers all tries together.
+    snapshot: the function gets a Snapshot of these databases, or with True of all; options are then those of
+    Client.snapshot.
+
+    Never again where the transaction may have been committed: that is raised, as every other error is.
+    """
+    retries = Retries(tries, options)
+    while True:
+        transaction = client._begin_try(snapshot, retries.options)
+        with retries.attempt(transaction):
+            with transaction:
+                if isinstance(transaction, Snapshot):
+                    transaction._take()
+                returned = call_now(function, transaction)
+            return returned
+        sleep(retries.pause)

@@ -1,0 +1,510 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Django's databases in a global transaction: a block like django.db.transaction.atomic, over several of them."""
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import logging
+import os
+import threading
+import weakref
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any, Optional, TypeVar, cast
+
+from django import VERSION  # type: ignore
+from django.conf import settings  # type: ignore
+from django.core.exceptions import BadRequest, ImproperlyConfigured  # type: ignore
+from django.db import Error, connections, transaction  # type: ignore
+from django.db.backends.base.base import BaseDatabaseWrapper  # type: ignore
+from django.http import HttpResponse  # type: ignore
+from django.utils.module_loading import import_string  # type: ignore
+
+from . import errors
+from .block import DIALECTS, SNAPSHOT_OPTIONS, Block, Link, open_blocks, outside_of_blocks, strength
+from .propagation import RECEIPT_HEADER, TICKET_HEADER, is_failure, join_request, status_of
+from .client import Client, call_now, close_shared_client, refuse_deferred, shared_client
+from .client import run as run_transaction
+from .kv import Acquisition
+from .refusals import intercept, require_private
+from .snapshot import Snapshot
+from .transaction import Part, Transaction
+
+__all__ = ["AtomicRequestsMiddleware", "atomic", "atomic_request", "client", "joins", "run", "snapshot"]
+
+require_private(BaseDatabaseWrapper, ["_prepare_cursor", "validate_no_broken_transaction", "validate_no_atomic_block",
+                                      "run_and_clear_commit_hooks"], "Django 3.2 to 6")
+
+Returned = TypeVar("Returned")
+Function = TypeVar("Function", bound=Callable[..., Any])
+
+
+def _endpoint() -> str:
+    return getattr(settings, "TXCOORD_ENDPOINT", os.environ.get("TXCOORD", ""))
+
+
+class _ConfiguredClient:
+    """Stands for the Client of settings.TXCOORD_ENDPOINT.  It connects at its first use, so that a module can import it
+    before a test runner has changed the setting, and so that commands such as migrate need no coordinator."""
+
+    def __getattr__(self, name: str) -> Any:
+        if not hasattr(Client, name):  # Tools that search modules for tests must not make it connect.
+            raise AttributeError(name)
+        endpoint = _endpoint()
+        if not endpoint:
+            raise ImproperlyConfigured(
+                "set TXCOORD_ENDPOINT in Django's settings, or $TXCOORD; "
+                "in a test, list the aliases in the test class's `databases`")
+        return getattr(shared_client(endpoint), name)
+
+    def close(self) -> None:
+        """The next use connects again."""
+        close_shared_client(_endpoint())
+
+
+client = cast(Client, _ConfiguredClient())
+
+
+class _Reusable(threading.local):
+    """Makes a new block for each entry.
+
+    As with Django's Atomic, one object can be nested in itself, and serve all threads.
+    """
+
+    def __init__(self, new_block: Callable[[], Any]) -> None:
+        self._new_block = new_block
+        self._entered: list[Any] = []
+
+    def __call__(self, function: Function) -> Function:
+        @functools.wraps(function)
+        def in_block(*arguments: Any, **more: Any) -> Any:
+            with self._new_block():
+                return call_now(function, *arguments, **more)
+
+        refuse_deferred(function)
+        return cast(Function, in_block)
+
+    def __enter__(self) -> str:
+        block = self._new_block()
+        gtrid: str = block.__enter__()
+        self._entered.append(block)
+        return gtrid
+
+    def __exit__(self, *error: Any) -> None:
+        self._entered.pop().__exit__(*error)
+
+
+def atomic(client: Client, databases: Mapping[str, str], *, guard: Optional[Acquisition] = None, savepoint: bool = True,
+           durable: bool = False, **options: Any) -> _Reusable:
+    """Commits the work of its block in all the databases, or in none of them.  It also works as a decorator.
+
+    databases: the resource manager of each of Django's aliases, {"default": "bank_pg", "other": "bank_my"}; guard: a
+    Lock, as for Transaction.guard; savepoint, durable: as for Django's atomic; options: of Client.begin.  Gives the
+    transaction's gtrid.  Raises what Client.begin, Transaction.enlist and Transaction.commit do, and RolledBack after
+    set_rollback.
+
+    Functions of on_commit run when all databases have committed.  An inner block, of this function or of Django's
+    atomic, is a savepoint.  The block must not begin inside of Django's atomic; for a view, see atomic_request.
+    Inside of the block, other aliases for the same databases are refused.
+    """
+    return _Reusable(lambda: _atomic(client, databases, guard, savepoint, durable, options))
+
+
+@contextlib.contextmanager
+def _atomic(client: Client, databases: Mapping[str, str], guard: Optional[Acquisition], savepoint: bool, durable: bool,
+            options: Mapping[str, Any]) -> Iterator[str]:
+    outer = _outer_block(databases)
+    if outer is None:
+        with client.begin(**options) as tx, _outermost(Block(tx, options), databases, guard):
+            yield tx.gtrid
+    else:
+        _check_isolation(outer, options)
+        with _inner(outer, databases, guard, savepoint, durable):
+            yield outer.tx.gtrid
+
+
+def run(client: Client, databases: Mapping[str, str], function: Callable[[], Returned], *, tries: int = 10,
+        guard: Optional[Acquisition] = None, **options: Any) -> Returned:
+    """Calls function in a block of atomic, and returns its result.  After an error that may go away it does so again,
+    as txcoord.run does.  The function must read its objects itself, because a rollback does not restore them.
+
+    Inside of another block it calls function only once, in a savepoint: only the whole transaction can be run again.
+    """
+    def once(tx: Transaction) -> Returned:
+        with _outermost(Block(tx, options), databases, guard):
+            return call_now(function)
+
+    if _outer_block(databases) is None:
+        return run_transaction(client, once, tries=tries, **options)
+    with atomic(client, databases, guard=guard, **options):
+        return call_now(function)
+
+
+def snapshot(client: Client, databases: Mapping[str, str], **options: Any) -> _Reusable:
+    """A block in which the databases only read, and show each global transaction in all of them or in none
+    (doc/guide/snapshots.md).  It also works as a decorator.
+
+    databases: as for atomic; options: of Client.snapshot.  Gives the gtrid.  The block must not begin inside of an
+    atomic block.  Inside of another snapshot of these databases, it reads that snapshot.
+    """
+    return _Reusable(lambda: _snapshot(client, databases, options))
+
+
+@contextlib.contextmanager
+def _snapshot(client: Client, databases: Mapping[str, str], options: Mapping[str, Any]) -> Iterator[str]:
+    outer = _outer_block(databases)
+    if outer is not None and isinstance(outer.tx, Snapshot):
+        yield outer.tx.gtrid
+        return
+    with client._new_snapshot((), **options) as tx, _outermost(Block(tx, SNAPSHOT_OPTIONS), databases, None):
+        tx._take()
+        yield tx.gtrid
+
+
+def _outer_block(databases: Mapping[str, str]) -> Optional[Block]:
+    """Returns the block that already has these aliases, if there is one."""
+    blocks: set[Optional[Block]] = {getattr(connections[alias], "txcoord_block", None) for alias in databases}
+    if len(blocks) > 1:
+        raise transaction.TransactionManagementError(
+            "an inner block names a database that the outer block lacks: name all databases in the outer block")
+    return blocks.pop() if blocks else None
+
+
+def _check_isolation(outer: Block, options: Mapping[str, Any]) -> None:
+    """An inner block cannot change the isolation level.  Django's default is READ COMMITTED."""
+    if strength(options.get("isolation")) > (outer.isolation or strength("read committed")):
+        outer.refuse("an inner block asks for a stronger isolation level than the outer block: "
+                     "pass this level to the outer block")
+
+
+@contextlib.contextmanager
+def _inner(outer: Block, databases: Mapping[str, str], guard: Optional[Acquisition], savepoint: bool,
+           durable: bool) -> Iterator[None]:
+    """A savepoint in each database.  Either all of them are released, or all are rolled back."""
+    is_releasing = False
+    try:
+        with contextlib.ExitStack() as savepoints:
+            for alias in databases:
+                savepoints.enter_context(transaction.atomic(alias, savepoint, durable))
+            if guard is not None:
+                outer.tx.guard(guard)  # which holds for the whole transaction
+            yield
+            if any(transaction.get_rollback(alias) for alias in databases):
+                for alias in databases:
+                    transaction.set_rollback(True, alias)
+            else:
+                is_releasing = True
+    except BaseException as error:
+        if is_releasing:
+            outer.set_rollback_only(f"an inner block could be kept only in some of its databases: {error}")
+        raise
+
+
+@contextlib.contextmanager
+def _outermost(block: Block, databases: Mapping[str, str], guard: Optional[Acquisition]) -> Iterator[None]:
+    """Enlists the connections, ends the transaction, and runs the functions of on_commit."""
+    used = [connections[alias] for alias in databases]
+    if used and all(map(_is_in_test_case, used)) and not isinstance(block.tx, Snapshot):
+        yield from _in_test_case(block, databases, guard)
+        return
+    for connection in used:
+        _make_ready(connection)
+    hooks: dict[Any, list[Any]] = {}
+    try:
+        with contextlib.ExitStack() as stack, block.tx:
+            stack.callback(block.close)
+            for connection in used:
+                with connection.wrap_database_errors:
+                    _enlist(block, databases[connection.alias], _link(connection), stack)
+                stack.enter_context(_in_atomic_block(connection, block, hooks))
+            if guard is not None:
+                block.tx.guard(guard)
+            block.open()
+            yield
+            for connection in used:
+                _pass_on_rollback(connection, block)
+    except BaseException:
+        for connection in used:
+            _close_if_broken(connection)
+        raise
+    if any(one.is_discarded for one in block.tx._enlisted):
+        for connection in used:
+            _close_if_broken(connection)
+    for connection in used:
+        connection.run_on_commit = hooks[connection]
+        connection.run_and_clear_commit_hooks()
+
+
+def _is_in_test_case(connection: Any) -> bool:
+    """True if only the atomic blocks of a django.test.TestCase are open.  Django marks them since its version 4.1."""
+    blocks = getattr(connection, "atomic_blocks", [])
+    return bool(blocks) and all(block._from_testcase for block in blocks)
+
+
+def _in_test_case(block: Block, databases: Mapping[str, str], guard: Optional[Acquisition]) -> Iterator[None]:
+    """A TestCase never commits.
+
+    So the block is a savepoint in each database, and its global transaction has no branch.
+    """
+    with _inner(block, databases, guard, savepoint=True, durable=False), block.tx, contextlib.ExitStack() as stack:
+        for alias in databases:
+            connections[alias].txcoord_block = block
+            stack.callback(setattr, connections[alias], "txcoord_block", None)
+        yield
+        for alias in databases:
+            _pass_on_rollback(connections[alias], block)
+
+
+def _enlist(block: Block, rm: str, link: Link, stack: contextlib.ExitStack) -> None:
+    """A snapshot needs its connections at once, and PostgreSQL's drivers have no method that each statement passes."""
+    if isinstance(block.tx, Snapshot) or not hasattr(link.connection, "query"):
+        block.enlist(rm, link)
+    else:
+        stack.enter_context(block.enlist_at_first_use(rm, link))
+
+
+def _make_ready(connection: Any) -> None:
+    """Connects, as Django's atomic would, and checks that the connection can be enlisted."""
+    if connection.in_atomic_block or not connection.get_autocommit():
+        raise transaction.TransactionManagementError(
+            f"the database '{connection.alias}' is in a transaction of its own: begin the global one outside of "
+            "Django's atomic.  With ATOMIC_REQUESTS, put txcoord.django.atomic_request around the whole view, or on "
+            "its method dispatch.  In a test, list all aliases in `databases`")
+    if hasattr(connection, "close_if_health_check_failed"):  # since Django 4.1
+        connection.close_if_health_check_failed()
+        connection.ensure_connection()
+    _refuse_outsider(connection)
+
+
+@contextlib.contextmanager
+def _in_atomic_block(connection: Any, block: Block, hooks: dict[Any, list[Any]]) -> Iterator[None]:
+    """Makes Django treat the connection as inside of its own atomic.
+
+    At the end, moves the functions of on_commit to hooks.
+    """
+    def note_attempt(_name: str) -> None:
+        block.set_rollback_only("the program called commit, rollback or set_autocommit for the database "
+                                f"'{connection.alias}' inside of the global transaction: leave the block instead")
+
+    connection.txcoord_block = block
+    connection.autocommit = connection.needs_rollback = False
+    connection.in_atomic_block = connection.commit_on_exit = True
+    # Django refuses these calls in validate_no_atomic_block.
+    attempts = intercept(connection, ["validate_no_atomic_block"], note_attempt)
+    try:
+        # This block sends nothing.  Django needs it to refuse a durable block.
+        with transaction.atomic(connection.alias, savepoint=False):
+            yield
+    finally:
+        attempts.remove()
+        connection.txcoord_block = None
+        connection.autocommit = True
+        connection.in_atomic_block = connection.needs_rollback = False
+        if connection.closed_in_transaction:
+            connection.connection = None
+        hooks[connection], connection.run_on_commit = connection.run_on_commit, []
+
+
+def _pass_on_rollback(connection: Any, block: Block) -> None:
+    """If Django would roll this database back, all are rolled back."""
+    if connection.closed_in_transaction:
+        block.set_rollback_only(f"the program closed the connection of the database '{connection.alias}' inside of "
+                                "the block")
+    elif connection.needs_rollback:
+        block.set_rollback_only(f"Django has marked the database '{connection.alias}' for rollback: "
+                                "the program called set_rollback, or caught an error without an inner atomic block")
+
+
+def _close_if_broken(connection: Any) -> None:
+    """After an error a connection may be lost, or still hold a branch whose outcome is unknown.
+
+    Django then connects again.
+    """
+    try:
+        connection.rollback()
+    except Error:
+        connection.close()
+
+
+# --- requests
+
+
+def configured_databases() -> Mapping[str, str]:
+    if not getattr(settings, "TXCOORD_DATABASES", None):
+        raise ImproperlyConfigured('set TXCOORD_DATABASES to the name in txcoord of each alias: {"default": "shop"}')
+    return cast(Mapping[str, str], settings.TXCOORD_DATABASES)
+
+
+class _RollBack(Exception):
+    """Leaves the block of a request that keeps its response."""
+
+
+@contextlib.contextmanager
+def _request(announces: bool) -> Iterator[None]:
+    """A block of atomic that rolls back silently after set_rollback, as Django's does.
+
+    announces: the connections claim ATOMIC_REQUESTS.  Only then do the error handlers of REST framework and Graphene
+    call set_rollback.
+    """
+    databases = configured_databases()
+    block = atomic(client, databases, **getattr(settings, "TXCOORD_OPTIONS", {}))
+    with contextlib.suppress(_RollBack), block, contextlib.ExitStack() as stack:
+        for connection in (connections[alias] for alias in databases if announces):
+            stack.callback(setattr, connection, "settings_dict", connection.settings_dict)
+            connection.settings_dict = connection.settings_dict | {"ATOMIC_REQUESTS": True}  # Threads share the other.
+        yield
+        # A closed connection must fail the request, because the view may believe that its work is kept.
+        if any(transaction.get_rollback(alias) and not connections[alias].closed_in_transaction for alias in databases):
+            raise _RollBack("the view has marked its transaction for rollback")
+
+
+def atomic_request(view: Function) -> Function:
+    """Runs a view in one global transaction over settings.TXCOORD_DATABASES, in place of ATOMIC_REQUESTS.
+
+    An exception rolls back.  So does set_rollback, and the view's response is then sent.  A failed commit raises as
+    Transaction.commit does.  settings.TXCOORD_OPTIONS can have options of Client.begin.
+    """
+    return _without_atomic_requests(_Reusable(lambda: _request(announces=True))(view))
+
+
+def _without_atomic_requests(view: Function) -> Function:
+    for alias in configured_databases():
+        view = transaction.non_atomic_requests(alias)(view)
+    return view
+
+
+class AtomicRequestsMiddleware:
+    """Does the same as atomic_request for each view that lacks transaction.non_atomic_requests.
+
+    It must be the last middleware, so that its transaction has only the view, and so that it sees each exception.
+    """
+
+    def __init__(self, get_response: Callable[[Any], Any]) -> None:
+        if import_string(settings.MIDDLEWARE[-1]) is not type(self):
+            raise ImproperlyConfigured("move txcoord's AtomicRequestsMiddleware to the end of MIDDLEWARE")
+        for alias in configured_databases():
+            if connections[alias].settings_dict["ATOMIC_REQUESTS"]:
+                raise ImproperlyConfigured(f"remove ATOMIC_REQUESTS from '{alias}': txcoord's middleware replaces it")
+        self._get_response = get_response
+
+    def __call__(self, request: Any) -> Any:
+        with contextlib.ExitStack() as request.txcoord_blocks:
+            return self.process_template_response(request, self._get_response(request))
+
+    def process_view(self, request: Any, view: Any, _arguments: Any, _more: Any) -> None:
+        aliases = [alias for alias in configured_databases() if alias not in getattr(view, "_non_atomic_requests", ())]
+        if aliases and TICKET_HEADER in request.headers:  # The work would commit alone, while the caller rolls back.
+            raise BadRequest("this view joins no transaction: decorate it with txcoord.django.joins")
+        if aliases and asyncio.iscoroutinefunction(view):
+            raise RuntimeError("Django has no transactions for async views: use transaction.non_atomic_requests")
+        if len(aliases) == len(configured_databases()):
+            # Before 4.1, Django would see the claim of ATOMIC_REQUESTS, and add its own atomic blocks.
+            request.txcoord_blocks.enter_context(_request(announces=VERSION >= (4, 1)))
+            return
+        for alias in aliases:
+            request.txcoord_blocks.enter_context(transaction.atomic(alias))
+
+    def process_exception(self, request: Any, error: Exception) -> None:
+        request.txcoord_blocks.__exit__(type(error), error, error.__traceback__)
+
+    def process_template_response(self, request: Any, response: Any) -> Any:
+        """As with ATOMIC_REQUESTS, the transaction ends before the response is rendered."""
+        if getattr(response, "exception", False):  # REST framework has handled one
+            self.process_exception(request, _RollBack("the view has raised an exception"))
+        request.txcoord_blocks.close()
+        return response
+
+
+# --- calls from other services
+
+
+def joins(*, required: bool = True, **options: Any) -> Callable[[Function], Function]:
+    """Decorates a view that works in its caller's transaction, with settings.TXCOORD_DATABASES (doc/guide/propagation.md).
+
+    An exception, set_rollback, or a status from 400 on fails the transaction.  on_commit is refused.  required: a
+    request without a ticket gets the status 400; otherwise it runs as with atomic_request.  options: of Client.join.
+    """
+    def decorate(view: Function) -> Function:
+        @functools.wraps(view)
+        def joined(request: Any, *arguments: Any, **more: Any) -> Any:
+            ticket = request.headers.get(TICKET_HEADER)
+            if ticket is None and not required:
+                return alone(request, *arguments, **more)
+            configured = getattr(settings, "TXCOORD_OPTIONS", {})
+            chosen = {name: configured[name] for name in ("timeout", "isolation") if name in configured} | options
+            try:
+                part = join_request(client, request.method, ticket, chosen)
+            except errors.Error as error:
+                return _refusal(error)
+            return _serve(part, chosen, functools.partial(view, request, *arguments, **more))
+
+        alone = atomic_request(view)
+        return _without_atomic_requests(cast(Function, joined))
+
+    return decorate
+
+
+def _refusal(error: errors.Error) -> Any:
+    return HttpResponse(f"{error}\n", "text/plain; charset=utf-8", status_of(error))
+
+
+def _serve(part: Part, options: Mapping[str, Any], view: Callable[[], Any]) -> Any:
+    def refuse_hook(_name: str) -> None:
+        block.refuse("a called service never learns of the commit, so it cannot use on_commit: write to an outbox")
+
+    block, databases = Block(part, options), configured_databases()
+    try:
+        with contextlib.suppress(_RollBack), part, _outermost(block, databases, None), contextlib.ExitStack() as stack:
+            for alias in databases:
+                stack.callback(intercept(connections[alias], ["on_commit"], refuse_hook).remove)
+            response = call_now(view)
+            if response.streaming:
+                block.refuse("a streamed response would run after the transaction: return a whole one")
+            if hasattr(response, "render"):  # Later, its queries would not see the view's work.
+                response = response.render()
+            if is_failure(response.status_code):
+                block.set_rollback_only(f"it has answered with the status {response.status_code}")
+                raise _RollBack()
+    except errors.Error as error:
+        logging.getLogger("txcoord").exception("a call has failed")
+        response = _refusal(error)
+    if part.receipt:
+        response[RECEIPT_HEADER] = part.receipt
+    return response
+
+
+# --- outsiders
+
+_notes: weakref.WeakKeyDictionary[Any, dict[Any, Any]] = weakref.WeakKeyDictionary()  # by the driver's connection
+
+
+def _link(connection: Any) -> Link:
+    dialect = DIALECTS.get(connection.vendor)
+    return Link(connection.connection, dialect, {} if dialect is None else _notes.setdefault(connection.connection, {}))
+
+
+def _refuse_outsider(connection: Any) -> None:
+    for block in open_blocks():
+        if connection.connection is None:
+            return
+        with connection.wrap_database_errors:
+            block.refuse_outsider(_link(connection), f"Django's connection '{connection.alias}'",
+                                  "inside of the block, use the alias that the block names")
+
+
+def _refusing_outsiders(method: Callable[..., Any]) -> Callable[..., Any]:
+    @functools.wraps(method)
+    def checked(connection: Any, *arguments: Any) -> Any:
+        _refuse_outsider(connection)
+        return method(connection, *arguments)
+
+    return checked
+
+
+# Django calls _prepare_cursor for each new cursor, and validate_no_broken_transaction before each statement.  Its
+# execute_wrappers would miss callproc, COPY, and the connections of copy().  The statements of connect are not refused,
+# because the connection would then stay open without its settings, such as the time zone.
+BaseDatabaseWrapper._prepare_cursor = _refusing_outsiders(BaseDatabaseWrapper._prepare_cursor)
+BaseDatabaseWrapper.validate_no_broken_transaction = _refusing_outsiders(
+    BaseDatabaseWrapper.validate_no_broken_transaction)
+BaseDatabaseWrapper.connect = outside_of_blocks()(BaseDatabaseWrapper.connect)

@@ -1,0 +1,547 @@
+# SPDX-License-Identifier: Apache-2.0
+# mypy: allow-untyped-calls
+"""A Session of SQLAlchemy in a global transaction: its commit commits in all the databases, or in none of them."""
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import re
+import sys
+from collections.abc import Callable, Iterator, Mapping
+from contextvars import ContextVar
+from typing import Any, Optional, TypeVar, Union, cast
+
+from sqlalchemy import event
+from sqlalchemy.engine import Connection, Engine
+from sqlalchemy.exc import DBAPIError, InvalidRequestError
+from sqlalchemy.orm import Session
+from sqlalchemy.pool import Pool
+from sqlalchemy.util import await_only
+
+from . import aio
+from .aio_enlist import driver_below
+from .block import DIALECTS, SNAPSHOT_OPTIONS, Block, Link, Place, open_blocks, outside_of_blocks, strength
+from .propagation import ServedCall, served_call
+from .client import Client, call_now, shared_client
+from .client import run as run_transaction
+from .codes import Code
+from .enlist import refuse_changes_of_isolation
+from .errors import Error, error_class
+from .kv import Acquisition
+from .refusals import Replacement, intercept, require_private
+from .snapshot import Snapshot
+from .transaction import MARK, Part, Transaction
+
+__all__ = ["GlobalSession"]
+
+_TESTED = "SQLAlchemy 1.4, 2.0 or 2.1"
+require_private(Session, ["_connection_for_bind"], _TESTED)
+require_private(Connection, ["_commit_impl", "_rollback_impl", "_handle_dbapi_exception"], _TESTED)
+require_private(Pool, ["_dialect"], _TESTED)
+
+Returned = TypeVar("Returned")
+
+# These execution options do not change what a statement does.  So the copies of an engine may differ in them.
+_HARMLESS_OPTIONS = {"compiled_cache", "insertmanyvalues_page_size", "logging_token", "max_row_buffer",
+                     "stream_results", "yield_per"}
+_CHANGE = re.compile(r"\s*(INSERT|UPDATE|DELETE|REPLACE|MERGE|TRUNCATE)\b", re.IGNORECASE)
+
+
+class GlobalSession(Session):
+    """A Session whose transactions are global: commit() commits in all its databases, or in none of them.
+
+    Each transaction is global from its first statement.  An engine is enlisted when the session first uses it.  A
+    failed commit raises as Transaction.commit does.
+    """
+
+    def __init__(self, *arguments: Any, engines: Mapping[Any, str], client: Union[Client, aio.Client, str, None] = None,
+                 options: Optional[Mapping[str, Any]] = None, **more: Any) -> None:
+        """engines: the name in txcoord of each, {shop_engine: "shop"}.  From other engines the session may only read.
+        client: a Client, or the endpoints for one that the process shares, and that connects at its first use
+        [$TXCOORD].  options: of Client.begin, for each transaction.  The other arguments are those of Session."""
+        if not isinstance(engines, Mapping) or not engines or any(isinstance(engine, str) for engine in engines):
+            raise TypeError('engines must map each engine to its name in txcoord, as in {shop_engine: "shop"}')
+        super().__init__(*arguments, **more)
+        if self.twophase or getattr(self, "autocommit", False):
+            raise InvalidRequestError("a GlobalSession ends its transactions itself: remove twophase and autocommit")
+        self._engines = {getattr(engine, "sync_engine", engine): rm for engine, rm in engines.items()}
+        self._is_async = any(engine.dialect.is_async for engine in self._engines)
+        self._client, self._options = client, dict(options or {})
+        self._block: Optional[_SessionBlock] = None  # of the present transaction, once that needs txcoord
+        # A subclass may override get_bind without calling the base class, so the method is replaced in the object.
+        Replacement(self, {"get_bind": functools.partial(self._get_enlisted_bind, self.get_bind)})
+
+    def begin(self, *arguments: Any, **more: Any) -> Any:
+        """As Session.begin.  Until this transaction ends, every other connection of SQLAlchemy or Django to the named
+        databases is refused in this thread, because it would commit by itself."""
+        transaction = super().begin(*arguments, **more)
+        if transaction.parent is None:
+            try:
+                self._present_block().open()
+            except BaseException:
+                transaction.close()
+                raise
+        return transaction
+
+    def commit(self) -> None:
+        """Commits in all databases.  After a failure, the session must be rolled back or closed."""
+        if self._block is not None and self._block.failure is not None:
+            raise self._block.failure
+        try:
+            super().commit()
+        except Exception as error:
+            if self._block is not None and self._block.tx._may_be_committed():  # as in a listener of "after_commit"
+                self._block.tx.mark(error)
+            raise
+
+    def run(self, function: Callable[[Any], Returned], *, tries: int = 10, **options: Any) -> Returned:
+        """Calls function with this session in a block of begin, and returns its result.  After an error that may go
+        away it does so again, as txcoord.run does.  Raises RolledBack if the function has rolled the session back."""
+        def once(tx: Transaction) -> Returned:
+            with self._must_commit(_SessionBlock(tx, self, options)):
+                return call_now(function, self)
+
+        options = self._options | options
+        return run_transaction(self._connected(), once, tries=tries, **options)
+
+    @contextlib.contextmanager
+    def snapshot(self, **options: Any) -> Iterator[str]:
+        """A block in which the session only reads, and sees each global transaction in all of the databases or in none
+        (doc/guide/snapshots.md).
+
+        options: of Client.snapshot.  Gives the gtrid.  The session's objects expire at the start, because they are
+        older than the snapshot.  Inside of the block, the session's commit, rollback and close are refused.
+        """
+        with self._connected()._new_snapshot((), **options) as tx, \
+                self._must_commit(_SnapshotBlock(tx, self, SNAPSHOT_OPTIONS)):
+            yield tx.gtrid
+
+    def gtrid(self) -> str:
+        """Returns the id of the present transaction.  Raises InvalidRequestError if the session has none."""
+        if not self.in_transaction():
+            raise InvalidRequestError("the session is in no global transaction: ask after begin or the first "
+                                      "statement, and before the commit")
+        return self._present_block().tx.gtrid
+
+    def guard(self, lock: Acquisition) -> None:
+        """The present transaction, or else the next one, commits only if the lock is still held."""
+        if not self.in_transaction():
+            super().begin()
+        self._wait_for(self._present_block().tx.guard, lock)
+
+    @contextlib.contextmanager
+    def _must_commit(self, block: _SessionBlock) -> Iterator[None]:
+        """A block of begin for a transaction that the caller has begun."""
+        if self.in_transaction():
+            raise InvalidRequestError("the session is already in a transaction: commit or roll it back first")
+        if (call := served_call()) and not isinstance(block.tx, Snapshot):
+            raise call.refuse("only the first caller can run a transaction again: use session.begin() in place of run")
+        with super().begin():
+            self._block = block
+            block.add_engines()
+            block.open()
+            yield
+        block.raise_unless_committed()
+
+    def _connected(self) -> Client:
+        if isinstance(self._client, aio.Client):
+            return self._client._opened()
+        client = self._client or os.environ.get("TXCOORD")
+        if not client:
+            raise InvalidRequestError("the session does not know txcoord's endpoint: pass client, or set $TXCOORD")
+        return shared_client(client) if isinstance(client, str) else client
+
+    def _wait_for(self, call: Callable[..., Returned], *arguments: Any) -> Returned:
+        """Makes a call that can block.  An event loop must go on meanwhile, because it runs the library's SQL."""
+        return cast(Returned, await_only(aio._call(call, *arguments))) if self._is_async else call(*arguments)
+
+    def _present_block(self) -> _SessionBlock:
+        if self._block is None:
+            if call := served_call():
+                self._block = _SessionBlock(self._take_part(call), self, call.options)
+            else:
+                tx = self._wait_for(lambda: self._connected().begin(**self._options))
+                self._block = _SessionBlock(tx, self, self._options)
+            self._block.add_engines()
+        return self._block
+
+    def _take_part(self, call: ServedCall) -> Part:
+        if strength(self._options.get("isolation")) > strength(call.options.get("isolation")):
+            raise call.refuse("the session asks for an isolation level: pass the same to JoinMiddleware, as isolation")
+        return call.take()
+
+    def _end_block(self) -> None:
+        block, self._block = self._block, None
+        if block is not None:
+            block.finish()
+
+    def _get_enlisted_bind(self, get_bind: Callable[..., Any], *arguments: Any, **more: Any) -> Any:
+        """A flush and the bulk methods ask only get_bind, and not _connection_for_bind."""
+        bind = get_bind(*arguments, **more)
+        if not self.in_transaction():
+            return bind
+        return self._present_block().enlisted_bind(bind, {})
+
+    def _connection_for_bind(self, engine: Any, execution_options: Any = None, **more: Any) -> Any:
+        """Session.connection calls this with the bind and the options that the program gave."""
+        try:
+            block = self._present_block()
+            if not block.names(engine):
+                return self._plain_connection(engine, execution_options, **more)
+            return self._plain_connection(block.enlisted_bind(engine, execution_options or {}), **more)
+        finally:
+            if not self.in_transaction():  # SQLAlchemy has refused to begin one
+                self._end_block()
+
+    def _plain_connection(self, *arguments: Any, **more: Any) -> Any:
+        return cast(Any, super())._connection_for_bind(*arguments, **more)
+
+
+def _already_in_transaction(rm: str) -> InvalidRequestError:
+    return InvalidRequestError(f"the connection for '{rm}' is already in a transaction: end that first. A test "
+                               "that rolls back around its session needs a plain Session")
+
+
+class _Named:
+    """An engine that a block names."""
+
+    def __init__(self, bind: Any, rm: str) -> None:
+        self.bind, self.rm = bind, rm
+        self.dialect = DIALECTS.get(bind.dialect.name)
+        self._place: Optional[Place] = None
+
+    def place(self) -> Place:
+        """Borrows a connection to ask where the engine leads."""
+        if self._place is None:
+            with outside_of_blocks(), self.bind.connect() as connection:
+                self._place = _link(connection.connection, connection.dialect).place()
+        return self._place
+
+
+class _SessionBlock(Block):
+    """One transaction of a GlobalSession.  It ends when the session ends the first of its connections."""
+
+    def __init__(self, tx: Transaction, session: Any, options: Mapping[str, Any]) -> None:
+        super().__init__(tx, options)
+        self._session = session
+        self._wait_for = session._wait_for
+        self._connections: dict[Pool, Any] = {}  # SQLAlchemy's enlisted Connection from each pool
+        self._waiting: list[_Named] = []  # the engines that are not enlisted yet
+        self._undo = contextlib.ExitStack()  # removes the listeners when the session's transaction has ended
+        self.failure: Optional[BaseException] = None  # of the commit
+        self._handled: Optional[BaseException] = None  # an unrelated error, in whose handler the program commits
+
+    def raise_unless_committed(self) -> None:
+        if self.failure is not None:
+            raise self.failure
+        if self.tx.outcome != Code.OK:
+            outcome = self.tx.outcome or Code.ROLLED_BACK
+            reason = self.tx._reason or \
+                ("the session was rolled back or closed inside of the block, by the program or after a "
+                 "failed flush")
+            raise error_class(outcome, Code.EPROTO)(outcome, reason, gtrid=self.tx.gtrid, cause=Code.EPROTO)
+
+    # --- the beginning
+
+    @property
+    def _unused(self) -> dict[Pool, _Named]:
+        """The waiting engines, by their present pools.  Engine.dispose replaces a pool."""
+        return {named.bind.engine.pool: named for named in self._waiting}
+
+    def _binds(self, pool: Any) -> list[Any]:
+        """Returns the session's binds that use this pool.
+
+        The copies of Engine.execution_options share the pool of their engine.
+        """
+        # The attribute binds is public since SQLAlchemy 2.1.
+        by_mapper = getattr(self._session, "binds", None) or getattr(self._session, "_Session__binds", {})
+        return [bind for bind in (self._session.bind, *by_mapper.values()) if bind is not None and
+                bind.engine.pool is pool]
+
+    def _bind_for(self, engine: Any) -> Any:
+        """Of the engine and its copies in the session, the one with the strongest isolation level gives the
+        connection."""
+        binds = [*self._binds(engine.engine.pool), engine]
+        return max(binds, key=lambda one: strength(one.get_execution_options().get("isolation_level")))
+
+    def add_engines(self) -> None:
+        self._waiting = [_Named(self._bind_for(engine), rm) for engine, rm in self._session._engines.items()]
+        if len(self._unused) < len(self._waiting):
+            self.refuse("two of the session's engines share a pool: name each engine only once")
+        for named in list(self._waiting):
+            if isinstance(named.bind, Connection):  # the program could use it at any time
+                self._enlist_named(named)
+
+    def names(self, bind: Any) -> bool:
+        return bind.engine.pool in self._connections or bind.engine.pool in self._unused
+
+    def _begin_branch(self, rm: str, connection: Any) -> None:
+        if self._session._is_async:
+            await_only(aio._call(self.tx.enlist, rm, driver_below(connection), cancel=self.tx.cancel))
+        else:
+            super()._begin_branch(rm, connection)
+
+    def _enlist_named(self, named: _Named) -> None:
+        token = _on_begin.set(lambda connection: self._enlist_connection(connection, named.rm))
+        try:
+            self._session._plain_connection(named.bind)
+            if named in self._waiting:
+                raise _already_in_transaction(named.rm)
+        except BaseException as error:  # the program may ignore it, and go on without this database
+            self.tx._refuse(error)
+            raise
+        finally:
+            _on_begin.reset(token)
+
+    def places(self, link: Link) -> Iterator[tuple[str, Place]]:
+        yield from super().places(link)
+        for pool, named in self._unused.items():
+            if named.dialect == link.dialect:
+                yield named.rm, link.place() if link.pool is pool else named.place()
+
+    def _enlist_connection(self, connection: Any, rm: str) -> None:
+        """Runs before the program's listeners of "begin" and "after_begin", so that their statements are part of the
+        branch."""
+        _on_begin.set(None)
+        pooled = connection.connection
+        for outer in open_blocks():
+            if outer is not self:
+                outer.refuse_outsider(_link(pooled, connection.dialect), _WHO, _ADVICE)
+        try:
+            self.enlist(rm, _link(pooled, connection.dialect))
+        except connection.dialect.dbapi.Error as error:
+            # This call raises, and tells the pool of a lost connection.
+            connection._handle_dbapi_exception(error, None, None, None, None)
+        self._connections[connection.engine.pool] = connection
+        self._waiting = [named for named in self._waiting if named.bind.engine.pool is not connection.engine.pool]
+        self._watch_end(connection)
+
+    def _watch_end(self, connection: Any) -> None:
+        # The events "commit" and "rollback" do not work on every Connection before SQLAlchemy 2.0.38.
+        ends = {name: functools.partial(self._end_connection, connection, name, getattr(connection, name))
+                for name in ("_commit_impl", "_rollback_impl")}
+        self._undo.callback(Replacement(connection, ends).remove)
+
+    # --- the session's connections
+
+    def enlisted_bind(self, bind: Any, more_options: Mapping[str, Any]) -> Any:
+        """For a named engine or a copy of it, returns the engine of the enlisted connection.
+
+        Other binds stay as they are.
+        """
+        if bind.engine.pool in self._unused and self._session.is_active and not self.has_ended:
+            self._enlist_named(self._unused[bind.engine.pool])
+        connection = self._connections.get(bind.engine.pool)
+        if connection is None or self.has_ended:
+            return bind
+        if isinstance(bind, Connection) and bind is not connection:  # an outsider
+            return bind
+        self._check_options({**bind.engine.get_execution_options(), **more_options}, connection)
+        return connection.engine
+
+    def _check_options(self, wanted: Mapping[str, Any], connection: Any) -> None:
+        """Refuses execution options that the enlisted connection does not fulfil."""
+        if not wanted and not connection.get_execution_options():
+            return
+        default = connection.default_isolation_level
+        begun_with = self.isolation or strength(connection.get_execution_options().get("isolation_level")) or \
+            strength(default)
+        level = wanted.get("isolation_level", None if self.isolation else default)
+        if strength(level) > begun_with:
+            self.refuse(f"the session asks for the isolation level {level}, but the global transaction has begun with "
+                        "a weaker one: pass this level in the session's options, as isolation")
+        present = connection.engine.get_execution_options()
+        for name in sorted({*wanted, *present} - _HARMLESS_OPTIONS - {"isolation_level"}):
+            if wanted.get(name) != present.get(name):
+                self.refuse(f"the session asks for {name}={wanted.get(name)!r}, but its one connection to this "
+                            f"database has {present.get(name)!r}: bind the session to one copy of the engine, "
+                            "or give the option to the statement")
+
+    def after_begin(self, connection: Any) -> None:
+        """Refuses an outsider among the session's own connections."""
+        try:
+            self.refuse_outsider(_link(connection.connection, connection.dialect), _WHO, _ADVICE)
+        except Error:
+            connection.invalidate()  # the session keeps the connection, and would use it without asking again
+            raise
+        if connection.engine.pool not in self._connections:
+            self._watch_end(connection)
+            event.listen(connection, "before_cursor_execute", self._refuse_change)
+            self._undo.callback(event.remove, connection, "before_cursor_execute", self._refuse_change)
+
+    def _refuse_change(self, connection: Any, _cursor: Any, sql: str, _parameters: Any, context: Any,
+                       _many: bool) -> None:
+        """Lets the session only read from an engine that the block does not name, such as a replica."""
+        is_change = context is not None and (context.isinsert or context.isupdate or context.isdelete)
+        if is_change or _CHANGE.match(sql):
+            self.refuse(f"the session changes the database '{connection.engine.url.database}', "
+                        "which its argument engines does not name, so the change would commit by itself: "
+                        "add this engine, or use another session")
+
+    # --- the end
+
+    def before_commit(self) -> None:
+        """The global commit runs inside the commit of a connection.  So a session without one must take one, or a
+        failure such as a lost guard would not be reported."""
+        if self.has_ended:
+            self.raise_unless_committed()
+        session = self._session
+        if isinstance(self.tx, Part) and session.dispatch.after_commit:
+            self.refuse("a called service never learns of the commit, so its session cannot have a listener of "
+                        "after_commit: write to an outbox instead")
+        if self._connections or session.new or session.deleted or any(map(session.is_modified, session.dirty)):
+            return  # The flush takes a connection.
+        try:
+            self._enlist_named(self._waiting[0])
+        except Error:
+            self._end("_commit_impl")  # raises RolledBack, with the first reason
+
+    def finish(self) -> None:
+        """The session's transaction has ended."""
+        with self._undo:
+            self._end("_rollback_impl")
+        if self.failure is not None:
+            self._session.expire_all()  # The program may have closed the transaction without a rollback.
+        error = sys.exc_info()[1]
+        if error is not None and error is not self._handled and self.tx._may_be_committed():
+            self.tx.mark(error)
+        if self.tx._torn is not None and (error is None or isinstance(error, Exception)):
+            raise self.tx._torn from error  # Otherwise the program would believe that nothing is committed.
+
+    def _end_connection(self, connection: Any, name: str, method: Callable[..., None], **options: Any) -> None:
+        """SQLAlchemy's own commit or rollback follows the global one, and finds nothing to do.
+
+        Its error must not hide the outcome.
+        """
+        if name == "_commit_impl" and self.has_ended:  # a commit after a failure must not seem to succeed
+            self.raise_unless_committed()
+        self._end(name)
+        if isinstance(self.tx, Part) and self._is_discarded(connection):
+            connection.invalidate()  # After an error of a closed connection, SQLAlchemy would renew its whole pool.
+            return
+        try:
+            method(**options)
+        except DBAPIError:
+            connection.invalidate()
+
+    def _is_discarded(self, connection: Any) -> bool:
+        rms = {branch.rm for branch in self.branches if branch.link.pool is connection.engine.pool}
+        return any(one.is_discarded and one.rm in rms for one in self.tx._enlisted)
+
+    def _end(self, method: str) -> None:
+        """A connection of the session is about to commit or to roll back."""
+        if self.has_ended:
+            return
+        self.has_ended = True
+        self.close()  # listeners of the commit or the rollback may use the engines
+        try:
+            if method == "_rollback_impl":
+                self._roll_back(sys.exc_info()[1])  # SQLAlchemy rolls back while it handles the error.
+                return
+            if self._session.get_transaction().is_active:  # the session may have changes that are not flushed
+                self.set_rollback_only("the program committed one connection of the session: commit the session")
+            self._commit()
+        finally:
+            self._wait_for(self.tx.close)  # before the connection returns to its pool
+
+    def _roll_back(self, error: Optional[BaseException]) -> None:
+        self._wait_for(self.tx._roll_back, error)
+        if error is not None and not hasattr(error, MARK):
+            self.tx.mark(error)
+            self.tx.explain(error)
+
+    def _commit(self) -> None:
+        self._handled = sys.exc_info()[1]
+        try:
+            self._wait_for(self.tx.commit)
+        except Exception as error:
+            self.failure = error
+            raise
+
+
+class _SnapshotBlock(_SessionBlock):
+    """Gives the session connections that already have the snapshot."""
+
+    tx: Snapshot
+
+    def add_engines(self) -> None:
+        """The session begins on the connections only afterwards.  So the statements of the program's listeners, such as
+        SET LOCAL, run in the transaction of the last attempt."""
+        engines = self._session._engines
+        binds = [self._bind_for(engine) for engine in engines]
+        connections = [bind if isinstance(bind, Connection) else self._undo.enter_context(bind.connect())
+                       for bind in binds]
+        self._undo.callback(self.tx.close)  # before the connections return to their pools
+        for connection, rm in zip(connections, engines.values()):
+            if connection.in_transaction() or connection.engine.pool in self._connections:
+                raise _already_in_transaction(rm)
+            self._enlist_connection(connection, rm)
+        self.tx._take()
+        self._session.expire_all()
+        for connection in connections:
+            self._session._plain_connection(connection)
+        self._undo.callback(intercept(self._session, ["commit", "rollback", "close", "reset", "invalidate"],
+                                      self._refuse_end).remove)
+
+    def _refuse_end(self, method: str) -> None:
+        self.refuse(f"the program called {method} on a session that reads a snapshot: "
+                    "leave the snapshot's block instead")
+
+
+# --- listeners for all engines and pools of the process.  Outside of a block they do nothing.
+
+_WHO = "another connection of SQLAlchemy"
+_ADVICE = "use the block's session or session.connection(), and session.begin_nested() for an inner block"
+
+_on_begin: ContextVar[Optional[Callable[[Any], None]]] = ContextVar("txcoord.on_begin", default=None)
+
+
+def _link(pooled: Any, dialect: Any) -> Link:
+    return Link(pooled.dbapi_connection, DIALECTS.get(getattr(dialect, "name", "")), pooled.info, pooled._pool)
+
+
+def _refuse_outsider(pooled: Any, dialect: Any) -> None:
+    for block in open_blocks():
+        block.refuse_outsider(_link(pooled, dialect), _WHO, _ADVICE)
+
+
+def _begins(connection: Any) -> None:
+    enlist = _on_begin.get()
+    if enlist is not None:
+        enlist(connection)
+
+
+def _checks_out(_connection: Any, _record: Any, pooled: Any) -> None:
+    if open_blocks() and _on_begin.get() is None:  # otherwise a block takes this connection to enlist it
+        _refuse_outsider(pooled, pooled._pool._dialect)
+
+
+def _executes(connection: Any, *_statement: Any) -> None:
+    """Finds the outsiders that were checked out before the block."""
+    if open_blocks() and _on_begin.get() is None:
+        _refuse_outsider(connection.connection, connection.dialect)
+
+
+def _session_has_begun(session: Any, transaction: Any, connection: Any) -> None:
+    if transaction.parent is None:
+        session._present_block().after_begin(connection)
+
+
+def _session_commits(session: Any) -> None:
+    if session._block is not None:
+        session._block.before_commit()
+
+
+def _session_has_ended(session: Any, transaction: Any) -> None:
+    if transaction.parent is None:
+        session._end_block()
+
+
+event.listen(GlobalSession, "after_begin", _session_has_begun)
+event.listen(GlobalSession, "before_commit", _session_commits)
+event.listen(GlobalSession, "after_transaction_end", _session_has_ended, insert=True)
+event.listen(Engine, "begin", _begins)
+event.listen(Pool, "checkout", _checks_out)
+event.listen(Engine, "before_cursor_execute", _executes)
+refuse_changes_of_isolation()

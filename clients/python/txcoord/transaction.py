@@ -1,0 +1,546 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A global transaction."""
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
+from ctypes import byref, c_void_p
+from types import TracebackType
+from typing import TYPE_CHECKING, Any, Optional, TypeVar, Union, cast
+
+from .codes import Code
+from .enlist import Enlisted, run_steps
+from .errors import Error, database_text, is_driver_error, with_causes
+from .kv import Acquisition, Data, expected_version, number, put_arguments
+from .native import (DEFAULT_WAIT, LAST_STATEMENT, ErrorInfo, StatementInfo, Step, encode, lib, make_error,
+                     milliseconds, plain_error, take_string, text, tx_enlist_start, tx_exec_list, tx_oneshot)
+from .parameters import Json, Parameter, parameters
+from .result import Result, read_result
+from .statement import Results, Statements, convert_statements, read_results
+from .uninterrupted import PerProcess, RLock, brief, finalize_in_background, interruptible, uninterrupted
+
+if TYPE_CHECKING:
+    from .client import Client
+
+MARK = "_txcoord_retryable"  # the attribute of an error that Transaction.mark sets
+_CAUSE_MAX = 255  # the library keeps this many bytes of a reason
+# These limits of one round trip of executemany are far below the agent's default statement_size.
+_LIST_STATEMENTS, _LIST_BYTES = 250, 32 << 10
+_PARAMETER_BYTES = 16  # the encoding adds at most this to a parameter
+Method = TypeVar("Method", bound=Callable[..., Any])
+
+
+def _adds_work(method: Method) -> Method:
+    """Decorates a method whose failure leaves only rollback, even if the program ignores the error of a wrong
+    argument."""
+    @functools.wraps(method)
+    def call(self: "Transaction", *arguments: Any, **more: Any) -> Any:
+        try:
+            return method(self, *arguments, **more)
+        except Error:  # the library has noted its own errors
+            raise
+        except Exception as error:
+            self._refuse(error)
+            raise
+
+    return cast(Method, call)
+
+
+def _lists(rm: bytes, sql: bytes, rows: Iterable[Sequence[Parameter]]) -> Iterator[list[StatementInfo]]:
+    """Divides the statements of executemany into lists.  A large statement gets a list of its own."""
+    statements: list[StatementInfo] = []
+    room = _LIST_BYTES
+    for row in rows:
+        values = parameters(row)
+        size = len(sql) + sum(value.size + _PARAMETER_BYTES for value in values)
+        if statements and (size > room or len(statements) == _LIST_STATEMENTS):
+            yield statements
+            statements, room = [], _LIST_BYTES
+        statements.append(StatementInfo(rm, sql, len(values), values))
+        room -= size
+    if statements:
+        yield statements
+
+
+class Transaction:
+    """A transaction; Client.begin makes one.
+
+    As a context manager it commits at the end of the block, unless it was ended in it, and rolls back when an exception
+    leaves it.  Without one: commit or rollback, then close.  Calls of several threads run one after the other.
+    """
+
+    def __init__(self, client: "Client", handle: int) -> None:
+        self._client = client
+        self._handle = c_void_p(handle)
+        self._pid = os.getpid()
+        self._locks = PerProcess(RLock)
+        self._alive = PerProcess(RLock)  # held while cancel uses the handle, and while _free takes the handle away
+        self._enlisted: list[Enlisted] = []
+        self._over = False  # committed, rolled back or detached; nothing is left to do at the end of the block
+        self._reason = ""  # why only a rollback was left, when it was rolled back
+        self._torn: Optional[BaseException] = None  # Mixed or Hazard, if _roll_back has found that
+        self.outcome: Optional[Code] = None  # what commit or rollback came to, also when another exception hides it
+        self.gtrid: str = text(lib.txc_tx_gtrid(self._handle))
+
+    @property
+    def _lock(self) -> RLock:
+        """Held during each call.  The main thread and greenlets never hold it: their calls run in workers."""
+        return self._locks.get()
+
+    def __repr__(self) -> str:
+        return f"<txcoord.Transaction {self.gtrid}>"
+
+    def __enter__(self) -> "Transaction":
+        return self
+
+    @uninterrupted
+    def __exit__(self, kind: Optional[type[BaseException]], value: Optional[BaseException],
+                 traceback: Optional[TracebackType]) -> None:
+        try:
+            if value is not None:
+                self.mark(value)
+            if kind is None and not self._over:
+                self.commit()
+            elif not self._over:
+                self._roll_back(value)
+                if value is not None and self._may_be_committed():
+                    self.mark(value)
+                if value is not None:
+                    self.explain(value)
+            # The program's own error would let it believe that nothing is committed.  An interrupt must still end it.
+            if self._torn is not None and self._torn is not value and isinstance(value, Exception):
+                raise self._torn from value
+        finally:
+            self.close()
+
+    @uninterrupted
+    def _roll_back(self, error: Optional[BaseException]) -> None:
+        """Rolls back, and raises no error.  If the rollback fails, the transaction's time-out ends the transaction.
+
+        error: what has led to the rollback.  The library does not see the errors of enlisted connections, but the
+        console shows them.
+        """
+        cause = ""
+        with contextlib.suppress(Exception):  # an error that cannot be printed must not prevent the rollback
+            cause = database_text(error).replace("\0", "").encode(errors="replace")[:_CAUSE_MAX].decode(errors="ignore")
+        with self._lock:
+            if self._handle.value:
+                if cause and self._enlisted:
+                    lib.txc_tx_set_rollback_only(self._handle, cause.encode())  # an earlier reason stays
+                code = self._operate(lib.txc_tx_rollback_start)
+                self._note_rollback(code)
+                if code in (Code.MIXED, Code.HAZARD):
+                    self._torn = make_error(lib.txc_tx_error(self._handle), self.gtrid, code)
+                info: ErrorInfo = lib.txc_tx_error(self._handle)
+                self._reason = text(info.text) if info.code != Code.OK and text(info.text) != cause else ""
+
+    def _note_rollback(self, code: int) -> None:
+        """Notes the result of txc_tx_rollback.
+
+        It is not always ROLLED_BACK, because the program's own SQL may have committed.
+        """
+        if code >= 0:
+            self.outcome, self._over = Code(code) if code != Code.OK else Code.ROLLED_BACK, True
+
+    def _may_be_committed(self) -> bool:
+        return self.outcome not in (None, Code.ROLLED_BACK)
+
+    def mark(self, error: BaseException) -> None:
+        """Marks an error that leaves the transaction's block, for is_retryable.  The error is not retryable if the
+        transaction may be committed.  A driver's error is retryable if an enlisted connection was lost."""
+        if self._may_be_committed():
+            setattr(error, MARK, False)
+        elif any(map(is_driver_error, with_causes(error))) and any(one.driver.is_lost() for one in self._enlisted):
+            setattr(error, MARK, True)
+
+    def explain(self, error: BaseException) -> None:
+        """Adds the reason of the rollback to a driver's error, as a note that Python 3.11 and later show.  After the
+        transaction's time-out, for example, the driver says only that the server has closed the connection."""
+        # An error of asyncpg is known only by its sqlstate.
+        is_driver_s = any(is_driver_error(one) or hasattr(one, "sqlstate") for one in with_causes(error))
+        if self._reason and is_driver_s and hasattr(error, "add_note"):
+            error.add_note(f"txcoord: {self._reason}")
+
+    def __del__(self) -> None:
+        if hasattr(self, "gtrid") and self._handle.value:
+            finalize_in_background(self._free, self._delay_use)
+
+    def _delay_use(self, wait: Callable[[str], None]) -> None:
+        for one in self._enlisted:
+            one.delay_use(wait)
+
+    @uninterrupted
+    def close(self) -> None:
+        """Frees the handle; a transaction that is still open is rolled back.  May be called again."""
+        self._free()
+
+    def _free(self) -> None:
+        with self._lock:
+            if self._handle.value and any(one.is_held for one in self._enlisted):
+                self._operate(lib.txc_tx_rollback_start)
+                self._release(self._enlisted)
+            with self._alive.get():
+                handle, self._handle = self._handle, c_void_p()
+            if handle.value:
+                lib.txc_tx_destroy(byref(handle))
+        self._client._leave(self)
+
+    # --- calls
+
+    def _ask(self, function: Callable[..., int], *arguments: object) -> int:
+        """Calls a function of the library on the transaction, and returns its code."""
+        if not self._handle.value:
+            raise plain_error(Code.EPROTO, "the transaction is closed", self.gtrid)
+        return function(self._handle, *arguments)
+
+    def _call(self, function: Callable[..., int], *arguments: object) -> None:
+        """The same; raises whatever is not success."""
+        if self._ask(function, *arguments) != Code.OK:
+            raise self._error()
+
+    def _operate(self, start: Callable[..., int], *arguments: object) -> int:
+        """Starts an enlist, a commit or a rollback, runs its steps on the enlisted connections, and returns its
+        code."""
+        code = self._ask(start, *arguments)
+        if code != Code.OK:
+            return code
+        held = {one.rm.encode(): one for one in self._enlisted if one.is_held}
+        first = c_void_p()
+        while (code := lib.txc_tx_step_wait(self._handle, byref(first))) == Code.PENDING:
+            steps = [Step.from_address(first.value or 0)]
+            while steps[-1].next:
+                steps.append(Step.from_address(steps[-1].next))
+            run_steps([(held[step.rm], step) for step in steps])
+        if held and lib.txc_tx_has_ended(self._handle):
+            self._release(self._enlisted)
+        return code
+
+    def _release(self, connections: Iterable[Enlisted]) -> None:
+        for one in connections:
+            one.release(discard=bool(lib.txc_tx_must_discard(self._handle, one.rm.encode())))
+
+    def _error(self, code: Optional[int] = None, first: Optional[int] = None) -> BaseException:
+        """first: after a list, the index that its first statement has for the program."""
+        info: ErrorInfo = lib.txc_tx_error(self._handle)
+        error = make_error(info, self.gtrid, code)
+        index = lib.txc_tx_failed_statement(self._handle)
+        error.statement = first + index if first is not None and index >= 0 else None
+        # If the program has closed an enlisted connection, it would do so in each try, and it may have sent COMMIT
+        # before.
+        closed = any(one.driver.is_closed() for one in self._enlisted)
+        error.retryable = error.retryable and not self._may_be_committed() and not closed
+        failure = self._take_failure()
+        if failure is None or isinstance(failure, Exception):
+            error.__cause__ = failure
+            # An adapter turns the errors of servers and networks into replies.  Any other error would come again.
+            error.retryable &= failure is None
+            return error
+        failure.__context__ = error  # KeyboardInterrupt: nobody is to take it for an error
+        return failure
+
+    def _take_failure(self) -> Optional[BaseException]:
+        """What a driver of an enlisted connection has raised during a step."""
+        failures = [one.failure for one in self._enlisted if one.failure]
+        for one in self._enlisted:
+            one.failure = None
+        return failures[0] if failures else None
+
+    # --- statements
+
+    @_adds_work
+    @interruptible
+    def execute(self, rm: str, sql: str, params: Sequence[Parameter] = (), *, last: bool = False) -> Result:
+        """Runs a statement in the branch at a resource manager.
+
+        params: for $1, $2, ... of PostgreSQL, ? of MariaDB and MySQL; each is there what it is here.  last: it is the
+        last one there, so that the prepare can travel with it.  After an error only rollback is left.
+        """
+        values = parameters(params)
+        statement = StatementInfo(encode(rm, "rm"), encode(sql, "sql"), len(values), values,
+                                  flags=LAST_STATEMENT if last else 0)
+        result = c_void_p()
+        with self._lock:
+            self._call(tx_exec_list, 1, byref(statement), byref(result))
+        return read_result(result)
+
+    @_adds_work
+    @interruptible
+    def execute_list(self, statements: Statements) -> Results:
+        """Runs up to 1,000 statements in their order, and returns a Result for each.
+
+        Neighbours with the same resource manager share one round trip.  In a transaction with the option parallel, all
+        statements of a resource manager do so, and the resource managers work at the same time.  After an error only
+        rollback is left, and Error.statement has the index of the statement.
+        """
+        return read_results(self._run_list(convert_statements(statements), 0), self.gtrid)
+
+    def _run_list(self, statements: Sized, first: int) -> Iterable[Optional[int]]:
+        """Runs an array of StatementInfo, and returns the library's results, which the caller must free."""
+        handles = (c_void_p * len(statements))()
+        with self._lock:
+            if self._ask(tx_exec_list, len(statements), statements, handles) != Code.OK:
+                raise self._error(first=first)
+        return handles
+
+    def executemany(self, rm: str, sql: str, rows: Iterable[Sequence[Parameter]]) -> int:
+        """Runs a statement once for each sequence of parameters, and returns how many rows were changed in all.
+
+        Up to 250 of them share a round trip, so rows is read ahead of the database.  After an error, also one that rows
+        raises, only rollback is left.  Error.statement has the index of the row.
+        """
+        n_sent = affected = 0
+        try:
+            for statements in _lists(encode(rm, "rm"), encode(sql, "sql"), rows):
+                affected += self._count_changes(statements, n_sent)
+                n_sent += len(statements)
+        except BaseException as error:
+            self._refuse(error)
+            raise
+        return affected
+
+    @interruptible
+    def _count_changes(self, statements: list[StatementInfo], first: int) -> int:
+        affected = 0
+        for handle in self._run_list((StatementInfo * len(statements))(*statements), first):
+            affected += max(lib.txc_result_affected(handle), 0)
+            lib.txc_result_destroy(byref(c_void_p(handle)))
+        return affected
+
+    def call(self, rm: str, name: str, body: Any = None) -> Any:
+        """Calls a service (doc/guide/tcc.md), and returns its result.  body: what json.dumps takes; send money as
+        a str.
+
+        A transaction can call each service once.  The call is confirmed if the transaction commits, and cancelled
+        otherwise.
+        """
+        return self.execute(rm, name, [Json(body)], last=True).scalar()
+
+    @_adds_work
+    @interruptible
+    def savepoint(self, rm: str, name: str) -> None:
+        """Sets a savepoint at a resource manager.  name: [A-Za-z_][A-Za-z0-9_]*, at most 63 bytes."""
+        with self._lock:
+            self._call(lib.txc_tx_savepoint, encode(rm, "rm"), encode(name, "name"))
+
+    @_adds_work
+    @interruptible
+    def rollback_to(self, rm: str, name: str) -> None:
+        """Undoes what was done since the savepoint.
+
+        It undoes work, not failures: after an error only rollback is left.
+        """
+        with self._lock:
+            self._call(lib.txc_tx_rollback_to_savepoint, encode(rm, "rm"), encode(name, "name"))
+
+    @_adds_work
+    @interruptible
+    def release(self, rm: str, name: str) -> None:
+        """Forgets a savepoint."""
+        with self._lock:
+            self._call(lib.txc_tx_release_savepoint, encode(rm, "rm"), encode(name, "name"))
+
+    # --- the application's own connections
+
+    @interruptible
+    def enlist(self, rm: str, connection: Any) -> None:
+        """Makes a driver's connection (or a Driver) the branch at a resource manager; doc/guide/python.md lists the
+        drivers.
+
+        The connection must have no open transaction.  Until this transaction ends, the connection's statements belong
+        to it, and the connection's own commit and rollback are refused.  Afterwards the connection is as it was before.
+        If it cannot be enlisted, the transaction can only be rolled back.
+        """
+        self._refuse_forked()
+        with self._lock:
+            try:
+                enlisted, name = Enlisted(rm, connection), encode(rm, "rm")
+                if self._over or not self._handle.value:  # the connection is not touched
+                    raise plain_error(Code.EPROTO, "the transaction is over", self.gtrid)
+                if any(one.is_held and one.rm == rm for one in self._enlisted):
+                    raise plain_error(Code.EPROTO, "a connection is already enlisted for this resource manager: "
+                                      "run the statements on it", self.gtrid)
+                described = enlisted.begin()
+            except Exception as error:
+                self._refuse(error)
+                raise
+            self._enlisted.append(enlisted)
+            if self._operate(tx_enlist_start, name, byref(described)) != Code.OK:
+                self._release([enlisted])
+                raise self._error()
+
+    def _refuse_forked(self) -> None:
+        """In a forked child, a statement on the program's connection would disturb the parent's session."""
+        if os.getpid() != self._pid:
+            raise plain_error(Code.EFORKED, "the transaction belongs to the parent process", self.gtrid)
+
+    @_adds_work
+    @interruptible
+    def fail(self, rm: str) -> None:
+        """Says that a statement on the enlisted connection has failed, and that the transaction must not commit."""
+        with self._lock:
+            self._call(lib.txc_tx_enlist_failed, encode(rm, "rm"), None)
+
+    # --- guards and entries: these send nothing; the commit compares and changes all at once
+
+    @_adds_work
+    @interruptible
+    def guard(self, lock: Union[Acquisition, str], sequencer: Optional[int] = None) -> None:
+        """The transaction commits only if the lock is still held; otherwise the commit raises an error that is both
+        RolledBack and LockLost.  lock: a Lock; or its name, with the sequencer, which may be another process's."""
+        if not isinstance(lock, str) and sequencer is None:
+            sequencer, lock = lock.sequencer, lock.name
+        if not isinstance(lock, str) or sequencer is None:
+            raise TypeError("guard takes a Lock, or a name and a sequencer")
+        with self._lock:
+            self._call(lib.txc_tx_guard, encode(lock, "lock"), number(sequencer, "sequencer"))
+
+    @_adds_work
+    @interruptible
+    def check_entry(self, name: str, expected: int) -> None:
+        """The transaction commits only if the entry has this version, or NO_ENTRY; otherwise the commit raises an error
+        that is both RolledBack and Conflict."""
+        with self._lock:
+            self._call(lib.txc_tx_check_entry, encode(name, "name"), number(expected, "expected"))
+
+    @_adds_work
+    @interruptible
+    def put_entry(self, name: str, data: Data, *, expected: Optional[int] = None, ephemeral: bool = False) -> None:
+        """Does the same as Client.put_entry, if and when the transaction commits."""
+        with self._lock:
+            self._call(lib.txc_tx_put_entry, *put_arguments(name, data, expected, ephemeral))
+
+    @_adds_work
+    @interruptible
+    def delete_entry(self, name: str, *, expected: Optional[int] = None) -> None:
+        """Deletes the entry, if and when the transaction commits.  Without expected it need not exist."""
+        with self._lock:
+            self._call(lib.txc_tx_delete_entry, encode(name, "name"), expected_version(expected))
+
+    # --- the end
+
+    @uninterrupted
+    def commit(self, *, wait: Optional[float] = None) -> None:
+        """Commits.  Raises RolledBack, Mixed, Hazard; OutcomeUnknown, after which it may be called again to wait on.
+        wait: seconds at most until then; otherwise the rest of the transaction's time-out, and ten more.
+        """
+        with self._lock:
+            for one in self._enlisted:
+                if one.refusal and self.outcome is None:
+                    self.set_rollback_only(one.refusal)
+            code = self._run_commit(milliseconds(wait, "wait") or DEFAULT_WAIT)
+            if code >= 0:
+                self.outcome = Code(code)
+                self._over = code not in (Code.UNKNOWN, Code.PENDING)
+            if code != Code.OK:
+                raise self._error(code)
+            self._raise_interrupt()
+
+    def _run_commit(self, wait_ms: int) -> int:
+        return self._operate(lib.txc_tx_commit_start, wait_ms)
+
+    @_adds_work
+    @interruptible
+    def oneshot(self, statements: Statements) -> Results:
+        """Runs the statements and commits, as Client.oneshot does.  The transaction must be new.  With the option
+        batch, gtrid is "" before this call, and afterwards the id of the transaction that has run the statements."""
+        converted = convert_statements(statements)
+        handles = (c_void_p * len(converted))()
+        with self._lock:
+            code = self._ask(tx_oneshot, len(converted), converted, handles)
+            if code >= 0:
+                self.outcome, self._over = Code(code), True
+            self.gtrid = text(lib.txc_tx_gtrid(self._handle))
+            if code != Code.OK:
+                raise self._error(code, first=0)
+        return read_results(handles, self.gtrid)
+
+    @uninterrupted
+    def rollback(self) -> None:
+        """Rolls back.  The transaction is never committed then, unless commit was called before."""
+        with self._lock:
+            code = self._operate(lib.txc_tx_rollback_start)
+            self._note_rollback(code)
+            if code != Code.OK:
+                raise self._error()
+            self._raise_interrupt()
+
+    @uninterrupted
+    def set_rollback_only(self, reason: str = "the program has set the transaction to rollback-only") -> None:
+        """Makes sure that the transaction never commits: later statements fail, and commit raises RolledBack with the
+        reason, unless another error came first.  Raises Error if commit or rollback was called before."""
+        with self._lock:
+            self._call(lib.txc_tx_set_rollback_only, reason.replace("\0", "").encode(errors="replace"))
+
+    def _refuse(self, error: BaseException) -> None:
+        with contextlib.suppress(Error):  # the transaction has already ended
+            self.set_rollback_only(f"an earlier call has raised {type(error).__name__}: {error}")
+
+    @brief
+    def cancel(self) -> None:
+        """From another thread: interrupts the call that is under way, which raises, and leaves only rollback.  Nothing
+        happens once commit was called."""
+        with self._alive.get():
+            if self._handle.value:
+                lib.txc_tx_cancel(self._handle)
+
+    def _raise_interrupt(self) -> None:
+        """Raises an interrupt that a driver got during a call that has succeeded."""
+        failure = self._take_failure()
+        if failure is not None and not isinstance(failure, Exception):
+            raise failure
+
+    # --- calls between services (doc/guide/propagation.md)
+
+    @interruptible
+    def export(self) -> str:
+        """Returns the ticket for one call.  The transaction now commits only if reattach gets this call's receipt."""
+        ticket = c_void_p()
+        with self._lock:
+            self._call(lib.txc_tx_export, byref(ticket))
+        return take_string(ticket)
+
+    @uninterrupted  # A cancelled transaction would refuse the receipt, and its rollback would miss these branches.
+    def reattach(self, receipt: Optional[str]) -> None:
+        """Adds the work of a call.  receipt: None if the call has brought none.  After an error, for example because
+        the service has failed, only rollback is left."""
+        with self._lock:
+            self._call(lib.txc_tx_reattach, None if receipt is None else receipt.encode(errors="replace"))
+
+
+class Part(Transaction):
+    """The part that a called service has in its caller's transaction; Client.join makes one.
+
+    It works only on enlisted connections.  Its commit, like the end of its block, only prepares the work.  After the
+    commit or the rollback, `receipt` has the text for the caller.  A connection that has written to MariaDB is then
+    closed.
+    """
+
+    def __init__(self, client: "Client", handle: int, read_only: bool) -> None:
+        super().__init__(client, handle)
+        self._read_only = read_only
+        self.receipt: Optional[str] = None
+
+    def detach(self) -> str:
+        """Prepares the work as commit does, and returns the receipt."""
+        self.commit()
+        return cast(str, self.receipt)
+
+    def _run_commit(self, wait_ms: int) -> int:
+        return self._operate(lib.txc_tx_detach_start)
+
+    def _roll_back(self, error: Optional[BaseException]) -> None:
+        if self._read_only and error is None:  # A session that has only read often ends without a commit.
+            with contextlib.suppress(Error):
+                self.commit()
+        else:
+            super()._roll_back(error)
+
+    def _operate(self, start: Callable[..., int], *arguments: object) -> int:
+        code = super()._operate(start, *arguments)
+        if self.receipt is None and lib.txc_tx_has_ended(self._handle):
+            receipt = c_void_p()
+            lib.txc_tx_detach(self._handle, byref(receipt))
+            self.receipt = take_string(receipt) if receipt else None
+        return code

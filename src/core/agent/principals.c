@@ -1,0 +1,178 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/agent/principals.h"
+
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/hash.h"
+#include "base/mem.h"
+
+enum {
+    KNOWN_MAX = 65536, /* sessions; the one that has been silent the longest is forgotten first */
+
+    /* A request beyond these limits is dropped, and its sender repeats it. */
+    WAIT_MS = 1000,
+    WAITING_MAX = 256,          /* of one sender */
+    WAITING_BYTES_MAX = 4 << 20 /* of one sender */
+};
+
+typedef struct known {
+    hash_node_t node;
+    list_t link;
+    uint64_t cluster, session, owner;
+} known_t;
+
+typedef struct waiting {
+    list_t link;
+    msg_t *request;
+    uint64_t until_ms;
+} waiting_t;
+
+struct owners {
+    context_t *context;
+    hash_t by_session;
+    list_t known;   /* the one that was used last is at the end */
+    list_t waiting; /* in the order of their arrival */
+};
+
+owners_t *owners_new (context_t *context)
+{
+    owners_t *self = mem_calloc (1, sizeof *self);
+    self->context = context;
+    hash_init (&self->by_session);
+    list_init (&self->known);
+    list_init (&self->waiting);
+    return self;
+}
+
+static void s_forget (owners_t *self, known_t *known)
+{
+    hash_remove (&self->by_session, &known->node);
+    list_remove (&known->link);
+    free (known);
+}
+
+static void s_free_waiting (waiting_t *waiting)
+{
+    list_remove (&waiting->link);
+    msg_destroy (&waiting->request);
+    free (waiting);
+}
+
+void owners_destroy (owners_t **self_p)
+{
+    owners_t *self = *self_p;
+    *self_p = NULL;
+    LIST_EACH (&self->known, link)
+        s_forget (self, CONTAINER (link, known_t, link));
+    LIST_EACH (&self->waiting, link)
+        s_free_waiting (CONTAINER (link, waiting_t, link));
+    hash_fini (&self->by_session);
+    free (self);
+}
+
+static known_t *s_find (const owners_t *self, uint64_t cluster, uint64_t session)
+{
+    for (hash_node_t *node = hash_first (&self->by_session, mix64 (session)); node; node = hash_next (node)) {
+        known_t *known = CONTAINER (node, known_t, node);
+        if (known->cluster == cluster && known->session == session)
+            return known;
+    }
+    return NULL;
+}
+
+static void s_drop_expired (owners_t *self)
+{
+    LIST_EACH (&self->waiting, link) {
+        waiting_t *waiting = CONTAINER (link, waiting_t, link);
+        if (waiting->until_ms > self->context->now_ms)
+            return;
+        s_free_waiting (waiting);
+    }
+}
+
+static bool s_has_room (owners_t *self, uint64_t sender)
+{
+    size_t count = 0, bytes = 0;
+    LIST_EACH (&self->waiting, link) {
+        const msg_t *request = CONTAINER (link, waiting_t, link)->request;
+        if (request->sender != sender)
+            continue;
+        count++;
+        bytes += blob_size (request->body);
+    }
+    return count < WAITING_MAX && bytes < WAITING_BYTES_MAX;
+}
+
+/* Each repeated request asks again, so the question needs no timer. */
+static void s_ask (owners_t *self, const msg_t *request)
+{
+    context_t *context = self->context;
+    s_drop_expired (self);
+    if (!s_has_room (self, request->sender)) {
+        context_drop (context, request, "too many requests of this key wait for the leader");
+        return;
+    }
+    waiting_t *waiting = mem_calloc (1, sizeof *waiting);
+    waiting->request = msg_copy (request);
+    waiting->until_ms = context->now_ms + WAIT_MS;
+    list_append (&self->waiting, &waiting->link);
+    update_message (context->update, MSG_OWNER_QUERY, ROUTE_LEADER)->owner_query.session =
+        request->gtrid.session;
+}
+
+/* owner is the digest of a role and name.  For a session that was opened over ipc, it is that of one key. */
+static int s_compare (uint64_t owner, const msg_t *request, errinfo_t *error)
+{
+    if (owner != 0 && (owner == request->sender || owner == request->grant.key))
+        return TXC_OK;
+    return error_set (error, TXC_EPERM,
+                      "the transaction belongs to another client: programs can share one only if their keys "
+                      "have the same name in the keyring");
+}
+
+int owners_check (owners_t *self, const msg_t *request, errinfo_t *error)
+{
+    /* An agent that does not know its cluster has no open branch, and begins none. */
+    if (request->sender == 0 || self->context->cluster == 0)
+        return TXC_OK;
+    known_t *known = s_find (self, request->gtrid.cluster, request->gtrid.session);
+    if (known) {
+        list_remove (&known->link);
+        list_append (&self->known, &known->link);
+        return s_compare (known->owner, request, error);
+    }
+    if (request->gtrid.cluster != self->context->cluster)
+        return error_set (error, TXC_EFOREIGN, "this agent belongs to another cluster");
+    s_ask (self, request);
+    return TXC_PENDING;
+}
+
+static void s_learn (owners_t *self, const msg_owner_reply_t *reply)
+{
+    if (s_find (self, reply->cluster, reply->session))
+        return;
+    if (self->by_session.count == KNOWN_MAX)
+        s_forget (self, CONTAINER (self->known.next, known_t, link));
+    known_t *known = mem_alloc (sizeof *known);
+    *known = (known_t){.cluster = reply->cluster, .session = reply->session, .owner = reply->owner};
+    hash_add (&self->by_session, &known->node, mix64 (known->session));
+    list_append (&self->known, &known->link);
+}
+
+void owners_reply (owners_t *self, const msg_t *message, owners_resume_fn *resume, void *arg)
+{
+    ASSERT (message->type == MSG_OWNER_REPLY);
+    const msg_owner_reply_t *reply = &message->owner_reply;
+    s_learn (self, reply);
+    s_drop_expired (self);
+    LIST_EACH (&self->waiting, link) {
+        waiting_t *waiting = CONTAINER (link, waiting_t, link);
+        const msg_t *request = waiting->request;
+        if (request->gtrid.cluster != reply->cluster || request->gtrid.session != reply->session)
+            continue;
+        errinfo_t error;
+        resume (arg, request, s_compare (reply->owner, request, &error) == TXC_OK ? NULL : &error);
+        s_free_waiting (waiting);
+    }
+}

@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * principals.h - which key may send requests in which session.
+ *
+ * Every account of a database can read the ids of transactions, and predict the
+ * next ones.  So an id proves nothing.  Before the agent obeys the first request
+ * of a key in a session, it asks the leader who has opened this session.  The
+ * request waits meanwhile.  An owner never changes, so the answer is kept, and
+ * may be late or repeated.
+ *
+ * A peer that needs no key may use every session.
+ */
+#ifndef CORE_AGENT_PRINCIPALS_H
+#define CORE_AGENT_PRINCIPALS_H
+
+#include "core/agent/context.h"
+
+typedef struct owners owners_t;
+
+owners_t *owners_new (context_t *context);
+void owners_destroy (owners_t **self_p);
+
+/* Checks a client's request.  TXC_OK: the caller obeys it.  TXC_PENDING: the request waits for the leader's
+ * answer, or was dropped.  Any other code is set in error, and refuses the request. */
+int owners_check (owners_t *self, const msg_t *request, errinfo_t *error);
+
+/* Takes OWNER_REPLY, and calls `resume` for each request that has waited for it.  refusal NULL: the request
+ * is allowed. */
+typedef void (owners_resume_fn) (void *arg, const msg_t *request, const errinfo_t *refusal);
+void owners_reply (owners_t *self, const msg_t *reply, owners_resume_fn *resume, void *arg);
+
+#endif

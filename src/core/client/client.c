@@ -1,0 +1,482 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "core/client/client.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "core/client/context.h"
+#include "core/client/handlers/answers.h"
+#include "core/client/handlers/join.h"
+#include "core/client/handlers/operations.h"
+#include "core/client/protocols/commit.h"
+#include "core/client/protocols/enlisted.h"
+#include "core/client/protocols/exec.h"
+#include "core/client/protocols/kv.h"
+#include "core/client/protocols/queries.h"
+#include "core/client/protocols/snapshot.h"
+#include "core/client/tables/directory.h"
+#include "core/client/tables/sessions.h"
+#include "core/client/tables/transaction.h"
+#include "core/client/tables/tx_table.h"
+#include "core/protocol/hlc.h"
+
+#define SESSION_MAGIC 0x7c05e551u
+
+struct session {
+    uint32_t magic;
+    uint64_t clock; /* hybrid clock; it passes on the timestamps of others */
+    client_context_t context;
+    client_parts_t parts;
+};
+
+session_t *session_new (const session_config_t *config)
+{
+    ASSERT (config->nonce != 0);
+    session_t *self = calloc (1, sizeof *self);
+    if (!self)
+        return NULL;
+    MAGIC_SET (self, SESSION_MAGIC);
+    self->context.config = *config;
+    session_config_t *c = &self->context.config;
+    c->retry_ms = c->retry_ms ? c->retry_ms : 200;
+    c->retry_max_ms = c->retry_max_ms ? c->retry_max_ms : 5000;
+    c->timeout_ms = c->timeout_ms ? c->timeout_ms : SESSION_TIMEOUT_MS;
+    c->max_transactions = c->max_transactions ? c->max_transactions : DEFAULT_TRANSACTIONS;
+    c->max_lag = c->max_lag ? c->max_lag : 4096;
+    self->context.random = config->seed ^ config->nonce;
+    leader_init (&self->context.leader, (const char (*)[ENDPOINT_MAX + 1]) c->coordinators,
+                 c->n_coordinators);
+
+    client_parts_t *parts = &self->parts;
+    parts->context = &self->context;
+    parts->table = tx_table_new (parts->context);
+    parts->directory = client_directory_new (parts->context);
+    parts->leases = leases_new (parts->context, parts->directory);
+    parts->first_lease = parts->leases ? leases_all (parts->leases)[0] : NULL;
+    parts->queries = queries_new (parts->context, parts->table);
+    parts->kv = client_kv_new (parts->context, parts->first_lease);
+    bool has_tables = parts->table && parts->directory && parts->leases;
+    if (!has_tables || !parts->queries || !parts->kv)
+        session_destroy (&self);
+    return self;
+}
+
+void session_destroy (session_t **self_p)
+{
+    session_t *self = *self_p;
+    *self_p = NULL;
+    if (!self)
+        return;
+    MAGIC_CHECK (self, SESSION_MAGIC);
+    if (self->parts.table) {
+        TX_TABLE_EACH (self->parts.table, tx)
+            client_snapshot_destroy (&tx->snapshot);
+    }
+    client_kv_destroy (&self->parts.kv);
+    queries_destroy (&self->parts.queries);
+    leases_destroy (&self->parts.leases);
+    client_directory_destroy (&self->parts.directory);
+    tx_table_destroy (&self->parts.table);
+    MAGIC_CLEAR (self, SESSION_MAGIC);
+    free (self);
+}
+
+/* --- events ------------------------------------------------------------------------- */
+
+static void s_advance (client_parts_t *self, client_tx_t *tx)
+{
+    if (tx)
+        client_commit_advance (self, tx);
+}
+
+static void s_not_leader (client_parts_t *self, const msg_t *message)
+{
+    uint64_t after_ms = context_redirect (self->context, message);
+    if (after_ms == NEVER_MS)
+        return;
+    LEASES_EACH (self->leases, lease)
+        lease_hurry (lease, after_ms);
+    client_directory_hurry (self->directory, after_ms);
+    client_commit_hurry (self, after_ms);
+    queries_hurry (self->queries, after_ms);
+    client_kv_hurry (self->kv, after_ms);
+}
+
+static void s_fail_active (client_parts_t *self, uint64_t session)
+{
+    errinfo_t error;
+    error_set (&error, TXC_ESESSION, "the coordinator closed the session: its lease lapsed");
+    TX_TABLE_EACH (self->table, tx) {
+        if (tx->joined || tx->gtrid.session != session || tx->state != CLIENT_TX_ACTIVE)
+            continue;
+        tx->overdue_ms = self->context->now_ms;
+        client_tx_set_reason (tx, TXC_ESESSION, &error, NULL);
+        exec_fail_all (self, tx, TXC_ESESSION, &error);
+    }
+}
+
+/* The leader has closed the session, so its locks are lost, and its undecided transactions are rolled back.
+ */
+static void s_lost (client_parts_t *self, lease_t *lease)
+{
+    if (lease_state (lease) != LEASE_CLOSING) { /* otherwise s_close has ended both */
+        if (lease == self->first_lease)
+            client_kv_end (self->kv);
+        s_fail_active (self, lease_session (lease));
+    }
+    lease_lost (lease);
+}
+
+static void s_alive (client_parts_t *self, const msg_t *message)
+{
+    lease_t *lease = leases_find (self->leases, message->session_alive.session);
+    int code = lease ? lease_alive (lease, message) : TXC_ESTALE;
+    if (code == TXC_ESESSION)
+        s_lost (self, lease);
+    else if (code == TXC_OK && message->session_alive.probe)
+        answers_probed (self, message);
+}
+
+static void s_close (client_parts_t *self, const session_event_t *event)
+{
+    TX_TABLE_EACH (self->table, tx)
+        if (tx->state == CLIENT_TX_ACTIVE)
+            client_commit_begin_rollback (self, tx);
+    LEASES_EACH (self->leases, lease)
+        if (lease != self->first_lease)
+            lease_close (lease, &(session_event_t){.op = OP_CLOSE});
+    lease_close (self->first_lease, event);
+
+    /* The locks end in this step, before the leader can pass them on. */
+    if (lease_state (self->first_lease) == LEASE_CLOSING)
+        client_kv_end (self->kv);
+}
+
+static void s_directory (client_parts_t *self, const msg_t *message)
+{
+    if (!client_directory_receive (self->directory, message))
+        return;
+    TX_TABLE_EACH (self->table, tx) {
+        if (client_tx_is_over (tx))
+            continue;
+        for (uint32_t i = 0; i < tx->n_branches; i++)
+            exec_directory_changed (self, tx, &tx->branches[i]);
+        client_commit_advance (self, tx);
+    }
+    lease_complete_open (self->first_lease);
+}
+
+/* True for the messages to a client that only a leader sends. */
+static bool s_is_of_leader (msg_type_t type)
+{
+    return type != MSG_NOT_LEADER && msg_senders (type) == PROCESS_REPLICA &&
+           (msg_receivers (type) & PROCESS_CLIENT);
+}
+
+static int s_message (client_parts_t *self, const msg_t *message)
+{
+    if (s_is_of_leader (message->type))
+        context_leader_heard (self->context);
+    switch (message->type) {
+    case MSG_NOT_LEADER:
+        s_not_leader (self, message);
+        return TXC_OK;
+    case MSG_SESSION_OPENED:
+        LEASES_EACH (self->leases, lease)
+            if (lease_opened (lease, message) == TXC_ESESSION)
+                s_lost (self, lease);
+        return TXC_OK;
+    case MSG_SESSION_ALIVE:
+        s_alive (self, message);
+        return TXC_OK;
+    case MSG_DIRECTORY_REPLY:
+        s_directory (self, message);
+        return TXC_OK;
+    case MSG_EXEC_REPLY:
+        s_advance (self, exec_reply (self, message));
+        return TXC_OK;
+    case MSG_OUTCOME:
+    case MSG_DECISION:
+        LEASES_EACH (self->leases, lease)
+            lease_note_low_water (lease, message->gtrid.session, message->outcome.low);
+        if (epoch_compare (message->epoch, client_directory_epoch (self->directory)) > 0)
+            client_directory_request (
+                self->directory); /* the votes of enlisted branches need this leader's epoch */
+        (message->type == MSG_OUTCOME ? answers_outcome : answers_decision) (self, message);
+        return TXC_OK;
+    case MSG_CUT_READY:
+    case MSG_CUT_CLOSED:
+        s_advance (self, client_snapshot_reply (self, message));
+        return TXC_OK;
+    case MSG_JOIN_REPLY:
+        join_reply (self, message);
+        return TXC_OK;
+    case MSG_KV_REPLY:
+        client_kv_reply (self->kv, message);
+        return TXC_OK;
+    case MSG_KV_RENEWED:
+        if (!client_kv_renewed (self->kv, message))
+            s_lost (self, self->first_lease);
+        return TXC_OK;
+    case MSG_BRANCH_ENDED:
+        answers_branch_ended (self, message);
+        return TXC_OK;
+    default:
+        return TXC_EPROTO;
+    }
+}
+
+static int s_refused (client_parts_t *self, const session_event_t *event)
+{
+    int rc = TXC_ENOTA;
+    TX_TABLE_EACH (self->table, tx) {
+        if (!exec_refused (self, tx, event))
+            continue;
+        client_commit_advance (self, tx);
+        rc = TXC_OK;
+    }
+    return rc;
+}
+
+static void s_tick (client_parts_t *self)
+{
+    LEASES_EACH (self->leases, lease)
+        lease_tick (lease);
+    client_directory_tick (self->directory);
+    for (client_tx_t *tx; (tx = tx_table_take_due (self->table)) != NULL;)
+        s_advance (self, exec_expire (self, tx));
+    queries_tick (self->queries);
+    client_kv_tick (self->kv);
+}
+
+static int s_event (client_parts_t *self, const session_event_t *event, uint64_t *handle)
+{
+    switch (event->op) {
+    case OP_OPEN:
+        lease_open (self->first_lease, event);
+        break;
+    case OP_CLOSE:
+        s_close (self, event);
+        break;
+    case OP_AWAIT_WINDOW:
+        lease_await_window (leases_choose (self->leases), event);
+        break;
+    case OP_BEGIN:
+        *handle = operations_begin (self, event);
+        break;
+    case OP_EXEC:
+        s_advance (self, exec_statement (self, event));
+        break;
+    case OP_ENLIST:
+        s_advance (self, exec_enlist (self, event));
+        break;
+    case OP_WORK_DONE:
+        operations_work_done (self, event);
+        break;
+    case OP_COMMIT:
+    case OP_DETACH:
+        operations_commit (self, event);
+        break;
+    case OP_ROLLBACK:
+        operations_rollback (self, event);
+        break;
+    case OP_CANCEL:
+        operations_cancel (self, event);
+        break;
+    case OP_SET_ROLLBACK_ONLY:
+        operations_set_rollback_only (self, event);
+        break;
+    case OP_OUTCOME:
+        queries_begin (self->queries, event);
+        break;
+    case OP_FORGET:
+        operations_forget (self, event);
+        break;
+    case OP_EXPORT:
+        join_export (self, event);
+        break;
+    case OP_JOIN:
+        *handle = join_attach (self, event);
+        break;
+    case OP_RECEIPT:
+        join_receipt (self, event);
+        break;
+    case OP_REATTACH:
+        join_reattach (self, event);
+        break;
+    case OP_KV_CHANGE:
+    case OP_ENTRY_GET:
+    case OP_ENTRY_LIST:
+    case OP_ENTRY_WATCH:
+    case OP_LOCK_RELEASE:
+    case OP_LOCK_AWAIT:
+    case OP_INTERRUPT:
+        client_kv_event (self->kv, event);
+        break;
+    case OP_TX_ITEM:
+        operations_add_item (self, event);
+        break;
+    case OP_SNAPSHOT:
+        s_advance (self, client_snapshot_request (self, event));
+        break;
+    case OP_PAUSE_RESULTS:
+        exec_pause_results (self, event->pauses);
+        break;
+    case OP_REFUSED:
+        return s_refused (self, event);
+    case OP_MESSAGE:
+        return s_message (self, event->message);
+    case OP_TICK:
+        s_tick (self);
+        break;
+    default:
+        return TXC_EINVAL;
+    }
+    return TXC_OK;
+}
+
+int session_step (session_t *self, const session_event_t *event, uint64_t *tx, update_t *update)
+{
+    MAGIC_CHECK (self, SESSION_MAGIC);
+    ASSERT (!self->context.update);
+    uint64_t handle = 0;
+    self->context.update = update;
+    if (event->now_ms > self->context.now_ms)
+        self->context.now_ms = event->now_ms;
+    uint64_t seen = event->message ? event->message->clock : 0;
+    self->clock = update->clock = hlc_next (hlc_seen (self->clock, seen, 0), 0);
+    int rc = s_event (&self->parts, event, &handle);
+    if (tx)
+        *tx = handle;
+    self->context.update = NULL;
+    return rc;
+}
+
+static uint64_t s_min (uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+uint64_t session_next_ms (const session_t *self)
+{
+    uint64_t next = tx_table_next_ms (self->parts.table);
+    LEASES_EACH (self->parts.leases, lease)
+        next = s_min (next, lease_next_ms (lease));
+    next = s_min (next, client_directory_next_ms (self->parts.directory));
+    next = s_min (next, queries_next_ms (self->parts.queries));
+    return s_min (next, client_kv_next_ms (self->parts.kv));
+}
+
+/* --- questions ---------------------------------------------------------------------- */
+
+const char *session_leader (const session_t *self)
+{
+    return leader_endpoint (&self->context.leader);
+}
+
+const char *session_coordinator_nth (const session_t *self, uint32_t i)
+{
+    return leader_nth (&self->context.leader, i);
+}
+
+void session_status (const session_t *self, session_status_t *status)
+{
+    *status = (session_status_t){.session = lease_session (self->parts.first_lease),
+                                 .cluster = lease_cluster (self->parts.first_lease),
+                                 .open = lease_has_session (self->parts.first_lease)};
+}
+
+gtrid_t session_gtrid (const session_t *self, uint64_t handle)
+{
+    const client_tx_t *tx = tx_table_by_handle (self->parts.table, handle);
+    return tx ? tx->gtrid : (gtrid_t){0};
+}
+
+bool session_is_overdue (const session_t *self, uint64_t handle, uint64_t now_ms)
+{
+    const client_tx_t *tx = tx_table_by_handle (self->parts.table, handle);
+    return tx && now_ms >= tx->overdue_ms;
+}
+
+bool session_rollback_only (const session_t *self, uint64_t handle)
+{
+    const client_tx_t *tx = tx_table_by_handle (self->parts.table, handle);
+    return tx &&
+           (tx->rollback_only || tx->state == CLIENT_TX_ROLLED_BACK || tx->state == CLIENT_TX_ROLLING_BACK);
+}
+
+int session_outcome (const session_t *self, uint64_t handle)
+{
+    const client_tx_t *tx = tx_table_by_handle (self->parts.table, handle);
+    return tx ? tx->code : TXC_PENDING;
+}
+
+uint64_t session_token (const session_t *self, uint64_t handle, const char *rm)
+{
+    client_tx_t *tx = tx_table_by_handle (self->parts.table, handle);
+    const client_branch_t *branch = tx ? client_tx_branch (tx, rm) : NULL;
+    return branch ? branch->ref.token : 0;
+}
+
+session_enlistment_t session_enlistment (const session_t *self, uint64_t handle, const char *rm)
+{
+    client_tx_t *tx = tx_table_by_handle (self->parts.table, handle);
+    const client_branch_t *branch = tx ? client_tx_branch (tx, rm) : NULL;
+    if (!branch)
+        return (session_enlistment_t){0};
+    session_enlistment_t facts = {.token = branch->ref.token,
+                                  .lock = branch->enlisted.lock,
+                                  .database = branch->enlisted.database,
+                                  .proof = branch->enlisted.proof,
+                                  .markers = branch->enlisted.markers,
+                                  .left_ms = client_tx_left_ms (tx, self->context.now_ms)};
+    const rm_entry_t *entry = client_directory_entry (self->parts.directory, rm);
+    if (entry) {
+        memcpy (facts.schema, entry->schema, sizeof facts.schema);
+        facts.is_mariadb = entry->is_mariadb;
+    }
+    return facts;
+}
+
+const char *session_snapshot_rm (const session_t *self, uint64_t handle, uint32_t i)
+{
+    const client_tx_t *tx = tx_table_by_handle (self->parts.table, handle);
+    return tx && tx->snapshot && i < tx->n_branches ? tx->branches[i].ref.rm : NULL;
+}
+
+int session_progress (const session_t *self, uint64_t handle, const char *rm)
+{
+    return client_tx_progress (tx_table_by_handle (self->parts.table, handle), rm);
+}
+
+uint64_t session_snapshot_lock (const session_t *self, uint64_t handle, const char *rm)
+{
+    return client_snapshot_lock (tx_table_by_handle (self->parts.table, handle), rm);
+}
+
+blob_t *session_snapshot_position (const session_t *self, uint64_t handle, const char *rm)
+{
+    return client_snapshot_position (tx_table_by_handle (self->parts.table, handle), rm);
+}
+
+uint32_t session_work (const session_t *self, uint64_t handle, session_work_t *work)
+{
+    return enlisted_work (&self->parts, handle, work);
+}
+
+const char *session_endpoint (const session_t *self, uint64_t route)
+{
+    return client_directory_endpoint (self->parts.directory, route);
+}
+
+lock_state_t session_lock_state (const session_t *self, uint64_t lock, uint64_t now_ms)
+{
+    return client_kv_lock_state (self->parts.kv, lock, now_ms);
+}
+
+uint64_t session_sequencer (const session_t *self, uint64_t lock)
+{
+    return client_kv_sequencer (self->parts.kv, lock);
+}

@@ -1,0 +1,142 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* begin.c - begins a transaction, and destroys its handle. */
+#include "config.h"
+
+#include "libtxcoord/transaction.h"
+
+#include <stdlib.h>
+
+#include "base/check.h"
+#include "base/mem.h"
+#include "libtxcoord/client.h"
+#include "libtxcoord/options.h"
+#include "os/guest.h"
+
+/* The caller has the loop's lock. */
+static void s_forget (loop_t *loop, uint64_t handle)
+{
+    runner_begin (&loop->runner, &(session_event_t){.op = OP_FORGET, .tx = handle}, NULL, NULL);
+}
+
+txc_tx_t *tx_new (engine_t *engine, uint64_t handle, const txc_tx_options_t *options, errinfo_t *error)
+{
+    txc_tx_t *self = calloc (1, sizeof *self);
+    gtrid_t gtrid = session_gtrid (loop_lock (&engine->loop), handle);
+    if (!self || !loop_attach (&engine->loop, &self->waiter)) {
+        s_forget (&engine->loop, handle);
+        loop_unlock (&engine->loop);
+        engine_unref (&engine);
+        free (self);
+        error_no_memory (error);
+        return NULL;
+    }
+    loop_unlock (&engine->loop);
+    MAGIC_SET (self, TX_MAGIC);
+    self->state = TX_STATE_OPEN;
+    self->engine = engine;
+    self->handle = handle;
+    copy_text (self->label, sizeof self->label, options->name);
+    self->options = *options;
+    self->options.name = self->label;
+    self->deadline_ms = runner_now_ms() + options->timeout_ms;
+    self->cancel = (cancel_t){
+        .state = options->batch ? CANCEL_TOO_LATE : CANCEL_POSSIBLE, .tx = handle, .waiter = &self->waiter};
+    self->outcome = TXC_PENDING;
+    self->failed_statement = -1;
+    if (!options->batch)
+        gtrid_format (&gtrid, self->gtrid);
+    return self;
+}
+
+/* Begins a transaction in the session.  Returns a reference to its engine, or NULL. */
+static engine_t *s_begin (txc_client_t *client, const txc_tx_options_t *options, engine_answer_t *answer,
+                          errinfo_t *error)
+{
+    if (options->batch)
+        return client_acquire (client, error);
+    session_event_t event = options_begin_event (options);
+    engine_t *engine;
+    if (options->nonblocking) { /* a lost session opens again by itself, and the error is retryable */
+        engine = client_acquire (client, error);
+        if (engine && engine_run (engine, &event, answer, error) != TXC_OK)
+            engine_unref (&engine);
+        return engine;
+    }
+    int rc = client_run (client, &event, answer, &engine, error);
+    session_event_t wait = {.op = OP_AWAIT_WINDOW, .timeout_ms = options->timeout_ms};
+    while (rc == TXC_ENOTREADY && client_run (client, &wait, NULL, NULL, error) == TXC_OK)
+        rc = client_run (client, &event, answer, &engine, error);
+    return engine;
+}
+
+txc_tx_t *txc_tx_begin_sized (txc_client_t *client, const txc_tx_options_t *given, size_t size)
+{
+    errinfo_t error;
+    txc_tx_options_t options;
+    txc_tx_t *self = NULL;
+    if (!client)
+        error_set (&error, TXC_EINVAL, "the client is missing");
+    else if (options_read (&options, given, size, &error) == TXC_OK) {
+        char label[LABEL_MAX + 1];
+        label_format (options.name, options.traceparent, label);
+        options.name = label;
+        options.traceparent = NULL;
+        engine_answer_t answer = {0};
+        engine_t *engine = s_begin (client, &options, &answer, &error);
+        self = engine ? tx_new (engine, answer.tx, &options, &error) : NULL;
+    }
+    if (!self)
+        client_set_last_error (&error);
+    return self;
+}
+
+/* Only this thread can end the branches on the application's connections.  Left open, they would become a
+ * part of the next transaction there. */
+static void s_end_enlisted (txc_tx_t *self)
+{
+    if (!self->options.nonblocking) {
+        if (self->state == TX_STATE_COMMITTING)
+            (void) !txc_tx_commit (self); /* The program has given up the outcome. */
+        else if (self->state == TX_STATE_DETACHING)
+            tx_operate (self, TX_STATE_DETACHING);
+        txc_tx_rollback (self);
+    }
+    if (self->state != TX_STATE_SUSPENDED)
+        enlist_suspend (self);
+    enlist_abandon (self);
+}
+
+static void s_leave_session (txc_tx_t *self)
+{
+    loop_t *loop = &self->engine->loop;
+    tx_disarm (self);
+    if (enlist_has_callbacks (self))
+        s_end_enlisted (self);
+    loop_lock (loop);
+    if (self->shot)
+        shots_release (&self->engine->shots, self->shot);
+    s_forget (loop, self->handle);
+    loop_detach (loop, &self->waiter);
+    loop_unlock (loop);
+    ASSERT (!self->call.waiter || self->call.done);
+    tx_execution_destroy (&self->execution);
+}
+
+void txc_tx_destroy (txc_tx_t **self_p)
+{
+    if (!self_p || !*self_p)
+        return;
+    txc_tx_t *self = *self_p;
+    *self_p = NULL;
+    MAGIC_CHECK (self, TX_MAGIC);
+    int guest_state = guest_enter();
+    /* In a forked child the calls under way are the parent's memory, as the engine is. */
+    if (!engine_is_foreign (self->engine))
+        s_leave_session (self);
+    MAGIC_CLEAR (self, TX_MAGIC);
+    enlist_destroy (self);
+    engine_unref (&self->engine);
+    tx_snapshot_destroy (&self->snapshot);
+    free (self);
+    guest_leave (guest_state);
+}

@@ -1,0 +1,121 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* propagation.c - one transaction across services.  core/client/handlers/join.h describes the protocol. */
+#include "config.h"
+
+#include <string.h>
+
+#include "libtxcoord/client.h"
+#include "libtxcoord/options.h"
+#include "libtxcoord/transaction.h"
+
+/* Runs an operation that gives a ticket or a receipt. */
+static int s_get_text (txc_tx_t *self, op_t op, char **text)
+{
+    if (!text)
+        return tx_fail (self, TXC_EINVAL, "the argument for the ticket or the receipt is missing");
+    blob_t *body = NULL;
+    int rc = tx_run (self, &(session_event_t){.op = (uint8_t) op}, &body);
+    if (rc == TXC_OK && !(*text = strdup ((const char *) blob_data (body))))
+        rc = error_no_memory (&self->error);
+    blob_destroy (&body);
+    return rc;
+}
+
+/* --- the caller ------------------------------------------------------------------------ */
+
+int txc_tx_export (txc_tx_t *self, char **ticket)
+{
+    if (ticket)
+        *ticket = NULL;
+    int rc = tx_enter (self);
+    if (rc != TXC_OK)
+        return rc;
+    if (self->role == TX_ALONE)
+        self->role = TX_ROOT;
+    return s_get_text (self, OP_EXPORT, ticket) == TXC_OK ? TXC_OK : tx_refuse (self);
+}
+
+int txc_tx_reattach (txc_tx_t *self, const char *receipt)
+{
+    int rc = tx_enter (self);
+    return rc == TXC_OK ? tx_run (self, &(session_event_t){.op = OP_REATTACH, .text = receipt}, NULL) : rc;
+}
+
+/* --- the callee ------------------------------------------------------------------------ */
+
+static int s_check_options (const txc_tx_options_t *options, errinfo_t *error)
+{
+    if (options->mode || options->recorded || options->commit_return)
+        return error_set (error, TXC_EPROTO,
+                          "only the root can choose the options mode, recorded and commit_return");
+    if (options->batch || options->parallel || options->nonblocking)
+        return error_set (error, TXC_EPROTO,
+                          "a called service cannot have the options batch, parallel and nonblocking");
+    return TXC_OK;
+}
+
+static txc_tx_t *s_join (txc_client_t *client, const char *ticket, txc_tx_options_t *options,
+                         errinfo_t *error)
+{
+    session_event_t event = {.op = OP_JOIN, .text = ticket, .timeout_ms = options->timeout_ms};
+    engine_t *engine;
+    engine_answer_t answer;
+    if (s_check_options (options, error) != TXC_OK ||
+        client_run (client, &event, &answer, &engine, error) != TXC_OK)
+        return NULL;
+    options->timeout_ms = (uint32_t) answer.number;
+    options->traceparent = NULL;
+    txc_tx_t *self = tx_new (engine, answer.tx, options, error);
+    if (self)
+        self->role = TX_CALLEE;
+    return self;
+}
+
+txc_tx_t *txc_tx_join_sized (txc_client_t *client, const char *ticket, const txc_tx_options_t *given,
+                             size_t size)
+{
+    errinfo_t error;
+    txc_tx_options_t options;
+    txc_tx_t *self = NULL;
+    if (!client)
+        error_set (&error, TXC_EINVAL, "the client is missing");
+    else if (options_read (&options, given, size, &error) == TXC_OK)
+        self = s_join (client, ticket, &options, &error);
+    if (!self)
+        client_set_last_error (&error);
+    return self;
+}
+
+int txc_tx_detach_start (txc_tx_t *self)
+{
+    int rc = tx_enter (self);
+    if (rc != TXC_OK)
+        return rc;
+    if (self->role != TX_CALLEE)
+        return tx_fail (self, TXC_EPROTO, "only a called service detaches: commit this transaction");
+    tx_find_cause (self, true);
+    tx_set_limit (self, TXC_DEFAULT_WAIT);
+    self->state = TX_STATE_DETACHING;
+    return TXC_OK;
+}
+
+static bool s_has_receipt (const txc_tx_t *self)
+{
+    return tx_is_in (self, TX_STATE_OVER) && self->role == TX_CALLEE;
+}
+
+int txc_tx_detach (txc_tx_t *self, char **receipt)
+{
+    if (receipt)
+        *receipt = NULL;
+    int rc = TXC_OK;
+    if (!s_has_receipt (self) && (rc = txc_tx_detach_start (self)) == TXC_OK)
+        rc = tx_operate (self, TX_STATE_DETACHING);
+    if (!s_has_receipt (self))
+        return rc;
+    rc = s_get_text (self, OP_RECEIPT, receipt);
+    if (rc != TXC_OK)
+        return rc;
+    self->error = self->reason;
+    return self->outcome;
+}

@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * shell.h - steps of the session and their effects on the sockets.
+ *
+ * Not locked: the loop (loop.h) calls it under its lock.
+ */
+#ifndef LIBTXCOORD_SHELL_H
+#define LIBTXCOORD_SHELL_H
+
+#include "core/client/client.h"
+#include "libtxcoord/call.h"
+#include "libtxcoord/link.h"
+
+typedef struct runner {
+    session_t *session;
+    link_t *link;
+    update_t update;
+    list_t done;     /* calls that were completed and are still to be told */
+    unsigned unsent; /* messages queued since the last flush */
+} runner_t;
+
+/* Takes session and link.  False: there is no memory; runner_fini must still follow. */
+bool runner_init (runner_t *self, session_t *session, link_t *link);
+void runner_fini (runner_t *self);
+
+/* Begins a call.  Its messages are queued; runner_turn sends them.  call NULL: nobody needs the result. */
+void runner_begin (runner_t *self, session_event_t *event, session_call_t *call, uint64_t *tx);
+
+/* Sends, receives and ticks until there is nothing more to do now. */
+void runner_turn (runner_t *self);
+
+uint64_t runner_next_ms (const runner_t *self);
+
+/* A monotonic clock, in milliseconds.  It goes on while the machine is suspended, as leases do. */
+uint64_t runner_now_ms (void);
+
+/* Returns the time until a moment of that clock, as an event's timeout_ms: at least 1. */
+uint32_t runner_left_ms (uint64_t until_ms);
+
+#endif

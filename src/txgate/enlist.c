@@ -1,0 +1,179 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * enlist.c - branches on the program's own connections.
+ *
+ * The program is the host of txc_steps.h.  An answer with status 202 has a list of
+ * steps, and the name of this round.  The program runs the steps, and repeats its
+ * request with the name and the replies.  A request without the present name gets
+ * the same steps again, so a lost answer or a repeated request runs no SQL twice.
+ *
+ * txgate trusts the replies, as the leader trusts the library.  A false reply can
+ * tear only the program's own transaction.
+ */
+#include "config.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/id.h"
+#include "base/mem.h"
+#include "txgate/api.h"
+
+/* The name of a round has this end until a commit in one phase is handed out.  So a txgate that does not know
+ * the transaction can tell from the name what the program may have run. */
+#define TWO_PHASE_SUFFIX "-2pc"
+
+/* --- requests ------------------------------------------------------------------------------------ */
+
+static bool s_read_values (const json_t *values, txc_sql_reply_t *reply)
+{
+    if (values && (!json_is_array (values) || json_array_size (values) > TXC_SQL_VALUES))
+        return false;
+    reply->n_values = (int) json_array_size (values);
+    for (int i = 0; i < reply->n_values; i++) {
+        const json_t *value = json_array_get (values, (size_t) i);
+        char *text = reply->values[i];
+        if (json_is_integer (value))
+            snprintf (text, TXC_SQL_VALUE_SIZE, "%" JSON_INTEGER_FORMAT, json_integer_value (value));
+        else if (json_is_boolean (value))
+            strcpy (text, json_is_true (value) ? "t" : "f");
+        else if (json_is_string (value) || json_is_null (value))
+            copy_text (text, TXC_SQL_VALUE_SIZE, json_string_value (value));
+        else
+            return false;
+    }
+    return true;
+}
+
+static bool s_is_sqlstate (const char *text)
+{
+    size_t size = strspn (text, "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ");
+    return text[size] == '\0' && (size == 0 || size == 5);
+}
+
+answer_t own_read_reply (json_t *json, txc_sql_reply_t *reply)
+{
+    const char *text = NULL, *sqlstate = "";
+    json_t *values = NULL;
+    json_error_t error;
+    *reply = (txc_sql_reply_t){0};
+    if (json_unpack_ex (json, &error, JSON_STRICT, "{s?s s?s s?i s?b s?o}", "error", &text, "sqlstate",
+                        &sqlstate, "number", &reply->native, "warned", &reply->warned, "values", &values))
+        return api_invalid (&error);
+    if (!s_is_sqlstate (sqlstate))
+        return api_problem (400, TXC_EINVAL, RETRY_NO, "sqlstate must be five digits or capital letters");
+    if (!s_read_values (values, reply))
+        return api_problem (400, TXC_EINVAL, RETRY_NO,
+                            "values must be a list of at most %d strings, integers, booleans or nulls",
+                            TXC_SQL_VALUES);
+    copy_text (reply->text, sizeof reply->text, text);
+    copy_text (reply->sqlstate, sizeof reply->sqlstate, sqlstate);
+    reply->lost = text && !sqlstate[0] && !reply->native; /* each error of a server has a code */
+    return (answer_t){0};
+}
+
+answer_t own_read_connection (json_t *body, txc_connection_t *connection)
+{
+    const char *dialect, *session = NULL;
+    json_error_t error;
+    *connection = (txc_connection_t){0};
+    if (json_unpack_ex (body, &error, JSON_STRICT, "{ss s?s s?b}", "dialect", &dialect, "session", &session,
+                        "read_only", &connection->read_only))
+        return api_invalid (&error);
+    if (strcmp (dialect, "postgresql") == 0)
+        connection->dialect = TXC_DIALECT_POSTGRESQL;
+    else if (strcmp (dialect, "mariadb") == 0 || strcmp (dialect, "mysql") == 0)
+        connection->dialect = TXC_DIALECT_MARIADB;
+    else
+        return api_problem (400, TXC_EINVAL, RETRY_NO,
+                            "dialect must be \"postgresql\", \"mariadb\" or \"mysql\"");
+    connection->session = session ? digest64 (0, session, strlen (session)) : 0;
+    return (answer_t){0};
+}
+
+answer_t own_check_done (json_t *done)
+{
+    const char *round;
+    json_t *replies;
+    json_error_t error;
+    if (json_unpack_ex (done, &error, JSON_STRICT, "{ss so}", "round", &round, "replies", &replies))
+        return api_invalid (&error);
+    if (!json_is_object (replies))
+        return api_problem (400, TXC_EINVAL, RETRY_NO, "replies must be an object, by resource manager");
+    answer_t answer = {0};
+    txc_sql_reply_t reply;
+    for (void *at = json_object_iter (replies); at && !answer.status;
+         at = json_object_iter_next (replies, at))
+        answer = own_read_reply (json_object_iter_value (at), &reply);
+    return answer;
+}
+
+static const char *s_round_of (const json_t *done)
+{
+    return done ? json_string_value (json_object_get (done, "round")) : "";
+}
+
+bool own_is_two_phase (const json_t *done)
+{
+    return strstr (s_round_of (done), TWO_PHASE_SUFFIX) != NULL;
+}
+
+void own_take_replies (own_t *self, const json_t *done)
+{
+    if (strcmp (s_round_of (done), self->round) != 0)
+        return;
+    for (txc_step_t *step = self->steps; step; step = step->next) {
+        json_t *reply = json_object_get (json_object_get (done, "replies"), step->rm);
+        if (reply)
+            own_read_reply (reply, &step->reply); /* own_check_done has accepted it */
+    }
+    self->steps = NULL;
+}
+
+/* --- steps --------------------------------------------------------------------------------------- */
+
+int own_finish (own_t *self, txc_tx_t *tx)
+{
+    int rc;
+    do
+        rc = txc_tx_step_wait (tx, &self->steps);
+    while (rc == TXC_PENDING);
+    self->task = OWN_IDLE;
+    return rc;
+}
+
+int own_advance (own_t *self, txc_tx_t *tx)
+{
+    if (self->is_abandoned)
+        return own_finish (self, tx);
+    if (self->steps)
+        return TXC_PENDING;
+    int rc = txc_tx_step_wait (tx, &self->steps);
+    if (rc != TXC_PENDING) {
+        self->task = OWN_IDLE;
+        return rc;
+    }
+    self->has_one_phase |= self->steps->phase == TXC_PHASE_ONE_PHASE;
+    snprintf (self->round, sizeof self->round, "%u%s", ++self->rounds,
+              self->has_one_phase ? "" : TWO_PHASE_SUFFIX);
+    return TXC_PENDING;
+}
+
+answer_t own_answer (const own_t *self)
+{
+    static const char *const phases[] = {[TXC_PHASE_BEGIN] = "begin",
+                                         [TXC_PHASE_PREPARE] = "prepare",
+                                         [TXC_PHASE_COMMIT] = "commit",
+                                         [TXC_PHASE_ONE_PHASE] = "one_phase",
+                                         [TXC_PHASE_ROLLBACK] = "rollback"};
+    json_t *steps = json_object();
+    for (const txc_step_t *step = self->steps; step; step = step->next) {
+        json_t *sqls = json_array();
+        for (int i = 0; i < step->n_sqls; i++)
+            json_array_append_new (sqls, json_string (step->sqls[i]));
+        json_object_set_new (steps, step->rm, sqls);
+    }
+    return (answer_t){202,
+                      json_pack ("{ss ss so sb}", "round", self->round, "phase", phases[self->steps->phase],
+                                 "steps", steps, "last", self->steps->is_last)};
+}
