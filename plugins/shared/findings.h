@@ -39,7 +39,7 @@ void findings_connections (const findings_t *self, uint64_t max_connections, uin
 void findings_tell_administrator (void *arg, const txc_rm_finding_t *finding);
 
 /* The texts for replication that both plugins use. */
-#define FINDINGS_TORN "transactions can be committed in other databases and missing in this one"
+#define FINDINGS_MIXED "transactions can be committed in other databases and missing in this one"
 #define FINDINGS_LOSES_LATEST                                                                                \
     "A failover can lose the latest prepared and committed branches; txctl lost then lists the "             \
     "transactions."

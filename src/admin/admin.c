@@ -311,7 +311,7 @@ json_t *admin_ask (const char *endpoints, const json_t *request, uint32_t timeou
 {
     char list[REPLICAS_MAX][ENDPOINT_MAX + 1];
     uint32_t n;
-    if (calls_parse (endpoints, list, &n, error) != TXC_OK) {
+    if (replica_links_parse (endpoints, list, &n, error) != TXC_OK) {
         error->code = TXC_ECONFIG;
         return NULL;
     }

@@ -111,11 +111,11 @@ static void s_judge_reloads (json_t *findings, const survey_t *survey)
     s_judge_reloads_of (findings,
                         survey->replicas.n > 0 ? survey->replicas : (survey_daemons_t){&survey->first, 1});
     s_judge_reloads_of (findings, survey->agents);
-    for (size_t i = 0; survey->coordinator && i < survey->coordinator->gates.n; i++) {
-        const status_gate_t *gate = &survey->coordinator->gates.items[i];
+    for (size_t i = 0; survey->coordinator && i < survey->coordinator->gateways.n; i++) {
+        const status_gateway_t *gateway = &survey->coordinator->gateways.items[i];
         char subject[sizeof "txgate on " + CLIENT_NAME_MAX];
-        snprintf (subject, sizeof subject, "txgate on %s", gate->host);
-        s_judge_reload (findings, subject, gate->reload_error, "");
+        snprintf (subject, sizeof subject, "txgate on %s", gateway->host);
+        s_judge_reload (findings, subject, gateway->reload_error, "");
     }
 }
 

@@ -21,7 +21,7 @@ void heap_fini (heap_t *self)
 static void s_put (heap_t *self, size_t index, heap_node_t *node)
 {
     self->nodes[index] = node;
-    node->place = index + 1;
+    node->index = index + 1;
 }
 
 static void s_up (heap_t *self, size_t index)
@@ -49,15 +49,15 @@ static void s_down (heap_t *self, size_t index)
 
 static void s_take (heap_t *self, heap_node_t *node)
 {
-    size_t index = node->place - 1;
+    size_t index = node->index - 1;
     ASSERT (index < self->count && self->nodes[index] == node);
     heap_node_t *last = self->nodes[--self->count];
-    node->place = 0;
+    node->index = 0;
     if (last == node)
         return;
     s_put (self, index, last);
     s_up (self, index);
-    s_down (self, last->place - 1);
+    s_down (self, last->index - 1);
 }
 
 bool heap_reserve (heap_t *self, size_t count)
@@ -74,7 +74,7 @@ bool heap_reserve (heap_t *self, size_t count)
 
 void heap_set (heap_t *self, heap_node_t *node, uint64_t due_ms)
 {
-    if (node->place)
+    if (node->index)
         s_take (self, node);
     node->due_ms = due_ms;
     if (due_ms == NEVER_MS)
@@ -84,7 +84,7 @@ void heap_set (heap_t *self, heap_node_t *node, uint64_t due_ms)
         self->nodes = mem_realloc (self->nodes, self->room * sizeof *self->nodes);
     }
     s_put (self, self->count++, node);
-    s_up (self, node->place - 1);
+    s_up (self, node->index - 1);
 }
 
 uint64_t heap_next_ms (const heap_t *self)

@@ -16,7 +16,7 @@
 
 typedef struct heap_node {
     uint64_t due_ms;
-    size_t place; /* 1 + index; 0: not in a heap */
+    size_t index; /* 1 + index; 0: not in a heap */
 } heap_node_t;
 
 typedef struct heap {

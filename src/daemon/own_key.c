@@ -21,13 +21,13 @@ static void s_line (const own_key_t *self, const char *public_key, char line[LIN
               *self->rms ? " rm=" : "", self->rms, tcp ? " at=" : "", tcp ? self->endpoint : "");
 }
 
-static bool s_has_rms (const principal_t *owner, const char *rms)
+static bool s_has_rms (const principal_t *principal, const char *rms)
 {
     for (size_t size; *rms; rms += size + (rms[size] == ',')) {
         char rm[RM_NAME_MAX + 1];
         size = strcspn (rms, ",");
         snprintf (rm, sizeof rm, "%.*s", (int) size, rms);
-        if (!principal_has_rm (owner, rm))
+        if (!principal_has_rm (principal, rm))
             return false;
     }
     return true;
@@ -35,15 +35,15 @@ static bool s_has_rms (const principal_t *owner, const char *rms)
 
 /* Describes how the daemon's line in the keyring differs from the configuration.  Returns NULL if they
  * agree. */
-static const char *s_difference (const own_key_t *self, const principal_t *owner)
+static const char *s_difference (const own_key_t *self, const principal_t *principal)
 {
-    if (!owner)
+    if (!principal)
         return "does not have the key of this process";
-    if (owner->role != self->role || strcmp (owner->name, self->name) != 0)
+    if (principal->role != self->role || strcmp (principal->name, self->name) != 0)
         return "has another role or name for the key of this process";
-    if (!s_has_rms (owner, self->rms))
+    if (!s_has_rms (principal, self->rms))
         return "lacks a resource manager (rm=) in the line of this process";
-    if (strncmp (self->endpoint, "tcp://", 6) == 0 && !principal_is_at (owner, self->endpoint))
+    if (strncmp (self->endpoint, "tcp://", 6) == 0 && !principal_is_at (principal, self->endpoint))
         return "lacks the endpoint (at=) in the line of this process";
     return NULL;
 }
@@ -68,15 +68,15 @@ static int s_check_peer (const keyring_t *keyring, const char *path, const char 
 {
     if (strncmp (endpoint, "tcp://", 6) != 0)
         return TXC_OK;
-    const principal_t *owner = keyring_at (keyring, endpoint, 0);
-    if (!owner)
+    const principal_t *principal = keyring_at (keyring, endpoint, 0);
+    if (!principal)
         return error_set (error, TXC_ECONFIG, "%.100s has no line with at=%s: add the line of this replica",
                           path, endpoint);
-    if (owner->role != ROLE_REPLICA || (number && !s_is_or_replaces (keyring, owner, number)))
+    if (principal->role != ROLE_REPLICA || (number && !s_is_or_replaces (keyring, principal, number)))
         return error_set (
             error, TXC_ECONFIG,
             "%.60s has at=%s in the line of %s %s, but the configuration has another daemon there", path,
-            endpoint, role_name (owner->role), owner->name);
+            endpoint, role_name (principal->role), principal->name);
     return TXC_OK;
 }
 
@@ -127,7 +127,7 @@ int own_key_use (const own_key_t *self, own_key_mode_t mode, net_t *net, errinfo
     if (rc)
         return rc;
     rc = net_use_keys (net, file, keyring, false, error);
-    const char *difference = s_difference (self, rc == TXC_OK ? net_owner (net, pair.public_key) : NULL);
+    const char *difference = s_difference (self, rc == TXC_OK ? net_principal (net, pair.public_key) : NULL);
     if (!difference)
         return TXC_OK;
     s_line (self, pair.public_key, line);

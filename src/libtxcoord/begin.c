@@ -15,13 +15,13 @@
 /* The caller has the loop's lock. */
 static void s_forget (loop_t *loop, uint64_t handle)
 {
-    runner_begin (&loop->runner, &(session_event_t){.op = OP_FORGET, .tx = handle}, NULL, NULL);
+    shell_begin (&loop->shell, &(client_event_t){.op = OP_FORGET, .tx = handle}, NULL, NULL);
 }
 
 txc_tx_t *tx_new (engine_t *engine, uint64_t handle, const txc_tx_options_t *options, errinfo_t *error)
 {
     txc_tx_t *self = calloc (1, sizeof *self);
-    gtrid_t gtrid = session_gtrid (loop_lock (&engine->loop), handle);
+    gtrid_t gtrid = client_gtrid (loop_lock (&engine->loop), handle);
     if (!self || !loop_attach (&engine->loop, &self->waiter)) {
         s_forget (&engine->loop, handle);
         loop_unlock (&engine->loop);
@@ -38,7 +38,7 @@ txc_tx_t *tx_new (engine_t *engine, uint64_t handle, const txc_tx_options_t *opt
     copy_text (self->label, sizeof self->label, options->name);
     self->options = *options;
     self->options.name = self->label;
-    self->deadline_ms = runner_now_ms() + options->timeout_ms;
+    self->deadline_ms = shell_now_ms() + options->timeout_ms;
     self->cancel = (cancel_t){
         .state = options->batch ? CANCEL_TOO_LATE : CANCEL_POSSIBLE, .tx = handle, .waiter = &self->waiter};
     self->outcome = TXC_PENDING;
@@ -54,7 +54,7 @@ static engine_t *s_begin (txc_client_t *client, const txc_tx_options_t *options,
 {
     if (options->batch)
         return client_acquire (client, error);
-    session_event_t event = options_begin_event (options);
+    client_event_t event = options_begin_event (options);
     engine_t *engine;
     if (options->nonblocking) { /* a lost session opens again by itself, and the error is retryable */
         engine = client_acquire (client, error);
@@ -63,7 +63,7 @@ static engine_t *s_begin (txc_client_t *client, const txc_tx_options_t *options,
         return engine;
     }
     int rc = client_run (client, &event, answer, &engine, error);
-    session_event_t wait = {.op = OP_AWAIT_WINDOW, .timeout_ms = options->timeout_ms};
+    client_event_t wait = {.op = OP_AWAIT_WINDOW, .timeout_ms = options->timeout_ms};
     while (rc == TXC_ENOTREADY && client_run (client, &wait, NULL, NULL, error) == TXC_OK)
         rc = client_run (client, &event, answer, &engine, error);
     return engine;
@@ -106,7 +106,7 @@ static void s_end_enlisted (txc_tx_t *self)
     enlist_abandon (self);
 }
 
-static void s_leave_session (txc_tx_t *self)
+static void s_leave_core (txc_tx_t *self)
 {
     loop_t *loop = &self->engine->loop;
     tx_disarm (self);
@@ -119,7 +119,7 @@ static void s_leave_session (txc_tx_t *self)
     loop_detach (loop, &self->waiter);
     loop_unlock (loop);
     ASSERT (!self->call.waiter || self->call.done);
-    tx_execution_destroy (&self->execution);
+    statement_list_destroy (&self->list);
 }
 
 void txc_tx_destroy (txc_tx_t **self_p)
@@ -132,7 +132,7 @@ void txc_tx_destroy (txc_tx_t **self_p)
     int guest_state = guest_enter();
     /* In a forked child the calls under way are the parent's memory, as the engine is. */
     if (!engine_is_foreign (self->engine))
-        s_leave_session (self);
+        s_leave_core (self);
     MAGIC_CLEAR (self, TX_MAGIC);
     enlist_destroy (self);
     engine_unref (&self->engine);

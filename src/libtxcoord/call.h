@@ -13,18 +13,18 @@
 #include "base/list.h"
 #include "core/client/client.h"
 
-typedef struct session_call {
+typedef struct client_call {
     /* The caller sets either `waiter`, or `on_done` and `arg`. */
     struct waiter *waiter;       /* is woken when the call is done */
     void (*on_done) (void *arg); /* runs under the loop's lock, and may free the call */
     void *arg;
 
-    list_t completed; /* on the runner's list */
+    list_t completed; /* on the shell's list */
     atomic_bool done; /* the loop no longer touches the call; any thread may read this */
     int code;         /* these four are the result */
     errinfo_t error;
     uint64_t number;
     blob_t *body; /* the caller frees it */
-} session_call_t;
+} client_call_t;
 
 #endif

@@ -144,7 +144,7 @@ static int s_reopen (txc_client_t *self, errinfo_t *error)
     return rc;
 }
 
-int client_run (txc_client_t *self, session_event_t *event, engine_answer_t *answer, engine_t **engine_p,
+int client_run (txc_client_t *self, client_event_t *event, engine_answer_t *answer, engine_t **engine_p,
                 errinfo_t *error)
 {
     MAGIC_CHECK (self, CLIENT_MAGIC);
@@ -236,7 +236,7 @@ static int s_outcome (txc_client_t *self, const char *gtrid, uint32_t wait_ms, u
     MAGIC_CHECK (self, CLIENT_MAGIC);
     if (wait_ms == TXC_DEFAULT_WAIT)
         wait_ms = OUTCOME_TIMEOUT_MS;
-    session_event_t event = {.op = OP_OUTCOME, .flags = flags, .timeout_ms = wait_ms ? wait_ms : 1};
+    client_event_t event = {.op = OP_OUTCOME, .flags = flags, .timeout_ms = wait_ms ? wait_ms : 1};
     if (!gtrid_parse (gtrid, strlen (gtrid), &event.gtrid))
         return TXC_EINVAL;
     errinfo_t error;

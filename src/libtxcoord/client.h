@@ -17,7 +17,7 @@ enum { CONNECT_TIMEOUT_MS = 5000, OUTCOME_TIMEOUT_MS = 10000 };
 /* Runs an operation that begins something new, on the engine of the moment; opens a session first if there is
  * none. Returns its code.  *engine_p, if it is TXC_OK, becomes the caller's reference; otherwise NULL. *error
  * tells why it failed.  answer can be NULL. */
-int client_run (txc_client_t *self, session_event_t *event, engine_answer_t *answer, engine_t **engine_p,
+int client_run (txc_client_t *self, client_event_t *event, engine_answer_t *answer, engine_t **engine_p,
                 errinfo_t *error);
 
 /* Returns a new reference to the client's engine, and creates the engine if needed.  NULL: see *error. */

@@ -54,7 +54,7 @@ int txc_tx_progress (txc_tx_t *self, const char *rm)
 {
     if (!self || !rm || engine_is_foreign (self->engine))
         return TXC_UNKNOWN;
-    int progress = session_progress (loop_lock (&self->engine->loop), self->handle, rm);
+    int progress = client_progress (loop_lock (&self->engine->loop), self->handle, rm);
     loop_unlock (&self->engine->loop);
     return progress;
 }

@@ -19,7 +19,7 @@
 enum { ENGINE_MAGIC = 0x7c0e9619 };
 
 /* Draws the session's random numbers from the kernel. */
-static int s_draw (session_config_t *config, errinfo_t *error)
+static int s_draw (client_config_t *config, errinfo_t *error)
 {
     uint64_t numbers[4];
     if (getentropy (numbers, sizeof numbers) != 0)
@@ -34,7 +34,7 @@ static int s_draw (session_config_t *config, errinfo_t *error)
 static void s_explain (engine_t *self, const char *endpoints, uint32_t timeout_ms, errinfo_t *error)
 {
     loop_lock (&self->loop);
-    const char *last_error = link_last_error (self->loop.runner.link);
+    const char *last_error = link_last_error (self->loop.shell.link);
     if (*last_error)
         error_set (error, TXC_ECONN, "%s", last_error);
     else
@@ -60,8 +60,8 @@ static void s_name_process (char *text, size_t size)
 int engine_open (engine_t *self, const char *endpoints, uint32_t timeout_ms, errinfo_t *error)
 {
     MAGIC_CHECK (self, ENGINE_MAGIC);
-    session_call_t call;
-    session_event_t event = {.op = OP_OPEN, .timeout_ms = timeout_ms};
+    client_call_t call;
+    client_event_t event = {.op = OP_OPEN, .timeout_ms = timeout_ms};
     loop_run (&self->loop, &event, &call, NULL);
     int rc = call.code;
     if (rc == TXC_ETIMEDOUT)
@@ -72,25 +72,25 @@ int engine_open (engine_t *self, const char *endpoints, uint32_t timeout_ms, err
     return rc;
 }
 
-static int s_start_loop (engine_t *self, session_config_t *config, const txc_client_options_t *options,
+static int s_start_loop (engine_t *self, client_config_t *config, const txc_client_options_t *options,
                          errinfo_t *error)
 {
     link_t *link = link_new (options->key, options->keyring, error);
     if (!link)
         return error->code;
     config->key = link_key (link);
-    session_t *session = session_new (config);
-    if (session)
-        return loop_init (&self->loop, session, link, error);
+    client_t *core = client_new (config);
+    if (core)
+        return loop_init (&self->loop, core, link, error);
     link_destroy (&link);
     return error_no_memory (error);
 }
 
 engine_t *engine_new (const char *endpoints, const txc_client_options_t *options, errinfo_t *error)
 {
-    session_config_t config = {.max_transactions = options->max_transactions,
-                               .request_ms = options->request_timeout_ms};
-    if (calls_parse (endpoints, config.coordinators, &config.n_coordinators, error) != TXC_OK)
+    client_config_t config = {.max_transactions = options->max_transactions,
+                              .request_ms = options->request_timeout_ms};
+    if (replica_links_parse (endpoints, config.coordinators, &config.n_coordinators, error) != TXC_OK)
         return NULL;
     if (s_draw (&config, error) != TXC_OK)
         return NULL;
@@ -142,10 +142,10 @@ void engine_unref (engine_t **self_p)
     free (self);
 }
 
-int engine_run (engine_t *self, session_event_t *event, engine_answer_t *answer, errinfo_t *error)
+int engine_run (engine_t *self, client_event_t *event, engine_answer_t *answer, errinfo_t *error)
 {
     MAGIC_CHECK (self, ENGINE_MAGIC);
-    session_call_t call;
+    client_call_t call;
     uint64_t tx = 0;
     loop_run (&self->loop, event, &call, &tx);
     *error = call.error;
@@ -158,7 +158,7 @@ int engine_run (engine_t *self, session_event_t *event, engine_answer_t *answer,
 
 void engine_close (engine_t *self, uint32_t timeout_ms)
 {
-    session_event_t event = {.op = OP_CLOSE, .timeout_ms = timeout_ms};
+    client_event_t event = {.op = OP_CLOSE, .timeout_ms = timeout_ms};
     errinfo_t error;
     engine_run (self, &event, NULL, &error);
 }

@@ -44,13 +44,13 @@ void engine_close (engine_t *self, uint32_t timeout_ms);
 
 /* The results of an operation, apart from the code. */
 typedef struct engine_answer {
-    uint64_t tx;     /* as in session_step */
+    uint64_t tx;     /* as in client_step */
     uint64_t number; /* of its completion */
     blob_t *body;    /* the caller's; NULL unless it has succeeded */
 } engine_answer_t;
 
 /* Runs an operation, and returns the result code.  *error describes a failure.  answer can be NULL. */
-int engine_run (engine_t *self, session_event_t *event, engine_answer_t *answer, errinfo_t *error);
+int engine_run (engine_t *self, client_event_t *event, engine_answer_t *answer, errinfo_t *error);
 
 /* True if this process has inherited the engine through fork. */
 bool engine_is_foreign (const engine_t *self);

@@ -21,13 +21,13 @@ int txc_tx_exec_list_sized (txc_tx_t *self, int n, const txc_statement_t *statem
     int rc = tx_enter (self);
     if (rc != TXC_OK)
         return rc;
-    if (self->execution) /* A rollback has interrupted the previous list, and is not confirmed yet. */
+    if (self->list) /* A rollback has interrupted the previous list, and is not confirmed yet. */
         return tx_fail (self, TXC_EPROTO, "the transaction is being rolled back");
     if (n == 0)
         return TXC_OK;
     self->has_statements = true;
     self->results = results;
-    if (tx_start_execution (self, n, statements, size) != TXC_OK)
+    if (statement_list_start (self, n, statements, size) != TXC_OK)
         return tx_refuse (self);
     return tx_operate (self, TX_STATE_EXECUTING);
 }

@@ -56,7 +56,7 @@ static int s_fail (const errinfo_t *error)
 }
 
 /* Runs an operation.  result: the program's argument for it. */
-static int s_run (txc_client_t *client, session_event_t *event, const void *result, engine_answer_t *answer,
+static int s_run (txc_client_t *client, client_event_t *event, const void *result, engine_answer_t *answer,
                   engine_t **engine_p)
 {
     errinfo_t error;
@@ -112,7 +112,7 @@ int txc_entry_get (txc_client_t *client, const char *name, unsigned flags, txc_e
         *entry = NULL;
     if (s_item (&item, name, NULL, 0, flags & ~TXC_CACHED, &error) != TXC_OK)
         return s_fail (&error);
-    session_event_t event = {.op = OP_ENTRY_GET, .item = &item, .flags = flags ? FLAG_CACHED : 0};
+    client_event_t event = {.op = OP_ENTRY_GET, .item = &item, .flags = flags ? FLAG_CACHED : 0};
     engine_answer_t answer;
     int rc = s_run (client, &event, entry, &answer, NULL);
     if (rc != TXC_OK)
@@ -140,7 +140,7 @@ int txc_entry_put (txc_client_t *client, const char *name, const void *data, siz
                    unsigned flags, uint64_t *version)
 {
     kv_item_t item = {.kind = flags ? NAME_EPHEMERAL : NAME_ENTRY, .number = expected};
-    session_event_t event = {.op = OP_KV_CHANGE, .item = &item};
+    client_event_t event = {.op = OP_KV_CHANGE, .item = &item};
     engine_answer_t answer;
     errinfo_t error;
     int rc = s_item (&item, name, data, size, flags & ~TXC_EPHEMERAL, &error) == TXC_OK
@@ -156,7 +156,7 @@ int txc_entry_put (txc_client_t *client, const char *name, const void *data, siz
 int txc_entry_delete (txc_client_t *client, const char *name, uint64_t expected)
 {
     kv_item_t item = {.kind = NAME_DELETE, .number = expected};
-    session_event_t event = {.op = OP_KV_CHANGE, .item = &item};
+    client_event_t event = {.op = OP_KV_CHANGE, .item = &item};
     errinfo_t error;
     return s_item (&item, name, NULL, 0, 0, &error) == TXC_OK ? s_run (client, &event, &item, NULL, NULL)
                                                               : s_fail (&error);
@@ -176,7 +176,7 @@ int txc_entry_watch (txc_client_t *client, const char *prefix, uint64_t after, u
         *entries = NULL;
     if (s_item (&item, prefix, NULL, 0, 0, &error) != TXC_OK)
         return s_fail (&error);
-    session_event_t event = {
+    client_event_t event = {
         .op = after ? OP_ENTRY_WATCH : OP_ENTRY_LIST, .item = &item, .timeout_ms = wait_ms};
     engine_answer_t answer;
     int rc = s_run (client, &event, entries, &answer, NULL);
@@ -217,7 +217,7 @@ int txc_lock_acquire (txc_client_t *client, const char *name, unsigned flags, ui
         *lock = NULL;
     if (s_item (&item, name, NULL, 0, flags & ~TXC_SHARED, &error) != TXC_OK)
         return s_fail (&error);
-    session_event_t event = {.op = OP_KV_CHANGE, .item = &item, .timeout_ms = wait_ms};
+    client_event_t event = {.op = OP_KV_CHANGE, .item = &item, .timeout_ms = wait_ms};
     engine_answer_t answer;
     engine_t *engine;
     txc_lock_t *self = calloc (1, sizeof *self);
@@ -232,7 +232,7 @@ int txc_lock_acquire (txc_client_t *client, const char *name, unsigned flags, ui
     MAGIC_SET (self, LOCK_MAGIC);
     self->engine = engine;
     self->handle = answer.number;
-    self->sequencer = session_sequencer (loop_lock (&engine->loop), self->handle);
+    self->sequencer = client_sequencer (loop_lock (&engine->loop), self->handle);
     loop_unlock (&engine->loop);
     return TXC_OK;
 }
@@ -244,7 +244,7 @@ int txc_lock_release (txc_lock_t **self_p)
     txc_lock_t *self = *self_p;
     *self_p = NULL;
     MAGIC_CLEAR (self, LOCK_MAGIC);
-    session_event_t event = {.op = OP_LOCK_RELEASE, .lock = self->handle};
+    client_event_t event = {.op = OP_LOCK_RELEASE, .lock = self->handle};
     errinfo_t error;
     int rc = engine_is_foreign (self->engine) ? TXC_OK : engine_run (self->engine, &event, NULL, &error);
     engine_unref (&self->engine);
@@ -271,8 +271,8 @@ txc_lock_state_t txc_lock_state (txc_lock_t *self)
 {
     if (!s_is_usable (self))
         return TXC_LOCK_LOST;
-    const session_t *session = loop_lock (&self->engine->loop);
-    lock_state_t state = session_lock_state (session, self->handle, runner_now_ms());
+    const client_t *core = loop_lock (&self->engine->loop);
+    lock_state_t state = client_lock_state (core, self->handle, shell_now_ms());
     loop_unlock (&self->engine->loop);
     return (txc_lock_state_t) state;
 }
@@ -281,11 +281,11 @@ txc_lock_state_t txc_lock_await (txc_lock_t *self, txc_lock_state_t seen, uint32
 {
     if (!s_is_usable (self))
         return TXC_LOCK_LOST;
-    session_event_t event = {.op = OP_LOCK_AWAIT,
-                             .lock = self->handle,
-                             .seen = (uint8_t) seen,
-                             .timeout_ms = wait_ms,
-                             .caller = (uintptr_t) pthread_self()};
+    client_event_t event = {.op = OP_LOCK_AWAIT,
+                            .lock = self->handle,
+                            .seen = (uint8_t) seen,
+                            .timeout_ms = wait_ms,
+                            .caller = (uintptr_t) pthread_self()};
     errinfo_t error;
     if (seen != TXC_LOCK_LOST) /* nothing follows that */
         engine_run (self->engine, &event, NULL, &error);
@@ -299,7 +299,7 @@ void txc_client_interrupt (txc_client_t *client, pthread_t thread)
     engine_t *engine = client && thread ? client_engine (client) : NULL;
     if (!engine)
         return;
-    session_event_t event = {.op = OP_INTERRUPT, .caller = (uintptr_t) thread};
+    client_event_t event = {.op = OP_INTERRUPT, .caller = (uintptr_t) thread};
     errinfo_t error;
     engine_run (engine, &event, NULL, &error);
     engine_unref (&engine);
@@ -314,7 +314,7 @@ static int s_add (txc_tx_t *tx, kv_item_t item, const char *name, unsigned other
         return rc;
     if (s_item (&item, name, item.data, item.size, others, &tx->error) != TXC_OK)
         return tx_refuse (tx);
-    session_event_t event = {.op = OP_TX_ITEM, .item = &item};
+    client_event_t event = {.op = OP_TX_ITEM, .item = &item};
     return tx_run (tx, &event, NULL);
 }
 

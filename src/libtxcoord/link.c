@@ -33,7 +33,7 @@ typedef struct s_agent {
 struct link {
     unsigned magic;
     net_t *net;
-    calls_t coordinators;
+    replica_links_t coordinators;
     s_agent_t *agents;
     int n_agents;
     unsigned version;
@@ -99,9 +99,9 @@ static uint64_t s_agent_number (const link_t *self, uint64_t route)
     return 0;
 }
 
-static const char *s_nth (const void *session, uint32_t i)
+static const char *s_nth (const void *core, uint32_t i)
 {
-    return session_coordinator_nth (session, i);
+    return client_coordinator_nth (core, i);
 }
 
 /* --- messages -------------------------------------------------------------------- */
@@ -110,8 +110,9 @@ void link_send (link_t *self, const char *endpoint, const msg_t *message)
 {
     MAGIC_CHECK (self, LINK_MAGIC);
     errno = 0;
-    uint64_t route = message->route == ROUTE_LEADER ? calls_route (&self->coordinators, self->net, endpoint)
-                                                    : s_agent_route (self, message->route, endpoint);
+    uint64_t route = message->route == ROUTE_LEADER
+                         ? replica_links_route (&self->coordinators, self->net, endpoint)
+                         : s_agent_route (self, message->route, endpoint);
     if (route == 0 && errno == ENOMEM)
         s_note_no_memory (self);
     else if (route != 0 && net_send (self->net, route, message) == TXC_ENOMEM)
@@ -136,10 +137,10 @@ void link_visit_refusals (link_t *self, link_refusal_fn *visit, void *arg)
     }
 }
 
-void link_close_others (link_t *self, const session_t *session)
+void link_close_others (link_t *self, const client_t *core)
 {
     MAGIC_CHECK (self, LINK_MAGIC);
-    calls_close_others (&self->coordinators, self->net, s_nth, session);
+    replica_links_close_others (&self->coordinators, self->net, s_nth, core);
     for (int i = self->n_agents; i-- > 0;)
         if (net_is_blocked (self->net, self->agents[i].route))
             s_close_agent (self, i);
@@ -170,7 +171,7 @@ static void s_visit (void *arg, const msg_t *received)
     msg_t message = *received;
     bool of_agent = message.type == MSG_EXEC_REPLY || message.type == MSG_BRANCH_ENDED;
     message.route = s_agent_number (self, received->route);
-    bool of_coordinator = calls_endpoint (&self->coordinators, received->route) != NULL;
+    bool of_coordinator = replica_links_endpoint (&self->coordinators, received->route) != NULL;
     if (of_coordinator && message.type == MSG_AGENT_KEYS)
         net_take_agent_keys (self->net, received);
     else if (message.route ? of_agent : of_coordinator && message.type != MSG_EXEC_REPLY)
@@ -188,7 +189,7 @@ bool link_receive (link_t *self, link_visit_fn *visit, void *arg)
 int link_fds (const link_t *self, struct pollfd *fds, int max)
 {
     MAGIC_CHECK (self, LINK_MAGIC);
-    ASSERT (max >= CALLS_MAX + ROUTES_MAX);
+    ASSERT (max >= REPLICA_LINKS_MAX + ROUTES_MAX);
     return (int) net_fds (self->net, fds, (size_t) max);
 }
 

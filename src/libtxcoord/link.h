@@ -30,7 +30,7 @@ void link_send (link_t *self, const char *endpoint, const msg_t *message);
 
 /* Closes the routes to former coordinators, and the blocked ones, which the next message opens again.  Must
  * not be called while messages are received. */
-void link_close_others (link_t *self, const session_t *session);
+void link_close_others (link_t *self, const client_t *core);
 
 /* Sends what is queued, but for messages that may wait a little for others. */
 void link_flush (link_t *self, uint64_t now_ms);

@@ -74,8 +74,8 @@ void loop_wake (loop_t *self, waiter_t *waiter)
 /* Announces the calls that the session has completed.  Their callbacks can begin and complete more. */
 static void s_announce (loop_t *self)
 {
-    for (list_t *node; (node = list_take_first (&self->runner.done)) != NULL;) {
-        session_call_t *call = CONTAINER (node, session_call_t, completed);
+    for (list_t *node; (node = list_take_first (&self->shell.done)) != NULL;) {
+        client_call_t *call = CONTAINER (node, client_call_t, completed);
         waiter_t *waiter = call->waiter;
         call->done = true; /* the waiter's owner may free the call from now on */
         if (waiter)
@@ -102,7 +102,7 @@ bool loop_cancel (loop_t *self, cancel_t *cancel)
 
 static void s_cancel (loop_t *self, const cancel_t *cancel)
 {
-    runner_begin (&self->runner, &(session_event_t){.op = OP_CANCEL, .tx = cancel->tx}, NULL, NULL);
+    shell_begin (&self->shell, &(client_event_t){.op = OP_CANCEL, .tx = cancel->tx}, NULL, NULL);
     loop_wake (self, cancel->waiter);
 }
 
@@ -129,10 +129,10 @@ static void s_turn (loop_t *self)
 {
     s_take_cancels (self);
     do {
-        runner_turn (&self->runner);
+        shell_turn (&self->shell);
         s_announce (self);
-    } while (self->runner.unsent > 0);
-    for (heap_node_t *timer; (timer = heap_pop (&self->timers, runner_now_ms())) != NULL;)
+    } while (self->shell.unsent > 0);
+    for (heap_node_t *timer; (timer = heap_pop (&self->timers, shell_now_ms())) != NULL;)
         loop_wake (self, CONTAINER (timer, waiter_t, timer));
 }
 
@@ -141,15 +141,15 @@ static void s_turn (loop_t *self)
 static void s_settle (loop_t *self)
 {
     s_announce (self);
-    unsigned unsent = self->runner.unsent;
+    unsigned unsent = self->shell.unsent;
     if (unsent >= BATCH_MAX || (unsent > 0 && self->arriving == 0))
         s_turn (self);
 }
 
 static uint64_t s_next_ms (const loop_t *self)
 {
-    uint64_t runner_ms = runner_next_ms (&self->runner), timer_ms = heap_next_ms (&self->timers);
-    return timer_ms < runner_ms ? timer_ms : runner_ms;
+    uint64_t shell_ms = shell_next_ms (&self->shell), timer_ms = heap_next_ms (&self->timers);
+    return timer_ms < shell_ms ? timer_ms : shell_ms;
 }
 
 /* Interrupts the polling thread if the descriptors have changed or a timer is due earlier.  Wakes the
@@ -158,7 +158,7 @@ static void s_check_poller (loop_t *self)
 {
     uint64_t next_ms = s_next_ms (self);
     poller_t *poller = self->polling ? &self->call_poller : &self->background_poller;
-    if (poller->polls && (poller->version != link_version (self->runner.link) || next_ms < poller->until))
+    if (poller->polls && (poller->version != link_version (self->shell.link) || next_ms < poller->until))
         s_end_poll (poller);
     if (!self->polling && self->background_sleeps &&
         (self->n_armed > 0 || next_ms < self->background_until)) {
@@ -176,7 +176,7 @@ static void s_enter (loop_t *self)
 /* Releases the lock, and then wakes the threads whose calls are done or that must take over the polling. */
 static void s_leave (loop_t *self)
 {
-    ASSERT (list_is_empty (&self->runner.done));
+    ASSERT (list_is_empty (&self->shell.done));
     /* If any thread sleeps, another one must poll for it. */
     ASSERT (self->polling || list_is_empty (&self->sleeping));
     s_check_poller (self);
@@ -189,7 +189,7 @@ static void s_leave (loop_t *self)
         sem_post (&CONTAINER (node, waiter_t, node)->wake);
 }
 
-const session_t *loop_lock (loop_t *self)
+const client_t *loop_lock (loop_t *self)
 {
     int guest_state = guest_enter();
     self->arriving++;
@@ -197,7 +197,7 @@ const session_t *loop_lock (loop_t *self)
     self->arriving--;
     self->guest_state = guest_state;
     s_take_cancels (self);
-    return self->runner.session;
+    return self->shell.core;
 }
 
 void loop_unlock (loop_t *self)
@@ -224,9 +224,9 @@ static void s_poll (loop_t *self, poller_t *poller)
 {
     struct pollfd fds[POLL_FDS];
     fds[0] = (struct pollfd){.fd = poller->fd, .events = POLLIN};
-    int n = 1 + link_fds (self->runner.link, fds + 1, POLL_FDS - 1);
-    uint64_t now_ms = runner_now_ms();
-    poller->version = link_version (self->runner.link);
+    int n = 1 + link_fds (self->shell.link, fds + 1, POLL_FDS - 1);
+    uint64_t now_ms = shell_now_ms();
+    poller->version = link_version (self->shell.link);
     poller->until = s_next_ms (self);
     int timeout = -1;
     if (poller->until <= now_ms)
@@ -238,7 +238,7 @@ static void s_poll (loop_t *self, poller_t *poller)
     loop_poll (fds, n, timeout);
     s_enter (self);
     poller->polls = false;
-    link_polled (self->runner.link, fds + 1, n - 1);
+    link_polled (self->shell.link, fds + 1, n - 1);
     if (fds[0].revents)
         s_unsignal (poller->fd);
 }
@@ -331,20 +331,20 @@ void loop_detach (loop_t *self, waiter_t *waiter)
     sem_destroy (&waiter->wake);
 }
 
-void loop_begin (loop_t *self, session_event_t *event, session_call_t *call)
+void loop_begin (loop_t *self, client_event_t *event, client_call_t *call)
 {
     loop_lock (self);
-    runner_begin (&self->runner, event, call, NULL);
+    shell_begin (&self->shell, event, call, NULL);
     loop_unlock (self);
 }
 
-void loop_run (loop_t *self, session_event_t *event, session_call_t *call, uint64_t *tx)
+void loop_run (loop_t *self, client_event_t *event, client_call_t *call, uint64_t *tx)
 {
     waiter_t waiter;
     s_waiter_init (&waiter);
-    *call = (session_call_t){.waiter = &waiter};
+    *call = (client_call_t){.waiter = &waiter};
     loop_lock (self);
-    runner_begin (&self->runner, event, call, tx);
+    shell_begin (&self->shell, event, call, tx);
     s_wait (self, &waiter);
     call->waiter = NULL;
     sem_destroy (&waiter.wake);
@@ -360,8 +360,8 @@ void loop_wait (loop_t *self, waiter_t *waiter, uint64_t until_ms)
 void loop_tell_leader (loop_t *self, const msg_t *message)
 {
     ASSERT (message->route == ROUTE_LEADER);
-    link_send (self->runner.link, session_leader (loop_lock (self)), message);
-    self->runner.unsent++;
+    link_send (self->shell.link, client_leader (loop_lock (self)), message);
+    self->shell.unsent++;
     loop_unlock (self);
 }
 
@@ -376,7 +376,7 @@ void loop_arm (loop_t *self, waiter_t *waiter, uint64_t until_ms, const struct p
         event.events |= sockets[i].events & POLLIN ? EPOLLIN : 0;
         event.events |= sockets[i].events & POLLOUT ? EPOLLOUT : 0;
         if (epoll_ctl (self->epoll_fd, EPOLL_CTL_ADD, sockets[i].fd, &event) != 0)
-            until_ms = runner_now_ms() + REFUSED_MS;
+            until_ms = shell_now_ms() + REFUSED_MS;
     }
     self->n_sockets += n;
     self->n_armed++;
@@ -443,8 +443,8 @@ static void s_background_poll (loop_t *self)
  * more than a call. */
 static void s_background_sleep (loop_t *self)
 {
-    ASSERT (list_is_empty (&self->runner.done) && list_is_empty (&self->wakes));
-    uint64_t next_ms = s_next_ms (self), now_ms = runner_now_ms();
+    ASSERT (list_is_empty (&self->shell.done) && list_is_empty (&self->wakes));
+    uint64_t next_ms = s_next_ms (self), now_ms = shell_now_ms();
     self->background_until = next_ms < now_ms + NAP_MS ? next_ms : now_ms + NAP_MS;
     self->background_sleeps = true;
     struct timespec until; /* a condition variable cannot use the session's CLOCK_BOOTTIME */
@@ -495,7 +495,7 @@ static void s_background_stop (loop_t *self)
 
 static void s_free (loop_t *self)
 {
-    runner_fini (&self->runner);
+    shell_fini (&self->shell);
     heap_fini (&self->timers);
     const int fds[] = {self->call_poller.fd, self->background_poller.fd, self->ready_fd, self->epoll_fd};
     for (size_t i = 0; i < sizeof fds / sizeof *fds; i++)
@@ -517,7 +517,7 @@ static bool s_open_fds (loop_t *self)
     return self->epoll_fd >= 0 && epoll_ctl (self->epoll_fd, EPOLL_CTL_ADD, self->ready_fd, &event) == 0;
 }
 
-int loop_init (loop_t *self, session_t *session, link_t *link, errinfo_t *error)
+int loop_init (loop_t *self, client_t *core, link_t *link, errinfo_t *error)
 {
     memset (self, 0, sizeof *self);
     pthread_condattr_t monotonic;
@@ -535,7 +535,7 @@ int loop_init (loop_t *self, session_t *session, link_t *link, errinfo_t *error)
     list_init (&self->ready);
     heap_init (&self->timers);
     self->call_poller.fd = self->background_poller.fd = self->ready_fd = self->epoll_fd = -1;
-    if (!runner_init (&self->runner, session, link))
+    if (!shell_init (&self->shell, core, link))
         error_no_memory (error);
     else if (!s_open_fds (self))
         error_set (error, TXC_EIO, "cannot open a descriptor: %s", strerror (errno));

@@ -69,7 +69,7 @@ typedef struct loop {
     int guest_state;           /* of the thread in loop_lock, for guest_leave */
     atomic_int arriving;       /* threads that are about to take the lock */
     cancel_t *_Atomic cancels; /* requests that the session has not seen yet */
-    runner_t runner;
+    shell_t shell;
     heap_t timers; /* of waiters; has room for all attached ones */
     size_t n_attached;
     /* Threads that wait */
@@ -92,16 +92,16 @@ typedef struct loop {
 
 /* Takes session and link, whatever it returns, and starts the background thread.  TXC_EIO if the system has
  * no thread or descriptor left; TXC_ENOMEM. */
-int loop_init (loop_t *self, session_t *session, link_t *link, errinfo_t *error);
+int loop_init (loop_t *self, client_t *core, link_t *link, errinfo_t *error);
 
 /* Stops the background thread and frees everything.  No other thread may be inside. */
 void loop_fini (loop_t *self);
 
 /* Begins a call, and returns.  event->operation and event->now_ms are filled in. */
-void loop_begin (loop_t *self, session_event_t *event, session_call_t *call);
+void loop_begin (loop_t *self, client_event_t *event, client_call_t *call);
 
-/* Initializes and begins a call, and waits until it is done.  *tx as in session_step. */
-void loop_run (loop_t *self, session_event_t *event, session_call_t *call, uint64_t *tx);
+/* Initializes and begins a call, and waits until it is done.  *tx as in client_step. */
+void loop_run (loop_t *self, client_event_t *event, client_call_t *call, uint64_t *tx);
 
 /* Waits until the waiter is woken, or until this time, which can be NEVER_MS. */
 void loop_wait (loop_t *self, waiter_t *waiter, uint64_t until_ms);
@@ -126,7 +126,7 @@ void loop_poll (struct pollfd *fds, int n, int timeout_ms);
 /* Sends a message to the leader once, past the session.  Does not wait, and the message can be lost. */
 void loop_tell_leader (loop_t *self, const msg_t *message);
 
-const session_t *loop_lock (loop_t *self);
+const client_t *loop_lock (loop_t *self);
 /* Announces the completed calls, sends the queued messages, and gives the lock back. */
 void loop_unlock (loop_t *self);
 

@@ -16,7 +16,7 @@ static const char *s_obstacle (const txc_tx_t *self)
         return "txc_tx_oneshot needs a transaction that has not run a statement yet";
     if (self->role == TX_CALLEE)
         return "a called service cannot commit: enlist a connection, and detach";
-    if (enlist_needs_host (self))
+    if (enlist_needs_binding (self))
         return "txc_tx_oneshot cannot run the steps of enlisted connections: use txc_tx_exec";
     return NULL;
 }

@@ -46,28 +46,27 @@ int options_read (txc_tx_options_t *self, const txc_tx_options_t *given, size_t 
 {
     if (sized_copy (self, sizeof *self, given, size, error) != TXC_OK || !s_options_are_valid (self, error))
         return error->code;
-    self->timeout_ms = self->timeout_ms ? self->timeout_ms : SESSION_TIMEOUT_MS;
-    self->grace_ms = self->grace_ms ? self->grace_ms : SESSION_GRACE_MS;
+    self->timeout_ms = self->timeout_ms ? self->timeout_ms : DEFAULT_TX_TIMEOUT_MS;
+    self->grace_ms = self->grace_ms ? self->grace_ms : DEFAULT_GRACE_MS;
     self->tries = self->tries ? self->tries : DEFAULT_TRIES;
     return TXC_OK;
 }
 
-session_event_t options_begin_event (const txc_tx_options_t *options)
+client_event_t options_begin_event (const txc_tx_options_t *options)
 {
-    return (session_event_t){.op = OP_BEGIN,
-                             .label = options->name,
-                             .read_only = options->read_only != 0,
-                             .isolation = (uint8_t) options->isolation,
-                             .mode = (uint8_t) (MODE_2PC + options->mode),
-                             .flags = options->recorded ? FLAG_RECORDED : 0,
-                             .timeout_ms = options->timeout_ms};
+    return (client_event_t){.op = OP_BEGIN,
+                            .label = options->name,
+                            .read_only = options->read_only != 0,
+                            .isolation = (uint8_t) options->isolation,
+                            .mode = (uint8_t) (MODE_2PC + options->mode),
+                            .flags = options->recorded ? FLAG_RECORDED : 0,
+                            .timeout_ms = options->timeout_ms};
 }
 
-session_event_t options_commit_event (const txc_tx_options_t *options, uint64_t tx, uint64_t limit_ms)
+client_event_t options_commit_event (const txc_tx_options_t *options, uint64_t tx, uint64_t limit_ms)
 {
-    return (session_event_t){.op = OP_COMMIT,
-                             .tx = tx,
-                             .flags =
-                                 options->commit_return == TXC_DECISION_LOGGED ? FLAG_DECISION_LOGGED : 0,
-                             .timeout_ms = runner_left_ms (limit_ms)};
+    return (client_event_t){.op = OP_COMMIT,
+                            .tx = tx,
+                            .flags = options->commit_return == TXC_DECISION_LOGGED ? FLAG_DECISION_LOGGED : 0,
+                            .timeout_ms = shell_left_ms (limit_ms)};
 }

@@ -13,9 +13,9 @@
 int options_read (txc_tx_options_t *self, const txc_tx_options_t *given, size_t size, errinfo_t *error);
 
 /* Returns OP_BEGIN for these options, whose name must be a label. */
-session_event_t options_begin_event (const txc_tx_options_t *options);
+client_event_t options_begin_event (const txc_tx_options_t *options);
 
 /* Returns OP_COMMIT, which waits until limit_ms. */
-session_event_t options_commit_event (const txc_tx_options_t *options, uint64_t tx, uint64_t limit_ms);
+client_event_t options_commit_event (const txc_tx_options_t *options, uint64_t tx, uint64_t limit_ms);
 
 #endif

@@ -14,7 +14,7 @@ static int s_get_text (txc_tx_t *self, op_t op, char **text)
     if (!text)
         return tx_fail (self, TXC_EINVAL, "the argument for the ticket or the receipt is missing");
     blob_t *body = NULL;
-    int rc = tx_run (self, &(session_event_t){.op = (uint8_t) op}, &body);
+    int rc = tx_run (self, &(client_event_t){.op = (uint8_t) op}, &body);
     if (rc == TXC_OK && !(*text = strdup ((const char *) blob_data (body))))
         rc = error_no_memory (&self->error);
     blob_destroy (&body);
@@ -38,7 +38,7 @@ int txc_tx_export (txc_tx_t *self, char **ticket)
 int txc_tx_reattach (txc_tx_t *self, const char *receipt)
 {
     int rc = tx_enter (self);
-    return rc == TXC_OK ? tx_run (self, &(session_event_t){.op = OP_REATTACH, .text = receipt}, NULL) : rc;
+    return rc == TXC_OK ? tx_run (self, &(client_event_t){.op = OP_REATTACH, .text = receipt}, NULL) : rc;
 }
 
 /* --- the callee ------------------------------------------------------------------------ */
@@ -57,7 +57,7 @@ static int s_check_options (const txc_tx_options_t *options, errinfo_t *error)
 static txc_tx_t *s_join (txc_client_t *client, const char *ticket, txc_tx_options_t *options,
                          errinfo_t *error)
 {
-    session_event_t event = {.op = OP_JOIN, .text = ticket, .timeout_ms = options->timeout_ms};
+    client_event_t event = {.op = OP_JOIN, .text = ticket, .timeout_ms = options->timeout_ms};
     engine_t *engine;
     engine_answer_t answer;
     if (s_check_options (options, error) != TXC_OK ||

@@ -126,7 +126,7 @@ static uint64_t s_pause_us (uint32_t tries)
 {
     const char *gtrid = txc_last_error().gtrid;
     uint64_t bound_us = (uint64_t) FIRST_PAUSE_US << (tries <= PAUSE_DOUBLINGS ? tries - 1 : PAUSE_DOUBLINGS);
-    uint64_t random = mix64 (digest64 (runner_now_ms(), gtrid, strlen (gtrid)));
+    uint64_t random = mix64 (digest64 (shell_now_ms(), gtrid, strlen (gtrid)));
     return random % bound_us;
 }
 
@@ -152,17 +152,17 @@ int txc_run_sized (txc_client_t *client, const txc_tx_options_t *given, txc_work
         return rc;
     }
     __attribute__ ((cleanup (s_leave_guest), unused)) int guest_state = guest_enter();
-    uint64_t deadline_ms = runner_now_ms() + options.timeout_ms;
+    uint64_t deadline_ms = shell_now_ms() + options.timeout_ms;
     for (uint32_t tries = 1;; tries++) {
         bool is_retryable;
         rc = s_try (client, &options, work, arg, &is_retryable);
         if (!is_retryable || tries == options.tries)
             break;
         uint64_t pause_us = s_pause_us (tries);
-        if (runner_now_ms() + pause_us / 1000 + LEAST_TRY_MS >= deadline_ms)
+        if (shell_now_ms() + pause_us / 1000 + LEAST_TRY_MS >= deadline_ms)
             break;
         s_sleep (pause_us);
-        options.timeout_ms = runner_left_ms (deadline_ms);
+        options.timeout_ms = shell_left_ms (deadline_ms);
     }
     return rc;
 }

@@ -12,22 +12,22 @@
 /* A step of the session with at most so many messages and completions needs no memory for them. */
 enum { STEP_ROOM = 64 };
 
-uint64_t runner_now_ms (void)
+uint64_t shell_now_ms (void)
 {
     struct timespec now;
     clock_gettime (CLOCK_BOOTTIME, &now);
     return (uint64_t) now.tv_sec * 1000 + (uint64_t) now.tv_nsec / 1000000;
 }
 
-uint32_t runner_left_ms (uint64_t until_ms)
+uint32_t shell_left_ms (uint64_t until_ms)
 {
-    uint64_t now_ms = runner_now_ms(), left_ms = until_ms > now_ms ? until_ms - now_ms : 1;
+    uint64_t now_ms = shell_now_ms(), left_ms = until_ms > now_ms ? until_ms - now_ms : 1;
     return left_ms < UINT32_MAX ? (uint32_t) left_ms : UINT32_MAX;
 }
 
-bool runner_init (runner_t *self, session_t *session, link_t *link)
+bool shell_init (shell_t *self, client_t *core, link_t *link)
 {
-    self->session = session;
+    self->core = core;
     self->link = link;
     self->unsent = 0;
     update_init (&self->update);
@@ -35,25 +35,25 @@ bool runner_init (runner_t *self, session_t *session, link_t *link)
     return update_reserve (&self->update, STEP_ROOM);
 }
 
-void runner_fini (runner_t *self)
+void shell_fini (shell_t *self)
 {
     ASSERT (list_is_empty (&self->done));
     update_fini (&self->update);
-    session_destroy (&self->session);
+    client_destroy (&self->core);
     link_destroy (&self->link);
 }
 
 /* Returns why a peer refuses this process's key, or NULL. */
-static const char *s_refusal (const runner_t *self)
+static const char *s_refusal (const shell_t *self)
 {
     /* Without a session, no replica has served this process, so the refusal of any replica counts. */
-    session_status_t status;
-    session_status (self->session, &status);
-    return link_refusal (self->link, status.open ? session_leader (self->session) : NULL);
+    client_status_t status;
+    client_status (self->core, &status);
+    return link_refusal (self->link, status.open ? client_leader (self->core) : NULL);
 }
 
 /* Core sees only that a peer is silent.  The keys can be the reason, or this process's lack of resources. */
-static void s_explain_silence (const runner_t *self, session_call_t *call)
+static void s_explain_silence (const shell_t *self, client_call_t *call)
 {
     errinfo_t *error = &call->error;
     if (error->code != TXC_UNKNOWN && error->code != TXC_ETIMEDOUT)
@@ -73,9 +73,9 @@ static void s_explain_silence (const runner_t *self, session_call_t *call)
 
 /* Copies the results of a completion into the call.  The operation's number in the core is the call's
  * address. */
-static void s_complete (runner_t *self, completion_t *completion)
+static void s_complete (shell_t *self, completion_t *completion)
 {
-    session_call_t *call = (session_call_t *) (uintptr_t) completion->operation;
+    client_call_t *call = (client_call_t *) (uintptr_t) completion->operation;
     ASSERT (!call->done);
     call->code = completion->code;
     call->error = completion->error;
@@ -90,14 +90,13 @@ static void s_complete (runner_t *self, completion_t *completion)
     list_append (&self->done, &call->completed);
 }
 
-static void s_carry_out (runner_t *self)
+static void s_carry_out (shell_t *self)
 {
     update_t *update = &self->update;
     for (uint32_t i = 0; i < update->n_messages; i++) {
         const msg_t *message = &update->messages[i];
-        const char *endpoint = message->route == ROUTE_LEADER
-                                   ? session_leader (self->session)
-                                   : session_endpoint (self->session, message->route);
+        const char *endpoint = message->route == ROUTE_LEADER ? client_leader (self->core)
+                                                              : client_endpoint (self->core, message->route);
         ASSERT (endpoint != NULL);
         link_send (self->link, endpoint, message);
         self->unsent++;
@@ -107,60 +106,60 @@ static void s_carry_out (runner_t *self)
     update_clear (update);
 }
 
-void runner_begin (runner_t *self, session_event_t *event, session_call_t *call, uint64_t *tx)
+void shell_begin (shell_t *self, client_event_t *event, client_call_t *call, uint64_t *tx)
 {
-    event->now_ms = runner_now_ms();
+    event->now_ms = shell_now_ms();
     event->operation = (uint64_t) (uintptr_t) call;
-    session_step (self->session, event, tx, &self->update);
+    client_step (self->core, event, tx, &self->update);
     s_carry_out (self);
 }
 
 static void s_take_message (void *arg, const msg_t *message)
 {
-    runner_t *self = arg;
-    session_event_t event = {.op = OP_MESSAGE, .now_ms = runner_now_ms(), .message = message};
-    session_step (self->session, &event, NULL, &self->update);
+    shell_t *self = arg;
+    client_event_t event = {.op = OP_MESSAGE, .now_ms = shell_now_ms(), .message = message};
+    client_step (self->core, &event, NULL, &self->update);
     s_carry_out (self);
 }
 
 static bool s_take_refusal (void *arg, uint64_t agent, const char *why)
 {
-    runner_t *self = arg;
+    shell_t *self = arg;
     errinfo_t error;
     error_set (&error, TXC_EPERM, "%s", why);
-    session_event_t event = {.op = OP_REFUSED, .now_ms = runner_now_ms(), .route = agent, .error = &error};
-    int rc = session_step (self->session, &event, NULL, &self->update);
+    client_event_t event = {.op = OP_REFUSED, .now_ms = shell_now_ms(), .route = agent, .error = &error};
+    int rc = client_step (self->core, &event, NULL, &self->update);
     s_carry_out (self);
     return rc == TXC_OK;
 }
 
-static void s_tick (runner_t *self)
+static void s_tick (shell_t *self)
 {
-    uint64_t now_ms = runner_now_ms();
-    if (now_ms < session_next_ms (self->session))
+    uint64_t now_ms = shell_now_ms();
+    if (now_ms < client_next_ms (self->core))
         return;
-    session_event_t event = {.op = OP_TICK, .now_ms = now_ms};
-    session_step (self->session, &event, NULL, &self->update);
+    client_event_t event = {.op = OP_TICK, .now_ms = now_ms};
+    client_step (self->core, &event, NULL, &self->update);
     s_carry_out (self);
     link_visit_refusals (self->link, s_take_refusal, self);
-    link_close_others (self->link, self->session); /* every keepalive is a tick */
+    link_close_others (self->link, self->core); /* every keepalive is a tick */
 }
 
-void runner_turn (runner_t *self)
+void shell_turn (shell_t *self)
 {
     /* Receive after sending, because a send can clear the signal of a socket that has a message.  Receive
      * before the tick, so that no request is repeated whose answer has already arrived. */
     do {
         self->unsent = 0;
-        link_flush (self->link, runner_now_ms());
+        link_flush (self->link, shell_now_ms());
         while (link_receive (self->link, s_take_message, self))
             continue;
         s_tick (self);
     } while (self->unsent > 0);
 }
 
-uint64_t runner_next_ms (const runner_t *self)
+uint64_t shell_next_ms (const shell_t *self)
 {
-    uint64_t session_ms = session_next_ms (self->session), link_ms = link_next_ms (self->link);
-    return link_ms < session_ms ? link_ms : session_ms;
+    uint64_t core_ms = client_next_ms (self->core), link_ms = link_next_ms (self->link);
+    return link_ms < core_ms ? link_ms : core_ms;
 }

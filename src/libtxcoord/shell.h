@@ -11,30 +11,30 @@
 #include "libtxcoord/call.h"
 #include "libtxcoord/link.h"
 
-typedef struct runner {
-    session_t *session;
+typedef struct shell {
+    client_t *core;
     link_t *link;
     update_t update;
     list_t done;     /* calls that were completed and are still to be told */
     unsigned unsent; /* messages queued since the last flush */
-} runner_t;
+} shell_t;
 
-/* Takes session and link.  False: there is no memory; runner_fini must still follow. */
-bool runner_init (runner_t *self, session_t *session, link_t *link);
-void runner_fini (runner_t *self);
+/* Takes session and link.  False: there is no memory; shell_fini must still follow. */
+bool shell_init (shell_t *self, client_t *core, link_t *link);
+void shell_fini (shell_t *self);
 
-/* Begins a call.  Its messages are queued; runner_turn sends them.  call NULL: nobody needs the result. */
-void runner_begin (runner_t *self, session_event_t *event, session_call_t *call, uint64_t *tx);
+/* Begins a call.  Its messages are queued; shell_turn sends them.  call NULL: nobody needs the result. */
+void shell_begin (shell_t *self, client_event_t *event, client_call_t *call, uint64_t *tx);
 
 /* Sends, receives and ticks until there is nothing more to do now. */
-void runner_turn (runner_t *self);
+void shell_turn (shell_t *self);
 
-uint64_t runner_next_ms (const runner_t *self);
+uint64_t shell_next_ms (const shell_t *self);
 
 /* A monotonic clock, in milliseconds.  It goes on while the machine is suspended, as leases do. */
-uint64_t runner_now_ms (void);
+uint64_t shell_now_ms (void);
 
 /* Returns the time until a moment of that clock, as an event's timeout_ms: at least 1. */
-uint32_t runner_left_ms (uint64_t until_ms);
+uint32_t shell_left_ms (uint64_t until_ms);
 
 #endif

@@ -23,8 +23,8 @@ typedef struct run {
     uint64_t deadline_ms;
     uint8_t databases;      /* see s_databases */
     int n_sent, n_answered; /* resource managers */
-    session_call_t call;    /* begins or commits the transaction */
-    session_call_t execs[]; /* one for each resource manager */
+    client_call_t call;     /* begins or commits the transaction */
+    client_call_t execs[];  /* one for each resource manager */
 } run_t;
 
 void shots_init (shots_t *self, loop_t *loop, const txc_client_options_t *options)
@@ -69,7 +69,7 @@ void shots_blame (int n, shot_t *const *shots, const errinfo_t *error)
 
 static void s_pass_turn (shots_t *self, shot_t *leader)
 {
-    batch_call_t *next = batches_pass (&self->batches, &leader->batch, runner_now_ms());
+    batch_call_t *next = batches_pass (&self->batches, &leader->batch, shell_now_ms());
     if (next)
         loop_wake (self->loop, CONTAINER (next, shot_t, batch)->owner->waiter);
 }
@@ -85,11 +85,11 @@ static void s_leave_queue (shots_t *self, shot_t *shot)
 
 /* --- the end of a run ---------------------------------------------------------------- */
 
-static void s_call (run_t *run, session_event_t event, session_call_t *call, void (*on_done) (void *))
+static void s_call (run_t *run, client_event_t event, client_call_t *call, void (*on_done) (void *))
 {
     if (call)
-        *call = (session_call_t){.on_done = on_done, .arg = run};
-    runner_begin (&run->all->loop->runner, &event, call, event.op == OP_BEGIN ? &run->tx : NULL);
+        *call = (client_call_t){.on_done = on_done, .arg = run};
+    shell_begin (&run->all->loop->shell, &event, call, event.op == OP_BEGIN ? &run->tx : NULL);
 }
 
 static void s_run_free (run_t *run)
@@ -124,7 +124,7 @@ static void s_answer (const run_t *run, shot_t *shot)
     shot->error = run->call.error;
     if (!shot->options.batch || !run->tx)
         return;
-    gtrid_t gtrid = session_gtrid (run->all->loop->runner.session, run->tx);
+    gtrid_t gtrid = client_gtrid (run->all->loop->shell.core, run->tx);
     gtrid_format (&gtrid, shot->gtrid);
     /* The text could be about the statement of another call. */
     if (run->n > 1 && code != TXC_OK && code != TXC_ROLLED_BACK)
@@ -143,9 +143,9 @@ static void s_finish (void *arg)
             loop_wake (run->all->loop, run->shots[i]->owner->waiter);
     }
     if (run->shots[0]->may_share && run->call.code == TXC_OK)
-        batches_expect (&run->all->batches, (uint32_t) run->n, runner_now_ms());
+        batches_expect (&run->all->batches, (uint32_t) run->n, shell_now_ms());
     if (run->shots[0]->options.batch)
-        s_call (run, (session_event_t){.op = OP_FORGET, .tx = run->tx}, NULL, NULL);
+        s_call (run, (client_event_t){.op = OP_FORGET, .tx = run->tx}, NULL, NULL);
     s_run_free (run);
 }
 
@@ -154,7 +154,7 @@ static void s_finish (void *arg)
 /* The session keeps the first reason, so an error that another one has caused never replaces that one. */
 static void s_set_rollback_only (run_t *run, const errinfo_t *reason)
 {
-    s_call (run, (session_event_t){.op = OP_SET_ROLLBACK_ONLY, .tx = run->tx, .error = reason}, NULL, NULL);
+    s_call (run, (client_event_t){.op = OP_SET_ROLLBACK_ONLY, .tx = run->tx, .error = reason}, NULL, NULL);
 }
 
 /* Hands the results of one resource manager to the shots that want theirs. */
@@ -190,14 +190,14 @@ static void s_commit (run_t *run)
 {
     shot_t *leader = run->shots[0];
     for (int rm = 0; rm < run->n_sent; rm++) {
-        session_call_t *exec = &run->execs[rm];
+        client_call_t *exec = &run->execs[rm];
         if (exec->code == TXC_OK && (exec->code = s_take_results (run, rm)) != TXC_OK)
             error_set (&exec->error, exec->code, "the statements ran, but their results cannot be read: %s",
                        txc_strerror (exec->code));
         if (exec->code != TXC_OK)
             s_set_rollback_only (run, &exec->error);
     }
-    if (batch_may_overlap (&leader->batch, runner_now_ms()))
+    if (batch_may_overlap (&leader->batch, shell_now_ms()))
         s_pass_turn (run->all, leader);
     if (leader->owner)
         loop_forbid_cancel (run->all->loop, leader->owner);
@@ -230,12 +230,12 @@ static bool s_send_next (run_t *run)
         return false;
     }
     /* The only branch is not prepared, so that it can commit in one phase. */
-    session_event_t event = {.op = OP_EXEC,
-                             .tx = run->tx,
-                             .rm = set->rms[rm],
-                             .flags = set->n_rms > 1 ? FLAG_LAST : 0,
-                             .databases = run->databases,
-                             .body = body};
+    client_event_t event = {.op = OP_EXEC,
+                            .tx = run->tx,
+                            .rm = set->rms[rm],
+                            .flags = set->n_rms > 1 ? FLAG_LAST : 0,
+                            .databases = run->databases,
+                            .body = body};
     s_call (run, event, &run->execs[run->n_sent++], s_on_exec);
     blob_destroy (&body);
     return true;
@@ -273,7 +273,7 @@ static void s_begin_batch (void *arg);
 static void s_on_begin (void *arg)
 {
     run_t *run = arg;
-    session_event_t wait = {.op = OP_AWAIT_WINDOW, .timeout_ms = runner_left_ms (run->deadline_ms)};
+    client_event_t wait = {.op = OP_AWAIT_WINDOW, .timeout_ms = shell_left_ms (run->deadline_ms)};
     if (run->call.code == TXC_OK)
         s_execute (run);
     else if (run->call.code == TXC_ENOTREADY || run->call.code == TXC_ESESSION)
@@ -289,8 +289,8 @@ static void s_begin_batch (void *arg)
         s_finish (run);
         return;
     }
-    session_event_t event = options_begin_event (&run->shots[0]->options);
-    event.timeout_ms = runner_left_ms (run->deadline_ms);
+    client_event_t event = options_begin_event (&run->shots[0]->options);
+    event.timeout_ms = shell_left_ms (run->deadline_ms);
     /* One call may wait for a lock until the batch's time-out.  The others then need time to run alone. */
     if (run->n > 1)
         event.timeout_ms -= event.timeout_ms / 2;
@@ -312,7 +312,7 @@ static int s_launch (shots_t *self, shot_t *leader)
         return error_no_memory (&leader->error);
     batch_call_t *batch[BATCH_CALLS];
     run->all = self;
-    run->n = batches_gather (&self->batches, &leader->batch, runner_now_ms(), batch);
+    run->n = batches_gather (&self->batches, &leader->batch, shell_now_ms(), batch);
     run->tx = leader->owner->tx;
     run->deadline_ms = leader->deadline_ms;
     for (int i = 0; i < run->n; i++) {
@@ -369,7 +369,7 @@ static int s_await_batch (shots_t *self, shot_t *shot, uint64_t now_ms, uint64_t
 
 uint64_t shots_advance (shots_t *self, shot_t *shot)
 {
-    uint64_t now_ms = runner_now_ms(), until_ms = NEVER_MS;
+    uint64_t now_ms = shell_now_ms(), until_ms = NEVER_MS;
     int rc = TXC_OK;
     if (shot->state == SHOT_NEW)
         s_arrive (self, shot, now_ms);

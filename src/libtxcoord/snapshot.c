@@ -48,14 +48,14 @@ static int s_describe (txc_tx_t *tx)
         return TXC_ENOMEM;
     tx_snapshot_t *self = tx->snapshot;
     int rc = TXC_OK;
-    const session_t *session = loop_lock (&tx->engine->loop);
+    const client_t *core = loop_lock (&tx->engine->loop);
     const char *name;
-    for (uint32_t i = 0; rc == TXC_OK && (name = session_snapshot_rm (session, tx->handle, i)); i++) {
+    for (uint32_t i = 0; rc == TXC_OK && (name = client_tx_snapshot_rm (core, tx->handle, i)); i++) {
         snapshot_rm_t *rm = &self->rms[i];
         self->n_rms = (int) i + 1;
         copy_text (rm->name, sizeof rm->name, name);
-        rm->lock = session_snapshot_lock (session, tx->handle, name);
-        const blob_t *position = session_snapshot_position (session, tx->handle, name);
+        rm->lock = client_tx_snapshot_lock (core, tx->handle, name);
+        const blob_t *position = client_tx_snapshot_position (core, tx->handle, name);
         if (position)
             rc = results_new (position, 1, &rm->position);
     }
@@ -66,7 +66,7 @@ static int s_describe (txc_tx_t *tx)
 int tx_advance_snapshot (txc_tx_t *self)
 {
     int rc = tx_end_call (self);
-    if (rc != TXC_OK && rc != SESSION_DURING)
+    if (rc != TXC_OK && rc != CLIENT_COMMITS_PAUSE)
         return rc;
     memset (&self->error, 0, sizeof self->error);
     int code = s_describe (self);

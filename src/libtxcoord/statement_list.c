@@ -22,12 +22,12 @@ enum { EARLIER_RESULTS_MAX = 16 << 20 };
 
 /* The message of one resource manager in a round. */
 typedef struct request {
-    session_call_t call;
+    client_call_t call;
     int rm; /* an index in the set */
     int n;  /* statements */
 } request_t;
 
-struct tx_execution {
+struct statement_list {
     statement_set_t set;
     txc_result_t **results; /* of the rounds that have ended; NULL: the program wants none */
     size_t results_size;    /* in bytes */
@@ -36,18 +36,18 @@ struct tx_execution {
     request_t *requests; /* has room for each resource manager */
 };
 
-static void s_drop_requests (tx_execution_t *self)
+static void s_drop_requests (statement_list_t *self)
 {
     while (self->n_requests > 0) {
-        session_call_t *call = &self->requests[--self->n_requests].call;
+        client_call_t *call = &self->requests[--self->n_requests].call;
         ASSERT (call->done);
         blob_destroy (&call->body);
     }
 }
 
-void tx_execution_destroy (tx_execution_t **self_p)
+void statement_list_destroy (statement_list_t **self_p)
 {
-    tx_execution_t *self = *self_p;
+    statement_list_t *self = *self_p;
     if (!self)
         return;
     *self_p = NULL;
@@ -60,7 +60,7 @@ void tx_execution_destroy (tx_execution_t **self_p)
     free (self);
 }
 
-static bool s_allocate (tx_execution_t *self, bool wants_results)
+static bool s_allocate (statement_list_t *self, bool wants_results)
 {
     self->requests = malloc ((size_t) self->set.n_rms * sizeof *self->requests);
     if (!self->requests || !wants_results)
@@ -69,10 +69,10 @@ static bool s_allocate (tx_execution_t *self, bool wants_results)
     return self->results != NULL;
 }
 
-int tx_start_execution (txc_tx_t *tx, int n, const txc_statement_t *statements, size_t size)
+int statement_list_start (txc_tx_t *tx, int n, const txc_statement_t *statements, size_t size)
 {
-    ASSERT (!tx->execution);
-    tx_execution_t *self = calloc (1, sizeof *self);
+    ASSERT (!tx->list);
+    statement_list_t *self = calloc (1, sizeof *self);
     if (!self)
         return error_no_memory (&tx->error);
     int rc = statement_set_init (&self->set, n, statements, size, &tx->error);
@@ -80,8 +80,8 @@ int tx_start_execution (txc_tx_t *tx, int n, const txc_statement_t *statements, 
         rc = error_no_memory (&tx->error);
     tx->failed_statement = self->set.failed;
     if (rc != TXC_OK)
-        tx_execution_destroy (&self);
-    tx->execution = self;
+        statement_list_destroy (&self);
+    tx->list = self;
     return rc;
 }
 
@@ -90,7 +90,7 @@ int tx_start_execution (txc_tx_t *tx, int n, const txc_statement_t *statements, 
 /* Sends the statements that the round has for this resource manager, if there are any. */
 static void s_send (txc_tx_t *tx, int rm)
 {
-    tx_execution_t *self = tx->execution;
+    statement_list_t *self = tx->list;
     request_t *request = &self->requests[self->n_requests];
     statement_group_t group = statement_set_group (&self->set, rm, self->first, self->end);
     if (group.n == 0)
@@ -102,18 +102,18 @@ static void s_send (txc_tx_t *tx, int rm)
         request->call.done = true;
         return;
     }
-    session_event_t event = {.op = OP_EXEC,
-                             .tx = tx->handle,
-                             .rm = self->set.rms[rm],
-                             .flags = group.has_last ? FLAG_LAST : 0,
-                             .body = group.body};
+    client_event_t event = {.op = OP_EXEC,
+                            .tx = tx->handle,
+                            .rm = self->set.rms[rm],
+                            .flags = group.has_last ? FLAG_LAST : 0,
+                            .body = group.body};
     loop_begin (&tx->engine->loop, &event, &request->call);
     blob_destroy (&group.body);
 }
 
 static void s_begin_round (txc_tx_t *tx)
 {
-    tx_execution_t *self = tx->execution;
+    statement_list_t *self = tx->list;
     const statement_set_t *set = &self->set;
     self->first = self->end;
     if (tx->options.parallel)
@@ -126,7 +126,7 @@ static void s_begin_round (txc_tx_t *tx)
 
 /* --- the end of a round ---------------------------------------------------------------- */
 
-static bool s_is_answered (const tx_execution_t *self)
+static bool s_is_answered (const statement_list_t *self)
 {
     for (int i = 0; i < self->n_requests; i++)
         if (!self->requests[i].call.done)
@@ -136,7 +136,7 @@ static bool s_is_answered (const tx_execution_t *self)
 
 /* Returns the request that has failed, or NULL.  The failure of one request gives TXC_EBRANCH to the others,
  * so any other error is the cause. */
-static const request_t *s_find_failure (const tx_execution_t *self)
+static const request_t *s_find_failure (const statement_list_t *self)
 {
     const request_t *failed = NULL;
     for (int i = 0; i < self->n_requests; i++) {
@@ -150,7 +150,7 @@ static const request_t *s_find_failure (const tx_execution_t *self)
 }
 
 /* Returns the index of the statement that the error of a request names, or -1. */
-static int s_failed_statement (const tx_execution_t *self, const request_t *request)
+static int s_failed_statement (const statement_list_t *self, const request_t *request)
 {
     if (request->call.code == TXC_EBRANCH) /* This error can describe a statement of an earlier list. */
         return -1;
@@ -161,7 +161,7 @@ static int s_failed_statement (const tx_execution_t *self, const request_t *requ
     return -1;
 }
 
-static int s_read_results (tx_execution_t *self, const request_t *request)
+static int s_read_results (statement_list_t *self, const request_t *request)
 {
     txc_result_t **results = malloc ((size_t) request->n * sizeof *results), **next = results;
     int rc = results ? results_new (request->call.body, request->n, results) : TXC_ENOMEM;
@@ -175,7 +175,7 @@ static int s_read_results (tx_execution_t *self, const request_t *request)
 
 static int s_end_round (txc_tx_t *tx)
 {
-    tx_execution_t *self = tx->execution;
+    statement_list_t *self = tx->list;
     const request_t *failed = s_find_failure (self);
     if (failed) {
         tx->failed_statement = s_failed_statement (self, failed);
@@ -197,7 +197,7 @@ static int s_end_round (txc_tx_t *tx)
 
 static int s_finish (txc_tx_t *tx, int rc)
 {
-    tx_execution_t *self = tx->execution;
+    statement_list_t *self = tx->list;
     if (rc == TXC_OK)
         memset (&tx->error, 0, sizeof tx->error);
     else
@@ -206,13 +206,13 @@ static int s_finish (txc_tx_t *tx, int rc)
         tx->results[i] = self->results[i];
         self->results[i] = NULL;
     }
-    tx_execution_destroy (&tx->execution);
+    statement_list_destroy (&tx->list);
     return rc;
 }
 
-int tx_advance_execution (txc_tx_t *tx)
+int statement_list_advance (txc_tx_t *tx)
 {
-    const tx_execution_t *self = tx->execution;
+    const statement_list_t *self = tx->list;
     while (s_is_answered (self)) {
         int rc = s_end_round (tx);
         if (rc != TXC_OK || self->end == self->set.n)

@@ -28,7 +28,7 @@ enum { CANCEL_MS = 250 };
 
 void tx_set_limit (txc_tx_t *self, uint32_t wait_ms)
 {
-    uint64_t now_ms = runner_now_ms();
+    uint64_t now_ms = shell_now_ms();
     self->wait_ms = wait_ms;
     if (wait_ms == TXC_DEFAULT_WAIT)
         self->limit_ms = (self->deadline_ms > now_ms ? self->deadline_ms : now_ms) + self->options.grace_ms;
@@ -36,26 +36,26 @@ void tx_set_limit (txc_tx_t *self, uint32_t wait_ms)
         self->limit_ms = wait_ms == TXC_FOREVER ? NEVER_MS : now_ms + wait_ms;
 }
 
-static session_event_t s_event (const txc_tx_t *self)
+static client_event_t s_event (const txc_tx_t *self)
 {
     if (self->state == TX_STATE_COMMITTING) {
-        session_event_t event = options_commit_event (&self->options, self->handle, self->limit_ms);
+        client_event_t event = options_commit_event (&self->options, self->handle, self->limit_ms);
         event.rm = enlist_probable_writer (self);
         return event;
     }
     if (self->state == TX_STATE_DETACHING)
-        return (session_event_t){.op = OP_DETACH};
+        return (client_event_t){.op = OP_DETACH};
     if (self->state == TX_STATE_ROLLING_BACK) {
-        uint32_t left_ms = runner_left_ms (self->limit_ms);
-        return (session_event_t){.op = OP_ROLLBACK,
-                                 .timeout_ms = left_ms < ROLLBACK_WAIT_MS ? left_ms : ROLLBACK_WAIT_MS};
+        uint32_t left_ms = shell_left_ms (self->limit_ms);
+        return (client_event_t){.op = OP_ROLLBACK,
+                                .timeout_ms = left_ms < ROLLBACK_WAIT_MS ? left_ms : ROLLBACK_WAIT_MS};
     }
     const script_t *script = &self->enlisted->script;
-    return (session_event_t){.op = OP_ENLIST, .rm = script->rm, .lock = script->lock};
+    return (client_event_t){.op = OP_ENLIST, .rm = script->rm, .lock = script->lock};
 }
 
 /* Makes or continues the operation's call of the session, which keeps the limit by itself. */
-static int s_call_session (txc_tx_t *self)
+static int s_call_core (txc_tx_t *self)
 {
     if (!self->call.waiter)
         tx_begin_call (self, s_event (self));
@@ -98,7 +98,7 @@ static void s_end_shot (txc_tx_t *self, int outcome)
 
 static bool s_is_final (txc_tx_t *self, int rc)
 {
-    int outcome = session_outcome (loop_lock (&self->engine->loop), self->handle);
+    int outcome = client_outcome (loop_lock (&self->engine->loop), self->handle);
     loop_unlock (&self->engine->loop);
     return outcome == rc;
 }
@@ -165,13 +165,13 @@ static int s_rollback_result (txc_tx_t *self, int rc)
 /* What an operation waits for, besides its calls of the session and the sockets of enlisted connections. */
 typedef struct wait {
     uint64_t until_ms;
-    txc_step_t *steps; /* the host must run these */
+    txc_step_t *steps; /* the binding must run these */
 } wait_t;
 
 /* True if the limit allows the operation to wait for a socket. */
 static bool s_may_wait (const txc_tx_t *self, wait_t *wait)
 {
-    if (runner_now_ms() >= self->limit_ms)
+    if (shell_now_ms() >= self->limit_ms)
         return false;
     wait->until_ms = self->limit_ms;
     return true;
@@ -190,7 +190,7 @@ static int s_run_steps (txc_tx_t *self, wait_t *wait)
         if (self->state == TX_STATE_COMMITTING)
             return error_set (&self->error, TXC_UNKNOWN,
                               "the enlisted connection of \"%s\" has not answered yet", rm);
-        enlist_cut_awaited (self);
+        enlist_give_up_awaited (self);
     }
     return TX_WAITS;
 }
@@ -198,7 +198,7 @@ static int s_run_steps (txc_tx_t *self, wait_t *wait)
 static int s_advance_enlist (txc_tx_t *self, wait_t *wait)
 {
     const script_t *script = &self->enlisted->script;
-    if (self->cancel.state == CANCEL_REQUESTED && runner_left_ms (self->limit_ms) > CANCEL_MS)
+    if (self->cancel.state == CANCEL_REQUESTED && shell_left_ms (self->limit_ms) > CANCEL_MS)
         tx_set_limit (self, CANCEL_MS);
     while (s_run_steps (self, wait) == TXC_OK) {
         /* After TXC_ENOTREADY the agent may have a new lock, so the session waits for the next directory. */
@@ -206,7 +206,7 @@ static int s_advance_enlist (txc_tx_t *self, wait_t *wait)
             self->error = script->done.error;
             return script->done.status == WORK_OK ? enlist_succeed (self) : enlist_give_up (self);
         }
-        int rc = s_call_session (self);
+        int rc = s_call_core (self);
         if (rc == TX_WAITS)
             break;
         if (rc != TXC_OK)
@@ -220,8 +220,8 @@ static int s_advance_enlist (txc_tx_t *self, wait_t *wait)
 static int s_advance_end (txc_tx_t *self, wait_t *wait)
 {
     int rc;
-    while ((rc = s_run_steps (self, wait)) == TXC_OK && (rc = s_call_session (self)) != TX_WAITS) {
-        if (rc == SESSION_WORK) {
+    while ((rc = s_run_steps (self, wait)) == TXC_OK && (rc = s_call_core (self)) != TX_WAITS) {
+        if (rc == CLIENT_WORK_IS_DUE) {
             self->error.code = TXC_OK; /* The program must not see this code while the call is pending. */
             enlist_start_work (self);
             continue;
@@ -282,7 +282,7 @@ static int s_advance (txc_tx_t *self, wait_t *wait)
         break;
     default:
         ASSERT (self->state == TX_STATE_EXECUTING);
-        rc = tx_advance_execution (self);
+        rc = statement_list_advance (self);
     }
     if (rc != TX_WAITS)
         self->state = TX_STATE_OPEN;
@@ -317,7 +317,7 @@ static void s_block (txc_tx_t *self, uint64_t until_ms)
         loop_wait (&self->engine->loop, &self->waiter, until_ms);
         return;
     }
-    uint32_t left_ms = runner_left_ms (until_ms);
+    uint32_t left_ms = shell_left_ms (until_ms);
     loop_poll (sockets, n, left_ms < CANCEL_MS ? (int) left_ms : CANCEL_MS);
 }
 
@@ -326,8 +326,8 @@ static int s_step (txc_tx_t *self, bool blocks, txc_step_t **steps)
 {
     int guest_state = guest_enter(), rc;
     tx_disarm (self);
-    /* A host may have taken any time for its steps, and the session still needs time for its answer. */
-    if (self->wait_ms == TXC_DEFAULT_WAIT && enlist_needs_host (self) && !enlist_awaited_rm (self))
+    /* A binding may have taken any time for its steps, and the session still needs time for its answer. */
+    if (self->wait_ms == TXC_DEFAULT_WAIT && enlist_needs_binding (self) && !enlist_awaited_rm (self))
         tx_set_limit (self, TXC_DEFAULT_WAIT);
     wait_t wait;
     while ((rc = s_advance (self, &wait)) == TX_WAITS && !wait.steps) {
@@ -342,7 +342,7 @@ static int s_step (txc_tx_t *self, bool blocks, txc_step_t **steps)
     return rc == TX_WAITS ? TXC_PENDING : rc;
 }
 
-static int s_step_without_host (txc_tx_t *self, bool blocks)
+static int s_step_without_binding (txc_tx_t *self, bool blocks)
 {
     txc_step_t *steps;
     int rc;
@@ -355,7 +355,7 @@ static int s_step_without_host (txc_tx_t *self, bool blocks)
 int tx_operate (txc_tx_t *self, tx_state_t state)
 {
     self->state = state;
-    return s_step_without_host (self, !self->options.nonblocking);
+    return s_step_without_binding (self, !self->options.nonblocking);
 }
 
 bool tx_is_in (const txc_tx_t *self, tx_state_t state)
@@ -372,7 +372,7 @@ static int s_check_pending (txc_tx_t *self)
     return is_usable && self->state < TX_STATE_SUSPENDED ? TXC_OK : tx_enter (self);
 }
 
-static int s_step_with_host (txc_tx_t *self, bool blocks, txc_step_t **steps)
+static int s_step_with_binding (txc_tx_t *self, bool blocks, txc_step_t **steps)
 {
     if (!steps)
         return TXC_EINVAL;
@@ -383,18 +383,18 @@ static int s_step_with_host (txc_tx_t *self, bool blocks, txc_step_t **steps)
 
 int txc_tx_step (txc_tx_t *self, txc_step_t **steps)
 {
-    return s_step_with_host (self, false, steps);
+    return s_step_with_binding (self, false, steps);
 }
 
 int txc_tx_step_wait (txc_tx_t *self, txc_step_t **steps)
 {
-    return s_step_with_host (self, true, steps);
+    return s_step_with_binding (self, true, steps);
 }
 
 int txc_tx_poll (txc_tx_t *self)
 {
     int rc = s_check_pending (self);
-    return rc == TXC_OK ? s_step_without_host (self, false) : rc;
+    return rc == TXC_OK ? s_step_without_binding (self, false) : rc;
 }
 
 int txc_client_fd (txc_client_t *client)
@@ -422,7 +422,7 @@ void txc_client_pause_results (txc_client_t *client, int pauses)
 {
     engine_t *engine = client ? client_engine (client) : NULL;
     if (engine)
-        loop_begin (&engine->loop, &(session_event_t){.op = OP_PAUSE_RESULTS, .pauses = pauses != 0}, NULL);
+        loop_begin (&engine->loop, &(client_event_t){.op = OP_PAUSE_RESULTS, .pauses = pauses != 0}, NULL);
     engine_unref (&engine);
 }
 
@@ -450,12 +450,12 @@ int txc_tx_snapshot_sized (txc_tx_t *self, const char *rms, const txc_snapshot_o
     if (sized_copy (&options, sizeof options, given, size, &self->error) != TXC_OK ||
         s_check_snapshot_options (self, &options) != TXC_OK)
         return tx_refuse (self);
-    session_event_t event = {.op = OP_SNAPSHOT,
-                             .rm = rms,
-                             .timeout_ms = options.wait_ms,
-                             .pause_ms = options.pause_ms,
-                             .flags = (options.during ? FLAG_DURING : 0u) |
-                                      (options.positions ? FLAG_POSITIONS : 0u)};
+    client_event_t event = {.op = OP_SNAPSHOT,
+                            .rm = rms,
+                            .timeout_ms = options.wait_ms,
+                            .pause_ms = options.pause_ms,
+                            .flags = (options.during ? FLAG_DURING : 0u) |
+                                     (options.positions ? FLAG_POSITIONS : 0u)};
     tx_begin_call (self, event);
     return tx_operate (self, TX_STATE_SNAPSHOT);
 }
@@ -471,7 +471,7 @@ int txc_tx_enlist_start_sized (txc_tx_t *self, const char *rm, const txc_connect
     if (sized_copy (&connection, sizeof connection, given, size, &self->error) != TXC_OK ||
         enlist_add (self, rm, &connection) != TXC_OK)
         return tx_refuse (self);
-    tx_set_limit (self, runner_left_ms (self->deadline_ms));
+    tx_set_limit (self, shell_left_ms (self->deadline_ms));
     self->state = TX_STATE_ENLISTING;
     return TXC_OK;
 }

@@ -48,8 +48,8 @@ int txc_tx_is_rollback_only (const txc_tx_t *self)
     MAGIC_CHECK (self, TX_MAGIC);
     if (engine_is_foreign (self->engine))
         return 0;
-    const session_t *session = loop_lock (&self->engine->loop);
-    bool is = session_rollback_only (session, self->handle);
+    const client_t *core = loop_lock (&self->engine->loop);
+    bool is = client_rollback_only (core, self->handle);
     loop_unlock (&self->engine->loop);
     return is;
 }
@@ -109,7 +109,7 @@ bool tx_note_refused_write (txc_tx_t *self)
     return true;
 }
 
-int tx_take (txc_tx_t *self, const session_call_t *call)
+int tx_take (txc_tx_t *self, const client_call_t *call)
 {
     self->error = call->error;
     if (tx_note_refused_write (self) && call->code == TXC_ERM)
@@ -117,16 +117,16 @@ int tx_take (txc_tx_t *self, const session_call_t *call)
     return call->code;
 }
 
-void tx_begin_call (txc_tx_t *self, session_event_t event)
+void tx_begin_call (txc_tx_t *self, client_event_t event)
 {
     ASSERT (!self->call.waiter);
     loop_t *loop = &self->engine->loop;
-    self->call = (session_call_t){.waiter = &self->waiter};
+    self->call = (client_call_t){.waiter = &self->waiter};
     event.tx = self->handle;
     loop_lock (loop);
     if (event.op == OP_COMMIT || event.op == OP_DETACH)
         loop_forbid_cancel (loop, &self->cancel);
-    runner_begin (&loop->runner, &event, &self->call, NULL);
+    shell_begin (&loop->shell, &event, &self->call, NULL);
     loop_unlock (loop);
 }
 
@@ -138,9 +138,9 @@ int tx_end_call (txc_tx_t *self)
     return tx_take (self, &self->call);
 }
 
-int tx_run (txc_tx_t *self, session_event_t *event, blob_t **body)
+int tx_run (txc_tx_t *self, client_event_t *event, blob_t **body)
 {
-    session_call_t call;
+    client_call_t call;
     event->tx = self->handle;
     loop_run (&self->engine->loop, event, &call, NULL);
     int rc = tx_take (self, &call);
@@ -176,7 +176,7 @@ int tx_refuse (txc_tx_t *self)
         return self->outcome = self->error.code;
     }
     errinfo_t reason = self->error;
-    session_event_t event = {.op = OP_SET_ROLLBACK_ONLY, .error = &reason};
+    client_event_t event = {.op = OP_SET_ROLLBACK_ONLY, .error = &reason};
     tx_run (self, &event, NULL);
     self->error = reason;
     return reason.code;
@@ -197,7 +197,7 @@ static void s_take_temporary_error (txc_tx_t *self, const enlisted_t *one, bool 
     copy_text (cause.text, sizeof cause.text, reply.text);
     txc_error_info_t info = client_error_info (&cause, self->gtrid);
     if (txc_error_is_retryable (&info))
-        tx_run (self, &(session_event_t){.op = OP_SET_ROLLBACK_ONLY, .error = &cause}, NULL);
+        tx_run (self, &(client_event_t){.op = OP_SET_ROLLBACK_ONLY, .error = &cause}, NULL);
 }
 
 void tx_find_cause (txc_tx_t *self, bool is_commit)
@@ -220,7 +220,7 @@ int txc_tx_set_rollback_only (txc_tx_t *self, const char *reason)
     errinfo_t error; /* TXC_EPROTO is not retryable, because the program would decide the same again */
     error_set (&error, TXC_EPROTO, "%s",
                reason ? reason : "the program has set the transaction to rollback-only");
-    session_event_t event = {.op = OP_SET_ROLLBACK_ONLY, .error = &error};
+    client_event_t event = {.op = OP_SET_ROLLBACK_ONLY, .error = &error};
     return tx_run (self, &event, NULL);
 }
 

@@ -6,7 +6,7 @@
  *
  *   transaction.c  errors, and calls of the session
  *   statement_list.c    a running list of statements
- *   snapshot.c     the facts of a transaction that reads a cut
+ *   snapshot.c     the facts of a transaction that reads a snapshot
  *   steps.c        the course of each operation, and its waits
  *   exec.c         statements and savepoints
  *   oneshot.c      all statements and the commit in one call
@@ -46,7 +46,7 @@ typedef enum tx_state {
 } tx_state_t;
 
 typedef struct tx_snapshot tx_snapshot_t;
-typedef struct tx_execution tx_execution_t;
+typedef struct statement_list statement_list_t;
 
 struct txc_tx {
     unsigned magic;
@@ -59,17 +59,17 @@ struct txc_tx {
     uint64_t deadline_ms;
     void *data; /* of txc_tx_set_data */
     /* The work */
-    tx_execution_t *execution; /* while txc_tx_exec_list runs, or after a rollback has interrupted it */
-    enlisted_t *enlisted;      /* the application's connections in it */
-    shot_t *shot;              /* while txc_tx_oneshot runs */
-    txc_result_t **results;    /* the argument of the running list or one shot */
-    tx_snapshot_t *snapshot;   /* NULL until txc_tx_snapshot has returned TXC_PENDING or TXC_OK */
+    statement_list_t *list;  /* while txc_tx_exec_list runs, or after a rollback has interrupted it */
+    enlisted_t *enlisted;    /* the application's connections in it */
+    shot_t *shot;            /* while txc_tx_oneshot runs */
+    txc_result_t **results;  /* the argument of the running list or one shot */
+    tx_snapshot_t *snapshot; /* NULL until txc_tx_snapshot has returned TXC_PENDING or TXC_OK */
     enum { TX_ALONE, TX_ROOT, TX_CALLEE } role; /* in calls between services */
     bool has_statements;                        /* a function that runs statements was called */
     /* The started operation */
-    session_call_t call; /* call.waiter is NULL unless the call has begun, and its result was not taken */
-    uint32_t wait_ms;    /* the argument of tx_set_limit */
-    uint64_t limit_ms;   /* when an enlist, a commit or a rollback stops waiting */
+    client_call_t call; /* call.waiter is NULL unless the call has begun, and its result was not taken */
+    uint32_t wait_ms;   /* the argument of tx_set_limit */
+    uint64_t limit_ms;  /* when an enlist, a commit or a rollback stops waiting */
     waiter_t waiter;
     bool is_armed; /* loop_disarm is due */
     cancel_t cancel;
@@ -103,7 +103,7 @@ int tx_refuse (txc_tx_t *self);
 void tx_find_cause (txc_tx_t *self, bool is_commit);
 
 /* Stores the result of a call as the transaction's last error, and returns the code. */
-int tx_take (txc_tx_t *self, const session_call_t *call);
+int tx_take (txc_tx_t *self, const client_call_t *call);
 
 /* A refused write is retryable, as a sign of a failover.  But in a read-only transaction each try fails, so
  * this function makes the last error TXC_EREFUSED there.  True if it has done so. */
@@ -111,7 +111,7 @@ bool tx_note_refused_write (txc_tx_t *self);
 
 /* Runs an operation that the session completes at once; returns its code.  *body, if not NULL, becomes the
  * caller's. */
-int tx_run (txc_tx_t *self, session_event_t *event, blob_t **body);
+int tx_run (txc_tx_t *self, client_event_t *event, blob_t **body);
 
 /* True if the handle is this process's, and in this state.  self can be NULL. */
 bool tx_is_in (const txc_tx_t *self, tx_state_t state);
@@ -125,7 +125,7 @@ int tx_operate (txc_tx_t *self, tx_state_t state);
 void tx_set_limit (txc_tx_t *self, uint32_t wait_ms);
 
 /* Begins the operation's call of the session. */
-void tx_begin_call (txc_tx_t *self, session_event_t event);
+void tx_begin_call (txc_tx_t *self, client_event_t event);
 
 /* Returns the code of that call as tx_take does, or TX_WAITS. */
 int tx_end_call (txc_tx_t *self);
@@ -140,14 +140,14 @@ void tx_disarm (txc_tx_t *self);
 void tx_report_rollback (txc_tx_t *self);
 
 /* Copies the program's statements into tx->execution, or sets the last error.  size: of one statement. */
-int tx_start_execution (txc_tx_t *tx, int n, const txc_statement_t *statements, size_t size);
+int statement_list_start (txc_tx_t *tx, int n, const txc_statement_t *statements, size_t size);
 
 /* Each continues an operation, and returns its result or TX_WAITS. */
-int tx_advance_execution (txc_tx_t *tx);
+int statement_list_advance (txc_tx_t *tx);
 int tx_advance_snapshot (txc_tx_t *self);
 
 /* Frees the execution with its results.  The session must have completed its calls.  *self_p can be NULL. */
-void tx_execution_destroy (tx_execution_t **self_p);
+void statement_list_destroy (statement_list_t **self_p);
 
 void tx_snapshot_destroy (tx_snapshot_t **self_p);
 

@@ -26,7 +26,7 @@ enum { DEFAULT_QUOTA = 1000, DEFAULT_CONNECTIONS = 1000, DEFAULT_TIMEOUT_S = 360
 struct keyring {
     uint64_t digest;
     size_t n;
-    principal_t *owners;
+    principal_t *principals;
 };
 
 static const char *const s_roles[] = {"?", "replica", "agent", "client", "operator", "monitor"};
@@ -147,7 +147,7 @@ static bool s_is_count (const char *text)
 }
 
 /* QUOTA and those after it are numbers, and the others are lists. */
-enum { RM, AT, NAMES, READ, QUOTA, CONNECTIONS, BRANCHES, TIMEOUT, GATES, ATTRIBUTES };
+enum { RM, AT, NAMES, READ, QUOTA, CONNECTIONS, BRANCHES, TIMEOUT, GATEWAYS, ATTRIBUTES };
 
 /* The attributes that can follow the name in a line of the keyring. */
 static const struct {
@@ -172,8 +172,8 @@ static const struct {
                   "write branches=NUMBER once, from 1, for a client or an operator"},
     [TIMEOUT] = {"timeout=", ROLE_CLIENT, ROLE_OPERATOR, s_is_count,
                  "write timeout=SECONDS once, from 1 and without a unit, for a client or an operator"},
-    [GATES] = {"gates=", ROLE_MONITOR, ROLE_MONITOR, s_is_count,
-               "write gates=NUMBER once, from 1, for a monitor"},
+    [GATEWAYS] = {"gates=", ROLE_MONITOR, ROLE_MONITOR, s_is_count,
+                  "write gates=NUMBER once, from 1, for a monitor"},
 };
 
 /* Notes one word behind the name.  NULL, or what is wrong. */
@@ -203,38 +203,39 @@ static uint32_t s_count_or (const char *text, uint32_t otherwise)
 }
 
 /* Reads a line.  NULL, or what is wrong. */
-static const char *s_parse (char *line, principal_t *owner)
+static const char *s_parse (char *line, principal_t *principal)
 {
     char *save, *key = strtok_r (line, SPACES, &save), *role = strtok_r (NULL, SPACES, &save),
                 *name = strtok_r (NULL, SPACES, &save);
     if (!name || !s_is_key (key))
         return "write KEY ROLE NAME [rm=NAME,...] [at=ENDPOINT,...]; a comment begins with '# '";
-    copy_text (owner->key, sizeof owner->key, key);
-    owner->role = role_of_name (role);
-    if (owner->role == ROLE_NONE)
+    copy_text (principal->key, sizeof principal->key, key);
+    principal->role = role_of_name (role);
+    if (principal->role == ROLE_NONE)
         return "the role must be replica, agent, client, operator or monitor";
     if (!name_is_valid (name))
         return "a name must have 1 to 31 characters of a-z, 0-9, '_' and '-'";
-    copy_text (owner->name, sizeof owner->name, name);
+    copy_text (principal->name, sizeof principal->name, name);
     const char *values[ATTRIBUTES] = {"", "", "", "", "", "", "", "", ""}, *wrong;
     for (char *word; (word = strtok_r (NULL, SPACES, &save)) != NULL;)
-        if ((wrong = s_parse_attribute (word, owner->role, values)) != NULL)
+        if ((wrong = s_parse_attribute (word, principal->role, values)) != NULL)
             return wrong;
-    owner->rms = strdup (values[RM]);
-    owner->endpoints = strdup (values[AT]);
-    owner->names = strdup (values[NAMES]);
-    owner->readable = strdup (values[READ]);
-    if (!owner->rms || !owner->endpoints || !owner->names || !owner->readable)
+    principal->rms = strdup (values[RM]);
+    principal->endpoints = strdup (values[AT]);
+    principal->names = strdup (values[NAMES]);
+    principal->readable = strdup (values[READ]);
+    if (!principal->rms || !principal->endpoints || !principal->names || !principal->readable)
         return txc_strerror (TXC_ENOMEM);
-    owner->max_connections = s_count_or (values[CONNECTIONS], DEFAULT_CONNECTIONS);
-    owner->gates = s_count_or (values[GATES], 0);
+    principal->max_connections = s_count_or (values[CONNECTIONS], DEFAULT_CONNECTIONS);
+    principal->gates = s_count_or (values[GATEWAYS], 0);
     uint32_t timeout_s = s_count_or (values[TIMEOUT], DEFAULT_TIMEOUT_S);
-    owner->grant = (key_grant_t){.key = key_digest (owner->key),
-                                 .quota = s_count_or (values[QUOTA], DEFAULT_QUOTA),
-                                 .branches = s_count_or (values[BRANCHES], 0),
-                                 .timeout_ms = timeout_s < UINT32_MAX / 1000 ? 1000 * timeout_s : UINT32_MAX,
-                                 .is_operator = owner->role == ROLE_OPERATOR};
-    owner->id = principal_id (owner->role, owner->name);
+    principal->grant =
+        (key_grant_t){.key = key_digest (principal->key),
+                      .quota = s_count_or (values[QUOTA], DEFAULT_QUOTA),
+                      .branches = s_count_or (values[BRANCHES], 0),
+                      .timeout_ms = timeout_s < UINT32_MAX / 1000 ? 1000 * timeout_s : UINT32_MAX,
+                      .is_operator = principal->role == ROLE_OPERATOR};
+    principal->id = principal_id (principal->role, principal->name);
     return NULL;
 }
 
@@ -248,26 +249,27 @@ static void s_principal_fini (principal_t *self)
 
 const char *keyring_check (const char *line)
 {
-    principal_t owner = {.role = ROLE_NONE};
+    principal_t principal = {.role = ROLE_NONE};
     char *copy = mem_strdup (line);
-    const char *wrong = s_parse (copy, &owner);
+    const char *wrong = s_parse (copy, &principal);
     free (copy);
-    s_principal_fini (&owner);
+    s_principal_fini (&principal);
     return wrong;
 }
 
-/* Adds an owner.  Returns NULL, or what is wrong. */
-static const char *s_add (keyring_t *self, const principal_t *owner)
+/* Adds a principal.  Returns NULL, or what is wrong. */
+static const char *s_add (keyring_t *self, const principal_t *principal)
 {
-    if (keyring_find (self, owner->key))
+    if (keyring_find (self, principal->key))
         return "another line has the same key";
     if ((self->n & (self->n - 1)) == 0) {
-        principal_t *owners = realloc (self->owners, (self->n ? 2 * self->n : 1) * sizeof *owners);
-        if (!owners)
+        principal_t *principals =
+            realloc (self->principals, (self->n ? 2 * self->n : 1) * sizeof *principals);
+        if (!principals)
             return txc_strerror (TXC_ENOMEM);
-        self->owners = owners;
+        self->principals = principals;
     }
-    self->owners[self->n++] = *owner;
+    self->principals[self->n++] = *principal;
     return NULL;
 }
 
@@ -276,12 +278,12 @@ static const char *s_add_lines (keyring_t *self, char *text, unsigned *number)
 {
     const char *wrong = NULL;
     for (char *line; !wrong && (line = s_line (&text, number)) != NULL;) {
-        principal_t owner = {.role = ROLE_NONE};
-        wrong = s_parse (line, &owner);
+        principal_t principal = {.role = ROLE_NONE};
+        wrong = s_parse (line, &principal);
         if (!wrong)
-            wrong = s_add (self, &owner);
+            wrong = s_add (self, &principal);
         if (wrong)
-            s_principal_fini (&owner);
+            s_principal_fini (&principal);
     }
     return wrong;
 }
@@ -321,13 +323,13 @@ blob_t *keyring_export_agents (const keyring_t *self)
 {
     buffer_t text = {0};
     for (size_t i = 0; i < self->n; i++) {
-        const principal_t *owner = &self->owners[i];
-        if (owner->role != ROLE_AGENT)
+        const principal_t *principal = &self->principals[i];
+        if (principal->role != ROLE_AGENT)
             continue;
-        s_append (&text, "\n", owner->key);
-        s_append (&text, " agent ", owner->name);
-        s_append (&text, " rm=", owner->rms);
-        s_append (&text, " at=", owner->endpoints);
+        s_append (&text, "\n", principal->key);
+        s_append (&text, " agent ", principal->name);
+        s_append (&text, " rm=", principal->rms);
+        s_append (&text, " at=", principal->endpoints);
     }
     buffer_add (&text, "\n", 1);
     blob_t *lines = blob_new (text.bytes, text.size);
@@ -340,15 +342,15 @@ static void s_move_agents (keyring_t *self, keyring_t *other)
 {
     size_t n_kept = 0;
     for (size_t i = 0; i < self->n; i++)
-        if (self->owners[i].role == ROLE_AGENT)
-            s_principal_fini (&self->owners[i]);
+        if (self->principals[i].role == ROLE_AGENT)
+            s_principal_fini (&self->principals[i]);
         else
-            self->owners[n_kept++] = self->owners[i];
+            self->principals[n_kept++] = self->principals[i];
     self->n = n_kept;
     for (size_t i = 0; i < other->n; i++)
-        if (other->owners[i].role == ROLE_AGENT) {
-            self->owners[self->n++] = other->owners[i];
-            other->owners[i] = (principal_t){.role = ROLE_NONE};
+        if (other->principals[i].role == ROLE_AGENT) {
+            self->principals[self->n++] = other->principals[i];
+            other->principals[i] = (principal_t){.role = ROLE_NONE};
         }
 }
 
@@ -358,14 +360,15 @@ bool keyring_import_agents (keyring_t *self, const blob_t *lines)
     keyring_t *other = calloc (1, sizeof *other);
     char *text = strndup ((const char *) blob_data (lines), blob_size (lines));
     bool is_valid = other && text && !s_add_lines (other, text, &number);
-    principal_t *owners = is_valid ? realloc (self->owners, (self->n + other->n + 1) * sizeof *owners) : NULL;
-    if (owners) {
-        self->owners = owners;
+    principal_t *principals =
+        is_valid ? realloc (self->principals, (self->n + other->n + 1) * sizeof *principals) : NULL;
+    if (principals) {
+        self->principals = principals;
         s_move_agents (self, other);
     }
     free (text);
     keyring_destroy (&other);
-    return owners != NULL;
+    return principals != NULL;
 }
 
 void keyring_destroy (keyring_t **self_p)
@@ -375,8 +378,8 @@ void keyring_destroy (keyring_t **self_p)
         return;
     *self_p = NULL;
     for (size_t i = 0; i < self->n; i++)
-        s_principal_fini (&self->owners[i]);
-    free (self->owners);
+        s_principal_fini (&self->principals[i]);
+    free (self->principals);
     free (self);
 }
 
@@ -393,7 +396,7 @@ uint64_t keyring_digest_of (const char *text, size_t size)
 bool keyring_has_agent_for (const keyring_t *self, const char *rm)
 {
     for (size_t i = 0; i < self->n; i++)
-        if (self->owners[i].role == ROLE_AGENT && principal_has_rm (&self->owners[i], rm))
+        if (self->principals[i].role == ROLE_AGENT && principal_has_rm (&self->principals[i], rm))
             return true;
     return false;
 }
@@ -401,21 +404,21 @@ bool keyring_has_agent_for (const keyring_t *self, const char *rm)
 const principal_t *keyring_find (const keyring_t *self, const char *key)
 {
     for (size_t i = 0; i < self->n; i++)
-        if (strcmp (self->owners[i].key, key) == 0)
-            return &self->owners[i];
+        if (strcmp (self->principals[i].key, key) == 0)
+            return &self->principals[i];
     return NULL;
 }
 
 const principal_t *keyring_nth (const keyring_t *self, size_t i)
 {
-    return i < self->n ? &self->owners[i] : NULL;
+    return i < self->n ? &self->principals[i] : NULL;
 }
 
 bool keyring_has_all (const keyring_t *self, const keyring_t *old)
 {
     for (size_t i = 0; i < old->n; i++) {
-        const principal_t *owner = keyring_find (self, old->owners[i].key);
-        if (!owner || owner->id != old->owners[i].id)
+        const principal_t *principal = keyring_find (self, old->principals[i].key);
+        if (!principal || principal->id != old->principals[i].id)
             return false;
     }
     return true;
@@ -425,11 +428,11 @@ const principal_t *keyring_at (const keyring_t *self, const char *endpoint, unsi
 {
     unsigned count = 0;
     for (size_t i = 0; i < self->n; i++)
-        count += s_has (self->owners[i].endpoints, endpoint);
+        count += s_has (self->principals[i].endpoints, endpoint);
     turn = count ? turn % count : 0;
     for (size_t i = self->n; i-- > 0;)
-        if (s_has (self->owners[i].endpoints, endpoint) && turn-- == 0)
-            return &self->owners[i];
+        if (s_has (self->principals[i].endpoints, endpoint) && turn-- == 0)
+            return &self->principals[i];
     return NULL;
 }
 

@@ -31,17 +31,17 @@ const char *role_name (role_t role);
 /* ROLE_NONE if there is no such role. */
 role_t role_of_name (const char *name);
 
-/* The owner of a key. */
+/* The principal of a key. */
 typedef struct principal {
     char key[KEY_TEXT + 1]; /* public */
     role_t role;
     char name[AGENT_NAME_MAX + 1];
-    uint64_t id;     /* digest of role and name, so it is the same for all keys of this owner; never 0 */
+    uint64_t id;     /* digest of role and name, so it is the same for all keys of this principal; never 0 */
     char *rms;       /* separated by commas; "": none */
     char *endpoints; /* the endpoints of a replica or an agent, separated by commas */
     char *names;     /* prefixes of the entries and locks that it may use, separated by commas */
     char *readable;  /* prefixes of further entries that the key may only read, separated by commas */
-    uint32_t max_connections; /* to one daemon, for all keys of this owner together */
+    uint32_t max_connections; /* to one daemon, for all keys of this principal together */
     uint32_t gates;           /* the number of txgates with this key that txctl verify expects */
     key_grant_t grant;
 } principal_t;
@@ -72,29 +72,30 @@ uint64_t keyring_digest_of (const char *text, size_t size);
 /* True if the line of an agent names this resource manager. */
 bool keyring_has_agent_for (const keyring_t *self, const char *rm);
 
-/* Returns the owner of a key, or NULL.  Valid as long as the keyring. */
+/* Returns the principal of a key, or NULL.  Valid as long as the keyring. */
 const principal_t *keyring_find (const keyring_t *self, const char *key);
 
-/* Returns the owner of the i-th key, or NULL after the last one. */
+/* Returns the principal of the i-th key, or NULL after the last one. */
 const principal_t *keyring_nth (const keyring_t *self, size_t i);
 
-/* True if every key of `old` still has the same owner here. */
+/* True if every key of `old` still has the same principal here. */
 bool keyring_has_all (const keyring_t *self, const keyring_t *old);
 
-/* Returns one of the owners whose line names this endpoint, NULL if there is none.  turn: 0, 1, ...: goes
+/* Returns one of the principals whose line names this endpoint, NULL if there is none.  turn: 0, 1, ...: goes
  * round among them, from the last line to the first. */
 const principal_t *keyring_at (const keyring_t *self, const char *endpoint, unsigned turn);
 
 /* Returns principal_t.id for this role and name. */
 uint64_t principal_id (role_t role, const char *name);
 
-/* True if the owner's line names this resource manager. */
+/* True if the principal's line names this resource manager. */
 bool principal_has_rm (const principal_t *self, const char *rm);
 
 /* The same for an endpoint. */
 bool principal_is_at (const principal_t *self, const char *endpoint);
 
-/* True if the owner may change or lock this name; or, unless `changes`, read all names that begin with it. */
+/* True if the principal may change or lock this name; or, unless `changes`, read all names that begin with
+ * it. */
 bool principal_may_use (const principal_t *self, const char *name, bool changes);
 
 typedef struct key_pair {
@@ -110,8 +111,8 @@ bool key_draw (key_pair_t *pair);
 /* Reads a secret key.  TXC_OK; TXC_EIO; TXC_ECONFIG: the file has no valid key, or everybody can read it. */
 int key_load (const char *file, key_pair_t *pair, errinfo_t *error);
 
-/* Makes a new key pair, and writes the secret key to a new file that only its owner can read.  whose: for the
- * comment in the file.  TXC_OK; TXC_ELOCKED: the file exists, and is unchanged; TXC_EIO. */
+/* Makes a new key pair, and writes the secret key to a new file that only its principal can read.  whose: for
+ * the comment in the file.  TXC_OK; TXC_ELOCKED: the file exists, and is unchanged; TXC_EIO. */
 int key_create (const char *file, const char *whose, key_pair_t *pair, errinfo_t *error);
 
 /* Returns key_grant_t.key for a public key. */

@@ -38,7 +38,7 @@ net_t *net_new (const net_config_t *config)
     if (!self->config.queue)
         self->config.queue = 256;
     self->context = context;
-    self->hosts_due_ms = self->calls_due_ms = UINT64_MAX;
+    self->hosts_due_ms = self->links_due_ms = UINT64_MAX;
     uint64_t seed;
     if (getrandom (&seed, sizeof seed, 0) != sizeof seed)
         seed = (uint64_t) (uintptr_t) self ^ (uint64_t) time (NULL);
@@ -50,7 +50,7 @@ net_t *net_new (const net_config_t *config)
 
 static void s_free (net_t *self)
 {
-    for (size_t i = 0; i < self->n_calls; i++)
+    for (size_t i = 0; i < self->n_links; i++)
         free (self->calls[i]->call);
     net_free_keys (self);
     LIST_EACH (&self->pending, node) {
@@ -70,7 +70,7 @@ static void s_free (net_t *self)
     free (self);
 }
 
-static void s_close_call (const net_t *self, route_t *route)
+static void s_close_link (const net_t *self, route_t *route)
 {
     outgoing_t *call = route->call;
     socket_t *socket = route->socket;
@@ -89,8 +89,8 @@ void net_destroy (net_t **self_p)
     MAGIC_CHECK (self, MAGIC);
     net_flush (self);
     socket_destroy (&self->listener, self->config.linger_ms);
-    for (size_t i = 0; i < self->n_calls; i++)
-        s_close_call (self, self->calls[i]);
+    for (size_t i = 0; i < self->n_links; i++)
+        s_close_link (self, self->calls[i]);
     if (self->secure)
         socket_destroy (&self->secure->zap, 0);
     while (zmq_ctx_term (self->context) != 0 && errno == EINTR)
@@ -153,23 +153,23 @@ const char *net_endpoint (const net_t *self, size_t index)
 }
 
 /* Makes the route for a new socket, and takes socket and call.  NULL: there is no memory. */
-static route_t *s_add_call (net_t *self, const char *endpoint, socket_t *socket, outgoing_t *call)
+static route_t *s_add_link (net_t *self, const char *endpoint, socket_t *socket, outgoing_t *call)
 {
     endpoint_t parsed;
     bool is_named = endpoint_parse (endpoint, false, &parsed, NULL) == TXC_OK && parsed.is_named;
     host_t *host = is_named ? host_new (&parsed, &self->config) : NULL;
-    route_t **calls = realloc (self->calls, (self->n_calls + 1) * sizeof *calls);
+    route_t **calls = realloc (self->calls, (self->n_links + 1) * sizeof *calls);
     if (calls)
         self->calls = calls;
-    route_t *route = calls && (host || !is_named) ? routes_call (&self->routes, socket) : NULL;
+    route_t *route = calls && (host || !is_named) ? routes_link (&self->routes, socket) : NULL;
     if (!route) {
-        s_close_call (self, &(route_t){.socket = socket, .call = call, .host = host});
+        s_close_link (self, &(route_t){.socket = socket, .call = call, .host = host});
         free (call);
         return NULL;
     }
     route->call = call;
     route->host = host;
-    self->calls[self->n_calls++] = route;
+    self->calls[self->n_links++] = route;
     return route;
 }
 
@@ -178,11 +178,11 @@ static uint64_t s_connect (net_t *self, const char *endpoint, bool fresh, errinf
     MAGIC_CHECK (self, MAGIC);
     errinfo_t unused = {0};
     error = error ? error : &unused;
-    const principal_t *owner = NULL;
+    const principal_t *principal = NULL;
     outgoing_t *call = NULL;
     if (self->secure && strncmp (endpoint, "tcp://", 6) == 0) {
-        owner = net_expect (self, endpoint, 0, error);
-        if (!owner)
+        principal = net_expect (self, endpoint, 0, error);
+        if (!principal)
             return 0;
         call = calloc (1, sizeof *call);
         if (!call) {
@@ -190,14 +190,14 @@ static uint64_t s_connect (net_t *self, const char *endpoint, bool fresh, errinf
             return 0;
         }
         copy_text (call->endpoint, sizeof call->endpoint, endpoint);
-        call->pause_ms = CALL_PAUSE_MS;
+        call->pause_ms = RECONNECT_PAUSE_MS;
     }
-    socket_t *socket = net_open (self, endpoint, fresh, call, owner, error);
+    socket_t *socket = net_open (self, endpoint, fresh, call, principal, error);
     if (!socket) {
         free (call);
         return 0;
     }
-    route_t *route = s_add_call (self, endpoint, socket, call);
+    route_t *route = s_add_link (self, endpoint, socket, call);
     if (!route) {
         error_no_memory (error);
         return 0;
@@ -207,7 +207,7 @@ static uint64_t s_connect (net_t *self, const char *endpoint, bool fresh, errinf
         host_use (route->host, socket);
         self->hosts_due_ms = 0;
     }
-    net_set_key (route, owner);
+    net_set_key (route, principal);
     return route->number;
 }
 
@@ -241,12 +241,12 @@ bool net_is_blocked (const net_t *self, uint64_t number)
 void net_disconnect (net_t *self, uint64_t number)
 {
     MAGIC_CHECK (self, MAGIC);
-    for (size_t i = 0; i < self->n_calls; i++) {
+    for (size_t i = 0; i < self->n_links; i++) {
         route_t *route = self->calls[i];
         if (route->number != number)
             continue;
-        self->calls[i] = self->calls[--self->n_calls];
-        s_close_call (self, route);
+        self->calls[i] = self->calls[--self->n_links];
+        s_close_link (self, route);
         free (route->call);
         net_forget (self, route);
         return;
@@ -258,7 +258,7 @@ void net_disconnect (net_t *self, uint64_t number)
 static void s_look_at_hosts (net_t *self, uint64_t now_ms)
 {
     self->hosts_due_ms = UINT64_MAX;
-    for (size_t i = 0; i < self->n_calls; i++) {
+    for (size_t i = 0; i < self->n_links; i++) {
         host_t *host = self->calls[i]->host;
         uint64_t due_ms = host ? now_ms + host_look (host, net_now_ms()) : UINT64_MAX;
         if (due_ms < self->hosts_due_ms)
@@ -287,8 +287,8 @@ void net_flush (net_t *self)
 void net_flush_due (net_t *self, uint64_t now_ms)
 {
     MAGIC_CHECK (self, MAGIC);
-    uint32_t again_ms = self->secure ? net_look_at_calls (self) : 0;
-    self->calls_due_ms = again_ms ? now_ms + again_ms : UINT64_MAX;
+    uint32_t again_ms = self->secure ? net_look_at_links (self) : 0;
+    self->links_due_ms = again_ms ? now_ms + again_ms : UINT64_MAX;
     if (self->hosts_due_ms <= now_ms)
         s_look_at_hosts (self, now_ms);
     if (self->reports > REPORTS_IN_WINDOW)
@@ -313,7 +313,7 @@ uint64_t net_next_ms (const net_t *self)
         uint64_t due_ms = route->may_wait ? route->due_ms : 0;
         /* A flush schedules the next check of the handshake.  If none is scheduled, a flush is due now. */
         if (net_awaits_handshake (route))
-            due_ms = self->calls_due_ms == UINT64_MAX ? 0 : self->calls_due_ms;
+            due_ms = self->links_due_ms == UINT64_MAX ? 0 : self->links_due_ms;
         else if (s_awaits_connection (route))
             continue;
         next = due_ms < next ? due_ms : next;
@@ -325,7 +325,7 @@ uint64_t net_next_ms (const net_t *self)
 
 static void s_malformed (net_t *self, uint64_t route, size_t size, const char *why)
 {
-    const principal_t *sender = net_owner (self, self->sender);
+    const principal_t *sender = net_principal (self, self->sender);
     self->counters.malformed++;
     net_report (self, "peer %" PRIu64 "%s%s: ignored a frame of %zu bytes: %s (%" PRIu64 " so far)", route,
                 sender ? ", " : "", sender ? sender->name : "", size, why, self->counters.malformed);
@@ -361,7 +361,7 @@ static void s_visit_message (void *arg, const msg_t *message)
     s_visit_t *self = arg;
     /* The key is looked up for each message, because a visit can read the keyring again. */
     const char *key = self->net->sender;
-    const principal_t *sender = *key ? net_owner (self->net, key) : NULL;
+    const principal_t *sender = *key ? net_principal (self->net, key) : NULL;
     if (*key && !sender)
         return;
     const char *why = sender ? role_refuses (sender, self->net->secure->role, message) : NULL;
@@ -439,9 +439,9 @@ int net_receive (net_t *self, net_visit_fn *visit, void *arg, int budget)
     int frames = 0;
     net_answer_handshakes (self);
     /* Reads one frame from each socket in turn, so that a busy peer does not block the others. */
-    for (size_t idle = 0; frames < budget && idle <= self->n_calls; self->next++) {
-        size_t turn = self->next % (self->n_calls + 1);
-        route_t *call = turn < self->n_calls ? self->calls[turn] : NULL;
+    for (size_t idle = 0; frames < budget && idle <= self->n_links; self->next++) {
+        size_t turn = self->next % (self->n_links + 1);
+        route_t *call = turn < self->n_links ? self->calls[turn] : NULL;
         if (s_receive_one (self, call, visit, arg)) {
             frames++;
             idle = 0;
@@ -456,14 +456,14 @@ int net_receive (net_t *self, net_visit_fn *visit, void *arg, int budget)
 
 static socket_t *s_nth_socket (const net_t *self, size_t i)
 {
-    return i < self->n_calls    ? self->calls[i]->socket
-           : i == self->n_calls ? self->listener
+    return i < self->n_links    ? self->calls[i]->socket
+           : i == self->n_links ? self->listener
                                 : self->secure->zap;
 }
 
 static size_t s_n_sockets (const net_t *self)
 {
-    return self->n_calls + (self->listener ? 1 : 0) + (self->secure && self->secure->zap ? 1 : 0);
+    return self->n_links + (self->listener ? 1 : 0) + (self->secure && self->secure->zap ? 1 : 0);
 }
 
 size_t net_n_fds (const net_t *self)
@@ -519,5 +519,5 @@ void net_counters (const net_t *self, net_counters_t *counters)
 {
     MAGIC_CHECK (self, MAGIC);
     *counters = self->counters;
-    counters->routes = self->routes.n_peers + (uint32_t) self->n_calls;
+    counters->routes = self->routes.n_peers + (uint32_t) self->n_links;
 }

@@ -57,11 +57,11 @@ int net_use_client_key (net_t *self, const char *key, const char *keyring, errin
 /* Returns the keyring, or NULL if no keys are used.  Valid until the keyring is read again. */
 const keyring_t *net_keys (const net_t *self);
 
-/* Returns the owner of a key, NULL if the keyring does not have it, or if no keys are used. */
-const principal_t *net_owner (const net_t *self, const char *key);
+/* Returns the principal of a key, NULL if the keyring does not have it, or if no keys are used. */
+const principal_t *net_principal (const net_t *self, const char *key);
 
-/* Reads the keyring again.  On error, the old one stays.  If a key is missing or has another owner, all TCP
- * connections to this process are cut, which takes a few milliseconds.  Must not be called inside of
+/* Reads the keyring again.  On error, the old one stays.  If a key is missing or has another principal, all
+ * TCP connections to this process are cut, which takes a few milliseconds.  Must not be called inside of
  * net_receive.  TXC_OK (also without keys), TXC_ECONFIG, or an error of net_bind. */
 int net_reload_keyring (net_t *self, errinfo_t *error);
 
@@ -79,8 +79,9 @@ const char *net_key_file (const net_t *self);
  * at most once a second, and returns false in between. */
 bool net_keyring_has_changed (net_t *self, uint64_t now_ms);
 
-/* Returns the owner of the key with which the present message came.  Must be called inside of net_receive's
- * visit.  NULL: the peer needed none (ipc, or no keys are used).  Valid until the keyring is read again. */
+/* Returns the principal of the key with which the present message came.  Must be called inside of
+ * net_receive's visit.  NULL: the peer needed none (ipc, or no keys are used).  Valid until the keyring is
+ * read again. */
 const principal_t *net_sender (const net_t *self);
 
 /* True if the keyring has a line with this name. */

@@ -16,8 +16,8 @@
 
 enum {
     MAGIC = 0x6e65742e,
-    SPARE_FRAMES = 16, /* frames that are kept for later messages */
-    CALL_PAUSE_MS = 40 /* before a connection is tried again with keys; doubles each time */
+    SPARE_FRAMES = 16,      /* frames that are kept for later messages */
+    RECONNECT_PAUSE_MS = 40 /* before a connection is tried again with keys; doubles each time */
 };
 
 /* A connection with keys, which is made anew when a handshake fails. */
@@ -45,7 +45,7 @@ struct net {
     uint32_t sweep_at;    /* with this many peers, the closed connections are forgotten */
     list_t pending;       /* routes with a frame to send */
     route_t **calls;      /* routes with their own socket */
-    size_t n_calls, next; /* next: the socket that is read first in the next round */
+    size_t n_links, next; /* next: the socket that is read first in the next round */
     char **endpoints;
     size_t n_endpoints;
     frame_t *spare[SPARE_FRAMES];
@@ -60,7 +60,7 @@ struct net {
     secure_t *secure;                    /* NULL: without keys */
     uint64_t hosts_due_ms; /* when to look at the hosts, by the clock of net_flush_due; UINT64_MAX: there are
                               none */
-    uint64_t calls_due_ms; /* when to look at the handshakes for which messages wait, by the same clock */
+    uint64_t links_due_ms; /* when to look at the handshakes for which messages wait, by the same clock */
     unsigned version;
     char last_error[TEXT_MAX + 1];
 };
@@ -97,28 +97,29 @@ bool net_probe (net_t *self, route_t *route);
 /* Listens on an endpoint, which was checked.  Returns as net_bind. */
 int net_listen (net_t *self, const char *endpoint, const endpoint_t *parsed, errinfo_t *error);
 
-/* Opens a socket to an endpoint.  call: NULL without keys; owner: of the key that is expected there; NULL:
- * the socket leads nowhere for now.  A socket for a host name is connected by host_use.  NULL with error set.
+/* Opens a socket to an endpoint.  call: NULL without keys; principal: of the key that is expected there;
+ * NULL: the socket leads nowhere for now.  A socket for a host name is connected by host_use.  NULL with
+ * error set.
  */
-socket_t *net_open (net_t *self, const char *endpoint, bool fresh, outgoing_t *call, const principal_t *owner,
-                    errinfo_t *error);
+socket_t *net_open (net_t *self, const char *endpoint, bool fresh, outgoing_t *call,
+                    const principal_t *principal, errinfo_t *error);
 
 /* --- net_keys.c */
 
 void net_free_keys (net_t *self);
 
-/* Returns the owner of the key that this endpoint is expected to have; NULL with error set. */
+/* Returns the principal of the key that this endpoint is expected to have; NULL with error set. */
 const principal_t *net_expect (net_t *self, const char *endpoint, unsigned turn, errinfo_t *error);
 
-/* owner NULL: the peer needs no key. */
-void net_set_key (route_t *route, const principal_t *owner);
+/* principal NULL: the peer needs no key. */
+void net_set_key (route_t *route, const principal_t *principal);
 
 /* True if the route keeps its messages, because a handshake with the wrong key would lose them. */
 bool net_awaits_handshake (const route_t *route);
 
 /* Looks after the connections with keys: ZeroMQ gives up one that was refused, and tries for ever with a key
  * that is wrong.  Returns after how many milliseconds to call it again, or 0 if no message waits for that. */
-uint32_t net_look_at_calls (net_t *self);
+uint32_t net_look_at_links (net_t *self);
 
 /* --- net_peers.c */
 

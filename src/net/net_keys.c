@@ -30,22 +30,22 @@ static void s_set_last_error (net_t *self, const char *text)
     net_report (self, "%s", text);
 }
 
-void net_set_key (route_t *route, const principal_t *owner)
+void net_set_key (route_t *route, const principal_t *principal)
 {
-    copy_text (route->key, sizeof route->key, owner ? owner->key : "");
-    route->owner = owner ? owner->id : 0;
+    copy_text (route->key, sizeof route->key, principal ? principal->key : "");
+    route->principal = principal ? principal->id : 0;
 }
 
 const principal_t *net_expect (net_t *self, const char *endpoint, unsigned turn, errinfo_t *error)
 {
-    const principal_t *owner = keyring_at (self->secure->keyring, endpoint, turn);
-    if (!owner && self->secure->follow && net_reload_keyring (self, NULL) == TXC_OK)
-        owner = keyring_at (self->secure->keyring, endpoint, turn);
-    if (!owner) {
+    const principal_t *principal = keyring_at (self->secure->keyring, endpoint, turn);
+    if (!principal && self->secure->follow && net_reload_keyring (self, NULL) == TXC_OK)
+        principal = keyring_at (self->secure->keyring, endpoint, turn);
+    if (!principal) {
         error_set (error, TXC_ECONFIG, "%.127s: no line of the keyring has at= with this endpoint", endpoint);
         s_set_last_error (self, error->text);
     }
-    return owner;
+    return principal;
 }
 
 void net_free_keys (net_t *self)
@@ -62,8 +62,8 @@ void net_free_keys (net_t *self)
 
 static void s_know_role (secure_t *secure)
 {
-    const principal_t *owner = keyring_find (secure->keyring, secure->pair.public_key);
-    secure->role = owner ? owner->role : ROLE_NONE;
+    const principal_t *principal = keyring_find (secure->keyring, secure->pair.public_key);
+    secure->role = principal ? principal->role : ROLE_NONE;
 }
 
 /* Returns a number that changes when the file is written or replaced, also behind a symbolic link. */
@@ -80,25 +80,25 @@ static uint64_t s_stamp (const char *file)
 int net_use_keys (net_t *self, const char *key, const char *keyring, bool follow, errinfo_t *error)
 {
     MAGIC_CHECK (self, MAGIC);
-    ASSERT (!self->secure && !self->listener && self->n_calls == 0);
+    ASSERT (!self->secure && !self->listener && self->n_links == 0);
     key_pair_t pair;
     uint64_t stamp = s_stamp (keyring);
     int rc = key_load (key, &pair, error);
-    keyring_t *owners = rc == TXC_OK ? keyring_load (keyring, error) : NULL;
-    if (!owners)
+    keyring_t *principals = rc == TXC_OK ? keyring_load (keyring, error) : NULL;
+    if (!principals)
         return TXC_ECONFIG;
     char *file = strdup (keyring), *key_file = strdup (key);
     self->secure = file && key_file ? malloc (sizeof *self->secure) : NULL;
     if (!self->secure) {
         free (file);
         free (key_file);
-        keyring_destroy (&owners);
+        keyring_destroy (&principals);
         return error_no_memory (error);
     }
     *self->secure = (secure_t){.pair = pair,
                                .key_file = key_file,
                                .file = file,
-                               .keyring = owners,
+                               .keyring = principals,
                                .stamp = stamp,
                                .follow = follow};
     s_know_role (self->secure);
@@ -128,14 +128,14 @@ const keyring_t *net_keys (const net_t *self)
     return self->secure ? self->secure->keyring : NULL;
 }
 
-const principal_t *net_owner (const net_t *self, const char *key)
+const principal_t *net_principal (const net_t *self, const char *key)
 {
     MAGIC_CHECK (self, MAGIC);
     return self->secure ? keyring_find (self->secure->keyring, key) : NULL;
 }
 
 /* Connects again, and expects the key whose turn it is.  The old socket's queue is lost. */
-static void s_call_again (net_t *self, route_t *route)
+static void s_reconnect (net_t *self, route_t *route)
 {
     outgoing_t *call = route->call;
     errinfo_t error;
@@ -144,10 +144,10 @@ static void s_call_again (net_t *self, route_t *route)
         net_reload_keyring (self, &error);
     call->monitor = NULL;
     call->accepted = false;
-    const principal_t *owner = net_expect (self, call->endpoint, call->turn, &error);
+    const principal_t *principal = net_expect (self, call->endpoint, call->turn, &error);
     socket_t *old = route->socket,
-             *socket = net_open (self, call->endpoint, route->is_fresh, call, owner, &error);
-    call->due_ms = owner && socket ? 0 : net_now_ms() + PAUSE_MAX_MS;
+             *socket = net_open (self, call->endpoint, route->is_fresh, call, principal, &error);
+    call->due_ms = principal && socket ? 0 : net_now_ms() + PAUSE_MAX_MS;
     if (!socket) {
         call->monitor = monitor;
         return;
@@ -158,11 +158,11 @@ static void s_call_again (net_t *self, route_t *route)
     if (route->host) {
         if (!net_awaits_handshake (route))
             net_drop_frame (self, route); /* this frame stood in for the old socket's queue */
-        host_use (route->host, owner ? socket : NULL);
+        host_use (route->host, principal ? socket : NULL);
         self->hosts_due_ms = 0;
     }
-    if (owner) /* otherwise the socket leads nowhere */
-        net_set_key (route, owner);
+    if (principal) /* otherwise the socket leads nowhere */
+        net_set_key (route, principal);
     self->version++;
 }
 
@@ -170,7 +170,7 @@ static void s_look (net_t *self, route_t *route, uint64_t now_ms)
 {
     outgoing_t *call = route->call;
     if (call->due_ms && call->due_ms <= now_ms) {
-        s_call_again (self, route);
+        s_reconnect (self, route);
         return;
     }
     errinfo_t error;
@@ -179,7 +179,7 @@ static void s_look (net_t *self, route_t *route, uint64_t now_ms)
         call->refused = result == HANDSHAKE_REFUSED;
         if (call->accepted) {
             call->due_ms = 0;
-            call->pause_ms = CALL_PAUSE_MS;
+            call->pause_ms = RECONNECT_PAUSE_MS;
             self->last_error[0] = call->last_error[0] = '\0';
             continue;
         }
@@ -220,11 +220,11 @@ static uint32_t s_pause_ms (const outgoing_t *call, uint64_t now_ms)
     return pause_ms < LOOK_WAITING_MS ? (uint32_t) pause_ms : LOOK_WAITING_MS;
 }
 
-uint32_t net_look_at_calls (net_t *self)
+uint32_t net_look_at_links (net_t *self)
 {
     uint64_t now_ms = net_now_ms();
     uint32_t again_ms = 0;
-    for (size_t i = 0; i < self->n_calls; i++) {
+    for (size_t i = 0; i < self->n_links; i++) {
         route_t *route = self->calls[i];
         outgoing_t *call = route->call;
         if (call && now_ms >= call->look_ms) {
@@ -264,7 +264,7 @@ static int s_cut (net_t *self, errinfo_t *error)
  * socket must not be closed while its messages are received. */
 static void s_leave_revoked (net_t *self)
 {
-    for (size_t i = 0; i < self->n_calls; i++) {
+    for (size_t i = 0; i < self->n_links; i++) {
         outgoing_t *call = self->calls[i]->call;
         if (call && call->monitor && !keyring_find (self->secure->keyring, self->calls[i]->key)) {
             call->due_ms = 1;
@@ -337,17 +337,17 @@ bool net_keyring_has_changed (net_t *self, uint64_t now_ms)
 const principal_t *net_sender (const net_t *self)
 {
     MAGIC_CHECK (self, MAGIC);
-    const principal_t *owner = self->sender[0] ? net_owner (self, self->sender) : NULL;
-    INVARIANT (owner || !self->sender[0]); /* NULL would give the sender every right */
-    return owner;
+    const principal_t *principal = self->sender[0] ? net_principal (self, self->sender) : NULL;
+    INVARIANT (principal || !self->sender[0]); /* NULL would give the sender every right */
+    return principal;
 }
 
 bool net_knows_name (const net_t *self, const char *name)
 {
     MAGIC_CHECK (self, MAGIC);
-    const principal_t *owner;
-    for (size_t i = 0; self->secure && (owner = keyring_nth (self->secure->keyring, i)) != NULL; i++)
-        if (strcmp (owner->name, name) == 0)
+    const principal_t *principal;
+    for (size_t i = 0; self->secure && (principal = keyring_nth (self->secure->keyring, i)) != NULL; i++)
+        if (strcmp (principal->name, name) == 0)
             return true;
     return false;
 }
@@ -355,10 +355,10 @@ bool net_knows_name (const net_t *self, const char *name)
 bool net_grants (const net_t *self, uint64_t key, const char *rm)
 {
     MAGIC_CHECK (self, MAGIC);
-    const principal_t *owner;
-    for (size_t i = 0; self->secure && (owner = keyring_nth (self->secure->keyring, i)) != NULL; i++)
-        if (owner->grant.key == key)
-            return principal_has_rm (owner, rm);
+    const principal_t *principal;
+    for (size_t i = 0; self->secure && (principal = keyring_nth (self->secure->keyring, i)) != NULL; i++)
+        if (principal->grant.key == key)
+            return principal_has_rm (principal, rm);
     return false;
 }
 
@@ -374,7 +374,7 @@ const char *net_last_error (const net_t *self)
 {
     MAGIC_CHECK (self, MAGIC);
     const char *last_error = self->last_error;
-    for (size_t i = 0; !*last_error && i < self->n_calls; i++)
+    for (size_t i = 0; !*last_error && i < self->n_links; i++)
         if (self->calls[i]->host)
             last_error = host_last_error (self->calls[i]->host);
     return last_error;

@@ -66,14 +66,14 @@ static bool s_is_open (net_t *self, route_t *route, uint64_t now_ms)
     return net_probe (self, route);
 }
 
-/* Counts the routes of all keys with this owner.  With probe, the closed ones are forgotten first. */
-static uint32_t s_count (net_t *self, uint64_t owner, bool probe)
+/* Counts the routes of all keys with this principal.  With probe, the closed ones are forgotten first. */
+static uint32_t s_count (net_t *self, uint64_t principal, bool probe)
 {
     uint64_t now_ms = net_now_ms();
     uint32_t count = 0;
     LIST_EACH (&self->routes.peers, link) {
         route_t *route = CONTAINER (link, route_t, used);
-        count += route->owner == owner && (!probe || s_is_open (self, route, now_ms));
+        count += route->principal == principal && (!probe || s_is_open (self, route, now_ms));
     }
     return count;
 }
@@ -109,14 +109,14 @@ static void s_make_room (net_t *self)
     }
 }
 
-/* owner: NULL for a peer that needs no key. */
-static route_t *s_add (net_t *self, const void *id, size_t size, const principal_t *owner)
+/* principal: NULL for a peer that needs no key. */
+static route_t *s_add (net_t *self, const void *id, size_t size, const principal_t *principal)
 {
     s_sweep (self);
     s_make_room (self);
     route_t *route = routes_add_peer (&self->routes, id, size);
     route->seen_ms = net_now_ms();
-    net_set_key (route, owner);
+    net_set_key (route, principal);
     return route;
 }
 
@@ -125,22 +125,22 @@ static route_t *s_add (net_t *self, const void *id, size_t size, const principal
 static zap_status_t s_admit (void *arg, const char *address, const char *key, uint8_t id[ZAP_ID_BYTES])
 {
     net_t *self = arg;
-    const principal_t *owner = keyring_find (self->secure->keyring, key);
-    if (!owner) {
+    const principal_t *principal = keyring_find (self->secure->keyring, key);
+    if (!principal) {
         net_report (self, "refused a connection from %s: the key %s is not in the keyring", address, key);
         return ZAP_UNKNOWN;
     }
-    bool is_full = s_count (self, owner->id, false) >= owner->max_connections &&
-                   s_count (self, owner->id, true) >= owner->max_connections;
+    bool is_full = s_count (self, principal->id, false) >= principal->max_connections &&
+                   s_count (self, principal->id, true) >= principal->max_connections;
     if (is_full) {
         net_report (self,
                     "refused a connection from %s: %s %s has its limit of %u (connections= in the keyring)",
-                    address, role_name (owner->role), owner->name, owner->max_connections);
+                    address, role_name (principal->role), principal->name, principal->max_connections);
         return ZAP_TOO_MANY;
     }
     memcpy (id, self->id_prefix, sizeof self->id_prefix);
     s_random (id + sizeof self->id_prefix, ZAP_ID_BYTES - sizeof self->id_prefix);
-    s_add (self, id, ZAP_ID_BYTES, owner);
+    s_add (self, id, ZAP_ID_BYTES, principal);
     return ZAP_ACCEPTED;
 }
 
@@ -158,8 +158,8 @@ route_t *net_peer (net_t *self, zmq_msg_t *id_part, const zmq_msg_t *part)
     size_t size = zmq_msg_size (id_part);
     const char *key = self->secure ? zmq_msg_gets (part, "User-Id") : NULL;
     key = key ? key : "";
-    const principal_t *owner = *key ? keyring_find (self->secure->keyring, key) : NULL;
-    if (*key && !owner) {
+    const principal_t *principal = *key ? keyring_find (self->secure->keyring, key) : NULL;
+    if (*key && !principal) {
         net_report (self, "ignored a message: its sender's key is no longer in the keyring");
         return NULL;
     }
@@ -169,7 +169,7 @@ route_t *net_peer (net_t *self, zmq_msg_t *id_part, const zmq_msg_t *part)
         self->counters.refused++;
         net_report (
             self, "ignored a message of %s: its connection has chosen a routing id; leave that to the server",
-            owner ? owner->name : "a local peer");
+            principal ? principal->name : "a local peer");
         return NULL;
     }
 
@@ -180,7 +180,7 @@ route_t *net_peer (net_t *self, zmq_msg_t *id_part, const zmq_msg_t *part)
         route = NULL;
     }
     if (!route)
-        return s_add (self, id, size, owner);
+        return s_add (self, id, size, principal);
     routes_touch (&self->routes, route);
     return route;
 }
@@ -191,12 +191,12 @@ void net_list_peers (net_t *self, char *text, size_t size)
     text[0] = '\0';
     size_t used = 0;
     for (size_t i = 0; self->secure && used < size; i++) {
-        const principal_t *owner = keyring_nth (self->secure->keyring, i);
-        if (!owner)
+        const principal_t *principal = keyring_nth (self->secure->keyring, i);
+        if (!principal)
             break;
-        uint32_t count = s_count (self, owner->id, true);
+        uint32_t count = s_count (self, principal->id, true);
         if (count > 0)
-            used += (size_t) snprintf (text + used, size - used, "%s%s (%u)", used ? ", " : "", owner->name,
-                                       count);
+            used += (size_t) snprintf (text + used, size - used, "%s%s (%u)", used ? ", " : "",
+                                       principal->name, count);
     }
 }

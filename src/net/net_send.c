@@ -87,10 +87,10 @@ static void s_set_fresh (socket_t *socket)
     socket_set_int (socket, ZMQ_CONNECT_TIMEOUT, 1000);
 }
 
-/* Opens a socket to an endpoint.  call: NULL without keys; owner: of the key that is expected there; NULL:
- * the socket leads nowhere for now. */
-socket_t *net_open (net_t *self, const char *endpoint, bool fresh, outgoing_t *call, const principal_t *owner,
-                    errinfo_t *error)
+/* Opens a socket to an endpoint.  call: NULL without keys; principal: of the key that is expected there;
+ * NULL: the socket leads nowhere for now. */
+socket_t *net_open (net_t *self, const char *endpoint, bool fresh, outgoing_t *call,
+                    const principal_t *principal, errinfo_t *error)
 {
     endpoint_t parsed;
     if (endpoint_parse (endpoint, false, &parsed, error))
@@ -101,14 +101,14 @@ socket_t *net_open (net_t *self, const char *endpoint, bool fresh, outgoing_t *c
     socket_set_int (socket, ZMQ_IPV6, parsed.ipv6);
     if (fresh)
         s_set_fresh (socket);
-    if (owner) {
-        call->monitor = secure_connect (self->secure, self->context, socket, owner->key);
-        call->is_guess = keyring_at (self->secure->keyring, endpoint, call->turn + 1) != owner;
+    if (principal) {
+        call->monitor = secure_connect (self->secure, self->context, socket, principal->key);
+        call->is_guess = keyring_at (self->secure->keyring, endpoint, call->turn + 1) != principal;
         call->began_ms = net_now_ms();
     }
-    if (!parsed.is_named && (!call || owner) && zmq_connect (socket->zmq, endpoint) != 0) {
+    if (!parsed.is_named && (!call || principal) && zmq_connect (socket->zmq, endpoint) != 0) {
         error_set (error, TXC_ECONFIG, "%s: %s", endpoint, zmq_strerror (errno));
-        if (owner)
+        if (principal)
             secure_unwatch (socket, call->monitor);
         socket_destroy (&socket, 0);
     }

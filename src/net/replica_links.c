@@ -7,12 +7,12 @@
 
 #include "base/mem.h"
 
-uint64_t calls_route (calls_t *self, net_t *net, const char *endpoint)
+uint64_t replica_links_route (replica_links_t *self, net_t *net, const char *endpoint)
 {
     for (uint32_t i = 0; i < self->n; i++)
         if (strcmp (self->items[i].endpoint, endpoint) == 0)
             return self->items[i].route;
-    uint64_t route = self->n < CALLS_MAX ? net_connect (net, endpoint, NULL) : 0;
+    uint64_t route = self->n < REPLICA_LINKS_MAX ? net_connect (net, endpoint, NULL) : 0;
     if (route == 0)
         return 0;
     self->items[self->n].route = route;
@@ -22,7 +22,7 @@ uint64_t calls_route (calls_t *self, net_t *net, const char *endpoint)
     return route;
 }
 
-const char *calls_endpoint (const calls_t *self, uint64_t route)
+const char *replica_links_endpoint (const replica_links_t *self, uint64_t route)
 {
     for (uint32_t i = 0; i < self->n; i++)
         if (self->items[i].route == route)
@@ -30,7 +30,7 @@ const char *calls_endpoint (const calls_t *self, uint64_t route)
     return NULL;
 }
 
-static bool s_is_named (const char *endpoint, calls_nth_fn *nth, const void *arg)
+static bool s_is_named (const char *endpoint, replica_links_nth_fn *nth, const void *arg)
 {
     const char *name;
     for (uint32_t i = 0; (name = nth (arg, i)) != NULL; i++)
@@ -39,7 +39,8 @@ static bool s_is_named (const char *endpoint, calls_nth_fn *nth, const void *arg
     return false;
 }
 
-void calls_close_others (calls_t *self, net_t *net, calls_nth_fn *nth, const void *arg)
+void replica_links_close_others (replica_links_t *self, net_t *net, replica_links_nth_fn *nth,
+                                 const void *arg)
 {
     for (uint32_t i = self->n; i-- > 0;) {
         if (s_is_named (self->items[i].endpoint, nth, arg) && !net_is_blocked (net, self->items[i].route))
@@ -68,8 +69,8 @@ static int s_take (const char *text, size_t size, char endpoints[][ENDPOINT_MAX 
     return rc;
 }
 
-int calls_parse (const char *list, char endpoints[REPLICAS_MAX][ENDPOINT_MAX + 1], uint32_t *n,
-                 errinfo_t *error)
+int replica_links_parse (const char *list, char endpoints[REPLICAS_MAX][ENDPOINT_MAX + 1], uint32_t *n,
+                         errinfo_t *error)
 {
     *n = 0;
     for (;;) {

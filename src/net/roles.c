@@ -101,7 +101,7 @@ const char *role_refuses (const principal_t *sender, role_t to, const msg_t *mes
     case GRANTED_ALL:
         if (message->type == MSG_COMMIT)
             return s_branches (sender, message, message->commit.branches, message->commit.n_branches);
-        return s_branches (sender, message, message->cut.branches, message->cut.n_branches);
+        return s_branches (sender, message, message->snapshot.branches, message->snapshot.n_branches);
     case OWN_NAME:
         return s_hello (sender, message);
     case OWN_NUMBER:
@@ -189,10 +189,10 @@ bool role_answer (const principal_t *sender, const msg_t *message, const char *w
         answer->join_reply.part = message->join.part;
         answer->join_reply.code = TXC_EPERM;
         return true;
-    case MSG_CUT_OPEN:
-        answer->type = MSG_CUT_READY;
-        answer->cut_reply.attempt = message->cut.attempt;
-        answer->cut_reply.code = TXC_EPERM;
+    case MSG_SNAPSHOT_OPEN:
+        answer->type = MSG_SNAPSHOT_READY;
+        answer->snapshot_reply.attempt = message->snapshot.attempt;
+        answer->snapshot_reply.code = TXC_EPERM;
         return true;
     case MSG_BRANCH_ROLLBACK: /* after a refused statement: there is no branch */
         answer->type = MSG_BRANCH_ENDED;

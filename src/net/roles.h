@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * roles.h - what the owner of a key may say: one table, in front of all state
+ * roles.h - what the principal of a key may say: one table, in front of all state
  * machines.
  *
  * One more rule needs state, and is in core: a session belongs to the client that
- * has opened it (sessions_is_foreign at the leader, and owners_check at an agent).
+ * has opened it (sessions_is_foreign at the leader, and principals_check at an agent).
  */
 #ifndef NET_ROLES_H
 #define NET_ROLES_H

@@ -74,7 +74,7 @@ route_t *routes_victim (const routes_t *self)
     return CONTAINER (self->peers.next, route_t, used);
 }
 
-route_t *routes_call (routes_t *self, void *socket)
+route_t *routes_link (routes_t *self, void *socket)
 {
     ASSERT (socket);
     route_t *route = calloc (1, sizeof *route);

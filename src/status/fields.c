@@ -19,7 +19,7 @@ static const char *const s_without_keyring[] = {
 
 static const char *s_key (const field_t *field)
 {
-    return field->other_key ? field->other_key : field->name_in_c;
+    return *field->other_key ? field->other_key : field->name_in_c;
 }
 
 /* --- writing ------------------------------------------------------------------------------------- */
@@ -69,7 +69,6 @@ static json_t *s_write (const field_t *field, const void *member)
     case FIELD_FLAG:
         return json_boolean (*(const bool *) member);
     case FIELD_COUNT:
-    case FIELD_COUNT_AS:
         return s_write_count (member);
     case FIELD_COUNT_OR_NULL:
         return s_write_count (*(const uint64_t *const *) member);
@@ -223,7 +222,6 @@ static bool s_read (reader_t *self, const field_t *field, json_t *value, void *m
         *(bool *) member = json_is_true (value);
         return json_is_boolean (value);
     case FIELD_COUNT:
-    case FIELD_COUNT_AS:
         return s_read_count (value, member);
     case FIELD_COUNT_OR_NULL:
         return json_is_null (value) || s_read_optional_count (self, value, member);

@@ -3,13 +3,12 @@
  * fields.h - converts between a struct and a JSON object, by a table of the struct's fields.
  *
  * A table is a macro with a line X (KIND, name, detail) for each field.  The name is both the member of the
- * struct and the key in JSON.  All fields are required, so an absent key can never be taken for 0 or "".
- * The reader ignores keys that are not in the table.
+ * struct and the key in JSON, unless a fourth argument gives another key.  All fields are required, so an
+ * absent key can never be taken for 0 or "".  The reader ignores keys that are not in the table.
  *
  *   KIND           detail               in C                        in JSON
  *   FLAG                                bool                        true or false
  *   COUNT                               uint64_t                    a number
- *   COUNT_AS       the key              uint64_t                    the same, if the key is a keyword
  *   COUNT_OR_NULL                       const uint64_t *            a number or null
  *   HEX                                 uint64_t                    16 hexadecimal digits
  *   HEX_OR_NULL                         uint64_t                    the same, but null for 0
@@ -54,7 +53,6 @@ typedef FIELD_LIST_OF (field_pair_t) field_pairs_t;
 typedef enum field_kind {
     FIELD_FLAG,
     FIELD_COUNT,
-    FIELD_COUNT_AS,
     FIELD_COUNT_OR_NULL,
     FIELD_HEX,
     FIELD_HEX_OR_NULL,
@@ -73,7 +71,7 @@ typedef struct fields fields_t;
 
 typedef struct field {
     const char *name_in_c;
-    const char *other_key; /* NULL: the key is the name */
+    const char *other_key; /* "": the key is the name */
     field_kind_t kind;
     size_t offset;
     fields_t (*fields) (void); /* of a part, or of the elements of a list */
@@ -112,13 +110,17 @@ const void *fields_read (fields_t fields, const json_t *object, region_t *region
         return (fields_t){items, sizeof (fields_struct_t)};               \
     }
 
-#define FIELD_MEMBER(KIND, name, detail) FIELD_TYPE_##KIND (detail) name;
-#define FIELD_ENTRY(KIND, name, detail) \
-    {.name_in_c = #name, .kind = FIELD_##KIND, .offset = offsetof (fields_struct_t, name), FIELD_DETAIL_##KIND (detail)},
+/* The key is optional, so these two macros append empty arguments to a line of the table. */
+#define FIELD_MEMBER(...) FIELD_MEMBER_OF (__VA_ARGS__, , )
+#define FIELD_ENTRY(...)  FIELD_ENTRY_OF (__VA_ARGS__, , )
+
+#define FIELD_MEMBER_OF(KIND, name, detail, ...) FIELD_TYPE_##KIND (detail) name;
+#define FIELD_ENTRY_OF(KIND, name, detail, key, ...)                     \
+    {.name_in_c = #name, .other_key = "" key, .kind = FIELD_##KIND,      \
+     .offset = offsetof (fields_struct_t, name), FIELD_DETAIL_##KIND (detail)},
 
 #define FIELD_TYPE_FLAG(detail)          bool
 #define FIELD_TYPE_COUNT(detail)         uint64_t
-#define FIELD_TYPE_COUNT_AS(detail)      uint64_t
 #define FIELD_TYPE_COUNT_OR_NULL(detail) const uint64_t *
 #define FIELD_TYPE_HEX(detail)           uint64_t
 #define FIELD_TYPE_HEX_OR_NULL(detail)   uint64_t
@@ -142,7 +144,6 @@ const void *fields_read (fields_t fields, const json_t *object, region_t *region
 #define FIELD_DETAIL_KEYS(detail)
 #define FIELD_DETAIL_COUNTS(detail)
 #define FIELD_DETAIL_PAIRS(detail)
-#define FIELD_DETAIL_COUNT_AS(detail)      .other_key = (detail)
 #define FIELD_DETAIL_CHOICE(detail)        .names = detail##_names
 #define FIELD_DETAIL_PART(detail)          .fields = detail##_fields
 #define FIELD_DETAIL_PART_OR_NULL(detail)  .fields = detail##_fields

@@ -124,7 +124,7 @@ FIELDS_DECLARE (status_latency, STATUS_LATENCY);
     X (COUNT, free_bytes, )
 FIELDS_DECLARE (status_log, STATUS_LOG);
 
-#define STATUS_NAMES(X)                                                                                      \
+#define STATUS_KV(X)                                                                                         \
     X (COUNT, entries, )                                                                                     \
     X (COUNT, locks, )                                                                                       \
     X (COUNT, lock_waiters, )                                                                                \
@@ -132,16 +132,16 @@ FIELDS_DECLARE (status_log, STATUS_LOG);
     X (COUNT, watches, )                                                                                     \
     X (COUNT, cached_copies, )                                                                               \
     X (COUNT, changes_waiting, )
-FIELDS_DECLARE (status_names, STATUS_NAMES);
+FIELDS_DECLARE (status_kv, STATUS_KV);
 
 #define STATUS_SNAPSHOTS(X)                                                                                  \
     X (COUNT, whole, )                                                                                       \
-    X (COUNT_AS, voided, "void")                                                                             \
+    X (COUNT, voided, , "void")                                                                              \
     X (COUNT, pauses, )                                                                                      \
     X (COUNT, paused_ms, )                                                                                   \
     X (COUNT, longest_pause_ms, )                                                                            \
     X (COUNT, held_commits, )                                                                                \
-    X (COUNT, readers, )
+    X (COUNT, requests, , "readers")
 FIELDS_DECLARE (status_snapshots, STATUS_SNAPSHOTS);
 
 #define STATUS_STANDBY(X)                                                                                    \
@@ -197,15 +197,15 @@ FIELDS_DECLARE (status_refused_agent, STATUS_REFUSED_AGENT);
     X (TEXT, text, )
 FIELDS_DECLARE (status_damage, STATUS_DAMAGE);
 
-enum { STATUS_GATE_REPORT_MS = 5000 };
+enum { STATUS_GATEWAY_REPORT_MS = 5000 };
 
 /* A txgate reports these fields to all replicas, at the interval above. */
-#define STATUS_GATE(X)                                                                                       \
-    X (TEXT, name, ) /* the owner of the gate's key         */                                               \
+#define STATUS_GATEWAY(X)                                                                                    \
+    X (TEXT, name, ) /* the principal of the gateway's key */                                                \
     X (TEXT, host, )                                                                                         \
     X (HEX, keyring, ) /* the digest of the keyring that it uses */                                          \
     X (TEXT, reload_error, )
-FIELDS_DECLARE (status_gate, STATUS_GATE);
+FIELDS_DECLARE (status_gateway, STATUS_GATEWAY);
 
 /* A replica's answer to "status".  From awaited_rms on, only the leader has the current values. */
 #define STATUS_REPLICA(X)                                                                                    \
@@ -239,13 +239,13 @@ FIELDS_DECLARE (status_gate, STATUS_GATE);
     X (TEXT, reload_error, ) /* see reload_t */                                                              \
     X (TEXT, needs_restart, )                                                                                \
     X (COUNT, time_ms, ) /* since 1970 */                                                                    \
-    X (LIST, gates, status_gate)                                                                             \
+    X (LIST, gateways, status_gateway, "gates")                                                              \
     X (COUNT, elections, )                                                                                   \
     X (COUNT, witnesses, )                                                                                   \
     X (LIST, modes, status_mode)                                                                             \
     X (LIST, latencies, status_latency)                                                                      \
     X (PART, log, status_log)                                                                                \
-    X (PART, names, status_names)                                                                            \
+    X (PART, kv, status_kv, "names")                                                                         \
     X (PART, snapshots, status_snapshots)                                                                    \
     X (TEXT, awaited_rms, ) /* those that have not accepted the leader's log yet, separated by commas */     \
     X (LIST, rms, status_rm)                                                                                 \
@@ -310,14 +310,14 @@ FIELDS_DECLARE (status_forged, STATUS_FORGED);
     X (CHOICE, progress, status_progress)                                                                    \
     X (TEXT, progress_text, )                                                                                \
     X (COUNT, connections, )                                                                                 \
-    X (COUNT, pinned, )          /* connections that have a branch */                                        \
-    X (COUNT, waiting, )         /* branches that wait for a connection */                                   \
-    X (COUNT, longest_wait_ms, ) /* of these */                                                              \
-    X (COUNT, n_waits, )         /* such waits that have ended */                                            \
-    X (COUNT, waited_ms, )       /* their sum */                                                             \
-    X (COUNT, n_overloads, )     /* those that have ended with TXC_EOVERLOAD */                              \
-    X (COUNT, lost, )            /* connections that have broken */                                          \
-    X (COUNT, places, )          /* how many branches can have a connection */                               \
+    X (COUNT, pinned, )            /* connections that have a branch */                                      \
+    X (COUNT, waiting, )           /* branches that wait for a connection */                                 \
+    X (COUNT, longest_wait_ms, )   /* of these */                                                            \
+    X (COUNT, n_waits, )           /* such waits that have ended */                                          \
+    X (COUNT, waited_ms, )         /* their sum */                                                           \
+    X (COUNT, n_overloads, )       /* those that have ended with TXC_EOVERLOAD */                            \
+    X (COUNT, lost, )              /* connections that have broken */                                        \
+    X (COUNT, permits, , "places") /* how many branches can have a connection */                             \
     X (COUNT, foreign, )                                                                                     \
     X (TEXT, connection_error, )                                                                             \
     X (LIST, warnings, status_finding)                                                                       \

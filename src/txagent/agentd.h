@@ -31,7 +31,7 @@ typedef struct agentd {
     reload_t reload;
     served_list_t served;
     net_t *net;
-    calls_t coordinators;
+    replica_links_t coordinators;
     buffer_t peers; /* peer_t of agentd_update.c */
     agent_t *agent;
     update_t update;

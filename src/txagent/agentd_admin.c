@@ -288,7 +288,7 @@ static status_database_t s_database (agentd_t *self, uint32_t index, uint64_t in
                                   .waited_ms = view.queue.waited_ms,
                                   .n_overloads = view.queue.n_refused,
                                   .lost = pool.lost,
-                                  .places = view.places,
+                                  .permits = view.permits,
                                   .foreign = ARRAY_COUNT (listed_t, rm->watch.foreign),
                                   .connection_error = region_text (region, pool.last_error),
                                   .forged = s_forged (rm->watch.forged, region),
@@ -523,7 +523,7 @@ static json_t *s_queues (const agentd_t *self)
         if (queue.count > 0)
             json_array_append_new (
                 list, json_pack ("{s:s, s:i, s:i, s:O}", "rm", self->served.items[rm].target.name, "places",
-                                 (int) view.places, "waiting", (int) queue.count, "oldest", queue.oldest));
+                                 (int) view.permits, "waiting", (int) queue.count, "oldest", queue.oldest));
         json_decref (queue.oldest);
     }
     return list;

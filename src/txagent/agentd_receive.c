@@ -43,7 +43,7 @@ void agentd_received (void *arg, const msg_t *message)
 {
     static report_limit_t limit;
     agentd_t *self = arg;
-    const char *coordinator = calls_endpoint (&self->coordinators, message->route);
+    const char *coordinator = replica_links_endpoint (&self->coordinators, message->route);
     if (!s_is_in_place (self, message, coordinator != NULL)) {
         s_refuse (self, message);
         return;

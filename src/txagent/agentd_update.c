@@ -119,10 +119,11 @@ static void s_send (agentd_t *self, const msg_t *message)
         if (route)
             s_send_to (self, route, message);
     } else if (message->route == ROUTE_LEADER)
-        s_send_to (self, calls_route (&self->coordinators, self->net, agent_leader (self->agent)), message);
+        s_send_to (self, replica_links_route (&self->coordinators, self->net, agent_leader (self->agent)),
+                   message);
     else if (message->route == ROUTE_ALL)
         for (uint32_t i = 0; (endpoint = agent_coordinator_nth (self->agent, i)) != NULL; i++)
-            s_send_to (self, calls_route (&self->coordinators, self->net, endpoint), message);
+            s_send_to (self, replica_links_route (&self->coordinators, self->net, endpoint), message);
     else
         s_send_to (self, message->route, message);
 }
@@ -166,7 +167,7 @@ static bool s_core_calls (const agentd_t *self, const char *endpoint)
 void agentd_close_others (agentd_t *self)
 {
     peer_t *peers = ARRAY_OF (peer_t, self->peers);
-    calls_close_others (&self->coordinators, self->net, s_nth, self->agent);
+    replica_links_close_others (&self->coordinators, self->net, s_nth, self->agent);
     for (uint32_t i = ARRAY_COUNT (peer_t, self->peers); i-- > 0;) {
         if (s_core_calls (self, peers[i].endpoint))
             continue;

@@ -78,7 +78,7 @@ static unsigned s_free_port (void)
 }
 
 /* txgate ends if its port is in use.  Another process can also take a free port before txgate does. */
-static void s_start_gate (instance_t *self)
+static void s_start_gateway (instance_t *self)
 {
     const char *program = text_keep (program_find ("txgate"));
     if (!program)
@@ -217,7 +217,7 @@ void daemons_start (instance_t *self)
     children_begin (self->daemons_fd, self->ready_socket);
     s_start (self, "txagent");
     s_start (self, "txcoord");
-    s_start_gate (self);
+    s_start_gateway (self);
     for (size_t i = 0; i < self->n_databases; i++)
         s_await (self, &self->databases[i]);
     s_release_forgotten (self);

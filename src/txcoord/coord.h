@@ -80,14 +80,14 @@ typedef struct coord_activity {
 } coord_activity_t;
 
 /* The last report of a txgate; see status_gate_t. */
-typedef struct coord_gate {
+typedef struct coord_gateway {
     char name[AGENT_NAME_MAX + 1], host[CLIENT_NAME_MAX + 1];
     char reload_error[TEXT_MAX + 1];
     uint64_t keyring;
     uint64_t heard_ms; /* 0: the entry is free */
-} coord_gate_t;
+} coord_gateway_t;
 
-enum { COORD_HELD_MAX = 16, COORD_GATES_MAX = 64, COORD_PEERS_MAX = 24 };
+enum { COORD_HELD_MAX = 16, COORD_GATEWAYS_MAX = 64, COORD_PEERS_MAX = 24 };
 
 typedef struct coord {
     config_t *config;
@@ -104,7 +104,7 @@ typedef struct coord {
     size_t n_held;
     coord_peer_t peers[COORD_PEERS_MAX];
     size_t n_peers;
-    coord_gate_t gates[COORD_GATES_MAX];
+    coord_gateway_t gateways[COORD_GATEWAYS_MAX];
     replica_config_t group; /* the configuration that the core was given */
     uint64_t settings;      /* digest of the settings that must be equal on all replicas */
     uint64_t cluster;       /* 0: not known yet */
@@ -267,9 +267,9 @@ void coord_removal_review (coord_t *self);
 /* --- coord_gateways.c */
 
 /* Takes the command "gate-report".  False: a field is missing. */
-bool coord_gates_take (coord_t *self, const json_t *request);
+bool coord_gateways_take (coord_t *self, const json_t *request);
 
-/* Lists the gates that have reported lately. */
-status_gate_list_t coord_gates_list (const coord_t *self, region_t *region);
+/* Lists the gateways that have reported lately. */
+status_gateway_list_t coord_gateways_list (const coord_t *self, region_t *region);
 
 #endif

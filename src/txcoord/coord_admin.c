@@ -474,10 +474,10 @@ static json_t *s_list_in_doubt (const coord_t *self, const json_t *request)
     return answer;
 }
 
-static void s_take_gate_report (coord_t *self, uint64_t route, const json_t *request)
+static void s_take_gateway_report (coord_t *self, uint64_t route, const json_t *request)
 {
     coord_answer (self, route,
-                  coord_gates_take (self, request)
+                  coord_gateways_take (self, request)
                       ? json_pack ("{s:b}", "ok", 1)
                       : coord_answer_error (TXC_EINVAL, "the report lacks a field"));
 }
@@ -496,7 +496,7 @@ static const command_t s_commands[] = {
     {"status", .read = coord_status, .on_followers = true},
     {"activity", .read = s_activity, .on_followers = true},
     {"member-list", .read = s_list_members, .on_followers = true},
-    {"gate-report", .change = s_take_gate_report, .on_followers = true, .for_monitors = true},
+    {"gate-report", .change = s_take_gateway_report, .on_followers = true, .for_monitors = true},
     {"list", .read = s_list_all},
     {"in-doubt", .read = s_list_in_doubt},
     {"show", .read = s_show},

@@ -188,31 +188,31 @@ static bool s_count_waiting (void *arg, const acquisition_view_t *view)
     return true;
 }
 
-static status_names_t s_names (const coord_t *self)
+static status_kv_t s_kv (const coord_t *self)
 {
     kv_server_counts_t server;
-    const kv_t *names = replica_kv (self->replica, &server);
-    kv_counts_t counts = kv_counts (names);
+    const kv_t *kv = replica_kv (self->replica, &server);
+    kv_counts_t counts = kv_counts (kv);
     s_waiting_t waiting = {.counted = ""};
-    kv_each_acquisition (names, s_count_waiting, &waiting);
-    return (status_names_t){.entries = counts.entries,
-                            .locks = counts.locks,
-                            .lock_waiters = waiting.acquisitions,
-                            .locks_obstructed = waiting.locks,
-                            .watches = server.watches,
-                            .cached_copies = server.copies,
-                            .changes_waiting = server.waiting};
+    kv_each_acquisition (kv, s_count_waiting, &waiting);
+    return (status_kv_t){.entries = counts.entries,
+                         .locks = counts.locks,
+                         .lock_waiters = waiting.acquisitions,
+                         .locks_obstructed = waiting.locks,
+                         .watches = server.watches,
+                         .cached_copies = server.copies,
+                         .changes_waiting = server.waiting};
 }
 
-static status_snapshots_t s_snapshots (const cut_view_t *cuts)
+static status_snapshots_t s_snapshots (const snapshots_view_t *snapshots)
 {
-    return (status_snapshots_t){.whole = cuts->whole,
-                                .voided = cuts->voided,
-                                .pauses = cuts->pauses,
-                                .paused_ms = cuts->paused_ms,
-                                .longest_pause_ms = cuts->longest_ms,
-                                .held_commits = cuts->held,
-                                .readers = cuts->readers};
+    return (status_snapshots_t){.whole = snapshots->whole,
+                                .voided = snapshots->voided,
+                                .pauses = snapshots->pauses,
+                                .paused_ms = snapshots->paused_ms,
+                                .longest_pause_ms = snapshots->longest_ms,
+                                .held_commits = snapshots->held,
+                                .requests = snapshots->requests};
 }
 
 /* --- the answers --------------------------------------------------------------------------------- */
@@ -296,14 +296,14 @@ json_t *coord_status (const coord_t *self, const json_t *request)
                                .time_ms = clock_wall_ms(),
                                .reload_error = self->reload.error,
                                .needs_restart = self->reload.needs_restart,
-                               .gates = coord_gates_list (self, &region),
+                               .gateways = coord_gateways_list (self, &region),
                                .elections = status.elections,
                                .witnesses = status.witnesses,
                                .modes = s_modes (&status, &region),
                                .latencies = s_latencies (self, &region),
                                .log = s_log (self),
-                               .names = s_names (self),
-                               .snapshots = s_snapshots (&status.cuts),
+                               .kv = s_kv (self),
+                               .snapshots = s_snapshots (&status.snapshots),
                                .awaited_rms = status.leading ? s_awaited_rms (self, &region) : "",
                                .rms = s_rms (self, &region),
                                .agents = s_agents (self, &region),

@@ -16,7 +16,7 @@ typedef enum ctl_topic {
     CTL_TOPIC_BACKUP,
     CTL_TOPIC_GROUP,
     CTL_TOPIC_REPAIR,
-    CTL_TOPIC_NAMES,
+    CTL_TOPIC_KV,
     CTL_TOPIC_PROBES
 } ctl_topic_t;
 

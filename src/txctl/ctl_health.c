@@ -77,12 +77,12 @@ static void s_print_agent (const status_agent_t *status)
 static void s_print_snapshots (const status_snapshots_t *snapshots)
 {
     char total[DURATION_SIZE], longest[DURATION_SIZE];
-    if (snapshots->whole + snapshots->voided + snapshots->readers + snapshots->pauses == 0)
+    if (snapshots->whole + snapshots->voided + snapshots->requests + snapshots->pauses == 0)
         return;
     s_print_label ("snapshots", TOOL_BOLD);
     printf ("%" PRIu64 " taken, %" PRIu64 " tried again, %" PRIu64
             " waiting; commits paused for %s, at most %s at a time\n",
-            snapshots->whole, snapshots->voided, snapshots->readers,
+            snapshots->whole, snapshots->voided, snapshots->requests,
             duration_format (snapshots->paused_ms, total),
             duration_format (snapshots->longest_pause_ms, longest));
 }

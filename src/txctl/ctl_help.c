@@ -75,7 +75,7 @@ static void s_print_overview (void)
                                            [CTL_TOPIC_BACKUP] = "Backups",
                                            [CTL_TOPIC_GROUP] = "Replicas and agents",
                                            [CTL_TOPIC_REPAIR] = "After a failure",
-                                           [CTL_TOPIC_NAMES] = "Locks and the key-value store",
+                                           [CTL_TOPIC_KV] = "Locks and the key-value store",
                                            [CTL_TOPIC_PROBES] = "Probes and internals"};
     puts ("usage: txctl COMMAND [ARGUMENT]... [OPTION]...");
     for (const ctl_command_t *command = ctl_commands; command->name; command++) {

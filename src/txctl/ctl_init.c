@@ -10,11 +10,12 @@
 #include "txctl/ctl.h"
 #include "txctl/files.h"
 
-enum { HOSTS_MAX = 64, DAEMONS = OWNER_HOST + 1 };
+enum { HOSTS_MAX = 64, DAEMONS = PRINCIPAL_HOST + 1 };
 
 typedef struct host {
     const char *name, *address;
-    const char *ports[DAEMONS]; /* by owner_kind_t; NULL: the daemon does not run there; "": the default */
+    const char
+        *ports[DAEMONS]; /* by principal_kind_t; NULL: the daemon does not run there; "": the default */
 } host_t;
 
 typedef struct draft {
@@ -52,7 +53,7 @@ static host_t *s_host (draft_t *self, const char *address)
 }
 
 /* Prints the key with the names of the hosts of this list. */
-static bool s_print_hosts (draft_t *self, FILE *out, const char *key, const char *list, owner_kind_t kind)
+static bool s_print_hosts (draft_t *self, FILE *out, const char *key, const char *list, principal_kind_t kind)
 {
     const char *before = " = ", *address;
     fputs (key, out);
@@ -79,7 +80,7 @@ static void s_print_host (FILE *out, const host_t *host)
     for (unsigned kind = 0; kind < DAEMONS; kind++)
         if (host->ports[kind] && *host->ports[kind])
             setup_print_line (out, 2, keys[kind], host->ports[kind]);
-    if (host->ports[OWNER_REPLICA])
+    if (host->ports[PRINCIPAL_REPLICA])
         fputs ("        replica_key = 1\n", out);
     fputs ("        agent_key = 1\n        monitor_key = 1\n", out);
 }
@@ -90,9 +91,9 @@ static bool s_print_machines (draft_t *self, FILE *out)
     if (!options->replicas)
         return ctl_refuse ("name the machines of the coordinator with --replicas HOST,HOST,HOST, or give "
                            "--kubernetes NAMESPACE");
-    if (!s_print_hosts (self, out, "replicas", options->replicas, OWNER_REPLICA))
+    if (!s_print_hosts (self, out, "replicas", options->replicas, PRINCIPAL_REPLICA))
         return false;
-    return !options->gates || s_print_hosts (self, out, "gates", options->gates, OWNER_HOST);
+    return !options->gates || s_print_hosts (self, out, "gates", options->gates, PRINCIPAL_HOST);
 }
 
 static void s_print_kubernetes (const ctl_options_t *options, FILE *out)
@@ -132,7 +133,7 @@ static bool s_print_database (draft_t *self, FILE *out, const char *word)
         return true;
     const char *hosts =
         region_printf (&self->region, "%.*s", head_size - name_size - 1, word + name_size + 1);
-    return s_print_hosts (self, out, "        agents", hosts, OWNER_AGENT);
+    return s_print_hosts (self, out, "        agents", hosts, PRINCIPAL_AGENT);
 }
 
 /* --- the whole ----------------------------------------------------------------------------------- */

@@ -105,16 +105,16 @@ static ctl_status_t s_leave_group (replacement_t *self)
 }
 
 /* The operator can name a replica's host or its address.  NULL: stderr has the reason. */
-static const owner_t *s_find_lost (const layout_t *layout, const char *host)
+static const layout_principal_t *s_find_lost (const layout_t *layout, const char *host)
 {
-    const owner_t *lost = NULL;
+    const layout_principal_t *lost = NULL;
     unsigned n_replicas = 0;
-    OWNERS_EACH (layout, owner) {
-        if (owner->kind != OWNER_REPLICA || owner->phase == OWNER_LEAVING)
+    PRINCIPALS_EACH (layout, principal) {
+        if (principal->kind != PRINCIPAL_REPLICA || principal->phase == PRINCIPAL_LEAVING)
             continue;
         n_replicas++;
-        if (strcmp (owner->name, host) == 0 || strcmp (owner->address, host) == 0)
-            lost = owner;
+        if (strcmp (principal->name, host) == 0 || strcmp (principal->address, host) == 0)
+            lost = principal;
     }
     if (!lost)
         ctl_refuse ("%s: there is no replica on this host or pod", host);
@@ -127,15 +127,15 @@ static ctl_status_t s_replace (replacement_t *self)
 {
     store_t *store = &self->store;
     region_t *region = &store->description.region;
-    const owner_t *lost = s_find_lost (&store->layout, self->host);
+    const layout_principal_t *lost = s_find_lost (&store->layout, self->host);
     if (!lost)
         return CTL_USAGE;
     bool is_pod = store->layout.is_kubernetes;
-    if (is_pod && lost->joins && lost->phase == OWNER_NEW) {
+    if (is_pod && lost->joins && lost->phase == PRINCIPAL_NEW) {
         ctl_refuse ("%s has a new number already: txctl apply prints the remaining steps", self->host);
         return CTL_USAGE;
     }
-    self->endpoint = owner_endpoint (lost, region);
+    self->endpoint = principal_endpoint (lost, region);
     if (!plan_renumber (&store->layout, lost->name, is_pod, region))
         return CTL_USAGE;
     ctl_status_t status = is_pod ? CTL_OK : s_leave_group (self);

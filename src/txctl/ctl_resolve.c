@@ -332,7 +332,7 @@ static ctl_status_t s_confirm (resolving_t *self)
 }
 
 /* True if the transaction is mixed or a hazard, and nothing is left of it that this command could end. */
-static bool s_has_ended_torn (const resolving_t *self)
+static bool s_has_ended_mixed (const resolving_t *self)
 {
     size_t index;
     json_t *branch;
@@ -347,7 +347,7 @@ static bool s_has_ended_torn (const resolving_t *self)
            s_is (s_transaction (self), "outcome", "hazard");
 }
 
-static ctl_status_t s_explain_torn (const resolving_t *self)
+static ctl_status_t s_explain_mixed (const resolving_t *self)
 {
     if (self->options->json)
         ctl_print_json (self->report);
@@ -367,8 +367,8 @@ static ctl_status_t s_resolve (resolving_t *self)
     if (!self->is_named && *admin_text (self->report, "ending"))
         self->verdict = s_is (self->report, "ending", "commit") ? "commit" : "rollback";
     s_print_report (self);
-    if (s_has_ended_torn (self))
-        return s_explain_torn (self);
+    if (s_has_ended_mixed (self))
+        return s_explain_mixed (self);
     if (!self->options->agent && !s_is_allowed (self))
         return s_refuse (self);
     status = s_confirm (self);

@@ -24,7 +24,8 @@ typedef struct check {
     const char *problems; /* one line each */
 } check_t;
 
-/* An owner has several keys, and a gate reports to several replicas, so a problem can be found twice. */
+/* A principal has several keys, and a gateway reports to several replicas, so a problem can be found twice.
+ */
 static void s_add (check_t *self, const char *subject, const char *text, const char *detail)
 {
     const char *line = region_printf (self->region, "  %s: %s%s\n", subject, text, detail);
@@ -43,13 +44,13 @@ static void s_check_files (check_t *self, const char *subject, uint64_t keyring,
         s_add (self, subject, "it needs a restart for ", needs_restart);
 }
 
-static void s_check_daemon (check_t *self, const principal_t *owner)
+static void s_check_daemon (check_t *self, const principal_t *principal)
 {
-    bool is_replica = owner->role == ROLE_REPLICA;
-    const char *subject =
-        region_printf (self->region, "%s %s at %s", role_name (owner->role), owner->name, owner->endpoints);
+    bool is_replica = principal->role == ROLE_REPLICA;
+    const char *subject = region_printf (self->region, "%s %s at %s", role_name (principal->role),
+                                         principal->name, principal->endpoints);
     const survey_daemon_t *daemon =
-        survey_find_daemon (is_replica ? self->survey->replicas : self->survey->agents, owner->name);
+        survey_find_daemon (is_replica ? self->survey->replicas : self->survey->agents, principal->name);
     if (!daemon) {
         s_add (self, subject, is_replica ? "it is not a member" : "it is not registered", "");
         return;
@@ -67,22 +68,22 @@ static void s_check_daemon (check_t *self, const principal_t *owner)
     const char *not_ready = replica ? replica->not_ready : agent->not_ready;
     if (not_ready)
         s_add (self, subject, not_ready, "");
-    for (size_t i = 0; replica && i < replica->gates.n; i++) {
-        const status_gate_t *gate = &replica->gates.items[i];
-        s_check_files (self, region_printf (self->region, "txgate on %s", gate->host), gate->keyring,
-                       gate->reload_error, "");
+    for (size_t i = 0; replica && i < replica->gateways.n; i++) {
+        const status_gateway_t *gateway = &replica->gateways.items[i];
+        s_check_files (self, region_printf (self->region, "txgate on %s", gateway->host), gateway->keyring,
+                       gateway->reload_error, "");
     }
 }
 
-static void s_check_gates (check_t *self, const principal_t *owner)
+static void s_check_gateways (check_t *self, const principal_t *principal)
 {
     const status_replica_t *leader = self->survey->coordinator;
     uint32_t n_heard = 0;
-    for (size_t i = 0; leader && i < leader->gates.n; i++)
-        n_heard += strcmp (leader->gates.items[i].name, owner->name) == 0;
-    if (n_heard < owner->gates)
-        s_add (self, region_printf (self->region, "txgate of %s", owner->name), "the leader does not hear it",
-               "");
+    for (size_t i = 0; leader && i < leader->gateways.n; i++)
+        n_heard += strcmp (leader->gateways.items[i].name, principal->name) == 0;
+    if (n_heard < principal->gates)
+        s_add (self, region_printf (self->region, "txgate of %s", principal->name),
+               "the leader does not hear it", "");
 }
 
 static bool s_lists_rm (const json_t *list, const char *rm)
@@ -124,8 +125,8 @@ static void s_check_leftovers (check_t *self)
 {
     for (size_t i = 0; i < self->survey->replicas.n; i++) {
         const survey_daemon_t *member = &self->survey->replicas.items[i];
-        const principal_t *owner = keyring_at (self->keyring, member->endpoint, 0);
-        if (!owner || strcmp (owner->name, member->name) != 0)
+        const principal_t *principal = keyring_at (self->keyring, member->endpoint, 0);
+        if (!principal || strcmp (principal->name, member->name) != 0)
             s_add (self, member->subject, "it is still a member, but the keyring lacks it", "");
     }
     for (size_t i = 0; i < self->survey->rms.n; i++) {
@@ -150,13 +151,13 @@ static void s_check_cluster (check_t *self)
     survey_ask_agents (survey, &self->cluster, SURVEY_ALL, ASK_MS);
     if (!survey_leader (survey))
         s_add (self, "cluster", "no leader answers", "");
-    const principal_t *owner;
-    for (size_t i = 0; (owner = keyring_nth (self->keyring, i)) != NULL; i++) {
-        s_check_gates (self, owner);
-        if (owner->role != ROLE_REPLICA && owner->role != ROLE_AGENT)
+    const principal_t *principal;
+    for (size_t i = 0; (principal = keyring_nth (self->keyring, i)) != NULL; i++) {
+        s_check_gateways (self, principal);
+        if (principal->role != ROLE_REPLICA && principal->role != ROLE_AGENT)
             continue;
-        s_check_daemon (self, owner);
-        s_check_databases (self, owner->rms);
+        s_check_daemon (self, principal);
+        s_check_databases (self, principal->rms);
     }
     s_check_leftovers (self);
     survey_destroy (&survey);

@@ -109,7 +109,7 @@ answer_t api_invalid (const json_error_t *error);
 
 /* --- clients.c */
 
-typedef struct gate_client gate_client_t;
+typedef struct gateway_client gateway_client_t;
 
 void clients_start (const api_config_t *config);
 void clients_stop (void);
@@ -135,13 +135,13 @@ void caller_clear (caller_t *caller);
  * would not tell how the slowest branch has ended. */
 typedef enum client_use { FOR_TRANSACTIONS, FOR_OUTCOMES } client_use_t;
 /* Returns a client with the caller's key, which must be given back; NULL: *problem says why. */
-gate_client_t *client_take (const caller_t *caller, client_use_t use, answer_t *problem);
-txc_client_t *client_library (const gate_client_t *self);
+gateway_client_t *client_take (const caller_t *caller, client_use_t use, answer_t *problem);
+txc_client_t *client_library (const gateway_client_t *self);
 /* Begins a transaction with the caller's key.  *client_p must be given back after the transaction is
  * destroyed.  NULL: *problem says why. */
-txc_tx_t *client_begin (const caller_t *caller, const txc_tx_options_t *options, gate_client_t **client_p,
+txc_tx_t *client_begin (const caller_t *caller, const txc_tx_options_t *options, gateway_client_t **client_p,
                         answer_t *problem);
-void client_give_back (gate_client_t **self_p);
+void client_give_back (gateway_client_t **self_p);
 /* Closes the sessions that nobody needs any more. */
 void clients_sweep (void);
 
@@ -157,30 +157,30 @@ void transactions_interrupt (void);
 void transactions_stop (void);
 unsigned transactions_open (void);
 
-/* Returns how many transactions wait for a place. */
+/* Returns how many transactions wait for a permit. */
 unsigned transactions_waiting (void);
 
-/* One of the places that --max-transactions limits. */
-typedef struct place {
-    list_t link;       /* empty while the place is not taken */
+/* One of the permits that --max-transactions limits. */
+typedef struct permit {
+    list_t link;       /* empty while the permit is not taken */
     uint64_t owner;    /* principal_t.id */
     uint64_t begun_ms; /* of its transaction */
     uint32_t timeout_ms;
-    uint64_t taken_ms; /* when the transaction first got a place; 0: it has not */
-} place_t;
+    uint64_t taken_ms; /* when the transaction first got a permit; 0: it has not */
+} permit_t;
 
 /* A one-shot transaction, or one that is just beginning, is not in the table, because no other request
  * works on it.  But it counts as open, and transactions_interrupt cancels it. */
-typedef struct oneshot_place {
+typedef struct oneshot_permit {
     list_t link;
-    place_t place;
+    permit_t permit;
     txc_tx_t *tx;
     int socket; /* of its caller */
-} oneshot_place_t;
+} oneshot_permit_t;
 
-/* Waits for a place, for half of the transaction's time-out.  Status 0: transactions_leave must follow. */
-answer_t transactions_enter (const caller_t *caller, uint32_t timeout_ms, oneshot_place_t *place);
-void transactions_leave (oneshot_place_t *place);
+/* Waits for a permit, for half of the transaction's time-out.  Status 0: transactions_leave must follow. */
+answer_t transactions_enter (const caller_t *caller, uint32_t timeout_ms, oneshot_permit_t *permit);
+void transactions_leave (oneshot_permit_t *permit);
 
 /* Adds the options of a request to *options, which then points into the request and the body.  Status 0: they
  * are valid. */

@@ -32,7 +32,7 @@ enum {
     KEYRING_COPY_MAX = 1 << 30 /* more than keyring_load accepts */
 };
 
-struct gate_client {
+struct gateway_client {
     list_t link;
     key_pair_t key;
     client_use_t use;
@@ -119,7 +119,7 @@ static bool s_follow_keyring (void)
 static bool s_recall_key (const char *secret, key_pair_t *key)
 {
     LIST_EACH (&s.clients, link) {
-        const key_pair_t *known = &CONTAINER (link, gate_client_t, link)->key;
+        const key_pair_t *known = &CONTAINER (link, gateway_client_t, link)->key;
         int differs = 0;
         for (size_t i = 0; i < KEY_TEXT; i++)
             differs |= known->secret_key[i] ^ secret[i];
@@ -228,7 +228,7 @@ void caller_clear (caller_t *caller)
 
 /* --- sessions ------------------------------------------------------------------------------ */
 
-static void s_destroy (gate_client_t *self)
+static void s_destroy (gateway_client_t *self)
 {
     txc_client_destroy (&self->library);
     if (self->key_fd >= 0)
@@ -244,11 +244,11 @@ static answer_t s_problem (const txc_error_info_t *error)
     return api_error (503, error, RETRY_REQUEST);
 }
 
-static gate_client_t *s_new (const caller_t *caller, client_use_t use, answer_t *problem)
+static gateway_client_t *s_new (const caller_t *caller, client_use_t use, answer_t *problem)
 {
     char file[32], keyring[32];
-    gate_client_t *self = mem_alloc (sizeof *self);
-    *self = (gate_client_t){
+    gateway_client_t *self = mem_alloc (sizeof *self);
+    *self = (gateway_client_t){
         .key = caller->key, .use = use, .key_fd = memfd_create ("key", MFD_CLOEXEC), .users = 1};
     snprintf (file, sizeof file, "/proc/self/fd/%d", self->key_fd);
     snprintf (keyring, sizeof keyring, "/proc/self/fd/%d", s.copy_fd);
@@ -266,12 +266,12 @@ static gate_client_t *s_new (const caller_t *caller, client_use_t use, answer_t 
     return NULL;
 }
 
-static gate_client_t *s_take_open (const caller_t *caller, client_use_t use)
+static gateway_client_t *s_take_open (const caller_t *caller, client_use_t use)
 {
-    gate_client_t *found = NULL;
+    gateway_client_t *found = NULL;
     pthread_mutex_lock (&s.lock);
     LIST_EACH (&s.clients, link) {
-        gate_client_t *client = CONTAINER (link, gate_client_t, link);
+        gateway_client_t *client = CONTAINER (link, gateway_client_t, link);
         if (client->use == use && !client->retired &&
             strcmp (client->key.public_key, caller->key.public_key) == 0)
             found = client;
@@ -282,10 +282,10 @@ static gate_client_t *s_take_open (const caller_t *caller, client_use_t use)
     return found;
 }
 
-gate_client_t *client_take (const caller_t *caller, client_use_t use, answer_t *problem)
+gateway_client_t *client_take (const caller_t *caller, client_use_t use, answer_t *problem)
 {
     struct timespec until = {.tv_sec = time (NULL) + 5};
-    gate_client_t *self = s_take_open (caller, use);
+    gateway_client_t *self = s_take_open (caller, use);
     if (self)
         return self;
     if (pthread_mutex_timedlock (&s.opening, &until) != 0) {
@@ -303,12 +303,12 @@ gate_client_t *client_take (const caller_t *caller, client_use_t use, answer_t *
     return self;
 }
 
-txc_client_t *client_library (const gate_client_t *self)
+txc_client_t *client_library (const gateway_client_t *self)
 {
     return self->library;
 }
 
-txc_tx_t *client_begin (const caller_t *caller, const txc_tx_options_t *options, gate_client_t **client_p,
+txc_tx_t *client_begin (const caller_t *caller, const txc_tx_options_t *options, gateway_client_t **client_p,
                         answer_t *problem)
 {
     if (!caller->principal.rms[0]) {
@@ -328,7 +328,7 @@ txc_tx_t *client_begin (const caller_t *caller, const txc_tx_options_t *options,
     return tx;
 }
 
-void client_give_back (gate_client_t **self_p)
+void client_give_back (gateway_client_t **self_p)
 {
     if (!*self_p)
         return;
@@ -345,7 +345,7 @@ static void s_close_unused (uint64_t idle_ms)
     list_init (&unused);
     pthread_mutex_lock (&s.lock);
     LIST_EACH (&s.clients, link) {
-        const gate_client_t *client = CONTAINER (link, gate_client_t, link);
+        const gateway_client_t *client = CONTAINER (link, gateway_client_t, link);
         if (client->users == 0 && (client->retired || clock_ms() - client->used_ms >= idle_ms)) {
             list_remove (link);
             list_append (&unused, link);
@@ -353,7 +353,7 @@ static void s_close_unused (uint64_t idle_ms)
     }
     pthread_mutex_unlock (&s.lock);
     for (list_t *link; (link = list_take_first (&unused));)
-        s_destroy (CONTAINER (link, gate_client_t, link));
+        s_destroy (CONTAINER (link, gateway_client_t, link));
 }
 
 void clients_sweep (void)
@@ -383,7 +383,7 @@ void clients_reload (void)
     s.file.st_size = -1; /* differs from every file */
     if (s_follow_keyring()) {
         LIST_EACH (&s.clients, link) {
-            CONTAINER (link, gate_client_t, link)->retired = true;
+            CONTAINER (link, gateway_client_t, link)->retired = true;
         }
     }
     pthread_mutex_unlock (&s.lock);

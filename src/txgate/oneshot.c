@@ -95,17 +95,17 @@ static answer_t s_execute (const oneshot_t *self, txc_client_t *client, txc_tx_t
 static answer_t s_run (const oneshot_t *self, const caller_t *caller)
 {
     answer_t answer = {0};
-    gate_client_t *client;
-    oneshot_place_t place = {.tx = client_begin (caller, &self->options, &client, &answer)};
-    if (!place.tx)
+    gateway_client_t *client;
+    oneshot_permit_t permit = {.tx = client_begin (caller, &self->options, &client, &answer)};
+    if (!permit.tx)
         return answer;
-    list_init (&place.link);
-    answer = transactions_enter (caller, self->options.timeout_ms, &place);
+    list_init (&permit.link);
+    answer = transactions_enter (caller, self->options.timeout_ms, &permit);
     if (!answer.status) {
-        answer = s_execute (self, client_library (client), place.tx, caller->claim);
-        transactions_leave (&place);
+        answer = s_execute (self, client_library (client), permit.tx, caller->claim);
+        transactions_leave (&permit);
     }
-    txc_tx_destroy (&place.tx);
+    txc_tx_destroy (&permit.tx);
     client_give_back (&client);
     return answer;
 }

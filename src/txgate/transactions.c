@@ -31,7 +31,8 @@
 
 enum {
     IDLE_MS = 10000, /* without a request a transaction is rolled back; one that has ended is forgotten */
-    UNUSED_MS = 500, /* then a transaction without work gives up its place: the answer to begin may be lost */
+    UNUSED_MS =
+        500, /* then a transaction without work gives up its permit: the answer to begin may be lost */
     SWEEP_MS = 1000,
     WATCH_MS = 100, /* how often txgate looks for callers that have left, while any may be waiting */
     LEFT_MS = 1000, /* a caller whose connection has closed may repeat its first statement for this time */
@@ -51,7 +52,7 @@ typedef struct transaction {
     hash_node_t node;
     list_t link;  /* in the order of used_ms */
     list_t fresh; /* until its first work, or UNUSED_MS */
-    place_t place;
+    permit_t permit;
     char gtrid[GTRID_MAX + 1];
     uint64_t used_ms;
     list_t watched;     /* while its first statement runs, until another request comes */
@@ -62,7 +63,7 @@ typedef struct transaction {
     /* The work that requests have asked for, whether it was done or not; under the table's lock. */
     json_int_t expected_statements;
     json_t *expected_connections; /* an object with the names of the resource managers */
-    gate_client_t *client;
+    gateway_client_t *client;
     txc_tx_t *tx; /* NULL: it has ended */
     /* the rest belongs to the request that holds it */
     own_t own;
@@ -76,7 +77,7 @@ typedef struct transaction {
     answer_t end; /* then the answer to its commit */
 } transaction_t;
 
-/* A request that waits for a place. */
+/* A request that waits for a permit. */
 typedef struct waiter {
     list_t link;
     uint64_t owner;
@@ -92,8 +93,8 @@ static struct {
     bool stopping;
     hash_t by_gtrid;
     list_t by_use, fresh, watched;
-    list_t oneshots; /* of oneshot_place_t */
-    list_t places;   /* of place_t; there are `open` */
+    list_t oneshots; /* of oneshot_permit_t */
+    list_t permits;  /* of permit_t; there are `open` */
     list_t waiters;  /* of waiter_t; there are `waiting` */
     unsigned open, waiting, max;
     enum { ADMITS_ALL, ADMITS_BEGUN, ADMITS_NONE } admits; /* changes when txgate stops */
@@ -127,22 +128,22 @@ static void s_touch (transaction_t *self)
     list_append (&s.by_use, &self->link);
 }
 
-/* One key leaves a quarter of the places to the others. */
+/* One key leaves a quarter of the permits to the others. */
 static unsigned s_share (void)
 {
     return s.max - (s.max + 2) / 4;
 }
 
-static unsigned s_count_places (uint64_t owner)
+static unsigned s_count_permits (uint64_t owner)
 {
     unsigned count = 0;
-    LIST_EACH (&s.places, link) {
-        count += CONTAINER (link, place_t, link)->owner == owner;
+    LIST_EACH (&s.permits, link) {
+        count += CONTAINER (link, permit_t, link)->owner == owner;
     }
     return count;
 }
 
-/* Returns the first waiter for which there is a place, or NULL. */
+/* Returns the first waiter for which there is a permit, or NULL. */
 static waiter_t *s_next_waiter (void)
 {
     if (s.open >= s.max)
@@ -150,7 +151,7 @@ static waiter_t *s_next_waiter (void)
     const waiter_t *full = NULL;
     LIST_EACH (&s.waiters, link) {
         waiter_t *waiter = CONTAINER (link, waiter_t, link);
-        if ((!full || full->owner != waiter->owner) && s_count_places (waiter->owner) < s_share())
+        if ((!full || full->owner != waiter->owner) && s_count_permits (waiter->owner) < s_share())
             return waiter;
         full = waiter;
     }
@@ -164,12 +165,12 @@ static void s_wake_next (void)
         pthread_cond_signal (&next->turn);
 }
 
-static void s_set_taken (place_t *place, bool is_taken)
+static void s_set_taken (permit_t *permit, bool is_taken)
 {
-    s.open += (unsigned) is_taken - !list_is_empty (&place->link);
-    list_remove (&place->link);
+    s.open += (unsigned) is_taken - !list_is_empty (&permit->link);
+    list_remove (&permit->link);
     if (is_taken)
-        list_append (&s.places, &place->link);
+        list_append (&s.permits, &permit->link);
     else
         s_wake_next();
 }
@@ -177,14 +178,14 @@ static void s_set_taken (place_t *place, bool is_taken)
 static void s_set_counted (transaction_t *self, bool counted)
 {
     list_remove (&self->fresh);
-    s_set_taken (&self->place, counted);
+    s_set_taken (&self->permit, counted);
 }
 
-static void s_free_unused_places (void)
+static void s_free_unused_permits (void)
 {
     LIST_EACH (&s.fresh, link) {
         transaction_t *oldest = CONTAINER (link, transaction_t, fresh);
-        if (clock_ms() - oldest->place.taken_ms < UNUSED_MS)
+        if (clock_ms() - oldest->permit.taken_ms < UNUSED_MS)
             break;
         s_set_counted (oldest, false);
     }
@@ -205,20 +206,20 @@ static bool s_has_left (int socket)
     return poll (&(struct pollfd){.fd = socket, .events = POLLRDHUP}, 1, 0) > 0;
 }
 
-/* Returns status 0 when the waiter can have a place.  The caller holds the table's lock. */
-static answer_t s_await_turn (waiter_t *waiter, const place_t *place, const caller_t *caller)
+/* Returns status 0 when the waiter can have a permit.  The caller holds the table's lock. */
+static answer_t s_await_turn (waiter_t *waiter, const permit_t *permit, const caller_t *caller)
 {
-    bool is_new = place->taken_ms == 0;
+    bool is_new = permit->taken_ms == 0;
     do {
         if (s.admits == ADMITS_NONE || (s.admits == ADMITS_BEGUN && is_new))
             return api_problem (503, TXC_ENOTREADY, RETRY_REQUEST, "this txgate is stopping");
-        s_free_unused_places();
+        s_free_unused_permits();
         if (s_next_waiter() == waiter)
             return (answer_t){0};
         if (s.waiting > WAITING_MAX && s.waiters.prev == &waiter->link)
             return api_problem (503, TXC_ENOTREADY, RETRY_REQUEST,
                                 "too many transactions wait at this txgate");
-        if (clock_ms() >= place->begun_ms + (is_new ? place->timeout_ms / 2 : place->timeout_ms))
+        if (clock_ms() >= permit->begun_ms + (is_new ? permit->timeout_ms / 2 : permit->timeout_ms))
             return api_problem (503, TXC_EOVERLOAD, RETRY_NO,
                                 "the transaction could not begin in half of its time-out: %u are open at "
                                 "this txgate, or %u of this key (--max-transactions)",
@@ -228,31 +229,31 @@ static answer_t s_await_turn (waiter_t *waiter, const place_t *place, const call
     return api_problem (503, TXC_ECONN, RETRY_REQUEST, "the connection was closed while the request waited");
 }
 
-/* Waits for the place, and takes it.  A transaction that has had one before goes first.  The caller holds the
- * table's lock. */
-static answer_t s_take_place (place_t *place, const caller_t *caller)
+/* Waits for the permit, and takes it.  A transaction that has had one before goes first.  The caller holds
+ * the table's lock. */
+static answer_t s_take_permit (permit_t *permit, const caller_t *caller)
 {
-    waiter_t waiter = {.owner = place->owner, .turn = PTHREAD_COND_INITIALIZER};
-    list_append (place->taken_ms == 0 ? &s.waiters : s.waiters.next, &waiter.link);
+    waiter_t waiter = {.owner = permit->owner, .turn = PTHREAD_COND_INITIALIZER};
+    list_append (permit->taken_ms == 0 ? &s.waiters : s.waiters.next, &waiter.link);
     s.waiting++;
-    answer_t problem = s_await_turn (&waiter, place, caller);
+    answer_t problem = s_await_turn (&waiter, permit, caller);
     s.waiting--;
     list_remove (&waiter.link);
     pthread_cond_destroy (&waiter.turn);
     if (!problem.status)
-        s_set_taken (place, true);
+        s_set_taken (permit, true);
     s_wake_next();
     return problem;
 }
 
-/* Makes sure that the transaction has a place, and keeps it from now on.  Status 0: it has. */
+/* Makes sure that the transaction has a permit, and keeps it from now on.  Status 0: it has. */
 static answer_t s_admit (transaction_t *self, const caller_t *caller)
 {
     answer_t problem = {0};
     pthread_mutex_lock (&s.lock);
     list_remove (&self->fresh);
-    if (list_is_empty (&self->place.link))
-        problem = s_take_place (&self->place, caller);
+    if (list_is_empty (&self->permit.link))
+        problem = s_take_permit (&self->permit, caller);
     pthread_mutex_unlock (&s.lock);
     return problem;
 }
@@ -265,7 +266,7 @@ static transaction_t *s_hold (const operation_t *operation, bool cancel, answer_
     *problem = (answer_t){0};
     pthread_mutex_lock (&s.lock);
     transaction_t *self = s_find (operation->gtrid);
-    if (self && self->place.owner != operation->caller->principal.id) {
+    if (self && self->permit.owner != operation->caller->principal.id) {
         *problem = api_problem (403, TXC_EPERM, RETRY_NO, "another client has begun the transaction");
         self = NULL;
     }
@@ -450,7 +451,7 @@ static void s_give_up (transaction_t *self, int code, retry_t retry, const char 
 static int s_outcome (const operation_t *operation, uint32_t wait_ms)
 {
     answer_t problem = {0};
-    gate_client_t *client = client_take (operation->caller, FOR_OUTCOMES, &problem);
+    gateway_client_t *client = client_take (operation->caller, FOR_OUTCOMES, &problem);
     int outcome = TXC_UNKNOWN;
     if (client && own_is_two_phase (operation->done))
         outcome = txc_client_two_phase_outcome (client_library (client), operation->gtrid, wait_ms);
@@ -522,7 +523,7 @@ static void s_sweep (uint64_t idle_ms)
 static void s_cancel_abandoned (void)
 {
     LIST_EACH (&s.oneshots, link) {
-        const oneshot_place_t *oneshot = CONTAINER (link, oneshot_place_t, link);
+        const oneshot_permit_t *oneshot = CONTAINER (link, oneshot_permit_t, link);
         if (s_has_left (oneshot->socket))
             txc_tx_cancel (oneshot->tx);
     }
@@ -554,7 +555,7 @@ static void *s_sweeper (void *unused)
 
 void transactions_start (const api_config_t *config)
 {
-    list_init (&s.places);
+    list_init (&s.permits);
     s.max = config->max_transactions;
     hash_init (&s.by_gtrid);
     list_init (&s.by_use);
@@ -572,12 +573,12 @@ bool transactions_drain (const drain_t *drain)
     pthread_mutex_lock (&s.lock);
     LIST_EACH (&s.by_use, link) {
         const transaction_t *self = CONTAINER (link, transaction_t, link);
-        if (self->tx && self->place.taken_ms < oldest_ms)
-            oldest_ms = self->place.taken_ms;
+        if (self->tx && self->permit.taken_ms < oldest_ms)
+            oldest_ms = self->permit.taken_ms;
     }
-    LIST_EACH (&s.places, link) {
-        if (CONTAINER (link, place_t, link)->taken_ms < oldest_ms)
-            oldest_ms = CONTAINER (link, place_t, link)->taken_ms;
+    LIST_EACH (&s.permits, link) {
+        if (CONTAINER (link, permit_t, link)->taken_ms < oldest_ms)
+            oldest_ms = CONTAINER (link, permit_t, link)->taken_ms;
     }
     s.admits = drain_pauses (drain, oldest_ms, clock_ms()) ? ADMITS_BEGUN : ADMITS_ALL;
     pthread_mutex_unlock (&s.lock);
@@ -594,7 +595,7 @@ void transactions_interrupt (void)
             txc_tx_cancel (self->tx);
     }
     LIST_EACH (&s.oneshots, link) {
-        txc_tx_cancel (CONTAINER (link, oneshot_place_t, link)->tx);
+        txc_tx_cancel (CONTAINER (link, oneshot_permit_t, link)->tx);
     }
     pthread_mutex_unlock (&s.lock);
 }
@@ -626,31 +627,32 @@ unsigned transactions_waiting (void)
     return waiting;
 }
 
-answer_t transactions_enter (const caller_t *caller, uint32_t timeout_ms, oneshot_place_t *place)
+answer_t transactions_enter (const caller_t *caller, uint32_t timeout_ms, oneshot_permit_t *permit)
 {
-    place->place = (place_t){.owner = caller->principal.id, .begun_ms = clock_ms(), .timeout_ms = timeout_ms};
-    place->socket = caller->socket;
-    list_init (&place->place.link);
+    permit->permit =
+        (permit_t){.owner = caller->principal.id, .begun_ms = clock_ms(), .timeout_ms = timeout_ms};
+    permit->socket = caller->socket;
+    list_init (&permit->permit.link);
     pthread_mutex_lock (&s.lock);
-    answer_t problem = s_take_place (&place->place, caller);
-    place->place.taken_ms = clock_ms();
+    answer_t problem = s_take_permit (&permit->permit, caller);
+    permit->permit.taken_ms = clock_ms();
     if (!problem.status)
-        list_append (&s.oneshots, &place->link);
+        list_append (&s.oneshots, &permit->link);
     pthread_mutex_unlock (&s.lock);
     return problem;
 }
 
-void transactions_leave (oneshot_place_t *place)
+void transactions_leave (oneshot_permit_t *permit)
 {
     pthread_mutex_lock (&s.lock);
-    s_set_taken (&place->place, false);
-    list_remove (&place->link);
+    s_set_taken (&permit->permit, false);
+    list_remove (&permit->link);
     pthread_mutex_unlock (&s.lock);
 }
 
 /* --- begin ---------------------------------------------------------------------------------- */
 
-/* Returns the place of a word in a list that ends with NULL; 0 for no word; -1 if it is not there. */
+/* Returns the permit of a word in a list that ends with NULL; 0 for no word; -1 if it is not there. */
 static int s_choose (const char *word, const char *const *words)
 {
     for (int i = 0; words[i]; i++)
@@ -689,8 +691,8 @@ answer_t transaction_options (const api_request_t *request, json_t *body, txc_tx
     return (answer_t){0};
 }
 
-/* Moves a transaction into the table, with the place for which it has waited. */
-static answer_t s_add (transaction_t *self, oneshot_place_t *place, const char *base)
+/* Moves a transaction into the table, with the permit for which it has waited. */
+static answer_t s_add (transaction_t *self, oneshot_permit_t *permit, const char *base)
 {
     json_t *body = json_pack ("{ss so}", "id", self->gtrid, "url",
                               json_sprintf ("%s/v1/transactions/%s", base, self->gtrid));
@@ -698,9 +700,9 @@ static answer_t s_add (transaction_t *self, oneshot_place_t *place, const char *
     hash_add (&s.by_gtrid, &self->node, s_hash (self->gtrid));
     s_touch (self);
     s_set_counted (self, true);
-    self->place.taken_ms = self->used_ms;
-    s_set_taken (&place->place, false);
-    list_remove (&place->link);
+    self->permit.taken_ms = self->used_ms;
+    s_set_taken (&permit->permit, false);
+    list_remove (&permit->link);
     if (!self->is_snapshot) /* a snapshot already has connections of the agents */
         list_append (&s.fresh, &self->fresh);
     pthread_mutex_unlock (&s.lock);
@@ -712,20 +714,20 @@ static answer_t s_begin (const api_request_t *request, json_t *body, const json_
 {
     const caller_t *caller = request->caller;
     txc_tx_options_t options = {0};
-    gate_client_t *client = NULL;
+    gateway_client_t *client = NULL;
     answer_t answer = transaction_options (request, body, &options);
     options.recorded = recorded && !snapshot;
     txc_tx_t *tx = answer.status ? NULL : client_begin (caller, &options, &client, &answer);
     if (!tx)
         return answer;
     transaction_t *self = mem_alloc (sizeof *self);
-    *self = (transaction_t){.place.owner = caller->principal.id,
-                            .place.begun_ms = clock_ms(),
+    *self = (transaction_t){.permit.owner = caller->principal.id,
+                            .permit.begun_ms = clock_ms(),
                             .outcome = TXC_PENDING,
                             .client = client,
                             .tx = tx,
                             .is_snapshot = snapshot != NULL,
-                            .place.timeout_ms = options.timeout_ms,
+                            .permit.timeout_ms = options.timeout_ms,
                             .expected_connections = json_object(),
                             .rms = json_object()};
     copy_text (self->gtrid, sizeof self->gtrid, txc_tx_gtrid (tx));
@@ -733,16 +735,16 @@ static answer_t s_begin (const api_request_t *request, json_t *body, const json_
     list_init (&self->link);
     list_init (&self->fresh);
     list_init (&self->watched);
-    list_init (&self->place.link);
-    oneshot_place_t place = {.tx = tx};
-    answer = transactions_enter (caller, options.timeout_ms, &place);
+    list_init (&self->permit.link);
+    oneshot_permit_t permit = {.tx = tx};
+    answer = transactions_enter (caller, options.timeout_ms, &permit);
     if (!answer.status && snapshot) {
         answer = snapshot_take (caller, tx, snapshot);
         if (answer.status)
-            transactions_leave (&place);
+            transactions_leave (&permit);
     }
     if (!answer.status)
-        return s_add (self, &place, request->base);
+        return s_add (self, &permit, request->base);
     s_destroy (self);
     return answer;
 }
@@ -929,7 +931,7 @@ answer_t transaction_enlist (const operation_t *operation)
 static transaction_t *s_find_own (const operation_t *operation)
 {
     transaction_t *self = s_find (operation->gtrid);
-    return self && self->place.owner == operation->caller->principal.id ? self : NULL;
+    return self && self->permit.owner == operation->caller->principal.id ? self : NULL;
 }
 
 void transaction_expect_statement (const operation_t *operation)
@@ -1051,7 +1053,7 @@ static int s_await_commit (transaction_t *self, bool waits)
     return TXC_UNKNOWN;
 }
 
-/* A program may end without reporting its last steps, so the transaction gives up its place with them. */
+/* A program may end without reporting its last steps, so the transaction gives up its permit with them. */
 static answer_t s_commit_steps (transaction_t *self)
 {
     pthread_mutex_lock (&s.lock);
@@ -1262,7 +1264,7 @@ answer_t transaction_state (const operation_t *operation)
         return problem.status ? problem : s_state (s_state_name (s_outcome (operation, OUTCOME_MS)));
     /* With connections of the program, the library watches the time-out.  Only the steps of a rollback can
      * then show whether the program has committed a part by itself. */
-    bool is_late = clock_ms() - self->place.begun_ms >= self->place.timeout_ms;
+    bool is_late = clock_ms() - self->permit.begun_ms >= self->permit.timeout_ms;
     if (is_late && s_is_active (self) && self->own.rounds == 0)
         s_give_up (self, TXC_ETIMEDOUT, RETRY_NO, "the transaction's time-out has passed");
     return s_release (

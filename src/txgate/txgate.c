@@ -252,14 +252,14 @@ static void s_report_files (const options_t *self)
 {
     enum { ASK_MS = 1000 };
     char endpoints[REPLICAS_MAX][ENDPOINT_MAX + 1], host[CLIENT_NAME_MAX + 1] = "", why[TEXT_MAX + 1];
-    status_gate_t report = {
+    status_gateway_t report = {
         .name = "", .host = host, .keyring = s_check_files (self, why), .reload_error = why};
     uint32_t n;
     errinfo_t error;
-    if (calls_parse (self->api.endpoints, endpoints, &n, &error) != TXC_OK)
+    if (replica_links_parse (self->api.endpoints, endpoints, &n, &error) != TXC_OK)
         return;
     gethostname (host, sizeof host - 1);
-    json_t *request = fields_write (status_gate_fields(), &report), *replicas = json_array();
+    json_t *request = fields_write (status_gateway_fields(), &report), *replicas = json_array();
     json_object_set_new (request, "command", json_string ("gate-report"));
     for (uint32_t i = 0; i < n; i++)
         json_array_append_new (replicas, json_pack ("{s:s}", "endpoint", endpoints[i]));
@@ -287,7 +287,7 @@ static void s_serve_until_stopped (options_t *self, const sigset_t *signals)
     for (;;) {
         s_report_files (self);
         int received =
-            sigtimedwait (signals, NULL, &(struct timespec){.tv_sec = STATUS_GATE_REPORT_MS / 1000});
+            sigtimedwait (signals, NULL, &(struct timespec){.tv_sec = STATUS_GATEWAY_REPORT_MS / 1000});
         memory_give_back (clock_ms());
         if (received == SIGHUP)
             s_reload (self);

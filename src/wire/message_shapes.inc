@@ -220,7 +220,7 @@ SHAPE (s_rollback, rollback,
 #define CORE msg_t
 SHAPE (s_outcome_query, outcome_query,
        {SHAPE_SUB (gtrid, gtrid, gtrid_t), .required = true},
-       {SHAPE_U64 (question, outcome_query.question)},
+       {SHAPE_U64 (query, outcome_query.query)},
        {SHAPE_BOOL (multi_branch, outcome_query.multi_branch)})
 #undef WIRE
 #undef CORE
@@ -233,7 +233,7 @@ SHAPE (s_outcome, outcome,
        {SHAPE_I32 (code, outcome.code)},
        {SHAPE_LOAN (error, error, errinfo_t)},
        {SHAPE_U64 (low, outcome.low)},
-       {SHAPE_U64 (question, outcome.question)},
+       {SHAPE_U64 (query, outcome.query)},
        {SHAPE_BOOL (hurry, outcome.hurry)},
        {SHAPE_U64 (presumed_set, outcome.presumed_set)})
 #undef WIRE
@@ -903,56 +903,56 @@ SHAPE (s_rollback_notice, rollback_notice,
 #undef WIRE
 #undef CORE
 
-#define WIRE Txcoord__Cut
+#define WIRE Txcoord__Snapshot
 #define CORE msg_t
-SHAPE (s_cut, cut,
+SHAPE (s_snapshot, snapshot,
        {SHAPE_SUB (gtrid, gtrid, gtrid_t), .required = true},
        {SHAPE_SUB (epoch, epoch, epoch_t)},
-       {SHAPE_BORROWED_LIST (branches, cut.branches, cut.n_branches, SNAPSHOT_RMS_MAX, branch_ref_t)},
-       {SHAPE_U32 (attempt, cut.attempt)},
-       {SHAPE_U32 (pause_ms, cut.pause_ms)},
-       {SHAPE_U64 (era, cut.era)},
-       {SHAPE_U64 (number, cut.number)})
+       {SHAPE_BORROWED_LIST (branches, snapshot.branches, snapshot.n_branches, SNAPSHOT_RMS_MAX, branch_ref_t)},
+       {SHAPE_U32 (attempt, snapshot.attempt)},
+       {SHAPE_U32 (pause_ms, snapshot.pause_ms)},
+       {SHAPE_U64 (era, snapshot.era)},
+       {SHAPE_U64 (number, snapshot.number)})
 #undef WIRE
 #undef CORE
 
-#define WIRE Txcoord__CutReply
+#define WIRE Txcoord__SnapshotReply
 #define CORE msg_t
-SHAPE (s_cut_reply, cut_reply,
+SHAPE (s_snapshot_reply, snapshot_reply,
        {SHAPE_SUB (gtrid, gtrid, gtrid_t), .required = true},
        {SHAPE_SUB (epoch, epoch, epoch_t)},
-       {SHAPE_I32 (code, cut_reply.code)},
+       {SHAPE_I32 (code, snapshot_reply.code)},
        {SHAPE_LOAN (error, error, errinfo_t)},
-       {SHAPE_U32 (attempt, cut_reply.attempt)},
-       {SHAPE_U64 (number, cut_reply.number)})
+       {SHAPE_U32 (attempt, snapshot_reply.attempt)},
+       {SHAPE_U64 (number, snapshot_reply.number)})
 #undef WIRE
 #undef CORE
 
-#define WIRE Txcoord__OwnerQuery
+#define WIRE Txcoord__PrincipalQuery
 #define CORE msg_t
-SHAPE (s_owner_query, owner_query,
-       {SHAPE_U64 (session, owner_query.session)})
+SHAPE (s_principal_query, principal_query,
+       {SHAPE_U64 (session, principal_query.session)})
 #undef WIRE
 #undef CORE
 
-#define WIRE Txcoord__OwnerReply
+#define WIRE Txcoord__PrincipalReply
 #define CORE msg_t
-SHAPE (s_owner_reply, owner_reply,
-       {SHAPE_U64 (session, owner_reply.session)},
-       {SHAPE_U64 (cluster, owner_reply.cluster)},
-       {SHAPE_U64 (owner, owner_reply.owner)})
+SHAPE (s_principal_reply, principal_reply,
+       {SHAPE_U64 (session, principal_reply.session)},
+       {SHAPE_U64 (cluster, principal_reply.cluster)},
+       {SHAPE_U64 (principal, principal_reply.principal)})
 #undef WIRE
 #undef CORE
 
-#define WIRE Txcoord__Tear
+#define WIRE Txcoord__MixedReport
 #define CORE msg_t
-SHAPE (s_tear, tear,
+SHAPE (s_mixed_report, mixed_report,
        {SHAPE_SUB (gtrid, gtrid, gtrid_t), .required = true},
        {SHAPE_TEXT (rm, rm, RM_NAME_MAX, NAME), .required = true},
        {SHAPE_U64 (token, token)},
        {SHAPE_LOAN (error, error, errinfo_t)},
-       {SHAPE_BOOL (is_hazard, tear.is_hazard)},
-       {SHAPE_U64 (voucher, tear.voucher)})
+       {SHAPE_BOOL (is_hazard, mixed_report.is_hazard)},
+       {SHAPE_U64 (voucher, mixed_report.voucher)})
 #undef WIRE
 #undef CORE
 
@@ -1050,13 +1050,13 @@ static const shape_t *const s_messages[MSG_TYPES] = {
     [MSG_KV_RENEWED] = &s_kv_renewed,
     [MSG_SWEEP] = &s_sweep,
     [MSG_ROLLBACK_NOTICE] = &s_rollback_notice,
-    [MSG_CUT_OPEN] = &s_cut,
-    [MSG_CUT_READY] = &s_cut_reply,
-    [MSG_CUT_CLOSE] = &s_cut,
-    [MSG_CUT_CLOSED] = &s_cut_reply,
-    [MSG_OWNER_QUERY] = &s_owner_query,
-    [MSG_OWNER_REPLY] = &s_owner_reply,
-    [MSG_TEAR] = &s_tear,
+    [MSG_SNAPSHOT_OPEN] = &s_snapshot,
+    [MSG_SNAPSHOT_READY] = &s_snapshot_reply,
+    [MSG_SNAPSHOT_CLOSE] = &s_snapshot,
+    [MSG_SNAPSHOT_CLOSED] = &s_snapshot_reply,
+    [MSG_PRINCIPAL_QUERY] = &s_principal_query,
+    [MSG_PRINCIPAL_REPLY] = &s_principal_reply,
+    [MSG_MIXED_REPORT] = &s_mixed_report,
     [MSG_AGENT_KEYS] = &s_agent_keys,
     [MSG_JOIN] = &s_join_request,
     [MSG_JOIN_REPLY] = &s_join_reply,

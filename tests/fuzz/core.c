@@ -113,7 +113,7 @@ static void s_visit (void *arg, const msg_t *message)
     if (s_one_in (self, 8))
         world_pass (&s_world, s_one_in (self, 4) ? 20000 : 300);
     if (s_one_in (self, 8))
-        world_do (&s_world, (session_event_t){.op = OP_COMMIT, .tx = self->tx});
+        world_do (&s_world, (client_event_t){.op = OP_COMMIT, .tx = self->tx});
 }
 
 int LLVMFuzzerTestOneInput (const uint8_t *bytes, size_t size)

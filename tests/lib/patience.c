@@ -8,12 +8,12 @@
 uint32_t patience_ms;
 
 /* The linker's names, for the function and for the one that calls it instead. */
-session_t *__real_session_new (const session_config_t *config);
-session_t *__wrap_session_new (const session_config_t *config);
+client_t *__real_client_new (const client_config_t *config);
+client_t *__wrap_client_new (const client_config_t *config);
 
-session_t *__wrap_session_new (const session_config_t *config)
+client_t *__wrap_client_new (const client_config_t *config)
 {
-    session_config_t patient = *config;
+    client_config_t patient = *config;
     patient.retry_ms = patient.retry_max_ms = patience_ms;
-    return __real_session_new (&patient);
+    return __real_client_new (&patient);
 }

@@ -3,7 +3,7 @@
  * patience.h - how long the library waits before it repeats a request, for tests that count requests.
  *
  * On a busy machine an answer may well come later than that, and be asked for twice.  To be linked with
- * -Wl,--wrap=session_new.
+ * -Wl,--wrap=client_new.
  */
 #ifndef LIB_PATIENCE_H
 #define LIB_PATIENCE_H

@@ -193,7 +193,7 @@
     X (UNVOTED_IS_ROLLED_BACK, "an agent rolls back a three-phase branch that it has found prepared")                \
     X (CUT_LAST_NOT_PASSED, "a last resource commits before its transaction has passed")                             \
     X (CUT_READY_AT_ONCE, "a reader takes its snapshots while commits still run")                                    \
-    X (CUT_ALWAYS_WHOLE, "a cut is whole although a commit has passed since CUT_READY")                              \
+    X (CUT_ALWAYS_WHOLE, "a cut is whole although a commit has passed since SNAPSHOT_READY")                              \
     X (CUT_SKIPS_ONE_WRITER, "a commit with only one writing branch does not pass")                                  \
     X (CUT_ANY_EPOCH, "a leader accepts the reservations and numbers of another epoch")                              \
     X (CUT_NO_LEASE, "a leader confirms a cut without its lease")                                                    \

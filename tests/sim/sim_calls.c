@@ -58,7 +58,7 @@ static void s_on_response (sim_t *sim, sim_event_t *event)
     slot->succeeded |= callee->succeeded;
     slot->state = SIM_SLOT_EXECUTING;
     slot->waiting++;
-    session_event_t reattach = {
+    client_event_t reattach = {
         .op = OP_REATTACH, .tx = slot->tx, .text = (const char *) blob_data (parcel->text)};
     sim_client_do (sim, self, &reattach, callee->caller.slot, 0, NULL);
 }
@@ -120,7 +120,7 @@ static void s_on_request (sim_t *sim, sim_event_t *event)
         slot->own[slot->plan[i].rm].wanted = true;
     }
     slot->waiting++;
-    session_event_t join = {
+    client_event_t join = {
         .op = OP_JOIN, .text = (const char *) blob_data (parcel->text), .timeout_ms = sim->calm ? 60000 : 0};
     sim_client_do (sim, self, &join, SIM_SLOT_CALLEE + free_one, 0, &slot->tx);
 }
@@ -168,7 +168,7 @@ bool sim_calls_start (sim_t *sim, sim_client_t *self, uint32_t index)
     if (!s_is_boundary (sim, slot, slot->next) || !sim_percent (sim, slot->depth ? 25 : 60))
         return false;
     slot->waiting++;
-    sim_client_do (sim, self, &(session_event_t){.op = OP_EXPORT, .tx = slot->tx}, index, 0, NULL);
+    sim_client_do (sim, self, &(client_event_t){.op = OP_EXPORT, .tx = slot->tx}, index, 0, NULL);
     return true;
 }
 

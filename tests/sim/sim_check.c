@@ -443,8 +443,8 @@ void sim_check_from_coordinator (sim_t *sim, const sim_coordinator_t *replica, c
     case MSG_ENDED:
         s_ended (sim, message, tx);
         break;
-    case MSG_CUT_READY:
-    case MSG_CUT_CLOSED:
+    case MSG_SNAPSHOT_READY:
+    case MSG_SNAPSHOT_CLOSED:
         sim_check_cut_reply (sim, message, tx);
         break;
     case MSG_SESSION_OPENED:

@@ -102,7 +102,7 @@ void sim_check_read (sim_t *sim, sim_branch_t *branch);
 /* A reader is told that its cut is whole.  sights: by the index of the resource manager. */
 void sim_check_snapshot (sim_t *sim, const sim_tx_t *reader, const sim_sight_t *const *sights);
 
-/* CUT_READY or CUT_CLOSED leaves a replica. */
+/* SNAPSHOT_READY or SNAPSHOT_CLOSED leaves a replica. */
 void sim_check_cut_reply (sim_t *sim, const msg_t *message, sim_tx_t *reader);
 
 /* This OUTCOME leaves a replica.  No commit may time out because it has waited for readers. */

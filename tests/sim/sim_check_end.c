@@ -260,7 +260,7 @@ static void s_transaction (sim_t *sim, sim_tx_t *tx)
         for (uint32_t i = 0; i < branch->n_statements; i++)
             money += branch->statements[i].amount;
     }
-    if (tx->planted || tx->cut.rms)
+    if (tx->planted || tx->snapshot.rms)
         return;
     s_check_tear_is_logged (sim, tx);
     sim->stats->heuristic += tx->reported;

@@ -52,7 +52,7 @@ static bool s_is_split (const sim_tx_t *tx)
 static bool s_is_of_clone (const sim_t *sim, const s_cut_t *cut, const sim_branch_t *branch)
 {
     uint32_t rm = branch->rm->proc.index;
-    const sim_server_t *served = cut->reader->cut.served[rm];
+    const sim_server_t *served = cut->reader->snapshot.served[rm];
     if (!served || served == cut->sights[rm]->server || sim->restored)
         return false;
     return branch->rows[served->index].state == SIM_BRANCH_COMMITTED;
@@ -149,14 +149,14 @@ void sim_check_snapshot (sim_t *sim, const sim_tx_t *reader, const sim_sight_t *
         if (s_shows_any (&cut, tx)) {
             s_require_writes (sim, &cut, tx, "cut-torn");
             s_require_reads (sim, &cut, tx);
-        } else if (tx->answered_at && tx->answered_at < reader->cut.asked_at)
+        } else if (tx->answered_at && tx->answered_at < reader->snapshot.asked_at)
             s_require_writes (sim, &cut, tx, "cut-stale");
     }
 }
 
 void sim_check_read (sim_t *sim, sim_branch_t *branch)
 {
-    const sim_cut_t *cut = &branch->tx->cut;
+    const sim_snapshot_t *cut = &branch->tx->snapshot;
     if (cut->rms && (!branch->sight || !cut->whole_at || branch->sight->at > cut->whole_at))
         sim_violation (sim, "cut-unstable", "%s reads another snapshot than that of a whole cut",
                        sim_branch_name (branch));
@@ -170,16 +170,17 @@ void sim_check_cut_reply (sim_t *sim, const msg_t *message, sim_tx_t *reader)
 {
     if (!reader)
         return;
-    sim_cut_t *cut = &reader->cut;
-    uint32_t attempt = message->cut_reply.attempt;
-    if (message->type == MSG_CUT_READY && message->cut_reply.code == TXC_OK && attempt > cut->ready) {
+    sim_snapshot_t *cut = &reader->snapshot;
+    uint32_t attempt = message->snapshot_reply.attempt;
+    if (message->type == MSG_SNAPSHOT_READY && message->snapshot_reply.code == TXC_OK &&
+        attempt > cut->ready) {
         cut->ready = attempt;
         for (uint32_t i = 0; i < sim->n_rms; i++)
             cut->served[i] = sim->rms[i]->served;
     }
-    if (message->type == MSG_CUT_CLOSED && attempt == cut->opened)
+    if (message->type == MSG_SNAPSHOT_CLOSED && attempt == cut->opened)
         cut->opened_at = 0;
-    bool is_void = message->type == MSG_CUT_CLOSED && message->cut_reply.code != TXC_OK;
+    bool is_void = message->type == MSG_SNAPSHOT_CLOSED && message->snapshot_reply.code != TXC_OK;
     if (is_void && attempt == cut->ready && attempt > cut->voided) {
         cut->voided = attempt;
         sim->stats->void_cuts++;
@@ -190,19 +191,19 @@ void sim_check_cut_reply (sim_t *sim, const msg_t *message, sim_tx_t *reader)
 
 static void s_note_request (sim_t *sim, sim_pauses_t *pauses, const msg_t *message)
 {
-    sim_cut_t *cut = &sim_tx_get (sim, &message->gtrid)->cut;
-    if (message->cut.attempt > cut->opened) {
-        cut->opened = message->cut.attempt;
+    sim_snapshot_t *cut = &sim_tx_get (sim, &message->gtrid)->snapshot;
+    if (message->snapshot.attempt > cut->opened) {
+        cut->opened = message->snapshot.attempt;
         cut->opened_at = sim->now;
-        for (uint32_t i = 0; i < message->cut.n_branches; i++)
-            cut->opened_rms |= 1u << sim_rm_named (sim, message->cut.branches[i].rm)->proc.index;
+        for (uint32_t i = 0; i < message->snapshot.n_branches; i++)
+            cut->opened_rms |= 1u << sim_rm_named (sim, message->snapshot.branches[i].rm)->proc.index;
     }
-    if (message->cut.pause_ms > pauses->limit_ms)
-        pauses->limit_ms = message->cut.pause_ms;
+    if (message->snapshot.pause_ms > pauses->limit_ms)
+        pauses->limit_ms = message->snapshot.pause_ms;
 }
 
 /* True if no commit that was ordered before the reader came is still prepared in the reader's databases. */
-static bool s_is_due (const sim_t *sim, const sim_cut_t *cut)
+static bool s_is_due (const sim_t *sim, const sim_snapshot_t *cut)
 {
     for (uint32_t i = 0; i < sim->n_rms; i++)
         SIM_EACH_RM_BRANCH (branch, sim->rms[i]) {
@@ -220,7 +221,7 @@ static void s_check_due (sim_t *sim, const sim_coordinator_t *replica)
     if (!sim->calm)
         return;
     SIM_EACH_TX (tx, sim)
-        if (tx->cut.opened_at && s_is_due (sim, &tx->cut))
+        if (tx->snapshot.opened_at && s_is_due (sim, &tx->snapshot))
             return;
     sim_violation (sim, "pause-too-early", "%s pauses commits, while older ones keep all readers waiting",
                    replica->proc.name);
@@ -271,14 +272,14 @@ void sim_check_pause (sim_t *sim, sim_coordinator_t *replica, const event_t *eve
     sim_pauses_t *pauses = &replica->pauses;
     replica_status_t status;
     replica_status (replica->core, &status);
-    sim->stats->held_commits += status.cuts.held - pauses->held;
-    pauses->held = status.cuts.held;
+    sim->stats->held_commits += status.snapshots.held - pauses->held;
+    pauses->held = status.snapshots.held;
     const msg_t *message = event->message;
-    if (message && message->type == MSG_CUT_OPEN && !sim_hostile)
+    if (message && message->type == MSG_SNAPSHOT_OPEN && !sim_hostile)
         s_note_request (sim, pauses, message);
-    if (status.cuts.paused && !pauses->lasts)
+    if (status.snapshots.paused && !pauses->lasts)
         s_check_beginning (sim, replica, event->now_ms);
-    pauses->lasts = status.cuts.paused;
+    pauses->lasts = status.snapshots.paused;
     if (!pauses->lasts)
         return;
     replica_each_running (replica->core, 0, s_note_held, &(s_holder_t){sim, status.epoch});

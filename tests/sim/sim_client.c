@@ -35,10 +35,10 @@ static const char *s_op_name (op_t op)
 static void s_send (sim_t *sim, sim_client_t *self, const msg_t *message)
 {
     sim_check_from_client (sim, message);
-    sim_proc_t *to = sim_coordinator_at (sim, session_leader (self->core));
+    sim_proc_t *to = sim_coordinator_at (sim, client_leader (self->core));
     if (message->route) {
         unsigned agent;
-        const char *endpoint = session_endpoint (self->core, message->route);
+        const char *endpoint = client_endpoint (self->core, message->route);
         if (!endpoint || sscanf (endpoint, "sim://%u", &agent) != 1 || agent >= sim->n_agents) {
             sim_violation (sim, "no-endpoint", "%s sends to a route without an endpoint", self->proc.name);
             return;
@@ -90,12 +90,12 @@ static void s_carry_out (sim_t *sim, sim_client_t *self, update_t *update)
         s_complete (sim, self, &update->completions[i]);
 }
 
-static void s_step (sim_t *sim, sim_client_t *self, session_event_t *event, uint64_t *tx)
+static void s_step (sim_t *sim, sim_client_t *self, client_event_t *event, uint64_t *tx)
 {
     event->now_ms = sim_proc_ms (sim, &self->proc);
     update_t update = self->spare; /* a completion can lead to another step */
     update_init (&self->spare);
-    session_step (self->core, event, tx, &update);
+    client_step (self->core, event, tx, &update);
     s_carry_out (sim, self, &update);
     update_clear (&update);
     update_fini (&self->spare);
@@ -103,7 +103,7 @@ static void s_step (sim_t *sim, sim_client_t *self, session_event_t *event, uint
     if (sim_kv_is_checked (sim))
         sim_kv_check_holders (sim);
     if (self->proc.up)
-        sim_proc_tick_at (sim, &self->proc, session_next_ms (self->core), s_on_tick);
+        sim_proc_tick_at (sim, &self->proc, client_next_ms (self->core), s_on_tick);
 }
 
 static void s_on_tick (sim_t *sim, sim_event_t *event)
@@ -112,17 +112,17 @@ static void s_on_tick (sim_t *sim, sim_event_t *event)
     if (self->proc.tick_at != event->a)
         return;
     self->proc.tick_at = UINT64_MAX;
-    session_event_t tick = {.op = OP_TICK};
+    client_event_t tick = {.op = OP_TICK};
     s_step (sim, self, &tick, NULL);
 }
 
 void sim_client_receive (sim_t *sim, sim_client_t *self, const msg_t *message)
 {
-    session_event_t event = {.op = OP_MESSAGE, .message = message};
+    client_event_t event = {.op = OP_MESSAGE, .message = message};
     s_step (sim, self, &event, NULL);
 }
 
-void sim_client_do (sim_t *sim, sim_client_t *self, session_event_t *event, uint32_t slot, uint32_t statement,
+void sim_client_do (sim_t *sim, sim_client_t *self, client_event_t *event, uint32_t slot, uint32_t statement,
                     uint64_t *tx)
 {
     ASSERT (self->n_pending < SIM_PENDING_MAX);
@@ -134,7 +134,7 @@ void sim_client_do (sim_t *sim, sim_client_t *self, session_event_t *event, uint
                                .statement = statement,
                                .since = sim->now};
     pending->gtrid = event->op == OP_OUTCOME ? event->gtrid
-                     : event->tx             ? session_gtrid (self->core, event->tx)
+                     : event->tx             ? client_gtrid (self->core, event->tx)
                                              : (gtrid_t){0};
     if (sim->trace) {
         char gtrid[GTRID_MAX + 1] = "";
@@ -195,7 +195,7 @@ static void s_forget (sim_t *sim, sim_client_t *self)
 {
     sim_kv_forget (sim, self);
     sim_reader_forget (self);
-    session_destroy (&self->core);
+    client_destroy (&self->core);
     self->n_pending = 0;
     self->open = self->closing = false;
     for (uint32_t i = 0; i < SIM_SLOTS; i++)
@@ -218,8 +218,8 @@ static void s_open (sim_t *sim, sim_client_t *self)
     self->config.nonce = sim_random (sim) | 1;
     self->config.seed = sim_random (sim);
     sim_coordinator_endpoints (sim, self->config.coordinators, &self->config.n_coordinators);
-    self->core = session_new (&self->config);
-    session_event_t event = {.op = OP_OPEN};
+    self->core = client_new (&self->config);
+    client_event_t event = {.op = OP_OPEN};
     sim_client_do (sim, self, &event, SIM_SLOTS, 0, NULL);
 }
 

@@ -80,8 +80,8 @@ typedef struct sim_slot {
 
 struct sim_client {
     sim_proc_t proc;
-    session_t *core;
-    session_config_t config;
+    client_t *core;
+    client_config_t config;
     update_t spare; /* an update's arrays, for the next step */
     uint64_t operations;
     bool open, closing, gone; /* gone: it will not come back */
@@ -108,7 +108,7 @@ bool sim_client_is_over (const sim_client_t *self);
 /* --- for the workload (sim_workload.c) */
 
 /* Gives an operation to the session machine. */
-void sim_client_do (sim_t *sim, sim_client_t *self, session_event_t *event, uint32_t slot, uint32_t statement,
+void sim_client_do (sim_t *sim, sim_client_t *self, client_event_t *event, uint32_t slot, uint32_t statement,
                     uint64_t *tx);
 void sim_client_completed (sim_t *sim, sim_client_t *self, const sim_pending_t *pending,
                            const completion_t *completion);

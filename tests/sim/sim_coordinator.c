@@ -309,7 +309,7 @@ void sim_coordinator_new (sim_t *sim, uint32_t index)
     if (sim_with_kv && sim_percent (sim, 20))
         self->config.max_kv = (uint32_t) sim_between (sim, 3, 8);
     if (sim_readers && sim_percent (sim, 85))
-        self->config.cut_pause_ms = (uint32_t) sim_between (sim, 1, 2000 >> sim_below (sim, 8));
+        self->config.snapshot_pause_ms = (uint32_t) sim_between (sim, 1, 2000 >> sim_below (sim, 8));
     self->config.election_ms = self->config.heartbeat_ms * (uint32_t) sim_between (sim, 4, 8);
     memcpy (self->config.endpoint, self->proc.name, sizeof self->proc.name);
     for (uint32_t i = 0; i < sim->n_founders; i++) {
@@ -365,7 +365,7 @@ void sim_coordinator_start (sim_t *sim, sim_coordinator_t *self)
     self->config.new_disk = sim_random (sim) | 1;
     self->core = replica_new (&self->config);
     self->low = false;
-    self->pauses = (sim_pauses_t){.limit_ms = self->config.cut_pause_ms};
+    self->pauses = (sim_pauses_t){.limit_ms = self->config.snapshot_pause_ms};
     self->opening = true;
     bool opened = sim_log_open (self->log, s_replay, self);
     self->opening = false;

@@ -45,7 +45,7 @@ static struct {
     disk_t disks[REPLICAS];
     agent_t *agents[AGENTS];
     cursor_t cursors[AGENTS]; /* of their databases */
-    session_t *session;
+    client_t *session;
     mail_t *mail[MAIL];
     uint32_t n_mail;
     item_t items[AGENTS * 4];
@@ -243,19 +243,19 @@ static void s_item_due (const item_t *item)
 
 /* --- the application ---------------------------------------------------------------------------- */
 
-static uint64_t s_session_step (session_event_t event)
+static uint64_t s_session_step (client_event_t event)
 {
     update_t update;
     uint64_t tx = 0;
     update_init (&update);
     event.now_ms = s_ms();
-    session_step (s.session, &event, &tx, &update);
+    client_step (s.session, &event, &tx, &update);
     for (uint32_t k = 0; k < update.n_messages; k++) {
         const msg_t *message = &update.messages[k];
-        const char *endpoint = message->route == ROUTE_LEADER ? session_leader (s.session)
-                                                              : session_endpoint (s.session, message->route);
+        const char *endpoint = message->route == ROUTE_LEADER ? client_leader (s.session)
+                                                              : client_endpoint (s.session, message->route);
         if (message->route == ROUTE_ALL)
-            for (uint32_t i = 0; (endpoint = session_coordinator_nth (s.session, i)) != NULL; i++)
+            for (uint32_t i = 0; (endpoint = client_coordinator_nth (s.session, i)) != NULL; i++)
                 s_post (CLIENT, s_place (endpoint), message);
         else
             s_post (CLIENT, s_place (endpoint), message);
@@ -275,7 +275,7 @@ static void s_deliver (mail_t *mail)
     mail->message->route = mail->from + 1;
     if (mail->to == CLIENT) {
         mail->message->route = 0;
-        s_session_step ((session_event_t){.op = OP_MESSAGE, .message = mail->message});
+        s_session_step ((client_event_t){.op = OP_MESSAGE, .message = mail->message});
     } else if (mail->to >= OF_AGENT) {
         bool coordinator = mail->from >= OF_REPLICA && mail->from < OF_AGENT;
         if (coordinator)
@@ -307,7 +307,7 @@ static uint64_t s_at_ms (uint64_t ms)
 
 static uint64_t s_next (void)
 {
-    uint64_t next = s_at_ms (session_next_ms (s.session));
+    uint64_t next = s_at_ms (client_next_ms (s.session));
     for (uint32_t i = 0; i <= 2 * s.f; i++) {
         next = s_min (next, s_at_ms (replica_next_ms (s.replicas[i])));
         next = s.disks[i].sync_at ? s_min (next, s.disks[i].sync_at) : next;
@@ -341,8 +341,8 @@ static void s_tick (void)
     for (uint32_t i = 0; i < s.n; i++)
         if (agent_next_ms (s.agents[i]) <= s_ms())
             s_agent_step (i, (agent_event_t){.type = AGENT_TICK});
-    if (session_next_ms (s.session) <= s_ms())
-        s_session_step ((session_event_t){.op = OP_TICK});
+    if (client_next_ms (s.session) <= s_ms())
+        s_session_step ((client_event_t){.op = OP_TICK});
 }
 
 /* Advances to the next moment at which something is due. Delivers messages first, then completes disk writes,
@@ -374,7 +374,7 @@ static void s_pass (uint64_t ms)
 }
 
 /* An operation of the application, run to its end (or ten seconds). */
-static int s_do (session_event_t event, uint64_t *tx)
+static int s_do (client_event_t event, uint64_t *tx)
 {
     event.operation = ++s.operation;
     s.codes[event.operation] = TXC_PENDING;
@@ -401,14 +401,14 @@ static void s_open (uint32_t n, uint32_t f)
                                 .election_ms = 1000,
                                 .heartbeat_ms = 200};
     agent_config_t agent = {.n_rms = 1, .n_coordinators = 2 * f + 1};
-    session_config_t session = {.nonce = 0x5e55, .seed = 5, .retry_ms = 2000, .n_coordinators = 2 * f + 1};
+    client_config_t session = {.nonce = 0x5e55, .seed = 5, .retry_ms = 2000, .n_coordinators = 2 * f + 1};
     for (uint32_t i = 0; i <= 2 * f; i++) {
         replica.members[i].id = i + 1;
         s_name ('r', i, replica.members[i].endpoint, sizeof replica.members[i].endpoint);
         memcpy (agent.coordinators[i], replica.members[i].endpoint, sizeof agent.coordinators[i]);
         memcpy (session.coordinators[i], replica.members[i].endpoint, sizeof session.coordinators[i]);
     }
-    s.session = session_new (&session);
+    s.session = client_new (&session);
     for (uint32_t i = 0; i <= 2 * f; i++) {
         replica.id = i + 1;
         replica.seed = 7 + i;
@@ -434,7 +434,7 @@ static void s_open (uint32_t n, uint32_t f)
 
 static void s_close (void)
 {
-    session_destroy (&s.session);
+    client_destroy (&s.session);
     for (uint32_t i = 0; i <= 2 * s.f; i++)
         replica_destroy (&s.replicas[i]);
     for (uint32_t i = 0; i < s.n; i++)
@@ -456,8 +456,8 @@ static void s_wait (uint64_t units)
 /* Simulates the library's work on the enlisted connections, which runs in all databases in parallel. */
 static void s_own_work (uint64_t tx)
 {
-    session_work_t work[BRANCHES_MAX];
-    uint32_t n = session_work (s.session, tx, work);
+    client_work_t work[BRANCHES_MAX];
+    uint32_t n = client_work (s.session, tx, work);
     bool commits = n > 0 && work[0].op == WORK_COMMIT;
     if (commits)
         s.commit_at = s.now;
@@ -466,14 +466,14 @@ static void s_own_work (uint64_t tx)
     s_wait (WRITE);
     for (uint32_t i = 0; i < n; i++) {
         work_done_t done = {.op = work[i].op, .marked = true, .lock = work[i].lock};
-        s_session_step ((session_event_t){.op = OP_WORK_DONE, .tx = tx, .rm = work[i].rm, .done = &done});
+        s_session_step ((client_event_t){.op = OP_WORK_DONE, .tx = tx, .rm = work[i].rm, .done = &done});
     }
 }
 
 static int s_commit (uint64_t tx)
 {
     int code;
-    while ((code = s_do ((session_event_t){.op = OP_COMMIT, .tx = tx}, NULL)) == SESSION_WORK)
+    while ((code = s_do ((client_event_t){.op = OP_COMMIT, .tx = tx}, NULL)) == CLIENT_WORK_IS_DUE)
         s_own_work (tx);
     return code;
 }
@@ -482,17 +482,17 @@ static bool s_prepare (unsigned mode, bool own, uint64_t *tx)
 {
     char rm[16];
     blob_t *body = blob_new ("x", 1);
-    bool good = s_do ((session_event_t){.op = OP_OPEN}, NULL) == TXC_OK;
-    good = good && s_do ((session_event_t){.op = OP_BEGIN,
-                                           .mode = (uint8_t) mode,
-                                           .timeout_ms = 60000,
-                                           .flags = own ? 0 : FLAG_DECISION_LOGGED},
+    bool good = s_do ((client_event_t){.op = OP_OPEN}, NULL) == TXC_OK;
+    good = good && s_do ((client_event_t){.op = OP_BEGIN,
+                                          .mode = (uint8_t) mode,
+                                          .timeout_ms = 60000,
+                                          .flags = own ? 0 : FLAG_DECISION_LOGGED},
                          tx) == TXC_OK;
     for (uint32_t i = 0; i < s.n && good; i++)
-        good = s_do ((session_event_t){.op = own ? OP_ENLIST : OP_EXEC,
-                                       .tx = *tx,
-                                       .rm = s_name ('b', i, rm, sizeof rm),
-                                       .body = body},
+        good = s_do ((client_event_t){.op = own ? OP_ENLIST : OP_EXEC,
+                                      .tx = *tx,
+                                      .rm = s_name ('b', i, rm, sizeof rm),
+                                      .body = body},
                      NULL) == TXC_OK;
     blob_destroy (&body);
     s_pass (1000); /* marks and the like are on record, and on every disk */

@@ -58,10 +58,10 @@ static void s_tell_core (sim_t *sim, s_job_t *job)
     job->request.result.op = (uint8_t) job->op;
     if (job->request.result.status == WORK_HEURISTIC)
         s_slot (job)->own_commit = true;
-    session_event_t event = {.op = OP_WORK_DONE,
-                             .tx = s_slot (job)->tx,
-                             .rm = job->request.rm->proc.name,
-                             .done = &job->request.result};
+    client_event_t event = {.op = OP_WORK_DONE,
+                            .tx = s_slot (job)->tx,
+                            .rm = job->request.rm->proc.name,
+                            .done = &job->request.result};
     sim_client_do (sim, job->client, &event, job->slot, 0, NULL);
 }
 
@@ -257,7 +257,7 @@ static s_job_t *s_job (sim_client_t *self, uint32_t index, sim_rm_t *rm, work_op
     job->request.rm = rm;
     job->request.work.op = (uint8_t) op;
     job->request.work.id.gtrid = slot->gtrid;
-    job->request.work.id.token = session_token (self->core, slot->tx, rm->proc.name);
+    job->request.work.id.token = client_token (self->core, slot->tx, rm->proc.name);
     job->request.sender = &self->proc;
     job->request.sender_life = self->proc.life;
     job->request.link = own->link;
@@ -268,7 +268,7 @@ static s_job_t *s_job (sim_client_t *self, uint32_t index, sim_rm_t *rm, work_op
 void sim_enlisted_enlist (sim_t *sim, sim_client_t *self, uint32_t index, sim_rm_t *rm, uint32_t issued)
 {
     sim_slot_t *slot = sim_client_slot (self, index);
-    session_event_t event = {
+    client_event_t event = {
         .op = OP_ENLIST, .tx = slot->tx, .rm = rm->proc.name, .lock = slot->own[rm->proc.index].link.lock};
     sim_client_do (sim, self, &event, index, issued, NULL);
 }
@@ -286,7 +286,7 @@ static void s_connect (sim_t *sim, s_job_t *job)
 {
     sim_rm_t *rm = job->request.rm;
     sim_server_t *server = sim_rm_other (rm) && sim_percent (sim, 50) ? sim_rm_other (rm) : rm->primary;
-    session_enlistment_t facts = session_enlistment (job->client->core, s_slot (job)->tx, rm->proc.name);
+    client_enlistment_t facts = client_enlistment (job->client->core, s_slot (job)->tx, rm->proc.name);
     const gtrid_t *gtrid = &s_slot (job)->gtrid;
     s_own (job)->token = facts.token;
     if (s_slot (job)->depth > 0)
@@ -319,8 +319,8 @@ void sim_enlisted_exec (sim_t *sim, sim_client_t *self, uint32_t index, sim_rm_t
 void sim_enlisted_work (sim_t *sim, sim_client_t *self, uint32_t index, uint32_t percent)
 {
     sim_slot_t *slot = sim_client_slot (self, index);
-    session_work_t work[BRANCHES_MAX];
-    uint32_t n = session_work (self->core, slot->tx, work);
+    client_work_t work[BRANCHES_MAX];
+    uint32_t n = client_work (self->core, slot->tx, work);
     slot->works = n;
     if (n == 0)
         sim_violation (sim, "no-work", "%s is told that there is work, there is none", self->proc.name);

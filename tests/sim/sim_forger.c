@@ -164,6 +164,7 @@ void sim_forger_read (sim_t *sim, sim_proc_t *to, const msg_t *request)
     s_attack_database (sim);
     if (to->kind == SIM_AGENT)
         s_attack_agent (sim, to, request);
-    else if (request->type != MSG_CUT_OPEN) /* The harness notes each of these as an attempt of the reader. */
+    else if (request->type !=
+             MSG_SNAPSHOT_OPEN) /* The harness notes each of these as an attempt of the reader. */
         s_attack_leader (sim, to, request);
 }

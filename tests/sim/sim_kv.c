@@ -213,7 +213,7 @@ static uint32_t s_wait_ms (sim_t *sim)
     return (uint32_t) sim_between (sim, 1, sim_percent (sim, 50) ? 300 : 5000);
 }
 
-static void s_draw_lock (sim_t *sim, sim_actor_t *actor, session_event_t *event)
+static void s_draw_lock (sim_t *sim, sim_actor_t *actor, client_event_t *event)
 {
     kv_item_t *item = &actor->item;
     if (actor->handle) {
@@ -232,7 +232,7 @@ static void s_draw_lock (sim_t *sim, sim_actor_t *actor, session_event_t *event)
 }
 
 /* Each actor watches one prefix.  Two of them can share their question. */
-static void s_draw_watch (sim_t *sim, sim_actor_t *actor, uint32_t index, session_event_t *event)
+static void s_draw_watch (sim_t *sim, sim_actor_t *actor, uint32_t index, client_event_t *event)
 {
     static const char *const prefixes[SIM_READER] = {"/", "/a/", "/a/"};
     event->op = actor->position && sim_percent (sim, 90) ? OP_ENTRY_WATCH : OP_ENTRY_LIST;
@@ -245,7 +245,7 @@ static void s_draw_watch (sim_t *sim, sim_actor_t *actor, uint32_t index, sessio
     copy_text (actor->item.name, sizeof actor->item.name, prefixes[index]);
 }
 
-static void s_ask (sim_t *sim, sim_client_t *client, uint32_t index, session_event_t *ask)
+static void s_ask (sim_t *sim, sim_client_t *client, uint32_t index, client_event_t *ask)
 {
     sim_actor_t *actor = &sim->names->actors[client->proc.index][index];
     actor->left -= actor->left > 0;
@@ -259,7 +259,7 @@ static void s_ask (sim_t *sim, sim_client_t *client, uint32_t index, session_eve
 static void s_on_changed (sim_t *sim, sim_event_t *event)
 {
     sim_actor_t *reader = &sim->names->actors[event->owner->index][SIM_READER];
-    session_event_t ask = {.op = OP_ENTRY_GET, .item = &reader->item, .flags = FLAG_CACHED};
+    client_event_t ask = {.op = OP_ENTRY_GET, .item = &reader->item, .flags = FLAG_CACHED};
     if (reader->busy)
         return;
     copy_text (reader->item.name, sizeof reader->item.name, sim_entry_names[event->a]);
@@ -285,7 +285,7 @@ static void s_on_advance (sim_t *sim, sim_event_t *event)
     if (sim->healed && actor->left > 2)
         actor->left = 2;
     if (actor->busy && !sim->calm && sim_percent (sim, 10)) {
-        sim_client_do (sim, client, &(session_event_t){.op = OP_INTERRUPT, .caller = index + 1}, SIM_SLOTS,
+        sim_client_do (sim, client, &(client_event_t){.op = OP_INTERRUPT, .caller = index + 1}, SIM_SLOTS,
                        index, NULL);
         return;
     }
@@ -293,7 +293,7 @@ static void s_on_advance (sim_t *sim, sim_event_t *event)
         return;
     actor->value = ++sim->statements;
     actor->item = (kv_item_t){.data = (const uint8_t *) &actor->value, .size = sizeof actor->value};
-    session_event_t ask = {.op = OP_KV_CHANGE, .item = &actor->item};
+    client_event_t ask = {.op = OP_KV_CHANGE, .item = &actor->item};
     if (!actor->left || drawn < 20) {
         s_draw_lock (sim, actor, &ask);
     } else if (drawn < 40) {
@@ -321,7 +321,7 @@ void sim_kv_completed (sim_t *sim, sim_client_t *client, const sim_pending_t *pe
         actor->handle = completion->number;
         actor->lock_value = actor->value;
         actor->lock = sim_kv_index (sim_lock_names, SIM_LOCKS, actor->item.name);
-        sim->names->sequencers[actor->lock] = session_sequencer (client->core, actor->handle);
+        sim->names->sequencers[actor->lock] = client_sequencer (client->core, actor->handle);
     }
     if (sim_kv_is_checked (sim))
         sim_kv_check_answer (sim, client, actor, pending, completion);
@@ -335,7 +335,7 @@ void sim_kv_completed (sim_t *sim, sim_client_t *client, const sim_pending_t *pe
 
 static void s_add_item (sim_t *sim, sim_client_t *client, uint32_t index, const kv_item_t *item)
 {
-    session_event_t event = {.op = OP_TX_ITEM, .tx = client->slots[index].tx, .item = item};
+    client_event_t event = {.op = OP_TX_ITEM, .tx = client->slots[index].tx, .item = item};
     sim_tx_get (sim, &client->slots[index].gtrid)->items_size += kv_item_size (item->name, item->size);
     if (client->proc.up)
         sim_client_do (sim, client, &event, index, 0, NULL);

@@ -151,7 +151,7 @@ static void s_granted (sim_t *sim, const sim_client_t *client, const sim_actor_t
     if (request)
         s_check_fences (sim, client->proc.name, request);
     sim_kv_check_holders (sim);
-    if (!request || !request->version || request->version != session_sequencer (client->core, actor->handle))
+    if (!request || !request->version || request->version != client_sequencer (client->core, actor->handle))
         sim_violation (sim, "sequencer-wrong", "%s gets %s, which the log has not granted so",
                        client->proc.name, actor->item.name);
 }
@@ -164,7 +164,7 @@ void sim_kv_check_holders (sim_t *sim)
         const sim_client_t *client = sim->clients[i / SIM_ACTORS];
         const sim_actor_t *actor = &self->actors[i / SIM_ACTORS][i % SIM_ACTORS];
         if (!actor->handle ||
-            session_lock_state (client->core, actor->handle, sim_proc_ms (sim, &client->proc)) != LOCK_HELD)
+            client_lock_state (client->core, actor->handle, sim_proc_ms (sim, &client->proc)) != LOCK_HELD)
             continue;
         const sim_asked_t *mine = sim_kv_model_request (&self->model, actor->lock_value);
         if (mine && holders[mine->lock] && !(mine->shared && holders[mine->lock]->shared))

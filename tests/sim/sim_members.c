@@ -52,7 +52,7 @@ static bool s_knows_others (const sim_t *sim)
         if (sim->agents[i]->proc.up && !agent_coordinator_nth (sim->agents[i]->core, 1))
             return false;
     for (uint32_t i = 0; i < sim->n_clients; i++)
-        if (sim->clients[i]->proc.up && !session_coordinator_nth (sim->clients[i]->core, 1))
+        if (sim->clients[i]->proc.up && !client_coordinator_nth (sim->clients[i]->core, 1))
             return false;
     return true;
 }

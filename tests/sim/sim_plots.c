@@ -195,7 +195,7 @@ uint64_t sim_plots_during (sim_t *sim, sim_plot_t *plot)
     }
     if (plot->kind != SIM_PLOT_LATE_ANSWER || !plot->has_begun)
         return 0;
-    uint64_t pause_us = sim->coordinators[0]->config.cut_pause_ms * (uint64_t) SIM_MS;
+    uint64_t pause_us = sim->coordinators[0]->config.snapshot_pause_ms * (uint64_t) SIM_MS;
     sim_workload_resume (sim, pause_us);
     return pause_us + SIM_S / 2;
 }
@@ -206,14 +206,14 @@ static void s_on_old_leader_asked (sim_t *sim, sim_event_t *event)
     sim_coordinator_t *sleeper = sim->coordinators[event->a];
     if (!sleeper->proc.up)
         return;
-    sim_trace (sim, sleeper->proc.name, "wakes up, and gets the CUT_CLOSE first");
+    sim_trace (sim, sleeper->proc.name, "wakes up, and gets the SNAPSHOT_CLOSE first");
     sleeper->proc.paused_until = sim->now;
     sim_coordinator_receive (sim, sleeper, event->data);
 }
 
 static void s_on_late_answer (sim_t *sim, sim_event_t *event)
 {
-    sim_trace (sim, event->owner->name, "gets the delayed CUT_CLOSED");
+    sim_trace (sim, event->owner->name, "gets the delayed SNAPSHOT_CLOSED");
     sim_client_receive (sim, sim->clients[event->owner->index], event->data);
 }
 
@@ -240,7 +240,7 @@ static bool s_intercept_close (sim_t *sim, sim_client_t *client, const msg_t *me
         return true;
     }
     bool has_answer = plot->kind == SIM_PLOT_LATE_ANSWER && plot->has_begun;
-    if (has_answer && message->cut.attempt > plot->answer.cut_reply.attempt) {
+    if (has_answer && message->snapshot.attempt > plot->answer.snapshot_reply.attempt) {
         s_attach (sim_after (sim, 1, &client->proc, client->proc.life, s_on_late_answer), &plot->answer);
         *plot = (sim_plot_t){.kind = SIM_PLOT_NONE};
     }
@@ -250,7 +250,7 @@ static bool s_intercept_close (sim_t *sim, sim_client_t *client, const msg_t *me
 /* Commits then pass before the reader repeats its question, so that the second answer is "void". */
 static bool s_intercept_answer (sim_t *sim, sim_plot_t *plot, const msg_t *message)
 {
-    if (plot->kind != SIM_PLOT_LATE_ANSWER || plot->has_begun || message->cut_reply.code != TXC_OK)
+    if (plot->kind != SIM_PLOT_LATE_ANSWER || plot->has_begun || message->snapshot_reply.code != TXC_OK)
         return false;
     sim_count (sim, SIM_FAULT_MESSAGE_DELAYED);
     sim_trace (sim, "network", "delays it");
@@ -284,9 +284,9 @@ bool sim_plots_intercept (sim_t *sim, const sim_proc_t *from, const sim_proc_t *
     sim_client_t *client = sim->clients[proc->index];
     if (!client->reader.truth || !gtrid_equal (&client->reader.truth->gtrid, &message->gtrid))
         return false;
-    if (message->type == MSG_CUT_OPEN)
+    if (message->type == MSG_SNAPSHOT_OPEN)
         return s_intercept_open (sim, &client->reader.plot);
-    if (message->type == MSG_CUT_CLOSE)
+    if (message->type == MSG_SNAPSHOT_CLOSE)
         return s_intercept_close (sim, client, message);
-    return message->type == MSG_CUT_CLOSED && s_intercept_answer (sim, &client->reader.plot, message);
+    return message->type == MSG_SNAPSHOT_CLOSED && s_intercept_answer (sim, &client->reader.plot, message);
 }

@@ -14,15 +14,16 @@
 
 typedef enum sim_plot_kind {
     SIM_PLOT_NONE,
-    SIM_PLOT_TAKE_OVER,  /* a standby takes a database over between the reservations and CUT_OPEN */
-    SIM_PLOT_OLD_LEADER, /* the leader sleeps from CUT_READY until CUT_CLOSE, and has a successor by then */
+    SIM_PLOT_TAKE_OVER,  /* a standby takes a database over between the reservations and SNAPSHOT_OPEN */
+    SIM_PLOT_OLD_LEADER, /* the leader sleeps from SNAPSHOT_READY until SNAPSHOT_CLOSE, and has a successor by
+                            then */
     SIM_PLOT_LATE_ANSWER /* the answer "whole" is delayed until the next attempt waits for its own answer */
 } sim_plot_kind_t;
 
 typedef struct sim_plot {
     sim_plot_kind_t kind;
     bool has_begun;
-    uint64_t until;             /* TAKE_OVER: us; the reader's CUT_OPEN is lost until then */
+    uint64_t until;             /* TAKE_OVER: us; the reader's SNAPSHOT_OPEN is lost until then */
     sim_coordinator_t *sleeper; /* OLD_LEADER */
     msg_t answer;               /* LATE_ANSWER */
 } sim_plot_t;

@@ -25,7 +25,7 @@ static sim_client_t *s_client (const sim_t *sim, const sim_event_t *event)
     return client->reader.truth == event->data ? client : NULL;
 }
 
-static void s_do (sim_t *sim, sim_client_t *client, session_event_t event, uint32_t statement)
+static void s_do (sim_t *sim, sim_client_t *client, client_event_t event, uint32_t statement)
 {
     event.tx = client->reader.tx;
     sim_client_do (sim, client, &event, SIM_SLOT_READER, statement, NULL);
@@ -65,7 +65,7 @@ static void s_on_cancel (sim_t *sim, sim_event_t *event)
 {
     sim_client_t *client = s_client (sim, event);
     if (client)
-        s_do (sim, client, (session_event_t){.op = OP_CANCEL}, 0);
+        s_do (sim, client, (client_event_t){.op = OP_CANCEL}, 0);
 }
 
 static void s_ask (sim_t *sim, sim_client_t *client, uint32_t rms)
@@ -76,7 +76,7 @@ static void s_ask (sim_t *sim, sim_client_t *client, uint32_t rms)
     for (uint32_t i = 0; i < sim->n_rms; i++)
         if (rms & 1u << i)
             used += (size_t) sprintf (names + used, "%s%s", used ? "," : "", sim->rms[i]->proc.name);
-    session_event_t event = {.op = OP_SNAPSHOT, .rm = names, .timeout_ms = PATIENT_MS};
+    client_event_t event = {.op = OP_SNAPSHOT, .rm = names, .timeout_ms = PATIENT_MS};
     if (rms == s_databases (sim) && (client->auditor || sim_percent (sim, 30)))
         event.rm = NULL;
     if (sim_percent (sim, 15)) /* without keys, everybody may ask for a longer pause than snapshot/pause */
@@ -91,8 +91,8 @@ static void s_ask (sim_t *sim, sim_client_t *client, uint32_t rms)
         event.timeout_ms = (uint32_t) sim_between (sim, 10, 8000);
     if (self->may_fail && sim_percent (sim, 5))
         s_later (sim, client, sim_between (sim, 1, 8 * sim->delay_us), s_on_cancel);
-    self->truth->cut.rms = rms;
-    self->truth->cut.asked_at = sim->now;
+    self->truth->snapshot.rms = rms;
+    self->truth->snapshot.asked_at = sim->now;
     s_do (sim, client, event, 0);
 }
 
@@ -110,11 +110,11 @@ static void s_on_begin (sim_t *sim, sim_event_t *event)
     self->left--;
     sim_plots_draw (sim, &self->plot);
     bool is_patient = sim->calm || self->plot.kind != SIM_PLOT_NONE;
-    session_event_t begin = {.op = OP_BEGIN, .timeout_ms = is_patient ? 2 * PATIENT_MS : 0};
+    client_event_t begin = {.op = OP_BEGIN, .timeout_ms = is_patient ? 2 * PATIENT_MS : 0};
     sim_client_do (sim, client, &begin, SIM_SLOT_READER, 0, &self->tx);
     if (!client->proc.up || !self->tx)
         return;
-    gtrid_t gtrid = session_gtrid (client->core, self->tx);
+    gtrid_t gtrid = client_gtrid (client->core, self->tx);
     self->truth = sim_tx_get (sim, &gtrid);
     s_ask (sim, client, rms);
 }
@@ -155,7 +155,7 @@ bool sim_reader_is_over (const sim_client_t *client)
 
 static void s_over (sim_t *sim, sim_client_t *client)
 {
-    s_do (sim, client, (session_event_t){.op = OP_FORGET}, 0);
+    s_do (sim, client, (client_event_t){.op = OP_FORGET}, 0);
     sim_reader_forget (client);
     if (client->proc.up)
         sim_reader_start (sim, client);
@@ -164,12 +164,12 @@ static void s_over (sim_t *sim, sim_client_t *client)
 static void s_roll_back (sim_t *sim, sim_client_t *client)
 {
     client->reader.truth->ap_rollback = true;
-    s_do (sim, client, (session_event_t){.op = OP_ROLLBACK}, 0);
+    s_do (sim, client, (client_event_t){.op = OP_ROLLBACK}, 0);
 }
 
 /* True if an application has held a prepared branch in one of the reader's databases for most of the reader's
  * time, and no agent could find its session. */
-static bool s_has_met_unseen_session (const sim_t *sim, const sim_cut_t *cut)
+static bool s_has_met_unseen_session (const sim_t *sim, const sim_snapshot_t *cut)
 {
     for (uint32_t i = 0; i < sim->n_rms; i++)
         SIM_EACH_RM_BRANCH (branch, sim->rms[i]) {
@@ -184,16 +184,17 @@ static bool s_has_met_unseen_session (const sim_t *sim, const sim_cut_t *cut)
 static void s_failed (sim_t *sim, sim_client_t *client, const completion_t *completion)
 {
     sim_reader_t *self = &client->reader;
-    bool is_early =
-        self->truth->cut.asked_at < EARLY_S * SIM_S && (completion->code == TXC_ENORM || sim->has_standby);
+    bool is_early = self->truth->snapshot.asked_at < EARLY_S * SIM_S &&
+                    (completion->code == TXC_ENORM || sim->has_standby);
     bool is_needless =
         sim->calm && !self->may_fail && !client->closing && !is_early && !self->truth->is_victim;
-    if (is_needless && completion->code == TXC_ETIMEDOUT && s_has_met_unseen_session (sim, &self->truth->cut))
+    if (is_needless && completion->code == TXC_ETIMEDOUT &&
+        s_has_met_unseen_session (sim, &self->truth->snapshot))
         sim_waive (sim, NULL, SIM_WAIVER_UNSEEN_SESSION);
     else if (is_needless)
         sim_violation (sim, "needless-failure", "%s: a snapshot fails with %s although nothing went wrong",
                        client->proc.name, txc_code_name (completion->code));
-    sim->stats->failed_readers += !self->truth->cut.whole_at;
+    sim->stats->failed_readers += !self->truth->snapshot.whole_at;
     self->left += client->auditor;
     s_roll_back (sim, client);
 }
@@ -206,12 +207,12 @@ static bool s_take_own (sim_t *sim, sim_client_t *client, sim_rm_t *rm)
 {
     sim_reader_t *self = &client->reader;
     const sim_server_t *server = sim_rm_other (rm) && sim_percent (sim, 50) ? sim_rm_other (rm) : rm->primary;
-    uint64_t lock = session_snapshot_lock (client->core, self->tx, rm->proc.name);
+    uint64_t lock = client_tx_snapshot_lock (client->core, self->tx, rm->proc.name);
     if (!lock || server->lock != lock)
         return false;
     sim_trace (sim, client->proc.name, "takes its own snapshot of %s, server %u", rm->proc.name,
                server->index);
-    sim_sight_take (sim, server, &self->truth->cut.own[rm->proc.index]);
+    sim_sight_take (sim, server, &self->truth->snapshot.own[rm->proc.index]);
     return true;
 }
 
@@ -220,7 +221,7 @@ static uint32_t s_listed (const sim_t *sim, const sim_client_t *client)
 {
     uint32_t rms = 0;
     const char *name;
-    for (uint32_t i = 0; (name = session_snapshot_rm (client->core, client->reader.tx, i)) != NULL; i++)
+    for (uint32_t i = 0; (name = client_tx_snapshot_rm (client->core, client->reader.tx, i)) != NULL; i++)
         if (sim_rm_named (sim, name)) /* a hostile agent can invent a name */
             rms |= 1u << sim_rm_named (sim, name)->proc.index;
     return rms;
@@ -238,7 +239,7 @@ static void s_on_during (sim_t *sim, sim_event_t *event)
             s_failed (sim, client, &(completion_t){.code = TXC_ENOTREADY});
             return;
         }
-    s_do (sim, client, (session_event_t){.op = OP_SNAPSHOT}, 0);
+    s_do (sim, client, (client_event_t){.op = OP_SNAPSHOT}, 0);
 }
 
 /* The application mostly takes its snapshots at once.  Sometimes it is silent for longer than any pause. */
@@ -270,7 +271,7 @@ static void s_on_read (sim_t *sim, sim_event_t *event)
     issued->statement.id = ++sim->statements;
     copy_text (issued->rm, sizeof issued->rm, sim->rms[rm]->proc.name);
     blob_t *body = blob_new (&issued->statement, sizeof issued->statement);
-    s_do (sim, client, (session_event_t){.op = OP_EXEC, .rm = issued->rm, .body = body},
+    s_do (sim, client, (client_event_t){.op = OP_EXEC, .rm = issued->rm, .body = body},
           self->truth->n_issued++);
     blob_destroy (&body);
 }
@@ -285,13 +286,13 @@ static const sim_sight_t *s_agents_sight (sim_t *sim, const sim_client_t *client
 {
     const sim_reader_t *self = &client->reader;
     const sim_branch_t *branch =
-        sim_branch_find (sim, &self->truth->gtrid, rm, session_token (client->core, self->tx, rm));
+        sim_branch_find (sim, &self->truth->gtrid, rm, client_token (client->core, self->tx, rm));
     if (!branch || !branch->sight) {
         sim_violation (sim, "cut-unstable", "%s is whole, and has no snapshot in %s",
                        sim_tx_name (self->truth), rm);
         return NULL;
     }
-    const blob_t *position = session_snapshot_position (client->core, self->tx, rm);
+    const blob_t *position = client_tx_snapshot_position (client->core, self->tx, rm);
     if (self->flags & FLAG_POSITIONS && !s_has_number (position, branch->sight->at))
         sim_violation (sim, "wrong-result", "%s has the position of another snapshot",
                        sim_branch_name (branch));
@@ -301,7 +302,7 @@ static const sim_sight_t *s_agents_sight (sim_t *sim, const sim_client_t *client
 static void s_whole (sim_t *sim, sim_client_t *client)
 {
     sim_reader_t *self = &client->reader;
-    sim_cut_t *cut = &self->truth->cut;
+    sim_snapshot_t *cut = &self->truth->snapshot;
     const sim_sight_t *sights[SIM_RMS_MAX] = {0};
     self->unread = s_listed (sim, client);
     if (client->auditor && self->unread != cut->rms)
@@ -329,7 +330,7 @@ void sim_reader_completed (sim_t *sim, sim_client_t *client, const sim_pending_t
         s_over (sim, client);
     else if (pending->op != OP_SNAPSHOT && pending->op != OP_EXEC)
         return;
-    else if (completion->code == SESSION_DURING)
+    else if (completion->code == CLIENT_COMMITS_PAUSE)
         s_during (sim, client);
     else if (completion->code != TXC_OK)
         s_failed (sim, client, completion);

@@ -138,7 +138,7 @@ static uint8_t s_exec (sim_t *sim, sim_request_t *request)
     }
     ASSERT (branch->n_statements < SIM_STATEMENTS_MAX);
     sim_check_statement (sim, branch, &statement, request->incarnation);
-    if (branch->tx->cut.rms && MUTANT (CUT_TAKES_ANEW))
+    if (branch->tx->snapshot.rms && MUTANT (CUT_TAKES_ANEW))
         sim_sight_take (sim, branch->server, &branch->sight);
     if (sim_readers)
         sim_check_read (sim, branch);

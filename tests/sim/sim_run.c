@@ -527,7 +527,7 @@ static void s_live_hung (sim_t *sim)
     sim->stats->stopped++;
     bool forgets = slot->may_stall && (!s_times_out (sim, slot) || sim_percent (sim, 30));
     if (forgets)
-        sim_client_do (sim, sim->clients[0], &(session_event_t){.op = OP_FORGET, .tx = slot->tx}, 0, 0, NULL);
+        sim_client_do (sim, sim->clients[0], &(client_event_t){.op = OP_FORGET, .tx = slot->tx}, 0, 0, NULL);
     uint64_t timeout_ms = forgets ? 0 : slot->timeout_ms;
     s_run_until (sim, timeout_ms * SIM_MS + STOPPED_S * SIM_S, s_never);
     const sim_branch_t *branch = s_enlisted_of (sim, &gtrid);

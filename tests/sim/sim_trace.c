@@ -163,19 +163,19 @@ static void s_add_client (s_line_t *line, const msg_t *m)
         s_add_lock (line, m->exec_reply.lock);
         s_add_code (line, m->exec_reply.code);
         break;
-    case MSG_CUT_OPEN:
-    case MSG_CUT_CLOSE:
-        s_add (line, " attempt=%u pause=%u era=%" PRIu64 " number=%" PRIu64, m->cut.attempt, m->cut.pause_ms,
-               m->cut.era, m->cut.number);
-        for (uint32_t i = 0; i < m->cut.n_branches; i++) {
-            s_add (line, " %s", m->cut.branches[i].rm);
-            s_add_lock (line, m->cut.branches[i].lock);
+    case MSG_SNAPSHOT_OPEN:
+    case MSG_SNAPSHOT_CLOSE:
+        s_add (line, " attempt=%u pause=%u era=%" PRIu64 " number=%" PRIu64, m->snapshot.attempt,
+               m->snapshot.pause_ms, m->snapshot.era, m->snapshot.number);
+        for (uint32_t i = 0; i < m->snapshot.n_branches; i++) {
+            s_add (line, " %s", m->snapshot.branches[i].rm);
+            s_add_lock (line, m->snapshot.branches[i].lock);
         }
         break;
-    case MSG_CUT_READY:
-    case MSG_CUT_CLOSED:
-        s_add (line, " attempt=%u number=%" PRIu64, m->cut_reply.attempt, m->cut_reply.number);
-        s_add_code (line, m->cut_reply.code);
+    case MSG_SNAPSHOT_READY:
+    case MSG_SNAPSHOT_CLOSED:
+        s_add (line, " attempt=%u number=%" PRIu64, m->snapshot_reply.attempt, m->snapshot_reply.number);
+        s_add_code (line, m->snapshot_reply.code);
         break;
     case MSG_BRANCH_COMMIT:
         s_add (line, " count=%u", m->branch_commit.count);

@@ -26,7 +26,7 @@ void sim_truth_fini (sim_t *sim)
             free (branch);
         }
         for (uint32_t i = 0; i < SIM_RMS_MAX; i++)
-            free (tx->cut.own[i]);
+            free (tx->snapshot.own[i]);
         free (tx);
     }
     hash_fini (&sim->txs);

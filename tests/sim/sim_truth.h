@@ -153,17 +153,17 @@ typedef struct sim_issued {
 } sim_issued_t;
 
 /* A reader's attempts to get a cut. */
-typedef struct sim_cut {
+typedef struct sim_snapshot {
     uint32_t rms;           /* one bit for each resource manager; 0: the transaction is no reader */
     uint64_t asked_at;      /* us; when the application asked for the snapshot */
     uint64_t whole_at;      /* us; when it was told that the cut is whole; 0: not yet */
-    uint32_t opened;        /* the last attempt whose CUT_OPEN a replica has got */
+    uint32_t opened;        /* the last attempt whose SNAPSHOT_OPEN a replica has got */
     uint32_t opened_rms;    /* that it names */
-    uint64_t opened_at;     /* us; when it first came; 0: CUT_CLOSED has left since */
+    uint64_t opened_at;     /* us; when it first came; 0: SNAPSHOT_CLOSED has left since */
     uint32_t ready, voided; /* the last attempt that a leader has called so */
-    const sim_server_t *served[SIM_RMS_MAX]; /* sim_rm_t.served at the first CUT_READY of that attempt */
+    const sim_server_t *served[SIM_RMS_MAX]; /* sim_rm_t.served at the first SNAPSHOT_READY of that attempt */
     sim_sight_t *own[SIM_RMS_MAX];           /* its snapshots on the application's own connections */
-} sim_cut_t;
+} sim_snapshot_t;
 
 struct sim_tx {
     hash_node_t hash_node;
@@ -198,7 +198,7 @@ struct sim_tx {
     uint64_t answered_at;  /* us; when an application was first told "committed"; 0: never */
     epoch_t held_by;       /* the last leader that had all its votes while commits paused */
     uint64_t abandoned_until; /* us; until then a plot keeps the leader from hearing its participants */
-    sim_cut_t cut;
+    sim_snapshot_t snapshot;
     /* Three-phase commit: the participants and their durable attempts. */
     uint32_t n_participants; /* with the group; 0: not known yet */
     uint32_t n_attempts;

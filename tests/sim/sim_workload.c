@@ -103,7 +103,7 @@ static void s_begin (sim_t *sim, sim_client_t *self, uint32_t index)
     sim_slot_t *slot = sim_client_slot (self, index);
     if (sim_percent (sim, sim_mode == MODE_3PC ? 6 : 3) && !self->closing &&
         !sim->healed) { /* with whatever else is open */
-        session_event_t close = {.op = OP_CLOSE};
+        client_event_t close = {.op = OP_CLOSE};
         self->closing = true;
         sim_client_do (sim, self, &close, SIM_SLOTS, 0, NULL);
         return;
@@ -134,11 +134,11 @@ static void s_begin (sim_t *sim, sim_client_t *self, uint32_t index)
     slot->async = slot->async && !enlists;
     slot->may_call = !slot->async && mode == MODE_2PC && sim_percent (sim, sim_calls ? 90 : 10);
     slot->timeout_ms = s_timeout_ms (sim);
-    session_event_t event = {.op = OP_BEGIN,
-                             .mode = mode,
-                             .timeout_ms = slot->timeout_ms,
-                             .flags = (slot->decision_logged ? FLAG_DECISION_LOGGED : 0u) |
-                                      (sim_percent (sim, 20) ? FLAG_RECORDED : 0u)};
+    client_event_t event = {.op = OP_BEGIN,
+                            .mode = mode,
+                            .timeout_ms = slot->timeout_ms,
+                            .flags = (slot->decision_logged ? FLAG_DECISION_LOGGED : 0u) |
+                                     (sim_percent (sim, 20) ? FLAG_RECORDED : 0u)};
     slot->tx = 0;
     sim_client_do (sim, self, &event, index, 0, &slot->tx);
     if (!self->proc.up)
@@ -147,7 +147,7 @@ static void s_begin (sim_t *sim, sim_client_t *self, uint32_t index)
         s_advance_in (sim, self, index, SIM_S);
         return;
     }
-    slot->gtrid = session_gtrid (self->core, slot->tx);
+    slot->gtrid = client_gtrid (self->core, slot->tx);
     sim_tx_t *tx = sim_tx_get (sim, &slot->gtrid); /* The forger may have predicted it. */
     tx->gtrid = slot->gtrid;
     tx->planted = false;
@@ -231,7 +231,7 @@ static void s_exec (sim_t *sim, sim_client_t *self, uint32_t index)
     blob_t *body = blob_new (&slot->plan[i].statement, sizeof slot->plan[i].statement);
     bool last = slot->last_hint && s_is_last_of_branch (slot, i);
     last = last || sim->rms[slot->plan[i].rm]->service;
-    session_event_t event = {
+    client_event_t event = {
         .op = OP_EXEC, .tx = slot->tx, .rm = rm, .body = body, .flags = last ? FLAG_LAST : 0};
     slot->waiting++;
     sim_client_do (sim, self, &event, index, issued, NULL);
@@ -270,7 +270,7 @@ void sim_client_over (sim_t *sim, sim_client_t *self, uint32_t index)
     /* Close the connections that still have a branch of this transaction. */
     sim_enlisted_lose (sim, self, slot);
     if (slot->tx) {
-        session_event_t event = {.op = OP_FORGET, .tx = slot->tx};
+        client_event_t event = {.op = OP_FORGET, .tx = slot->tx};
         slot->tx = 0;
         sim_client_do (sim, self, &event, index, 0, NULL);
         if (!self->proc.up)
@@ -286,7 +286,7 @@ void sim_client_over (sim_t *sim, sim_client_t *self, uint32_t index)
 static void s_ask (sim_t *sim, sim_client_t *self, uint32_t index)
 {
     sim_slot_t *slot = sim_client_slot (self, index);
-    session_event_t event = {.op = OP_OUTCOME, .gtrid = slot->gtrid, .timeout_ms = 5000};
+    client_event_t event = {.op = OP_OUTCOME, .gtrid = slot->gtrid, .timeout_ms = 5000};
     slot->state = SIM_SLOT_ASKING;
     slot->asked++;
     slot->waiting++;
@@ -296,7 +296,7 @@ static void s_ask (sim_t *sim, sim_client_t *self, uint32_t index)
 static void s_roll_back (sim_t *sim, sim_client_t *self, uint32_t index)
 {
     sim_slot_t *slot = sim_client_slot (self, index);
-    session_event_t event = {.op = OP_ROLLBACK, .tx = slot->tx};
+    client_event_t event = {.op = OP_ROLLBACK, .tx = slot->tx};
     slot->state = SIM_SLOT_ENDING;
     slot->waiting++;
     slot->end_op = OP_ROLLBACK;
@@ -327,10 +327,9 @@ static void s_end (sim_t *sim, sim_client_t *self, uint32_t index)
         s_roll_back (sim, self, index);
         return;
     }
-    session_event_t event = {.op = slot->depth ? OP_DETACH : OP_COMMIT,
-                             .tx = slot->tx,
-                             .timeout_ms =
-                                 sim_percent (sim, 20) ? (uint32_t) sim_between (sim, 50, 1000) : 0};
+    client_event_t event = {.op = slot->depth ? OP_DETACH : OP_COMMIT,
+                            .tx = slot->tx,
+                            .timeout_ms = sim_percent (sim, 20) ? (uint32_t) sim_between (sim, 50, 1000) : 0};
     event.rm = s_guess_writer (sim, slot);
     slot->state = SIM_SLOT_ENDING;
     slot->waiting++;
@@ -342,7 +341,7 @@ static void s_end (sim_t *sim, sim_client_t *self, uint32_t index)
 void sim_client_end_again (sim_t *sim, sim_client_t *self, uint32_t index)
 {
     sim_slot_t *slot = sim_client_slot (self, index);
-    session_event_t event = {.op = (uint8_t) slot->end_op, .tx = slot->tx, .timeout_ms = slot->end_timeout};
+    client_event_t event = {.op = (uint8_t) slot->end_op, .tx = slot->tx, .timeout_ms = slot->end_timeout};
     slot->waiting++;
     sim_client_do (sim, self, &event, index, 0, NULL);
 }
@@ -356,7 +355,7 @@ static void s_on_vanish (sim_t *sim, sim_event_t *event)
     const sim_slot_t *slot = sim_client_slot (self, index);
     if (slot->generation != event->b || slot->works == 0)
         return;
-    session_event_t query = {.op = OP_OUTCOME, .gtrid = slot->gtrid, .timeout_ms = 5000};
+    client_event_t query = {.op = OP_OUTCOME, .gtrid = slot->gtrid, .timeout_ms = 5000};
     sim_client_over (sim, self, index);
     if (self->proc.up)
         sim_client_do (sim, self, &query, SIM_SLOTS, 1, NULL);
@@ -390,7 +389,7 @@ static void s_ended (sim_t *sim, sim_client_t *self, uint32_t index, const sim_p
     sim_slot_t *slot = sim_client_slot (self, index);
     sim_tx_t *tx = sim_tx_get (sim, &pending->gtrid);
     bool has_waited = pending->op != OP_OUTCOME && !slot->decision_logged;
-    if (completion->code == SESSION_WORK) {
+    if (completion->code == CLIENT_WORK_IS_DUE) {
         s_work (sim, self, index);
         return;
     }
@@ -405,7 +404,7 @@ static void s_ended (sim_t *sim, sim_client_t *self, uint32_t index, const sim_p
         sim_check_own_commit (sim, self->proc.name, tx, completion->code);
     if (slot->depth > 0) {
         slot->failed |= completion->code != TXC_OK;
-        sim_client_do (sim, self, &(session_event_t){.op = OP_RECEIPT, .tx = slot->tx}, index, 0, NULL);
+        sim_client_do (sim, self, &(client_event_t){.op = OP_RECEIPT, .tx = slot->tx}, index, 0, NULL);
         return;
     }
     if (s_is_outcome (completion->code))
@@ -485,9 +484,9 @@ static void s_audit (sim_t *sim, sim_client_t *self)
 {
     LIST_EACH (&sim->tx_list, link) {
         const sim_tx_t *tx = CONTAINER (link, sim_tx_t, list_node);
-        if (tx->planted || tx->cut.rms || self->audits_left + 2 >= SIM_PENDING_MAX)
+        if (tx->planted || tx->snapshot.rms || self->audits_left + 2 >= SIM_PENDING_MAX)
             continue;
-        session_event_t event = {.op = OP_OUTCOME, .gtrid = tx->gtrid, .timeout_ms = 60000};
+        client_event_t event = {.op = OP_OUTCOME, .gtrid = tx->gtrid, .timeout_ms = 60000};
         self->audits_left++;
         sim_client_do (sim, self, &event, SIM_SLOTS, 1, NULL);
     }
@@ -512,7 +511,7 @@ static void sim_client_opened (sim_t *sim, sim_client_t *self)
         const sim_tx_t *tx = CONTAINER (link, sim_tx_t, list_node);
         if (tx->planted || self->proc.life < 2 || !sim_percent (sim, 20) || self->n_pending > 8)
             continue;
-        session_event_t event = {.op = OP_OUTCOME, .gtrid = tx->gtrid, .timeout_ms = 3000};
+        client_event_t event = {.op = OP_OUTCOME, .gtrid = tx->gtrid, .timeout_ms = 3000};
         sim_client_do (sim, self, &event, SIM_SLOTS, 1, NULL);
         if (!self->proc.up)
             return;

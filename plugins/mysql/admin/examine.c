@@ -219,7 +219,7 @@ static void s_examine_group (const s_replication_t *self, const findings_t *find
                                     .check = "replication",
                                     .result = TXC_RM_WARNING,
                                     .text = "this server is the only member of its group that is online",
-                                    .consequence = "after a failover, " FINDINGS_TORN,
+                                    .consequence = "after a failover, " FINDINGS_MIXED,
                                     .remedy = "let the other members join the group",
                                     .failover = FINDINGS_LOSES_LATEST});
     findings_judge (findings, self->is_eventual, "a new primary first applies all that it has received",
@@ -269,7 +269,7 @@ static void s_examine_semi_sync (const s_replication_t *self, const findings_t *
             .check = "semi_sync_timeout",
             .result = TXC_RM_WARNING,
             .text = text,
-            .consequence = "the primary then continues alone, and after a failover " FINDINGS_TORN,
+            .consequence = "the primary then continues alone, and after a failover " FINDINGS_MIXED,
             .remedy = "set rpl_semi_sync_master_timeout = 4294967295 and "
                       "rpl_semi_sync_master_wait_no_slave = ON (in MySQL: source and replica)",
             .failover = "A failover can lose all that the primary has done after it stopped "
@@ -279,7 +279,7 @@ static void s_examine_semi_sync (const s_replication_t *self, const findings_t *
         &(txc_rm_finding_t){.check = "semi_sync_wait_point",
                             .result = TXC_RM_WARNING,
                             .text = "the wait point of semi-synchronous replication is AFTER_COMMIT",
-                            .consequence = "XA PREPARE is not protected, so after a failover " FINDINGS_TORN,
+                            .consequence = "XA PREPARE is not protected, so after a failover " FINDINGS_MIXED,
                             .remedy = "set rpl_semi_sync_master_wait_point = AFTER_SYNC (in MySQL: "
                                       "rpl_semi_sync_source_wait_point)",
                             .failover = FINDINGS_LOSES_LATEST});
@@ -288,7 +288,7 @@ static void s_examine_semi_sync (const s_replication_t *self, const findings_t *
                                     .check = "replication",
                                     .result = TXC_RM_WARNING,
                                     .text = "semi-synchronous replication has become asynchronous",
-                                    .consequence = "after a failover, " FINDINGS_TORN,
+                                    .consequence = "after a failover, " FINDINGS_MIXED,
                                     .remedy = "start a replica with rpl_semi_sync_slave_enabled = ON (in "
                                               "MySQL: rpl_semi_sync_replica_enabled)",
                                     .failover = FINDINGS_LOSES_LATEST});
@@ -306,7 +306,7 @@ static void s_examine_replication (const s_replication_t *self, const findings_t
                           .check = "replication",
                           .result = TXC_RM_WARNING,
                           .text = "replicas or other programs read the binary log asynchronously",
-                          .consequence = "after a failover to such a replica, " FINDINGS_TORN,
+                          .consequence = "after a failover to such a replica, " FINDINGS_MIXED,
                           .remedy = "turn on semi-synchronous replication, with the wait point AFTER_SYNC",
                           .failover = FINDINGS_LOSES_LATEST});
     else

@@ -143,7 +143,7 @@ static txc_rm_finding_t s_replication (const PGresult *settings)
         return (txc_rm_finding_t){
             .result = TXC_RM_WARNING,
             .text = "a backup or a logical subscriber can confirm commits, but is no standby",
-            .consequence = "commits need not wait for a standby, so after a failover " FINDINGS_TORN,
+            .consequence = "commits need not wait for a standby, so after a failover " FINDINGS_MIXED,
             .remedy = "name only the standbys in synchronous_standby_names, and do not use *",
             .failover = FINDINGS_LOSES_LATEST};
     if (names_standbys && confirming >= required)
@@ -166,7 +166,7 @@ static txc_rm_finding_t s_replication (const PGresult *settings)
         return (txc_rm_finding_t){
             .result = TXC_RM_WARNING,
             .text = "the server has standbys, but synchronous_standby_names is empty",
-            .consequence = "after a failover, " FINDINGS_TORN,
+            .consequence = "after a failover, " FINDINGS_MIXED,
             .remedy =
                 "set synchronous_standby_names (in Patroni: synchronous_mode and synchronous_mode_strict)",
             .failover = FINDINGS_LOSES_LATEST};

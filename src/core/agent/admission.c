@@ -6,7 +6,7 @@
 #include "base/check.h"
 #include "base/mem.h"
 
-enum { SHARE_FACTOR = 3 }; /* A group of newcomers may have so many times the free places. */
+enum { SHARE_FACTOR = 3 }; /* A group of newcomers may have so many times the free permits. */
 
 /* The holders of one key, or its newcomers with the same databases. */
 typedef struct group {
@@ -15,34 +15,34 @@ typedef struct group {
     bool has_holders;
     uint8_t databases;
     list_t waiting; /* oldest first */
-    size_t bytes;   /* of the waiting places */
+    size_t bytes;   /* of the waiting permits */
     uint32_t n_granted;
 } group_t;
 
-struct places {
+struct admission {
     uint32_t capacity;
-    list_t groups;  /* those that have a waiting or a granted place */
+    list_t groups;  /* those that have a waiting or a granted permit */
     list_t granted; /* in the order of their grants */
 };
 
-/* The use of all places, or of those that one key may have. */
+/* The use of all permits, or of those that one key may have. */
 typedef struct usage {
     uint32_t capacity;
     uint32_t n_granted;
-    uint32_t n_newcomers; /* of the granted places */
+    uint32_t n_newcomers; /* of the granted permits */
     bool has_waiting_holder;
 } usage_t;
 
-places_t *places_new (uint32_t capacity)
+admission_t *admission_new (uint32_t capacity)
 {
-    places_t *self = mem_calloc (1, sizeof *self);
+    admission_t *self = mem_calloc (1, sizeof *self);
     self->capacity = capacity;
     list_init (&self->groups);
     list_init (&self->granted);
     return self;
 }
 
-void places_destroy (places_t **self_p)
+void admission_destroy (admission_t **self_p)
 {
     ASSERT (list_is_empty (&(*self_p)->groups));
     free (*self_p);
@@ -51,45 +51,45 @@ void places_destroy (places_t **self_p)
 
 /* --- the queue ----------------------------------------------------------------------------------- */
 
-static bool s_is_kind_of (const group_t *group, const place_t *place)
+static bool s_is_kind_of (const group_t *group, const permit_t *permit)
 {
-    return group->sender == place->sender && group->has_holders == place->is_holder;
+    return group->sender == permit->sender && group->has_holders == permit->is_holder;
 }
 
-/* Finds or adds the group of a place. */
-static group_t *s_group (places_t *self, const place_t *place)
+/* Finds or adds the group of a permit. */
+static group_t *s_group (admission_t *self, const permit_t *permit)
 {
-    uint8_t databases = place->is_holder ? 0 : place->databases;
+    uint8_t databases = permit->is_holder ? 0 : permit->databases;
     LIST_EACH (&self->groups, link) {
         group_t *group = CONTAINER (link, group_t, link);
-        if (s_is_kind_of (group, place) && group->databases == databases)
+        if (s_is_kind_of (group, permit) && group->databases == databases)
             return group;
     }
     group_t *group = mem_alloc (sizeof *group);
-    *group = (group_t){.sender = place->sender, .has_holders = place->is_holder, .databases = databases};
+    *group = (group_t){.sender = permit->sender, .has_holders = permit->is_holder, .databases = databases};
     list_init (&group->waiting);
     list_append (&self->groups, &group->link);
     return group;
 }
 
-static void s_enqueue (places_t *self, place_t *place)
+static void s_enqueue (admission_t *self, permit_t *permit)
 {
-    group_t *group = s_group (self, place);
+    group_t *group = s_group (self, permit);
     list_t *older = group->waiting.prev;
-    while (older != &group->waiting && CONTAINER (older, place_t, link)->since_ms > place->since_ms)
+    while (older != &group->waiting && CONTAINER (older, permit_t, link)->since_ms > permit->since_ms)
         older = older->prev;
-    list_append (older->next, &place->link);
-    group->bytes += place->size;
-    place->group = group;
-    place->granted_ms = NEVER_MS;
+    list_append (older->next, &permit->link);
+    group->bytes += permit->size;
+    permit->group = group;
+    permit->granted_ms = NEVER_MS;
 }
 
-static void s_remove (place_t *place)
+static void s_remove (permit_t *permit)
 {
-    group_t *group = place->group;
-    list_remove (&place->link);
-    if (place->granted_ms == NEVER_MS)
-        group->bytes -= place->size;
+    group_t *group = permit->group;
+    list_remove (&permit->link);
+    if (permit->granted_ms == NEVER_MS)
+        group->bytes -= permit->size;
     else
         group->n_granted--;
     if (group->n_granted > 0 || !list_is_empty (&group->waiting))
@@ -98,7 +98,7 @@ static void s_remove (place_t *place)
     free (group);
 }
 
-bool places_has_room (const places_t *self, const place_t *request)
+bool admission_has_room (const admission_t *self, const permit_t *request)
 {
     size_t bytes = request->size;
     LIST_EACH (&self->groups, link) {
@@ -106,39 +106,39 @@ bool places_has_room (const places_t *self, const place_t *request)
         if (s_is_kind_of (group, request))
             bytes += group->bytes;
     }
-    return bytes <= PLACES_QUEUE_BYTES;
+    return bytes <= ADMISSION_QUEUE_BYTES;
 }
 
-place_t *places_request (places_t *self, const place_t *request)
+permit_t *admission_request (admission_t *self, const permit_t *request)
 {
-    place_t *place = mem_alloc (sizeof *place);
-    *place = *request;
-    s_enqueue (self, place);
-    return place;
+    permit_t *permit = mem_alloc (sizeof *permit);
+    *permit = *request;
+    s_enqueue (self, permit);
+    return permit;
 }
 
-void places_promote (places_t *self, place_t *place, uint64_t since_ms)
+void admission_promote (admission_t *self, permit_t *permit, uint64_t since_ms)
 {
-    ASSERT (place->granted_ms == NEVER_MS && !place->is_holder);
-    s_remove (place);
-    place->is_holder = true;
-    place->since_ms = since_ms;
-    s_enqueue (self, place);
+    ASSERT (permit->granted_ms == NEVER_MS && !permit->is_holder);
+    s_remove (permit);
+    permit->is_holder = true;
+    permit->since_ms = since_ms;
+    s_enqueue (self, permit);
 }
 
-void places_leave (place_t **place_p)
+void admission_leave (permit_t **permit_p)
 {
-    if (!*place_p)
+    if (!*permit_p)
         return;
-    s_remove (*place_p);
-    free (*place_p);
-    *place_p = NULL;
+    s_remove (*permit_p);
+    free (*permit_p);
+    *permit_p = NULL;
 }
 
 /* --- the rule ------------------------------------------------------------------------------------ */
 
-/* Counts all places if of_key is NULL, and otherwise those with the same key. */
-static usage_t s_usage (const places_t *self, const place_t *of_key)
+/* Counts all permits if of_key is NULL, and otherwise those with the same key. */
+static usage_t s_usage (const admission_t *self, const permit_t *of_key)
 {
     usage_t usage = {.capacity = of_key ? of_key->key_limit : self->capacity};
     LIST_EACH (&self->groups, link) {
@@ -169,28 +169,28 @@ static bool s_allows (const usage_t *usage, const group_t *group)
     return n_held < (uint64_t) SHARE_FACTOR * (usage->capacity - usage->n_granted);
 }
 
-static bool s_key_allows (const places_t *self, const place_t *place)
+static bool s_key_allows (const admission_t *self, const permit_t *permit)
 {
-    if (place->key_limit == 0)
+    if (permit->key_limit == 0)
         return true;
-    usage_t usage = s_usage (self, place);
-    return s_allows (&usage, place->group);
+    usage_t usage = s_usage (self, permit);
+    return s_allows (&usage, permit->group);
 }
 
-static bool s_is_paused (const place_t *place, uint64_t paused_ms)
+static bool s_is_paused (const permit_t *permit, uint64_t paused_ms)
 {
-    return place->is_holder ? place->since_ms > paused_ms : paused_ms != NEVER_MS;
+    return permit->is_holder ? permit->since_ms > paused_ms : paused_ms != NEVER_MS;
 }
 
-const place_t *places_grant (places_t *self, uint64_t paused_ms, uint64_t now_ms)
+const permit_t *admission_grant (admission_t *self, uint64_t paused_ms, uint64_t now_ms)
 {
     usage_t usage = s_usage (self, NULL);
-    place_t *oldest = NULL;
+    permit_t *oldest = NULL;
     LIST_EACH (&self->groups, link) {
         const group_t *group = CONTAINER (link, group_t, link);
         if (list_is_empty (&group->waiting) || !s_allows (&usage, group))
             continue;
-        place_t *first = CONTAINER (group->waiting.next, place_t, link);
+        permit_t *first = CONTAINER (group->waiting.next, permit_t, link);
         if (oldest && oldest->since_ms <= first->since_ms)
             continue;
         if (!s_is_paused (first, paused_ms) && s_key_allows (self, first))
@@ -206,54 +206,54 @@ const place_t *places_grant (places_t *self, uint64_t paused_ms, uint64_t now_ms
     return oldest;
 }
 
-void places_requeue (places_t *self, place_t *place)
+void admission_requeue (admission_t *self, permit_t *permit)
 {
-    ASSERT (place->granted_ms != NEVER_MS);
-    s_remove (place);
-    s_enqueue (self, place);
+    ASSERT (permit->granted_ms != NEVER_MS);
+    s_remove (permit);
+    s_enqueue (self, permit);
     uint32_t n_granted = s_usage (self, NULL).n_granted;
     if (n_granted < self->capacity)
         self->capacity = n_granted;
 }
 
-void places_resize (places_t *self, uint32_t most)
+void admission_resize (admission_t *self, uint32_t most)
 {
     uint32_t grown = self->capacity + self->capacity / 4 + 1;
     self->capacity = grown < most ? grown : most;
 }
 
-/* --- questions ----------------------------------------------------------------------------------- */
+/* --- queries ----------------------------------------------------------------------------------- */
 
-/* The youngest holder is chosen, because holders usually have all the places that they need. */
-const place_t *places_blocker (const places_t *self, const place_t *waiter)
+/* The youngest holder is chosen, because holders usually have all the permits that they need. */
+const permit_t *admission_blocker (const admission_t *self, const permit_t *waiter)
 {
     ASSERT (waiter->is_holder && waiter->granted_ms == NEVER_MS);
     bool waits_for_own_key = !s_key_allows (self, waiter);
-    const place_t *newcomer = NULL;
+    const permit_t *newcomer = NULL;
     for (list_t *link = self->granted.prev; link != &self->granted; link = link->prev) {
-        const place_t *place = CONTAINER (link, place_t, link);
-        if (waits_for_own_key && place->sender != waiter->sender)
+        const permit_t *permit = CONTAINER (link, permit_t, link);
+        if (waits_for_own_key && permit->sender != waiter->sender)
             continue;
-        if (place->is_holder)
-            return place;
+        if (permit->is_holder)
+            return permit;
         if (!newcomer)
-            newcomer = place;
+            newcomer = permit;
     }
     return newcomer;
 }
 
-uint64_t places_oldest_ms (const places_t *self)
+uint64_t admission_oldest_ms (const admission_t *self)
 {
     return list_is_empty (&self->granted) ? NEVER_MS
-                                          : CONTAINER (self->granted.next, place_t, link)->granted_ms;
+                                          : CONTAINER (self->granted.next, permit_t, link)->granted_ms;
 }
 
-bool places_has_waiting_holder (const places_t *self)
+bool admission_has_waiting_holder (const admission_t *self)
 {
     return s_usage (self, NULL).has_waiting_holder;
 }
 
-uint32_t places_capacity (const places_t *self)
+uint32_t admission_capacity (const admission_t *self)
 {
     return self->capacity;
 }

@@ -31,7 +31,7 @@ struct agent {
     uint64_t clock; /* hybrid timestamp; the agent only passes on those that it receives */
     context_t context;
     registration_t *registration;
-    owners_t *owners;
+    principals_t *principals;
     stop_t *stop;
     open_t *open;
     resolve_t *resolve;
@@ -68,14 +68,14 @@ agent_t *agent_new (const agent_config_t *config)
     list_init (&context->notes);
 
     self->registration = registration_new (context);
-    self->owners = owners_new (context);
+    self->principals = principals_new (context);
     self->stop = stop_new (context);
     self->open = open_new (context);
     self->resolve = resolve_new (context);
     self->three_phase = three_phase_new (context);
     for (uint8_t rm = 0; rm < config->n_rms; rm++) {
         ASSERT (config->rms[rm].markers || !config->rms[rm].last_resource);
-        context->places[rm] = places_new (context->config.rms[rm].connections);
+        context->admission[rm] = admission_new (context->config.rms[rm].connections);
         self->databases[rm] = database_new (context, rm);
         self->sessions[rm] = db_sessions_new (context, rm);
     }
@@ -97,9 +97,9 @@ void agent_destroy (agent_t **self_p)
     resolve_destroy (&self->resolve);
     open_destroy (&self->open);
     for (uint32_t rm = 0; rm < self->context.config.n_rms; rm++)
-        places_destroy (&self->context.places[rm]);
+        admission_destroy (&self->context.admission[rm]);
     stop_destroy (&self->stop);
-    owners_destroy (&self->owners);
+    principals_destroy (&self->principals);
     registration_destroy (&self->registration);
     free (self);
 }
@@ -412,7 +412,7 @@ static void s_serve_client (void *arg, const msg_t *request, const errinfo_t *re
 static int s_from_client (agent_t *self, const msg_t *request)
 {
     errinfo_t error;
-    int code = owners_check (self->owners, request, &error);
+    int code = principals_check (self->principals, request, &error);
     if (code == TXC_PENDING)
         return TXC_OK;
     s_serve_client (self, request, code == TXC_OK ? NULL : &error);
@@ -441,8 +441,8 @@ static int s_message (agent_t *self, const msg_t *message, const char *from)
     case MSG_BRANCH_ROLLBACK:
     case MSG_BRANCH_COMMIT:
         return s_from_client (self, message);
-    case MSG_OWNER_REPLY:
-        owners_reply (self->owners, message, s_serve_client, self);
+    case MSG_PRINCIPAL_REPLY:
+        principals_reply (self->principals, message, s_serve_client, self);
         return TXC_OK;
     case MSG_AGENT_WELCOME:
         s_welcome (self, message, from);
@@ -761,7 +761,7 @@ int agent_step (agent_t *self, const agent_event_t *event, update_t *update)
     return rc;
 }
 
-/* --- questions ----------------------------------------------------------------------------------- */
+/* --- queries ----------------------------------------------------------------------------------- */
 
 bool agent_has_stopped (const agent_t *self)
 {

@@ -23,8 +23,8 @@
 #include "core/protocol/update.h"
 
 enum {
-    INQUIRY_MAX_MS = 5000,  /* the longest pause between two questions about a branch in doubt */
-    OPEN_INQUIRY_MS = 10000 /* the pause between two questions about a branch that has not voted */
+    INQUIRY_MAX_MS = 5000,  /* the longest pause between two queries about a branch in doubt */
+    OPEN_INQUIRY_MS = 10000 /* the pause between two queries about a branch that has not voted */
 };
 
 /* The text that operators see for a branch after DATABASE_SLOW_MS. */
@@ -95,12 +95,12 @@ typedef struct cast {
 
 /* A branch that moves from open.c to resolve.c. */
 typedef struct handover {
-    uint64_t number; /* work_t.branch */
-    uint64_t sender; /* the client that owns the branch (msg_t.sender) */
-    uint64_t lock;   /* under which the branch was prepared; 0: the answer of the database was lost */
-    place_t *place;  /* belongs to the receiver */
-    bool pinned;     /* the branch still has its connection */
-    epoch_t epoch;   /* under which the branch began */
+    uint64_t number;  /* work_t.branch */
+    uint64_t sender;  /* the client that owns the branch (msg_t.sender) */
+    uint64_t lock;    /* under which the branch was prepared; 0: the answer of the database was lost */
+    permit_t *permit; /* belongs to the receiver */
+    bool pinned;      /* the branch still has its connection */
+    epoch_t epoch;    /* under which the branch began */
     uint64_t began_ms, deadline_ms;
     char label[LABEL_MAX + 1];
 } handover_t;
@@ -129,10 +129,10 @@ typedef struct context {
 
     /* Facts written by stop.c: */
     stop_state_t stop_state;
-    uint64_t paused_ms; /* since when new transactions get no places; NEVER_MS: they do */
+    uint64_t paused_ms; /* since when new transactions get no permits; NEVER_MS: they do */
 
     rm_facts_t rms[RMS_MAX];
-    places_t *places[RMS_MAX]; /* A branch takes its place along from open.c to resolve.c. */
+    admission_t *admission[RMS_MAX]; /* A branch takes its permit along from open.c to resolve.c. */
 
     /* Any machine advances these: */
     uint64_t random;

@@ -604,8 +604,8 @@ static database_news_t s_scanned (database_t *self, const work_done_t *done)
     self->outlived = self->scan_rival;
     self->facts->database = scan->database;
     uint32_t share = scan->connections ? scan->connections : UINT32_MAX;
-    places_resize (context->places[self->rm],
-                   share < self->config->connections ? share : self->config->connections);
+    admission_resize (context->admission[self->rm],
+                      share < self->config->connections ? share : self->config->connections);
     self->facts->logs_prepares = scan->logs_prepares;
     self->facts->needs_prepare = scan->needs_prepare;
     self->secret = scan->secret;
@@ -759,7 +759,7 @@ void database_describe (const database_t *self, rm_entry_t *entry)
     entry->up = facts->attached && context->stop_state < STOP_LEAVING;
     entry->lock = facts->attached && context->stop_state < STOP_STOPPED ? facts->lock : 0;
     bool has_left = context->stop_state >= STOP_LEAVING && context_serves (context, self->rm);
-    if (has_left && places_oldest_ms (context->places[self->rm]) == NEVER_MS)
+    if (has_left && admission_oldest_ms (context->admission[self->rm]) == NEVER_MS)
         entry->left = context->config.incarnation;
     entry->cursor = self->cursor;
     bool is_lasting = facts->last_error.code == TXC_ECONFIG || facts->last_error.code == TXC_ELOCKED;
@@ -780,7 +780,7 @@ static uint64_t s_ago_ms (const database_t *self, uint64_t then_ms)
 
 void database_view (const database_t *self, database_view_t *view)
 {
-    *view = (database_view_t){.places = places_capacity (self->context->places[self->rm]),
+    *view = (database_view_t){.permits = admission_capacity (self->context->admission[self->rm]),
                               .queue = self->facts->queue,
                               .attached = self->facts->attached,
                               .locked_out = self->facts->last_error.code == TXC_ELOCKED,

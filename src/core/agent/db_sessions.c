@@ -9,10 +9,10 @@
 
 enum {
     PATIENCE_MS = 20,    /* a statement that takes longer may be waiting for a lock */
-    PAUSE_LEAST_MS = 25, /* between two questions */
-    POLL_MS = 250,       /* between two questions while nobody waits */
-    IDLE_MS = 5000,      /* the questions stop if the database has had no branch for this time */
-    /* The pause is a multiple of the time that the last question took, so that a busy database is asked less
+    PAUSE_LEAST_MS = 25, /* between two queries */
+    POLL_MS = 250,       /* between two queries while nobody waits */
+    IDLE_MS = 5000,      /* the queries stop if the database has had no branch for this time */
+    /* The pause is a multiple of the time that the last query took, so that a busy database is asked less
      * often.  It is shorter while somebody waits. */
     PAUSE_FACTOR = 50,
     PAUSE_MOST_MS = 1000,
@@ -33,9 +33,9 @@ struct db_sessions {
 
     bool asking;         /* LOCK_WAITS is running */
     bool anybody_waits;  /* the last report to the leader was not empty */
-    uint64_t asked_ms;   /* when the last question was asked */
-    uint64_t allowed_ms; /* no question is asked before this time */
-    uint64_t poll_ms;    /* at this time a question is asked in any case */
+    uint64_t asked_ms;   /* when the last query was asked */
+    uint64_t allowed_ms; /* no query is asked before this time */
+    uint64_t poll_ms;    /* at this time a query is asked in any case */
     uint64_t due_ms;     /* when the machine next checks whether to ask; at most poll_ms */
     uint64_t used_ms;    /* when the database was last known to have a branch */
 
@@ -73,7 +73,7 @@ static bool s_can_ask (const db_sessions_t *self)
 }
 
 /* A database that shows new waits only after a pause is asked a little later than the others.  By then the
- * second wait of a deadlock has usually begun, so that one question is enough. */
+ * second wait of a deadlock has usually begun, so that one query is enough. */
 static uint64_t s_patience_ms (const db_sessions_t *self)
 {
     return PATIENCE_MS + (self->context->config.rms[self->rm].waits_ms ? PAUSE_LEAST_MS : 0);
@@ -153,7 +153,8 @@ void db_sessions_waits_seen (db_sessions_t *self, work_status_t status, const lo
 
 uint64_t db_sessions_stalls_due_ms (const db_sessions_t *self)
 {
-    bool may_stall = self->paused.size > 0 || places_has_waiting_holder (self->context->places[self->rm]);
+    bool may_stall =
+        self->paused.size > 0 || admission_has_waiting_holder (self->context->admission[self->rm]);
     return may_stall || self->anybody_stalls ? self->stalls_due_ms : NEVER_MS;
 }
 
@@ -218,7 +219,7 @@ static void s_inquire_about_old_branches (db_sessions_t *self)
 static bool s_has_branches (const db_sessions_t *self, const scan_t *scan)
 {
     return scan->n_open > 0 || scan->n_prepared > 0 ||
-           places_oldest_ms (self->context->places[self->rm]) != NEVER_MS;
+           admission_oldest_ms (self->context->admission[self->rm]) != NEVER_MS;
 }
 
 void db_sessions_scanned (db_sessions_t *self, const scan_t *scan)

@@ -15,8 +15,8 @@
  * Branches also wait inside the agent, for a connection or for memory.  These stalls
  * have a report of their own, which needs no answer of the database.
  *
- *   idle      No question is due until a statement begins, or a scan finds a branch.
- *   waiting   The next question is due at a known time.
+ *   idle      No query is due until a statement begins, or a scan finds a branch.
+ *   waiting   The next query is due at a known time.
  *   asking    The database has not answered yet.
  */
 #ifndef CORE_AGENT_DB_SESSIONS_H
@@ -32,7 +32,7 @@ void db_sessions_destroy (db_sessions_t **self_p);
 
 uint64_t db_sessions_next_ms (const db_sessions_t *self);
 
-/* Returns the time up to which statements need no new question: they were already slow at the last one. */
+/* Returns the time up to which statements need no new query: they were already slow at the last one. */
 uint64_t db_sessions_covered_ms (const db_sessions_t *self);
 
 /* oldest_ms: the first start of a running statement after db_sessions_covered_ms; NEVER_MS: there is none. */

@@ -49,8 +49,8 @@ typedef struct branch {
     hash_node_t node;
     list_t link;        /* in the list of the open branches, or of the ended ones */
     list_t client_link; /* in its client's list, once the branch has ended */
-    place_t *place;     /* NULL once the branch has ended */
-    uint32_t waited_ms; /* for its place */
+    permit_t *permit;   /* NULL once the branch has ended */
+    uint32_t waited_ms; /* for its permit */
     heap_node_t timer;
     epoch_t epoch; /* under which the branch began */
     uint64_t began_ms, deadline_ms;
@@ -76,7 +76,7 @@ typedef struct client {
      * statements, because a process that has joined a transaction can send a wrong one. */
     uint64_t low, low_route;
     list_t ended; /* branches */
-} client_t;
+} session_t;
 
 struct open {
     context_t *context;
@@ -133,7 +133,7 @@ static void s_free (open_t *self, branch_t *branch)
     hash_remove (&self->branches, &branch->node);
     list_remove (&branch->link);
     list_remove (&branch->client_link);
-    places_leave (&branch->place);
+    admission_leave (&branch->permit);
     statements_fini (&branch->statements);
     msg_destroy (&branch->leader_request);
     msg_destroy (&branch->client_request);
@@ -148,7 +148,7 @@ static void s_forget_idle_clients (open_t *self)
     hash_cursor_t cursor;
     for (hash_node_t *node = hash_begin (&self->clients, &cursor); node;
          node = hash_step (&self->clients, &cursor)) {
-        client_t *client = CONTAINER (node, client_t, node);
+        session_t *client = CONTAINER (node, session_t, node);
         if (!list_is_empty (&client->ended))
             continue;
         hash_remove (&self->clients, &client->node);
@@ -190,12 +190,12 @@ static branch_t *s_find (const open_t *self, const branch_id_t *id)
     return is_other ? NULL : branch;
 }
 
-static client_t *s_client (open_t *self, uint64_t session)
+static session_t *s_session (open_t *self, uint64_t session)
 {
     hash_node_t *node = hash_first (&self->clients, mix64 (session)); /* mix64 is a bijection */
     if (node)
-        return CONTAINER (node, client_t, node);
-    client_t *client = mem_calloc (1, sizeof *client);
+        return CONTAINER (node, session_t, node);
+    session_t *client = mem_calloc (1, sizeof *client);
     list_init (&client->ended);
     hash_add (&self->clients, &client->node, mix64 (session));
     return client;
@@ -211,7 +211,7 @@ static bool s_has_ended (const branch_t *branch)
 static void s_forget (open_t *self, branch_t *branch)
 {
     ASSERT (s_has_ended (branch));
-    client_t *client = s_client (self, branch->id.gtrid.session);
+    session_t *client = s_session (self, branch->id.gtrid.session);
     if (branch->id.gtrid.n >= client->floor)
         client->floor = branch->id.gtrid.n + 1;
     self->n_ended--;
@@ -221,7 +221,7 @@ static void s_forget (open_t *self, branch_t *branch)
 /* Takes the session's low-water mark from a statement, and forgets the ended branches below it. */
 static void s_take_mark (open_t *self, const msg_t *exec)
 {
-    client_t *client = s_client (self, exec->gtrid.session);
+    session_t *client = s_session (self, exec->gtrid.session);
     bool is_known = exec->exec.low == client->low && exec->route == client->low_route;
     if (is_known || exec->exec.low <= client->floor)
         return;
@@ -242,7 +242,7 @@ static bool s_is_active (const branch_t *branch)
     return branch->state <= EXECUTING && !branch->error;
 }
 
-/* True if the branch waits for a place or for its application, or runs a statement, which may be its last
+/* True if the branch waits for a permit or for its application, or runs a statement, which may be its last
  * one. */
 static bool s_is_working (const branch_t *branch)
 {
@@ -282,18 +282,18 @@ static void s_set_reason (open_t *self, branch_t *branch, const errinfo_t *error
 }
 
 /* Keeps a request until the database has answered.  A later request of the same sender replaces it. */
-static void s_defer (msg_t **place, const msg_t *request)
+static void s_defer (msg_t **permit, const msg_t *request)
 {
-    msg_destroy (place);
-    *place = msg_copy (request);
+    msg_destroy (permit);
+    *permit = msg_copy (request);
 }
 
-static void s_resume (open_t *self, const branch_t *branch, msg_t **place)
+static void s_resume (open_t *self, const branch_t *branch, msg_t **permit)
 {
-    if (!*place)
+    if (!*permit)
         return;
-    context_note (self->context, NOTE_REQUEST, &branch->id, NULL)->request = *place;
-    *place = NULL;
+    context_note (self->context, NOTE_REQUEST, &branch->id, NULL)->request = *permit;
+    *permit = NULL;
 }
 
 static void s_resume_requests (open_t *self, branch_t *branch)
@@ -407,8 +407,8 @@ static void s_end (open_t *self, branch_t *branch, state_t to)
     /* The application may still need the result of a last statement, until the transaction is decided. */
     if (to != HANDED_OVER)
         statements_drop_results (&branch->statements);
-    places_leave (&branch->place);
-    list_append (&s_client (self, branch->id.gtrid.session)->ended, &branch->client_link);
+    admission_leave (&branch->permit);
+    list_append (&s_session (self, branch->id.gtrid.session)->ended, &branch->client_link);
     list_remove (&branch->link);
     list_append (&self->ended, &branch->link);
     if (++self->n_ended > context->config.max_ended)
@@ -422,8 +422,8 @@ static void s_hand_over (open_t *self, branch_t *branch, uint64_t lock)
     handover->number = branch->number;
     handover->sender = branch->sender;
     handover->lock = lock;
-    handover->place = branch->place;
-    branch->place = NULL;
+    handover->permit = branch->permit;
+    branch->permit = NULL;
     handover->pinned = branch->pinned;
     handover->epoch = branch->epoch;
     handover->began_ms = branch->began_ms;
@@ -517,7 +517,7 @@ static bool s_refuses_commit (const branch_t *branch, uint32_t expected, errinfo
 /* TXC_OK if this is the first statement of a new branch, and not a late or repeated one. */
 static int s_check_is_first (open_t *self, const msg_t *exec, errinfo_t *error)
 {
-    const client_t *client = s_client (self, exec->gtrid.session);
+    const session_t *client = s_session (self, exec->gtrid.session);
     if (exec->token != 0)
         return error_set (error, TXC_ENOTA, "the branch is not known here: it was lost, or it ended");
     if (exec->exec.incarnation != self->context->config.incarnation)
@@ -623,26 +623,26 @@ static uint64_t s_holder_since_ms (const open_t *self, const msg_t *exec)
     return since_ms;
 }
 
-static place_t s_place_request (const open_t *self, const branch_id_t *id, const msg_t *exec)
+static permit_t s_permit_request (const open_t *self, const branch_id_t *id, const msg_t *exec)
 {
     uint64_t since_ms = s_holder_since_ms (self, exec);
-    return (place_t){.id = *id,
-                     .sender = exec->sender,
-                     .key_limit = exec->grant.branches,
-                     .databases = (uint8_t) exec->exec.databases,
-                     .is_holder = since_ms != NEVER_MS,
-                     .since_ms = earlier_ms (since_ms, self->context->now_ms),
-                     .size = WAITING_BYTES + blob_size (exec->body)};
+    return (permit_t){.id = *id,
+                      .sender = exec->sender,
+                      .key_limit = exec->grant.branches,
+                      .databases = (uint8_t) exec->exec.databases,
+                      .is_holder = since_ms != NEVER_MS,
+                      .since_ms = earlier_ms (since_ms, self->context->now_ms),
+                      .size = WAITING_BYTES + blob_size (exec->body)};
 }
 
 /* A transaction that has sent first statements to several databases at once becomes a holder while it waits.
  */
 static void s_promote (open_t *self, branch_t *branch, const msg_t *exec)
 {
-    places_t *places = self->context->places[branch->id.rm];
-    place_t request = s_place_request (self, &branch->id, exec);
-    if (request.is_holder && places_has_room (places, &request))
-        places_promote (places, branch->place, request.since_ms);
+    admission_t *admission = self->context->admission[branch->id.rm];
+    permit_t request = s_permit_request (self, &branch->id, exec);
+    if (request.is_holder && admission_has_room (admission, &request))
+        admission_promote (admission, branch->permit, request.since_ms);
 }
 
 /* Under lasting overload, each branch would otherwise begin just before its time-out, and none would commit.
@@ -653,7 +653,7 @@ static void s_limit_wait (open_t *self, branch_t *branch)
     s_set_timer (self, branch);
 }
 
-static branch_t *s_begin (open_t *self, const branch_id_t *id, const msg_t *exec, place_t *request)
+static branch_t *s_begin (open_t *self, const branch_id_t *id, const msg_t *exec, permit_t *request)
 {
     context_t *context = self->context;
     branch_t *branch = mem_calloc (1, sizeof *branch);
@@ -676,7 +676,7 @@ static branch_t *s_begin (open_t *self, const branch_id_t *id, const msg_t *exec
     list_append (&self->open, &branch->link);
     list_init (&branch->client_link);
     request->id = branch->id;
-    branch->place = places_request (context->places[id->rm], request);
+    branch->permit = admission_request (context->admission[id->rm], request);
     s_limit_wait (self, branch);
     return branch;
 }
@@ -711,9 +711,9 @@ void open_admit (open_t *self)
     for (uint8_t rm = 0; rm < context->config.n_rms; rm++) {
         if (!context_serves (context, rm))
             continue;
-        for (const place_t *place;
-             (place = places_grant (context->places[rm], context->paused_ms, context->now_ms));) {
-            branch_t *branch = s_find (self, &place->id);
+        for (const permit_t *permit;
+             (permit = admission_grant (context->admission[rm], context->paused_ms, context->now_ms));) {
+            branch_t *branch = s_find (self, &permit->id);
             s_count_wait (self, branch);
             branch->review_ms = context->now_ms + OPEN_INQUIRY_MS;
             s_move (self, branch, ACTIVE);
@@ -757,8 +757,8 @@ static void s_exec_first (open_t *self, const branch_id_t *id, const msg_t *exec
         rc = s_check_is_ready (self, id, &error);
     if (rc == TXC_OK)
         rc = s_check_step (self, id, NULL, exec, &error);
-    place_t request = s_place_request (self, id, exec);
-    if (rc == TXC_OK && !places_has_room (self->context->places[id->rm], &request))
+    permit_t request = s_permit_request (self, id, exec);
+    if (rc == TXC_OK && !admission_has_room (self->context->admission[id->rm], &request))
         rc = error_set (&error, TXC_ENOTREADY, "too many statements of this key wait for a connection");
     if (rc == TXC_OK)
         s_enqueue (self, s_begin (self, id, exec, &request), exec);
@@ -783,7 +783,7 @@ void open_exec (open_t *self, const branch_id_t *id, const msg_t *exec)
         repeated->route = exec->route;
         if (repeated->state == STATEMENT_DONE)
             s_reply (self, branch, repeated);
-        else if (branch->state == WAITING && !branch->place->is_holder)
+        else if (branch->state == WAITING && !branch->permit->is_holder)
             s_promote (self, branch, exec);
         return;
     }
@@ -888,7 +888,7 @@ static void s_requeue (open_t *self, branch_t *branch, branch_statement_t *state
 {
     ASSERT (branch->count == 0 && !branch->pinned);
     statement->state = STATEMENT_QUEUED;
-    places_requeue (self->context->places[branch->id.rm], branch->place);
+    admission_requeue (self->context->admission[branch->id.rm], branch->permit);
     s_move (self, branch, WAITING);
     s_limit_wait (self, branch);
     if (branch->error)
@@ -1280,7 +1280,7 @@ static void s_waited_too_long (open_t *self, branch_t *branch)
     }
     context->rms[branch->id.rm].queue.n_refused++;
     s_give_up_because (self, branch, TXC_EOVERLOAD,
-                       branch->place->key_limit
+                       branch->permit->key_limit
                            ? "no connection has become free in half of the time-out: see txctl waits, and "
                              "the key's limit (branches= in the keyring)"
                            : "no connection has become free in half of the time-out: see txctl waits");
@@ -1335,7 +1335,7 @@ void open_closed (open_t *self, const closed_sessions_t *closed)
     }
 }
 
-/* --- questions ----------------------------------------------------------------------------------- */
+/* --- queries ----------------------------------------------------------------------------------- */
 
 uint64_t open_token (const open_t *self, const branch_id_t *id)
 {
@@ -1375,11 +1375,11 @@ void open_list_stalled (const open_t *self, uint8_t rm, uint64_t stalled_ms, buf
         const branch_t *branch = CONTAINER (link, branch_t, link);
         if (branch->id.rm != rm || branch->state != WAITING)
             continue;
-        if (!branch->place->is_holder || branch->since_ms > stalled_ms)
+        if (!branch->permit->is_holder || branch->since_ms > stalled_ms)
             continue;
-        if (branch->place->since_ms > self->context->paused_ms)
+        if (branch->permit->since_ms > self->context->paused_ms)
             continue; /* The pause of a planned stop ends by itself if an occupant is stuck. */
-        const place_t *blocker = places_blocker (self->context->places[rm], branch->place);
+        const permit_t *blocker = admission_blocker (self->context->admission[rm], branch->permit);
         if (blocker && blocker->granted_ms <= stalled_ms)
             buffer_add (pairs, &(wait_pair_t){branch->id, blocker->id}, sizeof (wait_pair_t));
     }

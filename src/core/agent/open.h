@@ -6,7 +6,7 @@
  * An open branch lives in one connection and is lost with it, or with the
  * agent.  The agent may roll it back at any time, because it has not voted yes.
  *
- *   waiting       The first statement waits for a place (admission.h).  The database
+ *   waiting       The first statement waits for a permit (admission.h).  The database
  *                 knows nothing of the branch yet.
  *   active        The branch waits for its application.
  *   executing     A statement is running.
@@ -49,10 +49,10 @@ void open_tick (open_t *self);
 /* Takes the result of EXEC, PREPARE, COMMIT_ONE_PHASE or END. */
 void open_work_done (open_t *self, const work_done_t *done);
 
-/* Starts the branches that can have a place now.  Call it at the end of each step. */
+/* Starts the branches that can have a permit now.  Call it at the end of each step. */
 void open_admit (open_t *self);
 
-/* The time of a stopping agent is up: rolls back the branches that have a place, and have not voted. */
+/* The time of a stopping agent is up: rolls back the branches that have a permit, and have not voted. */
 void open_close (open_t *self);
 
 /* --- applications --- */
@@ -95,7 +95,7 @@ void open_abandon (open_t *self, uint8_t rm, bool keeps_votes);
 void open_list_sessions (const open_t *self, buffer_t *numbers);
 void open_closed (open_t *self, const closed_sessions_t *closed);
 
-/* --- questions --- */
+/* --- queries --- */
 
 /* Returns the token of the branch that this agent has begun for id's transaction, or 0. */
 uint64_t open_token (const open_t *self, const branch_id_t *id);
@@ -109,10 +109,10 @@ bool open_has (const open_t *self, const branch_id_t *id);
 /* True if the branch is open here, has not failed, and was not asked to prepare or to commit yet. */
 bool open_is_active (const open_t *self, const branch_id_t *id);
 
-/* True if a branch is open, apart from those that wait for a place. */
+/* True if a branch is open, apart from those that wait for a permit. */
 bool open_has_any (const open_t *self);
 
-/* Adds a wait_pair_t for each holder that has waited for a place since stalled_ms, without a grant to any
+/* Adds a wait_pair_t for each holder that has waited for a permit since stalled_ms, without a grant to any
  * other holder meanwhile. */
 void open_list_stalled (const open_t *self, uint8_t rm, uint64_t stalled_ms, buffer_t *pairs);
 

@@ -19,7 +19,7 @@ enum {
 typedef struct known {
     hash_node_t node;
     list_t link;
-    uint64_t cluster, session, owner;
+    uint64_t cluster, session, principal;
 } known_t;
 
 typedef struct waiting {
@@ -28,16 +28,16 @@ typedef struct waiting {
     uint64_t until_ms;
 } waiting_t;
 
-struct owners {
+struct principals {
     context_t *context;
     hash_t by_session;
     list_t known;   /* the one that was used last is at the end */
     list_t waiting; /* in the order of their arrival */
 };
 
-owners_t *owners_new (context_t *context)
+principals_t *principals_new (context_t *context)
 {
-    owners_t *self = mem_calloc (1, sizeof *self);
+    principals_t *self = mem_calloc (1, sizeof *self);
     self->context = context;
     hash_init (&self->by_session);
     list_init (&self->known);
@@ -45,7 +45,7 @@ owners_t *owners_new (context_t *context)
     return self;
 }
 
-static void s_forget (owners_t *self, known_t *known)
+static void s_forget (principals_t *self, known_t *known)
 {
     hash_remove (&self->by_session, &known->node);
     list_remove (&known->link);
@@ -59,9 +59,9 @@ static void s_free_waiting (waiting_t *waiting)
     free (waiting);
 }
 
-void owners_destroy (owners_t **self_p)
+void principals_destroy (principals_t **self_p)
 {
-    owners_t *self = *self_p;
+    principals_t *self = *self_p;
     *self_p = NULL;
     LIST_EACH (&self->known, link)
         s_forget (self, CONTAINER (link, known_t, link));
@@ -71,7 +71,7 @@ void owners_destroy (owners_t **self_p)
     free (self);
 }
 
-static known_t *s_find (const owners_t *self, uint64_t cluster, uint64_t session)
+static known_t *s_find (const principals_t *self, uint64_t cluster, uint64_t session)
 {
     for (hash_node_t *node = hash_first (&self->by_session, mix64 (session)); node; node = hash_next (node)) {
         known_t *known = CONTAINER (node, known_t, node);
@@ -81,7 +81,7 @@ static known_t *s_find (const owners_t *self, uint64_t cluster, uint64_t session
     return NULL;
 }
 
-static void s_drop_expired (owners_t *self)
+static void s_drop_expired (principals_t *self)
 {
     LIST_EACH (&self->waiting, link) {
         waiting_t *waiting = CONTAINER (link, waiting_t, link);
@@ -91,7 +91,7 @@ static void s_drop_expired (owners_t *self)
     }
 }
 
-static bool s_has_room (owners_t *self, uint64_t sender)
+static bool s_has_room (principals_t *self, uint64_t sender)
 {
     size_t count = 0, bytes = 0;
     LIST_EACH (&self->waiting, link) {
@@ -104,8 +104,8 @@ static bool s_has_room (owners_t *self, uint64_t sender)
     return count < WAITING_MAX && bytes < WAITING_BYTES_MAX;
 }
 
-/* Each repeated request asks again, so the question needs no timer. */
-static void s_ask (owners_t *self, const msg_t *request)
+/* Each repeated request asks again, so the query needs no timer. */
+static void s_ask (principals_t *self, const msg_t *request)
 {
     context_t *context = self->context;
     s_drop_expired (self);
@@ -117,21 +117,22 @@ static void s_ask (owners_t *self, const msg_t *request)
     waiting->request = msg_copy (request);
     waiting->until_ms = context->now_ms + WAIT_MS;
     list_append (&self->waiting, &waiting->link);
-    update_message (context->update, MSG_OWNER_QUERY, ROUTE_LEADER)->owner_query.session =
+    update_message (context->update, MSG_PRINCIPAL_QUERY, ROUTE_LEADER)->principal_query.session =
         request->gtrid.session;
 }
 
-/* owner is the digest of a role and name.  For a session that was opened over ipc, it is that of one key. */
-static int s_compare (uint64_t owner, const msg_t *request, errinfo_t *error)
+/* principal is the digest of a role and name.  For a session that was opened over ipc, it is that of one key.
+ */
+static int s_compare (uint64_t principal, const msg_t *request, errinfo_t *error)
 {
-    if (owner != 0 && (owner == request->sender || owner == request->grant.key))
+    if (principal != 0 && (principal == request->sender || principal == request->grant.key))
         return TXC_OK;
     return error_set (error, TXC_EPERM,
                       "the transaction belongs to another client: programs can share one only if their keys "
                       "have the same name in the keyring");
 }
 
-int owners_check (owners_t *self, const msg_t *request, errinfo_t *error)
+int principals_check (principals_t *self, const msg_t *request, errinfo_t *error)
 {
     /* An agent that does not know its cluster has no open branch, and begins none. */
     if (request->sender == 0 || self->context->cluster == 0)
@@ -140,7 +141,7 @@ int owners_check (owners_t *self, const msg_t *request, errinfo_t *error)
     if (known) {
         list_remove (&known->link);
         list_append (&self->known, &known->link);
-        return s_compare (known->owner, request, error);
+        return s_compare (known->principal, request, error);
     }
     if (request->gtrid.cluster != self->context->cluster)
         return error_set (error, TXC_EFOREIGN, "this agent belongs to another cluster");
@@ -148,22 +149,22 @@ int owners_check (owners_t *self, const msg_t *request, errinfo_t *error)
     return TXC_PENDING;
 }
 
-static void s_learn (owners_t *self, const msg_owner_reply_t *reply)
+static void s_learn (principals_t *self, const msg_principal_reply_t *reply)
 {
     if (s_find (self, reply->cluster, reply->session))
         return;
     if (self->by_session.count == KNOWN_MAX)
         s_forget (self, CONTAINER (self->known.next, known_t, link));
     known_t *known = mem_alloc (sizeof *known);
-    *known = (known_t){.cluster = reply->cluster, .session = reply->session, .owner = reply->owner};
+    *known = (known_t){.cluster = reply->cluster, .session = reply->session, .principal = reply->principal};
     hash_add (&self->by_session, &known->node, mix64 (known->session));
     list_append (&self->known, &known->link);
 }
 
-void owners_reply (owners_t *self, const msg_t *message, owners_resume_fn *resume, void *arg)
+void principals_reply (principals_t *self, const msg_t *message, principals_resume_fn *resume, void *arg)
 {
-    ASSERT (message->type == MSG_OWNER_REPLY);
-    const msg_owner_reply_t *reply = &message->owner_reply;
+    ASSERT (message->type == MSG_PRINCIPAL_REPLY);
+    const msg_principal_reply_t *reply = &message->principal_reply;
     s_learn (self, reply);
     s_drop_expired (self);
     LIST_EACH (&self->waiting, link) {
@@ -172,7 +173,7 @@ void owners_reply (owners_t *self, const msg_t *message, owners_resume_fn *resum
         if (request->gtrid.cluster != reply->cluster || request->gtrid.session != reply->session)
             continue;
         errinfo_t error;
-        resume (arg, request, s_compare (reply->owner, request, &error) == TXC_OK ? NULL : &error);
+        resume (arg, request, s_compare (reply->principal, request, &error) == TXC_OK ? NULL : &error);
         s_free_waiting (waiting);
     }
 }

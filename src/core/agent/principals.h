@@ -5,7 +5,7 @@
  * Every account of a database can read the ids of transactions, and predict the
  * next ones.  So an id proves nothing.  Before the agent obeys the first request
  * of a key in a session, it asks the leader who has opened this session.  The
- * request waits meanwhile.  An owner never changes, so the answer is kept, and
+ * request waits meanwhile.  A principal never changes, so the answer is kept, and
  * may be late or repeated.
  *
  * A peer that needs no key may use every session.
@@ -15,18 +15,18 @@
 
 #include "core/agent/context.h"
 
-typedef struct owners owners_t;
+typedef struct principals principals_t;
 
-owners_t *owners_new (context_t *context);
-void owners_destroy (owners_t **self_p);
+principals_t *principals_new (context_t *context);
+void principals_destroy (principals_t **self_p);
 
 /* Checks a client's request.  TXC_OK: the caller obeys it.  TXC_PENDING: the request waits for the leader's
  * answer, or was dropped.  Any other code is set in error, and refuses the request. */
-int owners_check (owners_t *self, const msg_t *request, errinfo_t *error);
+int principals_check (principals_t *self, const msg_t *request, errinfo_t *error);
 
-/* Takes OWNER_REPLY, and calls `resume` for each request that has waited for it.  refusal NULL: the request
- * is allowed. */
-typedef void (owners_resume_fn) (void *arg, const msg_t *request, const errinfo_t *refusal);
-void owners_reply (owners_t *self, const msg_t *reply, owners_resume_fn *resume, void *arg);
+/* Takes PRINCIPAL_REPLY, and calls `resume` for each request that has waited for it.  refusal NULL: the
+ * request is allowed. */
+typedef void (principals_resume_fn) (void *arg, const msg_t *request, const errinfo_t *refusal);
+void principals_reply (principals_t *self, const msg_t *reply, principals_resume_fn *resume, void *arg);
 
 #endif

@@ -20,8 +20,8 @@ enum {
     ASKED_BY_KEY_MAX = 1024  /* the same for the requests of one key name */
 };
 
-/* A database has a backlog if BACKLOG_QUESTIONS questions have each waited BACKLOG_MS for its answer. */
-enum { BACKLOG_QUESTIONS = 16, BACKLOG_MS = 250 };
+/* A database has a backlog if BACKLOG_QUERIES queries have each waited BACKLOG_MS for its answer. */
+enum { BACKLOG_QUERIES = 16, BACKLOG_MS = 250 };
 
 typedef enum state {
     UNKNOWN,
@@ -51,7 +51,7 @@ typedef struct verdict {
     uint64_t client_route;   /* the application that waits to hear of the commit; 0: none does */
 } verdict_t;
 
-/* The facts that the leader needs to answer a question about the branch. */
+/* The facts that the leader needs to answer a query about the branch. */
 typedef struct doubt {
     uint64_t began_ms, deadline_ms;
     epoch_t epoch;          /* under which this agent began the branch; round 0: it did not */
@@ -68,13 +68,13 @@ typedef struct branch {
     bool marked;        /* the branch is known to have a marker */
     bool read_only;     /* the branch is known to have written nothing */
     branch_id_t id;
-    uint64_t number; /* work_t.branch */
-    uint64_t sender; /* the client that owns the branch (msg_t.sender), if this agent has run the branch */
-    place_t *place;  /* NULL with CONNECTION_FOREIGN */
+    uint64_t number;  /* work_t.branch */
+    uint64_t sender;  /* the client that owns the branch (msg_t.sender), if this agent has run the branch */
+    permit_t *permit; /* NULL with CONNECTION_FOREIGN */
     hash_node_t node;
     list_t link;
     heap_node_t timer;
-    list_t question;   /* in resolve.questions */
+    list_t query;      /* in resolve.queries */
     uint64_t asked_ms; /* when the branch has entered that list */
     uint64_t lock;     /* the agent's lock under which it was prepared or settled; 0: neither */
     uint64_t seen_ms;  /* when the branch was last known to be prepared */
@@ -98,7 +98,7 @@ struct resolve {
     context_t *context;
     hash_t branches; /* by gtrid */
     list_t all;
-    list_t questions; /* the branches in SETTLING or SUPERSEDED, the oldest question first */
+    list_t queries; /* the branches in SETTLING or SUPERSEDED, the oldest query first */
     heap_t timers;
 };
 
@@ -141,14 +141,14 @@ resolve_t *resolve_new (context_t *context)
     self->context = context;
     hash_init (&self->branches);
     list_init (&self->all);
-    list_init (&self->questions);
+    list_init (&self->queries);
     heap_init (&self->timers);
     return self;
 }
 
 static void s_free (resolve_t *self, branch_t *branch)
 {
-    places_leave (&branch->place);
+    admission_leave (&branch->permit);
     heap_set (&self->timers, &branch->timer, NEVER_MS);
     hash_remove (&self->branches, &branch->node);
     list_remove (&branch->link);
@@ -232,12 +232,12 @@ static bool s_is_in_doubt (const branch_t *branch)
     return (branch->state == PREPARED || branch->state == QUARANTINED) && !s_is_decided (branch);
 }
 
-/* Gives up the connection and the place. */
+/* Gives up the connection and the permit. */
 static void s_disown (resolve_t *self, branch_t *branch)
 {
     if (branch->connection == CONNECTION_PINNED)
         context_work (self->context, WORK_UNPIN, &branch->id, branch->number);
-    places_leave (&branch->place);
+    admission_leave (&branch->permit);
     branch->connection = CONNECTION_FOREIGN;
 }
 
@@ -280,7 +280,7 @@ static void s_answer_prepared (resolve_t *self, branch_t *branch)
     msg_destroy (&branch->request);
 }
 
-/* "Never" is a final no only at a last resource, where the question has ruled out a later commit.  Any other
+/* "Never" is a final no only at a last resource, where the query has ruled out a later commit.  Any other
  * branch may still be prepared by a session that the agent has not seen. */
 static void s_answer_prepare (resolve_t *self, const branch_t *branch, answer_t answer, uint64_t lock)
 {
@@ -406,7 +406,7 @@ static void s_settle (resolve_t *self, branch_t *branch)
         request && (request->type == MSG_BRANCH_COMMIT || s_rm (self, branch)->last_resource);
     work_t *work = s_work (self, branch, SETTLING, WORK_SETTLE);
     branch->asked_ms = self->context->now_ms;
-    list_append (&self->questions, &branch->question);
+    list_append (&self->queries, &branch->query);
     work->for_vote = request && request->type == MSG_PREPARE;
     work->refuse = needs_final_no && s_rm (self, branch)->markers;
 
@@ -462,7 +462,7 @@ static void s_advance (resolve_t *self, branch_t *branch)
     }
     if (branch->request)
         s_answer_prepared (self, branch);
-    if (branch->timer.place == 0)
+    if (branch->timer.index == 0)
         s_inquire_later (self, branch);
 }
 
@@ -650,7 +650,7 @@ static void s_finished (resolve_t *self, branch_t *branch, const work_done_t *do
     }
 }
 
-/* Keeps the reason of a failure for operators.  A successful question does not clear it, since the next
+/* Keeps the reason of a failure for operators.  A successful query does not clear it, since the next
  * attempt to end the branch may fail in the same way. */
 static void s_note_obstacle (branch_t *branch, const work_done_t *done)
 {
@@ -670,7 +670,7 @@ void resolve_work_done (resolve_t *self, const work_done_t *done)
     ASSERT (branch != NULL && branch->number == done->branch);
     s_note_obstacle (branch, done);
     if (branch->state == SETTLING || branch->state == SUPERSEDED)
-        list_remove (&branch->question);
+        list_remove (&branch->query);
     bool lost_own_connection =
         branch->state == FINISHING && (done->connection_lost || done->status == WORK_LOST);
     if (lost_own_connection && branch->connection == CONNECTION_PINNED)
@@ -703,9 +703,9 @@ void resolve_adopt (resolve_t *self, const branch_id_t *id, const handover_t *ha
     bool keeps_connection = handover->pinned && handover->lock && !rm->detaches && !is_taken;
     if (handover->pinned && !keeps_connection)
         context_work (context, WORK_UNPIN, id, handover->number);
-    place_t *place = handover->place;
+    permit_t *permit = handover->permit;
     if (is_taken) {
-        places_leave (&place);
+        admission_leave (&permit);
         return;
     }
 
@@ -713,7 +713,7 @@ void resolve_adopt (resolve_t *self, const branch_id_t *id, const handover_t *ha
     branch->number = handover->number;
     branch->sender = handover->sender;
     branch->connection = keeps_connection ? CONNECTION_PINNED : CONNECTION_FREE;
-    branch->place = place;
+    branch->permit = permit;
     branch->doubt.began_ms = handover->began_ms;
     branch->doubt.deadline_ms = handover->deadline_ms;
     branch->doubt.epoch = handover->epoch;
@@ -776,7 +776,7 @@ void resolve_scanned (resolve_t *self, uint8_t rm, uint64_t began_ms)
         if (branch->id.rm != rm)
             continue;
         bool is_unlisted = branch->seen_ms < began_ms && !context->config.rms[rm].service;
-        bool is_stalled = (branch->state == UNKNOWN || branch->state == PREPARED) && branch->timer.place == 0;
+        bool is_stalled = (branch->state == UNKNOWN || branch->state == PREPARED) && branch->timer.index == 0;
         if (branch->state == ENDED)
             s_free (self, branch);
         else if (s_is_in_doubt (branch) && is_unlisted && !branch->request)
@@ -899,11 +899,11 @@ static void s_set_verdict (resolve_t *self, branch_t *branch, bool commit)
 static bool s_has_backlog (const resolve_t *self, uint8_t rm)
 {
     uint32_t count = 0;
-    LIST_EACH (&self->questions, link) {
-        const branch_t *branch = CONTAINER (link, branch_t, question);
+    LIST_EACH (&self->queries, link) {
+        const branch_t *branch = CONTAINER (link, branch_t, query);
         if (self->context->now_ms < branch->asked_ms + BACKLOG_MS)
             return false;
-        if (branch->id.rm == rm && ++count == BACKLOG_QUESTIONS)
+        if (branch->id.rm == rm && ++count == BACKLOG_QUERIES)
             return true;
     }
     return false;
@@ -1054,7 +1054,7 @@ void resolve_tick (resolve_t *self)
     }
 }
 
-/* --- questions ----------------------------------------------------------------------------------- */
+/* --- queries ----------------------------------------------------------------------------------- */
 
 bool resolve_is_in_doubt (const resolve_t *self, const branch_id_t *id)
 {

@@ -88,7 +88,7 @@ void resolve_inquire_all (resolve_t *self, uint8_t rm);
 void resolve_list_sessions (const resolve_t *self, buffer_t *numbers);
 void resolve_closed (resolve_t *self, const closed_sessions_t *closed);
 
-/* --- questions --- */
+/* --- queries --- */
 
 /* True if the branch is prepared, and no decision is known here. */
 bool resolve_is_in_doubt (const resolve_t *self, const branch_id_t *id);

@@ -60,7 +60,7 @@ typedef struct queue_totals {
 } queue_totals_t;
 
 typedef struct database_view {
-    uint32_t places; /* how many branches can have a connection now */
+    uint32_t permits; /* how many branches can have a connection now */
     queue_totals_t queue;
     bool attached;          /* the agent holds its lock there, and has searched for prepared branches */
     bool locked_out;        /* the database answers, but another agent holds the lock */

@@ -22,27 +22,27 @@
 #include "core/client/tables/tx_table.h"
 #include "core/protocol/hlc.h"
 
-#define SESSION_MAGIC 0x7c05e551u
+#define CLIENT_MAGIC 0x7c05e551u
 
-struct session {
+struct client {
     uint32_t magic;
     uint64_t clock; /* hybrid clock; it passes on the timestamps of others */
     client_context_t context;
     client_parts_t parts;
 };
 
-session_t *session_new (const session_config_t *config)
+client_t *client_new (const client_config_t *config)
 {
     ASSERT (config->nonce != 0);
-    session_t *self = calloc (1, sizeof *self);
+    client_t *self = calloc (1, sizeof *self);
     if (!self)
         return NULL;
-    MAGIC_SET (self, SESSION_MAGIC);
+    MAGIC_SET (self, CLIENT_MAGIC);
     self->context.config = *config;
-    session_config_t *c = &self->context.config;
+    client_config_t *c = &self->context.config;
     c->retry_ms = c->retry_ms ? c->retry_ms : 200;
     c->retry_max_ms = c->retry_max_ms ? c->retry_max_ms : 5000;
-    c->timeout_ms = c->timeout_ms ? c->timeout_ms : SESSION_TIMEOUT_MS;
+    c->timeout_ms = c->timeout_ms ? c->timeout_ms : DEFAULT_TX_TIMEOUT_MS;
     c->max_transactions = c->max_transactions ? c->max_transactions : DEFAULT_TRANSACTIONS;
     c->max_lag = c->max_lag ? c->max_lag : 4096;
     self->context.random = config->seed ^ config->nonce;
@@ -53,33 +53,33 @@ session_t *session_new (const session_config_t *config)
     parts->context = &self->context;
     parts->table = tx_table_new (parts->context);
     parts->directory = client_directory_new (parts->context);
-    parts->leases = leases_new (parts->context, parts->directory);
-    parts->first_lease = parts->leases ? leases_all (parts->leases)[0] : NULL;
+    parts->sessions = client_sessions_new (parts->context, parts->directory);
+    parts->first_session = parts->sessions ? client_sessions_all (parts->sessions)[0] : NULL;
     parts->queries = queries_new (parts->context, parts->table);
-    parts->kv = client_kv_new (parts->context, parts->first_lease);
-    bool has_tables = parts->table && parts->directory && parts->leases;
+    parts->kv = client_kv_new (parts->context, parts->first_session);
+    bool has_tables = parts->table && parts->directory && parts->sessions;
     if (!has_tables || !parts->queries || !parts->kv)
-        session_destroy (&self);
+        client_destroy (&self);
     return self;
 }
 
-void session_destroy (session_t **self_p)
+void client_destroy (client_t **self_p)
 {
-    session_t *self = *self_p;
+    client_t *self = *self_p;
     *self_p = NULL;
     if (!self)
         return;
-    MAGIC_CHECK (self, SESSION_MAGIC);
+    MAGIC_CHECK (self, CLIENT_MAGIC);
     if (self->parts.table) {
         TX_TABLE_EACH (self->parts.table, tx)
             client_snapshot_destroy (&tx->snapshot);
     }
     client_kv_destroy (&self->parts.kv);
     queries_destroy (&self->parts.queries);
-    leases_destroy (&self->parts.leases);
+    client_sessions_destroy (&self->parts.sessions);
     client_directory_destroy (&self->parts.directory);
     tx_table_destroy (&self->parts.table);
-    MAGIC_CLEAR (self, SESSION_MAGIC);
+    MAGIC_CLEAR (self, CLIENT_MAGIC);
     free (self);
 }
 
@@ -96,20 +96,20 @@ static void s_not_leader (client_parts_t *self, const msg_t *message)
     uint64_t after_ms = context_redirect (self->context, message);
     if (after_ms == NEVER_MS)
         return;
-    LEASES_EACH (self->leases, lease)
-        lease_hurry (lease, after_ms);
+    CLIENT_SESSIONS_EACH (self->sessions, session)
+        session_hurry (session, after_ms);
     client_directory_hurry (self->directory, after_ms);
     client_commit_hurry (self, after_ms);
     queries_hurry (self->queries, after_ms);
     client_kv_hurry (self->kv, after_ms);
 }
 
-static void s_fail_active (client_parts_t *self, uint64_t session)
+static void s_fail_active (client_parts_t *self, uint64_t number)
 {
     errinfo_t error;
     error_set (&error, TXC_ESESSION, "the coordinator closed the session: its lease lapsed");
     TX_TABLE_EACH (self->table, tx) {
-        if (tx->joined || tx->gtrid.session != session || tx->state != CLIENT_TX_ACTIVE)
+        if (tx->joined || tx->gtrid.session != number || tx->state != CLIENT_TX_ACTIVE)
             continue;
         tx->overdue_ms = self->context->now_ms;
         client_tx_set_reason (tx, TXC_ESESSION, &error, NULL);
@@ -119,38 +119,38 @@ static void s_fail_active (client_parts_t *self, uint64_t session)
 
 /* The leader has closed the session, so its locks are lost, and its undecided transactions are rolled back.
  */
-static void s_lost (client_parts_t *self, lease_t *lease)
+static void s_lost (client_parts_t *self, session_t *session)
 {
-    if (lease_state (lease) != LEASE_CLOSING) { /* otherwise s_close has ended both */
-        if (lease == self->first_lease)
+    if (session_state (session) != CLIENT_SESSION_CLOSING) { /* otherwise s_close has ended both */
+        if (session == self->first_session)
             client_kv_end (self->kv);
-        s_fail_active (self, lease_session (lease));
+        s_fail_active (self, session_number (session));
     }
-    lease_lost (lease);
+    session_lost (session);
 }
 
 static void s_alive (client_parts_t *self, const msg_t *message)
 {
-    lease_t *lease = leases_find (self->leases, message->session_alive.session);
-    int code = lease ? lease_alive (lease, message) : TXC_ESTALE;
+    session_t *session = client_sessions_find (self->sessions, message->session_alive.session);
+    int code = session ? session_alive (session, message) : TXC_ESTALE;
     if (code == TXC_ESESSION)
-        s_lost (self, lease);
+        s_lost (self, session);
     else if (code == TXC_OK && message->session_alive.probe)
         answers_probed (self, message);
 }
 
-static void s_close (client_parts_t *self, const session_event_t *event)
+static void s_close (client_parts_t *self, const client_event_t *event)
 {
     TX_TABLE_EACH (self->table, tx)
         if (tx->state == CLIENT_TX_ACTIVE)
             client_commit_begin_rollback (self, tx);
-    LEASES_EACH (self->leases, lease)
-        if (lease != self->first_lease)
-            lease_close (lease, &(session_event_t){.op = OP_CLOSE});
-    lease_close (self->first_lease, event);
+    CLIENT_SESSIONS_EACH (self->sessions, session)
+        if (session != self->first_session)
+            session_close (session, &(client_event_t){.op = OP_CLOSE});
+    session_close (self->first_session, event);
 
     /* The locks end in this step, before the leader can pass them on. */
-    if (lease_state (self->first_lease) == LEASE_CLOSING)
+    if (session_state (self->first_session) == CLIENT_SESSION_CLOSING)
         client_kv_end (self->kv);
 }
 
@@ -165,7 +165,7 @@ static void s_directory (client_parts_t *self, const msg_t *message)
             exec_directory_changed (self, tx, &tx->branches[i]);
         client_commit_advance (self, tx);
     }
-    lease_complete_open (self->first_lease);
+    session_complete_open (self->first_session);
 }
 
 /* True for the messages to a client that only a leader sends. */
@@ -184,9 +184,9 @@ static int s_message (client_parts_t *self, const msg_t *message)
         s_not_leader (self, message);
         return TXC_OK;
     case MSG_SESSION_OPENED:
-        LEASES_EACH (self->leases, lease)
-            if (lease_opened (lease, message) == TXC_ESESSION)
-                s_lost (self, lease);
+        CLIENT_SESSIONS_EACH (self->sessions, session)
+            if (session_opened (session, message) == TXC_ESESSION)
+                s_lost (self, session);
         return TXC_OK;
     case MSG_SESSION_ALIVE:
         s_alive (self, message);
@@ -199,15 +199,15 @@ static int s_message (client_parts_t *self, const msg_t *message)
         return TXC_OK;
     case MSG_OUTCOME:
     case MSG_DECISION:
-        LEASES_EACH (self->leases, lease)
-            lease_note_low_water (lease, message->gtrid.session, message->outcome.low);
+        CLIENT_SESSIONS_EACH (self->sessions, session)
+            session_note_low_water (session, message->gtrid.session, message->outcome.low);
         if (epoch_compare (message->epoch, client_directory_epoch (self->directory)) > 0)
             client_directory_request (
                 self->directory); /* the votes of enlisted branches need this leader's epoch */
         (message->type == MSG_OUTCOME ? answers_outcome : answers_decision) (self, message);
         return TXC_OK;
-    case MSG_CUT_READY:
-    case MSG_CUT_CLOSED:
+    case MSG_SNAPSHOT_READY:
+    case MSG_SNAPSHOT_CLOSED:
         s_advance (self, client_snapshot_reply (self, message));
         return TXC_OK;
     case MSG_JOIN_REPLY:
@@ -218,7 +218,7 @@ static int s_message (client_parts_t *self, const msg_t *message)
         return TXC_OK;
     case MSG_KV_RENEWED:
         if (!client_kv_renewed (self->kv, message))
-            s_lost (self, self->first_lease);
+            s_lost (self, self->first_session);
         return TXC_OK;
     case MSG_BRANCH_ENDED:
         answers_branch_ended (self, message);
@@ -228,7 +228,7 @@ static int s_message (client_parts_t *self, const msg_t *message)
     }
 }
 
-static int s_refused (client_parts_t *self, const session_event_t *event)
+static int s_refused (client_parts_t *self, const client_event_t *event)
 {
     int rc = TXC_ENOTA;
     TX_TABLE_EACH (self->table, tx) {
@@ -242,8 +242,8 @@ static int s_refused (client_parts_t *self, const session_event_t *event)
 
 static void s_tick (client_parts_t *self)
 {
-    LEASES_EACH (self->leases, lease)
-        lease_tick (lease);
+    CLIENT_SESSIONS_EACH (self->sessions, session)
+        session_tick (session);
     client_directory_tick (self->directory);
     for (client_tx_t *tx; (tx = tx_table_take_due (self->table)) != NULL;)
         s_advance (self, exec_expire (self, tx));
@@ -251,17 +251,17 @@ static void s_tick (client_parts_t *self)
     client_kv_tick (self->kv);
 }
 
-static int s_event (client_parts_t *self, const session_event_t *event, uint64_t *handle)
+static int s_event (client_parts_t *self, const client_event_t *event, uint64_t *handle)
 {
     switch (event->op) {
     case OP_OPEN:
-        lease_open (self->first_lease, event);
+        session_open (self->first_session, event);
         break;
     case OP_CLOSE:
         s_close (self, event);
         break;
     case OP_AWAIT_WINDOW:
-        lease_await_window (leases_choose (self->leases), event);
+        session_await_window (client_sessions_choose (self->sessions), event);
         break;
     case OP_BEGIN:
         *handle = operations_begin (self, event);
@@ -337,9 +337,9 @@ static int s_event (client_parts_t *self, const session_event_t *event, uint64_t
     return TXC_OK;
 }
 
-int session_step (session_t *self, const session_event_t *event, uint64_t *tx, update_t *update)
+int client_step (client_t *self, const client_event_t *event, uint64_t *tx, update_t *update)
 {
-    MAGIC_CHECK (self, SESSION_MAGIC);
+    MAGIC_CHECK (self, CLIENT_MAGIC);
     ASSERT (!self->context.update);
     uint64_t handle = 0;
     self->context.update = update;
@@ -359,79 +359,79 @@ static uint64_t s_min (uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-uint64_t session_next_ms (const session_t *self)
+uint64_t client_next_ms (const client_t *self)
 {
     uint64_t next = tx_table_next_ms (self->parts.table);
-    LEASES_EACH (self->parts.leases, lease)
-        next = s_min (next, lease_next_ms (lease));
+    CLIENT_SESSIONS_EACH (self->parts.sessions, session)
+        next = s_min (next, session_next_ms (session));
     next = s_min (next, client_directory_next_ms (self->parts.directory));
     next = s_min (next, queries_next_ms (self->parts.queries));
     return s_min (next, client_kv_next_ms (self->parts.kv));
 }
 
-/* --- questions ---------------------------------------------------------------------- */
+/* --- queries ---------------------------------------------------------------------- */
 
-const char *session_leader (const session_t *self)
+const char *client_leader (const client_t *self)
 {
     return leader_endpoint (&self->context.leader);
 }
 
-const char *session_coordinator_nth (const session_t *self, uint32_t i)
+const char *client_coordinator_nth (const client_t *self, uint32_t i)
 {
     return leader_nth (&self->context.leader, i);
 }
 
-void session_status (const session_t *self, session_status_t *status)
+void client_status (const client_t *self, client_status_t *status)
 {
-    *status = (session_status_t){.session = lease_session (self->parts.first_lease),
-                                 .cluster = lease_cluster (self->parts.first_lease),
-                                 .open = lease_has_session (self->parts.first_lease)};
+    *status = (client_status_t){.session = session_number (self->parts.first_session),
+                                .cluster = session_cluster (self->parts.first_session),
+                                .open = session_is_registered (self->parts.first_session)};
 }
 
-gtrid_t session_gtrid (const session_t *self, uint64_t handle)
+gtrid_t client_gtrid (const client_t *self, uint64_t handle)
 {
     const client_tx_t *tx = tx_table_by_handle (self->parts.table, handle);
     return tx ? tx->gtrid : (gtrid_t){0};
 }
 
-bool session_is_overdue (const session_t *self, uint64_t handle, uint64_t now_ms)
+bool client_is_overdue (const client_t *self, uint64_t handle, uint64_t now_ms)
 {
     const client_tx_t *tx = tx_table_by_handle (self->parts.table, handle);
     return tx && now_ms >= tx->overdue_ms;
 }
 
-bool session_rollback_only (const session_t *self, uint64_t handle)
+bool client_rollback_only (const client_t *self, uint64_t handle)
 {
     const client_tx_t *tx = tx_table_by_handle (self->parts.table, handle);
     return tx &&
            (tx->rollback_only || tx->state == CLIENT_TX_ROLLED_BACK || tx->state == CLIENT_TX_ROLLING_BACK);
 }
 
-int session_outcome (const session_t *self, uint64_t handle)
+int client_outcome (const client_t *self, uint64_t handle)
 {
     const client_tx_t *tx = tx_table_by_handle (self->parts.table, handle);
     return tx ? tx->code : TXC_PENDING;
 }
 
-uint64_t session_token (const session_t *self, uint64_t handle, const char *rm)
+uint64_t client_token (const client_t *self, uint64_t handle, const char *rm)
 {
     client_tx_t *tx = tx_table_by_handle (self->parts.table, handle);
     const client_branch_t *branch = tx ? client_tx_branch (tx, rm) : NULL;
     return branch ? branch->ref.token : 0;
 }
 
-session_enlistment_t session_enlistment (const session_t *self, uint64_t handle, const char *rm)
+client_enlistment_t client_enlistment (const client_t *self, uint64_t handle, const char *rm)
 {
     client_tx_t *tx = tx_table_by_handle (self->parts.table, handle);
     const client_branch_t *branch = tx ? client_tx_branch (tx, rm) : NULL;
     if (!branch)
-        return (session_enlistment_t){0};
-    session_enlistment_t facts = {.token = branch->ref.token,
-                                  .lock = branch->enlisted.lock,
-                                  .database = branch->enlisted.database,
-                                  .proof = branch->enlisted.proof,
-                                  .markers = branch->enlisted.markers,
-                                  .left_ms = client_tx_left_ms (tx, self->context.now_ms)};
+        return (client_enlistment_t){0};
+    client_enlistment_t facts = {.token = branch->ref.token,
+                                 .lock = branch->enlisted.lock,
+                                 .database = branch->enlisted.database,
+                                 .proof = branch->enlisted.proof,
+                                 .markers = branch->enlisted.markers,
+                                 .left_ms = client_tx_left_ms (tx, self->context.now_ms)};
     const rm_entry_t *entry = client_directory_entry (self->parts.directory, rm);
     if (entry) {
         memcpy (facts.schema, entry->schema, sizeof facts.schema);
@@ -440,43 +440,43 @@ session_enlistment_t session_enlistment (const session_t *self, uint64_t handle,
     return facts;
 }
 
-const char *session_snapshot_rm (const session_t *self, uint64_t handle, uint32_t i)
+const char *client_tx_snapshot_rm (const client_t *self, uint64_t handle, uint32_t i)
 {
     const client_tx_t *tx = tx_table_by_handle (self->parts.table, handle);
     return tx && tx->snapshot && i < tx->n_branches ? tx->branches[i].ref.rm : NULL;
 }
 
-int session_progress (const session_t *self, uint64_t handle, const char *rm)
+int client_progress (const client_t *self, uint64_t handle, const char *rm)
 {
     return client_tx_progress (tx_table_by_handle (self->parts.table, handle), rm);
 }
 
-uint64_t session_snapshot_lock (const session_t *self, uint64_t handle, const char *rm)
+uint64_t client_tx_snapshot_lock (const client_t *self, uint64_t handle, const char *rm)
 {
     return client_snapshot_lock (tx_table_by_handle (self->parts.table, handle), rm);
 }
 
-blob_t *session_snapshot_position (const session_t *self, uint64_t handle, const char *rm)
+blob_t *client_tx_snapshot_position (const client_t *self, uint64_t handle, const char *rm)
 {
     return client_snapshot_position (tx_table_by_handle (self->parts.table, handle), rm);
 }
 
-uint32_t session_work (const session_t *self, uint64_t handle, session_work_t *work)
+uint32_t client_work (const client_t *self, uint64_t handle, client_work_t *work)
 {
     return enlisted_work (&self->parts, handle, work);
 }
 
-const char *session_endpoint (const session_t *self, uint64_t route)
+const char *client_endpoint (const client_t *self, uint64_t route)
 {
     return client_directory_endpoint (self->parts.directory, route);
 }
 
-lock_state_t session_lock_state (const session_t *self, uint64_t lock, uint64_t now_ms)
+lock_state_t client_lock_state (const client_t *self, uint64_t lock, uint64_t now_ms)
 {
     return client_kv_lock_state (self->parts.kv, lock, now_ms);
 }
 
-uint64_t session_sequencer (const session_t *self, uint64_t lock)
+uint64_t client_sequencer (const client_t *self, uint64_t lock)
 {
     return client_kv_sequencer (self->parts.kv, lock);
 }

@@ -17,75 +17,75 @@
 
 #include "core/client/events.h"
 
-typedef struct session session_t;
+typedef struct client client_t;
 
 /* Returns NULL if there is no memory. */
-session_t *session_new (const session_config_t *config);
-void session_destroy (session_t **self_p);
+client_t *client_new (const client_config_t *config);
+void client_destroy (client_t **self_p);
 
 /* Processes one event.  BEGIN and JOIN set *tx to the new handle; otherwise tx may be NULL.  Errors of
  * operations are in their completions.  The function itself returns an error only if it refused a message. */
-int session_step (session_t *self, const session_event_t *event, uint64_t *tx, update_t *update);
+int client_step (client_t *self, const client_event_t *event, uint64_t *tx, update_t *update);
 
-uint64_t session_next_ms (const session_t *self);
+uint64_t client_next_ms (const client_t *self);
 
 /* Returns the endpoint for messages with ROUTE_LEADER, or NULL: the only replica.  Valid until the next
  * step. */
-const char *session_leader (const session_t *self);
+const char *client_leader (const client_t *self);
 
 /* Returns the i-th known replica, or NULL after the last one.  Connections to all others can be closed.
  * Valid until the next step. */
-const char *session_coordinator_nth (const session_t *self, uint32_t i);
+const char *client_coordinator_nth (const client_t *self, uint32_t i);
 
 /* Returns the endpoint of a route from 1 on, or NULL.  Valid until the next step. */
-const char *session_endpoint (const session_t *self, uint64_t route);
+const char *client_endpoint (const client_t *self, uint64_t route);
 
 /* Returns the gtrid of an open transaction.  The gtrid is not valid if tx is unknown. */
-gtrid_t session_gtrid (const session_t *self, uint64_t tx);
+gtrid_t client_gtrid (const client_t *self, uint64_t tx);
 
 /* Lists the caller's work on its enlisted branches, at most BRANCHES_MAX items.  An item stays in the list
  * until WORK_DONE reports its result. */
-uint32_t session_work (const session_t *self, uint64_t tx, session_work_t *work);
+uint32_t client_work (const client_t *self, uint64_t tx, client_work_t *work);
 
 /* Returns the facts about a branch whose ENLIST has completed, or all 0 if there is no such branch. */
-session_enlistment_t session_enlistment (const session_t *self, uint64_t tx, const char *rm);
+client_enlistment_t client_enlistment (const client_t *self, uint64_t tx, const char *rm);
 
 /* Returns the token of a branch, or 0 if it has none yet. */
-uint64_t session_token (const session_t *self, uint64_t tx, const char *rm);
+uint64_t client_token (const client_t *self, uint64_t tx, const char *rm);
 
 /* Returns the i-th resource manager of a snapshot, or NULL after the last one.  Valid until the next step. */
-const char *session_snapshot_rm (const session_t *self, uint64_t tx, uint32_t i);
+const char *client_tx_snapshot_rm (const client_t *self, uint64_t tx, uint32_t i);
 
 /* Returns the agent's lock under which rm was reserved.  Call it after SNAPSHOT has completed with
- * SESSION_DURING or TXC_OK.  0: rm is not in the snapshot. */
-uint64_t session_snapshot_lock (const session_t *self, uint64_t tx, const char *rm);
+ * CLIENT_COMMITS_PAUSE or TXC_OK.  0: rm is not in the snapshot. */
+uint64_t client_tx_snapshot_lock (const client_t *self, uint64_t tx, const char *rm);
 
-/* Returns the encoded position of rm in a whole cut, or NULL.  The blob is borrowed. */
-blob_t *session_snapshot_position (const session_t *self, uint64_t tx, const char *rm);
+/* Returns the encoded position of rm in a whole snapshot, or NULL.  The blob is borrowed. */
+blob_t *client_tx_snapshot_position (const client_t *self, uint64_t tx, const char *rm);
 
 /* True if the rollback has been due for so long that the agents may be ending the database sessions of the
  * enlisted branches. */
-bool session_is_overdue (const session_t *self, uint64_t tx, uint64_t now_ms);
+bool client_is_overdue (const client_t *self, uint64_t tx, uint64_t now_ms);
 
 /* True if the transaction can only be rolled back. */
-bool session_rollback_only (const session_t *self, uint64_t tx);
+bool client_rollback_only (const client_t *self, uint64_t tx);
 
 /* Returns the final outcome, or TXC_PENDING if the transaction has not ended. */
-int session_outcome (const session_t *self, uint64_t tx);
+int client_outcome (const client_t *self, uint64_t tx);
 
 /* TXC_OK: the branch at rm is known to be committed.  TXC_PENDING: the commit is decided, and the branch may
  * not have ended yet.  TXC_UNKNOWN: no commit is known to be decided. */
-int session_progress (const session_t *self, uint64_t tx, const char *rm);
+int client_progress (const client_t *self, uint64_t tx, const char *rm);
 
 /* The state of a lock at this time, which the caller has just read from the session's clock. */
-lock_state_t session_lock_state (const session_t *self, uint64_t lock, uint64_t now_ms);
+lock_state_t client_lock_state (const client_t *self, uint64_t lock, uint64_t now_ms);
 /* Returns the position at which the lock was granted.  0: the handle is unknown. */
-uint64_t session_sequencer (const session_t *self, uint64_t lock);
+uint64_t client_sequencer (const client_t *self, uint64_t lock);
 
-typedef struct session_status {
+typedef struct client_status {
     uint64_t session, cluster;
     bool open;
-} session_status_t;
-void session_status (const session_t *self, session_status_t *status);
+} client_status_t;
+void client_status (const client_t *self, client_status_t *status);
 
 #endif

@@ -28,12 +28,12 @@ void context_complete (client_context_t *self, uint64_t operation, int code, con
         completion->error = *error;
 }
 
-void context_doubt_leader (client_context_t *self)
+void context_suspect_leader (client_context_t *self)
 {
     uint64_t patience = self->config.retry_ms;
-    if (self->now_ms < self->leader_heard_ms + patience || self->now_ms < self->doubted_ms + patience)
+    if (self->now_ms < self->leader_heard_ms + patience || self->now_ms < self->suspected_ms + patience)
         return;
-    self->doubted_ms = self->now_ms;
+    self->suspected_ms = self->now_ms;
     leader_next (&self->leader);
 }
 
@@ -54,14 +54,14 @@ uint64_t context_redirect (client_context_t *self, const msg_t *message)
     self->refusal = message->not_leader.replica == 0 ? TXC_ENOTLEADER : TXC_OK;
     if (message->not_leader.replica == 0) { /* an election is running */
         after_ms = self->config.retry_ms / 4 + 1;
-        context_doubt_leader (self);
+        context_suspect_leader (self);
     } else if (!leader_is (&self->leader, message->not_leader.replica))
         return NEVER_MS; /* this replica was already asked */
     else if (self->now_ms < self->redirected_ms + self->config.retry_ms)
         after_ms = self->config.retry_ms / 4 + 1; /* two replicas name each other */
     self->redirected_ms = self->now_ms;
     if (message->not_leader.replica != 0)
-        self->doubted_ms = self->now_ms; /* the named replica is asked before any other */
+        self->suspected_ms = self->now_ms; /* the named replica is asked before any other */
     return after_ms;
 }
 

@@ -13,13 +13,13 @@
 #include "core/protocol/retry.h"
 
 typedef struct client_context {
-    session_config_t config;
+    client_config_t config;
     update_t *update; /* of the current step; NULL between steps */
     uint64_t now_ms;
     uint64_t random; /* the state for random_next */
     leader_t leader;
     uint64_t leader_heard_ms; /* when a leader was last heard */
-    uint64_t doubted_ms;      /* when another replica was last tried */
+    uint64_t suspected_ms;    /* when another replica was last tried */
     uint64_t redirected_ms;   /* when a replica last named another one as the leader */
     int refusal;         /* why there is no session yet: TXC_OK: no answer; TXC_ENOTLEADER: no leader; ... */
     bool pauses_results; /* see OP_PAUSE_RESULTS */
@@ -36,7 +36,7 @@ void context_complete (client_context_t *self, uint64_t operation, int code, con
 
 /* A request to the leader must be repeated, so the leader may be gone: tries another replica after some
  * time. */
-void context_doubt_leader (client_context_t *self);
+void context_suspect_leader (client_context_t *self);
 
 /* Notes that a leader has answered. */
 void context_leader_heard (client_context_t *self);

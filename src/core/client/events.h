@@ -10,14 +10,14 @@
 #include "core/protocol/update.h"
 #include "core/protocol/work.h"
 
-enum { SESSION_TIMEOUT_MS = 60000 }; /* the default time-out of a transaction */
-enum { SESSION_GRACE_MS = 10000 };   /* how long a commit waits after the time-out, by default */
-enum { ROLLBACK_WAIT_MS = 5000 };    /* how long the caller waits for the branches of a rollback */
-enum { ONE_PHASE_LATE_MS = 500 };    /* a commit in one phase may end this long after the time-out */
+enum { DEFAULT_TX_TIMEOUT_MS = 60000 }; /* the default time-out of a transaction */
+enum { DEFAULT_GRACE_MS = 10000 };      /* how long a commit waits after the time-out, by default */
+enum { ROLLBACK_WAIT_MS = 5000 };       /* how long the caller waits for the branches of a rollback */
+enum { ONE_PHASE_LATE_MS = 500 };       /* a commit in one phase may end this long after the time-out */
 
 enum { DEFAULT_TRANSACTIONS = 10000 };
 
-typedef struct session_config {
+typedef struct client_config {
     uint64_t nonce; /* random, not 0 */
     uint64_t seed;
     proof_key_t secret;               /* random, so that earlier tokens do not reveal the next one */
@@ -32,9 +32,9 @@ typedef struct session_config {
     uint32_t max_transactions; /* open at the same time [10,000] */
     uint32_t max_lag;          /* transactions that begin in a session after its oldest open one [4,096] */
     uint32_t request_ms;       /* how long a request about an entry or a lock waits for the leader [30,000] */
-} session_config_t;
+} client_config_t;
 
-/* Routes of messages: 0 is the leader (session_leader).  A number from 1 is an agent (session_endpoint). */
+/* Routes of messages: 0 is the leader (client_leader).  A number from 1 is an agent (client_endpoint). */
 
 typedef enum op {
     OP_NONE,
@@ -67,11 +67,11 @@ typedef enum op {
     OP_RECEIPT,  /* tx, after its DETACH or ROLLBACK -> body: the text of the receipt.  At once */
     OP_REATTACH, /* tx text (a receipt).  At once */
     /* tx rm: adds a branch for the caller's own connection.  Completes when the directory says that the
-     * resource manager is up.  The caller then reads session_enlistment, and begins the branch.  If the
+     * resource manager is up.  The caller then reads client_enlistment, and begins the branch.  If the
      * agent's lock is not held in the database, the caller repeats ENLIST with this `lock`, which then
      * completes when the directory has another one.  Any other failure to begin is reported with WORK_DONE */
     OP_ENLIST,
-    /* tx rm done: the result of the work that session_work has listed.  Or done.op is WORK_EXEC: the branch
+    /* tx rm done: the result of the work that client_work has listed.  Or done.op is WORK_EXEC: the branch
      * could not begin.  Completes at once */
     OP_WORK_DONE,
     /* item: a put or a delete -> number: the version.  Or a lock, with timeout_ms if it waits (UINT32_MAX:
@@ -85,7 +85,7 @@ typedef enum op {
     OP_INTERRUPT, /* caller: its read, LOCK_AWAIT or request for a lock ends with TXC_ECANCELED.  At once */
     OP_TX_ITEM,   /* tx item: a guard or an entry, for the commit.  At once */
     /* tx rm (names with commas; NULL: all databases) timeout_ms pause_ms flags(DURING, POSITIONS) -> TXC_OK:
-     * the transaction reads a whole cut, and COMMIT means ROLLBACK; SESSION_DURING; or an error */
+     * the transaction reads a whole snapshot, and COMMIT means ROLLBACK; CLIENT_COMMITS_PAUSE; or an error */
     OP_SNAPSHOT,
     OP_PAUSE_RESULTS, /* pauses: the agents hold large results back, or go on.  It has no completion */
     /* route error: this agent refuses the client's key, so its statements fail.  It has no completion.  The
@@ -97,7 +97,7 @@ typedef enum op {
 
 typedef enum lock_state { LOCK_HELD, LOCK_UNCERTAIN, LOCK_LOST } lock_state_t;
 
-typedef struct session_event {
+typedef struct client_event {
     uint8_t op; /* op_t */
     uint8_t isolation;
     bool read_only;
@@ -118,17 +118,17 @@ typedef struct session_event {
     const msg_t *message;
     const char *label;       /* BEGIN: for logs and operators; NULL: none */
     const char *text;        /* JOIN, REATTACH; NULL: the other service has sent none */
-    const work_done_t *done; /* WORK_DONE: the result (session_work_t) */
+    const work_done_t *done; /* WORK_DONE: the result (client_work_t) */
     const kv_item_t *item;   /* the caller has checked the item's name and the size of the data */
     const errinfo_t *error;  /* SET_ROLLBACK_ONLY, REFUSED: the reason */
     uint64_t lock;           /* the handle from KV_CHANGE; ENLIST: the agent's lock that was not held, or 0 */
     uint8_t seen;            /* lock_state_t */
     uint64_t caller;         /* identifies the thread, for INTERRUPT; 0: it cannot be interrupted */
-} session_event_t;
+} client_event_t;
 
 /* COMMIT, DETACH and ROLLBACK complete with this code if the caller must work on its enlisted branches.  It
- * does what session_work lists, reports each result with WORK_DONE, and then repeats the operation. */
-enum { SESSION_WORK = 100 };
+ * does what client_work lists, reports each result with WORK_DONE, and then repeats the operation. */
+enum { CLIENT_WORK_IS_DUE = 100 };
 
 /* The flags of SNAPSHOT.  With FLAG_POSITIONS the agents also read the positions of their databases' logs. */
 enum { FLAG_DURING = 64, FLAG_POSITIONS = 128 };
@@ -138,7 +138,7 @@ enum { FLAG_TWO_PHASE = 256 };
 
 /* SNAPSHOT with FLAG_DURING completes with this code in each attempt, while commits pause.  The caller takes
  * its own snapshots, and then repeats SNAPSHOT, whose arguments are ignored this time. */
-enum { SESSION_DURING = 101 };
+enum { CLIENT_COMMITS_PAUSE = 101 };
 
 /* Work on an enlisted branch, which the caller must do on the branch's connection.  Its results are:
  *
@@ -150,15 +150,15 @@ enum { SESSION_DURING = 101 };
  *   COMMIT, ROLLBACK  OK; any other, also ABSENT: the agent must end the branch, or find out how it ended.
  *                     `heur` says that the resource manager may have ended it against the decision
  */
-typedef struct session_work {
+typedef struct client_work {
     char rm[RM_NAME_MAX + 1];
     uint8_t op;    /* WORK_PREPARE, COMMIT, COMMIT_ONE_PHASE, ROLLBACK */
     bool prepared; /* COMMIT, ROLLBACK: the branch is prepared; otherwise it is open */
     uint64_t lock; /* the agent's lock, as the directory has it now */
-} session_work_t;
+} client_work_t;
 
 /* The facts that the caller needs to begin an enlisted branch. */
-typedef struct session_enlistment {
+typedef struct client_enlistment {
     uint64_t token;
     uint64_t lock, database; /* these four are from the directory when ENLIST completed */
     branch_proof_t proof;
@@ -166,6 +166,6 @@ typedef struct session_enlistment {
     char schema[SCHEMA_MAX + 1]; /* see rm_entry_t */
     bool is_mariadb;             /* see rm_entry_t */
     uint64_t left_ms;            /* of the transaction's time; at least 1 */
-} session_enlistment_t;
+} client_enlistment_t;
 
 #endif

@@ -14,8 +14,8 @@ typedef struct client_parts {
     client_context_t *context;
     struct tx_table *table;
     struct client_directory *directory;
-    struct leases *leases;
-    struct lease *first_lease;
+    struct client_sessions *sessions;
+    struct session *first_session;
     struct queries *queries;
     struct client_kv *kv;
 } client_parts_t;

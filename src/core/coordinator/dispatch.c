@@ -25,7 +25,7 @@
 #include "core/coordinator/tables/sessions.h"
 
 const leadership_hooks_t dispatch_hooks = {
-    .two_phase = &protocol_2pc, .three_phase = &protocol_3pc, .propose_items = items_propose};
+    .two_phase = &protocol_2pc, .three_phase = &protocol_3pc, .propose_items = kv_records_propose};
 
 void dispatch_start (leadership_t *self)
 {
@@ -46,14 +46,14 @@ static void s_send_directory (leadership_t *self, const msg_t *request)
     directory_send (self->directory, request->route, session ? session->number : 0, entries, count);
 }
 
-static void s_tell_owner (leadership_t *self, const msg_t *query)
+static void s_tell_principal (leadership_t *self, const msg_t *query)
 {
-    const state_session_t *session = state_session (self->state, query->owner_query.session);
+    const state_session_t *session = state_session (self->state, query->principal_query.session);
     if (!session)
         return;
-    msg_t *reply = update_message (self->context->update, MSG_OWNER_REPLY, query->route);
-    reply->owner_reply = (msg_owner_reply_t){
-        .session = session->number, .cluster = self->state->cluster, .owner = session->owner};
+    msg_t *reply = update_message (self->context->update, MSG_PRINCIPAL_REPLY, query->route);
+    reply->principal_reply = (msg_principal_reply_t){
+        .session = session->number, .cluster = self->state->cluster, .principal = session->owner};
 }
 
 static void s_kv_request (leadership_t *self, const msg_t *message)
@@ -91,8 +91,8 @@ int dispatch_message (leadership_t *self, const msg_t *message)
     case MSG_DIRECTORY:
         s_send_directory (self, message);
         return TXC_OK;
-    case MSG_OWNER_QUERY:
-        s_tell_owner (self, message);
+    case MSG_PRINCIPAL_QUERY:
+        s_tell_principal (self, message);
         return TXC_OK;
     case MSG_COMMIT:
         commit_request (self, message);
@@ -111,9 +111,9 @@ int dispatch_message (leadership_t *self, const msg_t *message)
     case MSG_KV_RENEW:
         s_kv_request (self, message);
         return TXC_OK;
-    case MSG_CUT_OPEN:
-    case MSG_CUT_CLOSE:
-        readers_request (self, message);
+    case MSG_SNAPSHOT_OPEN:
+    case MSG_SNAPSHOT_CLOSE:
+        snapshot_request (self, message);
         return TXC_OK;
     case MSG_AGENT_HELLO:
         hello_receive (self, message);
@@ -127,8 +127,8 @@ int dispatch_message (leadership_t *self, const msg_t *message)
     case MSG_ENLISTED_DONE:
         reports_from_library (self, message);
         return TXC_OK;
-    case MSG_TEAR:
-        reports_tear (self, message);
+    case MSG_MIXED_REPORT:
+        reports_mixed (self, message);
         return TXC_OK;
     case MSG_SWEEP_REQUEST:
         sweep_request (self, message);

@@ -13,14 +13,14 @@
 #include "core/coordinator/tables/sessions.h"
 #include "core/coordinator/tables/mixed_reports.h"
 
-leadership_t *leadership_new (replica_context_t *context, struct agents *agents, struct cut *cut,
+leadership_t *leadership_new (replica_context_t *context, struct agents *agents, struct snapshots *snapshots,
                               const leadership_hooks_t *hooks)
 {
     leadership_t *self = mem_alloc (sizeof *self);
     *self = (leadership_t){.context = context,
                            .state = context->state,
                            .agents = agents,
-                           .cut = cut,
+                           .snapshots = snapshots,
                            .two_phase = hooks->two_phase,
                            .three_phase = hooks->three_phase};
     kv_server_config_t config = {.epoch = context->epoch,
@@ -28,16 +28,16 @@ leadership_t *leadership_new (replica_context_t *context, struct agents *agents,
                                  .clock_skew = context->config.clock_skew,
                                  .arg = self,
                                  .propose = hooks->propose_items};
-    cut_reset (cut, context->epoch, context->now_ms);
-    self->databases = databases_new (context, agents, cut);
+    snapshots_reset (snapshots, context->epoch, context->now_ms);
+    self->databases = databases_new (context, agents, snapshots);
     self->trust = log_trust_new (context, self->databases);
-    self->table = gtx_table_new (context, cut);
+    self->table = gtx_table_new (context, snapshots);
     self->directory = directory_new (context, agents, self->databases);
     self->kv_server = kv_server_new (self->state->kv, &config, context->update, context->now_ms);
     self->sessions = sessions_new (context, self->trust, self->table, self->directory, self->kv_server);
     self->deadlock = deadlock_new (context, agents);
     self->read_index = read_index_new (context);
-    self->tears = tears_new();
+    self->mixed_reports = mixed_reports_new();
     return self;
 }
 
@@ -47,7 +47,7 @@ void leadership_destroy (leadership_t **self_p)
     *self_p = NULL;
     if (!self)
         return;
-    tears_destroy (&self->tears);
+    mixed_reports_destroy (&self->mixed_reports);
     read_index_destroy (&self->read_index);
     deadlock_destroy (&self->deadlock);
     sessions_destroy (&self->sessions);
@@ -56,6 +56,6 @@ void leadership_destroy (leadership_t **self_p)
     gtx_table_destroy (&self->table);
     log_trust_destroy (&self->trust);
     databases_destroy (&self->databases);
-    cut_reset (self->cut, EPOCH_NONE, self->context->now_ms);
+    snapshots_reset (self->snapshots, EPOCH_NONE, self->context->now_ms);
     free (self);
 }

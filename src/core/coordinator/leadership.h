@@ -19,7 +19,7 @@ typedef struct leadership {
     replica_context_t *context;
     const state_t *state;
     struct agents *agents;
-    struct cut *cut;
+    struct snapshots *snapshots;
     const struct protocol *two_phase, *three_phase;
 
     /* The leadership owns these. */
@@ -31,7 +31,7 @@ typedef struct leadership {
     struct sessions *sessions;
     struct deadlock *deadlock;
     struct read_index *read_index;
-    struct tears *tears;
+    struct mixed_reports *mixed_reports;
 } leadership_t;
 
 /* The functions of higher layers that lower ones call, and therefore must not name. */
@@ -40,7 +40,7 @@ typedef struct leadership_hooks {
     uint64_t (*propose_items) (void *leadership, const kv_change_t *change);
 } leadership_hooks_t;
 
-leadership_t *leadership_new (replica_context_t *context, struct agents *agents, struct cut *cut,
+leadership_t *leadership_new (replica_context_t *context, struct agents *agents, struct snapshots *snapshots,
                               const leadership_hooks_t *hooks);
 void leadership_destroy (leadership_t **self_p);
 

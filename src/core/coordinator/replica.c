@@ -28,7 +28,7 @@ struct replica {
     replica_context_t context;
     state_t state;
     agents_t *agents;
-    cut_t *cut;               /* outlives a leadership for the sake of its counters */
+    snapshots_t *snapshots;   /* outlives a leadership for the sake of its counters */
     leadership_t *leadership; /* NULL until the barrier of this replica's own epoch is applied */
     uint64_t clock;           /* the hybrid timestamp between two steps */
     uint64_t aged_ms;         /* when the last Age record was applied, or this replica started */
@@ -72,7 +72,7 @@ replica_t *replica_new (const replica_config_t *config)
     state_init (&self->state, config->codec);
     self->context.state = &self->state;
     self->agents = agents_new (&self->context);
-    self->cut = cut_new (s_lock_counts, self);
+    self->snapshots = snapshots_new (s_lock_counts, self);
     self->context.paxos = s_paxos_new (self);
     return self;
 }
@@ -85,7 +85,7 @@ void replica_destroy (replica_t **self_p)
         return;
     MAGIC_CHECK (self, REPLICA_MAGIC);
     leadership_destroy (&self->leadership);
-    cut_destroy (&self->cut);
+    snapshots_destroy (&self->snapshots);
     agents_destroy (&self->agents);
     state_fini (&self->state);
     paxos_destroy (&self->context.paxos);
@@ -155,7 +155,7 @@ static void s_lead (replica_t *self)
     s_age_later (self, self->aged_ms);
     self->context.lead_slot = self->state.applied_slot;
     self->context.lead_ms = self->context.now_ms;
-    self->leadership = leadership_new (&self->context, self->agents, self->cut, &dispatch_hooks);
+    self->leadership = leadership_new (&self->context, self->agents, self->snapshots, &dispatch_hooks);
     dispatch_start (self->leadership);
 }
 
@@ -524,7 +524,7 @@ int replica_step (replica_t *self, const event_t *event, update_t *update)
     }
     s_serve_confirmed (self);
     if (self->leadership)
-        readers_advance (self->leadership);
+        snapshot_advance (self->leadership);
     paxos_end (self->context.paxos, event->type == EVENT_MESSAGE);
     s_check (self);
     self->clock = update->clock;
@@ -546,13 +546,13 @@ uint64_t replica_next_ms (const replica_t *self)
     next = s_min (next, directory_next_ms (self->leadership->directory));
     next = s_min (next, sessions_next_ms (self->leadership->sessions));
     next = s_min (next, kv_server_next_ms (self->leadership->kv_server));
-    next = s_min (next, cut_next_ms (self->cut));
+    next = s_min (next, snapshots_next_ms (self->snapshots));
     return s_min (next, self->age_due_ms);
 }
 
 replica_parts_t replica_parts (const replica_t *self)
 {
-    return (replica_parts_t){&self->context, self->agents, self->cut, self->leadership};
+    return (replica_parts_t){&self->context, self->agents, self->snapshots, self->leadership};
 }
 
 parts_t replica_checkpoint (const replica_t *self, uint64_t *slot)

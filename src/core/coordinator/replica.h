@@ -129,7 +129,7 @@ parts_t replica_checkpoint (const replica_t *self, uint64_t *slot);
 typedef struct replica_parts {
     const struct replica_context *context;
     const struct agents *agents;
-    const cut_t *cut;
+    const snapshots_t *snapshots;
     const struct leadership *leadership; /* NULL unless the replica leads */
 } replica_parts_t;
 replica_parts_t replica_parts (const replica_t *self);
@@ -158,7 +158,7 @@ typedef struct replica_status {
     uint64_t commits_of[MODES], aborts_of[MODES]; /* by mode, from MODE_2PC on */
     uint32_t elections; /* elections that this replica has won since the process started */
     uint32_t witnesses; /* replicas that can vouch for the log at the next election; 0 on a follower */
-    cut_view_t cuts;
+    snapshots_view_t snapshots;
 } replica_status_t;
 
 /* See the functions of these names in paxos.h.  The results change between steps, so the caller gives the

@@ -8,7 +8,7 @@
 #include "base/setting.h"
 #include "core/protocol/record.h"
 
-enum { CUT_PAUSE_MAX_MS = 2000 /* the longest pause of commits for a cut */ };
+enum { SNAPSHOT_PAUSE_MAX_MS = 2000 /* the longest pause of commits for a snapshot */ };
 
 /* The numbers that txcoord.cfg can set.  base/setting.h explains the columns. */
 /* clang-format off */
@@ -33,8 +33,8 @@ enum { CUT_PAUSE_MAX_MS = 2000 /* the longest pause of commits for a cut */ };
     X (uint32_t, keep_ms, "transaction/keep", DURATION, "1h", SECOND_MS, 720 * HOUR_MS)                      \
     /* The limit for entries and acquisitions of locks together. */                                            \
     X (uint32_t, max_kv, "names/max", INT, "20000", 1, 200000)                                            \
-    /* The longest pause of commits for a cut.  0: no pause, unless an operator asks for one. */             \
-    X (uint32_t, cut_pause_ms, "snapshot/pause", DURATION, "50ms", 0, CUT_PAUSE_MAX_MS)
+    /* The longest pause of commits for a snapshot.  0: no pause, unless an operator asks for one. */             \
+    X (uint32_t, snapshot_pause_ms, "snapshot/pause", DURATION, "50ms", 0, SNAPSHOT_PAUSE_MAX_MS)
 /* clang-format on */
 
 typedef struct replica_config {

@@ -88,7 +88,7 @@ void replica_status (const replica_t *self, replica_status_t *status)
         .agents = agents_count (replica_parts (self).agents),
         .witnesses = paxos_count_witnesses (context->paxos),
         .elections = paxos_elections (context->paxos),
-        .cuts = cut_view (replica_parts (self).cut),
+        .snapshots = snapshots_view (replica_parts (self).snapshots),
     };
     for (int i = 0; i < MODES; i++) {
         status->commits += status->commits_of[i] = state->commits[i];
@@ -236,18 +236,18 @@ int replica_unrecorded (const replica_t *self, const gtrid_t *gtrid)
         return TXC_ELOGLOSS;
     if (state_intent (s_state (self), gtrid))
         return TXC_UNKNOWN;
-    switch (missing_meaning (leadership, gtrid, (evidence_t){0})) {
-    case MISSING_FOREIGN: /* the lost part of the log has opened the session */
-    case MISSING_LOST:
+    switch (presumed_abort_meaning (leadership, gtrid, (evidence_t){0})) {
+    case ABSENCE_FOREIGN: /* the lost part of the log has opened the session */
+    case ABSENCE_LOST:
         return TXC_ELOGLOSS;
-    case MISSING_FORGOTTEN:
-    case MISSING_UNREPORTED:
+    case ABSENCE_FORGOTTEN:
+    case ABSENCE_UNREPORTED:
         return TXC_FORGOTTEN;
-    case MISSING_PARTICIPANTS_DECIDE:
+    case ABSENCE_PARTICIPANTS_DECIDE:
         return TXC_PENDING;
-    case MISSING_OPEN:
-    case MISSING_UNCHECKED:
-    case MISSING_ABORTED:
+    case ABSENCE_OPEN:
+    case ABSENCE_UNCHECKED:
+    case ABSENCE_ABORTED:
         return log_trust (leadership->trust, gtrid) >= TRUST_ACCEPTED ? TXC_ROLLED_BACK : TXC_ENOTREADY;
     }
     NEVER();

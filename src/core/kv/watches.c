@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Lists and watches.  A watch is a question that waits here until it has an
- * answer.  Nothing is queued for a watcher: its next question finds the latest
+ * Lists and watches.  A watch is a query that waits here until it has an
+ * answer.  Nothing is queued for a watcher: its next query finds the latest
  * states in the list of entries, which is in the order of versions.
  */
 #include <stdlib.h>
@@ -128,7 +128,7 @@ static void s_remove (kv_server_t *self, watch_t *watch)
     free (watch);
 }
 
-/* Removes the earlier copy of this question, and the questions that nobody repeats. */
+/* Removes the earlier copy of this query, and the queries that nobody repeats. */
 static void s_make_room (kv_server_t *self, const kv_peer_t *peer, uint64_t number)
 {
     for (hash_node_t *at = hash_first (&self->watches, s_hash (peer, number)); at; at = hash_next (at)) {

@@ -88,8 +88,8 @@ void paxos_hear_of (paxos_t *self, const paxos_peer_t *from, uint64_t slot)
  * ones. */
 static bool s_send_chunk (paxos_t *self, const paxos_peer_t *to, uint64_t offset)
 {
-    uint64_t place = offset / self->config.checkpoint_chunk, size = self->outgoing.parts.size - offset;
-    if (offset % self->config.checkpoint_chunk || place > self->outgoing.n_digests)
+    uint64_t index = offset / self->config.checkpoint_chunk, size = self->outgoing.parts.size - offset;
+    if (offset % self->config.checkpoint_chunk || index > self->outgoing.n_digests)
         return false;
     if (size > self->config.checkpoint_chunk)
         size = self->config.checkpoint_chunk;
@@ -97,14 +97,14 @@ static bool s_send_chunk (paxos_t *self, const paxos_peer_t *to, uint64_t offset
     ASSERT (body != NULL);
     parts_read (&self->outgoing.parts, (size_t) offset, blob_edit (body), (size_t) size);
     uint64_t *digests = self->outgoing.digests;
-    if (place == self->outgoing.n_digests)
+    if (index == self->outgoing.n_digests)
         digests[self->outgoing.n_digests++] =
-            digest64 (place ? digests[place - 1] : 0, blob_data (body), (size_t) size);
+            digest64 (index ? digests[index - 1] : 0, blob_data (body), (size_t) size);
     msg_t *message = paxos_send (self, to, MSG_PAXOS_CHECKPOINT);
     message->paxos.checkpoint.slot = self->outgoing.slot;
     message->paxos.checkpoint.offset = offset;
     message->paxos.checkpoint.size = self->outgoing.parts.size;
-    message->paxos.checkpoint.digest = digests[place];
+    message->paxos.checkpoint.digest = digests[index];
     message->body = body;
     self->outgoing.sent_ms = self->now_ms;
     return true;

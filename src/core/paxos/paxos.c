@@ -357,7 +357,7 @@ static paxos_peer_t *s_sender (paxos_t *self, const msg_t *message)
 
 /* Messages that are accepted from a replica that has forgotten its promises.  None of them counts as a
  * vote. */
-static bool s_is_question (unsigned type)
+static bool s_is_query (unsigned type)
 {
     return type == MSG_PAXOS_FETCH || type == MSG_PAXOS_CHECKPOINT_FETCH || type == MSG_PAXOS_JOIN;
 }
@@ -367,7 +367,7 @@ int paxos_message (paxos_t *self, const msg_t *message)
     paxos_peer_t *from = s_sender (self, message);
     if (!from || !self->started)
         return update_refuse (self->update, message, TXC_EPROTO, "of no replica, or before the start");
-    if (paxos_is_impostor (self, from) && !s_is_question (message->type))
+    if (paxos_is_impostor (self, from) && !s_is_query (message->type))
         return update_refuse (self->update, message, TXC_EFOREIGN, "its disk is not the member's");
     if (message->epoch.round > self->max_round && message->epoch.round < ROUND_MAX / 2)
         self->max_round = message->epoch.round;

@@ -37,16 +37,16 @@ static void s_found_add (paxos_t *self, const paxos_value_t *value)
 {
     if (value->slot < self->found_first || value->slot - self->found_first >= PAXOS_WINDOW)
         return;
-    uint64_t place = value->slot - self->found_first;
-    if (place >= self->found_room) {
-        uint64_t room = (place + 1) * 2;
+    uint64_t index = value->slot - self->found_first;
+    if (index >= self->found_room) {
+        uint64_t room = (index + 1) * 2;
         self->found = mem_realloc (self->found, room * sizeof *self->found);
         memset (self->found + self->found_room, 0, (room - self->found_room) * sizeof *self->found);
         self->found_room = room;
     }
-    if (place >= self->n_found)
-        self->n_found = place + 1;
-    paxos_found_t *found = &self->found[place];
+    if (index >= self->n_found)
+        self->n_found = index + 1;
+    paxos_found_t *found = &self->found[index];
     bool higher = epoch_compare (value->ballot, found->ballot) > 0;
     if (found->size && (found->chosen || (!value->chosen && !higher)))
         return;

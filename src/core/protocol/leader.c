@@ -26,9 +26,9 @@ static void s_add_configured (leader_t *self)
     for (uint32_t i = 0; i < self->n_configured; i++) {
         if (s_find (self, self->configured[i]) < self->n)
             continue;
-        member_t *place = &self->places[self->n++];
-        *place = (member_t){.id = 0};
-        memcpy (place->endpoint, self->configured[i], sizeof place->endpoint);
+        member_t *index = &self->places[self->n++];
+        *index = (member_t){.id = 0};
+        memcpy (index->endpoint, self->configured[i], sizeof index->endpoint);
     }
 }
 

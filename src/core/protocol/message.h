@@ -108,8 +108,8 @@ typedef enum kv_read {
     READ_LOCK /* whether the request with this number has got its lock */
 } names_read_t;
 
-/* The steps by which a branch gets its snapshot for a cut (coordinator/tables/snapshots.h).  Each step is a
- * statement. */
+/* The steps by which a branch gets its snapshot for a snapshot (coordinator/tables/snapshots.h).  Each step
+ * is a statement. */
 typedef enum snapshot_step {
     SNAPSHOT_NONE,
     SNAPSHOT_RESERVE,      /* takes a connection and checks it, but fixes no snapshot */

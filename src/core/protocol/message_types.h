@@ -71,13 +71,13 @@
     X (KV_RENEWED, 60, PROCESS_REPLICA, PROCESS_CLIENT, ALWAYS) \
     X (SWEEP, 61, PROCESS_REPLICA, PROCESS_AGENT, ALWAYS) \
     X (ROLLBACK_NOTICE, 62, PROCESS_CLIENT, PROCESS_REPLICA, ALWAYS) \
-    X (CUT_OPEN, 63, PROCESS_CLIENT, PROCESS_REPLICA, GRANTED_ALL) \
-    X (CUT_READY, 64, PROCESS_REPLICA, PROCESS_CLIENT, ALWAYS) \
-    X (CUT_CLOSE, 65, PROCESS_CLIENT, PROCESS_REPLICA, GRANTED_ALL) \
-    X (CUT_CLOSED, 66, PROCESS_REPLICA, PROCESS_CLIENT, ALWAYS) \
-    X (OWNER_QUERY, 67, PROCESS_AGENT, PROCESS_REPLICA, ALWAYS) \
-    X (OWNER_REPLY, 68, PROCESS_REPLICA, PROCESS_AGENT, ALWAYS) \
-    X (TEAR, 69, PROCESS_CLIENT, PROCESS_REPLICA, GRANTED_RM) \
+    X (SNAPSHOT_OPEN, 63, PROCESS_CLIENT, PROCESS_REPLICA, GRANTED_ALL) \
+    X (SNAPSHOT_READY, 64, PROCESS_REPLICA, PROCESS_CLIENT, ALWAYS) \
+    X (SNAPSHOT_CLOSE, 65, PROCESS_CLIENT, PROCESS_REPLICA, GRANTED_ALL) \
+    X (SNAPSHOT_CLOSED, 66, PROCESS_REPLICA, PROCESS_CLIENT, ALWAYS) \
+    X (PRINCIPAL_QUERY, 67, PROCESS_AGENT, PROCESS_REPLICA, ALWAYS) \
+    X (PRINCIPAL_REPLY, 68, PROCESS_REPLICA, PROCESS_AGENT, ALWAYS) \
+    X (MIXED_REPORT, 69, PROCESS_CLIENT, PROCESS_REPLICA, GRANTED_RM) \
     X (AGENT_KEYS, 70, PROCESS_REPLICA, PROCESS_CLIENT, ALWAYS) \
     X (JOIN, 71, PROCESS_CLIENT, PROCESS_REPLICA, GRANTED_RM) \
     X (JOIN_REPLY, 72, PROCESS_REPLICA, PROCESS_CLIENT, ALWAYS)
@@ -98,8 +98,8 @@
     X (PRE_DECIDE, participant, branches) \
     X (DECIDED, participant, branches) \
     X (LOCK_WAITS, lock_waits, waits) \
-    X (CUT_OPEN, cut, branches) \
-    X (CUT_CLOSE, cut, branches)
+    X (SNAPSHOT_OPEN, snapshot, branches) \
+    X (SNAPSHOT_CLOSE, snapshot, branches)
 
 /* The messages that each replica sends, for its crash points. */
 #define MESSAGES_OF_REPLICA \
@@ -109,13 +109,14 @@
     "PAXOS_ACCEPTED", "PAXOS_REJECT", "PAXOS_HEARTBEAT", "PAXOS_GRANT", "PAXOS_FETCH", "PAXOS_CHOSEN", \
     "PAXOS_CHECKPOINT_FETCH", "PAXOS_CHECKPOINT", "PAXOS_TRANSFER", "PAXOS_JOIN", "TERMINATE", \
     "PARTICIPANT_STATE", "PRE_DECIDE", "PRE_DECIDED", "DECIDED", "DEADLOCK", "DECISION", "KV_REPLY", \
-    "KV_RENEWED", "SWEEP", "CUT_READY", "CUT_CLOSED", "OWNER_REPLY", "AGENT_KEYS", "JOIN_REPLY"
+    "KV_RENEWED", "SWEEP", "SNAPSHOT_READY", "SNAPSHOT_CLOSED", "PRINCIPAL_REPLY", "AGENT_KEYS", \
+    "JOIN_REPLY"
 
 /* The messages that each agent sends, for its crash points. */
 #define MESSAGES_OF_AGENT \
     "EXEC_REPLY", "BRANCH_ENDED", "AGENT_HELLO", "VOTE", "PHASE2_DONE", "INQUIRY", "ADMIN_REPLY", \
     "SWEEP_REQUEST", "TERMINATE", "PARTICIPANT_STATE", "PRE_DECIDE", "PRE_DECIDED", "DECIDED", \
-    "LOCK_WAITS", "OWNER_QUERY"
+    "LOCK_WAITS", "PRINCIPAL_QUERY"
 
 typedef struct member {
     uint32_t id;
@@ -164,7 +165,7 @@ typedef struct rm_entry {
     bool ends_sessions;
     /* how many branches of other clusters are prepared there */
     uint32_t foreign;
-    /* the resource manager cannot take part in a cut; false while that is not known */
+    /* the resource manager cannot take part in a snapshot; false while that is not known */
     bool no_snapshots;
     /* MariaDB and MySQL: the database with txcoord's procedures */
     char schema[SCHEMA_MAX + 1];
@@ -397,7 +398,7 @@ typedef struct msg_rollback {
 /* OUTCOME_QUERY */
 typedef struct msg_outcome_query {
     /* its number, counted by the session */
-    uint64_t question;
+    uint64_t query;
     /* the client knows that the transaction has more than one branch */
     bool multi_branch;
 } msg_outcome_query_t;
@@ -408,7 +409,7 @@ typedef struct msg_outcome {
     int32_t code;
     uint64_t low;
     /* the OutcomeQuery that it answers at once; else 0 */
-    uint64_t question;
+    uint64_t query;
     /* readers wait for commits to end, so enlisted_done must be sent at once */
     bool hurry;
     /* has bit (token / 2) % 64 for each branch whose Phase2Done has said `presumed` */
@@ -453,7 +454,7 @@ typedef struct msg_exec_reply {
     /* with the vote; the client copies both into its Commit */
     uint64_t lock;
     bool marked;
-    /* as in Sweep.  SNAPSHOT_RESERVE is answered with epoch, era and lock, which go into cut_open */
+    /* as in Sweep.  SNAPSHOT_RESERVE is answered with epoch, era and lock, which go into snapshot_open */
     uint64_t era;
     /* as in RmEntry: the client must send Commit, and not BranchCommit */
     bool needs_prepare;
@@ -768,49 +769,49 @@ typedef struct msg_rollback_notice {
     char label[LABEL_MAX + 1];
 } msg_rollback_notice_t;
 
-/* CUT_OPEN, CUT_CLOSE */
-typedef struct msg_cut {
+/* SNAPSHOT_OPEN, SNAPSHOT_CLOSE */
+typedef struct msg_snapshot {
     uint32_t n_branches;
     /* 1 to 256; only rm and lock are used */
     const branch_ref_t *branches;
     /* counted by the reader from 1 */
     uint32_t attempt;
-    /* cut_open: the longest pause of commits; 0: the leader's snapshot/pause */
+    /* snapshot_open: the longest pause of commits; 0: the leader's snapshot/pause */
     uint32_t pause_ms;
-    /* cut_open: of the reservations */
+    /* snapshot_open: of the reservations */
     uint64_t era;
-    /* cut_close: of cut_ready; 0: the reader gives up */
+    /* snapshot_close: of snapshot_ready; 0: the reader gives up */
     uint64_t number;
-} msg_cut_t;
+} msg_snapshot_t;
 
-/* CUT_READY, CUT_CLOSED */
-typedef struct msg_cut_reply {
+/* SNAPSHOT_READY, SNAPSHOT_CLOSED */
+typedef struct msg_snapshot_reply {
     int32_t code;
     uint32_t attempt;
-    /* cut_ready with code 0: of the last commit that has passed; at least 1 */
+    /* snapshot_ready with code 0: of the last commit that has passed; at least 1 */
     uint64_t number;
-} msg_cut_reply_t;
+} msg_snapshot_reply_t;
 
-/* OWNER_QUERY */
-typedef struct msg_owner_query {
+/* PRINCIPAL_QUERY */
+typedef struct msg_principal_query {
     uint64_t session;
-} msg_owner_query_t;
+} msg_principal_query_t;
 
-/* OWNER_REPLY */
-typedef struct msg_owner_reply {
+/* PRINCIPAL_REPLY */
+typedef struct msg_principal_reply {
     uint64_t session;
     uint64_t cluster;
     /* the digest of the role and name that has opened the session, or else SessionOpen.key */
-    uint64_t owner;
-} msg_owner_reply_t;
+    uint64_t principal;
+} msg_principal_reply_t;
 
-/* TEAR */
-typedef struct msg_tear {
+/* MIXED_REPORT */
+typedef struct msg_mixed_report {
     /* the library does not know how the branch has ended */
     bool is_hazard;
     /* of JoinReply, if the sender is a callee, and so does not own the session; otherwise 0 */
     uint64_t voucher;
-} msg_tear_t;
+} msg_mixed_report_t;
 
 /* JOIN */
 typedef struct msg_join {
@@ -869,11 +870,11 @@ typedef struct msg_join_reply {
     msg_kv_renewed_t kv_renewed; \
     msg_sweep_t sweep; \
     msg_rollback_notice_t rollback_notice; \
-    msg_cut_t cut; \
-    msg_cut_reply_t cut_reply; \
-    msg_owner_query_t owner_query; \
-    msg_owner_reply_t owner_reply; \
-    msg_tear_t tear; \
+    msg_snapshot_t snapshot; \
+    msg_snapshot_reply_t snapshot_reply; \
+    msg_principal_query_t principal_query; \
+    msg_principal_reply_t principal_reply; \
+    msg_mixed_report_t mixed_report; \
     msg_join_t join; \
     msg_join_reply_t join_reply;
 

@@ -4,7 +4,7 @@
  * other languages.  A C program with an event loop needs only txc_async.h.
  *
  * The library never sees the connection.  It hands out steps, and the caller, which
- * is called the host, runs them and fills in the replies:
+ * is called the binding, runs them and fills in the replies:
  *
  *     int rc = txc_tx_commit_start (tx, TXC_DEFAULT_WAIT);
  *     txc_step_t *steps;
@@ -13,10 +13,10 @@
  *             for (txc_step_t *step = steps; step; step = step->next)
  *                 run (step);
  *
- * The host passes the codes of its driver on as they are.  Only the library decides
+ * The binding passes the codes of its driver on as they are.  Only the library decides
  * what they mean, so that all languages have the same rules (txc_enlist.h).
  *
- * txc_tx_commit, txc_tx_rollback and txc_tx_destroy cannot run a host's steps, and
+ * txc_tx_commit, txc_tx_rollback and txc_tx_destroy cannot run a binding's steps, and
  * count its connections as lost.
  *
  * Threads: one thread at a time may call the functions for a transaction.  Any
@@ -44,7 +44,7 @@ typedef enum txc_dialect {
     TXC_DIALECT_JTA = 4
 } txc_dialect_t;
 
-/* Facts about a connection that the host knows without asking its server.  Except for the dialect, 0 is
+/* Facts about a connection that the binding knows without asking its server.  Except for the dialect, 0 is
  * always allowed. */
 typedef struct txc_connection {
     txc_dialect_t dialect;
@@ -65,8 +65,8 @@ typedef struct txc_connection {
 
 enum { TXC_SQL_VALUES = 8, TXC_SQL_VALUE_SIZE = 96 };
 
-/* The result of a step.  The library sets `lost` to 1 and all else to 0, so a step that the host does not run
- * counts as a lost connection. */
+/* The result of a step.  The library sets `lost` to 1 and all else to 0, so a step that the binding does not
+ * run counts as a lost connection. */
 typedef struct txc_sql_reply {
     int lost;         /* 0: the server has answered, with a result or an error */
     int native;       /* the error number of MariaDB or MySQL, or the return code of XA; 0: success */
@@ -75,7 +75,7 @@ typedef struct txc_sql_reply {
     char text[256];   /* of the error */
     int warned;       /* 1: PostgreSQL has warned that it no longer waits for a synchronous standby */
     /* The first row of the last statement that has returned one, as text; SQL's NULL is "", and PostgreSQL's
-     * booleans are t and f.  The host may leave it out if the step has several statements. */
+     * booleans are t and f.  The binding may leave it out if the step has several statements. */
     int n_values;
     char values[TXC_SQL_VALUES][TXC_SQL_VALUE_SIZE];
 } txc_sql_reply_t;
@@ -99,12 +99,12 @@ typedef enum txc_xa_call {
 } txc_xa_call_t;
 
 /* Work for one connection: either statements or a call of XA.  The library owns the step, which is valid
- * until the next call for the transaction.  The host writes only the reply. */
+ * until the next call for the transaction.  The binding writes only the reply. */
 typedef struct txc_step {
     txc_sql_reply_t reply;
     txc_phase_t phase;
     /* 1: if all steps of this list succeed without a warning, the operation's result is TXC_OK.  A remote
-     * host can then go on, and send the replies later. */
+     * binding can then go on, and send the replies later. */
     int is_last;
     /* 1: the driver must not begin a transaction of its own before these statements.  No work of the program
      * is open on the connection.  Only PostgreSQL's steps have this. */
@@ -121,10 +121,10 @@ typedef struct txc_step {
     struct txc_step *next; /* for another connection; the steps of a list may run at the same time */
 } txc_step_t;
 
-/* Each of these three starts an operation, and does not block.  After TXC_OK, the host must call txc_tx_step
- * or txc_tx_step_wait until it has the operation's result.  These results are those of txc_tx_enlist_cb,
- * txc_tx_commit_within and txc_tx_rollback.  TXC_EPROTO: the transaction has ended, or another operation
- * runs. */
+/* Each of these three starts an operation, and does not block.  After TXC_OK, the binding must call
+ * txc_tx_step or txc_tx_step_wait until it has the operation's result.  These results are those of
+ * txc_tx_enlist_cb, txc_tx_commit_within and txc_tx_rollback.  TXC_EPROTO: the transaction has ended, or
+ * another operation runs. */
 static inline int txc_tx_enlist_start (txc_tx_t *tx, const char *rm, const txc_connection_t *connection);
 /* Starts a commit.  wait_ms is that of txc_tx_commit_within. */
 int txc_tx_commit_start (txc_tx_t *tx, uint32_t wait_ms);
@@ -147,7 +147,7 @@ int txc_tx_step_wait (txc_tx_t *tx, txc_step_t **steps);
  * Returns 0 if the connection is as it was before, or if none was enlisted. */
 int txc_tx_must_discard (const txc_tx_t *tx, const char *rm);
 
-/* Does the same as txc_client_outcome, for a host that has lost its handle.  The host promises that the
+/* Does the same as txc_client_outcome, for a binding that has lost its handle.  The binding promises that the
  * commit was never started, or that the transaction has enlisted connections on which no step of
  * TXC_PHASE_ONE_PHASE has run or will run.  A missing record then proves a rollback, even if the transaction
  * is not `recorded`. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* callbacks.c - the host for connections with a txc_enlist_driver_t. */
+/* callbacks.c - the binding for connections with a txc_enlist_driver_t. */
 #include "config.h"
 
 #include <string.h>

@@ -28,7 +28,7 @@ static bool s_is_held (const enlisted_t *one)
 
 static void s_report (txc_tx_t *tx, const script_t *script)
 {
-    session_event_t event = {.op = OP_WORK_DONE, .rm = script->rm, .done = &script->done};
+    client_event_t event = {.op = OP_WORK_DONE, .rm = script->rm, .done = &script->done};
     errinfo_t kept = tx->error;
     tx_run (tx, &event, NULL);
     tx->error = kept;
@@ -93,9 +93,9 @@ int enlist_add (txc_tx_t *tx, const char *rm, const txc_connection_t *connection
 void enlist_start_begin (txc_tx_t *tx)
 {
     script_t *script = &tx->enlisted->script;
-    const session_t *session = loop_lock (&tx->engine->loop);
-    session_enlistment_t facts = session_enlistment (session, tx->handle, script->rm);
-    gtrid_t gtrid = session_gtrid (session, tx->handle);
+    const client_t *core = loop_lock (&tx->engine->loop);
+    client_enlistment_t facts = client_enlistment (core, tx->handle, script->rm);
+    gtrid_t gtrid = client_gtrid (core, tx->handle);
     loop_unlock (&tx->engine->loop);
 
     script->key = (txc_rm_key_t){.rm = rm_key (gtrid.cluster, script->rm),
@@ -107,7 +107,7 @@ void enlist_start_begin (txc_tx_t *tx)
     script->lock = facts.lock;
     script->database = facts.database;
     script->markers = facts.markers;
-    script->began_ms = runner_now_ms();
+    script->began_ms = shell_now_ms();
     script->left_ms = facts.left_ms;
     bqual_format (script->rm, facts.token, script->bqual);
     my_sql_quote_schema (facts.schema, script->my.schema);
@@ -152,8 +152,8 @@ static void s_start_script (enlisted_t *one, uint8_t op, bool prepared)
 
 void enlist_start_work (txc_tx_t *tx)
 {
-    session_work_t work[BRANCHES_MAX];
-    uint32_t n = session_work (loop_lock (&tx->engine->loop), tx->handle, work);
+    client_work_t work[BRANCHES_MAX];
+    uint32_t n = client_work (loop_lock (&tx->engine->loop), tx->handle, work);
     loop_unlock (&tx->engine->loop);
     for (uint32_t i = 0; i < n; i++) {
         enlisted_t *one = s_find (tx, work[i].rm);
@@ -180,7 +180,7 @@ bool enlist_start_cleanup (txc_tx_t *tx)
 
 static void s_read_reply (enlisted_t *one)
 {
-    one->script.now_ms = runner_now_ms();
+    one->script.now_ms = shell_now_ms();
     script_next (&one->script);
     one->state = CONNECTION_DUE;
 }
@@ -257,7 +257,7 @@ static bool s_may_be_killed (txc_tx_t *tx, const script_t *script)
     bool leaves_branch = script->op == WORK_ROLLBACK || (script->is_callee && script->op == WORK_PREPARE);
     if (!has_session || !leaves_branch)
         return false;
-    bool is_overdue = session_is_overdue (loop_lock (&tx->engine->loop), tx->handle, script->now_ms);
+    bool is_overdue = client_is_overdue (loop_lock (&tx->engine->loop), tx->handle, script->now_ms);
     loop_unlock (&tx->engine->loop);
     return is_overdue;
 }
@@ -323,7 +323,7 @@ int enlist_awaited_sockets (const txc_tx_t *tx, struct pollfd sockets[BRANCHES_M
     return n;
 }
 
-void enlist_cut_awaited (txc_tx_t *tx)
+void enlist_give_up_awaited (txc_tx_t *tx)
 {
     for (enlisted_t *one = tx->enlisted; one; one = one->next) {
         if (!s_is_awaited (one))
@@ -370,7 +370,7 @@ bool enlist_has_callbacks (const txc_tx_t *tx)
     return s_holds_any (tx, true);
 }
 
-bool enlist_needs_host (const txc_tx_t *tx)
+bool enlist_needs_binding (const txc_tx_t *tx)
 {
     return s_holds_any (tx, false);
 }
@@ -422,7 +422,7 @@ int txc_tx_enlist_failed (txc_tx_t *tx, const char *rm, const txc_error_info_t *
         if (cause->text)
             copy_text (reason.text, sizeof reason.text, cause->text);
     }
-    session_event_t event = {.op = OP_SET_ROLLBACK_ONLY, .error = &reason};
+    client_event_t event = {.op = OP_SET_ROLLBACK_ONLY, .error = &reason};
     return tx_run (tx, &event, NULL);
 }
 

@@ -3,7 +3,7 @@
  * enlist.h - the enlisted connections of a transaction.
  *
  * The session says which work is due on each connection.  A script (script.h) turns this work
- * into steps.  Either the connection's callbacks run them (callbacks.c), or the host does
+ * into steps.  Either the connection's callbacks run them (callbacks.c), or the binding does
  * (txc_steps.h).  The script's result goes back to the session.
  */
 #ifndef LIBTXCOORD_ENLIST_ENLIST_H
@@ -20,7 +20,7 @@ typedef enum connection_state {
     CONNECTION_DUE,       /* the script has a step that nobody has got yet, or has a result */
     CONNECTION_SENDING,   /* the driver sends a statement of the step */
     CONNECTION_RECEIVING, /* the driver reads its reply */
-    CONNECTION_HOSTED,    /* the step was handed to the host */
+    CONNECTION_HOSTED,    /* the step was handed to the binding */
     CONNECTION_RELEASED   /* the connection is the application's again */
 } connection_state_t;
 
@@ -28,7 +28,7 @@ typedef struct enlisted {
     struct enlisted *next;
     connection_state_t state;
     script_t script;
-    txc_enlist_driver_t driver; /* all zero if the host runs the steps */
+    txc_enlist_driver_t driver; /* all zero if the binding runs the steps */
     void *arg;
     /* SENDING and RECEIVING */
     int answered;          /* so many statements of the step have a reply */
@@ -60,7 +60,7 @@ void enlist_start_work (txc_tx_t *tx);
 bool enlist_start_cleanup (txc_tx_t *tx);
 
 /* Reads the replies to the last steps, and runs the steps of connections with callbacks.  Returns the steps
- * for the host.  NULL: a driver waits for its socket; or all scripts are over, and the session has the
+ * for the binding.  NULL: a driver waits for its socket; or all scripts are over, and the session has the
  * results of its work. */
 txc_step_t *enlist_advance (txc_tx_t *tx);
 
@@ -71,7 +71,7 @@ const char *enlist_awaited_rm (const txc_tx_t *tx);
 int enlist_awaited_sockets (const txc_tx_t *tx, struct pollfd sockets[BRANCHES_MAX]);
 
 /* Shuts these sockets down, so that no later statement can get a late reply.  Their steps count as lost. */
-void enlist_cut_awaited (txc_tx_t *tx);
+void enlist_give_up_awaited (txc_tx_t *tx);
 
 /* Prepares for enlist_abandon.  The application may close its connections from now on, unless it continues
  * the commit. */
@@ -86,8 +86,8 @@ const char *enlist_probable_writer (const txc_tx_t *tx);
 /* True if the library can end a branch by itself, through callbacks. */
 bool enlist_has_callbacks (const txc_tx_t *tx);
 
-/* True if only the host can end one of the branches. */
-bool enlist_needs_host (const txc_tx_t *tx);
+/* True if only the binding can end one of the branches. */
+bool enlist_needs_binding (const txc_tx_t *tx);
 
 /* Gives the connections back to the application. */
 void enlist_release (txc_tx_t *tx);

@@ -3,7 +3,7 @@
  * script.h - the scripts that begin and end an enlisted branch.
  *
  * A script runs one operation on one connection, and does no I/O.  It makes a step,
- * reads the step's reply, and then makes the next step or ends.  Hosts pass the codes
+ * reads the step's reply, and then makes the next step or ends.  Bindings pass the codes
  * of a database on unchanged.  The scripts judge them, for all languages.
  *
  *   script.c      runs the script of the connection's dialect
@@ -134,7 +134,7 @@ void script_end_reusable (script_t *self, work_status_t status);
 void script_refuse (script_t *self, int code, const txc_sql_reply_t *reply, const char *text);
 /* Ends the script, because a part of the branch's work may be committed.  The text replaces any earlier
  * error. */
-void script_end_torn (script_t *self, heur_t heur, const char *text);
+void script_end_mixed (script_t *self, heur_t heur, const char *text);
 /* Ends the script, because the connection is lost. */
 void script_lose (script_t *self, const txc_sql_reply_t *reply);
 

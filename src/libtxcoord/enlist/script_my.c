@@ -202,9 +202,10 @@ static void s_end_rolled_back (script_t *self, const txc_sql_reply_t *reply)
 static void s_rollback_answered (script_t *self, const txc_sql_reply_t *reply)
 {
     if (self->gone && self->tries == 0 && s_is_gone (reply))
-        script_end_torn (self, HEUR_HAZARD,
-                         "the application has ended the enlisted branch, with its own XA statements, a reset "
-                         "or a new session: its work in this database may be committed, so look at the data");
+        script_end_mixed (
+            self, HEUR_HAZARD,
+            "the application has ended the enlisted branch, with its own XA statements, a reset "
+            "or a new session: its work in this database may be committed, so look at the data");
     else if (script_ok (reply) || s_is_rollback (reply) || reply->native == XA_NOTA)
         s_end_rolled_back (self, reply);
     else if (reply->native == SERVER_READ_ONLY)

@@ -298,9 +298,10 @@ static void s_identified (script_t *self, const txc_sql_reply_t *reply)
 
 static void s_end_hazard (script_t *self)
 {
-    script_end_torn (self, HEUR_HAZARD,
-                     "the application's own SQL ended the enlisted branch (ROLLBACK, a reset, a new session, "
-                     "...): its work in this database may be committed in part, so look at the data");
+    script_end_mixed (
+        self, HEUR_HAZARD,
+        "the application's own SQL ended the enlisted branch (ROLLBACK, a reset, a new session, "
+        "...): its work in this database may be committed in part, so look at the data");
 }
 
 /* The connection takes no more statements.  The agent ends the session if that still has the branch. */
@@ -364,11 +365,11 @@ static void s_found_prepared (script_t *self, const txc_sql_reply_t *reply)
             "the application's own SQL prepared the enlisted branch (PREPARE TRANSACTION), or committed it, "
             "and everything else is rolled back: run ROLLBACK PREPARED '%.60s' if the application made it",
             reply->values[0]);
-        script_end_torn (self, HEUR_HAZARD, text);
+        script_end_mixed (self, HEUR_HAZARD, text);
     } else
-        script_end_torn (self, HEUR_MIXED,
-                         "the application's own SQL committed the enlisted branch (COMMIT, ...): this part "
-                         "stays committed, and everything else is rolled back");
+        script_end_mixed (self, HEUR_MIXED,
+                          "the application's own SQL committed the enlisted branch (COMMIT, ...): this part "
+                          "stays committed, and everything else is rolled back");
 }
 
 /* The marker, PREPARE TRANSACTION or COMMIT has failed.  Without a SQLSTATE, TXC_EBRANCH invites another try.

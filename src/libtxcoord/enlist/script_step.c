@@ -100,7 +100,7 @@ void script_refuse (script_t *self, int code, const txc_sql_reply_t *reply, cons
     script_end_reusable (self, WORK_ERROR);
 }
 
-void script_end_torn (script_t *self, heur_t heur, const char *text)
+void script_end_mixed (script_t *self, heur_t heur, const char *text)
 {
     self->done.heur = (uint8_t) heur;
     self->done.error.code = TXC_OK;

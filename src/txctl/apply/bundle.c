@@ -14,7 +14,7 @@
 EMBED_FILE (bundle_install_script, "src/txctl/apply/install.sh");
 
 /* install.sh explains the variables and the function that follow it. */
-static void s_add_script (rendering_t *self, const owner_t *host)
+static void s_add_script (rendering_t *self, const layout_principal_t *host)
 {
     text_t text;
     FILE *out = text_open (&text);
@@ -22,10 +22,10 @@ static void s_add_script (rendering_t *self, const owner_t *host)
              host->name, self->layout->id, self->layout->revision);
     fprintf (out, "history=%s\n", self->layout->history);
     fprintf (out, "gate_options='--listen=*:%" PRIu64 " --host=%s'\n\nunpack () {\n", host->port,
-             owner_url_host (host, self->region));
-    OWNERS_EACH (self->layout, owner)
-        if (owner_is_daemon (owner) && strcmp (owner->directory, host->directory) == 0)
-            fprintf (out, "put .%s.start %s\n", owner_programs[owner->kind], owner->start_digest);
+             principal_url_host (host, self->region));
+    PRINCIPALS_EACH (self->layout, principal)
+        if (principal_is_daemon (principal) && strcmp (principal->directory, host->directory) == 0)
+            fprintf (out, "put .%s.start %s\n", principal_programs[principal->kind], principal->start_digest);
     const char *name;
     json_t *content;
     json_object_foreach (json_object_get (self->directories, host->directory), name, content)
@@ -53,13 +53,13 @@ static void s_put_json (rendering_t *self, const char *name, json_t *json)
 static void s_add_values (rendering_t *self)
 {
     json_t *sets = json_object(), *secrets = json_object();
-    OWNERS_EACH (self->layout, pod) {
-        if (!owner_is_daemon (pod))
+    PRINCIPALS_EACH (self->layout, pod) {
+        if (!principal_is_daemon (pod))
             continue;
         if (!json_object_get (sets, pod->directory)) {
             json_object_set_new (sets, pod->directory,
-                                 json_pack ("{s:s, s:i, s:s}", "daemon", owner_programs[pod->kind], "count",
-                                            0, "checksum", pod->start_digest));
+                                 json_pack ("{s:s, s:i, s:s}", "daemon", principal_programs[pod->kind],
+                                            "count", 0, "checksum", pod->start_digest));
             json_object_set (secrets, pod->directory, json_object_get (self->directories, pod->directory));
         }
         json_t *count = json_object_get (json_object_get (sets, pod->directory), "count");
@@ -81,7 +81,7 @@ void bundle_add (rendering_t *files)
         s_add_values (files);
         return;
     }
-    OWNERS_EACH (files->layout, owner)
-        if (owner->kind == OWNER_HOST && owner->phase != OWNER_LEAVING)
-            s_add_script (files, owner);
+    PRINCIPALS_EACH (files->layout, principal)
+        if (principal->kind == PRINCIPAL_HOST && principal->phase != PRINCIPAL_LEAVING)
+            s_add_script (files, principal);
 }

@@ -12,7 +12,7 @@
 #include "txctl/ctl.h"
 #include "txctl/files.h"
 
-enum { REPLICA_PORT = 7400, AGENT_PORT = 7410, GATE_PORT = 7480 };
+enum { REPLICA_PORT = 7400, AGENT_PORT = 7410, GATEWAY_PORT = 7480 };
 enum { SET_NAME_MAX = 52 /* the labels of the pods of a StatefulSet with a longer name would be too long */ };
 
 /* clang-format off */
@@ -107,19 +107,20 @@ const char *description_settings (description_t *self, const char *path, int dep
     return text_keep (&text, &self->region);
 }
 
-static owner_t s_owner (owner_kind_t kind, const char *name, const char *directory, const char *stem)
+static layout_principal_t s_principal (principal_kind_t kind, const char *name, const char *directory,
+                                       const char *stem)
 {
-    return (owner_t){.kind = kind,
-                     .name = name,
-                     .directory = directory,
-                     .stem = stem,
-                     .address = "",
-                     .databases = "",
-                     .attributes = "",
-                     .start_digest = "",
-                     .key = "",
-                     .spare_key = "",
-                     .former_key = ""};
+    return (layout_principal_t){.kind = kind,
+                                .name = name,
+                                .directory = directory,
+                                .stem = stem,
+                                .address = "",
+                                .databases = "",
+                                .attributes = "",
+                                .start_digest = "",
+                                .key = "",
+                                .spare_key = "",
+                                .former_key = ""};
 }
 
 /* --- machines ------------------------------------------------------------------------------------ */
@@ -135,26 +136,26 @@ static bool s_check_hosts (description_t *self, const char *list, const char *ke
     return true;
 }
 
-static void s_add_on_host (description_t *self, owner_kind_t kind, const char *host)
+static void s_add_on_host (description_t *self, principal_kind_t kind, const char *host)
 {
     static const struct {
         const char *stem, *port, *version;
-    } keys[] = {[OWNER_REPLICA] = {"txcoord", "replica_port", "replica_key"},
-                [OWNER_AGENT] = {"txagent", "agent_port", "agent_key"},
-                [OWNER_HOST] = {"monitor", "gate_port", "monitor_key"}};
-    owner_t owner = s_owner (kind, host, host, keys[kind].stem);
-    owner.address = description_text (self, "hosts", host, "address");
-    if (kind != OWNER_HOST || names_have (s_text (self, "gates"), host))
-        owner.port = s_number (self, "hosts", host, keys[kind].port);
-    owner.version = s_number (self, "hosts", host, keys[kind].version);
-    layout_add_owner (&self->wanted, &owner, &self->region);
+    } keys[] = {[PRINCIPAL_REPLICA] = {"txcoord", "replica_port", "replica_key"},
+                [PRINCIPAL_AGENT] = {"txagent", "agent_port", "agent_key"},
+                [PRINCIPAL_HOST] = {"monitor", "gate_port", "monitor_key"}};
+    layout_principal_t principal = s_principal (kind, host, host, keys[kind].stem);
+    principal.address = description_text (self, "hosts", host, "address");
+    if (kind != PRINCIPAL_HOST || names_have (s_text (self, "gates"), host))
+        principal.port = s_number (self, "hosts", host, keys[kind].port);
+    principal.version = s_number (self, "hosts", host, keys[kind].version);
+    layout_add_principal (&self->wanted, &principal, &self->region);
 }
 
 static bool s_read_host (description_t *self, const char *host)
 {
     /* The address also becomes a word in the commands that are printed. */
-    owner_t probe = {.address = description_text (self, "hosts", host, "address"), .port = 65535};
-    if (*probe.address == '-' || net_check_endpoint (owner_endpoint (&probe, &self->region), false, NULL))
+    layout_principal_t probe = {.address = description_text (self, "hosts", host, "address"), .port = 65535};
+    if (*probe.address == '-' || net_check_endpoint (principal_endpoint (&probe, &self->region), false, NULL))
         return ctl_refuse (
             "\"%s\" cannot be a host: write its name or its IP address, without brackets or a port",
             probe.address);
@@ -164,11 +165,11 @@ static bool s_read_host (description_t *self, const char *host)
                            host);
 
     if (names_have (s_text (self, "replicas"), host))
-        s_add_on_host (self, OWNER_REPLICA, host);
+        s_add_on_host (self, PRINCIPAL_REPLICA, host);
     DATABASES_EACH (&self->wanted, database)
-        if (names_have (database->agents, host) && !layout_owner (&self->wanted, OWNER_AGENT, host))
-            s_add_on_host (self, OWNER_AGENT, host);
-    s_add_on_host (self, OWNER_HOST, host);
+        if (names_have (database->agents, host) && !layout_principal (&self->wanted, PRINCIPAL_AGENT, host))
+            s_add_on_host (self, PRINCIPAL_AGENT, host);
+    s_add_on_host (self, PRINCIPAL_HOST, host);
     return true;
 }
 
@@ -196,15 +197,15 @@ static bool s_check_label (const char *name)
     return true;
 }
 
-/* Adds the pods of one StatefulSet.  The owners are named PREFIX-0, PREFIX-1, and so on. */
-static bool s_add_pods (description_t *self, owner_kind_t kind, const char *suffix, const char *prefix)
+/* Adds the pods of one StatefulSet.  The principals are named PREFIX-0, PREFIX-1, and so on. */
+static bool s_add_pods (description_t *self, principal_kind_t kind, const char *suffix, const char *prefix)
 {
     static const struct {
         uint64_t port;
         const char *count, *version;
-    } keys[] = {[OWNER_REPLICA] = {REPLICA_PORT, "kubernetes/replicas", "kubernetes/replica_key"},
-                [OWNER_AGENT] = {AGENT_PORT, "kubernetes/agents", "kubernetes/agent_key"},
-                [OWNER_HOST] = {GATE_PORT, "kubernetes/gates", "kubernetes/monitor_key"}};
+    } keys[] = {[PRINCIPAL_REPLICA] = {REPLICA_PORT, "kubernetes/replicas", "kubernetes/replica_key"},
+                [PRINCIPAL_AGENT] = {AGENT_PORT, "kubernetes/agents", "kubernetes/agent_key"},
+                [PRINCIPAL_HOST] = {GATEWAY_PORT, "kubernetes/gates", "kubernetes/monitor_key"}};
     region_t *region = &self->region;
     char *set = region_alloc (region, 1, TEXT_MAX);
     snprintf (set, TEXT_MAX, "%s%s", s_text (self, "kubernetes/name"), suffix);
@@ -213,19 +214,19 @@ static bool s_add_pods (description_t *self, owner_kind_t kind, const char *suff
     if (!s_check_label (set))
         return false;
     for (int i = 0; i < config_int (self->config, keys[kind].count); i++) {
-        owner_t pod = s_owner (kind, region_printf (region, "%s-%d", prefix, i), set,
-                               region_printf (region, "%s-%d", set, i));
+        layout_principal_t pod = s_principal (kind, region_printf (region, "%s-%d", prefix, i), set,
+                                              region_printf (region, "%s-%d", set, i));
         pod.address =
             region_printf (region, "%s.%s.%s.svc.%s", pod.stem, set, s_text (self, "kubernetes/namespace"),
                            s_text (self, "kubernetes/domain"));
         pod.port = keys[kind].port;
         pod.version = (uint64_t) config_int (self->config, keys[kind].version);
         errinfo_t error;
-        if (net_check_endpoint (owner_endpoint (&pod, region), false, &error))
+        if (net_check_endpoint (principal_endpoint (&pod, region), false, &error))
             return ctl_refuse ("%s: choose shorter names, and check kubernetes/domain", error.text);
-        if (kind == OWNER_AGENT && !name_is_valid (pod.name))
+        if (kind == PRINCIPAL_AGENT && !name_is_valid (pod.name))
             return ctl_refuse ("in Kubernetes, the name of a database can have at most 29 characters");
-        layout_add_owner (&self->wanted, &pod, region);
+        layout_add_principal (&self->wanted, &pod, region);
     }
     return true;
 }
@@ -237,13 +238,13 @@ static bool s_read_pods (description_t *self)
             "the section kubernetes takes the place of hosts, replicas and gates: remove these");
     if (!s_check_label (s_text (self, "kubernetes/namespace")))
         return false;
-    if (!s_add_pods (self, OWNER_REPLICA, "", s_text (self, "kubernetes/name")))
+    if (!s_add_pods (self, PRINCIPAL_REPLICA, "", s_text (self, "kubernetes/name")))
         return false;
     DATABASES_EACH (&self->wanted, database)
-        if (!s_add_pods (self, OWNER_AGENT, region_printf (&self->region, "-agent-%s", database->name),
+        if (!s_add_pods (self, PRINCIPAL_AGENT, region_printf (&self->region, "-agent-%s", database->name),
                          database->name))
             return false;
-    return s_add_pods (self, OWNER_HOST, "-gate", "gate");
+    return s_add_pods (self, PRINCIPAL_HOST, "-gate", "gate");
 }
 
 /* --- databases ----------------------------------------------------------------------------------- */
@@ -332,71 +333,73 @@ static bool s_read_database (description_t *self, const char *name)
 
 /* --- applications, operators and monitors -------------------------------------------------------- */
 
-static bool s_read_grants (description_t *self, const char *section, owner_t *owner)
+static bool s_read_grants (description_t *self, const char *section, layout_principal_t *principal)
 {
     static const char *const attributes[] = {"names", "read", "quota", "connections", "branches", "timeout"};
     region_t *region = &self->region;
-    const char *list = description_text (self, section, owner->name, "databases");
+    const char *list = description_text (self, section, principal->name, "databases");
     DATABASES_EACH (&self->wanted, database)
         if (names_have (list, "*") || names_have (list, database->name))
-            owner->databases = names_add (owner->databases, database->name, region);
+            principal->databases = names_add (principal->databases, database->name, region);
     for (const char *name; (name = names_next (&list, region)) != NULL;)
         if (strcmp (name, "*") != 0 && !layout_database (&self->wanted, name))
             return ctl_refuse ("%s/%s/databases names %s, which is not in the section databases", section,
-                               owner->name, name);
+                               principal->name, name);
 
     for (size_t i = 0; i < sizeof attributes / sizeof *attributes; i++) {
         const char *values = "";
-        list = description_text (self, section, owner->name, attributes[i]);
+        list = description_text (self, section, principal->name, attributes[i]);
         for (const char *value; (value = names_next (&list, region)) != NULL;)
             values = names_add (values, value, region);
         if (*values)
-            owner->attributes = region_printf (region, "%s %s=%s", owner->attributes, attributes[i], values);
+            principal->attributes =
+                region_printf (region, "%s %s=%s", principal->attributes, attributes[i], values);
     }
     const char *wrong =
-        keyring_check (region_printf (region, "%0*d client x%s", KEY_TEXT, 0, owner->attributes));
-    return !wrong || ctl_refuse ("%s/%s: %s", section, owner->name, wrong);
+        keyring_check (region_printf (region, "%0*d client x%s", KEY_TEXT, 0, principal->attributes));
+    return !wrong || ctl_refuse ("%s/%s: %s", section, principal->name, wrong);
 }
 
-static bool s_read_programs (description_t *self, owner_kind_t kind)
+static bool s_read_programs (description_t *self, principal_kind_t kind)
 {
-    const char *section = region_printf (&self->region, "%ss", owner_kind_names[kind]), *name;
+    const char *section = region_printf (&self->region, "%ss", principal_kind_names[kind]), *name;
     for (size_t i = 0; (name = config_child (self->config, section, i)) != NULL; i++) {
-        owner_t owner = s_owner (kind, name, name, name);
-        owner.version = s_number (self, section, name, "key");
-        if (kind != OWNER_MONITOR && !s_read_grants (self, section, &owner))
+        layout_principal_t principal = s_principal (kind, name, name, name);
+        principal.version = s_number (self, section, name, "key");
+        if (kind != PRINCIPAL_MONITOR && !s_read_grants (self, section, &principal))
             return false;
-        layout_add_owner (&self->wanted, &owner, &self->region);
+        layout_add_principal (&self->wanted, &principal, &self->region);
     }
     return true;
 }
 
 /* --- the whole ----------------------------------------------------------------------------------- */
 
-static bool s_check_pair (description_t *self, const owner_t *one, const owner_t *other)
+static bool s_check_pair (description_t *self, const layout_principal_t *one, const layout_principal_t *other)
 {
-    bool may_share = owner_is_in_cluster (one) && owner_is_in_cluster (other);
+    bool may_share = principal_is_in_cluster (one) && principal_is_in_cluster (other);
     if (!may_share && strcmp (one->directory, other->directory) == 0)
         return ctl_refuse ("the name %s is used twice: each host and each key needs its own", one->directory);
     if (one->port && one->port == other->port && strcmp (one->address, other->address) == 0)
-        return ctl_refuse ("two daemons would listen on %s", owner_endpoint (one, &self->region));
+        return ctl_refuse ("two daemons would listen on %s", principal_endpoint (one, &self->region));
     return true;
 }
 
-static bool s_check_owners (description_t *self)
+static bool s_check_principals (description_t *self)
 {
     unsigned n_replicas = 0;
-    OWNERS_EACH (&self->wanted, owner) {
-        n_replicas += owner->kind == OWNER_REPLICA;
-        if (names_have (LAYOUT_PASSWORDS ",keyring", owner->directory))
-            return ctl_refuse ("txctl needs the name %s for itself: choose another one", owner->directory);
-        for (const owner_t *other = self->wanted.owners.items; other < owner; other++)
-            if (!s_check_pair (self, owner, other))
+    PRINCIPALS_EACH (&self->wanted, principal) {
+        n_replicas += principal->kind == PRINCIPAL_REPLICA;
+        if (names_have (LAYOUT_PASSWORDS ",keyring", principal->directory))
+            return ctl_refuse ("txctl needs the name %s for itself: choose another one",
+                               principal->directory);
+        for (const layout_principal_t *other = self->wanted.principals.items; other < principal; other++)
+            if (!s_check_pair (self, principal, other))
                 return false;
     }
     if (n_replicas % 2 == 0 || n_replicas > 5)
         return ctl_refuse ("a cluster needs 1, 3 or 5 replicas");
-    return layout_owner (&self->wanted, OWNER_OPERATOR, NULL) ||
+    return layout_principal (&self->wanted, PRINCIPAL_OPERATOR, NULL) ||
            ctl_refuse ("the section operators needs at least one name");
 }
 
@@ -414,9 +417,9 @@ bool description_read (description_t *self, const char *file)
         if (!s_read_database (self, name))
             return false;
     bool is_valid = self->wanted.is_kubernetes ? s_read_pods (self) : s_read_machines (self);
-    for (owner_kind_t kind = OWNER_APPLICATION; is_valid && kind <= OWNER_MONITOR; kind++)
+    for (principal_kind_t kind = PRINCIPAL_APPLICATION; is_valid && kind <= PRINCIPAL_MONITOR; kind++)
         is_valid = s_read_programs (self, kind);
-    return is_valid && s_check_owners (self);
+    return is_valid && s_check_principals (self);
 }
 
 void description_fini (description_t *self)

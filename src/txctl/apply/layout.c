@@ -7,22 +7,23 @@
 
 #define SEPARATORS ", "
 
-const char *const owner_kind_names[] = {"replica",  "agent",   "host", "application",
-                                        "operator", "monitor", NULL};
-const char *const owner_programs[] = {
-    [OWNER_REPLICA] = "txcoord", [OWNER_AGENT] = "txagent", [OWNER_HOST] = "txgate"};
-const char *const owner_phase_names[] = {"new", "present", "leaving", NULL};
+const char *const principal_kind_names[] = {"replica",  "agent",   "host", "application",
+                                            "operator", "monitor", NULL};
+const char *const principal_programs[] = {
+    [PRINCIPAL_REPLICA] = "txcoord", [PRINCIPAL_AGENT] = "txagent", [PRINCIPAL_HOST] = "txgate"};
+const char *const principal_phase_names[] = {"new", "present", "leaving", NULL};
 const char *const database_phase_names[] = {"served", "retiring", "removed", NULL};
 
-FIELDS_DEFINE (owner, OWNER)
+FIELDS_DEFINE (layout_principal, PRINCIPAL)
 FIELDS_DEFINE (described_database, DATABASE)
 FIELDS_DEFINE (layout, LAYOUT)
 
 layout_t layout_empty (void)
 {
-    static const owner_t no_owner;
+    static const layout_principal_t no_principal;
     static const described_database_t no_database;
-    return (layout_t){.history = "", .paths = "", .owners = {&no_owner, 0}, .databases = {&no_database, 0}};
+    return (layout_t){
+        .history = "", .paths = "", .principals = {&no_principal, 0}, .databases = {&no_database, 0}};
 }
 
 /* Layouts share their lists, so a list is never changed in place. */
@@ -34,10 +35,11 @@ static const void *s_with (const void *items, size_t n, const void *item, size_t
     return longer;
 }
 
-void layout_add_owner (layout_t *self, const owner_t *owner, region_t *region)
+void layout_add_principal (layout_t *self, const layout_principal_t *principal, region_t *region)
 {
-    self->owners.items = s_with (self->owners.items, self->owners.n, owner, sizeof *owner, region);
-    self->owners.n++;
+    self->principals.items =
+        s_with (self->principals.items, self->principals.n, principal, sizeof *principal, region);
+    self->principals.n++;
 }
 
 void layout_add_database (layout_t *self, const described_database_t *database, region_t *region)
@@ -47,12 +49,12 @@ void layout_add_database (layout_t *self, const described_database_t *database, 
     self->databases.n++;
 }
 
-const owner_t *layout_owner (const layout_t *self, owner_kind_t kind, const char *name)
+const layout_principal_t *layout_principal (const layout_t *self, principal_kind_t kind, const char *name)
 {
-    OWNERS_EACH (self, owner) {
-        bool has_name = !name || strcmp (owner->name, name) == 0;
-        if (owner->kind == kind && owner->phase != OWNER_LEAVING && has_name)
-            return owner;
+    PRINCIPALS_EACH (self, principal) {
+        bool has_name = !name || strcmp (principal->name, name) == 0;
+        if (principal->kind == kind && principal->phase != PRINCIPAL_LEAVING && has_name)
+            return principal;
     }
     return NULL;
 }
@@ -68,30 +70,30 @@ const described_database_t *layout_database (const layout_t *self, const char *n
 const char *layout_endpoints (const layout_t *self, region_t *region)
 {
     const char *list = "";
-    OWNERS_EACH (self, owner)
-        if (owner->kind == OWNER_REPLICA && owner->phase != OWNER_LEAVING)
-            list = names_add (list, owner_endpoint (owner, region), region);
+    PRINCIPALS_EACH (self, principal)
+        if (principal->kind == PRINCIPAL_REPLICA && principal->phase != PRINCIPAL_LEAVING)
+            list = names_add (list, principal_endpoint (principal, region), region);
     return list;
 }
 
-bool owner_is_in_cluster (const owner_t *self)
+bool principal_is_in_cluster (const layout_principal_t *self)
 {
-    return self->kind <= OWNER_HOST;
+    return self->kind <= PRINCIPAL_HOST;
 }
 
-bool owner_is_daemon (const owner_t *self)
+bool principal_is_daemon (const layout_principal_t *self)
 {
-    return self->port != 0 && self->phase != OWNER_LEAVING;
+    return self->port != 0 && self->phase != PRINCIPAL_LEAVING;
 }
 
-const char *owner_url_host (const owner_t *self, region_t *region)
+const char *principal_url_host (const layout_principal_t *self, region_t *region)
 {
     return strchr (self->address, ':') ? region_printf (region, "[%s]", self->address) : self->address;
 }
 
-const char *owner_endpoint (const owner_t *self, region_t *region)
+const char *principal_endpoint (const layout_principal_t *self, region_t *region)
 {
-    return region_printf (region, "tcp://%s:%u", owner_url_host (self, region), (unsigned) self->port);
+    return region_printf (region, "tcp://%s:%u", principal_url_host (self, region), (unsigned) self->port);
 }
 
 const char *names_next (const char **list, region_t *region)

@@ -19,20 +19,21 @@
 
 #define LAYOUT_PASSWORDS "passwords"
 
-typedef enum owner_kind {
-    OWNER_REPLICA,
-    OWNER_AGENT,
-    OWNER_HOST, /* the monitor's key of a machine or of a gate's pod, for txgate and for root's txctl */
-    OWNER_APPLICATION,
-    OWNER_OPERATOR,
-    OWNER_MONITOR
-} owner_kind_t;
+typedef enum principal_kind {
+    PRINCIPAL_REPLICA,
+    PRINCIPAL_AGENT,
+    PRINCIPAL_HOST, /* the monitor's key of a machine or of a gateway's pod, for txgate and for root's txctl
+                     */
+    PRINCIPAL_APPLICATION,
+    PRINCIPAL_OPERATOR,
+    PRINCIPAL_MONITOR
+} principal_kind_t;
 
-typedef enum owner_phase {
-    OWNER_NEW, /* no verified revision has had it */
-    OWNER_PRESENT,
-    OWNER_LEAVING /* the keyring lacks the owner, whose process can still run */
-} owner_phase_t;
+typedef enum principal_phase {
+    PRINCIPAL_NEW, /* no verified revision has had it */
+    PRINCIPAL_PRESENT,
+    PRINCIPAL_LEAVING /* the keyring lacks the principal, whose process can still run */
+} principal_phase_t;
 
 typedef enum database_phase {
     DATABASE_SERVED,
@@ -40,17 +41,17 @@ typedef enum database_phase {
     DATABASE_REMOVED   /* only the replicas' configuration still has its name */
 } database_phase_t;
 
-extern const char *const owner_kind_names[];
-extern const char *const owner_programs[]; /* for the kinds up to OWNER_HOST */
-extern const char *const owner_phase_names[];
+extern const char *const principal_kind_names[];
+extern const char *const principal_programs[]; /* for the kinds up to PRINCIPAL_HOST */
+extern const char *const principal_phase_names[];
 extern const char *const database_phase_names[];
 
-/* The owner of a key.  The keyring also has its spare key, whose secret stays in state.json.  So everybody
- * accepts a new key before its owner gets it. */
-#define OWNER(X)                                                                                             \
-    X (CHOICE, kind, owner_kind)                                                                             \
+/* The principal of a key.  The keyring also has its spare key, whose secret stays in state.json.  So
+ * everybody accepts a new key before its principal gets it. */
+#define PRINCIPAL(X)                                                                                         \
+    X (CHOICE, kind, principal_kind)                                                                         \
     X (TEXT, name, )                                                                                         \
-    X (CHOICE, phase, owner_phase)                                                                           \
+    X (CHOICE, phase, principal_phase)                                                                       \
     X (TEXT, directory, ) /* of its machine, StatefulSet or program */                                       \
     X (TEXT, stem, )      /* its files are STEM.key and STEM.cfg */                                          \
     X (TEXT, address, )   /* without brackets */                                                             \
@@ -68,7 +69,7 @@ extern const char *const database_phase_names[];
     X (FLAG, is_spare_known, )   /* a verified revision has had it */                                        \
     X (TEXT, former_key, )       /* "" after the verification */                                             \
     X (FLAG, keeps_former_key, ) /* in the keyring, for one revision */
-FIELDS_DECLARE (owner, OWNER);
+FIELDS_DECLARE (layout_principal, PRINCIPAL);
 
 #define DATABASE(X)                                                                                          \
     X (TEXT, name, )                                                                                         \
@@ -97,39 +98,40 @@ FIELDS_DECLARE (described_database, DATABASE);
     X (HEX, verified_replica_keys, )                                                                         \
     X (TEXT, paths, )        /* of the files that txctl has written */                                       \
     X (COUNT, last_number, ) /* of a replica */                                                              \
-    X (LIST, owners, owner)                                                                                  \
+    X (LIST, principals, layout_principal, "owners")                                                         \
     X (LIST, databases, described_database)
 FIELDS_DECLARE (layout, LAYOUT);
 
-#define OWNERS_EACH(layout, owner)                                                                           \
-    for (const owner_t *owner = (layout)->owners.items; owner < (layout)->owners.items + (layout)->owners.n; \
-         owner++)
+#define PRINCIPALS_EACH(layout, principal)                                                                   \
+    for (const layout_principal_t *principal = (layout)->principals.items;                                   \
+         principal < (layout)->principals.items + (layout)->principals.n; principal++)
 #define DATABASES_EACH(layout, database)                                                                     \
     for (const described_database_t *database = (layout)->databases.items;                                   \
          database < (layout)->databases.items + (layout)->databases.n; database++)
 
-/* Returns a layout without owners and databases. */
+/* Returns a layout without principals and databases. */
 layout_t layout_empty (void);
 
-void layout_add_owner (layout_t *self, const owner_t *owner, region_t *region);
+void layout_add_principal (layout_t *self, const layout_principal_t *principal, region_t *region);
 void layout_add_database (layout_t *self, const described_database_t *database, region_t *region);
 
-/* These return NULL if there is none.  A leaving owner does not count.  name NULL: the first of this kind. */
-const owner_t *layout_owner (const layout_t *self, owner_kind_t kind, const char *name);
+/* These return NULL if there is none.  A leaving principal does not count.  name NULL: the first of this
+ * kind. */
+const layout_principal_t *layout_principal (const layout_t *self, principal_kind_t kind, const char *name);
 const described_database_t *layout_database (const layout_t *self, const char *name);
 
 /* Returns the list of the replicas' endpoints. */
 const char *layout_endpoints (const layout_t *self, region_t *region);
 
 /* True for replicas, agents and hosts. */
-bool owner_is_in_cluster (const owner_t *self);
+bool principal_is_in_cluster (const layout_principal_t *self);
 
-/* True if the owner has a daemon that runs in this revision. */
-bool owner_is_daemon (const owner_t *self);
+/* True if the principal has a daemon that runs in this revision. */
+bool principal_is_daemon (const layout_principal_t *self);
 
 /* Returns the address as a URL has it: that of IPv6 is in brackets. */
-const char *owner_url_host (const owner_t *self, region_t *region);
-const char *owner_endpoint (const owner_t *self, region_t *region);
+const char *principal_url_host (const layout_principal_t *self, region_t *region);
+const char *principal_endpoint (const layout_principal_t *self, region_t *region);
 
 /* Returns the next name of a list, and advances *list.  NULL: the list has ended. */
 const char *names_next (const char **list, region_t *region);

@@ -22,7 +22,7 @@ typedef struct planner {
 static layout_t s_without_lists (const layout_t *layout)
 {
     layout_t copy = *layout;
-    copy.owners.n = copy.databases.n = 0;
+    copy.principals.n = copy.databases.n = 0;
     return copy;
 }
 
@@ -31,14 +31,14 @@ layout_t plan_verified (const layout_t *present, region_t *region)
     layout_t next = s_without_lists (present);
     next.is_verified = true;
     next.verified_replica_keys = present->replica_keys;
-    OWNERS_EACH (present, old) {
-        owner_t owner = *old;
-        owner.phase = OWNER_PRESENT;
-        owner.is_spare_known = true;
-        owner.former_key = "";
-        owner.keeps_former_key = owner.loses_database = owner.needs_restart = false;
-        if (old->phase != OWNER_LEAVING)
-            layout_add_owner (&next, &owner, region);
+    PRINCIPALS_EACH (present, old) {
+        layout_principal_t principal = *old;
+        principal.phase = PRINCIPAL_PRESENT;
+        principal.is_spare_known = true;
+        principal.former_key = "";
+        principal.keeps_former_key = principal.loses_database = principal.needs_restart = false;
+        if (old->phase != PRINCIPAL_LEAVING)
+            layout_add_principal (&next, &principal, region);
     }
     DATABASES_EACH (present, old) {
         described_database_t database = *old;
@@ -191,14 +191,14 @@ static const char *s_draw_key (region_t *region)
     return region_text (region, pair.secret_key);
 }
 
-/* True if the owner gets its spare key now.  One rollout restarts all pods of a StatefulSet, so their keys
- * change only when all their spare keys are known. */
-static bool s_gets_new_key (const planner_t *self, const owner_t *old)
+/* True if the principal gets its spare key now.  One rollout restarts all pods of a StatefulSet, so their
+ * keys change only when all their spare keys are known. */
+static bool s_gets_new_key (const planner_t *self, const layout_principal_t *old)
 {
-    const owner_t *wanted = layout_owner (self->wanted, old->kind, old->name);
+    const layout_principal_t *wanted = layout_principal (self->wanted, old->kind, old->name);
     if (!wanted || wanted->version == old->version)
         return false;
-    OWNERS_EACH (self->present, other) {
+    PRINCIPALS_EACH (self->present, other) {
         bool is_alike = other->kind == old->kind && strcmp (other->directory, old->directory) == 0;
         if (is_alike && !other->is_spare_known)
             return false;
@@ -206,23 +206,23 @@ static bool s_gets_new_key (const planner_t *self, const owner_t *old)
     return true;
 }
 
-/* A former key can leave the keyring at once if its owner gets the new files before the other daemons do.
+/* A former key can leave the keyring at once if its principal gets the new files before the other daemons do.
  * Programs always do.  Only one machine can be the first, and Helm gives all pods their files together. */
-static bool s_can_be_first (const planner_t *self, const owner_t *owner)
+static bool s_can_be_first (const planner_t *self, const layout_principal_t *principal)
 {
-    if (!owner_is_in_cluster (owner))
+    if (!principal_is_in_cluster (principal))
         return true;
     if (self->wanted->is_kubernetes)
         return false;
-    OWNERS_EACH (self->present, other) {
+    PRINCIPALS_EACH (self->present, other) {
         bool changes_key = *other->former_key || s_gets_new_key (self, other);
-        if (changes_key && strcmp (other->directory, owner->directory) != 0)
+        if (changes_key && strcmp (other->directory, principal->directory) != 0)
             return false;
     }
     return true;
 }
 
-/* --- owners -------------------------------------------------------------------------------------- */
+/* --- principals -------------------------------------------------------------------------------------- */
 
 static bool s_check_numbers (const layout_t *layout)
 {
@@ -235,61 +235,63 @@ static bool s_is_untried (const layout_t *layout)
     return layout->verified_replica_keys == 0;
 }
 
-static void s_plan_new (planner_t *self, owner_t owner)
+static void s_plan_new (planner_t *self, layout_principal_t principal)
 {
-    owner.key = s_draw_key (self->region);
-    owner.spare_key = s_draw_key (self->region);
-    if (owner.kind == OWNER_AGENT)
-        owner.databases = s_databases_of_agent (self, owner.name);
-    if (owner.kind == OWNER_REPLICA) {
-        owner.number = ++self->next->last_number;
-        owner.joins = self->present->revision > 0;
+    principal.key = s_draw_key (self->region);
+    principal.spare_key = s_draw_key (self->region);
+    if (principal.kind == PRINCIPAL_AGENT)
+        principal.databases = s_databases_of_agent (self, principal.name);
+    if (principal.kind == PRINCIPAL_REPLICA) {
+        principal.number = ++self->next->last_number;
+        principal.joins = self->present->revision > 0;
     }
-    layout_add_owner (self->next, &owner, self->region);
+    layout_add_principal (self->next, &principal, self->region);
 }
 
-static bool s_plan_staying (planner_t *self, const owner_t *old, const owner_t *wanted)
+static bool s_plan_staying (planner_t *self, const layout_principal_t *old, const layout_principal_t *wanted)
 {
     bool has_moved = strcmp (old->address, wanted->address) != 0 || old->port != wanted->port;
-    if (has_moved && old->kind != OWNER_HOST)
+    if (has_moved && old->kind != PRINCIPAL_HOST)
         return ctl_refuse (
             "the %s %s cannot move from %s. On machines, add a new host, and remove the old one",
-            owner_kind_names[old->kind], old->name, owner_endpoint (old, self->region));
-    if (!s_check_version (region_printf (self->region, "%s key", owner_kind_names[old->kind]), old->name,
+            principal_kind_names[old->kind], old->name, principal_endpoint (old, self->region));
+    if (!s_check_version (region_printf (self->region, "%s key", principal_kind_names[old->kind]), old->name,
                           old->version, wanted->version))
         return false;
-    owner_t owner = *old;
-    owner.address = wanted->address;
-    owner.port = wanted->port;
-    owner.attributes = wanted->attributes;
-    owner.databases = owner.kind == OWNER_AGENT ? s_databases_of_agent (self, owner.name) : wanted->databases;
-    owner.loses_database |= s_count (old->databases, owner.databases, false, self->region) > 0;
+    layout_principal_t principal = *old;
+    principal.address = wanted->address;
+    principal.port = wanted->port;
+    principal.attributes = wanted->attributes;
+    principal.databases =
+        principal.kind == PRINCIPAL_AGENT ? s_databases_of_agent (self, principal.name) : wanted->databases;
+    principal.loses_database |= s_count (old->databases, principal.databases, false, self->region) > 0;
     if (s_gets_new_key (self, old)) {
-        owner.version = wanted->version;
-        owner.former_key = old->key;
-        owner.keeps_former_key = !s_can_be_first (self, old);
-        owner.key = old->spare_key;
-        owner.spare_key = s_draw_key (self->region);
-        owner.is_spare_known = false;
+        principal.version = wanted->version;
+        principal.former_key = old->key;
+        principal.keeps_former_key = !s_can_be_first (self, old);
+        principal.key = old->spare_key;
+        principal.spare_key = s_draw_key (self->region);
+        principal.is_spare_known = false;
     }
-    layout_add_owner (self->next, &owner, self->region);
+    layout_add_principal (self->next, &principal, self->region);
     return true;
 }
 
-static bool s_plan_old (planner_t *self, const owner_t *old)
+static bool s_plan_old (planner_t *self, const layout_principal_t *old)
 {
-    bool has_left = old->phase == OWNER_LEAVING;
-    const owner_t *wanted = has_left ? NULL : layout_owner (self->wanted, old->kind, old->name);
+    bool has_left = old->phase == PRINCIPAL_LEAVING;
+    const layout_principal_t *wanted =
+        has_left ? NULL : layout_principal (self->wanted, old->kind, old->name);
     if (wanted)
         return s_plan_staying (self, old, wanted);
-    bool has_retiring = !has_left && old->kind == OWNER_AGENT && *s_databases_of_agent (self, old->name);
+    bool has_retiring = !has_left && old->kind == PRINCIPAL_AGENT && *s_databases_of_agent (self, old->name);
     if (!has_retiring) {
-        owner_t owner = *old;
-        owner.phase = OWNER_LEAVING;
-        layout_add_owner (self->next, &owner, self->region);
+        layout_principal_t principal = *old;
+        principal.phase = PRINCIPAL_LEAVING;
+        layout_add_principal (self->next, &principal, self->region);
         return true;
     }
-    if (!self->wanted->is_kubernetes && !layout_owner (self->wanted, OWNER_HOST, old->name))
+    if (!self->wanted->is_kubernetes && !layout_principal (self->wanted, PRINCIPAL_HOST, old->name))
         return ctl_refuse ("keep the host %s until the removal of its database is finished", old->name);
     return s_plan_staying (self, old, old);
 }
@@ -300,13 +302,13 @@ static bool s_keeps_majority (const planner_t *self)
 {
     unsigned n_replicas = 0, n_staying = 0;
     bool loses_one = false;
-    OWNERS_EACH (self->present, old) {
-        if (old->kind != OWNER_REPLICA || old->phase == OWNER_LEAVING)
+    PRINCIPALS_EACH (self->present, old) {
+        if (old->kind != PRINCIPAL_REPLICA || old->phase == PRINCIPAL_LEAVING)
             continue;
         n_replicas++;
-        bool is_member = old->phase == OWNER_PRESENT || !old->joins;
-        n_staying += is_member && layout_owner (self->wanted, OWNER_REPLICA, old->name);
-        loses_one |= is_member && !layout_owner (self->wanted, OWNER_REPLICA, old->name);
+        bool is_member = old->phase == PRINCIPAL_PRESENT || !old->joins;
+        n_staying += is_member && layout_principal (self->wanted, PRINCIPAL_REPLICA, old->name);
+        loses_one |= is_member && !layout_principal (self->wanted, PRINCIPAL_REPLICA, old->name);
     }
     return !loses_one || 2 * n_staying > n_replicas;
 }
@@ -331,29 +333,29 @@ bool plan_next (const layout_t *present, const layout_t *wanted, layout_t *next,
     next->is_kubernetes = wanted->is_kubernetes;
     if (!s_plan_databases (&self))
         return false;
-    OWNERS_EACH (present, old)
+    PRINCIPALS_EACH (present, old)
         if (!s_plan_old (&self, old))
             return false;
-    OWNERS_EACH (wanted, owner)
-        if (!layout_owner (present, owner->kind, owner->name))
-            s_plan_new (&self, *owner);
+    PRINCIPALS_EACH (wanted, principal)
+        if (!layout_principal (present, principal->kind, principal->name))
+            s_plan_new (&self, *principal);
     return s_check_numbers (next);
 }
 
 bool plan_renumber (layout_t *self, const char *name, bool is_member, region_t *region)
 {
     const layout_t present = *self;
-    const owner_t *lost = layout_owner (&present, OWNER_REPLICA, name);
-    owner_t successor = *lost, predecessor = *lost;
-    successor.phase = OWNER_NEW;
+    const layout_principal_t *lost = layout_principal (&present, PRINCIPAL_REPLICA, name);
+    layout_principal_t successor = *lost, predecessor = *lost;
+    successor.phase = PRINCIPAL_NEW;
     successor.number = ++self->last_number;
     successor.joins = true;
-    predecessor.phase = OWNER_LEAVING;
+    predecessor.phase = PRINCIPAL_LEAVING;
     predecessor.key = predecessor.spare_key = predecessor.former_key = ""; /* The successor has its keys. */
-    self->owners.n = 0;
-    OWNERS_EACH (&present, owner)
-        layout_add_owner (self, owner == lost ? &successor : owner, region);
+    self->principals.n = 0;
+    PRINCIPALS_EACH (&present, principal)
+        layout_add_principal (self, principal == lost ? &successor : principal, region);
     if (is_member)
-        layout_add_owner (self, &predecessor, region);
+        layout_add_principal (self, &predecessor, region);
     return s_check_numbers (self);
 }

@@ -33,26 +33,28 @@ typedef enum reader {
     FOR_TOOLS         /* also the old keys of daemons that may not have taken the revision yet */
 } reader_t;
 
-static void s_print_line (const rendering_t *self, FILE *out, const owner_t *owner, const char *secret)
+static void s_print_line (const rendering_t *self, FILE *out, const layout_principal_t *principal,
+                          const char *secret)
 {
     static const role_t roles[] = {
-        [OWNER_REPLICA] = ROLE_REPLICA,    [OWNER_AGENT] = ROLE_AGENT,       [OWNER_HOST] = ROLE_MONITOR,
-        [OWNER_APPLICATION] = ROLE_CLIENT, [OWNER_OPERATOR] = ROLE_OPERATOR, [OWNER_MONITOR] = ROLE_MONITOR};
+        [PRINCIPAL_REPLICA] = ROLE_REPLICA,   [PRINCIPAL_AGENT] = ROLE_AGENT,
+        [PRINCIPAL_HOST] = ROLE_MONITOR,      [PRINCIPAL_APPLICATION] = ROLE_CLIENT,
+        [PRINCIPAL_OPERATOR] = ROLE_OPERATOR, [PRINCIPAL_MONITOR] = ROLE_MONITOR};
     key_pair_t pair;
     if (!key_of_secret (secret, &pair))
         return;
-    fprintf (out, "%s %s ", pair.public_key, role_name (roles[owner->kind]));
-    if (owner->kind == OWNER_REPLICA)
-        fprintf (out, "%" PRIu64, owner->number);
+    fprintf (out, "%s %s ", pair.public_key, role_name (roles[principal->kind]));
+    if (principal->kind == PRINCIPAL_REPLICA)
+        fprintf (out, "%" PRIu64, principal->number);
     else
-        fputs (owner->name, out);
-    if (*owner->databases)
-        fprintf (out, " rm=%s", owner->databases);
-    if (owner->kind <= OWNER_AGENT)
-        fprintf (out, " at=%s", owner_endpoint (owner, self->region));
-    if (owner->kind == OWNER_HOST && owner->port)
+        fputs (principal->name, out);
+    if (*principal->databases)
+        fprintf (out, " rm=%s", principal->databases);
+    if (principal->kind <= PRINCIPAL_AGENT)
+        fprintf (out, " at=%s", principal_endpoint (principal, self->region));
+    if (principal->kind == PRINCIPAL_HOST && principal->port)
         fputs (" gates=1", out);
-    fprintf (out, "%s\n", owner->attributes);
+    fprintf (out, "%s\n", principal->attributes);
 }
 
 /* A process tries the lines of an endpoint from the last one to the first, so the key in use comes last. */
@@ -60,16 +62,16 @@ static const char *s_lines (const rendering_t *self, reader_t reader)
 {
     text_t text;
     FILE *out = text_open (&text);
-    OWNERS_EACH (self->layout, owner) {
-        bool lists_old_keys = reader == FOR_TOOLS && owner->kind <= OWNER_AGENT;
-        if (reader == FOR_APPLICATIONS && owner->kind != OWNER_REPLICA)
+    PRINCIPALS_EACH (self->layout, principal) {
+        bool lists_old_keys = reader == FOR_TOOLS && principal->kind <= PRINCIPAL_AGENT;
+        if (reader == FOR_APPLICATIONS && principal->kind != PRINCIPAL_REPLICA)
             continue;
-        if (owner->phase == OWNER_LEAVING && !lists_old_keys)
+        if (principal->phase == PRINCIPAL_LEAVING && !lists_old_keys)
             continue;
-        s_print_line (self, out, owner, owner->spare_key);
-        if (owner->keeps_former_key || lists_old_keys)
-            s_print_line (self, out, owner, owner->former_key);
-        s_print_line (self, out, owner, owner->key);
+        s_print_line (self, out, principal, principal->spare_key);
+        if (principal->keeps_former_key || lists_old_keys)
+            s_print_line (self, out, principal, principal->former_key);
+        s_print_line (self, out, principal, principal->key);
     }
     return text_keep (&text, self->region);
 }
@@ -84,11 +86,11 @@ static const char *s_keyring (const rendering_t *self, reader_t reader)
                           self->layout->revision, self->layout->digest, s_lines (self, reader));
 }
 
-static void s_put_key (rendering_t *self, const char *directory, const owner_t *owner)
+static void s_put_key (rendering_t *self, const char *directory, const layout_principal_t *principal)
 {
-    render_put (self, directory, region_printf (self->region, "%s.key", owner->stem),
+    render_put (self, directory, region_printf (self->region, "%s.key", principal->stem),
                 region_printf (self->region, "# The secret key of %s %s. Keep it secret.\n%s\n",
-                               owner_kind_names[owner->kind], owner->name, owner->key));
+                               principal_kind_names[principal->kind], principal->name, principal->key));
 }
 
 /* --- configurations ------------------------------------------------------------------------------ */
@@ -110,21 +112,23 @@ static void s_print_other_sections (const rendering_t *self, FILE *out, const ch
 }
 
 /* A daemon can listen only on an address, so with a host name it listens on all addresses. */
-static void s_print_access (const rendering_t *self, FILE *out, const char *daemon, const owner_t *owner)
+static void s_print_access (const rendering_t *self, FILE *out, const char *daemon,
+                            const layout_principal_t *principal)
 {
     struct in_addr unused;
-    bool is_address = strchr (owner->address, ':') || inet_pton (AF_INET, owner->address, &unused) == 1;
+    bool is_address =
+        strchr (principal->address, ':') || inet_pton (AF_INET, principal->address, &unused) == 1;
     fprintf (out, "    listen = tcp://%s:%" PRIu64 "\n",
-             is_address ? owner_url_host (owner, self->region) : "*", owner->port);
+             is_address ? principal_url_host (principal, self->region) : "*", principal->port);
     if (self->layout->is_kubernetes)
         fprintf (out, "    listen = ipc:///run/%s/socket\n    watch_keyring = 1\n", daemon);
-    fprintf (out, "    advertise = %s\n", owner_endpoint (owner, self->region));
-    fprintf (out, "    key = ${CONFIG_DIR}/%s.key\n    keyring = ${CONFIG_DIR}/keyring\n", owner->stem);
+    fprintf (out, "    advertise = %s\n", principal_endpoint (principal, self->region));
+    fprintf (out, "    key = ${CONFIG_DIR}/%s.key\n    keyring = ${CONFIG_DIR}/keyring\n", principal->stem);
 }
 
 /* In a pod, each number has its own directory.  So a new number begins with an empty log, and deletes
  * nothing. */
-static const char *s_log_directory (const rendering_t *self, const owner_t *replica)
+static const char *s_log_directory (const rendering_t *self, const layout_principal_t *replica)
 {
     if (self->layout->is_kubernetes)
         return region_printf (self->region, "/var/lib/txcoord/log-%" PRIu64, replica->number);
@@ -132,7 +136,7 @@ static const char *s_log_directory (const rendering_t *self, const owner_t *repl
     return *described ? described : "${CONFIG_DIR}/log";
 }
 
-static const char *s_replica (const rendering_t *self, const owner_t *replica)
+static const char *s_replica (const rendering_t *self, const layout_principal_t *replica)
 {
     text_t text;
     FILE *out = text_open (&text);
@@ -144,11 +148,11 @@ static const char *s_replica (const rendering_t *self, const owner_t *replica)
         if (database->phase != DATABASE_SERVED)
             fprintf (out, "    retired = %s\n", database->name);
     s_print_section (self, out, "txcoord", "group");
-    OWNERS_EACH (self->layout, member) {
-        bool is_listed = member->phase != OWNER_LEAVING && (member != replica || !replica->joins);
-        if (member->kind == OWNER_REPLICA && is_listed)
+    PRINCIPALS_EACH (self->layout, member) {
+        bool is_listed = member->phase != PRINCIPAL_LEAVING && (member != replica || !replica->joins);
+        if (member->kind == PRINCIPAL_REPLICA && is_listed)
             fprintf (out, "    member = \"%" PRIu64 " %s\"\n", member->number,
-                     owner_endpoint (member, self->region));
+                     principal_endpoint (member, self->region));
     }
     fprintf (out, "    join = %d\n    init = %d\n", replica->joins, self->layout->is_kubernetes);
     s_print_section (self, out, "txcoord", "log");
@@ -157,7 +161,7 @@ static const char *s_replica (const rendering_t *self, const owner_t *replica)
     return text_keep (&text, self->region);
 }
 
-static const char *s_agent (const rendering_t *self, const owner_t *agent)
+static const char *s_agent (const rendering_t *self, const layout_principal_t *agent)
 {
     text_t text;
     FILE *out = text_open (&text);
@@ -180,17 +184,17 @@ static const char *s_agent (const rendering_t *self, const owner_t *agent)
 
 /* A replica's number is left out.  It changes only after the replica has lost its log, and the other pods of
  * its StatefulSet must not restart then. */
-static const char *s_start_digest (const rendering_t *self, const owner_t *owner)
+static const char *s_start_digest (const rendering_t *self, const layout_principal_t *principal)
 {
     const char *settings = self->endpoints, *log = "";
-    if (owner->kind == OWNER_AGENT)
-        settings = s_agent (self, owner);
-    if (owner->kind == OWNER_REPLICA) {
+    if (principal->kind == PRINCIPAL_AGENT)
+        settings = s_agent (self, principal);
+    if (principal->kind == PRINCIPAL_REPLICA) {
         settings = description_settings (self->description, "txcoord", 0);
-        log = description_text (self->description, "hosts", owner->name, "log");
+        log = description_text (self->description, "hosts", principal->name, "log");
     }
-    const char *all = region_printf (self->region, "%s %s %s %s", owner->key,
-                                     owner_endpoint (owner, self->region), log, settings);
+    const char *all = region_printf (self->region, "%s %s %s %s", principal->key,
+                                     principal_endpoint (principal, self->region), log, settings);
     return region_printf (self->region, "%016" PRIx64, s_digest (all));
 }
 
@@ -198,12 +202,12 @@ static void s_update_start_digests (rendering_t *self)
 {
     const layout_t before = *self->layout;
     layout_t after = before;
-    after.owners.n = 0;
-    OWNERS_EACH (&before, old) {
-        owner_t owner = *old;
-        owner.start_digest = owner_is_daemon (old) ? s_start_digest (self, old) : "";
-        owner.needs_restart |= strcmp (owner.start_digest, old->start_digest) != 0;
-        layout_add_owner (&after, &owner, self->region);
+    after.principals.n = 0;
+    PRINCIPALS_EACH (&before, old) {
+        layout_principal_t principal = *old;
+        principal.start_digest = principal_is_daemon (old) ? s_start_digest (self, old) : "";
+        principal.needs_restart |= strcmp (principal.start_digest, old->start_digest) != 0;
+        layout_add_principal (&after, &principal, self->region);
     }
     *self->layout = after;
 }
@@ -226,35 +230,36 @@ static void s_put_passwords (rendering_t *self, const char *directory, const cha
     }
 }
 
-/* Gives a directory the owner's key, and a client.cfg that names it. */
-static void s_put_client (rendering_t *self, const char *directory, const owner_t *owner)
+/* Gives a directory the principal's key, and a client.cfg that names it. */
+static void s_put_client (rendering_t *self, const char *directory, const layout_principal_t *principal)
 {
-    s_put_key (self, directory, owner);
+    s_put_key (self, directory, principal);
     render_put (self, directory, "client.cfg",
                 region_printf (
                     self->region,
                     HEADING "coordinator = %s\nkeyring = ${CONFIG_DIR}/keyring\nkey = ${CONFIG_DIR}/%s.key\n",
-                    self->endpoints, owner->stem));
+                    self->endpoints, principal->stem));
 }
 
-static void s_put_daemon (rendering_t *self, const owner_t *owner)
+static void s_put_daemon (rendering_t *self, const layout_principal_t *principal)
 {
-    if (owner->kind == OWNER_HOST) {
-        s_put_client (self, owner->directory, owner);
+    if (principal->kind == PRINCIPAL_HOST) {
+        s_put_client (self, principal->directory, principal);
         return;
     }
-    s_put_key (self, owner->directory, owner);
-    render_put (self, owner->directory, region_printf (self->region, "%s.cfg", owner->stem),
-                owner->kind == OWNER_REPLICA ? s_replica (self, owner) : s_agent (self, owner));
+    s_put_key (self, principal->directory, principal);
+    render_put (self, principal->directory, region_printf (self->region, "%s.cfg", principal->stem),
+                principal->kind == PRINCIPAL_REPLICA ? s_replica (self, principal)
+                                                     : s_agent (self, principal));
     DATABASES_EACH (self->layout, database)
-        if (names_have (owner->databases, database->name))
-            s_put_passwords (self, owner->directory,
+        if (names_have (principal->databases, database->name))
+            s_put_passwords (self, principal->directory,
                              render_password_directory (self->layout, database->name, self->region),
                              database);
 
     /* Only pods can reach the daemons, so the operator runs txctl in a replica's pod. */
-    if (self->layout->is_kubernetes && owner->kind == OWNER_REPLICA)
-        s_put_client (self, owner->directory, layout_owner (self->layout, OWNER_OPERATOR, NULL));
+    if (self->layout->is_kubernetes && principal->kind == PRINCIPAL_REPLICA)
+        s_put_client (self, principal->directory, layout_principal (self->layout, PRINCIPAL_OPERATOR, NULL));
 }
 
 static uint64_t s_digest_daemons (const rendering_t *self)
@@ -263,9 +268,9 @@ static uint64_t s_digest_daemons (const rendering_t *self)
     FILE *out = text_open (&text);
     fputs (s_lines (self, FOR_DAEMONS), out);
     json_dumpf (self->directories, out, JSON_SORT_KEYS);
-    OWNERS_EACH (self->layout, owner)
-        if (owner_is_daemon (owner))
-            fputs (owner->start_digest, out);
+    PRINCIPALS_EACH (self->layout, principal)
+        if (principal_is_daemon (principal))
+            fputs (principal->start_digest, out);
     return s_digest (text_keep (&text, self->region));
 }
 
@@ -276,16 +281,16 @@ static void s_put_keyrings_and_programs (rendering_t *self)
     self->layout->keyring = s_digest (keyring);
     self->layout->replica_keys = s_digest (self->replica_keys);
     render_put (self, ".", "keyring", keyring);
-    OWNERS_EACH (self->layout, owner) {
-        if (owner->phase == OWNER_LEAVING)
+    PRINCIPALS_EACH (self->layout, principal) {
+        if (principal->phase == PRINCIPAL_LEAVING)
             continue;
-        if (owner_is_in_cluster (owner)) {
-            render_put (self, owner->directory, "keyring", keyring);
+        if (principal_is_in_cluster (principal)) {
+            render_put (self, principal->directory, "keyring", keyring);
             continue;
         }
-        render_put (self, owner->directory, "keyring",
-                    owner->kind == OWNER_APPLICATION ? self->replica_keys : for_tools);
-        s_put_client (self, owner->directory, owner);
+        render_put (self, principal->directory, "keyring",
+                    principal->kind == PRINCIPAL_APPLICATION ? self->replica_keys : for_tools);
+        s_put_client (self, principal->directory, principal);
     }
 }
 
@@ -297,9 +302,9 @@ rendering_t render (description_t *description, layout_t *layout)
                         .directories = json_object(),
                         .endpoints = layout_endpoints (layout, &description->region)};
     s_update_start_digests (&self);
-    OWNERS_EACH (layout, owner)
-        if (owner_is_in_cluster (owner) && owner->phase != OWNER_LEAVING)
-            s_put_daemon (&self, owner);
+    PRINCIPALS_EACH (layout, principal)
+        if (principal_is_in_cluster (principal) && principal->phase != PRINCIPAL_LEAVING)
+            s_put_daemon (&self, principal);
 
     uint64_t digest = s_digest_daemons (&self);
     if (digest != layout->digest) {

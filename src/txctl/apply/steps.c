@@ -19,52 +19,52 @@ typedef struct steps {
     const char *txctl; /* with the operator's key */
 } steps_t;
 
-static bool s_is_joining (const owner_t *owner)
+static bool s_is_joining (const layout_principal_t *principal)
 {
-    return owner->kind == OWNER_REPLICA && owner->phase == OWNER_NEW && owner->joins;
+    return principal->kind == PRINCIPAL_REPLICA && principal->phase == PRINCIPAL_NEW && principal->joins;
 }
 
-static bool s_is_leaving_replica (const owner_t *owner)
+static bool s_is_leaving_replica (const layout_principal_t *principal)
 {
-    return owner->kind == OWNER_REPLICA && owner->phase == OWNER_LEAVING;
+    return principal->kind == PRINCIPAL_REPLICA && principal->phase == PRINCIPAL_LEAVING;
 }
 
 /* Returns a replica that is a member before and after the change. */
-static const owner_t *s_steady_replica (const layout_t *layout)
+static const layout_principal_t *s_steady_replica (const layout_t *layout)
 {
-    OWNERS_EACH (layout, owner) {
-        bool is_steady = owner->phase != OWNER_LEAVING && !s_is_joining (owner);
-        if (owner->kind == OWNER_REPLICA && is_steady)
-            return owner;
+    PRINCIPALS_EACH (layout, principal) {
+        bool is_steady = principal->phase != PRINCIPAL_LEAVING && !s_is_joining (principal);
+        if (principal->kind == PRINCIPAL_REPLICA && is_steady)
+            return principal;
     }
-    return layout_owner (layout, OWNER_REPLICA, NULL);
+    return layout_principal (layout, PRINCIPAL_REPLICA, NULL);
 }
 
 /* --- what has changed ---------------------------------------------------------------------------- */
 
-static void s_print_key_change (const owner_t *owner, const layout_t *wanted)
+static void s_print_key_change (const layout_principal_t *principal, const layout_t *wanted)
 {
-    const char *kind = owner_kind_names[owner->kind];
-    const owner_t *described = layout_owner (wanted, owner->kind, owner->name);
-    if (owner->phase == OWNER_LEAVING) {
-        if (*owner->key)
-            printf ("- The key of the %s %s is revoked.\n", kind, owner->name);
+    const char *kind = principal_kind_names[principal->kind];
+    const layout_principal_t *described = layout_principal (wanted, principal->kind, principal->name);
+    if (principal->phase == PRINCIPAL_LEAVING) {
+        if (*principal->key)
+            printf ("- The key of the %s %s is revoked.\n", kind, principal->name);
         return;
     }
-    if (*owner->former_key)
-        printf ("- The %s %s gets a new key.%s\n", kind, owner->name,
-                owner->keeps_former_key
+    if (*principal->former_key)
+        printf ("- The %s %s gets a new key.%s\n", kind, principal->name,
+                principal->keeps_former_key
                     ? " The old one works until this revision is verified, and a second one is installed."
                     : "");
-    if (described && described->version != owner->version)
+    if (described && described->version != principal->version)
         printf ("- The %s %s cannot get the key number %" PRIu64 " before this revision is verified.\n", kind,
-                owner->name, described->version);
+                principal->name, described->version);
 }
 
 static void s_print_changes (const layout_t *layout, const layout_t *wanted)
 {
-    OWNERS_EACH (layout, owner)
-        s_print_key_change (owner, wanted);
+    PRINCIPALS_EACH (layout, principal)
+        s_print_key_change (principal, wanted);
     DATABASES_EACH (layout, database) {
         if (database->has_new_passwords && database->phase == DATABASE_SERVED)
             printf ("- The agents of %s get new passwords. The last step sets them in the database.\n",
@@ -80,13 +80,13 @@ static void s_print_changes (const layout_t *layout, const layout_t *wanted)
 static void s_print_programs_before (const steps_t *self)
 {
     bool replaces_replica_key = false;
-    OWNERS_EACH (self->layout, owner) {
-        if (!*owner->former_key || owner->phase == OWNER_LEAVING)
+    PRINCIPALS_EACH (self->layout, principal) {
+        if (!*principal->former_key || principal->phase == PRINCIPAL_LEAVING)
             continue;
-        replaces_replica_key |= owner->kind == OWNER_REPLICA;
-        if (!owner_is_in_cluster (owner))
+        replaces_replica_key |= principal->kind == PRINCIPAL_REPLICA;
+        if (!principal_is_in_cluster (principal))
             printf ("    # Give %s/%s to all who use this key, and restart their programs.\n",
-                    self->directory, owner->directory);
+                    self->directory, principal->directory);
     }
     if (replaces_replica_key)
         puts ("    # If a replica's key was replaced before, all applications must have got the keyring of "
@@ -96,16 +96,17 @@ static void s_print_programs_before (const steps_t *self)
 static void s_print_programs_after (const steps_t *self)
 {
     bool has_new_keyring = self->layout->replica_keys != self->layout->verified_replica_keys;
-    OWNERS_EACH (self->layout, owner) {
-        if (owner_is_in_cluster (owner))
+    PRINCIPALS_EACH (self->layout, principal) {
+        if (principal_is_in_cluster (principal))
             continue;
-        if (owner->phase == OWNER_NEW)
-            printf ("    # Give %s/%s to its %s.\n", self->directory, owner->directory,
-                    owner_kind_names[owner->kind]);
-        else if (owner->kind == OWNER_APPLICATION && owner->phase == OWNER_PRESENT && has_new_keyring)
+        if (principal->phase == PRINCIPAL_NEW)
+            printf ("    # Give %s/%s to its %s.\n", self->directory, principal->directory,
+                    principal_kind_names[principal->kind]);
+        else if (principal->kind == PRINCIPAL_APPLICATION && principal->phase == PRINCIPAL_PRESENT &&
+                 has_new_keyring)
             printf ("    # Update the keyring and the endpoints of the application from %s/%s. It needs no "
                     "restart.\n",
-                    self->directory, owner->directory);
+                    self->directory, principal->directory);
     }
 }
 
@@ -114,14 +115,14 @@ static void s_print_programs_after (const steps_t *self)
 static void s_print_removals (const steps_t *self)
 {
     bool is_first = true;
-    OWNERS_EACH (self->layout, owner) {
-        if (!s_is_leaving_replica (owner))
+    PRINCIPALS_EACH (self->layout, principal) {
+        if (!s_is_leaving_replica (principal))
             continue;
         if (is_first) /* The leader cannot be removed. */
             printf ("    %s leader transfer %" PRIu64 "\n", self->txctl,
                     s_steady_replica (self->layout)->number);
         is_first = false;
-        printf ("    %s member remove %" PRIu64 " --if-needed --yes\n", self->txctl, owner->number);
+        printf ("    %s member remove %" PRIu64 " --if-needed --yes\n", self->txctl, principal->number);
     }
 }
 
@@ -129,8 +130,8 @@ static void s_print_removals (const steps_t *self)
 static void s_print_additions (const steps_t *self)
 {
     for (uint64_t number = 1; number <= self->layout->last_number; number++)
-        OWNERS_EACH (self->layout, owner)
-            if (s_is_joining (owner) && owner->number == number)
+        PRINCIPALS_EACH (self->layout, principal)
+            if (s_is_joining (principal) && principal->number == number)
                 printf ("    %s member add %" PRIu64 " --if-needed --timeout 10m\n", self->txctl, number);
 }
 
@@ -140,32 +141,33 @@ static void s_print_additions (const steps_t *self)
  * when they accept it. */
 typedef enum turn { TURN_NEW_KEY, TURN_LOSS, TURN_OTHER, TURN_NEW_DAEMON, TURNS } turn_t;
 
-static turn_t s_turn (const layout_t *layout, const owner_t *host)
+static turn_t s_turn (const layout_t *layout, const layout_principal_t *host)
 {
     turn_t turn = TURN_OTHER;
-    OWNERS_EACH (layout, owner) {
-        if (strcmp (owner->directory, host->directory) != 0)
+    PRINCIPALS_EACH (layout, principal) {
+        if (strcmp (principal->directory, host->directory) != 0)
             continue;
-        if (*owner->former_key && !owner->keeps_former_key)
+        if (*principal->former_key && !principal->keeps_former_key)
             return TURN_NEW_KEY;
-        if (owner->phase == OWNER_LEAVING || owner->loses_database)
+        if (principal->phase == PRINCIPAL_LEAVING || principal->loses_database)
             turn = TURN_LOSS;
-        else if (owner->phase == OWNER_NEW && turn == TURN_OTHER)
+        else if (principal->phase == PRINCIPAL_NEW && turn == TURN_OTHER)
             turn = TURN_NEW_DAEMON;
     }
     return turn;
 }
 
-static void s_print_changed_daemons (const steps_t *self, owner_kind_t kind, bool will_run)
+static void s_print_changed_daemons (const steps_t *self, principal_kind_t kind, bool will_run)
 {
     const char *hosts = "";
-    OWNERS_EACH (self->layout, owner) {
-        bool has_changed = owner->needs_restart || (owner->phase == OWNER_NEW && owner_is_daemon (owner));
-        if (owner->kind == kind && has_changed && owner_is_daemon (owner) == will_run)
-            hosts = region_printf (self->region, "%s%s%s", hosts, *hosts ? ", " : "", owner->directory);
+    PRINCIPALS_EACH (self->layout, principal) {
+        bool has_changed = principal->needs_restart ||
+                           (principal->phase == PRINCIPAL_NEW && principal_is_daemon (principal));
+        if (principal->kind == kind && has_changed && principal_is_daemon (principal) == will_run)
+            hosts = region_printf (self->region, "%s%s%s", hosts, *hosts ? ", " : "", principal->directory);
     }
     if (*hosts)
-        printf ("- %s must be %s on %s.\n", owner_programs[kind],
+        printf ("- %s must be %s on %s.\n", principal_programs[kind],
                 will_run ? "started or restarted" : "stopped", hosts);
 }
 
@@ -173,19 +175,19 @@ static void s_print_changed_daemons (const steps_t *self, owner_kind_t kind, boo
  * these scripts. */
 static void s_print_daemon_changes (const steps_t *self)
 {
-    for (owner_kind_t kind = OWNER_REPLICA; kind <= OWNER_HOST; kind++) {
+    for (principal_kind_t kind = PRINCIPAL_REPLICA; kind <= PRINCIPAL_HOST; kind++) {
         s_print_changed_daemons (self, kind, false);
         s_print_changed_daemons (self, kind, true);
     }
 }
 
-static void s_print_stop (const steps_t *self, const owner_t *host)
+static void s_print_stop (const steps_t *self, const layout_principal_t *host)
 {
     const char *units = "";
-    OWNERS_EACH (self->layout, owner) {
-        bool has_run = owner->port && owner->phase == OWNER_LEAVING;
-        if (has_run && strcmp (owner->directory, host->directory) == 0)
-            units = region_printf (self->region, "%s %s", units, owner_programs[owner->kind]);
+    PRINCIPALS_EACH (self->layout, principal) {
+        bool has_run = principal->port && principal->phase == PRINCIPAL_LEAVING;
+        if (has_run && strcmp (principal->directory, host->directory) == 0)
+            units = region_printf (self->region, "%s %s", units, principal_programs[principal->kind]);
     }
     if (*units)
         printf ("    ssh root@%s systemctl disable --now%s    # unless the machine is gone\n", host->address,
@@ -195,15 +197,16 @@ static void s_print_stop (const steps_t *self, const owner_t *host)
 static void s_print_machines (const steps_t *self)
 {
     for (turn_t turn = 0; turn < TURNS; turn++)
-        OWNERS_EACH (self->layout, host) {
-            if (host->kind != OWNER_HOST || s_turn (self->layout, host) != turn)
+        PRINCIPALS_EACH (self->layout, host) {
+            if (host->kind != PRINCIPAL_HOST || s_turn (self->layout, host) != turn)
                 continue;
-            const owner_t *replica = layout_owner (self->layout, OWNER_REPLICA, host->name);
-            if (host->phase == OWNER_LEAVING)
+            const layout_principal_t *replica =
+                layout_principal (self->layout, PRINCIPAL_REPLICA, host->name);
+            if (host->phase == PRINCIPAL_LEAVING)
                 s_print_stop (self, host);
             else
                 printf ("    ssh root@%s sh%s <%s/%s/install\n", host->address,
-                        replica && replica->phase == OWNER_NEW ? " -s init" : "", self->directory,
+                        replica && replica->phase == PRINCIPAL_NEW ? " -s init" : "", self->directory,
                         host->directory);
         }
 }
@@ -213,18 +216,18 @@ static void s_print_machines (const steps_t *self)
 static void s_print_helm (const steps_t *self)
 {
     bool has_joining = false; /* Such a pod is not ready before it is a member. */
-    OWNERS_EACH (self->layout, owner)
-        has_joining |= s_is_joining (owner);
+    PRINCIPALS_EACH (self->layout, principal)
+        has_joining |= s_is_joining (principal);
     printf ("    helm upgrade --install %s %s --namespace %s --create-namespace \\\n"
             "        --values %s/values.json --values %s/secrets.json%s\n",
             config_string (self->config, "kubernetes/name"), config_string (self->config, "kubernetes/helm"),
             config_string (self->config, "kubernetes/namespace"), self->directory, self->directory,
             has_joining ? "" : " --wait --timeout 10m");
-    OWNERS_EACH (self->layout, owner) {
-        if (!s_is_leaving_replica (owner))
+    PRINCIPALS_EACH (self->layout, principal) {
+        if (!s_is_leaving_replica (principal))
             continue;
-        bool has_successor = layout_owner (self->layout, OWNER_REPLICA, owner->name) != NULL;
-        printf ("    %s delete %s%s\n", self->kubectl, has_successor ? "pod " : "pvc data-", owner->stem);
+        bool has_successor = layout_principal (self->layout, PRINCIPAL_REPLICA, principal->name) != NULL;
+        printf ("    %s delete %s%s\n", self->kubectl, has_successor ? "pod " : "pvc data-", principal->stem);
     }
 }
 
@@ -240,7 +243,7 @@ void steps_print (description_t *description, const layout_t *layout, const char
             region_printf (region, "%s exec %s -- txctl", self.kubectl, s_steady_replica (layout)->stem);
     else
         self.txctl = region_printf (region, "TXCOORD_CONFIG=%s/%s/client.cfg txctl", word,
-                                    layout_owner (layout, OWNER_OPERATOR, NULL)->directory);
+                                    layout_principal (layout, PRINCIPAL_OPERATOR, NULL)->directory);
 
     s_print_changes (layout, &description->wanted);
     if (layout->revision > 1 && !layout->is_kubernetes)

@@ -73,7 +73,7 @@ char *store_use_operator (store_t *self)
     errinfo_t error;
     unsetenv ("TXCOORD_KEY");
     unsetenv ("TXCOORD_KEYRING");
-    const char *directory = layout_owner (&self->layout, OWNER_OPERATOR, NULL)->directory;
+    const char *directory = layout_principal (&self->layout, PRINCIPAL_OPERATOR, NULL)->directory;
     setenv ("TXCOORD_CONFIG", files_path (&self->files, directory, TOOL_CONFIG_FILE), 1);
     char *endpoints = tool_endpoint_keys (&error) == TXC_OK ? tool_endpoint_choose (NULL, &error) : NULL;
     if (!endpoints)

@@ -201,7 +201,7 @@ static void s_agent_step (world_t *self, agent_event_t event)
 
 /* --- the application ------------------------------------------------------------------ */
 
-static uint64_t s_session_step_of (world_t *self, session_t *session, session_event_t event)
+static uint64_t s_session_step_of (world_t *self, client_t *session, client_event_t event)
 {
     update_t update;
     uint64_t tx = 0;
@@ -209,7 +209,7 @@ static uint64_t s_session_step_of (world_t *self, session_t *session, session_ev
         return 0;
     update_init (&update);
     event.now_ms = self->now_ms;
-    session_step (session, &event, &tx, &update);
+    client_step (session, &event, &tx, &update);
     self->other_speaks = session == self->other;
     for (uint32_t i = 0; i < update.n_messages; i++)
         s_post (self, update.messages[i].route == 0 ? 'L' : 'A', &update.messages[i]);
@@ -226,12 +226,12 @@ static uint64_t s_session_step_of (world_t *self, session_t *session, session_ev
     return tx;
 }
 
-static uint64_t s_session_step (world_t *self, session_event_t event)
+static uint64_t s_session_step (world_t *self, client_event_t event)
 {
     return s_session_step_of (self, self->session, event);
 }
 
-uint64_t world_do (world_t *self, session_event_t event)
+uint64_t world_do (world_t *self, client_event_t event)
 {
     event.operation = ++self->operation;
     self->codes[event.operation] = TXC_PENDING;
@@ -242,14 +242,14 @@ uint64_t world_do (world_t *self, session_event_t event)
 
 uint64_t world_begin (world_t *self)
 {
-    return world_do (self, (session_event_t){.op = OP_BEGIN, .timeout_ms = 5000});
+    return world_do (self, (client_event_t){.op = OP_BEGIN, .timeout_ms = 5000});
 }
 
 int world_exec (world_t *self, uint64_t tx, const char *rm, uint32_t flags)
 {
     blob_t *body = blob_new ("x", 1);
     uint64_t operation =
-        world_do (self, (session_event_t){.op = OP_EXEC, .tx = tx, .rm = rm, .flags = flags, .body = body});
+        world_do (self, (client_event_t){.op = OP_EXEC, .tx = tx, .rm = rm, .flags = flags, .body = body});
     blob_destroy (&body);
     if (self->codes[operation] == TXC_PENDING)
         world_pass (self, 1000); /* an agent that is not ready asks to come again */
@@ -258,22 +258,22 @@ int world_exec (world_t *self, uint64_t tx, const char *rm, uint32_t flags)
 
 int world_commit (world_t *self, uint64_t tx)
 {
-    return self->codes[world_do (self, (session_event_t){.op = OP_COMMIT, .tx = tx})];
+    return self->codes[world_do (self, (client_event_t){.op = OP_COMMIT, .tx = tx})];
 }
 
-int world_code (world_t *self, session_event_t event)
+int world_code (world_t *self, client_event_t event)
 {
     return self->codes[world_do (self, event)];
 }
 
 gtrid_t world_gtrid (const world_t *self, uint64_t tx)
 {
-    return session_gtrid (self->session, tx);
+    return client_gtrid (self->session, tx);
 }
 
 /* --- another process -------------------------------------------------------------------- */
 
-static int s_do_other (world_t *self, session_event_t event)
+static int s_do_other (world_t *self, client_event_t event)
 {
     event.operation = ++self->operation;
     self->codes[event.operation] = TXC_PENDING;
@@ -288,16 +288,16 @@ static int s_do_other (world_t *self, session_event_t event)
 int world_ask (world_t *self, const gtrid_t *gtrid)
 {
     if (!self->other) {
-        self->other = session_new (&(session_config_t){.nonce = 0x07e4, .seed = 9});
-        int rc = s_do_other (self, (session_event_t){.op = OP_OPEN});
+        self->other = client_new (&(client_config_t){.nonce = 0x07e4, .seed = 9});
+        int rc = s_do_other (self, (client_event_t){.op = OP_OPEN});
         ASSERT (rc == TXC_OK);
     }
-    return s_do_other (self, (session_event_t){.op = OP_OUTCOME, .gtrid = *gtrid});
+    return s_do_other (self, (client_event_t){.op = OP_OUTCOME, .gtrid = *gtrid});
 }
 
 void world_kill_session (world_t *self)
 {
-    session_destroy (&self->session);
+    client_destroy (&self->session);
 }
 
 /* --- the world ---------------------------------------------------------------------------- */
@@ -316,7 +316,7 @@ static void s_deliver (world_t *self, world_mail_t *mail)
         s_agent_step (self, (agent_event_t){.type = AGENT_MESSAGE, .message = mail->message});
     else
         s_session_step_of (self, mail->to == 'C' ? self->session : self->other,
-                           (session_event_t){.op = OP_MESSAGE, .message = mail->message});
+                           (client_event_t){.op = OP_MESSAGE, .message = mail->message});
     msg_destroy (&mail->message);
     free (mail);
 }
@@ -364,9 +364,9 @@ void world_agent_event (world_t *self, agent_event_t event)
     world_run (self);
 }
 
-static uint64_t s_next_ms (const session_t *session)
+static uint64_t s_next_ms (const client_t *session)
 {
-    return session ? session_next_ms (session) : UINT64_MAX;
+    return session ? client_next_ms (session) : UINT64_MAX;
 }
 
 void world_pass (world_t *self, uint64_t ms)
@@ -381,8 +381,8 @@ void world_pass (world_t *self, uint64_t ms)
         self->now_ms = next > self->now_ms ? next : self->now_ms + 1;
         s_replica_step (self, (event_t){.type = EVENT_TICK});
         s_agent_step (self, (agent_event_t){.type = AGENT_TICK});
-        s_session_step (self, (session_event_t){.op = OP_TICK});
-        s_session_step_of (self, self->other, (session_event_t){.op = OP_TICK});
+        s_session_step (self, (client_event_t){.op = OP_TICK});
+        s_session_step_of (self, self->other, (client_event_t){.op = OP_TICK});
         world_run (self);
     }
 }
@@ -426,13 +426,13 @@ static void s_open (world_t *self, const replica_config_t *limits, unsigned last
     for (unsigned i = 0; i < WORLD_RMS; i++)
         self->db[i] = (db_t){.identity = 0xdb0 + i, .markers = true, .last_resource = last >> i & 1};
     s_agent_new (self, 0xabcd);
-    session_config_t session = {.nonce = 0x5e55, .seed = 5};
-    self->session = session_new (&session);
+    client_config_t session = {.nonce = 0x5e55, .seed = 5};
+    self->session = client_new (&session);
     s_replica_new (self);
     s_agent_step (self, (agent_event_t){.type = AGENT_START});
     world_run (self);
     world_pass (self, 1500);
-    uint64_t operation = world_do (self, (session_event_t){.op = OP_OPEN});
+    uint64_t operation = world_do (self, (client_event_t){.op = OP_OPEN});
     ASSERT (self->codes[operation] == TXC_OK);
     self->trace[0] = '\0';
 }
@@ -454,8 +454,8 @@ void world_open_last (world_t *self, unsigned last)
 
 void world_close (world_t *self)
 {
-    session_destroy (&self->session);
-    session_destroy (&self->other);
+    client_destroy (&self->session);
+    client_destroy (&self->other);
     agent_destroy (&self->agent);
     blob_destroy (&self->held.body);
     replica_destroy (&self->replica);

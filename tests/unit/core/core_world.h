@@ -25,8 +25,8 @@ typedef struct world {
     uint64_t now_ms;
     replica_t *replica;
     agent_t *agent;
-    session_t *session;
-    session_t *other; /* of another process; world_ask opens it */
+    client_t *session;
+    client_t *other; /* of another process; world_ask opens it */
     bool other_speaks;
     world_mail_t *queue[WORLD_QUEUE];
     unsigned head, tail;
@@ -72,7 +72,7 @@ void world_run (world_t *self);
 void world_pass (world_t *self, uint64_t ms);
 
 /* An operation of the application; runs the world and returns the operation's number. */
-uint64_t world_do (world_t *self, session_event_t event);
+uint64_t world_do (world_t *self, client_event_t event);
 uint64_t world_begin (world_t *self);
 int world_exec (world_t *self, uint64_t tx, const char *rm, uint32_t flags);
 int world_commit (world_t *self, uint64_t tx);
@@ -84,7 +84,7 @@ uint64_t world_transfer (world_t *self);
 unsigned world_count (const world_t *self, const char *word);
 
 /* The code with which an operation completed, TXC_PENDING if it has not. */
-int world_code (world_t *self, session_event_t event);
+int world_code (world_t *self, client_event_t event);
 
 /* Returns the result of txc_client_outcome in a second application process. */
 int world_ask (world_t *self, const gtrid_t *gtrid);

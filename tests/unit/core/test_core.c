@@ -56,7 +56,7 @@ static void one_branch_goes_on_record_if_the_application_says_so (void **state)
 {
     world_t *world = *state;
     uint64_t tx =
-        world_do (world, (session_event_t){.op = OP_BEGIN, .timeout_ms = 5000, .flags = FLAG_RECORDED});
+        world_do (world, (client_event_t){.op = OP_BEGIN, .timeout_ms = 5000, .flags = FLAG_RECORDED});
     assert_int_equal (world_exec (world, tx, "bank_pg", 0), TXC_OK);
     world->trace[0] = '\0';
     assert_int_equal (world_commit (world, tx), TXC_OK);
@@ -211,7 +211,7 @@ static void heuristic_end_is_released_although_an_answer_was_lost (void **state)
     world->db[1].markers = false;
     world_restart_agent (world);
     world_pass (world, 3000);
-    assert_int_not_equal (world_do (world, (session_event_t){.op = OP_BEGIN, .timeout_ms = 3600000}), 0);
+    assert_int_not_equal (world_do (world, (client_event_t){.op = OP_BEGIN, .timeout_ms = 3600000}), 0);
     uint64_t tx = world_transfer (world);
     branch_id_t id = {world_gtrid (world, tx), world->last[MSG_EXEC_REPLY].token, 1};
     world->status[WORK_PREPARE][0] = WORLD_HOLD;
@@ -233,7 +233,7 @@ static void cause_of_a_slow_commit_reaches_the_application (void **state)
     rm_entry_t entries[WORLD_RMS];
     uint64_t tx = world_transfer (world);
     world->status[WORK_COMMIT][1] = WORLD_HOLD;
-    uint64_t commit = world_do (world, (session_event_t){.op = OP_COMMIT, .tx = tx, .timeout_ms = 12000});
+    uint64_t commit = world_do (world, (client_event_t){.op = OP_COMMIT, .tx = tx, .timeout_ms = 12000});
     world_pass (world, 13000);
     assert_int_equal (replica_directory (world->replica, entries, WORLD_RMS), WORLD_RMS);
     assert_string_equal (entries[0].last_error, "");

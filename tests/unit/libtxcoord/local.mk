@@ -12,14 +12,14 @@ dist_check_SCRIPTS += tests/unit/libtxcoord/test_client_symbols
 client_patience = tests/lib/patience.c tests/lib/patience.h
 
 tests_unit_libtxcoord_test_client_api_SOURCES = tests/unit/libtxcoord/test_client_api.c $(client_patience)
-tests_unit_libtxcoord_test_client_api_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=session_new
+tests_unit_libtxcoord_test_client_api_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=client_new
 tests_unit_libtxcoord_test_client_api_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/tests/lib
 tests_unit_libtxcoord_test_client_api_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 tests_unit_libtxcoord_test_client_api_LDADD = tests/lib/libfakepeer.la src/libtxcoord/libclient.la src/net/libnet.la \
 	src/wire/libwire.la $(CMOCKA_LIBS)
 
 tests_unit_libtxcoord_test_client_batch_SOURCES = tests/unit/libtxcoord/test_client_batch.c $(client_patience)
-tests_unit_libtxcoord_test_client_batch_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=session_new
+tests_unit_libtxcoord_test_client_batch_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=client_new
 tests_unit_libtxcoord_test_client_batch_CPPFLAGS = $(tests_unit_libtxcoord_test_client_api_CPPFLAGS)
 tests_unit_libtxcoord_test_client_batch_CFLAGS = $(tests_unit_libtxcoord_test_client_api_CFLAGS)
 tests_unit_libtxcoord_test_client_batch_LDADD = $(tests_unit_libtxcoord_test_client_api_LDADD)
@@ -50,14 +50,14 @@ tests_unit_libtxcoord_test_client_loop_LDADD = src/libtxcoord/libclient.la src/c
 	$(CMOCKA_LIBS)
 
 tests_unit_libtxcoord_test_client_fork_SOURCES = tests/unit/libtxcoord/test_client_fork.c $(client_patience)
-tests_unit_libtxcoord_test_client_fork_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=session_new
+tests_unit_libtxcoord_test_client_fork_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=client_new
 tests_unit_libtxcoord_test_client_fork_CPPFLAGS = $(AM_CPPFLAGS) -I$(top_srcdir)/tests/lib
 tests_unit_libtxcoord_test_client_fork_CFLAGS = $(AM_CFLAGS) $(CMOCKA_CFLAGS)
 tests_unit_libtxcoord_test_client_fork_LDADD = tests/lib/libfakepeer.la src/libtxcoord/libclient.la src/net/libnet.la \
 	src/wire/libwire.la $(CMOCKA_LIBS)
 
 tests_unit_libtxcoord_test_client_leader_SOURCES = tests/unit/libtxcoord/test_client_leader.c $(client_patience)
-tests_unit_libtxcoord_test_client_leader_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=session_new
+tests_unit_libtxcoord_test_client_leader_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=client_new
 tests_unit_libtxcoord_test_client_leader_CPPFLAGS = $(tests_unit_libtxcoord_test_client_api_CPPFLAGS)
 tests_unit_libtxcoord_test_client_leader_CFLAGS = $(tests_unit_libtxcoord_test_client_api_CFLAGS)
 tests_unit_libtxcoord_test_client_leader_LDADD = $(tests_unit_libtxcoord_test_client_api_LDADD)

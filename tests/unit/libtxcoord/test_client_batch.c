@@ -304,14 +304,14 @@ static void s_take_turn (turn_t *self, const txc_tx_options_t *options, uint32_t
     *self = (turn_t){{.state = SHOT_RUNS, .batch = s_member()}, client_engine (s_client)};
     self->shot.batch.options = options;
     s_lock (self)->patience_ms = patience;
-    batches_arrive (&self->engine->shots.batches, &self->shot.batch, runner_now_ms());
+    batches_arrive (&self->engine->shots.batches, &self->shot.batch, shell_now_ms());
     s_unlock (self);
 }
 
 /* Returns the member that leads now, or NULL. */
 static batch_call_t *s_drop_turn (turn_t *self)
 {
-    batch_call_t *next = batches_pass (s_lock (self), &self->shot.batch, runner_now_ms());
+    batch_call_t *next = batches_pass (s_lock (self), &self->shot.batch, shell_now_ms());
     if (next)
         loop_wake (&self->engine->loop, CONTAINER (next, shot_t, batch)->owner->waiter);
     s_unlock (self);

@@ -241,31 +241,31 @@ static void calls_are_made_when_needed_and_given_up_when_not (void **state)
 {
     (void) state;
     net_t *net = net_new (NULL);
-    calls_t calls = {0};
-    uint64_t a = calls_route (&calls, net, "ipc:///nowhere/a"), b;
+    replica_links_t calls = {0};
+    uint64_t a = replica_links_route (&calls, net, "ipc:///nowhere/a"), b;
     assert_true (a != 0);
-    assert_true (calls_route (&calls, net, "ipc:///nowhere/a") == a);
+    assert_true (replica_links_route (&calls, net, "ipc:///nowhere/a") == a);
     unsigned version = calls.version;
-    b = calls_route (&calls, net, "ipc:///nowhere/b");
+    b = replica_links_route (&calls, net, "ipc:///nowhere/b");
     assert_true (b != 0 && b != a && calls.version != version);
     assert_int_equal (s_routes (net), 2);
-    assert_true (calls_route (&calls, net, "nonsense") == 0);
+    assert_true (replica_links_route (&calls, net, "nonsense") == 0);
     static const char *const both[] = {"ipc:///nowhere/b", "ipc:///nowhere/a", NULL};
     version = calls.version;
-    calls_close_others (&calls, net, s_nth, both);
+    replica_links_close_others (&calls, net, s_nth, both);
     assert_int_equal (calls.version, version);
-    calls_close_others (&calls, net, s_nth, both + 1);
+    replica_links_close_others (&calls, net, s_nth, both + 1);
     assert_int_equal (s_routes (net), 1);
-    assert_string_equal (calls_endpoint (&calls, a), "ipc:///nowhere/a");
-    assert_null (calls_endpoint (&calls, b));
+    assert_string_equal (replica_links_endpoint (&calls, a), "ipc:///nowhere/a");
+    assert_null (replica_links_endpoint (&calls, b));
     assert_int_not_equal (calls.version, version);
-    assert_true (calls_route (&calls, net, "ipc:///nowhere/b") != b);
+    assert_true (replica_links_route (&calls, net, "ipc:///nowhere/b") != b);
     char endpoint[64];
-    for (int i = 0; i < CALLS_MAX - 2; i++) {
+    for (int i = 0; i < REPLICA_LINKS_MAX - 2; i++) {
         snprintf (endpoint, sizeof endpoint, "ipc:///nowhere/%d", i);
-        assert_true (calls_route (&calls, net, endpoint) != 0);
+        assert_true (replica_links_route (&calls, net, endpoint) != 0);
     }
-    assert_true (calls_route (&calls, net, "ipc:///nowhere/more") == 0);
+    assert_true (replica_links_route (&calls, net, "ipc:///nowhere/more") == 0);
     net_destroy (&net);
 }
 
@@ -275,7 +275,7 @@ static void lists_are_taken_apart (void **state)
     static char endpoints[REPLICAS_MAX][ENDPOINT_MAX + 1];
     uint32_t n;
     errinfo_t error;
-    assert_int_equal (calls_parse (" tcp://a:1 ,tcp://b:2", endpoints, &n, &error), TXC_OK);
+    assert_int_equal (replica_links_parse (" tcp://a:1 ,tcp://b:2", endpoints, &n, &error), TXC_OK);
     assert_int_equal (n, 2);
     assert_string_equal (endpoints[0], "tcp://a:1");
     assert_string_equal (endpoints[1], "tcp://b:2");
@@ -288,7 +288,7 @@ static void lists_are_taken_apart (void **state)
         "ipc:///1,ipc:///2,ipc:///3,ipc:///4,ipc:///5,ipc:///6,ipc:///7,ipc:///8"};
     for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++) {
         error.text[0] = '\0';
-        assert_true (calls_parse (wrong[i], endpoints, &n, &error) < 0);
+        assert_true (replica_links_parse (wrong[i], endpoints, &n, &error) < 0);
         assert_true (error.text[0] != '\0');
     }
 }

@@ -119,7 +119,7 @@ void link_visit_refusals (link_t *self, link_refusal_fn *visit, void *arg)
     (void) self, (void) visit, (void) arg;
 }
 
-void link_close_others (link_t *self, const session_t *session)
+void link_close_others (link_t *self, const client_t *session)
 {
     (void) self, (void) session;
 }
@@ -202,19 +202,19 @@ unsigned link_version (const link_t *self)
 
 /* --- a session that asks the peer once for every call --------------------------------- */
 
-struct session {
+struct client {
     uint64_t tick_ms, next_ms;
     uint64_t timed; /* a call that the next tick completes */
     int ticks;
 };
 
-void session_destroy (session_t **self_p)
+void client_destroy (client_t **self_p)
 {
     free (*self_p);
     *self_p = NULL;
 }
 
-int session_step (session_t *self, const session_event_t *event, uint64_t *tx, update_t *update)
+int client_step (client_t *self, const client_event_t *event, uint64_t *tx, update_t *update)
 {
     (void) tx;
     switch (event->op) {
@@ -244,24 +244,24 @@ int session_step (session_t *self, const session_event_t *event, uint64_t *tx, u
     return TXC_OK;
 }
 
-uint64_t session_next_ms (const session_t *self)
+uint64_t client_next_ms (const client_t *self)
 {
     return self->next_ms;
 }
 
-const char *session_endpoint (const session_t *self, uint64_t route)
+const char *client_endpoint (const client_t *self, uint64_t route)
 {
     (void) self, (void) route;
     return NULL;
 }
 
-void session_status (const session_t *self, session_status_t *status)
+void client_status (const client_t *self, client_status_t *status)
 {
     (void) self;
-    *status = (session_status_t){0};
+    *status = (client_status_t){0};
 }
 
-const char *session_leader (const session_t *self)
+const char *client_leader (const client_t *self)
 {
     (void) self;
     return "";
@@ -271,14 +271,14 @@ const char *session_leader (const session_t *self)
 
 static loop_t s_loop;
 static link_t *s_link;
-static session_t *s_session;
+static client_t *s_session;
 
 static void s_start (uint64_t tick_ms)
 {
     s_link = s_link_new();
     s_session = mem_calloc (1, sizeof *s_session);
     s_session->tick_ms = tick_ms;
-    s_session->next_ms = tick_ms ? runner_now_ms() + tick_ms : UINT64_MAX;
+    s_session->next_ms = tick_ms ? shell_now_ms() + tick_ms : UINT64_MAX;
     errinfo_t error;
     assert_int_equal (loop_init (&s_loop, s_session, s_link, &error), TXC_OK);
 }
@@ -290,8 +290,8 @@ static void s_stop (void)
 
 static int s_run (op_t op)
 {
-    session_call_t call;
-    session_event_t event = {.op = (uint8_t) op};
+    client_call_t call;
+    client_event_t event = {.op = (uint8_t) op};
     loop_run (&s_loop, &event, &call, NULL);
     int rc = call.done ? call.code : TXC_PENDING;
     return rc;
@@ -305,8 +305,8 @@ static void s_run_armed (op_t op, bool beside)
     loop_lock (&s_loop);
     assert_true (loop_attach (&s_loop, &waiter));
     loop_unlock (&s_loop);
-    session_call_t call = {.waiter = &waiter};
-    loop_begin (&s_loop, &(session_event_t){.op = (uint8_t) op}, &call);
+    client_call_t call = {.waiter = &waiter};
+    loop_begin (&s_loop, &(client_event_t){.op = (uint8_t) op}, &call);
     loop_arm (&s_loop, &waiter, NEVER_MS, NULL, 0);
     if (beside)
         assert_int_equal (s_run (OP_EXEC), TXC_OK);
@@ -416,7 +416,7 @@ static void test_background (void **state)
 
 static int s_ticks (void)
 {
-    const session_t *session = loop_lock (&s_loop);
+    const client_t *session = loop_lock (&s_loop);
     int ticks = session->ticks;
     loop_unlock (&s_loop);
     return ticks;

@@ -504,24 +504,24 @@ static void test_a_cut_needs_a_grant_for_each_database (void **state)
 {
     (void) state;
     const branch_ref_t branches[] = {{.rm = "mine"}, {.rm = "other"}};
-    msg_t request = {.cut = {.attempt = 7, .branches = branches}}, answer;
-    static const uint8_t types[] = {MSG_CUT_CLOSE, MSG_CUT_OPEN};
+    msg_t request = {.snapshot = {.attempt = 7, .branches = branches}}, answer;
+    static const uint8_t types[] = {MSG_SNAPSHOT_CLOSE, MSG_SNAPSHOT_OPEN};
     for (size_t i = 0; i < sizeof types; i++) {
         request.type = types[i];
-        request.cut.n_branches = 1;
+        request.snapshot.n_branches = 1;
         assert_true (s_may (ROLE_CLIENT, ROLE_REPLICA, &request));
         assert_false (s_may (ROLE_MONITOR, ROLE_REPLICA, &request));
-        request.cut.n_branches = 2;
+        request.snapshot.n_branches = 2;
         assert_false (s_may (ROLE_CLIENT, ROLE_REPLICA, &request));
         assert_false (s_may (ROLE_OPERATOR, ROLE_REPLICA, &request));
     }
     errinfo_t error;
     assert_true (role_answer (&(principal_t){.role = ROLE_CLIENT}, &request, "no grant", &error, &answer));
-    assert_int_equal (answer.type, MSG_CUT_READY);
-    assert_int_equal (answer.cut_reply.code, TXC_EPERM);
-    assert_int_equal (answer.cut_reply.attempt, 7);
+    assert_int_equal (answer.type, MSG_SNAPSHOT_READY);
+    assert_int_equal (answer.snapshot_reply.code, TXC_EPERM);
+    assert_int_equal (answer.snapshot_reply.attempt, 7);
     /* An agent that could confirm cuts could make a reader trust a torn one. */
-    assert_false (s_may (ROLE_AGENT, ROLE_NONE, &(msg_t){.type = MSG_CUT_CLOSED}));
+    assert_false (s_may (ROLE_AGENT, ROLE_NONE, &(msg_t){.type = MSG_SNAPSHOT_CLOSED}));
 }
 
 /* The item is the second one of its message, behind one that the sender may use. */

@@ -369,13 +369,13 @@ static void s_fill_end (wire_sample_t *self, msg_type_t type)
         m->error = s_error (self);
         break;
     case MSG_OUTCOME_QUERY:
-        m->outcome_query.question = s_u64();
+        m->outcome_query.query = s_u64();
         m->outcome_query.multi_branch = s_bool();
         break;
     default: /* OUTCOME, DECISION */
         wire_sample_epoch (&m->epoch);
         m->outcome.low = s_u64();
-        m->outcome.question = s_u64();
+        m->outcome.query = s_u64();
         m->outcome.code = s_i32();
         m->outcome.hurry = s_bool();
         m->outcome.presumed_set = s_u64();
@@ -594,17 +594,17 @@ static void s_fill_cut (wire_sample_t *self, msg_type_t type)
     msg_t *m = &self->message;
     wire_sample_epoch (&m->epoch);
     wire_sample_gtrid (&m->gtrid);
-    if (type == MSG_CUT_OPEN || type == MSG_CUT_CLOSE) {
-        m->cut.attempt = s_u32();
-        m->cut.pause_ms = s_u32();
-        m->cut.era = s_u64();
-        m->cut.number = s_u64();
-        m->cut.branches = s_branches (self, &m->cut.n_branches);
+    if (type == MSG_SNAPSHOT_OPEN || type == MSG_SNAPSHOT_CLOSE) {
+        m->snapshot.attempt = s_u32();
+        m->snapshot.pause_ms = s_u32();
+        m->snapshot.era = s_u64();
+        m->snapshot.number = s_u64();
+        m->snapshot.branches = s_branches (self, &m->snapshot.n_branches);
         return;
     }
-    m->cut_reply.attempt = s_u32();
-    m->cut_reply.code = s_i32();
-    m->cut_reply.number = s_u64();
+    m->snapshot_reply.attempt = s_u32();
+    m->snapshot_reply.code = s_i32();
+    m->snapshot_reply.number = s_u64();
     m->error = s_error (self);
 }
 
@@ -698,17 +698,17 @@ static void s_fill (wire_sample_t *self, msg_type_t type)
         m->join_reply.pad = s_u64();
         m->join_reply.voucher = s_u64();
         break;
-    case MSG_TEAR:
+    case MSG_MIXED_REPORT:
         s_branch (m);
-        m->tear.is_hazard = s_bool();
-        m->tear.voucher = s_u64();
+        m->mixed_report.is_hazard = s_bool();
+        m->mixed_report.voucher = s_u64();
         m->error = s_error (self);
         break;
-    case MSG_OWNER_QUERY:
-        m->owner_query.session = s_u64();
+    case MSG_PRINCIPAL_QUERY:
+        m->principal_query.session = s_u64();
         break;
-    case MSG_OWNER_REPLY:
-        m->owner_reply = (msg_owner_reply_t){s_u64(), s_u64(), s_u64()};
+    case MSG_PRINCIPAL_REPLY:
+        m->principal_reply = (msg_principal_reply_t){s_u64(), s_u64(), s_u64()};
         break;
     case MSG_AGENT_WELCOME:
         s_fill_welcome (self);
@@ -744,10 +744,10 @@ static void s_fill (wire_sample_t *self, msg_type_t type)
     case MSG_DEADLOCK:
         s_fill_locks (self, type);
         break;
-    case MSG_CUT_OPEN:
-    case MSG_CUT_READY:
-    case MSG_CUT_CLOSE:
-    case MSG_CUT_CLOSED:
+    case MSG_SNAPSHOT_OPEN:
+    case MSG_SNAPSHOT_READY:
+    case MSG_SNAPSHOT_CLOSE:
+    case MSG_SNAPSHOT_CLOSED:
         s_fill_cut (self, type);
         break;
     case MSG_AGENT_KEYS:
@@ -809,10 +809,10 @@ static const branch_ref_t *s_branches_of (const msg_t *m, uint32_t *n)
     case MSG_DECIDED:
         *n = m->participant.n_branches;
         return m->participant.branches;
-    case MSG_CUT_OPEN:
-    case MSG_CUT_CLOSE:
-        *n = m->cut.n_branches;
-        return m->cut.branches;
+    case MSG_SNAPSHOT_OPEN:
+    case MSG_SNAPSHOT_CLOSE:
+        *n = m->snapshot.n_branches;
+        return m->snapshot.branches;
     default:
         *n = 0;
         return NULL;

@@ -78,9 +78,9 @@ agent_participant_t *participants_add (participants_t *self, const branch_id_t *
         peer->token = entry.token;
         copy_text (peer->rm, sizeof peer->rm, entry.rm);
         if (entry.token == id->token && strcmp (entry.rm, self->context->config.rms[id->rm].name) == 0)
-            participant->place = participant->n_peers;
+            participant->index = participant->n_peers;
     }
-    if (participant->place == 0) {
+    if (participant->index == 0) {
         free (participant);
         return NULL;
     }
@@ -98,7 +98,7 @@ bool participant_has_row (const agent_participant_t *participant)
 
 bool participant_is_read_only (const agent_participant_t *participant)
 {
-    return participant->peers[participant->place - 1].read_only;
+    return participant->peers[participant->index - 1].read_only;
 }
 
 /* --- writing rows -------------------------------------------------------------------------------- */
@@ -307,7 +307,7 @@ void participant_set_final (agent_participant_t *participant, bool commit)
 /* The outcome is stored before the branch ends.  So a standby agent can tell the leader why the database has
  * a marker of which the log knows nothing.
  *
- * A refusal ends no prepared branch, because it may answer a late question about a commit that has ended. */
+ * A refusal ends no prepared branch, because it may answer a late query about a commit that has ended. */
 void participant_conclude (participants_t *self, agent_participant_t *participant)
 {
     ASSERT (participant->final != VOTE_NONE);

@@ -6,7 +6,7 @@
 
 #include "base/mem.h"
 
-enum { IDLE_MS = 60000 }; /* longer than any pause between two questions to a participant */
+enum { IDLE_MS = 60000 }; /* longer than any pause between two queries to a participant */
 
 void peers_fini (peers_t *self)
 {

@@ -67,8 +67,8 @@ static void s_tell (participants_t *participants, const agent_participant_t *par
     bool is_newcomer = !s_lists_endpoint (participant->roster, context->config.endpoint);
     roster_entry_t peer = {.token = 0};
     size_t at = 0;
-    for (uint32_t place = 1; roster_next (participant->roster, &at, &peer); place++) {
-        if (place == participant->place || done & UINT64_C (1) << place)
+    for (uint32_t index = 1; roster_next (participant->roster, &at, &peer); index++) {
+        if (index == participant->index || done & UINT64_C (1) << index)
             continue;
         for (uint32_t i = 0; i < peer.n_endpoints; i++)
             s_send_to_agent (&request, &peer, peer.endpoints[i]);
@@ -101,7 +101,7 @@ void terminate_begin (participants_t *participants, agent_participant_t *partici
 {
     row_state_t state = participant->row;
     uint64_t highest = state.elected > participant->highest ? state.elected : participant->highest;
-    state.elected = participant->highest = number_above (highest, participant->place);
+    state.elected = participant->highest = number_above (highest, participant->index);
     participant->quorum.phase = QUORUM_NONE;
     participant->tries = 0;
     participants->context->terminations++;
@@ -128,9 +128,9 @@ static void s_decide (participants_t *participants, agent_participant_t *partici
     s_wait (participants, participant);
 }
 
-static void s_accepted (participants_t *participants, agent_participant_t *participant, uint32_t place)
+static void s_accepted (participants_t *participants, agent_participant_t *participant, uint32_t index)
 {
-    quorum_acked (&participant->quorum, place);
+    quorum_acked (&participant->quorum, index);
     if (quorum_is_decided (&participant->quorum))
         s_decide (participants, participant, participant->quorum.kind);
 }
@@ -142,7 +142,7 @@ void terminate_durable (participants_t *participants, agent_participant_t *parti
     INVARIANT (!participant->final);
     if (what == PARTICIPANT_GRANTING) {
         quorum_elect (&participant->quorum, row->elected, participant->n_peers);
-        quorum_heard (&participant->quorum, participant->place, row->attempt, row->kind);
+        quorum_heard (&participant->quorum, participant->index, row->attempt, row->kind);
         s_tell (participants, participant, MSG_TERMINATE, 0, row->kind);
         s_wait (participants, participant);
         return;
@@ -153,7 +153,7 @@ void terminate_durable (participants_t *participants, agent_participant_t *parti
     participant->tries = 0;
     s_tell (participants, participant, MSG_PRE_DECIDE, 0, row->kind);
     s_wait (participants, participant);
-    s_accepted (participants, participant, participant->place);
+    s_accepted (participants, participant, participant->index);
 }
 
 void terminate_repeat (participants_t *participants, agent_participant_t *participant)
@@ -172,7 +172,7 @@ void terminate_repeat (participants_t *participants, agent_participant_t *partic
 }
 
 /* Returns the place of the participant that has sent the answer, or -1. */
-static int s_place_of_sender (const agent_participant_t *participant, const msg_t *answer)
+static int s_index_of_sender (const agent_participant_t *participant, const msg_t *answer)
 {
     if (answer->rm[0] == '\0')
         return 0;
@@ -183,7 +183,7 @@ static int s_place_of_sender (const agent_participant_t *participant, const msg_
     return -1;
 }
 
-static void s_take_answer (participants_t *participants, agent_participant_t *participant, uint32_t place,
+static void s_take_answer (participants_t *participants, agent_participant_t *participant, uint32_t index,
                            const msg_t *answer)
 {
     quorum_t *quorum = &participant->quorum;
@@ -205,11 +205,11 @@ static void s_take_answer (participants_t *participants, agent_participant_t *pa
         return; /* The sender has not elected this terminator yet. */
 
     if (answer->type == MSG_PARTICIPANT_STATE && quorum->phase == QUORUM_ELECTING) {
-        quorum_heard (quorum, place, answer->participant.attempt, vote);
+        quorum_heard (quorum, index, answer->participant.attempt, vote);
         if (quorum_is_elected (quorum))
             s_attempt (participants, participant);
     } else if (answer->type == MSG_PRE_DECIDED && quorum->phase == QUORUM_ATTEMPTING && vote == quorum->kind)
-        s_accepted (participants, participant, place);
+        s_accepted (participants, participant, index);
 }
 
 void terminate_answer (participants_t *participants, const msg_t *answer)
@@ -220,9 +220,9 @@ void terminate_answer (participants_t *participants, const msg_t *answer)
         if (participant->quorum.phase == QUORUM_NONE ||
             participant->quorum.number != answer->participant.number)
             continue;
-        int place = s_place_of_sender (participant, answer);
-        if (place >= 0)
-            s_take_answer (participants, participant, (uint32_t) place, answer);
+        int index = s_index_of_sender (participant, answer);
+        if (index >= 0)
+            s_take_answer (participants, participant, (uint32_t) index, answer);
         return;
     }
 }

@@ -11,7 +11,7 @@
 #include "core/protocol/roster.h"
 
 enum {
-    REPORT_MS = 2000,   /* between two questions or reports to the leader */
+    REPORT_MS = 2000,   /* between two queries or reports to the leader */
     REFUSALS_MAX = 4096 /* with so many refusals that the log has not recorded, the agent stays silent */
 };
 
@@ -206,7 +206,7 @@ void three_phase_vote (three_phase_t *self, const branch_id_t *id, const msg_t *
     }
     if (participant->epoch.round == 0) {
         participant->epoch = prepare->epoch;
-        participant->peers[participant->place - 1].read_only = cast->vote == VOTE_READ_ONLY;
+        participant->peers[participant->index - 1].read_only = cast->vote == VOTE_READ_ONLY;
         participant->deadline_ms = cast->deadline_ms;
     }
     s_send_vote (&self->participants, participant);
@@ -224,7 +224,7 @@ void three_phase_decide (three_phase_t *self, const branch_id_t *id, msg_t *orde
     order->phase2.marked |= is_known && !order->phase2.read_only;
 
     /* The order is carried out even if the row has another outcome.  That can be a refusal of a late
-     * question, or follow from a row that a failover has lost. */
+     * query, or follow from a row that a failover has lost. */
     if (!participant->final)
         participant_set_final (participant, order->type == MSG_PHASE2_COMMIT);
 }

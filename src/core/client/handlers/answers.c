@@ -82,8 +82,8 @@ static void s_answer_parts (client_parts_t *self, const msg_t *message)
     client_tx_t *next = tx_table_next_part (self->table, &message->gtrid, NULL);
     for (client_tx_t *part; (part = next) != NULL;) {
         next = tx_table_next_part (self->table, &message->gtrid, part);
-        if (client_tear_is_unreported (part)) {
-            client_tear_answered (part, message->outcome.code);
+        if (mixed_is_unreported (part)) {
+            mixed_answered (part, message->outcome.code);
             client_commit_advance (self, part);
         }
     }
@@ -96,8 +96,8 @@ void answers_outcome (client_parts_t *self, const msg_t *message)
     client_tx_t *tx = tx_table_by_gtrid (self->table, &message->gtrid);
     if (!tx || client_tx_is_over (tx)) {
         queries_receive (self->queries, message);
-        if (tx && client_tear_is_unreported (tx)) {
-            client_tear_answered (tx, message->outcome.code);
+        if (tx && mixed_is_unreported (tx)) {
+            mixed_answered (tx, message->outcome.code);
             client_commit_advance (self, tx);
         }
         return;
@@ -154,14 +154,14 @@ static void s_end_unknowable (client_parts_t *self, client_tx_t *tx)
  */
 static void s_unmarked (client_parts_t *self, client_tx_t *tx, const msg_t *message)
 {
-    lease_t *lease = leases_find (self->leases, tx->gtrid.session);
-    if (!lease) {
+    session_t *session = client_sessions_find (self->sessions, tx->gtrid.session);
+    if (!session) {
         s_end_unknowable (self, tx);
         return;
     }
     s_keep_reason (tx, TXC_ROLLED_BACK, message->error);
     tx->probe_epoch = message->epoch;
-    tx->probe = lease_probe (lease);
+    tx->probe = session_probe (session);
 }
 
 void answers_probed (client_parts_t *self, const msg_t *message)

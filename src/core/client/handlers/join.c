@@ -16,7 +16,7 @@
 #include "core/client/tables/tx_table.h"
 
 /* The work of the call is missing, so the transaction can only be rolled back.  tx can be NULL. */
-static void s_refuse (client_parts_t *self, client_tx_t *tx, const session_event_t *event,
+static void s_refuse (client_parts_t *self, client_tx_t *tx, const client_event_t *event,
                       const errinfo_t *error)
 {
     if (tx && tx->state == CLIENT_TX_ACTIVE)
@@ -25,7 +25,7 @@ static void s_refuse (client_parts_t *self, client_tx_t *tx, const session_event
 }
 
 /* Completes the operation with a ticket or a receipt.  text NULL: there was no memory for it. */
-static void s_give (client_parts_t *self, client_tx_t *tx, const session_event_t *event, blob_t *text)
+static void s_give (client_parts_t *self, client_tx_t *tx, const client_event_t *event, blob_t *text)
 {
     if (text) {
         update_complete (self->context->update, event->operation, TXC_OK)->body = text;
@@ -48,12 +48,12 @@ static int s_check_export (const client_parts_t *self, client_tx_t *tx, errinfo_
     if (tx->gtrid.mode != MODE_2PC)
         return error_set (error, TXC_EMODE,
                           "only a two-phase commit can call services: begin the transaction as 2pc");
-    if (!tx->joined && !leases_find (self->leases, tx->gtrid.session))
+    if (!tx->joined && !client_sessions_find (self->sessions, tx->gtrid.session))
         return error_set (error, TXC_ESESSION, "the transaction's session is closed");
     return buffer_reserve (&tx->calls, sizeof (uint64_t)) ? TXC_OK : error_no_memory (error);
 }
 
-void join_export (client_parts_t *self, const session_event_t *event)
+void join_export (client_parts_t *self, const client_event_t *event)
 {
     ASSERT (event->op == OP_EXPORT);
     client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
@@ -66,7 +66,7 @@ void join_export (client_parts_t *self, const session_event_t *event)
     if (tx->joined)
         ticket = *tx->joined;
     else
-        ticket.seal = lease_seal (leases_find (self->leases, tx->gtrid.session), &tx->gtrid);
+        ticket.seal = session_seal (client_sessions_find (self->sessions, tx->gtrid.session), &tx->gtrid);
     ticket.call = context_secret_number (self->context);
     ticket.left_ms = client_tx_left_ms (tx, self->context->now_ms);
     ASSERT (ticket.n_rms + tx->n_branches <= BRANCHES_MAX);
@@ -96,7 +96,7 @@ static int s_read_ticket (const client_parts_t *self, const char *text, ticket_t
     return TXC_OK;
 }
 
-uint64_t join_attach (client_parts_t *self, const session_event_t *event)
+uint64_t join_attach (client_parts_t *self, const client_event_t *event)
 {
     ASSERT (event->op == OP_JOIN);
     ticket_t *ticket = malloc (sizeof *ticket);
@@ -128,7 +128,7 @@ static client_tx_t *s_asker (const client_parts_t *self, const msg_t *message)
     client_tx_t *tx = tx_table_next_part (self->table, &message->gtrid, NULL);
     while (tx && tx->part != message->join_reply.part)
         tx = tx_table_next_part (self->table, &message->gtrid, tx);
-    const char *rm = tx ? callee_question (tx) : NULL;
+    const char *rm = tx ? callee_query (tx) : NULL;
     return rm && strcmp (rm, message->rm) == 0 ? tx : NULL;
 }
 
@@ -154,7 +154,7 @@ void join_reply (client_parts_t *self, const msg_t *message)
     client_commit_advance (self, tx);
 }
 
-void join_receipt (client_parts_t *self, const session_event_t *event)
+void join_receipt (client_parts_t *self, const client_event_t *event)
 {
     ASSERT (event->op == OP_RECEIPT);
     client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
@@ -222,12 +222,12 @@ static void s_explain_failure (const receipt_t *receipt, errinfo_t *error)
     memcpy (error->rm, cause->rm, sizeof error->rm);
 }
 
-static void s_note_tear (client_tx_t *tx, const receipt_t *receipt)
+static void s_note_mixed (client_tx_t *tx, const receipt_t *receipt)
 {
-    bool is_torn = receipt->outcome == TXC_MIXED || receipt->outcome == TXC_HAZARD;
-    if (!is_torn || tx->callee_tear == TXC_MIXED)
+    bool is_mixed = receipt->outcome == TXC_MIXED || receipt->outcome == TXC_HAZARD;
+    if (!is_mixed || tx->callee_outcome == TXC_MIXED)
         return;
-    tx->callee_tear = receipt->outcome;
+    tx->callee_outcome = receipt->outcome;
     s_explain_failure (receipt, &tx->error);
 }
 
@@ -238,9 +238,9 @@ static void s_take_late_receipt (client_tx_t *tx, const char *text)
     if (!receipt_parse (text, &receipt) || !gtrid_equal (&receipt.gtrid, &tx->gtrid) ||
         !s_close_call (tx, receipt.call))
         return;
-    s_note_tear (tx, &receipt);
+    s_note_mixed (tx, &receipt);
     if (client_tx_is_over (tx))
-        client_tear_take_callees (tx);
+        mixed_take_from_callees (tx);
 }
 
 static int s_take_receipt (client_tx_t *tx, const char *text, errinfo_t *error)
@@ -261,11 +261,11 @@ static int s_take_receipt (client_tx_t *tx, const char *text, errinfo_t *error)
         s_add_branch (tx, &receipt.branches[i], error);
     if (receipt.outcome != TXC_OK)
         s_explain_failure (&receipt, error);
-    s_note_tear (tx, &receipt);
+    s_note_mixed (tx, &receipt);
     return error->code;
 }
 
-void join_reattach (client_parts_t *self, const session_event_t *event)
+void join_reattach (client_parts_t *self, const client_event_t *event)
 {
     ASSERT (event->op == OP_REATTACH);
     client_tx_t *tx = tx_table_by_handle (self->table, event->tx);

@@ -21,17 +21,17 @@
 
 #include "core/client/parts.h"
 
-void join_export (client_parts_t *self, const session_event_t *event);
+void join_export (client_parts_t *self, const client_event_t *event);
 
 /* Handles OP_JOIN.  Returns the handle of the part, or 0.  If the operation fails, the part frees itself. */
-uint64_t join_attach (client_parts_t *self, const session_event_t *event);
+uint64_t join_attach (client_parts_t *self, const client_event_t *event);
 
 /* Takes JOIN_REPLY. */
 void join_reply (client_parts_t *self, const msg_t *message);
 
 /* Handles OP_RECEIPT. */
-void join_receipt (client_parts_t *self, const session_event_t *event);
+void join_receipt (client_parts_t *self, const client_event_t *event);
 
-void join_reattach (client_parts_t *self, const session_event_t *event);
+void join_reattach (client_parts_t *self, const client_event_t *event);
 
 #endif

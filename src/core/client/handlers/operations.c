@@ -15,18 +15,18 @@
 /* Ends the transaction that holds a session back, if its time-out has passed and nobody waits for it.
  * Otherwise forgotten handles, or a database that never tells how a commit has ended, would use up the
  * sessions. */
-static void s_end_straggler (client_parts_t *self, const lease_t *lease)
+static void s_end_straggler (client_parts_t *self, const session_t *session)
 {
-    if (!lease_is_open (lease) || lease_lag (lease) < self->context->config.max_lag)
+    if (!session_is_open (session) || session_lag (session) < self->context->config.max_lag)
         return;
-    client_tx_t *tx = lease_oldest (lease);
+    client_tx_t *tx = session_oldest (session);
     if (self->context->now_ms < tx->deadline_ms || tx->operation || enlisted_holds (tx))
         return;
     if (tx->state == CLIENT_TX_ACTIVE && !client_tx_is_busy (tx)) {
         client_tx_set_reason (tx, TXC_ETIMEDOUT, NULL,
                               "the transaction's time-out passed before it was committed");
         client_commit_begin_rollback (self, tx);
-    } else if (tx->state == CLIENT_TX_ONE_PHASE && lease_lag (lease) >= WINDOW / 2) {
+    } else if (tx->state == CLIENT_TX_ONE_PHASE && session_lag (session) >= WINDOW / 2) {
         error_set (&tx->error, TXC_UNKNOWN,
                    "the database has not told the outcome while %d later transactions began: look for the "
                    "transaction's rows",
@@ -35,35 +35,35 @@ static void s_end_straggler (client_parts_t *self, const lease_t *lease)
     }
 }
 
-uint64_t operations_begin (client_parts_t *self, const session_event_t *event)
+uint64_t operations_begin (client_parts_t *self, const client_event_t *event)
 {
     ASSERT (event->op == OP_BEGIN);
     errinfo_t error;
     int code = TXC_OK;
     uint64_t n = 0;
-    LEASES_EACH (self->leases, each)
+    CLIENT_SESSIONS_EACH (self->sessions, each)
         s_end_straggler (self, each);
-    lease_t *lease = leases_choose (self->leases);
-    if (!lease_is_open (lease))
+    session_t *session = client_sessions_choose (self->sessions);
+    if (!session_is_open (session))
         code = error_set (&error, TXC_ESESSION, "no session is open");
     else if (tx_table_is_full (self->table))
         code = error_set (&error, TXC_ELIMIT, "%u transactions are open: more than max_transactions",
                           self->context->config.max_transactions);
-    else if ((n = lease_next_n (lease)) == 0)
+    else if ((n = session_next_n (session)) == 0)
         code = error_set (&error, TXC_ENOTREADY, "too many transactions beyond the low-water mark on record");
     if (code != TXC_OK) {
         context_complete (self->context, event->operation, code, &error);
         return 0;
     }
-    gtrid_t gtrid = {lease_cluster (lease), lease_session (lease), n, event->mode ? event->mode : MODE_2PC,
-                     event->flags & FLAG_RECORDED};
+    gtrid_t gtrid = {session_cluster (session), session_number (session), n,
+                     event->mode ? event->mode : MODE_2PC, event->flags & FLAG_RECORDED};
     client_tx_t *tx = tx_table_add (self->table, &gtrid);
     if (!tx) {
         context_complete (self->context, event->operation, error_no_memory (&error), &error);
         return 0;
     }
     client_tx_move (tx, CLIENT_TX_ACTIVE);
-    lease_add (lease, tx);
+    session_add (session, tx);
     tx->isolation = event->isolation;
     tx->read_only = event->read_only;
     copy_text (tx->label, sizeof tx->label, event->label);
@@ -74,7 +74,7 @@ uint64_t operations_begin (client_parts_t *self, const session_event_t *event)
     return tx->handle;
 }
 
-void operations_add_item (client_parts_t *self, const session_event_t *event)
+void operations_add_item (client_parts_t *self, const client_event_t *event)
 {
     ASSERT (event->op == OP_TX_ITEM);
     client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
@@ -106,11 +106,11 @@ void operations_add_item (client_parts_t *self, const session_event_t *event)
 }
 
 /* Repeats the outcome of a transaction that has ended.  False: it has not. */
-static bool s_repeat_outcome (client_parts_t *self, client_tx_t *tx, const session_event_t *event)
+static bool s_repeat_outcome (client_parts_t *self, client_tx_t *tx, const client_event_t *event)
 {
     if (!tx || !client_tx_is_over (tx))
         return false;
-    if (tx->operation || !client_tear_is_unreported (tx)) {
+    if (tx->operation || !mixed_is_unreported (tx)) {
         context_complete (self->context, event->operation, tx->code, &tx->error);
         return true;
     }
@@ -143,7 +143,7 @@ static bool s_is_empty (const client_tx_t *tx)
     return tx->n_branches == 0 && !tx->items.size && !tx->gtrid.recorded;
 }
 
-void operations_commit (client_parts_t *self, const session_event_t *event)
+void operations_commit (client_parts_t *self, const client_event_t *event)
 {
     client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
     ASSERT (!tx || event->op == (tx->joined ? OP_DETACH : OP_COMMIT));
@@ -161,7 +161,7 @@ void operations_commit (client_parts_t *self, const session_event_t *event)
     }
     tx->operation = event->operation;
     tx->decision_logged |= (event->flags & FLAG_DECISION_LOGGED) != 0;
-    tx->wait_ms = self->context->now_ms + (event->timeout_ms ? event->timeout_ms : SESSION_GRACE_MS);
+    tx->wait_ms = self->context->now_ms + (event->timeout_ms ? event->timeout_ms : DEFAULT_GRACE_MS);
     if (!event->timeout_ms && tx->deadline_ms > self->context->now_ms)
         tx->wait_ms += tx->deadline_ms - self->context->now_ms;
     client_commit_follow_enlisted (self, tx); /* the time-out may have passed without a tick */
@@ -187,7 +187,7 @@ static int s_check_rollback (const client_tx_t *tx, errinfo_t *error)
     return TXC_OK;
 }
 
-void operations_rollback (client_parts_t *self, const session_event_t *event)
+void operations_rollback (client_parts_t *self, const client_event_t *event)
 {
     ASSERT (event->op == OP_ROLLBACK || event->op == OP_COMMIT);
     client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
@@ -206,7 +206,7 @@ void operations_rollback (client_parts_t *self, const session_event_t *event)
     client_commit_advance (self, tx);
 }
 
-void operations_cancel (client_parts_t *self, const session_event_t *event)
+void operations_cancel (client_parts_t *self, const client_event_t *event)
 {
     ASSERT (event->op == OP_CANCEL);
     client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
@@ -222,7 +222,7 @@ void operations_cancel (client_parts_t *self, const session_event_t *event)
     client_commit_begin_rollback (self, tx);
 }
 
-void operations_set_rollback_only (client_parts_t *self, const session_event_t *event)
+void operations_set_rollback_only (client_parts_t *self, const client_event_t *event)
 {
     ASSERT (event->op == OP_SET_ROLLBACK_ONLY);
     client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
@@ -233,7 +233,7 @@ void operations_set_rollback_only (client_parts_t *self, const session_event_t *
     context_complete (self->context, event->operation, is_active || rolls_back ? TXC_OK : TXC_EPROTO, NULL);
 }
 
-void operations_forget (client_parts_t *self, const session_event_t *event)
+void operations_forget (client_parts_t *self, const client_event_t *event)
 {
     ASSERT (event->op == OP_FORGET);
     client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
@@ -250,7 +250,7 @@ void operations_forget (client_parts_t *self, const session_event_t *event)
     client_commit_advance (self, tx);
 }
 
-void operations_work_done (client_parts_t *self, const session_event_t *event)
+void operations_work_done (client_parts_t *self, const client_event_t *event)
 {
     ASSERT (event->op == OP_WORK_DONE);
     client_tx_t *tx = tx_table_by_handle (self->table, event->tx);

@@ -9,22 +9,22 @@
 #include "core/client/parts.h"
 
 /* Returns the handle of the new transaction, or 0. */
-uint64_t operations_begin (client_parts_t *self, const session_event_t *event);
+uint64_t operations_begin (client_parts_t *self, const client_event_t *event);
 
 /* Handles OP_TX_ITEM. */
-void operations_add_item (client_parts_t *self, const session_event_t *event);
+void operations_add_item (client_parts_t *self, const client_event_t *event);
 
-void operations_commit (client_parts_t *self, const session_event_t *event);
+void operations_commit (client_parts_t *self, const client_event_t *event);
 
-void operations_rollback (client_parts_t *self, const session_event_t *event);
+void operations_rollback (client_parts_t *self, const client_event_t *event);
 
-void operations_cancel (client_parts_t *self, const session_event_t *event);
+void operations_cancel (client_parts_t *self, const client_event_t *event);
 
-void operations_set_rollback_only (client_parts_t *self, const session_event_t *event);
+void operations_set_rollback_only (client_parts_t *self, const client_event_t *event);
 
-void operations_forget (client_parts_t *self, const session_event_t *event);
+void operations_forget (client_parts_t *self, const client_event_t *event);
 
 /* Handles OP_WORK_DONE. */
-void operations_work_done (client_parts_t *self, const session_event_t *event);
+void operations_work_done (client_parts_t *self, const client_event_t *event);
 
 #endif

@@ -4,7 +4,7 @@
 #include "base/mem.h"
 #include "core/client/context.h"
 
-const char *callee_question (const client_tx_t *tx)
+const char *callee_query (const client_tx_t *tx)
 {
     if (tx->state == CLIENT_TX_JOINING)
         return "";
@@ -16,13 +16,13 @@ const char *callee_question (const client_tx_t *tx)
 
 uint64_t callee_send_due (client_parts_t *self, client_tx_t *tx)
 {
-    const char *rm = callee_question (tx);
+    const char *rm = callee_query (tx);
     if (!rm)
         return NEVER_MS;
     if (tx->retry.due_ms > self->context->now_ms)
         return tx->retry.due_ms;
     if (tx->retry.tries > 0)
-        context_doubt_leader (self->context);
+        context_suspect_leader (self->context);
     tx->retry.due_ms = self->context->now_ms + context_leader_backoff (self->context, tx->retry.tries++);
 
     msg_t *message = update_message (self->context->update, MSG_JOIN, ROUTE_LEADER);

@@ -12,7 +12,7 @@
 
 /* Returns the resource manager for which the callee needs the leader's answer; "" for the ticket itself.
  * NULL: the transaction needs no such answer. */
-const char *callee_question (const client_tx_t *tx);
+const char *callee_query (const client_tx_t *tx);
 
 /* Sends JOIN if it is due.  Returns the next due time. */
 uint64_t callee_send_due (client_parts_t *self, client_tx_t *tx);

@@ -68,8 +68,8 @@ static client_tx_state_t s_state_of (const client_tx_t *tx)
  */
 static void s_advance_ended (client_parts_t *self, client_tx_t *tx)
 {
-    bool is_reporting = client_tear_is_unreported (tx);
-    uint64_t next = is_reporting ? client_tear_send_due (self, tx) : NEVER_MS;
+    bool is_reporting = mixed_is_unreported (tx);
+    uint64_t next = is_reporting ? mixed_send_due (self, tx) : NEVER_MS;
     if (is_reporting && tx->operation && self->context->now_ms < tx->wait_ms) {
         tx_table_set_timer (self->table, tx, s_min (next, tx->wait_ms));
         return;
@@ -97,7 +97,7 @@ void client_commit_end (client_parts_t *self, client_tx_t *tx, int code)
 {
     ASSERT (!enlisted_holds (tx));
     tx->code = enlisted_outcome (tx, code, &tx->error);
-    client_tear_take_callees (tx);
+    mixed_take_from_callees (tx);
     if (tx->code == TXC_ROLLED_BACK && tx->calls.size > 0)
         s_forbid_retry (tx);
     if (tx->code == TXC_OK)
@@ -168,7 +168,7 @@ static const errinfo_t *s_why_unknown (const client_parts_t *self, const client_
     char since[DURATION_SIZE];
     uint64_t silent_ms = self->context->now_ms - self->context->leader_heard_ms;
     const char *endpoint = leader_endpoint (&self->context->leader);
-    if (silent_ms >= SILENT_MS + lease_duration_ms (self->first_lease) / 2) {
+    if (silent_ms >= SILENT_MS + session_lease_ms (self->first_session) / 2) {
         error_set (error, TXC_UNKNOWN,
                    "no coordinator has answered for %s; the last one that was asked is %s",
                    duration_format (silent_ms, since), endpoint ? endpoint : "the only one");
@@ -199,8 +199,8 @@ static void s_fill_commit (client_parts_t *self, const client_tx_t *tx, msg_t *m
                                       !client_tx_has_enlisted (tx, ENLISTED_PREPARED) &&
                                       !client_tx_has_enlisted (tx, ENLISTED_MISSING);
     message->commit.tell_client = !tx->exported; /* a callee's agent does not know the root */
-    const lease_t *lease = leases_find (self->leases, tx->gtrid.session);
-    message->commit.low = lease ? lease_low_water (lease) : 0;
+    const session_t *session = client_sessions_find (self->sessions, tx->gtrid.session);
+    message->commit.low = session ? session_low_water (session) : 0;
     message->commit.timeout_ms = client_tx_left_ms (tx, self->context->now_ms);
     memcpy (message->commit.label, tx->label, sizeof message->commit.label);
     message->commit.branches = s_refs (self, tx);
@@ -211,7 +211,7 @@ static void s_ask_leader (client_parts_t *self, client_tx_t *tx)
 {
     bool commit = tx->state == CLIENT_TX_COMMITTING;
     if (tx->retry.tries > 0)
-        context_doubt_leader (self->context);
+        context_suspect_leader (self->context);
     tx->retry.due_ms = self->context->now_ms + context_leader_backoff (self->context, tx->retry.tries++);
     blob_t *items = NULL;
     if (commit && tx->items.size && !(items = blob_new (tx->items.bytes, tx->items.size)))
@@ -269,7 +269,7 @@ static void s_ask_agent (client_parts_t *self, const client_tx_t *tx, client_bra
                          msg_type_t type)
 {
     if (branch->retry.tries > 0)
-        client_directory_doubt_agent (self->directory);
+        client_directory_suspect_agent (self->directory);
     branch->retry.due_ms = self->context->now_ms + context_backoff (self->context, branch->retry.tries++);
     if (!branch->route)
         return;
@@ -305,7 +305,7 @@ void client_commit_hurry (client_parts_t *self, uint64_t after_ms)
 {
     TX_TABLE_EACH (self->table, tx) {
         bool asks = client_commit_asks_leader (tx) || client_snapshot_asks_leader (tx) ||
-                    client_tear_is_unreported (tx) || callee_question (tx);
+                    mixed_is_unreported (tx) || callee_query (tx);
         if (!asks || tx->retry.due_ms <= self->context->now_ms + after_ms)
             continue;
         tx->retry.due_ms = self->context->now_ms + after_ms;
@@ -465,8 +465,8 @@ static int s_expire (client_parts_t *self, client_tx_t *tx)
         return TXC_ROLLED_BACK;
     /* Callers take an unconfirmed rollback for a whole one, so they must hear of a known tear instead.
      * client_commit_end makes this outcome "mixed" or "hazard". */
-    bool is_torn = client_tx_has_enlisted (tx, ENLISTED_HEURISTIC) || tx->callee_tear != TXC_OK;
-    if (is_torn && !enlisted_holds (tx))
+    bool is_mixed = client_tx_has_enlisted (tx, ENLISTED_HEURISTIC) || tx->callee_outcome != TXC_OK;
+    if (is_mixed && !enlisted_holds (tx))
         return TXC_ROLLED_BACK;
     errinfo_t error;
     context_complete (self->context, tx->operation, TXC_UNKNOWN, s_why_unknown (self, tx, &error));

@@ -56,7 +56,7 @@ static void s_move (client_branch_t *branch, enlisted_state_t to)
     branch->retry = (retry_t){0};
 }
 
-/* --- questions ------------------------------------------------------------------------ */
+/* --- queries ------------------------------------------------------------------------ */
 
 static bool s_is_held (const client_branch_t *branch)
 {
@@ -169,7 +169,7 @@ int enlisted_outcome (const client_tx_t *tx, int code, errinfo_t *error)
     return s_has_heur (tx, HEUR_HAZARD) ? TXC_HAZARD : code;
 }
 
-const client_branch_t *enlisted_torn_branch (const client_tx_t *tx)
+const client_branch_t *enlisted_mixed_branch (const client_tx_t *tx)
 {
     const client_branch_t *found = s_vanished (tx);
     for (uint32_t i = 0; i < tx->n_branches; i++) {
@@ -227,7 +227,7 @@ static bool s_try_open (client_parts_t *self, client_tx_t *tx, client_branch_t *
 }
 
 void enlisted_begin (client_parts_t *self, client_tx_t *tx, client_branch_t *branch,
-                     const session_event_t *event)
+                     const client_event_t *event)
 {
     ASSERT (event->op == OP_ENLIST && tx->state == CLIENT_TX_ACTIVE);
     if (branch->enlisted.state == ENLISTED_NONE && !tx->joined) {
@@ -347,7 +347,7 @@ void enlisted_fail (client_parts_t *self, client_branch_t *branch, int code, con
 /* --- reports to the leader -------------------------------------------------------------- */
 
 /* True if somebody waits until the leader has heard of the end: a lock that the transaction guards, a reader
- * of a cut, or the caller, whose answer must come from the leader. */
+ * of a snapshot, or the caller, whose answer must come from the leader. */
 static bool s_is_end_awaited (const client_tx_t *tx)
 {
     return tx->items.size > 0 || tx->hurry || enlisted_needs_leader (tx);
@@ -506,12 +506,12 @@ void enlisted_wake (client_parts_t *self, client_tx_t *tx)
     for (uint32_t i = 0; tx->operation && i < tx->n_branches; i++) {
         if (s_work (tx, &tx->branches[i]) == WORK_NONE)
             continue;
-        context_complete (self->context, tx->operation, SESSION_WORK, NULL);
+        context_complete (self->context, tx->operation, CLIENT_WORK_IS_DUE, NULL);
         tx->operation = 0;
     }
 }
 
-uint32_t enlisted_work (const client_parts_t *self, uint64_t handle, session_work_t *work)
+uint32_t enlisted_work (const client_parts_t *self, uint64_t handle, client_work_t *work)
 {
     const client_tx_t *tx = tx_table_by_handle (self->table, handle);
     uint32_t n = 0;
@@ -521,9 +521,9 @@ uint32_t enlisted_work (const client_parts_t *self, uint64_t handle, session_wor
         if (op == WORK_NONE)
             continue;
         const rm_entry_t *entry = client_directory_entry (self->directory, branch->ref.rm);
-        work[n] = (session_work_t){.op = (uint8_t) op,
-                                   .prepared = branch->enlisted.state == ENLISTED_PREPARED,
-                                   .lock = entry ? entry->lock : 0};
+        work[n] = (client_work_t){.op = (uint8_t) op,
+                                  .prepared = branch->enlisted.state == ENLISTED_PREPARED,
+                                  .lock = entry ? entry->lock : 0};
         memcpy (work[n++].rm, branch->ref.rm, sizeof work->rm);
     }
     return n;
@@ -586,8 +586,8 @@ static void s_keep_reason (client_tx_t *tx, const work_done_t *done, enlisted_st
     if (done->error.code == TXC_OK)
         return;
     bool was_to_commit = done->op == WORK_PREPARE || done->op == WORK_COMMIT_ONE_PHASE;
-    bool is_torn = to == ENLISTED_HEURISTIC || done->heur == HEUR_MIXED || done->heur == HEUR_HAZARD;
-    if (is_torn || (was_to_commit && tx->error.code == TXC_OK))
+    bool is_mixed = to == ENLISTED_HEURISTIC || done->heur == HEUR_MIXED || done->heur == HEUR_HAZARD;
+    if (is_mixed || (was_to_commit && tx->error.code == TXC_OK))
         tx->error = done->error;
 }
 

@@ -7,7 +7,7 @@
  * the branch until the leader asks it to end one that the library could not end.
  *
  * The session never touches a connection.  It derives the next operation from
- * the states of the branch and of its transaction (session_work).  The caller
+ * the states of the branch and of its transaction (client_work).  The caller
  * runs this operation, and its result (OP_WORK_DONE) changes the branch's state.
  *
  *   WAITING       The directory does not offer the resource manager yet, or
@@ -64,11 +64,11 @@ void enlisted_describe (const client_branch_t *branch, branch_ref_t *ref);
 int enlisted_outcome (const client_tx_t *tx, int code, errinfo_t *error);
 
 /* Returns the branch because of which enlisted_outcome has answered TXC_MIXED or TXC_HAZARD. */
-const client_branch_t *enlisted_torn_branch (const client_tx_t *tx);
+const client_branch_t *enlisted_mixed_branch (const client_tx_t *tx);
 
 /* OP_ENLIST of a new branch, or of an open one whose lock was not held. */
 void enlisted_begin (client_parts_t *self, client_tx_t *tx, client_branch_t *branch,
-                     const session_event_t *event);
+                     const client_event_t *event);
 
 /* Takes the leader's JOIN_REPLY for a callee's waiting branch, which may begin now. */
 void enlisted_granted (client_parts_t *self, client_tx_t *tx, client_branch_t *branch, const msg_t *reply);
@@ -102,11 +102,11 @@ void enlisted_leave_prepared (client_parts_t *self, client_tx_t *tx);
 /* Leaves all branches to their agents, because the application has released the transaction, or stalls. */
 void enlisted_leave_all (client_parts_t *self, client_tx_t *tx);
 
-/* Completes the caller's COMMIT or ROLLBACK with SESSION_WORK, if there is work on its connections. */
+/* Completes the caller's COMMIT or ROLLBACK with CLIENT_WORK_IS_DUE, if there is work on its connections. */
 void enlisted_wake (client_parts_t *self, client_tx_t *tx);
 
-/* See session_work. */
-uint32_t enlisted_work (const client_parts_t *self, uint64_t handle, session_work_t *work);
+/* See client_work. */
+uint32_t enlisted_work (const client_parts_t *self, uint64_t handle, client_work_t *work);
 
 /* OP_WORK_DONE: takes the result of the caller's work.  False: this work was not requested. */
 bool enlisted_take_result (client_parts_t *self, client_tx_t *tx, client_branch_t *branch,

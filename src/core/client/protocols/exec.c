@@ -71,7 +71,7 @@ static int s_check_statement (const client_tx_t *tx, const client_branch_t *bran
     return TXC_OK;
 }
 
-static int s_check_enlist (const client_tx_t *tx, const client_branch_t *branch, const session_event_t *event,
+static int s_check_enlist (const client_tx_t *tx, const client_branch_t *branch, const client_event_t *event,
                            errinfo_t *error)
 {
     if (tx->snapshot)
@@ -88,7 +88,7 @@ static int s_check_enlist (const client_tx_t *tx, const client_branch_t *branch,
 }
 
 /* Returns the branch for EXEC or ENLIST, which it adds if necessary.  NULL: the operation was refused. */
-static client_branch_t *s_admit (client_parts_t *self, client_tx_t *tx, const session_event_t *event)
+static client_branch_t *s_admit (client_parts_t *self, client_tx_t *tx, const client_event_t *event)
 {
     errinfo_t error;
     client_branch_t *branch = tx ? client_tx_branch (tx, event->rm) : NULL;
@@ -113,7 +113,7 @@ static client_branch_t *s_admit (client_parts_t *self, client_tx_t *tx, const se
     return NULL;
 }
 
-client_tx_t *exec_statement (client_parts_t *self, const session_event_t *event)
+client_tx_t *exec_statement (client_parts_t *self, const client_event_t *event)
 {
     ASSERT (event->op == OP_EXEC);
     client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
@@ -138,7 +138,7 @@ client_tx_t *exec_statement (client_parts_t *self, const session_event_t *event)
     return tx;
 }
 
-client_tx_t *exec_enlist (client_parts_t *self, const session_event_t *event)
+client_tx_t *exec_enlist (client_parts_t *self, const client_event_t *event)
 {
     ASSERT (event->op == OP_ENLIST);
     client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
@@ -173,7 +173,7 @@ static bool s_locate (client_parts_t *self, client_tx_t *tx, client_branch_t *br
     }
     /* Many statements can wait, and the leader announces the next agent anyway.  So they ask seldom. */
     if (entry && entry->code == TXC_ENOTREADY) {
-        client_directory_doubt_agent (self->directory);
+        client_directory_suspect_agent (self->directory);
         return false;
     }
     if (!s_takes_statements (entry) || (branch->refused && client_directory_is_requested (self->directory))) {
@@ -205,8 +205,8 @@ static void s_send_exec (client_parts_t *self, const client_tx_t *tx, const clie
     message->exec.acked = branch->acked;
     message->exec.incarnation = branch->incarnation;
     message->exec.timeout_ms = client_tx_left_ms (tx, self->context->now_ms);
-    const lease_t *lease = leases_find (self->leases, tx->gtrid.session);
-    message->exec.low = lease ? lease_low_water_for_agents (lease) : 0;
+    const session_t *session = client_sessions_find (self->sessions, tx->gtrid.session);
+    message->exec.low = session ? session_low_water_for_agents (session) : 0;
     message->exec.read_only = tx->read_only;
     message->exec.isolation = statement->isolation;
     message->exec.last = (statement->flags & FLAG_LAST) != 0;
@@ -228,7 +228,7 @@ static void s_send_statement (client_parts_t *self, client_tx_t *tx, client_bran
     if (!s_locate (self, tx, branch))
         return;
     if (branch->retry.tries > 0)
-        client_directory_doubt_agent (self->directory);
+        client_directory_suspect_agent (self->directory);
     /* A statement often takes longer than a message needs.  So it is repeated late, which costs the agent
      * little. */
     branch->retry.due_ms = self->context->now_ms + 2 * context_backoff (self->context, branch->retry.tries++);
@@ -285,7 +285,7 @@ void exec_pause_results (client_parts_t *self, bool pauses)
     }
 }
 
-bool exec_refused (client_parts_t *self, client_tx_t *tx, const session_event_t *event)
+bool exec_refused (client_parts_t *self, client_tx_t *tx, const client_event_t *event)
 {
     for (uint32_t i = 0; tx->state == CLIENT_TX_ACTIVE && i < tx->n_branches; i++) {
         client_branch_t *branch = &tx->branches[i];

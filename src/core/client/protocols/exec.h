@@ -19,10 +19,10 @@ void exec_fail_all (client_parts_t *self, client_tx_t *tx, int code, const errin
 int exec_check_open (const client_parts_t *self, const client_tx_t *tx, errinfo_t *error);
 
 /* Handles OP_EXEC. */
-client_tx_t *exec_statement (client_parts_t *self, const session_event_t *event);
+client_tx_t *exec_statement (client_parts_t *self, const client_event_t *event);
 
 /* Handles OP_ENLIST. */
-client_tx_t *exec_enlist (client_parts_t *self, const session_event_t *event);
+client_tx_t *exec_enlist (client_parts_t *self, const client_event_t *event);
 
 /* Sends the statements of an active transaction that are due.  Returns the next due time. */
 uint64_t exec_send_due (client_parts_t *self, client_tx_t *tx);
@@ -31,7 +31,7 @@ uint64_t exec_send_due (client_parts_t *self, client_tx_t *tx);
 void exec_pause_results (client_parts_t *self, bool pauses);
 
 /* Handles OP_REFUSED for one transaction.  Returns true if a statement has failed. */
-bool exec_refused (client_parts_t *self, client_tx_t *tx, const session_event_t *event);
+bool exec_refused (client_parts_t *self, client_tx_t *tx, const client_event_t *event);
 
 /* Takes EXEC_REPLY. */
 client_tx_t *exec_reply (client_parts_t *self, const msg_t *message);

@@ -51,7 +51,7 @@ typedef struct request {
 
 struct client_kv {
     client_context_t *context;
-    lease_t *lease;
+    session_t *session;
 
     uint64_t numbers, reads; /* of the last change, and of the last read */
     hash_t requests;
@@ -87,7 +87,7 @@ static request_t *s_find (const client_kv_t *self, uint64_t number)
 static void s_remove (client_kv_t *self, request_t *request)
 {
     if (s_is_watch (request) && request->retry.due_ms != NEVER_MS && !list_is_empty (&request->list_link)) {
-        /* The next watch in the ring now sends the question that they share. */
+        /* The next watch in the ring now sends the query that they share. */
         request_t *next = CONTAINER (request->list_link.next, request_t, list_link);
         next->retry.due_ms = 0;
         heap_set (&self->timers, &next->timer, 0);
@@ -101,13 +101,13 @@ static void s_remove (client_kv_t *self, request_t *request)
     free (request);
 }
 
-client_kv_t *client_kv_new (client_context_t *context, lease_t *lease)
+client_kv_t *client_kv_new (client_context_t *context, session_t *session)
 {
     client_kv_t *self = calloc (1, sizeof *self);
     if (!self)
         return NULL;
     self->context = context;
-    self->lease = lease;
+    self->session = session;
     self->reads = FIRST_READ;
     self->renewal.due_ms = NEVER_MS;
     hash_init (&self->requests);
@@ -189,19 +189,19 @@ static void s_renew (client_kv_t *self)
     self->renewal.due_ms = NEVER_MS;
     if (self->n_locks == 0 && self->caching != CACHE_ON)
         return;
-    ASSERT (lease_is_open (self->lease));
+    ASSERT (session_is_open (self->session));
     if (self->renewal.tries > 0)
-        context_doubt_leader (self->context);
+        context_suspect_leader (self->context);
     msg_t *message = update_message (self->context->update, MSG_KV_RENEW, ROUTE_LEADER);
     message->epoch = self->cache.epoch;
-    message->kv_renew.session = lease_session (self->lease);
-    message->kv_renew.cluster = lease_cluster (self->lease);
+    message->kv_renew.session = session_number (self->session);
+    message->kv_renew.cluster = session_cluster (self->session);
     message->kv_renew.sent_ms = self->context->now_ms;
     message->kv_renew.invalidated = self->cache.invalidated;
     uint64_t wait = context_backoff (self->context, self->renewal.tries++);
     self->renewal.due_ms =
         self->context->now_ms +
-        (wait < lease_duration_ms (self->lease) / 10 ? wait : lease_duration_ms (self->lease) / 10) + 1;
+        (wait < session_lease_ms (self->session) / 10 ? wait : session_lease_ms (self->session) / 10) + 1;
 }
 
 /* Returns true if it is the epoch of the cache.  A new leader waits until it hears that the cache is empty.
@@ -219,7 +219,7 @@ bool client_kv_renewed (client_kv_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_KV_RENEWED);
     uint64_t sent_ms = message->kv_renewed.sent_ms;
-    if (!lease_is_open (self->lease) || message->kv_renewed.session != lease_session (self->lease) ||
+    if (!session_is_open (self->session) || message->kv_renewed.session != session_number (self->session) ||
         sent_ms > self->context->now_ms)
         return true;
     if (message->kv_renewed.code != TXC_OK)
@@ -230,7 +230,7 @@ bool client_kv_renewed (client_kv_t *self, const msg_t *message)
     /* An acknowledgement that is lost is repeated, until the list of invalidations is empty. */
     if (sent_ms && !(is_current && message->body)) {
         uint32_t lease_ms =
-            message->kv_renewed.lease_ms ? message->kv_renewed.lease_ms : lease_duration_ms (self->lease);
+            message->kv_renewed.lease_ms ? message->kv_renewed.lease_ms : session_lease_ms (self->session);
         self->renewal.tries = 0;
         /* A new leader changes no entry until each cache has found it. */
         uint64_t due_ms =
@@ -278,7 +278,7 @@ static void s_send_read (client_kv_t *self, const request_t *request, bool again
 static void s_send (client_kv_t *self, request_t *request, bool quiet)
 {
     if (request->retry.tries > 0)
-        context_doubt_leader (self->context);
+        context_suspect_leader (self->context);
     if (request->state == REQUEST_CHANGING)
         s_send_change (self, request);
     else
@@ -293,8 +293,8 @@ static request_t *s_add (client_kv_t *self, request_state_t state, uint64_t oper
     request_t *request = mem_calloc (1, sizeof *request);
     request->state = (uint8_t) state;
     request->number = state == REQUEST_CHANGING ? ++self->numbers : ++self->reads;
-    request->session = lease_session (self->lease);
-    request->cluster = lease_cluster (self->lease);
+    request->session = session_number (self->session);
+    request->cluster = session_cluster (self->session);
     request->operation = operation;
     request->deadline_ms = wait_ms == UINT32_MAX ? NEVER_MS : self->context->now_ms + wait_ms;
     hash_add (&self->requests, &request->node, mix64 (request->number));
@@ -340,7 +340,8 @@ static blob_t *s_encode (const kv_item_t *item)
 static void s_unlock (client_kv_t *self, request_t *lock, uint64_t operation, uint32_t wait_ms)
 {
     kv_item_t item = {.kind = NAME_UNLOCK, .number = lock->number};
-    ASSERT (s_is_lock (lock) && lock->state != REQUEST_LOST && lock->session == lease_session (self->lease));
+    ASSERT (s_is_lock (lock) && lock->state != REQUEST_LOST &&
+            lock->session == session_number (self->session));
     memcpy (item.name, lock->name, sizeof item.name);
     s_remove (self, lock);
     s_look_all (self);
@@ -364,12 +365,12 @@ static void s_fail (client_kv_t *self, uint64_t operation, int code, const char 
 /* Others may wait for this process: a keepalive names it to operators. */
 static void s_introduce (client_kv_t *self)
 {
-    if (self->named != lease_session (self->lease))
-        lease_renew_soon (self->lease);
-    self->named = lease_session (self->lease);
+    if (self->named != session_number (self->session))
+        session_renew_soon (self->session);
+    self->named = session_number (self->session);
 }
 
-static void s_begin_change (client_kv_t *self, const session_event_t *event)
+static void s_begin_change (client_kv_t *self, const client_event_t *event)
 {
     const kv_item_t *item = event->item;
     bool locks = name_kind_is_lock (item->kind);
@@ -388,10 +389,10 @@ static void s_begin_change (client_kv_t *self, const session_event_t *event)
     if (locks)
         s_introduce (self);
     if (locks && self->renewal.due_ms == NEVER_MS)
-        self->renewal.due_ms = self->context->now_ms + lease_duration_ms (self->lease) / 4;
+        self->renewal.due_ms = self->context->now_ms + session_lease_ms (self->session) / 4;
 }
 
-/* Threads that watch the same prefix at the same position share one question.  False: there is none yet. */
+/* Threads that watch the same prefix at the same position share one query.  False: there is none yet. */
 static bool s_join (client_kv_t *self, request_t *watch)
 {
     list_t *link = watch->link.prev;
@@ -408,7 +409,7 @@ static bool s_join (client_kv_t *self, request_t *watch)
     return false;
 }
 
-static void s_begin_read (client_kv_t *self, const session_event_t *event)
+static void s_begin_read (client_kv_t *self, const client_event_t *event)
 {
     const kv_item_t *item = event->item;
     bool keep = event->flags & FLAG_CACHED, watches = event->op == OP_ENTRY_WATCH;
@@ -434,7 +435,7 @@ static void s_begin_read (client_kv_t *self, const session_event_t *event)
         s_send (self, request, quiet);
 }
 
-static void s_release (client_kv_t *self, const session_event_t *event)
+static void s_release (client_kv_t *self, const client_event_t *event)
 {
     request_t *lock = s_find (self, event->lock);
     ASSERT (lock && (lock->state == REQUEST_GRANTED || lock->state == REQUEST_LOST));
@@ -462,7 +463,7 @@ static void s_interrupt (client_kv_t *self, uint64_t caller)
     }
 }
 
-void client_kv_event (client_kv_t *self, const session_event_t *event)
+void client_kv_event (client_kv_t *self, const client_event_t *event)
 {
     if (event->op == OP_INTERRUPT) {
         s_interrupt (self, event->caller);
@@ -475,7 +476,7 @@ void client_kv_event (client_kv_t *self, const session_event_t *event)
         request->kind = event->seen;
         request->caller = event->caller;
         s_look (self, request);
-    } else if (!lease_is_open (self->lease))
+    } else if (!session_is_open (self->session))
         s_fail (self, event->operation, TXC_ESESSION, "no session is open");
     else if (event->op == OP_KV_CHANGE)
         s_begin_change (self, event);
@@ -600,7 +601,7 @@ void client_kv_reply (client_kv_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_KV_REPLY);
     bool renews = false;
-    if (lease_is_open (self->lease) && message->kv_reply.session == lease_session (self->lease)) {
+    if (session_is_open (self->session) && message->kv_reply.session == session_number (self->session)) {
         s_leased (self, message->kv_reply.sent_ms, message->kv_reply.lease_ms);
         s_epoch (self, message->epoch, &renews);
     }
@@ -628,7 +629,8 @@ void client_kv_end (client_kv_t *self)
             request->state = REQUEST_LOST;
             self->n_locks--;
         } else if (request->state == REQUEST_CHANGING && request->kind == NAME_UNLOCK)
-            s_finish (self, request, lease_state (self->lease) == LEASE_CLOSING ? TXC_OK : TXC_ELOST, NULL);
+            s_finish (self, request,
+                      session_state (self->session) == CLIENT_SESSION_CLOSING ? TXC_OK : TXC_ELOST, NULL);
         else if (request->state <= REQUEST_QUEUED && !changes_entry)
             s_finish (self, request, TXC_ESESSION, NULL);
     }

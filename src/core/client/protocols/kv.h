@@ -14,20 +14,20 @@
 
 typedef struct client_kv client_kv_t;
 
-client_kv_t *client_kv_new (client_context_t *context, lease_t *lease);
+client_kv_t *client_kv_new (client_context_t *context, session_t *session);
 void client_kv_destroy (client_kv_t **self_p);
 
-/* See session_lock_state. */
+/* See client_lock_state. */
 lock_state_t client_kv_lock_state (const client_kv_t *self, uint64_t lock, uint64_t now_ms);
 
-/* See session_sequencer. */
+/* See client_sequencer. */
 uint64_t client_kv_sequencer (const client_kv_t *self, uint64_t lock);
 
 /* Takes KV_RENEWED.  False: the session has lapsed. */
 bool client_kv_renewed (client_kv_t *self, const msg_t *message);
 
 /* OP_KV_CHANGE, OP_ENTRY_*, OP_LOCK_* and OP_INTERRUPT. */
-void client_kv_event (client_kv_t *self, const session_event_t *event);
+void client_kv_event (client_kv_t *self, const client_event_t *event);
 
 void client_kv_reply (client_kv_t *self, const msg_t *message);
 

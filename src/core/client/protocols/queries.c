@@ -17,7 +17,7 @@ typedef struct query {
     list_t link;
     gtrid_t gtrid;
     uint64_t operation, wait_ms;
-    uint64_t question; /* the number of the question */
+    uint64_t query; /* the number of the query */
     retry_t retry;
     int code;          /* the latest answer */
     bool is_two_phase; /* the caller has said so */
@@ -31,7 +31,7 @@ struct queries {
     const tx_table_t *table;
 
     list_t queries;
-    uint64_t asked; /* the number of the latest question */
+    uint64_t asked; /* the number of the latest query */
     struct {
         gtrid_t gtrid;
         int code;
@@ -65,9 +65,9 @@ void queries_remember (queries_t *self, const client_tx_t *tx)
 {
     if (tx->code == TXC_UNKNOWN || tx->joined)
         return; /* the leader may know more */
-    uint32_t place = self->n_remembered++ % REMEMBERED;
-    self->remembered[place].gtrid = tx->gtrid;
-    self->remembered[place].code = tx->code;
+    uint32_t index = self->n_remembered++ % REMEMBERED;
+    self->remembered[index].gtrid = tx->gtrid;
+    self->remembered[index].code = tx->code;
 }
 
 static void s_complete (queries_t *self, query_t *query, int code, const errinfo_t *error)
@@ -98,7 +98,7 @@ void queries_receive (queries_t *self, const msg_t *message)
         if (!gtrid_equal (&query->gtrid, &message->gtrid))
             continue;
         /* "Pending" was true when it was sent.  A caller who has asked since then needs a newer answer. */
-        if (code != TXC_PENDING || message->outcome.question >= query->question)
+        if (code != TXC_PENDING || message->outcome.query >= query->query)
             query->code = code;
         if (code == TXC_PENDING || code == TXC_EOVERLOAD || code == TXC_ENOSPACE)
             continue; /* repeated until the caller has waited long enough */
@@ -118,7 +118,7 @@ void queries_hurry (queries_t *self, uint64_t after_ms)
 static void s_ask (queries_t *self, query_t *query)
 {
     if (query->retry.tries > 0)
-        context_doubt_leader (self->context);
+        context_suspect_leader (self->context);
     query->retry.due_ms =
         self->context->now_ms + context_leader_backoff (self->context, query->retry.tries++);
     const client_tx_t *tx = tx_table_by_gtrid (self->table, &query->gtrid);
@@ -126,13 +126,13 @@ static void s_ask (queries_t *self, query_t *query)
         return; /* this process is already asking */
     msg_t *message = update_message (self->context->update, MSG_OUTCOME_QUERY, 0);
     message->gtrid = query->gtrid;
-    message->outcome_query.question = query->question;
+    message->outcome_query.query = query->query;
     /* If no branch can have committed in one phase, a missing record proves a rollback. */
     bool has_two_phases = tx && tx->n_branches >= 2 && !client_tx_writer (tx);
     message->outcome_query.multi_branch = has_two_phases || query->is_two_phase;
 }
 
-void queries_begin (queries_t *self, const session_event_t *event)
+void queries_begin (queries_t *self, const client_event_t *event)
 {
     ASSERT (event->op == OP_OUTCOME);
     client_tx_t *tx = tx_table_by_gtrid (self->table, &event->gtrid);
@@ -162,7 +162,7 @@ void queries_begin (queries_t *self, const session_event_t *event)
     }
     query->gtrid = event->gtrid;
     query->operation = event->operation;
-    query->question = ++self->asked;
+    query->query = ++self->asked;
     query->wait_ms = self->context->now_ms + (event->timeout_ms ? event->timeout_ms : OUTCOME_WAIT_MS);
     query->code = TXC_UNKNOWN;
     query->is_two_phase = (event->flags & FLAG_TWO_PHASE) != 0;

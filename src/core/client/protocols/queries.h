@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * queries.h - questions about the outcome of any transaction, also of another process.
+ * queries.h - queries about the outcome of any transaction, also of another process.
  */
 #ifndef CORE_CLIENT_PROTOCOLS_QUERIES_H
 #define CORE_CLIENT_PROTOCOLS_QUERIES_H
@@ -15,17 +15,17 @@ void queries_destroy (queries_t **self_p);
 /* Keeps the outcome of a transaction whose handle is released. */
 void queries_remember (queries_t *self, const client_tx_t *tx);
 
-/* Answers the questions about a transaction that has just ended in this process. */
+/* Answers the queries about a transaction that has just ended in this process. */
 void queries_answer_all (queries_t *self, const client_tx_t *tx);
 
 /* Takes an OUTCOME of a transaction that is not running in this process. */
 void queries_receive (queries_t *self, const msg_t *message);
 
-/* Repeats all questions at the latest after this time. */
+/* Repeats all queries at the latest after this time. */
 void queries_hurry (queries_t *self, uint64_t after_ms);
 
 /* Handles OP_OUTCOME. */
-void queries_begin (queries_t *self, const session_event_t *event);
+void queries_begin (queries_t *self, const client_event_t *event);
 
 void queries_tick (queries_t *self);
 

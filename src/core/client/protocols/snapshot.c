@@ -46,7 +46,7 @@ struct client_snapshot {
     uint64_t operation; /* the caller's SNAPSHOT; 0 in TAKING: the caller is taking its own snapshots */
     uint64_t began_ms, wait_ms; /* the first SNAPSHOT came at began_ms, and fails at wait_ms */
     uint32_t attempt;
-    uint64_t number;                              /* of this attempt's CUT_READY */
+    uint64_t number;                              /* of this attempt's SNAPSHOT_READY */
     reservation_t reservations[SNAPSHOT_RMS_MAX]; /* in the order of the transaction's branches */
 };
 
@@ -115,7 +115,7 @@ static void s_complete (client_parts_t *self, client_tx_t *tx, int code, const e
 
 /* --- requests to the leader --------------------------------------------------------------- */
 
-/* number: of CUT_READY, or 0. */
+/* number: of SNAPSHOT_READY, or 0. */
 static void s_send (client_parts_t *self, const client_tx_t *tx, msg_type_t type, uint64_t number)
 {
     const client_snapshot_t *snapshot = tx->snapshot;
@@ -127,24 +127,24 @@ static void s_send (client_parts_t *self, const client_tx_t *tx, msg_type_t type
     msg_t *message = update_message (self->context->update, type, ROUTE_LEADER);
     message->gtrid = tx->gtrid;
     message->epoch = snapshot->reservations[0].epoch;
-    message->cut.era = snapshot->reservations[0].era;
-    message->cut.attempt = snapshot->attempt;
-    message->cut.pause_ms = snapshot->pause_ms;
-    message->cut.number = number;
-    message->cut.n_branches = tx->n_branches;
-    message->cut.branches = refs;
+    message->snapshot.era = snapshot->reservations[0].era;
+    message->snapshot.attempt = snapshot->attempt;
+    message->snapshot.pause_ms = snapshot->pause_ms;
+    message->snapshot.number = number;
+    message->snapshot.n_branches = tx->n_branches;
+    message->snapshot.branches = refs;
 }
 
 static void s_ask_leader (client_parts_t *self, client_tx_t *tx)
 {
-    /* The leader need not answer the first CUT_OPEN at once, but it answers each repeated one. */
+    /* The leader need not answer the first SNAPSHOT_OPEN at once, but it answers each repeated one. */
     if (tx->retry.tries++ > 1)
-        context_doubt_leader (self->context);
+        context_suspect_leader (self->context);
     tx->retry.due_ms = self->context->now_ms + REPEAT_MS;
     if (tx->snapshot->state == OPENING)
-        s_send (self, tx, MSG_CUT_OPEN, 0);
+        s_send (self, tx, MSG_SNAPSHOT_OPEN, 0);
     else
-        s_send (self, tx, MSG_CUT_CLOSE, tx->snapshot->number);
+        s_send (self, tx, MSG_SNAPSHOT_CLOSE, tx->snapshot->number);
 }
 
 /* --- failures ------------------------------------------------------------------------------- */
@@ -155,7 +155,7 @@ void client_snapshot_fail (client_parts_t *self, client_tx_t *tx)
         return;
     /* Commits may be waiting for this reader.  If the message is lost, the pause ends at its limit. */
     if (client_snapshot_asks_leader (tx) || tx->snapshot->state == TAKING)
-        s_send (self, tx, MSG_CUT_CLOSE, 0);
+        s_send (self, tx, MSG_SNAPSHOT_CLOSE, 0);
     client_tx_set_reason (tx, TXC_EPROTO, NULL, "the transaction was ended before it had its snapshot");
     s_move (tx, FAILED);
     s_complete (self, tx, tx->error.code, &tx->error);
@@ -236,7 +236,7 @@ static void s_back_off (client_parts_t *self, client_tx_t *tx)
     tx->retry.due_ms = self->context->now_ms + random_next (&self->context->random) % (most_ms + 1);
 }
 
-/* CUT_OPEN names one epoch and one era, so all agents must have answered with the same ones. */
+/* SNAPSHOT_OPEN names one epoch and one era, so all agents must have answered with the same ones. */
 static void s_reserved (client_parts_t *self, client_tx_t *tx)
 {
     const reservation_t *reservations = tx->snapshot->reservations;
@@ -260,7 +260,7 @@ static void s_take (client_parts_t *self, client_tx_t *tx, uint64_t number)
     snapshot->number = number;
     s_queue_step (tx, snapshot->flags & FLAG_POSITIONS ? SNAPSHOT_TAKE_POSITION : SNAPSHOT_TAKE);
     if (snapshot->flags & FLAG_DURING)
-        s_complete (self, tx, SESSION_DURING, NULL);
+        s_complete (self, tx, CLIENT_COMMITS_PAUSE, NULL);
 }
 
 void client_snapshot_answered (client_tx_t *tx, const client_branch_t *branch, const msg_t *message)
@@ -278,19 +278,19 @@ void client_snapshot_answered (client_tx_t *tx, const client_branch_t *branch, c
 
 client_tx_t *client_snapshot_reply (client_parts_t *self, const msg_t *message)
 {
-    ASSERT (message->type == MSG_CUT_READY || message->type == MSG_CUT_CLOSED);
+    ASSERT (message->type == MSG_SNAPSHOT_READY || message->type == MSG_SNAPSHOT_CLOSED);
     client_tx_t *tx = tx_table_by_gtrid (self->table, &message->gtrid);
-    reader_state_t asked_in = message->type == MSG_CUT_READY ? OPENING : CLOSING;
+    reader_state_t asked_in = message->type == MSG_SNAPSHOT_READY ? OPENING : CLOSING;
     if (!tx || !tx->snapshot || tx->snapshot->state != asked_in)
         return NULL;
-    if (message->cut_reply.attempt != tx->snapshot->attempt)
+    if (message->snapshot_reply.attempt != tx->snapshot->attempt)
         return NULL; /* a late "whole" of an earlier attempt says nothing about the snapshots of this one */
 
-    int code = message->cut_reply.code;
+    int code = message->snapshot_reply.code;
     if (code != TXC_OK)
         error_set (&tx->waits, code, "%s", message->error ? message->error->text : txc_strerror (code));
     if (code == TXC_OK && asked_in == OPENING)
-        s_take (self, tx, message->cut_reply.number);
+        s_take (self, tx, message->snapshot_reply.number);
     else if (code == TXC_OK) {
         s_move (tx, READING);
         tx->waits.code = TXC_OK;
@@ -367,7 +367,7 @@ static void s_list (client_parts_t *self, client_tx_t *tx)
     } else if (code == TXC_PENDING) {
         tx->waits = error;
         tx->retry.due_ms = self->context->now_ms + REPEAT_MS;
-        client_directory_doubt_agent (self->directory);
+        client_directory_suspect_agent (self->directory);
     } else
         s_fail (self, tx, &error);
 }
@@ -418,7 +418,7 @@ static int s_check_request (const client_parts_t *self, const client_tx_t *tx, e
     return TXC_OK;
 }
 
-static int s_begin (client_parts_t *self, client_tx_t *tx, const session_event_t *event, errinfo_t *error)
+static int s_begin (client_parts_t *self, client_tx_t *tx, const client_event_t *event, errinfo_t *error)
 {
     client_snapshot_t *snapshot = tx->snapshot = mem_calloc (1, sizeof *snapshot);
     snapshot->flags = event->flags;
@@ -430,7 +430,7 @@ static int s_begin (client_parts_t *self, client_tx_t *tx, const session_event_t
     return event->rm ? s_add_named (tx, event->rm, error) : TXC_OK;
 }
 
-client_tx_t *client_snapshot_request (client_parts_t *self, const session_event_t *event)
+client_tx_t *client_snapshot_request (client_parts_t *self, const client_event_t *event)
 {
     ASSERT (event->op == OP_SNAPSHOT);
     client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
@@ -445,14 +445,15 @@ client_tx_t *client_snapshot_request (client_parts_t *self, const session_event_
     if (code == TXC_OK)
         tx->snapshot->operation = event->operation;
     else {
-        if (tx->state == CLIENT_TX_ACTIVE) /* a caller that overlooks the error must not read without a cut */
+        if (tx->state ==
+            CLIENT_TX_ACTIVE) /* a caller that overlooks the error must not read without a snapshot */
             s_fail (self, tx, &error);
         context_complete (self->context, event->operation, code, &error);
     }
     return tx;
 }
 
-/* --- questions ---------------------------------------------------------------------------------- */
+/* --- queries ---------------------------------------------------------------------------------- */
 
 static const reservation_t *s_reservation (client_tx_t *tx, const char *rm)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * snapshot.h - a transaction that reads a cut (doc/internals/protocols.md, "Cuts").
+ * snapshot.h - a transaction that reads a snapshot (doc/internals/protocols.md, "Snapshots").
  *
  * The transaction stays CLIENT_TX_ACTIVE.  Its snapshot has these states:
  *
@@ -9,16 +9,16 @@
  *                all databases waits until the directory has heard each agent.
  *   RESERVING    An attempt begins.  Each agent prepares a connection, and names
  *                the epoch, the era and the lock that it works under.
- *   OPENING      CUT_OPEN is repeated until the leader says that no commit runs.
+ *   OPENING      SNAPSHOT_OPEN is repeated until the leader says that no commit runs.
  *   TAKING       The agents fix their snapshots, and the caller fixes its own.
- *   CLOSING      CUT_CLOSE is repeated until the leader says whether a commit
- *                has passed since CUT_READY.
+ *   CLOSING      SNAPSHOT_CLOSE is repeated until the leader says whether a commit
+ *                has passed since SNAPSHOT_READY.
  *   BACKING_OFF  The attempt has failed, and the next one is not due yet.
- *   READING      The cut is whole.  Only now can the application run statements.
- *   FAILED       There is no cut, and the transaction can only be rolled back.
+ *   READING      The snapshot is whole.  Only now can the application run statements.
+ *   FAILED       There is no snapshot, and the transaction can only be rolled back.
  *
- * Commits wait during TAKING.  So the step that receives CUT_READY sends each
- * take, and the step that receives the last answer sends CUT_CLOSE.
+ * Commits wait during TAKING.  So the step that receives SNAPSHOT_READY sends each
+ * take, and the step that receives the last answer sends SNAPSHOT_CLOSE.
  *
  * Reserve and take are statements of the branches, so exec.c orders and
  * repeats them.  Only the messages to and from the leader name the attempt.
@@ -32,7 +32,7 @@
 #include "core/client/parts.h"
 #include "core/client/tables/transaction.h"
 
-/* True if CUT_OPEN or CUT_CLOSE is being repeated, at the transaction's due_ms. */
+/* True if SNAPSHOT_OPEN or SNAPSHOT_CLOSE is being repeated, at the transaction's due_ms. */
 bool client_snapshot_asks_leader (const client_tx_t *tx);
 
 bool client_snapshot_is_whole (const client_tx_t *tx);
@@ -47,19 +47,19 @@ void client_snapshot_expire (client_parts_t *self, client_tx_t *tx);
 /* Takes an agent's successful answer to a reserve or a take. */
 void client_snapshot_answered (client_tx_t *tx, const client_branch_t *branch, const msg_t *message);
 
-/* Takes CUT_READY or CUT_CLOSED. */
+/* Takes SNAPSHOT_READY or SNAPSHOT_CLOSED. */
 client_tx_t *client_snapshot_reply (client_parts_t *self, const msg_t *message);
 
 /* Makes the changes of state that are due, and asks the leader.  Returns the next due time. */
 uint64_t client_snapshot_send_due (client_parts_t *self, client_tx_t *tx);
 
 /* Handles OP_SNAPSHOT. */
-client_tx_t *client_snapshot_request (client_parts_t *self, const session_event_t *event);
+client_tx_t *client_snapshot_request (client_parts_t *self, const client_event_t *event);
 
-/* See session_snapshot_lock.  tx may be NULL. */
+/* See client_tx_snapshot_lock.  tx may be NULL. */
 uint64_t client_snapshot_lock (client_tx_t *tx, const char *rm);
 
-/* See session_snapshot_position.  tx may be NULL. */
+/* See client_tx_snapshot_position.  tx may be NULL. */
 blob_t *client_snapshot_position (client_tx_t *tx, const char *rm);
 
 #endif

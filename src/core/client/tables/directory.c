@@ -95,7 +95,7 @@ bool client_directory_key (const client_directory_t *self, const rm_entry_t *ent
     return known != NULL;
 }
 
-void client_directory_doubt_agent (client_directory_t *self)
+void client_directory_suspect_agent (client_directory_t *self)
 {
     if (self->context->now_ms >= self->heard_ms + DIRECTORY_FRESH_MS)
         client_directory_request (self);
@@ -266,7 +266,7 @@ void client_directory_tick (client_directory_t *self)
     if (self->due_ms > self->context->now_ms)
         return;
     self->due_ms = NEVER_MS;
-    context_doubt_leader (self->context);
+    context_suspect_leader (self->context);
     client_directory_request (self);
 }
 

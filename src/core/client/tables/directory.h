@@ -25,7 +25,7 @@ bool client_directory_key (const client_directory_t *self, const rm_entry_t *ent
 void client_directory_request (client_directory_t *self);
 
 /* An agent does not answer and may be gone: asks for a new directory, but not too often. */
-void client_directory_doubt_agent (client_directory_t *self);
+void client_directory_suspect_agent (client_directory_t *self);
 
 /* Returns the entry of this resource manager, or NULL. */
 const rm_entry_t *client_directory_entry (const client_directory_t *self, const char *rm);

@@ -22,11 +22,11 @@ typedef struct waiter {
     uint64_t operation, wait_ms;
 } waiter_t;
 
-struct lease {
+struct session {
     client_context_t *context;
     client_directory_t *directory;
 
-    lease_state_t state;
+    client_session_state_t state;
     uint64_t nonce, number, cluster;
     uint32_t lease_ms;
     list_t transactions; /* those that are not over, in the order of n */
@@ -42,9 +42,9 @@ struct lease {
     uint64_t poll_ms; /* when the waiters are looked at next */
 };
 
-lease_t *lease_new (client_context_t *context, client_directory_t *directory, uint64_t nonce)
+session_t *session_new (client_context_t *context, client_directory_t *directory, uint64_t nonce)
 {
-    lease_t *self = calloc (1, sizeof *self);
+    session_t *self = calloc (1, sizeof *self);
     if (!self)
         return NULL;
     self->context = context;
@@ -57,9 +57,9 @@ lease_t *lease_new (client_context_t *context, client_directory_t *directory, ui
     return self;
 }
 
-void lease_destroy (lease_t **self_p)
+void session_destroy (session_t **self_p)
 {
-    lease_t *self = *self_p;
+    session_t *self = *self_p;
     *self_p = NULL;
     if (!self)
         return;
@@ -68,37 +68,37 @@ void lease_destroy (lease_t **self_p)
     free (self);
 }
 
-lease_state_t lease_state (const lease_t *self)
+client_session_state_t session_state (const session_t *self)
 {
     return self->state;
 }
 
-bool lease_is_open (const lease_t *self)
+bool session_is_open (const session_t *self)
 {
-    return self->state == LEASE_OPEN;
+    return self->state == CLIENT_SESSION_OPEN;
 }
 
-bool lease_has_session (const lease_t *self)
+bool session_is_registered (const session_t *self)
 {
-    return self->state == LEASE_OPEN || self->state == LEASE_CLOSING;
+    return self->state == CLIENT_SESSION_OPEN || self->state == CLIENT_SESSION_CLOSING;
 }
 
-uint64_t lease_session (const lease_t *self)
+uint64_t session_number (const session_t *self)
 {
     return self->number;
 }
 
-uint64_t lease_cluster (const lease_t *self)
+uint64_t session_cluster (const session_t *self)
 {
     return self->cluster;
 }
 
-uint32_t lease_duration_ms (const lease_t *self)
+uint32_t session_lease_ms (const session_t *self)
 {
     return self->lease_ms;
 }
 
-uint64_t lease_next_n (lease_t *self)
+uint64_t session_next_n (session_t *self)
 {
     if (self->next_n < self->low_water + WINDOW)
         return self->next_n++;
@@ -106,55 +106,56 @@ uint64_t lease_next_n (lease_t *self)
     return 0;
 }
 
-void lease_note_low_water (lease_t *self, uint64_t session, uint64_t low)
+void session_note_low_water (session_t *self, uint64_t number, uint64_t low)
 {
-    if (session == self->number && low > self->low_water)
+    if (number == self->number && low > self->low_water)
         self->low_water = low;
 }
 
-uint64_t lease_low_water (const lease_t *self)
+uint64_t session_low_water (const session_t *self)
 {
     LIST_EACH (&self->transactions, link) {
-        const client_tx_t *tx = CONTAINER (link, client_tx_t, lease_link);
+        const client_tx_t *tx = CONTAINER (link, client_tx_t, session_link);
         if (tx->decision == TXC_PENDING)
             return tx->gtrid.n;
     }
     return self->next_n;
 }
 
-void lease_add (lease_t *self, client_tx_t *tx)
+void session_add (session_t *self, client_tx_t *tx)
 {
     ASSERT (tx->gtrid.session == self->number && tx->gtrid.n + 1 == self->next_n);
-    list_append (&self->transactions, &tx->lease_link);
+    list_append (&self->transactions, &tx->session_link);
 }
 
-client_tx_t *lease_oldest (const lease_t *self)
+client_tx_t *session_oldest (const session_t *self)
 {
-    return list_is_empty (&self->transactions) ? NULL
-                                               : CONTAINER (self->transactions.next, client_tx_t, lease_link);
+    return list_is_empty (&self->transactions)
+               ? NULL
+               : CONTAINER (self->transactions.next, client_tx_t, session_link);
 }
 
-uint64_t lease_lag (const lease_t *self)
+uint64_t session_lag (const session_t *self)
 {
-    ASSERT (lease_is_open (self));
-    return self->next_n - lease_low_water_for_agents (self);
+    ASSERT (session_is_open (self));
+    return self->next_n - session_low_water_for_agents (self);
 }
 
-uint64_t lease_low_water_for_agents (const lease_t *self)
+uint64_t session_low_water_for_agents (const session_t *self)
 {
-    const client_tx_t *oldest = lease_oldest (self);
+    const client_tx_t *oldest = session_oldest (self);
     return oldest ? oldest->gtrid.n : self->next_n;
 }
 
 /* Sends SESSION_OPEN until the session is open, then KEEPALIVE, and CLOSE until it is closed. */
-static void s_request (lease_t *self)
+static void s_request (session_t *self)
 {
-    ASSERT (self->state != LEASE_IDLE);
-    msg_type_t type = self->state == LEASE_OPENING   ? MSG_SESSION_OPEN
-                      : self->state == LEASE_CLOSING ? MSG_SESSION_CLOSE
-                                                     : MSG_SESSION_KEEPALIVE;
+    ASSERT (self->state != CLIENT_SESSION_IDLE);
+    msg_type_t type = self->state == CLIENT_SESSION_OPENING   ? MSG_SESSION_OPEN
+                      : self->state == CLIENT_SESSION_CLOSING ? MSG_SESSION_CLOSE
+                                                              : MSG_SESSION_KEEPALIVE;
     if (self->retry.tries > 0)
-        context_doubt_leader (self->context);
+        context_suspect_leader (self->context);
     msg_t *message = update_message (self->context->update, type, 0);
     if (type == MSG_SESSION_OPEN)
         message->session_open = (msg_session_open_t){.nonce = self->nonce, .key = self->context->config.key};
@@ -164,37 +165,37 @@ static void s_request (lease_t *self)
     } else {
         message->session_keepalive.session = self->number;
         message->session_keepalive.cluster = self->cluster;
-        message->session_keepalive.low = lease_low_water (self);
+        message->session_keepalive.low = session_low_water (self);
         message->session_keepalive.probe = self->probe;
         memcpy (message->session_keepalive.client, self->context->config.client,
                 sizeof message->session_keepalive.client);
     }
     uint64_t wait = context_backoff (self->context, self->retry.tries++);
-    if (self->state == LEASE_OPEN && wait > self->lease_ms / 4)
+    if (self->state == CLIENT_SESSION_OPEN && wait > self->lease_ms / 4)
         wait = self->lease_ms / 4;
     self->retry.due_ms = self->context->now_ms + wait;
 }
 
-uint64_t lease_probe (lease_t *self)
+uint64_t session_probe (session_t *self)
 {
-    ASSERT (lease_has_session (self));
+    ASSERT (session_is_registered (self));
     self->probe++;
-    if (self->state == LEASE_OPEN)
+    if (self->state == CLIENT_SESSION_OPEN)
         s_request (self);
     return self->probe;
 }
 
-static void s_close_completed (lease_t *self)
+static void s_close_completed (session_t *self)
 {
-    self->state = LEASE_IDLE;
+    self->state = CLIENT_SESSION_IDLE;
     self->retry.due_ms = NEVER_MS;
     context_complete (self->context, self->closing.operation, TXC_OK, NULL);
     self->closing.operation = 0;
 }
 
-void lease_open (lease_t *self, const session_event_t *event)
+void session_open (session_t *self, const client_event_t *event)
 {
-    if (lease_has_session (self) && client_directory_is_known (self->directory)) {
+    if (session_is_registered (self) && client_directory_is_known (self->directory)) {
         context_complete (self->context, event->operation, TXC_OK, NULL);
         return;
     }
@@ -204,41 +205,41 @@ void lease_open (lease_t *self, const session_event_t *event)
     }
     self->opening.operation = event->operation;
     self->opening.wait_ms = self->context->now_ms + (event->timeout_ms ? event->timeout_ms : 5000);
-    if (self->state != LEASE_IDLE)
+    if (self->state != CLIENT_SESSION_IDLE)
         return;
-    self->state = LEASE_OPENING;
+    self->state = CLIENT_SESSION_OPENING;
     self->retry.tries = 0;
     s_request (self);
 }
 
-void lease_complete_open (lease_t *self)
+void session_complete_open (session_t *self)
 {
-    if (!lease_has_session (self) || !client_directory_is_known (self->directory))
+    if (!session_is_registered (self) || !client_directory_is_known (self->directory))
         return;
     context_complete (self->context, self->opening.operation, TXC_OK, NULL);
     self->opening.operation = 0;
 }
 
-void lease_close (lease_t *self, const session_event_t *event)
+void session_close (session_t *self, const client_event_t *event)
 {
     self->closing.operation = event->operation;
     self->closing.wait_ms = self->context->now_ms + (event->timeout_ms ? event->timeout_ms : 2000);
-    if (!lease_has_session (self)) {
+    if (!session_is_registered (self)) {
         s_close_completed (self);
         return;
     }
-    self->state = LEASE_CLOSING;
+    self->state = CLIENT_SESSION_CLOSING;
     self->retry.tries = 0;
     s_request (self);
 }
 
-void lease_lost (lease_t *self)
+void session_lost (session_t *self)
 {
-    if (self->state == LEASE_CLOSING) {
+    if (self->state == CLIENT_SESSION_CLOSING) {
         s_close_completed (self);
         return;
     }
-    self->state = LEASE_OPENING;
+    self->state = CLIENT_SESSION_OPENING;
     self->number = 0;
     self->nonce = context_secret_number (self->context);
     self->next_n = self->low_water = 1;
@@ -246,11 +247,11 @@ void lease_lost (lease_t *self)
     s_request (self);
 }
 
-int lease_opened (lease_t *self, const msg_t *message)
+int session_opened (session_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_SESSION_OPENED);
     const msg_session_opened_t *opened = &message->session_opened;
-    if (self->state != LEASE_OPENING || opened->nonce != self->nonce)
+    if (self->state != CLIENT_SESSION_OPENING || opened->nonce != self->nonce)
         return TXC_ESTALE;
     if (opened->code == TXC_ESESSION)
         return TXC_ESESSION;
@@ -258,7 +259,7 @@ int lease_opened (lease_t *self, const msg_t *message)
     if (opened->code != TXC_OK || !opened->session || !opened->cluster)
         return opened->code; /* refused for now, and repeated later */
     leader_learn (&self->context->leader, opened->members, opened->n_members);
-    self->state = LEASE_OPEN;
+    self->state = CLIENT_SESSION_OPEN;
     while (list_take_first (&self->transactions)) /* They belong to the session before. */
         continue;
     self->number = opened->session;
@@ -267,23 +268,23 @@ int lease_opened (lease_t *self, const msg_t *message)
     self->next_n = self->low_water = 1;
     self->retry = (retry_t){.due_ms = self->context->now_ms + self->lease_ms / KEEPALIVES};
     client_directory_request_keys (self->directory, self->number);
-    lease_complete_open (self);
+    session_complete_open (self);
     return TXC_OK;
 }
 
-int lease_alive (lease_t *self, const msg_t *message)
+int session_alive (session_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_SESSION_ALIVE);
     const msg_session_alive_t *alive = &message->session_alive;
-    if (!lease_has_session (self) || alive->session != self->number || alive->cluster != self->cluster)
+    if (!session_is_registered (self) || alive->session != self->number || alive->cluster != self->cluster)
         return TXC_ESTALE;
     if (alive->code == TXC_ESESSION)
         return TXC_ESESSION;
     leader_learn (&self->context->leader, alive->members, alive->n_members);
     if (alive->lease_ms) /* this leader may have a shorter one than the last */
         self->lease_ms = alive->lease_ms;
-    lease_note_low_water (self, alive->session, alive->low);
-    if (self->state == LEASE_CLOSING)
+    session_note_low_water (self, alive->session, alive->low);
+    if (self->state == CLIENT_SESSION_CLOSING)
         return alive->code;
     if (alive->directory != client_directory_version (self->directory))
         client_directory_request (self->directory);
@@ -291,7 +292,7 @@ int lease_alive (lease_t *self, const msg_t *message)
     return alive->code;
 }
 
-static int s_why_not_open (const lease_t *self, errinfo_t *error)
+static int s_why_not_open (const session_t *self, errinfo_t *error)
 {
     if (self->context->refusal == TXC_OK)
         return error_set (error, TXC_ETIMEDOUT, "no coordinator answered in time");
@@ -303,7 +304,7 @@ static int s_why_not_open (const lease_t *self, errinfo_t *error)
                       txc_strerror (self->context->refusal));
 }
 
-static void s_expire (lease_t *self)
+static void s_expire (session_t *self)
 {
     if (self->opening.operation && self->opening.wait_ms <= self->context->now_ms) {
         errinfo_t error;
@@ -317,30 +318,30 @@ static void s_expire (lease_t *self)
     }
 }
 
-void lease_renew_soon (lease_t *self)
+void session_renew_soon (session_t *self)
 {
     if (self->retry.tries == 0)
         self->retry.due_ms = self->context->now_ms;
 }
 
-void lease_hurry (lease_t *self, uint64_t after_ms)
+void session_hurry (session_t *self, uint64_t after_ms)
 {
-    bool is_unanswered = self->state != LEASE_IDLE && self->retry.tries > 0;
+    bool is_unanswered = self->state != CLIENT_SESSION_IDLE && self->retry.tries > 0;
     if (is_unanswered && self->retry.due_ms > self->context->now_ms + after_ms)
         self->retry.due_ms = self->context->now_ms + after_ms;
 }
 
 /* Returns TXC_OK if the caller should try BEGIN again, TXC_PENDING if it must wait, or an error. */
-static int s_check_window (const lease_t *self, const waiter_t *waiter, errinfo_t *error)
+static int s_check_window (const session_t *self, const waiter_t *waiter, errinfo_t *error)
 {
-    if (self->state == LEASE_OPENING && self->context->now_ms < waiter->wait_ms)
+    if (self->state == CLIENT_SESSION_OPENING && self->context->now_ms < waiter->wait_ms)
         return TXC_PENDING;
-    if (!lease_is_open (self))
+    if (!session_is_open (self))
         return error_set (error, TXC_ESESSION, "no session is open");
     if (self->next_n < self->low_water + WINDOW)
         return TXC_OK;
     /* The waiting thread may be the one that has to end the old transaction. */
-    if (self->next_n >= lease_low_water (self) + WINDOW)
+    if (self->next_n >= session_low_water (self) + WINDOW)
         return error_set (error, TXC_EOVERLOAD,
                           "%d transactions have begun since the oldest open one of this client, and it gets "
                           "no further session: end that one",
@@ -354,7 +355,7 @@ static int s_check_window (const lease_t *self, const waiter_t *waiter, errinfo_
 }
 
 /* The leader answers a keepalive before it has recorded the new low-water mark, so it must be asked again. */
-static void s_poll_window (lease_t *self)
+static void s_poll_window (session_t *self)
 {
     LIST_EACH (&self->waiters, link) {
         waiter_t *waiter = CONTAINER (link, waiter_t, link);
@@ -368,10 +369,10 @@ static void s_poll_window (lease_t *self)
     }
     self->poll_ms = self->context->now_ms + WINDOW_POLL_MS;
     if (!list_is_empty (&self->waiters))
-        lease_renew_soon (self);
+        session_renew_soon (self);
 }
 
-void lease_await_window (lease_t *self, const session_event_t *event)
+void session_await_window (session_t *self, const client_event_t *event)
 {
     ASSERT (event->op == OP_AWAIT_WINDOW);
     waiter_t *waiter = calloc (1, sizeof *waiter);
@@ -386,23 +387,23 @@ void lease_await_window (lease_t *self, const session_event_t *event)
     s_poll_window (self);
 }
 
-void lease_tick (lease_t *self)
+void session_tick (session_t *self)
 {
     if (self->poll_ms <= self->context->now_ms)
         s_poll_window (self);
     s_expire (self);
     if (self->retry.due_ms > self->context->now_ms)
         return;
-    if (self->state == LEASE_CLOSING && self->retry.tries > CLOSE_TRIES)
+    if (self->state == CLIENT_SESSION_CLOSING && self->retry.tries > CLOSE_TRIES)
         s_close_completed (self); /* the session closes anyway when its lease ends */
     else
         s_request (self);
 }
 
-uint64_t lease_next_ms (const lease_t *self)
+uint64_t session_next_ms (const session_t *self)
 {
     uint64_t next = self->retry.due_ms;
-    INVARIANT ((self->state == LEASE_IDLE) == (next == NEVER_MS)); /* each request is repeated */
+    INVARIANT ((self->state == CLIENT_SESSION_IDLE) == (next == NEVER_MS)); /* each request is repeated */
     if (self->opening.operation && self->opening.wait_ms < next)
         next = self->opening.wait_ms;
     if (self->closing.operation && self->closing.wait_ms < next)
@@ -412,7 +413,7 @@ uint64_t lease_next_ms (const lease_t *self)
     return next;
 }
 
-uint64_t lease_seal (const lease_t *self, const gtrid_t *gtrid)
+uint64_t session_seal (const session_t *self, const gtrid_t *gtrid)
 {
     return proof_seal (self->nonce, gtrid);
 }

@@ -15,25 +15,25 @@
 
 #include "core/client/tables/session.h"
 
-typedef struct leases leases_t;
+typedef struct client_sessions client_sessions_t;
 
 /* Visits the lease of each session, beginning with the first one. */
-#define LEASES_EACH(leases, lease)                                                                           \
-    for (lease_t *const *lease##_at = leases_all (leases), *lease; (lease = *lease##_at) != NULL;            \
-         lease##_at++)
+#define CLIENT_SESSIONS_EACH(sessions, session)                                                              \
+    for (session_t *const *session##_at = client_sessions_all (sessions), *session;                          \
+         (session = *session##_at) != NULL; session##_at++)
 
 /* Returns NULL if there is no memory. */
-leases_t *leases_new (client_context_t *context, client_directory_t *directory);
-void leases_destroy (leases_t **self_p);
+client_sessions_t *client_sessions_new (client_context_t *context, client_directory_t *directory);
+void client_sessions_destroy (client_sessions_t **self_p);
 
 /* Returns an array that ends with NULL. */
-lease_t *const *leases_all (const leases_t *self);
+session_t *const *client_sessions_all (const client_sessions_t *self);
 
 /* Returns the lease of this session.  NULL: the session is lost, or is another client's. */
-lease_t *leases_find (const leases_t *self, uint64_t session);
+session_t *client_sessions_find (const client_sessions_t *self, uint64_t number);
 
 /* Returns the lease for a new transaction.  If all are held back, this opens another session.  Nobody waits
  * for that one: the lease that is held back least serves meanwhile. */
-lease_t *leases_choose (leases_t *self);
+session_t *client_sessions_choose (client_sessions_t *self);
 
 #endif

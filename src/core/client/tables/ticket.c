@@ -177,8 +177,8 @@ bool receipt_parse (const char *text, receipt_t *self)
     if (self->outcome == TXC_OK)
         return reader.is_valid && !*reader.at;
     s_get_error (&reader, &self->error);
-    bool is_torn = self->outcome == TXC_MIXED || self->outcome == TXC_HAZARD;
-    return reader.is_valid && (is_torn || self->outcome == TXC_ROLLED_BACK);
+    bool is_mixed = self->outcome == TXC_MIXED || self->outcome == TXC_HAZARD;
+    return reader.is_valid && (is_mixed || self->outcome == TXC_ROLLED_BACK);
 }
 
 bool ticket_has_rm (const ticket_t *self, const char *rm)

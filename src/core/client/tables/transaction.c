@@ -128,7 +128,7 @@ void client_tx_move (client_tx_t *tx, client_tx_state_t to)
     for (uint32_t i = 0; i < tx->n_branches; i++)
         tx->branches[i].retry = (retry_t){0};
     if (client_tx_is_over (tx))
-        list_remove (&tx->lease_link);
+        list_remove (&tx->session_link);
     s_check (tx);
 }
 

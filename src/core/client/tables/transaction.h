@@ -118,8 +118,9 @@ typedef struct client_snapshot client_snapshot_t;
 typedef struct client_tx {
     hash_node_t node; /* by handle */
     hash_node_t gtrid_node;
-    list_t link;       /* in the table, oldest first */
-    list_t lease_link; /* in the list of its session, until the transaction is over or the session is lost */
+    list_t link; /* in the table, oldest first */
+    list_t
+        session_link; /* in the list of its session, until the transaction is over or the session is lost */
     heap_node_t timer;
     uint64_t handle;
     gtrid_t gtrid;
@@ -136,11 +137,12 @@ typedef struct client_tx {
     client_branch_t *branches;
     client_snapshot_t *snapshot; /* NULL: the transaction can write */
     /* Calls between services (handlers/join.h) */
-    ticket_t *joined; /* the ticket with which this callee has joined; NULL: this is the root */
-    uint64_t part;    /* see JoinRequest in txcoord.proto */
-    bool exported;    /* a callee may have a branch, even if no receipt lists it */
-    buffer_t calls;   /* a uint64_t for each ticket whose receipt is missing */
-    int callee_tear;  /* TXC_MIXED or TXC_HAZARD of a receipt, which that callee reports itself; or TXC_OK */
+    ticket_t *joined;   /* the ticket with which this callee has joined; NULL: this is the root */
+    uint64_t part;      /* see JoinRequest in txcoord.proto */
+    bool exported;      /* a callee may have a branch, even if no receipt lists it */
+    buffer_t calls;     /* a uint64_t for each ticket whose receipt is missing */
+    int callee_outcome; /* TXC_MIXED or TXC_HAZARD of a receipt, which that callee reports itself; or TXC_OK
+                         */
     /* The caller */
     uint64_t operation, wait_ms; /* the operation that waits for the end, and until when; 0: none */
     bool decision_logged;        /* the caller waits for the decision only, not for the branches */
@@ -206,7 +208,7 @@ bool client_tx_is_busy (const client_tx_t *tx);
 /* Returns the time until the transaction's time-out; at least 1. */
 uint32_t client_tx_left_ms (const client_tx_t *tx, uint64_t now_ms);
 
-/* See session_progress.  tx may be NULL. */
+/* See client_progress.  tx may be NULL. */
 int client_tx_progress (client_tx_t *tx, const char *rm);
 
 #endif

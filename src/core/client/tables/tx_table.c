@@ -54,7 +54,7 @@ client_tx_t *tx_table_add (tx_table_t *self, const gtrid_t *gtrid)
     tx->handle = ++self->handles;
     tx->gtrid = *gtrid;
     tx->holder_ms = tx->overdue_ms = NEVER_MS;
-    list_init (&tx->lease_link);
+    list_init (&tx->session_link);
     tx->code = tx->outcome = tx->decision = TXC_PENDING;
     hash_add (&self->by_handle, &tx->node, mix64 (tx->handle));
     hash_add (&self->by_gtrid, &tx->gtrid_node, gtrid_hash (gtrid));

@@ -142,8 +142,8 @@ void callees_check (const leadership_t *self, const msg_t *message, vouched_t *v
     }
 }
 
-int callees_check_tear (const leadership_t *self, const msg_t *message)
+int callees_check_mixed_report (const leadership_t *self, const msg_t *message)
 {
-    ASSERT (message->type == MSG_TEAR);
-    return s_check_voucher (self, message, message->rm, message->token, message->tear.voucher);
+    ASSERT (message->type == MSG_MIXED_REPORT);
+    return s_check_voucher (self, message, message->rm, message->token, message->mixed_report.voucher);
 }

@@ -26,7 +26,7 @@ typedef struct vouched {
 /* Checks the vouchers of a COMMIT or a ROLLBACK. */
 void callees_check (const leadership_t *self, const msg_t *message, vouched_t *vouched);
 
-/* Checks the voucher of a TEAR.  Returns a code as in vouched_t. */
-int callees_check_tear (const leadership_t *self, const msg_t *message);
+/* Checks the voucher of a MIXED_REPORT.  Returns a code as in vouched_t. */
+int callees_check_mixed_report (const leadership_t *self, const msg_t *message);
 
 #endif

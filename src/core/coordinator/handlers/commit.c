@@ -32,7 +32,7 @@ static bool s_roll_back_again (leadership_t *self, const msg_t *message)
         return false;
     gtx->decision_logged = message->commit.decision_logged;
     if (message->body && !message->denied) /* the reason would tell of entries that it may not read */
-        items_set_reason (self, gtx, message->body, false);
+        kv_records_set_reason (self, gtx, message->body, false);
     phase2_rolled_back (self, gtx);
     return true;
 }
@@ -129,7 +129,7 @@ static void s_refuse (leadership_t *self, const msg_t *message, int code, const 
 }
 
 /* Answers a request for a transaction that can no longer get a Commit. */
-static void s_refuse_late (leadership_t *self, const msg_t *message, missing_t meaning)
+static void s_refuse_late (leadership_t *self, const msg_t *message, absence_t meaning)
 {
     /* In an open session, only an old copy of a request is below the low-water mark.  Its transaction may
      * have committed without a record, because it has only read. */
@@ -137,7 +137,7 @@ static void s_refuse_late (leadership_t *self, const msg_t *message, missing_t m
         s_refuse (self, message, TXC_FORGOTTEN, "the outcome of this transaction is no longer kept");
         return;
     }
-    if (meaning == MISSING_UNCHECKED) {
+    if (meaning == ABSENCE_UNCHECKED) {
         context_reject (self->context, message,
                         "not every database has accepted the log yet: the application asks again");
         return;
@@ -151,23 +151,23 @@ static void s_refuse_late (leadership_t *self, const msg_t *message, missing_t m
 static bool s_admit_missing (leadership_t *self, const msg_t *message)
 {
     evidence_t evidence = {.has_no_participants = message->commit.n_branches == 0};
-    missing_t meaning = missing_meaning (self, &message->gtrid, evidence);
+    absence_t meaning = presumed_abort_meaning (self, &message->gtrid, evidence);
     switch (meaning) {
-    case MISSING_OPEN:
-    case MISSING_PARTICIPANTS_DECIDE:
+    case ABSENCE_OPEN:
+    case ABSENCE_PARTICIPANTS_DECIDE:
         return true;
-    case MISSING_FOREIGN:
+    case ABSENCE_FOREIGN:
         s_refuse (self, message, TXC_EFOREIGN, "this group never opened that session");
         break;
-    case MISSING_LOST:
+    case ABSENCE_LOST:
         s_refuse (self, message, TXC_UNKNOWN, "the coordinator's log was restored from an older copy");
         break;
-    case MISSING_FORGOTTEN:
-    case MISSING_UNREPORTED:
+    case ABSENCE_FORGOTTEN:
+    case ABSENCE_UNREPORTED:
         s_refuse (self, message, TXC_FORGOTTEN, "the outcome of this transaction is no longer kept");
         break;
-    case MISSING_UNCHECKED:
-    case MISSING_ABORTED:
+    case ABSENCE_UNCHECKED:
+    case ABSENCE_ABORTED:
         s_refuse_late (self, message, meaning);
         break;
     }

@@ -14,106 +14,105 @@
 #include "core/coordinator/tables/gtx_table.h"
 #include "core/coordinator/tables/log_trust.h"
 
-static msg_t *s_reply (leadership_t *self, const msg_t *question, msg_type_t type)
+static msg_t *s_reply (leadership_t *self, const msg_t *query, msg_type_t type)
 {
-    msg_t *reply = update_message (self->context->update, type, question->route);
-    reply->gtrid = question->gtrid;
-    reply->token = question->token;
-    memcpy (reply->rm, question->rm, sizeof reply->rm);
+    msg_t *reply = update_message (self->context->update, type, query->route);
+    reply->gtrid = query->gtrid;
+    reply->token = query->token;
+    memcpy (reply->rm, query->rm, sizeof reply->rm);
     reply->epoch = self->context->epoch;
     return reply;
 }
 
-static void s_tell_pending (leadership_t *self, const msg_t *question, int code)
+static void s_tell_pending (leadership_t *self, const msg_t *query, int code)
 {
-    s_reply (self, question, MSG_INQUIRY_PENDING)->inquiry_pending.code = code;
+    s_reply (self, query, MSG_INQUIRY_PENDING)->inquiry_pending.code = code;
 }
 
-static void s_tell_ended (leadership_t *self, const msg_t *question, int code)
+static void s_tell_ended (leadership_t *self, const msg_t *query, int code)
 {
-    msg_t *reply = s_reply (self, question, MSG_ENDED);
+    msg_t *reply = s_reply (self, query, MSG_ENDED);
     reply->ended.code = code;
-    reply->ended.heur = question->inquiry.heur;
+    reply->ended.heur = query->inquiry.heur;
 }
 
 /* This log can neither tell the outcome nor decide it any more, so a prepared branch needs an operator.  A
  * branch that wrote nothing is released instead, because it would hold its read locks for ever. */
-static void s_tell_undecidable (leadership_t *self, const msg_t *question, int code)
+static void s_tell_undecidable (leadership_t *self, const msg_t *query, int code)
 {
-    if (question->inquiry.read_only && question->gtrid.cluster == self->state->cluster)
-        s_tell_ended (self, question, TXC_FORGOTTEN);
+    if (query->inquiry.read_only && query->gtrid.cluster == self->state->cluster)
+        s_tell_ended (self, query, TXC_FORGOTTEN);
     else
-        s_tell_pending (self, question, code);
+        s_tell_pending (self, query, code);
 }
 
 /* The vote with which the branch committed; NULL: it is no longer kept. */
-static const branch_ref_t *s_vote (const leadership_t *self, const msg_t *question)
+static const branch_ref_t *s_vote (const leadership_t *self, const msg_t *query)
 {
-    const outcome_t *outcome = state_outcome (self->state, &question->gtrid);
-    int place = outcome ? outcome_find (outcome, question->rm, question->token) : -1;
-    if (place >= 0)
-        return &outcome->branches[place];
-    const gtx_t *gtx = gtx_table_find (self->table, &question->gtrid);
-    place = gtx ? gtx_find (gtx, question->rm, question->token) : -1;
-    return place < 0 ? NULL : &gtx->branches[place].ref;
+    const outcome_t *outcome = state_outcome (self->state, &query->gtrid);
+    int index = outcome ? outcome_find (outcome, query->rm, query->token) : -1;
+    if (index >= 0)
+        return &outcome->branches[index];
+    const gtx_t *gtx = gtx_table_find (self->table, &query->gtrid);
+    index = gtx ? gtx_find (gtx, query->rm, query->token) : -1;
+    return index < 0 ? NULL : &gtx->branches[index].ref;
 }
 
-static void s_tell_outcome (leadership_t *self, const msg_t *question, bool commit)
+static void s_tell_outcome (leadership_t *self, const msg_t *query, bool commit)
 {
-    const branch_ref_t *vote = commit ? s_vote (self, question) : NULL;
-    msg_t *reply =
-        orders_end (self, question->route, &question->gtrid, question->rm, question->token, commit);
-    reply->phase2.read_only = question->inquiry.read_only || (vote && vote->read_only);
+    const branch_ref_t *vote = commit ? s_vote (self, query) : NULL;
+    msg_t *reply = orders_end (self, query->route, &query->gtrid, query->rm, query->token, commit);
+    reply->phase2.read_only = query->inquiry.read_only || (vote && vote->read_only);
     reply->phase2.marked = vote && vote->marked;
 }
 
 /* The transaction is still running here.  It may not list the branch's token, because the agent was lost
  * together with the reply to the branch's first statement.  Such a branch is rolled back as soon as the
  * transaction is decided. */
-static void s_inquiry_in_flight (leadership_t *self, const msg_t *question, const gtx_t *gtx)
+static void s_inquiry_in_flight (leadership_t *self, const msg_t *query, const gtx_t *gtx)
 {
-    int place = gtx_find (gtx, question->rm, question->token);
+    int index = gtx_find (gtx, query->rm, query->token);
     decision_t decision;
     switch (gtx->state) {
     case GTX_COMMITTING:
     case GTX_ENDING:
-        if (!question->inquiry.finished || place < 0)
-            s_tell_outcome (self, question,
+        if (!query->inquiry.finished || index < 0)
+            s_tell_outcome (self, query,
                             state_recall (self->state, &gtx->gtrid, &decision)
-                                ? decision_commits (&decision, question->rm, question->token)
-                                : place >= 0);
-        else if (gtx->branches[place].vote == VOTE_READ_ONLY)
-            s_tell_ended (self, question, TXC_OK);
-        else if (gtx->state == GTX_COMMITTING && !gtx->branches[place].done)
-            s_tell_pending (self, question, TXC_PENDING);
+                                ? decision_commits (&decision, query->rm, query->token)
+                                : index >= 0);
+        else if (gtx->branches[index].vote == VOTE_READ_ONLY)
+            s_tell_ended (self, query, TXC_OK);
+        else if (gtx->state == GTX_COMMITTING && !gtx->branches[index].done)
+            s_tell_pending (self, query, TXC_PENDING);
         break; /* already acknowledged; the End record will answer */
     case GTX_ABORTING:
     case GTX_TOLD:
-        if (question->inquiry.heur && place >= 0 && gtx->branches[place].heur == question->inquiry.heur &&
-            gtx->branches[place].done) /* its heuristic end is recorded */
-            s_tell_ended (self, question, TXC_OK);
+        if (query->inquiry.heur && index >= 0 && gtx->branches[index].heur == query->inquiry.heur &&
+            gtx->branches[index].done) /* its heuristic end is recorded */
+            s_tell_ended (self, query, TXC_OK);
         else
-            s_tell_outcome (self, question, gtx->state == GTX_TOLD && gtx->answer == TXC_OK && place >= 0);
+            s_tell_outcome (self, query, gtx->state == GTX_TOLD && gtx->answer == TXC_OK && index >= 0);
         break;
     default:
-        s_tell_pending (self, question, TXC_PENDING);
+        s_tell_pending (self, query, TXC_PENDING);
     }
 }
 
-/* Answers an agent that asks whether it may forget a heuristic end.  True: not yet, and the question is
+/* Answers an agent that asks whether it may forget a heuristic end.  True: not yet, and the query is
  * handled.  decision: NULL if none is recorded. */
-static bool s_takes_heuristic (leadership_t *self, const msg_t *question, const decision_t *decision)
+static bool s_takes_heuristic (leadership_t *self, const msg_t *query, const decision_t *decision)
 {
-    const state_session_t *session = state_session (self->state, question->gtrid.session);
-    if (question->inquiry.heur == HEUR_NONE)
+    const state_session_t *session = state_session (self->state, query->gtrid.session);
+    if (query->inquiry.heur == HEUR_NONE)
         return false;
-    if (!decision && state_is_open (session, question->gtrid.n)) {
-        s_tell_pending (self, question, TXC_PENDING); /* the transaction may still be decided */
+    if (!decision && state_is_open (session, query->gtrid.n)) {
+        s_tell_pending (self, query, TXC_PENDING); /* the transaction may still be decided */
         return true;
     }
-    if (!heuristic_is_news (question, decision))
+    if (!heuristic_is_news (query, decision))
         return false;
-    heuristic_propose (self, &question->gtrid, question->rm, question->token, (heur_t) question->inquiry.heur,
+    heuristic_propose (self, &query->gtrid, query->rm, query->token, (heur_t) query->inquiry.heur,
                        decision ? "told after the transaction was over"
                                 : "how its transaction ended is off the record",
                        WITNESS_AGENT);
@@ -123,35 +122,35 @@ static bool s_takes_heuristic (leadership_t *self, const msg_t *question, const 
 /* True if the log cannot have forgotten a commit of this branch.  Either it has forgotten no outcome of that
  * age.  Or all that it has forgotten was swept in this copy of the database, where the branch would have
  * ended. */
-static bool s_is_swept (const leadership_t *self, const msg_t *question)
+static bool s_is_swept (const leadership_t *self, const msg_t *query)
 {
-    uint64_t swept_slot = question->inquiry.swept_slot;
-    if (!state_is_forgotten (self->state, &question->gtrid))
+    uint64_t swept_slot = query->inquiry.swept_slot;
+    if (!state_is_forgotten (self->state, &query->gtrid))
         return true;
-    return swept_slot != 0 && !state_has_forgotten_after (self->state, question->rm, swept_slot);
+    return swept_slot != 0 && !state_has_forgotten_after (self->state, query->rm, swept_slot);
 }
 
 /* True if the participants of a three-phase commit cannot have committed it without the log's knowledge. */
-static bool s_cannot_commit (const leadership_t *self, const msg_t *question)
+static bool s_cannot_commit (const leadership_t *self, const msg_t *query)
 {
-    const gtrid_t *gtrid = &question->gtrid;
+    const gtrid_t *gtrid = &query->gtrid;
     const state_session_t *session = state_session (self->state, gtrid->session);
-    if (!s_is_swept (self, question))
+    if (!s_is_swept (self, query))
         return false;
     if (state_is_passed (session, gtrid->n)) /* a commit below the low-water mark has ended everywhere */
         return true;
 
     /* With only one branch, the group belongs to every majority.  It has granted nothing, and no longer will.
      */
-    return question->inquiry.only && state_is_over (self->state, session, gtrid->n) &&
+    return query->inquiry.only && state_is_over (self->state, session, gtrid->n) &&
            !state_is_participant (self->state, gtrid);
 }
 
 /* The branch has ended, and its agent may forget it as soon as a heuristic end is recorded. */
-static void s_answer_finished (leadership_t *self, const msg_t *question, const decision_t *decision)
+static void s_answer_finished (leadership_t *self, const msg_t *query, const decision_t *decision)
 {
-    if (!s_takes_heuristic (self, question, decision))
-        s_tell_ended (self, question, TXC_OK);
+    if (!s_takes_heuristic (self, query, decision))
+        s_tell_ended (self, query, TXC_OK);
 }
 
 static bool s_is_overdue (const leadership_t *self, const msg_inquiry_t *inquiry)
@@ -161,58 +160,58 @@ static bool s_is_overdue (const leadership_t *self, const msg_inquiry_t *inquiry
 
 /* A commit request chooses its own time-out.  It must not thereby keep a callee's rows locked for longer than
  * the cluster allows, whether it lists that branch or not. */
-static void s_limit_voting (leadership_t *self, const msg_t *question, gtx_t *gtx)
+static void s_limit_voting (leadership_t *self, const msg_t *query, gtx_t *gtx)
 {
     if (gtx->state != GTX_PREPARING || gtx->gtrid.mode != MODE_2PC)
         return;
-    int place = gtx_find (gtx, question->rm, question->token);
-    bool is_owners = place >= 0 && !gtx->branches[place].ref.voucher;
-    if (!is_owners && s_is_overdue (self, &question->inquiry))
+    int index = gtx_find (gtx, query->rm, query->token);
+    bool is_owners = index >= 0 && !gtx->branches[index].ref.voucher;
+    if (!is_owners && s_is_overdue (self, &query->inquiry))
         gtx->deadline_ms = self->context->now_ms;
 }
 
 /* Nobody has asked for the commit yet.  If the transaction's time-out has passed, it is aborted now. */
-static void s_answer_open (leadership_t *self, const msg_t *question, evidence_t evidence)
+static void s_answer_open (leadership_t *self, const msg_t *query, evidence_t evidence)
 {
-    if (!s_is_overdue (self, &question->inquiry)) {
-        s_reply (self, question, MSG_INQUIRY_PENDING)->inquiry_pending =
+    if (!s_is_overdue (self, &query->inquiry)) {
+        s_reply (self, query, MSG_INQUIRY_PENDING)->inquiry_pending =
             (msg_inquiry_pending_t){.code = TXC_PENDING, .is_open = true};
         return;
     }
 
     /* An Abort record is safe only if it cannot contradict a Commit that an older copy of the log lacks. */
     bool may_abort = evidence.is_young || evidence.awaits_only_asker ||
-                     log_trust (self->trust, &question->gtrid) >= TRUST_ACCEPTED;
+                     log_trust (self->trust, &query->gtrid) >= TRUST_ACCEPTED;
     if (!may_abort || gtx_table_is_full (self->table)) {
-        s_tell_pending (self, question, TXC_PENDING);
+        s_tell_pending (self, query, TXC_PENDING);
         return;
     }
-    branch_ref_t branch = {.token = question->token};
-    copy_text (branch.rm, sizeof branch.rm, question->rm);
-    phase2_begin_abort (self, state_session (self->state, question->gtrid.session), &question->gtrid, 1,
-                        &branch, 0);
+    branch_ref_t branch = {.token = query->token};
+    copy_text (branch.rm, sizeof branch.rm, query->rm);
+    phase2_begin_abort (self, state_session (self->state, query->gtrid.session), &query->gtrid, 1, &branch,
+                        0);
 }
 
 /* Answers a branch whose outcome can come only from the log. */
-static void s_answer_from_log (leadership_t *self, const msg_t *question, evidence_t evidence)
+static void s_answer_from_log (leadership_t *self, const msg_t *query, evidence_t evidence)
 {
-    switch (missing_meaning (self, &question->gtrid, evidence)) {
-    case MISSING_FORGOTTEN:
-    case MISSING_LOST:
-        s_tell_undecidable (self, question, TXC_FORGOTTEN);
+    switch (presumed_abort_meaning (self, &query->gtrid, evidence)) {
+    case ABSENCE_FORGOTTEN:
+    case ABSENCE_LOST:
+        s_tell_undecidable (self, query, TXC_FORGOTTEN);
         break;
-    case MISSING_OPEN:
-        s_answer_open (self, question, evidence);
+    case ABSENCE_OPEN:
+        s_answer_open (self, query, evidence);
         break;
-    case MISSING_UNCHECKED:
-        s_tell_pending (self, question, TXC_PENDING);
+    case ABSENCE_UNCHECKED:
+        s_tell_pending (self, query, TXC_PENDING);
         break;
-    case MISSING_ABORTED:
-        s_tell_outcome (self, question, false);
+    case ABSENCE_ABORTED:
+        s_tell_outcome (self, query, false);
         break;
-    case MISSING_FOREIGN:
-    case MISSING_PARTICIPANTS_DECIDE:
-    case MISSING_UNREPORTED:
+    case ABSENCE_FOREIGN:
+    case ABSENCE_PARTICIPANTS_DECIDE:
+    case ABSENCE_UNREPORTED:
         NEVER();
     }
 }
@@ -220,54 +219,54 @@ static void s_answer_from_log (leadership_t *self, const msg_t *question, eviden
 /* Answers a branch whose participants may have decided.  The branch must learn the outcome from them, so a
  * lost log needs no operator.  If the log expects no report any more, it releases a branch that needs no
  * outcome. */
-static void s_answer_participant (leadership_t *self, const msg_t *question)
+static void s_answer_participant (leadership_t *self, const msg_t *query)
 {
-    missing_t meaning =
-        missing_meaning (self, &question->gtrid, (evidence_t){.is_swept = s_is_swept (self, question)});
-    bool needs_outcome = !question->inquiry.finished && !question->inquiry.read_only;
+    absence_t meaning =
+        presumed_abort_meaning (self, &query->gtrid, (evidence_t){.is_swept = s_is_swept (self, query)});
+    bool needs_outcome = !query->inquiry.finished && !query->inquiry.read_only;
     switch (meaning) {
-    case MISSING_PARTICIPANTS_DECIDE:
-        s_tell_pending (self, question, TXC_PENDING);
+    case ABSENCE_PARTICIPANTS_DECIDE:
+        s_tell_pending (self, query, TXC_PENDING);
         break;
-    case MISSING_FORGOTTEN:
-    case MISSING_LOST:
-    case MISSING_UNREPORTED:
+    case ABSENCE_FORGOTTEN:
+    case ABSENCE_LOST:
+    case ABSENCE_UNREPORTED:
         if (needs_outcome)
-            s_tell_pending (self, question, meaning == MISSING_FORGOTTEN ? TXC_FORGOTTEN : TXC_PENDING);
+            s_tell_pending (self, query, meaning == ABSENCE_FORGOTTEN ? TXC_FORGOTTEN : TXC_PENDING);
         else
-            s_tell_ended (self, question, TXC_FORGOTTEN);
+            s_tell_ended (self, query, TXC_FORGOTTEN);
         break;
-    case MISSING_FOREIGN:
-    case MISSING_OPEN:
-    case MISSING_UNCHECKED:
-    case MISSING_ABORTED:
+    case ABSENCE_FOREIGN:
+    case ABSENCE_OPEN:
+    case ABSENCE_UNCHECKED:
+    case ABSENCE_ABORTED:
         NEVER();
     }
 }
 
-static void s_answer_missing (leadership_t *self, const msg_t *question)
+static void s_answer_missing (leadership_t *self, const msg_t *query)
 {
-    bool has_participants = protocol_of (self, &question->gtrid)->participants_decide;
+    bool has_participants = protocol_of (self, &query->gtrid)->participants_decide;
     evidence_t evidence = {
-        .is_swept = s_is_swept (self, question),
-        .is_young = question->inquiry.young && epoch_compare (question->epoch, self->context->epoch) == 0,
-        .awaits_only_asker = log_trust_awaits_only_blocked (self->trust, question->rm),
-        .cannot_commit = has_participants && s_cannot_commit (self, question),
+        .is_swept = s_is_swept (self, query),
+        .is_young = query->inquiry.young && epoch_compare (query->epoch, self->context->epoch) == 0,
+        .awaits_only_asker = log_trust_awaits_only_blocked (self->trust, query->rm),
+        .cannot_commit = has_participants && s_cannot_commit (self, query),
     };
     if (has_participants && !evidence.cannot_commit)
-        s_answer_participant (self, question);
-    else if (question->inquiry.finished)
-        s_answer_finished (self, question, NULL);
+        s_answer_participant (self, query);
+    else if (query->inquiry.finished)
+        s_answer_finished (self, query, NULL);
     else
-        s_answer_from_log (self, question, evidence);
+        s_answer_from_log (self, query, evidence);
 }
 
-static void s_answer_decided (leadership_t *self, const msg_t *question, const decision_t *decision)
+static void s_answer_decided (leadership_t *self, const msg_t *query, const decision_t *decision)
 {
-    if (question->inquiry.finished && decision->ended)
-        s_answer_finished (self, question, decision);
+    if (query->inquiry.finished && decision->ended)
+        s_answer_finished (self, query, decision);
     else
-        s_tell_outcome (self, question, decision_commits (decision, question->rm, question->token));
+        s_tell_outcome (self, query, decision_commits (decision, query->rm, query->token));
 }
 
 void inquiry_from_agent (leadership_t *self, const msg_t *message)
@@ -293,30 +292,30 @@ void inquiry_from_agent (leadership_t *self, const msg_t *message)
 
 /* --- applications ---------------------------------------------------------------- */
 
-/* Returns the answer if nothing is recorded and the transaction is not running.  The question is about the
+/* Returns the answer if nothing is recorded and the transaction is not running.  The query is about the
  * whole transaction, not about a prepared branch, so it brings no evidence. */
 static int s_unrecorded (const leadership_t *self, const msg_t *message)
 {
     const gtrid_t *gtrid = &message->gtrid;
-    switch (missing_meaning (self, gtrid, (evidence_t){0})) {
-    case MISSING_FOREIGN: /* the lost part of a restored log may have opened the session */
+    switch (presumed_abort_meaning (self, gtrid, (evidence_t){0})) {
+    case ABSENCE_FOREIGN: /* the lost part of a restored log may have opened the session */
         return gtrid->cluster == self->state->cluster && gtrid->session < self->state->lost ? TXC_UNKNOWN
                                                                                             : TXC_EFOREIGN;
-    case MISSING_FORGOTTEN:
+    case ABSENCE_FORGOTTEN:
         return TXC_FORGOTTEN;
-    case MISSING_LOST:
-    case MISSING_UNREPORTED:
+    case ABSENCE_LOST:
+    case ABSENCE_UNREPORTED:
         return TXC_UNKNOWN;
-    case MISSING_PARTICIPANTS_DECIDE:
+    case ABSENCE_PARTICIPANTS_DECIDE:
         /* A report may never come.  So the caller waits only while the session is open, or while the check of
          * the log may still find a marker. */
         if (state_of_session (self->state, gtrid->session) == SESSION_OPEN)
             return TXC_PENDING;
         return log_trust (self->trust, gtrid) >= TRUST_ACCEPTED ? TXC_UNKNOWN : TXC_PENDING;
-    case MISSING_OPEN:
-    case MISSING_UNCHECKED:
+    case ABSENCE_OPEN:
+    case ABSENCE_UNCHECKED:
         return TXC_PENDING;
-    case MISSING_ABORTED: /* a single branch may have committed in one phase */
+    case ABSENCE_ABORTED: /* a single branch may have committed in one phase */
         return message->outcome_query.multi_branch || gtrid->recorded ? TXC_ROLLED_BACK : TXC_UNKNOWN;
     }
     NEVER();
@@ -350,5 +349,5 @@ void inquiry_from_client (leadership_t *self, const msg_t *message)
     msg_t *reply = replies_answer (self, message->route, &message->gtrid, code,
                                    gtx && own && code != TXC_OK ? gtx->error : NULL);
     if (reply)
-        reply->outcome.question = message->outcome_query.question;
+        reply->outcome.query = message->outcome_query.query;
 }

@@ -46,18 +46,18 @@ void reports_from_agent (leadership_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_PHASE2_DONE);
     gtx_t *gtx = gtx_table_find (self->table, &message->gtrid);
-    int place = gtx ? gtx_find (gtx, message->rm, message->token) : -1;
+    int index = gtx ? gtx_find (gtx, message->rm, message->token) : -1;
     if (epoch_compare (message->epoch, self->context->epoch) != 0)
         return;
-    bool is_read_only = place >= 0 && gtx->branches[place].vote == VOTE_READ_ONLY;
+    bool is_read_only = index >= 0 && gtx->branches[index].vote == VOTE_READ_ONLY;
     if (!is_read_only && !databases_lock_counts (self->databases, message->rm, message->phase2_done.lock)) {
         context_reject (self->context, message, "the report is not from the database's accepted agent");
         return;
     }
     heuristic_seen (self, message);
-    if (place < 0)
+    if (index < 0)
         return; /* after End a sweep may have deleted the marker, so a missing marker means nothing */
-    gtx_branch_t *branch = &gtx->branches[place];
+    gtx_branch_t *branch = &gtx->branches[index];
     branch->ref.marked |= message->phase2_done.marked;
 
     /* A participant can report before this leader knows the decision.  Its marker shows that it had voted
@@ -71,42 +71,42 @@ void reports_from_library (leadership_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_ENLISTED_DONE);
     gtx_t *gtx = gtx_table_find (self->table, &message->gtrid);
-    int place = gtx ? gtx_find (gtx, message->rm, message->token) : -1;
-    if (place < 0)
+    int index = gtx ? gtx_find (gtx, message->rm, message->token) : -1;
+    if (index < 0)
         return; /* the agent was faster, or nobody waits for this branch */
     if (gtx->gtrid.mode != MODE_2PC) {
         context_reject (self->context, message, "only a two-phase commit has enlisted branches");
         return;
     }
     if (message->phase2_done.outcome != VOTE_NONE) {
-        s_acknowledged (self, gtx, &gtx->branches[place], message);
+        s_acknowledged (self, gtx, &gtx->branches[index], message);
         return;
     }
-    phase2_leave_to_agent (&gtx->branches[place]);
+    phase2_leave_to_agent (&gtx->branches[index]);
     if (gtx->state == GTX_COMMITTING || gtx->state == GTX_ABORTING)
         phase2_go_on (self, gtx);
 }
 
 /* --- tears ------------------------------------------------------------------------------ */
 
-static void s_record_tear (leadership_t *self, const msg_t *message)
+static void s_record_mixed (leadership_t *self, const msg_t *message)
 {
-    if (self->context->space_low || !tears_add (self->tears, &message->gtrid, message->route))
+    if (self->context->space_low || !mixed_reports_add (self->mixed_reports, &message->gtrid, message->route))
         return;
     heuristic_propose (self, &message->gtrid, message->rm, message->token,
-                       message->tear.is_hazard ? HEUR_HAZARD : HEUR_MIXED,
+                       message->mixed_report.is_hazard ? HEUR_HAZARD : HEUR_MIXED,
                        message->error ? message->error->text : "", WITNESS_AGENT);
 }
 
 /* Without an outcome, a Heuristic record also says that the transaction is not committed.  So the record must
  * wait while a Commit can still follow, or a database can still show one. */
-static void s_tear_without_outcome (leadership_t *self, const state_session_t *session, const msg_t *message)
+static void s_mixed_without_outcome (leadership_t *self, const state_session_t *session, const msg_t *message)
 {
-    missing_t meaning = missing_meaning (self, &message->gtrid, (evidence_t){0});
-    if (meaning == MISSING_UNCHECKED || gtx_table_find (self->table, &message->gtrid))
+    absence_t meaning = presumed_abort_meaning (self, &message->gtrid, (evidence_t){0});
+    if (meaning == ABSENCE_UNCHECKED || gtx_table_find (self->table, &message->gtrid))
         return;
-    if (meaning != MISSING_OPEN)
-        s_record_tear (self, message);
+    if (meaning != ABSENCE_OPEN)
+        s_record_mixed (self, message);
     else if (gtx_table_has_room_for (self->table, session->number))
         phase2_begin_abort (self, session, &message->gtrid, 0, NULL, 0);
 }
@@ -121,9 +121,9 @@ static bool s_awaits_agents (const decision_t *decision)
 }
 
 /* A report that cannot be recorded yet gets no answer, and the library repeats it. */
-void reports_tear (leadership_t *self, const msg_t *message)
+void reports_mixed (leadership_t *self, const msg_t *message)
 {
-    ASSERT (message->type == MSG_TEAR);
+    ASSERT (message->type == MSG_MIXED_REPORT);
     const gtrid_t *gtrid = &message->gtrid;
     const state_session_t *session = state_session (self->state, gtrid->session);
     if (!session || state_is_foreign (self->state, gtrid)) {
@@ -135,7 +135,7 @@ void reports_tear (leadership_t *self, const msg_t *message)
         context_reject (self->context, message, "this transaction cannot have had an enlisted branch");
         return;
     }
-    int code = message->tear.voucher ? callees_check_tear (self, message) : TXC_OK;
+    int code = message->mixed_report.voucher ? callees_check_mixed_report (self, message) : TXC_OK;
     if (code != TXC_OK) {
         if (code == TXC_EPERM) /* This answer ends the repeats.  The receipt still tells the caller. */
             replies_answer (self, message->route, gtrid, TXC_EFOREIGN, NULL);
@@ -144,13 +144,14 @@ void reports_tear (leadership_t *self, const msg_t *message)
     }
     decision_t decision;
     if (state_damage_has_transaction (self->state, gtrid))
-        replies_answer (self, message->route, gtrid, message->tear.is_hazard ? TXC_HAZARD : TXC_MIXED, NULL);
+        replies_answer (self, message->route, gtrid, message->mixed_report.is_hazard ? TXC_HAZARD : TXC_MIXED,
+                        NULL);
     else if (!state_recall (self->state, gtrid, &decision))
-        s_tear_without_outcome (self, session, message);
+        s_mixed_without_outcome (self, session, message);
     else if (decision.code == TXC_MIXED || decision.code == TXC_HAZARD)
         replies_answer (self, message->route, gtrid, decision.code, NULL);
     else if (!s_awaits_agents (&decision))
-        s_record_tear (self, message);
+        s_record_mixed (self, message);
 }
 
 void reports_heuristic_applied (leadership_t *self, const rec_t *record)
@@ -158,6 +159,6 @@ void reports_heuristic_applied (leadership_t *self, const rec_t *record)
     ASSERT (record->type == REC_HEURISTIC);
     heur_t heur = record->heuristic.heur;
     if (heur == HEUR_MIXED || heur == HEUR_HAZARD)
-        replies_answer (self, tears_take (self->tears, &record->gtrid), &record->gtrid,
+        replies_answer (self, mixed_reports_take (self->mixed_reports, &record->gtrid), &record->gtrid,
                         heur == HEUR_MIXED ? TXC_MIXED : TXC_HAZARD, NULL);
 }

@@ -13,10 +13,10 @@ void reports_from_agent (leadership_t *self, const msg_t *message);
 /* Handles ENLISTED_DONE: the library has ended an enlisted branch, or leaves it to the agent. */
 void reports_from_library (leadership_t *self, const msg_t *message);
 
-/* Handles TEAR: records a mixed outcome or a hazard that only the library knows. */
-void reports_tear (leadership_t *self, const msg_t *message);
+/* Handles MIXED_REPORT: records a mixed outcome or a hazard that only the library knows. */
+void reports_mixed (leadership_t *self, const msg_t *message);
 
-/* Answers the TEAR that has waited for this Heuristic record, if there is one. */
+/* Answers the MIXED_REPORT that has waited for this Heuristic record, if there is one. */
 void reports_heuristic_applied (leadership_t *self, const rec_t *record);
 
 #endif

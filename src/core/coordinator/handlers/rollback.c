@@ -30,9 +30,9 @@ static void s_note_prepared (gtx_t *gtx, const msg_t *message)
 {
     for (uint32_t i = 0; i < message->rollback.n_branches; i++) {
         const branch_ref_t *ref = &message->rollback.branches[i];
-        int place = gtx_find (gtx, ref->rm, ref->token);
-        if (place >= 0 && ref->vote == VOTE_YES)
-            gtx->branches[place].ref.vote = VOTE_YES;
+        int index = gtx_find (gtx, ref->rm, ref->token);
+        if (index >= 0 && ref->vote == VOTE_YES)
+            gtx->branches[index].ref.vote = VOTE_YES;
     }
 }
 
@@ -50,21 +50,21 @@ static void s_abort (leadership_t *self, const msg_t *message)
  * and no forgotten or lost record can be a Commit. */
 static void s_answer_missing (leadership_t *self, const msg_t *message)
 {
-    switch (missing_meaning (self, &message->gtrid, (evidence_t){.has_no_participants = true})) {
-    case MISSING_FOREIGN:
+    switch (presumed_abort_meaning (self, &message->gtrid, (evidence_t){.has_no_participants = true})) {
+    case ABSENCE_FOREIGN:
         replies_answer (self, message->route, &message->gtrid, TXC_EFOREIGN, NULL);
         break;
-    case MISSING_OPEN:
+    case ABSENCE_OPEN:
         s_abort (self, message);
         break;
-    case MISSING_FORGOTTEN:
-    case MISSING_LOST:
-    case MISSING_UNCHECKED:
-    case MISSING_ABORTED:
+    case ABSENCE_FORGOTTEN:
+    case ABSENCE_LOST:
+    case ABSENCE_UNCHECKED:
+    case ABSENCE_ABORTED:
         replies_answer (self, message->route, &message->gtrid, TXC_ROLLED_BACK, NULL);
         break;
-    case MISSING_PARTICIPANTS_DECIDE:
-    case MISSING_UNREPORTED:
+    case ABSENCE_PARTICIPANTS_DECIDE:
+    case ABSENCE_UNREPORTED:
         NEVER();
     }
 }

@@ -15,17 +15,17 @@ static int s_check (const leadership_t *self, const msg_t *request, uint32_t *rm
     if (request->gtrid.cluster != self->state->cluster ||
         state_of_session (self->state, request->gtrid.session) != SESSION_OPEN)
         return error_set (error, TXC_ESESSION, "the session was closed before the snapshot was taken");
-    if (request->cut.n_branches == 0 || request->cut.n_branches > SNAPSHOT_RMS_MAX)
+    if (request->snapshot.n_branches == 0 || request->snapshot.n_branches > SNAPSHOT_RMS_MAX)
         return error_set (error, TXC_EINVAL, "a snapshot names 1 to %d resource managers", SNAPSHOT_RMS_MAX);
-    if (request->cut.pause_ms > CUT_PAUSE_MAX_MS)
+    if (request->snapshot.pause_ms > SNAPSHOT_PAUSE_MAX_MS)
         return error_set (error, TXC_EINVAL, "commits can pause for at most %s",
-                          duration_format (CUT_PAUSE_MAX_MS, text));
-    if (request->cut.pause_ms > self->context->config.cut_pause_ms && !may_pause_longer)
+                          duration_format (SNAPSHOT_PAUSE_MAX_MS, text));
+    if (request->snapshot.pause_ms > self->context->config.snapshot_pause_ms && !may_pause_longer)
         return error_set (error, TXC_EPERM,
                           "only an operator's key may pause commits for more than %s (snapshot/pause)",
-                          duration_format (self->context->config.cut_pause_ms, text));
-    for (uint32_t i = 0; i < request->cut.n_branches; i++) {
-        const char *name = request->cut.branches[i].rm;
+                          duration_format (self->context->config.snapshot_pause_ms, text));
+    for (uint32_t i = 0; i < request->snapshot.n_branches; i++) {
+        const char *name = request->snapshot.branches[i].rm;
         const state_rm_t *rm = state_rm (self->state, name);
         if (!rm)
             return error_set (error, TXC_ENORM, "no agent has registered %s: see txctl status", name);
@@ -34,23 +34,25 @@ static int s_check (const leadership_t *self, const msg_t *request, uint32_t *rm
     return TXC_OK;
 }
 
-void readers_request (leadership_t *self, const msg_t *request)
+void snapshot_request (leadership_t *self, const msg_t *request)
 {
-    ASSERT (request->type == MSG_CUT_OPEN || request->type == MSG_CUT_CLOSE);
+    ASSERT (request->type == MSG_SNAPSHOT_OPEN || request->type == MSG_SNAPSHOT_CLOSE);
     errinfo_t error;
     uint32_t rms[SNAPSHOT_RMS_MAX] = {0};
-    uint32_t limit_ms = request->cut.pause_ms ? request->cut.pause_ms : self->context->config.cut_pause_ms;
+    uint32_t limit_ms =
+        request->snapshot.pause_ms ? request->snapshot.pause_ms : self->context->config.snapshot_pause_ms;
     if (s_check (self, request, rms, &error) != TXC_OK)
-        cut_refuse (self->cut, request, &error, self->context->update);
-    else if (request->type == MSG_CUT_OPEN)
-        cut_open (self->cut, request, rms, limit_ms, self->context->now_ms, self->context->update);
+        snapshots_refuse (self->snapshots, request, &error, self->context->update);
+    else if (request->type == MSG_SNAPSHOT_OPEN)
+        snapshots_open (self->snapshots, request, rms, limit_ms, self->context->now_ms,
+                        self->context->update);
     else
-        cut_close (self->cut, request, rms, self->context->update);
+        snapshots_close (self->snapshots, request, rms, self->context->update);
 }
 
-void readers_advance (leadership_t *self)
+void snapshot_advance (leadership_t *self)
 {
-    if (!cut_advance (self->cut, self->context->now_ms, self->context->update))
+    if (!snapshots_advance (self->snapshots, self->context->now_ms, self->context->update))
         return;
     list_t released;
     list_init (&released);

@@ -7,11 +7,11 @@
 
 #include "core/coordinator/leadership.h"
 
-/* Takes CUT_OPEN or CUT_CLOSE. */
-void readers_request (leadership_t *self, const msg_t *request);
+/* Takes SNAPSHOT_OPEN or SNAPSHOT_CLOSE. */
+void snapshot_request (leadership_t *self, const msg_t *request);
 
 /* Ends a step: answers the readers whose moment has come, and lets the commits go on that a pause has held.
  */
-void readers_advance (leadership_t *self);
+void snapshot_advance (leadership_t *self);
 
 #endif

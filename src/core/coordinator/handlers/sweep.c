@@ -275,7 +275,7 @@ static msg_t *s_reply (leadership_t *self, const msg_t *request, rm_state_t rm_s
     memcpy (reply->rm, request->rm, sizeof reply->rm);
     reply->sweep.lock = request->sweep_request.lock;
     reply->sweep.rm_state = (uint8_t) rm_state;
-    reply->sweep.era = cut_era (self->cut);
+    reply->sweep.era = snapshots_era (self->snapshots);
     reply->sweep.from = reply->sweep.to = request->sweep_request.cursor;
     if (error) {
         errinfo_t *copy = update_alloc (self->context->update, sizeof *copy);

@@ -19,8 +19,8 @@ static marker_verdict_t s_of_decided (const gtx_t *gtx, const decision_t *decisi
 {
     if (!decision->ended)
         return VERDICT_WAIT;
-    int place = gtx && gtx->state == GTX_ABORTING ? gtx_find (gtx, rm, token) : -1;
-    if (place >= 0 && !gtx->branches[place].done)
+    int index = gtx && gtx->state == GTX_ABORTING ? gtx_find (gtx, rm, token) : -1;
+    if (index >= 0 && !gtx->branches[index].done)
         return VERDICT_WAIT; /* phase 2 will report the heuristic commit, and tell the client */
     return VERDICT_HEURISTIC;
 }

@@ -54,19 +54,19 @@ void votes_take_from_request (leadership_t *self, gtx_t *gtx, const msg_t *messa
         return;
     for (uint32_t i = 0; i < message->commit.n_branches; i++) {
         const branch_ref_t *ref = &message->commit.branches[i];
-        int place = gtx_find (gtx, ref->rm, ref->token);
-        if (place < 0 || gtx->branches[place].vote != VOTE_NONE)
+        int index = gtx_find (gtx, ref->rm, ref->token);
+        if (index < 0 || gtx->branches[index].vote != VOTE_NONE)
             continue;
         /* No branch can have begun at a resource manager that was never up, so a rollback must not wait for
          * it. */
         if (!state_rm (self->state, ref->rm))
-            gtx->branches[place].ref.vote = VOTE_NONE;
+            gtx->branches[index].ref.vote = VOTE_NONE;
         if (ref->token == 0)
             continue; /* no agent would acknowledge the commit of such a branch */
         if (!s_counts (self, ref) || s_is_held_back (self, gtx, ref->rm))
             continue;
-        gtx->branches[place].vote = ref->vote;
-        gtx->branches[place].ref.marked = ref->marked;
+        gtx->branches[index].vote = ref->vote;
+        gtx->branches[index].ref.marked = ref->marked;
     }
 }
 
@@ -85,22 +85,22 @@ void votes_receive (leadership_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_VOTE);
     gtx_t *gtx = gtx_table_find (self->table, &message->gtrid);
-    int place = gtx ? gtx_find (gtx, message->rm, message->token) : -1;
+    int index = gtx ? gtx_find (gtx, message->rm, message->token) : -1;
     bool mine = epoch_compare (message->epoch, self->context->epoch) == 0;
-    if (place >= 0 && !s_vote_counts (self, gtx, message)) {
+    if (index >= 0 && !s_vote_counts (self, gtx, message)) {
         context_reject (self->context, message,
                         "the vote is not from the database's accepted agent: it is requested again");
         return;
     }
-    if (place >= 0 && mine && gtx->state == GTX_LAST_ASKED && place == gtx->last) {
+    if (index >= 0 && mine && gtx->state == GTX_LAST_ASKED && index == gtx->last) {
         last_vote (self, gtx, message);
         return;
     }
-    if (place < 0 || !mine || gtx->state != GTX_PREPARING) {
+    if (index < 0 || !mine || gtx->state != GTX_PREPARING) {
         context_reject (self->context, message, "nobody waits for this vote");
         return;
     }
-    gtx_branch_t *branch = &gtx->branches[place];
+    gtx_branch_t *branch = &gtx->branches[index];
     const protocol_t *protocol = protocol_of (self, &gtx->gtrid);
     if (protocol->participants_decide && message->vote.vote == VOTE_YES &&
         epoch_compare (message->vote.cast, self->context->epoch) != 0) {

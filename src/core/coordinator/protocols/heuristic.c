@@ -57,21 +57,21 @@ void heuristic_reported (leadership_t *self, const gtx_t *gtx, gtx_branch_t *bra
 bool heuristic_is_news (const msg_t *question, const decision_t *decision)
 {
     const outcome_t *outcome = decision ? decision->outcome : NULL;
-    int place = outcome ? outcome_find (outcome, question->rm, question->token) : -1;
+    int index = outcome ? outcome_find (outcome, question->rm, question->token) : -1;
     bool commit = decision && decision_commits (decision, question->rm, question->token);
     if (question->inquiry.heur == (commit ? HEUR_COMMITTED : HEUR_ROLLED_BACK))
         return false;
     if (decision && !outcome) /* the history knows only that the transaction did not end in one way */
         return decision->code != TXC_MIXED && decision->code != TXC_HAZARD;
-    return place < 0 || outcome->heur[place] != question->inquiry.heur;
+    return index < 0 || outcome->heur[index] != question->inquiry.heur;
 }
 
 void heuristic_seen (leadership_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_PHASE2_DONE);
     const outcome_t *outcome = state_outcome (self->state, &message->gtrid);
-    int place = outcome ? outcome_find (outcome, message->rm, message->token) : -1;
-    if (place < 0 || !outcome_is_unseen (outcome, (uint32_t) place))
+    int index = outcome ? outcome_find (outcome, message->rm, message->token) : -1;
+    if (index < 0 || !outcome_is_unseen (outcome, (uint32_t) index))
         return;
     heur_t heur = message->phase2_done.heur                  ? s_reported (self, message)
                   : message->phase2_done.outcome == VOTE_YES ? HEUR_COMMITTED

@@ -16,7 +16,7 @@ static void s_fill (const leadership_t *self, rec_t *record, const blob_t *items
     record->max_kv = self->context->config.max_kv;
 }
 
-uint64_t items_propose (void *arg, const kv_change_t *change)
+uint64_t kv_records_propose (void *arg, const kv_change_t *change)
 {
     leadership_t *self = arg;
     rec_t *record;
@@ -41,7 +41,7 @@ uint64_t items_propose (void *arg, const kv_change_t *change)
     return context_propose (self->context, record, true);
 }
 
-void items_submit (leadership_t *self, gtx_t *gtx)
+void kv_records_submit (leadership_t *self, gtx_t *gtx)
 {
     INVARIANT (gtx->state == GTX_COMMIT_LOGGING && gtx->last < 0);
     gtx->waits_for_caches = true;
@@ -49,7 +49,7 @@ void items_submit (leadership_t *self, gtx_t *gtx)
                       &(kv_change_t){.gtrid = gtx->gtrid, .quota = gtx->quota, .items = gtx->items});
 }
 
-void items_set_reason (const leadership_t *self, gtx_t *gtx, const blob_t *items, bool refused)
+void kv_records_set_reason (const leadership_t *self, gtx_t *gtx, const blob_t *items, bool refused)
 {
     errinfo_t error;
     if (kv_check (self->state->kv, kv_items_of (items), &error) != TXC_OK)

@@ -12,12 +12,12 @@
 
 /* The server of core/kv calls this when a change may go into the log.  arg is the leadership.  Returns the
  * slot. */
-uint64_t items_propose (void *arg, const kv_change_t *change);
+uint64_t kv_records_propose (void *arg, const kv_change_t *change);
 
 /* Proposes the Commit record with the transaction's items, as soon as no cache has the changed entries. */
-void items_submit (leadership_t *self, gtx_t *gtx);
+void kv_records_submit (leadership_t *self, gtx_t *gtx);
 
 /* Notes which condition fails, as the reason of a rollback.  refused: its Commit was applied as an Abort. */
-void items_set_reason (const leadership_t *self, gtx_t *gtx, const blob_t *items, bool refused);
+void kv_records_set_reason (const leadership_t *self, gtx_t *gtx, const blob_t *items, bool refused);
 
 #endif

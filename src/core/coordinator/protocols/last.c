@@ -10,20 +10,20 @@
 #include "core/coordinator/tables/gtx_table.h"
 #include "core/coordinator/tables/log_trust.h"
 
-static void s_propose_intent (leadership_t *self, gtx_t *gtx, int place)
+static void s_propose_intent (leadership_t *self, gtx_t *gtx, int index)
 {
-    ASSERT (gtx->last < 0 && gtx->branches[place].vote == VOTE_NONE);
-    gtx->last = place;
+    ASSERT (gtx->last < 0 && gtx->branches[index].vote == VOTE_NONE);
+    gtx->last = index;
     gtx->multi_branch = true;
     gtx_table_pass (self->table, gtx);
     gtx_move (gtx, GTX_INTENT_LOGGING);
     gtx_table_set_timer (self->table, gtx, NEVER_MS);
     rec_t *record = context_record (self->context, REC_INTENT);
     record->gtrid = gtx->gtrid;
-    record->token = gtx->branches[place].ref.token;
-    memcpy (record->rm, gtx->branches[place].ref.rm, sizeof record->rm);
+    record->token = gtx->branches[index].ref.token;
+    memcpy (record->rm, gtx->branches[index].ref.rm, sizeof record->rm);
     for (uint32_t i = 0; i < gtx->n_branches; i++)
-        if (gtx->branches[i].vote == VOTE_YES || (int) i == place)
+        if (gtx->branches[i].vote == VOTE_YES || (int) i == index)
             record->branches[record->n_branches++] = gtx_branch_recorded (&gtx->branches[i]);
     context_propose (self->context, record, true);
 }

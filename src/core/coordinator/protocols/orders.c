@@ -36,7 +36,7 @@ msg_t *orders_end (leadership_t *self, uint64_t route, const gtrid_t *gtrid, con
         s_order (self, commit ? MSG_PHASE2_COMMIT : MSG_PHASE2_ROLLBACK, route, gtrid, rm, token);
     message->phase2.session_closed =
         !session || session->closed || sessions_lease_state (self->sessions, session) != LEASE_RUNNING;
-    message->phase2.hurry = cut_hurries (self->cut, self->context->now_ms);
+    message->phase2.hurry = snapshots_hurries (self->snapshots, self->context->now_ms);
     return message;
 }
 

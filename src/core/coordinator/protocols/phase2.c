@@ -32,10 +32,10 @@ void phase2_leave_to_agent (gtx_branch_t *branch)
 void phase2_take_enlisted (gtx_t *gtx, const branch_ref_t *refs, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
-        int place = gtx_find (gtx, refs[i].rm, refs[i].token);
-        if (place < 0 || refs[i].voucher)
+        int index = gtx_find (gtx, refs[i].rm, refs[i].token);
+        if (index < 0 || refs[i].voucher)
             continue;
-        gtx_branch_t *branch = &gtx->branches[place];
+        gtx_branch_t *branch = &gtx->branches[index];
         if (refs[i].with_library)
             branch->ref.with_library = true;
         else
@@ -53,7 +53,7 @@ static bool s_waits (const leadership_t *self, const gtx_t *gtx)
 
 static void s_aborting_done (leadership_t *self, gtx_t *gtx)
 {
-    ASSERT (gtx->state == GTX_ABORTING && gtx->timer.place == 0);
+    ASSERT (gtx->state == GTX_ABORTING && gtx->timer.index == 0);
     decision_t decision;
     bool lacks_report = gtx_is_awaited (gtx) && !gtx->decision_logged;
     if (gtx->answer == TXC_PENDING)
@@ -166,7 +166,7 @@ void phase2_propose_commit (leadership_t *self, gtx_t *gtx)
     gtx_move (gtx, GTX_COMMIT_LOGGING);
     gtx_table_set_timer (self->table, gtx, NEVER_MS);
     if (gtx->items)
-        items_submit (self, gtx);
+        kv_records_submit (self, gtx);
     else
         context_propose (self->context, gtx_fill_commit (gtx, context_record (self->context, REC_COMMIT)),
                          true);
@@ -189,9 +189,9 @@ static uint32_t s_marked (const leadership_t *self, const gtx_t *gtx)
     uint32_t marked = 0;
     for (uint32_t i = 0; outcome && i < gtx->n_branches; i++) {
         const branch_ref_t *ref = &gtx->branches[i].ref;
-        int place = outcome_find (outcome, ref->rm, ref->token);
-        if (place >= 0 && ref->marked)
-            marked |= UINT32_C (1) << place;
+        int index = outcome_find (outcome, ref->rm, ref->token);
+        if (index >= 0 && ref->marked)
+            marked |= UINT32_C (1) << index;
     }
     return marked;
 }
@@ -253,7 +253,7 @@ void phase2_outcome_applied (leadership_t *self, const rec_t *record, const outc
         return;
     }
     if (outcome && gtx->items)
-        items_set_reason (self, gtx, gtx->items, record->n_items > 0);
+        kv_records_set_reason (self, gtx, gtx->items, record->n_items > 0);
     if (!outcome) {
         errinfo_t error;
         error_set (&error, TXC_ESESSION, "the session was closed before the transaction was decided");
@@ -295,7 +295,7 @@ void phase2_resume_all (leadership_t *self)
 void phase2_branch_done (leadership_t *self, gtx_t *gtx, gtx_branch_t *branch)
 {
     branch->done = true;
-    cut_ended (&branch->in_cut);
+    snapshots_ended (&branch->running);
     if (gtx->state == GTX_ABORTING && gtx->answer == TXC_PENDING && !gtx_is_awaited (gtx))
         replies_answer_waiting (self, gtx, replies_result (self, gtx, false));
     if (gtx->state == GTX_COMMITTING && gtx_is_acknowledged (gtx)) {
@@ -312,16 +312,16 @@ void phase2_heuristic_applied (leadership_t *self, const rec_t *record)
 {
     ASSERT (record->type == REC_HEURISTIC);
     if (record->heuristic.unseen) /* an operator has answered for a branch that may still be prepared */
-        cut_new_era (self->cut);
+        snapshots_new_era (self->snapshots);
     gtx_t *gtx = gtx_table_find (self->table, &record->gtrid);
-    int place = gtx ? gtx_find (gtx, record->rm, record->token) : -1;
+    int index = gtx ? gtx_find (gtx, record->rm, record->token) : -1;
     if (!gtx || gtx->state == GTX_ABORTING ||
         gtx->state == GTX_TOLD) /* otherwise the End record will answer the agent */
         orders_tell_ended (self, &record->gtrid, record->rm, record->token, (heur_t) record->heuristic.heur);
-    if (place < 0)
+    if (index < 0)
         return;
-    gtx->branches[place].heur = record->heuristic.heur;
-    phase2_branch_done (self, gtx, &gtx->branches[place]);
+    gtx->branches[index].heur = record->heuristic.heur;
+    phase2_branch_done (self, gtx, &gtx->branches[index]);
 }
 
 void phase2_end_applied (leadership_t *self, const gtrid_t *gtrid)

@@ -4,7 +4,7 @@
  *
  * Two-phase commit presumes that such a transaction is aborted (Mohan, Lindsay and Obermarck, 1986).  That is
  * true only if the log would have a Commit, had there been one, and if no Commit can follow.  Every answer
- * about a transaction without an outcome begins with missing_meaning.
+ * about a transaction without an outcome begins with presumed_abort_meaning.
  */
 #ifndef CORE_COORDINATOR_PROTOCOLS_PRESUMED_ABORT_H
 #define CORE_COORDINATOR_PROTOCOLS_PRESUMED_ABORT_H
@@ -14,23 +14,23 @@
 /* The meanings, in the order in which they are tested.  The first one that applies counts. */
 typedef enum missing {
     /* This log has never opened the session. */
-    MISSING_FOREIGN,
+    ABSENCE_FOREIGN,
     /* The log may have had the outcome, and has forgotten those of that age. */
-    MISSING_FORGOTTEN,
+    ABSENCE_FORGOTTEN,
     /* An operator has accepted that the log is an older copy, whose lost part may have had the outcome. */
-    MISSING_LOST,
+    ABSENCE_LOST,
     /* The participants of a three-phase commit decide, and can still report their decision. */
-    MISSING_PARTICIPANTS_DECIDE,
+    ABSENCE_PARTICIPANTS_DECIDE,
     /* The participants may have decided, but the log no longer waits for their report (state_is_over). */
-    MISSING_UNREPORTED,
+    ABSENCE_UNREPORTED,
     /* The application can still commit the transaction. */
-    MISSING_OPEN,
+    ABSENCE_OPEN,
     /* No Commit can follow.  But the log may be an older copy, until every database has checked it. */
-    MISSING_UNCHECKED,
+    ABSENCE_UNCHECKED,
     /* No prepared branch was committed, or will be.  A commit in one phase leaves no record, and nor does one
        that has only read. */
-    MISSING_ABORTED
-} missing_t;
+    ABSENCE_ABORTED
+} absence_t;
 
 /* Facts that a request adds to the log.  Each one excludes some meanings; all false: the request has none. */
 typedef struct evidence {
@@ -43,6 +43,6 @@ typedef struct evidence {
 
 /* Returns the first meaning that applies.  Call this only if state_recall has found no outcome.  The caller
  * chooses the answer (for example handlers/inquiry.c). */
-missing_t missing_meaning (const leadership_t *self, const gtrid_t *gtrid, evidence_t evidence);
+absence_t presumed_abort_meaning (const leadership_t *self, const gtrid_t *gtrid, evidence_t evidence);
 
 #endif

@@ -32,7 +32,7 @@ typedef struct protocol {
 
     /* Returns the message that the branch at this place needs between the votes and the decision, or
      * MSG_NONE. */
-    msg_type_t (*message_for) (const gtx_t *gtx, uint32_t place);
+    msg_type_t (*message_for) (const gtx_t *gtx, uint32_t index);
     /* The transaction's timer is due between the votes and the decision. */
     void (*timer) (leadership_t *self, gtx_t *gtx);
     /* True if this leader may abort a transaction that is preparing without asking its participants. */

@@ -10,7 +10,7 @@ msg_t *replies_answer (leadership_t *self, uint64_t route, const gtrid_t *gtrid,
 {
     msg_t *reply = context_answer (self->context, route, gtrid, code, error);
     if (reply)
-        reply->outcome.hurry = cut_hurries (self->cut, self->context->now_ms);
+        reply->outcome.hurry = snapshots_hurries (self->snapshots, self->context->now_ms);
     return reply;
 }
 

@@ -94,9 +94,9 @@ static void s_learn (leadership_t *self, gtx_t *gtx, uint8_t kind)
 /* --- what is sent ---------------------------------------------------------------------------- */
 
 /* The message that a branch needs in this state, or NONE. */
-static msg_type_t s_message_for (const gtx_t *gtx, uint32_t place)
+static msg_type_t s_message_for (const gtx_t *gtx, uint32_t index)
 {
-    uint64_t bit = UINT64_C (1) << (place + 1);
+    uint64_t bit = UINT64_C (1) << (index + 1);
     ASSERT (gtx->state != GTX_ELECTING || gtx->quorum.phase == QUORUM_ELECTING);
     ASSERT (gtx->state != GTX_TERMINATING || gtx->quorum.phase == QUORUM_ATTEMPTING);
     switch (gtx->state) {
@@ -422,8 +422,8 @@ static bool s_believes (leadership_t *self, const gtx_t *gtx, const msg_t *messa
 
 static void s_answered (leadership_t *self, gtx_t *gtx, const msg_t *message)
 {
-    int place = gtx_find (gtx, message->rm, message->token);
-    if (place < 0)
+    int index = gtx_find (gtx, message->rm, message->token);
+    if (index < 0)
         return;
     if (message->participant.final && message->type == MSG_PARTICIPANT_STATE) {
         /* A final abort is no vote: the branch may be prepared, and must still say how it has ended. */
@@ -433,7 +433,7 @@ static void s_answered (leadership_t *self, gtx_t *gtx, const msg_t *message)
     }
     if (message->participant.number != gtx->quorum.number)
         return;
-    uint32_t participant = (uint32_t) place + 1;
+    uint32_t participant = (uint32_t) index + 1;
     if (message->participant.elected >
         message->participant.number) { /* another terminator has a higher number, and goes first */
         gtx->highest = message->participant.elected > gtx->highest &&
@@ -512,7 +512,7 @@ static void s_abort_reported (leadership_t *self, const msg_t *message, gtx_t *g
 
     /* Only a record removes what the group has granted, or ends a running transaction. */
     bool is_granted = message->participant.n_branches > 0 && state_is_participant (self->state, gtrid);
-    bool is_expected = missing_meaning (self, gtrid, (evidence_t){0}) == MISSING_PARTICIPANTS_DECIDE;
+    bool is_expected = presumed_abort_meaning (self, gtrid, (evidence_t){0}) == ABSENCE_PARTICIPANTS_DECIDE;
     if (is_expected || is_granted || gtx)
         s_record_report (self, message, gtx);
     else

@@ -191,9 +191,9 @@ int outcome_find (const outcome_t *outcome, const char *rm, uint64_t token)
     return -1;
 }
 
-bool outcome_is_unseen (const outcome_t *outcome, uint32_t place)
+bool outcome_is_unseen (const outcome_t *outcome, uint32_t index)
 {
-    return (outcome->unseen >> place & 1) != 0;
+    return (outcome->unseen >> index & 1) != 0;
 }
 
 /* --- the history --------------------------------------------------------------- */
@@ -267,9 +267,9 @@ bool decision_commits (const decision_t *self, const char *rm, uint64_t token)
 {
     if (!self->outcome)
         return self->commit && s_history_lists (self->state, &self->gtrid, rm, token);
-    int place = outcome_find (self->outcome, rm, token);
-    if (place >= 0 &&
-        outcome_is_unseen (self->outcome, (uint32_t) place)) /* the agent must do what the operator said */
-        return self->outcome->heur[place] == HEUR_COMMITTED;
-    return self->commit && place >= 0;
+    int index = outcome_find (self->outcome, rm, token);
+    if (index >= 0 &&
+        outcome_is_unseen (self->outcome, (uint32_t) index)) /* the agent must do what the operator said */
+        return self->outcome->heur[index] == HEUR_COMMITTED;
+    return self->commit && index >= 0;
 }

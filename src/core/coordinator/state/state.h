@@ -258,7 +258,7 @@ int outcome_code (const outcome_t *outcome);
 int outcome_find (const outcome_t *outcome, const char *rm, uint64_t token);
 
 /* True if an operator has answered for the branch at this place, and its agent has not. */
-bool outcome_is_unseen (const outcome_t *outcome, uint32_t place);
+bool outcome_is_unseen (const outcome_t *outcome, uint32_t index);
 
 /* True if this branch must commit although the transaction is forgotten.  The log keeps such a branch until
  * the database has swept it. */

@@ -179,23 +179,23 @@ static bool s_is_settled (const state_t *self, const outcome_t *outcome)
  * Commit does not list was not part of the transaction, and is not added. */
 static void s_apply_heuristic (outcome_t *outcome, const rec_t *record)
 {
-    int place = outcome_find (outcome, record->rm, record->token);
-    if (place < 0 && !outcome->commit && outcome->n_branches < BRANCHES_MAX) {
+    int index = outcome_find (outcome, record->rm, record->token);
+    if (index < 0 && !outcome->commit && outcome->n_branches < BRANCHES_MAX) {
         outcome->branches =
             mem_realloc (outcome->branches, (outcome->n_branches + 1) * sizeof *outcome->branches);
         branch_ref_t *branch = &outcome->branches[outcome->n_branches];
         memset (branch, 0, sizeof *branch);
         copy_text (branch->rm, sizeof branch->rm, record->rm);
         branch->token = record->token;
-        place = (int) outcome->n_branches++;
+        index = (int) outcome->n_branches++;
     }
-    if (place < 0)
+    if (index < 0)
         return;
-    if (outcome->heur[place] == HEUR_NONE)
+    if (outcome->heur[index] == HEUR_NONE)
         outcome->heuristics++;
-    outcome->heur[place] = record->heuristic.heur;
-    outcome->branches[place].marked |= outcome->commit && record->heuristic.marked;
-    uint32_t bit = UINT32_C (1) << place;
+    outcome->heur[index] = record->heuristic.heur;
+    outcome->branches[index].marked |= outcome->commit && record->heuristic.marked;
+    uint32_t bit = UINT32_C (1) << index;
     outcome->unseen = record->heuristic.unseen ? outcome->unseen | bit : outcome->unseen & ~bit;
 }
 

@@ -77,18 +77,18 @@ static void s_add_group (state_t *self, const outcome_t *outcome, bool with_due)
 }
 
 /* Returns what the sweep must expect of a branch of a commit, after its agent has answered. */
-static unsigned s_due_of (const outcome_t *outcome, uint32_t place)
+static unsigned s_due_of (const outcome_t *outcome, uint32_t index)
 {
-    if (outcome->branches[place].marked)
+    if (outcome->branches[index].marked)
         return DUE_COMMITTED;
-    if (outcome->gtrid.mode != MODE_3PC || outcome->branches[place].read_only)
+    if (outcome->gtrid.mode != MODE_3PC || outcome->branches[index].read_only)
         return DUE_NEVER;
 
     /* A Commit that was learned from participants does not say who has a marker, so the agent's report
      * counts. */
-    if (outcome->heur[place] == HEUR_ROLLED_BACK)
+    if (outcome->heur[index] == HEUR_ROLLED_BACK)
         return DUE_COMMITTED;
-    return outcome->heur[place] == HEUR_HAZARD ? DUE_UNSURE : DUE_NEVER;
+    return outcome->heur[index] == HEUR_HAZARD ? DUE_UNSURE : DUE_NEVER;
 }
 
 void state_history_ended (state_t *self, const outcome_t *outcome)
@@ -130,12 +130,12 @@ static void s_add_stray (state_t *self, const rec_t *record)
 
 void state_history_heuristic (state_t *self, const outcome_t *outcome, const rec_t *record)
 {
-    int place = outcome->commit ? outcome_find (outcome, record->rm, record->token) : -1;
-    if (place >= 0 && !outcome->ended)
+    int index = outcome->commit ? outcome_find (outcome, record->rm, record->token) : -1;
+    if (index >= 0 && !outcome->ended)
         return; /* End will make the branch due */
-    bool was_unseen = place >= 0 && outcome_is_unseen (outcome, (uint32_t) place);
+    bool was_unseen = index >= 0 && outcome_is_unseen (outcome, (uint32_t) index);
     bool is_seen_now = was_unseen && !record->heuristic.unseen;
-    if (is_seen_now && (outcome->branches[place].marked || record->heuristic.marked))
+    if (is_seen_now && (outcome->branches[index].marked || record->heuristic.marked))
         s_add_due (self, &record->gtrid, record->rm, record->token, DUE_COMMITTED);
     else
         s_add_stray (self, record);

@@ -105,7 +105,7 @@ bool state_participant_record (const state_participant_t *self, int i, rec_t *re
     record->participant.number = i < 2 ? self->attempt : self->elected;
     record->participant.vote = i == 1 ? self->kind : VOTE_NONE;
     record->n_branches = i == 1 ? self->n_read_only : 0;
-    for (uint32_t place = 0; place < record->n_branches; place++)
-        record->branches[place] = self->read_only[place];
+    for (uint32_t index = 0; index < record->n_branches; index++)
+        record->branches[index] = self->read_only[index];
     return i == 0 ? self->attempt > NUMBER_FIRST : i == 1 ? attempted : self->elected > self->attempt;
 }

@@ -171,21 +171,21 @@ static const known_agent_t *s_twin (const agents_t *self, const msg_t *message)
  * another. */
 static void s_note_refusal (agents_t *self, const char *agent, const char *text)
 {
-    refusal_t *place = &self->refusals[0];
+    refusal_t *index = &self->refusals[0];
     for (uint32_t i = 0; i < REFUSALS; i++) {
         refusal_t *refusal = &self->refusals[i];
-        if (refusal->heard_ms < place->heard_ms)
-            place = refusal;
+        if (refusal->heard_ms < index->heard_ms)
+            index = refusal;
         if (strcmp (refusal->agent, agent) == 0) {
-            place = refusal;
+            index = refusal;
             break;
         }
     }
-    if (!*text && strcmp (place->agent, agent) != 0)
+    if (!*text && strcmp (index->agent, agent) != 0)
         return;
-    copy_text (place->agent, sizeof place->agent, agent);
-    copy_text (place->text, sizeof place->text, text);
-    place->heard_ms = *text ? self->context->now_ms : 0;
+    copy_text (index->agent, sizeof index->agent, agent);
+    copy_text (index->text, sizeof index->text, text);
+    index->heard_ms = *text ? self->context->now_ms : 0;
 }
 
 const refusal_t *agents_refusal (const agents_t *self, uint32_t *i)

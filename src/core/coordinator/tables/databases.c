@@ -15,20 +15,20 @@ struct databases {
     replica_context_t *context;
     const state_t *state;
     const agents_t *agents;
-    cut_t *cut;
+    snapshots_t *snapshots;
 
     database_check_t *checks; /* by the number of the resource manager, from 1 */
     uint32_t n_checks;
     uint64_t choice_slot; /* of the latest Agent or Copy record that this leader has proposed */
 };
 
-databases_t *databases_new (replica_context_t *context, const agents_t *agents, cut_t *cut)
+databases_t *databases_new (replica_context_t *context, const agents_t *agents, snapshots_t *snapshots)
 {
     databases_t *self = mem_calloc (1, sizeof *self);
     self->context = context;
     self->state = context->state;
     self->agents = agents;
-    self->cut = cut;
+    self->snapshots = snapshots;
     return self;
 }
 
@@ -218,7 +218,7 @@ void databases_agent_applied (databases_t *self, const rec_t *record)
     /* An agent can be chosen again with its old lock.  Its server can then have prepared branches whose ends
      * another agent has reported. */
     if (database->lock)
-        cut_new_era (self->cut);
+        snapshots_new_era (self->snapshots);
     /* Another database, or another copy, has not checked the log yet. */
     if (!rm->agent[0] || database->identity != rm->database || record->agent.consent)
         *database = (database_check_t){0};

@@ -53,7 +53,7 @@ static inline bool database_has_failed (const database_check_t *self)
     return self->check == CHECK_FAILED_CURSOR || self->check == CHECK_FAILED_MARKER;
 }
 
-databases_t *databases_new (replica_context_t *context, const agents_t *agents, cut_t *cut);
+databases_t *databases_new (replica_context_t *context, const agents_t *agents, snapshots_t *snapshots);
 void databases_destroy (databases_t **self_p);
 
 /* Returns the check of a database.  It is all 0 if rm is NULL, or was not checked yet. */

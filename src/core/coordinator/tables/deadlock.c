@@ -121,7 +121,7 @@ typedef struct edge {
 /* A transaction that waits, with its edges. */
 typedef struct node {
     uint32_t next, end; /* edges that the search has not followed yet */
-    uint32_t place;     /* on the path, from 1; 0: the search was not here */
+    uint32_t index;     /* on the path, from 1; 0: the search was not here */
     bool left;          /* the search is through with it */
 } node_t;
 
@@ -244,9 +244,9 @@ static void s_search (deadlock_t *self, graph_t *graph, node_t *start)
 {
     uint32_t length = 0;
     for (node_t *node = start; node;) {
-        if (node->place == 0) {
+        if (node->index == 0) {
             graph->path[length++] = node;
-            node->place = length;
+            node->index = length;
         }
         if (node->next == node->end) {
             node->left = true;
@@ -259,10 +259,10 @@ static void s_search (deadlock_t *self, graph_t *graph, node_t *start)
         if (!next || next->left)
             continue;
         graph->followed[length - 1] = edge;
-        if (next->place == 0)
+        if (next->index == 0)
             node = next;
         else
-            s_break (self, graph, &graph->followed[next->place - 1], length - next->place + 1);
+            s_break (self, graph, &graph->followed[next->index - 1], length - next->index + 1);
     }
 }
 
@@ -286,7 +286,7 @@ static void s_find_cycles (deadlock_t *self)
     qsort (graph.edges, n, sizeof *graph.edges, s_compare_edges);
     s_connect (&graph);
     for (uint32_t i = 0; i < graph.n_nodes; i++)
-        if (graph.nodes[i].place == 0)
+        if (graph.nodes[i].index == 0)
             s_search (self, &graph, &graph.nodes[i]);
     free (graph.edges);
     free (graph.nodes);

@@ -22,7 +22,7 @@ typedef struct share {
 struct gtx_table {
     const replica_context_t *context;
     const state_t *state;
-    cut_t *cut;
+    snapshots_t *snapshots;
 
     hash_t transactions; /* by gtrid */
     hash_t shares;       /* by the number of the session */
@@ -31,12 +31,12 @@ struct gtx_table {
     latency_t latencies[PHASES];
 };
 
-gtx_table_t *gtx_table_new (const replica_context_t *context, cut_t *cut)
+gtx_table_t *gtx_table_new (const replica_context_t *context, snapshots_t *snapshots)
 {
     gtx_table_t *self = mem_calloc (1, sizeof *self);
     self->context = context;
     self->state = context->state;
-    self->cut = cut;
+    self->snapshots = snapshots;
     hash_init (&self->transactions);
     hash_init (&self->shares);
     heap_init (&self->timers);
@@ -67,7 +67,7 @@ static share_t *s_share (const gtx_table_t *self, uint64_t session)
     return node ? CONTAINER (node, share_t, node) : NULL;
 }
 
-static uint64_t s_owner (const gtx_table_t *self, uint64_t number)
+static uint64_t s_principal (const gtx_table_t *self, uint64_t number)
 {
     const state_session_t *session = state_session (self->state, number);
     return session ? session->owner : 0;
@@ -91,7 +91,7 @@ void gtx_table_add (gtx_table_t *self, gtx_t *gtx)
     share_t *share = s_share (self, gtx->gtrid.session);
     if (!share) {
         share = mem_calloc (1, sizeof *share);
-        share->owner = s_owner (self, gtx->gtrid.session);
+        share->owner = s_principal (self, gtx->gtrid.session);
         list_init (&share->transactions);
         hash_add (&self->shares, &share->node, mix64 (gtx->gtrid.session));
     }
@@ -116,7 +116,7 @@ void gtx_table_forget (gtx_table_t *self, gtx_t *gtx)
 {
     heap_set (&self->timers, &gtx->timer, NEVER_MS);
     if (gtx_stop_running (gtx)) /* a branch may still commit, and only its agent can tell when */
-        cut_new_era (self->cut);
+        snapshots_new_era (self->snapshots);
     list_remove (&gtx->held_link);
     hash_remove (&self->transactions, &gtx->node);
     s_leave_share (self, gtx);
@@ -176,7 +176,7 @@ static uint32_t s_count_of (const gtx_table_t *self, uint64_t owner)
 bool gtx_table_has_room_for (const gtx_table_t *self, uint64_t session)
 {
     uint32_t of_one_key = self->context->config.max_transactions - self->context->config.max_transactions / 4;
-    uint64_t owner = self->transactions.count >= of_one_key ? s_owner (self, session) : 0;
+    uint64_t owner = self->transactions.count >= of_one_key ? s_principal (self, session) : 0;
     if (owner != 0 && s_count_of (self, owner) >= of_one_key)
         return false;
     const share_t *share = s_share (self, session);
@@ -212,16 +212,16 @@ uint64_t gtx_table_next_ms (const gtx_table_t *self)
     return heap_next_ms (&self->timers);
 }
 
-/* --- cuts -------------------------------------------------------------------------------- */
+/* --- snapshots -------------------------------------------------------------------------------- */
 
-/* A read-only branch counts, too, because gtx_table_pass lets it void a cut. */
+/* A read-only branch counts, too, because gtx_table_pass lets it void a snapshot. */
 static bool s_must_wait (const gtx_table_t *self, const gtx_t *gtx)
 {
-    if (!cut_is_paused (self->cut) || gtx_is_read_only (gtx))
+    if (!snapshots_is_paused (self->snapshots) || gtx_is_read_only (gtx))
         return false;
     for (uint32_t i = 0; i < gtx->n_branches; i++) {
         const state_rm_t *rm = state_rm (self->state, gtx->branches[i].ref.rm);
-        if (rm && cut_holds (self->cut, rm->number))
+        if (rm && snapshots_holds (self->snapshots, rm->number))
             return true;
     }
     return false;
@@ -235,7 +235,7 @@ bool gtx_table_hold (gtx_table_t *self, gtx_t *gtx)
     heap_set (&self->timers, &gtx->timer, NEVER_MS); /* the votes came in time, so no time-out applies */
     if (list_is_empty (&gtx->held_link)) {
         list_append (&self->held, &gtx->held_link);
-        cut_count_held (self->cut);
+        snapshots_count_held (self->snapshots);
     }
     return true;
 }
@@ -248,13 +248,13 @@ void gtx_table_pass (gtx_table_t *self, gtx_t *gtx)
     list_remove (&gtx->held_link);
     if (gtx_is_read_only (gtx))
         return;
-    uint64_t number = cut_next_number (self->cut);
+    uint64_t number = snapshots_next_number (self->snapshots);
     for (uint32_t i = 0; i < gtx->n_branches; i++) {
         gtx_branch_t *branch = &gtx->branches[i];
         const state_rm_t *rm = state_rm (self->state, branch->ref.rm);
         bool will_report = branch->vote != VOTE_READ_ONLY && !branch->done;
         if (rm)
-            cut_pass (self->cut, rm->number, number, will_report ? &branch->in_cut : NULL);
+            snapshots_pass (self->snapshots, rm->number, number, will_report ? &branch->running : NULL);
     }
 }
 

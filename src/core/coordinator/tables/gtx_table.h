@@ -19,7 +19,7 @@ typedef struct gtx_table gtx_table_t;
     for (gtx_t *gtx = gtx_table_first_of (table, session), *gtx##_next = gtx_table_after (table, gtx); gtx;  \
          gtx = gtx##_next, gtx##_next = gtx_table_after (table, gtx))
 
-gtx_table_t *gtx_table_new (const replica_context_t *context, cut_t *cut);
+gtx_table_t *gtx_table_new (const replica_context_t *context, snapshots_t *snapshots);
 void gtx_table_destroy (gtx_table_t **self_p);
 
 /* Returns the running transaction, or NULL. */

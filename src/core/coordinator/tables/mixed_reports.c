@@ -12,23 +12,23 @@ typedef struct report {
     uint64_t route;
 } report_t;
 
-struct tears {
+struct mixed_reports {
     uint32_t count;
     report_t reports[REPORTS_MAX];
 };
 
-tears_t *tears_new (void)
+mixed_reports_t *mixed_reports_new (void)
 {
-    return mem_calloc (1, sizeof (tears_t));
+    return mem_calloc (1, sizeof (mixed_reports_t));
 }
 
-void tears_destroy (tears_t **self_p)
+void mixed_reports_destroy (mixed_reports_t **self_p)
 {
     free (*self_p);
     *self_p = NULL;
 }
 
-static report_t *s_find (tears_t *self, const gtrid_t *gtrid)
+static report_t *s_find (mixed_reports_t *self, const gtrid_t *gtrid)
 {
     for (uint32_t i = 0; i < self->count; i++)
         if (gtrid_equal (&self->reports[i].gtrid, gtrid))
@@ -36,7 +36,7 @@ static report_t *s_find (tears_t *self, const gtrid_t *gtrid)
     return NULL;
 }
 
-bool tears_add (tears_t *self, const gtrid_t *gtrid, uint64_t route)
+bool mixed_reports_add (mixed_reports_t *self, const gtrid_t *gtrid, uint64_t route)
 {
     if (self->count == REPORTS_MAX || s_find (self, gtrid))
         return false;
@@ -44,7 +44,7 @@ bool tears_add (tears_t *self, const gtrid_t *gtrid, uint64_t route)
     return true;
 }
 
-uint64_t tears_take (tears_t *self, const gtrid_t *gtrid)
+uint64_t mixed_reports_take (mixed_reports_t *self, const gtrid_t *gtrid)
 {
     report_t *report = s_find (self, gtrid);
     if (!report)

@@ -10,15 +10,15 @@
 
 #include "base/id.h"
 
-typedef struct tears tears_t;
+typedef struct mixed_reports mixed_reports_t;
 
-tears_t *tears_new (void);
-void tears_destroy (tears_t **self_p);
+mixed_reports_t *mixed_reports_new (void);
+void mixed_reports_destroy (mixed_reports_t **self_p);
 
 /* Notes the route for the answer.  False: the transaction's report is already here, or there is no room. */
-bool tears_add (tears_t *self, const gtrid_t *gtrid, uint64_t route);
+bool mixed_reports_add (mixed_reports_t *self, const gtrid_t *gtrid, uint64_t route);
 
 /* Removes the transaction's report.  Returns its route, or 0 if there is no such report. */
-uint64_t tears_take (tears_t *self, const gtrid_t *gtrid);
+uint64_t mixed_reports_take (mixed_reports_t *self, const gtrid_t *gtrid);
 
 #endif

@@ -278,15 +278,15 @@ bool sessions_is_foreign (const sessions_t *self, const msg_t *message)
         number = msg_kv_session (message);
         also_closed = true;
         break;
-    case MSG_TEAR: /* A callee shows its voucher instead. */
-        number = message->tear.voucher ? 0 : message->gtrid.session;
+    case MSG_MIXED_REPORT: /* A callee shows its voucher instead. */
+        number = message->mixed_report.voucher ? 0 : message->gtrid.session;
         also_closed = true;
         break;
     case MSG_COMMIT:
     case MSG_ROLLBACK:
     case MSG_ENLISTED_DONE:
-    case MSG_CUT_OPEN:
-    case MSG_CUT_CLOSE:
+    case MSG_SNAPSHOT_OPEN:
+    case MSG_SNAPSHOT_CLOSE:
         number = message->gtrid.session;
         also_closed = true;
         break;

@@ -9,7 +9,7 @@
 #include "base/heap.h"
 #include "base/mem.h"
 
-#define CUT_MAGIC 0x7c0c0701u
+#define SNAPSHOTS_MAGIC 0x7c0c0701u
 
 enum {
     SILENCE_MS = 1000, /* a waiting reader that has not repeated its request for this long is dropped */
@@ -32,16 +32,17 @@ typedef struct s_reader {
     uint32_t attempt, limit_ms;
     uint64_t route, heard_ms;
     uint64_t era;
-    uint64_t number; /* of the last commit that had passed when the reader began to wait, or at CUT_READY */
-    bool missed;     /* a pause has reached the reader's limit before the commits had ended */
+    uint64_t
+        number;  /* of the last commit that had passed when the reader began to wait, or at SNAPSHOT_READY */
+    bool missed; /* a pause has reached the reader's limit before the commits had ended */
     uint32_t n_rms;
     uint32_t rms[SNAPSHOT_RMS_MAX];
     uint64_t locks[SNAPSHOT_RMS_MAX];
 } s_reader_t;
 
-struct cut {
+struct snapshots {
     uint32_t magic;
-    cut_lock_counts_fn *lock_counts;
+    snapshots_lock_counts_fn *lock_counts;
     void *arg;
     epoch_t epoch;
     uint64_t era;
@@ -55,36 +56,36 @@ struct cut {
     bool released;     /* a resource manager has lost its last holder in this step */
     uint64_t pause_ms; /* when the pause began */
     uint64_t rest_until_ms, hurry_until_ms, next_ms;
-    cut_view_t counters;
+    snapshots_view_t counters;
 };
 
-cut_t *cut_new (cut_lock_counts_fn *lock_counts, void *arg)
+snapshots_t *snapshots_new (snapshots_lock_counts_fn *lock_counts, void *arg)
 {
-    cut_t *self = mem_calloc (1, sizeof *self);
-    MAGIC_SET (self, CUT_MAGIC);
+    snapshots_t *self = mem_calloc (1, sizeof *self);
+    MAGIC_SET (self, SNAPSHOTS_MAGIC);
     self->lock_counts = lock_counts;
     self->arg = arg;
-    self->number = 1; /* in CUT_CLOSE, 0 says that the reader gives up */
+    self->number = 1; /* in SNAPSHOT_CLOSE, 0 says that the reader gives up */
     self->next_ms = NEVER_MS;
     list_init (&self->readers);
     return self;
 }
 
-void cut_destroy (cut_t **self_p)
+void snapshots_destroy (snapshots_t **self_p)
 {
-    cut_t *self = *self_p;
+    snapshots_t *self = *self_p;
     *self_p = NULL;
     if (!self)
         return;
-    cut_reset (self, EPOCH_NONE, self->pause_ms);
+    snapshots_reset (self, EPOCH_NONE, self->pause_ms);
     for (uint32_t i = 0; i < self->n_rms; i++)
         free (self->rms[i]);
     free (self->rms);
-    MAGIC_CLEAR (self, CUT_MAGIC);
+    MAGIC_CLEAR (self, SNAPSHOTS_MAGIC);
     free (self);
 }
 
-static s_rm_t *s_rm (cut_t *self, uint32_t rm)
+static s_rm_t *s_rm (snapshots_t *self, uint32_t rm)
 {
     ASSERT (rm > 0);
     if (rm > self->n_rms)
@@ -96,38 +97,38 @@ static s_rm_t *s_rm (cut_t *self, uint32_t rm)
     return self->rms[rm - 1];
 }
 
-cut_view_t cut_view (const cut_t *self)
+snapshots_view_t snapshots_view (const snapshots_t *self)
 {
-    cut_view_t view = self->counters;
+    snapshots_view_t view = self->counters;
     view.era = self->era;
-    view.readers = self->n_readers;
+    view.requests = self->n_readers;
     view.paused = self->paused;
     return view;
 }
 
 /* --- commits ----------------------------------------------------------------------------- */
 
-bool cut_is_paused (const cut_t *self)
+bool snapshots_is_paused (const snapshots_t *self)
 {
     return self->paused;
 }
 
-bool cut_holds (const cut_t *self, uint32_t rm)
+bool snapshots_holds (const snapshots_t *self, uint32_t rm)
 {
     return rm <= self->n_rms && self->rms[rm - 1]->holders > 0;
 }
 
-void cut_count_held (cut_t *self)
+void snapshots_count_held (snapshots_t *self)
 {
     self->counters.held++;
 }
 
-uint64_t cut_next_number (cut_t *self)
+uint64_t snapshots_next_number (snapshots_t *self)
 {
     return ++self->number;
 }
 
-void cut_pass (cut_t *self, uint32_t rm, uint64_t number, cut_branch_t *branch)
+void snapshots_pass (snapshots_t *self, uint32_t rm, uint64_t number, snapshots_branch_t *branch)
 {
     ASSERT (number == self->number);
     s_rm_t *known = s_rm (self, rm);
@@ -139,7 +140,7 @@ void cut_pass (cut_t *self, uint32_t rm, uint64_t number, cut_branch_t *branch)
     list_append (&known->running, &branch->link);
 }
 
-bool cut_ended (cut_branch_t *branch)
+bool snapshots_ended (snapshots_branch_t *branch)
 {
     bool was_running = !list_is_empty (&branch->link);
     list_remove (&branch->link);
@@ -147,17 +148,17 @@ bool cut_ended (cut_branch_t *branch)
 }
 
 /* Returns the oldest commit that runs in the resource manager, if its number is at most `number`. */
-static const cut_branch_t *s_running (cut_t *self, uint32_t rm, uint64_t number)
+static const snapshots_branch_t *s_running (snapshots_t *self, uint32_t rm, uint64_t number)
 {
     list_t *running = &s_rm (self, rm)->running;
     if (list_is_empty (running))
         return NULL;
-    const cut_branch_t *oldest = CONTAINER (running->next, cut_branch_t, link);
+    const snapshots_branch_t *oldest = CONTAINER (running->next, snapshots_branch_t, link);
     return oldest->number <= number ? oldest : NULL;
 }
 
 /* True if all commits up to this number have ended in the reader's resource managers. */
-static bool s_have_ended (cut_t *self, const s_reader_t *reader, uint64_t number)
+static bool s_have_ended (snapshots_t *self, const s_reader_t *reader, uint64_t number)
 {
     for (uint32_t i = 0; i < reader->n_rms; i++)
         if (s_running (self, reader->rms[i], number))
@@ -165,17 +166,17 @@ static bool s_have_ended (cut_t *self, const s_reader_t *reader, uint64_t number
     return true;
 }
 
-void cut_new_era (cut_t *self)
+void snapshots_new_era (snapshots_t *self)
 {
     self->era++;
 }
 
-uint64_t cut_era (const cut_t *self)
+uint64_t snapshots_era (const snapshots_t *self)
 {
     return self->era;
 }
 
-bool cut_hurries (const cut_t *self, uint64_t now_ms)
+bool snapshots_hurries (const snapshots_t *self, uint64_t now_ms)
 {
     return now_ms < self->hurry_until_ms;
 }
@@ -183,7 +184,7 @@ bool cut_hurries (const cut_t *self, uint64_t now_ms)
 /* --- answers ------------------------------------------------------------------------------ */
 
 /* error NULL: the code is TXC_OK. */
-static msg_t *s_send (const cut_t *self, msg_type_t type, uint64_t route, const errinfo_t *error,
+static msg_t *s_send (const snapshots_t *self, msg_type_t type, uint64_t route, const errinfo_t *error,
                       update_t *update)
 {
     msg_t *reply = update_message (update, type, route);
@@ -192,35 +193,37 @@ static msg_t *s_send (const cut_t *self, msg_type_t type, uint64_t route, const 
         errinfo_t *copy = update_alloc (update, sizeof *copy);
         *copy = *error;
         reply->error = copy;
-        reply->cut_reply.code = error->code;
+        reply->snapshot_reply.code = error->code;
     }
     return reply;
 }
 
-static void s_answer (const cut_t *self, const msg_t *request, const errinfo_t *error, update_t *update)
+static void s_answer (const snapshots_t *self, const msg_t *request, const errinfo_t *error, update_t *update)
 {
-    msg_type_t type = request->type == MSG_CUT_OPEN ? MSG_CUT_READY : MSG_CUT_CLOSED;
+    msg_type_t type = request->type == MSG_SNAPSHOT_OPEN ? MSG_SNAPSHOT_READY : MSG_SNAPSHOT_CLOSED;
     msg_t *reply = s_send (self, type, request->route, error, update);
     reply->gtrid = request->gtrid;
-    reply->cut_reply.attempt = request->cut.attempt;
+    reply->snapshot_reply.attempt = request->snapshot.attempt;
 }
 
-void cut_refuse (const cut_t *self, const msg_t *request, const errinfo_t *error, update_t *update)
+void snapshots_refuse (const snapshots_t *self, const msg_t *request, const errinfo_t *error,
+                       update_t *update)
 {
     ASSERT (error->code < 0);
     s_answer (self, request, error, update);
 }
 
-static void s_tell (const cut_t *self, const s_reader_t *reader, const errinfo_t *error, update_t *update)
+static void s_tell (const snapshots_t *self, const s_reader_t *reader, const errinfo_t *error,
+                    update_t *update)
 {
-    msg_t *reply = s_send (self, MSG_CUT_READY, reader->route, error, update);
+    msg_t *reply = s_send (self, MSG_SNAPSHOT_READY, reader->route, error, update);
     reply->gtrid = reader->gtrid;
-    reply->cut_reply.attempt = reader->attempt;
-    reply->cut_reply.number = error ? 0 : reader->number;
+    reply->snapshot_reply.attempt = reader->attempt;
+    reply->snapshot_reply.number = error ? 0 : reader->number;
 }
 
 /* Says for what the reader waits.  Only an operator learns the gtrid of another client's transaction. */
-static void s_explain (cut_t *self, const s_reader_t *reader, const msg_t *request, const uint32_t *rms,
+static void s_explain (snapshots_t *self, const s_reader_t *reader, const msg_t *request, const uint32_t *rms,
                        errinfo_t *error)
 {
     char advice[TEXT_MAX + 1] = "", limit[DURATION_SIZE], gtrid[GTRID_MAX + 1];
@@ -230,11 +233,12 @@ static void s_explain (cut_t *self, const s_reader_t *reader, const msg_t *reque
     else if (reader->limit_ms == 0)
         snprintf (advice, sizeof advice, "; they do not pause for snapshots: raise snapshot/pause");
     bool needs_all = reader->state == READER_DRAINING || reader->limit_ms == 0;
-    for (uint32_t i = 0; i < request->cut.n_branches; i++) {
-        const cut_branch_t *branch = s_running (self, rms[i], needs_all ? self->number : reader->number);
+    for (uint32_t i = 0; i < request->snapshot.n_branches; i++) {
+        const snapshots_branch_t *branch =
+            s_running (self, rms[i], needs_all ? self->number : reader->number);
         if (!branch)
             continue;
-        const char *rm = request->cut.branches[i].rm;
+        const char *rm = request->snapshot.branches[i].rm;
         if (request->grant.is_operator || !request->grant.key)
             error_set (error, TXC_PENDING, "commits have not ended in %s (see txctl show %s)%s", rm,
                        gtrid_format (branch->gtrid, gtrid), advice);
@@ -248,7 +252,7 @@ static void s_explain (cut_t *self, const s_reader_t *reader, const msg_t *reque
 
 /* --- readers ------------------------------------------------------------------------------ */
 
-static void s_join_pause (cut_t *self, s_reader_t *reader)
+static void s_join_pause (snapshots_t *self, s_reader_t *reader)
 {
     ASSERT (reader->state == READER_WAITING);
     reader->state = READER_DRAINING;
@@ -257,7 +261,7 @@ static void s_join_pause (cut_t *self, s_reader_t *reader)
         s_rm (self, reader->rms[i])->holders++;
 }
 
-static void s_leave_pause (cut_t *self, s_reader_t *reader)
+static void s_leave_pause (snapshots_t *self, s_reader_t *reader)
 {
     ASSERT (reader->state != READER_WAITING && self->n_pausing > 0);
     reader->state = READER_WAITING;
@@ -268,7 +272,7 @@ static void s_leave_pause (cut_t *self, s_reader_t *reader)
             self->released = true;
 }
 
-static void s_drop (cut_t *self, s_reader_t *reader)
+static void s_drop (snapshots_t *self, s_reader_t *reader)
 {
     if (reader->state != READER_WAITING)
         s_leave_pause (self, reader);
@@ -277,7 +281,7 @@ static void s_drop (cut_t *self, s_reader_t *reader)
     free (reader);
 }
 
-static s_reader_t *s_find (cut_t *self, const gtrid_t *gtrid)
+static s_reader_t *s_find (snapshots_t *self, const gtrid_t *gtrid)
 {
     LIST_EACH (&self->readers, link) {
         s_reader_t *reader = CONTAINER (link, s_reader_t, link);
@@ -293,18 +297,18 @@ static uint64_t s_client (const msg_t *request)
     return request->grant.key ? request->grant.key : request->gtrid.session;
 }
 
-static bool s_has_room (cut_t *self, uint64_t client)
+static bool s_has_room (snapshots_t *self, uint64_t client)
 {
     uint32_t own = 0;
     LIST_EACH (&self->readers, link)
         own += CONTAINER (link, s_reader_t, link)->client == client;
-    return self->n_readers < CUT_READERS_MAX && own < CUT_CLIENT_READERS_MAX;
+    return self->n_readers < SNAPSHOT_REQUESTS_MAX && own < SNAPSHOT_REQUESTS_OF_CLIENT_MAX;
 }
 
 /* The agents have found no leftover branch in the reader's era, on the servers that its locks name.  That
  * proves nothing in a later era, or if commits now go to another server.  A stale reader is told so, and is
  * dropped. */
-static bool s_drop_if_stale (cut_t *self, s_reader_t *reader, update_t *update)
+static bool s_drop_if_stale (snapshots_t *self, s_reader_t *reader, update_t *update)
 {
     const char *why = reader->era != self->era ? "the agents have yet to look for unfinished commits" : NULL;
     for (uint32_t i = 0; !why && i < reader->n_rms; i++)
@@ -319,19 +323,19 @@ static bool s_drop_if_stale (cut_t *self, s_reader_t *reader, update_t *update)
     return true;
 }
 
-static s_reader_t *s_add (cut_t *self, const msg_t *request, const uint32_t *rms, uint32_t limit_ms)
+static s_reader_t *s_add (snapshots_t *self, const msg_t *request, const uint32_t *rms, uint32_t limit_ms)
 {
     s_reader_t *reader = mem_alloc (sizeof *reader);
     *reader = (s_reader_t){.gtrid = request->gtrid,
                            .client = s_client (request),
-                           .attempt = request->cut.attempt,
+                           .attempt = request->snapshot.attempt,
                            .limit_ms = limit_ms,
-                           .era = request->cut.era,
+                           .era = request->snapshot.era,
                            .number = self->number,
-                           .n_rms = request->cut.n_branches};
+                           .n_rms = request->snapshot.n_branches};
     for (uint32_t i = 0; i < reader->n_rms; i++) {
         reader->rms[i] = rms[i];
-        reader->locks[i] = request->cut.branches[i].lock;
+        reader->locks[i] = request->snapshot.branches[i].lock;
     }
     list_append (&self->readers, &reader->link);
     self->n_readers++;
@@ -339,35 +343,35 @@ static s_reader_t *s_add (cut_t *self, const msg_t *request, const uint32_t *rms
 }
 
 /* Numbers and eras count only within one leadership.  A request of another epoch is told so. */
-static bool s_refuse_other_epoch (const cut_t *self, const msg_t *request, update_t *update)
+static bool s_refuse_other_epoch (const snapshots_t *self, const msg_t *request, update_t *update)
 {
     if (epoch_compare (request->epoch, self->epoch) == 0)
         return false;
     errinfo_t error;
     error_set (&error, TXC_ESTALE, "the coordinator has a new leader");
-    cut_refuse (self, request, &error, update);
+    snapshots_refuse (self, request, &error, update);
     return true;
 }
 
-void cut_open (cut_t *self, const msg_t *request, const uint32_t *rms, uint32_t limit_ms, uint64_t now_ms,
-               update_t *update)
+void snapshots_open (snapshots_t *self, const msg_t *request, const uint32_t *rms, uint32_t limit_ms,
+                     uint64_t now_ms, update_t *update)
 {
-    MAGIC_CHECK (self, CUT_MAGIC);
-    ASSERT (request->type == MSG_CUT_OPEN && request->cut.n_branches <= SNAPSHOT_RMS_MAX);
+    MAGIC_CHECK (self, SNAPSHOTS_MAGIC);
+    ASSERT (request->type == MSG_SNAPSHOT_OPEN && request->snapshot.n_branches <= SNAPSHOT_RMS_MAX);
     errinfo_t error;
     s_reader_t *reader = s_find (self, &request->gtrid);
-    if (reader && request->cut.attempt < reader->attempt) {
+    if (reader && request->snapshot.attempt < reader->attempt) {
         update_refuse (update, request, TXC_OK, "the reader has begun a later attempt");
         return;
     }
-    bool is_repeated = reader && request->cut.attempt == reader->attempt;
+    bool is_repeated = reader && request->snapshot.attempt == reader->attempt;
     if (reader && !is_repeated)
         s_drop (self, reader);
     if (s_refuse_other_epoch (self, request, update))
         return;
     if (!is_repeated && !s_has_room (self, s_client (request))) {
         error_set (&error, TXC_EOVERLOAD, "too many readers wait for a snapshot");
-        cut_refuse (self, request, &error, update);
+        snapshots_refuse (self, request, &error, update);
         return;
     }
     if (!is_repeated)
@@ -386,28 +390,28 @@ void cut_open (cut_t *self, const msg_t *request, const uint32_t *rms, uint32_t 
 }
 
 /* The verdict needs no reader, so a late or repeated request gets a true answer, too. */
-void cut_close (cut_t *self, const msg_t *request, const uint32_t *rms, update_t *update)
+void snapshots_close (snapshots_t *self, const msg_t *request, const uint32_t *rms, update_t *update)
 {
-    MAGIC_CHECK (self, CUT_MAGIC);
-    ASSERT (request->type == MSG_CUT_CLOSE);
+    MAGIC_CHECK (self, SNAPSHOTS_MAGIC);
+    ASSERT (request->type == MSG_SNAPSHOT_CLOSE);
     s_reader_t *reader = s_find (self, &request->gtrid);
-    if (reader && reader->attempt <= request->cut.attempt)
+    if (reader && reader->attempt <= request->snapshot.attempt)
         s_drop (self, reader);
-    if (request->cut.number == 0)
+    if (request->snapshot.number == 0)
         return; /* the reader has given up, and waits for no answer */
     if (s_refuse_other_epoch (self, request, update)) {
         self->counters.voided++;
         return;
     }
-    for (uint32_t i = 0; i < request->cut.n_branches; i++) {
-        if (s_rm (self, rms[i])->last_passed <= request->cut.number)
+    for (uint32_t i = 0; i < request->snapshot.n_branches; i++) {
+        if (s_rm (self, rms[i])->last_passed <= request->snapshot.number)
             continue;
         errinfo_t error;
         error_set (&error, TXC_ESTALE,
                    "a commit began in %s before all snapshots were taken: raise snapshot/pause",
-                   request->cut.branches[i].rm);
+                   request->snapshot.branches[i].rm);
         self->counters.voided++;
-        cut_refuse (self, request, &error, update);
+        snapshots_refuse (self, request, &error, update);
         return;
     }
     self->counters.whole++;
@@ -417,14 +421,14 @@ void cut_close (cut_t *self, const msg_t *request, const uint32_t *rms, update_t
 /* --- the pause ---------------------------------------------------------------------------- */
 
 /* The clock counts whole milliseconds, so a timer can be almost 1 ms late.  A pause allows for that. */
-static uint64_t s_deadline_ms (const cut_t *self, const s_reader_t *reader)
+static uint64_t s_deadline_ms (const snapshots_t *self, const s_reader_t *reader)
 {
     if (reader->state == READER_WAITING)
         return reader->heard_ms + SILENCE_MS;
     return self->pause_ms + (reader->limit_ms > 1 ? reader->limit_ms - 1 : 1);
 }
 
-static void s_expire (cut_t *self, s_reader_t *reader, uint64_t now_ms)
+static void s_expire (snapshots_t *self, s_reader_t *reader, uint64_t now_ms)
 {
     if (reader->state == READER_DRAINING && s_deadline_ms (self, reader) <= now_ms) {
         s_leave_pause (self, reader);
@@ -434,7 +438,7 @@ static void s_expire (cut_t *self, s_reader_t *reader, uint64_t now_ms)
         s_drop (self, reader);
 }
 
-static void s_begin_pause_if_due (cut_t *self, uint64_t now_ms)
+static void s_begin_pause_if_due (snapshots_t *self, uint64_t now_ms)
 {
     LIST_EACH (&self->readers, link) {
         s_reader_t *reader = CONTAINER (link, s_reader_t, link);
@@ -445,7 +449,7 @@ static void s_begin_pause_if_due (cut_t *self, uint64_t now_ms)
     self->pause_ms = now_ms;
 }
 
-static void s_end_pause (cut_t *self, uint64_t now_ms)
+static void s_end_pause (snapshots_t *self, uint64_t now_ms)
 {
     uint64_t length_ms = now_ms - self->pause_ms;
     self->paused = false;
@@ -457,7 +461,7 @@ static void s_end_pause (cut_t *self, uint64_t now_ms)
         self->counters.longest_ms = length_ms;
 }
 
-static void s_ready_if_drained (cut_t *self, s_reader_t *reader, update_t *update)
+static void s_ready_if_drained (snapshots_t *self, s_reader_t *reader, update_t *update)
 {
     if (reader->state != READER_DRAINING && reader->limit_ms > 0)
         return;
@@ -471,7 +475,7 @@ static void s_ready_if_drained (cut_t *self, s_reader_t *reader, update_t *updat
         s_drop (self, reader);
 }
 
-static uint64_t s_next_ms (cut_t *self, uint64_t now_ms)
+static uint64_t s_next_ms (snapshots_t *self, uint64_t now_ms)
 {
     uint64_t next_ms = self->n_readers > 0 && now_ms < self->rest_until_ms ? self->rest_until_ms : NEVER_MS;
     LIST_EACH (&self->readers, link) {
@@ -481,9 +485,9 @@ static uint64_t s_next_ms (cut_t *self, uint64_t now_ms)
     return next_ms;
 }
 
-bool cut_advance (cut_t *self, uint64_t now_ms, update_t *update)
+bool snapshots_advance (snapshots_t *self, uint64_t now_ms, update_t *update)
 {
-    MAGIC_CHECK (self, CUT_MAGIC);
+    MAGIC_CHECK (self, SNAPSHOTS_MAGIC);
     LIST_EACH (&self->readers, link)
         s_expire (self, CONTAINER (link, s_reader_t, link), now_ms);
     if (!self->paused && now_ms >= self->rest_until_ms)
@@ -498,14 +502,14 @@ bool cut_advance (cut_t *self, uint64_t now_ms, update_t *update)
     return released;
 }
 
-uint64_t cut_next_ms (const cut_t *self)
+uint64_t snapshots_next_ms (const snapshots_t *self)
 {
     return self->next_ms;
 }
 
-void cut_reset (cut_t *self, epoch_t epoch, uint64_t now_ms)
+void snapshots_reset (snapshots_t *self, epoch_t epoch, uint64_t now_ms)
 {
-    MAGIC_CHECK (self, CUT_MAGIC);
+    MAGIC_CHECK (self, SNAPSHOTS_MAGIC);
     LIST_EACH (&self->readers, link)
         s_drop (self, CONTAINER (link, s_reader_t, link));
     if (self->paused)

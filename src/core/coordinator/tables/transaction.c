@@ -95,8 +95,8 @@ gtx_t *gtx_new (const gtrid_t *gtrid, uint32_t n_branches, const branch_ref_t *b
         self->branches[i].ref.with_library &=
             gtrid->mode == MODE_2PC;             /* no other mode has enlisted branches */
         self->branches[i].ref.read_only = false; /* an application cannot tell this */
-        list_init (&self->branches[i].in_cut.link);
-        self->branches[i].in_cut.gtrid = &self->gtrid;
+        list_init (&self->branches[i].running.link);
+        self->branches[i].running.gtrid = &self->gtrid;
     }
     return self;
 }
@@ -108,7 +108,7 @@ void gtx_destroy (gtx_t **self_p)
     if (!self)
         return;
     MAGIC_CHECK (self, GTX_MAGIC);
-    ASSERT (self->timer.place == 0 && list_is_empty (&self->link) && list_is_empty (&self->held_link));
+    ASSERT (self->timer.index == 0 && list_is_empty (&self->link) && list_is_empty (&self->held_link));
     MAGIC_CLEAR (self, GTX_MAGIC);
     free (self->error);
     free (self->label);
@@ -161,7 +161,7 @@ static void s_check (const gtx_t *self)
     INVARIANT (allowed->last & s_is (self->last >= 0));
     INVARIANT (!allowed->mode || allowed->mode == self->gtrid.mode);
     ASSERT (self->answer == TXC_PENDING || !self->route);
-    INVARIANT (self->passed || !s_may_commit (self->state)); /* or a cut could see half of it */
+    INVARIANT (self->passed || !s_may_commit (self->state)); /* or a snapshot could see half of it */
     switch (self->state) {
     case GTX_INTENT_LOGGING:
     case GTX_LAST_ASKED:
@@ -207,7 +207,7 @@ bool gtx_stop_running (gtx_t *self)
 {
     bool was_running = false;
     for (uint32_t i = 0; i < self->n_branches; i++)
-        was_running |= cut_ended (&self->branches[i].in_cut);
+        was_running |= snapshots_ended (&self->branches[i].running);
     return was_running;
 }
 
@@ -299,10 +299,10 @@ bool gtx_is_open (const gtx_t *self)
            self->state == GTX_TERMINATING;
 }
 
-bool gtx_is_agreed_but (const gtx_t *self, int place)
+bool gtx_is_agreed_but (const gtx_t *self, int index)
 {
     for (uint32_t i = 0; i < self->n_branches; i++)
-        if ((int) i != place && self->branches[i].vote != VOTE_YES &&
+        if ((int) i != index && self->branches[i].vote != VOTE_YES &&
             self->branches[i].vote != VOTE_READ_ONLY)
             return false;
     return true;

@@ -49,7 +49,7 @@ typedef struct gtx_branch {
     bool client_told; /* and the client knows that it is committed */
     bool presumed;    /* the agent found the branch gone, and presumes that it ended as decided */
     retry_t retry;    /* of the message that the branch needs now */
-    cut_branch_t in_cut;
+    snapshots_branch_t running;
 } gtx_branch_t;
 
 typedef struct gtx {
@@ -63,7 +63,7 @@ typedef struct gtx {
     bool tell_client;     /* the client hears from the agents that the branches are committed */
     bool by_operator;     /* an operator commits it, because a branch has committed without a record */
     bool recovered;       /* the log had an Abort record before this leader began the rollback */
-    bool passed;          /* the cuts know that a branch may commit from now on (snapshots.h) */
+    bool passed;          /* the snapshots know that a branch may commit from now on (snapshots.h) */
     list_t held_link;     /* among the commits that wait for the end of a pause */
     /* The transaction is known to have two or more branches, so the application can be told "rolled back". */
     bool multi_branch;
@@ -95,7 +95,7 @@ void gtx_move (gtx_t *self, gtx_state_t to);
 /* Keeps the reason of the failure.  The first reason counts. */
 void gtx_set_reason (gtx_t *self, const errinfo_t *error);
 
-/* Tells the cuts that none of its branches runs any more.  Returns true if one was running. */
+/* Tells the snapshots that none of its branches runs any more.  Returns true if one was running. */
 bool gtx_stop_running (gtx_t *self);
 
 /* Returns the branch as a Commit or Intent record lists it. */
@@ -110,7 +110,7 @@ int gtx_find (const gtx_t *self, const char *rm, uint64_t token);
 /* True if every branch has voted yes or read-only. */
 bool gtx_is_agreed (const gtx_t *self);
 /* True if every branch but this one has voted yes or read-only. */
-bool gtx_is_agreed_but (const gtx_t *self, int place);
+bool gtx_is_agreed_but (const gtx_t *self, int index);
 /* True if no branch wrote anything. */
 bool gtx_is_read_only (const gtx_t *self);
 /* True if every branch has acknowledged phase 2. */

@@ -422,7 +422,7 @@ def test_a_shortage_of_descriptors_is_logged(cluster):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("when", ["before", "after"])
-@pytest.mark.parametrize("name, message", [("agent_both", "OWNER_QUERY"), ("txcoord", "OWNER_REPLY")])
+@pytest.mark.parametrize("name, message", [("agent_both", "PRINCIPAL_QUERY"), ("txcoord", "PRINCIPAL_REPLY")])
 def test_a_crash_during_the_question_for_the_owner_of_a_session(cluster, name, message, when):
     def work(tx):
         tx.execute("bank_pg", "UPDATE acct SET bal = bal - 1 WHERE id = 3")

@@ -32,7 +32,7 @@ RULES = [
     ("commit enlisted_done tear cut_open cut_close exec branch_rollback branch_commit", CLIENTS, "session database"),
     ("join", CLIENTS, "database"),
     ("agent_hello", {"agent"}, "name database"),
-    ("owner_query", {"agent"}, ""),
+    ("principal_query", {"agent"}, ""),
     ("vote phase2_done inquiry sweep_request lock_waits exec_reply", {"agent"}, "database"),
     ("participant_state pre_decided branch_ended", {"agent", "replica"}, "database"),
     # An agent names the branch of the one it asks.
@@ -40,7 +40,7 @@ RULES = [
     ("admin_reply", {"agent", "replica"}, ""),
     ("paxos_*", {"replica"}, "name"),
     ("""session_opened session_alive directory_reply outcome decision not_leader kv_reply kv_renewed cut_ready
-        cut_closed join_reply agent_welcome owner_reply prepare phase2_commit phase2_rollback inquiry_pending ended
+        cut_closed join_reply agent_welcome principal_reply prepare phase2_commit phase2_rollback inquiry_pending ended
         sweep deadlock agent_keys""", {"replica"}, ""),
 ]
 

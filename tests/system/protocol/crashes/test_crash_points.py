@@ -236,7 +236,7 @@ RARE = {"FORMAT", "BARRIER", "SESSION_OPEN", "SESSION_CLOSE", "SESSION_OPENED", 
         "CHECKPOINT", "AGENT_HELLO", "INQUIRY", "BRANCH_ENDED", "RECOVER", "SCAN", "SWEEP", "SWEEP_REQUEST", "SWEPT",
         "SETTLE",
         "END_SESSION", "CANCEL", "COMMIT_ONE_PHASE", "ROLLBACK", "PHASE2_ROLLBACK", "LOCK_WAITS", "DEADLOCK", "KV",
-        "KV_REPLY", "KV_RENEWED", "CUT_READY", "CUT_CLOSED", "READ_ROWS", "JOIN_REPLY"}
+        "KV_REPLY", "KV_RENEWED", "SNAPSHOT_READY", "SNAPSHOT_CLOSED", "READ_ROWS", "JOIN_REPLY"}
 
 # Points that are reached only after another event, and the event that helper() causes for each.
 HELPED = {"SETTLE": "session", "ROLLBACK": "session", "ABORT": "session", "PHASE2_ROLLBACK": "session",
@@ -244,7 +244,7 @@ HELPED = {"SETTLE": "session", "ROLLBACK": "session", "ABORT": "session", "PHASE
           "SESSION_OPEN": "visitor", "SESSION_OPENED": "visitor", "SESSION_CLOSE": "visitor",
           "DIRECTORY_REPLY": "visitor",
           "LOCK_WAITS": "deadlock", "DEADLOCK": "deadlock", "KV": "lock", "KV_REPLY": "lock", "KV_RENEWED": "lock",
-          "CUT_READY": "snapshot", "CUT_CLOSED": "snapshot"}
+          "SNAPSHOT_READY": "snapshot", "SNAPSHOT_CLOSED": "snapshot"}
 
 # Points that only a process passes that was started just then, the second time in the middle of commits.
 AT_START = {"RECOVER", "READ_ROWS", "BARRIER"}

@@ -50,9 +50,10 @@ static void a_session_belongs_to_the_key_that_the_leader_names (void **state)
     for (exec.sender = 2; exec.sender > 0; exec.sender--)
         rig_deliver (rig, exec);
     assert_null (rig_work (rig, WORK_EXEC));
-    uint64_t session = rig_expect (rig, MSG_OWNER_QUERY)->owner_query.session;
-    rig_deliver (rig, (msg_t){.type = MSG_OWNER_REPLY,
-                              .owner_reply = {.session = session, .cluster = id.gtrid.cluster, .owner = 1}});
+    uint64_t session = rig_expect (rig, MSG_PRINCIPAL_QUERY)->principal_query.session;
+    rig_deliver (
+        rig, (msg_t){.type = MSG_PRINCIPAL_REPLY,
+                     .principal_reply = {.session = session, .cluster = id.gtrid.cluster, .principal = 1}});
     assert_int_equal (rig_expect (rig, MSG_EXEC_REPLY)->exec_reply.code, TXC_EPERM);
     assert_int_equal (rig_work (rig, WORK_EXEC)->sender, 1);
     id.token = rig_work (rig, WORK_EXEC)->id.token;

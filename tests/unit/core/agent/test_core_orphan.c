@@ -31,7 +31,7 @@ static void s_close (world_t *w, uint64_t tx)
 
 static uint64_t s_begin (world_t *w)
 {
-    return world_do (w, (session_event_t){.op = OP_BEGIN, .timeout_ms = UINT32_MAX});
+    return world_do (w, (client_event_t){.op = OP_BEGIN, .timeout_ms = UINT32_MAX});
 }
 
 static void open_branches_are_rolled_back (void **state)
@@ -80,8 +80,8 @@ static uint64_t s_enlist (world_t *w)
 {
     uint64_t tx = s_begin (w);
     gtrid_t gtrid = world_gtrid (w, tx);
-    assert_int_equal (world_code (w, (session_event_t){.op = OP_ENLIST, .tx = tx, .rm = "bank_my"}), TXC_OK);
-    db_set (&w->db[1], &gtrid, session_token (w->session, tx, "bank_my"), DB_OPEN);
+    assert_int_equal (world_code (w, (client_event_t){.op = OP_ENLIST, .tx = tx, .rm = "bank_my"}), TXC_OK);
+    db_set (&w->db[1], &gtrid, client_token (w->session, tx, "bank_my"), DB_OPEN);
     return tx;
 }
 

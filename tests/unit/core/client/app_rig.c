@@ -7,12 +7,12 @@
 
 const char *const app_rms[RMS] = {"bank_pg", "bank_my"};
 
-void app_step (app_t *self, session_event_t event, uint64_t *tx)
+void app_step (app_t *self, client_event_t event, uint64_t *tx)
 {
     update_t update;
     update_init (&update);
     event.now_ms = self->now_ms;
-    assert_int_equal (session_step (self->session, &event, tx, &update), TXC_OK);
+    assert_int_equal (client_step (self->session, &event, tx, &update), TXC_OK);
     for (uint32_t i = 0; i < update.n_messages; i++) {
         assert_true (self->n_sent < SENT_MAX);
         self->sent[self->n_sent++] = msg_copy (&update.messages[i]);
@@ -27,7 +27,7 @@ void app_step (app_t *self, session_event_t event, uint64_t *tx)
     update_fini (&update);
 }
 
-unsigned app_start (app_t *self, session_event_t event)
+unsigned app_start (app_t *self, client_event_t event)
 {
     unsigned operation = ++self->n_operations;
     assert_true (operation < OPERATIONS_MAX);
@@ -38,7 +38,7 @@ unsigned app_start (app_t *self, session_event_t event)
     return operation;
 }
 
-int app_do (app_t *self, session_event_t event)
+int app_do (app_t *self, client_event_t event)
 {
     unsigned operation = app_start (self, event);
     return self->codes[operation];
@@ -46,15 +46,15 @@ int app_do (app_t *self, session_event_t event)
 
 void app_hear (app_t *self, msg_t message)
 {
-    app_step (self, (session_event_t){.op = OP_MESSAGE, .message = &message}, NULL);
+    app_step (self, (client_event_t){.op = OP_MESSAGE, .message = &message}, NULL);
 }
 
 void app_pass (app_t *self, uint64_t ms)
 {
     uint64_t until_ms = self->now_ms + ms;
-    for (uint64_t next; (next = session_next_ms (self->session)) <= until_ms;) {
+    for (uint64_t next; (next = client_next_ms (self->session)) <= until_ms;) {
         self->now_ms = next > self->now_ms ? next : self->now_ms;
-        app_step (self, (session_event_t){.op = OP_TICK}, NULL);
+        app_step (self, (client_event_t){.op = OP_TICK}, NULL);
     }
     self->now_ms = until_ms;
 }
@@ -95,7 +95,7 @@ void app_send_directory (app_t *self)
     blob_destroy (&keys);
 }
 
-void app_begin (app_t *self, session_event_t event)
+void app_begin (app_t *self, client_event_t event)
 {
     event.op = OP_BEGIN;
     event.timeout_ms = TIMEOUT_MS;
@@ -105,7 +105,7 @@ void app_begin (app_t *self, session_event_t event)
 int app_setup (void **state)
 {
     app_t *self = *state = mem_calloc (1, sizeof *self);
-    self->session = session_new (&(session_config_t){.nonce = 5, .seed = 6});
+    self->session = client_new (&(client_config_t){.nonce = 5, .seed = 6});
     self->now_ms = 1000;
     self->epoch = (epoch_t){3, 1};
     self->entries[PG] = (rm_entry_t){
@@ -113,12 +113,12 @@ int app_setup (void **state)
     self->entries[MY] = (rm_entry_t){
         .rm = "bank_my", .endpoint = "ipc:///my", .up = true, .markers = true, .lock = 12, .database = 22};
     self->entries[PG].ends_sessions = self->entries[MY].ends_sessions = true;
-    app_start (self, (session_event_t){.op = OP_OPEN});
+    app_start (self, (client_event_t){.op = OP_OPEN});
     app_hear (self, (msg_t){.type = MSG_SESSION_OPENED,
                             .session_opened = {
                                 .nonce = 5, .session = SESSION, .cluster = CLUSTER, .lease_ms = LEASE_MS}});
     app_send_directory (self);
-    app_begin (self, (session_event_t){0});
+    app_begin (self, (client_event_t){0});
     app_forget_sent (self);
     return 0;
 }
@@ -127,14 +127,14 @@ int app_teardown (void **state)
 {
     app_t *self = *state;
     app_forget_sent (self);
-    session_destroy (&self->session);
+    client_destroy (&self->session);
     free (self);
     return 0;
 }
 
 int app_end (app_t *self, op_t op)
 {
-    self->end = app_start (self, (session_event_t){.op = (uint8_t) op});
+    self->end = app_start (self, (client_event_t){.op = (uint8_t) op});
     return self->codes[self->end];
 }
 

@@ -11,7 +11,7 @@ enum { PG, MY, RMS };
 extern const char *const app_rms[RMS];
 
 typedef struct app {
-    session_t *session;
+    client_t *session;
     uint64_t now_ms, tx;
     /* The leader's directory */
     epoch_t epoch;
@@ -27,10 +27,10 @@ typedef struct app {
     unsigned end; /* the latest COMMIT or ROLLBACK */
 } app_t;
 
-void app_step (app_t *self, session_event_t event, uint64_t *tx);
+void app_step (app_t *self, client_event_t event, uint64_t *tx);
 /* Starts an operation of the transaction, and returns its number. */
-unsigned app_start (app_t *self, session_event_t event);
-int app_do (app_t *self, session_event_t event);
+unsigned app_start (app_t *self, client_event_t event);
+int app_do (app_t *self, client_event_t event);
 void app_hear (app_t *self, msg_t message);
 void app_pass (app_t *self, uint64_t ms);
 void app_forget_sent (app_t *self);
@@ -38,7 +38,7 @@ unsigned app_count (const app_t *self, msg_type_t type);
 /* Returns the latest message of this type, which must exist. */
 const msg_t *app_last (const app_t *self, msg_type_t type);
 void app_send_directory (app_t *self);
-void app_begin (app_t *self, session_event_t event);
+void app_begin (app_t *self, client_event_t event);
 int app_setup (void **state);
 int app_teardown (void **state);
 int app_end (app_t *self, op_t op);

@@ -9,7 +9,7 @@
 
 static int s_op (world_t *w, op_t op, uint64_t tx)
 {
-    return world_code (w, (session_event_t){.op = (uint8_t) op, .tx = tx});
+    return world_code (w, (client_event_t){.op = (uint8_t) op, .tx = tx});
 }
 
 /* --- calls out of order ---------------------------------------------------------- */
@@ -64,7 +64,7 @@ static void a_commit_says_when_it_is_to_return (void **state)
     assert_int_equal (world_commit (w, tx), TXC_PENDING);
     uint64_t completed = w->operation;
     tx = world_transfer (w);
-    session_event_t logged = {.op = OP_COMMIT, .tx = tx, .flags = FLAG_DECISION_LOGGED};
+    client_event_t logged = {.op = OP_COMMIT, .tx = tx, .flags = FLAG_DECISION_LOGGED};
     assert_int_equal (world_code (w, logged), TXC_OK);
     assert_int_equal (w->codes[completed], TXC_PENDING);
     w->drop = 0;
@@ -110,7 +110,7 @@ static void a_rollback_in_the_background_can_be_waited_for_but_not_committed (vo
     uint64_t tx = world_transfer (w);
     assert_int_equal (world_exec (w, tx, "bank_pg", FLAG_LAST), TXC_OK);
     w->drop = MSG_OUTCOME; /* The coordinator rolls a prepared branch back. */
-    assert_int_equal (world_code (w, (session_event_t){.op = OP_ROLLBACK, .tx = tx, .timeout_ms = 100}),
+    assert_int_equal (world_code (w, (client_event_t){.op = OP_ROLLBACK, .tx = tx, .timeout_ms = 100}),
                       TXC_PENDING);
     uint64_t rollback = w->operation;
     world_pass (w, 200);
@@ -163,11 +163,11 @@ static void a_closed_client_sends_nothing_after_a_late_not_leader (void **state)
     msg_t late = {.type = MSG_NOT_LEADER};
     update_t update;
     update_init (&update);
-    session_step (w->session, &(session_event_t){.op = OP_MESSAGE, .message = &late, .now_ms = w->now_ms},
-                  NULL, &update);
+    client_step (w->session, &(client_event_t){.op = OP_MESSAGE, .message = &late, .now_ms = w->now_ms}, NULL,
+                 &update);
     assert_int_equal (update.n_messages, 0);
-    assert_int_equal (session_next_ms (w->session), UINT64_MAX);
-    session_step (w->session, &(session_event_t){.op = OP_TICK, .now_ms = w->now_ms + 60000}, NULL, &update);
+    assert_int_equal (client_next_ms (w->session), UINT64_MAX);
+    client_step (w->session, &(client_event_t){.op = OP_TICK, .now_ms = w->now_ms + 60000}, NULL, &update);
     assert_int_equal (update.n_messages, 0);
     update_fini (&update);
 }
@@ -252,7 +252,7 @@ static void a_first_statement_follows_its_agent (void **state)
     world_t *w = *state;
     uint64_t statement = s_move_below_a_statement (w, 0);
     const msg_t *sent = &w->last[MSG_EXEC];
-    assert_string_equal (session_endpoint (w->session, sent->route), "ipc:///elsewhere");
+    assert_string_equal (client_endpoint (w->session, sent->route), "ipc:///elsewhere");
     assert_int_equal (sent->exec.incarnation, 77);
     msg_t late = {.type = MSG_EXEC_REPLY, .gtrid = sent->gtrid, .exec_reply = {.seq = 1}, .token = 5};
     strcpy (late.rm, "bank_pg");
@@ -279,7 +279,7 @@ static void an_agent_that_does_not_serve_it_is_asked_once (void **state)
     uint64_t tx = world_begin (w);
     w->drop = MSG_EXEC;
     w->trace[0] = '\0';
-    assert_int_equal (world_code (w, (session_event_t){.op = OP_EXEC, .tx = tx, .rm = "bank_pg"}),
+    assert_int_equal (world_code (w, (client_event_t){.op = OP_EXEC, .tx = tx, .rm = "bank_pg"}),
                       TXC_PENDING);
     uint64_t statement = w->operation;
     const msg_t *sent = &w->last[MSG_EXEC];
@@ -409,7 +409,7 @@ static void the_groups_rollback_of_what_it_never_heard_of_is_a_rollback (void **
 {
     world_t *w = *state;
     uint64_t tx = world_transfer (w);
-    world_do (w, (session_event_t){.op = OP_EXPORT, .tx = tx});
+    world_do (w, (client_event_t){.op = OP_EXPORT, .tx = tx});
     w->drop = MSG_ROLLBACK;
     assert_int_equal (s_op (w, OP_ROLLBACK, tx), TXC_PENDING);
     uint64_t rollback = w->operation;
@@ -426,8 +426,8 @@ static void the_groups_rollback_of_what_it_never_heard_of_is_a_rollback (void **
 static void only_the_own_session_can_be_lost (void **state)
 {
     world_t *w = *state;
-    session_status_t status;
-    session_status (w->session, &status);
+    client_status_t status;
+    client_status (w->session, &status);
     msg_t lost = {
         .type = MSG_SESSION_ALIVE,
         .session_alive = {.code = TXC_ESESSION, .session = status.session, .cluster = status.cluster}};
@@ -464,10 +464,10 @@ static void a_refused_renewal_ends_only_the_session_that_it_names (void **state)
 static void a_session_stays_with_a_leader_that_answers_about_kv (void **state)
 {
     world_t *w = *state;
-    session_destroy (&w->session);
-    session_config_t config = {
+    client_destroy (&w->session);
+    client_config_t config = {
         .nonce = 0x77, .seed = 6, .n_coordinators = 2, .coordinators = {"ipc:///a", "ipc:///b"}};
-    w->session = session_new (&config);
+    w->session = client_new (&config);
     assert_int_equal (s_op (w, OP_OPEN, 0), TXC_OK);
     w->drop = MSG_COMMIT;
     static const msg_t answers[] = {{.type = MSG_KV_REPLY}, {.type = MSG_KV_RENEWED}};
@@ -476,19 +476,19 @@ static void a_session_stays_with_a_leader_that_answers_about_kv (void **state)
         for (int step = 0; step < 10; step++) {
             world_forge (w, 'C', answers[i]);
             world_pass (w, 100);
-            assert_string_equal (session_leader (w->session), "ipc:///a");
+            assert_string_equal (client_leader (w->session), "ipc:///a");
         }
     }
-    for (int step = 0; step < 50 && strcmp (session_leader (w->session), "ipc:///a") == 0; step++)
+    for (int step = 0; step < 50 && strcmp (client_leader (w->session), "ipc:///a") == 0; step++)
         world_pass (w, 100);
-    assert_string_equal (session_leader (w->session), "ipc:///b");
+    assert_string_equal (client_leader (w->session), "ipc:///b");
 }
 
 static void a_session_opens_by_a_whole_answer_to_its_own_request (void **state)
 {
     world_t *w = *state;
-    session_status_t status;
-    session_status (w->session, &status);
+    client_status_t status;
+    client_status (w->session, &status);
     w->drop = MSG_SESSION_OPENED;
     world_forge (w, 'C',
                  (msg_t){.type = MSG_SESSION_ALIVE,
@@ -521,7 +521,7 @@ static void requests_are_repeated_less_and_less_often (void **state)
     world_t *w = *state;
     uint64_t tx = world_transfer (w);
     w->drop = MSG_COMMIT;
-    assert_int_equal (world_code (w, (session_event_t){.op = OP_COMMIT, .tx = tx, .timeout_ms = 100000}),
+    assert_int_equal (world_code (w, (client_event_t){.op = OP_COMMIT, .tx = tx, .timeout_ms = 100000}),
                       TXC_PENDING);
     w->trace[0] = '\0';
     world_pass (w, 1000);
@@ -535,9 +535,9 @@ static void requests_are_repeated_less_and_less_often (void **state)
 static void only_so_many_transactions_are_open_at_once (void **state)
 {
     world_t *w = *state;
-    session_destroy (&w->session);
-    session_config_t config = {.nonce = 0x77, .seed = 6, .max_transactions = 2};
-    w->session = session_new (&config);
+    client_destroy (&w->session);
+    client_config_t config = {.nonce = 0x77, .seed = 6, .max_transactions = 2};
+    w->session = client_new (&config);
     assert_int_equal (s_op (w, OP_OPEN, 0), TXC_OK);
     uint64_t first = world_begin (w), second = world_begin (w);
     assert_true (first && second);
@@ -552,7 +552,7 @@ static void only_so_many_transactions_are_open_at_once (void **state)
 
 static int s_ask (world_t *w, gtrid_t gtrid)
 {
-    return world_code (w, (session_event_t){.op = OP_OUTCOME, .gtrid = gtrid});
+    return world_code (w, (client_event_t){.op = OP_OUTCOME, .gtrid = gtrid});
 }
 
 static void outcomes_are_told_as_far_as_they_are_known (void **state)
@@ -572,7 +572,7 @@ static void outcomes_are_told_as_far_as_they_are_known (void **state)
     assert_int_equal (s_ask (w, other), TXC_EFOREIGN);
     other = gtrid;
     other.n += 5; /* not begun, or in a process that has not asked to commit */
-    uint64_t query = world_do (w, (session_event_t){.op = OP_OUTCOME, .gtrid = other, .timeout_ms = 500});
+    uint64_t query = world_do (w, (client_event_t){.op = OP_OUTCOME, .gtrid = other, .timeout_ms = 500});
     assert_int_equal (w->codes[query], TXC_PENDING);
     world_pass (w, 1000);
     assert_int_equal (w->codes[query], TXC_PENDING);
@@ -584,8 +584,8 @@ static void pending_is_no_answer_to_a_later_question (void **state)
     world_t *w = *state;
     gtrid_t gtrid = world_gtrid (w, world_transfer (w));
     gtrid.n += 5;
-    session_event_t ask = {.op = OP_OUTCOME, .gtrid = gtrid, .timeout_ms = 500};
-    msg_t late = {.type = MSG_OUTCOME, .gtrid = gtrid, .outcome = {.code = TXC_PENDING, .question = 1}};
+    client_event_t ask = {.op = OP_OUTCOME, .gtrid = gtrid, .timeout_ms = 500};
+    msg_t late = {.type = MSG_OUTCOME, .gtrid = gtrid, .outcome = {.code = TXC_PENDING, .query = 1}};
     w->drop = MSG_OUTCOME_QUERY;
     uint64_t first = world_do (w, ask);
     world_pass (w, 1000);
@@ -595,7 +595,7 @@ static void pending_is_no_answer_to_a_later_question (void **state)
     world_pass (w, 1000);
     assert_int_equal (w->codes[second], TXC_UNKNOWN);
     uint64_t third = world_do (w, ask);
-    late.outcome.question = 3;
+    late.outcome.query = 3;
     world_forge (w, 'C', late);
     world_pass (w, 1000);
     assert_int_equal (w->codes[third], TXC_PENDING);
@@ -615,11 +615,11 @@ static void who_was_told_unknown_may_ask_again (void **state)
         uint64_t commit = w->operation;
         world_forge (w, 'C', (msg_t){.type = MSG_OUTCOME, .gtrid = gtrid, .outcome.code = TXC_UNKNOWN});
         assert_int_equal (w->codes[commit], TXC_UNKNOWN);
-        assert_int_equal (session_outcome (w->session, tx), TXC_UNKNOWN);
+        assert_int_equal (client_outcome (w->session, tx), TXC_UNKNOWN);
         world_answer (w, WORK_OK);
         if (forgotten)
-            world_do (w, (session_event_t){.op = OP_FORGET, .tx = tx});
-        assert_int_equal (world_code (w, (session_event_t){.op = OP_OUTCOME, .gtrid = gtrid}), TXC_OK);
+            world_do (w, (client_event_t){.op = OP_FORGET, .tx = tx});
+        assert_int_equal (world_code (w, (client_event_t){.op = OP_OUTCOME, .gtrid = gtrid}), TXC_OK);
     }
 }
 

@@ -12,7 +12,7 @@
 
 static unsigned s_start_enlist (app_t *self, int rm, uint64_t stale_lock)
 {
-    return app_start (self, (session_event_t){.op = OP_ENLIST, .rm = app_rms[rm], .lock = stale_lock});
+    return app_start (self, (client_event_t){.op = OP_ENLIST, .rm = app_rms[rm], .lock = stale_lock});
 }
 
 static void s_enlist (app_t *self, int rm)
@@ -20,25 +20,25 @@ static void s_enlist (app_t *self, int rm)
     assert_int_equal (self->codes[s_start_enlist (self, rm, 0)], TXC_OK);
 }
 
-static session_work_t s_work (const app_t *self, int rm)
+static client_work_t s_work (const app_t *self, int rm)
 {
-    session_work_t work[BRANCHES_MAX];
-    uint32_t n = session_work (self->session, self->tx, work);
+    client_work_t work[BRANCHES_MAX];
+    uint32_t n = client_work (self->session, self->tx, work);
     for (uint32_t i = 0; i < n; i++)
         if (strcmp (work[i].rm, app_rms[rm]) == 0)
             return work[i];
-    return (session_work_t){.op = WORK_NONE};
+    return (client_work_t){.op = WORK_NONE};
 }
 
 static int s_report (app_t *self, int rm, work_done_t done)
 {
-    return app_do (self, (session_event_t){.op = OP_WORK_DONE, .rm = app_rms[rm], .done = &done});
+    return app_do (self, (client_event_t){.op = OP_WORK_DONE, .rm = app_rms[rm], .done = &done});
 }
 
 /* The session must request this operation.  The caller runs it, with this result. */
 static void s_run (app_t *self, int rm, work_op_t op, work_status_t status)
 {
-    session_work_t work = s_work (self, rm);
+    client_work_t work = s_work (self, rm);
     assert_int_equal (work.op, op);
     work_done_t done = {.op = (uint8_t) op, .status = (uint8_t) status, .marked = true, .lock = work.lock};
     assert_int_equal (s_report (self, rm, done), TXC_OK);
@@ -50,7 +50,7 @@ static int s_prepare (app_t *self, work_status_t pg, work_status_t my)
 {
     s_enlist (self, PG);
     s_enlist (self, MY);
-    assert_int_equal (app_end (self, OP_COMMIT), SESSION_WORK);
+    assert_int_equal (app_end (self, OP_COMMIT), CLIENT_WORK_IS_DUE);
     work_done_t second = {.op = WORK_PREPARE, .status = (uint8_t) my, .marked = true, .lock = 12};
     s_run (self, PG, WORK_PREPARE, pg);
     assert_int_equal (s_report (self, MY, second), TXC_OK);
@@ -63,7 +63,7 @@ static void s_answer (app_t *self, msg_type_t type, int code)
 {
     app_hear (self, (msg_t){.type = (uint8_t) type,
                             .epoch = self->epoch,
-                            .gtrid = session_gtrid (self->session, self->tx),
+                            .gtrid = client_gtrid (self->session, self->tx),
                             .outcome.code = code});
 }
 
@@ -71,7 +71,7 @@ static msg_t s_from_agent (const app_t *self, msg_type_t type, int rm, uint64_t 
 {
     msg_t message = {.type = (uint8_t) type,
                      .epoch = self->epoch,
-                     .gtrid = session_gtrid (self->session, self->tx),
+                     .gtrid = client_gtrid (self->session, self->tx),
                      .token = token};
     copy_text (message.rm, sizeof message.rm, app_rms[rm]);
     return message;
@@ -87,7 +87,7 @@ static void s_branch_ended (app_t *self, int rm, uint64_t token, int code, bool 
 
 static uint64_t s_token (const app_t *self, int rm)
 {
-    return session_token (self->session, self->tx, app_rms[rm]);
+    return client_token (self->session, self->tx, app_rms[rm]);
 }
 
 static msg_t s_alive (const app_t *self, uint64_t probe)
@@ -101,7 +101,7 @@ static msg_t s_alive (const app_t *self, uint64_t probe)
 
 static unsigned s_start_statement (app_t *self, int rm, uint32_t flags)
 {
-    return app_start (self, (session_event_t){.op = OP_EXEC, .rm = app_rms[rm], .flags = flags});
+    return app_start (self, (client_event_t){.op = OP_EXEC, .rm = app_rms[rm], .flags = flags});
 }
 
 /* Answers the latest statement. */
@@ -129,7 +129,7 @@ static void enlisting_needs_no_message (void **state)
 {
     app_t *app = *state;
     s_enlist (app, MY);
-    session_enlistment_t facts = session_enlistment (app->session, app->tx, "bank_my");
+    client_enlistment_t facts = client_enlistment (app->session, app->tx, "bank_my");
     assert_int_not_equal (facts.token, 0);
     assert_int_equal (facts.lock, 12);
     assert_int_equal (facts.database, 22);
@@ -142,8 +142,8 @@ static void enlisting_needs_no_message (void **state)
 static void s_assert_refused (app_t *self, unsigned operation)
 {
     assert_int_equal (self->codes[operation], TXC_EPROTO);
-    assert_true (session_rollback_only (self->session, self->tx));
-    app_begin (self, (session_event_t){0});
+    assert_true (client_rollback_only (self->session, self->tx));
+    app_begin (self, (client_event_t){0});
 }
 
 static void a_branch_has_one_way_to_run_statements (void **state)
@@ -162,7 +162,7 @@ static void a_branch_has_one_way_to_run_statements (void **state)
 static void only_two_phase_commit_allows_enlisting (void **state)
 {
     app_t *app = *state;
-    app_begin (app, (session_event_t){.mode = MODE_3PC});
+    app_begin (app, (client_event_t){.mode = MODE_3PC});
     assert_int_equal (app->codes[s_start_enlist (app, PG, 0)], TXC_EMODE);
 }
 
@@ -204,7 +204,7 @@ static void a_commit_waits_for_the_successor_of_its_agent (void **state)
     entry->code = TXC_OK;
     entry->incarnation = 8;
     app_send_directory (app);
-    assert_int_equal (app_told (app), SESSION_WORK);
+    assert_int_equal (app_told (app), CLIENT_WORK_IS_DUE);
 }
 
 static void a_connection_counts_as_held_since_its_first_statement_was_sent (void **state)
@@ -240,14 +240,14 @@ static void enlisting_does_not_wait_for_an_operator (void **state)
         entry->up = entry->last_resource || !entry->ends_sessions;
         entry->code = entry->up ? TXC_OK : codes[i];
         app_send_directory (app);
-        app_begin (app, (session_event_t){0});
+        app_begin (app, (client_event_t){0});
         unsigned enlist = s_start_enlist (app, PG, 0);
         app_send_directory (app);
         assert_int_equal (app->codes[enlist], codes[i]);
         assert_string_equal (app->errors[enlist].rm, "bank_pg");
     }
-    app_begin (app, (session_event_t){0});
-    unsigned enlist = app_start (app, (session_event_t){.op = OP_ENLIST, .rm = "nowhere"});
+    app_begin (app, (client_event_t){0});
+    unsigned enlist = app_start (app, (client_event_t){.op = OP_ENLIST, .rm = "nowhere"});
     app_send_directory (app);
     assert_int_equal (app->codes[enlist], TXC_ENORM);
 }
@@ -258,9 +258,9 @@ static void a_cancel_ends_an_enlist_that_waits (void **state)
     app->entries[PG].up = false;
     app_send_directory (app);
     unsigned enlist = s_start_enlist (app, PG, 0);
-    assert_int_equal (app_do (app, (session_event_t){.op = OP_CANCEL}), TXC_OK);
+    assert_int_equal (app_do (app, (client_event_t){.op = OP_CANCEL}), TXC_OK);
     assert_int_equal (app->codes[enlist], TXC_ECANCELED);
-    assert_int_equal (session_outcome (app->session, app->tx), TXC_ROLLED_BACK);
+    assert_int_equal (client_outcome (app->session, app->tx), TXC_ROLLED_BACK);
 }
 
 static void a_lock_that_was_not_held_is_not_tried_again (void **state)
@@ -275,7 +275,7 @@ static void a_lock_that_was_not_held_is_not_tried_again (void **state)
     app->entries[PG].lock = 13;
     app_send_directory (app);
     assert_int_equal (app->codes[again], TXC_OK);
-    assert_int_equal (session_enlistment (app->session, app->tx, "bank_pg").lock, 13);
+    assert_int_equal (client_enlistment (app->session, app->tx, "bank_pg").lock, 13);
     assert_int_equal (s_token (app, PG), token);
 }
 
@@ -286,7 +286,7 @@ static void a_branch_begins_with_the_facts_that_opened_it (void **state)
     s_enlist (app, PG);
     app->entries[PG] = (rm_entry_t){.rm = "bank_pg"};
     app_send_directory (app);
-    session_enlistment_t facts = session_enlistment (app->session, app->tx, "bank_pg");
+    client_enlistment_t facts = client_enlistment (app->session, app->tx, "bank_pg");
     assert_int_equal (facts.lock, 11);
     assert_int_equal (facts.database, 21);
     assert_true (facts.markers);
@@ -303,7 +303,7 @@ static void a_connection_to_a_clone_does_not_wait_for_the_time_out (void **state
     assert_int_equal (app->codes[again], TXC_PENDING); /* only a new directory proves that the lock is held */
     app_send_directory (app);
     assert_int_equal (app->codes[again], TXC_ERMFAIL);
-    assert_true (session_rollback_only (app->session, app->tx));
+    assert_true (client_rollback_only (app->session, app->tx));
 }
 
 static void the_lock_of_a_dead_agent_does_not_prove_a_clone (void **state)
@@ -340,7 +340,7 @@ static void work_that_was_not_requested_is_refused (void **state)
     for (size_t i = 0; i < sizeof ops / sizeof *ops; i++)
         assert_int_equal (s_report (app, PG, (work_done_t){.op = (uint8_t) ops[i]}), TXC_EPROTO);
     assert_int_equal (s_report (app, MY, (work_done_t){.op = WORK_EXEC}), TXC_EPROTO);
-    assert_false (session_rollback_only (app->session, app->tx));
+    assert_false (client_rollback_only (app->session, app->tx));
 }
 
 /* --- two-phase commit ------------------------------------------------------------------- */
@@ -358,11 +358,11 @@ static void the_library_prepares_votes_and_commits (void **state)
         assert_int_equal (s_work (app, rm).op, WORK_NONE);
     }
     s_answer (app, MSG_DECISION, TXC_OK);
-    assert_int_equal (app_told (app), SESSION_WORK);
+    assert_int_equal (app_told (app), CLIENT_WORK_IS_DUE);
     assert_true (s_work (app, PG).prepared);
     s_run (app, PG, WORK_COMMIT, WORK_OK);
-    assert_int_equal (session_progress (app->session, app->tx, "bank_pg"), TXC_OK);
-    assert_int_equal (session_progress (app->session, app->tx, "bank_my"), TXC_PENDING);
+    assert_int_equal (client_progress (app->session, app->tx, "bank_pg"), TXC_OK);
+    assert_int_equal (client_progress (app->session, app->tx, "bank_my"), TXC_PENDING);
     s_run (app, MY, WORK_COMMIT, WORK_OK);
     assert_int_equal (app_end (app, OP_COMMIT), TXC_OK);
     assert_int_equal (app->n_sent, 3);
@@ -379,7 +379,7 @@ static void a_decision_with_hurry_makes_the_reports_prompt (void **state)
     s_prepare (app, WORK_OK, WORK_OK);
     app_hear (app, (msg_t){.type = MSG_DECISION,
                            .epoch = app->epoch,
-                           .gtrid = session_gtrid (app->session, app->tx),
+                           .gtrid = client_gtrid (app->session, app->tx),
                            .outcome = {.code = TXC_OK, .hurry = true}});
     s_answer (app, MSG_DECISION, TXC_OK);
     for (int rm = 0; rm < RMS; rm++) {
@@ -395,7 +395,7 @@ static void a_vote_does_not_name_a_lock_that_was_not_tested (void **state)
     app_t *app = *state;
     s_enlist (app, PG);
     s_enlist (app, MY);
-    assert_int_equal (app_end (app, OP_COMMIT), SESSION_WORK);
+    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_WORK_IS_DUE);
     app->entries[PG].lock = app->entries[MY].lock = 13;
     app->epoch.round++;
     app_send_directory (app);
@@ -415,7 +415,7 @@ static void the_leader_does_not_hear_of_a_prepare_that_is_running (void **state)
     s_start_statement (app, MY, 0);
     s_reply (app, MY, 77, TXC_OK, VOTE_NONE);
     s_enlist (app, PG);
-    assert_int_equal (app_end (app, OP_COMMIT), SESSION_WORK);
+    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_WORK_IS_DUE);
     app_pass (app, TIMEOUT_MS / 2);
     assert_int_equal (app_count (app, MSG_COMMIT), 0);
     s_run (app, PG, WORK_PREPARE, WORK_OK);
@@ -425,7 +425,7 @@ static void the_leader_does_not_hear_of_a_prepare_that_is_running (void **state)
 static void a_no_rolls_the_other_branch_back_without_a_commit_request (void **state)
 {
     app_t *app = *state;
-    assert_int_equal (s_prepare (app, WORK_ROLLED_BACK, WORK_OK), SESSION_WORK);
+    assert_int_equal (s_prepare (app, WORK_ROLLED_BACK, WORK_OK), CLIENT_WORK_IS_DUE);
     assert_true (s_work (app, MY).prepared);
     assert_int_equal (app->n_sent, 0);
     s_run (app, MY, WORK_ROLLBACK, WORK_OK);
@@ -455,8 +455,8 @@ static void a_lost_prepare_is_left_to_the_agent (void **state)
 static void s_hear_committed (app_t *self, int rm)
 {
     msg_t message = {.type = MSG_BRANCH_ENDED,
-                     .gtrid = session_gtrid (self->session, self->tx),
-                     .token = session_token (self->session, self->tx, app_rms[rm])};
+                     .gtrid = client_gtrid (self->session, self->tx),
+                     .token = client_token (self->session, self->tx, app_rms[rm])};
     copy_text (message.rm, sizeof message.rm, app_rms[rm]);
     app_hear (self, message);
 }
@@ -467,15 +467,15 @@ static void a_caller_can_see_the_progress_of_each_branch (void **state)
     app_t *app = *state;
     s_enlist (app, PG);
     s_enlist (app, MY);
-    assert_int_equal (app_end (app, OP_COMMIT), SESSION_WORK);
+    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_WORK_IS_DUE);
     s_run (app, PG, WORK_PREPARE, WORK_LOST);
     s_run (app, MY, WORK_PREPARE, WORK_LOST);
     app_end (app, OP_COMMIT);
     s_hear_committed (app, PG);
     assert_int_equal (app_told (app), TXC_PENDING);
     s_answer (app, MSG_DECISION, TXC_OK);
-    assert_int_equal (session_progress (app->session, app->tx, app_rms[PG]), TXC_OK);
-    assert_int_equal (session_progress (app->session, app->tx, app_rms[MY]), TXC_PENDING);
+    assert_int_equal (client_progress (app->session, app->tx, app_rms[PG]), TXC_OK);
+    assert_int_equal (client_progress (app->session, app->tx, app_rms[MY]), TXC_PENDING);
     assert_int_equal (app_told (app), TXC_PENDING);
     s_answer (app, MSG_OUTCOME, TXC_OK);
     assert_int_equal (app_told (app), TXC_OK);
@@ -515,7 +515,7 @@ static void a_prepared_branch_is_not_rolled_back_by_the_time_out (void **state)
     assert_int_equal (s_work (app, PG).op, WORK_NONE);
     assert_int_equal (app_count (app, MSG_ROLLBACK), 0);
     s_answer (app, MSG_DECISION, TXC_OK);
-    assert_int_equal (app_end (app, OP_COMMIT), SESSION_WORK);
+    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_WORK_IS_DUE);
 }
 
 static void a_prepared_branch_without_a_decision_is_left_to_the_agent (void **state)
@@ -532,12 +532,12 @@ static void a_released_transaction_leaves_its_branches_to_the_agents (void **sta
 {
     app_t *app = *state;
     s_prepare (app, WORK_OK, WORK_OK);
-    assert_int_equal (app_do (app, (session_event_t){.op = OP_FORGET}), TXC_OK);
+    assert_int_equal (app_do (app, (client_event_t){.op = OP_FORGET}), TXC_OK);
     app_pass (app, 1000);
     s_assert_ref (&app_last (app, MSG_COMMIT)->commit.branches[MY], VOTE_YES, false);
-    app_begin (app, (session_event_t){0});
+    app_begin (app, (client_event_t){0});
     s_enlist (app, PG);
-    assert_int_equal (app_do (app, (session_event_t){.op = OP_FORGET}), TXC_OK);
+    assert_int_equal (app_do (app, (client_event_t){.op = OP_FORGET}), TXC_OK);
     s_assert_ref (&app_last (app, MSG_ROLLBACK)->rollback.branches[PG], VOTE_NONE, false);
 }
 
@@ -566,7 +566,7 @@ static void a_branch_that_was_rolled_back_by_hand_is_not_told_ok (void **state)
 static void a_missing_branch_is_not_told_ok_with_the_decision_either (void **state)
 {
     app_t *app = *state;
-    app_begin (app, (session_event_t){.flags = FLAG_DECISION_LOGGED});
+    app_begin (app, (client_event_t){.flags = FLAG_DECISION_LOGGED});
     s_commit_finds_nothing (app);
     app_pass (app, 1000);
     for (unsigned i = 0; i < app->n_sent; i++)
@@ -577,13 +577,13 @@ static void a_missing_branch_is_not_told_ok_with_the_decision_either (void **sta
 static void the_decision_is_enough_after_a_lost_connection_if_the_caller_said_so (void **state)
 {
     app_t *app = *state;
-    app_begin (app, (session_event_t){.flags = FLAG_DECISION_LOGGED});
+    app_begin (app, (client_event_t){.flags = FLAG_DECISION_LOGGED});
     s_prepare (app, WORK_OK, WORK_OK);
     s_answer (app, MSG_DECISION, TXC_OK);
     s_run (app, PG, WORK_COMMIT, WORK_OK);
     s_run (app, MY, WORK_COMMIT, WORK_LOST);
     assert_int_equal (app_end (app, OP_COMMIT), TXC_OK);
-    assert_int_equal (session_progress (app->session, app->tx, "bank_my"), TXC_PENDING);
+    assert_int_equal (client_progress (app->session, app->tx, "bank_my"), TXC_PENDING);
 }
 
 static void a_branch_that_its_agent_has_committed_is_no_hazard (void **state)
@@ -600,7 +600,7 @@ static void a_branch_that_its_agent_has_committed_is_no_hazard (void **state)
 static int s_confirm_tear (app_t *app, int told)
 {
     assert_int_equal (told, TXC_PENDING);
-    int reported = app_last (app, MSG_TEAR)->tear.is_hazard ? TXC_HAZARD : TXC_MIXED;
+    int reported = app_last (app, MSG_MIXED_REPORT)->mixed_report.is_hazard ? TXC_HAZARD : TXC_MIXED;
     s_answer (app, MSG_OUTCOME, reported);
     assert_int_equal (app_told (app), reported);
     return app_told (app);
@@ -611,11 +611,10 @@ static int s_commit_with_presumed (app_t *app, int presumed, bool is_late)
 {
     app->entries[PG].markers = app->entries[MY].markers = false;
     app_send_directory (app);
-    app_begin (app, (session_event_t){0});
+    app_begin (app, (client_event_t){0});
     s_prepare (app, WORK_OK, WORK_OK);
     assert_int_not_equal (token_bit (s_token (app, PG)), token_bit (s_token (app, MY)));
-    msg_t outcome = {
-        .type = MSG_OUTCOME, .epoch = app->epoch, .gtrid = session_gtrid (app->session, app->tx)};
+    msg_t outcome = {.type = MSG_OUTCOME, .epoch = app->epoch, .gtrid = client_gtrid (app->session, app->tx)};
     outcome.outcome.presumed_set = token_bit (s_token (app, presumed));
     s_answer (app, MSG_DECISION, TXC_OK);
     if (is_late)
@@ -657,7 +656,7 @@ static void a_commit_by_the_applications_own_sql_is_reported (void **state)
 {
     app_t *app = *state;
     s_enlist (app, PG);
-    assert_int_equal (app_end (app, OP_ROLLBACK), SESSION_WORK);
+    assert_int_equal (app_end (app, OP_ROLLBACK), CLIENT_WORK_IS_DUE);
     work_done_t done = {
         .op = WORK_ROLLBACK, .status = WORK_HEURISTIC, .heur = HEUR_MIXED, .error.code = TXC_EREFUSED};
     assert_int_equal (s_report (app, PG, done), TXC_OK);
@@ -679,14 +678,14 @@ static void a_tear_is_reported_until_a_leader_has_it (void **state)
     app_pass (app, ROLLBACK_WAIT_MS);
     assert_int_equal (app_told (app), TXC_MIXED);
 
-    assert_int_equal (app_do (app, (session_event_t){.op = OP_FORGET}), TXC_OK);
+    assert_int_equal (app_do (app, (client_event_t){.op = OP_FORGET}), TXC_OK);
     app_forget_sent (app);
     app_pass (app, 2 * ROLLBACK_WAIT_MS);
-    gtrid_t gtrid = app_last (app, MSG_TEAR)->gtrid;
+    gtrid_t gtrid = app_last (app, MSG_MIXED_REPORT)->gtrid;
     app_hear (app, (msg_t){.type = MSG_OUTCOME, .gtrid = gtrid, .outcome.code = TXC_MIXED});
     app_forget_sent (app);
     app_pass (app, 2 * ROLLBACK_WAIT_MS);
-    assert_int_equal (app_count (app, MSG_TEAR), 0);
+    assert_int_equal (app_count (app, MSG_MIXED_REPORT), 0);
 }
 
 static void a_restored_log_does_not_hide_the_decision_that_was_carried_out (void **state)
@@ -696,7 +695,7 @@ static void a_restored_log_does_not_hide_the_decision_that_was_carried_out (void
     s_answer (app, MSG_DECISION, TXC_ROLLED_BACK);
     s_answer (app, MSG_OUTCOME, TXC_ROLLED_BACK);
     assert_int_equal (s_confirm_tear (app, app_told (app)), TXC_MIXED);
-    app_begin (app, (session_event_t){0});
+    app_begin (app, (client_event_t){0});
     s_prepare (app, WORK_OK, WORK_LOST);
     s_answer (app, MSG_DECISION, TXC_ROLLED_BACK);
     s_answer (app, MSG_OUTCOME, TXC_OK);
@@ -733,7 +732,7 @@ static void a_rollback_of_open_branches_needs_no_message (void **state)
 {
     app_t *app = *state;
     s_enlist (app, PG);
-    assert_int_equal (app_end (app, OP_ROLLBACK), SESSION_WORK);
+    assert_int_equal (app_end (app, OP_ROLLBACK), CLIENT_WORK_IS_DUE);
     s_run (app, PG, WORK_ROLLBACK, WORK_OK);
     assert_int_equal (app_end (app, OP_ROLLBACK), TXC_ROLLED_BACK);
     assert_int_equal (app->n_sent, 0);
@@ -758,9 +757,9 @@ static void the_only_branch_can_end_mixed (void **state)
 {
     app_t *app = *state;
     for (int mixed = 0; mixed <= 1; mixed++) {
-        app_begin (app, (session_event_t){0});
+        app_begin (app, (client_event_t){0});
         s_enlist (app, PG);
-        assert_int_equal (app_end (app, OP_COMMIT), SESSION_WORK);
+        assert_int_equal (app_end (app, OP_COMMIT), CLIENT_WORK_IS_DUE);
         work_done_t done = {
             .op = WORK_COMMIT_ONE_PHASE, .status = WORK_HEURISTIC, .heur = mixed ? HEUR_MIXED : HEUR_HAZARD};
         assert_int_equal (s_report (app, PG, done), TXC_OK);
@@ -777,11 +776,11 @@ static void a_canceled_branch_does_not_stay_open_on_its_connection (void **state
     s_enlist (app, PG);
     s_start_statement (app, MY, FLAG_LAST);
     s_reply (app, MY, 77, TXC_OK, VOTE_YES);
-    assert_int_equal (app_do (app, (session_event_t){.op = OP_CANCEL}), TXC_OK);
+    assert_int_equal (app_do (app, (client_event_t){.op = OP_CANCEL}), TXC_OK);
     app_pass (app, 1000);
     assert_int_not_equal (app_count (app, MSG_ROLLBACK), 0);
     s_answer (app, MSG_OUTCOME, TXC_ROLLED_BACK);
-    assert_int_equal (app_end (app, OP_COMMIT), SESSION_WORK);
+    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_WORK_IS_DUE);
     s_run (app, PG, WORK_ROLLBACK, WORK_OK);
     assert_int_equal (app_end (app, OP_COMMIT), TXC_ROLLED_BACK);
 }
@@ -804,7 +803,7 @@ static void a_thread_that_hangs_does_not_keep_its_locks (void **state)
     s_answer (app, MSG_OUTCOME, TXC_ROLLED_BACK);
     unsigned statement = s_start_statement (app, MY, 0);
     assert_int_equal (app->errors[statement].code, TXC_ETIMEDOUT);
-    assert_int_equal (app_end (app, OP_COMMIT), SESSION_WORK);
+    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_WORK_IS_DUE);
     s_run (app, PG, WORK_ROLLBACK, WORK_LOST);
     assert_int_equal (app_end (app, OP_COMMIT), TXC_ROLLED_BACK);
     assert_int_equal (app->errors[app->end].code, TXC_ETIMEDOUT);
@@ -828,7 +827,7 @@ static void a_canceled_thread_that_hangs_does_not_keep_its_locks (void **state)
 {
     app_t *app = *state;
     s_enlist (app, PG);
-    assert_int_equal (app_do (app, (session_event_t){.op = OP_CANCEL}), TXC_OK);
+    assert_int_equal (app_do (app, (client_event_t){.op = OP_CANCEL}), TXC_OK);
     s_assert_abort_at_the_time_out (app);
 }
 
@@ -837,7 +836,7 @@ static void a_commit_after_the_time_out_does_not_wait_for_a_tick (void **state)
     app_t *app = *state;
     s_enlist (app, PG);
     app->now_ms += TIMEOUT_MS;
-    assert_int_equal (app_end (app, OP_COMMIT), SESSION_WORK);
+    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_WORK_IS_DUE);
     assert_int_equal (s_work (app, PG).op, WORK_ROLLBACK);
 }
 
@@ -882,7 +881,7 @@ static void a_silent_agent_delays_the_rollback_of_the_others_only_briefly (void 
 static void s_commit_alone (app_t *app, work_status_t status)
 {
     s_enlist (app, PG);
-    assert_int_equal (app_end (app, OP_COMMIT), SESSION_WORK);
+    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_WORK_IS_DUE);
     s_run (app, PG, WORK_COMMIT_ONE_PHASE, status);
     app_end (app, OP_COMMIT);
 }
@@ -892,7 +891,7 @@ static void the_only_branch_commits_without_a_message (void **state)
     app_t *app = *state;
     s_commit_alone (app, WORK_OK);
     assert_int_equal (app_told (app), TXC_OK);
-    app_begin (app, (session_event_t){0});
+    app_begin (app, (client_event_t){0});
     s_commit_alone (app, WORK_ROLLED_BACK);
     assert_int_equal (app_told (app), TXC_ROLLED_BACK);
     assert_int_equal (app->n_sent, 0);
@@ -926,7 +925,7 @@ static void the_agent_tells_how_a_lost_commit_has_ended (void **state)
     app_t *app = *state;
     s_commit_alone (app, WORK_LOST);
     const msg_t *question = app_last (app, MSG_BRANCH_COMMIT);
-    assert_string_equal (session_endpoint (app->session, question->route), "ipc:///pg");
+    assert_string_equal (client_endpoint (app->session, question->route), "ipc:///pg");
     assert_false (question->branch_commit.first);
     s_branch_ended (app, PG, s_token (app, PG), TXC_OK, false);
     assert_int_equal (app_told (app), TXC_OK);
@@ -946,7 +945,7 @@ static void an_older_keepalive_does_not_confirm_a_missing_marker (void **state)
     app_t *app = *state;
     app_hear (app, s_alive (app, s_find_no_marker (app)));
     assert_int_equal (app_told (app), TXC_ROLLED_BACK);
-    app_begin (app, (session_event_t){0});
+    app_begin (app, (client_event_t){0});
     uint64_t probe = s_find_no_marker (app);
     app_hear (app, s_alive (app, probe - 1));
     assert_int_equal (app_told (app), TXC_PENDING);
@@ -969,7 +968,7 @@ static void a_swept_commit_behind_the_low_water_mark_is_not_told_rolled_back (vo
 {
     app_t *app = *state;
     msg_t passed = s_alive (app, s_find_no_marker (app));
-    passed.session_alive.low = session_gtrid (app->session, app->tx).n + 1;
+    passed.session_alive.low = client_gtrid (app->session, app->tx).n + 1;
     app_hear (app, passed);
     assert_int_equal (app_told (app), TXC_UNKNOWN);
 }
@@ -993,7 +992,7 @@ static void the_low_water_mark_does_not_pass_a_commit_whose_answer_is_lost (void
     app_pass (app, 2 * TIMEOUT_MS);
     assert_int_equal (app_told (app), TXC_UNKNOWN);
     assert_int_equal (app_last (app, MSG_SESSION_KEEPALIVE)->session_keepalive.low,
-                      session_gtrid (app->session, app->tx).n);
+                      client_gtrid (app->session, app->tx).n);
 }
 
 /* --- one writer among readers ------------------------------------------------------------------ */
@@ -1003,7 +1002,7 @@ static void s_vote_first (app_t *app, work_status_t status)
 {
     s_enlist (app, MY);
     s_enlist (app, PG);
-    assert_int_equal (app_do (app, (session_event_t){.op = OP_COMMIT, .rm = app_rms[PG]}), SESSION_WORK);
+    assert_int_equal (app_do (app, (client_event_t){.op = OP_COMMIT, .rm = app_rms[PG]}), CLIENT_WORK_IS_DUE);
     assert_int_equal (s_work (app, PG).op, WORK_NONE);
     s_run (app, MY, WORK_PREPARE, status);
 }
@@ -1011,7 +1010,7 @@ static void s_vote_first (app_t *app, work_status_t status)
 static void s_commit_writer (app_t *app, work_status_t status)
 {
     s_vote_first (app, WORK_READ_ONLY);
-    assert_int_equal (app_end (app, OP_COMMIT), SESSION_WORK);
+    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_WORK_IS_DUE);
     assert_int_equal (s_work (app, MY).op, WORK_NONE);
     s_run (app, PG, WORK_COMMIT_ONE_PHASE, status);
     app_end (app, OP_COMMIT);
@@ -1021,7 +1020,7 @@ static void s_commit_writer (app_t *app, work_status_t status)
 static bool s_query_presumes (app_t *app, gtrid_t gtrid, uint32_t flags)
 {
     app_forget_sent (app);
-    app_start (app, (session_event_t){.op = OP_OUTCOME, .gtrid = gtrid, .flags = flags});
+    app_start (app, (client_event_t){.op = OP_OUTCOME, .gtrid = gtrid, .flags = flags});
     return app_last (app, MSG_OUTCOME_QUERY)->outcome_query.multi_branch;
 }
 
@@ -1031,7 +1030,7 @@ static void the_only_writer_ends_before_its_readers_and_without_a_message (void 
     s_commit_writer (app, WORK_OK);
     s_run (app, MY, WORK_COMMIT, WORK_OK);
     assert_int_equal (app_end (app, OP_COMMIT), TXC_OK);
-    app_begin (app, (session_event_t){0});
+    app_begin (app, (client_event_t){0});
     s_commit_writer (app, WORK_ROLLED_BACK);
     s_run (app, MY, WORK_ROLLBACK, WORK_OK);
     assert_int_equal (app_end (app, OP_COMMIT), TXC_ROLLED_BACK);
@@ -1056,7 +1055,7 @@ static void only_the_writers_agent_tells_how_a_lost_commit_has_ended (void **sta
     assert_int_equal (app_count (app, MSG_BRANCH_COMMIT), 1);
     assert_string_equal (app_last (app, MSG_BRANCH_COMMIT)->rm, app_rms[PG]);
     s_branch_ended (app, PG, s_token (app, PG), TXC_OK, false);
-    assert_int_equal (app_told (app), SESSION_WORK);
+    assert_int_equal (app_told (app), CLIENT_WORK_IS_DUE);
     s_run (app, MY, WORK_COMMIT, WORK_OK);
     assert_int_equal (app_end (app, OP_COMMIT), TXC_OK);
 }
@@ -1068,13 +1067,13 @@ static void a_missing_record_says_nothing_about_the_only_writer (void **state)
     s_branch_ended (app, PG, s_token (app, PG), TXC_UNKNOWN, false);
     s_run (app, MY, WORK_ROLLBACK, WORK_OK);
     assert_int_equal (app_end (app, OP_COMMIT), TXC_UNKNOWN);
-    assert_false (s_query_presumes (app, session_gtrid (app->session, app->tx), 0));
+    assert_false (s_query_presumes (app, client_gtrid (app->session, app->tx), 0));
 }
 
 static void a_caller_can_say_that_a_commit_had_two_phases (void **state)
 {
     app_t *app = *state;
-    gtrid_t gtrid = session_gtrid (app->session, app->tx);
+    gtrid_t gtrid = client_gtrid (app->session, app->tx);
     gtrid.session--;
     assert_false (s_query_presumes (app, gtrid, 0));
     assert_true (s_query_presumes (app, gtrid, FLAG_TWO_PHASE));
@@ -1085,13 +1084,13 @@ static void a_wrong_guess_of_the_writer_leads_to_two_phases (void **state)
     app_t *app = *state;
     static const work_status_t votes[] = {WORK_OK, WORK_LOST};
     for (size_t i = 0; i < sizeof votes / sizeof *votes; i++) {
-        app_begin (app, (session_event_t){0});
+        app_begin (app, (client_event_t){0});
         s_vote_first (app, votes[i]);
         assert_int_equal (app_count (app, MSG_COMMIT), 0);
         s_run (app, PG, WORK_PREPARE, WORK_OK);
         assert_int_equal (app_last (app, MSG_COMMIT)->commit.n_branches, 2);
         s_answer (app, MSG_OUTCOME, TXC_UNKNOWN);
-        assert_true (s_query_presumes (app, session_gtrid (app->session, app->tx), 0));
+        assert_true (s_query_presumes (app, client_gtrid (app->session, app->tx), 0));
     }
 }
 
@@ -1105,7 +1104,7 @@ static void a_readers_no_rolls_the_writer_back (void **state)
 static void s_assert_guess_is_ignored (app_t *app, const char *writer)
 {
     s_enlist (app, PG);
-    assert_int_equal (app_do (app, (session_event_t){.op = OP_COMMIT, .rm = writer}), SESSION_WORK);
+    assert_int_equal (app_do (app, (client_event_t){.op = OP_COMMIT, .rm = writer}), CLIENT_WORK_IS_DUE);
     assert_int_equal (s_work (app, PG).op, WORK_PREPARE);
 }
 
@@ -1116,17 +1115,17 @@ static void a_writer_that_cannot_commit_alone_votes_at_once (void **state)
     s_reply (app, MY, 77, TXC_OK, VOTE_NONE);
     s_assert_guess_is_ignored (app, app_rms[PG]);
 
-    app_begin (app, (session_event_t){.flags = FLAG_RECORDED});
+    app_begin (app, (client_event_t){.flags = FLAG_RECORDED});
     s_enlist (app, MY);
     s_assert_guess_is_ignored (app, app_rms[PG]);
 
-    app_begin (app, (session_event_t){0});
+    app_begin (app, (client_event_t){0});
     s_enlist (app, MY);
     s_assert_guess_is_ignored (app, "nowhere");
 
     app->entries[PG].markers = false;
     app_send_directory (app);
-    app_begin (app, (session_event_t){0});
+    app_begin (app, (client_event_t){0});
     s_enlist (app, MY);
     s_assert_guess_is_ignored (app, app_rms[PG]);
 }
@@ -1150,7 +1149,7 @@ static void a_late_report_of_the_programs_own_commit_still_counts (void **state)
     app_t *app = *state;
     work_done_t done = {.op = WORK_COMMIT_ONE_PHASE, .status = WORK_HEURISTIC, .heur = HEUR_MIXED};
     for (int agent_is_first = 0; agent_is_first <= 1; agent_is_first++) {
-        app_begin (app, (session_event_t){0});
+        app_begin (app, (client_event_t){0});
         s_vote_first (app, WORK_READ_ONLY);
         app_pass (app, TIMEOUT_MS + ONE_PHASE_LATE_MS);
         if (agent_is_first)
@@ -1165,8 +1164,8 @@ static void a_writer_whose_caller_vanishes_may_have_committed (void **state)
 {
     app_t *app = *state;
     s_vote_first (app, WORK_READ_ONLY);
-    assert_int_equal (app_end (app, OP_COMMIT), SESSION_WORK);
-    assert_int_equal (app_do (app, (session_event_t){.op = OP_FORGET}), TXC_OK);
+    assert_int_equal (app_end (app, OP_COMMIT), CLIENT_WORK_IS_DUE);
+    assert_int_equal (app_do (app, (client_event_t){.op = OP_FORGET}), TXC_OK);
     assert_int_equal (app_count (app, MSG_ROLLBACK), 0);
     assert_int_equal (app_count (app, MSG_BRANCH_COMMIT), 1);
     assert_string_equal (app_last (app, MSG_BRANCH_COMMIT)->rm, app_rms[PG]);
@@ -1180,7 +1179,7 @@ static void s_end_with_sign (app_t *app, int decision, work_status_t status, heu
     work_op_t op = decision == TXC_OK ? WORK_COMMIT : WORK_ROLLBACK;
     work_done_t done = {
         .op = (uint8_t) op, .status = (uint8_t) status, .heur = (uint8_t) heur, .error.code = TXC_ERM};
-    app_begin (app, (session_event_t){0});
+    app_begin (app, (client_event_t){0});
     s_prepare (app, WORK_OK, WORK_OK);
     s_answer (app, MSG_DECISION, decision);
     s_run (app, PG, op, WORK_OK);
@@ -1214,8 +1213,8 @@ static void a_query_does_not_hide_a_sign (void **state)
 {
     app_t *app = *state;
     s_end_with_sign (app, TXC_OK, WORK_ERROR, HEUR_MIXED);
-    gtrid_t gtrid = session_gtrid (app->session, app->tx);
-    unsigned query = app_start (app, (session_event_t){.op = OP_OUTCOME, .gtrid = gtrid});
+    gtrid_t gtrid = client_gtrid (app->session, app->tx);
+    unsigned query = app_start (app, (client_event_t){.op = OP_OUTCOME, .gtrid = gtrid});
     s_answer (app, MSG_OUTCOME, TXC_MIXED);
     assert_int_equal (app->codes[query], TXC_MIXED);
 }
@@ -1236,12 +1235,12 @@ static unsigned s_await_window (app_t *app)
 {
     unsigned n_operations = app->n_operations;
     for (unsigned i = 1; i < WINDOW; i++) {
-        app_begin (app, (session_event_t){0});
-        app_do (app, (session_event_t){.op = OP_FORGET});
+        app_begin (app, (client_event_t){0});
+        app_do (app, (client_event_t){.op = OP_FORGET});
         app->n_operations = n_operations;
     }
-    assert_int_equal (app_do (app, (session_event_t){.op = OP_BEGIN}), TXC_ENOTREADY);
-    return app_start (app, (session_event_t){.op = OP_AWAIT_WINDOW, .timeout_ms = 1000});
+    assert_int_equal (app_do (app, (client_event_t){.op = OP_BEGIN}), TXC_ENOTREADY);
+    return app_start (app, (client_event_t){.op = OP_AWAIT_WINDOW, .timeout_ms = 1000});
 }
 
 static void a_burst_waits_until_the_leader_has_recorded_the_mark (void **state)
@@ -1249,7 +1248,7 @@ static void a_burst_waits_until_the_leader_has_recorded_the_mark (void **state)
     app_t *app = *state;
     app_end (app, OP_COMMIT);
     unsigned first = s_await_window (app);
-    unsigned second = app_start (app, (session_event_t){.op = OP_AWAIT_WINDOW});
+    unsigned second = app_start (app, (client_event_t){.op = OP_AWAIT_WINDOW});
     app_pass (app, 1);
     msg_t alive = s_alive (app, 0);
     app_hear (app, alive);
@@ -1261,7 +1260,7 @@ static void a_burst_waits_until_the_leader_has_recorded_the_mark (void **state)
     app_pass (app, 50);
     assert_int_equal (app->codes[first], TXC_OK);
     assert_int_equal (app->codes[second], TXC_OK);
-    app_begin (app, (session_event_t){0});
+    app_begin (app, (client_event_t){0});
 }
 
 static void a_burst_waits_at_most_until_its_time_out_or_the_close (void **state)
@@ -1269,16 +1268,16 @@ static void a_burst_waits_at_most_until_its_time_out_or_the_close (void **state)
     app_t *app = *state;
     app_end (app, OP_COMMIT);
     unsigned first = s_await_window (app);
-    unsigned second = app_start (app, (session_event_t){.op = OP_AWAIT_WINDOW});
+    unsigned second = app_start (app, (client_event_t){.op = OP_AWAIT_WINDOW});
     app_pass (app, 999);
     assert_int_equal (app->codes[first], TXC_PENDING);
     app_pass (app, 50);
     assert_int_equal (app->codes[first], TXC_EOVERLOAD);
     assert_int_equal (app->codes[second], TXC_PENDING);
-    app_start (app, (session_event_t){.op = OP_CLOSE});
+    app_start (app, (client_event_t){.op = OP_CLOSE});
     app_pass (app, 50);
     assert_int_equal (app->codes[second], TXC_ESESSION);
-    assert_int_equal (app_do (app, (session_event_t){.op = OP_BEGIN}), TXC_ESESSION);
+    assert_int_equal (app_do (app, (client_event_t){.op = OP_BEGIN}), TXC_ESESSION);
 }
 
 static void a_burst_does_not_wait_for_an_open_transaction (void **state)
@@ -1294,9 +1293,9 @@ static void a_silent_one_phase_commit_does_not_use_up_the_window (void **state)
     s_commit_alone (app, WORK_LOST);
     uint64_t silent = app->tx;
     app_pass (app, 60000);
-    assert_int_equal (session_outcome (app->session, silent), TXC_PENDING);
+    assert_int_equal (client_outcome (app->session, silent), TXC_PENDING);
     assert_int_equal (app->codes[s_await_window (app)], TXC_PENDING); /* It only waits for the leader. */
-    assert_int_equal (session_outcome (app->session, silent), TXC_UNKNOWN);
+    assert_int_equal (client_outcome (app->session, silent), TXC_UNKNOWN);
 }
 
 /* --- the directory ----------------------------------------------------------------------------- */
@@ -1308,7 +1307,7 @@ static void a_pushed_directory_redirects_an_unanswered_request_at_once (void **s
     app_forget_sent (app);
     copy_text (app->entries[PG].endpoint, sizeof app->entries[PG].endpoint, "ipc:///standby");
     app_send_directory (app);
-    assert_string_equal (session_endpoint (app->session, app_last (app, MSG_BRANCH_COMMIT)->route),
+    assert_string_equal (client_endpoint (app->session, app_last (app, MSG_BRANCH_COMMIT)->route),
                          "ipc:///standby");
 }
 
@@ -1350,7 +1349,7 @@ static void a_statement_is_not_sent_to_an_agent_that_is_not_up (void **state)
         app->entries[PG].up = false;
         app->entries[PG].code = codes[i];
         app_send_directory (app);
-        app_begin (app, (session_event_t){0});
+        app_begin (app, (client_event_t){0});
         app_forget_sent (app);
 
         s_start_statement (app, PG, 0);
@@ -1362,10 +1361,10 @@ static void a_rollback_is_overdue_only_long_after_the_time_out (void **state)
 {
     app_t *app = *state;
     s_enlist (app, PG);
-    assert_false (session_is_overdue (app->session, app->tx, app->now_ms));
+    assert_false (client_is_overdue (app->session, app->tx, app->now_ms));
 
     app_pass (app, TIMEOUT_MS + 1);
-    assert_true (session_is_overdue (app->session, app->tx, app->now_ms + ENLISTED_GRACE_MS));
+    assert_true (client_is_overdue (app->session, app->tx, app->now_ms + ENLISTED_GRACE_MS));
 }
 
 static void an_overtaken_directory_is_ignored (void **state)
@@ -1377,7 +1376,7 @@ static void an_overtaken_directory_is_ignored (void **state)
     app->epoch.round--;
     app_send_directory (app);
     s_enlist (app, PG);
-    assert_int_equal (session_enlistment (app->session, app->tx, "bank_pg").lock, 11);
+    assert_int_equal (client_enlistment (app->session, app->tx, "bank_pg").lock, 11);
 }
 
 static void the_answer_of_a_new_leader_refreshes_the_directory (void **state)

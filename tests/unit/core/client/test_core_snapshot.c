@@ -10,7 +10,7 @@ enum { ERA = 4, NUMBER = 70, WAIT_MS = 5000, REPEAT_MS = 250 };
 
 static int s_request (app_t *app, const char *rms, uint32_t flags)
 {
-    session_event_t event = {
+    client_event_t event = {
         .op = OP_SNAPSHOT, .rm = rms, .flags = flags, .timeout_ms = WAIT_MS, .pause_ms = 7};
     app->end = app_start (app, event);
     return app_told (app);
@@ -18,7 +18,7 @@ static int s_request (app_t *app, const char *rms, uint32_t flags)
 
 static int s_exec (app_t *app, const char *rm, uint32_t flags)
 {
-    return app_do (app, (session_event_t){.op = OP_EXEC, .rm = rm, .flags = flags});
+    return app_do (app, (client_event_t){.op = OP_EXEC, .rm = rm, .flags = flags});
 }
 
 static void s_assert_error (const app_t *app, int code, const char *text)
@@ -26,7 +26,7 @@ static void s_assert_error (const app_t *app, int code, const char *text)
     assert_int_equal (app_told (app), code);
     if (!strstr (app->errors[app->end].text, text))
         fail_msg ("\"%s\" lacks \"%s\"", app->errors[app->end].text, text);
-    assert_true (session_rollback_only (app->session, app->tx));
+    assert_true (client_rollback_only (app->session, app->tx));
 }
 
 /* Returns the successful answer to the latest EXEC for rm, which must be this step. */
@@ -69,10 +69,10 @@ static void s_leader_says (app_t *app, msg_type_t type, uint32_t attempt, int co
     errinfo_t error;
     error_set (&error, code, "the leader's reason");
     app_hear (app, (msg_t){.type = (uint8_t) type,
-                           .gtrid = session_gtrid (app->session, app->tx),
+                           .gtrid = client_gtrid (app->session, app->tx),
                            .epoch = app->epoch,
                            .error = code == TXC_OK ? NULL : &error,
-                           .cut_reply = {.attempt = attempt, .code = code, .number = NUMBER + attempt}});
+                           .snapshot_reply = {.attempt = attempt, .code = code, .number = NUMBER + attempt}});
 }
 
 typedef enum stage { RESERVING, OPENING, TAKING, CLOSING, READING } stage_t;
@@ -83,18 +83,18 @@ static void s_go (app_t *app, uint32_t attempt, stage_t stage)
     if (stage >= OPENING)
         s_agents_answer (app, SNAPSHOT_RESERVE);
     if (stage >= TAKING)
-        s_leader_says (app, MSG_CUT_READY, attempt, TXC_OK);
+        s_leader_says (app, MSG_SNAPSHOT_READY, attempt, TXC_OK);
     if (stage >= CLOSING)
         s_agents_answer (app, SNAPSHOT_TAKE);
     if (stage >= READING)
-        s_leader_says (app, MSG_CUT_CLOSED, attempt, TXC_OK);
+        s_leader_says (app, MSG_SNAPSHOT_CLOSED, attempt, TXC_OK);
 }
 
 /* Begins a new transaction, and leads its first attempt to this stage. */
 static void s_reach (app_t *app, stage_t stage, uint32_t flags)
 {
-    app_do (app, (session_event_t){.op = OP_FORGET});
-    app_begin (app, (session_event_t){0});
+    app_do (app, (client_event_t){.op = OP_FORGET});
+    app_begin (app, (client_event_t){0});
     app_forget_sent (app);
     assert_int_equal (s_request (app, "bank_pg,bank_my", flags), TXC_PENDING);
     s_go (app, 1, stage);
@@ -110,52 +110,52 @@ static void each_answer_is_followed_by_the_next_request_at_once (void **state)
     app_hear (app, s_answer_to (app, MY, SNAPSHOT_RESERVE));
     assert_int_equal (app->n_sent, 2);
     app_hear (app, s_answer_to (app, PG, SNAPSHOT_RESERVE));
-    const msg_t *open = app_last (app, MSG_CUT_OPEN);
+    const msg_t *open = app_last (app, MSG_SNAPSHOT_OPEN);
     assert_int_equal (epoch_compare (open->epoch, app->epoch), 0);
-    assert_true (open->cut.era == ERA && open->cut.attempt == 1 && open->cut.pause_ms == 7);
-    assert_int_equal (open->cut.n_branches, RMS);
+    assert_true (open->snapshot.era == ERA && open->snapshot.attempt == 1 && open->snapshot.pause_ms == 7);
+    assert_int_equal (open->snapshot.n_branches, RMS);
     for (int rm = 0; rm < RMS; rm++) {
-        assert_string_equal (open->cut.branches[rm].rm, app_rms[rm]);
-        assert_int_equal (open->cut.branches[rm].lock, app->entries[rm].lock);
+        assert_string_equal (open->snapshot.branches[rm].rm, app_rms[rm]);
+        assert_int_equal (open->snapshot.branches[rm].lock, app->entries[rm].lock);
     }
     assert_int_equal (app->n_sent, 3);
 
-    s_leader_says (app, MSG_CUT_READY, 1, TXC_OK);
+    s_leader_says (app, MSG_SNAPSHOT_READY, 1, TXC_OK);
     app_hear (app, s_answer_to (app, PG, SNAPSHOT_TAKE));
     assert_int_equal (app->n_sent, 5);
     app_hear (app, s_answer_to (app, MY, SNAPSHOT_TAKE));
-    const msg_t *close = app_last (app, MSG_CUT_CLOSE);
-    assert_int_equal (close->cut.number, NUMBER + 1);
+    const msg_t *close = app_last (app, MSG_SNAPSHOT_CLOSE);
+    assert_int_equal (close->snapshot.number, NUMBER + 1);
     assert_int_equal (epoch_compare (close->epoch, app->epoch), 0);
     assert_false (close->may_wait);
     assert_int_equal (app_told (app), TXC_PENDING);
 
-    s_leader_says (app, MSG_CUT_CLOSED, 1, TXC_OK);
+    s_leader_says (app, MSG_SNAPSHOT_CLOSED, 1, TXC_OK);
     assert_int_equal (app_told (app), TXC_OK);
     assert_int_equal (app->n_sent, 6);
     app_pass (app, 2 * WAIT_MS);
-    assert_false (session_rollback_only (app->session, app->tx));
-    assert_int_equal (app_count (app, MSG_CUT_CLOSE), 1);
+    assert_false (client_rollback_only (app->session, app->tx));
+    assert_int_equal (app_count (app, MSG_SNAPSHOT_CLOSE), 1);
 }
 
 static void a_late_answer_of_an_earlier_attempt_is_ignored (void **state)
 {
     app_t *app = *state;
     s_reach (app, CLOSING, 0);
-    s_leader_says (app, MSG_CUT_CLOSED, 1, TXC_ESTALE);
+    s_leader_says (app, MSG_SNAPSHOT_CLOSED, 1, TXC_ESTALE);
     s_go (app, 2, OPENING);
-    assert_int_equal (app_last (app, MSG_CUT_OPEN)->cut.attempt, 2);
-    s_leader_says (app, MSG_CUT_READY, 1, TXC_OK);
-    s_leader_says (app, MSG_CUT_CLOSED, 2, TXC_OK);
+    assert_int_equal (app_last (app, MSG_SNAPSHOT_OPEN)->snapshot.attempt, 2);
+    s_leader_says (app, MSG_SNAPSHOT_READY, 1, TXC_OK);
+    s_leader_says (app, MSG_SNAPSHOT_CLOSED, 2, TXC_OK);
     assert_int_equal (app_count (app, MSG_EXEC), 6);
-    s_leader_says (app, MSG_CUT_READY, 2, TXC_OK);
+    s_leader_says (app, MSG_SNAPSHOT_READY, 2, TXC_OK);
     s_agents_answer (app, SNAPSHOT_TAKE);
-    s_leader_says (app, MSG_CUT_READY, 2, TXC_OK);
-    s_leader_says (app, MSG_CUT_CLOSED, 1, TXC_OK);
+    s_leader_says (app, MSG_SNAPSHOT_READY, 2, TXC_OK);
+    s_leader_says (app, MSG_SNAPSHOT_CLOSED, 1, TXC_OK);
     assert_int_equal (app_count (app, MSG_EXEC), 8);
     assert_int_equal (app_told (app), TXC_PENDING);
-    assert_int_equal (app_last (app, MSG_CUT_CLOSE)->cut.number, NUMBER + 2);
-    s_leader_says (app, MSG_CUT_CLOSED, 2, TXC_OK);
+    assert_int_equal (app_last (app, MSG_SNAPSHOT_CLOSE)->snapshot.number, NUMBER + 2);
+    s_leader_says (app, MSG_SNAPSHOT_CLOSED, 2, TXC_OK);
     assert_int_equal (app_told (app), TXC_OK);
 }
 
@@ -172,7 +172,7 @@ static void agents_that_differ_in_epoch_or_era_are_asked_again (void **state)
         app_hear (app, s_answer_to (app, PG, SNAPSHOT_RESERVE));
         app_hear (app, other);
         app_pass (app, REPEAT_MS);
-        assert_int_equal (app_count (app, MSG_CUT_OPEN), 0);
+        assert_int_equal (app_count (app, MSG_SNAPSHOT_OPEN), 0);
     }
     s_go (app, 3, READING);
     assert_int_equal (app_told (app), TXC_OK);
@@ -184,12 +184,12 @@ static void the_leaders_refusal_is_final_or_begins_a_new_attempt (void **state)
     static const int passing[] = {TXC_ESTALE, TXC_EOVERLOAD};
     for (size_t i = 0; i < sizeof passing / sizeof *passing; i++) {
         s_reach (app, OPENING, 0);
-        s_leader_says (app, MSG_CUT_READY, 1, passing[i]);
+        s_leader_says (app, MSG_SNAPSHOT_READY, 1, passing[i]);
         s_go (app, 2, READING);
         assert_int_equal (app_told (app), TXC_OK);
     }
     s_reach (app, OPENING, 0);
-    s_leader_says (app, MSG_CUT_READY, 1, TXC_EPERM);
+    s_leader_says (app, MSG_SNAPSHOT_READY, 1, TXC_EPERM);
     s_assert_error (app, TXC_EPERM, "the leader's reason");
 }
 
@@ -202,40 +202,40 @@ static void requests_are_repeated_steadily_and_at_once_to_a_new_leader (void **s
     s_reach (app, OPENING, 0);
     app_hear (app, redirect);
     app_pass (app, 0);
-    assert_int_equal (app_count (app, MSG_CUT_OPEN), 2);
+    assert_int_equal (app_count (app, MSG_SNAPSHOT_OPEN), 2);
     for (unsigned i = 1; i <= 8; i++) {
-        s_leader_says (app, MSG_CUT_READY, 1, TXC_PENDING);
+        s_leader_says (app, MSG_SNAPSHOT_READY, 1, TXC_PENDING);
         app_pass (app, REPEAT_MS);
-        assert_int_equal (app_count (app, MSG_CUT_OPEN), 2 + i);
-        assert_string_equal (session_leader (app->session), "ipc:///2");
+        assert_int_equal (app_count (app, MSG_SNAPSHOT_OPEN), 2 + i);
+        assert_string_equal (client_leader (app->session), "ipc:///2");
     }
     app_pass (app, REPEAT_MS);
-    assert_string_equal (session_leader (app->session), "ipc:///1"); /* the leader is silent */
-    s_leader_says (app, MSG_CUT_READY, 1, TXC_OK);
+    assert_string_equal (client_leader (app->session), "ipc:///1"); /* the leader is silent */
+    s_leader_says (app, MSG_SNAPSHOT_READY, 1, TXC_OK);
     s_agents_answer (app, SNAPSHOT_TAKE);
     app_pass (app, REPEAT_MS);
-    assert_int_equal (app_count (app, MSG_CUT_CLOSE), 2);
+    assert_int_equal (app_count (app, MSG_SNAPSHOT_CLOSE), 2);
 }
 
 static void the_cut_closes_only_after_the_callers_own_snapshots (void **state)
 {
     app_t *app = *state;
     s_reach (app, CLOSING, FLAG_DURING);
-    assert_int_equal (app_told (app), SESSION_DURING);
-    assert_int_equal (session_snapshot_lock (app->session, app->tx, "bank_my"), app->entries[MY].lock);
+    assert_int_equal (app_told (app), CLIENT_COMMITS_PAUSE);
+    assert_int_equal (client_tx_snapshot_lock (app->session, app->tx, "bank_my"), app->entries[MY].lock);
     app_pass (app, 1000);
-    assert_int_equal (app_count (app, MSG_CUT_CLOSE), 0);
+    assert_int_equal (app_count (app, MSG_SNAPSHOT_CLOSE), 0);
     s_request (app, NULL, 0);
-    assert_int_equal (app_count (app, MSG_CUT_CLOSE), 1);
+    assert_int_equal (app_count (app, MSG_SNAPSHOT_CLOSE), 1);
 
     /* In the second attempt, the caller is faster than the agents. */
-    s_leader_says (app, MSG_CUT_CLOSED, 1, TXC_ESTALE);
+    s_leader_says (app, MSG_SNAPSHOT_CLOSED, 1, TXC_ESTALE);
     s_go (app, 2, TAKING);
-    assert_int_equal (app_told (app), SESSION_DURING);
+    assert_int_equal (app_told (app), CLIENT_COMMITS_PAUSE);
     s_request (app, NULL, 0);
-    assert_int_equal (app_count (app, MSG_CUT_CLOSE), 1);
+    assert_int_equal (app_count (app, MSG_SNAPSHOT_CLOSE), 1);
     s_agents_answer (app, SNAPSHOT_TAKE);
-    s_leader_says (app, MSG_CUT_CLOSED, 2, TXC_OK);
+    s_leader_says (app, MSG_SNAPSHOT_CLOSED, 2, TXC_OK);
     assert_int_equal (app_told (app), TXC_OK);
 }
 
@@ -252,11 +252,11 @@ static void positions_are_those_of_the_whole_attempt (void **state)
             app_hear (app, reply);
             blob_destroy (&reply.body);
         }
-        assert_null (session_snapshot_position (app->session, app->tx, "bank_pg"));
-        s_leader_says (app, MSG_CUT_CLOSED, attempt, attempt == 1 ? TXC_ESTALE : TXC_OK);
+        assert_null (client_tx_snapshot_position (app->session, app->tx, "bank_pg"));
+        s_leader_says (app, MSG_SNAPSHOT_CLOSED, attempt, attempt == 1 ? TXC_ESTALE : TXC_OK);
     }
-    assert_int_equal (blob_size (session_snapshot_position (app->session, app->tx, "bank_pg")), 2);
-    assert_int_equal (blob_size (session_snapshot_position (app->session, app->tx, "bank_my")), 4);
+    assert_int_equal (blob_size (client_tx_snapshot_position (app->session, app->tx, "bank_pg")), 2);
+    assert_int_equal (blob_size (client_tx_snapshot_position (app->session, app->tx, "bank_my")), 4);
 }
 
 /* --- all databases --------------------------------------------------------------------------- */
@@ -278,7 +278,7 @@ static void all_databases_are_chosen_when_each_agent_was_heard (void **state)
     app_pass (app, WAIT_MS);
     s_assert_error (app, TXC_ETIMEDOUT, "the agent of \"bank_my\" has not registered");
 
-    app_begin (app, (session_event_t){0});
+    app_begin (app, (client_event_t){0});
     s_request (app, NULL, 0);
     entries[MY] = app->entries[MY];
     s_hear_directory (app, 3, entries);
@@ -287,8 +287,8 @@ static void all_databases_are_chosen_when_each_agent_was_heard (void **state)
     s_hear_directory (app, 3, entries);
     s_go (app, 1, READING);
     assert_int_equal (app_told (app), TXC_OK);
-    assert_string_equal (session_snapshot_rm (app->session, app->tx, 1), "bank_my");
-    assert_null (session_snapshot_rm (app->session, app->tx, 2));
+    assert_string_equal (client_tx_snapshot_rm (app->session, app->tx, 1), "bank_my");
+    assert_null (client_tx_snapshot_rm (app->session, app->tx, 2));
 }
 
 static void all_databases_are_those_of_the_latest_directory (void **state)
@@ -297,9 +297,9 @@ static void all_databases_are_those_of_the_latest_directory (void **state)
     s_hear_directory (app, 1, &app->entries[MY]);
     s_request (app, NULL, 0);
     assert_int_equal (app_count (app, MSG_EXEC), 1);
-    assert_string_equal (session_snapshot_rm (app->session, app->tx, 0), "bank_my");
+    assert_string_equal (client_tx_snapshot_rm (app->session, app->tx, 0), "bank_my");
 
-    app_begin (app, (session_event_t){0});
+    app_begin (app, (client_event_t){0});
     s_hear_directory (app, 0, NULL);
     assert_int_equal (s_request (app, NULL, 0), TXC_ENORM);
 
@@ -308,7 +308,7 @@ static void all_databases_are_those_of_the_latest_directory (void **state)
         entries[i] = app->entries[PG];
         snprintf (entries[i].rm, sizeof entries[i].rm, "db%d", i);
     }
-    app_begin (app, (session_event_t){0});
+    app_begin (app, (client_event_t){0});
     s_hear_directory (app, SNAPSHOT_RMS_MAX + 1, entries);
     assert_int_equal (s_request (app, NULL, 0), TXC_ELIMIT);
     assert_int_equal (app_count (app, MSG_EXEC), 1);
@@ -324,14 +324,14 @@ static void a_reader_that_gives_up_ends_the_pause (void **state)
         for (stage_t stage = RESERVING; stage <= CLOSING; stage++) {
             s_reach (app, stage, 0);
             app_forget_sent (app);
-            app_do (app, (session_event_t){.op = (uint8_t) ways[i]});
+            app_do (app, (client_event_t){.op = (uint8_t) ways[i]});
             assert_int_equal (app_told (app), ways[i] == OP_CANCEL ? TXC_ECANCELED : TXC_EPROTO);
             assert_int_equal (app_count (app, MSG_BRANCH_ROLLBACK), RMS);
             app_pass (app, 2 * REPEAT_MS);
-            assert_int_equal (app_count (app, MSG_CUT_OPEN), 0);
-            assert_int_equal (app_count (app, MSG_CUT_CLOSE), stage != RESERVING);
+            assert_int_equal (app_count (app, MSG_SNAPSHOT_OPEN), 0);
+            assert_int_equal (app_count (app, MSG_SNAPSHOT_CLOSE), stage != RESERVING);
             if (stage != RESERVING)
-                assert_int_equal (app_last (app, MSG_CUT_CLOSE)->cut.number, 0);
+                assert_int_equal (app_last (app, MSG_SNAPSHOT_CLOSE)->snapshot.number, 0);
         }
 }
 
@@ -345,7 +345,7 @@ static void a_failed_step_fails_the_transaction (void **state)
     /* The caller hears of the failure when it comes back from its own snapshots. */
     s_reach (app, TAKING, FLAG_DURING);
     s_agent_refuses (app, PG, SNAPSHOT_TAKE, TXC_ERMFAIL);
-    assert_int_equal (app_last (app, MSG_CUT_CLOSE)->cut.number, 0);
+    assert_int_equal (app_last (app, MSG_SNAPSHOT_CLOSE)->snapshot.number, 0);
     s_request (app, NULL, 0);
     s_assert_error (app, TXC_ERMFAIL, "the agent's reason");
 
@@ -374,21 +374,21 @@ static void a_time_out_says_what_the_reader_waited_for (void **state)
 
     s_reach (app, OPENING, 0);
     for (int i = 0; i < WAIT_MS / REPEAT_MS; i++) {
-        s_leader_says (app, MSG_CUT_READY, 1, TXC_PENDING);
+        s_leader_says (app, MSG_SNAPSHOT_READY, 1, TXC_PENDING);
         app_pass (app, REPEAT_MS);
     }
     s_assert_error (app, TXC_ETIMEDOUT, "the leader's reason");
-    assert_int_equal (app_last (app, MSG_CUT_CLOSE)->cut.number, 0);
+    assert_int_equal (app_last (app, MSG_SNAPSHOT_CLOSE)->snapshot.number, 0);
 
     s_reach (app, OPENING, 0);
-    s_leader_says (app, MSG_CUT_READY, 1, TXC_PENDING);
+    s_leader_says (app, MSG_SNAPSHOT_READY, 1, TXC_PENDING);
     app_pass (app, WAIT_MS);
     s_assert_error (app, TXC_ETIMEDOUT, "the coordinator has not answered");
 
     /* The agents of the second attempt are not to blame, because they were asked only a moment ago. */
     s_reach (app, CLOSING, 0);
     app_pass (app, WAIT_MS - 1);
-    s_leader_says (app, MSG_CUT_CLOSED, 1, TXC_ESTALE);
+    s_leader_says (app, MSG_SNAPSHOT_CLOSED, 1, TXC_ESTALE);
     app_pass (app, 1);
     s_assert_error (app, TXC_ETIMEDOUT, "within 5.0 s and 2 attempts: the leader's reason");
 
@@ -417,7 +417,7 @@ static void a_snapshot_only_reads_and_never_reaches_the_commit (void **state)
     s_exec (app, "bank_pg", FLAG_LAST);
     assert_false (app_last (app, MSG_EXEC)->exec.last);
     app_hear (app, s_answer_to (app, PG, SNAPSHOT_NONE));
-    assert_int_equal (app_do (app, (session_event_t){.op = OP_EXPORT}), TXC_EPROTO);
+    assert_int_equal (app_do (app, (client_event_t){.op = OP_EXPORT}), TXC_EPROTO);
     app_forget_sent (app);
     app_end (app, OP_COMMIT);
     assert_int_equal (app_count (app, MSG_BRANCH_ROLLBACK), RMS);
@@ -426,14 +426,14 @@ static void a_snapshot_only_reads_and_never_reaches_the_commit (void **state)
     s_reach (app, CLOSING, FLAG_DURING);
     assert_int_equal (s_exec (app, "bank_pg", 0), TXC_EPROTO);
     assert_int_equal (s_request (app, NULL, 0), TXC_EPROTO);
-    assert_int_equal (app_last (app, MSG_CUT_CLOSE)->cut.number, 0);
+    assert_int_equal (app_last (app, MSG_SNAPSHOT_CLOSE)->snapshot.number, 0);
     s_reach (app, READING, 0);
     assert_int_equal (s_exec (app, "other", 0), TXC_ENORM);
     s_reach (app, READING, 0);
-    assert_int_equal (app_do (app, (session_event_t){.op = OP_ENLIST, .rm = "other"}), TXC_EPROTO);
+    assert_int_equal (app_do (app, (client_event_t){.op = OP_ENLIST, .rm = "other"}), TXC_EPROTO);
     s_reach (app, READING, 0);
     kv_item_t item = {.name = "/node"};
-    assert_int_equal (app_do (app, (session_event_t){.op = OP_TX_ITEM, .item = &item}), TXC_EPROTO);
+    assert_int_equal (app_do (app, (client_event_t){.op = OP_TX_ITEM, .item = &item}), TXC_EPROTO);
     s_reach (app, READING, 0);
     assert_int_equal (s_request (app, NULL, 0), TXC_EPROTO);
 }
@@ -444,22 +444,22 @@ static void a_refused_snapshot_cannot_be_read (void **state)
     static const char *const names[] = {"", "bank_pg,", ",bank_pg", "bank_pg, bank_my",
                                         "a_name_of_thirty_two_characters_"};
     for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
-        app_begin (app, (session_event_t){0});
+        app_begin (app, (client_event_t){0});
         assert_int_equal (s_request (app, names[i], 0), TXC_EINVAL);
         assert_int_equal (s_exec (app, "bank_pg", 0), TXC_EBRANCH);
     }
-    app_begin (app, (session_event_t){.mode = MODE_3PC});
+    app_begin (app, (client_event_t){.mode = MODE_3PC});
     assert_int_equal (s_request (app, NULL, 0), TXC_EINVAL);
-    app_begin (app, (session_event_t){.flags = FLAG_RECORDED});
+    app_begin (app, (client_event_t){.flags = FLAG_RECORDED});
     assert_int_equal (s_request (app, NULL, 0), TXC_EINVAL);
     assert_int_equal (app->n_sent, 0);
 
-    app_begin (app, (session_event_t){0});
+    app_begin (app, (client_event_t){0});
     s_exec (app, "bank_pg", 0);
     assert_int_equal (s_request (app, NULL, 0), TXC_EPROTO);
     assert_int_equal (s_exec (app, "bank_pg", 0), TXC_EBRANCH);
 
-    app_begin (app, (session_event_t){0});
+    app_begin (app, (client_event_t){0});
     s_request (app, "bank_pg,bank_pg,nobody", 0);
     app_send_directory (app);
     s_assert_error (app, TXC_ENORM, "\"nobody\"");

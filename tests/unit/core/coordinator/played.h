@@ -381,7 +381,7 @@ static inline int s_setup (void **state)
                                   .keep_ms = KEEP_MS,
                                   .lease_ms = 3600000,
                                   .max_unswept = 3,
-                                  .cut_pause_ms = PAUSE_MS};
+                                  .snapshot_pause_ms = PAUSE_MS};
     w.now_ms = 1000;
     for (int rm = 0; rm < RMS; rm++) {
         w.offers[rm] = (rm_entry_t){.up = true, .markers = true, .lock = LOCK, .database = 1 + (uint64_t) rm};

@@ -233,7 +233,7 @@ static void a_blocked_database_ends_only_its_own_branch (void **state)
 /* Sends the library's report of a tear.  Returns the leader's answer, or TXC_PENDING if there is none. */
 static int s_report_tear (gtrid_t gtrid, uint64_t other_token)
 {
-    msg_t tear = s_about (MSG_TEAR, A, gtrid);
+    msg_t tear = s_about (MSG_MIXED_REPORT, A, gtrid);
     tear.token += other_token;
     s_send (CLIENT, tear);
     return s_sent (MSG_OUTCOME) ? s_sent (MSG_OUTCOME)->outcome.code : TXC_PENDING;

@@ -144,7 +144,7 @@ static msg_t s_deadlock (const world_t *w, uint64_t tx, const char *rm)
     msg_t message = {
         .type = MSG_DEADLOCK, .gtrid = world_gtrid (w, tx), .epoch = w->last[MSG_AGENT_WELCOME].epoch};
     copy_text (message.rm, sizeof message.rm, rm);
-    message.token = strcmp (rm, "bank_my") == 0 ? w->held.id.token : session_token (w->session, tx, rm);
+    message.token = strcmp (rm, "bank_my") == 0 ? w->held.id.token : client_token (w->session, tx, rm);
     message.deadlock.statement = strcmp (rm, "bank_my") == 0 ? 0 : 1;
     message.deadlock.other = message.gtrid;
     return message;
@@ -207,9 +207,9 @@ static void the_session_of_an_owner_that_waits_is_ended (void **state)
 {
     world_t *w = *state;
     uint64_t tx = world_begin (w);
-    assert_int_equal (world_code (w, (session_event_t){.op = OP_ENLIST, .tx = tx, .rm = "bank_my"}), TXC_OK);
+    assert_int_equal (world_code (w, (client_event_t){.op = OP_ENLIST, .tx = tx, .rm = "bank_my"}), TXC_OK);
     msg_t deadlock = s_deadlock (w, tx, "bank_my");
-    deadlock.token = session_token (w->session, tx, "bank_my");
+    deadlock.token = client_token (w->session, tx, "bank_my");
     deadlock.deadlock.waits = true;
     db_set (&w->db[MY], &deadlock.gtrid, deadlock.token, DB_OPEN);
     world_pass (w, 1100);

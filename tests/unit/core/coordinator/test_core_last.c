@@ -182,8 +182,8 @@ static void the_end_of_its_session_waits (void **state)
 {
     world_t *w = *state;
     s_asked (w);
-    session_status_t session;
-    session_status (w->session, &session);
+    client_status_t session;
+    client_status (w->session, &session);
     world_forge (w, 'L',
                  (msg_t){.type = MSG_SESSION_CLOSE,
                          .session_close = {.session = session.session, .cluster = session.cluster}});
@@ -293,8 +293,8 @@ static void a_coordinator_that_does_not_know_it_is_told (void **state)
 static void three_phase_commit_is_refused (void **state)
 {
     world_t *w = *state;
-    session_status_t session;
-    session_status (w->session, &session);
+    client_status_t session;
+    client_status (w->session, &session);
     msg_t exec = {.type = MSG_EXEC,
                   .gtrid = {session.cluster, session.session, 100, MODE_3PC, false},
                   .exec = {.seq = 1, .incarnation = 0xabcd},

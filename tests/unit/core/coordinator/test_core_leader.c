@@ -82,22 +82,22 @@ static void members_without_endpoints_teach_nothing (void **state)
 /* --- the client ------------------------------------------------------------------------- */
 
 typedef struct s_client {
-    session_t *session;
+    client_t *session;
     uint64_t now_ms;
     unsigned asked;              /* messages to the leader in the last step */
     char whom[ENDPOINT_MAX + 1]; /* where the last one went */
     int opened;                  /* the result of opening the session; TXC_PENDING: none yet */
 } s_client_t;
 
-static void s_client_step (s_client_t *self, session_event_t event)
+static void s_client_step (s_client_t *self, client_event_t event)
 {
     update_t update;
     update_init (&update);
     event.now_ms = self->now_ms;
-    session_step (self->session, &event, NULL, &update);
+    client_step (self->session, &event, NULL, &update);
     self->asked = update.n_messages;
     if (update.n_messages)
-        strcpy (self->whom, session_leader (self->session));
+        strcpy (self->whom, client_leader (self->session));
     for (uint32_t i = 0; i < update.n_completions; i++)
         self->opened = update.completions[i].code;
     update_fini (&update);
@@ -105,26 +105,26 @@ static void s_client_step (s_client_t *self, session_event_t event)
 
 static void s_client_hears (s_client_t *self, msg_t message)
 {
-    s_client_step (self, (session_event_t){.op = OP_MESSAGE, .message = &message});
+    s_client_step (self, (client_event_t){.op = OP_MESSAGE, .message = &message});
 }
 
 /* Lets time pass until the client sends its next request, and returns the receiver's endpoint. */
 static const char *s_client_asks (s_client_t *self)
 {
     do {
-        self->now_ms = session_next_ms (self->session);
-        s_client_step (self, (session_event_t){.op = OP_TICK});
+        self->now_ms = client_next_ms (self->session);
+        s_client_step (self, (client_event_t){.op = OP_TICK});
     } while (!self->asked);
     return self->whom;
 }
 
 static void s_client_new (s_client_t *self, uint32_t n_configured)
 {
-    session_config_t config = {.nonce = 5, .seed = 6, .n_coordinators = n_configured};
+    client_config_t config = {.nonce = 5, .seed = 6, .n_coordinators = n_configured};
     memcpy (config.coordinators, s_configured, sizeof s_configured);
     *self = (s_client_t){.now_ms = 1000, .opened = TXC_PENDING};
-    self->session = session_new (&config);
-    s_client_step (self, (session_event_t){.op = OP_OPEN, .operation = 1, .timeout_ms = 1000 * 1000});
+    self->session = client_new (&config);
+    s_client_step (self, (client_event_t){.op = OP_OPEN, .operation = 1, .timeout_ms = 1000 * 1000});
     assert_string_equal (self->whom, "tcp://a:1");
 }
 
@@ -155,7 +155,7 @@ static void client_goes_on_to_the_next_when_one_is_silent (void **state)
     assert_string_equal (s_client_asks (&c), "tcp://b:1");
     assert_string_equal (s_client_asks (&c), "tcp://alias:1");
     assert_string_equal (s_client_asks (&c), "tcp://a:1");
-    session_destroy (&c.session);
+    client_destroy (&c.session);
 }
 
 static void client_follows_who_is_named_at_once (void **state)
@@ -168,7 +168,7 @@ static void client_follows_who_is_named_at_once (void **state)
     assert_string_equal (s_client_asks (&c), "tcp://c:1");
     assert_true (c.now_ms - before_ms < 100);
     s_client_open (&c, 3);
-    session_destroy (&c.session);
+    client_destroy (&c.session);
 }
 
 /* A replica that was taken out of the group knows no leader, and never will. */
@@ -183,7 +183,7 @@ static void client_does_not_stay_with_one_who_knows_no_leader (void **state)
         third = strcmp (s_client_asks (&c), "tcp://c:1") == 0;
     }
     assert_true (third);
-    session_destroy (&c.session);
+    client_destroy (&c.session);
 }
 
 /* The client is configured with only the leader's endpoint. It learns the other replicas before the leader
@@ -194,15 +194,15 @@ static void client_survives_the_only_replica_that_it_was_told_of (void **state)
     s_client_t c;
     s_client_new (&c, 1);
     s_client_open (&c, 3);
-    assert_string_equal (session_coordinator_nth (c.session, 2), "tcp://c:1");
-    assert_null (session_coordinator_nth (c.session, 3));
+    assert_string_equal (client_coordinator_nth (c.session, 2), "tcp://c:1");
+    assert_null (client_coordinator_nth (c.session, 3));
     /* The first keepalive goes to the replica that has opened the session. */
     assert_string_equal (s_client_asks (&c), "tcp://a:1");
     bool b = false;
     for (int i = 0; i < 8 && !b; i++)
         b = strcmp (s_client_asks (&c), "tcp://b:1") == 0;
     assert_true (b);
-    session_destroy (&c.session);
+    client_destroy (&c.session);
 }
 
 /* A group of one grew: the next keepalive's answer says so. */
@@ -212,14 +212,14 @@ static void client_learns_of_members_that_came_later (void **state)
     s_client_t c;
     s_client_new (&c, 1);
     s_client_open (&c, 0);
-    assert_null (session_coordinator_nth (c.session, 1));
+    assert_null (client_coordinator_nth (c.session, 1));
     s_client_asks (&c);
     s_client_hears (
         &c, (msg_t){.type = MSG_SESSION_ALIVE,
                     .session_alive = {.session = 9, .cluster = 8, .members = s_members, .n_members = 3}});
-    assert_string_equal (session_coordinator_nth (c.session, 1), "tcp://b:1");
-    assert_string_equal (session_leader (c.session), "tcp://a:1");
-    session_destroy (&c.session);
+    assert_string_equal (client_coordinator_nth (c.session, 1), "tcp://b:1");
+    assert_string_equal (client_leader (c.session), "tcp://a:1");
+    client_destroy (&c.session);
 }
 
 /* --- the agent --------------------------------------------------------------------------- */

@@ -27,10 +27,10 @@ typedef struct s_tx {
 static s_tx_t s_begin (world_t *world)
 {
     static const char *const rms[WORLD_RMS] = {"bank_pg", "bank_my"};
-    s_tx_t tx = {.number = world_do (world, (session_event_t){.op = OP_BEGIN,
-                                                              .mode = MODE_3PC,
-                                                              .timeout_ms = 5000,
-                                                              .flags = FLAG_DECISION_LOGGED})};
+    s_tx_t tx = {.number = world_do (world, (client_event_t){.op = OP_BEGIN,
+                                                             .mode = MODE_3PC,
+                                                             .timeout_ms = 5000,
+                                                             .flags = FLAG_DECISION_LOGGED})};
     tx.gtrid = world_gtrid (world, tx.number);
     for (int i = 0; i < WORLD_RMS; i++) {
         assert_int_equal (world_exec (world, tx.number, rms[i], 0), TXC_OK);
@@ -242,7 +242,7 @@ static void s_the_group_grants_nothing_that_it_has_forgotten (void **state)
     assert_int_equal (world_commit (world, tx.number), TXC_PENDING);
     world_pass (world, 8000);
     assert_int_equal (world_count (world, "+ABORT"), 1);
-    assert_int_equal (world_code (world, (session_event_t){.op = OP_FORGET, .tx = tx.number}), TXC_OK);
+    assert_int_equal (world_code (world, (client_event_t){.op = OP_FORGET, .tx = tx.number}), TXC_OK);
     world_pass (world, 10000);
     assert_true (world_count (world, "+LOW_WATER") >= 1);
     world->trace[0] = '\0';
@@ -325,7 +325,7 @@ static void s_a_forgotten_commit_is_not_called_pending (void **state)
     world_open_with (world, &(replica_config_t){.keep_ms = 6000});
     s_tx_t tx = s_begin (world);
     assert_int_equal (world_commit (world, tx.number), TXC_OK);
-    assert_int_equal (world_code (world, (session_event_t){.op = OP_FORGET, .tx = tx.number}), TXC_OK);
+    assert_int_equal (world_code (world, (client_event_t){.op = OP_FORGET, .tx = tx.number}), TXC_OK);
     for (int i = 0; i < 4; i++) {
         world->trace[0] = '\0';
         world_pass (world, 10000);
@@ -340,7 +340,7 @@ static void s_a_commit_does_not_wait_for_ever_after_a_loss (void **state)
 {
     world_t *world = *state;
     uint64_t tx =
-        world_do (world, (session_event_t){.op = OP_BEGIN, .mode = MODE_3PC, .timeout_ms = UINT32_MAX});
+        world_do (world, (client_event_t){.op = OP_BEGIN, .mode = MODE_3PC, .timeout_ms = UINT32_MAX});
     assert_int_equal (world_exec (world, tx, "bank_pg", 0), TXC_OK);
     assert_int_equal (world_exec (world, tx, "bank_my", 0), TXC_OK);
     unsigned size = world_log_size();
@@ -681,7 +681,7 @@ static void s_no_row_outlives_its_transaction (void **state)
     for (int i = 0; i < 40; i++) {
         s_tx_t tx = s_begin (world);
         assert_int_equal (world_commit (world, tx.number), TXC_OK);
-        assert_int_equal (world_code (world, (session_event_t){.op = OP_FORGET, .tx = tx.number}), TXC_OK);
+        assert_int_equal (world_code (world, (client_event_t){.op = OP_FORGET, .tx = tx.number}), TXC_OK);
         world_pass (world, 500);
         world->trace[0] = '\0';
     }
@@ -743,11 +743,11 @@ static void s_one_that_is_back_remembers_for_the_others (void **state)
 static void s_a_participants_abort_does_not_say_how_its_branch_has_ended (void **state)
 {
     world_t *world = *state;
-    uint64_t tx = world_do (world, (session_event_t){.op = OP_BEGIN, .mode = MODE_3PC, .timeout_ms = 5000});
+    uint64_t tx = world_do (world, (client_event_t){.op = OP_BEGIN, .mode = MODE_3PC, .timeout_ms = 5000});
     assert_int_equal (world_exec (world, tx, "bank_pg", 0), TXC_OK);
     assert_int_equal (world_exec (world, tx, "bank_my", 0), TXC_OK);
     branch_id_t first = {.gtrid = world_gtrid (world, tx),
-                         .token = session_token (world->session, tx, "bank_pg")};
+                         .token = client_token (world->session, tx, "bank_pg")};
     world->drop = MSG_PRE_DECIDE;
     assert_int_equal (world_commit (world, tx), TXC_PENDING);
     uint64_t commit = world->operation;

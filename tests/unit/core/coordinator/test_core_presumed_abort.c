@@ -79,12 +79,12 @@ typedef struct row {
     uint8_t mode;
     unsigned with,
         without; /* the row holds for all evidence that has the first facts, and lacks the others */
-    missing_t expected;
+    absence_t expected;
 } row_t;
 
 #define ROW(situation, mode, with, without, expected)                                                        \
     {                                                                                                        \
-#situation " " #mode " with " #with, s_##situation, MODE_##mode, with, without, MISSING_##expected   \
+#situation " " #mode " with " #with, s_##situation, MODE_##mode, with, without, ABSENCE_##expected   \
     }
 
 static row_t s_rows[] = {
@@ -129,7 +129,7 @@ static void the_row_holds (void **state)
                                .is_young = facts & YOUNG,
                                .has_no_participants = facts & NO_PARTICIPANTS,
                                .cannot_commit = facts & CANNOT_COMMIT};
-        assert_int_equal (missing_meaning (leadership, &gtrid, evidence), row->expected);
+        assert_int_equal (presumed_abort_meaning (leadership, &gtrid, evidence), row->expected);
     }
 }
 

@@ -8,10 +8,10 @@
 #include "../core_world.h"
 #include "wire/codec.h"
 
-static session_status_t s_session (const world_t *w)
+static client_status_t s_session (const world_t *w)
 {
-    session_status_t status;
-    session_status (w->session, &status);
+    client_status_t status;
+    client_status (w->session, &status);
     return status;
 }
 
@@ -25,7 +25,7 @@ static replica_status_t s_status (const world_t *w)
 /* A gtrid of the open session that nobody uses. */
 static gtrid_t s_free_gtrid (const world_t *w, uint64_t n)
 {
-    session_status_t session = s_session (w);
+    client_status_t session = s_session (w);
     return (gtrid_t){session.cluster, session.session, n, MODE_2PC, false};
 }
 
@@ -179,7 +179,7 @@ static void outcomes_on_record_are_limited_too (void **state)
 static void a_session_of_another_group_is_not_touched (void **state)
 {
     world_t *w = *state;
-    session_status_t session = s_session (w);
+    client_status_t session = s_session (w);
     msg_t close = {.type = MSG_SESSION_CLOSE,
                    .session_close = {.session = session.session, .cluster = session.cluster + 1}};
     w->trace[0] = '\0';
@@ -197,7 +197,7 @@ static void a_session_of_another_group_is_not_touched (void **state)
 static void the_low_water_mark_passes_only_what_is_over (void **state)
 {
     world_t *w = *state;
-    session_status_t session = s_session (w);
+    client_status_t session = s_session (w);
     uint64_t tx = world_transfer (w);
     w->drop = MSG_VOTE;
     assert_int_equal (world_commit (w, tx), TXC_PENDING);
@@ -227,7 +227,7 @@ static void the_low_water_mark_passes_a_commit_that_waits_for_a_branch (void **s
     uint64_t waits = w->operation;
     w->status[WORK_COMMIT][0] = WORK_OK;
     world_pass (w, 1000);
-    assert_int_equal (world_code (w, (session_event_t){.op = OP_OUTCOME, .gtrid = gtrid}), TXC_OK);
+    assert_int_equal (world_code (w, (client_event_t){.op = OP_OUTCOME, .gtrid = gtrid}), TXC_OK);
     assert_int_equal (world_commit (w, world_transfer (w)), TXC_OK);
     world_pass (w, 10000);
     assert_true (w->last[MSG_SESSION_ALIVE].session_alive.low > gtrid.n);
@@ -243,7 +243,7 @@ static void the_low_water_mark_passes_a_commit_that_waits_for_a_branch (void **s
 static void a_low_water_mark_is_logged_once (void **state)
 {
     world_t *w = *state;
-    session_status_t session = s_session (w);
+    client_status_t session = s_session (w);
     assert_int_equal (world_commit (w, world_transfer (w)), TXC_OK);
     msg_t alive = {.type = MSG_SESSION_KEEPALIVE,
                    .session_keepalive = {.session = session.session, .cluster = session.cluster, .low = 2}};
@@ -403,7 +403,7 @@ static void a_rollback_waits_for_what_had_voted_yes (void **state)
     world_t *w = *state;
     uint64_t tx = world_transfer (w);
     gtrid_t gtrid = world_gtrid (w, tx);
-    session_event_t ask = {.op = OP_OUTCOME, .gtrid = gtrid};
+    client_event_t ask = {.op = OP_OUTCOME, .gtrid = gtrid};
     w->status[WORK_PREPARE][1] = WORK_ROLLED_BACK;
     w->status[WORK_ROLLBACK][0] = WORLD_HOLD;
     assert_int_equal (world_commit (w, tx), TXC_PENDING);
@@ -441,7 +441,7 @@ static void a_commit_by_hand_behind_the_low_water_mark_is_not_told_rolled_back (
 {
     world_t *w = *state;
     uint64_t tx = world_transfer (w);
-    uint64_t token = session_token (w->session, tx, "bank_pg");
+    uint64_t token = client_token (w->session, tx, "bank_pg");
     w->status[WORK_PREPARE][1] = WORK_LOST;
     w->drop = MSG_PHASE2_ROLLBACK;
     assert_int_equal (world_commit (w, tx), TXC_PENDING);
@@ -492,7 +492,7 @@ static void a_question_decides_nothing (void **state)
 {
     world_t *w = *state;
     assert_int_equal (s_query (w, s_free_gtrid (w, 30), 2), TXC_PENDING);
-    session_status_t session = s_session (w);
+    client_status_t session = s_session (w);
     world_forge (w, 'L',
                  (msg_t){.type = MSG_SESSION_CLOSE,
                          .session_close = {.session = session.session, .cluster = session.cluster}});
@@ -507,7 +507,7 @@ static void a_question_decides_nothing (void **state)
 /* Old outcomes go when a session is closed. */
 static void s_close_session (world_t *w)
 {
-    session_status_t session = s_session (w);
+    client_status_t session = s_session (w);
     world_forge (w, 'L',
                  (msg_t){.type = MSG_SESSION_CLOSE,
                          .session_close = {.session = session.session, .cluster = session.cluster}});
@@ -551,7 +551,7 @@ static void the_history_knows_which_branches_committed (void **state)
     s_keep (w, 600000);
     uint64_t tx = world_transfer (w);
     gtrid_t gtrid = world_gtrid (w, tx);
-    uint64_t token = session_token (w->session, tx, "bank_pg");
+    uint64_t token = client_token (w->session, tx, "bank_pg");
     assert_int_equal (world_commit (w, tx), TXC_OK);
     world_pass (w, 90000);
     assert_int_equal (s_status (w).outcomes, 0);
@@ -578,7 +578,7 @@ static void an_older_copy_is_told_nothing_that_may_be_forgotten (void **state)
     msg_t question = {.type = MSG_INQUIRY,
                       .gtrid = world_gtrid (w, tx),
                       .rm = "bank_pg",
-                      .token = session_token (w->session, tx, "bank_pg"),
+                      .token = client_token (w->session, tx, "bank_pg"),
                       .inquiry.swept_slot = w->db[0].cursor.slot};
     assert_int_equal (world_commit (w, tx), TXC_OK);
     world_pass (w, 200000);
@@ -663,7 +663,7 @@ static void a_low_water_mark_without_all_agents_proves_nothing (void **state)
                       .inquiry.age_ms = 100000,
                       .epoch = w->last[MSG_AGENT_WELCOME].epoch};
     s_lose_agent (w);
-    session_status_t session = s_session (w);
+    client_status_t session = s_session (w);
     msg_t alive = {
         .type = MSG_SESSION_KEEPALIVE,
         .session_keepalive = {.session = session.session, .cluster = session.cluster, .low = unknown.n + 1}};
@@ -693,7 +693,7 @@ static void a_log_that_knows_no_agent_presumes_nothing (void **state)
                       .rm = "bank_pg",
                       .token = 1,
                       .epoch = w->last[MSG_AGENT_WELCOME].epoch};
-    session_status_t session = s_session (w);
+    client_status_t session = s_session (w);
     msg_t alive = {.type = MSG_SESSION_KEEPALIVE,
                    .session_keepalive = {
                        .session = session.session, .cluster = session.cluster, .low = question.gtrid.n + 1}};
@@ -953,7 +953,7 @@ static void only_a_participant_reports_the_outcome (void **state)
     world_t *w = *state;
     const branch_ref_t invented = {.rm = "bank_pg", .token = 77};
     for (int early = 0; early <= 1; early++) {
-        uint64_t tx = world_do (w, (session_event_t){.op = OP_BEGIN, .mode = MODE_3PC});
+        uint64_t tx = world_do (w, (client_event_t){.op = OP_BEGIN, .mode = MODE_3PC});
         assert_int_equal (world_exec (w, tx, "bank_pg", 0), TXC_OK);
         assert_int_equal (world_exec (w, tx, "bank_my", 0), TXC_OK);
         msg_t lie = {.type = MSG_DECIDED,

@@ -11,14 +11,14 @@ typedef struct reader {
     key_grant_t grant;
     epoch_t epoch;
     uint64_t era, locks[RMS];
-    uint64_t number; /* of CUT_READY */
+    uint64_t number; /* of SNAPSHOT_READY */
 } reader_t;
 
 /* --- readers ------------------------------------------------------------------------------ */
 
-static cut_view_t s_cuts (void)
+static snapshots_view_t s_cuts (void)
 {
-    return s_status().cuts;
+    return s_status().snapshots;
 }
 
 /* Returns a reader whose agents have just answered its reservations. */
@@ -40,18 +40,18 @@ static const msg_t *s_reply_to (const reader_t *reader, msg_type_t type)
     return NULL;
 }
 
-/* Returns the code of the CUT_READY that the last step has sent to the reader, or SILENT. */
+/* Returns the code of the SNAPSHOT_READY that the last step has sent to the reader, or SILENT. */
 static int s_heard (reader_t *reader)
 {
-    const msg_t *reply = s_reply_to (reader, MSG_CUT_READY);
+    const msg_t *reply = s_reply_to (reader, MSG_SNAPSHOT_READY);
     if (!reply)
         return SILENT;
-    assert_int_equal (reply->cut_reply.attempt, reader->attempt);
-    if (reply->cut_reply.code == TXC_OK) {
-        reader->number = reply->cut_reply.number;
+    assert_int_equal (reply->snapshot_reply.attempt, reader->attempt);
+    if (reply->snapshot_reply.code == TXC_OK) {
+        reader->number = reply->snapshot_reply.number;
         assert_true (reader->number > 0);
     }
-    return reply->cut_reply.code;
+    return reply->snapshot_reply.code;
 }
 
 static void s_send_cut (const reader_t *reader, msg_type_t type)
@@ -61,15 +61,15 @@ static void s_send_cut (const reader_t *reader, msg_type_t type)
                      .gtrid = reader->gtrid,
                      .epoch = reader->epoch,
                      .grant = reader->grant,
-                     .cut = {.attempt = reader->attempt,
-                             .pause_ms = reader->pause_ms,
-                             .era = reader->era,
-                             .number = reader->number,
-                             .branches = branches}};
+                     .snapshot = {.attempt = reader->attempt,
+                                  .pause_ms = reader->pause_ms,
+                                  .era = reader->era,
+                                  .number = reader->number,
+                                  .branches = branches}};
     for (int rm = 0; rm < RMS; rm++) {
         if (!(reader->rms & 1u << rm))
             continue;
-        branch_ref_t *branch = &branches[request.cut.n_branches++];
+        branch_ref_t *branch = &branches[request.snapshot.n_branches++];
         copy_text (branch->rm, sizeof branch->rm, s_rms[rm]);
         branch->lock = reader->locks[rm];
     }
@@ -78,18 +78,18 @@ static void s_send_cut (const reader_t *reader, msg_type_t type)
 
 static int s_cut_open (reader_t *reader)
 {
-    s_send_cut (reader, MSG_CUT_OPEN);
+    s_send_cut (reader, MSG_SNAPSHOT_OPEN);
     return s_heard (reader);
 }
 
 static int s_cut_close (const reader_t *reader)
 {
-    s_send_cut (reader, MSG_CUT_CLOSE);
-    const msg_t *reply = s_reply_to (reader, MSG_CUT_CLOSED);
-    return reply ? reply->cut_reply.code : SILENT;
+    s_send_cut (reader, MSG_SNAPSHOT_CLOSE);
+    const msg_t *reply = s_reply_to (reader, MSG_SNAPSHOT_CLOSED);
+    return reply ? reply->snapshot_reply.code : SILENT;
 }
 
-/* Returns a reader that has got CUT_READY, so commits pause. */
+/* Returns a reader that has got SNAPSHOT_READY, so commits pause. */
 static reader_t s_taking (uint64_t n, unsigned rms)
 {
     reader_t reader = s_reader (n, rms);
@@ -101,7 +101,7 @@ static reader_t s_taking (uint64_t n, unsigned rms)
 static void s_assert_waits_for (reader_t *reader, const char *text)
 {
     assert_int_equal (s_cut_open (reader), TXC_PENDING);
-    const char *said = s_expect (MSG_CUT_READY)->error->text;
+    const char *said = s_expect (MSG_SNAPSHOT_READY)->error->text;
     if (!strstr (said, text))
         fail_msg ("\"%s\" lacks \"%s\"", said, text);
 }
@@ -229,7 +229,7 @@ static void a_cut_needs_no_record_and_its_verdict_can_be_repeated (void **state)
     assert_int_equal (s_cut_close (&reader), TXC_OK);
     assert_int_equal (s_cut_close (&reader), TXC_OK);
     assert_int_equal (w.log_size, log_size);
-    assert_true (!s_cuts().paused && s_cuts().readers == 0 && s_cuts().pauses == 1);
+    assert_true (!s_cuts().paused && s_cuts().requests == 0 && s_cuts().pauses == 1);
 }
 
 static void a_commit_runs_before_its_record_is_durable (void **state)
@@ -363,8 +363,8 @@ static void a_leader_without_a_lease_confirms_no_cut (void **state)
     epoch_t higher = {reader.epoch.round + 1, 2};
     s_send (ROUTE_REPLICA (2),
             (msg_t){.type = MSG_PAXOS_HEARTBEAT, .epoch = higher, .paxos = {.replica = 2, .disk = 2}});
-    assert_null (s_sent (MSG_CUT_CLOSED));
-    assert_true (!s_status().leading && !s_cuts().paused && s_cuts().readers == 0);
+    assert_null (s_sent (MSG_SNAPSHOT_CLOSED));
+    assert_true (!s_status().leading && !s_cuts().paused && s_cuts().requests == 0);
 }
 
 static void a_commit_of_an_earlier_leader_runs (void **state)
@@ -523,7 +523,7 @@ static void a_stuck_commit_delays_only_readers (void **state)
     s_assert_waits_for (&reader, gtrid_format (&stuck, text));
     reader.grant.key = 1;
     s_assert_waits_for (&reader, "in bank_b");
-    assert_null (strstr (s_expect (MSG_CUT_READY)->error->text, text));
+    assert_null (strstr (s_expect (MSG_SNAPSHOT_READY)->error->text, text));
     assert_true (!s_cuts().paused && s_cuts().pauses == 0);
 }
 
@@ -573,7 +573,7 @@ static void each_reader_of_a_pause_has_its_own_limit (void **state)
 {
     (void) state;
     reader_t first = s_taking (1, BOTH), dump = s_reader (2, ONLY_A), client = s_reader (3, BOTH);
-    dump.pause_ms = CUT_PAUSE_MAX_MS;
+    dump.pause_ms = SNAPSHOT_PAUSE_MAX_MS;
     s_cut_open (&dump);
     s_cut_open (&client);
     s_cut_close (&first);
@@ -584,7 +584,7 @@ static void each_reader_of_a_pause_has_its_own_limit (void **state)
     assert_int_equal (w.records[REC_COMMIT], 0);
     s_pass (1);
     assert_int_equal (w.records[REC_COMMIT], 1);
-    s_pass (CUT_PAUSE_MAX_MS - PAUSE_MS - 1);
+    s_pass (SNAPSHOT_PAUSE_MAX_MS - PAUSE_MS - 1);
     assert_int_equal (w.records[REC_COMMIT], 1);
     s_pass (1);
     assert_true (w.records[REC_COMMIT] == 2 && s_cuts().held == 2);
@@ -608,7 +608,7 @@ static void a_hostile_reader_leaves_three_quarters_of_the_time (void **state)
 static void without_a_pause_a_reader_waits_for_a_gap (void **state)
 {
     (void) state;
-    w.config.cut_pause_ms = 0;
+    w.config.snapshot_pause_ms = 0;
     s_new_leader();
     gtrid_t first = s_decide (1);
     reader_t reader = s_reader (1, BOTH);
@@ -622,7 +622,7 @@ static void without_a_pause_a_reader_waits_for_a_gap (void **state)
     assert_int_equal (s_heard (&reader), TXC_OK);
     s_decide (3);
     assert_int_equal (s_cut_close (&reader), TXC_ESTALE);
-    assert_int_equal (s_cuts().pauses + s_cuts().readers, 0);
+    assert_int_equal (s_cuts().pauses + s_cuts().requests, 0);
 }
 
 static void reports_hurry_for_a_second_after_a_reader (void **state)
@@ -650,7 +650,7 @@ static void messages_of_an_earlier_attempt_change_nothing (void **state)
     reader_t earlier = s_taking (1, BOTH), later = earlier;
     later.attempt++;
     assert_int_equal (s_cut_open (&later), SILENT);
-    assert_true (!s_cuts().paused && s_cuts().readers == 1);
+    assert_true (!s_cuts().paused && s_cuts().requests == 1);
     s_pass (3);
     assert_int_equal (s_heard (&later), TXC_OK);
     assert_int_equal (s_cut_open (&earlier), SILENT);
@@ -669,9 +669,9 @@ static void only_an_operator_gets_a_longer_pause (void **state)
     reader.pause_ms = PAUSE_MS + 1;
     assert_int_equal (s_cut_open (&reader), TXC_EPERM);
     reader.grant.is_operator = true;
-    reader.pause_ms = CUT_PAUSE_MAX_MS + 1;
+    reader.pause_ms = SNAPSHOT_PAUSE_MAX_MS + 1;
     assert_int_equal (s_cut_open (&reader), TXC_EINVAL);
-    reader.pause_ms = CUT_PAUSE_MAX_MS;
+    reader.pause_ms = SNAPSHOT_PAUSE_MAX_MS;
     assert_int_equal (s_cut_open (&reader), TXC_OK);
 }
 
@@ -681,18 +681,19 @@ static void requests_that_cannot_be_are_refused (void **state)
     reader_t reader = s_reader (1, 0);
     assert_int_equal (s_cut_open (&reader), TXC_EINVAL);
     const branch_ref_t unknown = {.rm = "nowhere"};
-    msg_t request = {
-        .type = MSG_CUT_OPEN, .gtrid = reader.gtrid, .cut = {.n_branches = 1, .branches = &unknown}};
+    msg_t request = {.type = MSG_SNAPSHOT_OPEN,
+                     .gtrid = reader.gtrid,
+                     .snapshot = {.n_branches = 1, .branches = &unknown}};
     s_send (CLIENT, request);
-    assert_int_equal (s_expect (MSG_CUT_READY)->cut_reply.code, TXC_ENORM);
+    assert_int_equal (s_expect (MSG_SNAPSHOT_READY)->snapshot_reply.code, TXC_ENORM);
 
     reader = s_taking (1, BOTH);
     request.sender = 7; /* another client's key */
     s_send (CLIENT, request);
-    assert_null (s_sent (MSG_CUT_READY));
-    request.type = MSG_CUT_CLOSE;
+    assert_null (s_sent (MSG_SNAPSHOT_READY));
+    request.type = MSG_SNAPSHOT_CLOSE;
     s_send (CLIENT, request);
-    assert_null (s_sent (MSG_CUT_CLOSED));
+    assert_null (s_sent (MSG_SNAPSHOT_CLOSED));
     s_close();
     assert_int_equal (s_cut_open (&reader), TXC_ESESSION);
 }
@@ -702,10 +703,11 @@ static void waiting_readers_are_limited_and_expire (void **state)
     (void) state;
     s_decide (1);
     reader_t reader;
-    for (int session = 0; session < CUT_READERS_MAX / CUT_CLIENT_READERS_MAX; session++) {
-        for (uint64_t n = 0; n <= CUT_CLIENT_READERS_MAX; n++) {
+    for (int session = 0; session < SNAPSHOT_REQUESTS_MAX / SNAPSHOT_REQUESTS_OF_CLIENT_MAX; session++) {
+        for (uint64_t n = 0; n <= SNAPSHOT_REQUESTS_OF_CLIENT_MAX; n++) {
             reader = s_reader (n, BOTH);
-            assert_int_equal (s_cut_open (&reader), n < CUT_CLIENT_READERS_MAX ? SILENT : TXC_EOVERLOAD);
+            assert_int_equal (s_cut_open (&reader),
+                              n < SNAPSHOT_REQUESTS_OF_CLIENT_MAX ? SILENT : TXC_EOVERLOAD);
         }
         s_open();
     }
@@ -715,19 +717,19 @@ static void waiting_readers_are_limited_and_expire (void **state)
     reader.gtrid.n--;
     assert_int_equal (s_cut_open (&reader), TXC_PENDING);
     s_pass (1);
-    assert_int_equal (s_cuts().readers, 1);
+    assert_int_equal (s_cuts().requests, 1);
 }
 
 static void one_key_cannot_take_the_places_of_all_readers (void **state)
 {
     (void) state;
     s_decide (1);
-    for (int n = 0; n <= CUT_CLIENT_READERS_MAX; n++) {
-        if (n == CUT_CLIENT_READERS_MAX)
+    for (int n = 0; n <= SNAPSHOT_REQUESTS_OF_CLIENT_MAX; n++) {
+        if (n == SNAPSHOT_REQUESTS_OF_CLIENT_MAX)
             s_open();
         reader_t reader = s_reader ((uint64_t) n, BOTH);
         reader.grant.key = 1;
-        assert_int_equal (s_cut_open (&reader), n < CUT_CLIENT_READERS_MAX ? SILENT : TXC_EOVERLOAD);
+        assert_int_equal (s_cut_open (&reader), n < SNAPSHOT_REQUESTS_OF_CLIENT_MAX ? SILENT : TXC_EOVERLOAD);
     }
     reader_t other = s_reader (0, BOTH);
     other.grant.key = 3;

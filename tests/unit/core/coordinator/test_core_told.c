@@ -21,7 +21,7 @@ typedef struct begin {
 static uint64_t s_begin (world_t *w, begin_t how)
 {
     return world_do (
-        w, (session_event_t){.op = OP_BEGIN, .timeout_ms = 5000, .mode = how.mode, .flags = how.flags});
+        w, (client_event_t){.op = OP_BEGIN, .timeout_ms = 5000, .mode = how.mode, .flags = how.flags});
 }
 
 static uint64_t s_transfer (world_t *w, begin_t how)
@@ -36,11 +36,11 @@ static uint64_t s_transfer (world_t *w, begin_t how)
 static gtrid_t s_end (world_t *w, uint64_t tx, op_t op, int code)
 {
     gtrid_t gtrid = world_gtrid (w, tx);
-    uint64_t operation = world_do (w, (session_event_t){.op = (uint8_t) op, .tx = tx});
+    uint64_t operation = world_do (w, (client_event_t){.op = (uint8_t) op, .tx = tx});
     for (int i = 0; i < 20 && w->codes[operation] == TXC_PENDING; i++)
         world_pass (w, SECOND);
     assert_int_equal (w->codes[operation], code);
-    world_do (w, (session_event_t){.op = OP_FORGET, .tx = tx});
+    world_do (w, (client_event_t){.op = OP_FORGET, .tx = tx});
     return gtrid;
 }
 
@@ -52,7 +52,7 @@ static gtrid_t s_committed (world_t *w, begin_t how)
 static gtrid_t s_committed_and_closed (world_t *w, begin_t how)
 {
     gtrid_t gtrid = s_committed (w, how);
-    assert_int_equal (world_code (w, (session_event_t){.op = OP_CLOSE}), TXC_OK);
+    assert_int_equal (world_code (w, (client_event_t){.op = OP_CLOSE}), TXC_OK);
     return gtrid;
 }
 
@@ -96,7 +96,7 @@ static gtrid_t s_empty_and_answer_lost (world_t *w, begin_t how)
 {
     uint64_t tx = s_begin (w, how);
     w->drop = MSG_OUTCOME;
-    world_do (w, (session_event_t){.op = OP_COMMIT, .tx = tx, .timeout_ms = 1});
+    world_do (w, (client_event_t){.op = OP_COMMIT, .tx = tx, .timeout_ms = 1});
     world_pass (w, 2);
     w->drop = 0;
     return s_end (w, tx, OP_COMMIT, TXC_OK);
@@ -151,17 +151,16 @@ static gtrid_t s_by_hand (world_t *w, begin_t how, vote_t hand, work_status_t vo
 {
     uint64_t tx = s_transfer (w, how);
     gtrid_t gtrid = world_gtrid (w, tx);
-    agent_event_t event = {
-        .type = AGENT_OPERATOR,
-        .id = {.gtrid = gtrid, .token = session_token (w->session, tx, "bank_my"), .rm = 1},
-        .vote = (uint8_t) hand};
+    agent_event_t event = {.type = AGENT_OPERATOR,
+                           .id = {.gtrid = gtrid, .token = client_token (w->session, tx, "bank_my"), .rm = 1},
+                           .vote = (uint8_t) hand};
     w->status[WORK_PREPARE][0] = WORLD_HOLD;
-    uint64_t operation = world_do (w, (session_event_t){.op = OP_COMMIT, .tx = tx});
+    uint64_t operation = world_do (w, (client_event_t){.op = OP_COMMIT, .tx = tx});
     world_agent_event (w, event);
     world_answer (w, (uint8_t) vote);
     world_pass (w, SECOND);
     assert_int_equal (w->codes[operation], code);
-    world_do (w, (session_event_t){.op = OP_FORGET, .tx = tx});
+    world_do (w, (client_event_t){.op = OP_FORGET, .tx = tx});
     return gtrid;
 }
 
@@ -191,12 +190,12 @@ static gtrid_t s_resolved (world_t *w, begin_t how, vote_t hand, int code)
     uint64_t tx = s_transfer (w, how);
     gtrid_t gtrid = world_gtrid (w, tx);
     w->status[WORK_COMMIT][1] = WORLD_HOLD;
-    uint64_t operation = world_do (w, (session_event_t){.op = OP_COMMIT, .tx = tx});
+    uint64_t operation = world_do (w, (client_event_t){.op = OP_COMMIT, .tx = tx});
     assert_int_equal (w->codes[operation], TXC_PENDING);
     world_replica_event (
         w, (event_t){.type = EVENT_RESOLVE, .route = 77, .gtrid = gtrid, .vote = (uint8_t) hand});
     assert_int_equal (w->codes[operation], code);
-    world_do (w, (session_event_t){.op = OP_FORGET, .tx = tx});
+    world_do (w, (client_event_t){.op = OP_FORGET, .tx = tx});
     return gtrid;
 }
 
@@ -216,12 +215,12 @@ static gtrid_t s_vanished (world_t *w, begin_t how)
     uint64_t tx = s_transfer (w, how);
     gtrid_t gtrid = world_gtrid (w, tx);
     w->status[WORK_COMMIT][0] = WORLD_HOLD;
-    uint64_t operation = world_do (w, (session_event_t){.op = OP_COMMIT, .tx = tx});
+    uint64_t operation = world_do (w, (client_event_t){.op = OP_COMMIT, .tx = tx});
     db_set (&w->db[0], &gtrid, w->held.id.token, DB_NONE);
     w->status[WORK_COMMIT][0] = WORK_OK;
     world_answer (w, WORK_OK);
     assert_int_equal (w->codes[operation], TXC_MIXED);
-    world_do (w, (session_event_t){.op = OP_FORGET, .tx = tx});
+    world_do (w, (client_event_t){.op = OP_FORGET, .tx = tx});
     return gtrid;
 }
 

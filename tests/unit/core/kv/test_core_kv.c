@@ -328,22 +328,22 @@ static void an_operators_word_does_not_pass_a_lock_on (void **state)
 {
     world_t *w = *state;
     kv_item_t item = {.kind = NAME_LOCK, .name = "/lock"};
-    assert_int_equal (world_code (w, (session_event_t){.op = OP_KV_CHANGE, .item = &item}), TXC_OK);
+    assert_int_equal (world_code (w, (client_event_t){.op = OP_KV_CHANGE, .item = &item}), TXC_OK);
     kv_item_t guard = {
         .kind = NAME_GUARD, .name = "/lock", .number = w->last[MSG_KV_REPLY].kv_reply.position};
     uint64_t lock = w->last[MSG_KV_REPLY].kv_reply.number, tx = world_transfer (w);
     gtrid_t gtrid = world_gtrid (w, tx);
-    assert_int_equal (world_code (w, (session_event_t){.op = OP_TX_ITEM, .tx = tx, .item = &guard}), TXC_OK);
+    assert_int_equal (world_code (w, (client_event_t){.op = OP_TX_ITEM, .tx = tx, .item = &guard}), TXC_OK);
     w->drop = MSG_PHASE2_COMMIT;
     assert_int_equal (world_commit (w, tx), TXC_PENDING);
-    assert_int_equal (world_code (w, (session_event_t){.op = OP_LOCK_RELEASE, .lock = lock}), TXC_OK);
+    assert_int_equal (world_code (w, (client_event_t){.op = OP_LOCK_RELEASE, .lock = lock}), TXC_OK);
     world_replica_event (w,
                          (event_t){.type = EVENT_RESOLVE, .gtrid = gtrid, .vote = VOTE_YES, .text = "anna"});
     assert_int_equal (world_count (w, "+END"), 1);
-    assert_int_equal (world_code (w, (session_event_t){.op = OP_KV_CHANGE, .item = &item}), TXC_ELOCKED);
+    assert_int_equal (world_code (w, (client_event_t){.op = OP_KV_CHANGE, .item = &item}), TXC_ELOCKED);
     w->drop = 0;
     world_pass (w, 60000);
-    assert_int_equal (world_code (w, (session_event_t){.op = OP_KV_CHANGE, .item = &item}), TXC_OK);
+    assert_int_equal (world_code (w, (client_event_t){.op = OP_KV_CHANGE, .item = &item}), TXC_OK);
 }
 
 int main (void)
