@@ -9,7 +9,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "tests", "lib"))
 from cluster import Cluster, Failure, poll  # noqa: E402
-from shop import Gate, add_shop  # noqa: E402
+from shop import Gateway, add_shop  # noqa: E402
 
 BEGAN = time.monotonic()
 
@@ -221,7 +221,7 @@ def open_shell(cluster):
     cluster.agents += ("payment",)
     cluster.start_agent("payment")
     cluster.wait_ready()
-    gate = Gate(cluster, "--local-console").start()
+    gate = Gateway(cluster, "--local-console").start()
     environment = cluster.environment() | gate.environment() | {
         "PATH": f"{tools}:{os.environ['PATH']}",
         "TXCOORD": f"tcp://127.0.0.1:{cluster.settings['port']}",

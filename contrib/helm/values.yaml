@@ -48,7 +48,7 @@ pods:
   nodeSelector: {}
   tolerations: []
   priorityClassName: ""
-  # An agent or a gate gives its open transactions 60 s.
+  # An agent or a gateway gives its open transactions 60 s.
   terminationGracePeriodSeconds: 90
   # With false, the platform must assign runAsUser and fsGroup, as OpenShift does.
   fixedUser: true

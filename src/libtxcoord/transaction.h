@@ -117,7 +117,7 @@ int tx_run (txc_tx_t *self, client_event_t *event, blob_t **body);
 bool tx_is_in (const txc_tx_t *self, tx_state_t state);
 
 /* Starts or continues the operation of this state.  Returns its result, or TXC_PENDING if the transaction
- * must not block.  Only txc_tx_step can hand steps to a language binding, which is called the host.  Here
+ * must not block.  Only txc_tx_step can hand steps to a language binding, as its result.  Here
  * such a step counts as a lost connection. */
 int tx_operate (txc_tx_t *self, tx_state_t state);
 

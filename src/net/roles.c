@@ -63,7 +63,7 @@ static bool s_may_name (const principal_t *sender, const msg_t *message, const b
     return principal_has_rm (sender, branch->rm);
 }
 
-/* An invented vote would make an agent look for a branch that never was, and report a hazard.  A cut
+/* An invented vote would make an agent look for a branch that never was, and report a hazard.  A snapshot
  * pauses the commits in its resource managers. */
 static const char *s_branches (const principal_t *sender, const msg_t *message, const branch_ref_t *branches,
                                uint32_t count)

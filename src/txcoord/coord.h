@@ -79,7 +79,7 @@ typedef struct coord_activity {
     uint64_t conditional_ms; /* the time of its record; 0: there is no such commit */
 } coord_activity_t;
 
-/* The last report of a txgate; see status_gate_t. */
+/* The last report of a txgate; see status_gateway_t. */
 typedef struct coord_gateway {
     char name[AGENT_NAME_MAX + 1], host[CLIENT_NAME_MAX + 1];
     char reload_error[TEXT_MAX + 1];

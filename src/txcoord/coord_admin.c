@@ -6,7 +6,7 @@
  *   {"command": "status"}                                              any replica
  *   {"command": "activity"}                                            any replica (daemon/activity.h)
  *   {"command": "member-list"}                                         any replica
- *   {"command": "gate-report", the fields of status_gate_t}            any replica
+ *   {"command": "gate-report", the fields of status_gateway_t}            any replica
  *   {"command": "list"}, {"command": "in-doubt"}, {"command": "agents"}   the leader
  *   {"command": "show", "gtrid": TEXT}                                 the leader
  *   {"command": "outcome", "gtrid": TEXT}                              the leader

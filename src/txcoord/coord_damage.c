@@ -55,15 +55,16 @@ static const char *s_text (const coord_t *self, const damage_t *damage, region_t
             "further transactions are or may be mixed; the coordinator's messages from %s to %s name them",
             since, until);
     case DAMAGE_OLD_LOG:
-        return region_printf (region,
-                              "an older copy of the log was accepted: transactions from %s to %s may be torn "
-                              "in %s, and cannot be named",
-                              since, until, s_databases (self, names));
+        return region_printf (
+            region,
+            "an older copy of the log was accepted: transactions from %s to %s may be mixed "
+            "in %s, and cannot be named",
+            since, until, s_databases (self, names));
     case DAMAGE_NEW_GROUP:
         return region_printf (
             region,
             "a new group was forced: transactions from about %s until the old group stopped "
-            "may be torn in %s, and cannot be named",
+            "may be mixed in %s, and cannot be named",
             since, s_databases (self, names));
     default:
         return region_printf (

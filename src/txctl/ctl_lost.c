@@ -139,7 +139,8 @@ static void s_print_other_parts (const ctl_options_t *options, const json_t *ans
         n_equal += (long long) n == admin_int (answer, "n_lost");
     }
     if (n_others > 0 && n_equal == n_others)
-        puts ("they are lost everywhere, as after a restore of all databases to one point: nothing is torn");
+        puts ("they are lost everywhere, as after a restore of all databases to one point: no transaction is "
+              "mixed");
     else if ((long long) json_object_size (set) < admin_int (answer, "n_lost"))
         puts ("the list is too long to compare, so it is not known whether their other parts are lost too");
     else
@@ -182,7 +183,8 @@ static void s_print_restore (const ctl_options_t *options, const json_t *answer)
             is_everywhere ? " everywhere" : " here",
             admin_int (answer, "n_lost") + admin_int (answer, "n_unsure"));
     if (is_everywhere)
-        puts ("nothing is torn, unless applications ran between these restores, or a database has failed "
+        puts ("no transaction is mixed, unless applications ran between these restores, or a database has "
+              "failed "
               "over since");
     json_decref (leader);
 }

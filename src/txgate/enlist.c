@@ -2,13 +2,13 @@
 /*
  * enlist.c - branches on the program's own connections.
  *
- * The program is the host of txc_steps.h.  An answer with status 202 has a list of
+ * The program is the binding of txc_steps.h.  An answer with status 202 has a list of
  * steps, and the name of this round.  The program runs the steps, and repeats its
  * request with the name and the replies.  A request without the present name gets
  * the same steps again, so a lost answer or a repeated request runs no SQL twice.
  *
  * txgate trusts the replies, as the leader trusts the library.  A false reply can
- * tear only the program's own transaction.
+ * break only the program's own transaction.
  */
 #include "config.h"
 

@@ -14,7 +14,7 @@ from bench import Bench, bench_tables, check_total, header, own_accounts, proces
 from cluster import Failure, Process, poll
 from databases import free_port
 from groups import bank_cluster, csv
-from shop import TOP, Gate
+from shop import TOP, Gateway
 
 
 def start(cluster):
@@ -77,7 +77,7 @@ def http(options):
     """transfers through txgate, four requests each, against the same with libtxcoord"""
     with bank_cluster(options, options.replicas) as cluster:
         start(cluster)
-        cluster.variables |= Gate(cluster).start().environment()
+        cluster.variables |= Gateway(cluster).start().environment()
         bench = Bench(cluster, options)
         header(bench)
         for clients in options.clients or (1, 16, 64):
@@ -162,7 +162,7 @@ def http_own(options):
     transfers = 100
     with bank_cluster(options, 1) as cluster:
         start(cluster)
-        program = OwnConnections(cluster, Gate(cluster).start())
+        program = OwnConnections(cluster, Gateway(cluster).start())
         pids = {name: process.pid for name, process in cluster.processes.items()}
         pids |= {"postgresql": cluster.postgres.process.pid, "mariadb": cluster.mariadb.process.pid}
 

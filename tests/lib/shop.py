@@ -49,11 +49,11 @@ def listens(port):
         return probe.connect_ex(("127.0.0.1", port)) == 0
 
 
-class Gate:
+class Gateway:
     """txgate, with a keyring of its own."""
 
     def __init__(self, cluster, *options, name="txgate", keys=None):
-        """keys: another Gate, whose keyring it uses."""
+        """keys: another Gateway, whose keyring it uses."""
         self.cluster, self.options, self.name = cluster, options, name
         self.port = free_port()
         self.url = f"http://127.0.0.1:{self.port}"
@@ -209,7 +209,7 @@ class Shop(Cluster):
         self.start_databases(rows=100)
         self.payment, self.proxy = add_shop(self, proxy)
         self.start_daemons()
-        self.gate = Gate(self, *options).start()
+        self.gate = Gateway(self, *options).start()
 
     def run(self, *command, **variables):
         """Runs an example; its exit status, and what it printed."""

@@ -120,10 +120,10 @@
     X (MEMBERS_NOT_AWAITED, "values are proposed behind a membership that is not chosen yet")                        \
     X (FOUND_MEMBERS_NOT_ASKED, "a candidate passes over the memberships that it finds in phase 1")                  \
     X (VOID_MEMBERS_GOVERN, "a membership that is void governs")                                                     \
-    X (SNAPSHOT_SLOT_HIDDEN, "a promise does not say up to where a snapshot took the values' place")                 \
-    X (SNAPSHOT_LOWERS_PROMISE, "installing a snapshot forgets the promise")                                         \
+    X (CHECKPOINT_SLOT_HIDDEN, "a promise does not say up to where a checkpoint took the values' place")               \
+    X (CHECKPOINT_LOWERS_PROMISE, "installing a checkpoint forgets the promise")                                       \
     X (BOUND_BEFORE_NAMED, "a majority is enough for the first value, which names the group")                        \
-    X (SNAPSHOT_WITHOUT_BARRIER, "a snapshot does not say which barrier was applied last")                           \
+    X (CHECKPOINT_WITHOUT_BARRIER, "a checkpoint does not say which barrier was applied last")                         \
     X (AMNESIA_VOTES, "a member whose disk is a new one votes")                                                      \
     X (OLD_ORIGIN_VALID, "a value of an earlier leadership behind a barrier is valid")                               \
     X (SERVES_BEFORE_BARRIER, "a new leader serves before its barrier is applied")                                   \
@@ -191,26 +191,26 @@
     X (MARKER_COMMITS_THE_REST, "a marker without an outcome commits the other prepared branches")                   \
     X (UNSURE_IS_LOST, "after accept-log, a missing marker of an older session is called lost")                      \
     X (UNVOTED_IS_ROLLED_BACK, "an agent rolls back a three-phase branch that it has found prepared")                \
-    X (CUT_LAST_NOT_PASSED, "a last resource commits before its transaction has passed")                             \
-    X (CUT_READY_AT_ONCE, "a reader takes its snapshots while commits still run")                                    \
-    X (CUT_ALWAYS_WHOLE, "a cut is whole although a commit has passed since SNAPSHOT_READY")                              \
-    X (CUT_SKIPS_ONE_WRITER, "a commit with only one writing branch does not pass")                                  \
-    X (CUT_ANY_EPOCH, "a leader accepts the reservations and numbers of another epoch")                              \
-    X (CUT_NO_LEASE, "a leader confirms a cut without its lease")                                                    \
-    X (CUT_RESUMED_NOT_RUNNING, "neither a new leader nor the agents wait for the commits that it resumes")          \
-    X (CUT_NO_LEFTOVERS_EPOCH, "an agent lists no leftovers for a new leader")                                       \
-    X (CUT_NO_LEFTOVERS_LOCK, "an agent lists no leftovers under a new lock")                                        \
-    X (CUT_NO_ERA_FORGET, "a leader forgets a running commit, and begins no new era")                                \
-    X (CUT_NO_ERA_OPERATOR, "an operator answers for a branch, and no new era begins")                               \
-    X (CUT_NO_ERA_AGENT, "another agent is chosen, and no new era begins")                                           \
-    X (CUT_ANY_BASIS, "a reservation counts in any era and under any lock")                                          \
-    X (CUT_ANY_ATTEMPT, "a library takes the leader's answer to an earlier attempt")                                 \
-    X (CUT_NO_LIMIT, "a pause lasts until its reader closes the cut")                                                \
-    X (CUT_NO_REST, "a pause can follow another one at once")                                                        \
-    X (CUT_PAUSES_AT_ONCE, "a pause begins while older commits keep its reader waiting")                             \
-    X (CUT_HELD_TIMES_OUT, "a commit that waits for a pause keeps its time-out")                                     \
-    X (CUT_TAKES_EARLY, "plugin: a snapshot is fixed when it is reserved")                                           \
-    X (CUT_TAKES_ANEW, "plugin: a reader's statement begins a new snapshot")                                         \
+    X (SNAPSHOT_LAST_NOT_PASSED, "a last resource commits before its transaction has passed")                             \
+    X (SNAPSHOT_READY_AT_ONCE, "a reader takes its snapshots while commits still run")                                    \
+    X (SNAPSHOT_ALWAYS_WHOLE, "a cut is whole although a commit has passed since SNAPSHOT_READY")                              \
+    X (SNAPSHOT_SKIPS_ONE_WRITER, "a commit with only one writing branch does not pass")                                  \
+    X (SNAPSHOT_ANY_EPOCH, "a leader accepts the reservations and numbers of another epoch")                              \
+    X (SNAPSHOT_NO_LEASE, "a leader confirms a cut without its lease")                                                    \
+    X (SNAPSHOT_RESUMED_NOT_RUNNING, "neither a new leader nor the agents wait for the commits that it resumes")          \
+    X (SNAPSHOT_NO_LEFTOVERS_EPOCH, "an agent lists no leftovers for a new leader")                                       \
+    X (SNAPSHOT_NO_LEFTOVERS_LOCK, "an agent lists no leftovers under a new lock")                                        \
+    X (SNAPSHOT_NO_ERA_FORGET, "a leader forgets a running commit, and begins no new era")                                \
+    X (SNAPSHOT_NO_ERA_OPERATOR, "an operator answers for a branch, and no new era begins")                               \
+    X (SNAPSHOT_NO_ERA_AGENT, "another agent is chosen, and no new era begins")                                           \
+    X (SNAPSHOT_ANY_BASIS, "a reservation counts in any era and under any lock")                                          \
+    X (SNAPSHOT_ANY_ATTEMPT, "a library takes the leader's answer to an earlier attempt")                                 \
+    X (SNAPSHOT_NO_LIMIT, "a pause lasts until its reader closes the cut")                                                \
+    X (SNAPSHOT_NO_REST, "a pause can follow another one at once")                                                        \
+    X (SNAPSHOT_PAUSES_AT_ONCE, "a pause begins while older commits keep its reader waiting")                             \
+    X (SNAPSHOT_HELD_TIMES_OUT, "a commit that waits for a pause keeps its time-out")                                     \
+    X (SNAPSHOT_TAKES_EARLY, "plugin: a snapshot is fixed when it is reserved")                                           \
+    X (SNAPSHOT_TAKES_ANEW, "plugin: a reader's statement begins a new snapshot")                                         \
     X (FORGED_REQUEST_OBEYED, "an agent obeys any key in any session")                                               \
     X (FORGED_DIRECTORY_ANSWERED, "the leader gives the keys of a session to any client")                            \
     X (FORGED_AGE_ABORTS, "the age of a name whose marker cannot be read aborts its transaction")                    \

@@ -155,7 +155,7 @@ typedef struct sim_stats {
     uint64_t waivers[SIM_WAIVERS];
     uint64_t stopped;                                                     /* applications, with --stopped */
     uint64_t tries, repeated_calls, expired_tries;                        /* at services */
-    uint64_t whole_cuts, void_cuts, failed_readers, pauses, held_commits; /* with --readers */
+    uint64_t whole_cuts, void_cuts, failed_readers, pauses, held_commits; /* with --snapshots */
     uint64_t queued, victims, planned_stops;                              /* with --crowded */
     uint64_t forged_requests, forged_markers, forged_names;               /* with --forger */
     uint64_t name_operations, cached_reads, waiting_changes, locks, broken_locks, guarded, refused, mishaps;
@@ -174,7 +174,7 @@ struct sim {
     bool finished;
     uint32_t rate[SIM_FAULTS]; /* this seed's, per million; 0: not enabled */
     bool enabled[SIM_FAULTS];
-    bool plotted[SIM_FAULTS]; /* with --readers: the kinds that plots use (sim_plots.h) */
+    bool plotted[SIM_FAULTS]; /* with --snapshots: the kinds that plots use (sim_plots.h) */
     uint32_t delay_us;        /* of a message, typically */
     uint64_t latency_us;      /* is added to the delay of each message */
     uint32_t enlisting;       /* percent of the transactions that use their application's own connections */
@@ -213,7 +213,7 @@ struct sim {
     list_t tx_list;            /* the same, in order of birth */
     struct sim_group *group;   /* the combined state of the replicas' disks (sim_group.h) */
     struct sim_reflog *reflog; /* the harness's reading of the chosen log */
-    struct sim_kv *names;      /* NULL without --names */
+    struct sim_kv *names;      /* NULL without --kv */
     uint64_t cluster;          /* the cluster id in the coordinator's log; 0: not formatted yet */
     uint64_t statements;       /* numbers of statements, unique in the world */
 

@@ -109,7 +109,7 @@ static void s_check_atomic (sim_t *sim, const sim_branch_t *branch)
     const sim_tx_t *tx = branch->tx;
     for (uint32_t i = 0; i < tx->n_listed; i++)
         if (!s_was_ready (tx, tx->listed[i]))
-            sim_violation (sim, "torn", "%s commits, another branch was never prepared",
+            sim_violation (sim, "mixed", "%s commits, another branch was never prepared",
                            sim_branch_name (branch));
     for (uint32_t i = 0; i < tx->n_issued; i++) {
         const sim_issued_t *issued = &tx->issued[i];
@@ -139,11 +139,11 @@ static void s_check_last (sim_t *sim, sim_branch_t *branch)
     if (tx->logged == SIM_OUTCOME_ABORT && !tx->operated && s_has_two_primaries (branch))
         sim_waive (sim, tx, SIM_WAIVER_TWO_PRIMARIES);
     else if (tx->logged == SIM_OUTCOME_ABORT && !tx->operated)
-        sim_contradiction (sim, tx, "torn", "%s commits as the last resource, Abort is on record",
+        sim_contradiction (sim, tx, "mixed", "%s commits as the last resource, Abort is on record",
                            sim_branch_name (branch));
     for (uint32_t i = 0; i < tx->n_intended; i++)
         if (tx->intended[i] != branch->token && !s_was_ready (tx, tx->intended[i]))
-            sim_violation (sim, "torn", "%s commits as the last resource, another branch was never prepared",
+            sim_violation (sim, "mixed", "%s commits as the last resource, another branch was never prepared",
                            sim_branch_name (branch));
     SIM_EACH_BRANCH (other, tx)
         for (uint32_t i = 0; i < tx->n_intended; i++)
@@ -235,7 +235,7 @@ void sim_check_rolled_back (sim_t *sim, sim_branch_t *branch, bool by_op)
         return; /* the operator can have said that it rolls back; the end of the seed demands a report */
     bool is_committed = tx->logged == SIM_OUTCOME_COMMIT || sim_check_decided (tx) == VOTE_YES;
     if (is_committed && sim_check_is_listed (tx, branch->token))
-        sim_contradiction (sim, tx, "torn", "%s rolls back, its transaction is committed",
+        sim_contradiction (sim, tx, "mixed", "%s rolls back, its transaction is committed",
                            sim_branch_name (branch));
     else if (branch->was_listed && (tx->told_committed || s_has_obeyed_commit (tx)))
         sim_contradiction (sim, tx, "torn-by-old-log", "%s rolls back, the log has lost its commit",

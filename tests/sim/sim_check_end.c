@@ -106,7 +106,7 @@ static bool s_is_lost_by_log (const sim_t *sim, const sim_tx_t *tx)
 }
 
 /* True if a restored log has lost a commit of members before any database showed it, and the leader has then
- * ordered the rollback of every branch that wrote.  The outcome has changed, but nothing is torn. */
+ * ordered the rollback of every branch that wrote.  The outcome has changed, but no transaction is mixed. */
 static bool s_is_rolled_back_by_old_log (const sim_tx_t *tx)
 {
     if (tx->limit != SIM_WAIVER_LOST_DECISION || tx->shown || tx->logged != SIM_OUTCOME_NONE)
@@ -229,7 +229,7 @@ static void s_check_tear_is_logged (sim_t *sim, sim_tx_t *tx)
         return;
     bool has_died = !tx->told_torn->up || tx->told_torn->life != tx->told_torn_life;
     if (has_died || sim_reflog_session (sim->reflog, tx->gtrid.session) == SIM_REF_NEVER)
-        sim_waive (sim, tx, SIM_WAIVER_TORN_UNSEEN);
+        sim_waive (sim, tx, SIM_WAIVER_MIXED_UNSEEN);
     else
         sim_violation (sim, "tear-unreported", "%s was told that %s is torn, and the log lacks that",
                        tx->told_torn->name, sim_tx_name (tx));

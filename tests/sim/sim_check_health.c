@@ -163,5 +163,5 @@ void sim_check_health_torn (sim_t *sim, sim_tx_t *tx, bool is_visible)
     if (is_visible)
         sim_violation (sim, "torn-but-healthy", "%s is torn, and health does not object", sim_tx_name (tx));
     else
-        sim_waive (sim, tx, SIM_WAIVER_TORN_UNSEEN);
+        sim_waive (sim, tx, SIM_WAIVER_MIXED_UNSEEN);
 }

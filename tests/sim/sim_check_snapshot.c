@@ -86,13 +86,13 @@ static void s_require (sim_t *sim, const s_cut_t *cut, const sim_branch_t *branc
     if (s_shows (cut, branch))
         return;
     if (s_is_lost (sim, cut, branch))
-        sim_waive (sim, branch->tx, SIM_WAIVER_CUT_LOST);
+        sim_waive (sim, branch->tx, SIM_WAIVER_SNAPSHOT_LOST);
     else if (s_is_committed_by_hand (branch->tx) || s_is_committed_by_hand (cause))
-        sim_waive (sim, branch->tx, SIM_WAIVER_CUT_BY_HAND);
+        sim_waive (sim, branch->tx, SIM_WAIVER_SNAPSHOT_BY_HAND);
     else if (s_is_split (branch->tx))
-        sim_waive (sim, branch->tx, SIM_WAIVER_CUT_TWO_PRIMARIES);
+        sim_waive (sim, branch->tx, SIM_WAIVER_SNAPSHOT_TWO_PRIMARIES);
     else if (s_are_unordered (branch, cause))
-        sim_waive (sim, branch->tx, SIM_WAIVER_CUT_SOLE_WRITER);
+        sim_waive (sim, branch->tx, SIM_WAIVER_SNAPSHOT_SOLE_WRITER);
     else
         sim_violation (sim, name, "the cut of %s lacks %s, which %s requires",
                        gtrid_format (&cut->reader->gtrid, reader), sim_branch_name (branch),

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * sim_kv.h - applications that use entries, locks, watches and caches (--names).
+ * sim_kv.h - applications that use entries, locks, watches and caches (--kv).
  *
  *   sim_kv.c        what they do, beside their transactions
  *   sim_kv_check.c  compares what they are told with the model

@@ -51,8 +51,8 @@ static int s_usage (void)
            "[--group-gone] [--enlisted] [--stopped] [--goes-back] [--forgets] [--maintenance] [--hostile] "
            "[--any-candidate] "
            "[--forger] "
-           "[--services] [--calls] "
-           "[--names] [--readers] [--crowded] [--lasting] [--mutant NAME] [--trace] [--verbose]\n"
+           "[--services] [--propagation] "
+           "[--kv] [--snapshots] [--crowded] [--lasting] [--mutant NAME] [--trace] [--verbose]\n"
            "       txsim --list-mutants\n"
            "       txsim --seeds FIRST-LAST --members-alone [--mutant NAME] [--trace]\n"
            "       txsim --schedule partition|leader-dies [--mutant NAME] [--trace]\n"
@@ -258,9 +258,9 @@ int main (int argc, char **argv)
                                           {"hostile", no_argument, NULL, OPT_HOSTILE},
                                           {"forger", no_argument, NULL, OPT_FORGER},
                                           {"services", no_argument, NULL, OPT_SERVICES},
-                                          {"names", no_argument, NULL, OPT_NAMES},
-                                          {"readers", no_argument, NULL, OPT_READERS},
-                                          {"calls", no_argument, NULL, OPT_CALLS},
+                                          {"kv", no_argument, NULL, OPT_NAMES},
+                                          {"snapshots", no_argument, NULL, OPT_READERS},
+                                          {"propagation", no_argument, NULL, OPT_CALLS},
                                           {"crowded", no_argument, NULL, OPT_CROWDED},
                                           {"lasting", no_argument, NULL, OPT_LASTING},
                                           {"members-alone", no_argument, NULL, OPT_ALONE},

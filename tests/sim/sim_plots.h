@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * sim_plots.h - with --readers, faults that strike at the worst moment for a cut.
+ * sim_plots.h - with --snapshots, faults that strike at the worst moment for a cut.
  *
  * A cut takes milliseconds, and so does the time in which a transaction is half committed.  Faults at random
  * times hardly ever meet both.  So some readers get a plot, and some commits are slow and attract faults and

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * sim_reader.h - with --readers, one more thread of each application.
+ * sim_reader.h - with --snapshots, one more thread of each application.
  *
  * The thread asks for a snapshot of some databases, reads each of them once, and rolls back.  The auditor's
  * thread asks once, after all faults have stopped, and must get its snapshot.

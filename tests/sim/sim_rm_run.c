@@ -98,9 +98,9 @@ static uint8_t s_snapshot (sim_t *sim, sim_request_t *request, sim_branch_t *bra
     }
     if (request->work.snapshot == SNAPSHOT_RESERVE)
         sim_sight_destroy (&branch->sight);
-    if (request->work.snapshot == SNAPSHOT_RESERVE && !MUTANT (CUT_TAKES_EARLY))
+    if (request->work.snapshot == SNAPSHOT_RESERVE && !MUTANT (SNAPSHOT_TAKES_EARLY))
         return WORK_OK;
-    if (!branch->sight || !MUTANT (CUT_TAKES_EARLY)) {
+    if (!branch->sight || !MUTANT (SNAPSHOT_TAKES_EARLY)) {
         sim_trace (sim, branch->rm->proc.name, "server %u takes the snapshot of %s", branch->server->index,
                    sim_branch_name (branch));
         sim_sight_take (sim, branch->server, &branch->sight);
@@ -138,7 +138,7 @@ static uint8_t s_exec (sim_t *sim, sim_request_t *request)
     }
     ASSERT (branch->n_statements < SIM_STATEMENTS_MAX);
     sim_check_statement (sim, branch, &statement, request->incarnation);
-    if (branch->tx->snapshot.rms && MUTANT (CUT_TAKES_ANEW))
+    if (branch->tx->snapshot.rms && MUTANT (SNAPSHOT_TAKES_ANEW))
         sim_sight_take (sim, branch->server, &branch->sight);
     if (sim_readers)
         sim_check_read (sim, branch);

@@ -76,7 +76,7 @@ struct sim_branch {
     uint64_t token;
     uint32_t place; /* in the list of its resource manager */
     sim_sight_t
-        *sight; /* with --readers: a reader's snapshot, or what a writer's last statement could read */
+        *sight; /* with --snapshots: a reader's snapshot, or what a writer's last statement could read */
     sim_row_t rows[SIM_SERVERS]; /* by the index of the server */
     sim_participant_t participants[SIM_SERVERS];
     blob_t *rosters[2]; /* of the row that it has joined with, and of a refusal */

@@ -12,7 +12,7 @@
 /* clang-format off */
 #define SIM_WAIVER_MAP(X)                                                                                      \
     X (NO_MARKERS, "a resource manager without markers hid how a branch ended")                                \
-    X (TORN_UNSEEN, "data is torn and health does not object, because no witness has survived")                \
+    X (MIXED_UNSEEN, "data is torn and health does not object, because no witness has survived")                \
     X (LOST_ONE_PHASE, "a promoted replica or a backup has never received a one-phase commit")                 \
     X (BEYOND_HISTORY, "a copy lacks a commit that the log has forgotten; its gap is reported")                \
     X (UNSURE, "a commit that the database has is listed as perhaps lost, after accept-log")                   \
@@ -32,10 +32,10 @@
     X (REFUSED_STAYS, "a marker 'refused' stays in its table")                                                 \
     X (NAMES_RESTORED, "seeds whose entries and locks were not checked after the log was restored")              \
     X (HOSTILE, "seeds in which a lie broke an invariant other than 'no process dies'")                        \
-    X (CUT_LOST, "a snapshot lacks a branch that its database had lost, or that was rolled back by hand")      \
-    X (CUT_BY_HAND, "a snapshot shows a branch that was committed by hand, or against an operator's word")     \
-    X (CUT_TWO_PRIMARIES, "a snapshot shows a last resource that committed on only one of two primaries")      \
-    X (CUT_SOLE_WRITER, "a snapshot shows a one-phase commit without another one that it has read")            \
+    X (SNAPSHOT_LOST, "a snapshot lacks a branch that its database had lost, or that was rolled back by hand")      \
+    X (SNAPSHOT_BY_HAND, "a snapshot shows a branch that was committed by hand, or against an operator's word")     \
+    X (SNAPSHOT_TWO_PRIMARIES, "a snapshot shows a last resource that committed on only one of two primaries")      \
+    X (SNAPSHOT_SOLE_WRITER, "a snapshot shows a one-phase commit without another one that it has read")            \
     X (ACCEPTED_OLD_LOG, "the operator accepted a restored log")                                               \
     X (ACCEPTED_BY_HAND, "the operator accepted the log, because a commit by hand has no outcome in it")       \
     X (ACCEPTED_COPY, "the operator chose one of two copies of a database that were writable at once")         \

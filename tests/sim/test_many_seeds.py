@@ -12,15 +12,17 @@ pytestmark = [pytest.mark.slow, pytest.mark.computing, pytest.mark.timeout(3600)
 
 FIXED = ["1-2000", "2001-3000 --mode mixed", "3001-4000 --services", "201-1000 --stopped",
          "5001-6000 --enlisted --mode mixed", "6001-6190 --enlisted --goes-back", "1-190 --forgets",
-         "4001-4400 --names",
-         "4401-4600 --names --mode mixed", "7001-7300 --readers --enlisted", "7301-7600 --readers --mode mixed",
+         "4001-4400 --kv",
+         "4401-4600 --kv --mode mixed", "7001-7300 --snapshots --enlisted", "7301-7600 --snapshots --mode mixed",
          "8001-8300 --maintenance --mode mixed", "8301-8490 --maintenance --goes-back",
-         "10001-10500 --crowded --mode mixed", "10501-10800 --crowded --enlisted", "10801-11000 --crowded --names",
-         "1-190 --crowded --readers", "1-190 --crowded --services", "11001-11500 --lasting --mode mixed",
-         "12001-13000 --calls", "13001-13300 --calls --enlisted", "1-190 --calls --readers", "1-190 --calls --hostile",
-         "9001-9300 --forger --enlisted --maintenance", "9301-9490 --forger --readers --mode mixed"]
+         "10001-10500 --crowded --mode mixed", "10501-10800 --crowded --enlisted", "10801-11000 --crowded --kv",
+         "1-190 --crowded --snapshots", "1-190 --crowded --services", "11001-11500 --lasting --mode mixed",
+         "12001-13000 --propagation", "13001-13300 --propagation --enlisted", "1-190 --propagation --snapshots",
+         "1-190 --propagation --hostile",
+         "9001-9300 --forger --enlisted --maintenance", "9301-9490 --forger --snapshots --mode mixed"]
 
-FEATURES = ["--enlisted", "--maintenance", "--forger", "--services", "--calls", "--names", "--readers", "--crowded"]
+FEATURES = ["--enlisted", "--maintenance", "--forger", "--services", "--propagation", "--kv", "--snapshots",
+            "--crowded"]
 # Each of these options changes how a seed ends, or what is checked then.  So a run takes at most one of them.
 WORLDS = ["--goes-back", "--forgets", "--stopped", "--lasting", "--hostile"]
 

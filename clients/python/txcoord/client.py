@@ -223,8 +223,8 @@ class Client:
     @uninterrupted
     def join(self, ticket: Optional[str], *, timeout: Optional[float] = None,
              isolation: Union[Isolation, str] = Isolation.DEFAULT, read_only: bool = False) -> Part:
-        """Joins the transaction of a caller (doc/guide/propagation.md).  timeout, isolation: as for begin.  Raises Error
-        with EINVAL if the ticket is None or not valid, and with ENOTA if its transaction is no longer open."""
+        """Joins the transaction of a caller (doc/guide/propagation.md).  timeout, isolation: as for begin.  Raises
+        Error with EINVAL if the ticket is None or not valid, and with ENOTA if its transaction is no longer open."""
         text = None if ticket is None else ticket.encode(errors="replace")
         options = TxOptions(milliseconds(timeout, "timeout"),
                             Isolation.named(isolation) if isinstance(isolation, str) else isolation,

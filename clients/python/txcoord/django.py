@@ -419,7 +419,9 @@ class AtomicRequestsMiddleware:
 
 
 def joins(*, required: bool = True, **options: Any) -> Callable[[Function], Function]:
-    """Decorates a view that works in its caller's transaction, with settings.TXCOORD_DATABASES (doc/guide/propagation.md).
+    """Decorates a view that works in its caller's transaction, with settings.TXCOORD_DATABASES.
+
+    doc/guide/propagation.md explains the ticket and the receipt.
 
     An exception, set_rollback, or a status from 400 on fails the transaction.  on_commit is refused.  required: a
     request without a ticket gets the status 400; otherwise it runs as with atomic_request.  options: of Client.join.

@@ -1,4 +1,4 @@
-{{- /* One StatefulSet has the replicas, one the agents of each database, and one the gates. */}}
+{{- /* One StatefulSet has the replicas, one the agents of each database, and one the gateways. */}}
 {{- if include "txcoord.enabled" . }}
 {{- range $name, $set := .Values.cluster.sets }}
 {{- $isReplica := eq $set.daemon "txcoord" }}

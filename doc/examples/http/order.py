@@ -28,7 +28,7 @@ class OutcomeUnknown(Exception):
     """The transaction with this URL may be committed."""
 
 
-class Gate:
+class Gateway:
     def __init__(self, url, key):
         self.url, self.key = url, key
 
@@ -81,10 +81,10 @@ class Gate:
             time.sleep(random.uniform(0, 0.01 * 2**attempt))
 
 
-def book(gate, number, item, card, amount):
+def book(gateway, number, item, card, amount):
     """False: this order was booked before."""
     try:
-        gate.run([
+        gateway.run([
             {"rm": "bank_pg", "sql": "INSERT INTO orders VALUES ($1, $2, $3)",
              "params": [number, item, {"decimal": amount}]},
             {"rm": "bank_my", "sql": "UPDATE stock SET n = n - 1 WHERE item = ?", "params": [item]},
@@ -98,7 +98,7 @@ def book(gate, number, item, card, amount):
 
 def main(number, item, card, amount):
     try:
-        is_new = book(Gate(os.environ["TXGATE"], os.environ["TXGATE_KEY"]), number, int(item), int(card), amount)
+        is_new = book(Gateway(os.environ["TXGATE"], os.environ["TXGATE_KEY"]), number, int(item), int(card), amount)
     except OutcomeUnknown as unknown:  # The primary key of the orders makes another run safe.
         return f"order {number}: outcome unknown for {unknown}: run this again, with the same number"
     except (Problem, LookupError) as problem:

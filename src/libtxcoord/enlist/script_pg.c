@@ -247,7 +247,7 @@ static void s_checked (script_t *self, const txc_sql_reply_t *reply)
     self->pg.changes_role &= self->pg.is_direct;
     self->pg.is_owner = strcmp (reply->values[PG_CHECK_LOGIN], reply->values[PG_CHECK_OWNER]) == 0;
     copy_text (self->pg.owner, sizeof self->pg.owner, reply->values[PG_CHECK_OWNER]);
-    /* Some hosts pass no row of a joined step, so only this reset corrects their habit. */
+    /* Some bindings pass no row of a joined step, so only this reset corrects their habit. */
     self->pg.habit = HABIT_UNKNOWN;
     s_keep_role (self, reply->values[PG_CHECK_ROLE]);
     s_send (self, STEP_BEGIN);

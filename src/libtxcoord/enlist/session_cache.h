@@ -15,7 +15,7 @@ typedef struct session_cache session_cache_t;
 session_cache_t *session_cache_new (void);
 void session_cache_destroy (session_cache_t **self_p);
 
-/* These two copy script->pg.  They do nothing if the host has not identified the session. */
+/* These two copy script->pg.  They do nothing if the binding has not identified the session. */
 void session_cache_recall (session_cache_t *self, script_t *script);
 void session_cache_save (session_cache_t *self, const script_t *script);
 

@@ -76,7 +76,7 @@ static bool s_is_final (int code)
     return s_is_decision (code) || code == TXC_MIXED || code == TXC_HAZARD || code == TXC_FORGOTTEN;
 }
 
-/* A callee waits for an OUTCOME only after it has reported a tear. */
+/* A callee waits for an OUTCOME only after it has reported a mixed outcome. */
 static void s_answer_parts (client_parts_t *self, const msg_t *message)
 {
     client_tx_t *next = tx_table_next_part (self->table, &message->gtrid, NULL);

@@ -231,7 +231,8 @@ static void s_note_mixed (client_tx_t *tx, const receipt_t *receipt)
     s_explain_failure (receipt, &tx->error);
 }
 
-/* The time-out has begun the rollback.  The agents find the receipt's branches, but its tear still counts. */
+/* The time-out has begun the rollback.  The agents find the receipt's branches, but its mixed outcome still
+ * counts. */
 static void s_take_late_receipt (client_tx_t *tx, const char *text)
 {
     receipt_t receipt;

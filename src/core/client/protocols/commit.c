@@ -64,7 +64,8 @@ static client_tx_state_t s_state_of (const client_tx_t *tx)
     }
 }
 
-/* Advances a transaction that is over: reports a tear, answers the caller, and frees a released transaction.
+/* Advances a transaction that is over: reports a mixed outcome, answers the caller, and frees a released
+ * transaction.
  */
 static void s_advance_ended (client_parts_t *self, client_tx_t *tx)
 {
@@ -463,8 +464,8 @@ static int s_expire (client_parts_t *self, client_tx_t *tx)
         return TXC_PENDING;
     if (s_is_rollback_certain (tx))
         return TXC_ROLLED_BACK;
-    /* Callers take an unconfirmed rollback for a whole one, so they must hear of a known tear instead.
-     * client_commit_end makes this outcome "mixed" or "hazard". */
+    /* Callers take an unconfirmed rollback for a whole one, so they must hear of a known mixed outcome
+     * instead. client_commit_end makes this outcome "mixed" or "hazard". */
     bool is_mixed = client_tx_has_enlisted (tx, ENLISTED_HEURISTIC) || tx->callee_outcome != TXC_OK;
     if (is_mixed && !enlisted_holds (tx))
         return TXC_ROLLED_BACK;

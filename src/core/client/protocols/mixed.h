@@ -2,9 +2,10 @@
 /*
  * mixed.h - reports a mixed outcome or a hazard that only the library knows.
  *
- * An application's own COMMIT leaves no marker, so no agent can find such a tear.  The library can also
- * notice it long after the leader has finished the transaction.  Therefore the library repeats MIXED_REPORT
- * until a leader answers that the log has the damage.  The transaction stays in the table until then.
+ * An application's own COMMIT leaves no marker, so no agent can find such a mixed outcome.  The library can
+ * also notice it long after the leader has finished the transaction.  Therefore the library repeats
+ * MIXED_REPORT until a leader answers that the log has the damage.  The transaction stays in the table until
+ * then.
  *
  * The caller waits for this answer for a few seconds, because its process may end right after the call.
  */
@@ -17,13 +18,14 @@
 /* True if the answer to the application is "mixed" or "hazard", and the leader's latest answer is not. */
 bool mixed_is_unreported (const client_tx_t *tx);
 
-/* Sends the report of an unreported tear if that is due.  Returns the next due time. */
+/* Sends the report of an unreported mixed outcome if that is due.  Returns the next due time. */
 uint64_t mixed_send_due (client_parts_t *self, client_tx_t *tx);
 
-/* Takes the code of an OUTCOME for a transaction with an unreported tear. */
+/* Takes the code of an OUTCOME for a transaction with an unreported mixed outcome. */
 void mixed_answered (client_tx_t *tx, int code);
 
-/* Adds the tear of a receipt to the code of an ended transaction.  That callee reports its tear itself. */
+/* Adds the mixed outcome of a receipt to the code of an ended transaction.  That callee reports its mixed
+ * outcome itself. */
 void mixed_take_from_callees (client_tx_t *tx);
 
 #endif

@@ -87,7 +87,7 @@ void reports_from_library (leadership_t *self, const msg_t *message)
         phase2_go_on (self, gtx);
 }
 
-/* --- tears ------------------------------------------------------------------------------ */
+/* --- mixed outcomes --------------------------------------------------------------------- */
 
 static void s_record_mixed (leadership_t *self, const msg_t *message)
 {
@@ -127,7 +127,7 @@ void reports_mixed (leadership_t *self, const msg_t *message)
     const gtrid_t *gtrid = &message->gtrid;
     const state_session_t *session = state_session (self->state, gtrid->session);
     if (!session || state_is_foreign (self->state, gtrid)) {
-        context_reject (self->context, message, "the log lacks the session of this torn transaction");
+        context_reject (self->context, message, "the log lacks the session of this mixed transaction");
         replies_answer (self, message->route, gtrid, TXC_EFOREIGN, NULL);
         return;
     }

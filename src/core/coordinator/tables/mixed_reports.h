@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * mixed_reports.h - the reports of tears whose Heuristic records are proposed, and not applied yet.
+ * mixed_reports.h - the reports of mixed outcomes whose Heuristic records are proposed, and not applied yet.
  *
  * The table limits how many of these records wait for the disk.  A library repeats a report that finds no
  * room.

@@ -32,7 +32,7 @@ from databases import MYSQLD
 from jvm import JDBC, Jvm, java, javac, jdbc_cluster
 from paths import PYTHONPATH, TOP
 from programs import run
-from shop import Gate
+from shop import Gateway
 
 HERE = Path(__file__).parent
 DATABASES = ("pg", "my")
@@ -173,7 +173,7 @@ def stage(postgres=()):
         cluster.other["pg"].run("GRANT ALL ON t, held TO app, tenant")
         cluster.other["my"].run("GRANT CREATE, CREATE TEMPORARY TABLES ON bank.* TO app@localhost")
         cluster.start_daemons()
-        cluster.gate = Gate(cluster).start()
+        cluster.gate = Gateway(cluster).start()
         yield cluster
 
 

@@ -19,7 +19,7 @@ from dev import PASSWORD, Dev, two_servers
 from ecosystem import EXAMPLES, TESTS, call
 from processes import Failure, Process, poll
 from programs import run_tests
-from shop import Gate, listens
+from shop import Gateway, listens
 
 pytestmark = [pytest.mark.environment("ecosystem"), pytest.mark.timing]
 
@@ -158,7 +158,7 @@ def test_java_on_another_platform(tmp_path):
 @pytest.fixture
 def behind_nginx(cluster):
     """The variables of a Go program."""
-    gate, port = Gate(cluster), free_port()
+    gate, port = Gateway(cluster), free_port()
     key = gate.new_key("client", "go", "--rm", "shop,billing")
     gate.start()
     config = cluster.write("nginx.conf", NGINX.format(gate=gate.port, port=port))
@@ -184,7 +184,7 @@ def test_gorm_sqlx_sqlc_and_pgx(cluster, behind_nginx, tmp_path):
 
 
 def test_txgate_keeps_an_idle_connection_longer_than_a_balancer(cluster):
-    gate = Gate(cluster).start()
+    gate = Gateway(cluster).start()
     with contextlib.closing(http.client.HTTPConnection("127.0.0.1", gate.port)) as trusted, \
             socket.create_connection(("127.0.0.1", gate.port), timeout=10) as stranger:
         trusted.request("POST", "/v1/transactions", "{}",

@@ -17,7 +17,7 @@ import pytest
 import examples
 from cluster import Cluster, Process, balances, poll
 from enlisted import accounts
-from shop import TOP, Gate
+from shop import TOP, Gateway
 
 pytestmark = pytest.mark.damages
 
@@ -64,9 +64,9 @@ def cluster():
         cluster.postgres.psql("-c", f"{table}; GRANT ALL ON booked TO app")
         cluster.mariadb.sql(table)
         cluster.start_daemons()
-        cluster.gate = Gate(cluster).start()
+        cluster.gate = Gateway(cluster).start()
         cluster.variables |= cluster.gate.environment() | {
-            "OTHER_TXGATE": Gate(cluster, name="other_txgate", keys=cluster.gate).start().url,
+            "OTHER_TXGATE": Gateway(cluster, name="other_txgate", keys=cluster.gate).start().url,
             "PG_DSN": cluster.postgres.conninfo("app"), "PG_ADMIN_DSN": cluster.postgres.conninfo(),
             "PG_LOG": os.path.join(os.path.dirname(cluster.postgres.folder), "postgres.log"),
             "MYSQL_DSN": f"app@unix({cluster.mariadb.socket})/bank",

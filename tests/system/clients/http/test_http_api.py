@@ -18,7 +18,7 @@ import pytest
 from cluster import balances, poll
 from databases import free_port
 from paths import TOP
-from shop import Answer, Gate, Proxy, Shop, read, send
+from shop import Answer, Gateway, Proxy, Shop, read, send
 
 pytestmark = pytest.mark.damages
 
@@ -294,7 +294,7 @@ def test_a_request_that_is_not_repeated_stops_the_commit(shop):
 
 def test_a_commit_without_writes_is_known_as_committed(shop):
     """The txgate that has committed them is gone, so the answers come from the coordinator's log."""
-    gate, committed = Gate(shop, name="brief", keys=shop.gate).start(), []
+    gate, committed = Gateway(shop, name="brief", keys=shop.gate).start(), []
     for mode in ("2pc", "3pc"):
         for rms in ((), ("bank_pg",), ("bank_pg", "bank_my")):
             committed.append(Tx(gate, mode=mode))
@@ -365,7 +365,7 @@ def test_silence_rolls_back_but_a_long_statement_does_not(shop):
 
 def test_any_txgate_knows_how_it_ended(shop):
     """Also a transaction with one database, whose commit would otherwise leave no record."""
-    first = Gate(shop, name="first", keys=shop.gate).start()
+    first = Gateway(shop, name="first", keys=shop.gate).start()
     with moves(shop, 1, 5), moves(shop, 2, 0):
         both, one, open_ = Tx(first).transfer(1), Tx(first), Tx(first).transfer(2)
         ok(one.sql("bank_pg", "UPDATE acct SET bal = bal + 1 WHERE id = 3"))
@@ -405,7 +405,7 @@ def test_asking_does_not_prolong_the_time_out(shop):
 
 def test_a_slow_rollback_does_not_delay_that_of_others(shop):
     """The service answers no cancel.  One after the other, each of these rollbacks would take five seconds."""
-    gate = Gate(shop, name="sweeps", keys=shop.gate).start()
+    gate = Gateway(shop, name="sweeps", keys=shop.gate).start()
     shop.proxy.hook = lambda verb, *_: Proxy.LOST if verb == "cancel" else None
     with moves(shop, 2, 0):
         for _ in range(12):
@@ -573,7 +573,7 @@ def test_a_committed_one_shot_is_no_error_because_of_its_results(shop):
 
 
 def test_one_shots_count_as_open_and_end_when_txgate_stops(shop):
-    gate = Gate(shop, "--max-transactions", "1", name="txgate_stops", keys=shop.gate).start()
+    gate = Gateway(shop, "--max-transactions", "1", name="txgate_stops", keys=shop.gate).start()
     with moves(shop, 1, 0):
         sleeper = threads.submit(oneshot, gate, *transfer(1), {"rm": "bank_pg", "sql": "SELECT pg_sleep(600)"},
                                  timeout=600)
@@ -618,7 +618,7 @@ def test_only_requests_with_one_key_share_a_batch(shop):
 
 def test_a_transaction_answers_only_to_its_key(shop):
     before = read(shop.gate.keyring)
-    other = Gate(shop, keys=shop.gate)
+    other = Gateway(shop, keys=shop.gate)
     other.port, other.url, other.key = shop.gate.port, shop.gate.url, \
         shop.gate.new_key("client", "other", "--rm", "bank_my")
     with moves(shop, 1, 5):
@@ -653,7 +653,7 @@ def test_it_serves_https(shop):
                               "--tls-cert", certificate, "--tls-key", key)
     assert code != 0 and "chmod o-rw" in said, f"a key that every user can read is refused: {said}"
     os.chmod(key, 0o440)
-    gate = Gate(shop, "--tls-cert", certificate, "--tls-key", key, name="tls", keys=shop.gate).start()
+    gate = Gateway(shop, "--tls-cert", certificate, "--tls-key", key, name="tls", keys=shop.gate).start()
     with moves(shop, 1, 5):
         done = shop.run("sh", os.path.join(TOP, "doc/examples/http/transfer.sh"), CURL_CA_BUNDLE=certificate,
                         TXGATE=gate.url.replace("http", "https"))
@@ -674,7 +674,7 @@ def new_certificate(shop, name):
 def test_sighup_reloads_certificate_and_keys(shop):
     certificate, key = new_certificate(shop, "served")
     keyring = read(shop.gate.keyring)
-    gate = Gate(shop, "--tls-cert", certificate, "--tls-key", key, name="reloads", keys=shop.gate)
+    gate = Gateway(shop, "--tls-cert", certificate, "--tls-key", key, name="reloads", keys=shop.gate)
     gate.keyring = shop.write("reloads.keyring", keyring)
     gate.start()
 
@@ -748,7 +748,7 @@ def test_one_key_leaves_places_to_the_others(shop):
         return request(gate, "POST", "/v1/transactions", {"snapshot": ["bank_pg"], "timeout": timeout},
                        Authorization=f"Bearer {key}")
 
-    gate = Gate(shop, "--max-transactions", "4", name="shared", keys=shop.gate).start()
+    gate = Gateway(shop, "--max-transactions", "4", name="shared", keys=shop.gate).start()
     for key, share in zip([gate.new_key("client", name, "--rm", "bank_pg") for name in ("greedy", "late")], (3, 1)):
         assert [begin(key, 60).status for _ in range(share)] == [201] * share
         refused(begin(key, 1), 503, "no", code="TXC_EOVERLOAD")

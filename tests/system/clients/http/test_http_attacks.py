@@ -10,7 +10,7 @@ import time
 import pytest
 
 from cluster import Cluster, poll
-from shop import Gate, read, send
+from shop import Gateway, read, send
 
 HIDDEN = "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n"
 LENGTH = f"Content-Length: {len(HIDDEN)}"
@@ -65,7 +65,7 @@ def console_answers(gate, status, headers=None, **more):
 
 @contextlib.contextmanager
 def other_gate(gate, *options, keyring=True):
-    other = Gate(gate.cluster, *options, name="other", keys=gate)
+    other = Gateway(gate.cluster, *options, name="other", keys=gate)
     if not keyring:
         other.keyring = gate.cluster.path("other.keyring")
     try:
@@ -78,7 +78,7 @@ def other_gate(gate, *options, keyring=True):
 def gate():
     with Cluster(agents=()) as cluster:
         cluster.start_daemons()
-        yield Gate(cluster).start()
+        yield Gateway(cluster).start()
 
 
 # --- framing

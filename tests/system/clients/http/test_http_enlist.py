@@ -14,7 +14,7 @@ import pytest
 from cluster import Cluster, balances, poll
 from enlisted import accounts
 from keys import Keyed
-from shop import Gate, Shop, send
+from shop import Gateway, Shop, send
 from test_http_api import BANKS, Tx, moves, ok, refused, request, threads
 
 pytestmark = pytest.mark.damages
@@ -176,7 +176,7 @@ def test_with_keys_a_commit_does_not_wait_for_the_programs_own_part():
         cluster.start_databases(rows=10)
         accounts(cluster)
         cluster.start_daemons()
-        gate = Gate(cluster, keys=keys)
+        gate = Gateway(cluster, keys=keys)
         gate.key = keys.secret("shop")
         with Own(cluster, gate.start()).transfer(rms=["bank_my"]) as own:
             ok(own.tx.sql("bank_pg", "UPDATE acct SET bal = bal - 5 WHERE id = 1"))
@@ -371,7 +371,7 @@ def test_a_prepare_after_the_end_is_rolled_back(shop):
 
 
 def test_a_program_that_ends_after_its_last_steps_keeps_no_place(shop):
-    gate = Gate(shop, "--max-transactions", "1", name="small", keys=shop.gate).start()
+    gate = Gateway(shop, "--max-transactions", "1", name="small", keys=shop.gate).start()
     with Own(shop, gate).transfer(9, role="txagent") as own:
         own.run(own.decide())
         ok(Tx(gate).commit())
@@ -391,7 +391,7 @@ def test_the_agents_end_the_branches_of_a_program_that_dies_or_stops(shop):
 
 def test_txgate_is_killed_with_prepared_branches(shop):
     """The programs keep their connections open.  Without a record, only their replies can prove a rollback."""
-    gate = Gate(shop, name="doomed", keys=shop.gate).start()
+    gate = Gateway(shop, name="doomed", keys=shop.gate).start()
     with contextlib.ExitStack() as programs, moves(shop, 1, 0), moves(shop, 2, 0), moves(shop, 3, 5):
         recorded, undecided, decided = (programs.enter_context(Own(shop, gate, recorded=account == 1).transfer(account))
                                         for account in (1, 2, 3))
@@ -426,7 +426,7 @@ class Interrupted(Own):
 
 
 def test_txgate_is_killed_after_any_request(shop):
-    gate, programs = Gate(shop, name="interrupted", keys=shop.gate).start(), {}
+    gate, programs = Gateway(shop, name="interrupted", keys=shop.gate).start(), {}
     pg, my = balances(shop, 20)
     for answers in range(1, 10):
         with Interrupted(shop, gate, recorded=False) as own, contextlib.suppress(ConnectionResetError):
@@ -535,7 +535,7 @@ def send_random_requests(gate, seed):
 @pytest.mark.hunt(minutes=2, rounds=1500)
 def test_no_order_of_requests_and_no_false_reply_ends_a_daemon(shop, rounds, seed):
     """This test comes last, because it leaves mixed transactions."""
-    gate = Gate(shop, "--max-transactions", "500", name="misled", keys=shop.gate).start()
+    gate = Gateway(shop, "--max-transactions", "500", name="misled", keys=shop.gate).start()
     try:
         list(threads.map(lambda n: send_random_requests(gate, seed + n), range(rounds or 150)))
     finally:

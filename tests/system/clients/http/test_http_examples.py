@@ -78,7 +78,7 @@ def test_the_node_program_transfers_on_its_own_connections(shop):
     examples.check_unknown_outcome(shop, transfer, gate=shop.gate)
 
 
-class Lossy(order.Gate):
+class Lossy(order.Gateway):
     requests = itertools.count(1)
     lost = itertools.count()
 

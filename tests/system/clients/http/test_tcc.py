@@ -186,7 +186,7 @@ def test_deep_json_ends_neither_the_agent_nor_txgate(shop):
         gate.request("DELETE", url, None)
         return status
 
-    gate = order.Gate(shop.gate.url, shop.gate.key)
+    gate = order.Gateway(shop.gate.url, shop.gate.key)
     with ends(shop, "cancelled", hook) as (client, _):
         for result in ("[" * 2040 + "1" + "]" * 2040, '{"a":' * 2040 + "1" + "}" * 2040):
             assert status_of_call(result) == 200, "the deepest body and result pass"
@@ -238,7 +238,7 @@ def test_a_slow_confirm_does_not_delay_the_answer(shop):
     answered = threading.Event()
     with ends(shop, "confirmed", lambda verb, *_: Proxy.LOST if verb == "confirm" and not answered.is_set()
               else None) as (_, card):
-        gate = order.Gate(shop.gate.url, shop.gate.key)
+        gate = order.Gateway(shop.gate.url, shop.gate.key)
         url = gate.request("POST", f"{gate.url}/v1/transactions", {})["url"]
         gate.request("PUT", f"{url}/statements/1",
                      {"rm": "bank_pg", "sql": "UPDATE acct SET bal = bal - 5 WHERE id = 1"})
@@ -317,7 +317,7 @@ STEPS = ("begun", "PostgreSQL ran", "MariaDB ran", "try sent", "try done", "befo
 VICTIMS = ("service", "txgate", "agent_payment", "agent_both", "leader")
 
 
-class Cell(order.Gate):
+class Cell(order.Gateway):
     """One order, without a second try, during which one process is killed and started again."""
 
     def __init__(self, shop, victim, step):

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Services on FastAPI and Django for test_propagation.py.  Each adds 1 to an account, and then does what `then` says."""
+"""Services on FastAPI and Django for test_propagation.py.  Each adds 1 to an account, and then obeys `then`."""
 import os
 import sys
 

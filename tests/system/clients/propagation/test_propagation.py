@@ -320,7 +320,7 @@ def test_the_thief_of_a_ticket_commits_nothing(call, proto):
         denied = call.site.group.status(1)["counters"]["denied"]
         thief.say("commit", gtrid=gtrid, branches=[branch])
         poll(lambda: call.site.group.status(1)["counters"]["denied"] > denied, 30, "the commit is refused")
-        invented = thief.ask("tear", "outcome", gtrid=gtrid, **branch | {"voucher": 1})
+        invented = thief.ask("mixed_report", "outcome", gtrid=gtrid, **branch | {"voucher": 1})
         assert invented.code == txcoord.Code.EFOREIGN and call.tx.gtrid not in call.site.txctl("damage")[1]
     call.tx.reattach(call.serve(ticket))
     call.commits()

@@ -17,7 +17,7 @@ import txcoord
 import txcoord.aio
 from cluster import Cluster, balances, poll
 from paths import PYTHONPATH, TOP
-from shop import EXAMPLES, Gate, read
+from shop import EXAMPLES, Gateway, read
 from txcoord import Code, Statement
 
 GUIDE = read(TOP, "doc/guide/oneshot.md")
@@ -182,7 +182,7 @@ def test_the_guide_s_program_prints_what_its_comments_say(cluster):
 
 
 def test_the_guide_s_request_books_once(cluster):
-    gate = Gate(cluster).start()
+    gate = Gateway(cluster).start()
     script, = blocks("sh")
     shown = re.findall(r"^    \d{3}  (\{.*)$", GUIDE, re.MULTILINE)
     assert len(shown) == 2

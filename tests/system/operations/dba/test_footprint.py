@@ -241,7 +241,8 @@ def test_a_restore_of_everything_is_reported_as_that(site):
     site.start_agents()
     await_problem(site, "bank_pg: it was restored to the point of .*, like all other databases")
     said = site.txctl("lost", "bank_pg")[1]
-    assert "nothing is torn" in said and "still committed" not in said and len(said.splitlines()) < 10, said[-1000:]
+    assert "no transaction is mixed" in said and "still committed" not in said, said[-1000:]
+    assert len(said.splitlines()) < 10, said[-1000:]
     assert len(re.findall(r"^\$ .* repaired$", follow_until_healthy(site), re.MULTILINE)) == 2
     assert site.transfer()
 

@@ -231,7 +231,7 @@ def test_procedure(kind, template):
         payments = play(cluster, case, "old")
         verdicts = judge(cluster, payments, case)
         faults = [found.seen for found in worst_of_each(verdicts).values() if found.text.isupper()]
-        assert not faults, ("nothing is torn or waits unseen", "\n".join(faults))
+        assert not faults, ("no transaction is mixed or waits unseen", "\n".join(faults))
         # The agents have just been started anew.
         poll(lambda: cluster.txctl("in-doubt")[0] == 0, 30, "nothing is in doubt")
         with_money = cluster.txsql("\\begin", "@bank_pg UPDATE acct SET bal = bal - 1 WHERE id = 2;",

@@ -147,7 +147,7 @@ def test_a_log_that_lacks_one_decision_is_refused(cluster):
 
 def whole(cluster, before):
     after = balances(cluster)
-    assert before[0] - after[0] == after[1] - before[1] > 0, f"nothing is torn: {before} {after}"
+    assert before[0] - after[0] == after[1] - before[1] > 0, f"no transaction is mixed: {before} {after}"
 
 
 def test_what_an_accepted_log_lacks_is_not_rolled_back(cluster):

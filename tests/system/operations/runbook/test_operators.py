@@ -422,7 +422,7 @@ def test_lost_names_what_a_restored_database_lacks_until_it_is_repaired(cluster)
         f"and nothing else: {code} {said}"
     assert "perhaps" not in said, f"and has no doubt about it: {said}"
     poll(lambda: "bank_pg: it lacks or may lack 1 committed" in cluster.txctl("status", "-v")[1], 30, "status knows it")
-    assert "are still committed" in said and "torn" not in said, f"the operator is not reassured: {said}"
+    assert "are still committed" in said and "no transaction is mixed" not in said, said
     assert cluster.txctl("lost", "bank_my")[0] == 0, "the other database lacks nothing"
     code, _, said = cluster.txctl("lost", "bank_pg", "repaired")
     assert code == 1 and "--yes" in said, f"repaired asks first: {said}"
@@ -487,7 +487,7 @@ def test_an_old_log_is_rejected_until_it_is_accepted(cluster):
     assert cluster.txsql(*TRANSFER)[0] == 0, "transfers run again"
     settled(cluster)
     after = balances(cluster)
-    assert before[0] - after[0] == after[1] - before[1] > 0, f"nothing is torn: {before} {after}"
+    assert before[0] - after[0] == after[1] - before[1] > 0, f"no transaction is mixed: {before} {after}"
 
 
 # --- the agent under a service manager --------------------------------------------------------------------------------

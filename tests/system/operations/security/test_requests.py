@@ -29,7 +29,8 @@ RULES = [
     ("session_open outcome_query", CLIENTS, ""),
     ("session_keepalive session_close directory rollback rollback_notice kv_change kv_read kv_renew", CLIENTS,
      "session"),
-    ("commit enlisted_done tear cut_open cut_close exec branch_rollback branch_commit", CLIENTS, "session database"),
+    ("commit enlisted_done mixed_report snapshot_open snapshot_close exec branch_rollback branch_commit", CLIENTS,
+     "session database"),
     ("join", CLIENTS, "database"),
     ("agent_hello", {"agent"}, "name database"),
     ("principal_query", {"agent"}, ""),
@@ -39,9 +40,9 @@ RULES = [
     ("terminate pre_decide decided", {"agent", "replica"}, "database_at_leader"),
     ("admin_reply", {"agent", "replica"}, ""),
     ("paxos_*", {"replica"}, "name"),
-    ("""session_opened session_alive directory_reply outcome decision not_leader kv_reply kv_renewed cut_ready
-        cut_closed join_reply agent_welcome principal_reply prepare phase2_commit phase2_rollback inquiry_pending ended
-        sweep deadlock agent_keys""", {"replica"}, ""),
+    ("""session_opened session_alive directory_reply outcome decision not_leader kv_reply kv_renewed snapshot_ready
+        snapshot_closed join_reply agent_welcome principal_reply prepare phase2_commit phase2_rollback inquiry_pending
+        ended sweep deadlock agent_keys""", {"replica"}, ""),
 ]
 
 SCHEMA = pathlib.Path(TOP, "src/wire/txcoord.proto").read_text(encoding="utf-8")

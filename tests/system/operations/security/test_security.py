@@ -13,7 +13,7 @@ import txcoord
 from cluster import Cluster, Process, poll
 from databases import free_port
 from keys import Keyed, KeyedPeer
-from shop import Gate, send
+from shop import Gateway, send
 
 AGENTS = {"mem_a": "mem_a", "mem_b": "mem_b"}
 EPERM = -30
@@ -412,7 +412,7 @@ def test_an_unknown_key_is_not_retryable(cluster):
     keys = cluster.network
     keys.new("client", "early", "--rm", "mem_a")
     reload_keyring(cluster, agents=())
-    gate = Gate(cluster)
+    gate = Gateway(cluster)
     with open(gate.keyring, "a", encoding="ascii") as keyring:
         keyring.writelines(line for name, line in keys.lines.items() if name != "shop")
     gate.start()

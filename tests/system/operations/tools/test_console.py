@@ -19,7 +19,7 @@ import pytest
 import txcoord
 from cluster import Cluster, Failure, Process, poll
 from databases import free_port
-from shop import Gate, listens
+from shop import Gateway, listens
 from transfer import Transfer
 
 pytestmark = pytest.mark.slow
@@ -125,7 +125,7 @@ def test_a_setting_that_can_lose_branches(cluster, browser):
 
 
 def test_a_browser_logs_in_with_a_monitor_key(cluster):
-    gate = Gate(cluster, name="locked").start()
+    gate = Gateway(cluster, name="locked").start()
     for name, key, text in (("login-refused", gate.key, "Log in"),
                             ("login-cluster", gate.new_key("monitor", "anna"), "bank_pg up agent_pg")):
         login = f"key={urllib.parse.quote(key, safe='')}&page="

@@ -16,7 +16,7 @@ import txcoord.sqlalchemy
 
 from cluster import Cluster, poll
 from keys import Keyed
-from shop import Gate, send
+from shop import Gateway, send
 
 UPDATE = "UPDATE acct SET bal = bal + 1 WHERE id = 1"
 
@@ -41,7 +41,7 @@ def cluster():
 
 @pytest.fixture(scope="module")
 def gate(cluster):
-    return Gate(cluster, "--local-console").start()
+    return Gateway(cluster, "--local-console").start()
 
 
 @pytest.fixture(scope="module")
@@ -227,7 +227,7 @@ def test_the_checks_are_those_of_txctl_doctor(cluster, gate):
                                         ("app", "only the keys of operators and monitors")])
 def test_a_txgate_without_a_monitor_key_says_so(cluster, gate, monkeypatch, key, cause):
     monkeypatch.setitem(cluster.variables, "TXCOORD_KEY", cluster.network.key(key) if key else "")
-    blind = Gate(cluster, "--local-console", name="blind", keys=gate).start()
+    blind = Gateway(cluster, "--local-console", name="blind", keys=gate).start()
     poll(lambda: cause in state(blind).get("key_problem", ""), 60, f"the console says '{cause}'")
     poll(lambda: b"no valid monitor key" in send(blind.port, "GET", "/readyz").body, 60, "/readyz names the key")
     blind.kill()
@@ -236,7 +236,7 @@ def test_a_txgate_without_a_monitor_key_says_so(cluster, gate, monkeypatch, key,
 def test_a_txgate_without_a_key_beside_a_follower_does_not_claim_that_nobody_leads(cluster, gate, monkeypatch):
     monkeypatch.setitem(cluster.variables, "TXCOORD_KEY", "")
     monkeypatch.setattr(cluster, "endpoint", cluster.group.socket(cluster.group.followers()[0]))
-    local = Gate(cluster, "--local-console", name="local", keys=gate).start()
+    local = Gateway(cluster, "--local-console", name="local", keys=gate).start()
     poll(lambda: "the cluster uses keys" in state(local).get("key_problem", ""), 60, "the console names the key")
     local.kill()
 
@@ -246,7 +246,7 @@ def test_a_single_coordinator_counts_again_from_its_log_after_a_crash():
     with Cluster(agents=(), settings={"lease": "60s"}) as single:
         single.start_daemons()
         single.group.leader()
-        gate = Gate(single, "--local-console").start()
+        gate = Gateway(single, "--local-console").start()
         since = next_step(gate)
         with txcoord.Client(single.endpoint) as client:
             for _ in range(3):

@@ -15,7 +15,7 @@ from cluster import await_nothing_in_doubt, poll
 from day import PROGRAMS, Callers, default_cluster, stop_as_planned
 from paths import TOP
 from programs import NICE, install_once, run
-from shop import Gate
+from shop import Gateway
 
 pytestmark = pytest.mark.environment
 
@@ -68,7 +68,7 @@ class Upgrade(contextlib.ExitStack):
         self.old, self.new = old, new
         self.cluster = self.enter_context(default_cluster(build=old, pools=10, standbys=["pg"], replicas=3,
                                                           settings={"whole_database": False}))
-        self.gate = Gate(self.cluster).start()
+        self.gate = Gateway(self.cluster).start()
         self.cluster.variables |= self.gate.environment()
         self.before = total(self.cluster.postgres), total(self.cluster.mariadb)
         self.gtrids = []  # of the three-phase commits

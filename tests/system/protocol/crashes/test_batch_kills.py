@@ -28,7 +28,7 @@ import pytest
 import txcoord
 from cluster import Cluster, poll
 from processes import is_stopped
-from shop import Gate, read, send
+from shop import Gateway, read, send
 from txcoord import Code
 
 MEMBERS, BALANCE = 24, 1000000
@@ -82,7 +82,7 @@ class Bank(Cluster):
         self.mariadb.sql("CREATE TABLE booking (number int, connection bigint DEFAULT CONNECTION_ID());"
                          "CREATE TABLE orders (number int PRIMARY KEY)")
         self.start_daemons()
-        self.gate = Gate(self).start()
+        self.gate = Gateway(self).start()
 
     # --- callers
 

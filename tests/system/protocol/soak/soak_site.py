@@ -16,7 +16,7 @@ from cluster import Cluster, Failure, poll
 from databases import twin
 from keys import Keyed
 from network import SERVICE_ADDRESS, Network
-from shop import Gate, listens
+from shop import Gateway, listens
 
 PATIENCE = 120  # seconds in which the installation must recover from a fault
 REPLICAS, AGENTS = (1, 2, 3), {"a": 11, "b": 12}  # the numbers of their hosts
@@ -213,7 +213,7 @@ class Site(Cluster):
         self.variables |= {"TXCOORD": self.endpoint, "TXCOORD_KEY": self.network.key("operator"),
                            "TXCOORD_KEYRING": self.network.keyring}
         self.start_daemons()
-        self.gate = Gate(self, keys=self.network).start()
+        self.gate = Gateway(self, keys=self.network).start()
 
     def agent_listens(self, kind):
         return super().agent_listens(kind) if kind in AGENTS else ""

@@ -18,7 +18,7 @@ import txcoord
 from day import Callers, default_cluster, stop_as_planned
 from group import Group
 from paths import TOP
-from shop import Gate
+from shop import Gateway
 
 HERE = Path(__file__).parent
 BUSY_ROW = 0
@@ -70,7 +70,7 @@ def spend_a_day(directory, callers, seconds, report_seconds):
     """PostgreSQL's agent has a standby, and MariaDB's has none.  Each daemon is restarted at least once."""
     with default_cluster(pools=callers * OWN_SHARES // 20, standbys=["pg"], replicas=3) as cluster, \
             concurrent.futures.ThreadPoolExecutor(1) as threads:
-        gate = Gate(cluster).start()
+        gate = Gateway(cluster).start()
         cluster.variables |= gate.environment()
         daemons, before = list(cluster.processes), total(cluster.postgres)
         accounts = (BUSY_ROW if number % 10 == 0 else number for number in itertools.count())

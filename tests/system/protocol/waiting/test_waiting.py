@@ -15,7 +15,7 @@ import pytest
 import txcoord
 from cluster import poll
 from day import PROGRAMS, Callers, default_cluster, stop_as_planned
-from shop import Gate, send
+from shop import Gateway, send
 
 MIB = 1 << 20
 FIRST_BRANCHES = 48  # three quarters of the default connections
@@ -42,7 +42,7 @@ def threads():
 
 @pytest.fixture(scope="module")
 def gate(cluster):
-    return Gate(cluster).start()
+    return Gateway(cluster).start()
 
 
 def agent_of(cluster, rm):

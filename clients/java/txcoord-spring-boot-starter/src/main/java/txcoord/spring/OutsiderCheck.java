@@ -21,7 +21,7 @@ import org.springframework.util.ClassUtils;
 
 /**
  * Stops the start if a bean would commit apart from txcoord's transactions. Nothing else would show that mistake: the
- * application would work until a rollback or a crash tears a transaction.
+ * application would work until a rollback or a crash leaves a transaction partly committed.
  */
 final class OutsiderCheck implements SmartInitializingSingleton {
     static final String LACKS_JTA = "is a persistence unit that was built before the starter could give it JTA: return "
