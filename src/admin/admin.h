@@ -3,32 +3,56 @@
 #ifndef ADMIN_ADMIN_H
 #define ADMIN_ADMIN_H
 
-#include <jansson.h>
-
 #include "core/protocol/message.h"
+#include "status/answers.h"
 
-/* Asks the daemons at endpoints (separated by commas) until one answers, and follows a redirection to the
- * leader, all within timeout_ms.  The caller owns the answer.  On failure, returns NULL and sets *error:
- * TXC_ECONFIG for an invalid endpoint; TXC_ECONN if no daemon answered; TXC_EPERM if a keyring lacks our key;
- * TXC_ENOTLEADER or TXC_ENOTREADY if no leader is ready; TXC_EPROTO if the answer is not JSON, or lacks a
- * field; or the daemon's own code if the answer lacks "ok":true.  A request without an answer is sent again
- * only if it has a "request_id", because otherwise the command could run twice. */
-json_t *admin_ask (const char *endpoints, const json_t *request, uint32_t timeout_ms, errinfo_t *error);
+/* Makes a request that has only the name of a command. */
+json_t *admin_request (const char *command);
 
-/* Sends the request to the "endpoint" of every element of list at the same time, to at most AGENTS_MAX.
- * Returns an array of the answers in the same order, which the caller owns.  An element is null if no
- * successful answer came within timeout_ms. */
-json_t *admin_ask_all (const json_t *list, const json_t *request, uint32_t timeout_ms);
+/* Asks the daemons at `endpoints` (separated by commas) until one answers, and follows a redirection to the
+ * leader, all within timeout_ms.  A request without an answer is sent again only if it has a "request_id",
+ * because otherwise the command could run twice.  The function takes ownership of the request.
+ *
+ * Returns the answer as the struct of the table `fields`.  The struct belongs to the region.  On failure,
+ * returns NULL, and sets *error to the code of the daemon's refusal, or to one of these:
+ *
+ *   TXC_ECONFIG                     an endpoint is not valid
+ *   TXC_ECONN                       no daemon has answered
+ *   TXC_EPERM                       a keyring lacks our key
+ *   TXC_ENOTLEADER, TXC_ENOTREADY   no leader is ready
+ *   TXC_EPROTO                      the answer is not JSON, or lacks a field of the table
+ */
+void *admin_ask (const char *endpoints, json_t *request, fields_t fields, uint32_t timeout_ms,
+                 region_t *region, errinfo_t *error);
 
-/* The same, but a refusal is returned, too: it has no "ok":true.  If a key problem prevents the request, the
- * answer is a refusal with the reason. */
-json_t *admin_hear_all (const json_t *list, const json_t *request, uint32_t timeout_ms);
+/* Does the same, but returns a successful answer as it came.  This is for a caller that passes the answer on,
+ * or that does not know its table in advance. */
+json_t *admin_ask_json (const char *endpoints, json_t *request, uint32_t timeout_ms, region_t *region,
+                        errinfo_t *error);
 
-/* These functions read a member of an answer.  Each returns the default in its comment if the member is
- * missing or has another type. */
-const char *admin_text (const json_t *object, const char *key);   /* "" */
-long long admin_int (const json_t *object, const char *key);      /* 0 */
-bool admin_bool (const json_t *object, const char *key);          /* false */
-const json_t *admin_list (const json_t *object, const char *key); /* NULL, an array of no elements */
+/* Converts such an answer as admin_ask does. */
+void *admin_read (const json_t *answer, fields_t fields, region_t *region, errinfo_t *error);
+
+typedef enum admin_reply_kind {
+    REPLY_NONE,      /* the daemon has not answered in time */
+    REPLY_REFUSAL,   /* the daemon has refused, or a key has prevented the request */
+    REPLY_MALFORMED, /* a field of the answer is absent or wrong */
+    REPLY_VALID
+} admin_reply_kind_t;
+
+typedef struct admin_reply {
+    admin_reply_kind_t kind;
+    void *answer;            /* the struct of a valid reply; otherwise NULL */
+    const char *refusal;     /* the reason of a refusal; otherwise NULL */
+    const char *wrong_field; /* the path of the wrong field of a malformed reply; otherwise NULL */
+} admin_reply_t;
+
+/* Sends the request to all these endpoints at the same time, to at most AGENTS_MAX, and waits for at most
+ * timeout_ms.  Takes ownership of the request.  Returns one reply for each endpoint, in the region. */
+admin_reply_t *admin_ask_all (field_texts_t endpoints, json_t *request, fields_t fields, uint32_t timeout_ms,
+                              region_t *region);
+
+/* Sets *error for an answer that lacks this field, and returns TXC_EPROTO. */
+int admin_refuse_field (const char *wrong_field, errinfo_t *error);
 
 #endif

@@ -4,23 +4,46 @@
 
 #include "admin/cluster.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
 #include "os/system.h"
-#include "admin/admin.h"
-#include "status/status.h"
 
 enum { OTHERS_LEAST_MS = 1000 };
 
-json_t *cluster_ask (const cluster_t *self, const char *command, const char *gtrid, errinfo_t *error)
+FIELDS_DEFINE (cluster_branch, CLUSTER_BRANCH)
+FIELDS_DEFINE (cluster_stray, CLUSTER_STRAY)
+FIELDS_DEFINE (cluster_unserved, CLUSTER_UNSERVED)
+FIELDS_DEFINE (cluster_branches, CLUSTER_BRANCHES)
+
+void *cluster_ask (const cluster_t *self, const char *command, const char *gtrid, fields_t fields,
+                   errinfo_t *error)
 {
     json_t *request = json_pack ("{s:s, s:s*}", "command", command, "gtrid", gtrid);
-    json_t *answer = admin_ask (self->endpoints, request, self->timeout_ms, error);
-    json_decref (request);
-    return answer;
+    return admin_ask (self->endpoints, request, fields, self->timeout_ms, self->region, error);
+}
+
+const status_directory_t *cluster_ask_directory (const cluster_t *self, errinfo_t *error)
+{
+    return cluster_ask (self, "agents", NULL, status_directory_fields(), error);
+}
+
+const admin_reply_t *cluster_ask_agents (const cluster_t *self, const status_directory_t *directory,
+                                         json_t *request, fields_t fields, errinfo_t *error)
+{
+    field_texts_t endpoints = {0};
+    for (size_t i = 0; i < directory->agents.n; i++)
+        field_texts_add (&endpoints, directory->agents.items[i].endpoint, self->region);
+
+    const admin_reply_t *replies =
+        admin_ask_all (endpoints, request, fields, cluster_others_ms (self), self->region);
+    for (size_t i = 0; i < endpoints.n; i++)
+        if (replies[i].kind == REPLY_MALFORMED) {
+            admin_refuse_field (replies[i].wrong_field, error);
+            return NULL;
+        }
+    return replies;
 }
 
 uint32_t cluster_others_ms (const cluster_t *self)
@@ -53,280 +76,234 @@ const char *cluster_key_hint (const char *endpoint)
 
 /* --- resource managers -------------------------------------------------------- */
 
-const json_t *cluster_find_rm (const json_t *answer, const char *rm)
+const status_rm_t *cluster_find_rm (const status_directory_t *directory, const char *rm)
 {
-    size_t index;
-    json_t *one;
-    json_array_foreach (admin_list (answer, "rms"), index, one)
-    {
-        if (strcmp (admin_text (one, "rm"), rm) == 0)
-            return one;
-    }
+    for (size_t i = 0; i < directory->rms.n; i++)
+        if (strcmp (directory->rms.items[i].rm, rm) == 0)
+            return &directory->rms.items[i];
     return NULL;
 }
 
-/* True if "rms" names this agent as the one that serves a resource manager. */
-static bool s_agent_serves (const json_t *answer, const char *agent)
+/* True if the leader has chosen this agent to serve a resource manager. */
+static bool s_agent_serves (const status_directory_t *directory, const char *agent)
 {
-    size_t index;
-    json_t *rm;
-    json_array_foreach (admin_list (answer, "rms"), index, rm)
-    {
-        if (strcmp (admin_text (rm, "agent"), agent) == 0)
+    for (size_t i = 0; i < directory->rms.n; i++)
+        if (strcmp (directory->rms.items[i].agent, agent) == 0)
             return true;
-    }
     return false;
-}
-
-const char *cluster_restored_point (const json_t *rm)
-{
-    return admin_text (json_object_get (rm, "restore"), "point");
-}
-
-bool cluster_has_rm_state (const json_t *rm, rm_state_t rm_state)
-{
-    return strcmp (admin_text (rm, "rm_state"), rm_state_names[rm_state]) == 0;
-}
-
-/* --- choosing ----------------------------------------------------------------- */
-
-static bool s_is_active (const json_t *branch)
-{
-    return strcmp (admin_text (branch, "phase"), "active") == 0;
-}
-
-typedef struct s_wanted {
-    cluster_which_t which;
-    const char *gtrid; /* NULL: of any transaction */
-    uint32_t older_ms; /* in doubt */
-} s_wanted_t;
-
-static bool s_is_of_transaction (const json_t *branch, const s_wanted_t *wanted)
-{
-    return !wanted->gtrid || strcmp (admin_text (branch, "gtrid"), wanted->gtrid) == 0;
-}
-
-/* known: the leader's answer to "agents". */
-static bool s_is_wanted (const json_t *branch, const s_wanted_t *wanted, const json_t *known)
-{
-    if (!s_is_of_transaction (branch, wanted))
-        return false;
-    if (wanted->which != CLUSTER_IN_DOUBT)
-        return wanted->which == CLUSTER_EVERY || s_is_active (branch);
-    if (admin_bool (branch, "quarantined"))
-        return true;
-    if (s_is_active (branch))
-        return false;
-    /* While the database objects to the log, a prepared branch waits for an operator, however young it is. */
-    const json_t *rm = cluster_find_rm (known, admin_text (branch, "rm"));
-    return *admin_text (rm, "objection") || admin_int (branch, "waits_ms") >= wanted->older_ms;
-}
-
-static void s_set_command (json_t *branch, const char *verdict)
-{
-    json_object_set_new (branch, "command",
-                         json_sprintf ("txctl resolve %s%s", admin_text (branch, "gtrid"), verdict));
-}
-
-/* A branch that is being prepared or ended gets no command, because it waits only for its database. */
-static void s_add_command (json_t *branch)
-{
-    const char *phase = admin_text (branch, "phase");
-    if (strcmp (phase, "in-doubt") == 0 || strcmp (phase, "read-only") == 0)
-        s_set_command (branch, "");
-    else if (s_is_active (branch))
-        s_set_command (branch, " rollback");
-}
-
-static void s_set_agent (json_t *object, const json_t *agent)
-{
-    json_object_set (object, "agent", json_object_get (agent, "agent"));
-    json_object_set (object, "endpoint", json_object_get (agent, "endpoint"));
 }
 
 /* --- collecting the agents' answers -------------------------------------------- */
 
-typedef struct s_found {
-    const s_wanted_t *wanted;
-    const json_t *known; /* the leader's answer to "agents" */
-    json_t *branches, *foreign, *rejected, *unserved, *silent;
-} s_found_t;
+typedef struct search {
+    cluster_which_t which;
+    const char *gtrid; /* NULL: the branches of all transactions are wanted */
+    uint32_t older_ms;
 
-static void s_add_branches (s_found_t *self, const json_t *agent, const json_t *answer)
+    region_t *region;
+    const status_directory_t *directory;
+    cluster_branches_t *found;
+} search_t;
+
+static bool s_is_wanted_transaction (const search_t *self, const char *gtrid)
 {
-    size_t index;
-    json_t *branch;
-    json_array_foreach (admin_list (answer, "branches"), index, branch)
-    {
-        if (!s_is_wanted (branch, self->wanted, self->known))
-            continue;
-        s_set_agent (branch, agent);
-        s_add_command (branch);
-        json_array_append (self->branches, branch);
-    }
+    return !self->gtrid || strcmp (gtrid, self->gtrid) == 0;
 }
 
-/* MariaDB lists the prepared branches of the whole server, so several agents can report the same one. */
-static void s_add_foreign (s_found_t *self, const json_t *agent, const json_t *branches, json_t *seen)
+static bool s_is_in_doubt (const search_t *self, const answer_branch_t *branch)
 {
-    size_t index;
-    json_t *branch;
-    json_array_foreach (branches, index, branch)
-    {
-        char key[GTRID_MAX + RM_NAME_MAX + 32];
-        snprintf (key, sizeof key, "%s %s %s", admin_text (branch, "gtrid"), admin_text (branch, "rm"),
-                  admin_text (branch, "token"));
-        if (!s_is_of_transaction (branch, self->wanted) || json_object_get (seen, key))
-            continue;
-        json_object_set_new (seen, key, json_true());
-        s_set_agent (branch, agent);
-        s_set_command (branch, "");
-        json_array_append (self->foreign, branch);
-    }
+    if (branch->quarantined)
+        return true;
+    if (branch->phase == BRANCH_ACTIVE)
+        return false;
+
+    /* While the database objects to the log, a prepared branch waits for an operator, however young it is. */
+    const status_rm_t *rm = cluster_find_rm (self->directory, branch->rm);
+    if (rm && *rm->objection)
+        return true;
+    return branch->waits_ms >= self->older_ms;
 }
 
-/* A server can have several databases of this cluster.  Their branches are only left behind if nobody serves
- * their name. */
-static void s_add_other_names (s_found_t *self, const json_t *agent, const json_t *answer, json_t *seen)
+static bool s_is_wanted (const search_t *self, const answer_branch_t *branch)
 {
-    json_t *unserved = json_array(), *branch;
-    size_t index;
-    json_array_foreach (admin_list (answer, "other_names"), index, branch)
-    {
-        if (!cluster_find_rm (self->known, admin_text (branch, "rm")))
-            json_array_append (unserved, branch);
-    }
-    s_add_foreign (self, agent, unserved, seen);
-    json_decref (unserved);
+    if (!s_is_wanted_transaction (self, branch->gtrid))
+        return false;
+    if (self->which == CLUSTER_IN_DOUBT)
+        return s_is_in_doubt (self, branch);
+    return self->which == CLUSTER_EVERY || branch->phase == BRANCH_ACTIVE;
 }
 
-/* A database that its agent does not reach may have more branches in doubt than the agent knows.  A standby
- * agent is left out, because the agent that the leader has chosen answers for the database. */
-static void s_add_unserved (s_found_t *self, const json_t *agent, const json_t *answer)
+/* A branch that is being prepared or ended gets no command, because it waits only for its database. */
+static const char *s_command (const answer_branch_t *branch, region_t *region)
 {
-    size_t index;
-    json_t *rm;
-    json_array_foreach (admin_list (answer, "unserved"), index, rm)
-    {
-        const char *chosen = admin_text (cluster_find_rm (self->known, admin_text (rm, "rm")), "agent");
-        if (*chosen && strcmp (chosen, admin_text (agent, "agent")) != 0)
-            continue;
-        s_set_agent (rm, agent);
-        json_array_append (self->unserved, rm);
-    }
+    if (branch->phase == BRANCH_IN_DOUBT || branch->phase == BRANCH_READ_ONLY)
+        return region_printf (region, "txctl resolve %s", branch->gtrid);
+    if (branch->phase == BRANCH_ACTIVE)
+        return region_printf (region, "txctl resolve %s rollback", branch->gtrid);
+    return NULL;
 }
 
-static void s_add_answers (s_found_t *self, const json_t *agents, const json_t *answers)
+static void s_add_branch (search_t *self, const status_known_agent_t *agent, const answer_branch_t *branch)
 {
-    json_t *seen = json_object(), *answer;
-    size_t index;
-    json_array_foreach (answers, index, answer)
-    {
-        json_t *agent = json_array_get (agents, index);
-        if (json_is_null (answer) && s_agent_serves (self->known, admin_text (agent, "agent")))
-            json_array_append (self->silent, agent);
-        s_add_branches (self, agent, answer);
-        s_add_unserved (self, agent, answer);
-        if (self->wanted->which == CLUSTER_OPEN)
-            continue;
-        s_add_foreign (self, agent, admin_list (answer, "foreign"), seen);
-        s_add_other_names (self, agent, answer, seen);
-    }
-    json_decref (seen);
+    if (!s_is_wanted (self, branch))
+        return;
+
+    cluster_branch_t entry = {.branch = *branch,
+                              .agent = agent->agent,
+                              .endpoint = agent->endpoint,
+                              .command = s_command (branch, self->region)};
+    cluster_branch_list_add (&self->found->branches, entry, self->region);
 }
 
-/* --- the leader's judgement of its log ------------------------------------------ */
-
-static bool s_is_listed (const json_t *list, const char *key, const json_t *rm)
+static bool s_has_stray (const search_t *self, const answer_stray_t *stray)
 {
-    size_t index;
-    json_t *element;
-    json_array_foreach (list, index, element)
-    {
-        if (json_equal (json_object_get (element, key), json_object_get (rm, key)))
+    for (size_t i = 0; i < self->found->foreign.n; i++) {
+        const answer_stray_t *other = &self->found->foreign.items[i].stray;
+        if (other->token == stray->token && strcmp (other->gtrid, stray->gtrid) == 0 &&
+            strcmp (other->rm, stray->rm) == 0)
             return true;
     }
     return false;
 }
 
-/* A database that is still being checked can yet reject the log.  One that its agent no longer offers or
- * reaches was not searched at all.  Both are listed, unless they are listed already for another reason. */
-static void s_add_rm_states (s_found_t *self)
+/* MariaDB lists the prepared branches of the whole server, so several agents can report the same one. */
+static void s_add_stray (search_t *self, const status_known_agent_t *agent, const answer_stray_t *stray)
 {
-    size_t index;
-    json_t *rm;
-    json_array_foreach (admin_list (self->known, "rms"), index, rm)
-    {
-        if (*admin_text (rm, "objection"))
-            json_array_append (self->rejected, rm);
-        bool is_unsearched = !*admin_text (rm, "endpoint") || admin_bool (rm, "needs_consent");
-        if (!is_unsearched && !cluster_has_rm_state (rm, RM_STATE_CHECKING))
-            continue;
-        if (s_is_listed (self->unserved, "rm", rm) || s_is_listed (self->silent, "agent", rm))
-            continue;
-        json_t *entry =
-            json_pack ("{s:s, s:s, s:b}", "rm", admin_text (rm, "rm"), "error",
-                       is_unsearched ? "no agent serves it under this name: see txctl status"
-                                     : "its markers are not compared with the coordinator's log yet",
-                       "looking", !is_unsearched);
-        s_set_agent (entry, rm);
-        json_array_append_new (self->unserved, entry);
+    if (self->which == CLUSTER_OPEN || !s_is_wanted_transaction (self, stray->gtrid) ||
+        s_has_stray (self, stray))
+        return;
+
+    cluster_stray_t entry = {.stray = *stray,
+                             .agent = agent->agent,
+                             .endpoint = agent->endpoint,
+                             .command = region_printf (self->region, "txctl resolve %s", stray->gtrid)};
+    cluster_stray_list_add (&self->found->foreign, entry, self->region);
+}
+
+/* A database that its agent does not reach may have more branches in doubt than the agent knows.  A standby
+ * agent is left out, because the agent that the leader has chosen answers for the database. */
+static void s_add_unserved (search_t *self, const status_known_agent_t *agent,
+                            const answer_unserved_t *database)
+{
+    const status_rm_t *rm = cluster_find_rm (self->directory, database->rm);
+    bool is_standby = rm && *rm->agent && strcmp (rm->agent, agent->agent) != 0;
+    if (is_standby)
+        return;
+
+    cluster_unserved_t entry = {.database = *database, .agent = agent->agent, .endpoint = agent->endpoint};
+    cluster_unserved_list_add (&self->found->unserved, entry, self->region);
+}
+
+/* answer is NULL if the agent has not answered. */
+static void s_add_answer (search_t *self, const status_known_agent_t *agent, const answer_branches_t *answer)
+{
+    if (!answer) {
+        if (s_agent_serves (self->directory, agent->agent))
+            status_known_agent_list_add (&self->found->silent, *agent, self->region);
+        return;
     }
+
+    for (size_t i = 0; i < answer->branches.n; i++)
+        s_add_branch (self, agent, &answer->branches.items[i]);
+    for (size_t i = 0; i < answer->unserved.n; i++)
+        s_add_unserved (self, agent, &answer->unserved.items[i]);
+    for (size_t i = 0; i < answer->foreign.n; i++)
+        s_add_stray (self, agent, &answer->foreign.items[i]);
+
+    /* A server can have several databases of this cluster.  Their branches are left behind only if no agent
+     * serves their name. */
+    for (size_t i = 0; i < answer->other_names.n; i++)
+        if (!cluster_find_rm (self->directory, answer->other_names.items[i].rm))
+            s_add_stray (self, agent, &answer->other_names.items[i]);
+}
+
+/* --- the leader's judgement of its log ------------------------------------------ */
+
+/* True if the report says already that the branches of this resource manager are not known. */
+static bool s_is_reported (const cluster_branches_t *found, const status_rm_t *rm)
+{
+    for (size_t i = 0; i < found->unserved.n; i++)
+        if (strcmp (found->unserved.items[i].database.rm, rm->rm) == 0)
+            return true;
+
+    for (size_t i = 0; i < found->silent.n; i++)
+        if (strcmp (found->silent.items[i].agent, rm->agent) == 0)
+            return true;
+    return false;
+}
+
+/* A database that is still being checked can yet reject the log.  A database that its agent no longer offers
+ * or reaches was not searched at all.  Both count as unserved. */
+static void s_add_rm_state (search_t *self, const status_rm_t *rm)
+{
+    if (*rm->objection)
+        status_rm_list_add (&self->found->rejected, *rm, self->region);
+
+    answer_unserved_t database = {.rm = rm->rm};
+    if (!*rm->endpoint || rm->needs_consent)
+        database.error = "no agent serves it under this name: see txctl status";
+    else if (rm->rm_state == RM_STATE_CHECKING) {
+        database.error = "its markers are not compared with the coordinator's log yet";
+        database.looking = true;
+    }
+    if (!database.error || s_is_reported (self->found, rm))
+        return;
+
+    cluster_unserved_t entry = {.database = database, .agent = rm->agent, .endpoint = rm->endpoint};
+    cluster_unserved_list_add (&self->found->unserved, entry, self->region);
 }
 
 /* --- asking --------------------------------------------------------------------- */
 
 /* Asks the leader and then the agents, once.  The agents search their databases, unless they have done so
  * after the time since_ms.  With 0, they answer with what they know. */
-static int s_collect (const cluster_t *self, const s_wanted_t *wanted, uint64_t since_ms, json_t *answer,
-                      errinfo_t *error)
+static cluster_branches_t *s_collect (const cluster_t *cluster, search_t *search, uint64_t since_ms,
+                                      errinfo_t *error)
 {
-    json_t *known = cluster_ask (self, "agents", NULL, error);
-    if (!known)
-        return error->code;
-    json_t *request = json_pack ("{s:s}", "command", "branches");
+    const status_directory_t *directory = cluster_ask_directory (cluster, error);
+    if (!directory)
+        return NULL;
+
+    json_t *request = admin_request ("branches");
     if (since_ms != 0)
         json_object_set_new (request, "within_ms", json_integer ((json_int_t) (clock_ms() - since_ms)));
-    const json_t *agents = admin_list (known, "agents");
-    json_t *answers = admin_ask_all (agents, request, cluster_others_ms (self));
-    s_found_t found = {wanted, known, json_array(), json_array(), json_array(), json_array(), json_array()};
-    s_add_answers (&found, agents, answers);
-    s_add_rm_states (&found);
-    json_object_set_new (answer, "branches", found.branches);
-    json_object_set_new (answer, "foreign", found.foreign);
-    json_object_set_new (answer, "rejected", found.rejected);
-    json_object_set_new (answer, "unserved", found.unserved);
-    json_object_set_new (answer, "silent", found.silent);
-    json_object_set (answer, "damage", json_object_get (known, "damage"));
-    json_decref (answers);
-    json_decref (request);
-    json_decref (known);
-    return TXC_OK;
+    const admin_reply_t *replies =
+        cluster_ask_agents (cluster, directory, request, answer_branches_fields(), error);
+    if (!replies)
+        return NULL;
+
+    search->directory = directory;
+    search->found = region_alloc (cluster->region, 1, sizeof *search->found);
+    search->found->damage = directory->damage;
+    for (size_t i = 0; i < directory->agents.n; i++)
+        s_add_answer (search, &directory->agents.items[i], replies[i].answer);
+    for (size_t i = 0; i < directory->rms.n; i++)
+        s_add_rm_state (search, &directory->rms.items[i]);
+    return search->found;
 }
 
-/* True if a database is still being searched or checked, so that the answer may be out of date. */
-static bool s_is_any_looking (const json_t *answer)
+/* True if a database is still being searched or checked, so that the report may be out of date. */
+static bool s_is_any_looking (const cluster_branches_t *found)
 {
-    size_t index;
-    json_t *rm;
-    json_array_foreach (admin_list (answer, "unserved"), index, rm)
-    {
-        if (admin_bool (rm, "looking"))
+    for (size_t i = 0; i < found->unserved.n; i++)
+        if (found->unserved.items[i].database.looking)
             return true;
-    }
     return false;
 }
 
-int cluster_add_branches (const cluster_t *self, cluster_which_t which, const char *gtrid, uint32_t older_ms,
-                          json_t *answer, errinfo_t *error)
+cluster_branches_t *cluster_list_branches (const cluster_t *self, cluster_which_t which, const char *gtrid,
+                                           uint32_t older_ms, errinfo_t *error)
 {
-    const s_wanted_t wanted = {which, gtrid, older_ms};
+    search_t search = {.which = which, .gtrid = gtrid, .older_ms = older_ms, .region = self->region};
     if (self->look_ms == 0 || which == CLUSTER_OPEN)
-        return s_collect (self, &wanted, 0, answer, error);
+        return s_collect (self, &search, 0, error);
+
     uint64_t since_ms = clock_ms();
-    int rc;
-    do
-        rc = s_collect (self, &wanted, since_ms, answer, error);
-    while (rc == TXC_OK && s_is_any_looking (answer) && cluster_wait (self, since_ms));
-    return rc;
+    size_t mark = region_mark (self->region);
+    for (;;) {
+        cluster_branches_t *found = s_collect (self, &search, since_ms, error);
+        if (!found || !s_is_any_looking (found) || !cluster_wait (self, since_ms))
+            return found;
+        region_release (self->region, mark);
+    }
 }

@@ -9,153 +9,167 @@
 
 #include "admin/cluster.h"
 
-#include <stdio.h>
 #include <string.h>
 
-#include "admin/admin.h"
+const char *const cluster_branch_state_names[] = {[FOUND_OPEN] = "open",
+                                                  [FOUND_PREPARING] = "preparing",
+                                                  [FOUND_READ_ONLY] = "read-only",
+                                                  [FOUND_PREPARED] = "prepared",
+                                                  [FOUND_ENDING] = "ending",
+                                                  [FOUND_COMMITTED] = "committed",
+                                                  NULL};
 
-/* Databases about which the report is incomplete.  "": there is none. */
-typedef struct gaps {
+FIELDS_DEFINE (cluster_found, CLUSTER_FOUND)
+FIELDS_DEFINE (cluster_ending, CLUSTER_ENDING)
+
+typedef struct inquiry {
+    const cluster_t *cluster;
+    const char *gtrid;
+    cluster_ending_t *report;
+
+    /* The report is incomplete about these databases.  NULL: there is no such database. */
     const char *unlisted; /* This database may have a prepared branch. */
     const char *unread;   /* This database may have a committed branch. */
-} gaps_t;
+} inquiry_t;
 
 /* --- looking ------------------------------------------------------------------------------------- */
 
-static json_t *s_find (const json_t *branches, const char *rm, const char *token)
+/* A branch that was found before keeps its entry, and gets the newer state. */
+static void s_add (inquiry_t *self, cluster_found_t branch)
 {
-    size_t index;
-    json_t *branch;
-    json_array_foreach (branches, index, branch)
-    {
-        if (strcmp (admin_text (branch, "rm"), rm) == 0 && strcmp (admin_text (branch, "token"), token) == 0)
-            return branch;
+    cluster_found_list_t *branches = &self->report->branches;
+    for (size_t i = 0; i < branches->n; i++) {
+        cluster_found_t *known = &branches->items[i];
+        if (known->token == branch.token && strcmp (known->rm, branch.rm) == 0) {
+            known->state = branch.state;
+            known->is_stray |= branch.is_stray;
+            return;
+        }
     }
-    return NULL;
+    cluster_found_list_add (branches, branch, self->cluster->region);
 }
 
-static void s_add (json_t *branches, const json_t *at, const char *token, const char *state)
+static void s_add_unfinished (inquiry_t *self, const cluster_branches_t *found)
 {
-    json_t *branch = s_find (branches, admin_text (at, "rm"), token);
-    if (branch)
-        json_object_set_new (branch, "state", json_string (state));
-    else
-        json_array_append_new (branches,
-                               json_pack ("{s:s, s:s, s:s, s:s}", "rm", admin_text (at, "rm"), "token", token,
-                                          "state", state, "endpoint", admin_text (at, "endpoint")));
+    static const cluster_branch_state_t states[] = {[BRANCH_ACTIVE] = FOUND_OPEN,
+                                                    [BRANCH_PREPARING] = FOUND_PREPARING,
+                                                    [BRANCH_READ_ONLY] = FOUND_READ_ONLY,
+                                                    [BRANCH_IN_DOUBT] = FOUND_PREPARED,
+                                                    [BRANCH_ENDING] = FOUND_ENDING};
+
+    for (size_t i = 0; i < found->branches.n; i++) {
+        const cluster_branch_t *entry = &found->branches.items[i];
+        s_add (self, (cluster_found_t){.rm = entry->branch.rm,
+                                       .token = entry->branch.token,
+                                       .state = states[entry->branch.phase],
+                                       .endpoint = entry->endpoint});
+    }
+
+    for (size_t i = 0; i < found->foreign.n; i++) {
+        const cluster_stray_t *entry = &found->foreign.items[i];
+        s_add (self, (cluster_found_t){.rm = entry->stray.rm,
+                                       .token = entry->stray.token,
+                                       .state = FOUND_PREPARED,
+                                       .endpoint = entry->endpoint,
+                                       .is_stray = true});
+    }
+
+    if (found->unserved.n > 0)
+        self->unlisted = self->unread = found->unserved.items[0].database.rm;
+    else if (found->silent.n > 0)
+        self->unlisted = self->unread = found->silent.items[0].agent;
 }
 
-static const char *s_state_of (const json_t *branch)
+/* Reads the transaction's markers in one database.  Fails only if the agent's answer lacks a field. */
+static int s_add_committed (inquiry_t *self, const status_rm_t *rm, errinfo_t *error)
 {
-    const char *phase = admin_text (branch, "phase");
-    if (strcmp (phase, "active") == 0)
-        return "open";
-    if (strcmp (phase, "in-doubt") == 0)
-        return "prepared";
-    return phase;
-}
+    const cluster_t *cluster = self->cluster;
+    const json_t *json = NULL;
+    if (*rm->endpoint && rm->silent_ms == 0) {
+        json_t *request =
+            json_pack ("{s:s, s:s, s:s}", "command", "committed", "gtrid", self->gtrid, "rm", rm->rm);
+        json = admin_ask_json (rm->endpoint, request, cluster->timeout_ms, cluster->region, error);
+    }
+    if (!json) {
+        self->unlisted = self->unread = rm->rm;
+        return TXC_OK;
+    }
 
-static void s_add_unfinished (json_t *branches, const json_t *found)
-{
-    size_t index;
-    json_t *branch;
-    json_array_foreach (admin_list (found, "branches"), index, branch)
-    {
-        s_add (branches, branch, admin_text (branch, "token"), s_state_of (branch));
-    }
-    json_array_foreach (admin_list (found, "foreign"), index, branch)
-    {
-        s_add (branches, branch, admin_text (branch, "token"), "prepared");
-        json_object_set_new (s_find (branches, admin_text (branch, "rm"), admin_text (branch, "token")),
-                             "is_stray", json_true());
-    }
-}
-
-static void s_add_committed (const cluster_t *self, json_t *branches, const json_t *rm, const char *gtrid,
-                             gaps_t *gaps)
-{
-    if (!*admin_text (rm, "endpoint") || admin_int (rm, "silent_ms") > 0) {
-        gaps->unlisted = gaps->unread = admin_text (rm, "rm");
-        return;
-    }
-    errinfo_t error;
-    json_t *request =
-        json_pack ("{s:s, s:s, s:s}", "command", "committed", "gtrid", gtrid, "rm", admin_text (rm, "rm"));
-    json_t *answer = admin_ask (admin_text (rm, "endpoint"), request, self->timeout_ms, &error), *token;
-    size_t index;
-    json_array_foreach (admin_list (answer, "tokens"), index, token)
-    {
-        if (json_is_string (token))
-            s_add (branches, rm, json_string_value (token), "committed");
-    }
+    const answer_committed_t *answer = admin_read (json, answer_committed_fields(), cluster->region, error);
     if (!answer)
-        gaps->unlisted = admin_text (rm, "rm");
-    if (!admin_bool (answer, "complete"))
-        gaps->unread = admin_text (rm, "rm");
-    json_decref (answer);
-    json_decref (request);
+        return error->code;
+
+    for (size_t i = 0; i < answer->tokens.n; i++)
+        s_add (self, (cluster_found_t){.rm = rm->rm,
+                                       .token = answer->tokens.items[i],
+                                       .state = FOUND_COMMITTED,
+                                       .endpoint = rm->endpoint});
+    if (!answer->complete)
+        self->unread = rm->rm;
+    return TXC_OK;
 }
 
 /* --- judging ------------------------------------------------------------------------------------- */
 
-/* Returns the first branch in this state, or NULL. */
-static const json_t *s_branch_in_state (const json_t *report, const char *state)
+/* Returns the resource manager of the first branch in this state, or NULL. */
+static const char *s_rm_in_state (const inquiry_t *self, cluster_branch_state_t state)
 {
-    size_t index;
-    json_t *branch;
-    json_array_foreach (admin_list (report, "branches"), index, branch)
-    {
-        if (strcmp (admin_text (branch, "state"), state) == 0)
-            return branch;
-    }
+    cluster_found_list_t branches = self->report->branches;
+    for (size_t i = 0; i < branches.n; i++)
+        if (branches.items[i].state == state)
+            return branches.items[i].rm;
     return NULL;
 }
 
-/* A transaction has one branch in each database.  Another one is left over from an agent that was lost. */
-static const char *s_rm_with_two_branches (const json_t *branches)
+/* A transaction has one branch in each database.  A second one is left over from an agent that was lost. */
+static const char *s_rm_with_two_branches (const inquiry_t *self)
 {
-    for (size_t i = 0; i < json_array_size (branches); i++)
+    cluster_found_list_t branches = self->report->branches;
+    for (size_t i = 0; i < branches.n; i++)
         for (size_t k = 0; k < i; k++)
-            if (json_equal (json_object_get (json_array_get (branches, i), "rm"),
-                            json_object_get (json_array_get (branches, k), "rm")))
-                return admin_text (json_array_get (branches, i), "rm");
+            if (strcmp (branches.items[i].rm, branches.items[k].rm) == 0)
+                return branches.items[i].rm;
     return NULL;
 }
 
-static void s_conclude (json_t *report, const char *ending, json_t *why)
+__attribute__ ((format (printf, 3, 4))) static void s_conclude (inquiry_t *self, gtx_decision_t ending,
+                                                                const char *why, ...)
 {
-    json_object_set_new (report, "ending", json_string (ending));
-    json_object_set_new (report, "why", why);
+    va_list args;
+    va_start (args, why);
+    self->report->ending = ending;
+    self->report->why = region_vprintf (self->cluster->region, why, args);
+    va_end (args);
 }
 
-/* The commit must list every branch, because one that it does not list is rolled back. */
-static void s_judge_committed (json_t *report, const char *committed, const char *unlisted)
+/* A commit by hand must list every branch, because a branch that it does not list is rolled back. */
+static void s_judge_committed (inquiry_t *self, const char *committed)
 {
-    const json_t *open = s_branch_in_state (report, "open");
-    if (!open)
-        open = s_branch_in_state (report, "preparing");
-    const char *twice = s_rm_with_two_branches (admin_list (report, "branches"));
-    if (open)
-        s_conclude (report, "",
-                    json_sprintf ("%s has committed, but the branch in %s is not even prepared", committed,
-                                  admin_text (open, "rm")));
-    else if (*unlisted)
-        s_conclude (report, "",
-                    json_sprintf ("%s has committed, but %s cannot be asked, and may have a prepared branch. "
-                                  "Start it and its agent, and repeat this command",
-                                  committed, unlisted));
+    const char *unprepared = s_rm_in_state (self, FOUND_OPEN);
+    if (!unprepared)
+        unprepared = s_rm_in_state (self, FOUND_PREPARING);
+    const char *twice = s_rm_with_two_branches (self);
+
+    if (unprepared)
+        s_conclude (self, DECIDED_NOTHING, "%s has committed, but the branch in %s is not even prepared",
+                    committed, unprepared);
+    else if (self->unlisted)
+        s_conclude (self, DECIDED_NOTHING,
+                    "%s has committed, but %s cannot be asked, and may have a prepared branch. "
+                    "Start it and its agent, and repeat this command",
+                    committed, self->unlisted);
     else if (twice)
-        s_conclude (report, "",
-                    json_sprintf (
-                        "%s has committed, but %s has two branches, and only one belongs to the transaction",
-                        committed, twice));
+        s_conclude (self, DECIDED_NOTHING,
+                    "%s has committed, but %s has two branches, and only one belongs to the transaction",
+                    committed, twice);
     else
-        s_conclude (report, "commit", json_sprintf ("%s has committed", committed));
+        s_conclude (self, DECIDED_COMMIT, "%s has committed", committed);
 }
 
-static const char *s_doubt (long long meaning)
+/* Returns why a transaction without a record may have committed.  The code is from replica_unrecorded. */
+static const char *s_why_uncertain (int code)
 {
-    switch (meaning) {
+    switch (code) {
     case TXC_PENDING:
         return "its participants decide, and may have decided to commit";
     case TXC_ELOGLOSS:
@@ -168,75 +182,72 @@ static const char *s_doubt (long long meaning)
     }
 }
 
-/* No database shows a commit, and the log has no outcome.  meaning: the code of replica_unrecorded.
- * unseen: a database that could not be asked, or "".
- */
-static void s_judge_unrecorded (json_t *report, long long meaning, const char *unseen)
+/* No database shows a commit, and the log has no outcome. */
+static void s_judge_unrecorded (inquiry_t *self)
 {
-    const json_t *open = s_branch_in_state (report, "open");
+    int code = self->report->leader.unrecorded;
+    const char *open = s_rm_in_state (self, FOUND_OPEN);
+
     if (open)
-        s_conclude (report, "rollback",
-                    json_sprintf ("the branch in %s is not prepared", admin_text (open, "rm")));
-    else if (meaning == TXC_ENOTREADY && *unseen)
-        s_conclude (report, "", json_sprintf ("%s cannot be asked, and may have committed", unseen));
-    else if (meaning == TXC_ENOTREADY || meaning == TXC_ROLLED_BACK)
-        s_conclude (report, "rollback", json_string ("no commit is recorded, and no database shows one"));
+        s_conclude (self, DECIDED_ROLLBACK, "the branch in %s is not prepared", open);
+    else if (code == TXC_ENOTREADY && self->unread)
+        s_conclude (self, DECIDED_NOTHING, "%s cannot be asked, and may have committed", self->unread);
+    else if (code == TXC_ENOTREADY || code == TXC_ROLLED_BACK)
+        s_conclude (self, DECIDED_ROLLBACK, "no commit is recorded, and no database shows one");
     else
-        s_conclude (report, "", json_sprintf ("no database shows a commit, but %s", s_doubt (meaning)));
+        s_conclude (self, DECIDED_NOTHING, "no database shows a commit, but %s", s_why_uncertain (code));
 }
 
-static void s_judge (json_t *report, const gaps_t *gaps)
+static void s_judge (inquiry_t *self)
 {
-    const char *decision = admin_text (json_object_get (report, "transaction"), "decision");
-    const char *committed = admin_text (s_branch_in_state (report, "committed"), "rm");
-    const char *ending = admin_text (s_branch_in_state (report, "ending"), "rm");
-    long long meaning = admin_int (report, "unrecorded");
-    if (*committed && strcmp (decision, "rollback") == 0)
-        s_conclude (
-            report, "",
-            json_sprintf ("the coordinator has decided to roll back, but %s has committed", committed));
-    else if (*decision)
-        s_conclude (report, decision, json_sprintf ("the coordinator has decided: %s", decision));
-    else if (meaning == TXC_UNKNOWN)
-        s_conclude (report, "",
-                    json_string ("its last resource was asked to commit, and has not answered yet"));
-    else if (*ending) /* This can be a commit in one phase. */
-        s_conclude (report, "",
-                    json_sprintf ("the branch in %s is just ending. Repeat this command", ending));
-    else if (*committed)
-        s_judge_committed (report, committed, gaps->unlisted);
+    const answer_decision_t *leader = &self->report->leader;
+    gtx_decision_t decision = leader->transaction ? leader->transaction->decision : DECIDED_NOTHING;
+    const char *committed = s_rm_in_state (self, FOUND_COMMITTED);
+    const char *ending = s_rm_in_state (self, FOUND_ENDING);
+
+    if (committed && decision == DECIDED_ROLLBACK)
+        s_conclude (self, DECIDED_NOTHING, "the coordinator has decided to roll back, but %s has committed",
+                    committed);
+    else if (decision != DECIDED_NOTHING)
+        s_conclude (self, decision, "the coordinator has decided: %s", gtx_decision_names[decision]);
+    else if (leader->unrecorded == TXC_UNKNOWN)
+        s_conclude (self, DECIDED_NOTHING, "its last resource was asked to commit, and has not answered yet");
+    else if (ending) /* This can be a commit in one phase. */
+        s_conclude (self, DECIDED_NOTHING, "the branch in %s is just ending. Repeat this command", ending);
+    else if (committed)
+        s_judge_committed (self, committed);
     else
-        s_judge_unrecorded (report, meaning, gaps->unread);
+        s_judge_unrecorded (self);
 }
 
-json_t *cluster_find_ending (const cluster_t *self, const char *gtrid, errinfo_t *error)
+cluster_ending_t *cluster_find_ending (const cluster_t *self, const char *gtrid, errinfo_t *error)
 {
-    json_t *found = json_object(), *branches = json_array(), *rm;
-    bool has_list = cluster_add_branches (self, CLUSTER_EVERY, gtrid, 0, found, error) == TXC_OK;
-    json_t *known = has_list ? cluster_ask (self, "agents", NULL, error) : NULL;
-    s_add_unfinished (branches, found);
-    const char *unserved = admin_text (json_array_get (admin_list (found, "unserved"), 0), "rm");
-    if (!*unserved)
-        unserved = admin_text (json_array_get (admin_list (found, "silent"), 0), "agent");
-    bool is_questioned = false;
-    gaps_t gaps = {.unlisted = unserved, .unread = unserved};
-    size_t index;
-    json_array_foreach (admin_list (known, "rms"), index, rm)
-    {
-        s_add_committed (self, branches, rm, gtrid, &gaps);
-        is_questioned |= strcmp (admin_text (rm, "unexplained"), gtrid) == 0;
+    cluster_ending_t *report = region_alloc (self->region, 1, sizeof *report);
+    inquiry_t inquiry = {.cluster = self, .gtrid = gtrid, .report = report};
+
+    const cluster_branches_t *found = cluster_list_branches (self, CLUSTER_EVERY, gtrid, 0, error);
+    if (!found)
+        return NULL;
+    s_add_unfinished (&inquiry, found);
+
+    const status_directory_t *directory = cluster_ask_directory (self, error);
+    if (!directory)
+        return NULL;
+    for (size_t i = 0; i < directory->rms.n; i++) {
+        const status_rm_t *rm = &directory->rms.items[i];
+        if (s_add_committed (&inquiry, rm, error) != TXC_OK)
+            return NULL;
+        if (strcmp (rm->unexplained, gtrid) == 0)
+            report->is_questioned = true;
     }
 
     /* The leader is asked last, because it may decide, and have the markers deleted, while the databases are
      * asked. */
-    json_t *report = known ? cluster_ask (self, "outcome", gtrid, error) : NULL;
-    if (report) {
-        json_object_set (report, "branches", branches);
-        json_object_set_new (report, "is_questioned", json_boolean (is_questioned));
-        s_judge (report, &gaps);
-    }
-    json_decref (branches);
-    json_decref (known);
-    json_decref (found);
+    const answer_decision_t *leader = cluster_ask (self, "outcome", gtrid, answer_decision_fields(), error);
+    if (!leader)
+        return NULL;
+    report->leader = *leader;
+
+    s_judge (&inquiry);
     return report;
 }

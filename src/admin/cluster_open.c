@@ -6,124 +6,132 @@
 #include "admin/cluster.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/mem.h"
-#include "admin/admin.h"
-
 enum { ASKED_MAX = 100 }; /* sessions that one request names */
 
-/* --- from branches to transactions ------------------------------------------------------ */
+FIELDS_DEFINE (cluster_open_transaction, CLUSTER_OPEN_TRANSACTION)
+FIELDS_DEFINE (cluster_open, CLUSTER_OPEN)
 
-static json_t *s_transaction (json_t *transactions, const char *gtrid)
+/* --- the processes of transactions -------------------------------------------------------- */
+
+/* Returns the session of a transaction as the command "clients" names it, or "" for an invalid gtrid. */
+static const char *s_session (const char *gtrid, region_t *region)
 {
-    json_t *one = json_object_get (transactions, gtrid);
-    if (one)
-        return one;
-    one = json_pack ("{s:s, s:s, s:i, s:i, s:s, s:[]}", "gtrid", gtrid, "client", "", "age_ms", 0,
-                     "statements", 0, "waits", "", "branches");
-    json_object_set_new (transactions, gtrid, one);
-    return one;
-}
-
-static void s_add_branch (json_t *transactions, json_t *branch)
-{
-    json_t *one = s_transaction (transactions, admin_text (branch, "gtrid"));
-    long long age_ms = admin_int (one, "age_ms"), age = admin_int (branch, "age_ms");
-    const char *waits = admin_text (one, "waits");
-    json_object_set_new (one, "waits",
-                         json_sprintf ("%s%s%s: %s", waits, *waits ? "; " : "", admin_text (branch, "rm"),
-                                       admin_text (branch, "waits")));
-    json_object_set_new (one, "age_ms", json_integer (age > age_ms ? age : age_ms));
-    json_object_set_new (one, "statements",
-                         json_integer (admin_int (one, "statements") + admin_int (branch, "statements")));
-    if (*admin_text (branch, "label"))
-        json_object_set (one, "label", json_object_get (branch, "label"));
-    json_array_append (json_object_get (one, "branches"), branch);
-}
-
-static int s_compare (const void *a, const void *b)
-{
-    long long x = admin_int (*(json_t *const *) a, "age_ms"), y = admin_int (*(json_t *const *) b, "age_ms");
-    return (x < y) - (x > y);
-}
-
-static json_t *s_sort (json_t *transactions)
-{
-    size_t n = 0;
-    const char *key;
-    json_t *one, *list = json_array(),
-                 **sorted = mem_alloc ((json_object_size (transactions) + 1) * sizeof *sorted);
-    json_object_foreach (transactions, key, one)
-    {
-        sorted[n++] = one;
-    }
-    qsort (sorted, n, sizeof *sorted, s_compare);
-    for (size_t i = 0; i < n; i++)
-        json_array_append (list, sorted[i]);
-    free (sorted);
-    return list;
-}
-
-/* --- whose they are ----------------------------------------------------------------------- */
-
-static const char *s_session (const json_t *transaction, char text[17])
-{
-    const char *gtrid = admin_text (transaction, "gtrid");
     gtrid_t parsed;
-    text[0] = '\0';
-    if (gtrid_parse (gtrid, strlen (gtrid), &parsed))
-        snprintf (text, 17, "%" PRIx64, parsed.session);
-    return text;
+    if (!gtrid_parse (gtrid, strlen (gtrid), &parsed))
+        return "";
+    return region_printf (region, "%" PRIx64, parsed.session);
 }
 
-/* Adds "client" to the elements of `open` from the index `from` on, to as many as fit into one request. */
-static int s_name_clients (const cluster_t *self, const json_t *open, size_t from, errinfo_t *error)
+static const char *s_client_of (const answer_clients_t *answer, const char *session)
 {
-    char text[17];
-    size_t end = from + ASKED_MAX < json_array_size (open) ? from + ASKED_MAX : json_array_size (open);
+    for (size_t i = 0; i < answer->clients.n; i++)
+        if (strcmp (answer->clients.items[i].key, session) == 0)
+            return answer->clients.items[i].value;
+    return "";
+}
+
+/* Sets the first n names, with one request. */
+static int s_name_clients (const cluster_t *self, const char *const *gtrids, size_t n, const char **names,
+                           errinfo_t *error)
+{
     json_t *sessions = json_array();
-    for (size_t i = from; i < end; i++)
-        json_array_append_new (sessions, json_string (s_session (json_array_get (open, i), text)));
+    for (size_t i = 0; i < n; i++)
+        json_array_append_new (sessions, json_string (s_session (gtrids[i], self->region)));
+
     json_t *request = json_pack ("{s:s, s:o}", "command", "clients", "sessions", sessions);
-    json_t *answer = admin_ask (self->endpoints, request, self->timeout_ms, error);
-    json_decref (request);
+    const answer_clients_t *answer =
+        admin_ask (self->endpoints, request, answer_clients_fields(), self->timeout_ms, self->region, error);
     if (!answer)
         return error->code;
-    for (size_t i = from; i < end; i++) {
-        json_t *one = json_array_get (open, i);
-        const char *client = admin_text (json_object_get (answer, "clients"), s_session (one, text));
-        json_object_set_new (one, "client", json_string (client));
-    }
-    json_decref (answer);
+
+    for (size_t i = 0; i < n; i++)
+        names[i] = s_client_of (answer, s_session (gtrids[i], self->region));
     return TXC_OK;
 }
 
-int cluster_add_clients (const cluster_t *self, json_t *list, errinfo_t *error)
+const char **cluster_name_clients (const cluster_t *self, field_texts_t gtrids, errinfo_t *error)
 {
-    int rc = TXC_OK;
-    for (size_t i = 0; rc == TXC_OK && i < json_array_size (list); i += ASKED_MAX)
-        rc = s_name_clients (self, list, i, error);
-    return rc;
+    const char **names = region_alloc (self->region, gtrids.n, sizeof *names);
+    for (size_t first = 0; first < gtrids.n; first += ASKED_MAX) {
+        size_t n = gtrids.n - first < ASKED_MAX ? gtrids.n - first : ASKED_MAX;
+        if (s_name_clients (self, gtrids.items + first, n, names + first, error) != TXC_OK)
+            return NULL;
+    }
+    return names;
 }
 
-int cluster_add_open (const cluster_t *self, json_t *answer, errinfo_t *error)
+/* --- from branches to transactions ------------------------------------------------------ */
+
+static int s_by_gtrid (const void *a, const void *b)
 {
-    json_t *found = json_object(), *transactions = json_object(), *branch;
-    size_t index;
-    int rc = cluster_add_branches (self, CLUSTER_OPEN, NULL, 0, found, error);
-    json_array_foreach (admin_list (found, "branches"), index, branch)
-    {
-        s_add_branch (transactions, branch);
+    const answer_branch_t *x = &((const cluster_branch_t *) a)->branch,
+                          *y = &((const cluster_branch_t *) b)->branch;
+    int order = strcmp (x->gtrid, y->gtrid);
+    return order != 0 ? order : strcmp (x->rm, y->rm);
+}
+
+static int s_oldest_first (const void *a, const void *b)
+{
+    const cluster_open_transaction_t *x = a, *y = b;
+    return (x->age_ms < y->age_ms) - (x->age_ms > y->age_ms);
+}
+
+static void s_add_branch (cluster_open_transaction_t *transaction, const cluster_branch_t *entry,
+                          region_t *region)
+{
+    const answer_branch_t *branch = &entry->branch;
+    const char *separator = *transaction->waits ? "; " : "";
+    transaction->waits =
+        region_printf (region, "%s%s%s: %s", transaction->waits, separator, branch->rm, branch->waits);
+    transaction->statements += branch->statements;
+    if (branch->age_ms > transaction->age_ms)
+        transaction->age_ms = branch->age_ms;
+    if (*branch->label)
+        transaction->label = branch->label;
+
+    cluster_branch_list_add (&transaction->branches, *entry, region);
+}
+
+static cluster_open_transaction_list_t s_group (cluster_branch_list_t branches, region_t *region)
+{
+    cluster_open_transaction_list_t open = {0};
+    if (branches.n == 0)
+        return open;
+
+    qsort (branches.items, branches.n, sizeof *branches.items, s_by_gtrid);
+    for (size_t i = 0; i < branches.n; i++) {
+        const char *gtrid = branches.items[i].branch.gtrid;
+        if (i == 0 || strcmp (gtrid, branches.items[i - 1].branch.gtrid) != 0)
+            cluster_open_transaction_list_add (
+                &open, (cluster_open_transaction_t){.gtrid = gtrid, .waits = ""}, region);
+        s_add_branch (&open.items[open.n - 1], &branches.items[i], region);
     }
-    json_t *open = s_sort (transactions);
-    if (rc == TXC_OK)
-        rc = cluster_add_clients (self, open, error);
-    json_object_set_new (answer, "open", open);
-    json_object_set (answer, "silent", json_object_get (found, "silent"));
-    json_decref (transactions);
-    json_decref (found);
-    return rc;
+
+    qsort (open.items, open.n, sizeof *open.items, s_oldest_first);
+    return open;
+}
+
+cluster_open_t *cluster_list_open (const cluster_t *self, errinfo_t *error)
+{
+    const cluster_branches_t *found = cluster_list_branches (self, CLUSTER_OPEN, NULL, 0, error);
+    if (!found)
+        return NULL;
+
+    cluster_open_t *report = region_alloc (self->region, 1, sizeof *report);
+    report->open = s_group (found->branches, self->region);
+    report->silent = found->silent;
+
+    field_texts_t gtrids = {0};
+    for (size_t i = 0; i < report->open.n; i++)
+        field_texts_add (&gtrids, report->open.items[i].gtrid, self->region);
+    const char **clients = cluster_name_clients (self, gtrids, error);
+    if (!clients)
+        return NULL;
+
+    for (size_t i = 0; i < report->open.n; i++)
+        report->open.items[i].client = clients[i];
+    return report;
 }

@@ -8,101 +8,146 @@
 #include <string.h>
 
 #include "os/system.h"
-#include "admin/admin.h"
 
-/* Merges the agents' answers into "waits", "queues", "unable" and "silent".  Returns true if an agent is
- * still waiting for its database, so that the caller should ask again. */
-static bool s_ask (const cluster_t *self, const json_t *agents, uint64_t since_ms, json_t *answer)
+FIELDS_DEFINE (cluster_lock_wait, CLUSTER_LOCK_WAIT)
+FIELDS_DEFINE (cluster_queued, CLUSTER_QUEUED)
+FIELDS_DEFINE (cluster_queue, CLUSTER_QUEUE)
+FIELDS_DEFINE (cluster_waits, CLUSTER_WAITS)
+
+/* --- one wait ------------------------------------------------------------------------------ */
+
+/* Plugins describe a session as "session NUMBER", and may add further text, with details after ": ".  Returns
+ * the number, or "" if the description has another form. */
+static const char *s_session_number (const char *description, region_t *region)
 {
-    json_t *waits = json_array(), *queues = json_array(), *unable = json_array(), *silent = json_array(),
-           *one;
-    size_t index;
-    bool looking = false;
-    json_t *request =
-        json_pack ("{s:s, s:I}", "command", "waits", "within_ms", (json_int_t) (clock_ms() - since_ms));
-    json_t *answers = admin_ask_all (agents, request, cluster_others_ms (self));
-    json_decref (request);
-    json_array_foreach (answers, index, one)
-    {
-        if (json_is_null (one))
-            json_array_append (silent, json_array_get (agents, index));
-        json_array_extend (waits, json_object_get (one, "waits"));
-        json_array_extend (queues, json_object_get (one, "queues"));
-        json_array_extend (unable, json_object_get (one, "unable"));
-        looking |= admin_bool (one, "looking");
-    }
-    json_decref (answers);
-    json_object_set_new (answer, "waits", waits);
-    json_object_set_new (answer, "queues", queues);
-    json_object_set_new (answer, "unable", unable);
-    json_object_set_new (answer, "silent", silent);
-    return looking;
+    char number[21];
+    if (sscanf (description, "session %20[0-9]", number) != 1)
+        return "";
+    return region_text (region, number);
 }
 
-/* Adds the applications behind global transactions. */
-static int s_add_clients (const cluster_t *self, json_t *waits, const char *who, const char *key,
-                          errinfo_t *error)
+static const char *s_session_detail (const char *description)
 {
-    json_t *wait, *transactions = json_array();
-    size_t index;
-    json_array_foreach (waits, index, wait)
-    {
-        json_array_append_new (transactions, json_pack ("{s:s}", "gtrid", admin_text (wait, who)));
-    }
-    int rc = cluster_add_clients (self, transactions, error);
-    json_array_foreach (waits, index, wait)
-    {
-        const char *client = admin_text (json_array_get (transactions, index), "client");
-        json_object_set_new (wait, key, json_string (client));
-    }
-    json_decref (transactions);
-    return rc;
+    const char *colon = strstr (description, ": ");
+    return colon ? colon + 2 : description;
 }
 
-/* Returns the SQL that ends a session in the database of this wait, or NULL if its plugin is not known. */
-static json_t *s_ending_statement (const json_t *wait, const char *session)
+/* Returns the SQL that ends a session, or NULL if the plugin is not known. */
+static const char *s_ending_statement (const char *plugin, const char *session, region_t *region)
 {
-    const char *plugin = admin_text (wait, "plugin");
     if (strcmp (plugin, "pgsql") == 0)
-        return json_sprintf ("SELECT pg_terminate_backend(%s);", session);
-    return strcmp (plugin, "mysql") == 0 ? json_sprintf ("KILL %s;", session) : NULL;
+        return region_printf (region, "SELECT pg_terminate_backend(%s);", session);
+    if (strcmp (plugin, "mysql") == 0)
+        return region_printf (region, "KILL %s;", session);
+    return NULL;
 }
 
-/* Adds a "remedy" and a "command" where a session that is not txcoord's has the lock.  Plugins begin the
- * description of a session with its number. */
-static void s_add_remedies (json_t *waits)
+static cluster_lock_wait_t s_describe (const answer_lock_wait_t *wait, region_t *region)
 {
-    json_t *wait;
-    size_t index;
-    char session[21];
-    json_array_foreach (waits, index, wait)
-    {
-        if (*admin_text (wait, "blocker") ||
-            sscanf (admin_text (wait, "blocker_is"), "session %20[0-9]", session) != 1)
-            continue;
-        json_t *statement = s_ending_statement (wait, session);
-        json_object_set_new (wait, "remedy",
-                             json_sprintf ("let that session end its transaction, or end it in %s%s%s",
-                                           admin_text (wait, "rm"), statement ? ": " : "",
-                                           statement ? json_string_value (statement) : ""));
-        if (statement)
-            json_object_set_new (wait, "command", statement);
+    cluster_lock_wait_t entry = {.wait = *wait,
+                                 .waiter_session = s_session_number (wait->waiter_is, region),
+                                 .blocker_session = s_session_number (wait->blocker_is, region),
+                                 .waiter_detail = s_session_detail (wait->waiter_is),
+                                 .blocker_detail = s_session_detail (wait->blocker_is)};
+
+    bool is_blocked_by_outsider = !*wait->blocker && *entry.blocker_session;
+    if (!is_blocked_by_outsider)
+        return entry;
+
+    entry.remedy = region_printf (region, "let that session end its transaction, or end it in %s", wait->rm);
+    entry.command = s_ending_statement (wait->plugin, entry.blocker_session, region);
+    if (entry.command)
+        entry.remedy = region_printf (region, "%s: %s", entry.remedy, entry.command);
+    return entry;
+}
+
+/* --- all waits ----------------------------------------------------------------------------- */
+
+static void s_add_queue (cluster_waits_t *report, const answer_queue_t *queue, region_t *region)
+{
+    cluster_queue_t entry = {.rm = queue->rm, .permits = queue->permits, .waiting = queue->waiting};
+    for (size_t i = 0; i < queue->oldest.n; i++)
+        cluster_queued_list_add (&entry.oldest, (cluster_queued_t){.queued = queue->oldest.items[i]}, region);
+    cluster_queue_list_add (&report->queues, entry, region);
+}
+
+static void s_add_answer (cluster_waits_t *report, const answer_waits_t *answer, region_t *region)
+{
+    for (size_t i = 0; i < answer->waits.n; i++)
+        cluster_lock_wait_list_add (&report->waits, s_describe (&answer->waits.items[i], region), region);
+    for (size_t i = 0; i < answer->queues.n; i++)
+        s_add_queue (report, &answer->queues.items[i], region);
+    for (size_t i = 0; i < answer->unable.n; i++)
+        answer_rm_error_list_add (&report->unable, answer->unable.items[i], region);
+}
+
+static bool s_is_any_looking (const admin_reply_t *replies, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        const answer_waits_t *answer = replies[i].answer;
+        if (answer && answer->looking)
+            return true;
+    }
+    return false;
+}
+
+/* Repeats the request while an agent is still waiting for its database. */
+static const admin_reply_t *s_ask (const cluster_t *self, const status_directory_t *directory,
+                                   errinfo_t *error)
+{
+    uint64_t since_ms = clock_ms();
+    size_t mark = region_mark (self->region);
+    for (;;) {
+        json_t *request =
+            json_pack ("{s:s, s:I}", "command", "waits", "within_ms", (json_int_t) (clock_ms() - since_ms));
+        const admin_reply_t *replies =
+            cluster_ask_agents (self, directory, request, answer_waits_fields(), error);
+        if (!replies || !s_is_any_looking (replies, directory->agents.n) || !cluster_wait (self, since_ms))
+            return replies;
+        region_release (self->region, mark);
     }
 }
 
-int cluster_add_waits (const cluster_t *self, json_t *answer, errinfo_t *error)
+/* Names the applications of all global transactions in the report. */
+static int s_add_clients (const cluster_t *self, cluster_waits_t *report, errinfo_t *error)
 {
-    json_t *agents = cluster_ask (self, "agents", NULL, error);
-    if (!agents)
+    field_texts_t gtrids = {0};
+    for (size_t i = 0; i < report->waits.n; i++) {
+        field_texts_add (&gtrids, report->waits.items[i].wait.waiter, self->region);
+        field_texts_add (&gtrids, report->waits.items[i].wait.blocker, self->region);
+    }
+    for (size_t i = 0; i < report->queues.n; i++)
+        for (size_t k = 0; k < report->queues.items[i].oldest.n; k++)
+            field_texts_add (&gtrids, report->queues.items[i].oldest.items[k].queued.gtrid, self->region);
+
+    const char **client = cluster_name_clients (self, gtrids, error);
+    if (!client)
         return error->code;
-    uint64_t since_ms = clock_ms();
-    while (s_ask (self, admin_list (agents, "agents"), since_ms, answer) && cluster_wait (self, since_ms)) {}
-    json_decref (agents);
-    json_t *waits = json_object_get (answer, "waits");
-    s_add_remedies (waits);
-    int rc = s_add_clients (self, waits, "waiter", "client", error);
-    const json_t *queues = admin_list (answer, "queues");
-    for (size_t i = 0; rc == TXC_OK && i < json_array_size (queues); i++)
-        rc = cluster_add_clients (self, json_object_get (json_array_get (queues, i), "oldest"), error);
-    return rc == TXC_OK ? s_add_clients (self, waits, "blocker", "blocker_client", error) : rc;
+
+    /* The names have the order of the loops above. */
+    for (size_t i = 0; i < report->waits.n; i++) {
+        report->waits.items[i].client = *client++;
+        report->waits.items[i].blocker_client = *client++;
+    }
+    for (size_t i = 0; i < report->queues.n; i++)
+        for (size_t k = 0; k < report->queues.items[i].oldest.n; k++)
+            report->queues.items[i].oldest.items[k].client = *client++;
+    return TXC_OK;
+}
+
+cluster_waits_t *cluster_list_waits (const cluster_t *self, errinfo_t *error)
+{
+    const status_directory_t *directory = cluster_ask_directory (self, error);
+    const admin_reply_t *replies = directory ? s_ask (self, directory, error) : NULL;
+    if (!replies)
+        return NULL;
+
+    cluster_waits_t *report = region_alloc (self->region, 1, sizeof *report);
+    for (size_t i = 0; i < directory->agents.n; i++) {
+        if (replies[i].answer)
+            s_add_answer (report, replies[i].answer, self->region);
+        else
+            status_known_agent_list_add (&report->silent, directory->agents.items[i], self->region);
+    }
+    return s_add_clients (self, report, error) == TXC_OK ? report : NULL;
 }

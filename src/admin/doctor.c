@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * doctor.c - adds the checks that need further questions to the findings of health.h.
+ * doctor.c - adds the checks that need further requests to the findings of health.h.
  *
  * The doctor asks every daemon for its status, and compares the answers.  The checks of a database come from
  * its agent, and so from the plugin (`examine` in txc_rm.h).
@@ -15,17 +15,16 @@
 
 #include "base/duration.h"
 #include "os/system.h"
-#include "admin/admin.h"
-#include "admin/health.h"
 
 enum { CLOCK_MS = 2000 }; /* by how much a clock may differ from that of this program */
 
-typedef struct s_doctor {
+typedef struct doctor {
     const doctor_options_t *options;
     survey_t *survey;
-    json_t *checks;
-    json_t *failovers; /* the sentence that says what a failover can lose, by resource manager */
-} s_doctor_t;
+    health_findings_t checks;
+} doctor_t;
+
+FIELDS_DEFINE (doctor_report, DOCTOR_REPORT)
 
 /* --- the kinds of findings ---------------------------------------------------------- */
 
@@ -104,11 +103,6 @@ static const finding_kind_t s_unused_accept = {
 
 /* --- the list --------------------------------------------------------------------- */
 
-static bool s_has_result (const json_t *check, const char *result)
-{
-    return strcmp (admin_text (check, "result"), result) == 0;
-}
-
 /* True if this list with commas has the name. */
 static bool s_lists (const char *list, const char *name)
 {
@@ -121,76 +115,71 @@ static bool s_lists (const char *list, const char *name)
     return false;
 }
 
-static void s_accept_warnings (s_doctor_t *self)
+static void s_accept_warnings (doctor_t *self)
 {
-    size_t index;
-    json_t *check;
-    json_array_foreach (self->checks, index, check)
-    {
-        if (s_has_result (check, "warning") && s_lists (self->options->accept, admin_text (check, "check")))
-            json_object_set_new (check, "result", json_string ("accepted"));
+    for (size_t i = 0; i < self->checks.list.n; i++) {
+        health_finding_t *finding = &self->checks.list.items[i];
+        if (finding->result == RESULT_WARNING && s_lists (self->options->accept, finding->check))
+            finding->result = RESULT_ACCEPTED;
     }
 }
 
 /* True if the list has a result of this check for the subject.  Every subject is a part of "cluster". */
-static bool s_has (const s_doctor_t *self, const char *subject, const char *check)
+static bool s_has (const doctor_t *self, const char *subject, const char *check)
 {
-    size_t index;
-    json_t *one;
-    json_array_foreach (self->checks, index, one)
-    {
-        bool is_meant =
-            strcmp (subject, "cluster") == 0 || strcmp (admin_text (one, "subject"), subject) == 0;
-        if (is_meant && strcmp (admin_text (one, "check"), check) == 0)
+    for (size_t i = 0; i < self->checks.list.n; i++) {
+        const health_finding_t *finding = &self->checks.list.items[i];
+        bool is_meant = strcmp (subject, "cluster") == 0 || strcmp (finding->subject, subject) == 0;
+        if (is_meant && strcmp (finding->check, check) == 0)
             return true;
     }
     return false;
 }
 
 /* Says that the check has passed, unless the list has a result of it. */
-static void s_pass (s_doctor_t *self, const char *subject, const char *check, const char *text)
+static void s_pass (doctor_t *self, const char *subject, const char *check, const char *text)
 {
     const finding_kind_t passed = {.check = check, .result = RESULT_OK, .consequence = "", .remedy = ""};
     if (!s_has (self, subject, check))
-        health_add (self->checks, &passed, subject, "%s", text);
+        health_add (&self->checks, &passed, subject, "%s", text);
 }
 
 /* --- the daemons ------------------------------------------------------------------- */
 
 /* The daemon has read its clock between two readings of ours, so a slow answer is no false alarm. */
-static void s_check_clock (s_doctor_t *self, const survey_daemon_t *daemon, uint64_t time_ms)
+static void s_check_clock (doctor_t *self, const survey_daemon_t *daemon, uint64_t time_ms)
 {
     char by[DURATION_SIZE];
     bool is_ahead = time_ms > daemon->answered_ms + CLOCK_MS,
          is_behind = time_ms + CLOCK_MS < daemon->asked_ms;
     if (is_ahead || is_behind)
         health_add (
-            self->checks, &s_clock_differs, daemon->subject, "its clock is %s %s the clock of %s",
+            &self->checks, &s_clock_differs, daemon->subject, "its clock is %s %s the clock of %s",
             duration_format (is_ahead ? time_ms - daemon->answered_ms : daemon->asked_ms - time_ms, by),
             is_ahead ? "ahead of" : "behind", self->options->program);
 }
 
-static void s_check_version (s_doctor_t *self, const survey_daemon_t *daemon, const char *version)
+static void s_check_version (doctor_t *self, const survey_daemon_t *daemon, const char *version)
 {
     const char *usual = self->survey->coordinator->version;
     if (strcmp (version, usual) != 0)
-        health_add (self->checks, &s_other_version, daemon->subject, "it has version %s, and the leader %s",
+        health_add (&self->checks, &s_other_version, daemon->subject, "it has version %s, and the leader %s",
                     version, usual);
 }
 
-static void s_check_keys (s_doctor_t *self, const survey_daemon_t *daemon)
+static void s_check_keys (doctor_t *self, const survey_daemon_t *daemon)
 {
     field_keys_t keys = survey_keys (daemon), usual = self->survey->coordinator->keyring;
     bool are_comparable = keys.use == KEYS_KEYRING && usual.use == KEYS_KEYRING;
     if (keys.use == KEYS_INSECURE)
-        health_add (self->checks, &s_insecure, daemon->subject, "it has insecure = 1");
+        health_add (&self->checks, &s_insecure, daemon->subject, "it has insecure = 1");
     else if (are_comparable && keys.digest != usual.digest)
-        health_add (self->checks, &s_other_keyring, daemon->subject,
+        health_add (&self->checks, &s_other_keyring, daemon->subject,
                     "its keyring differs from that of the leader");
 }
 
 /* Followers send each other nothing, so a broken connection between them would show only in an election. */
-static void s_check_replica (s_doctor_t *self, const survey_daemon_t *daemon)
+static void s_check_replica (doctor_t *self, const survey_daemon_t *daemon)
 {
     const status_replica_t *status = daemon->replica;
     if (!status)
@@ -198,7 +187,7 @@ static void s_check_replica (s_doctor_t *self, const survey_daemon_t *daemon)
     for (size_t i = 0; i < status->members.n; i++) {
         const status_member_t *member = &status->members.items[i];
         if (!member->self && !member->connected)
-            health_add (self->checks, &s_no_connection, daemon->subject,
+            health_add (&self->checks, &s_no_connection, daemon->subject,
                         "it has no connection to replica %" PRIu64 " at %s", member->replica,
                         member->endpoint);
     }
@@ -208,24 +197,24 @@ static void s_check_replica (s_doctor_t *self, const survey_daemon_t *daemon)
 }
 
 /* The leader may hear an agent that this program, and so an application, cannot reach. */
-static void s_check_agent (s_doctor_t *self, const survey_daemon_t *daemon)
+static void s_check_agent (doctor_t *self, const survey_daemon_t *daemon)
 {
     const char *program = self->options->program;
     if (daemon->reply == REPLY_REFUSAL)
-        health_add (self->checks, &s_agent_refuses, daemon->subject, "%s cannot ask it: %s", program,
+        health_add (&self->checks, &s_agent_refuses, daemon->subject, "%s cannot ask it: %s", program,
                     daemon->error);
     if (daemon->reply == REPLY_NONE && !s_has (self, daemon->subject, "reachability"))
-        health_add (self->checks, &s_agent_silent, daemon->subject, "it does not answer %s at %s%s", program,
+        health_add (&self->checks, &s_agent_silent, daemon->subject, "it does not answer %s at %s%s", program,
                     daemon->endpoint, cluster_key_hint (daemon->endpoint));
-    if (daemon->reply != REPLY_STATUS)
+    if (daemon->reply != REPLY_VALID)
         return;
-    health_judge_agent (self->checks, daemon);
+    health_judge_agent (&self->checks, daemon);
     s_check_clock (self, daemon, daemon->agent->time_ms);
     s_check_version (self, daemon, daemon->agent->version);
     s_check_keys (self, daemon);
 }
 
-static void s_check_daemons (s_doctor_t *self)
+static void s_check_daemons (doctor_t *self)
 {
     const survey_t *survey = self->survey;
     for (size_t i = 0; i < survey->replicas.n; i++)
@@ -253,147 +242,166 @@ static void s_check_daemons (s_doctor_t *self)
 
 /* --- the databases ------------------------------------------------------------------ */
 
-/* Lets the agents of these resource managers examine them.  Returns an answer for each, or null. */
-static json_t *s_examine (const s_doctor_t *self, const json_t *rms)
+/* Returns the agent's findings about a resource manager, or NULL. */
+static const answer_examined_t *s_examined (const admin_reply_t *reply, const char *rm)
 {
-    for (uint64_t since_ms = clock_ms();;) {
-        json_t *request = json_pack ("{s:s, s:I}", "command", "examine", "within_ms",
-                                     (json_int_t) (clock_ms() - since_ms + self->options->reuse_ms));
-        json_t *answers = admin_ask_all (rms, request, self->options->cluster.timeout_ms), *rm;
-        json_decref (request);
+    const answer_examine_t *answer = reply->answer;
+    for (size_t i = 0; answer && i < answer->rms.n; i++)
+        if (strcmp (answer->rms.items[i].rm, rm) == 0)
+            return &answer->rms.items[i];
+    return NULL;
+}
+
+/* Lets the agents at these endpoints examine the resource managers with these names. */
+static const admin_reply_t *s_examine (const doctor_t *self, field_texts_t endpoints, field_texts_t names)
+{
+    const cluster_t *cluster = &self->options->cluster;
+    uint64_t since_ms = clock_ms();
+    size_t mark = region_mark (cluster->region);
+
+    for (;;) {
+        uint64_t within_ms = clock_ms() - since_ms + self->options->reuse_ms;
+        json_t *request = json_pack ("{s:s, s:I}", "command", "examine", "within_ms", (json_int_t) within_ms);
+        const admin_reply_t *replies =
+            admin_ask_all (endpoints, request, answer_examine_fields(), cluster->timeout_ms, cluster->region);
+
         bool is_looking = false;
-        size_t index;
-        json_array_foreach (rms, index, rm)
-        {
-            const json_t *answer = json_array_get (answers, index);
-            is_looking |= admin_bool (cluster_find_rm (answer, admin_text (rm, "rm")), "looking");
+        for (size_t i = 0; i < names.n; i++) {
+            const answer_examined_t *examined = s_examined (&replies[i], names.items[i]);
+            is_looking |= examined && examined->looking;
         }
-        if (!is_looking || !cluster_wait (&self->options->cluster, since_ms))
-            return answers;
-        json_decref (answers);
+        if (!is_looking || !cluster_wait (cluster, since_ms))
+            return replies;
+        region_release (cluster->region, mark);
     }
 }
 
-/* examined: the agent's findings about the resource manager, or NULL. */
-static void s_check_database (s_doctor_t *self, const status_rm_t *rm, const json_t *examined)
+/* Returns why there are no current findings about a resource manager, or "". */
+static const char *s_why_not_examined (const admin_reply_t *reply, const answer_examined_t *examined,
+                                       region_t *region)
 {
-    const char *name = rm->rm, *failover = admin_text (examined, "failover");
-    const char *error = !examined                          ? "its agent has not examined it"
-                        : admin_bool (examined, "looking") ? "the examination takes too long"
-                                                           : admin_text (examined, "error");
-    char serves[AGENT_NAME_MAX + 32];
-    snprintf (serves, sizeof serves, "agent %s serves it", rm->agent);
-    s_pass (self, name, "served", serves);
+    if (reply->kind == REPLY_MALFORMED)
+        return region_printf (region, "its agent's answer has no valid field \"%s\"", reply->wrong_field);
+    if (!examined)
+        return "its agent has not examined it";
+    return examined->looking ? "the examination takes too long" : examined->error;
+}
+
+/* Adds the checks of one database.  Returns the sentence that says what a failover can lose. */
+static const char *s_check_database (doctor_t *self, const status_rm_t *rm, const admin_reply_t *reply)
+{
+    region_t *region = self->checks.region;
+    s_pass (self, rm->rm, "served", region_printf (region, "agent %s serves it", rm->agent));
+
+    const answer_examined_t *examined = s_examined (reply, rm->rm);
+    const char *error = s_why_not_examined (reply, examined, region);
     if (*error && rm->up)
-        health_add (self->checks, &s_not_examined, name, "%s", error);
-    size_t index;
-    json_t *finding;
-    json_array_foreach (admin_list (examined, "findings"), index, finding)
-    {
-        json_object_set_new (finding, "subject", json_string (name));
-        json_array_append (self->checks, finding);
+        health_add (&self->checks, &s_not_examined, rm->rm, "%s", error);
+
+    for (size_t i = 0; examined && i < examined->findings.n; i++) {
+        const status_finding_t *found = &examined->findings.items[i];
+        health_finding_t finding = {.subject = rm->rm,
+                                    .check = found->check,
+                                    .result = found->result,
+                                    .text = found->text,
+                                    .consequence = found->consequence,
+                                    .remedy = found->remedy};
+        health_finding_list_add (&self->checks.list, finding, region);
     }
-    if (*error)
-        failover = "The database was not examined, so it is not known what a failover can lose.";
-    else if (!*failover)
-        failover = "Its plugin cannot tell what a failover can lose.";
-    json_object_set_new (self->failovers, name, json_string (failover));
+
+    if (!examined || *error)
+        return "The database was not examined, so it is not known what a failover can lose.";
+    return *examined->failover ? examined->failover : "Its plugin cannot tell what a failover can lose.";
 }
 
-static void s_check_databases (s_doctor_t *self)
+/* Returns what a failover can lose in each database. */
+static field_pairs_t s_check_databases (doctor_t *self)
 {
+    region_t *region = self->checks.region;
     const survey_rm_t *rms = self->survey->rms.items;
     size_t n = self->survey->rms.n;
-    json_t *reached = json_array();
-    for (size_t i = 0; i < n; i++)
-        if (rms[i].own)
-            json_array_append_new (reached, fields_write (status_rm_fields(), &rms[i].entry));
-    json_t *answers = s_examine (self, reached);
-    for (size_t i = 0, next = 0; i < n; i++) {
-        const json_t *answer = rms[i].own ? json_array_get (answers, next++) : NULL;
-        s_check_database (self, &rms[i].entry, cluster_find_rm (answer, rms[i].entry.rm));
-    }
     if (n == 0)
-        health_add (self->checks, &s_no_database, "cluster", "no agent has registered a database");
-    json_decref (answers);
-    json_decref (reached);
+        health_add (&self->checks, &s_no_database, "cluster", "no agent has registered a database");
+
+    /* Only the agents that have given their status are asked. */
+    field_texts_t endpoints = {0}, names = {0};
+    for (size_t i = 0; i < n; i++)
+        if (rms[i].own) {
+            field_texts_add (&endpoints, rms[i].entry.endpoint, region);
+            field_texts_add (&names, rms[i].entry.rm, region);
+        }
+    const admin_reply_t *next_reply = s_examine (self, endpoints, names);
+
+    field_pair_t *failovers = region_alloc (region, n, sizeof *failovers);
+    for (size_t i = 0; i < n; i++) {
+        admin_reply_t reply = {.kind = REPLY_NONE};
+        if (rms[i].own)
+            reply = *next_reply++;
+        failovers[i] = (field_pair_t){rms[i].entry.rm, s_check_database (self, &rms[i].entry, &reply)};
+    }
+    return (field_pairs_t){failovers, n};
 }
 
-/* One line for all: txctl in-doubt has the details. */
-static void s_check_prepared (s_doctor_t *self)
+/* All branches in doubt make one finding, because txctl in-doubt has the details. */
+static void s_check_prepared (doctor_t *self)
 {
     errinfo_t error;
-    json_t *answer = json_object();
-    int rc = cluster_add_branches (&self->options->cluster, CLUSTER_IN_DOUBT, NULL, self->options->older_ms,
-                                   answer, &error);
-    size_t own = json_array_size (admin_list (answer, "branches"));
-    if (rc != TXC_OK)
-        health_add (self->checks, &s_not_listed, "cluster", "%s", error.text);
-    else if (own > 0 && !s_has (self, "cluster", "stuck"))
-        health_add (self->checks, &s_in_doubt, "cluster", "%zu branches are in doubt", own);
-    if (!s_has (self, "cluster", "stuck"))
-        s_pass (self, "cluster", "prepared", "the agents that answer know no old prepared branch");
-    json_decref (answer);
+    const doctor_options_t *options = self->options;
+    const cluster_branches_t *found =
+        cluster_list_branches (&options->cluster, CLUSTER_IN_DOUBT, NULL, options->older_ms, &error);
+    if (!found)
+        health_add (&self->checks, &s_not_listed, "cluster", "%s", error.text);
+    if (!found || s_has (self, "cluster", "stuck"))
+        return;
+
+    if (found->branches.n > 0)
+        health_add (&self->checks, &s_in_doubt, "cluster", "%zu branches are in doubt", found->branches.n);
+    s_pass (self, "cluster", "prepared", "the agents that answer know no old prepared branch");
 }
 
 /* --- the report --------------------------------------------------------------------- */
 
-long long doctor_count (const json_t *report, const char *result)
-{
-    long long count = 0;
-    size_t index;
-    json_t *check;
-    json_array_foreach (admin_list (report, "checks"), index, check)
-    {
-        count += s_has_result (check, result);
-    }
-    return count;
-}
-
 /* Adds a note for each name in --accept that no check has, because the name may be misspelt. */
-static void s_note_unused_accepts (s_doctor_t *self)
+static void s_note_unused_accepts (doctor_t *self)
 {
     for (const char *list = self->options->accept; list && *list;) {
         size_t size = strcspn (list, ",");
-        bool is_used = size == 0;
-        for (size_t i = 0; i < json_array_size (self->checks); i++) {
-            const char *check = admin_text (json_array_get (self->checks, i), "check");
-            is_used |= strlen (check) == size && strncmp (check, list, size) == 0;
-        }
-        if (!is_used)
-            health_add (self->checks, &s_unused_accept, "txctl",
-                        "--accept has no effect: this run has no check named %.*s", (int) size, list);
+        const char *name = region_printf (self->checks.region, "%.*s", (int) size, list);
+        if (*name && !s_has (self, "cluster", name))
+            health_add (&self->checks, &s_unused_accept, "txctl",
+                        "--accept has no effect: this run has no check named %s", name);
         list += size + (list[size] == ',');
     }
 }
 
-json_t *doctor_report (const doctor_options_t *options, errinfo_t *error)
+doctor_report_t *doctor_run (const doctor_options_t *options, errinfo_t *error)
 {
     const cluster_t *cluster = &options->cluster;
-    s_doctor_t self = {.options = options, .survey = survey_new (cluster, error)};
+    doctor_t self = {.options = options, .survey = survey_new (cluster, error)};
     if (!self.survey)
         return NULL;
     if (self.survey->first.agent) {
-        survey_destroy (&self.survey);
         error_set (error, TXC_ECONFIG, "%s is an agent: name the coordinator", cluster->endpoints);
         return NULL;
     }
+
     survey_ask_replicas (self.survey, cluster->timeout_ms);
     bool has_leader = survey_leader (self.survey) != 0;
     if (has_leader)
         survey_ask_agents (self.survey, cluster, SURVEY_ALL, cluster->timeout_ms);
+
+    doctor_report_t *report = region_alloc (cluster->region, 1, sizeof *report);
     self.checks = health_judge_without_checks (self.survey);
-    self.failovers = json_object();
     if (self.survey->coordinator)
         s_check_daemons (&self);
     if (has_leader) {
         s_check_prepared (&self);
-        s_check_databases (&self);
+        report->failover = s_check_databases (&self);
     }
+
     s_accept_warnings (&self);
     s_note_unused_accepts (&self);
-    json_t *report = json_pack ("{s:o, s:o}", "checks", self.checks, "failover", self.failovers);
-    health_write (report, health_of (self.checks));
-    survey_destroy (&self.survey);
+    report->checks = self.checks.list;
+    report->verdict = health_of (self.checks.list);
     return report;
 }

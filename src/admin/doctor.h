@@ -6,7 +6,7 @@
 #ifndef ADMIN_DOCTOR_H
 #define ADMIN_DOCTOR_H
 
-#include "admin/cluster.h"
+#include "admin/health.h"
 
 typedef struct doctor_options {
     cluster_t cluster;
@@ -16,11 +16,14 @@ typedef struct doctor_options {
     uint32_t reuse_ms;   /* a database is not examined again if its findings are younger than this */
 } doctor_options_t;
 
-/* Returns {"healthy": BOOL, "checks": [the findings of health.h],
- * "failover": {RM: TEXT}}, which is the caller's.  NULL: the coordinator gives no answer; see *error. */
-json_t *doctor_report (const doctor_options_t *options, errinfo_t *error);
+#define DOCTOR_REPORT(X)                                                                                     \
+    X (LIST, checks, health_finding)                                                                         \
+    X (PAIRS, failover, ) /* for each resource manager, a sentence that says what a failover can lose */     \
+    X (BASE, verdict, health_verdict)
+FIELDS_DECLARE (doctor_report, DOCTOR_REPORT);
 
-/* Returns how many checks of the report have this result: "ok", "note", "accepted", "warning" or "failed". */
-long long doctor_count (const json_t *report, const char *result);
+/* Returns the report, in the cluster's region.  Returns NULL if the coordinator gives no answer; see *error.
+ */
+doctor_report_t *doctor_run (const doctor_options_t *options, errinfo_t *error);
 
 #endif

@@ -8,7 +8,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "admin/admin.h"
 #include "base/duration.h"
 
 enum {
@@ -16,45 +15,56 @@ enum {
     LATE_MS = 5000 /* a write, a value or an answer that is missing for this time is a problem */
 };
 
-static json_t *s_with_name (const char *text, const char *subject)
+const char *const health_names[] = {
+    [HEALTH_GOOD] = "healthy", [HEALTH_UNKNOWN] = "cannot see", [HEALTH_BAD] = "not healthy", NULL};
+
+FIELDS_DEFINE (health_finding, HEALTH_FINDING)
+FIELDS_DEFINE (health_verdict, HEALTH_VERDICT)
+
+/* Replaces the word NAME in a text by the last word of the subject. */
+static const char *s_with_name (const char *text, const char *subject, region_t *region)
 {
-    const char *place = strstr (text, "NAME"), *space = strrchr (subject, ' ');
-    if (!place)
-        return json_string (text);
-    return json_sprintf ("%.*s%s%s", (int) (place - text), text, space ? space + 1 : subject,
-                         place + strlen ("NAME"));
+    const char *word = strstr (text, "NAME");
+    if (!word)
+        return text;
+
+    const char *space = strrchr (subject, ' ');
+    const char *name = space ? space + 1 : subject;
+    return region_printf (region, "%.*s%s%s", (int) (word - text), text, name, word + strlen ("NAME"));
 }
 
-void health_add (json_t *findings, const finding_kind_t *kind, const char *subject, const char *format, ...)
+void health_add (health_findings_t *findings, const finding_kind_t *kind, const char *subject,
+                 const char *format, ...)
 {
+    region_t *region = findings->region;
+    health_finding_t finding = {.subject = region_text (region, subject),
+                                .check = kind->check,
+                                .result = kind->result,
+                                .consequence = kind->consequence,
+                                .remedy = s_with_name (kind->remedy, subject, region)};
+
     va_list args;
     va_start (args, format);
-    json_t *text = json_vsprintf (format, args), *commands = json_array();
+    finding.text = region_vprintf (region, format, args);
     va_end (args);
-    if (!text)
-        text = json_string ("the description is not valid UTF-8");
+
     for (size_t i = 0; i < sizeof kind->commands / sizeof *kind->commands && kind->commands[i]; i++)
-        json_array_append_new (commands, s_with_name (kind->commands[i], subject));
-    json_array_append_new (findings,
-                           json_pack ("{s:s, s:s, s:s, s:o, s:s, s:o, s:o}", "subject", subject, "check",
-                                      kind->check, "result", status_result_names[kind->result], "text", text,
-                                      "consequence", kind->consequence, "remedy",
-                                      s_with_name (kind->remedy, subject), "commands", commands));
+        field_texts_add (&finding.commands, s_with_name (kind->commands[i], subject, region), region);
+    health_finding_list_add (&findings->list, finding, region);
 }
 
 /* Ends the remedy of the last finding with a command. */
-static void s_advise (json_t *findings, const char *format, ...) __attribute__ ((format (printf, 2, 3)));
-static void s_advise (json_t *findings, const char *format, ...)
+__attribute__ ((format (printf, 2, 3))) static void s_advise (health_findings_t *findings, const char *format,
+                                                              ...)
 {
-    json_t *finding = json_array_get (findings, json_array_size (findings) - 1);
     va_list args;
     va_start (args, format);
-    json_t *command = json_vsprintf (format, args);
+    const char *command = region_vprintf (findings->region, format, args);
     va_end (args);
-    json_object_set_new (
-        finding, "remedy",
-        json_sprintf ("%s: %s", admin_text (finding, "remedy"), json_string_value (command)));
-    json_array_append_new (json_object_get (finding, "commands"), command);
+
+    health_finding_t *finding = &findings->list.items[findings->list.n - 1];
+    finding->remedy = region_printf (findings->region, "%s: %s", finding->remedy, command);
+    field_texts_add (&finding->commands, command, findings->region);
 }
 
 static const finding_kind_t s_malformed = {
@@ -64,7 +74,7 @@ static const finding_kind_t s_malformed = {
     .remedy = "use the same version of txcoord for the daemons and the tools",
 };
 
-static void s_judge_form (json_t *findings, survey_daemons_t daemons)
+static void s_judge_form (health_findings_t *findings, survey_daemons_t daemons)
 {
     for (size_t i = 0; i < daemons.n; i++)
         if (daemons.items[i].reply == REPLY_MALFORMED)
@@ -86,7 +96,7 @@ static const finding_kind_t s_needs_restart = {
     .remedy = "restart the daemon",
 };
 
-static void s_judge_reload (json_t *findings, const char *subject, const char *error,
+static void s_judge_reload (health_findings_t *findings, const char *subject, const char *error,
                             const char *needs_restart)
 {
     if (*error)
@@ -95,7 +105,7 @@ static void s_judge_reload (json_t *findings, const char *subject, const char *e
         health_add (findings, &s_needs_restart, subject, "%s has changed", needs_restart);
 }
 
-static void s_judge_reloads_of (json_t *findings, survey_daemons_t daemons)
+static void s_judge_reloads_of (health_findings_t *findings, survey_daemons_t daemons)
 {
     for (size_t i = 0; i < daemons.n; i++) {
         const survey_daemon_t *one = &daemons.items[i];
@@ -106,7 +116,7 @@ static void s_judge_reloads_of (json_t *findings, survey_daemons_t daemons)
     }
 }
 
-static void s_judge_reloads (json_t *findings, const survey_t *survey)
+static void s_judge_reloads (health_findings_t *findings, const survey_t *survey)
 {
     s_judge_reloads_of (findings,
                         survey->replicas.n > 0 ? survey->replicas : (survey_daemons_t){&survey->first, 1});
@@ -197,7 +207,8 @@ static const finding_kind_t s_undecided = {
 };
 
 /* The leader gets a grant from each member several times a second. */
-static void s_judge_grants (json_t *findings, const survey_t *survey, const survey_daemon_t *daemon)
+static void s_judge_grants (health_findings_t *findings, const survey_t *survey,
+                            const survey_daemon_t *daemon)
 {
     char duration[DURATION_SIZE];
     const status_replica_t *leader = survey->coordinator;
@@ -210,7 +221,7 @@ static void s_judge_grants (json_t *findings, const survey_t *survey, const surv
 }
 
 /* A replica's log follows the leader's if it gets the values, and writes them. */
-static void s_judge_log (json_t *findings, const survey_t *survey, const survey_daemon_t *daemon)
+static void s_judge_log (health_findings_t *findings, const survey_t *survey, const survey_daemon_t *daemon)
 {
     char duration[DURATION_SIZE];
     const status_replica_t *status = daemon->replica;
@@ -232,7 +243,8 @@ static void s_judge_log (json_t *findings, const survey_t *survey, const survey_
                     duration_format (status->lag_ms, duration));
 }
 
-static void s_judge_replica (json_t *findings, const survey_t *survey, const survey_daemon_t *daemon)
+static void s_judge_replica (health_findings_t *findings, const survey_t *survey,
+                             const survey_daemon_t *daemon)
 {
     bool has_leader = survey_leader (survey) != 0;
     /* Followers hear only the leader, so only the leader can tell that one of them is gone. */
@@ -258,7 +270,7 @@ static void s_judge_replica (json_t *findings, const survey_t *survey, const sur
     s_judge_log (findings, survey, daemon);
 }
 
-static void s_judge_group (json_t *findings, const survey_t *survey)
+static void s_judge_group (health_findings_t *findings, const survey_t *survey)
 {
     size_t n = survey->replicas.n;
     if (survey_is_leaderless (survey) && n > 0)
@@ -389,7 +401,7 @@ static const finding_kind_t s_unknown_progress = {
     .remedy = "ask again. If this lasts, check the database's load and its disk",
 };
 
-static void s_add_full (json_t *findings, const status_database_t *own)
+static void s_add_full (health_findings_t *findings, const status_database_t *own)
 {
     finding_kind_t kind = {
         .check = "progress",
@@ -405,7 +417,7 @@ static void s_add_full (json_t *findings, const status_database_t *own)
 }
 
 /* Judges a database of which no error is known. */
-static void s_judge_evidence (json_t *findings, const survey_t *survey, const survey_rm_t *rm)
+static void s_judge_evidence (health_findings_t *findings, const survey_t *survey, const survey_rm_t *rm)
 {
     char duration[DURATION_SIZE];
     if (!rm->agent && survey->replicas.n == 0 && survey->coordinator->members.n == 1)
@@ -427,7 +439,8 @@ static bool s_has_all_rms (const survey_t *survey)
     return survey->coordinator && survey->coordinator->leading;
 }
 
-static void s_add_other_database (json_t *findings, const char *name, const char *agent, const char *endpoint)
+static void s_add_other_database (health_findings_t *findings, const char *name, const char *agent,
+                                  const char *endpoint)
 {
     health_add (findings, &s_other_database, name,
                 "agent %s at %s has reached another database or copy than the one on record", agent,
@@ -447,7 +460,7 @@ static bool s_is_dropped (const survey_t *survey, const status_rm_t *rm)
     return false;
 }
 
-static void s_judge_served (json_t *findings, const survey_t *survey, const survey_rm_t *rm)
+static void s_judge_served (health_findings_t *findings, const survey_t *survey, const survey_rm_t *rm)
 {
     const status_rm_t *entry = &rm->entry;
     if (rm->condition == CONDITION_STANDBY)
@@ -476,7 +489,7 @@ static void s_judge_served (json_t *findings, const survey_t *survey, const surv
 
 /* A marker whose session the log has never opened proves an older copy.  Any other one may come from a commit
  * by hand. */
-static void s_judge_questioned (json_t *findings, const status_rm_t *rm)
+static void s_judge_questioned (health_findings_t *findings, const status_rm_t *rm)
 {
     health_add (findings, &s_log_questioned, rm->rm, "%s",
                 *rm->objection ? rm->objection : "it has a commit that the log lacks");
@@ -493,7 +506,7 @@ static const char *s_restored_point (const survey_rm_t *rm)
     return rm->own && rm->own->restore ? rm->own->restore->point : "";
 }
 
-static void s_add_restore (json_t *findings, const survey_t *survey, const survey_rm_t *rm)
+static void s_add_restore (health_findings_t *findings, const survey_t *survey, const survey_rm_t *rm)
 {
     const char *point = s_restored_point (rm);
     bool is_everywhere = s_has_all_rms (survey);
@@ -504,7 +517,7 @@ static void s_add_restore (json_t *findings, const survey_t *survey, const surve
                 is_everywhere ? ", like all other databases" : "");
 }
 
-static void s_judge_lost (json_t *findings, const survey_rm_t *rm)
+static void s_judge_lost (health_findings_t *findings, const survey_rm_t *rm)
 {
     if (rm->own && rm->own->n_lost + rm->own->n_unsure > 0)
         health_add (findings, &s_lost, rm->entry.rm,
@@ -515,7 +528,7 @@ static void s_judge_lost (json_t *findings, const survey_rm_t *rm)
                     "it was restored from a copy that is older than the log's history");
 }
 
-static void s_judge_unlogged (json_t *findings, const survey_rm_t *rm)
+static void s_judge_unlogged (health_findings_t *findings, const survey_rm_t *rm)
 {
     bool has_unlogged = rm->own && rm->own->n_unlogged > 0;
     if (rm->entry.rm_state == RM_STATE_QUESTIONED)
@@ -526,7 +539,7 @@ static void s_judge_unlogged (json_t *findings, const survey_rm_t *rm)
                     rm->own->n_unlogged);
 }
 
-static void s_add_forged (json_t *findings, const char *name, const status_forged_t *forged)
+static void s_add_forged (health_findings_t *findings, const char *name, const status_forged_t *forged)
 {
     const finding_kind_t kind = {.check = "forged",
                                  .result = RESULT_WARNING,
@@ -536,7 +549,8 @@ static void s_add_forged (json_t *findings, const char *name, const status_forge
                 "a transaction is prepared as %s, but lacks the marker of such a branch", forged->gtrid);
 }
 
-static void s_judge_prepared (json_t *findings, const survey_t *survey, const status_database_t *own)
+static void s_judge_prepared (health_findings_t *findings, const survey_t *survey,
+                              const status_database_t *own)
 {
     if (own->forged)
         s_add_forged (findings, own->rm, own->forged);
@@ -553,7 +567,7 @@ static void s_judge_prepared (json_t *findings, const survey_t *survey, const st
     }
 }
 
-static void s_judge_standby (json_t *findings, const char *name, const status_standby_t *standby)
+static void s_judge_standby (health_findings_t *findings, const char *name, const status_standby_t *standby)
 {
     if (standby->needs_consent)
         s_add_other_database (findings, name, standby->agent, standby->endpoint);
@@ -562,7 +576,7 @@ static void s_judge_standby (json_t *findings, const char *name, const status_st
                     standby->endpoint, standby->error);
 }
 
-static void s_judge_rm (json_t *findings, const survey_t *survey, const survey_rm_t *rm)
+static void s_judge_rm (health_findings_t *findings, const survey_t *survey, const survey_rm_t *rm)
 {
     if (*s_restored_point (rm))
         s_add_restore (findings, survey, rm);
@@ -580,7 +594,7 @@ static void s_judge_rm (json_t *findings, const survey_t *survey, const survey_r
 }
 
 /* A check of the database that has failed keeps transactions from committing, or puts data at risk. */
-static void s_judge_checks (json_t *findings, const survey_rm_t *rm)
+static void s_judge_checks (health_findings_t *findings, const survey_rm_t *rm)
 {
     if (!rm->agent || rm->agent->reply == REPLY_MALFORMED)
         return;
@@ -609,7 +623,7 @@ static const finding_kind_t s_damage = {
 };
 
 /* The transactions are many and alike, so they make one finding. */
-static void s_judge_damage (json_t *findings, status_damage_list_t list)
+static void s_judge_damage (health_findings_t *findings, status_damage_list_t list)
 {
     const status_damage_t *first = NULL;
     size_t n_transactions = 0;
@@ -626,7 +640,7 @@ static void s_judge_damage (json_t *findings, status_damage_list_t list)
                     n_transactions, first->gtrid);
 }
 
-static void s_judge_progress (json_t *findings, const status_replica_t *status)
+static void s_judge_progress (health_findings_t *findings, const status_replica_t *status)
 {
     if (status->n_stuck > 0)
         health_add (findings, &s_stuck_branches, "cluster", "%" PRIu64 " transactions do not end, such as %s",
@@ -665,7 +679,7 @@ static const finding_kind_t s_refused = {
     .remedy = "correct its configuration",
 };
 
-void health_judge_agent (json_t *findings, const survey_daemon_t *agent)
+void health_judge_agent (health_findings_t *findings, const survey_daemon_t *agent)
 {
     if (!agent->agent->registered)
         health_add (findings, &s_unregistered, agent->subject, "it is not registered with a leader");
@@ -680,7 +694,7 @@ static bool s_serves (const status_replica_t *status, const char *agent)
 }
 
 /* The state of a database names its agent's silence, so only agents without a database are named here. */
-static void s_judge_agents (json_t *findings, const status_replica_t *status)
+static void s_judge_agents (health_findings_t *findings, const status_replica_t *status)
 {
     for (size_t i = 0; i < status->agents.n; i++) {
         const status_known_agent_t *agent = &status->agents.items[i];
@@ -700,10 +714,10 @@ static void s_judge_agents (json_t *findings, const status_replica_t *status)
 /* --- the whole ----------------------------------------------------------------------- */
 
 /* txctl status shows only the first findings, so causes come before their effects. */
-static json_t *s_judge (const survey_t *survey, bool with_checks)
+static void s_judge (health_findings_t *findings, const survey_t *survey, bool with_checks)
 {
     const status_replica_t *coordinator = survey->coordinator;
-    json_t *findings = json_array();
+
     s_judge_form (findings, (survey_daemons_t){&survey->first, 1});
     s_judge_form (findings, survey->replicas);
     s_judge_form (findings, survey->agents);
@@ -715,7 +729,7 @@ static json_t *s_judge (const survey_t *survey, bool with_checks)
         s_judge_damage (findings, coordinator->damage);
     }
     if (coordinator && !coordinator->leading && !survey_is_leaderless (survey))
-        return findings; /* A follower knows too little of the databases. */
+        return; /* A follower knows too little of the databases. */
     for (size_t i = 0; i < survey->rms.n; i++) {
         s_judge_served (findings, survey, &survey->rms.items[i]);
         if (with_checks)
@@ -726,37 +740,31 @@ static json_t *s_judge (const survey_t *survey, bool with_checks)
         s_judge_agents (findings, coordinator);
         s_judge_progress (findings, coordinator);
     }
+}
+
+health_findings_t health_judge (const survey_t *survey)
+{
+    health_findings_t findings = {.region = survey->region};
+    s_judge (&findings, survey, true);
     return findings;
 }
 
-json_t *health_judge (const survey_t *survey)
+health_findings_t health_judge_without_checks (const survey_t *survey)
 {
-    return s_judge (survey, true);
+    health_findings_t findings = {.region = survey->region};
+    s_judge (&findings, survey, false);
+    return findings;
 }
 
-json_t *health_judge_without_checks (const survey_t *survey)
-{
-    return s_judge (survey, false);
-}
-
-health_t health_of (const json_t *findings)
+health_verdict_t health_of (health_finding_list_t findings)
 {
     health_t health = HEALTH_GOOD;
-    for (size_t i = 0; i < json_array_size (findings); i++) {
-        const char *result = admin_text (json_array_get (findings, i), "result");
-        if (strcmp (result, status_result_names[RESULT_FAILED]) == 0 ||
-            strcmp (result, status_result_names[RESULT_WARNING]) == 0)
-            return HEALTH_BAD;
-        if (strcmp (result, status_result_names[RESULT_UNKNOWN]) == 0)
+    for (size_t i = 0; i < findings.n; i++) {
+        status_result_t result = findings.items[i].result;
+        if (result == RESULT_FAILED || result == RESULT_WARNING)
+            return (health_verdict_t){.health = HEALTH_BAD};
+        if (result == RESULT_UNKNOWN)
             health = HEALTH_UNKNOWN;
     }
-    return health;
-}
-
-void health_write (json_t *report, health_t health)
-{
-    static const char *const names[] = {
-        [HEALTH_GOOD] = "healthy", [HEALTH_UNKNOWN] = "cannot see", [HEALTH_BAD] = "not healthy"};
-    json_object_set_new (report, "health", json_string (names[health]));
-    json_object_set_new (report, "healthy", json_boolean (health == HEALTH_GOOD));
+    return (health_verdict_t){.health = health, .healthy = health == HEALTH_GOOD};
 }

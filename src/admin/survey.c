@@ -4,13 +4,10 @@
 #include "admin/survey.h"
 
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
-#include "admin/admin.h"
 #include "base/duration.h"
-#include "base/mem.h"
 #include "os/system.h"
 
 enum { FRESH_PROBE_MS = 1000 }; /* the wait for a new probe, if a recent commit or probe is known */
@@ -46,16 +43,15 @@ static const char *s_since (region_t *region, uint64_t ms)
     return region_printf (region, " for %s, since %s", duration_format (ms, lasts), clock);
 }
 
-static const char *s_describe (region_t *region, const status_rm_t *rm, survey_condition_t condition)
+static const char *s_summary (const status_rm_t *rm, survey_condition_t condition)
 {
     switch (condition) {
     case CONDITION_AGENT_SILENT:
-        return region_printf (region, "agent unreachable%s", s_since (region, rm->silent_ms));
+        return "agent unreachable";
     case CONDITION_LOG_REJECTED:
-        return region_printf (region, "log rejected%s%s", *rm->error ? ": " : "", rm->error);
+        return "log rejected";
     case CONDITION_ERROR:
-        return region_printf (region, "%s%s: %s", rm->up ? "up, but with an error" : "down",
-                              s_since (region, rm->error_ms), rm->error);
+        return rm->up ? "up, but with an error" : "down";
     case CONDITION_CHECKING:
         return "comparing its markers with the log";
     case CONDITION_STANDBY:
@@ -66,6 +62,19 @@ static const char *s_describe (region_t *region, const status_rm_t *rm, survey_c
         break;
     }
     return "not served yet";
+}
+
+static const char *s_describe (region_t *region, const survey_rm_t *rm)
+{
+    const status_rm_t *entry = &rm->entry;
+    if (rm->condition == CONDITION_AGENT_SILENT)
+        return region_printf (region, "%s%s", rm->summary, s_since (region, entry->silent_ms));
+    if (rm->condition == CONDITION_ERROR)
+        return region_printf (region, "%s%s: %s", rm->summary, s_since (region, entry->error_ms),
+                              entry->error);
+    if (rm->condition == CONDITION_LOG_REJECTED && *entry->error)
+        return region_printf (region, "%s: %s", rm->summary, entry->error);
+    return rm->summary;
 }
 
 const survey_daemon_t *survey_find_daemon (survey_daemons_t daemons, const char *name)
@@ -123,17 +132,18 @@ static status_finding_list_t s_warnings (region_t *region, const survey_rm_t *rm
 /* Makes self->rms anew from the answers so far. */
 static void s_list_rms (survey_t *self)
 {
-    if (self->first.reply != REPLY_STATUS)
+    if (self->first.reply != REPLY_VALID)
         return;
     const status_agent_t *agent = self->first.agent;
     size_t n = agent ? agent->rms.n : self->coordinator->rms.n;
-    survey_rm_t *rms = region_alloc (&self->region, n, sizeof *rms);
+    survey_rm_t *rms = region_alloc (self->region, n, sizeof *rms);
     for (size_t i = 0; i < n; i++) {
         rms[i] = agent ? s_rm_of_agent (self, &agent->rms.items[i])
                        : s_rm_of_coordinator (self, &self->coordinator->rms.items[i]);
         rms[i].condition = s_condition (self, &rms[i].entry);
-        rms[i].state = s_describe (&self->region, &rms[i].entry, rms[i].condition);
-        rms[i].warnings = s_warnings (&self->region, &rms[i]);
+        rms[i].summary = s_summary (&rms[i].entry, rms[i].condition);
+        rms[i].state = s_describe (self->region, &rms[i]);
+        rms[i].warnings = s_warnings (self->region, &rms[i]);
     }
     self->rms.items = rms;
     self->rms.n = n;
@@ -152,65 +162,71 @@ const survey_rm_t *survey_find_rm (const survey_t *self, const char *name)
 static void s_name_replica (survey_t *self, survey_daemon_t *daemon, uint64_t number)
 {
     daemon->number = number;
-    daemon->name = region_printf (&self->region, "%" PRIu64, number);
-    daemon->subject = region_printf (&self->region, "replica %s", daemon->name);
+    daemon->name = region_printf (self->region, "%" PRIu64, number);
+    daemon->subject = region_printf (self->region, "replica %s", daemon->name);
 }
 
 static void s_name_agent (survey_t *self, survey_daemon_t *daemon, const char *name)
 {
     daemon->name = name;
-    daemon->subject = region_printf (&self->region, "agent %s", name);
+    daemon->subject = region_printf (self->region, "agent %s", name);
 }
 
-/* Records an answer of admin_hear_all to a request that was sent at asked_ms. */
-static void s_take (survey_t *self, survey_daemon_t *daemon, status_role_t role, json_t *answer,
+static fields_t s_fields_of (status_role_t role)
+{
+    return role == STATUS_OF_AGENT ? status_agent_fields() : status_replica_fields();
+}
+
+/* Records the reply to a request that was sent at asked_ms. */
+static void s_take (survey_t *self, survey_daemon_t *daemon, status_role_t role, const admin_reply_t *reply,
                     uint64_t asked_ms)
 {
     daemon->asked_ms = asked_ms;
     daemon->answered_ms = clock_wall_ms();
-    json_array_append (self->answers, answer);
-    daemon->json = answer;
-    daemon->error = admin_text (answer, "error");
-    if (json_is_null (answer) || json_is_false (json_object_get (answer, "ok"))) {
-        daemon->reply = json_is_null (answer) ? REPLY_NONE : REPLY_REFUSAL;
-        return;
-    }
-    const char *wrong = NULL;
+    daemon->reply = reply->kind;
     if (role == STATUS_OF_AGENT)
-        daemon->agent = fields_read (status_agent_fields(), answer, &self->region, &wrong);
+        daemon->agent = reply->answer;
     else
-        daemon->replica = fields_read (status_replica_fields(), answer, &self->region, &wrong);
-    daemon->reply = wrong ? REPLY_MALFORMED : REPLY_STATUS;
-    daemon->error = wrong ? region_printf (&self->region, "its status has no valid field \"%s\"", wrong) : "";
+        daemon->replica = reply->answer;
+
+    if (reply->kind == REPLY_MALFORMED)
+        daemon->error =
+            region_printf (self->region, "its status has no valid field \"%s\"", reply->wrong_field);
+    else
+        daemon->error = reply->refusal ? reply->refusal : "";
 }
 
-/* Asks those of the n daemons that `selects` accepts, or all for NULL.  A status stays if no new answer
- * comes. */
+/* Asks those of the n daemons that `selects` accepts, or all for NULL.  A status stays if no new one comes.
+ */
 static void s_ask (survey_t *self, survey_daemon_t *daemons, size_t n,
                    bool (*selects) (const survey_daemon_t *), status_role_t role, uint32_t timeout_ms)
 {
-    json_t *request = json_pack ("{s:s, s:b}", "command", "status", "look", 1), *places = json_array();
-    survey_daemon_t **asked = region_alloc (&self->region, n, sizeof *asked);
-    size_t n_asked = 0;
+    survey_daemon_t **asked = region_alloc (self->region, n, sizeof *asked);
+    field_texts_t endpoints = {0};
     for (size_t i = 0; i < n; i++) {
         if (selects && !selects (&daemons[i]))
             continue;
-        asked[n_asked++] = &daemons[i];
-        json_array_append_new (places, json_pack ("{s:s}", "endpoint", daemons[i].endpoint));
+        asked[endpoints.n] = &daemons[i];
+        field_texts_add (&endpoints, daemons[i].endpoint, self->region);
     }
+    if (endpoints.n == 0)
+        return;
+
     uint64_t asked_ms = clock_wall_ms();
-    json_t *answers = n_asked > 0 ? admin_hear_all (places, request, timeout_ms) : NULL;
-    for (size_t i = 0; i < n_asked; i++)
-        if (asked[i]->reply != REPLY_STATUS || admin_bool (json_array_get (answers, i), "ok"))
-            s_take (self, asked[i], role, json_array_get (answers, i), asked_ms);
-    json_decref (answers);
-    json_decref (places);
-    json_decref (request);
+    json_t *request = json_pack ("{s:s, s:b}", "command", "status", "look", 1);
+    const admin_reply_t *replies =
+        admin_ask_all (endpoints, request, s_fields_of (role), timeout_ms, self->region);
+
+    for (size_t i = 0; i < endpoints.n; i++) {
+        bool is_status = replies[i].kind == REPLY_VALID || replies[i].kind == REPLY_MALFORMED;
+        if (is_status || asked[i]->reply != REPLY_VALID)
+            s_take (self, asked[i], role, &replies[i], asked_ms);
+    }
 }
 
 static bool s_has_status (const survey_daemon_t *daemon)
 {
-    return daemon->reply == REPLY_STATUS;
+    return daemon->reply == REPLY_VALID;
 }
 
 static bool s_is_silent (const survey_daemon_t *daemon)
@@ -247,37 +263,41 @@ static bool s_is_any (const survey_daemon_t *daemons, size_t n, bool (*selects) 
     return false;
 }
 
+/* A status without a valid role counts as a replica's, whose table then reports the field. */
+static status_role_t s_role_of (const json_t *answer, region_t *region)
+{
+    const char *wrong;
+    const status_daemon_t *daemon = fields_read (status_daemon_fields(), answer, region, &wrong);
+    return daemon ? daemon->role : STATUS_OF_REPLICA;
+}
+
 survey_t *survey_new (const cluster_t *cluster, errinfo_t *error)
 {
+    region_t *region = cluster->region;
     uint64_t asked_ms = clock_wall_ms();
-    json_t *answer = cluster_ask (cluster, "status", NULL, error);
+    const json_t *answer =
+        admin_ask_json (cluster->endpoints, admin_request ("status"), cluster->timeout_ms, region, error);
     if (!answer)
         return NULL;
-    survey_t *self = mem_calloc (1, sizeof *self);
-    self->answers = json_array();
+
+    status_role_t role = s_role_of (answer, region);
+    admin_reply_t reply = {0};
+    reply.answer = fields_read (s_fields_of (role), answer, region, &reply.wrong_field);
+    reply.kind = reply.answer ? REPLY_VALID : REPLY_MALFORMED;
+
+    survey_t *self = region_alloc (region, 1, sizeof *self);
+    self->region = region;
     survey_daemon_t *first = &self->first;
-    first->name = first->subject = first->endpoint = region_text (&self->region, cluster->endpoints);
-    bool is_agent = strcmp (admin_text (answer, "role"), status_role_names[STATUS_OF_AGENT]) == 0;
-    s_take (self, first, is_agent ? STATUS_OF_AGENT : STATUS_OF_REPLICA, answer, asked_ms);
-    json_decref (answer);
+    first->name = first->subject = first->endpoint = region_text (region, cluster->endpoints);
+    s_take (self, first, role, &reply, asked_ms);
     if (first->agent)
         s_name_agent (self, first, first->agent->name);
     if (first->replica)
         s_name_replica (self, first, first->replica->replica);
+
     self->coordinator = first->replica;
     s_list_rms (self);
     return self;
-}
-
-void survey_destroy (survey_t **self_p)
-{
-    survey_t *self = *self_p;
-    if (!self)
-        return;
-    json_decref (self->answers);
-    region_clear (&self->region);
-    free (self);
-    *self_p = NULL;
 }
 
 static bool s_has_heard (const status_replica_t *status, uint64_t number, uint64_t within_ms)
@@ -313,15 +333,16 @@ void survey_ask_replicas (survey_t *self, uint32_t timeout_ms)
     if (!self->first.replica)
         return;
     status_member_list_t members = self->first.replica->members;
-    survey_daemon_t *daemons = region_alloc (&self->region, members.n, sizeof *daemons);
+    survey_daemon_t *daemons = region_alloc (self->region, members.n, sizeof *daemons);
     for (size_t i = 0; i < members.n; i++) {
         s_name_replica (self, &daemons[i], members.items[i].replica);
         daemons[i].endpoint = members.items[i].endpoint;
     }
     /* The only replica of a group has already answered.  It need not advertise an endpoint. */
-    if (members.n == 1 && members.items[0].self)
-        s_take (self, daemons, STATUS_OF_REPLICA, self->first.json, self->first.asked_ms);
-    else
+    if (members.n == 1 && members.items[0].self) {
+        daemons[0] = self->first;
+        daemons[0].endpoint = members.items[0].endpoint;
+    } else
         s_ask_members (self, daemons, members.n, timeout_ms);
     self->replicas = (survey_daemons_t){daemons, members.n};
     for (size_t i = 0; i < members.n; i++)
@@ -366,7 +387,7 @@ void survey_ask_agents (survey_t *self, const cluster_t *cluster, survey_which_t
         return;
     status_known_agent_list_t known = self->coordinator->agents;
     status_rm_list_t rms = self->coordinator->rms;
-    survey_daemon_t *daemons = region_alloc (&self->region, known.n + rms.n, sizeof *daemons);
+    survey_daemon_t *daemons = region_alloc (self->region, known.n + rms.n, sizeof *daemons);
     size_t n = 0;
     for (size_t i = 0; i < known.n; i++) {
         bool is_heard = *known.items[i].endpoint && !known.items[i].silent_ms;
@@ -388,8 +409,14 @@ uint64_t survey_leader (const survey_t *self)
     const status_replica_t *best = self->coordinator;
     if (!best)
         return 0;
-    if (self->replicas.n > 0)
-        return best == self->first.replica ? 0 : best->replica;
+
+    if (self->replicas.n > 0) {
+        for (size_t i = 0; i < self->replicas.n; i++)
+            if (self->replicas.items[i].replica == best && best->leading)
+                return best->replica;
+        return 0;
+    }
+
     if (best->leading)
         return best->replica;
     return best->leader ? best->leader->replica : 0;
@@ -400,7 +427,7 @@ static bool s_names_hidden_leader (const survey_t *self, const status_replica_t 
     for (size_t i = 0; status && status->leader && i < self->replicas.n; i++) {
         const survey_daemon_t *daemon = &self->replicas.items[i];
         if (daemon->number == status->leader->replica)
-            return daemon->reply == REPLY_NONE ? daemon->is_heard_by_others : daemon->reply != REPLY_STATUS;
+            return daemon->reply == REPLY_NONE ? daemon->is_heard_by_others : daemon->reply != REPLY_VALID;
     }
     return false;
 }
@@ -419,7 +446,7 @@ size_t survey_count_answers (survey_daemons_t daemons)
 {
     size_t n = 0;
     for (size_t i = 0; i < daemons.n; i++)
-        n += daemons.items[i].reply == REPLY_STATUS || daemons.items[i].reply == REPLY_MALFORMED;
+        n += daemons.items[i].reply == REPLY_VALID || daemons.items[i].reply == REPLY_MALFORMED;
     return n;
 }
 

@@ -6,20 +6,13 @@
  * replicas, and after them the agents.  The survey records for each daemon whether it was asked and how it
  * has answered, so that silence is never taken for good news.  health.h judges the result.
  *
- * Callers only read the structs.  The survey owns all that they point to, and belongs to one thread.
+ * Callers only read the structs.  The survey and all that it points to belong to the cluster's region.
  */
 #ifndef ADMIN_SURVEY_H
 #define ADMIN_SURVEY_H
 
 #include "admin/cluster.h"
 #include "status/status.h"
-
-typedef enum survey_reply {
-    REPLY_NONE,      /* the daemon has not answered in time */
-    REPLY_REFUSAL,   /* the daemon has refused, or a key has prevented the request */
-    REPLY_MALFORMED, /* a field of its status is absent or wrong */
-    REPLY_STATUS
-} survey_reply_t;
 
 /* A daemon that was asked. */
 typedef struct survey_daemon {
@@ -28,12 +21,11 @@ typedef struct survey_daemon {
     const char *endpoint;
     uint64_t number;                /* of a replica */
     uint64_t asked_ms, answered_ms; /* since 1970; the daemon has made its answer between these times */
-    survey_reply_t reply;
+    admin_reply_kind_t reply;
     bool is_heard_by_others; /* another answer shows that this silent replica runs */
     const char *error;       /* describes a refusal or a malformed status; otherwise "" */
-    json_t *json;            /* the answer as it came */
 
-    /* With REPLY_STATUS, one of these two is set.  Otherwise both are NULL. */
+    /* With REPLY_VALID, one of these two is set.  Otherwise both are NULL. */
     const status_replica_t *replica;
     const status_agent_t *agent;
 } survey_daemon_t;
@@ -55,7 +47,8 @@ typedef struct survey_rm {
     /* The coordinator's view.  The survey of an agent has those fields that the agent knows. */
     status_rm_t entry;
     survey_condition_t condition;
-    const char *state;            /* the condition, in words for operators */
+    const char *summary;          /* the condition, in a few words for operators */
+    const char *state;            /* the same, with its duration and its error */
     const survey_daemon_t *agent; /* NULL: its agent was not asked */
     const status_database_t *own; /* the agent's view; NULL: the agent has not reported this database */
     /* The checks that the database does not pass.  An agent that cannot be asked counts as one. */
@@ -70,13 +63,11 @@ typedef struct survey {
     const status_replica_t *coordinator;
     FIELD_LIST_OF (survey_rm_t) rms; /* those of `coordinator`, or of first.agent */
 
-    region_t region;
-    json_t *answers; /* keeps the texts of all statuses alive */
+    region_t *region;
 } survey_t;
 
 /* Asks one of the cluster's endpoints.  Returns NULL, with the *error of admin_ask, if none answers. */
 survey_t *survey_new (const cluster_t *cluster, errinfo_t *error);
-void survey_destroy (survey_t **self_p);
 
 /* Asks all members of the group, and waits for at most timeout_ms. */
 void survey_ask_replicas (survey_t *self, uint32_t timeout_ms);
@@ -110,7 +101,7 @@ const survey_rm_t *survey_find_rm (const survey_t *self, const char *name);
 /* True if one of these daemons has answered with a status that this program cannot read. */
 bool survey_has_malformed (survey_daemons_t daemons);
 
-/* The daemon must have REPLY_STATUS. */
+/* The daemon must have REPLY_VALID. */
 field_keys_t survey_keys (const survey_daemon_t *daemon);
 
 /* Says why this program's key, or the lack of one, keeps it from asking the replicas.  self may be NULL.
@@ -118,17 +109,52 @@ field_keys_t survey_keys (const survey_daemon_t *daemon);
  * that is valid as long as the arguments are. */
 const char *survey_key_problem (const survey_t *self, const cluster_t *cluster, const errinfo_t *error);
 
+/* Returns the state of a replica in words, or why it is not known. */
+const char *survey_replica_state (const survey_daemon_t *daemon);
+
+/* Returns by how many slots this replica is behind the furthest one. */
+uint64_t survey_replica_lag (const survey_t *self, const status_replica_t *replica);
+
 /* Returns the survey as `txctl status --json` prints it; the caller owns the object.  This is the first
  * answer, with the leader's lists in place of its own, a line for each replica in "replicas", and the agents'
  * facts in "rms". */
 json_t *survey_to_json (const survey_t *self);
 
-/* Asks the daemons about the last ten minutes.  Call survey_ask_replicas first; no leader is needed.
- * Adds these members to `answer`:
- *   "activity"   {"now_ms", "step_ms", "latency_bounds_ms", "steps": [{"time_ms", "commits", "rollbacks",
- *                "latency_sum_ms", "latencies"}]}, oldest first
- *   "rollbacks"  [{"gtrid", "time_ms", "label", "reason", "rm", "sqlstate"}], newest first
- */
-void survey_add_activity (const survey_t *self, const cluster_t *cluster, json_t *answer);
+/* --- recent activity ----------------------------------------------------------------------------- */
+
+/* The events of step_ms, beginning at time_ms. */
+#define SURVEY_STEP(X)                                                                                       \
+    X (COUNT, time_ms, )                                                                                     \
+    X (COUNT, commits, )                                                                                     \
+    X (COUNT, rollbacks, )                                                                                   \
+    X (COUNT, latency_sum_ms, )                                                                              \
+    X (COUNTS, latencies, ) /* up to each bound, and above the last one */
+FIELDS_DECLARE (survey_step, SURVEY_STEP);
+
+#define SURVEY_STEPS(X)                                                                                      \
+    X (COUNT, now_ms, )                                                                                      \
+    X (COUNT, step_ms, )                                                                                     \
+    X (COUNTS, latency_bounds_ms, )                                                                          \
+    X (LIST, steps, survey_step) /* the oldest first */
+FIELDS_DECLARE (survey_steps, SURVEY_STEPS);
+
+#define SURVEY_ROLLBACK(X)                                                                                   \
+    X (TEXT, gtrid, )                                                                                        \
+    X (COUNT, time_ms, )                                                                                     \
+    X (TEXT, label, )                                                                                        \
+    X (TEXT, reason, )                                                                                       \
+    X (TEXT, rm, )                                                                                           \
+    X (TEXT, sqlstate, )                                                                                     \
+    X (FLAG, has_cause, ) /* the reason names the cause, and not only that a branch was rolled back */       \
+    X (TEXT, client, )    /* left empty, because only a leader knows it */
+FIELDS_DECLARE (survey_rollback, SURVEY_ROLLBACK);
+
+#define SURVEY_ACTIVITY(X)                                                                                   \
+    X (LIST, rollbacks, survey_rollback) /* the newest first */                                              \
+    X (PART, activity, survey_steps)
+FIELDS_DECLARE (survey_activity, SURVEY_ACTIVITY);
+
+/* Asks the daemons about the last ten minutes.  Call survey_ask_replicas first; no leader is needed. */
+survey_activity_t survey_ask_activity (const survey_t *self, const cluster_t *cluster);
 
 #endif

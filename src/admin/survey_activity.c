@@ -6,185 +6,213 @@
 #include "admin/survey.h"
 
 #include <stdlib.h>
+#include <string.h>
 
-#include "base/mem.h"
-#include "core/coordinator/replica.h"
 #include "base/activity_limits.h"
 #include "os/system.h"
-#include "admin/admin.h"
 
-typedef struct s_step {
-    long long logged;         /* the most that a replica has counted, because all count the same records */
-    long long unlogged;       /* the sum, because only one agent sees each of these commits */
-    long long rollbacks;      /* the number of different transactions in the daemons' lists */
-    long long most_rollbacks; /* the most that one daemon has counted */
-    long long latency_sum_ms, latencies[LATENCIES + 1];
-} s_step_t;
+FIELDS_DEFINE (survey_step, SURVEY_STEP)
+FIELDS_DEFINE (survey_steps, SURVEY_STEPS)
+FIELDS_DEFINE (survey_rollback, SURVEY_ROLLBACK)
+FIELDS_DEFINE (survey_activity, SURVEY_ACTIVITY)
 
-typedef struct s_merged {
-    long long begin_ms;   /* of the first step */
-    long long since_ms;   /* the earliest time that a replica knows about */
-    long long dropped_ms; /* up to this time, the lists of rollbacks are not complete */
-    json_t *rollbacks;    /* by gtrid */
-    s_step_t steps[ACTIVITY_STEPS];
-} s_merged_t;
+typedef struct step {
+    uint64_t logged;         /* the most that a replica has counted, because all count the same records */
+    uint64_t unlogged;       /* the sum, because only one agent sees each of these commits */
+    uint64_t rollbacks;      /* the number of different transactions in the daemons' lists */
+    uint64_t most_rollbacks; /* the most that one daemon has counted */
+    latency_t latency;
+} step_t;
 
-static long long s_max (long long a, long long b)
+typedef struct merged {
+    region_t *region;
+    uint64_t begin_ms;                /* of the first step */
+    uint64_t since_ms;                /* the earliest time that a replica knows about */
+    uint64_t dropped_ms;              /* up to this time, the lists of rollbacks are not complete */
+    answer_rollback_list_t rollbacks; /* one for each transaction */
+    step_t steps[ACTIVITY_STEPS];
+} merged_t;
+
+static uint64_t s_max (uint64_t a, uint64_t b)
 {
     return a > b ? a : b;
 }
 
-/* Returns the step of the object's "time_ms", or NULL. */
-static s_step_t *s_step_of (s_merged_t *self, const json_t *object)
+/* --- merging the answers --------------------------------------------------------------------- */
+
+/* Returns NULL for a time outside of the last ten minutes. */
+static step_t *s_step_at (merged_t *self, uint64_t time_ms)
 {
-    long long after_ms = admin_int (object, "time_ms") - self->begin_ms;
-    if (after_ms < 0 || after_ms / ACTIVITY_STEP_MS >= ACTIVITY_STEPS)
+    if (time_ms < self->begin_ms)
         return NULL;
-    return &self->steps[after_ms / ACTIVITY_STEP_MS];
+
+    uint64_t index = (time_ms - self->begin_ms) / ACTIVITY_STEP_MS;
+    return index < ACTIVITY_STEPS ? &self->steps[index] : NULL;
 }
 
-static void s_add_step (s_merged_t *self, const json_t *counted)
+static void s_add_step (merged_t *self, const answer_step_t *counted)
 {
-    s_step_t *step = s_step_of (self, counted);
+    step_t *step = s_step_at (self, counted->time_ms);
     if (!step)
         return;
-    step->logged = s_max (step->logged, admin_int (counted, "logged"));
-    step->unlogged += admin_int (counted, "unlogged");
-    step->most_rollbacks = s_max (step->most_rollbacks, admin_int (counted, "rollbacks"));
-    step->latency_sum_ms += admin_int (counted, "latency_sum_ms");
-    for (size_t i = 0; i <= LATENCIES; i++)
-        step->latencies[i] += json_integer_value (json_array_get (admin_list (counted, "latencies"), i));
+
+    step->logged = s_max (step->logged, counted->logged);
+    step->unlogged += counted->unlogged;
+    step->most_rollbacks = s_max (step->most_rollbacks, counted->rollbacks);
+    step->latency.sum_ms += counted->latency_sum_ms;
+    for (size_t i = 0; i <= LATENCIES && i < counted->latencies.n; i++)
+        step->latency.counts[i] += counted->latencies.items[i];
+}
+
+static answer_rollback_t *s_find_rollback (merged_t *self, const char *gtrid)
+{
+    for (size_t i = 0; i < self->rollbacks.n; i++)
+        if (strcmp (self->rollbacks.items[i].gtrid, gtrid) == 0)
+            return &self->rollbacks.items[i];
+    return NULL;
 }
 
 /* Of two reports of one rollback, the one with the weightier reason stays, or else the earlier one. */
-static void s_add_rollback (s_merged_t *self, json_t *report)
+static void s_add_rollback (merged_t *self, const answer_rollback_t *report)
 {
-    const char *gtrid = admin_text (report, "gtrid");
-    json_t *known = json_object_get (self->rollbacks, gtrid);
-    long long heavier = admin_int (report, "weight") - admin_int (known, "weight");
-    bool is_earlier = admin_int (report, "time_ms") < admin_int (known, "time_ms");
-    bool is_better = !known || heavier > 0 || (heavier == 0 && is_earlier);
-    json_t *kept = is_better ? report : known, *other = is_better ? known : report;
-    if (*admin_text (other, "label"))
-        json_object_set (kept, "label", json_object_get (other, "label"));
-    if (is_better)
-        json_object_set (self->rollbacks, gtrid, report);
+    answer_rollback_t *known = s_find_rollback (self, report->gtrid);
+    if (!known) {
+        answer_rollback_list_add (&self->rollbacks, *report, self->region);
+        return;
+    }
+
+    const char *label = *known->label ? known->label : report->label;
+    bool is_earlier = report->time_ms < known->time_ms;
+    if (report->weight > known->weight || (report->weight == known->weight && is_earlier))
+        *known = *report;
+    known->label = label;
 }
 
-static void s_add_answer (s_merged_t *self, const json_t *answer, bool is_replica)
+/* answer is NULL if the daemon has given no valid one. */
+static void s_add_answer (merged_t *self, const answer_activity_t *answer, bool is_replica)
 {
-    size_t index;
-    json_t *one;
-    if (is_replica && json_is_object (answer) && admin_int (answer, "since_ms") < self->since_ms)
-        self->since_ms = admin_int (answer, "since_ms");
-    self->dropped_ms = s_max (self->dropped_ms, admin_int (answer, "dropped_ms"));
-    json_array_foreach (admin_list (answer, "steps"), index, one)
-    {
-        s_add_step (self, one);
-    }
-    json_array_foreach (admin_list (answer, "rollbacks"), index, one)
-    {
-        s_add_rollback (self, one);
-    }
+    if (!answer)
+        return;
+
+    if (is_replica && answer->since_ms < self->since_ms)
+        self->since_ms = answer->since_ms;
+    self->dropped_ms = s_max (self->dropped_ms, answer->dropped_ms);
+
+    for (size_t i = 0; i < answer->steps.n; i++)
+        s_add_step (self, &answer->steps.items[i]);
+    for (size_t i = 0; i < answer->rollbacks.n; i++)
+        s_add_rollback (self, &answer->rollbacks.items[i]);
 }
+
+/* --- the report ------------------------------------------------------------------------------ */
 
 static int s_newest_first (const void *a, const void *b)
 {
-    long long x = admin_int (*(json_t *const *) a, "time_ms"),
-              y = admin_int (*(json_t *const *) b, "time_ms");
-    return (x < y) - (x > y);
+    const answer_rollback_t *x = a, *y = b;
+    return (x->time_ms < y->time_ms) - (x->time_ms > y->time_ms);
 }
 
-/* Counts the rollbacks in their steps, and returns the newest ones. */
-static json_t *s_take_rollbacks (s_merged_t *self)
+static void s_count_rollbacks (merged_t *self)
 {
-    size_t n = 0;
-    const char *gtrid;
-    json_t *one, *list = json_array();
-    json_t **sorted = mem_alloc ((json_object_size (self->rollbacks) + 1) * sizeof *sorted);
-    json_object_foreach (self->rollbacks, gtrid, one)
-    {
-        s_step_t *step = s_step_of (self, one);
+    for (size_t i = 0; i < self->rollbacks.n; i++) {
+        step_t *step = s_step_at (self, self->rollbacks.items[i].time_ms);
         if (step)
             step->rollbacks++;
-        json_object_del (one, "weight");
-        sorted[n++] = one;
     }
-    qsort (sorted, n, sizeof *sorted, s_newest_first);
-    for (size_t i = 0; i < n && i < ACTIVITY_ROLLBACKS; i++)
-        json_array_append (list, sorted[i]);
-    free (sorted);
+}
+
+static survey_rollback_list_t s_newest_rollbacks (merged_t *self)
+{
+    if (self->rollbacks.n > 0)
+        qsort (self->rollbacks.items, self->rollbacks.n, sizeof *self->rollbacks.items, s_newest_first);
+
+    survey_rollback_list_t list = {0};
+    for (size_t i = 0; i < self->rollbacks.n && i < ACTIVITY_ROLLBACKS; i++) {
+        const answer_rollback_t *report = &self->rollbacks.items[i];
+        survey_rollback_t rollback = {.gtrid = report->gtrid,
+                                      .time_ms = report->time_ms,
+                                      .label = report->label,
+                                      .reason = report->reason,
+                                      .rm = report->rm,
+                                      .sqlstate = report->sqlstate,
+                                      .has_cause = report->weight == REASON_WITH_CAUSE,
+                                      .client = ""};
+        survey_rollback_list_add (&list, rollback, self->region);
+    }
     return list;
 }
 
-static json_t *s_step_json (const s_merged_t *self, const s_step_t *step, long long time_ms)
+static survey_step_t s_report_step (const merged_t *self, const step_t *step, uint64_t time_ms)
 {
-    json_t *counts = json_array();
-    for (size_t i = 0; i <= LATENCIES; i++)
-        json_array_append_new (counts, json_integer (step->latencies[i]));
-    long long rollbacks =
-        time_ms > self->dropped_ms ? step->rollbacks : s_max (step->rollbacks, step->most_rollbacks);
-    return json_pack ("{s:I, s:I, s:I, s:I, s:o}", "time_ms", time_ms, "commits",
-                      step->logged + step->unlogged, "rollbacks", rollbacks, "latency_sum_ms",
-                      step->latency_sum_ms, "latencies", counts);
+    bool are_lists_complete = time_ms > self->dropped_ms;
+    return (survey_step_t){.time_ms = time_ms,
+                           .commits = step->logged + step->unlogged,
+                           .rollbacks = are_lists_complete ? step->rollbacks
+                                                           : s_max (step->rollbacks, step->most_rollbacks),
+                           .latency_sum_ms = step->latency.sum_ms,
+                           .latencies = {step->latency.counts, LATENCIES + 1}};
 }
 
-static json_t *s_activity (const s_merged_t *self, long long now_ms)
+static survey_steps_t s_report_steps (const merged_t *self, uint64_t now_ms)
 {
-    json_t *steps = json_array(), *bounds = json_array();
-    for (long long i = 0; i < ACTIVITY_STEPS; i++) {
-        long long time_ms = self->begin_ms + i * ACTIVITY_STEP_MS;
-        if (time_ms + ACTIVITY_STEP_MS > self->since_ms)
-            json_array_append_new (steps, s_step_json (self, &self->steps[i], time_ms));
-    }
+    uint64_t *bounds = region_alloc (self->region, LATENCIES, sizeof *bounds);
     for (size_t i = 0; i < LATENCIES; i++)
-        json_array_append_new (bounds, json_integer (latency_bounds_ms[i]));
-    return json_pack ("{s:I, s:i, s:o, s:o}", "now_ms", now_ms, "step_ms", ACTIVITY_STEP_MS,
-                      "latency_bounds_ms", bounds, "steps", steps);
+        bounds[i] = latency_bounds_ms[i];
+
+    survey_steps_t report = {
+        .now_ms = now_ms, .step_ms = ACTIVITY_STEP_MS, .latency_bounds_ms = {bounds, LATENCIES}};
+    for (uint64_t i = 0; i < ACTIVITY_STEPS; i++) {
+        uint64_t time_ms = self->begin_ms + i * ACTIVITY_STEP_MS;
+        if (time_ms + ACTIVITY_STEP_MS > self->since_ms)
+            survey_step_list_add (&report.steps, s_report_step (self, &self->steps[i], time_ms),
+                                  self->region);
+    }
+    return report;
 }
 
-/* Returns the daemons that are known to answer, the replicas first, so that no time is lost with the others.
- */
-static json_t *s_daemons (const survey_t *self, size_t *n_replicas)
+/* Returns the daemons that are known to answer, so that no time is lost with the others.  The first
+ * *n_replicas of them are replicas. */
+static field_texts_t s_endpoints (const survey_t *self, size_t *n_replicas)
 {
-    json_t *daemons = json_array();
+    field_texts_t endpoints = {0};
     for (size_t i = 0; self->replicas.n > 1 && i < self->replicas.n; i++)
-        if (self->replicas.items[i].reply == REPLY_STATUS)
-            json_array_append_new (daemons,
-                                   json_pack ("{s:s}", "endpoint", self->replicas.items[i].endpoint));
-    *n_replicas = json_array_size (daemons);
+        if (self->replicas.items[i].reply == REPLY_VALID)
+            field_texts_add (&endpoints, self->replicas.items[i].endpoint, self->region);
+    *n_replicas = endpoints.n;
+
     for (size_t i = 0; self->coordinator && i < self->coordinator->agents.n; i++) {
         const status_known_agent_t *agent = &self->coordinator->agents.items[i];
         if (*agent->endpoint && !agent->silent_ms)
-            json_array_append_new (daemons, json_pack ("{s:s}", "endpoint", agent->endpoint));
+            field_texts_add (&endpoints, agent->endpoint, self->region);
     }
-    return daemons;
+    return endpoints;
 }
 
-void survey_add_activity (const survey_t *self, const cluster_t *cluster, json_t *answer)
+survey_activity_t survey_ask_activity (const survey_t *self, const cluster_t *cluster)
 {
-    size_t index, n_replicas;
-    json_t *request = json_pack ("{s:s}", "command", "activity"), *daemons = s_daemons (self, &n_replicas);
-    json_t *answers = admin_ask_all (daemons, request, cluster_others_ms (cluster)), *one;
-    errinfo_t error; /* A single replica need not advertise an endpoint. */
-    json_t *only = n_replicas == 0 ? cluster_ask (cluster, "activity", NULL, &error) : NULL;
+    size_t n_replicas;
+    field_texts_t endpoints = s_endpoints (self, &n_replicas);
+    const admin_reply_t *replies =
+        admin_ask_all (endpoints, admin_request ("activity"), answer_activity_fields(),
+                       cluster_others_ms (cluster), self->region);
 
-    long long now_ms = (long long) clock_wall_ms();
-    s_merged_t *merged = mem_calloc (1, sizeof *merged);
+    /* A single replica need not advertise an endpoint. */
+    errinfo_t error;
+    const answer_activity_t *single = NULL;
+    if (n_replicas == 0)
+        single = cluster_ask (cluster, "activity", NULL, answer_activity_fields(), &error);
+
+    uint64_t now_ms = clock_wall_ms();
+    merged_t *merged = region_alloc (self->region, 1, sizeof *merged);
+    merged->region = self->region;
     merged->begin_ms = (now_ms / ACTIVITY_STEP_MS - ACTIVITY_STEPS + 1) * ACTIVITY_STEP_MS;
     merged->since_ms = now_ms + ACTIVITY_STEP_MS;
-    merged->rollbacks = json_object();
-    s_add_answer (merged, only, true);
-    json_array_foreach (answers, index, one)
-    {
-        s_add_answer (merged, one, index < n_replicas);
-    }
-    json_object_set_new (answer, "rollbacks", s_take_rollbacks (merged));
-    json_object_set_new (answer, "activity", s_activity (merged, now_ms));
-    json_decref (merged->rollbacks);
-    free (merged);
-    json_decref (only);
-    json_decref (answers);
-    json_decref (daemons);
-    json_decref (request);
+
+    s_add_answer (merged, single, true);
+    for (size_t i = 0; i < endpoints.n; i++)
+        s_add_answer (merged, replies[i].answer, i < n_replicas);
+    s_count_rollbacks (merged);
+
+    return (survey_activity_t){.rollbacks = s_newest_rollbacks (merged),
+                               .activity = s_report_steps (merged, now_ms)};
 }

@@ -6,81 +6,170 @@
 
 #include "admin/survey.h"
 
-/* Copies these members, and releases `from`.  keys ends with NULL. */
-static void s_move (json_t *to, json_t *from, const char *const *keys)
-{
-    for (; *keys; keys++)
-        json_object_set (to, *keys, json_object_get (from, *keys));
-    json_decref (from);
-}
+/* A replica in the list "replicas". */
+#define REPLICA_LINE(X)                                                                                      \
+    X (COUNT, replica, )                                                                                     \
+    X (TEXT, endpoint, )                                                                                     \
+    X (TEXT, state, )                                                                                        \
+    X (TEXT_IF_ANY, error, )
+FIELDS_DECLARE (replica_line, REPLICA_LINE);
 
-/* furthest_slot: the highest slot that a replica has applied. */
-static json_t *s_replica (const survey_daemon_t *daemon, uint64_t furthest_slot)
+/* The further fields of a replica that has given its status. */
+#define REPLICA_PROGRESS(X)                                                                                  \
+    X (FLAG, leading, )                                                                                      \
+    X (COUNT, applied_slot, )                                                                                \
+    X (FLAG, space_low, )                                                                                    \
+    X (TEXT, version, )                                                                                      \
+    X (KEYS, keyring, )                                                                                      \
+    X (TEXT, epoch, )                                                                                        \
+    X (COUNT, lag, ) /* the slots by which it is behind the furthest replica */
+FIELDS_DECLARE (replica_progress, REPLICA_PROGRESS);
+
+/* The agent's fields in an entry of "rms".  The leader hears of foreign branches later, and of the rest not
+ * at all. */
+#define AGENT_VIEW(X)                                                                                        \
+    X (COUNT, n_lost, )                                                                                      \
+    X (COUNT, n_unsure, )                                                                                    \
+    X (COUNT, n_unlogged, )                                                                                  \
+    X (COUNT, n_stuck, )                                                                                     \
+    X (TEXT, oldest_stuck, )                                                                                 \
+    X (PAIRS, other_names, )                                                                                 \
+    X (COUNT, foreign, )                                                                                     \
+    X (PART_OR_NULL, restore, status_restore)                                                                \
+    X (PART_OR_NULL, forged, status_forged)                                                                  \
+    X (CHOICE, progress, status_progress)
+FIELDS_DECLARE (agent_view, AGENT_VIEW);
+
+/* These fields of an entry of "rms" are as in survey_rm_t. */
+#define RM_STATE_LINE(X)                                                                                     \
+    X (TEXT, summary, )                                                                                      \
+    X (TEXT, state, )
+FIELDS_DECLARE (rm_state_line, RM_STATE_LINE);
+
+FIELDS_DEFINE (replica_line, REPLICA_LINE)
+FIELDS_DEFINE (replica_progress, REPLICA_PROGRESS)
+FIELDS_DEFINE (agent_view, AGENT_VIEW)
+FIELDS_DEFINE (rm_state_line, RM_STATE_LINE)
+
+const char *survey_replica_state (const survey_daemon_t *daemon)
 {
     static const char *const failures[] = {[REPLY_NONE] = "does not answer",
                                            [REPLY_REFUSAL] = "refuses",
                                            [REPLY_MALFORMED] = "is not understood"};
-    static const char *const keys[] = {"leading", "applied_slot", "space_low", "version", "keyring", NULL};
-    const status_replica_t *status = daemon->replica;
-    json_t *line = json_pack ("{s:I, s:s, s:s, s:s*}", "replica", (json_int_t) daemon->number, "endpoint",
-                              daemon->endpoint, "state",
-                              status ? status_state_names[status->state] : failures[daemon->reply], "error",
-                              *daemon->error ? daemon->error : NULL);
-    if (!status)
-        return line;
-    s_move (line, json_incref (daemon->json), keys);
-    json_object_set_new (line, "epoch",
-                         json_sprintf ("%" PRIu64 ".%" PRIu64, status->epoch.round, status->epoch.replica));
-    json_object_set_new (line, "lag", json_integer ((json_int_t) (furthest_slot - status->applied_slot)));
-    return line;
+    return daemon->replica ? status_state_names[daemon->replica->state] : failures[daemon->reply];
 }
 
-static json_t *s_replicas (survey_daemons_t replicas)
+uint64_t survey_replica_lag (const survey_t *self, const status_replica_t *replica)
 {
-    uint64_t furthest_slot = 0;
-    for (size_t i = 0; i < replicas.n; i++) {
-        const status_replica_t *status = replicas.items[i].replica;
-        if (status && status->applied_slot > furthest_slot)
-            furthest_slot = status->applied_slot;
+    uint64_t furthest_slot = replica->applied_slot;
+    for (size_t i = 0; i < self->replicas.n; i++) {
+        const status_replica_t *other = self->replicas.items[i].replica;
+        if (other && other->applied_slot > furthest_slot)
+            furthest_slot = other->applied_slot;
     }
-    json_t *lines = json_array();
-    for (size_t i = 0; i < replicas.n; i++)
-        json_array_append_new (lines, s_replica (&replicas.items[i], furthest_slot));
-    return lines;
+    return furthest_slot - replica->applied_slot;
+}
+
+static json_t *s_replica (const survey_t *self, const survey_daemon_t *daemon)
+{
+    replica_line_t line = {.replica = daemon->number,
+                           .endpoint = daemon->endpoint,
+                           .state = survey_replica_state (daemon),
+                           .error = *daemon->error ? daemon->error : NULL};
+    json_t *json = fields_write (replica_line_fields(), &line);
+
+    const status_replica_t *status = daemon->replica;
+    if (!status)
+        return json;
+
+    replica_progress_t progress = {.leading = status->leading,
+                                   .applied_slot = status->applied_slot,
+                                   .space_low = status->space_low,
+                                   .version = status->version,
+                                   .keyring = status->keyring,
+                                   .epoch = region_printf (self->region, "%" PRIu64 ".%" PRIu64,
+                                                           status->epoch.round, status->epoch.replica),
+                                   .lag = survey_replica_lag (self, status)};
+    fields_add (json, replica_progress_fields(), &progress);
+    return json;
 }
 
 static void s_add_agent_view (json_t *entry, const survey_rm_t *rm)
 {
-    /* The leader hears of foreign branches later than the agent, and of the rest not at all. */
-    static const char *const keys[] = {"n_lost",       "n_unsure",    "n_unlogged", "n_stuck",
-                                       "oldest_stuck", "other_names", "foreign",    "restore",
-                                       "forged",       "progress",    NULL};
-    if (rm->own)
-        s_move (entry, fields_write (status_database_fields(), rm->own), keys);
-    status_finding_list_t warnings = rm->warnings;
+    const status_database_t *own = rm->own;
+    if (own) {
+        agent_view_t view = {.n_lost = own->n_lost,
+                             .n_unsure = own->n_unsure,
+                             .n_unlogged = own->n_unlogged,
+                             .n_stuck = own->n_stuck,
+                             .oldest_stuck = own->oldest_stuck,
+                             .other_names = own->other_names,
+                             .foreign = own->foreign,
+                             .restore = own->restore,
+                             .forged = own->forged,
+                             .progress = own->progress};
+        fields_add (entry, agent_view_fields(), &view);
+    }
+
+    const survey_daemon_t *agent = rm->agent;
     json_object_set_new (entry, "warnings",
-                         fields_write_list (status_finding_fields(), warnings.items, warnings.n));
-    json_t *keyring = json_object_get (rm->agent->json, "keyring");
-    json_object_set_new (entry, "keyring", keyring ? json_incref (keyring) : json_string (""));
-    if (rm->agent->reply == REPLY_REFUSAL)
-        json_object_set_new (entry, "refusal", json_string (rm->agent->error));
+                         fields_write_list (status_finding_fields(), rm->warnings.items, rm->warnings.n));
+    json_object_set_new (entry, "keyring",
+                         agent->agent ? fields_write_keys (&agent->agent->keyring) : json_string (""));
+    if (agent->reply == REPLY_REFUSAL)
+        json_object_set_new (entry, "refusal", json_string (agent->error));
+}
+
+static json_t *s_rm (const survey_t *self, const survey_rm_t *rm)
+{
+    json_t *entry;
+    if (self->first.agent)
+        entry = fields_write (status_database_fields(), rm->own);
+    else {
+        entry = fields_write (status_rm_fields(), &rm->entry);
+        if (rm->agent)
+            s_add_agent_view (entry, rm);
+    }
+
+    fields_add (entry, rm_state_line_fields(),
+                &(rm_state_line_t){.summary = rm->summary, .state = rm->state});
+    return entry;
+}
+
+/* Returns the status of the first replica, with the leader's values in the fields that only a leader knows.
+ */
+static json_t *s_coordinator (const survey_t *self)
+{
+    const status_replica_t *leader = self->coordinator;
+    status_replica_t status = *self->first.replica;
+    status.awaited_rms = leader->awaited_rms;
+    status.agents = leader->agents;
+    status.refused_agents = leader->refused_agents;
+    status.damage = leader->damage;
+    status.n_stuck = leader->n_stuck;
+    status.one_stuck = leader->one_stuck;
+    json_t *json = fields_write (status_replica_fields(), &status);
+    if (self->replicas.n == 0)
+        return json;
+
+    json_t *replicas = json_array();
+    for (size_t i = 0; i < self->replicas.n; i++)
+        json_array_append_new (replicas, s_replica (self, &self->replicas.items[i]));
+    json_object_set_new (json, "replicas", replicas);
+    return json;
 }
 
 json_t *survey_to_json (const survey_t *self)
 {
-    static const char *const of_leader[] = {"awaited_rms", "rms",     "agents",    "refused_agents",
-                                            "damage",      "n_stuck", "one_stuck", NULL};
-    json_t *json = self->first.reply == REPLY_STATUS ? json_deep_copy (self->first.json) : json_object();
-    if (self->replicas.n > 0) {
-        s_move (json, fields_write (status_replica_fields(), self->coordinator), of_leader);
-        json_object_set_new (json, "replicas", s_replicas (self->replicas));
-    }
-    for (size_t i = 0; i < self->rms.n; i++) {
-        const survey_rm_t *rm = &self->rms.items[i];
-        json_t *entry = json_array_get (json_object_get (json, "rms"), i);
-        if (self->coordinator && rm->agent)
-            s_add_agent_view (entry, rm);
-        json_object_set_new (entry, "state", json_string (rm->state));
-    }
+    if (self->first.reply != REPLY_VALID)
+        return json_object();
+
+    json_t *rms = json_array();
+    for (size_t i = 0; i < self->rms.n; i++)
+        json_array_append_new (rms, s_rm (self, &self->rms.items[i]));
+
+    json_t *json =
+        self->first.agent ? fields_write (status_agent_fields(), self->first.agent) : s_coordinator (self);
+    json_object_set_new (json, "rms", rms);
     return json;
 }

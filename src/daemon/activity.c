@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "status/any_text.h"
+#include "status/answers.h"
 
 typedef struct step {
     uint64_t time_ms; /* at which the step begins */
@@ -72,11 +72,11 @@ void activity_latency (activity_t *self, uint64_t time_ms, const latency_t *befo
 }
 
 /* After one branch has failed, the other branches report TXC_EBRANCH, which does not name the cause. */
-static int s_weight (const errinfo_t *reason)
+static uint64_t s_weight (const errinfo_t *reason)
 {
     if (!reason || !reason->text[0])
-        return 0;
-    return reason->code == TXC_EBRANCH ? 1 : 2;
+        return REASON_ABSENT;
+    return reason->code == TXC_EBRANCH ? REASON_WITHOUT_CAUSE : REASON_WITH_CAUSE;
 }
 
 static rollback_t *s_find (activity_t *self, const gtrid_t *gtrid)
@@ -129,36 +129,43 @@ static bool s_is_recent (uint64_t time_ms, uint64_t now_ms)
     return time_ms != 0 && time_ms + (uint64_t) ACTIVITY_STEPS * ACTIVITY_STEP_MS > now_ms;
 }
 
-static json_t *s_step_json (const step_t *step)
+static answer_step_t s_answer_step (const step_t *step)
 {
-    json_t *counts = json_array();
-    for (int i = 0; i <= LATENCIES; i++)
-        json_array_append_new (counts, json_integer ((json_int_t) step->latency.counts[i]));
-    return json_pack ("{s:I, s:I, s:I, s:I, s:I, s:o}", "time_ms", (json_int_t) step->time_ms, "logged",
-                      (json_int_t) step->logged, "unlogged", (json_int_t) step->unlogged, "rollbacks",
-                      (json_int_t) step->rollbacks, "latency_sum_ms", (json_int_t) step->latency.sum_ms,
-                      "latencies", counts);
+    return (answer_step_t){.time_ms = step->time_ms,
+                           .logged = step->logged,
+                           .unlogged = step->unlogged,
+                           .rollbacks = step->rollbacks,
+                           .latency_sum_ms = step->latency.sum_ms,
+                           .latencies = {step->latency.counts, LATENCIES + 1}};
 }
 
-static json_t *s_rollback_json (const rollback_t *rollback)
+static answer_rollback_t s_answer_rollback (const rollback_t *rollback, region_t *region)
 {
-    char gtrid[GTRID_MAX + 1];
     const errinfo_t *reason = &rollback->reason;
-    return json_pack ("{s:s, s:I, s:o, s:o, s:o, s:o, s:i}", "gtrid", gtrid_format (&rollback->gtrid, gtrid),
-                      "time_ms", (json_int_t) rollback->time_ms, "label", any_text (rollback->label),
-                      "reason", any_text (reason->text), "rm", any_text (reason->rm), "sqlstate",
-                      any_text (reason->sqlstate), "weight", s_weight (reason));
+    return (answer_rollback_t){.gtrid = region_gtrid (region, &rollback->gtrid),
+                               .time_ms = rollback->time_ms,
+                               .label = rollback->label,
+                               .reason = reason->text,
+                               .rm = reason->rm,
+                               .sqlstate = reason->sqlstate,
+                               .weight = s_weight (reason)};
 }
 
 json_t *activity_answer (const activity_t *self, uint64_t now_ms)
 {
-    json_t *steps = json_array(), *rollbacks = json_array();
+    region_t region = {0};
+    answer_activity_t answer = {.ok = true, .since_ms = self->since_ms, .dropped_ms = self->dropped_ms};
+
     for (uint32_t i = 0; i < ACTIVITY_STEPS; i++)
         if (s_is_recent (self->steps[i].time_ms, now_ms))
-            json_array_append_new (steps, s_step_json (&self->steps[i]));
+            answer_step_list_add (&answer.steps, s_answer_step (&self->steps[i]), &region);
+
     for (uint32_t i = 0; i < ACTIVITY_ROLLBACKS; i++)
         if (s_is_recent (self->rollbacks[i].time_ms, now_ms))
-            json_array_append_new (rollbacks, s_rollback_json (&self->rollbacks[i]));
-    return json_pack ("{s:b, s:I, s:I, s:o, s:o}", "ok", 1, "since_ms", (json_int_t) self->since_ms,
-                      "dropped_ms", (json_int_t) self->dropped_ms, "steps", steps, "rollbacks", rollbacks);
+            answer_rollback_list_add (&answer.rollbacks, s_answer_rollback (&self->rollbacks[i], &region),
+                                      &region);
+
+    json_t *json = fields_write (answer_activity_fields(), &answer);
+    region_clear (&region);
+    return json;
 }

@@ -45,13 +45,7 @@ typedef struct activity_totals {
 
 activity_totals_t activity_totals (const activity_t *self);
 
-/* Returns the answer to the command "activity", which is the caller's:
- *   "since_ms"    nothing is known about earlier times
- *   "dropped_ms"  the time of the newest rollback that is no longer kept; 0: all are kept
- *   "steps"       [{"time_ms", "logged", "unlogged", "rollbacks", "latency_sum_ms", "latencies": [COUNT]}],
- *                 without the steps in which nothing happened
- *   "rollbacks"   [{"gtrid", "time_ms", "label", "reason", "rm", "sqlstate", "weight"}]; of two reasons for
- *                 one rollback, the one with the greater weight says more */
+/* Returns the answer to the command "activity" (answer_activity_t), which the caller owns. */
 json_t *activity_answer (const activity_t *self, uint64_t now_ms);
 
 #endif

@@ -2,6 +2,7 @@
 #include "status/fields.h"
 
 #include <inttypes.h>
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -22,6 +23,14 @@ static const char *s_key (const field_t *field)
     return *field->other_key ? field->other_key : field->name_in_c;
 }
 
+/* A list has const items, but this one is the region's. */
+void field_texts_add (field_texts_t *texts, const char *text, region_t *region)
+{
+    field_text_t *items = region_extend (region, (void *) (uintptr_t) texts->items, texts->n, sizeof *items);
+    items[texts->n] = text;
+    *texts = (field_texts_t){items, texts->n + 1};
+}
+
 /* --- writing ------------------------------------------------------------------------------------- */
 
 static json_t *s_write_count (const uint64_t *count)
@@ -39,17 +48,25 @@ static json_t *s_write_text (const char *const *text)
     return *text ? any_text (*text) : json_null();
 }
 
-static json_t *s_write_keys (const field_keys_t *keys)
+json_t *fields_write_keys (const field_keys_t *keys)
 {
     return keys->use == KEYS_KEYRING ? s_write_hex (&keys->digest)
                                      : json_string (s_without_keyring[keys->use]);
 }
 
-static json_t *s_write_counts (const field_counts_t *counts)
+static json_t *s_write_numbers (const field_counts_t *numbers, json_t *(*write_one) (const uint64_t *) )
 {
     json_t *array = json_array();
-    for (size_t i = 0; i < counts->n; i++)
-        json_array_append_new (array, s_write_count (&counts->items[i]));
+    for (size_t i = 0; i < numbers->n; i++)
+        json_array_append_new (array, write_one (&numbers->items[i]));
+    return array;
+}
+
+static json_t *s_write_texts (const field_texts_t *texts)
+{
+    json_t *array = json_array();
+    for (size_t i = 0; i < texts->n; i++)
+        json_array_append_new (array, any_text (texts->items[i]));
     return array;
 }
 
@@ -61,10 +78,12 @@ static json_t *s_write_pairs (const field_pairs_t *pairs)
     return object;
 }
 
+/* Returns NULL if the field has no key of its own. */
 static json_t *s_write (const field_t *field, const void *member)
 {
     const void *part;
     any_list_t list;
+
     switch (field->kind) {
     case FIELD_FLAG:
         return json_boolean (*(const bool *) member);
@@ -72,6 +91,8 @@ static json_t *s_write (const field_t *field, const void *member)
         return s_write_count (member);
     case FIELD_COUNT_OR_NULL:
         return s_write_count (*(const uint64_t *const *) member);
+    case FIELD_CODE:
+        return json_integer (*(const int *) member);
     case FIELD_HEX:
         return s_write_hex (member);
     case FIELD_HEX_OR_NULL:
@@ -79,31 +100,53 @@ static json_t *s_write (const field_t *field, const void *member)
     case FIELD_TEXT:
     case FIELD_TEXT_OR_NULL:
         return s_write_text (member);
+    case FIELD_TEXT_IF_ANY:
+        return *(const char *const *) member ? s_write_text (member) : NULL;
     case FIELD_CHOICE:
         return json_string (field->names[*(const int *) member]);
     case FIELD_KEYS:
-        return s_write_keys (member);
+        return fields_write_keys (member);
     case FIELD_PART:
         return fields_write (field->fields(), member);
     case FIELD_PART_OR_NULL:
         memcpy (&part, member, sizeof part);
         return part ? fields_write (field->fields(), part) : json_null();
+    case FIELD_PART_IF_ANY:
+        memcpy (&part, member, sizeof part);
+        return part ? fields_write (field->fields(), part) : NULL;
+    case FIELD_BASE:
+        return NULL;
     case FIELD_LIST:
         memcpy (&list, member, sizeof list);
         return fields_write_list (field->fields(), list.items, list.n);
     case FIELD_COUNTS:
-        return s_write_counts (member);
+        return s_write_numbers (member, s_write_count);
+    case FIELD_HEXES:
+        return s_write_numbers (member, s_write_hex);
+    case FIELD_TEXTS:
+        return s_write_texts (member);
     case FIELD_PAIRS:
         return s_write_pairs (member);
     }
     return NULL;
 }
 
+void fields_add (json_t *object, fields_t fields, const void *from)
+{
+    for (const field_t *field = fields.items; field->name_in_c; field++) {
+        const void *member = (const char *) from + field->offset;
+        json_t *value = s_write (field, member);
+        if (value)
+            json_object_set_new (object, s_key (field), value);
+        else if (field->kind == FIELD_BASE)
+            fields_add (object, field->fields(), member);
+    }
+}
+
 json_t *fields_write (fields_t fields, const void *from)
 {
     json_t *object = json_object();
-    for (const field_t *field = fields.items; field->name_in_c; field++)
-        json_object_set_new (object, s_key (field), s_write (field, (const char *) from + field->offset));
+    fields_add (object, fields, from);
     return object;
 }
 
@@ -135,6 +178,13 @@ static bool s_read_optional_count (reader_t *self, const json_t *value, const ui
     uint64_t *count = region_alloc (self->region, 1, sizeof *count);
     *to = count;
     return s_read_count (value, count);
+}
+
+static bool s_read_code (const json_t *value, int *code)
+{
+    json_int_t number = json_integer_value (value);
+    *code = (int) number;
+    return json_is_integer (value) && number >= INT_MIN && number <= INT_MAX;
 }
 
 static bool s_read_text (const json_t *value, const char **text)
@@ -189,12 +239,25 @@ static bool s_read_list (reader_t *self, fields_t fields, const json_t *array, v
     return json_is_array (array);
 }
 
-static bool s_read_counts (reader_t *self, const json_t *array, field_counts_t *counts)
+static bool s_read_numbers (reader_t *self, const json_t *array, field_counts_t *numbers,
+                            bool (*read_one) (const json_t *, uint64_t *))
 {
     uint64_t *items = region_alloc (self->region, json_array_size (array), sizeof *items);
-    *counts = (field_counts_t){items, json_array_size (array)};
-    for (size_t i = 0; i < counts->n; i++)
-        if (!s_read_count (json_array_get (array, i), &items[i]))
+    *numbers = (field_counts_t){items, json_array_size (array)};
+
+    for (size_t i = 0; i < numbers->n; i++)
+        if (!read_one (json_array_get (array, i), &items[i]))
+            return false;
+    return json_is_array (array);
+}
+
+static bool s_read_texts (reader_t *self, const json_t *array, field_texts_t *texts)
+{
+    field_text_t *items = region_alloc (self->region, json_array_size (array), sizeof *items);
+    *texts = (field_texts_t){items, json_array_size (array)};
+
+    for (size_t i = 0; i < texts->n; i++)
+        if (!s_read_text (json_array_get (array, i), &items[i]))
             return false;
     return json_is_array (array);
 }
@@ -215,7 +278,7 @@ static bool s_read_pairs (reader_t *self, json_t *object, field_pairs_t *pairs)
 }
 
 /* The member is zeroed, so a null needs no assignment. */
-static bool s_read (reader_t *self, const field_t *field, json_t *value, void *member)
+static bool s_read (reader_t *self, const field_t *field, const json_t *value, void *member)
 {
     switch (field->kind) {
     case FIELD_FLAG:
@@ -225,6 +288,8 @@ static bool s_read (reader_t *self, const field_t *field, json_t *value, void *m
         return s_read_count (value, member);
     case FIELD_COUNT_OR_NULL:
         return json_is_null (value) || s_read_optional_count (self, value, member);
+    case FIELD_CODE:
+        return s_read_code (value, member);
     case FIELD_HEX:
         return s_read_hex (value, member);
     case FIELD_HEX_OR_NULL:
@@ -233,20 +298,29 @@ static bool s_read (reader_t *self, const field_t *field, json_t *value, void *m
         return s_read_text (value, member);
     case FIELD_TEXT_OR_NULL:
         return json_is_null (value) || s_read_text (value, member);
+    case FIELD_TEXT_IF_ANY:
+        return !value || s_read_text (value, member);
     case FIELD_CHOICE:
         return s_read_choice (value, field->names, member);
     case FIELD_KEYS:
         return s_read_keys (value, member);
     case FIELD_PART:
+    case FIELD_BASE:
         return s_read_struct (self, field->fields(), value, member);
     case FIELD_PART_OR_NULL:
         return json_is_null (value) || s_read_optional_part (self, field->fields(), value, member);
+    case FIELD_PART_IF_ANY:
+        return !value || s_read_optional_part (self, field->fields(), value, member);
     case FIELD_LIST:
         return s_read_list (self, field->fields(), value, member);
     case FIELD_COUNTS:
-        return s_read_counts (self, value, member);
+        return s_read_numbers (self, value, member, s_read_count);
+    case FIELD_HEXES:
+        return s_read_numbers (self, value, member, s_read_hex);
+    case FIELD_TEXTS:
+        return s_read_texts (self, value, member);
     case FIELD_PAIRS:
-        return s_read_pairs (self, value, member);
+        return s_read_pairs (self, (json_t *) (uintptr_t) value, member);
     }
     return false;
 }
@@ -255,15 +329,21 @@ static bool s_read_struct (reader_t *self, fields_t fields, const json_t *object
 {
     for (const field_t *field = fields.items; field->name_in_c; field++) {
         const char *key = s_key (field);
-        if (s_read (self, field, json_object_get (object, key), (char *) to + field->offset))
+        bool is_base = field->kind == FIELD_BASE;
+        const json_t *value = is_base ? object : json_object_get (object, key);
+        if (s_read (self, field, value, (char *) to + field->offset))
             continue;
-        self->wrong = self->wrong ? region_printf (self->region, "%s.%s", key, self->wrong) : key;
+
+        if (!self->wrong)
+            self->wrong = key;
+        else if (!is_base)
+            self->wrong = region_printf (self->region, "%s.%s", key, self->wrong);
         return false;
     }
     return true;
 }
 
-const void *fields_read (fields_t fields, const json_t *object, region_t *region, const char **wrong)
+void *fields_read (fields_t fields, const json_t *object, region_t *region, const char **wrong)
 {
     reader_t reader = {.region = region};
     void *result = region_alloc (region, 1, fields.struct_size);

@@ -44,6 +44,7 @@ field_keys_t status_keys (uint64_t digest, bool is_insecure)
     return (field_keys_t){.use = is_insecure ? KEYS_INSECURE : KEYS_IPC_ONLY};
 }
 
+FIELDS_DEFINE (status_daemon, STATUS_DAEMON)
 FIELDS_DEFINE (status_epoch, STATUS_EPOCH)
 FIELDS_DEFINE (status_leader, STATUS_LEADER)
 FIELDS_DEFINE (status_member, STATUS_MEMBER)

@@ -2,8 +2,8 @@
 /*
  * status.h - the answers in which replicas and agents describe themselves.
  *
- * Each table gives a struct, and its form in JSON (fields.h).  The daemons fill these structs.  The tools
- * read the answers to "status" into the same structs, and check the other answers against their tables.
+ * Each table gives a struct, and its form in JSON (fields.h).  The daemons fill these structs, and the tools
+ * read the answers into the same structs.  answers.h has the answers to the other commands.
  *
  * Scripts and the console read the JSON, so do not rename or remove a field.  During a rolling upgrade, the
  * tools also meet daemons of the previous release, whose status is unreadable if it lacks a new field.
@@ -53,6 +53,12 @@ extern const char *const rm_state_names[];
 
 /* digest: of the daemon's keyring, or 0 if it has none. */
 field_keys_t status_keys (uint64_t digest, bool is_insecure);
+
+/* Both answers to "status" have these fields. */
+#define STATUS_DAEMON(X)                                                                                     \
+    X (CHOICE, role, status_role)                                                                            \
+    X (TEXT_OR_NULL, not_ready, ) /* the reason that txctl ready prints */
+FIELDS_DECLARE (status_daemon, STATUS_DAEMON);
 
 #define STATUS_EPOCH(X)                                                                                      \
     X (COUNT, round, )                                                                                       \

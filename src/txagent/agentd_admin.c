@@ -15,35 +15,34 @@
 #include "base/mem.h"
 #include "daemon/report.h"
 #include "os/system.h"
-#include "status/any_text.h"
 #include "net/roles.h"
-#include "status/status.h"
+#include "status/answers.h"
 
 /* These limits bound the size of an answer, and the time to read a request. */
 enum { LISTED_MAX = 20000, REQUEST_MAX = 4096 };
 
 static json_t *s_no (int code, const char *text)
 {
-    return json_pack ("{s:b, s:i, s:s}", "ok", 0, "code", code, "error", text);
+    return fields_write (answer_refusal_fields(), &(answer_refusal_t){.code = code, .error = text});
 }
 
-static json_t *s_hex (uint64_t number)
+static json_t *s_changed (const char *text)
 {
-    char text[17];
-    snprintf (text, sizeof text, "%016" PRIx64, number);
-    return json_string (text);
+    return fields_write (answer_change_fields(), &(answer_change_t){.ok = true, .text = text});
+}
+
+/* Returns a struct as an answer, and clears the region that the struct points to. */
+static json_t *s_finish (fields_t fields, const void *from, region_t *region)
+{
+    json_t *answer = fields_write (fields, from);
+    region_clear (region);
+    return answer;
 }
 
 static const char *s_text (const json_t *request, const char *key)
 {
     const char *text = json_string_value (json_object_get (request, key));
     return text ? text : "";
-}
-
-static json_t *s_gtrid (const gtrid_t *gtrid)
-{
-    char text[GTRID_MAX + 1];
-    return json_string (gtrid_is_none (gtrid) ? "" : gtrid_format (gtrid, text));
 }
 
 static void s_reply (agentd_t *self, uint64_t route, json_t *answer)
@@ -99,72 +98,86 @@ static status_finding_list_t s_findings (const agentd_t *self, const served_t *r
                                          const char **failover, region_t *region)
 {
     const buffer_t *scopes = pool_findings (rm->pool)->findings;
-    size_t n_all = 0, n = 0;
-    for (int scope = 0; scope < SCOPES; scope++)
-        n_all += ARRAY_COUNT (finding_t, scopes[scope]);
-    status_finding_t *items = region_alloc (region, n_all, sizeof *items);
+    status_finding_list_t list = {0};
+
     for (int scope = 0; scope < SCOPES; scope++)
         for (uint32_t i = 0; i < ARRAY_COUNT (finding_t, scopes[scope]); i++) {
             const finding_t *finding = &ARRAY_OF (finding_t, scopes[scope])[i];
             if (finding->result >= least)
-                items[n++] = s_finding (self, rm, finding);
+                status_finding_list_add (&list, s_finding (self, rm, finding), region);
             if (failover && finding->failover[0])
                 *failover = finding->failover;
         }
-    return (status_finding_list_t){items, n};
+    return list;
+}
+
+static bool s_has_check (status_finding_list_t findings, const char *check)
+{
+    for (size_t i = 0; i < findings.n; i++)
+        if (strcmp (findings.items[i].check, check) == 0)
+            return true;
+    return false;
 }
 
 /* Adds a note for each name in `accept` that no finding has, because the name may be misspelt. */
-static void s_note_unused_accepts (const agentd_t *self, const served_t *rm, json_t *findings)
+static void s_note_unused_accepts (const agentd_t *self, const served_t *rm, status_finding_list_t *findings,
+                                   region_t *region)
 {
-    char path[RM_NAME_MAX + 16];
-    snprintf (path, sizeof path, "rm/%s/accept", rm->target.name);
-    const char *name;
+    const char *path = region_printf (region, "rm/%s/accept", rm->target.name), *name;
     for (size_t i = 0; (name = config_nth (self->config, path, i)); i++) {
-        bool is_used = false;
-        for (size_t j = 0; j < json_array_size (findings); j++)
-            is_used |=
-                strcmp (name, json_string_value (json_object_get (json_array_get (findings, j), "check"))) ==
-                0;
-        char text[160];
-        snprintf (text, sizeof text,
-                  "accept in txagent.cfg has no effect: the agent reports no check named %.80s", name);
-        if (!is_used)
-            json_array_append_new (findings,
-                                   json_pack ("{s:s, s:s, s:o, s:s, s:s}", "check", "accept", "result",
-                                              "note", "text", any_text (text), "consequence", "", "remedy",
-                                              "correct the name, or remove the line"));
+        if (s_has_check (*findings, name))
+            continue;
+
+        status_finding_t note = {
+            .check = "accept",
+            .result = RESULT_NOTE,
+            .text = region_printf (
+                region, "accept in txagent.cfg has no effect: the agent reports no check named %.80s", name),
+            .consequence = "",
+            .remedy = "correct the name, or remove the line"};
+        status_finding_list_add (findings, note, region);
     }
+}
+
+/* Returns the greatest age of data that the request accepts.  Without the key, that is 0. */
+static uint64_t s_within_ms (const request_t *request)
+{
+    return (uint64_t) json_integer_value (json_object_get (request->json, "within_ms"));
+}
+
+static answer_examined_t s_examined (agentd_t *self, const served_t *rm, uint64_t within_ms, region_t *region)
+{
+    const examined_t *seen = pool_findings (rm->pool);
+    bool is_old = seen->began_ms == 0 || clock_ms() - seen->began_ms > within_ms;
+
+    answer_examined_t examined = {.rm = rm->target.name,
+                                  .looking = is_old && rm->target.plugin->connection->examine,
+                                  .error = seen->error,
+                                  .failover = ""};
+    examined.findings = s_findings (self, rm, TXC_RM_FINE, &examined.failover, region);
+    s_note_unused_accepts (self, rm, &examined.findings, region);
+
+    if (examined.looking)
+        pool_examine (rm->pool);
+    return examined;
 }
 
 /* Answers with the findings about the databases that this agent serves.  If they are older than within_ms,
  * the databases are examined again, and "looking" tells the caller to repeat the request. */
 static json_t *s_examine (agentd_t *self, const request_t *request)
 {
-    uint64_t within_ms = (uint64_t) json_integer_value (json_object_get (request->json, "within_ms"));
-    json_t *rms = json_array();
+    region_t region = {0};
+    answer_examine_t answer = {.ok = true};
+
     for (uint32_t i = 0; i < self->served.n; i++) {
-        const served_t *rm = &self->served.items[i];
         database_view_t view;
         agent_database (self->agent, i, &view);
-        if (!view.attached)
-            continue;
-        const examined_t *seen = pool_findings (rm->pool);
-        bool is_old = rm->target.plugin->connection->examine &&
-                      (seen->began_ms == 0 || clock_ms() - seen->began_ms > within_ms);
-        const char *failover = "";
-        region_t region = {0};
-        status_finding_list_t list = s_findings (self, rm, TXC_RM_FINE, &failover, &region);
-        json_t *findings = fields_write_list (status_finding_fields(), list.items, list.n);
-        region_clear (&region);
-        s_note_unused_accepts (self, rm, findings);
-        json_array_append_new (rms, json_pack ("{s:s, s:b, s:o, s:o, s:o}", "rm", rm->target.name, "looking",
-                                               is_old, "error", any_text (seen->error), "findings", findings,
-                                               "failover", any_text (failover)));
-        if (is_old)
-            pool_examine (rm->pool);
+        if (view.attached)
+            answer_examined_list_add (
+                &answer.rms, s_examined (self, &self->served.items[i], s_within_ms (request), &region),
+                &region);
     }
-    return json_pack ("{s:b, s:o}", "ok", 1, "rms", rms);
+    return s_finish (answer_examine_fields(), &answer, &region);
 }
 
 /* --- status ------------------------------------------------------------------------ */
@@ -221,7 +234,8 @@ typedef struct queue {
     uint8_t rm;
     uint32_t count;
     uint64_t longest_ms;
-    json_t *oldest; /* receives the first few; NULL: they are only counted */
+    answer_queued_list_t oldest; /* the first few */
+    region_t *region;
 } queue_t;
 
 static bool s_count_queued (void *arg, const branch_view_t *view)
@@ -230,12 +244,17 @@ static bool s_count_queued (void *arg, const branch_view_t *view)
     queue_t *queue = arg;
     if (view->id.rm != queue->rm || !view->is_queued)
         return true;
+
+    queue->count++;
     if (view->age_ms > queue->longest_ms)
         queue->longest_ms = view->age_ms;
-    if (queue->count++ < SHOWN_MAX && queue->oldest)
-        json_array_append_new (queue->oldest,
-                               json_pack ("{s:o, s:o, s:I}", "gtrid", s_gtrid (&view->id.gtrid), "label",
-                                          any_text (view->label), "waits_ms", (json_int_t) view->age_ms));
+
+    if (queue->oldest.n < SHOWN_MAX) {
+        answer_queued_t queued = {.gtrid = region_gtrid (queue->region, &view->id.gtrid),
+                                  .label = view->label,
+                                  .waits_ms = view->age_ms};
+        answer_queued_list_add (&queue->oldest, queued, queue->region);
+    }
     return true;
 }
 
@@ -257,7 +276,7 @@ static status_database_t s_database (agentd_t *self, uint32_t index, uint64_t in
     pool_status_t pool;
     database_view_t view;
     stuck_t stuck = {.rm = (uint8_t) index};
-    queue_t queue = {.rm = (uint8_t) index};
+    queue_t queue = {.rm = (uint8_t) index, .region = region};
     agent_each (self->agent, s_count_queued, &queue);
     pool_status (rm->pool, &pool);
     agent_database (self->agent, index, &view);
@@ -376,9 +395,7 @@ static json_t *s_status (agentd_t *self, const request_t *request)
         .counters = s_counters (self, &status),
         .time_ms = clock_wall_ms()};
     answer.not_ready = s_not_ready (self, &answer, &region);
-    json_t *json = fields_write (status_agent_fields(), &answer);
-    region_clear (&region);
-    return json;
+    return s_finish (status_agent_fields(), &answer, &region);
 }
 
 static json_t *s_activity (agentd_t *self, const request_t *request)
@@ -389,21 +406,15 @@ static json_t *s_activity (agentd_t *self, const request_t *request)
 
 /* --- branches ----------------------------------------------------------------------- */
 
-static const char *const s_phases[] = {[BRANCH_ACTIVE] = "active",
-                                       [BRANCH_PREPARING] = "preparing",
-                                       [BRANCH_READ_ONLY] = "read-only",
-                                       [BRANCH_IN_DOUBT] = "in-doubt",
-                                       [BRANCH_ENDING] = "ending"};
-
 /* Returns what the branch waits for.  If its end fails, the text also says why, and for how long. */
-static json_t *s_waits (const branch_view_t *view)
+static const char *s_waits (const branch_view_t *view, region_t *region)
 {
-    char text[TEXT_MAX + 1], since[DURATION_SIZE];
     if (!view->obstacle[0] || view->phase != BRANCH_ENDING)
-        return json_string (view->waits);
-    snprintf (text, sizeof text, "%s, for %s: %s", view->waits, duration_format (view->waits_ms, since),
-              view->obstacle);
-    return any_text (text);
+        return view->waits;
+
+    char since[DURATION_SIZE];
+    return region_printf (region, "%s, for %s: %s", view->waits, duration_format (view->waits_ms, since),
+                          view->obstacle);
 }
 
 /* Returns the server's number for the session that has the branch, or 0. */
@@ -415,24 +426,33 @@ static uint64_t s_session_of (const agentd_t *self, const branch_view_t *view)
 
 typedef struct listing {
     const agentd_t *agentd;
-    json_t *list;
+    region_t *region;
+    answer_branch_list_t *branches;
 } listing_t;
 
 static bool s_list (void *arg, const branch_view_t *view)
 {
     const listing_t *listing = arg;
-    json_array_append_new (
-        listing->list,
-        json_pack ("{s:o, s:I, s:o, s:s, s:o, s:s, s:s, s:o, s:o, s:I, s:I, s:I, s:i, s:s, s:b, s:b}",
-                   "gtrid", s_gtrid (&view->id.gtrid), "session",
-                   (json_int_t) s_session_of (listing->agentd, view), "label", any_text (view->label), "rm",
-                   view->rm, "token", s_hex (view->id.token), "state", view->state, "phase",
-                   s_phases[view->phase], "waits", s_waits (view), "error", any_text (view->obstacle),
-                   "error_ms", (json_int_t) (view->obstacle[0] ? view->waits_ms : 0), "age_ms",
-                   (json_int_t) view->age_ms, "waits_ms", (json_int_t) view->waits_ms, "statements",
-                   (int) view->statements, "vote", vote_name ((vote_t) view->vote), "quarantined",
-                   view->quarantined, "enlisted", view->number == 0));
-    return json_array_size (listing->list) < LISTED_MAX;
+    region_t *region = listing->region;
+    answer_branch_t branch = {.gtrid = region_gtrid (region, &view->id.gtrid),
+                              .session = s_session_of (listing->agentd, view),
+                              .label = view->label,
+                              .rm = view->rm,
+                              .token = view->id.token,
+                              .state = view->state,
+                              .phase = view->phase,
+                              .waits = s_waits (view, region),
+                              .error = view->obstacle,
+                              .error_ms = view->obstacle[0] ? view->waits_ms : 0,
+                              .age_ms = view->age_ms,
+                              .waits_ms = view->waits_ms,
+                              .statements = view->statements,
+                              .vote = vote_name ((vote_t) view->vote),
+                              .quarantined = view->quarantined,
+                              .enlisted = view->number == 0};
+
+    answer_branch_list_add (listing->branches, branch, region);
+    return listing->branches->n < LISTED_MAX;
 }
 
 /* True if data of this age is older than the request's within_ms allows. */
@@ -449,82 +469,99 @@ static void s_look (agentd_t *self)
 
 /* Lists the resource managers that may have prepared branches which the agent does not know.  Starts a scan
  * if the last one is too old for the request. */
-static json_t *s_unserved (agentd_t *self, const request_t *request)
+static answer_unserved_list_t s_unserved (agentd_t *self, const request_t *request, region_t *region)
 {
-    json_t *list = json_array();
-    bool must_look = false;
+    answer_unserved_list_t list = {0};
+    bool must_scan = false;
+
     for (uint32_t i = 0; i < self->served.n; i++) {
         const served_t *rm = &self->served.items[i];
         database_view_t view;
         agent_database (self->agent, i, &view);
-        bool is_old = s_is_too_old (request, view.scanned_ms);
-        must_look |= is_old && view.attached;
-        if (view.attached && !is_old)
+        if (view.attached && !s_is_too_old (request, view.scanned_ms))
             continue;
+
         const char *error =
             view.attached ? "the agent is searching it for prepared branches" : rm->watch.scan_error;
-        json_array_append_new (list, json_pack ("{s:s, s:o, s:b, s:b}", "rm", rm->target.name, "error",
-                                                any_text (error), "looking", view.attached, "standby",
-                                                rm->watch.is_locked_out));
+        answer_unserved_t unserved = {.rm = rm->target.name,
+                                      .error = region_text (region, error),
+                                      .looking = view.attached,
+                                      .standby = rm->watch.is_locked_out};
+        answer_unserved_list_add (&list, unserved, region);
+        must_scan |= view.attached;
     }
-    if (must_look)
+
+    if (must_scan)
         s_look (self);
     return list;
 }
 
-static void s_add_strays (json_t *list, const watch_t *watch, const buffer_t *strays)
+static void s_add_strays (answer_stray_list_t *list, const watch_t *watch, const buffer_t *strays,
+                          region_t *region)
 {
     const listed_t *branches = ARRAY_OF (listed_t, *strays);
-    for (uint32_t k = 0; k < ARRAY_COUNT (listed_t, *strays) && k < LISTED_MAX; k++)
-        json_array_append_new (list, json_pack ("{s:o, s:s, s:o, s:s, s:I}", "gtrid",
-                                                s_gtrid (&branches[k].found.gtrid), "rm", branches[k].rm,
-                                                "token", s_hex (branches[k].found.token), "database",
-                                                watch->rm, "age_ms", (json_int_t) branches[k].found.age_ms));
+    for (uint32_t i = 0; i < ARRAY_COUNT (listed_t, *strays) && i < LISTED_MAX; i++) {
+        answer_stray_t stray = {.gtrid = region_gtrid (region, &branches[i].found.gtrid),
+                                .rm = branches[i].rm,
+                                .token = branches[i].found.token,
+                                .database = watch->rm,
+                                .age_ms = branches[i].found.age_ms};
+        answer_stray_list_add (list, stray, region);
+    }
 }
 
 static json_t *s_branches (agentd_t *self, const request_t *request)
 {
-    json_t *list = json_array(), *unserved = s_unserved (self, request), *foreign = json_array(),
-           *others = json_array();
-    agent_each (self->agent, s_list, &(listing_t){self, list});
+    region_t region = {0};
+    answer_branches_t answer = {.ok = true, .unserved = s_unserved (self, request, &region)};
+
+    agent_each (self->agent, s_list, &(listing_t){self, &region, &answer.branches});
+    answer.complete = answer.branches.n < LISTED_MAX;
+
     for (uint32_t i = 0; i < self->served.n; i++) {
         const watch_t *watch = &self->served.items[i].watch;
-        s_add_strays (foreign, watch, &watch->foreign);
-        s_add_strays (others, watch, &watch->others);
+        s_add_strays (&answer.foreign, watch, &watch->foreign, &region);
+        s_add_strays (&answer.other_names, watch, &watch->others, &region);
     }
-    bool all = json_array_size (list) < LISTED_MAX;
-    return json_pack ("{s:b, s:o, s:b, s:o, s:o, s:o}", "ok", 1, "branches", list, "complete", all,
-                      "unserved", unserved, "foreign", foreign, "other_names", others);
+    return s_finish (answer_branches_fields(), &answer, &region);
 }
 
 /* --- waits for locks ------------------------------------------------------------------------ */
 
-static void s_add_waits (json_t *list, const served_t *rm, const described_t *seen)
+static void s_add_waits (answer_lock_wait_list_t *list, const served_t *rm, const described_t *seen,
+                         region_t *region)
 {
     const seen_wait_t *waits = ARRAY_OF (seen_wait_t, seen->waits);
     const wait_text_t *texts = ARRAY_OF (wait_text_t, seen->texts);
-    for (uint32_t i = 0; i < ARRAY_COUNT (seen_wait_t, seen->waits); i++)
-        json_array_append_new (
-            list, json_pack ("{s:s, s:s, s:I, s:o, s:o, s:o, s:o}", "rm", rm->target.name, "plugin",
-                             rm->target.plugin->name, "waits_ms", (json_int_t) texts[i].waits_ms, "waiter",
-                             s_gtrid (&waits[i].waiter.id.gtrid), "waiter_is", any_text (texts[i].waiter_is),
-                             "blocker", s_gtrid (&waits[i].blocker.id.gtrid), "blocker_is",
-                             any_text (texts[i].blocker_is)));
+
+    for (uint32_t i = 0; i < ARRAY_COUNT (seen_wait_t, seen->waits); i++) {
+        answer_lock_wait_t wait = {.rm = rm->target.name,
+                                   .plugin = rm->target.plugin->name,
+                                   .waits_ms = texts[i].waits_ms,
+                                   .waiter = region_gtrid (region, &waits[i].waiter.id.gtrid),
+                                   .waiter_is = texts[i].waiter_is,
+                                   .blocker = region_gtrid (region, &waits[i].blocker.id.gtrid),
+                                   .blocker_is = texts[i].blocker_is};
+        answer_lock_wait_list_add (list, wait, region);
+    }
 }
 
-static json_t *s_queues (const agentd_t *self)
+static answer_queue_list_t s_queues (const agentd_t *self, region_t *region)
 {
-    json_t *list = json_array();
+    answer_queue_list_t list = {0};
     for (uint8_t rm = 0; rm < self->served.n; rm++) {
-        database_view_t view;
-        queue_t queue = {.rm = rm, .oldest = json_array()};
-        agent_database (self->agent, rm, &view);
+        queue_t queue = {.rm = rm, .region = region};
         agent_each (self->agent, s_count_queued, &queue);
-        if (queue.count > 0)
-            json_array_append_new (
-                list, json_pack ("{s:s, s:i, s:i, s:O}", "rm", self->served.items[rm].target.name, "places",
-                                 (int) view.permits, "waiting", (int) queue.count, "oldest", queue.oldest));
-        json_decref (queue.oldest);
+        if (queue.count == 0)
+            continue;
+
+        database_view_t view;
+        agent_database (self->agent, rm, &view);
+        answer_queue_t shown = {.rm = self->served.items[rm].target.name,
+                                .permits = view.permits,
+                                .waiting = queue.count,
+                                .oldest = queue.oldest};
+        answer_queue_list_add (&list, shown, region);
     }
     return list;
 }
@@ -533,26 +570,26 @@ static json_t *s_queues (const agentd_t *self)
  * "looking" tells the caller to repeat the request. */
 static json_t *s_lock_waits (agentd_t *self, const request_t *request)
 {
-    uint64_t within_ms = (uint64_t) json_integer_value (json_object_get (request->json, "within_ms"));
-    json_t *list = json_array(), *unable = json_array();
-    bool looking = false;
+    region_t region = {0};
+    answer_waits_t answer = {.ok = true, .queues = s_queues (self, &region)};
+
     for (uint32_t i = 0; i < self->served.n; i++) {
         const served_t *rm = &self->served.items[i];
         if (rm->watch.is_locked_out || rm->target.plugin->is_service)
             continue;
+
         const described_t *seen = pool_waits (rm->pool);
-        bool is_old =
-            rm->target.plugin->sessions && (seen->seen_ms == 0 || clock_ms() - seen->seen_ms > within_ms);
-        if (is_old)
+        bool is_old = seen->seen_ms == 0 || clock_ms() - seen->seen_ms > s_within_ms (request);
+        if (is_old && rm->target.plugin->sessions) {
             pool_describe_waits (rm->pool);
-        else if (*seen->error)
-            json_array_append_new (
-                unable, json_pack ("{s:s, s:o}", "rm", rm->target.name, "error", any_text (seen->error)));
-        looking |= is_old;
-        s_add_waits (list, rm, seen);
+            answer.looking = true;
+        } else if (*seen->error)
+            answer_rm_error_list_add (&answer.unable, (answer_rm_error_t){rm->target.name, seen->error},
+                                      &region);
+
+        s_add_waits (&answer.waits, rm, seen, &region);
     }
-    return json_pack ("{s:b, s:b, s:o, s:o, s:o}", "ok", 1, "looking", looking, "waits", list, "unable",
-                      unable, "queues", s_queues (self));
+    return s_finish (answer_waits_fields(), &answer, &region);
 }
 
 /* --- commits that a database lacks --------------------------------------------------------- */
@@ -583,24 +620,23 @@ static status_marker_list_t s_markers (const blob_t *markers, uint64_t cluster, 
     return (status_marker_list_t){items, n};
 }
 
-static json_t *s_lost (agentd_t *self, const request_t *request)
+/* Returns the lists of one resource manager.  If they are too old for the request, a new sweep begins. */
+static status_losses_t s_losses (agentd_t *self, uint32_t index, const request_t *request, region_t *region)
 {
-    uint32_t index = s_requested_rm (self, request);
-    if (index == self->served.n)
-        return s_no (TXC_EINVAL, NOT_SERVED);
     const served_t *rm = &self->served.items[index];
     agent_status_t status;
     database_view_t view;
     agent_status (self->agent, &status);
     agent_database (self->agent, index, &view);
-    bool is_served = view.attached && view.rm_state != RM_STATE_STANDBY;
-    bool is_old = view.swept_ms == UINT64_MAX || s_is_too_old (request, view.swept_ms);
+
     /* No list will come while another agent has the database, or while the log lacks its cursor. */
-    bool is_hopeless =
-        rm->watch.is_locked_out || (view.rm_state == RM_STATE_REJECTED && view.swept_ms == UINT64_MAX);
+    bool was_swept = view.swept_ms != UINT64_MAX;
+    bool is_hopeless = rm->watch.is_locked_out || (view.rm_state == RM_STATE_REJECTED && !was_swept);
+    bool is_old = !was_swept || s_is_too_old (request, view.swept_ms);
     bool looking = rm->target.plugin->markers && is_old && !is_hopeless;
-    region_t region = {0};
-    status_database_t database = s_database (self, index, status.incarnation, false, &region);
+    bool is_served = view.attached && view.rm_state != RM_STATE_STANDBY;
+
+    status_database_t database = s_database (self, index, status.incarnation, false, region);
     status_losses_t losses = {.rm = database.rm,
                               .markers = database.markers,
                               .attached = database.attached,
@@ -616,13 +652,23 @@ static json_t *s_lost (agentd_t *self, const request_t *request)
                               .served = is_served,
                               .looking = looking,
                               .truncated = view.truncated,
-                              .lost = s_markers (view.lost, status.cluster, &region),
-                              .unlogged = s_markers (view.unlogged, status.cluster, &region)};
-    json_t *answer = fields_write (status_losses_fields(), &losses);
-    region_clear (&region);
+                              .lost = s_markers (view.lost, status.cluster, region),
+                              .unlogged = s_markers (view.unlogged, status.cluster, region)};
+
     if (looking && is_served)
         s_look (self);
-    return answer;
+    return losses;
+}
+
+static json_t *s_lost (agentd_t *self, const request_t *request)
+{
+    uint32_t index = s_requested_rm (self, request);
+    if (index == self->served.n)
+        return s_no (TXC_EINVAL, NOT_SERVED);
+
+    region_t region = {0};
+    status_losses_t losses = s_losses (self, index, request, &region);
+    return s_finish (status_losses_fields(), &losses, &region);
 }
 
 static json_t *s_repaired (agentd_t *self, const request_t *request)
@@ -643,9 +689,10 @@ static json_t *s_repaired (agentd_t *self, const request_t *request)
     report_line (REPORT_WARNING, NULL,
                  "operator %.64s has repaired what was lost in %s: the list begins anew",
                  s_text (request->json, "operator"), self->served.items[index].target.name);
-    json_t *answer = s_lost (self, request);
-    json_object_set_new (answer, "deleted", json_integer ((json_int_t) deleted));
-    return answer;
+
+    region_t region = {0};
+    answer_repaired_t answer = {.losses = s_losses (self, index, request, &region), .deleted = deleted};
+    return s_finish (answer_repaired_fields(), &answer, &region);
 }
 
 /* Returns NULL if the pool reads the markers; then agentd_markers_listed answers. */
@@ -661,7 +708,7 @@ static json_t *s_committed (agentd_t *self, const request_t *request)
     database_view_t view;
     agent_database (self->agent, index, &view);
     if (!view.attached || !self->served.items[index].target.plugin->markers)
-        return json_pack ("{s:b, s:[], s:b}", "ok", 1, "tokens", "complete", 0);
+        return fields_write (answer_committed_fields(), &(answer_committed_t){.ok = true, .complete = false});
     pool_list_markers (self->served.items[index].pool, &gtrid, (uint8_t) index, request->route);
     return NULL;
 }
@@ -670,14 +717,20 @@ void agentd_markers_listed (agentd_t *self, const item_t *item)
 {
     const gtrid_t *gtrid = &item->work.id.gtrid;
     const marker_t *markers = ARRAY_OF (marker_t, item->markers);
-    json_t *tokens = json_array();
-    for (uint32_t i = 0; i < ARRAY_COUNT (marker_t, item->markers); i++)
+    uint32_t n_markers = ARRAY_COUNT (marker_t, item->markers);
+
+    region_t region = {0};
+    uint64_t *tokens = region_alloc (&region, n_markers, sizeof *tokens);
+    size_t n = 0;
+    for (uint32_t i = 0; i < n_markers; i++)
         if (markers[i].kind == MARKER_COMMITTED && markers[i].session == gtrid->session &&
             markers[i].n == gtrid->n)
-            json_array_append_new (tokens, s_hex (markers[i].token));
-    bool is_complete = item->done.status == WORK_OK && !item->done.scan.truncated;
-    s_reply (self, item->route,
-             json_pack ("{s:b, s:o, s:b}", "ok", 1, "tokens", tokens, "complete", is_complete));
+            tokens[n++] = markers[i].token;
+
+    answer_committed_t answer = {.ok = true,
+                                 .tokens = {tokens, n},
+                                 .complete = item->done.status == WORK_OK && !item->done.scan.truncated};
+    s_reply (self, item->route, s_finish (answer_committed_fields(), &answer, &region));
 }
 
 /* --- what operators decide -------------------------------------------------------------- */
@@ -835,10 +888,7 @@ void agentd_foreign_finished (agentd_t *self, const item_t *item)
         snprintf (text, sizeof text, "%s %016" PRIx64 " %s %s: %s", item->foreign_rm, item->work.id.token,
                   item->done.status == WORK_LOST ? "may not be" : "was not", verdict, item->done.error.text);
     report_line (REPORT_WARNING, &item->work.id.gtrid, "%s", text);
-    s_reply (self, item->route,
-             is_ended ? json_pack ("{s:b, s:s}", "ok", 1, "text", text)
-                      : json_pack ("{s:b, s:i, s:o}", "ok", 0, "code", item->done.error.code, "error",
-                                   any_text (text)));
+    s_reply (self, item->route, is_ended ? s_changed (text) : s_no (item->done.error.code, text));
     s_look (self); /* the next scan removes the branch from the list */
 }
 
@@ -863,7 +913,7 @@ static json_t *s_resolve (agentd_t *self, const request_t *request)
                                    self->served.items[id->rm].target.name, id->token, what);
     }
     if (done)
-        return json_pack ("{s:b, s:s}", "ok", 1, "text", text);
+        return s_changed (text);
     bool ends_by_itself = wanted.branches[0].phase == BRANCH_ENDING && !wanted.branches[0].has_obstacle;
     return s_no (ends_by_itself ? TXC_ESTALE : TXC_EPROTO, text);
 }

@@ -14,8 +14,7 @@
 
 #include "os/program.h"
 #include "os/system.h"
-#include "admin/admin.h"
-#include "admin/survey.h"
+#include "admin/doctor.h"
 #include "txcoord-dev/dev.h"
 
 enum {
@@ -108,47 +107,57 @@ typedef struct progress {
 
 static progress_t s_ask_progress (const instance_t *self, const database_t *database)
 {
-    const cluster_t cluster = {.endpoints = self->endpoint, .timeout_ms = ASK_MS};
     errinfo_t error;
-    progress_t progress = {0};
+    region_t region = {0};
+    const cluster_t cluster = {.endpoints = self->endpoint, .timeout_ms = ASK_MS, .region = &region};
     survey_t *survey = survey_new (&cluster, &error);
-    if (!survey)
-        return progress;
-    survey_ask_agents (survey, &cluster, SURVEY_ALL, ASK_MS);
-    const survey_rm_t *rm = survey_find_rm (survey, database->name);
+    if (survey)
+        survey_ask_agents (survey, &cluster, SURVEY_ALL, ASK_MS);
+
+    progress_t progress = {0};
+    const survey_rm_t *rm = survey ? survey_find_rm (survey, database->name) : NULL;
     if (rm && *rm->entry.endpoint) {
         progress.is_served = rm->entry.up && rm->entry.rm_state == RM_STATE_ACCEPTED;
         progress.needs_consent = rm->entry.needs_consent;
         progress.is_locked_out = rm->own && rm->own->locked_out;
         snprintf (progress.error, sizeof progress.error, "%s", rm->entry.error);
     }
-    survey_destroy (&survey);
+    region_clear (&region);
     return progress;
+}
+
+/* Sends a command to the coordinator, and takes ownership of the request.  Returns true if it has succeeded.
+ */
+static bool s_command (const instance_t *self, json_t *request)
+{
+    errinfo_t error;
+    region_t region = {0};
+    bool is_done =
+        admin_ask (self->endpoint, request, answer_change_fields(), ASK_MS, &region, &error) != NULL;
+    region_clear (&region);
+    return is_done;
 }
 
 /* For an agent that runs, agent-forget releases only the databases that it no longer has. */
 static void s_release_forgotten (const instance_t *self)
 {
     errinfo_t error;
-    survey_t *survey = survey_new (&(cluster_t){.endpoints = self->endpoint, .timeout_ms = ASK_MS}, &error);
-    json_t *request = json_pack ("{s:s, s:s}", "command", "agent-forget", "agent", AGENT_NAME);
+    region_t region = {0};
+    const cluster_t cluster = {.endpoints = self->endpoint, .timeout_ms = ASK_MS, .region = &region};
+    const survey_t *survey = survey_new (&cluster, &error);
+
     if (survey && survey->rms.n > self->n_databases)
-        json_decref (admin_ask (self->endpoint, request, ASK_MS, &error));
-    json_decref (request);
-    survey_destroy (&survey);
+        s_command (self, json_pack ("{s:s, s:s}", "command", "agent-forget", "agent", AGENT_NAME));
+    region_clear (&region);
 }
 
 /* A developer often drops a database, and creates it again.  The URL that was given for it is the consent. */
 static void s_accept_new_database (const instance_t *self, const database_t *database)
 {
-    errinfo_t error;
     json_t *request = json_pack ("{s:s, s:s, s:s, s:s}", "command", "accept-database", "rm", database->name,
                                  "agent", AGENT_NAME, "operator", "txcoord dev");
-    json_t *answer = admin_ask (self->endpoint, request, ASK_MS, &error);
-    if (answer)
+    if (s_command (self, request))
         dev_say ("%s is a new database, and replaces the one of the last start", database->name);
-    json_decref (answer);
-    json_decref (request);
 }
 
 /* Debian's PostgreSQL lets only system users log in on its Unix socket, so waiting would not help. */
@@ -225,27 +234,39 @@ void daemons_start (instance_t *self)
 
 /* --- txctl doctor --------------------------------------------------------------------------- */
 
+/* Prints the warnings and the failed checks.  Returns false if a check has failed. */
+static bool s_print_problems (health_finding_list_t checks)
+{
+    size_t n_problems = 0;
+    bool has_failed = false;
+    for (size_t i = 0; i < checks.n; i++) {
+        const health_finding_t *check = &checks.items[i];
+        if (check->result != RESULT_WARNING && check->result != RESULT_FAILED)
+            continue;
+
+        has_failed |= check->result == RESULT_FAILED;
+        printf ("%s%s: %s: %s\n", n_problems++ ? "" : "\n", status_result_names[check->result],
+                check->subject, check->text);
+        printf ("  consequence: %s\n  remedy: %s\n", check->consequence, check->remedy);
+    }
+
+    if (n_problems == 0)
+        puts ("\ntxctl doctor has found no problem.");
+    return !has_failed;
+}
+
 bool daemons_examine (const instance_t *self)
 {
     const char *argv[] = {s_program ("txctl"), "--coordinator", self->endpoint, "--json", "doctor", NULL};
-    json_t *report = children_ask (argv), *check;
-    size_t index, n_problems = 0;
-    bool has_failed = false;
-    json_array_foreach (admin_list (report, "checks"), index, check)
-    {
-        const char *result = admin_text (check, "result");
-        if (strcmp (result, "warning") != 0 && strcmp (result, "failed") != 0)
-            continue;
-        has_failed |= strcmp (result, "failed") == 0;
-        printf ("%s%s: %s: %s\n", n_problems++ ? "" : "\n", result, admin_text (check, "subject"),
-                admin_text (check, "text"));
-        printf ("  consequence: %s\n  remedy: %s\n", admin_text (check, "consequence"),
-                admin_text (check, "remedy"));
-    }
+    region_t region = {0};
+    const json_t *json = region_keep_json (&region, children_ask (argv));
+
+    errinfo_t error;
+    const doctor_report_t *report = admin_read (json, doctor_report_fields(), &region, &error);
     if (!report)
         dev_say ("txctl doctor could not check the databases");
-    else if (n_problems == 0)
-        puts ("\ntxctl doctor has found no problem.");
-    json_decref (report);
-    return !has_failed;
+
+    bool has_passed = !report || s_print_problems (report->checks);
+    region_clear (&region);
+    return has_passed;
 }

@@ -26,7 +26,6 @@
 #include "os/system.h"
 #include "plugin/module.h"
 #include "plugin/setup.h"
-#include "admin/admin.h"
 #include "cli/terminal.h"
 #include "plugin/url.h"
 #include "txcoord-dev/dev.h"
@@ -91,7 +90,8 @@ static json_t *s_options (const database_t *database)
     if (!s_is_postgresql (database))
         return json_incref (database->settings);
     json_t *options = json_object();
-    char *from = text_of ("%s", admin_text (database->settings, "conninfo"));
+    const char *conninfo = json_string_value (json_object_get (database->settings, "conninfo"));
+    char *from = text_of ("%s", conninfo ? conninfo : "");
     for (char *equals; (equals = strchr (from, '='));) {
         const char *key = from, *value = equals + 1;
         char *to = equals + 1;
@@ -107,7 +107,8 @@ static json_t *s_options (const database_t *database)
 static const char *s_option (const database_t *database, const char *key, const char *fallback)
 {
     json_t *options = s_options (database);
-    const char *value = *admin_text (options, key) ? text_of ("%s", admin_text (options, key)) : fallback;
+    const char *given = json_string_value (json_object_get (options, key));
+    const char *value = given && *given ? text_of ("%s", given) : fallback;
     json_decref (options);
     return value;
 }

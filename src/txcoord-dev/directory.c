@@ -24,7 +24,6 @@
 #include "os/system.h"
 #include "plugin/setup.h"
 #include "os/secret.h"
-#include "admin/admin.h"
 #include "os/file.h"
 #include "txcoord-dev/dev.h"
 
@@ -287,7 +286,8 @@ static const char *s_section (const database_t *database)
     json_t *setting;
     json_object_foreach (database->settings, key, setting)
     {
-        text = text_of ("%s%s", text, s_line (2, key, admin_text (database->settings, key)));
+        const char *value = json_string_value (setting);
+        text = text_of ("%s%s", text, s_line (2, key, value ? value : ""));
     }
     /* The setup has warned of these risks, which concern only replicas and restores. */
     const char *risks = strcmp (database->plugin, "mysql") == 0

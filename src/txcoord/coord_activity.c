@@ -21,7 +21,7 @@ static void s_count_conditional (coord_t *self)
     gtx_view_t view;
     if (!own->conditional_ms)
         return;
-    if (replica_find (self->replica, &own->conditional, &view) && strcmp (view.decision, "rollback") == 0)
+    if (replica_find (self->replica, &own->conditional, &view) && view.decision == DECIDED_ROLLBACK)
         activity_rollback (own->recent, own->conditional_ms, &own->conditional, view.label, NULL);
     else
         activity_commit (own->recent, own->conditional_ms, true);

@@ -6,7 +6,7 @@
  *   {"command": "status"}                                              any replica
  *   {"command": "activity"}                                            any replica (daemon/activity.h)
  *   {"command": "member-list"}                                         any replica
- *   {"command": "gate-report", the fields of status_gateway_t}            any replica
+ *   {"command": "gate-report", the fields of status_gateway_t}         any replica
  *   {"command": "list"}, {"command": "in-doubt"}, {"command": "agents"}   the leader
  *   {"command": "show", "gtrid": TEXT}                                 the leader
  *   {"command": "outcome", "gtrid": TEXT}                              the leader
@@ -24,14 +24,8 @@
  *   {"command": "accept-database", "rm": TEXT, "agent": TEXT, "operator": TEXT}   the leader
  *   {"command": "acknowledge", "number": NUMBER, "operator": TEXT}     the leader
  *
- * A success is {"ok": true, ...}.  A command that changes something describes the change in "text", and is
- * answered when the change is applied.  A failure is
- *   {"ok": false, "code": NUMBER, "error": TEXT}
- * The code -27 (TXC_ENOTREADY) means: ask again later.  A replica that does not lead names the leader:
- *   {"ok": false, "code": -18, "error": ..., "leader": {"replica": ID, "endpoint": TEXT} or null}
- *
- * status/status.h has the answers to status and agents.  The answer to member-list has two lists of
- * status_member_t: "members", and "joining" (replicas that ask to become members).
+ * status/status.h and status/answers.h have the answers.  A command that changes something is answered when
+ * the change is applied.
  */
 #include "config.h"
 
@@ -54,57 +48,71 @@ enum { REQUEST_MAX = 4096, TRANSACTIONS_SHOWN = 10000, CACHE_WAITS_SHOWN = 100, 
 
 /* --- transactions ------------------------------------------------------------------------- */
 
-static const char *s_outcome_name (int outcome)
+#define NO_GTRID "gtrid is missing, or does not have the form txc-CLUSTER.SESSION.NMODE"
+
+static answer_outcome_t s_outcome_of (int code)
 {
-    switch (outcome) {
-    case TXC_OK:
-        return "committed";
-    case TXC_ROLLED_BACK:
-        return "rolled back";
-    case TXC_MIXED:
-        return "mixed";
-    case TXC_HAZARD:
-        return "hazard";
+    switch (code) {
     case TXC_PENDING:
-        return "pending";
+        return ANSWER_PENDING;
+    case TXC_OK:
+        return ANSWER_COMMITTED;
+    case TXC_ROLLED_BACK:
+        return ANSWER_ROLLED_BACK;
+    case TXC_MIXED:
+        return ANSWER_MIXED;
+    case TXC_HAZARD:
+        return ANSWER_HAZARD;
+    case TXC_FORGOTTEN:
+        return ANSWER_FORGOTTEN;
     default:
-        return txc_code_name (outcome);
+        return ANSWER_UNKNOWN;
     }
 }
 
-static json_t *s_branch (const gtx_branch_view_t *view)
+static answer_tx_branch_t s_branch (const gtx_branch_view_t *view, region_t *region)
 {
     char waits[2 * TEXT_MAX];
     gtx_branch_explain (view, waits, sizeof waits);
-    return json_pack ("{s:s, s:o, s:s, s:s, s:b, s:s, s:s, s:s, s:I, s:s, s:I}", "rm", view->rm, "token",
-                      coord_answer_hex (view->token), "state", view->state, "waits", waits, "reachable",
-                      view->reachable, "heur", view->heur ? heur_name (view->heur) : "", "agent", view->agent,
-                      "endpoint", view->endpoint, "silent_ms", (json_int_t) view->silent_ms, "error",
-                      view->last_error, "error_ms", (json_int_t) view->last_error_ms);
+
+    return (answer_tx_branch_t){.rm = region_text (region, view->rm),
+                                .token = view->token,
+                                .state = view->state,
+                                .waits = region_text (region, waits),
+                                .reachable = view->reachable,
+                                .heur = view->heur ? heur_name (view->heur) : "",
+                                .agent = view->agent,
+                                .endpoint = view->endpoint,
+                                .silent_ms = view->silent_ms,
+                                .error = view->last_error,
+                                .error_ms = view->last_error_ms};
 }
 
-static json_t *s_transaction (const coord_t *self, const gtx_view_t *view)
+static answer_transaction_t s_transaction (const coord_t *self, const gtx_view_t *view, region_t *region)
 {
-    char gtrid[GTRID_MAX + 1];
-    json_t *branches = json_array();
+    answer_transaction_t transaction = {.gtrid = region_gtrid (region, &view->gtrid),
+                                        .mode = mode_name (view->gtrid.mode),
+                                        .majority = view->majority,
+                                        .state = view->state,
+                                        .decision = view->decision,
+                                        .outcome = s_outcome_of (view->outcome),
+                                        .age_ms = view->age_ms,
+                                        .label = view->label,
+                                        .client = replica_client (self->replica, view->gtrid.session)};
+
     for (uint32_t i = 0; i < view->n_branches; i++)
-        json_array_append_new (branches, s_branch (&view->branches[i]));
-    return json_pack ("{s:s, s:s, s:i, s:s, s:s, s:s, s:o, s:s, s:s, s:o}", "gtrid",
-                      gtrid_format (&view->gtrid, gtrid), "mode", mode_name (view->gtrid.mode), "majority",
-                      (int) view->majority, "state", view->state, "decision", view->decision, "outcome",
-                      s_outcome_name (view->outcome), "age_ms", coord_answer_u64 (view->age_ms), "label",
-                      view->label, "client", replica_client (self->replica, view->gtrid.session), "branches",
-                      branches);
+        answer_tx_branch_list_add (&transaction.branches, s_branch (&view->branches[i], region), region);
+    return transaction;
 }
 
-typedef struct s_list {
+typedef struct listing {
     const coord_t *coord;
-    json_t *transactions;
+    region_t *region;
     bool only_waiting;
-    bool cut;
-} s_list_t;
+    answer_running_t answer;
+} listing_t;
 
-static bool s_waits (const gtx_view_t *view)
+static bool s_has_waiting_branch (const gtx_view_t *view)
 {
     for (uint32_t i = 0; i < view->n_branches; i++)
         if (view->branches[i].waits[0])
@@ -112,25 +120,31 @@ static bool s_waits (const gtx_view_t *view)
     return false;
 }
 
-static bool s_add (void *arg, const gtx_view_t *view)
+static bool s_add_transaction (void *arg, const gtx_view_t *view)
 {
-    s_list_t *list = arg;
-    if (list->only_waiting && !s_waits (view))
+    listing_t *listing = arg;
+    answer_running_t *answer = &listing->answer;
+    if (listing->only_waiting && !s_has_waiting_branch (view))
         return true;
-    list->cut = json_array_size (list->transactions) >= TRANSACTIONS_SHOWN;
-    if (!list->cut)
-        json_array_append_new (list->transactions, s_transaction (list->coord, view));
-    return !list->cut;
+
+    if (answer->transactions.n == TRANSACTIONS_SHOWN) {
+        answer->truncated = true;
+        return false;
+    }
+
+    answer_transaction_list_add (&answer->transactions, s_transaction (listing->coord, view, listing->region),
+                                 listing->region);
+    return true;
 }
 
-static json_t *s_list (const coord_t *self, bool only_waiting)
+static answer_running_t s_running (const coord_t *self, bool only_waiting, region_t *region)
 {
-    s_list_t list = {.coord = self, .transactions = json_array(), .only_waiting = only_waiting};
-    replica_each_running (self->replica, 0, s_add, &list);
-    return json_pack ("{s:b, s:o, s:b}", "ok", 1, "transactions", list.transactions, "truncated", list.cut);
+    listing_t listing = {.coord = self, .region = region, .only_waiting = only_waiting, .answer.ok = true};
+    replica_each_running (self->replica, 0, s_add_transaction, &listing);
+    return listing.answer;
 }
 
-/* The gtrid of a request.  False if it has none. */
+/* Reads the gtrid of a request.  Returns false if the request has no valid one. */
 static bool s_gtrid (const json_t *request, gtrid_t *gtrid)
 {
     const json_t *text = json_object_get (request, "gtrid");
@@ -141,45 +155,56 @@ static bool s_gtrid (const json_t *request, gtrid_t *gtrid)
 static json_t *s_show (const coord_t *self, const json_t *request)
 {
     gtrid_t gtrid;
-    gtx_view_t view;
     if (!s_gtrid (request, &gtrid))
-        return coord_answer_error (TXC_EINVAL,
-                                   "gtrid is missing, or does not have the form txc-CLUSTER.SESSION.NMODE");
+        return coord_answer_error (TXC_EINVAL, NO_GTRID);
+
+    gtx_view_t view;
     if (!replica_find (self->replica, &gtrid, &view))
         return coord_answer_error (TXC_ENOTA, "the coordinator does not know this transaction: its commit "
                                               "was not requested yet, or its outcome is no longer kept");
-    return json_pack ("{s:b, s:[o]}", "ok", 1, "transactions", s_transaction (self, &view));
+
+    region_t region = {0};
+    answer_transaction_t transaction = s_transaction (self, &view, &region);
+    answer_show_t answer = {.ok = true, .transactions = {&transaction, 1}};
+    return coord_answer_finish (answer_show_fields(), &answer, &region);
 }
 
-/* Tells what txctl resolve must know.  "unrecorded" is the code of replica_unrecorded. */
+/* Tells txctl resolve what the leader knows about a transaction. */
 static json_t *s_outcome (const coord_t *self, const json_t *request)
 {
     gtrid_t gtrid;
-    gtx_view_t view;
     if (!s_gtrid (request, &gtrid))
-        return coord_answer_error (TXC_EINVAL,
-                                   "gtrid is missing, or does not have the form txc-CLUSTER.SESSION.NMODE");
-    bool is_known = replica_find (self->replica, &gtrid, &view);
-    return json_pack ("{s:b, s:o, s:b, s:i}", "ok", 1, "transaction",
-                      is_known ? s_transaction (self, &view) : json_null(), "is_running",
-                      is_known && view.is_running, "unrecorded", replica_unrecorded (self->replica, &gtrid));
+        return coord_answer_error (TXC_EINVAL, NO_GTRID);
+
+    region_t region = {0};
+    gtx_view_t view;
+    answer_transaction_t transaction;
+    answer_decision_t answer = {.ok = true, .unrecorded = replica_unrecorded (self->replica, &gtrid)};
+    if (replica_find (self->replica, &gtrid, &view)) {
+        transaction = s_transaction (self, &view, &region);
+        answer.transaction = &transaction;
+        answer.is_running = view.is_running;
+    }
+    return coord_answer_finish (answer_decision_fields(), &answer, &region);
 }
 
-/* Names the process of each requested session, because agents know only the numbers.  The answer is
- * {"clients": {SESSION: NAME}}. */
+/* Names the process of each requested session, because agents know only the numbers. */
 static json_t *s_clients (const coord_t *self, const json_t *request)
 {
-    json_t *clients = json_object();
-    size_t index;
-    json_t *text;
-    json_array_foreach (json_object_get (request, "sessions"), index, text)
-    {
-        const char *session = json_string_value (text);
+    const json_t *sessions = json_object_get (request, "sessions");
+    region_t region = {0};
+    field_pair_t *clients = region_alloc (&region, json_array_size (sessions), sizeof *clients);
+    size_t n = 0;
+
+    for (size_t i = 0; i < json_array_size (sessions); i++) {
+        const char *session = json_string_value (json_array_get (sessions, i));
         if (session)
-            json_object_set_new (clients, session,
-                                 json_string (replica_client (self->replica, strtoull (session, NULL, 16))));
+            clients[n++] =
+                (field_pair_t){session, replica_client (self->replica, strtoull (session, NULL, 16))};
     }
-    return json_pack ("{s:b, s:o}", "ok", 1, "clients", clients);
+
+    answer_clients_t answer = {.ok = true, .clients = {clients, n}};
+    return coord_answer_finish (answer_clients_fields(), &answer, &region);
 }
 
 /* --- resolve ------------------------------------------------------------------------------- */
@@ -197,7 +222,7 @@ static json_t *s_take_answer (coord_t *self, uint64_t route)
         const char *text = message->error ? message->error->text : txc_strerror (message->outcome.code);
         if (message->outcome.code < 0)
             return coord_answer_error (message->outcome.code, text);
-        return json_pack ("{s:b, s:s}", "ok", 1, "text", text);
+        return coord_answer_change ("%s", text);
     }
     return coord_answer_error (TXC_EINVAL, "the request got no answer");
 }
@@ -231,8 +256,7 @@ static void s_resolve (coord_t *self, uint64_t route, const json_t *request)
     branch_ref_t branches[BRANCHES_MAX];
     json_t *answer = NULL;
     if (!s_gtrid (request, &event.gtrid))
-        answer = coord_answer_error (TXC_EINVAL,
-                                     "gtrid is missing, or does not have the form txc-CLUSTER.SESSION.NMODE");
+        answer = coord_answer_error (TXC_EINVAL, NO_GTRID);
     else if (!commit && !(verdict && strcmp (verdict, "rollback") == 0))
         answer = coord_answer_error (TXC_EINVAL, "verdict must be commit or rollback");
     else if (!s_read_branches (request, branches, &event))
@@ -278,10 +302,10 @@ static void s_forget_agent (coord_t *self, uint64_t route, const json_t *request
                  "agent %s is forgotten: an operator says that the resource managers which it no longer "
                  "serves are gone",
                  name);
-    coord_answer_hold (self, route,
-                       json_pack ("{s:b, s:s}", "ok", 1, "text",
-                                  "the agent is forgotten; the coordinator no longer waits for the resource "
-                                  "managers that it has stopped serving"));
+    coord_answer_hold (
+        self, route,
+        coord_answer_change ("the agent is forgotten; the coordinator no longer waits for the resource "
+                             "managers that it has stopped serving"));
 }
 
 static void s_accept_log (coord_t *self, uint64_t route, const json_t *request)
@@ -300,10 +324,10 @@ static void s_accept_log (coord_t *self, uint64_t route, const json_t *request)
     }
     report_line (REPORT_WARNING, NULL, "operator %.60s accepts that the log is an older copy",
                  who ? who : "?");
-    coord_answer_hold (self, route,
-                       json_pack ("{s:b, s:s}", "ok", 1, "text",
-                                  "the log is accepted as an older copy, and older sessions are closed; "
-                                  "txctl status says what is left to do"));
+    coord_answer_hold (
+        self, route,
+        coord_answer_change ("the log is accepted as an older copy, and older sessions are closed; "
+                             "txctl status says what is left to do"));
 }
 
 static const char *s_why_no_consent (int rc)
@@ -340,76 +364,101 @@ static void s_accept_database (coord_t *self, uint64_t route, const json_t *requ
     }
     report_line (REPORT_WARNING, NULL, "operator %.60s accepts the database of agent %s as %s",
                  who ? who : "?", agent, rm);
-    coord_answer_hold (
-        self, route,
-        json_pack (
-            "{s:b, s:o}", "ok", 1, "text",
-            json_sprintf ("agent %s serves %s now; txctl lost %s lists the commits that this database lacks",
-                          agent, rm, rm)));
+    coord_answer_hold (self, route,
+                       coord_answer_change (
+                           "agent %s serves %s now; txctl lost %s lists the commits that this database lacks",
+                           agent, rm, rm));
 }
 
 /* --- locks ---------------------------------------------------------------------------------- */
 
-static json_t *s_acquisition (const coord_t *self, const acquisition_view_t *view)
+static answer_lock_state_t s_lock_state (const acquisition_view_t *view)
 {
-    const char *state = view->released ? "released" : view->sequencer ? "holds" : "waits";
-    json_t *one =
-        json_pack ("{s:s, s:s, s:s, s:o, s:o, s:s, s:i}", "lock", view->lock, "state", state, "mode",
-                   view->shared ? "shared" : "exclusive", "sequencer",
-                   view->sequencer ? coord_answer_u64 (view->sequencer) : json_null(), "session",
-                   json_sprintf ("%" PRIx64, view->session), "client",
-                   replica_client (self->replica, view->session), "transactions", (int) view->n_fences);
-    gtx_view_t oldest;
-    if (view->released && replica_find (self->replica, &view->fence, &oldest))
-        json_object_set_new (one, "oldest", s_transaction (self, &oldest));
-    return one;
+    if (view->released)
+        return ACQUISITION_RELEASED;
+    return view->sequencer ? ACQUISITION_HOLDS : ACQUISITION_WAITS;
 }
 
-typedef struct s_queues {
+static answer_acquisition_t s_acquisition (const coord_t *self, const acquisition_view_t *view,
+                                           region_t *region)
+{
+    answer_acquisition_t acquisition = {.lock = view->lock,
+                                        .state = s_lock_state (view),
+                                        .mode = view->shared ? "shared" : "exclusive",
+                                        .session = region_printf (region, "%" PRIx64, view->session),
+                                        .client = replica_client (self->replica, view->session),
+                                        .transactions = view->n_fences};
+
+    if (view->sequencer) {
+        uint64_t *sequencer = region_alloc (region, 1, sizeof *sequencer);
+        *sequencer = view->sequencer;
+        acquisition.sequencer = sequencer;
+    }
+
+    gtx_view_t guarded;
+    if (view->released && replica_find (self->replica, &view->fence, &guarded)) {
+        answer_transaction_t *oldest = region_alloc (region, 1, sizeof *oldest);
+        *oldest = s_transaction (self, &guarded, region);
+        acquisition.oldest = oldest;
+    }
+    return acquisition;
+}
+
+typedef struct lock_listing {
     const coord_t *coord;
-    json_t *acquisitions;
+    region_t region;
     const char *obstructed; /* the last lock that had a released acquisition */
     bool only_obstructed;   /* only released acquisitions, and those behind them */
-    bool cut;
-} s_queues_t;
+    answer_locks_t answer;
+} lock_listing_t;
 
 static bool s_add_acquisition (void *arg, const acquisition_view_t *view)
 {
-    s_queues_t *queues = arg;
+    lock_listing_t *listing = arg;
+    answer_locks_t *answer = &listing->answer;
     if (view->released)
-        queues->obstructed = view->lock;
-    if (queues->only_obstructed && strcmp (view->lock, queues->obstructed) != 0)
+        listing->obstructed = view->lock;
+    if (listing->only_obstructed && strcmp (view->lock, listing->obstructed) != 0)
         return true;
-    queues->cut = json_array_size (queues->acquisitions) >= ACQUISITIONS_SHOWN;
-    if (!queues->cut)
-        json_array_append_new (queues->acquisitions, s_acquisition (queues->coord, view));
-    return !queues->cut;
+
+    if (answer->acquisitions.n == ACQUISITIONS_SHOWN) {
+        answer->truncated = true;
+        return false;
+    }
+
+    answer_acquisition_list_add (&answer->acquisitions,
+                                 s_acquisition (listing->coord, view, &listing->region), &listing->region);
+    return true;
 }
 
-static json_t *s_cache_waits (const coord_t *self)
+static answer_cache_wait_list_t s_cache_waits (const coord_t *self, region_t *region)
 {
-    cache_wait_t waits[CACHE_WAITS_SHOWN];
-    char gtrid[GTRID_MAX + 1];
-    json_t *list = json_array();
-    for (uint32_t n = replica_cache_waits (self->replica, waits, CACHE_WAITS_SHOWN), i = 0; i < n; i++)
-        json_array_append_new (
-            list, json_pack ("{s:s, s:s?, s:o, s:s, s:o}", "entry", waits[i].entry, "gtrid",
-                             gtrid_is_none (&waits[i].gtrid) ? NULL : gtrid_format (&waits[i].gtrid, gtrid),
-                             "session", json_sprintf ("%" PRIx64, waits[i].session), "client",
-                             replica_client (self->replica, waits[i].session), "left_ms",
-                             coord_answer_u64 (waits[i].left_ms)));
+    cache_wait_t *waits = region_alloc (region, CACHE_WAITS_SHOWN, sizeof *waits);
+    uint32_t n = replica_cache_waits (self->replica, waits, CACHE_WAITS_SHOWN);
+
+    answer_cache_wait_list_t list = {0};
+    for (const cache_wait_t *wait = waits; wait < waits + n; wait++) {
+        answer_cache_wait_t shown = {
+            .entry = wait->entry,
+            .gtrid = gtrid_is_none (&wait->gtrid) ? NULL : region_gtrid (region, &wait->gtrid),
+            .session = region_printf (region, "%" PRIx64, wait->session),
+            .client = replica_client (self->replica, wait->session),
+            .left_ms = wait->left_ms};
+        answer_cache_wait_list_add (&list, shown, region);
+    }
     return list;
 }
 
 static json_t *s_list_locks (const coord_t *self, const json_t *request)
 {
-    s_queues_t queues = {.coord = self,
-                         .acquisitions = json_array(),
-                         .obstructed = "",
-                         .only_obstructed = json_is_true (json_object_get (request, "obstructed"))};
-    kv_each_acquisition (replica_kv (self->replica, NULL), s_add_acquisition, &queues);
-    return json_pack ("{s:b, s:o, s:o, s:b}", "ok", 1, "acquisitions", queues.acquisitions, "changes",
-                      s_cache_waits (self), "truncated", queues.cut);
+    lock_listing_t listing = {.coord = self,
+                              .obstructed = "",
+                              .only_obstructed = json_is_true (json_object_get (request, "obstructed")),
+                              .answer.ok = true};
+
+    kv_each_acquisition (replica_kv (self->replica, NULL), s_add_acquisition, &listing);
+    listing.answer.changes = s_cache_waits (self, &listing.region);
+    return coord_answer_finish (answer_locks_fields(), &listing.answer, &listing.region);
 }
 
 /* The answers tell the lock's state, not its cause: the transactions can end before the record is applied,
@@ -433,9 +482,9 @@ static void s_break_lock (coord_t *self, uint64_t route, const json_t *request)
         return;
     }
     report_line (REPORT_WARNING, NULL, "operator %.60s breaks the lock %s", who ? who : "?", lock);
-    coord_answer_hold (self, route,
-                       json_pack ("{s:b, s:s}", "ok", 1, "text",
-                                  "the lock no longer waits for the transactions of its former holders"));
+    coord_answer_hold (
+        self, route,
+        coord_answer_change ("the lock no longer waits for the transactions of its former holders"));
 }
 
 /* --- requests --------------------------------------------------------------------------- */
@@ -463,23 +512,26 @@ static json_t *s_list_members (const coord_t *self, const json_t *request)
 static json_t *s_list_all (const coord_t *self, const json_t *request)
 {
     (void) request;
-    return s_list (self, false);
+    region_t region = {0};
+    answer_running_t answer = s_running (self, false, &region);
+    return coord_answer_finish (answer_running_fields(), &answer, &region);
 }
 
 static json_t *s_list_in_doubt (const coord_t *self, const json_t *request)
 {
     (void) request;
-    json_t *answer = s_list (self, true);
-    coord_status_add_rms (self, answer);
-    return answer;
+    region_t region = {0};
+    answer_in_doubt_t answer = {.waiting = s_running (self, true, &region)};
+    coord_status_add_rms (self, &answer, &region);
+    return coord_answer_finish (answer_in_doubt_fields(), &answer, &region);
 }
 
 static void s_take_gateway_report (coord_t *self, uint64_t route, const json_t *request)
 {
-    coord_answer (self, route,
-                  coord_gateways_take (self, request)
-                      ? json_pack ("{s:b}", "ok", 1)
-                      : coord_answer_error (TXC_EINVAL, "the report lacks a field"));
+    if (coord_gateways_take (self, request))
+        coord_answer (self, route, fields_write (answer_success_fields(), &(answer_success_t){.ok = true}));
+    else
+        coord_answer (self, route, coord_answer_error (TXC_EINVAL, "the report lacks a field"));
 }
 
 /* A command has one of read, change and group_event. */
@@ -560,7 +612,7 @@ static void s_run (coord_t *self, uint64_t route, const char *name, const json_t
     else if (command->change)
         command->change (self, route, request);
     else
-        coord_group_change (self, route, request, (uint8_t) command->group_event);
+        coord_group_change (self, route, request, command->group_event);
 }
 
 void coord_admin (coord_t *self, const msg_t *message)

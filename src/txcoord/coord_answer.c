@@ -4,7 +4,6 @@
 
 #include "txcoord/coord_answer.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -41,19 +40,27 @@ void coord_answer (coord_t *self, uint64_t route, json_t *answer)
     blob_destroy (&body);
 }
 
+json_t *coord_answer_finish (fields_t fields, const void *from, region_t *region)
+{
+    json_t *answer = fields_write (fields, from);
+    region_clear (region);
+    return answer;
+}
+
+json_t *coord_answer_change (const char *format, ...)
+{
+    region_t region = {0};
+    va_list args;
+    va_start (args, format);
+    answer_change_t change = {.ok = true, .text = region_vprintf (&region, format, args)};
+    va_end (args);
+
+    return coord_answer_finish (answer_change_fields(), &change, &region);
+}
+
 json_t *coord_answer_error (int code, const char *text)
 {
-    return json_pack ("{s:b, s:s, s:i}", "ok", 0, "error", text, "code", code);
-}
-
-json_t *coord_answer_hex (uint64_t number)
-{
-    return json_sprintf ("%016" PRIx64, number);
-}
-
-json_t *coord_answer_u64 (uint64_t number)
-{
-    return json_integer ((json_int_t) number);
+    return fields_write (answer_refusal_fields(), &(answer_refusal_t){.code = code, .error = text});
 }
 
 bool coord_answer_find_leader (const replica_status_t *status, status_leader_t *leader)
@@ -67,19 +74,15 @@ bool coord_answer_find_leader (const replica_status_t *status, status_leader_t *
     return false;
 }
 
-json_t *coord_answer_leader (const replica_status_t *status)
-{
-    status_leader_t leader;
-    return coord_answer_find_leader (status, &leader) ? fields_write (status_leader_fields(), &leader)
-                                                      : json_null();
-}
-
 json_t *coord_answer_not_leader (const replica_status_t *status)
 {
-    json_t *answer = coord_answer_error (TXC_ENOTLEADER, txc_strerror (TXC_ENOTLEADER));
-    json_object_set_new (answer, "leader",
-                         status->leader == status->id ? json_null() : coord_answer_leader (status));
-    return answer;
+    status_leader_t leader;
+    bool knows_other = status->leader != status->id && coord_answer_find_leader (status, &leader);
+
+    answer_redirection_t answer = {
+        .refusal = {.code = TXC_ENOTLEADER, .error = txc_strerror (TXC_ENOTLEADER)},
+        .leader = knows_other ? &leader : NULL};
+    return fields_write (answer_redirection_fields(), &answer);
 }
 
 json_t *coord_answer_busy (void)
@@ -129,7 +132,7 @@ static bool s_answer_transfer (coord_t *self, const coord_held_t *held, const re
     uint64_t elections = (self->now_ms - held->since_ms) / self->group.election_ms;
     json_t *answer;
     if (is_wanted)
-        answer = json_pack ("{s:b, s:o}", "ok", 1, "text", json_sprintf ("replica %u leads now", elected));
+        answer = coord_answer_change ("replica %u leads now", elected);
     else if (status->leading && elections >= HANDOVER_ELECTIONS)
         answer = coord_answer_error (TXC_ENOTREADY,
                                      "the other replica did not take over in time: this replica still leads");

@@ -110,6 +110,5 @@ void coord_damage_acknowledge (coord_t *self, uint64_t route, const json_t *requ
                  who ? who : "?", (long long) number);
     coord_answer_hold (
         self, route,
-        json_pack ("{s:b, s:o}", "ok", 1, "text",
-                   json_sprintf ("the damage up to number %lld is acknowledged", (long long) number)));
+        coord_answer_change ("the damage up to number %lld is acknowledged", (long long) number));
 }

@@ -50,65 +50,80 @@ status_member_list_t coord_group_members (const coord_t *self, const replica_sta
 
 json_t *coord_group_list (const coord_t *self)
 {
-    region_t region = {0};
     replica_status_t status;
     replica_status (self->replica, &status);
-    status_member_list_t members = coord_group_members (self, &status, &region);
-    status_member_t *joining = region_alloc (&region, self->n_peers, sizeof *joining);
-    size_t n_joining = 0;
+
+    region_t region = {0};
+    status_leader_t leader;
+    answer_members_t answer = {.ok = true,
+                               .replica = status.id,
+                               .leader = coord_answer_find_leader (&status, &leader) ? &leader : NULL,
+                               .members = coord_group_members (self, &status, &region)};
+
     for (size_t i = 0; i < self->n_peers; i++) {
         const coord_peer_t *peer = &self->peers[i];
-        if (peer->disk && !s_member (&status, peer->id))
-            joining[n_joining++] = s_replica (self, &status, peer->id, peer->endpoint, peer->disk, &region);
+        bool asks_to_join = peer->disk && !s_member (&status, peer->id);
+        if (asks_to_join)
+            status_member_list_add (&answer.joining,
+                                    s_replica (self, &status, peer->id, peer->endpoint, peer->disk, &region),
+                                    &region);
     }
-    json_t *answer = json_pack ("{s:b, s:i, s:o, s:o, s:o}", "ok", 1, "replica", (int) status.id, "leader",
-                                coord_answer_leader (&status), "members",
-                                fields_write_list (status_member_fields(), members.items, members.n),
-                                "joining", fields_write_list (status_member_fields(), joining, n_joining));
-    region_clear (&region);
-    return answer;
+    return coord_answer_finish (answer_members_fields(), &answer, &region);
 }
 
 /* --- changing the group ------------------------------------------------------------------------- */
 
-static const char *s_why_not (const event_t *event, int rc)
+enum { REPLICA_NUMBER_MAX = 255 };
+
+static json_t *s_refuse (paxos_refusal_t refusal, int code)
 {
-    bool transfer = event->type == EVENT_TRANSFER;
-    if (rc == TXC_ENOTREADY && event->type == EVENT_MEMBER_ADD)
-        return "the replica has not asked to join, or has not caught up, or another change is running: start "
-               "it with group/join = 1 and repeat the command";
-    if (rc == TXC_ENOTREADY)
-        return transfer ? "no other replica is running and has caught up"
-                        : "another change of the group is running: repeat the command";
-    if (rc == TXC_EINVAL && event->type == EVENT_MEMBER_ADD)
-        return "the replica is already a member, or its number is not higher than every number used before, "
-               "or the group is full";
-    if (rc == TXC_EINVAL && event->type == EVENT_MEMBER_REMOVE)
-        return "there is no such member, or it is the leader (run \"leader transfer\" first), or it is the "
-               "last member";
-    if (rc == TXC_EINVAL)
-        return "there is no such member";
-    return txc_strerror (rc);
+    static const char *const texts[] = {
+        [PAXOS_CHANGE_IS_RUNNING] = "another change of the group is running: repeat the command",
+        [PAXOS_HAS_NOT_ASKED_TO_JOIN] =
+            "the replica has not asked to join: start it with group/join = 1, and repeat the command",
+        [PAXOS_HAS_NOT_CAUGHT_UP] =
+            "the replica has not caught up yet: repeat the command, with a longer --timeout",
+        [PAXOS_NO_SUCCESSOR] = "no other replica is running and has caught up",
+        [PAXOS_IS_MEMBER] = "the replica is already a member",
+        [PAXOS_NUMBER_WAS_USED] = "the replica's number is not higher than every number used before: give it "
+                                  "a new number and an empty log",
+        [PAXOS_GROUP_IS_FULL] = "the group is full: remove a member first",
+        [PAXOS_IS_NO_MEMBER] = "there is no such member: see \"member list\"",
+        [PAXOS_IS_LEADER] = "the replica is the leader: run \"leader transfer\" first",
+        [PAXOS_IS_LAST_MEMBER] = "the replica is the last member, and cannot be removed"};
+    return coord_answer_error (code, texts[refusal] ? texts[refusal] : txc_strerror (code));
 }
 
-static const char *s_done (const event_t *event)
+static json_t *s_done (event_type_t type)
 {
-    return event->type == EVENT_MEMBER_ADD ? "the replica is a member now"
-                                           : "the replica is no longer a member";
+    return coord_answer_change ("the replica is %s",
+                                type == EVENT_MEMBER_ADD ? "a member now" : "no longer a member");
+}
+
+/* A transfer may name no replica, or the number 0, to let the leader choose. */
+static bool s_is_valid_number (const json_t *number, event_type_t type)
+{
+    if (!number)
+        return type == EVENT_TRANSFER;
+    if (!json_is_integer (number))
+        return false;
+
+    json_int_t lowest = type == EVENT_TRANSFER ? 0 : 1;
+    return json_integer_value (number) >= lowest && json_integer_value (number) <= REPLICA_NUMBER_MAX;
 }
 
 /* Reads the replica's number and endpoint from a request.  Returns NULL, or the text of an error. */
-static const char *s_take_member (const json_t *request, const event_t *event, member_t *member)
+static const char *s_read_member (const json_t *request, event_type_t type, member_t *member)
 {
-    const json_t *id = json_object_get (request, "replica"), *where = json_object_get (request, "endpoint");
-    bool optional = event->type == EVENT_TRANSFER;
-    if (id ? !json_is_integer (id) || json_integer_value (id) < !optional || json_integer_value (id) > 255
-           : !optional)
+    const json_t *number = json_object_get (request, "replica");
+    if (!s_is_valid_number (number, type))
         return "replica must be a number from 1 to 255";
-    member->id = (uint32_t) json_integer_value (id);
-    if (!where)
+    member->id = (uint32_t) json_integer_value (number);
+
+    const json_t *given = json_object_get (request, "endpoint");
+    if (!given)
         return NULL;
-    const char *endpoint = json_string_value (where);
+    const char *endpoint = json_string_value (given);
     if (!endpoint || net_check_endpoint (endpoint, false, NULL))
         return "endpoint must have the form tcp://HOST:PORT or ipc:///PATH";
     copy_text (member->endpoint, sizeof member->endpoint, endpoint);
@@ -126,24 +141,6 @@ static bool s_is_elsewhere (const coord_t *self, const event_t *event)
     return has_asked_to_join && strcmp (peer->endpoint, event->member->endpoint) != 0;
 }
 
-/* True if the request repeats the last member-add that was proposed here, and its replica is a member. */
-static bool s_has_added (const coord_t *self, json_int_t request_id, uint32_t replica)
-{
-    if (request_id == 0 || request_id != self->last_add.request_id || replica != self->last_add.replica)
-        return false;
-    replica_status_t status;
-    replica_status (self->replica, &status);
-    return s_member (&status, replica) != NULL;
-}
-
-/* True if the group is already as a member-add or member-remove wants it. */
-static bool s_is_unneeded (const coord_t *self, const event_t *event)
-{
-    replica_status_t status;
-    replica_status (self->replica, &status);
-    return event->type == (s_member (&status, event->replica) ? EVENT_MEMBER_ADD : EVENT_MEMBER_REMOVE);
-}
-
 /* True if the members that stay after this removal could not choose anything, not even a further change. */
 static bool s_removes_majority (const coord_t *self, const event_t *event)
 {
@@ -152,65 +149,91 @@ static bool s_removes_majority (const coord_t *self, const event_t *event)
     if (event->type != EVENT_MEMBER_REMOVE || status.leader != status.id)
         return false;
     if (event->replica == status.id || !s_member (&status, event->replica))
-        return false;       /* The core refuses these requests. */
+        return false; /* The core refuses these requests. */
+
     uint32_t n_running = 1; /* the leader */
     for (uint32_t i = 0; i < status.n_members; i++) {
         uint32_t id = status.members[i].id;
         const coord_peer_t *peer = coord_peers_find (self, id);
-        if (peer && id != status.id && id != event->replica)
-            n_running += net_is_connected (self->net, peer->route) && replica_is_alive (self->replica, id);
+        if (!peer || id == status.id || id == event->replica)
+            continue;
+        if (net_is_connected (self->net, peer->route) && replica_is_alive (self->replica, id))
+            n_running++;
     }
-    return 2 * n_running <= status.n_members - 1;
+
+    uint32_t n_remaining = status.n_members - 1;
+    return 2 * n_running <= n_remaining;
 }
 
-void coord_group_change (coord_t *self, uint64_t route, const json_t *request, uint8_t type)
+/* Returns a refusal for a request that the core must not get, or NULL. */
+static json_t *s_check_request (const coord_t *self, const event_t *event)
+{
+    if (s_is_elsewhere (self, event))
+        return coord_answer_error (TXC_EINVAL,
+                                   "the replica announces another endpoint itself: see \"member list\"");
+    if (!coord_answer_may_hold (self))
+        return coord_answer_busy();
+    if (s_removes_majority (self, event))
+        return coord_answer_error (TXC_ENOTREADY,
+                                   "without this replica, no majority would be running: first start "
+                                   "or remove the members that are down (see \"member list\")");
+    return NULL;
+}
+
+static json_int_t s_request_id (const json_t *request)
+{
+    return json_integer_value (json_object_get (request, "request_id"));
+}
+
+/* Answers a request that the core has refused with this code.  That is a success if the group is already as
+ * the request wants it, and the operator expects so.  The core tells about the members only while no change
+ * is running, so such a success never comes before the change is chosen. */
+static json_t *s_answer_refused (const coord_t *self, const json_t *request, const event_t *event, int code)
+{
+    paxos_refusal_t refusal = replica_group_refusal (self->replica, event->type, event->replica);
+    bool is_added = refusal == PAXOS_IS_MEMBER;
+    bool is_removed = refusal == PAXOS_IS_NO_MEMBER && event->type == EVENT_MEMBER_REMOVE;
+
+    json_int_t id = s_request_id (request);
+    bool is_repeat = id != 0 && id == self->last_add.request_id && event->replica == self->last_add.replica;
+    if (is_added && is_repeat)
+        return s_done (event->type);
+
+    bool is_conditional = json_is_true (json_object_get (request, "if_needed"));
+    if (is_conditional && (is_added || is_removed))
+        return coord_answer_change ("no change was needed");
+
+    return s_refuse (refusal, code);
+}
+
+void coord_group_change (coord_t *self, uint64_t route, const json_t *request, event_type_t type)
 {
     member_t member = {0};
-    event_t event = {.type = type, .member = &member};
-    const char *wrong = s_take_member (request, &event, &member);
-    event.replica = member.id;
-    if (!wrong && s_is_elsewhere (self, &event))
-        wrong = "the replica announces another endpoint itself: see \"member list\"";
-    if (wrong || !coord_answer_may_hold (self)) {
-        coord_answer (self, route, wrong ? coord_answer_error (TXC_EINVAL, wrong) : coord_answer_busy());
+    const char *wrong = s_read_member (request, type, &member);
+    event_t event = {.type = (uint8_t) type, .member = &member, .replica = member.id};
+    json_t *refusal = wrong ? coord_answer_error (TXC_EINVAL, wrong) : s_check_request (self, &event);
+    if (refusal) {
+        coord_answer (self, route, refusal);
         return;
     }
-    if (s_removes_majority (self, &event)) {
-        coord_answer (self, route,
-                      coord_answer_error (TXC_ENOTREADY,
-                                          "without this replica, no majority would be running: first start "
-                                          "or remove the members that are down (see \"member list\")"));
-        return;
-    }
+
     /* A transfer to the leader itself needs no work: txctl repeats a transfer whose end it has not seen. */
-    bool transfer = type == EVENT_TRANSFER;
-    int rc = transfer && event.replica == self->group.id ? TXC_OK : coord_step (self, &event);
-    if (type == EVENT_MEMBER_ADD) {
-        json_int_t request_id = json_integer_value (json_object_get (request, "request_id"));
-        if (rc == TXC_OK) {
-            self->last_add.request_id = request_id;
-            self->last_add.replica = member.id;
-        }
-        /* The core returns TXC_EINVAL only while no change is running.  So a repeat never succeeds before
-         * the change is chosen. */
-        if (rc == TXC_EINVAL && s_has_added (self, request_id, member.id)) {
-            coord_answer (self, route, json_pack ("{s:b, s:s}", "ok", 1, "text", s_done (&event)));
-            return;
-        }
-    }
-    bool is_conditional = json_is_true (json_object_get (request, "if_needed"));
-    if (rc == TXC_EINVAL && is_conditional && s_is_unneeded (self, &event)) {
-        coord_answer (self, route, json_pack ("{s:b, s:s}", "ok", 1, "text", "no change was needed"));
+    bool is_done = type == EVENT_TRANSFER && member.id == self->group.id;
+    int rc = is_done ? TXC_OK : coord_step (self, &event);
+    if (rc != TXC_OK) {
+        coord_answer (self, route, s_answer_refused (self, request, &event, rc));
         return;
     }
-    if (rc) {
-        coord_answer (self, route, coord_answer_error (rc, s_why_not (&event, rc)));
-        return;
-    }
+
     report_line (REPORT_NOTICE, NULL, "operator's request: %s, replica %u",
-                 json_string_value (json_object_get (request, "command")), event.replica);
-    if (transfer)
-        coord_answer_hold_transfer (self, route, event.replica);
+                 json_string_value (json_object_get (request, "command")), member.id);
+    if (type == EVENT_MEMBER_ADD) {
+        self->last_add.request_id = s_request_id (request);
+        self->last_add.replica = member.id;
+    }
+
+    if (type == EVENT_TRANSFER)
+        coord_answer_hold_transfer (self, route, member.id);
     else
-        coord_answer_hold (self, route, json_pack ("{s:b, s:s}", "ok", 1, "text", s_done (&event)));
+        coord_answer_hold (self, route, s_done (type));
 }

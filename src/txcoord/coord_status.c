@@ -311,9 +311,7 @@ json_t *coord_status (const coord_t *self, const json_t *request)
                                .damage = coord_damage_list (self, &region),
                                .n_stuck = stuck.count,
                                .one_stuck = region_gtrid (&region, &stuck.one)};
-    json_t *json = fields_write (status_replica_fields(), &answer);
-    region_clear (&region);
-    return json;
+    return coord_answer_finish (status_replica_fields(), &answer, &region);
 }
 
 /* A restore point needs the cluster and the slot from the leader, because other replicas lag. */
@@ -329,16 +327,11 @@ json_t *coord_status_directory (const coord_t *self, const json_t *request)
                                  .rms = s_rms (self, &region),
                                  .cluster = status.cluster,
                                  .applied_slot = status.applied_slot};
-    json_t *json = fields_write (status_directory_fields(), &answer);
-    region_clear (&region);
-    return json;
+    return coord_answer_finish (status_directory_fields(), &answer, &region);
 }
 
-void coord_status_add_rms (const coord_t *self, json_t *answer)
+void coord_status_add_rms (const coord_t *self, answer_in_doubt_t *answer, region_t *region)
 {
-    region_t region = {0};
-    status_rm_list_t rms = s_rms (self, &region);
-    json_object_set_new (answer, "awaited_rms", json_string (s_awaited_rms (self, &region)));
-    json_object_set_new (answer, "rms", fields_write_list (status_rm_fields(), rms.items, rms.n));
-    region_clear (&region);
+    answer->awaited_rms = s_awaited_rms (self, region);
+    answer->rms = s_rms (self, region);
 }

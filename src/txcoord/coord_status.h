@@ -7,13 +7,14 @@
 
 #include <jansson.h>
 
+#include "status/answers.h"
 #include "txcoord/coord.h"
 
 /* These two answer "status" and "agents".  The caller owns the answer. */
 json_t *coord_status (const coord_t *self, const json_t *request);
 json_t *coord_status_directory (const coord_t *self, const json_t *request);
 
-/* Adds the fields "rms" and "awaited_rms" of the status to another answer. */
-void coord_status_add_rms (const coord_t *self, json_t *answer);
+/* Fills in the fields that this answer has in common with the status. */
+void coord_status_add_rms (const coord_t *self, answer_in_doubt_t *answer, region_t *region);
 
 #endif

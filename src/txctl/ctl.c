@@ -6,7 +6,6 @@
 #include <stdio.h>
 
 #include "base/check.h"
-#include "admin/admin.h"
 #include "txctl/ctl.h"
 
 bool ctl_refuse (const char *format, ...)
@@ -28,11 +27,13 @@ ctl_status_t ctl_told (int rc, const errinfo_t *error)
     return rc == TXC_ECONN || rc == TXC_ECONFIG ? CTL_USAGE : CTL_REFUSED;
 }
 
-ctl_status_t ctl_ask (const ctl_options_t *options, json_t *request, json_t **answer)
+void *ctl_ask (const ctl_options_t *options, json_t *request, fields_t fields, ctl_status_t *status)
 {
     errinfo_t error;
-    *answer = admin_ask (options->endpoints, request, options->timeout_ms, &error);
-    return ctl_told (*answer ? TXC_OK : error.code, &error);
+    void *answer =
+        admin_ask (options->endpoints, request, fields, options->timeout_ms, options->region, &error);
+    *status = answer ? CTL_OK : ctl_told (error.code, &error);
+    return answer;
 }
 
 txc_client_t *ctl_client (const ctl_options_t *options)
@@ -53,22 +54,29 @@ ctl_status_t ctl_library_told (int rc)
 
 cluster_t ctl_cluster (const ctl_options_t *options)
 {
-    return (cluster_t){
-        .endpoints = options->endpoints, .timeout_ms = options->timeout_ms, .look_ms = options->timeout_ms};
+    return (cluster_t){.endpoints = options->endpoints,
+                       .timeout_ms = options->timeout_ms,
+                       .look_ms = options->timeout_ms,
+                       .region = options->region};
 }
 
-void ctl_print_json (const json_t *answer)
+void ctl_print_json (const json_t *json)
 {
-    json_dumpf (answer, stdout, JSON_INDENT (2));
+    json_dumpf (json, stdout, JSON_INDENT (2));
     putchar ('\n');
 }
 
-ctl_status_t ctl_look (const ctl_options_t *options, const char *command, const char *gtrid, json_t **answer)
+void ctl_print_struct (fields_t fields, const void *from)
 {
-    json_t *request = json_pack ("{s:s, s:s*}", "command", command, "gtrid", gtrid);
-    ctl_status_t status = ctl_ask (options, request, answer);
-    json_decref (request);
-    if (status == CTL_OK && options->json)
-        ctl_print_json (*answer);
-    return status;
+    json_t *json = fields_write (fields, from);
+    ctl_print_json (json);
+    json_decref (json);
+}
+
+void ctl_print_structs (fields_t fields, const void *from, fields_t more_fields, const void *more)
+{
+    json_t *json = fields_write (fields, from);
+    fields_add (json, more_fields, more);
+    ctl_print_json (json);
+    json_decref (json);
 }

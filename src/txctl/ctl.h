@@ -12,7 +12,7 @@
 #include "cli/table.h"
 #include "core/protocol/message.h"
 #include "plugin/setup.h"
-#include "admin/survey.h"
+#include "admin/health.h"
 
 typedef enum ctl_status {
     CTL_OK = 0,
@@ -28,6 +28,8 @@ typedef enum ctl_status {
 } ctl_status_t;
 
 typedef struct ctl_options {
+    region_t *region; /* owns the daemons' answers until the command has ended */
+
     char *endpoints;         /* of the coordinators, or of the agent */
     const char *coordinator; /* the argument of -C; NULL: the option was not given */
     const char *agent;       /* the endpoint of --agent, or NULL */
@@ -54,19 +56,20 @@ typedef struct ctl_options {
 /* Prints an error on stderr, and returns false. */
 bool ctl_refuse (const char *format, ...) __attribute__ ((format (printf, 1, 2)));
 
-/* Asks the daemon and gives *answer to the caller; otherwise tells on stderr why there is none. */
-ctl_status_t ctl_ask (const ctl_options_t *options, json_t *request, json_t **answer);
+/* Asks the daemon as admin_ask does, and takes ownership of the request.  Sets *status.  If that is not
+ * CTL_OK, the result is NULL, and stderr has the reason. */
+void *ctl_ask (const ctl_options_t *options, json_t *request, fields_t fields, ctl_status_t *status);
 
 /* Returns the cluster that these options name. */
 cluster_t ctl_cluster (const ctl_options_t *options);
 
-/* The status for a code of admin_ask or cluster.h; tells on stderr what went wrong. */
+/* Returns the exit status for a code of admin_ask or cluster.h, and prints the error on stderr. */
 ctl_status_t ctl_told (int rc, const errinfo_t *error);
 
 /* Opens a session, which the caller must destroy.  NULL: txc_last_error says why. */
 txc_client_t *ctl_client (const ctl_options_t *options);
 
-/* As ctl_told, for a code of the library. */
+/* Does the same as ctl_told, for a code of the library. */
 ctl_status_t ctl_library_told (int rc);
 
 /* Writes user@host, which identifies the operator in the record of a decision. */
@@ -85,39 +88,42 @@ void ctl_print_advice (FILE *out, const char *text);
 /* Prints such a command, indented on a line of its own. */
 void ctl_print_command (FILE *out, const char *format, ...) __attribute__ ((format (printf, 2, 3)));
 
-/* Prints an answer as it came. */
-void ctl_print_json (const json_t *answer);
+void ctl_print_json (const json_t *json);
 
-/* Sends a command that changes something, and prints the daemon's description of the result. */
+/* Prints the fields of a struct as one JSON object. */
+void ctl_print_struct (fields_t fields, const void *from);
+
+/* Prints the fields of two structs as one JSON object. */
+void ctl_print_structs (fields_t fields, const void *from, fields_t more_fields, const void *more);
+
+/* Prints the daemon's description of a change. */
+void ctl_print_change (const ctl_options_t *options, const answer_change_t *change);
+
+/* Sends a command that changes something, and prints the result.  Takes ownership of the request. */
 ctl_status_t ctl_do (const ctl_options_t *options, json_t *request);
 
-/* A column of a table shows the JSON member `key`.  A key that ends with "_ms" is shown as a duration. */
-typedef struct ctl_column {
-    const char *heading, *key;
-} ctl_column_t;
+/* ctl_table.c: makes a table with these headings.  The last argument is NULL. */
+tool_table_t *ctl_table_new (const char *heading, ...) __attribute__ ((sentinel));
 
-/* Makes a table with these headings.  ctl_table_add adds a cell, and ctl_table_print prints and destroys it.
- */
-tool_table_t *ctl_table_new (const ctl_column_t *columns, int n);
-void ctl_table_add (tool_table_t *table, const json_t *object, const char *key);
+/* Each adds a cell, as tool_table_add does. */
+void ctl_table_add_count (tool_table_t *table, uint64_t count);
+void ctl_table_add_hex (tool_table_t *table, uint64_t number);
+void ctl_table_add_duration (tool_table_t *table, uint64_t ms);
+void ctl_table_add_flag (tool_table_t *table, bool flag);
+
+/* Prints the table, and destroys it. */
 void ctl_table_print (tool_table_t **table_p);
 
-/* Prints every element of a list of objects, a line each. */
-void ctl_print_list (const json_t *list, const ctl_column_t *columns, int n);
+/* ctl_agents.c: prints the branches, the commands that end them, and then what ctl_print_agents prints. */
+void ctl_print_branches (const cluster_branches_t *found);
 
-/* Asks a command that takes nothing, or a gtrid; with --json prints the answer as well.  The answer is the
- * caller's. */
-ctl_status_t ctl_look (const ctl_options_t *options, const char *command, const char *gtrid, json_t **answer);
+/* Prints the branches of other clusters, and the agents and databases about which the report is incomplete.
+ */
+void ctl_print_agents (const cluster_branches_t *found);
 
-/* ctl_agents.c: prints what cluster_add_branches has added. */
-void ctl_print_branches (const json_t *answer);
-
-/* Prints what else an operator should know of the agents that were asked, and what to do. */
-void ctl_print_agents (const json_t *answer);
-
-/* The coordinator could not help with this transaction: prints its branches at all agents, and what ends
- * them. The number of branches; -1: the agents could not be asked. */
-int ctl_tell_branches (const ctl_options_t *options, const char *gtrid);
+/* Prints the branches of one transaction at all agents, and the commands that end them.  Returns true if
+ * there is such a branch. */
+bool ctl_tell_branches (const ctl_options_t *options, const char *gtrid);
 
 /* ctl_show.c: the commands that show transactions.  Each gets the words after the command's name. */
 ctl_status_t ctl_list (const ctl_options_t *options, int n, char **words);
@@ -175,7 +181,7 @@ ctl_status_t ctl_lock (const ctl_options_t *options, int n, char **words);
 
 /* Prints each lock among these acquisitions that waits for a transaction, and what the transaction waits for.
  */
-void ctl_print_obstructed (const json_t *acquisitions);
+void ctl_print_obstructed (answer_acquisition_list_t acquisitions);
 
 /* ctl_lock_run.c.  command ends with NULL. */
 ctl_status_t ctl_lock_run (const ctl_options_t *options, const char *name, char **command);
@@ -201,15 +207,14 @@ ctl_status_t ctl_status_show (const ctl_options_t *options, int n, char **words)
 ctl_status_t ctl_ready (const ctl_options_t *options, int n, char **words);
 ctl_status_t ctl_alive (const ctl_options_t *options, int n, char **words);
 
-/* ctl_health.c: adds "health", "healthy", "findings" and "problems", a list of sentences, to `status`.
- * Returns the exit status. */
-ctl_status_t ctl_health_judge (const survey_t *survey, json_t *status);
+/* ctl_health.c: adds the verdict, "findings" and "problems" (a sentence for each finding) to a status. */
+void ctl_health_add_json (const health_findings_t *findings, json_t *status);
 
 /* Prints the verdict and a summary in at most ten lines, or with all problems. */
-void ctl_health_print (const survey_t *survey, const json_t *status, bool all);
+void ctl_health_print (const survey_t *survey, const health_findings_t *findings, bool all);
 
 /* Returns the exit status for these findings. */
-ctl_status_t ctl_health_status (const json_t *findings);
+ctl_status_t ctl_health_status (health_finding_list_t findings);
 
 /* Reports that the first daemon could not be asked, and returns the exit status. */
 ctl_status_t ctl_health_unseen (const ctl_options_t *options, const errinfo_t *error);

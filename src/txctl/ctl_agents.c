@@ -7,7 +7,6 @@
 #include <string.h>
 
 #include "txctl/ctl.h"
-#include "admin/admin.h"
 
 /* --- commands that can be pasted ------------------------------------------------- */
 
@@ -49,123 +48,136 @@ void ctl_print_command (FILE *out, const char *format, ...)
 
 /* --- telling ------------------------------------------------------------------ */
 
-/* A command is too long for a column.  The branches of a transaction have the same one. */
-static void s_print_commands (const json_t *branches)
+/* A command is too long for a column, so the commands follow the table.  The branches of a transaction have
+ * the same command, so `printed` has the gtrids whose command was printed, as the keys of an object. */
+static void s_print_command_once (json_t *printed, const char *gtrid, const char *command)
 {
-    size_t index;
-    json_t *printed = json_object(), *branch;
-    json_array_foreach (branches, index, branch)
-    {
-        const char *command = admin_text (branch, "command"), *gtrid = admin_text (branch, "gtrid");
-        if (!*command || json_object_get (printed, gtrid))
-            continue;
-        if (json_object_size (printed) == 0)
-            puts ("to end them by hand:");
-        json_object_set_new (printed, gtrid, json_true());
-        ctl_print_command (stdout, "%s", command);
-    }
-    json_decref (printed);
+    if (!command || json_object_get (printed, gtrid))
+        return;
+
+    if (json_object_size (printed) == 0)
+        puts ("to end them by hand:");
+    json_object_set_new (printed, gtrid, json_true());
+    ctl_print_command (stdout, "%s", command);
 }
 
-static void s_print_foreign (const json_t *answer)
+static void s_print_foreign (cluster_stray_list_t foreign)
 {
-    static const ctl_column_t columns[] = {
-        {"gtrid", "gtrid"}, {"rm", "rm"}, {"token", "token"}, {"found in", "database"}, {"age", "age_ms"}};
-    const json_t *foreign = admin_list (answer, "foreign");
-    if (json_array_size (foreign) == 0)
+    if (foreign.n == 0)
         return;
+
     puts ("These branches are prepared, and hold locks. They belong to another cluster, or to a name that "
           "nobody\n"
           "serves, so this cluster never ends them.");
-    ctl_print_list (foreign, columns, sizeof columns / sizeof *columns);
-    s_print_commands (foreign);
-}
-
-void ctl_print_branches (const json_t *answer)
-{
-    static const ctl_column_t columns[] = {{"gtrid", "gtrid"}, {"rm", "rm"},        {"agent", "endpoint"},
-                                           {"state", "state"}, {"for", "waits_ms"}, {"waits for", "waits"}};
-    const json_t *branches = admin_list (answer, "branches");
-    if (json_array_size (branches) > 0)
-        ctl_print_list (branches, columns, sizeof columns / sizeof *columns);
-    s_print_commands (branches);
-    ctl_print_agents (answer);
-}
-
-static void s_print_silent (const json_t *answer)
-{
-    size_t index;
-    json_t *agent;
-    json_array_foreach (admin_list (answer, "silent"), index, agent)
-    {
-        const char *name = admin_text (agent, "agent"), *endpoint = admin_text (agent, "endpoint");
-        printf ("%s %s%s%s: its databases may have branches in doubt. Start it, or another agent for these "
-                "databases. If the agent and its databases are gone for good:\n",
-                name, *endpoint ? "does not answer at " : "has been silent since the coordinator started",
-                endpoint, cluster_key_hint (endpoint));
-        ctl_print_command (stdout, "txctl agent forget %s", name);
+    tool_table_t *table = ctl_table_new ("gtrid", "rm", "token", "found in", "age", NULL);
+    for (size_t i = 0; i < foreign.n; i++) {
+        const answer_stray_t *stray = &foreign.items[i].stray;
+        tool_table_add (table, stray->gtrid);
+        tool_table_add (table, stray->rm);
+        ctl_table_add_hex (table, stray->token);
+        tool_table_add (table, stray->database);
+        ctl_table_add_duration (table, stray->age_ms);
     }
+    ctl_table_print (&table);
+
+    json_t *printed = json_object();
+    for (size_t i = 0; i < foreign.n; i++)
+        s_print_command_once (printed, foreign.items[i].stray.gtrid, foreign.items[i].command);
+    json_decref (printed);
 }
 
-static void s_print_rejected (const json_t *answer)
+static void s_print_own (cluster_branch_list_t branches)
 {
-    size_t index;
-    json_t *rm;
-    json_array_foreach (admin_list (answer, "rejected"), index, rm)
-    {
-        const char *verb = cluster_has_rm_state (rm, RM_STATE_REJECTED) ? "rejects" : "questions";
-        printf ("%s %s the coordinator's log: %s\nIf a newer log exists, bring it back. Otherwise:\n",
-                admin_text (rm, "rm"), verb, admin_text (rm, "objection"));
-        if (*admin_text (rm, "unexplained"))
-            ctl_print_command (stdout, "txctl resolve %s", admin_text (rm, "unexplained"));
-        else
-            ctl_print_command (stdout, "txctl accept-log");
+    if (branches.n == 0)
+        return;
+
+    tool_table_t *table = ctl_table_new ("gtrid", "rm", "agent", "state", "for", "waits for", NULL);
+    for (size_t i = 0; i < branches.n; i++) {
+        const answer_branch_t *branch = &branches.items[i].branch;
+        tool_table_add (table, branch->gtrid);
+        tool_table_add (table, branch->rm);
+        tool_table_add (table, branches.items[i].endpoint);
+        tool_table_add (table, branch->state);
+        ctl_table_add_duration (table, branch->waits_ms);
+        tool_table_add (table, branch->waits);
     }
+    ctl_table_print (&table);
+
+    json_t *printed = json_object();
+    for (size_t i = 0; i < branches.n; i++)
+        s_print_command_once (printed, branches.items[i].branch.gtrid, branches.items[i].command);
+    json_decref (printed);
 }
 
-static void s_print_unserved (const json_t *answer)
+void ctl_print_branches (const cluster_branches_t *found)
 {
-    size_t index;
-    json_t *rm;
-    json_array_foreach (admin_list (answer, "unserved"), index, rm)
-    {
-        const char *error = admin_text (rm, "error"), *agent = admin_text (rm, "agent");
-        printf ("%s is not served by %s, and may have more branches in doubt: %s\n", admin_text (rm, "rm"),
-                *agent ? agent : "this agent", *error ? error : "the agent has not searched it yet");
-    }
+    s_print_own (found->branches);
+    ctl_print_agents (found);
 }
 
-void ctl_print_agents (const json_t *answer)
+static void s_print_silent (const status_known_agent_t *agent)
 {
-    s_print_foreign (answer);
-    s_print_silent (answer);
-    s_print_rejected (answer);
-    s_print_unserved (answer);
-    const char *awaited = admin_text (answer, "awaited_rms");
-    if (*awaited)
-        printf ("branches from before the last start of the coordinator or change of leader wait until the "
-                "log is accepted for %s\n",
-                awaited);
+    if (*agent->endpoint)
+        printf ("%s does not answer at %s%s", agent->agent, agent->endpoint,
+                cluster_key_hint (agent->endpoint));
+    else
+        printf ("%s has been silent since the coordinator started", agent->agent);
+
+    puts (": its databases may have branches in doubt. Start it, or another agent for these "
+          "databases. If the agent and its databases are gone for good:");
+    ctl_print_command (stdout, "txctl agent forget %s", agent->agent);
 }
 
-int ctl_tell_branches (const ctl_options_t *options, const char *gtrid)
+static void s_print_rejected (const status_rm_t *rm)
+{
+    const char *verb = rm->rm_state == RM_STATE_REJECTED ? "rejects" : "questions";
+    printf ("%s %s the coordinator's log: %s\nIf a newer log exists, bring it back. Otherwise:\n", rm->rm,
+            verb, rm->objection);
+
+    if (*rm->unexplained)
+        ctl_print_command (stdout, "txctl resolve %s", rm->unexplained);
+    else
+        ctl_print_command (stdout, "txctl accept-log");
+}
+
+static void s_print_unserved (const cluster_unserved_t *unserved)
+{
+    const char *agent = *unserved->agent ? unserved->agent : "this agent";
+    const char *error =
+        *unserved->database.error ? unserved->database.error : "the agent has not searched it yet";
+    printf ("%s is not served by %s, and may have more branches in doubt: %s\n", unserved->database.rm, agent,
+            error);
+}
+
+void ctl_print_agents (const cluster_branches_t *found)
+{
+    s_print_foreign (found->foreign);
+    for (size_t i = 0; i < found->silent.n; i++)
+        s_print_silent (&found->silent.items[i]);
+    for (size_t i = 0; i < found->rejected.n; i++)
+        s_print_rejected (&found->rejected.items[i]);
+    for (size_t i = 0; i < found->unserved.n; i++)
+        s_print_unserved (&found->unserved.items[i]);
+}
+
+bool ctl_tell_branches (const ctl_options_t *options, const char *gtrid)
 {
     errinfo_t error;
     cluster_t cluster = ctl_cluster (options);
-    json_t *answer = json_object();
-    int count = -1, rc = cluster_add_branches (&cluster, CLUSTER_EVERY, gtrid, 0, answer, &error);
-    if (ctl_told (rc, &error) == CTL_OK) {
-        count = (int) (json_array_size (admin_list (answer, "branches")) +
-                       json_array_size (admin_list (answer, "foreign")));
-        if (options->json)
-            ctl_print_json (answer);
-        else if (count > 0)
-            ctl_print_branches (answer);
-        else {
-            puts ("no agent that answers has a branch of this transaction");
-            ctl_print_agents (answer);
-        }
+    const cluster_branches_t *found = cluster_list_branches (&cluster, CLUSTER_EVERY, gtrid, 0, &error);
+    if (!found) {
+        ctl_told (error.code, &error);
+        return false;
     }
-    json_decref (answer);
-    return count;
+
+    bool has_branch = found->branches.n + found->foreign.n > 0;
+    if (options->json) {
+        ctl_print_struct (cluster_branches_fields(), found);
+        return has_branch;
+    }
+
+    if (!has_branch)
+        puts ("no agent that answers has a branch of this transaction");
+    ctl_print_branches (found);
+    return has_branch;
 }

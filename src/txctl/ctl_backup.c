@@ -7,6 +7,7 @@
  */
 #include "config.h"
 
+#include <inttypes.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -16,7 +17,6 @@
 #include <txcoord/txc_snapshot.h>
 
 #include "os/system.h"
-#include "admin/admin.h"
 #include "cli/terminal.h"
 #include "txctl/ctl.h"
 #include "txctl/dumper.h"
@@ -34,36 +34,55 @@ typedef struct s_backup {
     txc_snapshot_options_t snapshot;
     txc_client_t *client;
     txc_tx_t *tx;
-    json_t *before; /* the leader's answer before the snapshot */
+    const status_directory_t *before; /* the leader's answer before the snapshot */
+
+    /* The point, and three of its parts. */
     json_t *point;
+    json_t *databases;
+    uint64_t slot;
+    char time[32];
+
     dumper_t *dumpers[SNAPSHOT_RMS_MAX];
     size_t n_dumpers;
 } s_backup_t;
 
 /* --- the point ---------------------------------------------------------------------------------------- */
 
-static ctl_status_t s_ask_leader (const s_backup_t *self, json_t **answer)
+static const status_directory_t *s_ask_leader (const s_backup_t *self, ctl_status_t *status)
 {
-    json_t *request = json_pack ("{s:s}", "command", "agents");
-    ctl_status_t status = ctl_ask (self->options, request, answer);
-    json_decref (request);
-    return status;
+    return ctl_ask (self->options, admin_request ("agents"), status_directory_fields(), status);
 }
 
-/* Returns the slot up to which the database is swept.  0: that is not known.  -1: it has no markers. */
-static long long s_swept_slot (const json_t *leader, const char *name)
+/* Returns the slot up to which the database is swept, or 0 if that is not known. */
+static uint64_t s_swept_slot (const status_directory_t *leader, const char *name)
 {
-    const json_t *rm = cluster_find_rm (leader, name);
-    if (!admin_bool (rm, "up"))
-        return 0;
-    return admin_bool (rm, "markers") ? admin_int (rm, "swept_slot") : -1;
+    const status_rm_t *rm = cluster_find_rm (leader, name);
+    return rm && rm->up && rm->markers ? rm->swept_slot : 0;
+}
+
+static bool s_is_mysql (const status_directory_t *leader, const char *name)
+{
+    const status_rm_t *rm = cluster_find_rm (leader, name);
+    return rm && rm->is_mysql;
+}
+
+/* Returns a column of a database's position in the snapshot, or "" if it has none. */
+static const char *s_position_column (const s_backup_t *self, const char *rm, const char *column)
+{
+    const txc_result_t *row = txc_tx_snapshot_position (self->tx, rm);
+    for (int i = 0; row && i < txc_result_columns (row); i++)
+        if (strcmp (txc_result_name (row, i), column) == 0 && !txc_result_is_null (row, 0, i))
+            return txc_result_value (row, 0, i, NULL);
+    return "";
 }
 
 static ctl_status_t s_begin (s_backup_t *self, const char *command)
 {
-    ctl_status_t status = s_ask_leader (self, &self->before);
-    if (status != CTL_OK)
+    ctl_status_t status;
+    self->before = s_ask_leader (self, &status);
+    if (!self->before)
         return status;
+
     self->snapshot.wait_ms = self->options->request_ms ? self->options->request_ms : WAIT_MS;
     self->snapshot.positions = 1;
     self->client = ctl_client (self->options);
@@ -76,7 +95,6 @@ static void s_end (s_backup_t *self)
 {
     txc_tx_destroy (&self->tx);
     txc_client_destroy (&self->client);
-    json_decref (self->before);
     json_decref (self->point);
 }
 
@@ -103,17 +121,15 @@ static json_t *s_position (const s_backup_t *self, const char *rm)
             json_object_set_new (position, txc_result_name (row, i),
                                  json_string (txc_result_value (row, 0, i, NULL)));
     if (s_swept_slot (self->before, rm) > 0)
-        json_object_set_new (position, "swept", json_integer (s_swept_slot (self->before, rm)));
+        json_object_set_new (position, "swept", json_integer ((json_int_t) s_swept_slot (self->before, rm)));
     return position;
 }
 
-static json_t *s_not_included (const json_t *leader, const json_t *databases)
+static json_t *s_not_included (const status_directory_t *leader, const json_t *databases)
 {
-    json_t *names = json_array(), *rm;
-    size_t index;
-    json_array_foreach (admin_list (leader, "rms"), index, rm)
-    {
-        const char *name = admin_text (rm, "rm");
+    json_t *names = json_array();
+    for (size_t i = 0; i < leader->rms.n; i++) {
+        const char *name = leader->rms.items[i].rm;
         if (json_object_get (databases, name))
             continue;
         json_array_append_new (names, json_string (name));
@@ -125,22 +141,23 @@ static json_t *s_not_included (const json_t *leader, const json_t *databases)
 /* The leader is asked after the snapshot.  So no database of the snapshot was swept beyond its slot. */
 static ctl_status_t s_describe (s_backup_t *self, const char *name)
 {
-    json_t *leader;
-    ctl_status_t status = s_ask_leader (self, &leader);
-    if (status != CTL_OK)
+    ctl_status_t status;
+    const status_directory_t *leader = s_ask_leader (self, &status);
+    if (!leader)
         return status;
-    json_t *databases = json_object();
+
+    self->databases = json_object();
     const char *rm;
     for (int i = 0; (rm = txc_tx_snapshot_rm (self->tx, i)); i++)
-        json_object_set_new (databases, rm, s_position (self, rm));
-    char now[32];
+        json_object_set_new (self->databases, rm, s_position (self, rm));
+
     struct tm parts;
-    strftime (now, sizeof now, "%Y-%m-%dT%H:%M:%SZ", gmtime_r (&(time_t){time (NULL)}, &parts));
+    strftime (self->time, sizeof self->time, "%Y-%m-%dT%H:%M:%SZ", gmtime_r (&(time_t){time (NULL)}, &parts));
+    self->slot = leader->applied_slot;
     self->point =
-        json_pack ("{s:s, s:s, s:s, s:I, s:o, s:o}", "name", name, "time", now, "cluster",
-                   admin_text (leader, "cluster"), "slot", (json_int_t) admin_int (leader, "applied_slot"),
-                   "databases", databases, "not_included", s_not_included (leader, databases));
-    json_decref (leader);
+        json_pack ("{s:s, s:s, s:o, s:I, s:o, s:o}", "name", name, "time", self->time, "cluster",
+                   json_sprintf ("%016" PRIx64, leader->cluster), "slot", (json_int_t) self->slot,
+                   "databases", self->databases, "not_included", s_not_included (leader, self->databases));
     if (self->point)
         return CTL_OK;
     ctl_refuse ("the name must be valid UTF-8");
@@ -150,15 +167,19 @@ static ctl_status_t s_describe (s_backup_t *self, const char *name)
 /* False if the leader does not answer, or the database has markers and is not swept beyond the point. */
 static bool s_await_sweep (const s_backup_t *self, const char *rm, uint64_t until_ms)
 {
-    for (json_t *leader; s_ask_leader (self, &leader) == CTL_OK; poll (NULL, 0, PROGRESS_MS)) {
-        long long slot = s_swept_slot (leader, rm);
-        json_decref (leader);
-        if (slot < 0 || slot > admin_int (self->point, "slot"))
+    for (;; poll (NULL, 0, PROGRESS_MS)) {
+        ctl_status_t status;
+        const status_directory_t *leader = s_ask_leader (self, &status);
+        if (!leader)
+            return false;
+
+        const status_rm_t *entry = cluster_find_rm (leader, rm);
+        bool needs_no_sweep = entry && entry->up && !entry->markers;
+        if (needs_no_sweep || s_swept_slot (leader, rm) > self->slot)
             return true;
         if (clock_ms() >= until_ms)
-            break;
+            return false;
     }
-    return false;
 }
 
 /* txagent --restored-to knows a database that was not restored by its sweep beyond the point.  So the point
@@ -170,7 +191,7 @@ static void s_leave_point_behind (s_backup_t *self)
     uint64_t until_ms = clock_ms() + self->snapshot.wait_ms;
     const char *rm;
     json_t *database;
-    json_object_foreach (json_object_get (self->point, "databases"), rm, database)
+    json_object_foreach (self->databases, rm, database)
     {
         if (!s_await_sweep (self, rm, until_ms))
             fprintf (stderr,
@@ -182,14 +203,12 @@ static void s_leave_point_behind (s_backup_t *self)
 
 /* --- restore-point ------------------------------------------------------------------------------------ */
 
-static bool s_has_positions (const json_t *point)
+static bool s_has_positions (const s_backup_t *self)
 {
     const char *rm;
-    json_t *database;
-    json_object_foreach (json_object_get (point, "databases"), rm, database)
-    {
-        bool is_mysql = strcmp (admin_text (database, "kind"), "mysql") == 0;
-        if (!*admin_text (database, "position"))
+    for (int i = 0; (rm = txc_tx_snapshot_rm (self->tx, i)); i++) {
+        bool is_mysql = strcmp (s_position_column (self, rm, "kind"), "mysql") == 0;
+        if (!*s_position_column (self, rm, "position"))
             return ctl_refuse ("%s has no position in a binary log, so it cannot be restored to a point: "
                                "enable %s, or use txctl dump",
                                rm, is_mysql ? "log_bin and gtid_mode" : "log_bin");
@@ -206,10 +225,10 @@ static void s_warn_of_keyless_tables (const s_backup_t *self)
         " WHERE table_schema = DATABASE() AND column_key = 'PRI')";
     const char *rm;
     json_t *database;
-    json_object_foreach (json_object_get (self->point, "databases"), rm, database)
+    json_object_foreach (self->databases, rm, database)
     {
         txc_result_t *tables = NULL;
-        if (strcmp (admin_text (database, "kind"), "postgresql") == 0 ||
+        if (strcmp (s_position_column (self, rm, "kind"), "postgresql") == 0 ||
             txc_tx_exec (self->tx, rm, sql, 0, NULL, &tables) != TXC_OK)
             continue; /* the point is valid also without this advice */
         for (int i = 0; i < txc_result_rows (tables); i++)
@@ -230,7 +249,7 @@ ctl_status_t ctl_restore_point (const ctl_options_t *options, int n, char **word
         status = s_told (&self, txc_tx_snapshot (self.tx, options->rm, &self.snapshot));
     if (status == CTL_OK)
         status = s_describe (&self, words[0]);
-    if (status == CTL_OK && !s_has_positions (self.point))
+    if (status == CTL_OK && !s_has_positions (&self))
         status = CTL_REFUSED;
     if (status == CTL_OK) {
         s_warn_of_keyless_tables (&self);
@@ -332,10 +351,10 @@ static ctl_status_t s_check_mariadb (s_backup_t *self, const dumper_t *dumper)
     bool has_lock;
     if (!dumper_ask (dumper, *sql, &has_lock))
         return CTL_REFUSED;
-    const json_t *position = json_object_get (json_object_get (self->point, "databases"), view.rm);
-    const char *database = admin_text (position, "database");
-    bool is_mysql = strcmp (admin_text (position, "kind"), "mysql") == 0;
-    if (is_mysql != admin_bool (cluster_find_rm (self->before, view.rm), "is_mysql")) {
+
+    const char *database = s_position_column (self, view.rm, "database");
+    bool is_mysql = strcmp (s_position_column (self, view.rm, "kind"), "mysql") == 0;
+    if (is_mysql != s_is_mysql (self->before, view.rm)) {
         ctl_refuse ("%s: the kind of its server was not known when the dump began: dump again", view.rm);
         return CTL_REFUSED;
     }
@@ -414,7 +433,7 @@ static bool s_write_point (const s_backup_t *self, const char *directory)
 {
     const char *rm;
     json_t *database;
-    json_object_foreach (json_object_get (self->point, "databases"), rm, database)
+    json_object_foreach (self->databases, rm, database)
     {
         json_object_del (database, "log");
         json_object_del (database, "position");
@@ -432,8 +451,8 @@ static ctl_status_t s_dump (s_backup_t *self, const char *directory)
 {
     ctl_status_t status = s_begin (self, "txctl dump");
     for (size_t i = 0; status == CTL_OK && i < self->n_dumpers; i++) {
-        const json_t *rm = cluster_find_rm (self->before, dumper_view (self->dumpers[i]).rm);
-        if (!dumper_choose (self->dumpers[i], admin_bool (rm, "is_mysql")))
+        const char *rm = dumper_view (self->dumpers[i]).rm;
+        if (!dumper_choose (self->dumpers[i], s_is_mysql (self->before, rm)))
             status = CTL_REFUSED;
     }
     if (status == CTL_OK)
@@ -463,8 +482,7 @@ static void s_print_files (const s_backup_t *self, const char *directory)
         dumper_view_t view = dumper_view (self->dumpers[i]);
         printf ("%s: %.1f MB in %s\n", view.rm, s_megabytes (view.bytes), view.path);
     }
-    printf ("the dump in %s is complete: it shows these databases at %s\n", directory,
-            admin_text (self->point, "time"));
+    printf ("the dump in %s is complete: it shows these databases at %s\n", directory, self->time);
 }
 
 ctl_status_t ctl_dump (const ctl_options_t *options, int n, char **words)

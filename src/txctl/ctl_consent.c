@@ -2,6 +2,7 @@
 /* ctl_consent.c - the commands with which an operator accepts a loss or a change, and the list of damage. */
 #include "config.h"
 
+#include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,7 +12,6 @@
 #include "cli/terminal.h"
 #include "os/system.h"
 #include "txctl/ctl.h"
-#include "admin/admin.h"
 
 void ctl_operator (char *text, size_t size)
 {
@@ -46,22 +46,21 @@ bool ctl_confirm (const ctl_options_t *options, const char *question)
     return agrees;
 }
 
-/* Prints and releases the answer to a command that has changed something. */
-static ctl_status_t s_print_result (const ctl_options_t *options, json_t *answer)
+void ctl_print_change (const ctl_options_t *options, const answer_change_t *change)
 {
     if (options->json)
-        ctl_print_json (answer);
+        ctl_print_struct (answer_change_fields(), change);
     else
-        puts (*admin_text (answer, "text") ? admin_text (answer, "text") : "done");
-    json_decref (answer);
-    return CTL_OK;
+        puts (change->text);
 }
 
 ctl_status_t ctl_do (const ctl_options_t *options, json_t *request)
 {
-    json_t *answer;
-    ctl_status_t status = ctl_ask (options, request, &answer);
-    return status == CTL_OK ? s_print_result (options, answer) : status;
+    ctl_status_t status;
+    const answer_change_t *change = ctl_ask (options, request, answer_change_fields(), &status);
+    if (change)
+        ctl_print_change (options, change);
+    return status;
 }
 
 ctl_status_t ctl_agent (const ctl_options_t *options, int n, char **words)
@@ -74,9 +73,7 @@ ctl_status_t ctl_agent (const ctl_options_t *options, int n, char **words)
             "commit, the other databases roll the transaction back."))
         return CTL_USAGE;
     json_t *request = json_pack ("{s:s, s:s}", "command", "agent-forget", "agent", words[1]);
-    ctl_status_t status = ctl_do (options, request);
-    json_decref (request);
-    return status;
+    return ctl_do (options, request);
 }
 
 ctl_status_t ctl_accept_log (const ctl_options_t *options, int n, char **words)
@@ -91,9 +88,7 @@ ctl_status_t ctl_accept_log (const ctl_options_t *options, int n, char **words)
     char who[160];
     ctl_operator (who, sizeof who);
     json_t *request = json_pack ("{s:s, s:s}", "command", "accept-log", "operator", who);
-    ctl_status_t status = ctl_do (options, request);
-    json_decref (request);
-    return status;
+    return ctl_do (options, request);
 }
 
 /* Repeats the request until the named agent holds the lock in its database.  Agents that are not chosen take
@@ -104,9 +99,14 @@ static ctl_status_t s_do_in_turn (const ctl_options_t *options, json_t *request)
     uint64_t until_ms = clock_ms() + (options->request_ms ? options->request_ms : WAIT_MS);
     for (;;) {
         errinfo_t error;
-        json_t *answer = admin_ask (options->endpoints, request, options->timeout_ms, &error);
-        if (answer)
-            return s_print_result (options, answer);
+        const answer_change_t *change =
+            admin_ask (options->endpoints, json_incref (request), answer_change_fields(), options->timeout_ms,
+                       options->region, &error);
+        if (change) {
+            ctl_print_change (options, change);
+            return CTL_OK;
+        }
+
         if (error.code != TXC_ELOCKED || clock_ms() >= until_ms)
             return ctl_told (error.code, &error);
         poll (NULL, 0, PAUSE_MS);
@@ -136,45 +136,44 @@ ctl_status_t ctl_accept_database (const ctl_options_t *options, int n, char **wo
 
 /* --- damage ----------------------------------------------------------------------- */
 
-static void s_print_damage (const json_t *list)
+static void s_print_damage (status_damage_list_t list)
 {
-    long long highest = 0;
-    size_t index;
-    json_t *damage;
-    json_array_foreach (list, index, damage)
-    {
-        long long number = admin_int (damage, "number");
-        printf ("%8lld  %s\n", number, admin_text (damage, "text"));
-        highest = number > highest ? number : highest;
-    }
-    if (highest == 0) {
+    if (list.n == 0) {
         puts ("no damage is open");
         return;
     }
+
+    uint64_t highest = 0;
+    for (size_t i = 0; i < list.n; i++) {
+        printf ("%8" PRIu64 "  %s\n", list.items[i].number, list.items[i].text);
+        if (list.items[i].number > highest)
+            highest = list.items[i].number;
+    }
+
     puts ("txctl show GTRID tells how each branch has ended; doc/operations/runbook.md describes the repair");
     puts ("txctl lost can list the same transactions, so repair each of them only once");
     puts ("when the databases are compared and repaired:");
-    ctl_print_command (stdout, "txctl acknowledge %lld", highest);
+    ctl_print_command (stdout, "txctl acknowledge %" PRIu64, highest);
 }
 
 ctl_status_t ctl_damage (const ctl_options_t *options, int n, char **words)
 {
     (void) n, (void) words;
-    json_t *answer, *request = json_pack ("{s:s}", "command", "agents");
-    ctl_status_t status = ctl_ask (options, request, &answer);
-    json_decref (request);
-    if (status != CTL_OK)
+    ctl_status_t status;
+    const status_directory_t *directory =
+        ctl_ask (options, admin_request ("agents"), status_directory_fields(), &status);
+    if (!directory)
         return status;
-    json_t *list = json_object_get (answer, "damage"),
-           *shown = json_pack ("{s:b, s:O?}", "ok", 1, "damage", list);
-    if (options->json)
-        ctl_print_json (shown);
-    else
-        s_print_damage (list);
-    status = json_array_size (list) > 0 ? CTL_FOUND : CTL_OK;
-    json_decref (shown);
-    json_decref (answer);
-    return status;
+
+    status_damage_list_t damage = directory->damage;
+    if (options->json) {
+        json_t *json = json_pack ("{s:b, s:o}", "ok", 1, "damage",
+                                  fields_write_list (status_damage_fields(), damage.items, damage.n));
+        ctl_print_json (json);
+        json_decref (json);
+    } else
+        s_print_damage (damage);
+    return damage.n > 0 ? CTL_FOUND : CTL_OK;
 }
 
 ctl_status_t ctl_acknowledge (const ctl_options_t *options, int n, char **words)
@@ -192,7 +191,5 @@ ctl_status_t ctl_acknowledge (const ctl_options_t *options, int n, char **words)
     ctl_operator (who, sizeof who);
     json_t *request = json_pack ("{s:s, s:I, s:s}", "command", "acknowledge", "number", (json_int_t) number,
                                  "operator", who);
-    ctl_status_t status = ctl_do (options, request);
-    json_decref (request);
-    return status;
+    return ctl_do (options, request);
 }

@@ -3,46 +3,65 @@
 #include "config.h"
 
 #include <stdio.h>
-#include <string.h>
 
-#include "admin/admin.h"
 #include "admin/doctor.h"
 #include "cli/terminal.h"
 #include "txctl/ctl.h"
 
-static void s_print (const json_t *report, bool verbose)
+static tool_colour_t s_colour (status_result_t result)
 {
-    static const char *const details[] = {"consequence", "remedy"};
-    size_t index;
-    json_t *one;
-    json_array_foreach (admin_list (report, "checks"), index, one)
-    {
-        const char *result = admin_text (one, "result");
-        if (!verbose && strcmp (result, "ok") == 0)
-            continue;
-        tool_colour_t colour = strcmp (result, "ok") == 0        ? TOOL_GREEN
-                               : strcmp (result, "failed") == 0  ? TOOL_RED
-                               : strcmp (result, "warning") == 0 ? TOOL_YELLOW
-                                                                 : TOOL_PLAIN;
-        printf ("%s%-8s%s  %s: %s: %s\n", tool_colour (stdout, colour), result,
-                tool_colour (stdout, TOOL_PLAIN), admin_text (one, "subject"), admin_text (one, "check"),
-                admin_text (one, "text"));
-        for (size_t i = 0; i < sizeof details / sizeof *details; i++) {
-            if (!*admin_text (one, details[i]))
-                continue;
-            printf ("%14s%s: ", "", details[i]);
-            ctl_print_advice (stdout, admin_text (one, details[i]));
-            putchar ('\n');
-        }
+    switch (result) {
+    case RESULT_OK:
+        return TOOL_GREEN;
+    case RESULT_WARNING:
+        return TOOL_YELLOW;
+    case RESULT_FAILED:
+        return TOOL_RED;
+    default:
+        return TOOL_PLAIN;
     }
-    printf ("\n%zu checks; failed: %lld, warnings: %lld, accepted: %lld\n\n",
-            json_array_size (admin_list (report, "checks")), doctor_count (report, "failed"),
-            doctor_count (report, "warning"), doctor_count (report, "accepted"));
-    const char *rm;
-    json_object_foreach (json_object_get (report, "failover"), rm, one)
-    {
-        printf ("%s: %s\n", rm, json_string_value (one));
-    }
+}
+
+static void s_print_detail (const char *heading, const char *text)
+{
+    if (!*text)
+        return;
+
+    printf ("%14s%s: ", "", heading);
+    ctl_print_advice (stdout, text);
+    putchar ('\n');
+}
+
+static void s_print_check (const health_finding_t *check)
+{
+    printf ("%s%-8s%s  %s: %s: %s\n", tool_colour (stdout, s_colour (check->result)),
+            status_result_names[check->result], tool_colour (stdout, TOOL_PLAIN), check->subject,
+            check->check, check->text);
+    s_print_detail ("consequence", check->consequence);
+    s_print_detail ("remedy", check->remedy);
+}
+
+static size_t s_count (health_finding_list_t checks, status_result_t result)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < checks.n; i++)
+        count += checks.items[i].result == result;
+    return count;
+}
+
+static void s_print (const doctor_report_t *report, bool verbose)
+{
+    health_finding_list_t checks = report->checks;
+    for (size_t i = 0; i < checks.n; i++)
+        if (verbose || checks.items[i].result != RESULT_OK)
+            s_print_check (&checks.items[i]);
+
+    printf ("\n%zu checks; failed: %zu, warnings: %zu, accepted: %zu\n\n", checks.n,
+            s_count (checks, RESULT_FAILED), s_count (checks, RESULT_WARNING),
+            s_count (checks, RESULT_ACCEPTED));
+
+    for (size_t i = 0; i < report->failover.n; i++)
+        printf ("%s: %s\n", report->failover.items[i].key, report->failover.items[i].value);
 }
 
 ctl_status_t ctl_doctor (const ctl_options_t *options, int n, char **words)
@@ -53,14 +72,13 @@ ctl_status_t ctl_doctor (const ctl_options_t *options, int n, char **words)
                                      .program = "txctl",
                                      .accept = options->accept,
                                      .older_ms = options->older_ms};
-    json_t *report = doctor_report (&doctor, &error);
+    const doctor_report_t *report = doctor_run (&doctor, &error);
     if (!report)
         return ctl_health_unseen (options, &error);
+
     if (options->json)
-        ctl_print_json (report);
+        ctl_print_struct (doctor_report_fields(), report);
     else
         s_print (report, options->verbose);
-    ctl_status_t status = ctl_health_status (admin_list (report, "checks"));
-    json_decref (report);
-    return status;
+    return ctl_health_status (report->checks);
 }

@@ -86,24 +86,35 @@ static ctl_status_t s_delete (const ctl_options_t *options, txc_client_t *client
     return ctl_library_told (rc);
 }
 
+static void s_print_table (const txc_entries_t *entries)
+{
+    tool_table_t *table = ctl_table_new ("name", "version", "bytes", "ephemeral", NULL);
+    for (size_t i = 0; i < entries->count; i++) {
+        const txc_entry_t *entry = &entries->items[i];
+        tool_table_add (table, entry->name);
+        ctl_table_add_count (table, entry->version);
+        ctl_table_add_count (table, entry->size);
+        ctl_table_add_flag (table, entry->ephemeral);
+    }
+    ctl_table_print (&table);
+    printf ("%zu entries\n", entries->count);
+}
+
 static ctl_status_t s_list (const ctl_options_t *options, txc_client_t *client, char **words)
 {
-    static const ctl_column_t columns[] = {
-        {"name", "name"}, {"version", "version"}, {"bytes", "bytes"}, {"ephemeral", "ephemeral"}};
     txc_entries_t *entries;
     int rc = txc_entry_list (client, words[0], &entries);
     if (rc != TXC_OK)
         return ctl_library_told (rc);
-    json_t *list = json_array();
-    for (size_t i = 0; i < entries->count; i++)
-        json_array_append_new (list, s_json (&entries->items[i]));
-    if (options->json)
-        s_print_answer (json_pack ("{s:O}", "entries", list));
-    else {
-        ctl_print_list (list, columns, sizeof columns / sizeof *columns);
-        printf ("%zu entries\n", entries->count);
-    }
-    json_decref (list);
+
+    if (options->json) {
+        json_t *list = json_array();
+        for (size_t i = 0; i < entries->count; i++)
+            json_array_append_new (list, s_json (&entries->items[i]));
+        s_print_answer (json_pack ("{s:o}", "entries", list));
+    } else
+        s_print_table (entries);
+
     txc_entries_destroy (&entries);
     return CTL_OK;
 }

@@ -2,13 +2,13 @@
 /* ctl_group.c - leader, member: the replicas of the coordinator. */
 #include "config.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "os/system.h"
 #include "txctl/ctl.h"
-#include "admin/admin.h"
 
 enum { REPLICA_MAX = 255 };
 
@@ -38,9 +38,7 @@ static ctl_status_t s_change (const ctl_options_t *options, const char *command,
      * cuts all connections, so a request can get lost.  With an id, it is sent again. */
     if (strcmp (command, "member-add") == 0)
         json_object_set_new (request, "request_id", json_integer ((json_int_t) random64()));
-    ctl_status_t status = ctl_do (options, request);
-    json_decref (request);
-    return status;
+    return ctl_do (options, request);
 }
 
 ctl_status_t ctl_leader (const ctl_options_t *options, int n, char **words)
@@ -53,40 +51,47 @@ ctl_status_t ctl_leader (const ctl_options_t *options, int n, char **words)
 
 /* --- members ---------------------------------------------------------------------------- */
 
-static void s_append (json_t *list, const json_t *replicas, bool joining)
+static void s_add_member (tool_table_t *table, const status_member_t *member, const char *role)
 {
-    size_t index;
-    json_t *replica;
-    json_array_foreach (replicas, index, replica)
-    {
-        const char *role = joining ? "asks to join" : admin_bool (replica, "leader") ? "leader" : "member";
-        json_object_set_new (replica, "role", json_string (role));
-        if (admin_bool (replica, "self"))
-            json_object_set_new (replica, "heard_ms", json_integer (0));
-        json_array_append (list, replica);
-    }
+    ctl_table_add_count (table, member->replica);
+    tool_table_add (table, member->endpoint);
+    tool_table_add (table, role);
+
+    if (member->self)
+        ctl_table_add_duration (table, 0);
+    else if (member->heard_ms)
+        ctl_table_add_duration (table, *member->heard_ms);
+    else
+        tool_table_add (table, "");
+
+    if (member->disk)
+        ctl_table_add_hex (table, member->disk);
+    else
+        tool_table_add (table, "");
 }
 
 static ctl_status_t s_list (const ctl_options_t *options)
 {
-    static const ctl_column_t columns[] = {{"replica", "replica"},
-                                           {"endpoint", "endpoint"},
-                                           {"role", "role"},
-                                           {"last heard", "heard_ms"},
-                                           {"disk", "disk"}};
-    json_t *answer;
-    ctl_status_t status = ctl_look (options, "member-list", NULL, &answer);
-    if (status != CTL_OK)
+    ctl_status_t status;
+    const answer_members_t *answer =
+        ctl_ask (options, admin_request ("member-list"), answer_members_fields(), &status);
+    if (!answer)
         return status;
-    if (!options->json) {
-        json_t *list = json_array();
-        s_append (list, admin_list (answer, "members"), false);
-        s_append (list, admin_list (answer, "joining"), true);
-        ctl_print_list (list, columns, sizeof columns / sizeof *columns);
-        printf ("as seen by replica %lld\n", admin_int (answer, "replica"));
-        json_decref (list);
+    if (options->json) {
+        ctl_print_struct (answer_members_fields(), answer);
+        return CTL_OK;
     }
-    json_decref (answer);
+
+    tool_table_t *table = ctl_table_new ("replica", "endpoint", "role", "last heard", "disk", NULL);
+    for (size_t i = 0; i < answer->members.n; i++) {
+        const status_member_t *member = &answer->members.items[i];
+        s_add_member (table, member, member->leader ? "leader" : "member");
+    }
+    for (size_t i = 0; i < answer->joining.n; i++)
+        s_add_member (table, &answer->joining.items[i], "asks to join");
+    ctl_table_print (&table);
+
+    printf ("as seen by replica %" PRIu64 "\n", answer->replica);
     return CTL_OK;
 }
 

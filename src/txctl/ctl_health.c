@@ -7,32 +7,30 @@
 #include <string.h>
 
 #include "base/duration.h"
-#include "admin/admin.h"
 #include "cli/terminal.h"
+#include "status/any_text.h"
 #include "txctl/ctl.h"
-#include "admin/health.h"
 
 enum { PROBLEM_LINES = 5, NAMES_SHOWN = 4 }; /* with the verdict and four lines of summary: ten lines */
 
 /* --- problems ---------------------------------------------------------------------- */
 
 /* Returns the finding as one line. */
-static json_t *s_problem (const json_t *finding)
+static const char *s_problem (const health_finding_t *finding, region_t *region)
 {
-    const char *subject = admin_text (finding, "subject"), *text = admin_text (finding, "text"),
-               *remedy = admin_text (finding, "remedy");
+    const char *subject = finding->subject, *text = finding->text, *remedy = finding->remedy;
     size_t size = strlen (subject);
     bool names_subject = strncmp (text, subject, size) == 0 && text[size] == ' ';
     if (strcmp (subject, "cluster") == 0 || names_subject)
-        return json_sprintf ("%s; %s", text, remedy);
-    return json_sprintf ("%s: %s; %s", subject, text, remedy);
+        return region_printf (region, "%s; %s", text, remedy);
+    return region_printf (region, "%s: %s; %s", subject, text, remedy);
 }
 
-ctl_status_t ctl_health_status (const json_t *findings)
+ctl_status_t ctl_health_status (health_finding_list_t findings)
 {
     static const ctl_status_t statuses[] = {
         [HEALTH_GOOD] = CTL_OK, [HEALTH_UNKNOWN] = CTL_UNSEEN, [HEALTH_BAD] = CTL_FOUND};
-    return statuses[health_of (findings)];
+    return statuses[health_of (findings).health];
 }
 
 ctl_status_t ctl_health_unseen (const ctl_options_t *options, const errinfo_t *error)
@@ -45,15 +43,18 @@ ctl_status_t ctl_health_unseen (const ctl_options_t *options, const errinfo_t *e
     return CTL_UNSEEN;
 }
 
-ctl_status_t ctl_health_judge (const survey_t *survey, json_t *status)
+void ctl_health_add_json (const health_findings_t *findings, json_t *status)
 {
-    json_t *findings = health_judge (survey), *problems = json_array();
-    for (size_t i = 0; i < json_array_size (findings); i++)
-        json_array_append_new (problems, s_problem (json_array_get (findings, i)));
-    json_object_set_new (status, "findings", findings);
-    health_write (status, health_of (findings));
+    health_finding_list_t list = findings->list;
+    json_object_set_new (status, "findings", fields_write_list (health_finding_fields(), list.items, list.n));
+
+    health_verdict_t verdict = health_of (list);
+    fields_add (status, health_verdict_fields(), &verdict);
+
+    json_t *problems = json_array();
+    for (size_t i = 0; i < list.n; i++)
+        json_array_append_new (problems, any_text (s_problem (&list.items[i], findings->region)));
     json_object_set_new (status, "problems", problems);
-    return ctl_health_status (findings);
 }
 
 /* --- the summary -------------------------------------------------------------------- */
@@ -138,13 +139,14 @@ static void s_print_databases (const survey_t *survey)
     printf ("%zu about the databases: see txctl doctor\n", warnings);
 }
 
-void ctl_health_print (const survey_t *survey, const json_t *status, bool all)
+void ctl_health_print (const survey_t *survey, const health_findings_t *findings, bool all)
 {
-    const json_t *problems = admin_list (status, "problems");
     const survey_daemon_t *first = &survey->first;
-    size_t n = json_array_size (problems), shown = all || n <= PROBLEM_LINES ? n : PROBLEM_LINES - 1;
+    size_t n = findings->list.n;
+    size_t shown = all || n <= PROBLEM_LINES ? n : PROBLEM_LINES - 1;
+
     fputs (tool_colour (stdout, n ? TOOL_RED : TOOL_GREEN), stdout);
-    fputs (admin_text (status, "health"), stdout);
+    fputs (health_names[health_of (findings->list).health], stdout);
     if (n > 0)
         printf (": %zu problem%s", n, n == 1 ? "" : "s");
     puts (tool_colour (stdout, TOOL_PLAIN));
@@ -155,11 +157,11 @@ void ctl_health_print (const survey_t *survey, const json_t *status, bool all)
         if (all || n < PROBLEM_LINES) /* otherwise the problems need this line */
             s_print_snapshots (&first->replica->snapshots);
     }
-    if (first->reply == REPLY_STATUS)
+    if (first->reply == REPLY_VALID)
         s_print_databases (survey);
     for (size_t i = 0; i < shown; i++) {
         s_print_label ("problem", TOOL_RED);
-        ctl_print_advice (stdout, json_string_value (json_array_get (problems, i)));
+        ctl_print_advice (stdout, s_problem (&findings->list.items[i], findings->region));
         putchar ('\n');
     }
     if (shown < n)

@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "txctl/ctl.h"
-#include "admin/admin.h"
 #include "txctl/log_history.h"
 
 static void s_note (void *arg, const char *text)
@@ -14,21 +13,34 @@ static void s_note (void *arg, const char *text)
     fprintf (stderr, "txctl: %s: %s\n", (const char *) arg, text);
 }
 
+/* The lines come from log_json.c, which leaves out each member that is empty or 0. */
+static const char *s_text (const json_t *line, const char *key)
+{
+    const char *text = json_string_value (json_object_get (line, key));
+    return text ? text : "";
+}
+
+static long long s_number (const json_t *line, const char *key)
+{
+    return json_integer_value (json_object_get (line, key));
+}
+
 /* Prints the resource managers or the replicas that a decision concerns. */
 static void s_print_parties (const json_t *line)
 {
-    size_t i;
-    json_t *party;
-    const json_t *parties = json_object_get (line, "branches");
+    const json_t *branches = json_object_get (line, "branches");
+    for (size_t i = 0; i < json_array_size (branches); i++)
+        printf (" %s", s_text (json_array_get (branches, i), "rm"));
+
     const json_t *members = json_object_get (line, "members");
-    json_array_foreach ((json_t *) (uintptr_t) parties, i, party) printf (" %s", admin_text (party, "rm"));
-    json_array_foreach ((json_t *) (uintptr_t) members, i, party)
-        printf (" %lld", admin_int (party, "replica"));
-    if (*admin_text (line, "rm"))
-        printf (" %s %s", admin_text (line, "rm"), admin_text (line, "heur"));
+    for (size_t i = 0; i < json_array_size (members); i++)
+        printf (" %lld", s_number (json_array_get (members, i), "replica"));
+
+    if (*s_text (line, "rm"))
+        printf (" %s %s", s_text (line, "rm"), s_text (line, "heur"));
 }
 
-static void s_print_names (const json_t *line)
+static void s_print_kv_items (const json_t *line)
 {
     size_t i;
     json_t *item;
@@ -37,11 +49,10 @@ static void s_print_names (const json_t *line)
         printf ("session %llx", (unsigned long long) json_integer_value (session));
     json_array_foreach (items, i, item)
     {
-        printf (" [%s%s%s]", admin_text (item, "kind"), *admin_text (item, "name") ? " " : "",
-                admin_text (item, "name"));
+        printf (" [%s%s%s]", s_text (item, "kind"), *s_text (item, "name") ? " " : "", s_text (item, "name"));
     }
-    if (*admin_text (line, "refused"))
-        printf (" refused: %s", admin_text (line, "refused"));
+    if (*s_text (line, "refused"))
+        printf (" refused: %s", s_text (line, "refused"));
 }
 
 static void s_print (const ctl_options_t *options, const json_t *line)
@@ -51,10 +62,10 @@ static void s_print (const ctl_options_t *options, const json_t *line)
         putchar ('\n');
         return;
     }
-    printf ("%-30s %10lld  %-8s  %-9s  %s", admin_text (line, "stamp"), admin_int (line, "slot"),
-            admin_text (line, "origin"), admin_text (line, "type"), admin_text (line, "gtrid"));
+    printf ("%-30s %10lld  %-8s  %-9s  %s", s_text (line, "stamp"), s_number (line, "slot"),
+            s_text (line, "origin"), s_text (line, "type"), s_text (line, "gtrid"));
     s_print_parties (line);
-    s_print_names (line);
+    s_print_kv_items (line);
     putchar ('\n');
 }
 

@@ -2,80 +2,87 @@
 /* ctl_lock.c - lock list, lock break: the named locks of the coordinator. */
 #include "config.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/duration.h"
 #include "txctl/ctl.h"
-#include "admin/admin.h"
 
-static bool s_is (const json_t *acquisition, const char *key, const char *value)
+/* Counts the requests that wait behind the acquisition with this index, in the queue of the same lock. */
+static size_t s_count_waiters (answer_acquisition_list_t acquisitions, size_t index)
 {
-    return strcmp (admin_text (acquisition, key), value) == 0;
-}
-
-/* The requests that wait in the same queue, behind this place of the list. */
-static size_t s_count_waiters (const json_t *acquisitions, size_t index)
-{
-    const char *lock = admin_text (json_array_get (acquisitions, index), "lock");
+    const char *lock = acquisitions.items[index].lock;
     size_t n = 0;
-    while (s_is (json_array_get (acquisitions, ++index), "lock", lock))
-        n += s_is (json_array_get (acquisitions, index), "state", "waits");
+    for (size_t i = index + 1; i < acquisitions.n && strcmp (acquisitions.items[i].lock, lock) == 0; i++)
+        n += acquisitions.items[i].state == ACQUISITION_WAITS;
     return n;
 }
 
-static void s_print_transaction (const json_t *transaction)
+static void s_print_transaction (const answer_transaction_t *transaction)
 {
     char age[DURATION_SIZE];
-    size_t index;
-    json_t *branch;
-    printf ("    %-14s%s, %s, %s old\n", "the oldest:", admin_text (transaction, "gtrid"),
-            admin_text (transaction, "state"),
-            duration_format ((uint64_t) admin_int (transaction, "age_ms"), age));
-    json_array_foreach (admin_list (transaction, "branches"), index, branch)
-    {
-        if (*admin_text (branch, "waits"))
-            printf ("    %-14s%s: %s\n", "it waits for:", admin_text (branch, "rm"),
-                    admin_text (branch, "waits"));
+    printf ("    %-14s%s, %s, %s old\n", "the oldest:", transaction->gtrid, transaction->state,
+            duration_format (transaction->age_ms, age));
+
+    for (size_t i = 0; i < transaction->branches.n; i++) {
+        const answer_tx_branch_t *branch = &transaction->branches.items[i];
+        if (*branch->waits)
+            printf ("    %-14s%s: %s\n", "it waits for:", branch->rm, branch->waits);
     }
 }
 
-void ctl_print_obstructed (const json_t *acquisitions)
+void ctl_print_obstructed (answer_acquisition_list_t acquisitions)
 {
-    size_t index;
-    json_t *one;
-    json_array_foreach (acquisitions, index, one)
-    {
-        if (!s_is (one, "state", "released"))
+    for (size_t i = 0; i < acquisitions.n; i++) {
+        const answer_acquisition_t *acquisition = &acquisitions.items[i];
+        if (acquisition->state != ACQUISITION_RELEASED)
             continue;
-        printf ("\nlock %s is released, but waits for the end of %lld guarded transactions; %zu requests "
-                "wait for it\n",
-                admin_text (one, "lock"), admin_int (one, "transactions"),
-                s_count_waiters (acquisitions, index));
-        if (json_object_get (one, "oldest"))
-            s_print_transaction (json_object_get (one, "oldest"));
+
+        printf ("\nlock %s is released, but waits for the end of %" PRIu64
+                " guarded transactions; %zu requests wait for it\n",
+                acquisition->lock, acquisition->transactions, s_count_waiters (acquisitions, i));
+        if (acquisition->oldest)
+            s_print_transaction (acquisition->oldest);
         printf ("    %-14slet them end (txctl in-doubt); the last resort is txctl lock break %s\n",
-                "remedy:", admin_text (one, "lock"));
+                "remedy:", acquisition->lock);
     }
+}
+
+static void s_print_table (answer_acquisition_list_t acquisitions)
+{
+    tool_table_t *table = ctl_table_new ("lock", "state", "mode", "sequencer", "session", "client", NULL);
+    for (size_t i = 0; i < acquisitions.n; i++) {
+        const answer_acquisition_t *acquisition = &acquisitions.items[i];
+        tool_table_add (table, acquisition->lock);
+        tool_table_add (table, answer_lock_state_names[acquisition->state]);
+        tool_table_add (table, acquisition->mode);
+        if (acquisition->sequencer)
+            ctl_table_add_count (table, *acquisition->sequencer);
+        else
+            tool_table_add (table, "");
+        tool_table_add (table, acquisition->session);
+        tool_table_add (table, acquisition->client);
+    }
+    ctl_table_print (&table);
 }
 
 static ctl_status_t s_list (const ctl_options_t *options)
 {
-    static const ctl_column_t columns[] = {{"lock", "lock"},       {"state", "state"},
-                                           {"mode", "mode"},       {"sequencer", "sequencer"},
-                                           {"session", "session"}, {"client", "client"}};
-    json_t *answer;
-    ctl_status_t status = ctl_look (options, "lock-list", NULL, &answer);
-    if (status != CTL_OK)
+    ctl_status_t status;
+    const answer_locks_t *answer =
+        ctl_ask (options, admin_request ("lock-list"), answer_locks_fields(), &status);
+    if (!answer)
         return status;
-    if (!options->json) {
-        const json_t *acquisitions = admin_list (answer, "acquisitions");
-        ctl_print_list (acquisitions, columns, sizeof columns / sizeof *columns);
-        printf ("%zu acquisitions%s\n", json_array_size (acquisitions),
-                admin_bool (answer, "truncated") ? "; there are more, which are not listed" : "");
-        ctl_print_obstructed (acquisitions);
+    if (options->json) {
+        ctl_print_struct (answer_locks_fields(), answer);
+        return CTL_OK;
     }
-    json_decref (answer);
+
+    s_print_table (answer->acquisitions);
+    printf ("%zu acquisitions%s\n", answer->acquisitions.n,
+            answer->truncated ? "; there are more, which are not listed" : "");
+    ctl_print_obstructed (answer->acquisitions);
     return CTL_OK;
 }
 
@@ -89,17 +96,16 @@ static ctl_status_t s_break (const ctl_options_t *options, const char *name)
         return CTL_USAGE;
     ctl_operator (who, sizeof who);
     json_t *request = json_pack ("{s:s, s:s, s:s}", "command", "lock-break", "lock", name, "operator", who);
-    json_t *answer = admin_ask (options->endpoints, request, options->timeout_ms, &error);
-    json_decref (request);
-    int rc = answer ? TXC_OK : error.code;
-    ctl_status_t status = ctl_told (rc, &error);
-    if (rc == TXC_ECONN || rc == TXC_ENOTLEADER || rc == TXC_ENOTREADY)
+    const answer_change_t *change = admin_ask (options->endpoints, request, answer_change_fields(),
+                                               options->timeout_ms, options->region, &error);
+    if (change) {
+        ctl_print_change (options, change);
+        return CTL_OK;
+    }
+
+    ctl_status_t status = ctl_told (error.code, &error);
+    if (error.code == TXC_ECONN || error.code == TXC_ENOTLEADER || error.code == TXC_ENOTREADY)
         fputs ("txctl: the lock may have been broken, or may yet be: see txctl lock list\n", stderr);
-    else if (answer && options->json)
-        ctl_print_json (answer);
-    else if (answer)
-        puts (admin_text (answer, "text"));
-    json_decref (answer);
     return status;
 }
 

@@ -1,47 +1,57 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* ctl_probe.c - ready, alive: questions of a container manager or a script to one daemon. */
+/* ctl_probe.c - ready, alive: requests of a container manager or a script to one daemon. */
 #include "config.h"
 
 #include <stdio.h>
 #include <string.h>
 
-#include "admin/admin.h"
 #include "txctl/ctl.h"
 
-/* With several endpoints, a healthy daemon would answer in place of the one that is meant. */
-static ctl_status_t s_ask_one (const ctl_options_t *options, json_t **answer)
+/* Returns the daemon's status, and prints it with --json.  Returns NULL if *status is not CTL_OK.  The answer
+ * is not checked against a table here, because a daemon of another version is alive, too. */
+static const json_t *s_ask_one (const ctl_options_t *options, ctl_status_t *status)
 {
-    if (!strchr (options->endpoints, ','))
-        return ctl_look (options, "status", NULL, answer);
-    ctl_refuse ("this command asks one daemon: name its endpoint with --coordinator or --agent");
-    return CTL_USAGE;
+    /* With several endpoints, a healthy daemon would answer instead of the one that is meant. */
+    if (strchr (options->endpoints, ',')) {
+        ctl_refuse ("this command asks one daemon: name its endpoint with --coordinator or --agent");
+        *status = CTL_USAGE;
+        return NULL;
+    }
+
+    errinfo_t error;
+    const json_t *answer = admin_ask_json (options->endpoints, admin_request ("status"), options->timeout_ms,
+                                           options->region, &error);
+    *status = answer ? CTL_OK : ctl_told (error.code, &error);
+    if (answer && options->json)
+        ctl_print_json (answer);
+    return answer;
 }
 
 ctl_status_t ctl_ready (const ctl_options_t *options, int n, char **words)
 {
-    (void) n;
-    (void) words;
-    json_t *answer;
-    ctl_status_t status = s_ask_one (options, &answer);
-    if (status != CTL_OK)
+    (void) n, (void) words;
+    ctl_status_t status;
+    const json_t *answer = s_ask_one (options, &status);
+    if (!answer)
         return status;
-    bool is_ready = json_is_null (json_object_get (answer, "not_ready"));
-    if (!options->json)
-        printf ("%s%s\n", is_ready ? "ready" : "not ready: ", admin_text (answer, "not_ready"));
-    json_decref (answer);
-    return is_ready ? CTL_OK : CTL_FOUND;
+
+    errinfo_t error;
+    const status_daemon_t *daemon = admin_read (answer, status_daemon_fields(), options->region, &error);
+    if (!daemon)
+        return ctl_told (error.code, &error);
+
+    if (!options->json && daemon->not_ready)
+        printf ("not ready: %s\n", daemon->not_ready);
+    else if (!options->json)
+        puts ("ready");
+    return daemon->not_ready ? CTL_FOUND : CTL_OK;
 }
 
 ctl_status_t ctl_alive (const ctl_options_t *options, int n, char **words)
 {
-    (void) n;
-    (void) words;
-    json_t *answer;
-    ctl_status_t status = s_ask_one (options, &answer);
-    if (status != CTL_OK)
-        return status;
-    if (!options->json)
+    (void) n, (void) words;
+    ctl_status_t status;
+    if (s_ask_one (options, &status) && !options->json)
         puts ("alive");
-    json_decref (answer);
-    return CTL_OK;
+    return status;
 }

@@ -11,10 +11,10 @@
  */
 #include "config.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "admin/admin.h"
 #include "txctl/apply/plan.h"
 #include "txctl/apply/steps.h"
 #include "txctl/apply/store.h"
@@ -24,40 +24,45 @@ typedef struct replacement {
     ctl_options_t options; /* with the endpoints of the directory */
     const char *host;
     const char *endpoint;
-    long long old_number; /* 0: the group has no member at this endpoint */
-    json_t *others;       /* the members that stay */
+    uint64_t old_number;  /* 0: the group has no member at this endpoint */
+    field_texts_t others; /* the endpoints of the members that stay */
 } replacement_t;
 
-static ctl_status_t s_find_members (replacement_t *self, json_t *request)
+static ctl_status_t s_find_members (replacement_t *self)
 {
-    json_t *answer, *member;
-    size_t i;
-    ctl_status_t status = ctl_ask (&self->options, request, &answer);
-    if (status != CTL_OK)
+    ctl_status_t status;
+    const answer_members_t *answer =
+        ctl_ask (&self->options, admin_request ("member-list"), answer_members_fields(), &status);
+    if (!answer)
         return status;
-    json_array_foreach (admin_list (answer, "members"), i, member)
-    {
-        if (strcmp (admin_text (member, "endpoint"), self->endpoint) == 0)
-            self->old_number = admin_int (member, "replica");
+
+    for (size_t i = 0; i < answer->members.n; i++) {
+        const status_member_t *member = &answer->members.items[i];
+        if (strcmp (member->endpoint, self->endpoint) == 0)
+            self->old_number = member->replica;
         else
-            json_array_append (self->others, member);
+            field_texts_add (&self->others, member->endpoint, self->options.region);
     }
-    json_decref (answer);
     return CTL_OK;
 }
 
 /* With a mistyped host, the removal of a healthy replica would leave the group without a majority. */
-static ctl_status_t s_check_who_runs (const replacement_t *self, const json_t *request)
+static ctl_status_t s_check_who_runs (const replacement_t *self)
 {
-    size_t n_others = json_array_size (self->others), n_running = 0;
-    json_t *all = json_copy (self->others);
-    json_array_append_new (all, json_pack ("{s:s}", "endpoint", self->endpoint));
-    json_t *answers = admin_ask_all (all, request, self->options.timeout_ms);
+    region_t *region = self->options.region;
+    size_t n_others = self->others.n;
+    field_texts_t all = {0};
     for (size_t i = 0; i < n_others; i++)
-        n_running += json_is_object (json_array_get (answers, i));
-    bool is_running = json_is_object (json_array_get (answers, n_others));
-    json_decref (answers);
-    json_decref (all);
+        field_texts_add (&all, self->others.items[i], region);
+    field_texts_add (&all, self->endpoint, region);
+
+    const admin_reply_t *replies = admin_ask_all (all, admin_request ("member-list"), answer_success_fields(),
+                                                  self->options.timeout_ms, region);
+    size_t n_running = 0;
+    for (size_t i = 0; i < n_others; i++)
+        n_running += replies[i].kind == REPLY_VALID;
+    bool is_running = replies[n_others].kind == REPLY_VALID;
+
     if (is_running)
         fprintf (stderr,
                  "txctl: the replica on %s runs: check the host. If its log is lost or old, stop it first\n",
@@ -78,28 +83,26 @@ static ctl_status_t s_remove (const replacement_t *self)
     if (!self->old_number)
         return CTL_OK;
     snprintf (question, sizeof question,
-              "Replica %lld on %.100s leaves the group for good, and its log is given up.", self->old_number,
-              self->host);
+              "Replica %" PRIu64 " on %.100s leaves the group for good, and its log is given up.",
+              self->old_number, self->host);
     if (!ctl_confirm (&self->options, question))
         return CTL_USAGE;
-    json_t *answer, *request = json_pack ("{s:s, s:I}", "command", "member-remove", "replica",
-                                          (json_int_t) self->old_number);
-    ctl_status_t status = ctl_ask (&self->options, request, &answer);
-    json_decref (request);
-    json_decref (answer);
+
+    ctl_status_t status;
+    json_t *request =
+        json_pack ("{s:s, s:I}", "command", "member-remove", "replica", (json_int_t) self->old_number);
+    ctl_ask (&self->options, request, answer_change_fields(), &status);
     return status;
 }
 
 static ctl_status_t s_leave_group (replacement_t *self)
 {
     self->options.endpoints = store_use_operator (&self->store);
-    json_t *request = json_pack ("{s:s}", "command", "member-list");
-    ctl_status_t status = self->options.endpoints ? s_find_members (self, request) : CTL_USAGE;
+    ctl_status_t status = self->options.endpoints ? s_find_members (self) : CTL_USAGE;
     if (status == CTL_OK)
-        status = s_check_who_runs (self, request);
+        status = s_check_who_runs (self);
     if (status == CTL_OK)
         status = s_remove (self);
-    json_decref (request);
     free (self->options.endpoints);
     return status;
 }
@@ -149,9 +152,8 @@ static ctl_status_t s_replace (replacement_t *self)
 ctl_status_t ctl_replace (const ctl_options_t *options, int n, char **words)
 {
     (void) n;
-    replacement_t self = {.options = *options, .host = words[1], .others = json_array()};
+    replacement_t self = {.options = *options, .host = words[1]};
     ctl_status_t status = store_open (&self.store, words[0]) ? s_replace (&self) : CTL_USAGE;
     store_close (&self.store);
-    json_decref (self.others);
     return status;
 }

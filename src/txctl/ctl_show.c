@@ -2,251 +2,301 @@
 /* ctl_show.c - list, show, in-doubt, branches. */
 #include "config.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 
 #include "base/duration.h"
 #include "txctl/ctl.h"
-#include "admin/admin.h"
 #include "cli/table.h"
 
 /* --- transactions ------------------------------------------------------------------- */
 
-static const ctl_column_t s_branch_columns[] = {
-    {"rm", "rm"}, {"token", "token"}, {"state", "state"}, {"waits for", "waits"}, {"heuristic", "heur"}};
-
-enum { BRANCH_COLUMNS = sizeof s_branch_columns / sizeof *s_branch_columns };
-
-/* Adds one cell that lists each waiting branch of the transaction with the reason. */
-static void s_add_waits (tool_table_t *table, const json_t *transaction)
+/* Adds a cell with the application's process, and with the transaction's label unless that is NULL or empty.
+ */
+static void s_add_client (tool_table_t *table, const char *client, const char *label)
 {
-    char text[2048] = "";
-    size_t index, size = 0;
-    json_t *branch;
-    json_array_foreach (admin_list (transaction, "branches"), index, branch)
-    {
-        const char *waits = admin_text (branch, "waits");
-        if (!*waits || size >= sizeof text)
-            continue;
-        size += (size_t) snprintf (text + size, sizeof text - size, "%s%s: %s", size ? "; " : "",
-                                   admin_text (branch, "rm"), waits);
-    }
-    tool_table_add (table, text);
+    if (label && *label)
+        tool_table_addf (table, "%s (%s)", client, label);
+    else
+        tool_table_add (table, client);
 }
 
-/* Appends the transaction's label, if there is one, to the name of the client. */
-static void s_add_labels (const json_t *list)
+/* Lists each waiting branch of the transaction with the reason. */
+static const char *s_waits (const answer_transaction_t *transaction, region_t *region)
 {
-    size_t index;
-    json_t *one;
-    json_array_foreach (list, index, one)
-    {
-        const char *label = admin_text (one, "label");
-        if (*label)
-            json_object_set_new (one, "client", json_sprintf ("%s (%s)", admin_text (one, "client"), label));
+    const char *text = "";
+    for (size_t i = 0; i < transaction->branches.n; i++) {
+        const answer_tx_branch_t *branch = &transaction->branches.items[i];
+        if (*branch->waits)
+            text = region_printf (region, "%s%s%s: %s", text, *text ? "; " : "", branch->rm, branch->waits);
     }
+    return text;
 }
 
-static void s_print_transactions (const json_t *answer)
+static void s_print_transactions (answer_transaction_list_t transactions, region_t *region)
 {
-    static const ctl_column_t columns[] = {{"gtrid", "gtrid"}, {"state", "state"},   {"outcome", "outcome"},
-                                           {"age", "age_ms"},  {"client", "client"}, {"waits for", NULL}};
-    enum { N = sizeof columns / sizeof *columns };
-    tool_table_t *table = ctl_table_new (columns, N);
-    size_t index;
-    json_t *transaction;
-    s_add_labels (admin_list (answer, "transactions"));
-    json_array_foreach (admin_list (answer, "transactions"), index, transaction)
-    {
-        for (int i = 0; i < N - 1; i++)
-            ctl_table_add (table, transaction, columns[i].key);
-        s_add_waits (table, transaction);
+    tool_table_t *table = ctl_table_new ("gtrid", "state", "outcome", "age", "client", "waits for", NULL);
+    for (size_t i = 0; i < transactions.n; i++) {
+        const answer_transaction_t *transaction = &transactions.items[i];
+        tool_table_add (table, transaction->gtrid);
+        tool_table_add (table, transaction->state);
+        tool_table_add (table, answer_outcome_names[transaction->outcome]);
+        ctl_table_add_duration (table, transaction->age_ms);
+        s_add_client (table, transaction->client, transaction->label);
+        tool_table_add (table, s_waits (transaction, region));
     }
     ctl_table_print (&table);
 }
 
-static size_t s_count (const json_t *answer, const char *key)
+/* --- list ------------------------------------------------------------------------------- */
+
+static void s_print_open (cluster_open_transaction_list_t open)
 {
-    return json_array_size (admin_list (answer, key));
+    tool_table_t *table = ctl_table_new ("gtrid", "client", "age", "statements", "waits for", NULL);
+    for (size_t i = 0; i < open.n; i++) {
+        const cluster_open_transaction_t *transaction = &open.items[i];
+        tool_table_add (table, transaction->gtrid);
+        s_add_client (table, transaction->client, transaction->label);
+        ctl_table_add_duration (table, transaction->age_ms);
+        ctl_table_add_count (table, transaction->statements);
+        tool_table_add (table, transaction->waits);
+    }
+    ctl_table_print (&table);
 }
 
-static void s_print_list (const json_t *answer)
+static void s_print_list (const answer_running_t *running, const cluster_open_t *open, region_t *region)
 {
-    static const ctl_column_t columns[] = {{"gtrid", "gtrid"},
-                                           {"client", "client"},
-                                           {"age", "age_ms"},
-                                           {"statements", "statements"},
-                                           {"waits for", "waits"}};
-    s_print_transactions (answer);
-    printf ("%zu transactions are running\n", s_count (answer, "transactions"));
-    if (s_count (answer, "open") > 0) {
+    s_print_transactions (running->transactions, region);
+    printf ("%zu transactions are running\n", running->transactions.n);
+
+    if (open->open.n > 0) {
         putchar ('\n');
-        s_add_labels (admin_list (answer, "open"));
-        ctl_print_list (admin_list (answer, "open"), columns, sizeof columns / sizeof *columns);
+        s_print_open (open->open);
     }
     printf ("%zu transactions are open: their commit was not requested yet, and they hold locks\n",
-            s_count (answer, "open"));
-    size_t index;
-    json_t *agent;
-    json_array_foreach (admin_list (answer, "silent"), index, agent)
-    {
-        printf ("%s does not answer%s: its open transactions are not listed\n", admin_text (agent, "agent"),
-                cluster_key_hint (admin_text (agent, "endpoint")));
+            open->open.n);
+
+    for (size_t i = 0; i < open->silent.n; i++) {
+        const status_known_agent_t *agent = &open->silent.items[i];
+        printf ("%s does not answer%s: its open transactions are not listed\n", agent->agent,
+                cluster_key_hint (agent->endpoint));
     }
 }
 
 ctl_status_t ctl_list (const ctl_options_t *options, int n, char **words)
 {
     (void) n, (void) words;
-    json_t *answer, *request = json_pack ("{s:s}", "command", "list");
-    ctl_status_t status = ctl_ask (options, request, &answer);
-    json_decref (request);
-    if (status != CTL_OK)
+    ctl_status_t status;
+    const answer_running_t *running =
+        ctl_ask (options, admin_request ("list"), answer_running_fields(), &status);
+    if (!running)
         return status;
+
     errinfo_t error;
     cluster_t cluster = ctl_cluster (options);
-    status = ctl_told (cluster_add_open (&cluster, answer, &error), &error);
-    if (status == CTL_OK && options->json)
-        ctl_print_json (answer);
-    else if (status == CTL_OK)
-        s_print_list (answer);
-    json_decref (answer);
-    return status;
+    const cluster_open_t *open = cluster_list_open (&cluster, &error);
+    if (!open)
+        return ctl_told (error.code, &error);
+
+    if (options->json)
+        ctl_print_structs (answer_running_fields(), running, cluster_open_fields(), open);
+    else
+        s_print_list (running, open, options->region);
+    return CTL_OK;
 }
 
+/* --- in-doubt --------------------------------------------------------------------------- */
+
 /* Removes the transactions that are younger than older_ms, because they are not in doubt yet. */
-static void s_leave_out_young (json_t *answer, uint32_t older_ms)
+static void s_leave_out_young (answer_transaction_list_t *transactions, uint32_t older_ms)
 {
-    json_t *transactions = json_object_get (answer, "transactions");
-    for (size_t i = json_array_size (transactions); i-- > 0;)
-        if (admin_int (json_array_get (transactions, i), "age_ms") < older_ms)
-            json_array_remove (transactions, i);
+    size_t n_kept = 0;
+    for (size_t i = 0; i < transactions->n; i++)
+        if (transactions->items[i].age_ms >= older_ms)
+            transactions->items[n_kept++] = transactions->items[i];
+    transactions->n = n_kept;
+}
+
+static void s_print_in_doubt (const answer_in_doubt_t *leader, const cluster_branches_t *found,
+                              region_t *region)
+{
+    if (leader->waiting.transactions.n > 0)
+        s_print_transactions (leader->waiting.transactions, region);
+    ctl_print_branches (found);
+
+    if (*leader->awaited_rms)
+        printf ("branches from before the last start of the coordinator or change of leader wait until the "
+                "log is accepted for %s\n",
+                leader->awaited_rms);
 }
 
 ctl_status_t ctl_in_doubt (const ctl_options_t *options, int n, char **words)
 {
     (void) n, (void) words;
-    json_t *answer, *request = json_pack ("{s:s}", "command", "in-doubt");
-    ctl_status_t status = ctl_ask (options, request, &answer);
-    json_decref (request);
-    if (status != CTL_OK)
+    ctl_status_t status;
+    answer_in_doubt_t *leader =
+        ctl_ask (options, admin_request ("in-doubt"), answer_in_doubt_fields(), &status);
+    if (!leader)
         return status;
-    s_leave_out_young (answer, options->older_ms);
+    s_leave_out_young (&leader->waiting.transactions, options->older_ms);
+
     errinfo_t error;
     cluster_t cluster = ctl_cluster (options);
-    int rc = cluster_add_branches (&cluster, CLUSTER_IN_DOUBT, NULL, options->older_ms, answer, &error);
-    status = ctl_told (rc, &error);
-    if (status != CTL_OK) {
-        json_decref (answer);
-        return status;
-    }
-    size_t transactions = s_count (answer, "transactions");
-    size_t found = transactions + s_count (answer, "branches") + s_count (answer, "silent") +
-                   s_count (answer, "unserved") + s_count (answer, "rejected") + s_count (answer, "foreign");
+    const cluster_branches_t *found =
+        cluster_list_branches (&cluster, CLUSTER_IN_DOUBT, NULL, options->older_ms, &error);
+    if (!found)
+        return ctl_told (error.code, &error);
+
+    /* Damage does not count here, because scripts use the exit status to wait for the end of all branches. */
+    size_t n_found = leader->waiting.transactions.n + found->branches.n + found->foreign.n + found->silent.n +
+                     found->unserved.n + found->rejected.n;
     if (options->json)
-        ctl_print_json (answer);
-    else if (found == 0)
+        ctl_print_structs (answer_in_doubt_fields(), leader, cluster_branches_fields(), found);
+    else if (n_found == 0)
         puts ("nothing is in doubt");
-    else {
-        if (transactions > 0)
-            s_print_transactions (answer);
-        ctl_print_branches (answer);
-    }
-    /* Damage does not change the exit status, because scripts wait for the end of all branches by it. */
-    if (!options->json && s_count (answer, "damage") > 0) {
+    else
+        s_print_in_doubt (leader, found, options->region);
+
+    if (!options->json && found->damage.n > 0) {
         puts ("there is damage that nobody has acknowledged:");
         ctl_print_command (stdout, "txctl damage");
     }
-    json_decref (answer);
-    return found > 0 ? CTL_FOUND : CTL_OK;
+    return n_found > 0 ? CTL_FOUND : CTL_OK;
 }
 
-/* For an undecided three-phase commit, prints how many members are needed to end it, and the connected
- * ones. */
-static void s_print_terminators (const json_t *transaction)
+/* --- show ------------------------------------------------------------------------------- */
+
+/* For an undecided three-phase commit, prints how many participants can end it, and the connected ones. */
+static void s_print_terminators (const answer_transaction_t *transaction)
 {
-    long long majority = admin_int (transaction, "majority");
-    size_t index;
-    json_t *branch;
-    if (majority <= 0)
+    if (transaction->majority == 0)
         return;
-    printf ("\nany %lld of its members can end it; connected: the coordinator's group", majority);
-    json_array_foreach (admin_list (transaction, "branches"), index, branch)
-    {
-        if (json_is_true (json_object_get (branch, "reachable")))
-            printf (", %s", admin_text (branch, "rm"));
-    }
+
+    printf ("\nany %" PRIu64 " of its members can end it; connected: the coordinator's group",
+            transaction->majority);
+    for (size_t i = 0; i < transaction->branches.n; i++)
+        if (transaction->branches.items[i].reachable)
+            printf (", %s", transaction->branches.items[i].rm);
     putchar ('\n');
+}
+
+static void s_print_transaction (const answer_transaction_t *transaction)
+{
+    char age[DURATION_SIZE];
+    printf ("gtrid    %s\n", transaction->gtrid);
+    if (*transaction->label)
+        printf ("name     %s\n", transaction->label);
+    printf ("mode     %s\n", transaction->mode);
+    printf ("state    %s\n", transaction->state);
+    printf ("outcome  %s\n", answer_outcome_names[transaction->outcome]);
+    printf ("age      %s\n\n", duration_format (transaction->age_ms, age));
+
+    tool_table_t *table = ctl_table_new ("rm", "token", "state", "waits for", "heuristic", NULL);
+    for (size_t i = 0; i < transaction->branches.n; i++) {
+        const answer_tx_branch_t *branch = &transaction->branches.items[i];
+        tool_table_add (table, branch->rm);
+        ctl_table_add_hex (table, branch->token);
+        tool_table_add (table, branch->state);
+        tool_table_add (table, branch->waits);
+        tool_table_add (table, branch->heur);
+    }
+    ctl_table_print (&table);
+
+    s_print_terminators (transaction);
 }
 
 ctl_status_t ctl_show (const ctl_options_t *options, int n, char **words)
 {
     (void) n;
-    json_t *answer;
-    ctl_status_t status = ctl_look (options, "show", words[0], &answer);
-    if (status == CTL_REFUSED && ctl_tell_branches (options, words[0]) > 0)
-        return CTL_OK; /* the transaction is still open, or is known only to agents */
-    if (status != CTL_OK)
-        return status;
-    const json_t *transaction = json_array_get (admin_list (answer, "transactions"), 0);
-    if (!transaction) {
-        fprintf (stderr,
-                 "txctl: the coordinator does not know %s: its commit was not requested yet, or its outcome "
-                 "is no longer kept\n",
-                 words[0]);
-        status = CTL_REFUSED;
-    } else if (!options->json) {
-        printf ("gtrid    %s\n", admin_text (transaction, "gtrid"));
-        if (*admin_text (transaction, "label"))
-            printf ("name     %s\n", admin_text (transaction, "label"));
-        printf ("mode     %s\n", admin_text (transaction, "mode"));
-        printf ("state    %s\n", admin_text (transaction, "state"));
-        printf ("outcome  %s\n", admin_text (transaction, "outcome"));
-        char age[DURATION_SIZE];
-        printf ("age      %s\n\n", duration_format ((uint64_t) admin_int (transaction, "age_ms"), age));
-        ctl_print_list (admin_list (transaction, "branches"), s_branch_columns, BRANCH_COLUMNS);
-        s_print_terminators (transaction);
+    errinfo_t error;
+    cluster_t cluster = ctl_cluster (options);
+    const answer_show_t *answer = cluster_ask (&cluster, "show", words[0], answer_show_fields(), &error);
+    if (!answer) {
+        /* The transaction may still be open, or be known only to agents. */
+        ctl_status_t status = ctl_told (error.code, &error);
+        bool may_have_branches = status == CTL_REFUSED && error.code != TXC_EPROTO;
+        return may_have_branches && ctl_tell_branches (options, words[0]) ? CTL_OK : status;
     }
-    json_decref (answer);
-    return status;
+
+    if (options->json)
+        ctl_print_struct (answer_show_fields(), answer);
+    for (size_t i = 0; !options->json && i < answer->transactions.n; i++)
+        s_print_transaction (&answer->transactions.items[i]);
+    return CTL_OK;
 }
 
 /* --- branches --------------------------------------------------------------------------- */
 
-/* At all agents. */
-static ctl_status_t s_branches (const ctl_options_t *options, json_t **answer)
+static void s_print_branches (const cluster_branches_t *found, bool with_agent)
 {
-    *answer = json_pack ("{s:b}", "ok", 1);
-    errinfo_t error;
-    cluster_t cluster = ctl_cluster (options);
-    ctl_status_t status =
-        ctl_told (cluster_add_branches (&cluster, CLUSTER_EVERY, NULL, 0, *answer, &error), &error);
-    if (status != CTL_OK)
-        json_decref (*answer);
-    else if (options->json)
-        ctl_print_json (*answer);
-    return status;
+    /* Without the agent, the list of headings ends earlier. */
+    tool_table_t *table = ctl_table_new ("gtrid", "rm", "token", "state", "waits for", "age", "session",
+                                         "stmts", "vote", "quarantined", with_agent ? "agent" : NULL, NULL);
+    for (size_t i = 0; i < found->branches.n; i++) {
+        const answer_branch_t *branch = &found->branches.items[i].branch;
+        tool_table_add (table, branch->gtrid);
+        tool_table_add (table, branch->rm);
+        ctl_table_add_hex (table, branch->token);
+        tool_table_add (table, branch->state);
+        tool_table_add (table, branch->waits);
+        ctl_table_add_duration (table, branch->age_ms);
+        ctl_table_add_count (table, branch->session);
+        ctl_table_add_count (table, branch->statements);
+        tool_table_add (table, branch->vote);
+        ctl_table_add_flag (table, branch->quarantined);
+        if (with_agent)
+            tool_table_add (table, found->branches.items[i].endpoint);
+    }
+    ctl_table_print (&table);
+
+    printf ("%zu branches\n", found->branches.n);
+    ctl_print_agents (found);
+}
+
+static ctl_status_t s_branches_of_one_agent (const ctl_options_t *options)
+{
+    ctl_status_t status;
+    const answer_branches_t *answer =
+        ctl_ask (options, admin_request ("branches"), answer_branches_fields(), &status);
+    if (!answer)
+        return status;
+    if (options->json) {
+        ctl_print_struct (answer_branches_fields(), answer);
+        return CTL_OK;
+    }
+
+    region_t *region = options->region;
+    cluster_branches_t found = {0};
+    for (size_t i = 0; i < answer->branches.n; i++)
+        cluster_branch_list_add (&found.branches, (cluster_branch_t){.branch = answer->branches.items[i]},
+                                 region);
+    for (size_t i = 0; i < answer->foreign.n; i++)
+        cluster_stray_list_add (&found.foreign, (cluster_stray_t){.stray = answer->foreign.items[i]}, region);
+    for (size_t i = 0; i < answer->unserved.n; i++)
+        cluster_unserved_list_add (&found.unserved,
+                                   (cluster_unserved_t){.database = answer->unserved.items[i], .agent = ""},
+                                   region);
+
+    s_print_branches (&found, false);
+    return CTL_OK;
 }
 
 ctl_status_t ctl_branches (const ctl_options_t *options, int n, char **words)
 {
     (void) n, (void) words;
-    static const ctl_column_t columns[] = {{"gtrid", "gtrid"},     {"rm", "rm"},
-                                           {"token", "token"},     {"state", "state"},
-                                           {"waits for", "waits"}, {"age", "age_ms"},
-                                           {"session", "session"}, {"stmts", "statements"},
-                                           {"vote", "vote"},       {"quarantined", "quarantined"},
-                                           {"agent", "endpoint"}};
-    int n_columns = sizeof columns / sizeof *columns - (options->agent ? 1 : 0);
-    json_t *answer;
-    ctl_status_t status =
-        options->agent ? ctl_look (options, "branches", NULL, &answer) : s_branches (options, &answer);
-    if (status != CTL_OK)
-        return status;
-    if (!options->json) {
-        ctl_print_list (admin_list (answer, "branches"), columns, n_columns);
-        printf ("%zu branches\n", s_count (answer, "branches"));
-        ctl_print_agents (answer);
-    }
-    json_decref (answer);
+    if (options->agent)
+        return s_branches_of_one_agent (options);
+
+    errinfo_t error;
+    cluster_t cluster = ctl_cluster (options);
+    const cluster_branches_t *found = cluster_list_branches (&cluster, CLUSTER_EVERY, NULL, 0, &error);
+    if (!found)
+        return ctl_told (error.code, &error);
+
+    if (options->json)
+        ctl_print_structs (answer_success_fields(), &(answer_success_t){.ok = true},
+                           cluster_branches_fields(), found);
+    else
+        s_print_branches (found, true);
     return CTL_OK;
 }

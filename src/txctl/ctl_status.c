@@ -2,6 +2,7 @@
 /* ctl_status.c - status: of an agent, of a coordinator, of the whole group. */
 #include "config.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,7 +11,6 @@
 #include "base/duration.h"
 #include "net/net.h"
 #include "txctl/ctl.h"
-#include "admin/admin.h"
 
 /* --- one daemon ------------------------------------------------------------------- */
 
@@ -54,14 +54,22 @@ static void s_print_notes (const survey_rm_t *rm)
     }
 }
 
-static void s_print_rms (const survey_t *survey, const json_t *answer)
+static void s_print_rms (const survey_t *survey)
 {
-    static const ctl_column_t columns[] = {
-        {"rm", "rm"}, {"agent", "agent"}, {"endpoint", "endpoint"}, {"state", "state"}};
-    if (survey->rms.n > 0) {
-        putchar ('\n');
-        ctl_print_list (admin_list (answer, "rms"), columns, sizeof columns / sizeof *columns);
+    if (survey->rms.n == 0)
+        return;
+
+    tool_table_t *table = ctl_table_new ("rm", "agent", "endpoint", "state", NULL);
+    for (size_t i = 0; i < survey->rms.n; i++) {
+        const survey_rm_t *rm = &survey->rms.items[i];
+        tool_table_add (table, rm->entry.rm);
+        tool_table_add (table, rm->entry.agent);
+        tool_table_add (table, rm->entry.endpoint);
+        tool_table_add (table, rm->state);
     }
+    putchar ('\n');
+    ctl_table_print (&table);
+
     for (size_t i = 0; i < survey->rms.n; i++)
         s_print_notes (&survey->rms.items[i]);
 }
@@ -78,7 +86,7 @@ static void s_note_daemons (json_t *keyrings, survey_daemons_t daemons)
 {
     for (size_t i = 0; i < daemons.n; i++) {
         const survey_daemon_t *daemon = &daemons.items[i];
-        if (daemon->reply == REPLY_STATUS)
+        if (daemon->reply == REPLY_VALID)
             s_note (keyrings, daemon->subject, survey_keys (daemon).digest);
         else if (daemon->reply == REPLY_REFUSAL)
             fprintf (stderr, "txctl: %s cannot be asked: %s\n", daemon->subject, daemon->error);
@@ -142,16 +150,37 @@ static const char *s_refusal (const survey_t *survey)
     return NULL;
 }
 
+static void s_add_replica (tool_table_t *table, const survey_t *survey, const survey_daemon_t *daemon)
+{
+    ctl_table_add_count (table, daemon->number);
+    tool_table_add (table, daemon->endpoint);
+    tool_table_add (table, survey_replica_state (daemon));
+
+    const status_replica_t *status = daemon->replica;
+    if (!status) {
+        for (int i = 0; i < 4; i++)
+            tool_table_add (table, "");
+        return;
+    }
+
+    tool_table_addf (table, "%" PRIu64 ".%" PRIu64, status->epoch.round, status->epoch.replica);
+    ctl_table_add_count (table, status->applied_slot);
+    ctl_table_add_count (table, survey_replica_lag (survey, status));
+    tool_table_add (table, status->version);
+}
+
 static void s_print_details (const survey_t *survey, const json_t *answer)
 {
-    static const ctl_column_t replicas[] = {
-        {"replica", "replica"},   {"endpoint", "endpoint"}, {"state", "state"},    {"epoch", "epoch"},
-        {"slot", "applied_slot"}, {"lag", "lag"},           {"version", "version"}};
-    if (json_array_size (admin_list (answer, "replicas")) > 0) {
+    if (survey->replicas.n > 0) {
+        tool_table_t *table =
+            ctl_table_new ("replica", "endpoint", "state", "epoch", "slot", "lag", "version", NULL);
+        for (size_t i = 0; i < survey->replicas.n; i++)
+            s_add_replica (table, survey, &survey->replicas.items[i]);
         putchar ('\n');
-        ctl_print_list (admin_list (answer, "replicas"), replicas, sizeof replicas / sizeof *replicas);
+        ctl_table_print (&table);
     }
-    s_print_rms (survey, answer);
+
+    s_print_rms (survey);
     putchar ('\n');
     s_print_members (answer, "");
 }
@@ -185,17 +214,16 @@ ctl_status_t ctl_status_show (const ctl_options_t *options, int n, char **words)
         s_ask_others (survey, &cluster);
     else
         survey_ask_agents (survey, &cluster, SURVEY_HEARD, cluster_others_ms (&cluster));
-    json_t *answer = survey_to_json (survey);
-    ctl_status_t status = ctl_health_judge (survey, answer);
+
+    health_findings_t findings = health_judge (survey);
+    json_t *answer = region_keep_json (options->region, survey_to_json (survey));
+    ctl_health_add_json (&findings, answer);
+
     if (options->json)
         ctl_print_json (answer);
     else
-        ctl_health_print (survey, answer, options->verbose);
+        ctl_health_print (survey, &findings, options->verbose);
     if (options->verbose && !options->json)
         s_print_details (survey, answer);
-    if (s_refusal (survey))
-        status = CTL_REFUSED;
-    json_decref (answer);
-    survey_destroy (&survey);
-    return status;
+    return s_refusal (survey) ? CTL_REFUSED : ctl_health_status (findings.list);
 }

@@ -1,66 +1,54 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* ctl_table.c - prints JSON objects as the lines of a table. */
+/* ctl_table.c - the tables that txctl prints. */
 #include "config.h"
 
-#include <string.h>
+#include <inttypes.h>
+#include <stdarg.h>
 
 #include "base/duration.h"
 #include "txctl/ctl.h"
 #include "cli/table.h"
 
-/* A value of any type as text. */
-static void s_add_value (tool_table_t *table, const json_t *value)
+tool_table_t *ctl_table_new (const char *heading, ...)
 {
-    if (json_is_string (value))
-        tool_table_add (table, json_string_value (value));
-    else if (json_is_integer (value))
-        tool_table_addf (table, "%lld", json_integer_value (value));
-    else if (json_is_boolean (value))
-        tool_table_add (table, json_is_true (value) ? "yes" : "no");
-    else
-        tool_table_add (table, "");
+    va_list args;
+    int n_columns = 1;
+    va_start (args, heading);
+    while (va_arg (args, const char *))
+        n_columns++;
+    va_end (args);
+
+    tool_table_t *table = tool_table_new (n_columns);
+    va_start (args, heading);
+    for (const char *text = heading; text; text = va_arg (args, const char *))
+        tool_table_add (table, text);
+    va_end (args);
+    return table;
 }
 
-static void s_add_age (tool_table_t *table, const json_t *value)
+void ctl_table_add_count (tool_table_t *table, uint64_t count)
+{
+    tool_table_addf (table, "%" PRIu64, count);
+}
+
+void ctl_table_add_hex (tool_table_t *table, uint64_t number)
+{
+    tool_table_addf (table, "%016" PRIx64, number);
+}
+
+void ctl_table_add_duration (tool_table_t *table, uint64_t ms)
 {
     char text[DURATION_SIZE];
-    tool_table_add (table, duration_format ((uint64_t) json_integer_value (value), text));
+    tool_table_add (table, duration_format (ms, text));
 }
 
-void ctl_table_add (tool_table_t *table, const json_t *object, const char *key)
+void ctl_table_add_flag (tool_table_t *table, bool flag)
 {
-    const json_t *value = json_object_get (object, key);
-    size_t size = strlen (key);
-    bool is_time = size > 3 && strcmp (key + size - 3, "_ms") == 0;
-    if (is_time && json_is_integer (value))
-        s_add_age (table, value);
-    else
-        s_add_value (table, value);
-}
-
-tool_table_t *ctl_table_new (const ctl_column_t *columns, int n)
-{
-    tool_table_t *table = tool_table_new (n);
-    for (int i = 0; i < n; i++)
-        tool_table_add (table, columns[i].heading);
-    return table;
+    tool_table_add (table, flag ? "yes" : "no");
 }
 
 void ctl_table_print (tool_table_t **table_p)
 {
     tool_table_print (*table_p, TOOL_ALIGNED, "", stdout);
     tool_table_destroy (table_p);
-}
-
-void ctl_print_list (const json_t *list, const ctl_column_t *columns, int n)
-{
-    tool_table_t *table = ctl_table_new (columns, n);
-    size_t index;
-    json_t *element;
-    json_array_foreach (list, index, element)
-    {
-        for (int i = 0; i < n; i++)
-            ctl_table_add (table, element, columns[i].key);
-    }
-    ctl_table_print (&table);
 }

@@ -7,7 +7,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "admin/admin.h"
 #include "net/keyring.h"
 #include "os/system.h"
 #include "txctl/apply/layout.h"
@@ -55,7 +54,7 @@ static void s_check_daemon (check_t *self, const principal_t *principal)
         s_add (self, subject, is_replica ? "it is not a member" : "it is not registered", "");
         return;
     }
-    if (daemon->reply != REPLY_STATUS) {
+    if (daemon->reply != REPLY_VALID) {
         s_add (self, subject, *daemon->error ? daemon->error : "it does not answer", "");
         return;
     }
@@ -86,29 +85,36 @@ static void s_check_gateways (check_t *self, const principal_t *principal)
                "the leader does not hear it", "");
 }
 
-static bool s_lists_rm (const json_t *list, const char *rm)
+static bool s_is_searched (const cluster_branches_t *found, const char *rm)
 {
-    for (size_t i = 0; i < json_array_size (list); i++)
-        if (strcmp (admin_text (json_array_get (list, i), "rm"), rm) == 0)
+    for (size_t i = 0; i < found->unserved.n; i++)
+        if (strcmp (found->unserved.items[i].database.rm, rm) == 0)
+            return false;
+    return found->silent.n == 0;
+}
+
+static bool s_has_branch (const cluster_branches_t *found, const char *rm)
+{
+    for (size_t i = 0; i < found->branches.n; i++)
+        if (strcmp (found->branches.items[i].branch.rm, rm) == 0)
             return true;
     return false;
 }
 
-/* After the removal nobody would end a branch, so the agents search the database anew. */
+/* After the removal no agent would end a branch, so the agents search the database anew. */
 static void s_check_retired (check_t *self, const status_rm_t *rm)
 {
     errinfo_t error;
-    json_t *found = json_object();
     cluster_t cluster = self->cluster;
     cluster.look_ms = ASK_MS;
-    if (cluster_add_branches (&cluster, CLUSTER_EVERY, NULL, 0, found, &error) != TXC_OK)
+    const cluster_branches_t *found = cluster_list_branches (&cluster, CLUSTER_EVERY, NULL, 0, &error);
+
+    if (!found)
         s_add (self, rm->rm, error.text, "");
-    else if (s_lists_rm (admin_list (found, "unserved"), rm->rm) ||
-             json_array_size (admin_list (found, "silent")))
+    else if (!s_is_searched (found, rm->rm))
         s_add (self, rm->rm, "it cannot be searched for branches", "");
-    else if (s_lists_rm (admin_list (found, "branches"), rm->rm) || rm->unswept > 0)
+    else if (s_has_branch (found, rm->rm) || rm->unswept > 0)
         s_add (self, rm->rm, "it still has branches or their markers: see txctl branches", "");
-    json_decref (found);
 }
 
 static void s_check_databases (check_t *self, const char *names)
@@ -160,7 +166,6 @@ static void s_check_cluster (check_t *self)
         s_check_databases (self, principal->rms);
     }
     s_check_leftovers (self);
-    survey_destroy (&survey);
 }
 
 const char *ctl_verify_wait (const char *endpoints, const char *file, uint64_t digest, uint32_t wait_ms,
@@ -170,7 +175,8 @@ const char *ctl_verify_wait (const char *endpoints, const char *file, uint64_t d
         /* In a pod, the new keyring can arrive during the wait. */
         errinfo_t error;
         keyring_t *keyring = keyring_load (file, &error);
-        check_t self = {.cluster = {.endpoints = endpoints, .timeout_ms = ASK_MS},
+        region_t answers = {0};
+        check_t self = {.cluster = {.endpoints = endpoints, .timeout_ms = ASK_MS, .region = &answers},
                         .keyring = keyring,
                         .region = region,
                         .problems = ""};
@@ -181,6 +187,8 @@ const char *ctl_verify_wait (const char *endpoints, const char *file, uint64_t d
         else
             s_check_cluster (&self);
         keyring_destroy (&keyring);
+        region_clear (&answers);
+
         if (!*self.problems || clock_ms() >= until_ms)
             return self.problems;
     }

@@ -212,10 +212,14 @@ int main (int argc, char **argv)
         return CTL_OK;
     }
     tool_progress_yield_to_output();
-    s_command_line_t line = {.options = {.timeout_ms = TIMEOUT_MS,
+
+    region_t region = {0};
+    s_command_line_t line = {.options = {.region = &region,
+                                         .timeout_ms = TIMEOUT_MS,
                                          .older_ms = OLDER_MS,
                                          .wait_ms = TXC_FOREVER,
                                          .expected = TXC_ANY_VERSION}};
     ctl_status_t status = s_parse (&line, argc, argv) ? s_run (&line) : CTL_USAGE;
+    region_clear (&region);
     return tool_output_end ("txctl") ? (int) status : CTL_USAGE;
 }

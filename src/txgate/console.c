@@ -6,16 +6,16 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "admin/admin.h"
 #include "admin/cluster.h"
 #include "admin/doctor.h"
 #include "admin/health.h"
 #include "os/embed.h"
+#include "status/any_text.h"
 
 enum {
     ASK_MS = 3000,      /* how long txgate looks for a coordinator */
     WAITS_MS = 500,     /* how long the agents may take to ask their databases about lock waits */
-    DOUBT_MS = 3000,    /* a prepared branch is in doubt after this time, as in txctl */
+    IN_DOUBT_MS = 3000, /* a prepared branch is in doubt after this time, as in txctl */
     EXAMINE_MS = 300000 /* the console lets a database be examined at most once in this time */
 };
 
@@ -41,14 +41,19 @@ const console_file_t *console_file (const char *path)
 
 /* --- the state ------------------------------------------------------------------------------ */
 
-static char *s_text (json_t *answer, size_t *size)
+/* Returns the answer as text, and frees the answer and the region that its parts came from. */
+static char *s_finish (json_t *answer, region_t *region, size_t *size)
 {
-    if (!answer) /* json_pack has refused the text of an error */
-        answer = json_pack ("{s:s}", "error", "the request has failed, and its error is not valid UTF-8");
     char *text = json_dumps (answer, JSON_COMPACT);
     json_decref (answer);
+    region_clear (region);
     *size = strlen (text);
     return text;
+}
+
+static json_t *s_error (const errinfo_t *error)
+{
+    return json_pack ("{s:o}", "error", any_text (error->text));
 }
 
 /* Returns the endpoints at which the leader is found without a wait for dead replicas.  NULL: no replica that
@@ -63,70 +68,122 @@ static const char *s_leader (const cluster_t *cluster, const survey_t *survey)
     return NULL;
 }
 
-/* Transactions, branches and waits, for which a leader is needed. */
-static int s_add_work (const cluster_t *group, const survey_t *survey, json_t *answer, errinfo_t *error)
+static int s_name_clients (const cluster_t *leader, survey_rollback_list_t rollbacks, errinfo_t *error)
 {
-    const cluster_t leader = {.endpoints = s_leader (group, survey), .timeout_ms = ASK_MS};
-    if (!leader.endpoints && !survey_is_leaderless (survey))
-        return error_set (error, TXC_ECONN, "The group has a leader, but it does not answer txgate.");
-    if (!leader.endpoints)
-        return error_set (error, TXC_ENOTLEADER, "A majority of the replicas must run and reach each other.");
-    json_t *list = cluster_ask (&leader, "list", NULL, error);
-    if (!list)
+    field_texts_t gtrids = {0};
+    for (size_t i = 0; i < rollbacks.n; i++)
+        field_texts_add (&gtrids, rollbacks.items[i].gtrid, leader->region);
+
+    const char **clients = cluster_name_clients (leader, gtrids, error);
+    if (!clients)
         return error->code;
-    json_object_set (answer, "transactions", json_object_get (list, "transactions"));
-    json_decref (list);
-    cluster_t looking = leader;
+
+    for (size_t i = 0; i < rollbacks.n; i++)
+        rollbacks.items[i].client = clients[i];
+    return TXC_OK;
+}
+
+/* Adds the transactions, waits and branches, for which a leader is needed.  After a failure, the answer keeps
+ * the parts before it. */
+static int s_add_work (const cluster_t *leader, survey_rollback_list_t rollbacks, json_t *answer,
+                       errinfo_t *error)
+{
+    const answer_running_t *running = cluster_ask (leader, "list", NULL, answer_running_fields(), error);
+    if (!running)
+        return error->code;
+    json_object_set_new (answer, "transactions",
+                         fields_write_list (answer_transaction_fields(), running->transactions.items,
+                                            running->transactions.n));
+
+    const cluster_open_t *open = cluster_list_open (leader, error);
+    if (!open)
+        return error->code;
+    fields_add (answer, cluster_open_fields(), open);
+
+    cluster_t looking = *leader;
     looking.look_ms = WAITS_MS;
-    int rc = cluster_add_open (&leader, answer, error);
-    if (rc == TXC_OK)
-        rc = cluster_add_waits (&looking, answer, error);
-    if (rc == TXC_OK)
-        rc = cluster_add_clients (&leader, json_object_get (answer, "rollbacks"), error);
-    return rc == TXC_OK ? cluster_add_branches (&leader, CLUSTER_EVERY, NULL, 0, answer, error) : rc;
+    const cluster_waits_t *waits = cluster_list_waits (&looking, error);
+    if (!waits)
+        return error->code;
+    fields_add (answer, cluster_waits_fields(), waits);
+
+    if (s_name_clients (leader, rollbacks, error) != TXC_OK)
+        return error->code;
+
+    const cluster_branches_t *branches = cluster_list_branches (leader, CLUSTER_EVERY, NULL, 0, error);
+    if (!branches)
+        return error->code;
+    fields_add (answer, cluster_branches_fields(), branches);
+    return TXC_OK;
+}
+
+/* Adds all that the daemons of the survey tell.  Fails if no leader could be asked. */
+static int s_add_cluster (const cluster_t *cluster, survey_t *survey, json_t *answer, errinfo_t *error)
+{
+    survey_ask_replicas (survey, cluster_others_ms (cluster));
+    survey_ask_agents (survey, cluster, SURVEY_HEARD, cluster_others_ms (cluster));
+    survey_activity_t activity = survey_ask_activity (survey, cluster);
+
+    health_finding_list_t findings = health_judge (survey).list;
+    json_object_set_new (answer, "findings",
+                         fields_write_list (health_finding_fields(), findings.items, findings.n));
+    json_object_set_new (answer, "status", survey_to_json (survey));
+
+    cluster_t leader = *cluster;
+    leader.endpoints = s_leader (cluster, survey);
+    int rc;
+    if (leader.endpoints)
+        rc = s_add_work (&leader, activity.rollbacks, answer, error);
+    else if (survey_is_leaderless (survey))
+        rc = error_set (error, TXC_ENOTLEADER, "A majority of the replicas must run and reach each other.");
+    else
+        rc = error_set (error, TXC_ECONN, "The group has a leader, but it does not answer txgate.");
+
+    fields_add (answer, survey_activity_fields(), &activity);
+    return rc;
 }
 
 char *console_state (const char *endpoints, size_t *size)
 {
-    const cluster_t cluster = {.endpoints = endpoints, .timeout_ms = ASK_MS};
+    /* The pages expect all lists, also after a failure. */
+    json_t *answer = json_pack ("{s:[], s:[], s:[], s:[], s:[], s:[], s:[], s:[], s:[], s:[], s:[], s:{}}",
+                                "transactions", "open", "waits", "unable", "branches", "silent", "rejected",
+                                "foreign", "unserved", "rollbacks", "findings", "status");
+
     errinfo_t error;
-    json_t *answer =
-        json_pack ("{s:[], s:[], s:[], s:[], s:[], s:[], s:[], s:[], s:[], s:[]}", "transactions", "open",
-                   "waits", "unable", "branches", "silent", "rejected", "foreign", "unserved", "rollbacks");
+    region_t region = {0};
+    const cluster_t cluster = {.endpoints = endpoints, .timeout_ms = ASK_MS, .region = &region};
     survey_t *survey = survey_new (&cluster, &error);
-    if (survey) {
-        survey_ask_replicas (survey, cluster_others_ms (&cluster));
-        survey_ask_agents (survey, &cluster, SURVEY_HEARD, cluster_others_ms (&cluster));
-        survey_add_activity (survey, &cluster, answer);
-    }
-    json_object_set_new (answer, "findings", survey ? health_judge (survey) : json_array());
-    json_object_set_new (answer, "status", survey ? survey_to_json (survey) : json_object());
-    bool has_failed = !survey || s_add_work (&cluster, survey, answer, &error) != TXC_OK;
+    bool has_failed = !survey || s_add_cluster (&cluster, survey, answer, &error) != TXC_OK;
     if (has_failed)
-        json_object_set_new (answer, "error", json_string (error.text));
+        json_object_set_new (answer, "error", any_text (error.text));
+
     const char *key_problem = survey_key_problem (survey, &cluster, has_failed ? &error : NULL);
     if (key_problem)
-        json_object_set_new (answer, "key_problem", json_string (key_problem));
-    survey_destroy (&survey);
-    return s_text (answer, size);
+        json_object_set_new (answer, "key_problem", any_text (key_problem));
+    return s_finish (answer, &region, size);
 }
 
 char *console_doctor (const char *endpoints, size_t *size)
 {
+    region_t region = {0};
     const doctor_options_t options = {
-        .cluster = {.endpoints = endpoints, .timeout_ms = ASK_MS, .look_ms = ASK_MS},
+        .cluster = {.endpoints = endpoints, .timeout_ms = ASK_MS, .look_ms = ASK_MS, .region = &region},
         .program = "txgate",
-        .older_ms = DOUBT_MS,
+        .older_ms = IN_DOUBT_MS,
         .reuse_ms = EXAMINE_MS};
+
     errinfo_t error;
-    json_t *report = doctor_report (&options, &error);
-    return s_text (report ? report : json_pack ("{s:s}", "error", error.text), size);
+    const doctor_report_t *report = doctor_run (&options, &error);
+    return s_finish (report ? fields_write (doctor_report_fields(), report) : s_error (&error), &region,
+                     size);
 }
 
 char *console_transaction (const char *endpoints, const char *gtrid, size_t *size)
 {
-    const cluster_t cluster = {.endpoints = endpoints, .timeout_ms = ASK_MS};
     errinfo_t error;
-    json_t *answer = cluster_ask (&cluster, "show", gtrid, &error);
-    return s_text (answer ? answer : json_pack ("{s:s}", "error", error.text), size);
+    region_t region = {0};
+    const cluster_t cluster = {.endpoints = endpoints, .timeout_ms = ASK_MS, .region = &region};
+    const answer_show_t *answer = cluster_ask (&cluster, "show", gtrid, answer_show_fields(), &error);
+    return s_finish (answer ? fields_write (answer_show_fields(), answer) : s_error (&error), &region, size);
 }

@@ -10,7 +10,6 @@
 
 #include "base/check.h"
 #include "base/mem.h"
-#include "admin/admin.h"
 #include "admin/cluster.h"
 #include "admin/health.h"
 
@@ -101,7 +100,7 @@ static void s_print_daemons (family_t up, const char *label, survey_daemons_t da
     for (size_t i = 0; i < daemons.n; i++) {
         const survey_daemon_t *daemon = &daemons.items[i];
         rows[i] = (row_t){daemon->name, daemon->replica ? (const void *) daemon->replica : daemon->agent};
-        s_sample (&up, label, daemon->name, NULL, NULL, daemon->reply == REPLY_STATUS);
+        s_sample (&up, label, daemon->name, NULL, NULL, daemon->reply == REPLY_VALID);
     }
     s_columns (up.out, label, rows, daemons.n, columns, n_columns);
     free (rows);
@@ -242,35 +241,39 @@ static void s_print_refused (FILE *out, const status_replica_t *leader)
     s_sample (&family, NULL, NULL, NULL, NULL, (double) leader->refused_agents.n);
 }
 
-/* Prints the findings of txctl status.  Prometheus refuses two samples with the same labels, so equal ones
- * are counted. */
+/* True if two findings are problems that get the same labels. */
+static bool s_is_same_problem (const health_finding_t *a, const health_finding_t *b)
+{
+    if (a->result == RESULT_UNKNOWN || b->result == RESULT_UNKNOWN)
+        return false;
+    return strcmp (a->check, b->check) == 0 && strcmp (a->subject, b->subject) == 0;
+}
+
+/* Counts the findings in this range of the list that are the same problem as `finding`. */
+static unsigned s_count_problem (const health_finding_t *finding, const health_finding_t *from,
+                                 const health_finding_t *to)
+{
+    unsigned count = 0;
+    for (const health_finding_t *other = from; other < to; other++)
+        count += s_is_same_problem (finding, other);
+    return count;
+}
+
+/* Prints the findings of txctl status.  Prometheus refuses two samples with the same labels, so the first
+ * finding of a problem counts the later ones. */
 static health_t s_print_problems (FILE *out, const survey_t *survey)
 {
-    json_t *findings = health_judge (survey), *checks = json_object(), *finding, *subjects, *count;
-    size_t index;
-    json_array_foreach (findings, index, finding)
-    {
-        const char *check = admin_text (finding, "check"), *subject = admin_text (finding, "subject");
-        if (strcmp (admin_text (finding, "result"), status_result_names[RESULT_UNKNOWN]) == 0)
-            continue;
-        if (!json_object_get (checks, check))
-            json_object_set_new (checks, check, json_object());
-        subjects = json_object_get (checks, check);
-        json_object_set_new (subjects, subject, json_integer (admin_int (subjects, subject) + 1));
-    }
+    health_finding_list_t findings = health_judge (survey).list;
     family_t problems = {out, "txcoord_problems", "gauge", "Problems that txctl status shows.", false};
-    health_t health = health_of (findings);
-    const char *check, *subject;
-    json_object_foreach (checks, check, subjects)
-    {
-        json_object_foreach (subjects, subject, count)
-        {
-            s_sample (&problems, "check", check, "subject", subject, (double) json_integer_value (count));
-        }
+
+    for (size_t i = 0; i < findings.n; i++) {
+        const health_finding_t *finding = &findings.items[i];
+        if (finding->result == RESULT_UNKNOWN || s_count_problem (finding, findings.items, finding) > 0)
+            continue;
+        s_sample (&problems, "check", finding->check, "subject", finding->subject,
+                  s_count_problem (finding, finding, findings.items + findings.n));
     }
-    json_decref (checks);
-    json_decref (findings);
-    return health;
+    return health_of (findings).health;
 }
 
 /* A txgate that cannot see gives no sample for health, so that it cannot contradict one that can. */
@@ -401,13 +404,13 @@ static tally_t *s_tally_of (buffer_t *tallies, const char *rm)
     return added;
 }
 
-static void s_raise (uint64_t *maximum, long long value)
+static void s_raise (uint64_t *maximum, uint64_t value)
 {
-    if (value > (long long) *maximum)
-        *maximum = (uint64_t) value;
+    if (value > *maximum)
+        *maximum = value;
 }
 
-static void s_add_in_doubt (buffer_t *tallies, const char *rm, const char *gtrid, long long waits_ms)
+static void s_add_in_doubt (buffer_t *tallies, const char *rm, const char *gtrid, uint64_t waits_ms)
 {
     tally_t *tally = s_tally_of (tallies, rm);
     json_object_set_new (tally->gtrids, gtrid, json_true());
@@ -415,52 +418,34 @@ static void s_add_in_doubt (buffer_t *tallies, const char *rm, const char *gtrid
     s_raise (&tally->oldest_in_doubt_ms, waits_ms);
 }
 
-/* Counts the branches in an agent's answer. */
-static void s_add_branches (buffer_t *tallies, const json_t *answer)
+/* Counts a branch that an agent has listed. */
+static void s_add_branch (buffer_t *tallies, const answer_branch_t *branch)
 {
-    size_t index;
-    json_t *branch;
-    json_array_foreach (admin_list (answer, "branches"), index, branch)
-    {
-        long long waits_ms = admin_int (branch, "waits_ms");
-        bool active = strcmp (admin_text (branch, "phase"), "active") == 0;
-        if (active)
-            s_raise (&s_tally_of (tallies, admin_text (branch, "rm"))->oldest_open_ms,
-                     admin_int (branch, "age_ms"));
-        if (admin_bool (branch, "quarantined") || (!active && waits_ms >= IN_DOUBT_MS))
-            s_add_in_doubt (tallies, admin_text (branch, "rm"), admin_text (branch, "gtrid"), waits_ms);
+    bool is_open = branch->phase == BRANCH_ACTIVE;
+    if (is_open)
+        s_raise (&s_tally_of (tallies, branch->rm)->oldest_open_ms, branch->age_ms);
+    if (branch->quarantined || (!is_open && branch->waits_ms >= IN_DOUBT_MS))
+        s_add_in_doubt (tallies, branch->rm, branch->gtrid, branch->waits_ms);
+}
+
+/* Counts the waiting branches of a transaction that the leader has listed. */
+static void s_add_transaction (buffer_t *tallies, const answer_transaction_t *transaction)
+{
+    if (transaction->age_ms < IN_DOUBT_MS)
+        return;
+
+    for (size_t i = 0; i < transaction->branches.n; i++) {
+        const answer_tx_branch_t *branch = &transaction->branches.items[i];
+        if (*branch->waits)
+            s_add_in_doubt (tallies, branch->rm, transaction->gtrid, transaction->age_ms);
     }
 }
 
-/* Counts the branches in the leader's answer. */
-static void s_add_transactions (buffer_t *tallies, const json_t *answer)
+static void s_add_wait (buffer_t *tallies, const answer_lock_wait_t *wait)
 {
-    size_t index, number;
-    json_t *transaction, *branch;
-    json_array_foreach (admin_list (answer, "transactions"), index, transaction)
-    {
-        long long age_ms = admin_int (transaction, "age_ms");
-        if (age_ms < IN_DOUBT_MS)
-            continue;
-        json_array_foreach (admin_list (transaction, "branches"), number, branch)
-        {
-            if (*admin_text (branch, "waits"))
-                s_add_in_doubt (tallies, admin_text (branch, "rm"), admin_text (transaction, "gtrid"),
-                                age_ms);
-        }
-    }
-}
-
-static void s_add_waits (buffer_t *tallies, const json_t *answer)
-{
-    size_t index;
-    json_t *wait;
-    json_array_foreach (admin_list (answer, "waits"), index, wait)
-    {
-        tally_t *tally = s_tally_of (tallies, admin_text (wait, "rm"));
-        tally->n_waits++;
-        s_raise (&tally->longest_wait_ms, admin_int (wait, "waits_ms"));
-    }
+    tally_t *tally = s_tally_of (tallies, wait->rm);
+    tally->n_waits++;
+    s_raise (&tally->longest_wait_ms, wait->waits_ms);
 }
 
 /* Prints the tallies, and frees them. */
@@ -492,42 +477,48 @@ static void s_print_tallies (FILE *out, buffer_t tallies)
 }
 
 /* Asks only the agents that have given their status, so that a silent one costs no further time. */
-static json_t *s_ask_for_branches (survey_daemons_t agents)
+static void s_add_agents (buffer_t *tallies, const survey_t *survey)
 {
-    json_t *request = json_pack ("{s:s}", "command", "branches"), *reached = json_array();
-    for (size_t i = 0; i < agents.n; i++)
-        if (agents.items[i].reply == REPLY_STATUS)
-            json_array_append_new (reached, json_pack ("{s:s}", "endpoint", agents.items[i].endpoint));
-    json_t *answers = admin_ask_all (reached, request, OTHERS_MS);
-    json_decref (reached);
-    json_decref (request);
-    return answers;
+    field_texts_t endpoints = {0};
+    for (size_t i = 0; i < survey->agents.n; i++)
+        if (survey->agents.items[i].reply == REPLY_VALID)
+            field_texts_add (&endpoints, survey->agents.items[i].endpoint, survey->region);
+
+    const admin_reply_t *replies = admin_ask_all (endpoints, admin_request ("branches"),
+                                                  answer_branches_fields(), OTHERS_MS, survey->region);
+    for (size_t i = 0; i < endpoints.n; i++) {
+        const answer_branches_t *answer = replies[i].answer;
+        for (size_t k = 0; answer && k < answer->branches.n; k++)
+            s_add_branch (tallies, &answer->branches.items[k]);
+    }
 }
 
 static void s_print_branches (FILE *out, const cluster_t *cluster, const survey_t *survey)
 {
-    errinfo_t error;
-    json_t *branches = s_ask_for_branches (survey->agents);
-    json_t *transactions = cluster_ask (cluster, "in-doubt", NULL, &error), *waits = json_object();
-    cluster_add_waits (cluster, waits, &error);
     buffer_t tallies = {0};
     for (size_t i = 0; i < survey->rms.n; i++)
         s_tally_of (&tallies, survey->rms.items[i].entry.rm);
-    for (size_t i = 0; i < json_array_size (branches); i++)
-        s_add_branches (&tallies, json_array_get (branches, i));
-    s_add_transactions (&tallies, transactions);
-    s_add_waits (&tallies, waits);
+    s_add_agents (&tallies, survey);
+
+    errinfo_t error;
+    const answer_in_doubt_t *leader =
+        cluster_ask (cluster, "in-doubt", NULL, answer_in_doubt_fields(), &error);
+    for (size_t i = 0; leader && i < leader->waiting.transactions.n; i++)
+        s_add_transaction (&tallies, &leader->waiting.transactions.items[i]);
+
+    const cluster_waits_t *waits = cluster_list_waits (cluster, &error);
+    for (size_t i = 0; waits && i < waits->waits.n; i++)
+        s_add_wait (&tallies, &waits->waits.items[i].wait);
+
     s_print_tallies (out, tallies);
-    json_decref (waits);
-    json_decref (transactions);
-    json_decref (branches);
 }
 
 /* --- the answers --------------------------------------------------------------------------- */
 
 char *metrics_text (const char *endpoints, size_t *size)
 {
-    const cluster_t cluster = {.endpoints = endpoints, .timeout_ms = ASK_MS};
+    region_t region = {0};
+    const cluster_t cluster = {.endpoints = endpoints, .timeout_ms = ASK_MS, .region = &region};
     errinfo_t error;
     char *text = NULL;
     FILE *out = open_memstream (&text, size);
@@ -554,23 +545,25 @@ char *metrics_text (const char *endpoints, size_t *size)
         s_print_databases (out, survey);
         s_print_branches (out, &cluster, survey);
     }
-    survey_destroy (&survey);
+    region_clear (&region);
     fclose (out);
     return text;
 }
 
 char *metrics_readiness (const char *endpoints, size_t *size)
 {
-    const cluster_t cluster = {.endpoints = endpoints, .timeout_ms = ASK_MS};
+    region_t region = {0};
+    const cluster_t cluster = {.endpoints = endpoints, .timeout_ms = ASK_MS, .region = &region};
     errinfo_t error;
     char text[TEXT_MAX + 64] = "";
-    json_t *answer = cluster_ask (&cluster, "agents", NULL, &error); /* only a leader answers this */
+    const status_directory_t *answer =
+        cluster_ask_directory (&cluster, &error); /* only a leader answers this */
     const char *key_problem = answer ? NULL : survey_key_problem (NULL, &cluster, &error);
     if (key_problem)
         snprintf (text, sizeof text, "txgate has no valid monitor key: %s\n", key_problem);
     else if (!answer)
         snprintf (text, sizeof text, "no leader serves the group\n");
-    json_decref (answer);
+    region_clear (&region);
     *size = strlen (text);
     return mem_strdup (text);
 }

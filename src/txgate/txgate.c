@@ -259,13 +259,15 @@ static void s_report_files (const options_t *self)
     if (replica_links_parse (self->api.endpoints, endpoints, &n, &error) != TXC_OK)
         return;
     gethostname (host, sizeof host - 1);
-    json_t *request = fields_write (status_gateway_fields(), &report), *replicas = json_array();
-    json_object_set_new (request, "command", json_string ("gate-report"));
+    json_t *request = admin_request ("gate-report");
+    fields_add (request, status_gateway_fields(), &report);
+
+    region_t region = {0};
+    field_texts_t replicas = {0};
     for (uint32_t i = 0; i < n; i++)
-        json_array_append_new (replicas, json_pack ("{s:s}", "endpoint", endpoints[i]));
-    json_decref (admin_hear_all (replicas, request, ASK_MS));
-    json_decref (replicas);
-    json_decref (request);
+        field_texts_add (&replicas, endpoints[i], &region);
+    admin_ask_all (replicas, request, answer_success_fields(), ASK_MS, &region);
+    region_clear (&region);
 }
 
 static void s_reload (options_t *self)

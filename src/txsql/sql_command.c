@@ -3,6 +3,7 @@
 
 #include "txsql/sql_command.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -259,7 +260,7 @@ static sql_status_t s_release (sql_shell_t *shell, const s_words_t *words)
     return s_savepoint_do (shell, words, txc_tx_release_savepoint);
 }
 
-/* --- questions -------------------------------------------------------------------------------- */
+/* --- queries ---------------------------------------------------------------------------------- */
 
 static sql_status_t s_outcome (sql_shell_t *shell, const s_words_t *words)
 {
@@ -277,43 +278,57 @@ static sql_status_t s_outcome (sql_shell_t *shell, const s_words_t *words)
     return s_outcome_status (rc);
 }
 
-/* Asks the coordinator; the answer is the caller's.  NULL: it was told why. */
-static json_t *s_ask (sql_shell_t *shell, const char *command)
+static void s_print_rms (sql_shell_t *shell, status_rm_list_t rms)
+{
+    static const char *const headings[] = {"rm", "agent", "endpoint", "state"};
+    tool_table_t *table = tool_table_new (4);
+    for (size_t i = 0; i < 4; i++)
+        tool_table_add (table, headings[i]);
+
+    for (size_t i = 0; i < rms.n; i++) {
+        tool_table_add (table, rms.items[i].rm);
+        tool_table_add (table, rms.items[i].agent);
+        tool_table_add (table, rms.items[i].endpoint);
+        tool_table_add (table, rms.items[i].up ? "up" : "down");
+    }
+    tool_table_print (table, shell->format, shell->null, shell->out);
+    tool_table_destroy (&table);
+}
+
+/* Sends a command to the coordinator, as admin_ask does.  If the result is NULL, the error has been printed.
+ */
+static const void *s_ask (sql_shell_t *shell, const char *command, fields_t fields, region_t *region)
 {
     errinfo_t error;
-    json_t *request = json_pack ("{s:s}", "command", command);
     tool_progress_start ("asking the coordinator");
-    json_t *answer = admin_ask (shell->endpoints, request, ADMIN_TIMEOUT_MS, &error);
+    const void *answer =
+        admin_ask (shell->endpoints, admin_request (command), fields, ADMIN_TIMEOUT_MS, region, &error);
     tool_progress_stop();
-    json_decref (request);
+
     if (!answer)
         fprintf (shell->errors, "error: %s [%s]\n", error.text, txc_code_name (error.code));
     return answer;
 }
 
+/* Only the leader knows which resource managers can be used. */
 static sql_status_t s_rms (sql_shell_t *shell, const s_words_t *words)
 {
     (void) words;
-    json_t *answer = s_ask (shell, "agents"); /* only the leader knows which resource managers can be used */
-    if (!answer)
-        return SQL_FAILED;
-    static const char *const columns[] = {"rm", "agent", "endpoint"};
-    tool_table_t *table = tool_table_new (4);
-    for (size_t i = 0; i < 3; i++)
-        tool_table_add (table, columns[i]);
-    tool_table_add (table, "state");
-    size_t index;
-    json_t *rm;
-    json_array_foreach (admin_list (answer, "rms"), index, rm)
-    {
-        for (size_t i = 0; i < 3; i++)
-            tool_table_add (table, admin_text (rm, columns[i]));
-        tool_table_add (table, admin_bool (rm, "up") ? "up" : "down");
-    }
-    tool_table_print (table, shell->format, shell->null, shell->out);
-    tool_table_destroy (&table);
-    json_decref (answer);
-    return SQL_OK;
+    region_t region = {0};
+    const status_directory_t *directory = s_ask (shell, "agents", status_directory_fields(), &region);
+    sql_status_t result = directory ? SQL_OK : SQL_FAILED;
+    if (directory)
+        s_print_rms (shell, directory->rms);
+
+    region_clear (&region);
+    return result;
+}
+
+static const char *s_transaction_state (const sql_shell_t *shell)
+{
+    if (shell->doomed)
+        return "can only be rolled back";
+    return shell->is_snapshot ? "a snapshot" : "open";
 }
 
 static sql_status_t s_status (sql_shell_t *shell, const s_words_t *words)
@@ -321,20 +336,20 @@ static sql_status_t s_status (sql_shell_t *shell, const s_words_t *words)
     (void) words;
     fprintf (shell->out, "coordinator  %s\n", shell->endpoints);
     if (shell->tx)
-        fprintf (shell->out, "transaction  %s, %s\n", txc_tx_gtrid (shell->tx),
-                 shell->doomed        ? "can only be rolled back"
-                 : shell->is_snapshot ? "a snapshot"
-                                      : "open");
+        fprintf (shell->out, "transaction  %s, %s\n", txc_tx_gtrid (shell->tx), s_transaction_state (shell));
     else
         fprintf (shell->out, "transaction  none\n");
-    json_t *answer = s_ask (shell, "status");
-    if (!answer)
-        return SQL_FAILED;
-    fprintf (shell->out, "cluster      %s\n", admin_text (answer, "cluster"));
-    fprintf (shell->out, "leading      %s\n", admin_bool (answer, "leading") ? "yes" : "no");
-    fprintf (shell->out, "running      %lld\n", admin_int (answer, "transactions"));
-    json_decref (answer);
-    return SQL_OK;
+
+    region_t region = {0};
+    const status_replica_t *status = s_ask (shell, "status", status_replica_fields(), &region);
+    sql_status_t result = status ? SQL_OK : SQL_FAILED;
+    if (status) {
+        fprintf (shell->out, "cluster      %016" PRIx64 "\n", status->cluster);
+        fprintf (shell->out, "leading      %s\n", status->leading ? "yes" : "no");
+        fprintf (shell->out, "running      %" PRIu64 "\n", status->transactions);
+    }
+    region_clear (&region);
+    return result;
 }
 
 static sql_status_t s_quit (sql_shell_t *shell, const s_words_t *words)

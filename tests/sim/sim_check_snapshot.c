@@ -251,7 +251,7 @@ static bool s_note_held (void *arg, const gtx_view_t *view)
     for (uint32_t i = 0; i < view->n_branches; i++)
         if (strcmp (view->branches[i].state, "prepared") != 0)
             return true;
-    if (!view->decision[0] && view->n_branches > 0)
+    if (view->decision == DECIDED_NOTHING && view->n_branches > 0)
         sim_tx_get (holder->sim, &view->gtrid)->held_by = holder->epoch;
     return true;
 }

@@ -67,29 +67,26 @@ def strings_in_calls(code):
             calls.pop()
 
 
-def unwritten_keys(code):
-    """Returns the JSON keys that are read, but never written.  A reader takes an absent key for 0 or "", silently."""
-    strings = set(strings_in_calls(code))
-    read = {text for call, text in strings if re.fullmatch("admin_(text|int|bool|list)", call)}
-    written = {text for call, text in strings
-               if re.fullmatch("json_pack|json_object_set(_new)?|s_set_epoch|setting", call)}
-    for columns in re.findall(r"names\[COLUMNS\] = \{.*?\}", code, re.DOTALL):  # A plugin's rows become JSON objects.
-        written.update(re.findall(r'"(\w+)"', columns))
-    written.update(re.findall(r"X \(\w+, (\w+),", code))  # the tables of status.h
-    return read - written
-
-
 def c_code():
     files = [path for name in ("src", "plugins") for path in Path(TOP, name).rglob("*.[ch]")]
     return "".join(path.read_text(encoding="utf-8") for path in files)
 
 
+def keys_read(code):
+    """Returns the JSON keys that this code reads by their names."""
+    return {text for call, text in strings_in_calls(code) if re.fullmatch("json_object_get|json_unpack", call)}
+
+
 @pytest.mark.quick
-def test_each_json_key_that_is_read_is_written():
-    code = c_code()
-    assert unwritten_keys(code) == set()
-    assert unwritten_keys(code + 'admin_int (f (x), "planted"); json_object_get (x, "planted");') == {"planted"}
-    assert unwritten_keys(code.replace("COUNT, n_unsure,", "COUNT, renamed,")) == {"n_unsure"}
+def test_the_tools_read_answers_only_through_their_tables():
+    """A reader by name takes an absent key for 0 or "".  A table of src/status refuses such an answer."""
+    sources = Path(TOP, "src")
+    files = [*sources.glob("admin/*.c"), *sources.glob("txctl/ctl*.c"), *sources.glob("txsql/*.c"),
+             sources / "txgate/console.c", sources / "txgate/metrics.c"]
+    files.remove(sources / "txctl/ctl_history.c")  # It reads the lines that txctl itself makes of a log.
+    code = "".join(path.read_text(encoding="utf-8") for path in files)
+    assert keys_read(code) == {"request_id"}  # of a request
+    assert "planted" in keys_read(code + 'json_object_get (f (x), "planted");')
 
 
 def own_words_searched(code):

@@ -29,6 +29,7 @@
 #include "core/coordinator/tables/snapshots.h"
 #include "core/coordinator/view.h"
 #include "core/kv/server.h"
+#include "core/paxos/paxos.h"
 
 typedef struct replica replica_t;
 
@@ -167,6 +168,9 @@ uint64_t replica_disk_wait_ms (const replica_t *self, uint64_t now_ms);
 uint64_t replica_latest_write_ms (const replica_t *self, uint64_t now_ms);
 uint64_t replica_lag_ms (const replica_t *self, uint64_t now_ms);
 void replica_status (const replica_t *self, replica_status_t *status);
+
+/* Returns why EVENT_TRANSFER, EVENT_MEMBER_ADD or EVENT_MEMBER_REMOVE for this replica is refused now. */
+paxos_refusal_t replica_group_refusal (const replica_t *self, event_type_t type, uint32_t id);
 
 /* On a leader: true if this other member has answered a heartbeat within the election time-out. */
 bool replica_is_alive (const replica_t *self, uint32_t id);

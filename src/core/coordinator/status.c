@@ -50,6 +50,18 @@ uint64_t replica_lag_ms (const replica_t *self, uint64_t now_ms)
     return paxos_lag_ms (s_context (self)->paxos, now_ms);
 }
 
+paxos_refusal_t replica_group_refusal (const replica_t *self, event_type_t type, uint32_t id)
+{
+    paxos_t *paxos = s_context (self)->paxos;
+    if (type == EVENT_TRANSFER)
+        return paxos_check_transfer (paxos, id);
+    if (type == EVENT_MEMBER_ADD)
+        return paxos_check_add (paxos, id);
+
+    ASSERT (type == EVENT_MEMBER_REMOVE);
+    return paxos_check_remove (paxos, id);
+}
+
 bool replica_is_alive (const replica_t *self, uint32_t id)
 {
     return paxos_is_alive (s_context (self)->paxos, id);

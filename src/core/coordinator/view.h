@@ -40,15 +40,17 @@ typedef struct gtx_branch_view {
  * wait. */
 void gtx_branch_explain (const gtx_branch_view_t *view, char *text, size_t size);
 
+typedef enum gtx_decision { DECIDED_NOTHING, DECIDED_COMMIT, DECIDED_ROLLBACK } gtx_decision_t;
+
 /* A transaction, as operators see it. */
 typedef struct gtx_view {
     gtrid_t gtrid;
-    const char *state;    /* static */
-    const char *decision; /* static: "commit", "rollback"; "": none yet */
-    const char *label;    /* the application's name for the transaction, or ""; valid until the next step */
-    bool is_running;      /* the leader still works on it */
+    const char *state; /* static */
+    gtx_decision_t decision;
+    const char *label; /* the application's name for the transaction, or ""; valid until the next step */
+    bool is_running;   /* the leader still works on it */
     uint64_t age_ms;
-    int outcome; /* TXC_PENDING, TXC_OK, TXC_ROLLED_BACK, TXC_MIXED, TXC_HAZARD */
+    int outcome; /* TXC_PENDING, TXC_OK, TXC_ROLLED_BACK, TXC_MIXED, TXC_HAZARD, TXC_UNKNOWN, TXC_FORGOTTEN */
     uint32_t n_branches;
     gtx_branch_view_t branches[BRANCHES_MAX];
     uint32_t majority; /* 3pc: how many of its participants (the branches and the group) are needed to end it;

@@ -141,15 +141,27 @@ static void s_transfer_on (paxos_t *self)
         s_hand_over (self, peer, HANDOVER_REQUESTED);
 }
 
-int paxos_transfer (paxos_t *self, uint32_t to)
+paxos_refusal_t paxos_check_transfer (paxos_t *self, uint32_t to)
 {
     if (self->role != PAXOS_LEADING)
-        return TXC_ENOTLEADER;
+        return PAXOS_DOES_NOT_LEAD;
+    if (to == 0)
+        return s_best (self) ? PAXOS_ACCEPTS : PAXOS_NO_SUCCESSOR;
+    if (to == self->config.id)
+        return PAXOS_IS_LEADER;
+
+    const paxos_peer_t *peer = paxos_peer (self, to);
+    bool is_member = peer && (self->voters & paxos_bit (self, peer));
+    return is_member ? PAXOS_ACCEPTS : PAXOS_IS_NO_MEMBER;
+}
+
+int paxos_transfer (paxos_t *self, uint32_t to)
+{
+    paxos_refusal_t refusal = paxos_check_transfer (self, to);
+    if (refusal)
+        return paxos_refusal_code (refusal);
+
     const paxos_peer_t *peer = to ? paxos_peer (self, to) : s_best (self);
-    if (to == self->config.id || (to && (!peer || !(self->voters & paxos_bit (self, peer)))))
-        return TXC_EINVAL;
-    if (!peer)
-        return TXC_ENOTREADY;
     self->transfer_to = peer->id;
     self->transfer_due_ms = self->now_ms + 2 * (uint64_t) self->config.election_ms;
     s_transfer_on (self);

@@ -112,15 +112,32 @@ void paxos_members_chosen (paxos_t *self, uint64_t slot, bool valid, const uint8
 
 /* Members can change only after the barrier is chosen.  Before that, a change by an earlier leader, unknown
  * to a majority, could still take effect first.  Then the majorities of the two lists might not overlap. */
-static int s_may_change (const paxos_t *self)
+static paxos_refusal_t s_check_change (const paxos_t *self)
 {
     if (self->role != PAXOS_LEADING)
-        return TXC_ENOTLEADER;
+        return PAXOS_DOES_NOT_LEAD;
     if (self->chosen < self->barrier_slot)
+        return PAXOS_CHANGE_IS_RUNNING;
+    if (self->members_open || !list_is_empty (&self->held))
+        return PAXOS_CHANGE_IS_RUNNING;
+    return PAXOS_ACCEPTS;
+}
+
+int paxos_refusal_code (paxos_refusal_t refusal)
+{
+    switch (refusal) {
+    case PAXOS_ACCEPTS:
+        return TXC_OK;
+    case PAXOS_DOES_NOT_LEAD:
+        return TXC_ENOTLEADER;
+    case PAXOS_CHANGE_IS_RUNNING:
+    case PAXOS_HAS_NOT_ASKED_TO_JOIN:
+    case PAXOS_HAS_NOT_CAUGHT_UP:
+    case PAXOS_NO_SUCCESSOR:
         return TXC_ENOTREADY;
-    if ((self->members_open || !list_is_empty (&self->held)))
-        return TXC_ENOTREADY;
-    return TXC_OK;
+    default:
+        return TXC_EINVAL;
+    }
 }
 
 static int s_propose (paxos_t *self, const member_t *members, uint32_t n)
@@ -139,35 +156,62 @@ static int s_propose (paxos_t *self, const member_t *members, uint32_t n)
     return TXC_OK;
 }
 
+paxos_refusal_t paxos_check_add (paxos_t *self, uint32_t id)
+{
+    paxos_refusal_t refusal = s_check_change (self);
+    if (refusal)
+        return refusal;
+
+    if (s_find (self->members, self->n_members, id))
+        return PAXOS_IS_MEMBER;
+    if (id <= self->max_member)
+        return PAXOS_NUMBER_WAS_USED;
+    if (self->n_members == REPLICAS_MAX)
+        return PAXOS_GROUP_IS_FULL;
+
+    /* A wrong endpoint must not cost the majority.  So the new replica must run, and must have caught up. */
+    const paxos_peer_t *peer = paxos_peer (self, id);
+    if (!peer || !peer->member.disk)
+        return PAXOS_HAS_NOT_ASKED_TO_JOIN;
+    if (peer->durable + NEARLY < self->chosen)
+        return PAXOS_HAS_NOT_CAUGHT_UP;
+    return PAXOS_ACCEPTS;
+}
+
 int paxos_add (paxos_t *self, const member_t *member)
 {
-    member_t members[REPLICAS_MAX];
-    int rc = s_may_change (self);
-    if (rc)
-        return rc;
+    paxos_refusal_t refusal = paxos_check_add (self, member->id);
+    if (refusal)
+        return paxos_refusal_code (refusal);
+
     const paxos_peer_t *peer = paxos_peer (self, member->id);
-    if (s_find (self->members, self->n_members, member->id) || member->id <= self->max_member ||
-        self->n_members == REPLICAS_MAX)
-        return TXC_EINVAL;
-    /* A wrong endpoint must not cost the majority: the new replica must be running, and must have caught
-     * up. */
-    bool ready = peer && peer->member.disk && peer->durable + NEARLY >= self->chosen;
-    if (!ready)
-        return TXC_ENOTREADY;
+    member_t members[REPLICAS_MAX];
     memcpy (members, self->members, sizeof members);
-    members[self->n_members] = ready ? peer->member : *member;
+    members[self->n_members] = peer->member;
     return s_propose (self, members, self->n_members + 1);
+}
+
+paxos_refusal_t paxos_check_remove (paxos_t *self, uint32_t id)
+{
+    paxos_refusal_t refusal = s_check_change (self);
+    if (refusal)
+        return refusal;
+
+    if (!s_find (self->members, self->n_members, id))
+        return PAXOS_IS_NO_MEMBER;
+    if (self->n_members == 1)
+        return PAXOS_IS_LAST_MEMBER;
+    return id == self->config.id ? PAXOS_IS_LEADER : PAXOS_ACCEPTS;
 }
 
 int paxos_remove (paxos_t *self, uint32_t id)
 {
+    paxos_refusal_t refusal = paxos_check_remove (self, id);
+    if (refusal)
+        return paxos_refusal_code (refusal);
+
     member_t members[REPLICAS_MAX];
     uint32_t n = 0;
-    int rc = s_may_change (self);
-    if (rc)
-        return rc;
-    if (id == self->config.id || !s_find (self->members, self->n_members, id) || self->n_members == 1)
-        return TXC_EINVAL; /* the leader must hand leadership over first */
     for (uint32_t i = 0; i < self->n_members; i++)
         if (self->members[i].id != id)
             members[n++] = self->members[i];
@@ -177,9 +221,9 @@ int paxos_remove (paxos_t *self, uint32_t id)
 int paxos_move (paxos_t *self, const member_t *member)
 {
     member_t members[REPLICAS_MAX];
-    int rc = s_may_change (self);
-    if (rc)
-        return rc;
+    paxos_refusal_t refusal = s_check_change (self);
+    if (refusal)
+        return paxos_refusal_code (refusal);
     const member_t *old = s_find (self->members, self->n_members, member->id);
     if (!old)
         return TXC_EINVAL;

@@ -113,11 +113,38 @@ void paxos_superseded (paxos_t *self, epoch_t ballot);
  * more space. */
 void paxos_space (paxos_t *self, bool low);
 
-/* Hands leadership over to this replica; 0: to the one in the best condition.  TXC_OK: it has begun. */
+/* The reasons for which a leader refuses to hand over, or to change the members. */
+typedef enum paxos_refusal {
+    PAXOS_ACCEPTS,
+    PAXOS_DOES_NOT_LEAD, /* The request gets the code TXC_ENOTLEADER. */
+
+    /* These reasons can go away, so the request gets TXC_ENOTREADY. */
+    PAXOS_CHANGE_IS_RUNNING,
+    PAXOS_HAS_NOT_ASKED_TO_JOIN,
+    PAXOS_HAS_NOT_CAUGHT_UP,
+    PAXOS_NO_SUCCESSOR,
+
+    /* With these reasons, the request gets TXC_EINVAL. */
+    PAXOS_IS_MEMBER,
+    PAXOS_NUMBER_WAS_USED,
+    PAXOS_GROUP_IS_FULL,
+    PAXOS_IS_NO_MEMBER,
+    PAXOS_IS_LEADER,
+    PAXOS_IS_LAST_MEMBER
+} paxos_refusal_t;
+
+int paxos_refusal_code (paxos_refusal_t refusal);
+
+/* Each returns why the request below with the same verb would be refused now.  They change nothing. */
+paxos_refusal_t paxos_check_transfer (paxos_t *self, uint32_t to);
+paxos_refusal_t paxos_check_add (paxos_t *self, uint32_t id);
+paxos_refusal_t paxos_check_remove (paxos_t *self, uint32_t id);
+
+/* Begins to hand leadership over to the replica `to`, or for 0 to the one in the best condition.  Returns
+ * TXC_OK, or the code of a refusal. */
 int paxos_transfer (paxos_t *self, uint32_t to);
 
-/* Proposes a change of the members.  TXC_OK; TXC_ENOTLEADER; TXC_ENOTREADY: another change is running, or the
- * new member has not caught up; TXC_EINVAL: the change is not possible. */
+/* Each proposes a change of the members, and returns TXC_OK, or the code of a refusal. */
 int paxos_add (paxos_t *self, const member_t *member);
 int paxos_remove (paxos_t *self, uint32_t id);
 int paxos_move (paxos_t *self, const member_t *member);

@@ -263,7 +263,7 @@ const NAME = ["name", (one) => one.label || make("span", { class: "soft" }, "–
 const WHO = [NAME, ["transaction", (one) => link(one.gtrid), "word"], ["application", (one) => one.client, "word"]];
 
 const rollback_table = (rollbacks, otherwise) => table(rollbacks, [
-  ["time", (one) => clock(one.time_ms), "number"], NAME, ["transaction", (one) => short_link(one.gtrid), "word"], ["database", (one) => !one.reason.startsWith("the application") && database(one.rm), "word"],
+  ["time", (one) => clock(one.time_ms), "number"], NAME, ["transaction", (one) => short_link(one.gtrid), "word"], ["database", (one) => one.has_cause && database(one.rm), "word"],
   ["reason", (one) => [reason(one), one.sqlstate && [" ", make("span", { class: "id soft", title: "SQLSTATE" }, `[${one.sqlstate}]`)]], "wide"]], otherwise);
 
 const open_table = (open) => table(open, [...WHO, ["age", (one) => duration(one.age_ms), "number"],
@@ -279,7 +279,7 @@ const count_in_doubt = () => new Set(in_doubt().map((branch) => branch.gtrid)).s
 function show_parts({ rms = [], replicas = [], cluster }) {
   return make("div", { class: "pair" },
     make("section", {}, make("h2", {}, "Databases"), table(rms, [
-      ["name", (rm) => database(rm.rm), "word"], ["state", (rm) => badge(rm.state.split(":")[0], rm.state === "up" ? "good" : rm.up ? "warn" : "bad")],
+      ["name", (rm) => database(rm.rm), "word"], ["state", (rm) => badge(rm.summary, rm.state === "up" ? "good" : rm.up ? "warn" : "bad")],
       ["agent", (rm) => make("span", { title: rm.endpoint }, rm.agent), "word"],
       ["standby agents", (rm) => rm.standby.filter((agent) => !agent.misconfigured).map((agent) => agent.agent).join(", ") || "none"]],
     "No agent has registered a database yet: start txagent.")),
@@ -404,13 +404,15 @@ function place(nodes) {
 /* A node for each transaction, and for each session that is not in one.  The root blockers have depth 0. */
 function graph() {
   const nodes = new Map();
-  const node = (gtrid, client, is, rm) => {
-    const session = is.match(/^session \d+/)?.[0] || "a prepared branch", key = gtrid || `${rm} ${session}`;
-    const lines = gtrid ? [label_of(gtrid) || "transaction", client, short(gtrid)] : [`${session} of ${rm}`, "not through txcoord", is.replace(/^.*?: /, "")];
+  const node = (gtrid, client, number, detail, rm) => {
+    const session = number ? `session ${number}` : "a prepared branch", key = gtrid || `${rm} ${session}`;
+    const lines = gtrid ? [label_of(gtrid) || "transaction", client, short(gtrid)] : [`${session} of ${rm}`, "not through txcoord", detail];
     if (!nodes.has(key)) nodes.set(key, { gtrid, lines, blockers: [], waiters: [], depth: 0 });
     return nodes.get(key);
   };
-  const edges = state.waits.map((wait) => ({ wait, from: node(wait.waiter, wait.client, wait.waiter_is, wait.rm), to: node(wait.blocker, wait.blocker_client, wait.blocker_is, wait.rm) }));
+  const edges = state.waits.map((wait) => ({ wait,
+    from: node(wait.waiter, wait.client, wait.waiter_session, wait.waiter_detail, wait.rm),
+    to: node(wait.blocker, wait.blocker_client, wait.blocker_session, wait.blocker_detail, wait.rm) }));
   for (const { from, to } of edges) {
     from.blockers.push(to);
     to.waiters.push(from);

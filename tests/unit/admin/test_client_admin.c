@@ -28,6 +28,7 @@ static char s_endpoints[REPLICAS][64];
 static char s_named[REPLICAS][320]; /* s_named[i]: an answer that names replica i as the leader */
 static fake_peer_t *s_peers[REPLICAS];
 static errinfo_t s_error;
+static region_t s_region;
 
 static int s_setup (void **state)
 {
@@ -43,6 +44,7 @@ static int s_teardown (void **state)
     for (int i = 0; i < REPLICAS; i++)
         if (s_peers[i])
             fake_peer_destroy (&s_peers[i]);
+    region_clear (&s_region);
     return 0;
 }
 
@@ -61,13 +63,11 @@ static int s_ask (int n, uint32_t timeout_ms)
         strcat (list, i ? "," : "");
         strcat (list, s_endpoints[i]);
     }
-    json_t *request = json_pack ("{s:s}", "command", "leader-transfer");
-    json_t *answer = admin_ask (list, request, timeout_ms, &s_error);
-    json_decref (request);
+    const answer_change_t *answer = admin_ask (list, admin_request ("leader-transfer"),
+                                               answer_change_fields(), timeout_ms, &s_region, &s_error);
     if (!answer)
         return s_error.code;
-    assert_string_equal (admin_text (answer, "text"), "done");
-    json_decref (answer);
+    assert_string_equal (answer->text, "done");
     return TXC_OK;
 }
 
@@ -184,10 +184,8 @@ static void silence_is_told (void **state)
     (void) state;
     assert_int_equal (s_ask (2, SOON_MS), TXC_ECONN);
     assert_non_null (strstr (s_error.text, s_endpoints[0]));
-    json_t *request = json_pack ("{s:s}", "command", "status");
-    assert_null (admin_ask ("nonsense", request, SOON_MS, &s_error));
+    assert_null (admin_ask_json ("nonsense", admin_request ("status"), SOON_MS, &s_region, &s_error));
     assert_int_equal (s_error.code, TXC_ECONFIG);
-    json_decref (request);
 }
 
 static void all_are_asked_at_once (void **state)
@@ -195,23 +193,16 @@ static void all_are_asked_at_once (void **state)
     (void) state;
     const char *endpoints[] = {s_endpoints[0], s_endpoints[1], "nonsense", s_endpoints[2], s_endpoints[1]};
     enum { LIST = sizeof endpoints / sizeof *endpoints };
-    json_t *list = json_array(), *answers = NULL, *request = json_pack ("{s:s}", "command", "status");
-    for (size_t i = 0; i < LIST; i++)
-        json_array_append_new (list, json_pack ("{s:s}", "endpoint", endpoints[i]));
+    fake_peer_set_admin (s_peers[0], "{\"ok\": true}");
     fake_peer_set_admin (s_peers[1], DONE);
     fake_peer_set_admin (s_peers[2], NOBODY);
-    uint32_t timeout_ms = SOON_MS;
-    do {
-        json_decref (answers);
-        answers = admin_ask_all (list, request, timeout_ms);
-        timeout_ms *= 2;
-    } while (json_is_null (json_array_get (answers, 1)) && timeout_ms <= LATE_MS);
-    assert_int_equal (json_array_size (answers), LIST);
+
+    const admin_reply_t *replies = admin_ask_all ((field_texts_t){endpoints, LIST}, admin_request ("status"),
+                                                  answer_change_fields(), LATE_MS, &s_region);
     for (size_t i = 0; i < LIST; i++)
-        assert_int_equal (json_is_object (json_array_get (answers, i)), endpoints[i] == s_endpoints[1]);
-    json_decref (answers);
-    json_decref (list);
-    json_decref (request);
+        assert_int_equal (replies[i].answer != NULL, endpoints[i] == s_endpoints[1]);
+    assert_string_equal (replies[0].wrong_field, "text");
+    assert_string_equal (replies[3].refusal, "not me");
 }
 
 /* --- connections with keys, which are made anew after a failed handshake --------------------- */
@@ -228,7 +219,8 @@ typedef struct s_keyed {
     bool cuts;        /* after a request, the daemon refuses the operator's key once */
     unsigned asked;   /* requests that the daemon has read */
     unsigned refused; /* handshakes */
-    json_t *list, *heard;
+    field_texts_t list;
+    const admin_reply_t *heard;
     uint32_t timeout_ms;
     atomic_bool is_over;
 } s_keyed_t;
@@ -266,12 +258,12 @@ static int s_setup_keyed (void **state)
         snprintf (s_files[i], sizeof s_files[i], "%s/file%d", s_folder, i);
     for (int i = 0; i < KEYS; i++)
         assert_int_equal (key_create (s_files[i], "a test", &s_keys[i], &s_error), TXC_OK);
-    s_keyed = (s_keyed_t){.net = net_new (&(net_config_t){.report = s_count_refusal}), .list = json_array()};
+    s_keyed = (s_keyed_t){.net = net_new (&(net_config_t){.report = s_count_refusal})};
     s_admit (true);
     assert_int_equal (net_use_keys (s_keyed.net, s_files[DAEMON], s_files[DAEMONS_KEYRING], false, &s_error),
                       TXC_OK);
     assert_int_equal (net_bind (s_keyed.net, "tcp://127.0.0.1:*", false, &s_error), TXC_OK);
-    json_array_append_new (s_keyed.list, json_pack ("{s:s}", "endpoint", net_endpoint (s_keyed.net, 0)));
+    field_texts_add (&s_keyed.list, net_endpoint (s_keyed.net, 0), &s_region);
     setenv ("TXCOORD_KEY", s_files[OPERATOR], 1);
     setenv ("TXCOORD_KEYRING", s_files[KEYRING], 1);
     return s_setup (state);
@@ -281,8 +273,6 @@ static int s_teardown_keyed (void **state)
 {
     s_teardown (state);
     net_destroy (&s_keyed.net);
-    json_decref (s_keyed.list);
-    json_decref (s_keyed.heard);
     unsetenv ("TXCOORD_KEY");
     unsetenv ("TXCOORD_KEYRING");
     for (int i = 0; i < FILES; i++)
@@ -292,10 +282,8 @@ static int s_teardown_keyed (void **state)
 
 static void *s_hear_all (void *arg)
 {
-    json_t *request = json_pack ("{s:s}", "command", "resolve");
-    json_decref (s_keyed.heard);
-    s_keyed.heard = admin_hear_all (s_keyed.list, request, s_keyed.timeout_ms);
-    json_decref (request);
+    s_keyed.heard = admin_ask_all (s_keyed.list, admin_request ("resolve"), answer_change_fields(),
+                                   s_keyed.timeout_ms, &s_region);
     s_keyed.is_over = true;
     return arg;
 }
@@ -336,7 +324,7 @@ static void second_key_of_a_daemon_carries_the_command_once (void **state)
     s_expect (FORMER);
     s_keyed.answers = true;
     s_command (LATE_MS);
-    assert_true (admin_bool (json_array_get (s_keyed.heard, 0), "ok"));
+    assert_int_equal (s_keyed.heard[0].kind, REPLY_VALID);
     assert_int_equal (s_keyed.asked, 1);
 }
 
@@ -344,7 +332,7 @@ static void failed_handshake_with_another_daemon_repeats_no_command (void **stat
 {
     (void) state;
     s_expect (FORMER);
-    json_array_append_new (s_keyed.list, json_pack ("{s:s}", "endpoint", s_endpoints[0]));
+    field_texts_add (&s_keyed.list, s_endpoints[0], &s_region);
     s_command (SOON_MS);
     assert_in_range (s_asked (0), 0, 1); /* 0: a busy machine has not delivered it in time */
 }

@@ -100,9 +100,18 @@ static void s_view_agent (const leadership_t *self, const char *rm, gtx_branch_v
     view->last_error_ms = offer->last_error_ms + self->context->now_ms - agent->heard_ms;
 }
 
-const char *explain_decision (bool commit)
+gtx_decision_t explain_decision (bool commit)
 {
-    return commit ? "commit" : "rollback";
+    return commit ? DECIDED_COMMIT : DECIDED_ROLLBACK;
+}
+
+static gtx_decision_t s_decision (const gtx_t *gtx)
+{
+    if (!gtx_is_decided (gtx))
+        return DECIDED_NOTHING;
+    if (gtx->state == GTX_TOLD)
+        return explain_decision (gtx->answer == TXC_OK);
+    return explain_decision (gtx->state != GTX_ABORTING);
 }
 
 void explain_transaction (const leadership_t *self, const gtx_t *gtx, gtx_view_t *view)
@@ -111,10 +120,7 @@ void explain_transaction (const leadership_t *self, const gtx_t *gtx, gtx_view_t
     view->gtrid = gtx->gtrid;
     view->state = gtx_state_name (gtx->state);
     view->label = gtx->label ? gtx->label : "";
-    view->decision = !gtx_is_decided (gtx)
-                         ? ""
-                         : explain_decision (gtx->state != GTX_ABORTING &&
-                                             (gtx->state != GTX_TOLD || gtx->answer == TXC_OK));
+    view->decision = s_decision (gtx);
     view->age_ms = self->context->now_ms - gtx->began_ms;
     view->outcome = gtx->answer;
     if (gtx->answer == TXC_PENDING && (gtx->state == GTX_COMMITTING || gtx->state == GTX_ENDING))

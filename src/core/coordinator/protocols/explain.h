@@ -9,8 +9,8 @@
 #include "core/coordinator/tables/transaction.h"
 #include "core/coordinator/view.h"
 
-/* Returns the static text for gtx_view_t.decision. */
-const char *explain_decision (bool commit);
+/* Returns the value of gtx_view_t.decision for a decided transaction. */
+gtx_decision_t explain_decision (bool commit);
 
 /* Fills in the view for operators. */
 void explain_transaction (const leadership_t *self, const gtx_t *gtx, gtx_view_t *view);

@@ -24,7 +24,10 @@ DAMAGE = {"number": 1, "kind": "mixed", "gtrid": "g", "rm": "mem_a", "since_ms":
 
 
 class Replay:
-    """Daemons that answer each request with their entry of `answers`.  A daemon whose entry is None is silent."""
+    """Daemons that answer each request with their entry of `answers`.  A daemon whose entry is None is silent.
+
+    An entry such as "leader outcome" is the daemon's answer to this one command.
+    """
 
     def __init__(self, proto, directory):
         self.proto = proto
@@ -66,11 +69,14 @@ class Replay:
         with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as child:
             while child.poll() is None:
                 for socket in zmq.select(list(self.sockets), [], [], 0.01)[0]:
-                    self.answer(socket, answers[self.sockets[socket]])
+                    self.answer(socket, answers)
             return child.returncode, child.stdout.read()
 
-    def answer(self, socket, answer):
-        route, _ = socket.recv_multipart()
+    def answer(self, socket, answers):
+        route, request = socket.recv_multipart()
+        daemon = self.sockets[socket]
+        command = json.loads(self.proto.Frame.FromString(request).messages[0].admin.body)["command"]
+        answer = answers.get(f"{daemon} {command}", answers[daemon])
         if answer is not None:
             frame = self.proto.Frame(version=VERSION, messages=[{"admin_reply": {"body": json.dumps(answer).encode()}}])
             socket.send_multipart([route, frame.SerializeToString()])
@@ -141,6 +147,27 @@ def test_an_incomplete_answer_does_not_say_that_nothing_is_lost(replay):
         for path in each_dropped(answers[daemon]):
             status, said = replay.txctl(answers, "leader", "lost", "mem_a")
             assert status == 2 and f'no valid field "{path}' in said
+
+
+GTRID, TOKEN = "txc-2280540898fb8c03.161d4000004f.1p", "00000000000000aa"
+BRANCH = {"gtrid": GTRID, "session": 0, "label": "", "rm": "mem_a", "token": TOKEN, "state": "prepared",
+          "phase": "in-doubt", "waits": "the coordinator", "error": "", "error_ms": 0, "age_ms": 9000, "waits_ms": 9000,
+          "statements": 1, "vote": "yes", "quarantined": False, "enlisted": False}
+IN_DOUBT = {
+    "agent branches": {"ok": True, "branches": [BRANCH], "complete": True, "unserved": [], "foreign": [],
+                       "other_names": []},
+    "agent committed": {"ok": True, "tokens": ["00000000000000bb"], "complete": True},
+    "leader outcome": {"ok": True, "transaction": None, "is_running": False, "unrecorded": 1}}
+
+
+@pytest.mark.parametrize("name", IN_DOUBT)
+def test_an_incomplete_answer_gives_no_advice_for_a_transaction(replay, name):
+    """Without "tokens", for example, no branch would seem to have committed, and a rollback would seem safe."""
+    answers = replay.changed({"leader": replay.recorded["agents"], **IN_DOUBT})
+    assert "mem_a has committed" in replay.txctl(answers, "leader", "resolve", GTRID)[1]
+    for path in each_dropped(answers[name]):
+        status, said = replay.txctl(answers, "leader", "resolve", GTRID)
+        assert status == 2 and f'no valid field "{path}' in said and "txctl resolve" not in said, said
 
 
 # Each case has the changes, then "subject: check result [first command]" of each finding, and some of their words.
