@@ -26,99 +26,103 @@ txc_rm_status_t my_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
         return my_fail (error, TXC_RM_ERROR, TXC_EPROTO, "the connection still has a branch");
     if (conn->account == TXC_RM_RECOVERY)
         return my_fail (error, TXC_RM_ERROR, TXC_EPROTO, "the recovery account must not run a branch");
+
     my_sql_xid (xid->format_id, xid->gtrid, xid->bqual, conn->xid);
     conn->key = xid->key;
     conn->phase = MY_STARTED;
     conn->isolation = options->isolation;
     conn->refuses_writes = options->read_only;
     conn->wanted_lock_timeout_s = options->lock_timeout_ms / 1000 + (options->lock_timeout_ms % 1000 != 0);
-    conn->failed = conn->wrote = conn->opened_to_write = conn->wrote_untransactional = conn->state_seen =
-        conn->unreported = false;
+    conn->writes = MY_WROTE_UNKNOWN;
+    conn->failed = false;
+    conn->awaits_report = false;
     return TXC_RM_OK;
 }
 
-/* --- the front: the statements that are sent before a statement of the application ----- */
+/* --- the preamble: the statements that are sent before a statement of the application ----- */
 
-enum { S_FRONT_MAX = 6 };
+enum { S_PREAMBLE_MAX = 6 };
 enum { S_WRONG_ARGUMENTS = 1210 }; /* ER_WRONG_ARGUMENTS */
 
-typedef struct s_front {
+typedef struct s_preamble {
     int n;
-    const char *sqls[S_FRONT_MAX];
+    const char *sqls[S_PREAMBLE_MAX];
     my_steps_t begin;
     const char *start; /* XA START; NULL: the branch has begun */
     char savepoint[64];
-} s_front_t;
+} s_preamble_t;
 
-static void s_front_init (s_front_t *front, const txc_rm_conn_t *conn, my_kind_t kind)
+static void s_preamble_init (s_preamble_t *preamble, const txc_rm_conn_t *conn, my_kind_t kind)
 {
-    front->n = front->begin.n = 0;
-    front->start = NULL;
+    preamble->n = preamble->begin.n = 0;
+    preamble->start = NULL;
     if (conn->phase == MY_STARTED) {
-        if (!conn->reports)
-            front->sqls[front->n++] = MY_REPORTS_ON;
-        if (conn->isolates)
-            front->sqls[front->n++] = "SET SESSION innodb_snapshot_isolation=DEFAULT";
+        if (!conn->tracks_changes)
+            preamble->sqls[preamble->n++] = MY_REPORTS_ON;
+        if (conn->has_snapshot_isolation)
+            preamble->sqls[preamble->n++] = "SET SESSION innodb_snapshot_isolation=DEFAULT";
         if (conn->refuses_writes)
-            my_sql_read_only (&front->begin);
-        my_sql_start (&front->begin, conn->xid, conn->isolation);
-        for (int i = 0; i < front->begin.n; i++)
-            front->sqls[front->n++] = front->begin.sqls[i];
-        front->start = front->sqls[front->n - 1];
+            my_sql_read_only (&preamble->begin);
+        my_sql_start (&preamble->begin, conn->xid, conn->isolation);
+        for (int i = 0; i < preamble->begin.n; i++)
+            preamble->sqls[preamble->n++] = preamble->begin.sqls[i];
+        preamble->start = preamble->sqls[preamble->n - 1];
     }
     /* A procedure can end the branch and start another one with the same XID, and no answer of the server
      * shows this.  A savepoint disappears with its transaction, so s_guard_check can detect the case. */
     if (kind == MY_CALLS) {
-        snprintf (front->savepoint, sizeof front->savepoint, "SAVEPOINT %s", conn->guard);
-        front->sqls[front->n++] = front->savepoint;
+        snprintf (preamble->savepoint, sizeof preamble->savepoint, "SAVEPOINT %s", conn->guard);
+        preamble->sqls[preamble->n++] = preamble->savepoint;
     }
 }
 
-/* Takes the answers to the front.  Returns 0, or the first failure, after which the branch can only be rolled
- * back. */
-static int s_front_answer (txc_rm_conn_t *conn, const s_front_t *front, const int *rcs)
+/* Takes the answers to the preamble.  Returns 0, or the first failure, after which the branch can only be
+ * rolled back. */
+static int s_preamble_answer (txc_rm_conn_t *conn, const s_preamble_t *preamble, const int *rcs)
 {
     int failed = 0;
-    for (int i = 0; i < front->n; i++) {
-        if (front->sqls[i] == front->start) {
+    for (int i = 0; i < preamble->n; i++) {
+        if (preamble->sqls[i] == preamble->start) {
             conn->phase = rcs[i] == 0 ? MY_ACTIVE : MY_BROKEN;
-            conn->reports = true;
+            conn->tracks_changes = true;
+            if (failed == 0)
+                conn->has_snapshot_isolation = false;
             my_session_enter (conn, MY_SESSION_IN_USE);
-            conn->isolates &= failed != 0;
-            conn->dirty = false; /* the plugin itself has made all changes that were reported so far */
+            conn->dirt = MY_CLEAN; /* The plugin itself has made all changes that were reported so far. */
         }
         if (rcs[i] != 0 && failed == 0)
             failed = rcs[i];
     }
+
     if (failed)
         conn->failed = true;
     return failed;
 }
 
-static int s_front_send (txc_rm_conn_t *conn, const s_front_t *front, txc_rm_error_t *error)
+static int s_preamble_send (txc_rm_conn_t *conn, const s_preamble_t *preamble, txc_rm_error_t *error)
 {
-    for (int i = 0; i < front->n; i++)
-        if (my_send (conn, front->sqls[i], strlen (front->sqls[i]), error) != 0)
+    for (int i = 0; i < preamble->n; i++)
+        if (my_send (conn, preamble->sqls[i], strlen (preamble->sqls[i]), error) != 0)
             return MY_LOST;
     return 0;
 }
 
-static int s_front_read (txc_rm_conn_t *conn, const s_front_t *front, txc_rm_error_t *error)
+static int s_preamble_read (txc_rm_conn_t *conn, const s_preamble_t *preamble, txc_rm_error_t *error)
 {
-    int rcs[S_FRONT_MAX] = {0};
-    if (my_read_all (conn, front->n, front->sqls, rcs, error) != 0)
+    int rcs[S_PREAMBLE_MAX] = {0};
+    if (my_read_all (conn, preamble->n, preamble->sqls, rcs, error) != 0)
         return MY_LOST;
-    return s_front_answer (conn, front, rcs);
+    return s_preamble_answer (conn, preamble, rcs);
 }
 
-static int s_front_run (txc_rm_conn_t *conn, const s_front_t *front, txc_rm_error_t *error)
+static int s_preamble_run (txc_rm_conn_t *conn, const s_preamble_t *preamble, txc_rm_error_t *error)
 {
-    int rcs[S_FRONT_MAX] = {0};
-    if (front->n == 0)
+    int rcs[S_PREAMBLE_MAX] = {0};
+    if (preamble->n == 0)
         return 0;
-    if (my_batch (conn, front->n, front->sqls, rcs, error) != 0)
+    if (my_batch (conn, preamble->n, preamble->sqls, rcs, error) != 0)
         return MY_LOST;
-    return s_front_answer (conn, front, rcs);
+    return s_preamble_answer (conn, preamble, rcs);
 }
 
 /* --- execute ------------------------------------------------------------------------------- */
@@ -128,32 +132,35 @@ static my_outcome_t s_failed (int rc)
     return (my_outcome_t){.rc = rc};
 }
 
-/* Runs a statement without parameters as text, if possible in one round trip with the front. */
-static my_outcome_t s_execute_text (txc_rm_conn_t *conn, const s_front_t *front, const my_verdict_t *verdict,
-                                    const txc_rm_statement_t *statement, const txc_rm_sink_t *sink,
-                                    txc_rm_error_t *error)
+/* Runs a statement without parameters as text, if possible in one round trip with the preamble. */
+static my_outcome_t s_execute_text (txc_rm_conn_t *conn, const s_preamble_t *preamble,
+                                    const my_verdict_t *verdict, const txc_rm_statement_t *statement,
+                                    const txc_rm_sink_t *sink, txc_rm_error_t *error)
 {
     /* After a chain, the server would run whatever follows a semicolon as another statement. */
     int rc = memchr (statement->sql, ';', statement->size) ? my_allow_chains (conn, false, error) : 0;
     if (rc != 0)
         return s_failed (rc);
-    /* A CALL waits for the answer to the front.  If the front failed, the procedure would run outside of the
-     * branch, where it could commit.  No other statement can commit, so the others share a round trip with
-     * the front. */
+
+    /* A CALL waits for the answer to the preamble.  If the preamble failed, the procedure would run outside
+     * of the branch, where it could commit.  No other statement can commit, so the others share a round trip
+     * with the preamble. */
     bool together = MY_PIPELINE && verdict->kind != MY_CALLS;
-    if (!together && (rc = s_front_run (conn, front, error)) != 0)
+    if (!together && (rc = s_preamble_run (conn, preamble, error)) != 0)
         return s_failed (rc);
-    if (together && s_front_send (conn, front, error) != 0)
+    if (together && s_preamble_send (conn, preamble, error) != 0)
         return s_failed (MY_LOST);
     if (my_send (conn, statement->sql, statement->size, error) != 0)
         return s_failed (MY_LOST);
-    if (together && (rc = s_front_read (conn, front, error)) == MY_LOST)
+    if (together && (rc = s_preamble_read (conn, preamble, error)) == MY_LOST)
         return s_failed (rc);
+
     if (rc != 0) {
-        /* The front has failed, so the statement ran outside of the branch.  Discard the answer. */
+        /* The preamble has failed, so the statement ran outside of the branch.  Discard the answer. */
         txc_rm_error_t ignored;
         return s_failed (my_read (conn, "", &ignored) == MY_LOST ? MY_LOST : rc);
     }
+
     return my_result_text (conn, verdict, sink, error);
 }
 
@@ -167,16 +174,18 @@ static bool s_check_count (MYSQL_STMT *stmt, const txc_rm_statement_t *statement
     return false;
 }
 
-static my_outcome_t s_execute_prepared (txc_rm_conn_t *conn, const s_front_t *front,
+static my_outcome_t s_execute_prepared (txc_rm_conn_t *conn, const s_preamble_t *preamble,
                                         const my_verdict_t *verdict, const txc_rm_statement_t *statement,
                                         const txc_rm_sink_t *sink, txc_rm_error_t *error)
 {
-    int rc = s_front_run (conn, front, error);
+    int rc = s_preamble_run (conn, preamble, error);
     MYSQL_STMT *stmt = rc == 0 ? my_cache_get (conn, statement, &rc, error) : NULL;
     if (!stmt)
         return s_failed (rc);
+
     if (!s_check_count (stmt, statement, error))
         return (my_outcome_t){.refused = true};
+
     my_outcome_t outcome = my_result_prepared (conn, stmt, verdict, statement, sink, error);
     if (outcome.rc != 0)
         my_cache_drop (conn->cache, stmt);
@@ -199,7 +208,7 @@ static int s_guard_check (txc_rm_conn_t *conn, txc_rm_error_t *error)
  * explanation, so that the branch votes no. */
 static bool s_check_engines (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
-    if (!conn->wrote_untransactional)
+    if (conn->writes != MY_WROTE_IRREVOCABLY)
         return true;
     my_fail (error, TXC_RM_ERROR, TXC_EBRANCH,
              "the statement writes to a table without transactions (MyISAM, Aria, MEMORY), which cannot be "
@@ -222,14 +231,18 @@ static txc_rm_status_t s_settle (txc_rm_conn_t *conn, my_kind_t kind, const my_o
 {
     if (conn->lost || outcome->rc == MY_LOST)
         return TXC_RM_LOST;
-    if (kind != MY_READS && outcome->changed > 0)
-        conn->wrote = true;
-    if (kind == MY_WRITES && outcome->returned > 0)
-        conn->wrote = true;
-    conn->unreported |= outcome->rows;
-    conn->doubtful |= mysql_insert_id (conn->my) != 0;
+
+    bool has_changed_rows = kind != MY_READS && outcome->changed > 0;
+    bool has_returned_changes = kind == MY_WRITES && outcome->returned > 0;
+    if (has_changed_rows || has_returned_changes)
+        my_note_writes (conn, MY_WROTE_ROWS);
+    if (outcome->rows)
+        conn->awaits_report = true;
+    if (mysql_insert_id (conn->my) != 0)
+        my_note_dirt (conn, MY_MAYBE_DIRTY);
     if (outcome->rc == MY_TABLE_DENIED || outcome->rc == MY_ROUTINE_DENIED)
         s_explain_denial (error);
+
     bool good = outcome->rc == 0 && !outcome->refused;
     if (good && kind == MY_CALLS) {
         int rc = s_guard_check (conn, error);
@@ -241,6 +254,7 @@ static txc_rm_status_t s_settle (txc_rm_conn_t *conn, my_kind_t kind, const my_o
         good = s_check_engines (conn, error);
     if (good)
         return TXC_RM_OK;
+
     conn->failed = true;
     /* A failed statement may have stopped before it changed the session.  So a clean session must not mark
      * this branch's SQL texts as harmless. */
@@ -248,7 +262,7 @@ static txc_rm_status_t s_settle (txc_rm_conn_t *conn, my_kind_t kind, const my_o
     return TXC_RM_ERROR;
 }
 
-/* May a statement run in this branch now? */
+/* Returns OK if a statement may run in this branch now. */
 static txc_rm_status_t s_admit (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     if (conn->lost)
@@ -267,10 +281,12 @@ static txc_rm_status_t s_set_up (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     if (conn->phase != MY_STARTED)
         return TXC_RM_OK;
+
     my_session_renew (conn);
     int rc = my_session_set (conn, false, conn->wanted_lock_timeout_s, error);
     if (rc == 0)
         return conn->lost ? my_fail_lost (error) : TXC_RM_OK;
+
     conn->failed = true;
     return rc == MY_LOST ? TXC_RM_LOST : TXC_RM_ERROR;
 }
@@ -292,8 +308,10 @@ static const txc_rm_sink_t *s_sink (const s_work_t *work)
 /* A text with a semicolon can need my_allow_chains first, which would reset ROW_COUNT(). */
 static bool s_runs_as_text (const txc_rm_statement_t *statement)
 {
-    return statement->n_params == 0 && !(memchr (statement->sql, ';', statement->size) &&
-                                         my_contains (statement->sql, statement->size, "ROW_COUNT"));
+    if (statement->n_params > 0)
+        return false;
+    bool has_semicolon = memchr (statement->sql, ';', statement->size) != NULL;
+    return !has_semicolon || !my_contains (statement->sql, statement->size, "ROW_COUNT");
 }
 
 static txc_rm_status_t s_run_alone (txc_rm_conn_t *conn, s_work_t *work, txc_rm_error_t *error)
@@ -303,16 +321,20 @@ static txc_rm_status_t s_run_alone (txc_rm_conn_t *conn, s_work_t *work, txc_rm_
     my_verdict_t verdict = my_sql_filter (statement->sql, statement->size);
     if (verdict.kind == MY_REFUSED)
         return my_fail (error, TXC_RM_ERROR, TXC_EREFUSED, "refused: %s", verdict.why);
+
     if (verdict.kind == MY_CALLS) /* a procedure can PREPARE another text under one of these names */
         my_cache_forget_names (conn->cache);
-    my_session_note (conn, statement, verdict.kind);
-    s_front_t front;
-    s_front_init (&front, conn, verdict.kind);
+
+    s_preamble_t preamble;
+    s_preamble_init (&preamble, conn, verdict.kind);
     my_outcome_t outcome = s_runs_as_text (statement)
-                               ? s_execute_text (conn, &front, &verdict, statement, sink, error)
-                               : s_execute_prepared (conn, &front, &verdict, statement, sink, error);
+                               ? s_execute_text (conn, &preamble, &verdict, statement, sink, error)
+                               : s_execute_prepared (conn, &preamble, &verdict, statement, sink, error);
+
+    my_session_note (conn, statement, verdict.kind);
     txc_rm_status_t status = s_settle (conn, verdict.kind, &outcome, error);
-    work->n_done += status == TXC_RM_OK;
+    if (status == TXC_RM_OK)
+        work->n_done++;
     return status;
 }
 
@@ -323,9 +345,11 @@ static txc_rm_status_t s_run_in_snapshot (txc_rm_conn_t *conn, s_work_t *work, t
         return my_fail (error, TXC_RM_ERROR, TXC_EREFUSED,
                         "refused: a snapshot runs only SELECT, WITH, VALUES, SHOW and EXPLAIN, without FOR "
                         "SHARE, LOCK IN SHARE MODE and executable comments, and not on txcoord's own tables");
+
     txc_rm_status_t status = s_run_alone (conn, work, error);
     if (status != TXC_RM_OK || (my_info (conn->my).status & SERVER_STATUS_IN_TRANS))
         return status;
+
     work->n_done--;
     conn->failed = true; /* the next statement would begin another snapshot */
     return my_fail (error, TXC_RM_ERROR, TXC_EBRANCH,
@@ -343,22 +367,26 @@ static txc_rm_status_t s_run_in_snapshot (txc_rm_conn_t *conn, s_work_t *work, t
  * a commit would be complete, and no rollback could have undone that write. */
 static bool s_may_prepare (const txc_rm_conn_t *conn, const s_work_t *work, int n)
 {
-    bool may = work->prepares && work->n_done + n == work->n && !conn->unreported;
-    for (int i = work->n_done; may && i < work->n; i++)
-        may = my_session_knows (conn, &work->statements[i]);
-    return may;
+    bool is_last_chain = work->n_done + n == work->n;
+    if (!work->prepares || !is_last_chain || conn->awaits_report)
+        return false;
+
+    for (int i = work->n_done; i < work->n; i++)
+        if (!my_session_knows (conn, &work->statements[i]))
+            return false;
+    return true;
 }
 
-static int s_read_front (txc_rm_conn_t *conn, my_chain_t *chain, const s_front_t *front,
-                         txc_rm_error_t *error)
+static int s_read_chained_preamble (txc_rm_conn_t *conn, my_chain_t *chain, const s_preamble_t *preamble,
+                                    txc_rm_error_t *error)
 {
-    int rcs[S_FRONT_MAX] = {0}, rc = 0;
-    for (int i = 0; i < front->n; i++) {
-        if (rc == 0 && (rc = my_chain_read (conn, chain, front->sqls[i], error)) == 0)
+    int rcs[S_PREAMBLE_MAX] = {0}, rc = 0;
+    for (int i = 0; i < preamble->n; i++) {
+        if (rc == 0 && (rc = my_chain_read (conn, chain, preamble->sqls[i], error)) == 0)
             my_note_state (conn);
         rcs[i] = rc;
     }
-    return rc == MY_LOST ? rc : s_front_answer (conn, front, rcs);
+    return rc == MY_LOST ? rc : s_preamble_answer (conn, preamble, rcs);
 }
 
 /* Reads the answers for the chain's statement i.  The report of a PREPARE is ignored, because it is the
@@ -397,11 +425,13 @@ static txc_rm_status_t s_skip_rest (txc_rm_conn_t *conn, my_chain_t *chain, int 
 {
     txc_rm_error_t ignored;
     int rc = 0;
-    ASSERT (conn->wrote_untransactional);
+    ASSERT (conn->writes == MY_WROTE_IRREVOCABLY);
+
     while (rc == 0 && ++i < chain->n)
         rc = s_read_chained (conn, chain, i, &ignored);
     if (rc == 0)
         rc = s_read_steps (conn, chain, steps, &ignored);
+
     if (steps->n > 0)
         my_vote (conn, rc, &ignored);
     return conn->lost ? TXC_RM_LOST : TXC_RM_ERROR;
@@ -423,9 +453,10 @@ static txc_rm_status_t s_read_statements (txc_rm_conn_t *conn, s_work_t *work, m
     return TXC_RM_OK;
 }
 
-/* Sends the chain, which has the front and the next statements, if possible with the prepare at its end. */
+/* Sends the chain, which has the preamble and the next statements, if possible with the prepare at its end.
+ */
 static txc_rm_status_t s_run_chain (txc_rm_conn_t *conn, s_work_t *work, my_chain_t *chain,
-                                    const s_front_t *front, txc_rm_error_t *error)
+                                    const s_preamble_t *preamble, txc_rm_error_t *error)
 {
     my_steps_t steps;
     steps.n = 0;
@@ -433,14 +464,15 @@ static txc_rm_status_t s_run_chain (txc_rm_conn_t *conn, s_work_t *work, my_chai
         my_prepare_steps (conn, &steps);
     for (int i = 0; i < steps.n; i++)
         my_chain_add_own (chain, steps.sqls[i]);
-    for (int i = 0; i < chain->n; i++)
-        my_session_note (conn, &work->statements[work->n_done + i], MY_WRITES);
 
     int rc = my_chain_send (conn, chain, error);
     if (rc == 0)
-        rc = s_read_front (conn, chain, front, error);
+        rc = s_read_chained_preamble (conn, chain, preamble, error);
+    for (int i = 0; i < chain->n; i++)
+        my_session_note (conn, &work->statements[work->n_done + i], MY_WRITES);
     if (rc != 0)
         return s_settle (conn, MY_WRITES, &(my_outcome_t){.rc = rc}, error);
+
     txc_rm_status_t status = s_read_statements (conn, work, chain, &steps, error);
     if (status == TXC_RM_OK && steps.n > 0) {
         work->prepares = false;
@@ -457,16 +489,18 @@ static txc_rm_status_t s_run_next (txc_rm_conn_t *conn, s_work_t *work, txc_rm_e
     bool is_single = work->n == 1 && !s_may_prepare (conn, work, 1);
     if (is_single) /* a chain would save no round trip */
         return s_run_alone (conn, work, error);
+
     my_chain_t chain = {0};
-    s_front_t front;
-    s_front_init (&front, conn, MY_WRITES);
-    for (int i = 0; i < front.n; i++)
-        my_chain_add_own (&chain, front.sqls[i]);
+    s_preamble_t preamble;
+    s_preamble_init (&preamble, conn, MY_WRITES);
+    for (int i = 0; i < preamble.n; i++)
+        my_chain_add_own (&chain, preamble.sqls[i]);
     for (int i = work->n_done; i < work->n; i++)
         if (!my_chain_add (conn, &chain, &work->statements[i]))
             break;
+
     txc_rm_status_t status =
-        chain.n > 0 ? s_run_chain (conn, work, &chain, &front, error) : s_run_alone (conn, work, error);
+        chain.n > 0 ? s_run_chain (conn, work, &chain, &preamble, error) : s_run_alone (conn, work, error);
     free (chain.sql.bytes);
     return status;
 }
@@ -486,8 +520,10 @@ txc_rm_status_t my_execute (txc_rm_conn_t *conn, int n, const txc_rm_statement_t
         status = s_set_up (conn, error);
     while (status == TXC_RM_OK && work.n_done < n)
         status = s_run_next (conn, &work, error);
+
     if (status == TXC_RM_OK && work.prepares)
         work.vote = my_prepare (conn, NULL, error);
+
     *n_done = work.n_done;
     if (prepare_status)
         *prepare_status = work.vote;

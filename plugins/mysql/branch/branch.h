@@ -30,8 +30,7 @@ typedef struct my_outcome {
 /* Drops the result. */
 extern const txc_rm_sink_t my_no_sink;
 
-/* Reads the answer to the statement that was sent (one that sets rows apart: a procedure's too) into the
- * sink. */
+/* Reads the answer to the statement that was sent as text, and passes its rows to the sink. */
 my_outcome_t my_result_text (txc_rm_conn_t *conn, const my_verdict_t *verdict, const txc_rm_sink_t *sink,
                              txc_rm_error_t *error);
 /* Runs a prepared statement with the parameters of `statement`, and reads its answer into the sink. */
@@ -57,7 +56,8 @@ typedef struct my_chain {
     const char *shape; /* of these answers */
 } my_chain_t;
 
-/* Tells the server whether a request may have several statements, unless it knows.  0 or MY_LOST. */
+/* Tells the server whether a request may have several statements, if that is a change.  Returns 0 or MY_LOST.
+ */
 int my_allow_chains (txc_rm_conn_t *conn, bool allow, txc_rm_error_t *error);
 /* Adds a statement of the client.  False: the statement must run alone, or the chain is full.  A chain
  * with such a statement must be sent and read, because the cache counts on its PREPARE. */

@@ -3,8 +3,8 @@
  * chain.c - builds a chain: one request to MariaDB with several statements, which the server runs until the
  * first one fails.  Each statement has its own answer.
  *
- * Requests that are only sent one behind the other do not stop at a failure.  Each later statement would
- * still wait for its locks, and XA PREPARE would prepare the branch.
+ * Pipelined requests would not do, because they do not stop at a failure.  Each later statement would still
+ * wait for its locks, and XA PREPARE would prepare the branch.
  *
  * No byte of a client is copied into a chain.  Its SQL and its strings are written as hexadecimal digits,
  * and the server prepares each text as a single statement.  The other values are checked, and printed anew.
@@ -24,8 +24,9 @@ enum { S_CHAIN_MAX = 64 * 1024 }; /* bytes; far below any useful max_allowed_pac
 
 int my_allow_chains (txc_rm_conn_t *conn, bool allow, txc_rm_error_t *error)
 {
-    if (conn->takes_chains == allow)
+    if (conn->allows_chains == allow)
         return 0;
+
     my_thread_begin();
     if (mysql_set_server_option (conn->my, allow ? MYSQL_OPTION_MULTI_STATEMENTS_ON
                                                  : MYSQL_OPTION_MULTI_STATEMENTS_OFF) != 0) {
@@ -33,7 +34,8 @@ int my_allow_chains (txc_rm_conn_t *conn, bool allow, txc_rm_error_t *error)
         conn->lost = true; /* the server's setting is unknown now */
         return MY_LOST;
     }
-    conn->takes_chains = allow;
+
+    conn->allows_chains = allow;
     return 0;
 }
 
@@ -71,6 +73,7 @@ static bool s_add_execute (txc_rm_conn_t *conn, buffer_t *sql, const txc_rm_stat
         my_append_hex (sql, statement->sql, statement->size);
         return false;
     }
+
     bool is_new;
     int name = my_cache_name (conn->cache, statement->sql, statement->size, &is_new);
     if (is_new) {
@@ -86,6 +89,7 @@ bool my_chain_add (txc_rm_conn_t *conn, my_chain_t *chain, const txc_rm_statemen
 {
     if (!conn->mariadb || chain->n == MY_CHAIN_MAX || !s_qualifies (statement))
         return false;
+
     buffer_t values = {0};
     bool fits = s_print_values (&values, statement) &&
                 chain->sql.size + 2 * statement->size + values.size < S_CHAIN_MAX;
@@ -119,15 +123,19 @@ int my_chain_read (txc_rm_conn_t *conn, my_chain_t *chain, const char *context, 
     int rc = chain->n_read++ == 0 ? mysql_read_query_result (conn->my) : mysql_next_result (conn->my);
     if (rc == 0 && mysql_field_count (conn->my) > 0) { /* the test of the agent's lock returns a row */
         MYSQL_RES *rows = mysql_store_result (conn->my);
-        rc = rows == NULL;
-        int taken =
-            rows && chain->row ? my_take_rows (conn, rows, chain->shape, chain->row, chain->arg, error) : 0;
+        if (!rows)
+            rc = 1;
+        int row_rc = 0;
+        if (rows && chain->row)
+            row_rc = my_take_rows (conn, rows, chain->shape, chain->row, chain->arg, error);
         mysql_free_result (rows);
-        if (taken != 0)
-            return taken;
+        if (row_rc != 0)
+            return row_rc;
     }
+
     if (rc == 0)
         return 0;
+
     my_cache_forget_names (conn->cache); /* the server has skipped the rest, with any PREPARE in it */
     return my_error (conn, context, error);
 }

@@ -12,9 +12,10 @@
 
 #include "mysql/branch/branch.h"
 
-enum { S_ROLLBACK_TRIES = 3 }; /* a cancel that comes late may hit one of them (1317) */
+/* A cancel that comes late can interrupt a rollback (error 1317), so a rollback is tried several times. */
+enum { S_ROLLBACK_TRIES = 3 };
 
-/* The branch of this connection is over. */
+/* Records that the connection's branch has ended, and starts the cleaning of the session. */
 static void s_over (txc_rm_conn_t *conn)
 {
     conn->phase = MY_IDLE;
@@ -26,21 +27,24 @@ static void s_over (txc_rm_conn_t *conn)
 /* Cleans up when the session's transaction is not the branch, or the server has refused XA ROLLBACK.  Returns
  * true if it is certain that nothing of the branch remains.  If XA START had failed, the XID may belong to
  * another session's branch, which is left alone. */
-static bool s_sweep (txc_rm_conn_t *conn, txc_rm_error_t *error)
+static bool s_roll_back_remains (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     if (my_run (conn, error, "ROLLBACK") != 0)
         return false;
     if (conn->phase == MY_BROKEN || conn->phase == MY_SNAPSHOT)
         return true;
+
     /* With autocommit off the server does not look for branches outside of the session. */
     if (my_run (conn, error, "SET SESSION autocommit=1") != 0)
         return false;
     conn->autocommit = true;
+
     int rc = my_run (conn, error, "XA ROLLBACK %s", conn->xid);
     return rc == 0 || rc == MY_XA_NOTA || rc == MY_XA_RBROLLBACK;
 }
 
-/* XA END and XA ROLLBACK in one round trip; XA END may fail (a deadlock has ended the branch already). */
+/* Runs XA END and XA ROLLBACK in one round trip.  XA END may fail, because a deadlock may have ended the
+ * branch. */
 static bool s_end_and_roll_back (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     char end[MY_SQL_SIZE], rollback[MY_SQL_SIZE];
@@ -48,28 +52,34 @@ static bool s_end_and_roll_back (txc_rm_conn_t *conn, txc_rm_error_t *error)
     snprintf (rollback, sizeof rollback, "XA ROLLBACK %s", conn->xid);
     const char *sqls[] = {end, rollback};
     int rcs[2];
+
     if (my_session_end (conn, 2, sqls, rcs, error) != 0)
         return false;
     return rcs[1] == 0 || my_run (conn, error, "%s", rollback) == 0;
 }
 
-/* Rolls back whatever the connection has of its branch.  OK: it is rolled back for sure.  LOST. */
+/* Rolls back whatever the connection has of its branch.  Returns OK if the rollback is certain, or else LOST.
+ */
 static txc_rm_status_t s_roll_back (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
-    bool good = conn->phase == MY_STARTED;
+    bool good = conn->phase == MY_STARTED; /* The server has not heard of such a branch. */
     for (int i = 0; i < S_ROLLBACK_TRIES && !good && !conn->lost; i++) {
-        good = conn->phase == MY_ACTIVE && s_end_and_roll_back (conn, error);
-        good = good || (!conn->lost && s_sweep (conn, error));
+        if (conn->phase == MY_ACTIVE)
+            good = s_end_and_roll_back (conn, error);
+        if (!good && !conn->lost)
+            good = s_roll_back_remains (conn, error);
     }
+
     if (!good) {
         conn->lost = true; /* closing the connection will roll the branch back */
         return TXC_RM_LOST;
     }
+
     s_over (conn);
     return TXC_RM_OK;
 }
 
-/* The vote is no: rolls back, and keeps the error that tells why. */
+/* Votes no: rolls the branch back, and keeps the error that gives the reason. */
 static txc_rm_status_t s_vote_no (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     txc_rm_error_t ignored;
@@ -78,13 +88,13 @@ static txc_rm_status_t s_vote_no (txc_rm_conn_t *conn, txc_rm_error_t *error)
 
 /* Votes no for a branch that has written to a table without transactions.  These writes stay despite the
  * rollback. */
-static txc_rm_status_t s_vote_no_for_good (txc_rm_conn_t *conn, txc_rm_error_t *error)
+static txc_rm_status_t s_vote_no_after_irrevocable_write (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     my_fail (error, TXC_RM_ERROR, TXC_EBRANCH, "the branch wrote to a table without transactions");
     return s_vote_no (conn, error);
 }
 
-/* --- did it write? -------------------------------------------------------------------- */
+/* --- finding out whether the branch has written ----------------------------------------- */
 
 /* These two statements ask whether the branch has opened tables for writing.  A change of
  * session_track_transaction_info makes the server report the transaction's state, including the writes of
@@ -100,24 +110,29 @@ static int s_ask_state (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     static const char *const sqls[] = {S_ASK_FIRST, S_ASK_THEN};
     int rcs[2];
-    conn->reports = false;
+    conn->tracks_changes = false;
     if (my_batch (conn, 2, sqls, rcs, error) != 0)
         return MY_LOST;
-    conn->dirty |= rcs[0] != 0;
-    return rcs[0] ? rcs[0] : rcs[1];
+
+    if (rcs[0] != 0) {
+        conn->dirt = MY_DIRTY;
+        return rcs[0];
+    }
+    return rcs[1];
 }
 
-/* An answer with rows carries no report of the session's changes, so this asks for it.
- * Otherwise it would mix with that of the marker (my_read), and the
- * session would need a reset.  Returns 0, or MY_LOST. */
-static int s_catch_up (txc_rm_conn_t *conn, txc_rm_error_t *error)
+/* Fetches the report that an answer with rows has left out.  Otherwise it would arrive together with the
+ * report about the marker (see my_read), and the session would need a reset.  Returns 0, or MY_LOST. */
+static int s_fetch_report (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
-    if (!conn->unreported)
+    if (!conn->awaits_report)
         return 0;
-    conn->doubtful = true; /* the server never reports the user variables and locks of such a statement */
+
+    /* The server never reports the user variables and locks of a statement that has returned rows. */
+    my_note_dirt (conn, MY_MAYBE_DIRTY);
     int rc = s_ask_state (conn, error);
-    if (rc == 0) /* MySQL can answer without a report, and the question must not be asked twice */
-        conn->unreported = false;
+    if (rc == 0) /* MySQL can answer without a report, and S_ASK_FIRST would fail a second time. */
+        conn->awaits_report = false;
     return rc == MY_LOST ? MY_LOST : 0;
 }
 
@@ -127,15 +142,17 @@ typedef enum s_change { S_CHANGED, S_UNCHANGED, S_CHANGE_LOST } s_change_t;
  * functions can write too.  If the server does not say, the branch counts as changed. */
 static s_change_t s_change (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
-    if (conn->refuses_writes && !conn->wrote)
+    if (conn->refuses_writes && conn->writes < MY_WROTE_ROWS)
         return S_UNCHANGED;
-    if (conn->wrote || conn->opened_to_write)
+    if (conn->writes >= MY_WROTE_MAYBE)
         return S_CHANGED;
+
     int rc = s_ask_state (conn, error);
     if (rc == MY_LOST)
         return S_CHANGE_LOST;
-    return rc == 0 && conn->state_seen && !conn->opened_to_write && !conn->wrote_untransactional ? S_UNCHANGED
-                                                                                                 : S_CHANGED;
+    if (rc == 0 && conn->writes == MY_WROTE_NOTHING)
+        return S_UNCHANGED;
+    return S_CHANGED;
 }
 
 /* --- the marker ------------------------------------------------------------------------- */
@@ -148,8 +165,8 @@ typedef struct s_ending {
     const char *sqls[2];
 } s_ending_t;
 
-/* Begins the statements with the marker.  The database's identity only selects the procedure's error, and
- * s_explain_mark replaces both errors. */
+/* Adds the statement that inserts the branch's marker.  The database's identity is left out: it would only
+ * select one of two errors, and s_explain_mark replaces both. */
 static void s_add_mark (const txc_rm_conn_t *conn, my_steps_t *steps, bool one_phase)
 {
     my_marking_t marking = {.schema = conn->schema,
@@ -174,26 +191,34 @@ static bool s_explain_mark (const txc_rm_conn_t *conn, int rc, txc_rm_error_t *e
     return true;
 }
 
-/* The server reports the marker as a statement that is not safe to repeat, which would make the plugin clean
- * the session after every branch.  Returns true if such a report can only be the marker's, and so can be
- * ignored. */
-static bool s_is_harmless (const txc_rm_conn_t *conn)
+static bool s_is_known_clean (const txc_rm_conn_t *conn)
 {
-    return !conn->doubtful && !conn->unreported;
+    return conn->dirt == MY_CLEAN && !conn->awaits_report;
 }
 
-/* The server ends a branch as it is told, also after the marker has failed.  So in MariaDB all steps
- * become one statement.  In MySQL the marker runs now, and only the XA statements are left to send.  Returns
- * 0, the marker's error number, or MY_LOST. */
+/* The server reports the marker as a statement that is unsafe to repeat, which would make the plugin clean
+ * the session after every branch.  If the session was clean before the marker, that report is withdrawn here.
+ */
+static void s_ignore_report_of_marker (txc_rm_conn_t *conn, bool was_clean)
+{
+    if (was_clean && conn->dirt == MY_MAYBE_DIRTY)
+        conn->dirt = MY_CLEAN;
+}
+
+/* Fills ending->sqls.  The server would end the branch even after the marker has failed.  So in MariaDB all
+ * steps become one statement.  In MySQL the marker runs now, and only the XA statements are left to send.
+ * Returns 0, the marker's error number, or MY_LOST. */
 static int s_arrange (txc_rm_conn_t *conn, s_ending_t *ending, txc_rm_error_t *error)
 {
     const my_steps_t *steps = &ending->steps;
+
     if (conn->mariadb) {
         my_sql_join (steps, ending->joined);
         ending->n = 1;
         ending->sqls[0] = ending->joined;
         return 0;
     }
+
     ending->n = 2;
     ending->sqls[0] = steps->sqls[steps->n - 2];
     ending->sqls[1] = steps->sqls[steps->n - 1];
@@ -208,6 +233,7 @@ static bool s_drop_if_active (txc_rm_conn_t *conn)
     txc_rm_error_t ignored;
     if (my_run (conn, &ignored, "XA END %s", conn->xid) != 0 || !my_session_reset (conn))
         return false;
+
     conn->phase = MY_IDLE;
     return true;
 }
@@ -231,45 +257,53 @@ txc_rm_status_t my_vote (txc_rm_conn_t *conn, int rc, txc_rm_error_t *error)
 {
     if (rc == MY_LOST)
         return TXC_RM_LOST;
-    if (conn->wrote_untransactional)
-        return s_vote_no_for_good (conn, error);
+    if (conn->writes == MY_WROTE_IRREVOCABLY)
+        return s_vote_no_after_irrevocable_write (conn, error);
     if (rc != 0) {
         s_explain_mark (conn, rc, error);
         return s_give_up (conn, error);
     }
+
     conn->phase = MY_PREPARED;
     return TXC_RM_OK;
 }
 
-/* If XA END fails, XA PREPARE fails too (1399), so they can share a round trip.  If a statement has returned
- * rows, the server has not reported its tables yet.  Then the question about them goes first. */
+/* Inserts the marker, prepares the branch, and returns the vote.  If XA END fails, XA PREPARE fails too
+ * (error 1399), so they can share a round trip. */
 static txc_rm_status_t s_mark_and_prepare (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
-    s_ending_t ending;
-    const char *sqls[4];
-    int n = 0, rcs[4] = {0};
-    bool harmless = s_is_harmless (conn);
-    if (!conn->mariadb && s_catch_up (conn, error) == MY_LOST)
+    bool was_clean = s_is_known_clean (conn);
+    if (!conn->mariadb && s_fetch_report (conn, error) == MY_LOST)
         return TXC_RM_LOST;
-    bool asks = conn->unreported;
-    if (asks) {
-        conn->doubtful = true;
-        conn->reports = false;
+
+    /* In MariaDB, the request for a missing report goes out in the same round trip, before the marker. */
+    const char *sqls[4];
+    int n = 0;
+    bool asks_for_report = conn->awaits_report;
+    if (asks_for_report) {
+        my_note_dirt (conn, MY_MAYBE_DIRTY);
+        conn->tracks_changes = false;
         sqls[n++] = S_ASK_FIRST;
         sqls[n++] = S_ASK_THEN;
     }
+
+    s_ending_t ending;
     my_prepare_steps (conn, &ending.steps);
     int rc = s_arrange (conn, &ending, error);
     for (int i = 0; i < ending.n; i++)
         sqls[n++] = ending.sqls[i];
+
+    int rcs[4] = {0};
     if (rc == 0)
         rc = my_batch (conn, n, sqls, rcs, error);
-    conn->dirty |= asks && rcs[0] != 0;
+    if (asks_for_report && rcs[0] != 0)
+        conn->dirt = MY_DIRTY;
     for (int i = 0; i < n && rc == 0; i++)
         rc = rcs[i];
+
     txc_rm_status_t vote = my_vote (conn, rc, error);
     if (vote == TXC_RM_OK)
-        conn->doubtful &= !harmless;
+        s_ignore_report_of_marker (conn, was_clean);
     return vote;
 }
 
@@ -279,17 +313,20 @@ txc_rm_status_t my_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm
     (void) xid; /* a connection has one branch */
     if (conn->lost)
         return my_fail_lost (error);
+
     if (conn->phase == MY_PREPARED)
         return TXC_RM_OK;
     if (conn->phase == MY_IDLE)
         return my_fail (error, TXC_RM_ROLLED_BACK, TXC_EBRANCH, "the branch is already rolled back");
     if (conn->phase == MY_STARTED && !conn->failed)
         return TXC_RM_READ_ONLY; /* the branch has run no statement */
+
     *error = (txc_rm_error_t){0};
     if (conn->failed) {
         my_fail (error, TXC_RM_ERROR, TXC_EBRANCH, "a statement of the branch failed");
         return s_vote_no (conn, error);
     }
+
     switch (s_change (conn, error)) {
     case S_UNCHANGED:
         return TXC_RM_READ_ONLY;
@@ -298,8 +335,9 @@ txc_rm_status_t my_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm
     case S_CHANGED:
         break;
     }
-    if (conn->wrote_untransactional)
-        return s_vote_no_for_good (conn, error);
+
+    if (conn->writes == MY_WROTE_IRREVOCABLY)
+        return s_vote_no_after_irrevocable_write (conn, error);
     return s_mark_and_prepare (conn, error);
 }
 
@@ -326,7 +364,8 @@ static void s_see_reason (void *arg, char **values, const unsigned long *sizes)
 {
     bool *rolled_back = arg;
     (void) sizes;
-    *rolled_back |= values[1] && atoi (values[1]) == MY_XA_RBROLLBACK;
+    if (values[1] && atoi (values[1]) == MY_XA_RBROLLBACK)
+        *rolled_back = true;
 }
 
 /* The error of a killed commit says only that it was killed.  SHOW WARNINGS tells whether the server has also
@@ -344,19 +383,23 @@ static txc_rm_status_t s_commit_in_one (txc_rm_conn_t *conn, bool wrote, txc_rm_
 {
     s_ending_t ending;
     int rcs[2];
-    bool harmless = s_is_harmless (conn);
-    if (wrote && s_catch_up (conn, error) == MY_LOST)
+    bool was_clean = s_is_known_clean (conn);
+    if (wrote && s_fetch_report (conn, error) == MY_LOST)
         return TXC_RM_LOST;
+
     ending.steps.n = 0;
     if (wrote)
         s_add_mark (conn, &ending.steps, true);
     my_sql_commit_one_phase (&ending.steps, conn->xid);
+
     int rc = s_arrange (conn, &ending, error);
     if (rc != 0) { /* the commit was not sent */
         s_explain_mark (conn, rc, error);
         return rc == MY_LOST ? TXC_RM_LOST : s_give_up (conn, error);
     }
-    conn->doubtful &= !harmless;
+
+    s_ignore_report_of_marker (conn, was_clean);
+
     if (my_session_end (conn, ending.n, ending.sqls, rcs, error) != 0)
         return TXC_RM_LOST;
     rc = rcs[ending.n - 1];
@@ -366,39 +409,47 @@ static txc_rm_status_t s_commit_in_one (txc_rm_conn_t *conn, bool wrote, txc_rm_
         s_over (conn);
         return TXC_RM_OK;
     }
+
     if (s_explain_mark (conn, rc, error))
         return s_give_up (conn, error);
+
     /* A lock time-out also proves a rollback: a commit waits only for a global read lock, and does so before
      * it changes anything. */
-    bool named = rc == MY_XA_RBROLLBACK || rc == MY_XA_RBTIMEOUT || rc == MY_XA_RBDEADLOCK ||
-                 rc == MY_LOCK_WAIT_TIMEOUT || s_says_rolled_back (conn);
-    if (named)
+    bool is_rolled_back = rc == MY_XA_RBROLLBACK || rc == MY_XA_RBTIMEOUT || rc == MY_XA_RBDEADLOCK ||
+                          rc == MY_LOCK_WAIT_TIMEOUT || s_says_rolled_back (conn);
+    if (is_rolled_back)
         return s_give_up (conn, error);
+
     if (s_drop_if_active (conn))
         return TXC_RM_ROLLED_BACK;
     if (s_is_rolled_back (conn, rcs[0] != 0)) {
         s_over (conn);
         return TXC_RM_ROLLED_BACK;
     }
+
     conn->lost = true; /* the branch may have committed, so the outcome is unknown */
     return TXC_RM_LOST;
 }
 
-/* voted_read_only: prepare has already found that the branch wrote nothing. */
+/* Commits in one phase.  voted_read_only says that my_prepare has already found that the branch wrote
+ * nothing. */
 static txc_rm_status_t s_commit (txc_rm_conn_t *conn, bool voted_read_only, txc_rm_error_t *error)
 {
     if (conn->phase == MY_STARTED && !conn->failed) {
         s_over (conn);
         return TXC_RM_OK; /* the branch has run no statement */
     }
+
     if (conn->phase == MY_IDLE || conn->phase == MY_PREPARED)
         return my_fail (error, TXC_RM_LOST, TXC_EPROTO,
                         "the connection has no branch to commit in one phase");
+
     *error = (txc_rm_error_t){0};
     if (conn->failed) {
         my_fail (error, TXC_RM_ERROR, TXC_EBRANCH, "a statement of the branch failed");
         return s_vote_no (conn, error);
     }
+
     s_change_t change = voted_read_only ? S_UNCHANGED : s_change (conn, error);
     if (change == S_CHANGE_LOST)
         return TXC_RM_LOST;
@@ -411,12 +462,14 @@ txc_rm_status_t my_end (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_end
     (void) xid; /* a connection has one branch */
     if (conn->lost)
         return my_fail_lost (error);
+
     if (how == TXC_RM_END_ONE_PHASE)
         return s_commit (conn, false, error);
     if (how == TXC_RM_END_READ_ONLY) { /* such a branch wrote nothing, so a rollback is as good as a commit */
         txc_rm_status_t status = s_commit (conn, true, error);
         return status == TXC_RM_ROLLED_BACK ? TXC_RM_OK : status;
     }
+
     if (conn->phase == MY_IDLE)
         return TXC_RM_OK;
     ASSERT (conn->phase != MY_PREPARED);

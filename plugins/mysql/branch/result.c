@@ -3,8 +3,8 @@
  * result.c - a statement's result into the agent's sink, row by row as
  * the server sends it.
  *
- * A procedure may return several sets of rows; the sink takes one.  A second
- * one is an error rather than lost in silence.
+ * A procedure may return several sets of rows, but the sink takes only one.  A second set is an error, so
+ * that it is not lost silently.
  */
 #include "config.h"
 
@@ -76,10 +76,11 @@ static const char *s_type (const MYSQL_FIELD *field)
     case MYSQL_TYPE_TIMESTAMP:
         return "TIMESTAMP";
     case MYSQL_TYPE_STRING:
-        return (field->flags & ENUM_FLAG)  ? "ENUM"
-               : (field->flags & SET_FLAG) ? "SET"
-               : binary                    ? "BINARY"
-                                           : "CHAR";
+        if (field->flags & ENUM_FLAG)
+            return "ENUM";
+        if (field->flags & SET_FLAG)
+            return "SET";
+        return binary ? "BINARY" : "CHAR";
     case MYSQL_TYPE_VARCHAR:
     case MYSQL_TYPE_VAR_STRING:
         return binary ? "VARBINARY" : "VARCHAR";
@@ -111,7 +112,7 @@ static int s_columns (const txc_rm_sink_t *sink, const MYSQL_FIELD *fields, unsi
     return refused;
 }
 
-/* --- what both forms share ------------------------------------------------------------------ */
+/* --- shared by text and prepared statements ------------------------------------------------- */
 
 static void s_refuse (my_outcome_t *outcome, txc_rm_error_t *error, int code, const char *text)
 {
@@ -126,8 +127,9 @@ static void s_refuse_large (txc_rm_conn_t *conn, my_outcome_t *outcome, txc_rm_e
     my_cancel (conn); /* spares the server from sending the remaining rows */
 }
 
-/* The client library reads a row as a whole, and only the types of the columns tell how large the first one
- * can be.  Most such rows are small, so a row waits for long only if its bytes pile up in the socket. */
+/* Asks the sink for memory before the first row, if that row may be large.  The client library reads a row as
+ * a whole, and only the types of the columns tell how large it can be.  Most such rows are small, so the
+ * function waits without a limit only if the row's bytes pile up in the socket. */
 static void s_expect_first (txc_rm_conn_t *conn, MYSQL_RES *rows, const txc_rm_sink_t *sink)
 {
     enum { ARRIVAL_MS = 100, MUCH = 16 << 10 };
@@ -136,6 +138,7 @@ static void s_expect_first (txc_rm_conn_t *conn, MYSQL_RES *rows, const txc_rm_s
         size += mysql_fetch_field_direct (rows, i)->length;
     if (size <= TXC_RM_LARGE_ROW || !sink->expect_large)
         return;
+
     int unread = 0, rc = sink->expect_large (sink->arg, ARRIVAL_MS);
     if (rc == TXC_ETIMEDOUT)
         ioctl (conn->wire, FIONREAD, &unread);
@@ -150,7 +153,8 @@ static void s_note_size (txc_rm_conn_t *conn, unsigned int n, const unsigned lon
     size_t size = 0;
     for (unsigned int i = 0; i < n; i++)
         size += lengths[i];
-    conn->is_bloated |= size > TXC_RM_LARGE_ROW;
+    if (size > TXC_RM_LARGE_ROW)
+        conn->is_bloated = true;
 }
 
 static void s_refuse_second (my_outcome_t *outcome, txc_rm_error_t *error)
@@ -193,6 +197,7 @@ static void s_text_rows (txc_rm_conn_t *conn, MYSQL_RES *rows, const txc_rm_sink
     size_t *sizes = mem_calloc (n, sizeof *sizes);
     if (!outcome->refused && s_columns (sink, mysql_fetch_fields (rows), n) != 0)
         s_refuse_large (conn, outcome, error);
+
     s_expect_first (conn, rows, sink);
     MYSQL_ROW values;
     while ((values = mysql_fetch_row (rows)) != NULL) {
@@ -206,10 +211,11 @@ static void s_text_rows (txc_rm_conn_t *conn, MYSQL_RES *rows, const txc_rm_sink
         if (sink->row (sink->arg, (int) n, (const char *const *) values, sizes) != 0)
             s_refuse_large (conn, outcome, error);
     }
+
     free (sizes);
 }
 
-/* One of the results of a statement. */
+/* Reads one result of a statement.  A procedure has several. */
 static void s_text_result (txc_rm_conn_t *conn, const my_verdict_t *verdict, const txc_rm_sink_t *sink,
                            my_outcome_t *outcome, txc_rm_error_t *error)
 {
@@ -222,12 +228,14 @@ static void s_text_result (txc_rm_conn_t *conn, const my_verdict_t *verdict, con
         outcome->rows = true;
         s_text_rows (conn, rows, sink, outcome, error);
     }
+
     if (mysql_errno (conn->my) != 0) {
         outcome->rc = my_error (conn, "", outcome->refused ? &late : error);
     } else if (!rows && mysql_affected_rows (conn->my) != UINT64_MAX) {
         s_count (conn, verdict, mysql_affected_rows (conn->my), outcome);
         outcome->insert_id = mysql_insert_id (conn->my);
     }
+
     if (rows)
         mysql_free_result (rows);
 }
@@ -241,6 +249,7 @@ my_outcome_t my_result_text (txc_rm_conn_t *conn, const my_verdict_t *verdict, c
         outcome.rc = my_error (conn, "", error);
         return outcome;
     }
+
     char tag[128];
     int next;
     do {
@@ -248,8 +257,10 @@ my_outcome_t my_result_text (txc_rm_conn_t *conn, const my_verdict_t *verdict, c
         copy_text (tag, sizeof tag, mysql_info (conn->my));
         next = outcome.rc == 0 ? mysql_next_result (conn->my) : -1;
     } while (next == 0);
+
     if (next > 0)
         outcome.rc = my_error (conn, "", outcome.refused ? &late : error);
+
     s_done (sink, verdict->kind, &outcome, tag);
     return outcome;
 }
@@ -285,6 +296,7 @@ static void s_row_init (s_row_t *row, unsigned int n)
     row->nulls = mem_calloc (n, sizeof *row->nulls);
     row->values = mem_calloc (n, sizeof *row->values);
     row->sizes = mem_calloc (n, sizeof *row->sizes);
+
     for (unsigned int i = 0; i < n; i++) {
         MYSQL_BIND *bind = &row->binds[i];
         bind->buffer_type = MYSQL_TYPE_STRING;
@@ -306,7 +318,8 @@ static void s_row_fini (s_row_t *row)
     free (row->sizes);
 }
 
-/* Fetches again what did not fit, into larger buffers.  False if there is no memory for a value. */
+/* Fetches the values again that did not fit, into larger buffers.  False if there is no memory for a value.
+ */
 static bool s_row_complete (s_row_t *row, MYSQL_STMT *stmt)
 {
     bool grown = false;
@@ -329,7 +342,8 @@ static bool s_row_complete (s_row_t *row, MYSQL_STMT *stmt)
     return !grown || mysql_stmt_bind_result (stmt, row->binds) == 0;
 }
 
-/* Of an error that comes behind the columns of a result only the connection knows the number. */
+/* If an error arrives after the columns of a result, the connection has its number, and the statement has 0.
+ */
 static int s_stmt_error (txc_rm_conn_t *conn, MYSQL_STMT *stmt, txc_rm_error_t *error)
 {
     if (mysql_stmt_errno (stmt) == 0)
@@ -347,6 +361,7 @@ static void s_prepared_rows (txc_rm_conn_t *conn, MYSQL_STMT *stmt, MYSQL_RES *c
     if (!outcome->refused && s_columns (sink, mysql_fetch_fields (columns), row.n) != 0)
         s_refuse_large (conn, outcome, error);
     s_expect_first (conn, columns, sink);
+
     int rc = mysql_stmt_bind_result (stmt, row.binds) ? 1 : 0;
     while (rc == 0 && ((rc = mysql_stmt_fetch (stmt)) == 0 || rc == MYSQL_DATA_TRUNCATED)) {
         rc = 0;
@@ -359,6 +374,7 @@ static void s_prepared_rows (txc_rm_conn_t *conn, MYSQL_STMT *stmt, MYSQL_RES *c
         else if (sink->row (sink->arg, (int) row.n, row.values, row.sizes) != 0)
             s_refuse_large (conn, outcome, error);
     }
+
     if (rc != MYSQL_NO_DATA)
         outcome->rc = s_stmt_error (conn, stmt, outcome->refused ? &late : error);
     s_row_fini (&row);
@@ -417,8 +433,10 @@ my_outcome_t my_result_prepared (txc_rm_conn_t *conn, MYSQL_STMT *stmt, const my
         s_prepared_result (conn, stmt, verdict, sink, &outcome, error);
         next = outcome.rc == 0 ? mysql_stmt_next_result (stmt) : -1;
     }
+
     if (next > 0)
         outcome.rc = s_stmt_error (conn, stmt, outcome.refused ? &late : error);
+
     s_done (sink, verdict->kind, &outcome, "");
     return outcome;
 }

@@ -4,7 +4,9 @@
  *
  * Such a branch is an ordinary transaction, because XA START cannot fix a snapshot.
  * So the server would let a procedure commit it, and branch.c runs only queries.
- * A reservation leaves the connection idle.
+ *
+ * The agent opens such a branch in two steps.  RESERVE prepares the session, and leaves the connection idle.
+ * TAKE starts the transaction, at a moment when no branch commits.
  */
 #include "config.h"
 
@@ -26,7 +28,7 @@ enum { S_UNKNOWN_VARIABLE = 1193 };
 #define S_POSITION_MYSQL                                                                                     \
     "SELECT 'position', IF(@@log_bin AND @@gtid_mode = 'ON', @@gtid_executed, NULL) LIMIT 1"
 
-/* The answers to a take. */
+/* The server's answers to the statements of TAKE. */
 typedef struct s_taken {
     bool is_served;
     char *log, *position; /* NULL: the server has not named it */
@@ -42,10 +44,11 @@ static txc_rm_status_t s_fail_not_served (txc_rm_error_t *error)
  * and older versions of MariaDB lack, it fails instead.  Returns 0, an error number, or MY_LOST. */
 static int s_isolate (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
-    if (!conn->mariadb || conn->isolates)
+    if (!conn->mariadb || conn->has_snapshot_isolation)
         return 0;
+
     int rc = my_run (conn, error, "SET SESSION innodb_snapshot_isolation=ON");
-    conn->isolates = rc == 0;
+    conn->has_snapshot_isolation = rc == 0;
     return rc == S_UNKNOWN_VARIABLE ? 0 : rc;
 }
 
@@ -54,16 +57,19 @@ static txc_rm_status_t s_reserve (txc_rm_conn_t *conn, txc_rm_error_t *error)
     conn->phase = MY_IDLE;
     my_session_renew (conn);
     int rc = my_session_set (conn, false, conn->wanted_lock_timeout_s, error);
-    if (rc == 0 && !conn->reports) {
+
+    if (rc == 0 && !conn->tracks_changes) {
         rc = my_run (conn, error, MY_REPORTS_ON);
-        conn->reports = rc == 0;
+        conn->tracks_changes = rc == 0;
     }
     if (rc == 0)
         rc = s_isolate (conn, error);
     if (rc == 0)
         rc = my_allow_chains (conn, true, error);
+
     if (rc != 0)
         return rc == MY_LOST ? TXC_RM_LOST : TXC_RM_ERROR;
+
     txc_rm_status_t status = my_ping (conn, conn->lock, error);
     return status == TXC_RM_ERROR ? s_fail_not_served (error) : status;
 }
@@ -79,9 +85,9 @@ static void s_see_position (void *arg, char **values, const unsigned long *sizes
     s_taken_t *taken = arg;
     if (!values[0] || sizes[1] == 0)
         return;
-    char **place = strcasecmp (values[0], "binlog_snapshot_file") == 0 ? &taken->log : &taken->position;
-    free (*place);
-    *place = mem_strdup (values[1]);
+    char **field = strcasecmp (values[0], "binlog_snapshot_file") == 0 ? &taken->log : &taken->position;
+    free (*field);
+    *field = mem_strdup (values[1]);
 }
 
 /* Runs the statements of a take as one request.  Returns 0, an error number, or MY_LOST. */
@@ -106,14 +112,14 @@ static int s_run (txc_rm_conn_t *conn, bool with_position, s_taken_t *taken, txc
     return rc;
 }
 
-/* sink NULL: the position is not wanted. */
+/* Starts the snapshot.  If sink is not NULL, it gets the snapshot's position in the binary log. */
 static txc_rm_status_t s_take (txc_rm_conn_t *conn, const txc_rm_sink_t *sink, txc_rm_error_t *error)
 {
     s_taken_t taken = {.is_served = false};
     int rc = s_run (conn, sink != NULL, &taken, error);
     conn->phase = MY_SNAPSHOT;
     my_session_enter (conn, MY_SESSION_IN_USE);
-    conn->dirty = false; /* the plugin itself has made all changes that were reported so far */
+    conn->dirt = MY_CLEAN; /* The plugin itself has made all changes that were reported so far. */
 
     txc_rm_status_t status = TXC_RM_OK;
     if (rc != 0)
@@ -125,6 +131,7 @@ static txc_rm_status_t s_take (txc_rm_conn_t *conn, const txc_rm_sink_t *sink, t
                        taken.log ? taken.position : NULL);
     else if (sink)
         position_tell (sink, "mysql", my_info (conn->my).database, NULL, taken.position);
+
     conn->failed = status != TXC_RM_OK;
     free (taken.log);
     free (taken.position);
@@ -143,6 +150,7 @@ txc_rm_status_t my_snapshot (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_r
         status = my_start (conn, xid, options, error);
     if (status != TXC_RM_OK)
         return status;
+
     if (step == TXC_RM_RESERVE)
         return s_reserve (conn, error);
     return s_take (conn, step == TXC_RM_TAKE_POSITION ? sink : NULL, error);

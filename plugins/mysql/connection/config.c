@@ -41,6 +41,7 @@ static bool s_read_tls (txc_rm_t *rm, txc_rm_config_fn *config, void *arg, txc_r
         my_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "ssl_key needs ssl_cert: set both, or neither");
         return false;
     }
+
     uint32_t verify = rm->ssl_ca != NULL;
     const number_key_t keys[] = {{"ssl_verify", UNIT_NONE, 0, 1, &verify}, {0}};
     bool good = numbers_read (keys, config, arg, error);
@@ -55,6 +56,7 @@ static bool s_name_recovery_user (txc_rm_t *rm, txc_rm_error_t *error)
     static const char suffix[] = "_recovery";
     if (rm->recovery_user)
         return true;
+
     const char *user = rm->user;
     struct passwd entry, *found = NULL;
     char texts[4096];
@@ -66,6 +68,7 @@ static bool s_name_recovery_user (txc_rm_t *rm, txc_rm_error_t *error)
                  "the recovery account has no name: set user or recovery_user");
         return false;
     }
+
     size_t size = strlen (user) + sizeof suffix;
     rm->recovery_user = mem_calloc (size, 1);
     snprintf (rm->recovery_user, size, "%s%s", user, suffix);
@@ -87,15 +90,18 @@ void my_close (txc_rm_t **rm_p)
     txc_rm_t *rm = *rm_p;
     if (!rm)
         return;
+
     MAGIC_CHECK (rm, MY_RM_MAGIC);
     ASSERT (rm->conns == NULL);
     MAGIC_CLEAR (rm, MY_RM_MAGIC);
+
     char **texts[] = {&rm->host,     &rm->socket,       &rm->user,          &rm->password_file,
                       &rm->database, &rm->default_file, &rm->default_group, &rm->ssl_ca,
                       &rm->ssl_cert, &rm->ssl_key,      &rm->recovery_user, &rm->recovery_password_file};
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++)
         free (*texts[i]);
     free (rm->kill_procedure);
+
     int rc = pthread_mutex_destroy (&rm->lock);
     ASSERT (rc == 0);
     free (rm);
@@ -109,11 +115,13 @@ txc_rm_status_t my_open (const char *name, txc_rm_config_fn *config, void *arg, 
     pthread_once (&s_library_once, s_library_init);
     if (s_library_rc != 0)
         return my_fail (error, TXC_RM_ERROR, TXC_ENOMEM, "cannot initialize the MySQL client library");
+
     txc_rm_t *rm = mem_calloc (1, sizeof *rm);
     MAGIC_SET (rm, MY_RM_MAGIC);
     int rc = pthread_mutex_init (&rm->lock, NULL);
     ASSERT (rc == 0);
     copy_text (rm->name, sizeof rm->name, name);
+
     rm->host = s_text (config, arg, "host");
     rm->socket = s_text (config, arg, "socket");
     rm->user = s_text (config, arg, "user");
@@ -129,10 +137,12 @@ txc_rm_status_t my_open (const char *name, txc_rm_config_fn *config, void *arg, 
     rm->ssl_ca = s_text (config, arg, "ssl_ca");
     rm->ssl_cert = s_text (config, arg, "ssl_cert");
     rm->ssl_key = s_text (config, arg, "ssl_key");
+
     rm->connect_timeout_ms = 5000;
     rm->read_timeout_ms = 3600000; /* longer than any lock wait: a wait must not look like a lost server */
     rm->takeover_ms = 8000;
     rm->statement_cache = 64;
+
     bool good = s_numbers (rm, config, arg, error) && s_read_tls (rm, config, arg, error) &&
                 s_name_recovery_user (rm, error);
     if (good && rm->host && rm->socket) {
@@ -145,10 +155,12 @@ txc_rm_status_t my_open (const char *name, txc_rm_config_fn *config, void *arg, 
                  rm->kill_procedure);
         good = false;
     }
+
     if (!good) {
         my_close (&rm);
         return TXC_RM_ERROR;
     }
+
     *rm_p = rm;
     return TXC_RM_OK;
 }
@@ -162,6 +174,7 @@ txc_rm_status_t my_set_logins (txc_rm_t *rm, uint32_t n, const txc_rm_login_t *l
                             "the user of the key %s is the recovery account: create another one with txctl "
                             "setup --account",
                             logins[i].key);
+
     rm->logins = logins;
     rm->n_logins = n;
     return TXC_RM_OK;

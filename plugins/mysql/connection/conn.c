@@ -25,10 +25,11 @@
 
 #include "mysql/connection/connection.h"
 
-/* The recovery account waits so long for a lock on a table or the server, such as that of a backup. */
+/* Seconds that the recovery account waits for a lock on a table or the server, such as that of a backup. */
 enum { S_RECOVERY_WAIT_S = 2 };
 
-enum { S_SILENCE_MS = 5000 }; /* a longer connect_timeout_ms takes its place */
+/* A server's machine that is silent for this long counts as gone, unless connect_timeout_ms is longer. */
+enum { S_SILENCE_MS = 5000 };
 
 /* --- this process's sessions ------------------------------------------------------------ */
 
@@ -52,7 +53,7 @@ static void s_conn_add (txc_rm_conn_t *conn)
     s_unlock (conn->rm);
 }
 
-/* A connection whose greeting has failed is not in the list. */
+/* Removes conn from the list of its resource manager.  If its greeting has failed, it was never added. */
 static void s_conn_remove (const txc_rm_conn_t *conn)
 {
     s_lock (conn->rm);
@@ -115,6 +116,7 @@ static void s_use_bundled_authentication (MYSQL *my)
     const char *slash = dladdr (&in_this_plugin, &plugin) ? strrchr (plugin.dli_fname, '/') : NULL;
     if (!slash)
         return;
+
     char directory[PATH_MAX];
     snprintf (directory, sizeof directory, "%.*s/mariadb", (int) (slash - plugin.dli_fname),
               plugin.dli_fname);
@@ -126,23 +128,27 @@ static void s_options (const txc_rm_t *rm, MYSQL *my, uint32_t read_timeout_ms)
 {
     unsigned int connect_s = (rm->connect_timeout_ms + 999) / 1000, read_s = (read_timeout_ms + 999) / 1000;
     unsigned int off = 0;
+
     mysql_options (my, MYSQL_OPT_CONNECT_TIMEOUT, &connect_s);
     mysql_options (my, MYSQL_OPT_READ_TIMEOUT, &read_s);
     mysql_options (my, MYSQL_OPT_WRITE_TIMEOUT, &read_s);
     mysql_options (my, MYSQL_OPT_LOCAL_INFILE, &off);
     mysql_options (my, MYSQL_SET_CHARSET_NAME, "utf8mb4");
+
     s_use_bundled_authentication (my);
     if (rm->default_file)
         mysql_options (my, MYSQL_READ_DEFAULT_FILE, rm->default_file);
     if (rm->default_file || rm->default_group)
         mysql_options (my, MYSQL_READ_DEFAULT_GROUP, rm->default_group ? rm->default_group : "client");
+
     if (rm->ssl_ca || rm->ssl_cert)
         mysql_ssl_set (my, rm->ssl_key, rm->ssl_cert, rm->ssl_ca, NULL, NULL);
+
     mysql_set_local_infile_handler (my, s_infile_init, s_infile_read, s_infile_end, s_infile_error, NULL);
 }
 
-/* A machine that is silent for S_SILENCE_MS counts as gone, because a failover takes hardly longer.  Its
- * kernel answers the probes however long a statement takes. */
+/* Makes TCP notice a server whose machine has gone.  A long statement is no risk, because the server's kernel
+ * answers the probes meanwhile. */
 static void s_keepalive (const txc_rm_t *rm, MYSQL *my)
 {
     int fd = my_info (my).socket, domain = 0, on = 1, idle_s = 2, interval_s = 1;
@@ -150,6 +156,7 @@ static void s_keepalive (const txc_rm_t *rm, MYSQL *my)
     if (fd < 0 || getsockopt (fd, SOL_SOCKET, SO_DOMAIN, &domain, &size) != 0 ||
         (domain != AF_INET && domain != AF_INET6))
         return;
+
     setsockopt (fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
     setsockopt (fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle_s, sizeof idle_s);
     setsockopt (fd, IPPROTO_TCP, TCP_KEEPINTVL, &interval_s, sizeof interval_s);
@@ -162,14 +169,16 @@ static void s_keepalive (const txc_rm_t *rm, MYSQL *my)
 /* Guards against two settings of an option file.  Automatic reconnection is turned off, because the next
  * statement would run and commit outside of the branch.  return-found-rows is refused, because the count of
  * rows would no longer show whether a statement has changed anything. */
-static bool s_unlearn (const txc_rm_t *rm, MYSQL *my, txc_rm_error_t *error)
+static bool s_check_option_file (const txc_rm_t *rm, MYSQL *my, txc_rm_error_t *error)
 {
 #ifdef MARIADB_PACKAGE_VERSION /* MySQL's own library reads no such option, and warns of this call */
     my_bool_t off = 0;
     mysql_options (my, MYSQL_OPT_RECONNECT, &off);
 #endif
+
     if (!(my_info (my).capabilities & CLIENT_FOUND_ROWS))
         return true;
+
     my_fail (error, TXC_RM_LOST, TXC_ECONFIG,
              "the option file %.120s sets return-found-rows: remove this option, or choose another "
              "default_group",
@@ -213,6 +222,7 @@ static void s_explain_no_connection (const txc_rm_t *rm, MYSQL *my, txc_rm_accou
 {
     bool refused = s_is_refused (mysql_errno (my)) && !rm->is_administrator;
     const txc_rm_login_t *login = my_login (rm, account);
+
     if (refused && login)
         my_fail (error, TXC_RM_LOST, TXC_ECONFIG,
                  "cannot connect: %.100s; run txctl setup with --account, and check "
@@ -234,6 +244,7 @@ static void s_explain_no_connection (const txc_rm_t *rm, MYSQL *my, txc_rm_accou
     else
         my_fail (error, TXC_RM_LOST, s_is_full (mysql_errno (my)) ? TXC_EOVERLOAD : TXC_ERMFAIL,
                  "cannot connect: %s", mysql_error (my));
+
     error->native = (int) mysql_errno (my);
     copy_text (error->sqlstate, sizeof error->sqlstate, mysql_sqlstate (my));
 }
@@ -242,12 +253,18 @@ static MYSQL *s_log_in (txc_rm_t *rm, txc_rm_account_t account, const char *pass
                         uint32_t read_timeout_ms, txc_rm_error_t *error)
 {
     const txc_rm_login_t *login = my_login (rm, account);
-    const char *user = login ? login->user : account == TXC_RM_RECOVERY ? rm->recovery_user : rm->user;
+    const char *user = rm->user;
+    if (login)
+        user = login->user;
+    else if (account == TXC_RM_RECOVERY)
+        user = rm->recovery_user;
+
     MYSQL *my = mysql_init (NULL);
     if (!my) {
         my_fail (error, TXC_RM_LOST, TXC_ENOMEM, "out of memory");
         return NULL;
     }
+
     s_options (rm, my, read_timeout_ms);
     my_tls_t tls = rm->tls;
     const char *why = my_tls_demand (&tls, my, rm->host, rm->default_file, rm->default_group);
@@ -255,14 +272,16 @@ static MYSQL *s_log_in (txc_rm_t *rm, txc_rm_account_t account, const char *pass
                                             CLIENT_MULTI_RESULTS);
     if (good)
         why = my_tls_check (&tls, my);
+
     if (why)
         my_fail (error, TXC_RM_LOST, TXC_ECONFIG, "cannot connect: %s", why);
     else if (!good)
         s_explain_no_connection (rm, my, account, error);
-    if (why || !good || !s_unlearn (rm, my, error)) {
+    if (why || !good || !s_check_option_file (rm, my, error)) {
         mysql_close (my);
         return NULL;
     }
+
     s_keepalive (rm, my);
     return my;
 }
@@ -274,11 +293,14 @@ static MYSQL *s_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t read_time
     my_thread_begin();
     bool recovery = account == TXC_RM_RECOVERY;
     const txc_rm_login_t *login = my_login (rm, account);
-    const char *file = login      ? login->password_file
-                       : recovery ? rm->recovery_password_file
-                                  : rm->password_file;
+    const char *file = rm->password_file;
+    if (login)
+        file = login->password_file;
+    else if (recovery)
+        file = rm->recovery_password_file;
     if (!file)
         return s_log_in (rm, account, rm->password, read_timeout_ms, error);
+
     char password[SECRET_SIZE];
     const char *why = secret_read_line (file, password);
     if (why) {
@@ -286,6 +308,7 @@ static MYSQL *s_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t read_time
                  recovery ? "recovery_password_file" : "password_file", file, why);
         return NULL;
     }
+
     MYSQL *my = s_log_in (rm, account, password, read_timeout_ms, error);
     for (unsigned n_refused = 1; !my && error->native == ACCESS_DENIED; n_refused++) {
         if (!secret_next_password (file, n_refused, password))
@@ -293,6 +316,7 @@ static MYSQL *s_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t read_time
         *error = (txc_rm_error_t){0};
         my = s_log_in (rm, account, password, read_timeout_ms, error);
     }
+
     explicit_bzero (password, sizeof password);
     return my;
 }
@@ -321,19 +345,23 @@ static int s_server_start (txc_rm_conn_t *conn, txc_rm_error_t *error)
 /* Reads one number with a query on a temporary connection.  Returns false if the server gives no answer. */
 static bool s_number (MYSQL *my, const char *sql, uint64_t *number)
 {
-    MYSQL_RES *rows =
-        mysql_real_query (my, sql, (unsigned long) strlen (sql)) == 0 ? mysql_store_result (my) : NULL;
-    MYSQL_ROW row = rows ? mysql_fetch_row (rows) : NULL;
-    bool told = row && row[0];
-    if (told)
+    if (mysql_real_query (my, sql, (unsigned long) strlen (sql)) != 0)
+        return false;
+    MYSQL_RES *rows = mysql_store_result (my);
+    if (!rows)
+        return false;
+
+    MYSQL_ROW row = mysql_fetch_row (rows);
+    bool has_value = row && row[0];
+    if (has_value)
         *number = strtoull (row[0], NULL, 10);
-    if (rows)
-        mysql_free_result (rows);
-    return told;
+    mysql_free_result (rows);
+    return has_value;
 }
 
-/* A database's name can be too long for a suffix, and can be spelt differently in each character set.  In
- * SQL, the result is CONCAT('txcoord_', LEFT(SHA2(DATABASE(), 256), 16)). */
+/* The schema's name has a hash of the database's name, because that name can be too long for a suffix, and
+ * can be spelt differently in each character set.  In SQL, the result is CONCAT('txcoord_',
+ * LEFT(SHA2(DATABASE(), 256), 16)). */
 void my_name_schema (char schema[SCHEMA_MAX + 1], const char *database)
 {
     uint8_t digest[crypto_hash_sha256_BYTES];
@@ -352,8 +380,9 @@ static int s_recovery_begin (txc_rm_conn_t *conn, txc_rm_error_t *error)
                      "sql_select_limit=18446744073709551615, %s=0",
                      conn->mariadb ? 0 : 1, S_RECOVERY_WAIT_S,
                      conn->mariadb ? "max_statement_time" : "max_execution_time");
-    return rc ? rc
-              : my_run (conn, error, "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ WRITE");
+    if (rc != 0)
+        return rc;
+    return my_run (conn, error, "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ WRITE");
 }
 
 static int s_greet (txc_rm_conn_t *conn, txc_rm_error_t *error)
@@ -361,11 +390,13 @@ static int s_greet (txc_rm_conn_t *conn, txc_rm_error_t *error)
     /* An option file may have turned multi-statements on. */
     if (mysql_set_server_option (conn->my, MYSQL_OPTION_MULTI_STATEMENTS_OFF) != 0)
         return my_error (conn, "multi-statements off", error);
+
     int rc = my_session_begin (conn, error);
     if (rc == 0 && conn->account == TXC_RM_RECOVERY)
         rc = s_recovery_begin (conn, error);
     if (rc == 0)
         rc = s_server_start (conn, error);
+
     char database[256] = "";
     if (rc == 0)
         rc = my_value (conn, "SELECT DATABASE()", database, sizeof database, error);
@@ -373,11 +404,12 @@ static int s_greet (txc_rm_conn_t *conn, txc_rm_error_t *error)
     my_name_schema (conn->schema, database);
     if (rc != 0 || conn->mariadb)
         return rc;
+
     /* Before 8.0.29, MySQL has no such variable, so only a lost connection is an error. */
     char detaches[8] = "";
     txc_rm_error_t why = {0};
     rc = my_value (conn, "SELECT @@xa_detach_on_prepare", detaches, sizeof detaches, &why);
-    conn->detaches = rc == 0 && strcmp (detaches, "1") == 0;
+    conn->detaches_on_prepare = rc == 0 && strcmp (detaches, "1") == 0;
     if (!conn->lost)
         return 0;
     *error = why;
@@ -400,9 +432,11 @@ txc_rm_status_t my_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_
     *conn_p = NULL;
     if (account == TXC_RM_WORK && !rm->has_work_account && !rm->is_administrator)
         return my_fail (error, TXC_RM_LOST, TXC_EPERM, ACCOUNT_NO_WORK);
+
     MYSQL *my = s_dial (rm, account, rm->read_timeout_ms, error);
     if (!my)
         return TXC_RM_LOST;
+
     txc_rm_conn_t *conn = mem_calloc (1, sizeof *conn);
     MAGIC_SET (conn, MY_CONN_MAGIC);
     conn->rm = rm;
@@ -412,10 +446,12 @@ txc_rm_status_t my_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_
     conn->session = mysql_thread_id (my);
     conn->mariadb = strstr (mysql_get_server_info (my), "MariaDB") != NULL;
     conn->cache = my_cache_new (rm->statement_cache);
+
     uint64_t random = 0;
     if (getrandom (&random, sizeof random, 0) != (ssize_t) sizeof random)
         random = (uint64_t) (uintptr_t) conn; /* unlikely to collide with a user's savepoint */
     snprintf (conn->guard, sizeof conn->guard, "txc_%016" PRIx64, random);
+
     if (conn->wire < 0)
         my_fail (error, TXC_RM_LOST, TXC_EIO, "too many open files: raise the limit of open files");
     if (conn->wire < 0 || !s_greet_in_time (conn, error)) {
@@ -424,6 +460,7 @@ txc_rm_status_t my_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_
         my_disconnect (&conn);
         return TXC_RM_LOST;
     }
+
     s_conn_add (conn);
     *conn_p = conn;
     return TXC_RM_OK;
@@ -435,6 +472,7 @@ void my_disconnect (txc_rm_conn_t **conn_p)
     if (!conn)
         return;
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
+
     my_thread_begin();
     my_cache_destroy (&conn->cache);
     free (conn->live.below.bytes);
@@ -442,12 +480,13 @@ void my_disconnect (txc_rm_conn_t **conn_p)
     mysql_close (conn->my);
     if (conn->wire >= 0)
         close (conn->wire);
+
     MAGIC_CLEAR (conn, MY_CONN_MAGIC);
     free (conn);
     *conn_p = NULL;
 }
 
-/* --- the rest -------------------------------------------------------------------------------------- */
+/* --- ping, cancel, cut off ------------------------------------------------------------------------- */
 
 txc_rm_status_t my_ping (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *error)
 {
@@ -455,6 +494,7 @@ txc_rm_status_t my_ping (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *err
     my_thread_begin();
     if (conn->lost)
         return my_fail_lost (error);
+
     my_deadline_t deadline;
     if (!my_deadline_begin (&deadline, conn, error))
         return TXC_RM_LOST;
@@ -475,12 +515,14 @@ static bool s_kill_query (const txc_rm_conn_t *conn, txc_rm_account_t account)
     MYSQL *my = s_dial (conn->rm, account, conn->rm->connect_timeout_ms, &error);
     if (!my)
         return error.code != TXC_ECONFIG; /* with true, the statement runs on until its own time-out */
+
     uint64_t start; /* after a restart of the server, the session's id can belong to another client */
     if (s_number (my, s_server_start_sql (conn->mariadb), &start) && start == conn->server_start) {
         char sql[64];
         int size = snprintf (sql, sizeof sql, "KILL QUERY %lu", conn->session);
         mysql_real_query (my, sql, (unsigned long) size);
     }
+
     bool denied = mysql_errno (my) == MY_KILL_DENIED;
     mysql_close (my);
     return !denied;
@@ -500,20 +542,23 @@ void my_cancel (txc_rm_conn_t *conn)
     "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE ID = %lu AND NOT (TIME > 2 AND (COMMAND = "   \
     "'Sleep' OR (COMMAND = 'Killed' AND INFO IS NULL AND IFNULL(LENGTH(STATE), 0) = 0)))"
 
-typedef enum s_sight { S_WORKING, S_NOT_WORKING, S_NO_ANSWER } s_sight_t;
+typedef enum s_activity { S_WORKING, S_NOT_WORKING, S_NO_ANSWER } s_activity_t;
 
-static s_sight_t s_look_at (const txc_rm_conn_t *conn, txc_rm_account_t account)
+/* Asks the server, on a temporary connection of `account`, whether conn's session is running a statement. */
+static s_activity_t s_query_activity (const txc_rm_conn_t *conn, txc_rm_account_t account)
 {
     txc_rm_error_t error;
     MYSQL *my = s_dial (conn->rm, account, conn->rm->connect_timeout_ms, &error);
     if (!my)
         return S_NO_ANSWER;
+
     uint64_t start, works;
     char sql[sizeof S_WORKS + 24];
     snprintf (sql, sizeof sql, S_WORKS, conn->session);
-    bool told = s_number (my, s_server_start_sql (conn->mariadb), &start) && s_number (my, sql, &works);
+    bool has_answer = s_number (my, s_server_start_sql (conn->mariadb), &start) && s_number (my, sql, &works);
     mysql_close (my);
-    if (!told)
+
+    if (!has_answer)
         return S_NO_ANSWER;
     return start == conn->server_start && works > 0 ? S_WORKING : S_NOT_WORKING;
 }
@@ -522,10 +567,11 @@ static bool s_must_cut_off (const txc_rm_conn_t *conn, txc_rm_cut_t when)
 {
     if (when == TXC_RM_CUT_ALWAYS)
         return true;
-    s_sight_t sight = s_look_at (conn, conn->account);
-    if (sight == S_NOT_WORKING && conn->account != TXC_RM_RECOVERY)
-        sight = s_look_at (conn, TXC_RM_RECOVERY);
-    return sight == S_NOT_WORKING || (sight == S_NO_ANSWER && when == TXC_RM_CUT_UNLESS_WORKING);
+
+    s_activity_t activity = s_query_activity (conn, conn->account);
+    if (activity == S_NOT_WORKING && conn->account != TXC_RM_RECOVERY)
+        activity = s_query_activity (conn, TXC_RM_RECOVERY);
+    return activity == S_NOT_WORKING || (activity == S_NO_ANSWER && when == TXC_RM_CUT_UNLESS_WORKING);
 }
 
 void my_cut_off (txc_rm_conn_t *conn, txc_rm_cut_t when)
@@ -546,6 +592,7 @@ unsigned long my_server_version (const txc_rm_conn_t *conn)
     const char *text = mysql_get_server_info (conn->my);
     if (conn->mariadb && strncmp (text, disguise, strlen (disguise)) == 0)
         text += strlen (disguise);
+
     unsigned long major = 0, minor = 0, patch = 0;
     sscanf (text, "%lu.%lu.%lu", &major, &minor, &patch);
     return major * 10000 + minor * 100 + patch;

@@ -17,8 +17,8 @@
  *
  * A branch runs with autocommit off.  XA START and the first statement are sent together.  If XA START fails,
  * the statement has run in an ordinary transaction.  The plugin rolls this back, so nothing is committed.
- * Where MariaDB can save a round trip, the statements are a chain, which can reach from XA START to XA
- * PREPARE.
+ * For MariaDB, the plugin can also send several statements as one request, which it calls a chain
+ * (branch/chain.c).  A chain can reach from XA START to XA PREPARE.
  */
 #ifndef MYSQL_CONNECTION_H
 #define MYSQL_CONNECTION_H
@@ -69,7 +69,8 @@ enum {
     MY_NEW_TEXTS_MAX = 16
 };
 
-/* The server's error numbers that are told apart; mysqld_error.h differs between the two families. */
+/* The server's error numbers that the plugin handles.  They are listed here, because mysqld_error.h differs
+ * between MariaDB and MySQL. */
 enum {
     MY_ACCESS_DENIED = 1045,
     MY_NO_SUCH_THREAD = 1094,
@@ -90,7 +91,8 @@ enum {
 
 #define MY_REPORTS_ON "SET SESSION session_track_state_change=1"
 
-/* Answers of a statement of our own: 0, the server's error number, or this. */
+/* Functions that run a statement return 0, the server's error number, or MY_LOST if the connection is lost.
+ */
 enum { MY_LOST = -1 };
 
 struct txc_rm {
@@ -136,6 +138,27 @@ typedef enum my_session_state {
     MY_SESSION_LEFT      /* the branch has ended, and no answer is unread; my_session_renew is due */
 } my_session_state_t;
 
+/* Whether the application's statements have changed the session, for example with a variable or a temporary
+ * table.  Within a branch, the value rises. */
+typedef enum my_dirt {
+    MY_CLEAN,       /* all statements are known to leave the session as it was */
+    MY_MAYBE_DIRTY, /* a statement may have made a change that the server does not report; a query must check
+                     */
+    MY_DIRTY        /* the session has changed, and must be reset before the next branch */
+} my_dirt_t;
+
+/* What the server has reported about the writes of a branch.  From MY_WROTE_MAYBE on, the value only rises.
+ */
+typedef enum my_writes {
+    MY_WROTE_UNKNOWN,    /* the server has not reported the state of the branch's transaction */
+    MY_WROTE_NOTHING,    /* the last report showed no table that was opened for writing */
+    MY_WROTE_MAYBE,      /* a table was opened for writing */
+    MY_WROTE_ROWS,       /* a statement has changed rows */
+    MY_WROTE_IRREVOCABLY /* a table without transactions was opened for writing, so a rollback is incomplete
+                          */
+} my_writes_t;
+
+/* The kind of an application's statement, as sql_filter.c sees it. */
 typedef enum my_kind {
     MY_REFUSED,
     MY_READS,    /* only a stored function in it could write */
@@ -146,20 +169,21 @@ typedef enum my_kind {
 
 typedef struct my_cache my_cache_t;
 
-/* The stamps that the markers in the table can have, as far as one connection knows (live.c). */
+/* Each marker has a stamp, which is a rising number.  This struct says which stamps the markers in the table
+ * can have, so that a query can skip the deleted ones (live.c). */
 typedef struct my_live {
-    uint64_t floor;         /* all stamps from here on; 0: nothing is known */
-    buffer_t below;         /* and these, as uint64_t */
-    uint64_t next_floor;    /* a stamp that was drawn at the beginning of `rounds` */
-    uint32_t rounds;        /* calls of my_live_advance since then that were about a second apart, or more */
-    uint64_t round_ms;      /* when the last of them was */
-    txc_rm_cursor_t cursor; /* that was read last */
+    uint64_t floor;         /* any stamp from this one on can exist; 0: any stamp at all */
+    buffer_t below;         /* the lower stamps that can still exist, as uint64_t */
+    uint64_t next_floor;    /* the stamp that becomes the floor after a few rounds */
+    uint32_t rounds;        /* calls of my_live_advance, about a second apart, since next_floor was drawn */
+    uint64_t round_ms;      /* the time of the last round */
+    txc_rm_cursor_t cursor; /* the sweep's cursor, as it was last read */
 } my_live_t;
 
 /* The last answer of my_identify on this connection (check.c). */
 typedef struct my_identified {
     uint64_t until_ms; /* after this time, everything is read again; 0: nothing is known */
-    uint32_t rules;    /* one bit for each rule whose question the server can answer */
+    uint32_t rules;    /* one bit for each rule whose query the server can answer */
     uint64_t version;  /* of txcoord's tables */
     txc_rm_identity_t identity;
 } my_identified_t;
@@ -170,18 +194,19 @@ struct txc_rm_conn {
     txc_rm_conn_t *next; /* in rm->conns */
     txc_rm_account_t account;
     MYSQL *my;
-    int wire; /* a descriptor of the socket that stays open until disconnect, for cut_off in any thread */
+    int wire; /* a duplicate of the socket that stays open until disconnect, so that any thread can shut it
+                 down */
     /* The server's id of the session; constant, because cancel reads it from other threads. */
     unsigned long session;
-    uint64_t server_start; /* when the server was started, by its own clock: numbers repeat after a restart */
-    bool mariadb;          /* else MySQL */
+    uint64_t server_start; /* when the server was started, by its own clock; ids repeat after a restart */
+    bool mariadb;          /* false: the server is MySQL */
     char schema[SCHEMA_MAX + 1]; /* the database with the procedures; its name needs no quotes */
     my_live_t live;
     my_identified_t identified;
-    bool detaches;     /* XA PREPARE detaches the branch from the session (MySQL's xa_detach_on_prepare) */
+    bool detaches_on_prepare;     /* XA PREPARE detaches the branch from the session (MySQL's xa_detach_on_prepare) */
     bool lost;         /* the connection is unusable */
     bool is_bloated;   /* see txc_rm_connection_t */
-    bool takes_chains; /* the server accepts several statements in one request */
+    bool allows_chains; /* the server accepts several statements in one request */
     char guard[MY_GUARD_SIZE]; /* name of the savepoint around a CALL */
 
     /* the locks; see lock.c */
@@ -189,19 +214,19 @@ struct txc_rm_conn {
     char tag[MY_LOCK_NAME_SIZE];   /* the name of the lock that shows this session to the next agent */
     uint64_t lock;                 /* the number of the agent's lock, from ping or check */
 
-    /* the session */
+    /* The session, and the settings that the plugin has given it. */
     my_session_state_t session_state;
+    my_dirt_t dirt;
     bool autocommit;
-    uint32_t lock_timeout_s; /* as set; MY_LOCK_TIMEOUT_UNSET: the server's own */
-    bool reports;            /* the server reports changes of the session's state */
-    bool isolates;           /* a snapshot has set innodb_snapshot_isolation */
-    bool dirty;              /* a branch has changed the session, so the session must be reset */
+    uint32_t lock_timeout_s;     /* MY_LOCK_TIMEOUT_UNSET: the server's default */
+    bool tracks_changes;         /* session_track_state_change is on */
+    bool has_snapshot_isolation; /* innodb_snapshot_isolation is on */
 
     /* Digests of the SQL texts that have left the session clean, and of this branch's new texts. */
     uint64_t harmless[MY_TEXTS_MAX];
     uint64_t texts[MY_NEW_TEXTS_MAX];
-    uint32_t n_texts, trusted; /* trusted: branches since S_CLEAN last ran */
-    bool doubtful;             /* the branch ran something that is not known to be harmless */
+    uint32_t n_texts;
+    uint32_t n_unchecked; /* branches since the cleaning query last ran */
     my_cache_t *cache;
 
     /* the branch */
@@ -211,12 +236,11 @@ struct txc_rm_conn {
     int isolation;
     int refuses_writes; /* the option read_only of the branch */
     uint32_t wanted_lock_timeout_s;
-    bool failed;                /* a statement has failed, so the branch votes no */
-    bool wrote;                 /* the server reported changed rows */
-    bool opened_to_write;       /* the server reported a table opened for writing */
-    bool wrote_untransactional; /* the server reported a write to a table that cannot roll back */
-    bool state_seen; /* the server has reported the transaction's state, so the last two are valid */
-    bool unreported; /* a statement has returned rows since then; such answers carry no report */
+    my_writes_t writes;
+    bool failed; /* a statement has failed, so the branch votes no */
+    /* An answer with rows carries no report of the session's state.  So after such an answer, `dirt` and
+     * `writes` are out of date until the next report. */
+    bool awaits_report;
 };
 
 /* --- deadline.c ------------------------------------------------------- */
@@ -248,7 +272,8 @@ txc_rm_status_t my_fail_lost (txc_rm_error_t *error);
  * RETRY.  If something of txctl setup is missing, error gets TXC_ECONFIG and says so. */
 txc_rm_status_t my_status (const txc_rm_conn_t *conn, int rc, txc_rm_error_t *error);
 
-/* The same for statements that wait for no row.  A lock time-out is then BLOCKED. */
+/* Like my_status, for statements that wait for no row.  A lock time-out then means a table, and is BLOCKED.
+ */
 txc_rm_status_t my_status_of_table (const txc_rm_conn_t *conn, int rc, txc_rm_error_t *error);
 
 /* Fills error from the client library's last error, and notes a lost connection.  context names the failed
@@ -257,23 +282,24 @@ int my_take_error (txc_rm_conn_t *conn, unsigned int number, const char *sqlstat
                    const char *context, txc_rm_error_t *error);
 int my_error (txc_rm_conn_t *conn, const char *context, txc_rm_error_t *error);
 
-/* Sends a statement without waiting; its answer is read by my_read, or by the result code.  0 or
- * MY_LOST. */
+/* Sends a statement without waiting for its answer, which my_read or result.c reads.  Returns 0 or MY_LOST.
+ */
 int my_send (txc_rm_conn_t *conn, const char *sql, size_t size, txc_rm_error_t *error);
-/* Reads the answer to the oldest statement that was sent, rows and all.  0, an error number, MY_LOST. */
+/* Reads the answer to the oldest statement that was sent, and drops its rows.  Returns 0, an error number, or
+ * MY_LOST. */
 int my_read (txc_rm_conn_t *conn, const char *context, txc_rm_error_t *error);
-/* The same, of several: see my_batch. */
+/* Reads the answers to n statements that were sent.  rcs, error and the result are those of my_batch. */
 int my_read_all (txc_rm_conn_t *conn, int n, const char *const *sqls, int *rcs, txc_rm_error_t *error);
 /* Sends a statement and reads its answer. */
 int my_run (txc_rm_conn_t *conn, txc_rm_error_t *error, const char *format, ...)
     __attribute__ ((format (printf, 3, 4)));
 
-/* Runs several, in one round trip if the client library can.  rcs[i] is what the i-th answered; one that was
- * not sent because an earlier one failed repeats that number.  error is the first failure's.  MY_LOST if
- * the connection was lost, else 0. */
+/* Runs n statements, in one round trip if the client library can.  rcs[i] gets the result of statement i.  A
+ * statement that was not sent, because an earlier one failed, gets the earlier one's result.  error describes
+ * the first failure.  Returns MY_LOST if the connection was lost, and otherwise 0. */
 int my_batch (txc_rm_conn_t *conn, int n, const char *const *sqls, int *rcs, txc_rm_error_t *error);
 
-/* The same; ahead: another one behind them, sqls[n], is sent along, and its answer left to be read. */
+/* Like my_batch.  With `ahead`, sqls[n] is sent too, and the caller reads its answer later. */
 int my_batch_ahead (txc_rm_conn_t *conn, int n, bool ahead, const char *const *sqls, int *rcs,
                     txc_rm_error_t *error);
 
@@ -284,19 +310,22 @@ int my_take_rows (txc_rm_conn_t *conn, MYSQL_RES *rows, const char *shape, my_ro
 /* Runs a query, and passes its result to my_take_rows.  0, an error number, MY_LOST. */
 int my_query (txc_rm_conn_t *conn, const char *sql, const char *shape, my_row_fn *row, void *arg,
               txc_rm_error_t *error);
-/* The same with a format. */
+/* Like my_query, with the statement given as a format. */
 int my_queryf (txc_rm_conn_t *conn, const char *shape, my_row_fn *row, void *arg, txc_rm_error_t *error,
                const char *format, ...) __attribute__ ((format (printf, 6, 7)));
 /* Adds to a statement that is being built.  sql->bytes is always a string; the caller frees it. */
 void my_append (buffer_t *sql, const char *format, ...) __attribute__ ((format (printf, 2, 3)));
-/* The same for a text of any length, and for bytes as X'...'. */
+/* Like my_append, for a text of any length, and for bytes, which are written as X'...'. */
 void my_append_text (buffer_t *sql, const char *text);
 void my_append_hex (buffer_t *sql, const char *bytes, size_t size);
-/* The first column of the first row; "" for NULL or no row. */
+/* Runs a query, and copies the first column of its first row.  NULL, or no row, gives "". */
 int my_value (txc_rm_conn_t *conn, const char *sql, char *value, size_t size, txc_rm_error_t *error);
 
-/* Takes in what the server reported about the transaction along with an answer. */
+/* Updates conn->dirt and conn->writes from the reports that came with the server's last answer. */
 void my_note_state (txc_rm_conn_t *conn);
+/* These two raise conn->dirt and conn->writes to at least the given value. */
+void my_note_dirt (txc_rm_conn_t *conn, my_dirt_t dirt);
+void my_note_writes (txc_rm_conn_t *conn, my_writes_t writes);
 
 /* Registers the calling thread with the client library.  Call this before any other use of the library. */
 void my_thread_begin (void);
@@ -339,18 +368,19 @@ int my_session_begin (txc_rm_conn_t *conn, txc_rm_error_t *error);
 /* Sets autocommit and the lock time-out where they differ from what the session has.  0, number, MY_LOST.
  */
 int my_session_set (txc_rm_conn_t *conn, bool autocommit, uint32_t lock_timeout_s, txc_rm_error_t *error);
-/* Runs the statements that end a branch, the last of which tells whether it did, and has the server clean up
- * behind them.  As my_batch. */
+/* Like my_batch, for the statements that end a branch.  The result of the last one tells whether the branch
+ * has ended.  If the session may be dirty, the cleaning query is sent in the same round trip. */
 int my_session_end (txc_rm_conn_t *conn, int n, const char *const *sqls, int *rcs, txc_rm_error_t *error);
 /* True if this text has run on the connection before, has succeeded, and has left the session clean. */
 bool my_session_knows (const txc_rm_conn_t *conn, const txc_rm_statement_t *statement);
-/* A statement is about to run: may it leave something? */
+/* Records that the application's statement was sent.  A text that is not known to be harmless makes the
+ * session MY_MAYBE_DIRTY. */
 void my_session_note (txc_rm_conn_t *conn, const txc_rm_statement_t *statement, my_kind_t kind);
-/* Behind a branch that ended in another way. */
+/* Starts the cleaning of the session, if its branch has ended without my_session_end. */
 void my_session_over (txc_rm_conn_t *conn);
 /* Resets the session, which rolls back a branch that is not prepared.  False: the connection is lost. */
 bool my_session_reset (txc_rm_conn_t *conn);
-/* Before the session is used again: makes it as new. */
+/* Completes the cleaning after the last branch, with a reset if necessary.  Call this before the next use. */
 void my_session_renew (txc_rm_conn_t *conn);
 
 /* --- sql_filter.c ---------------------------------------------------------- */
@@ -375,8 +405,8 @@ my_cache_t *my_cache_new (uint32_t capacity);
 /* Closes every statement. */
 void my_cache_clear (my_cache_t *self);
 void my_cache_destroy (my_cache_t **self_p);
-/* The statement prepared from this text, from the cache or fresh; NULL if the server refused it (*rc, error).
- * It belongs to the cache. */
+/* Returns the prepared statement for this text, which belongs to the cache.  Returns NULL, with *rc and
+ * error, if the server refuses the text. */
 MYSQL_STMT *my_cache_get (txc_rm_conn_t *conn, const txc_rm_statement_t *statement, int *rc,
                           txc_rm_error_t *error);
 /* Gives up a statement that failed. */
@@ -397,7 +427,7 @@ typedef union my_value {
 } my_value_t;
 
 /* Makes bind, which is zeroed, the parameter with the index i; both value and param must last until the
- * statement was sent.  May ask the server.  0, a number, MY_LOST. */
+ * statement was sent.  The function may query the server.  Returns 0, an error number, or MY_LOST. */
 int my_bind_param (txc_rm_conn_t *conn, int i, const txc_rm_param_t *param, MYSQL_BIND *bind,
                    my_value_t *value, txc_rm_error_t *error);
 /* Returns the type with which the server gets the parameter: an integer beyond 64 bits is a TXC_DECIMAL. */

@@ -15,7 +15,7 @@
 
 #include "mysql/connection/connection.h"
 
-/* --- which way is there ------------------------------------------------------------------- */
+/* --- finding a way to end a session --------------------------------------------------------- */
 
 bool my_is_procedure_name (const char *name)
 {
@@ -23,6 +23,7 @@ bool my_is_procedure_name (const char *name)
     size_t schema = strspn (name, letters);
     if (schema == 0 || schema > 64 || name[schema] != '.')
         return false;
+
     size_t procedure = strspn (name + schema + 1, letters);
     return procedure > 0 && procedure <= 64 && name[schema + 1 + procedure] == '\0';
 }
@@ -42,7 +43,9 @@ static bool s_allows_kill (const char *grant)
 void my_kill_grant_row (void *arg, char **values, const unsigned long *sizes)
 {
     (void) sizes;
-    *(bool *) arg |= values[0] && s_allows_kill (values[0]);
+    bool *may_kill = arg;
+    if (values[0] && s_allows_kill (values[0]))
+        *may_kill = true;
 }
 
 int my_sees_procedure (txc_rm_conn_t *conn, const char *name, bool *sees, txc_rm_error_t *error)
@@ -53,12 +56,14 @@ int my_sees_procedure (txc_rm_conn_t *conn, const char *name, bool *sees, txc_rm
               "SELECT COUNT(*) FROM information_schema.ROUTINES WHERE ROUTINE_TYPE = 'PROCEDURE'"
               " AND ROUTINE_SCHEMA = '%.*s' AND ROUTINE_NAME = '%s'",
               (int) (dot - name), name, dot + 1);
+
     int rc = my_value (conn, sql, count, sizeof count, error);
     *sees = atoi (count) > 0;
     return rc;
 }
 
-/* A branch has written its marker.  MariaDB applies the first of these limits that is not 0. */
+/* A branch counts as a writing transaction, because it has written its marker.  MariaDB applies the first of
+ * these limits that is not 0. */
 int my_read_idle_limit (txc_rm_conn_t *conn, uint32_t *idle_s, txc_rm_error_t *error)
 {
     char value[24];
@@ -102,6 +107,7 @@ static int s_send_kill (txc_rm_conn_t *conn, unsigned long session, txc_rm_error
     int rc = my_run (conn, error, "KILL CONNECTION %lu", session);
     if (rc != MY_KILL_DENIED || !conn->rm->kill_procedure || conn->account != TXC_RM_RECOVERY)
         return rc;
+
     rc = my_run (conn, error, "CALL %s(%lu)", conn->rm->kill_procedure, session);
     return my_sql_lacks_setup (rc) ? MY_KILL_DENIED : rc;
 }
@@ -112,6 +118,7 @@ txc_rm_status_t my_kill (txc_rm_conn_t *conn, unsigned long session, txc_rm_erro
 {
     uint64_t deadline = waiting_now_ms() + WAITING_FENCE_MS;
     long pause_ns = 500000;
+
     for (bool killed = false;; killed = true) {
         int rc = s_send_kill (conn, session, error);
         if (rc == MY_NO_SUCH_THREAD) {
@@ -132,6 +139,7 @@ txc_rm_status_t my_kill (txc_rm_conn_t *conn, unsigned long session, txc_rm_erro
         if (waiting_now_ms() >= deadline)
             return my_fail (error, TXC_RM_RETRY, TXC_ETIMEDOUT,
                             "session %lu was killed, but has not ended yet", session);
+
         nanosleep (&(struct timespec){.tv_nsec = pause_ns}, NULL);
         if (pause_ns < 50000000)
             pause_ns *= 2;

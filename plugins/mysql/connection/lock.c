@@ -26,9 +26,8 @@
 
 #include "mysql/connection/connection.h"
 
-enum {
-    S_LOCK_WAIT_S = 1
-}; /* the session of an agent that has just ended needs a moment to release its locks */
+/* The session of an agent that has just ended needs a moment to release its locks. */
+enum { S_LOCK_WAIT_S = 1 };
 
 void my_name_locks (txc_rm_conn_t *conn, const char *database)
 {
@@ -58,12 +57,14 @@ static txc_rm_status_t s_blame_holder (txc_rm_conn_t *conn, const char *instance
     snprintf (sql, sizeof sql, "SELECT USER FROM information_schema.PROCESSLIST WHERE ID = %lu", holder);
     if (my_value (conn, sql, user, sizeof user, error) == MY_LOST)
         return TXC_RM_LOST;
+
     if (user[0] && strcmp (user, my_info (conn->my).user) != 0)
         return my_fail (
             error, TXC_RM_ERROR, TXC_ELOCKED,
             "the account %.80s has the agent's lock. It may belong to an agent of another cluster. "
             "If it does not, run KILL %lu",
             user, holder);
+
     return my_fail (error, TXC_RM_ERROR, TXC_ELOCKED,
                     "another agent serves this resource manager (session %lu has its lock); %.64s can take "
                     "over when that agent ends or falls silent",
@@ -76,19 +77,23 @@ txc_rm_status_t my_lock (txc_rm_conn_t *conn, const char *instance, uint64_t loc
     uint32_t idle_s = (conn->rm->takeover_ms + 999) / 1000;
     int rc = my_run (conn, error, "SET SESSION wait_timeout=%u, net_read_timeout=%u, net_write_timeout=%u",
                      idle_s, idle_s, idle_s);
+
     snprintf (sql, sizeof sql, "SELECT IF(GET_LOCK('%s', %d), 'ours', IS_USED_LOCK('%s'))", conn->scope,
               S_LOCK_WAIT_S, conn->scope);
     if (rc == 0)
         rc = my_value (conn, sql, holder, sizeof holder, error);
     if (rc != 0)
         return my_status (conn, rc, error);
+
     if (strcmp (holder, "ours") != 0)
         return s_blame_holder (conn, instance, strtoul (holder, NULL, 10), error);
+
     bool taken;
     rc = s_take_number (conn, lock, &taken, error);
     if (rc == 0 && !taken)
         return my_fail (error, TXC_RM_RETRY, TXC_ERM, "another session has the lock txcoord.%" PRId64,
                         (int64_t) lock);
+
     conn->lock = lock;
     return my_status (conn, rc, error);
 }
@@ -113,6 +118,7 @@ int my_count_agents (txc_rm_conn_t *conn, uint64_t *max_connections, uint64_t *n
     if (rc == 0)
         rc = my_value (conn, (const char *) sql.bytes, numbers, sizeof numbers, error);
     free (sql.bytes);
+
     *max_connections = strtoull (numbers, &second, 10);
     *n_agents = strtoull (second, NULL, 10);
     return rc;
@@ -126,6 +132,7 @@ txc_rm_status_t my_evict (txc_rm_conn_t *conn, txc_rm_error_t *error)
     int rc = my_value (conn, sql, holder, sizeof holder, error);
     if (rc != 0)
         return rc == MY_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
+
     txc_rm_status_t status = holder[0] ? my_kill (conn, strtoul (holder, NULL, 10), error) : TXC_RM_OK;
     return status == TXC_RM_ABSENT ? TXC_RM_OK : status;
 }
@@ -139,10 +146,12 @@ txc_rm_status_t my_test_lock (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t
     snprintf (sql, sizeof sql,
               "SELECT IF(IF(IS_FREE_LOCK('%s'), GET_LOCK('%s', 0), 1), IS_USED_LOCK(%s) IS NOT NULL, 0)",
               conn->tag, conn->tag, name);
+
     if (my_value (conn, sql, held, sizeof held, error) != 0) {
         conn->lost = true;
         return TXC_RM_LOST;
     }
+
     conn->lock = lock;
     if (strcmp (held, "1") == 0)
         return TXC_RM_OK;

@@ -23,9 +23,9 @@ enum { S_DIGITS_MAX = 65, S_SCALE_MAX = 38, S_HOURS_MAX = 838 };
 
 enum { S_SHOWN_MAX = 60 /* characters of a wrong value in an error */ };
 
-enum {
-    S_WRONG = 1 /* like an error number of the server: the connection is as good as before */
-};
+/* The result for a wrong parameter.  It is positive like a server's error number, because the connection
+ * stays usable. */
+enum { S_WRONG = 1 };
 
 /* --- numbers ------------------------------------------------------------------------ */
 
@@ -45,6 +45,7 @@ static bool s_decimal (const txc_rm_param_t *param, MYSQL_BIND *bind)
     if (*at == '.')
         scale = strspn (++at, "0123456789");
     at += scale;
+
     bool is_number = whole + scale > 0 && at == param->value + param->size;
     if (whole - (zeros < whole ? zeros : whole) + scale > S_DIGITS_MAX || scale > S_SCALE_MAX)
         is_number = false;
@@ -59,11 +60,13 @@ static bool s_integer (const txc_rm_param_t *param, MYSQL_BIND *bind, my_value_t
     size_t n = strspn (digits, "0123456789");
     if (n == 0 || digits + n != param->value + param->size)
         return false;
+
     errno = 0;
     value->integer = strtoll (param->value, NULL, 10);
     s_bind (bind, MYSQL_TYPE_LONGLONG, &value->integer, sizeof value->integer);
     if (errno != ERANGE)
         return true;
+
     errno = 0;
     value->integer = (long long) strtoull (param->value, NULL, 10);
     bind->is_unsigned = errno != ERANGE && *param->value != '-';
@@ -94,7 +97,7 @@ static bool s_boolean (const txc_rm_param_t *param, MYSQL_BIND *bind, my_value_t
     return param->size == 1 && strspn (param->value, "01ft") == 1;
 }
 
-/* --- moments ----------------------------------------------------------------------------- */
+/* --- dates and times --------------------------------------------------------------------- */
 
 /* Reads a number of min to max digits, followed by the character `behind` unless that is 0.  Advances *at
  * past both. */
@@ -103,6 +106,7 @@ static bool s_part (const char **at, size_t min, size_t max, char behind, unsign
     size_t n = strspn (*at, "0123456789");
     if (n < min || n > max || (behind && (*at)[n] != behind))
         return false;
+
     *number = (unsigned int) strtoul (*at, NULL, 10);
     *at += n + (behind != '\0');
     return true;
@@ -123,27 +127,35 @@ static bool s_date (const char **at, MYSQL_TIME *time)
     if (!s_part (at, 4, 4, '-', &time->year) || !s_part (at, 2, 2, '-', &time->month) ||
         !s_part (at, 2, 2, '\0', &time->day))
         return false;
+
     struct tm there = s_calendar (time);
     timegm (&there); /* normalizes an invalid day, so the comparison below fails */
     return there.tm_mday == (int) time->day && there.tm_mon == (int) time->month - 1;
 }
 
-/* 23:59, 23:59:59, 23:59:59.999999 */
+/* Reads a time such as 23:59, 23:59:59 or 23:59:59.999999.  `hours` is the most digits that the hour may
+ * have. */
 static bool s_clock (const char **at, size_t hours, MYSQL_TIME *time)
 {
     if (!s_part (at, 1, hours, ':', &time->hour) || !s_part (at, 2, 2, '\0', &time->minute))
         return false;
-    if (**at == ':' && (++*at, !s_part (at, 2, 2, '\0', &time->second)))
-        return false;
+    if (**at == ':') {
+        ++*at;
+        if (!s_part (at, 2, 2, '\0', &time->second))
+            return false;
+    }
+
     if (**at == '.') {
         unsigned int unit = 100000;
         for (++*at; isdigit ((unsigned char) **at); ++*at, unit /= 10)
             time->second_part += unit * (unsigned int) (**at - '0');
     }
+
     return time->minute < 60 && time->second < 60;
 }
 
-/* Z, +01, +01:00, -03:30:12; nothing: there is none. */
+/* Reads an offset from UTC, such as Z, +01, +01:00 or -03:30:12.  At the end of the text, *has becomes false.
+ */
 static bool s_zone (const char **at, bool *has, int *seconds)
 {
     MYSQL_TIME offset = {0};
@@ -151,13 +163,16 @@ static bool s_zone (const char **at, bool *has, int *seconds)
     *seconds = 0;
     if (!*has)
         return true;
+
     char sign = *(*at)++;
     if (sign == 'Z')
         return true;
+
     if (strspn (*at, "0123456789") == 2 && (*at)[2] == '\0')
         s_part (at, 2, 2, '\0', &offset.hour);
     else if (!s_clock (at, 2, &offset))
         return false;
+
     *seconds = (int) (offset.hour * 3600 + offset.minute * 60 + offset.second) * (sign == '-' ? -1 : 1);
     return sign == '+' || sign == '-';
 }
@@ -169,6 +184,7 @@ static int s_localize (txc_rm_conn_t *conn, int offset, MYSQL_TIME *time, txc_rm
     struct tm utc = s_calendar (time);
     long long moment = (long long) timegm (&utc) - offset;
     char sql[160], local[32] = "";
+
     /* When clocks are set back, an hour occurs twice, and the server picks one.  The query returns NULL if
      * that is the wrong one. */
     snprintf (sql, sizeof sql,
@@ -177,6 +193,7 @@ static int s_localize (txc_rm_conn_t *conn, int offset, MYSQL_TIME *time, txc_rm
     int rc = my_value (conn, sql, local, sizeof local, error);
     if (rc != 0)
         return rc;
+
     const char *at = local;
     unsigned long fraction = time->second_part;
     *time = (MYSQL_TIME){.time_type = MYSQL_TIMESTAMP_DATETIME};
@@ -184,6 +201,7 @@ static int s_localize (txc_rm_conn_t *conn, int offset, MYSQL_TIME *time, txc_rm
         time->second_part = fraction;
         return 0;
     }
+
     my_fail (error, TXC_RM_ERROR, TXC_EINVAL,
              "the server cannot represent this time in its time zone (only 1970 to 2038, and not every time "
              "when clocks are set back): pass it without an offset from UTC");
@@ -196,6 +214,7 @@ static bool s_moment (const txc_rm_param_t *param, MYSQL_BIND *bind, my_value_t 
     MYSQL_TIME *time = &value->time;
     const char *at = param->value;
     *time = (MYSQL_TIME){0};
+
     bool good;
     if (param->type == TXC_TIME) {
         time->time_type = MYSQL_TIMESTAMP_TIME;
@@ -216,10 +235,11 @@ static bool s_moment (const txc_rm_param_t *param, MYSQL_BIND *bind, my_value_t 
         }
         s_bind (bind, clock ? MYSQL_TYPE_DATETIME : MYSQL_TYPE_DATE, time, sizeof *time);
     }
+
     return good && at == param->value + param->size;
 }
 
-/* --- all of them --------------------------------------------------------------------------- */
+/* --- binding any parameter ----------------------------------------------------------------- */
 
 static const char *const s_names[] = {
     [TXC_INTEGER] = "a whole number of at most 65 digits",
@@ -240,6 +260,7 @@ int my_bind_param (txc_rm_conn_t *conn, int i, const txc_rm_param_t *param, MYSQ
         bind->buffer_type = MYSQL_TYPE_NULL;
         return 0;
     }
+
     switch (param->type) {
     case TXC_INTEGER:
         good = s_integer (param, bind, value);
@@ -271,8 +292,10 @@ int my_bind_param (txc_rm_conn_t *conn, int i, const txc_rm_param_t *param, MYSQ
     default: /* JSON is text here.  As MYSQL_TYPE_STRING, a text would be a CHAR, and lose trailing spaces. */
         s_bind (bind, MYSQL_TYPE_VAR_STRING, param->value, param->size);
     }
+
     if (good)
         return zoned ? s_localize (conn, offset, &value->time, error) : 0;
+
     my_fail (error, TXC_RM_ERROR, TXC_EINVAL, "parameter %d must be %s, not \"%.*s%s\"", i + 1,
              s_names[param->type], S_SHOWN_MAX, param->value, param->size > S_SHOWN_MAX ? "..." : "");
     return S_WRONG;
@@ -288,15 +311,22 @@ static bool s_is_utf8 (const char *text, size_t size)
         uint32_t code = (unsigned char) text[at++];
         if (code < 0x80)
             continue;
-        size_t more = code >= 0xf0 ? 3 : code >= 0xe0 ? 2 : 1;
+
+        size_t more = 1; /* continuation bytes */
+        if (code >= 0xf0)
+            more = 3;
+        else if (code >= 0xe0)
+            more = 2;
         if (code < 0xc0 || code >= 0xf8 || more > size - at)
             return false;
+
         code &= 0x3fu >> more;
         for (size_t i = 0; i < more; i++, at++) {
             if ((text[at] & 0xc0) != 0x80)
                 return false;
             code = code << 6 | (uint32_t) (text[at] & 0x3f);
         }
+
         if (code < least[more] || code > 0x10ffff || (code >= 0xd800 && code <= 0xdfff))
             return false;
     }
@@ -338,9 +368,11 @@ bool my_print_param (buffer_t *sql, const txc_rm_param_t *param)
         my_append_text (sql, "NULL");
         return true;
     }
+
     /* The sql_mode EMPTY_STRING_IS_NULL treats an empty parameter and an empty literal differently. */
     if (param->size == 0)
         return false;
+
     switch (param->type) {
     case TXC_INTEGER: /* the literals of the largest numbers have other types */
         if (!s_integer (param, &bind, &value) || bind.buffer_type != MYSQL_TYPE_LONGLONG ||

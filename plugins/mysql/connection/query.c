@@ -84,6 +84,7 @@ txc_rm_status_t my_status (const txc_rm_conn_t *conn, int rc, txc_rm_error_t *er
         return TXC_RM_OK;
     if (rc == MY_LOST)
         return TXC_RM_LOST;
+
     if (my_sql_lacks_setup (rc)) {
         txc_rm_error_t cause = *error;
         my_fail (error, TXC_RM_RETRY, TXC_ECONFIG,
@@ -91,6 +92,7 @@ txc_rm_status_t my_status (const txc_rm_conn_t *conn, int rc, txc_rm_error_t *er
                  my_login (conn->rm, conn->account) ? " with --account" : "", cause.text);
         error->native = rc;
     }
+
     return TXC_RM_RETRY;
 }
 
@@ -154,6 +156,7 @@ static const char *s_explain (unsigned int number, const char *text, const char 
 {
     if (number == S_NEW_COLUMNS)
         return s_new_columns;
+
     if (!s_ends_branch (context))
         return text;
     if (number == MY_LOCK_WAIT_TIMEOUT)
@@ -179,10 +182,13 @@ static int s_context_size (const char *context)
  * closed, but redirected to /dev/null. */
 static void s_let_go (txc_rm_conn_t *conn)
 {
-    int nowhere =
-        conn->wire >= 0 && my_info (conn->my).socket < 0 ? open ("/dev/null", O_RDONLY | O_CLOEXEC) : -1;
+    bool is_closed_by_library = my_info (conn->my).socket < 0;
+    if (conn->wire < 0 || !is_closed_by_library)
+        return;
+    int nowhere = open ("/dev/null", O_RDONLY | O_CLOEXEC);
     if (nowhere < 0)
         return;
+
     dup3 (nowhere, conn->wire, O_CLOEXEC);
     close (nowhere);
 }
@@ -200,9 +206,11 @@ static void s_find_constraint (const txc_rm_conn_t *conn, const char *text, txc_
     };
     static const char keyword[] = "CONSTRAINT `";
     const char *name = NULL, *end = NULL;
-    if (error->native == DUPLICATE &&
-        !strstr (text, "' for key '")) /* Other languages can end with the value. */
+
+    /* The server's messages in other languages can end with the value, and not with the key's name. */
+    if (error->native == DUPLICATE && !strstr (text, "' for key '"))
         return;
+
     switch (error->native) {
     case DUPLICATE:
     case MYSQL_CHECK:
@@ -232,6 +240,7 @@ int my_take_error (txc_rm_conn_t *conn, unsigned int number, const char *sqlstat
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
     bool lost = number == 0 || s_is_lost (number);
     *error = (txc_rm_error_t){.code = lost ? TXC_ERMFAIL : TXC_ERM, .native = (int) number};
+
     /* s_explain replaces the server's text, so the standard SQLSTATE must say that another try can succeed.
      */
     if (s_ends_branch (context) && s_is_read_only (number, text))
@@ -240,8 +249,10 @@ int my_take_error (txc_rm_conn_t *conn, unsigned int number, const char *sqlstat
     s_find_constraint (conn, text, error);
     snprintf (error->text, sizeof error->text, "%.*s%s%s", s_context_size (context), context,
               *context ? ": " : "", s_explain (number, text, context));
+
     if (!lost)
         return (int) number;
+
     conn->lost = true;
     s_let_go (conn);
     return MY_LOST;
@@ -255,23 +266,63 @@ int my_error (txc_rm_conn_t *conn, const char *context, txc_rm_error_t *error)
 
 /* --- what the server reports beside its answers ----------------------------------- */
 
-/* The transaction's state is eight letters: 'T' an explicit transaction; 'w' and 'W' at the fourth and fifth
- * place: a table was opened for writing whose engine cannot, can roll back. */
-void my_note_state (txc_rm_conn_t *conn)
+void my_note_dirt (txc_rm_conn_t *conn, my_dirt_t dirt)
 {
+    if (conn->dirt < dirt)
+        conn->dirt = dirt;
+}
+
+void my_note_writes (txc_rm_conn_t *conn, my_writes_t writes)
+{
+    if (conn->writes < writes)
+        conn->writes = writes;
+}
+
+/* Finds a report of this type in the last answer.  The status must be tested first, because within a chain
+ * the client library would repeat the report of an earlier answer. */
+static bool s_find_report (txc_rm_conn_t *conn, enum enum_session_state_type type, const char **text,
+                           size_t *size)
+{
+    if (!(my_info (conn->my).status & SERVER_SESSION_STATE_CHANGED))
+        return false;
+    return mysql_session_track_get_first (conn->my, type, text, size) == 0;
+}
+
+static void s_note_session_change (txc_rm_conn_t *conn)
+{
+    const char *text;
+    size_t size;
+    if (s_find_report (conn, SESSION_TRACK_STATE_CHANGE, &text, &size))
+        conn->dirt = MY_DIRTY;
+}
+
+/* The server reports the state of a transaction as eight letters; see session_track_transaction_info in its
+ * manual. */
+static void s_note_transaction_state (txc_rm_conn_t *conn)
+{
+    enum { TRANSACTION = 0, UNTRANSACTIONAL_WRITE = 3, TRANSACTIONAL_WRITE = 4, UNSAFE = 5, N_LETTERS = 8 };
     const char *state;
     size_t size;
-    if (!(my_info (conn->my).status & SERVER_SESSION_STATE_CHANGED))
-        return; /* within a chain, the client library would repeat the report of an earlier answer */
-    conn->dirty |= mysql_session_track_get_first (conn->my, SESSION_TRACK_STATE_CHANGE, &state, &size) == 0;
-    if (mysql_session_track_get_first (conn->my, SESSION_TRACK_TRANSACTION_STATE, &state, &size) != 0 ||
-        size != 8)
+    if (!s_find_report (conn, SESSION_TRACK_TRANSACTION_STATE, &state, &size) || size != N_LETTERS)
         return;
-    conn->state_seen = state[0] == 'T';
-    conn->unreported = false;
-    conn->doubtful |= state[5] == 's'; /* not safe to repeat: GET_LOCK, a sequence, LIMIT, ... */
-    conn->wrote_untransactional |= state[3] == 'w';
-    conn->opened_to_write |= state[4] == 'W';
+    conn->awaits_report = false;
+
+    /* "Unsafe" means unsafe to repeat on a replica, such as GET_LOCK, a sequence, or LIMIT. */
+    if (state[UNSAFE] == 's')
+        my_note_dirt (conn, MY_MAYBE_DIRTY);
+
+    if (state[UNTRANSACTIONAL_WRITE] == 'w')
+        my_note_writes (conn, MY_WROTE_IRREVOCABLY);
+    else if (state[TRANSACTIONAL_WRITE] == 'W')
+        my_note_writes (conn, MY_WROTE_MAYBE);
+    else if (conn->writes <= MY_WROTE_NOTHING)
+        conn->writes = state[TRANSACTION] == 'T' ? MY_WROTE_NOTHING : MY_WROTE_UNKNOWN;
+}
+
+void my_note_state (txc_rm_conn_t *conn)
+{
+    s_note_session_change (conn);
+    s_note_transaction_state (conn);
 }
 
 /* --- one statement ------------------------------------------------------------------ */
@@ -280,9 +331,13 @@ void my_note_state (txc_rm_conn_t *conn)
 static void s_read_cleaning (txc_rm_conn_t *conn)
 {
     txc_rm_error_t error;
-    bool has_failed = my_read (conn, "", &error) != 0;
-    conn->dirty |= has_failed;
-    for (uint32_t i = 0; !conn->dirty && i < conn->n_texts; i++)
+    if (my_read (conn, "", &error) != 0)
+        conn->dirt = MY_DIRTY;
+    if (conn->dirt == MY_DIRTY)
+        return;
+
+    /* The branch has left the session clean, so its new texts need no check next time. */
+    for (uint32_t i = 0; i < conn->n_texts; i++)
         conn->harmless[conn->texts[i] % MY_TEXTS_MAX] = conn->texts[i];
 }
 
@@ -300,12 +355,15 @@ int my_send (txc_rm_conn_t *conn, const char *sql, size_t size, txc_rm_error_t *
         my_fail_lost (error);
         return MY_LOST;
     }
+
     my_thread_begin();
-    if (conn->session_state ==
-        MY_SESSION_CLEANING) /* Answers come in order, so that one must be read first. */
+    /* Answers come in order, so the answer to the cleaning query must be read first. */
+    if (conn->session_state == MY_SESSION_CLEANING)
         my_session_enter (conn, MY_SESSION_LEFT);
+
     if (!conn->lost && mysql_send_query (conn->my, sql, (unsigned long) size) == 0)
         return 0;
+
     my_error (conn, "", error);
     conn->lost = true; /* a part of the statement may have been sent, so the connection is unusable */
     return MY_LOST;
@@ -318,9 +376,11 @@ int my_read (txc_rm_conn_t *conn, const char *context, txc_rm_error_t *error)
 
     /* The marker's procedure is in another database, so the server reports its call as a change of the
      * session.  The report is ignored, unless it can also be about an earlier statement. */
-    bool stays_clean = !conn->dirty && !conn->unreported && strstr (context, "CALL txcoord_");
-    my_note_state (conn);
-    conn->dirty &= !stays_clean;
+    bool is_only_about_marker = !conn->awaits_report && strstr (context, "CALL txcoord_");
+    if (!is_only_about_marker)
+        s_note_session_change (conn);
+    s_note_transaction_state (conn);
+
     for (;;) {
         MYSQL_RES *rows = mysql_use_result (conn->my);
         while (rows && mysql_fetch_row (rows) != NULL)
@@ -344,11 +404,12 @@ int my_run (txc_rm_conn_t *conn, txc_rm_error_t *error, const char *format, ...)
     int size = vsnprintf (sql, sizeof sql, format, args);
     va_end (args);
     ASSERT (size > 0 && (size_t) size < sizeof sql);
+
     int rc = my_send (conn, sql, (size_t) size, error);
     return rc ? rc : my_read (conn, sql, error);
 }
 
-/* --- several -------------------------------------------------------------------------- */
+/* --- several statements ------------------------------------------------------------------ */
 
 int my_read_all (txc_rm_conn_t *conn, int n, const char *const *sqls, int *rcs, txc_rm_error_t *error)
 {
@@ -356,9 +417,10 @@ int my_read_all (txc_rm_conn_t *conn, int n, const char *const *sqls, int *rcs, 
     for (int i = 0; i < n; i++) {
         txc_rm_error_t one;
         rcs[i] = my_read (conn, sqls[i], &one);
-        if (rcs[i] != 0 && !failed)
+        if (rcs[i] != 0 && !failed) {
             *error = one;
-        failed |= rcs[i] != 0;
+            failed = true;
+        }
         if (rcs[i] == MY_LOST)
             return MY_LOST;
     }
@@ -401,6 +463,7 @@ static bool s_has_shape (MYSQL_RES *rows, const char *shape)
 {
     if (!shape_allows_counts (shape, (size_t) mysql_num_rows (rows), mysql_num_fields (rows)))
         return false;
+
     size_t n_columns = shape_columns (shape);
     for (MYSQL_ROW values; (values = mysql_fetch_row (rows)) != NULL;) {
         const unsigned long *sizes = mysql_fetch_lengths (rows);
@@ -416,6 +479,7 @@ int my_take_rows (txc_rm_conn_t *conn, MYSQL_RES *rows, const char *shape, my_ro
 {
     if (!s_has_shape (rows, shape))
         return my_take_error (conn, 0, "", SHAPE_WRONG_TEXT, "", error);
+
     mysql_data_seek (rows, 0);
     for (MYSQL_ROW values; (values = mysql_fetch_row (rows)) != NULL;)
         row (arg, values, mysql_fetch_lengths (rows));
@@ -428,6 +492,7 @@ int my_query (txc_rm_conn_t *conn, const char *sql, const char *shape, my_row_fn
     int rc = my_send (conn, sql, strlen (sql), error);
     if (rc != 0)
         return rc;
+
     if (mysql_read_query_result (conn->my) != 0)
         return my_error (conn, sql, error);
     MYSQL_RES *rows = mysql_store_result (conn->my);
@@ -438,6 +503,7 @@ int my_query (txc_rm_conn_t *conn, const char *sql, const char *shape, my_row_fn
         conn->lost = true; /* this query always returns rows, so the connection is out of step */
         return MY_LOST;
     }
+
     rc = my_take_rows (conn, rows, shape, row, arg, error);
     mysql_free_result (rows);
     if (rc != 0 || conn->lost || !mysql_more_results (conn->my))
@@ -446,6 +512,7 @@ int my_query (txc_rm_conn_t *conn, const char *sql, const char *shape, my_row_fn
     /* The rows of a procedure are followed by its status. */
     if (mysql_next_result (conn->my) != 0)
         return my_error (conn, sql, error);
+
     bool is_end = mysql_field_count (conn->my) == 0 && !mysql_more_results (conn->my);
     return is_end ? 0 : my_take_error (conn, 0, "", SHAPE_WRONG_TEXT, "", error);
 }
@@ -459,6 +526,7 @@ int my_queryf (txc_rm_conn_t *conn, const char *shape, my_row_fn *row, void *arg
     int size = vsnprintf (sql, sizeof sql, format, args);
     va_end (args);
     ASSERT (size > 0 && (size_t) size < sizeof sql);
+
     return my_query (conn, sql, shape, row, arg, error);
 }
 

@@ -31,13 +31,16 @@ int my_session_begin (txc_rm_conn_t *conn, txc_rm_error_t *error)
                               : "SET SESSION autocommit=1, completion_type=0, wait_timeout=31536000, "
                                 "session_track_transaction_info='STATE', session_track_state_change=1"};
     int rcs[2];
+
     conn->autocommit = true;
-    conn->isolates = false;
+    conn->has_snapshot_isolation = false;
     conn->lock_timeout_s = MY_LOCK_TIMEOUT_UNSET;
     if (my_batch (conn, 2, sqls, rcs, error) != 0)
         return MY_LOST;
-    conn->reports = true;
-    conn->dirty = false;
+
+    conn->tracks_changes = true;
+    conn->dirt = MY_CLEAN;
+
     my_session_enter (conn, MY_SESSION_READY);
     return rcs[0] ? rcs[0] : rcs[1];
 }
@@ -47,6 +50,7 @@ int my_session_set (txc_rm_conn_t *conn, bool autocommit, uint32_t lock_timeout_
     ASSERT (conn->phase == MY_IDLE || conn->phase == MY_STARTED);
     if (conn->autocommit == autocommit && conn->lock_timeout_s == lock_timeout_s)
         return 0;
+
     /* SET autocommit=1 would commit an open transaction.  None should be open here, but roll back to be
      * sure. */
     if (my_info (conn->my).status & SERVER_STATUS_IN_TRANS) {
@@ -54,14 +58,16 @@ int my_session_set (txc_rm_conn_t *conn, bool autocommit, uint32_t lock_timeout_
         if (rc != 0)
             return rc;
     }
+
     char timeout[16] = "DEFAULT";
     if (lock_timeout_s != MY_LOCK_TIMEOUT_UNSET)
         snprintf (timeout, sizeof timeout, "%" PRIu32, lock_timeout_s);
-    bool dirty = conn->dirty;
+    my_dirt_t dirt = conn->dirt;
     int rc =
         my_run (conn, error, "SET SESSION autocommit=%d, innodb_lock_wait_timeout=%s, lock_wait_timeout=%s",
                 autocommit, timeout, timeout);
-    conn->dirty = dirty; /* that was our own change */
+    conn->dirt = dirt; /* The plugin's own change does not make the session dirty. */
+
     if (rc == 0) {
         conn->autocommit = autocommit;
         conn->lock_timeout_s = lock_timeout_s;
@@ -84,7 +90,7 @@ int my_session_set (txc_rm_conn_t *conn, bool autocommit, uint32_t lock_timeout_
 
 static const char *s_clean (const txc_rm_conn_t *conn, char sql[S_CLEAN_SIZE])
 {
-    int size = snprintf (sql, S_CLEAN_SIZE, S_CLEAN, conn->tag, conn->reports ? S_REPORTS : "",
+    int size = snprintf (sql, S_CLEAN_SIZE, S_CLEAN, conn->tag, conn->tracks_changes ? S_REPORTS : "",
                          conn->mariadb ? S_MARIADB : S_MYSQL);
     ASSERT (size < S_CLEAN_SIZE);
     return sql;
@@ -93,13 +99,15 @@ static const char *s_clean (const txc_rm_conn_t *conn, char sql[S_CLEAN_SIZE])
 /* True if S_CLEAN must run after this branch.  S_CLEAN costs as much as a statement of the branch, so it is
  * skipped if all statements have left the session clean before.  It still runs for every S_TRUSTED_MAX-th
  * branch, because the functions and triggers behind a statement can change. */
-static bool s_is_doubtful (txc_rm_conn_t *conn)
+static bool s_take_turn_to_clean (txc_rm_conn_t *conn)
 {
-    if (conn->doubtful || conn->unreported || ++conn->trusted == S_TRUSTED_MAX) {
-        conn->trusted = 0;
-        return true;
-    }
-    return false;
+    conn->n_unchecked++;
+    bool is_known_clean = conn->dirt == MY_CLEAN && !conn->awaits_report;
+    if (is_known_clean && conn->n_unchecked < S_TRUSTED_MAX)
+        return false;
+
+    conn->n_unchecked = 0;
+    return true;
 }
 
 bool my_session_knows (const txc_rm_conn_t *conn, const txc_rm_statement_t *statement)
@@ -111,14 +119,16 @@ bool my_session_knows (const txc_rm_conn_t *conn, const txc_rm_statement_t *stat
 void my_session_note (txc_rm_conn_t *conn, const txc_rm_statement_t *statement, my_kind_t kind)
 {
     uint64_t text = digest64 (0, statement->sql, statement->size);
-    bool sets = kind == MY_CALLS || memchr (statement->sql, '@', statement->size) != NULL;
-    if (!sets && conn->harmless[text % MY_TEXTS_MAX] == text)
+    bool may_set_variables = kind == MY_CALLS || memchr (statement->sql, '@', statement->size) != NULL;
+    if (!may_set_variables && conn->harmless[text % MY_TEXTS_MAX] == text)
         return;
-    conn->doubtful = true;
+
+    my_note_dirt (conn, MY_MAYBE_DIRTY);
     for (uint32_t i = 0; i < conn->n_texts; i++)
         if (conn->texts[i] == text)
             return;
-    if (!sets && conn->n_texts < MY_NEW_TEXTS_MAX)
+
+    if (!may_set_variables && conn->n_texts < MY_NEW_TEXTS_MAX)
         conn->texts[conn->n_texts++] = text;
 }
 
@@ -127,19 +137,22 @@ int my_session_end (txc_rm_conn_t *conn, int n, const char *const *sqls, int *rc
     const char *all[S_ENDS_MAX + 1];
     ASSERT (n > 0 && n <= S_ENDS_MAX);
     memcpy (all, sqls, (size_t) n * sizeof *all);
+
     char clean[S_CLEAN_SIZE];
-    bool asked = MY_PIPELINE && s_is_doubtful (conn);
-    all[n] = asked ? s_clean (conn, clean) : NULL;
-    if (my_batch_ahead (conn, n, asked, all, rcs, error) != 0)
+    bool cleans = MY_PIPELINE && s_take_turn_to_clean (conn);
+    all[n] = cleans ? s_clean (conn, clean) : NULL;
+    if (my_batch_ahead (conn, n, cleans, all, rcs, error) != 0)
         return MY_LOST;
-    my_session_enter (conn, asked ? MY_SESSION_CLEANING : MY_SESSION_LEFT);
+
+    my_session_enter (conn, cleans ? MY_SESSION_CLEANING : MY_SESSION_LEFT);
     if (rcs[n - 1] != 0) {
         /* The branch has not ended, so the server has refused S_CLEAN too.  That does not make the session
          * dirty. */
-        bool dirty = conn->dirty;
+        my_dirt_t dirt = conn->dirt;
         my_session_enter (conn, MY_SESSION_IN_USE);
-        conn->dirty = dirty;
+        conn->dirt = dirt;
     }
+
     return conn->lost ? MY_LOST : 0;
 }
 
@@ -149,6 +162,7 @@ void my_session_over (txc_rm_conn_t *conn)
     char sql[S_CLEAN_SIZE];
     if (conn->session_state != MY_SESSION_IN_USE || conn->lost)
         return;
+
     s_clean (conn, sql);
     bool is_sent = MY_PIPELINE && my_send (conn, sql, strlen (sql), &error) == 0;
     my_session_enter (conn, is_sent ? MY_SESSION_CLEANING : MY_SESSION_LEFT);
@@ -158,8 +172,8 @@ bool my_session_reset (txc_rm_conn_t *conn)
 {
     txc_rm_error_t error;
     conn->n_texts = 0;
-    conn->doubtful = false;
     my_cache_clear (conn->cache); /* the reset drops them at the server */
+
     /* The reset sets character_set_database to the server's default.  Selecting the database again corrects
      * this. */
     const char *selected = my_info (conn->my).database;
@@ -171,8 +185,10 @@ bool my_session_reset (txc_rm_conn_t *conn)
         good = my_session_begin (conn, &error) == 0;
     if (good)
         good = my_run (conn, &error, "DO GET_LOCK('%s', 0)", conn->tag) == 0;
+
     free (database);
-    conn->lost |= !good;
+    if (!good)
+        conn->lost = true;
     return good;
 }
 
@@ -180,9 +196,13 @@ void my_session_renew (txc_rm_conn_t *conn)
 {
     if (conn->session_state == MY_SESSION_READY || conn->session_state == MY_SESSION_IN_USE)
         return;
+
     my_session_enter (conn, MY_SESSION_READY);
     conn->n_texts = 0;
-    conn->doubtful = false;
-    if ((conn->dirty || !MY_PIPELINE) && !conn->lost)
+    if (conn->dirt == MY_MAYBE_DIRTY)
+        conn->dirt = MY_CLEAN; /* The cleaning query has found nothing. */
+
+    /* Without pipelining, the cleaning query is never sent, so each branch is followed by a reset. */
+    if ((conn->dirt == MY_DIRTY || !MY_PIPELINE) && !conn->lost)
         my_session_reset (conn);
 }

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * sql_filter.c - the screen, which refuses SQL that a branch must not run.
+ * sql_filter.c - the filter, which refuses SQL that a branch must not run.
  *
- * The screen guards against mistakes, such as a COMMIT in a branch.  It is not
+ * The filter guards against mistakes, such as a COMMIT in a branch.  It is not
  * a security boundary: a stored procedure gets around it, and the server may
  * read a text differently.  Only the privileges of the database's account limit
- * a client.  The screen needs linear time and constant memory, however deep or
+ * a client.  The filter needs linear time and constant memory, however deep or
  * long a statement is.
  *
  * The first words tell the kind of a statement, because the server never takes a
@@ -106,11 +106,13 @@ static s_token_t s_next (s_scan_t *scan)
     s_token_t token = {'?', scan->at, 0};
     if (!s_skip (scan))
         return token;
+
     token.text = scan->at;
     if (scan->at == scan->end) {
         token.type = '\0';
         return token;
     }
+
     char c = *scan->at;
     if (s_is_word (c)) {
         token.type = 'w';
@@ -122,6 +124,7 @@ static s_token_t s_next (s_scan_t *scan)
         token.type = c > ' ' ? c : '?';
         scan->at++;
     }
+
     token.size = (size_t) (scan->at - token.text);
     return token;
 }
@@ -199,8 +202,10 @@ static s_token_t s_after_value (s_scan_t *scan)
             token = s_next (scan);
         return token;
     }
+
     while (token.type == '@')
         token = s_next (scan);
+
     bool is_word = token.type == 'w' && (*token.text < '0' || *token.text > '9');
     bool is_string = (token.type == '\'' || token.type == '"') && !memchr (token.text, '\\', token.size);
     return is_word || is_string ? s_next (scan) : token;
@@ -219,9 +224,9 @@ static bool s_skip_statement_variables (s_scan_t *scan)
     return s_is (&token, "FOR");
 }
 
-/* Variables whose change would let the branch end, escape the binary log or blind us.  They are looked for in
- * the whole text, as parts of words, so that no spelling (@@session., quoted names, several assignments)
- * hides one. */
+/* A change of one of these variables would let the branch end, escape the binary log, or turn off the
+ * server's reports.  The names are searched in the whole text, also as parts of words, so that no spelling
+ * (@@session., quoted names, several assignments) hides one. */
 static const char *const s_forbidden_variables[] = {
     "autocommit", "global",        "persist",      "session_track", "completion_type", "sql_log_bin",
     "gtid_",      "pseudo_",       "wsrep",        "skip_repl",     "server_id",       "binlog_",
@@ -248,7 +253,10 @@ static my_verdict_t s_assignments (s_scan_t scan)
     for (s_token_t token = s_next (&scan); token.type != '\0'; token = s_next (&scan)) {
         if (token.type == '?' || (begins && s_is_one_of (&token, s_barred)))
             return s_refuse (&token, s_why_set);
-        parentheses += token.type == '(' ? 1 : token.type == ')' ? -1 : 0;
+        if (token.type == '(')
+            parentheses++;
+        else if (token.type == ')')
+            parentheses--;
         begins = token.type == ',' && parentheses == 0;
     }
     return s_allow (MY_CONTROLS);
@@ -287,7 +295,7 @@ static my_verdict_t s_analyze (s_scan_t scan)
 }
 
 /* Judges a statement other than SET. */
-static my_verdict_t s_screen (s_scan_t scan)
+static my_verdict_t s_classify (s_scan_t scan)
 {
     static const char *const reads[] = {"SELECT",   "WITH", "VALUES", "SHOW", "EXPLAIN",
                                         "DESCRIBE", "DESC", "HELP",   NULL};
@@ -295,6 +303,7 @@ static my_verdict_t s_screen (s_scan_t scan)
     s_token_t token = s_next (&scan);
     while (token.type == '(')
         token = s_next (&scan);
+
     if (s_is_one_of (&token, reads))
         return (my_verdict_t){.kind = MY_READS, .updates = s_is (&token, "WITH"), .is_query = true};
     if (s_is_one_of (&token, writes))
@@ -320,11 +329,12 @@ static my_verdict_t s_set (s_scan_t scan)
         return (my_verdict_t){.kind = MY_REFUSED, .why = s_why_set};
     s_scan_t rest = scan;
     s_token_t token = s_next (&rest);
+
     if (!s_is (&token, "STATEMENT"))
         return s_assignments (scan);
-    return s_skip_statement_variables (&rest)
-               ? s_screen (rest)
-               : (my_verdict_t){.kind = MY_REFUSED, .why = s_why_set_statement};
+    if (!s_skip_statement_variables (&rest))
+        return (my_verdict_t){.kind = MY_REFUSED, .why = s_why_set_statement};
+    return s_classify (rest);
 }
 
 /* An account with privileges on the whole database could empty these tables by mistake, for example in a loop
@@ -341,11 +351,12 @@ my_verdict_t my_sql_filter (const char *sql, size_t size)
 {
     if (s_names_own_table (sql, size))
         return (my_verdict_t){.kind = MY_REFUSED, .why = s_why_own_table};
+
     s_scan_t scan = {sql, sql + size}, rest = scan;
     s_token_t token;
     while ((token = s_next (&rest)).type == ';')
         scan = rest;
-    return s_is (&token, "SET") ? s_set (rest) : s_screen (scan);
+    return s_is (&token, "SET") ? s_set (rest) : s_classify (scan);
 }
 
 /* The server itself refuses FOR UPDATE in a transaction that only reads.  Ambiguous text could hide a clause.

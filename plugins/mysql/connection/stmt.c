@@ -2,9 +2,9 @@
 /*
  * stmt.c - prepared statements, cached by text, and in MySQL by the types of their parameters.
  *
- * A list, most recently used first; the last one makes room.  Each costs the
- * server memory and one of max_prepared_stmt_count, hence the bound.  A
- * second bound on the size of the texts limits the memory of the agent.
+ * The cache is a list that evicts the least recently used statement.  Its length is limited, because each
+ * statement costs the server memory, and counts against max_prepared_stmt_count.  A second limit, on the size
+ * of the texts, protects the memory of the agent.
  *
  * A chain can execute only statements that have a name.  The session keeps a few
  * of these besides, and a new text takes the name of the oldest one.
@@ -130,6 +130,7 @@ static MYSQL_STMT *s_cached (txc_rm_conn_t *conn, const txc_rm_statement_t *stat
     s_entry_t *entry = s_find (self, s_hash (conn, statement), statement->sql, statement->size);
     if (!entry)
         return NULL;
+
     list_remove (&entry->node);
     s_push (self, entry);
     return entry->stmt;
@@ -145,6 +146,7 @@ MYSQL_STMT *my_cache_get (txc_rm_conn_t *conn, const txc_rm_statement_t *stateme
     *rc = 0;
     if (stmt)
         return stmt;
+
     stmt = mysql_stmt_init (conn->my);
     if (!stmt) {
         *rc = my_error (conn, "prepare", error);
@@ -156,8 +158,10 @@ MYSQL_STMT *my_cache_get (txc_rm_conn_t *conn, const txc_rm_statement_t *stateme
         mysql_stmt_close (stmt);
         return NULL;
     }
+
     while (self->count == self->capacity || (self->count > 0 && self->size + size > S_TEXTS_MAX))
         s_remove (self, s_entry (self->entries.prev));
+
     s_entry_t *entry = mem_alloc (sizeof *entry + size);
     entry->stmt = stmt;
     entry->hash = s_hash (conn, statement);
@@ -176,6 +180,7 @@ int my_cache_name (my_cache_t *self, const char *sql, size_t size, bool *is_new)
     for (int name = 0; name < S_NAMES; name++)
         if (self->named[name].size == size && memcmp (self->named[name].bytes, sql, size) == 0)
             return name;
+
     *is_new = true;
     int name = self->next_name;
     self->next_name = (name + 1) % S_NAMES;

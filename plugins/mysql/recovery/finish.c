@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * finish.c - the ends of a prepared branch, by its own connection or by
- * any other.
+ * finish.c - commits or rolls back a prepared branch, on its own connection or on any other.
  *
- * The server refuses a branch that another session still holds with "unknown
- * XID" (1397), although XA RECOVER lists it: that is HELD, not ABSENT.  No
- * error of XA COMMIT or XA ROLLBACK ends a prepared branch, with two
- * exceptions: a branch that changed nothing is forgotten when its session ends,
- * and whoever asks first is told 1402; and a statement that is killed when it
- * is done (1317, 1969) has been done.
+ * If another session still holds the branch, the server answers "unknown XID" (error 1397), although XA
+ * RECOVER lists the branch.  The plugin then returns HELD, and not ABSENT.
+ *
+ * After an error of XA COMMIT or XA ROLLBACK, the branch is still prepared, with two exceptions.  A branch
+ * that changed nothing is forgotten when its session ends, and the first statement for it gets error 1402.
+ * And a statement that is killed in its last moment (errors 1317, 1969) has done its work.
  */
 #include "config.h"
 
@@ -26,19 +25,22 @@ enum {
     S_LOCK_WAIT_S = 5 /* for a lock on the whole server, on a connection without a time-out of its own */
 };
 
-/* Makes the connection fit to end a branch that is not its own.  OK, RETRY, LOST. */
+/* Prepares the connection to end a branch of another connection.  Returns OK, RETRY or LOST. */
 static txc_rm_status_t s_make_ready (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     if (conn->phase != MY_IDLE)
         return my_fail (error, TXC_RM_RETRY, TXC_EPROTO, "the connection is busy with its own branch");
     if (conn->account == TXC_RM_RECOVERY)
         return TXC_RM_OK;
+
     my_session_renew (conn);
     /* The server's own time-out may be a day, in which nobody would learn why the branch does not end.  With
      * autocommit off the server would take the session as being inside a transaction (1400). */
     uint32_t wait_s = conn->lock_timeout_s == MY_LOCK_TIMEOUT_UNSET ? S_LOCK_WAIT_S : conn->lock_timeout_s;
     int rc = my_session_set (conn, true, wait_s, error);
-    return rc == 0 ? TXC_RM_OK : rc == MY_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
+    if (rc == MY_LOST)
+        return TXC_RM_LOST;
+    return rc == 0 ? TXC_RM_OK : TXC_RM_RETRY;
 }
 
 /* Returns HELD if the branch is prepared, although this session cannot end it.  Else ABSENT, RETRY, LOST. */
@@ -77,7 +79,7 @@ static int s_has_session (txc_rm_conn_t *conn, const char *condition, bool *has,
 }
 
 typedef struct s_attachment {
-    char words[40]; /* with which InnoDB's status names the session */
+    char words[40]; /* the text that names the session in InnoDB's status */
     bool is_known, is_attached;
 } s_attachment_t;
 
@@ -100,6 +102,7 @@ static int s_is_attached (txc_rm_conn_t *conn, unsigned long session, bool *is_a
     snprintf (attachment.words, sizeof attachment.words, " thread id %lu,", session);
     if (my_query (conn, "SHOW ENGINE INNODB STATUS", "1TTT", s_status_row, &attachment, &ignored) == MY_LOST)
         return MY_LOST;
+
     if (!attachment.is_known)
         waiting_for (-1, 0, S_LAST_MOMENT_MS);
     *is_attached = attachment.is_attached;
@@ -115,20 +118,24 @@ static void s_search_row (void *arg, char **values, const unsigned long *sizes)
 {
     (void) sizes;
     s_search_t *search = arg;
-    search->is_found |= strtoul (values[0], NULL, 10) == search->session;
+    if (strtoul (values[0], NULL, 10) == search->session)
+        search->is_found = true;
 }
 
-/* OK: the session that the marker names is gone.  HELD, ABSENT, RETRY, BLOCKED, LOST. */
+/* Returns OK if the session that prepared the branch, which the marker names, is gone.  Otherwise returns
+ * HELD, ABSENT, RETRY, BLOCKED or LOST. */
 static txc_rm_status_t s_check_holder (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
 {
     unsigned long holder;
     int rc = my_find_holder (conn, &xid->key, &holder, error);
     if (rc != 0 || holder == 0)
         return my_status_of_table (conn, rc, error);
+
     s_search_t search = {.session = holder};
     rc = my_query (conn, MY_LIST_SESSIONS, MY_SESSIONS_SHAPE, s_search_row, &search, error);
     if (rc != 0)
         return my_status (conn, rc, error);
+
     bool lives = search.is_found;
     if (!lives && s_is_attached (conn, holder, &lives) != 0)
         return my_fail_lost (error);
@@ -158,9 +165,11 @@ static txc_rm_status_t s_verify_by_procedure (txc_rm_conn_t *conn, const txc_rm_
     my_session_renew (conn);
     if (conn->lost)
         return my_fail_lost (error);
+
     int rc = my_run (conn, error, "%s", steps.sqls[0]);
     if (rc == 0)
         return TXC_RM_OK;
+
     error->code = rc == MY_NO_MARKER ? TXC_ENOTA : TXC_ERMFAIL;
     if (rc == MY_NO_MARKER)
         return TXC_RM_ABSENT;
@@ -175,6 +184,7 @@ static txc_rm_status_t s_verify (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, b
 {
     if (!s_reads_markers (conn))
         return s_verify_by_procedure (conn, xid, commit, error);
+
     txc_rm_status_t status = my_settle (conn, &xid->key, false, error);
     if (status == (commit ? TXC_RM_ABSENT : TXC_RM_OK))
         return my_fail (error, TXC_RM_ABSENT, TXC_ENOTA,
@@ -189,14 +199,15 @@ static txc_rm_status_t s_verify (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, b
 
 /* --- finishing ---------------------------------------------------------------------------------- */
 
-/* An error that is no outcome: read-only server, global read lock, cancelled.  The branch stays prepared as a
- * rule; but a commit that is killed, or runs out of time, in its last moment has been done all the same. */
+/* Returns the status after an error that is no outcome, such as a read-only server or a cancel.  The branch
+ * usually stays prepared.  But a commit that is killed, or times out, in its last moment has succeeded. */
 static txc_rm_status_t s_refused (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool commit,
                                   txc_rm_error_t *error)
 {
     txc_rm_error_t ignored;
     if (!commit)
         return TXC_RM_RETRY;
+
     txc_rm_status_t listed = my_is_listed (conn, xid, &ignored);
     if (listed == TXC_RM_ABSENT) {
         conn->lost = true; /* as if its answer had been lost */
@@ -205,11 +216,13 @@ static txc_rm_status_t s_refused (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, 
     return conn->lost ? TXC_RM_LOST : TXC_RM_RETRY;
 }
 
-/* Runs the verb, for a branch of this connection as for any other.  0, a number, MY_LOST. */
+/* Runs XA COMMIT or XA ROLLBACK.  *own says whether the branch is attached to this connection, and becomes
+ * false if the server has detached it.  Returns 0, an error number, or MY_LOST. */
 static int s_run (txc_rm_conn_t *conn, const char *verb, const char *text, bool *own, txc_rm_error_t *error)
 {
     if (!*own)
         return my_run (conn, error, "XA %s %s", verb, text);
+
     char sql[MY_SQL_SIZE];
     snprintf (sql, sizeof sql, "XA %s %s", verb, text);
     const char *sqls[] = {sql};
@@ -218,6 +231,7 @@ static int s_run (txc_rm_conn_t *conn, const char *verb, const char *text, bool 
         return MY_LOST;
     if (rc != MY_XA_OUTSIDE)
         return rc;
+
     /* MySQL has detached the prepared branch, and ends a detached branch only with autocommit on. */
     *own = false;
     conn->phase = MY_IDLE;
@@ -230,14 +244,16 @@ txc_rm_status_t my_finish (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool co
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
     if (conn->lost)
         return my_fail_lost (error);
+
     char text[MY_XID_SIZE];
     my_sql_xid (xid->format_id, xid->gtrid, xid->bqual, text);
     bool own = conn->phase == MY_PREPARED && strcmp (conn->xid, text) == 0;
     bool is_foreign = !own;
     txc_rm_status_t ready = own ? TXC_RM_OK : s_make_ready (conn, error);
-    if (ready == TXC_RM_OK && is_foreign && !conn->detaches)
+    if (ready == TXC_RM_OK && is_foreign && !conn->detaches_on_prepare)
         ready = s_reads_markers (conn) ? s_check_holder (conn, xid, error) : s_await_ending (conn, error);
-    /* The maintenance that hides the marker may wait for this branch.  s_verify still has the last word. */
+    /* Maintenance of the markers' table may itself wait for this branch, so the branch is ended without a
+     * look at its marker.  s_verify checks the result in any case. */
     if (ready == TXC_RM_BLOCKED)
         ready = s_await_ending (conn, error);
     if (ready != TXC_RM_OK)
@@ -250,10 +266,15 @@ txc_rm_status_t my_finish (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool co
         return s_held_or_absent (conn, xid, error);
     if (rc != 0 && rc != MY_XA_RBROLLBACK)
         return s_refused (conn, xid, commit, error);
+
     if (own)
         conn->phase = MY_IDLE;
     my_session_over (conn);
     if (rc == MY_XA_RBROLLBACK && commit)
         return my_fail (error, TXC_RM_ABSENT, TXC_ENOTA, "the server has rolled the branch back");
-    return is_foreign || !conn->mariadb ? s_verify (conn, xid, commit, error) : TXC_RM_OK;
+
+    /* Only MariaDB keeps a prepared branch attached, so that nobody else can have ended it. */
+    if (!is_foreign && conn->mariadb)
+        return TXC_RM_OK;
+    return s_verify (conn, xid, commit, error);
 }

@@ -38,9 +38,11 @@ int my_query_uncommitted (txc_rm_conn_t *conn, const char *sql, const char *shap
     int rc = my_run (conn, error, "SET SESSION TRANSACTION ISOLATION LEVEL READ UNCOMMITTED");
     if (rc == 0)
         rc = my_query (conn, sql, shape, row, arg, error);
+
     if (rc == MY_LOST ||
         my_run (conn, &cause, "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ") == 0)
         return rc;
+
     *error = cause;
     conn->lost = true;
     return MY_LOST;
@@ -52,6 +54,7 @@ static void s_append_all (const my_live_t *live, buffer_t *sql)
         my_append (sql, " txcoord_branch FORCE INDEX (PRIMARY) WHERE TRUE");
         return;
     }
+
     const uint64_t *below = (const void *) live->below.bytes;
     my_append (sql, " txcoord_branch FORCE INDEX (stamp) WHERE (stamp >= %" PRIu64 " OR stamp IN (0",
                live->floor);
@@ -107,6 +110,7 @@ static int s_raise_floor (txc_rm_conn_t *conn, txc_rm_error_t *error)
     my_append (&sql, "SELECT stamp, state FROM");
     s_append_all (live, &sql);
     my_append (&sql, " AND stamp > 0 ORDER BY stamp LIMIT %d", S_BELOW_MAX + 1);
+
     int rc = my_query_uncommitted (conn, (const char *) sql.bytes, "*i", s_survivor_row, &survivors, error);
     survivors.n_read = 0;
     if (rc == 0)
@@ -116,6 +120,7 @@ static int s_raise_floor (txc_rm_conn_t *conn, txc_rm_error_t *error)
         free (survivors.stamps.bytes);
         return rc;
     }
+
     free (live->below.bytes);
     live->below = survivors.stamps;
     live->floor = survivors.floor;
@@ -129,7 +134,9 @@ static void s_slow_insert_row (void *arg, char **values, const unsigned long *si
     (void) sizes;
     const char *sql = values[MY_SESSION_STATEMENT], *seconds = values[MY_SESSION_SECONDS];
     bool inserts = sql && strstr (sql, "INSERT INTO") && strstr (sql, "txcoord_branch");
-    *(bool *) arg |= inserts && seconds && atoi (seconds) >= S_SLOW_INSERT_S;
+    bool *has_slow_insert = arg;
+    if (inserts && seconds && atoi (seconds) >= S_SLOW_INSERT_S)
+        *has_slow_insert = true;
 }
 
 int my_live_advance (txc_rm_conn_t *conn, txc_rm_error_t *error)
@@ -137,6 +144,7 @@ int my_live_advance (txc_rm_conn_t *conn, txc_rm_error_t *error)
     my_live_t *live = &conn->live;
     if (waiting_now_ms() < live->round_ms + S_ROUND_MS)
         return 0;
+
     int rc = 0;
     if (live->rounds >= S_ROUNDS) {
         bool has_slow_insert = false;
@@ -144,12 +152,15 @@ int my_live_advance (txc_rm_conn_t *conn, txc_rm_error_t *error)
         if (rc == 0 && !has_slow_insert)
             rc = s_raise_floor (conn, error);
     }
+
     if (rc == 0 && live->rounds == 0) {
         char stamp[24];
         rc = my_value (conn, "SELECT UUID_SHORT()", stamp, sizeof stamp, error);
         live->next_floor = strtoull (stamp, NULL, 10);
     }
-    live->rounds += rc == 0;
+
+    if (rc == 0)
+        live->rounds++;
     live->round_ms = waiting_now_ms();
     return rc;
 }

@@ -31,8 +31,8 @@ static uint64_t s_bits (const char *text)
     return (uint64_t) strtoll (text, NULL, 10);
 }
 
-/* The letter goes into a statement without quoting, and is only a note for operators in a refused or lost
- * row. */
+/* Returns the letter of the commit protocol, or 'p' if the key has no valid one.  The letter goes into a
+ * statement without quoting.  In a refused or lost row, it is only a note for operators. */
 static char s_letter (const txc_rm_key_t *key)
 {
     return key->mode >= 'a' && key->mode <= 'z' ? key->mode : 'p';
@@ -109,11 +109,13 @@ txc_rm_status_t my_settle (txc_rm_conn_t *conn, const txc_rm_key_t *key, bool re
         if (table != 0)
             return my_status_of_table (conn, table, error);
     }
+
     if (s_is_locked (rc))
         return my_fail (error, TXC_RM_HELD, TXC_ERM,
                         "the branch's marker belongs to a transaction that has not ended");
     if (rc != 0)
         return my_status (conn, rc, error);
+
     if (state == S_ONE_PHASE)
         return s_await_disk (conn, error);
     if (state == S_COMMITTED)
@@ -181,14 +183,17 @@ txc_rm_status_t my_list_markers (txc_rm_conn_t *conn, uint64_t rm, txc_rm_cursor
                  {TXC_RM_MARKER_UNSURE, "unsure", "session, n, token, mode"}};
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
     s_listing_t listing = {.rm = rm, .left = found ? max : 0, .found = found, .arg = arg};
+
     int rc = s_read_cursor (conn, rm, "", cursor, error);
     if (rc == 0 && cursor->slot == 0)
         rc = s_find_other_cursor (conn, cursor, error);
     if (rc != 0)
         return my_status (conn, rc, error);
+
     my_live_take_cursor (conn, cursor);
     if (found)
         rc = my_live_advance (conn, error);
+
     for (size_t i = 0; i < sizeof kinds / sizeof *kinds && rc == 0 && listing.left > 0; i++) {
         buffer_t sql = {0};
         listing.kind = kinds[i].kind;
@@ -198,14 +203,15 @@ txc_rm_status_t my_list_markers (txc_rm_conn_t *conn, uint64_t rm, txc_rm_cursor
         rc = my_query (conn, (const char *) sql.bytes, "*iiin", s_marker_row, &listing, error);
         free (sql.bytes);
     }
+
     return my_status_of_table (conn, rc, error);
 }
 
 /* --- sweeping ----------------------------------------------------------------------------- */
 
 /* A sweep treats the markers of one kind in two steps.  First it inserts the missing ones with the state
- * `missing`, so that every listed row exists.  Then it deletes those that meet `deleted`.  A marker that the
- * sweep may simply lack is inserted in a state that the second statement deletes. */
+ * `missing`, so that every listed row exists.  Then it deletes those that meet the condition `deleted`.  If a
+ * marker's absence is harmless, the first step inserts it in a state that the second step deletes. */
 typedef struct s_treatment {
     txc_rm_marker_kind_t kind;
     const char *missing; /* NULL: the first step is left out */
@@ -302,6 +308,7 @@ static int s_find_one_phase (txc_rm_conn_t *conn, s_sweep_t *sweep, txc_rm_error
     my_append (&sql, "SELECT session, n, token, mode FROM");
     my_live_append (conn, &sql, sweep->rm);
     my_append (&sql, " AND state = 'one-phase' AND (FALSE");
+
     bool any = false;
     for (uint32_t i = 0; i < sweep->n; i++) {
         const txc_rm_marker_t *marker = &sweep->markers[i];
@@ -312,6 +319,7 @@ static int s_find_one_phase (txc_rm_conn_t *conn, s_sweep_t *sweep, txc_rm_error
         any = true;
     }
     my_append (&sql, ")");
+
     int rc = any ? my_query (conn, (const char *) sql.bytes, "*iiin", s_one_phase_row, sweep, error) : 0;
     free (sql.bytes);
     return rc;
@@ -363,19 +371,23 @@ static txc_rm_status_t s_sweep (txc_rm_conn_t *conn, const s_sweep_t *sweep, con
         rc = my_run (conn, error, "SELECT 1 FROM txcoord_branch, txcoord_swept WHERE FALSE FOR UPDATE");
     if (rc == MY_LOCK_WAIT_TIMEOUT)
         return my_status_of_table (conn, rc, error);
+
     if (rc == 0)
         rc = s_read_cursor (conn, sweep->rm, " FOR UPDATE", &cursor, error);
     /* A repeated sweep would find none of its markers, and would call all these commits lost. */
     if (rc == 0 && !s_cursor_equal (&cursor, from))
         return my_fail (error, TXC_RM_RETRY, TXC_ERM, "the cursor has moved since the sweep was planned");
+
     if (rc == 0)
         rc = s_treat_all (conn, sweep, is_first, error);
     if (rc == S_TOO_FEW && (rc = my_run (conn, error, "ROLLBACK")) == 0)
         return TXC_RM_ABSENT;
+
     if (rc == 0)
         rc = s_write_cursor (conn, sweep->rm, to, error);
     if (rc == 0)
         rc = my_run (conn, error, "COMMIT");
+
     if (s_is_locked (rc) || rc == MY_DEADLOCK)
         return my_fail (
             error, TXC_RM_RETRY, TXC_ERM,
@@ -388,6 +400,7 @@ txc_rm_status_t my_end_own (txc_rm_conn_t *conn, txc_rm_status_t status)
 {
     if (status == TXC_RM_OK || status == TXC_RM_LOST)
         return status;
+
     txc_rm_error_t ignored;
     if (my_run (conn, &ignored, "ROLLBACK") == 0)
         return status;
@@ -406,6 +419,7 @@ txc_rm_status_t my_sweep (txc_rm_conn_t *conn, uint64_t rm, const txc_rm_cursor_
         status = s_sweep (conn, &sweep, from, to, true, error);
     if (status == TXC_RM_ABSENT)
         status = s_sweep (conn, &sweep, from, to, false, error);
+
     free (sweep.one_phase.bytes);
     return my_end_own (conn, status);
 }

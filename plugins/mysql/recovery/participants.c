@@ -53,6 +53,7 @@ static void s_report_row (void *arg, char **values, const unsigned long *sizes)
     uint64_t numbers[S_MODE];
     for (int i = 0; i < S_MODE; i++)
         numbers[i] = (uint64_t) strtoll (values[i], NULL, 10);
+
     txc_rm_participant_t row = {.cluster = numbers[S_CLUSTER],
                                 .session = numbers[S_SESSION],
                                 .n = numbers[S_N],
@@ -63,6 +64,7 @@ static void s_report_row (void *arg, char **values, const unsigned long *sizes)
                                           .readers = (uint32_t) numbers[S_READERS]},
                                 .roster = values[S_ROSTER],
                                 .roster_size = sizes[S_ROSTER]};
+
     if (!direction_parse (values[S_ATTEMPTED], &row.state.attempted) ||
         !direction_parse (values[S_OUTCOME], &row.state.outcome))
         return;
@@ -70,13 +72,14 @@ static void s_report_row (void *arg, char **values, const unsigned long *sizes)
         reading->found (reading->arg, &row);
 }
 
-/* The server writes nothing for an UPDATE that changes no value, so the rows count how often they were read.
- */
+/* The function increments the column `readings`, so that its commit is a real write.  The server would write
+ * nothing for an UPDATE that changes no value. */
 txc_rm_status_t my_read_participants (txc_rm_conn_t *conn, txc_rm_participant_fn *found, void *arg,
                                       txc_rm_error_t *error)
 {
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
     s_reading_t reading = {conn->rm, found, arg};
+
     int rc = my_run (conn, error, "START TRANSACTION");
     if (rc == 0)
         rc = my_run (conn, error, "UPDATE txcoord_participant SET readings = readings + 1 WHERE rm = '%s'",
@@ -87,6 +90,7 @@ txc_rm_status_t my_read_participants (txc_rm_conn_t *conn, txc_rm_participant_fn
                        "SELECT cluster, session, n, token, elected, attempt, readers, proof, mode, attempted,"
                        " outcome, roster FROM txcoord_participant WHERE rm = '%s'",
                        conn->rm->name);
+
     return s_end (conn, my_status (conn, rc, error), error);
 }
 
@@ -142,6 +146,7 @@ static txc_rm_status_t s_write (txc_rm_conn_t *conn, txc_rm_change_kind_t kind, 
              " attempted, outcome, proof, rm, mode, roster) "),
         [TXC_RM_UPDATE] = "UPDATE (",
         [TXC_RM_DELETE] = "DELETE b FROM ("};
+
     buffer_t sql = {0};
     my_append_text (&sql, heads[kind]);
     uint32_t count = s_append_list (&sql, conn->rm, kind, n, changes);
@@ -149,11 +154,13 @@ static txc_rm_status_t s_write (txc_rm_conn_t *conn, txc_rm_change_kind_t kind, 
         free (sql.bytes);
         return TXC_RM_OK;
     }
+
     if (kind != TXC_RM_INSERT)
         my_append (&sql, S_JOIN, conn->rm->name);
     if (kind == TXC_RM_UPDATE)
         my_append_text (&sql, " SET b.elected = k.e, b.attempt = k.a, b.readers = k.r, b.attempted = k.d,"
                               " b.outcome = k.o, b.proof = k.p WHERE b.proof = k.former");
+
     int rc = my_run_built (conn, &sql, "the change of participants", error);
     if (rc == 0 && kind == TXC_RM_UPDATE && mysql_affected_rows (conn->my) != count)
         return my_fail (error, TXC_RM_RETRY, TXC_ERM, "another session has changed a row");
