@@ -51,12 +51,15 @@ static bool s_check_conninfo (const char *conninfo, txc_rm_error_t *error)
                  "dbname=bank\"");
         return false;
     }
+
     char *problem = NULL;
     PQconninfoOption *options = PQconninfoParse (conninfo, &problem);
     const char *weak = pg_tls_check_conninfo (conninfo);
     bool password = false;
     for (const PQconninfoOption *at = options; at && at->keyword; at++)
-        password |= strcmp (at->keyword, "password") == 0 && at->val != NULL;
+        if (strcmp (at->keyword, "password") == 0 && at->val != NULL)
+            password = true;
+
     /* libpq's message can quote a part of the string. */
     if (options == NULL)
         pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "conninfo is not a valid connection string of libpq: %.*s",
@@ -66,6 +69,7 @@ static bool s_check_conninfo (const char *conninfo, txc_rm_error_t *error)
                  "conninfo must not contain a password: use password_file, or libpq's passfile or service");
     else if (weak)
         pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "%s", weak);
+
     bool ok = options && !password && !weak;
     PQfreemem (problem);
     PQconninfoFree (options);
@@ -92,7 +96,8 @@ static bool s_names_user (const char *conninfo)
     bool names = getenv ("PGUSER") != NULL;
     PQconninfoOption *options = PQconninfoParse (conninfo, NULL);
     for (const PQconninfoOption *at = options; at && at->keyword; at++)
-        names |= strcmp (at->keyword, "user") == 0 && at->val != NULL;
+        if (strcmp (at->keyword, "user") == 0 && at->val != NULL)
+            names = true;
     PQconninfoFree (options);
     return names;
 }
@@ -107,36 +112,45 @@ static char *s_copy (const char *text)
  * service contains. */
 static bool s_read_conninfo (txc_rm_t *rm, txc_rm_config_fn *config, void *arg, txc_rm_error_t *error)
 {
-    char *user = s_option (rm->conninfo, "user"), *database = s_option (rm->conninfo, "dbname"),
-         *service = s_option (rm->conninfo, "service");
+    char *user = s_option (rm->conninfo, "user");
+    char *database = s_option (rm->conninfo, "dbname");
+    char *service = s_option (rm->conninfo, "service");
+
     rm->recovery_user = s_copy (config (arg, "recovery_user"));
     if (!rm->recovery_user && user && !service) {
         char name[PG_USER_SIZE];
         snprintf (name, sizeof name, "%s_recovery", user);
         rm->recovery_user = mem_strdup (name);
     }
+
     rm->has_work_account = s_names_user (rm->conninfo) || service || !config (arg, "recovery_user");
     if (!database && !service)
         rm->database = s_copy (user);
+
     rm->password_files[TXC_RM_WORK] = s_copy (config (arg, "password_file"));
     rm->password_files[TXC_RM_RECOVERY] = s_copy (config (arg, "recovery_password_file"));
+
     static const char *const lists[] = {[PG_HOST] = "host", [PG_HOSTADDR] = "hostaddr", [PG_PORT] = "port"};
     for (int i = 0; i < PG_HOST_LISTS && !service; i++)
         rm->hosts[i] = s_option (rm->conninfo, lists[i]);
+
     free (user);
     free (database);
     free (service);
+
     if (!rm->recovery_user)
         pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
                  "recovery_user is missing: it has no default if conninfo names a service, or no user");
     return rm->recovery_user != NULL;
 }
 
+/* Draws the application_name of this agent's sessions; see struct txc_rm. */
 static void s_draw_application (txc_rm_t *rm)
 {
     uint64_t number;
     if (getrandom (&number, sizeof number, 0) != (ssize_t) sizeof number)
         NEVER();
+
     uint32_t digest = (uint32_t) mix64 (digest64 (0, rm->name, strlen (rm->name)));
     snprintf (rm->application, sizeof rm->application, "txagent/%08" PRIx32 "%012" PRIx64, digest,
               number >> 16);
@@ -153,8 +167,10 @@ static void s_close (txc_rm_t **rm_p)
     txc_rm_t *rm = *rm_p;
     if (rm == NULL)
         return;
+
     MAGIC_CHECK (rm, PG_RM_MAGIC);
     MAGIC_CLEAR (rm, PG_RM_MAGIC);
+
     for (int i = 0; i < PG_SETTLING; i++)
         pthread_mutex_destroy (&rm->settling[i]);
     free (rm->conninfo);
@@ -177,14 +193,17 @@ static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void 
         return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "this libpq is not thread-safe");
     if (!s_check_conninfo (config (arg, "conninfo"), error) || !s_numbers (&rm, config, arg, error))
         return TXC_RM_ERROR;
+
     rm.last_resource = s_is (config, arg, "last_resource", "1");
     copy_text (rm.name, sizeof rm.name, name);
     rm.conninfo = mem_strdup (config (arg, "conninfo"));
     s_draw_application (&rm);
+
     *rm_p = mem_alloc (sizeof **rm_p);
     **rm_p = rm;
     for (int i = 0; i < PG_SETTLING; i++)
         pthread_mutex_init (&(*rm_p)->settling[i], NULL);
+
     if (s_read_conninfo (*rm_p, config, arg, error))
         return TXC_RM_OK;
     s_close (rm_p);
@@ -201,6 +220,7 @@ static txc_rm_status_t s_set_logins (txc_rm_t *rm, uint32_t n, const txc_rm_logi
                             "the user of the key %s is the recovery account: create another one with txctl "
                             "setup --account",
                             logins[i].key);
+
     rm->logins = logins;
     rm->n_logins = n;
     return TXC_RM_OK;

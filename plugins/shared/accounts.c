@@ -44,12 +44,14 @@ const char *account_purpose (account_kind_t kind)
 char *account_quote (char *at, const char *name, char quote)
 {
     ASSERT (strlen (name) < ACCOUNT_NAME_SIZE);
+
     *at++ = quote;
     for (; *name; name++) {
         if (*name == quote)
             *at++ = quote;
         *at++ = *name;
     }
+
     *at++ = quote;
     *at = '\0';
     return at;
@@ -73,9 +75,11 @@ static account_t *s_add (accounts_t *self, const char *name, const char *host, a
     account_t *account = mem_calloc (1, sizeof *account);
     copy_text (account->name, sizeof account->name, name);
     copy_text (account->host, sizeof account->host, host);
+
     char *end = account_quote (account->sql, account->name, self->quote);
     if (*host)
         account_quote (stpcpy (end, "@"), account->host, self->quote);
+
     account->state = state;
     account->next = self->all;
     self->all = account;
@@ -86,6 +90,7 @@ account_t *accounts_add (accounts_t *self, const char *name, const char *host, c
                          account_state_t state)
 {
     account_t *account = s_add (self, name, host, state);
+
     while (account->kind < ACCOUNT_KINDS && strcmp (account_kind_name (account->kind), kind) != 0)
         account->kind++;
     if (account->kind == ACCOUNT_KINDS && *kind)
@@ -134,6 +139,7 @@ __attribute__ ((format (printf, 2, 3))) static account_t *s_refuse (const s_choi
 {
     if (self->error->code != TXC_OK)
         return NULL;
+
     va_list args;
     va_start (args, format);
     self->error->code = TXC_EINVAL;
@@ -147,6 +153,7 @@ static const char *s_default_host (const accounts_t *self, account_kind_t kind)
 {
     if (kind == ACCOUNT_GROUP)
         return self->group_host;
+
     const account_t *other =
         self->chosen[ACCOUNT_WORK] ? self->chosen[ACCOUNT_WORK] : s_labelled (self, ACCOUNT_RECOVERY);
     return other ? other->host : self->host;
@@ -156,8 +163,12 @@ static const char *s_default_host (const accounts_t *self, account_kind_t kind)
 static const char *s_split (const accounts_t *self, account_kind_t kind, const char *option,
                             char name[ACCOUNT_NAME_SIZE])
 {
-    const char *at = *self->host && kind != ACCOUNT_GROUP ? strrchr (option, '@') : NULL;
-    snprintf (name, ACCOUNT_NAME_SIZE, "%.*s", (int) (at ? (size_t) (at - option) : strlen (option)), option);
+    const char *at = NULL;
+    if (*self->host && kind != ACCOUNT_GROUP)
+        at = strrchr (option, '@');
+
+    size_t size = at ? (size_t) (at - option) : strlen (option);
+    snprintf (name, ACCOUNT_NAME_SIZE, "%.*s", (int) size, option);
     return at ? at + 1 : NULL;
 }
 
@@ -174,6 +185,7 @@ static account_t *s_take (const s_choice_t *self, account_kind_t kind, const cha
 {
     const char *wanted = host ? host : s_default_host (self->accounts, kind);
     account_t *account = s_find (self->accounts, name, wanted);
+
     if (!*name || (*self->accounts->host && host && !*host))
         return s_refuse (self, "an account needs a name before its @, and a host after it");
     if (account && account->state == ACCOUNT_FOREIGN)
@@ -192,6 +204,7 @@ static account_t *s_take (const s_choice_t *self, account_kind_t kind, const cha
         s_tell (self, account, "was set up for another database, so it does not separate the two");
         account->state = ACCOUNT_JOINING;
     }
+
     account->kind = kind;
     return account;
 }
@@ -213,6 +226,7 @@ static account_t *s_take_numbered (const s_choice_t *self, account_kind_t kind, 
         const account_t *account = s_find (self->accounts, name, "");
         if (!account || account_is_among (account, 1u << kind))
             return s_take (self, kind, name, host);
+
         if (account->state == ACCOUNT_FOREIGN)
             s_tell (self, account,
                     "exists without the label of txctl setup, so the setup takes another name");
@@ -226,6 +240,7 @@ static account_t *s_choose_work (const s_choice_t *self)
         return s_labelled (self->accounts, ACCOUNT_WORK);
     if (!self->request->needs_own_accounts)
         return s_take_option (self, ACCOUNT_WORK, self->request->work);
+
     char stem[ACCOUNT_NAME_SIZE];
     const char *host = s_split (self->accounts, ACCOUNT_WORK, self->request->work, stem);
     return s_take_numbered (self, ACCOUNT_WORK, stem, "", host);
@@ -237,6 +252,7 @@ static account_t *s_choose_recovery (const s_choice_t *self)
     const txc_rm_setup_t *request = self->request;
     const account_t *work = self->accounts->chosen[ACCOUNT_WORK];
     account_t *labelled = s_labelled (self->accounts, ACCOUNT_RECOVERY);
+
     if (request->recovery)
         return s_take_option (self, ACCOUNT_RECOVERY, request->recovery);
     if (!work)
@@ -261,6 +277,7 @@ static account_t *s_choose_group (const s_choice_t *self, const char *database)
         return s_take_option (self, ACCOUNT_GROUP, self->request->group);
     if (labelled)
         return labelled;
+
     char stem[GROUP_NAME_SIZE];
     group_default_name (stem, database);
     return s_take_numbered (self, ACCOUNT_GROUP, stem, "", NULL);

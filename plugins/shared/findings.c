@@ -36,6 +36,7 @@ void findings_key (const findings_t *self, const char *key, const char *error)
         snprintf (text, sizeof text, "the key %s cannot run transactions: %s", key, error);
     else
         snprintf (text, sizeof text, "the account of the key %s works", key);
+
     findings_judge (self, error != NULL, text,
                     &(txc_rm_finding_t){.check = "key_account",
                                         .result = TXC_RM_WARNING,
@@ -56,6 +57,7 @@ static bool s_is_local (int socket)
     socklen_t size = sizeof peer;
     if (getpeername (socket, &peer.any, &size) != 0)
         return true; /* the connection is lost, which the next query reports */
+
     if (peer.any.sa_family == AF_INET)
         return peer.v4.sin_addr.s_addr == htonl (INADDR_LOOPBACK);
     return peer.any.sa_family != AF_INET6 || IN6_IS_ADDR_LOOPBACK (&peer.v6.sin6_addr);
@@ -103,6 +105,7 @@ void findings_connections (const findings_t *self, uint64_t max_connections, uin
               max_connections, n_served);
     snprintf (remedy, sizeof remedy, "raise max_connections to at least %" PRIu64,
               (n_served * (OWN_CONNECTIONS + SHARE_LEAST) * 4 + 2) / 3);
+
     findings_judge (
         self, s_room (max_connections, n_served) < OWN_CONNECTIONS + SHARE_LEAST, text,
         &(txc_rm_finding_t){.check = "connections",
@@ -117,10 +120,12 @@ void findings_tell_administrator (void *arg, const txc_rm_finding_t *finding)
     const txc_rm_setup_t *request = *(const txc_rm_setup_t **) arg;
     if (finding->result == TXC_RM_FINE || !finding->remedy)
         return;
+
     bool is_task = finding->result >= TXC_RM_RISK;
     const char *prefix = finding->result == TXC_RM_WARNING ? "Warning: " : "Note: ";
     char text[1400];
     snprintf (text, sizeof text, "%s%.600s [%s]\n  consequence: %s\n  remedy: %s", is_task ? "" : prefix,
               finding->text, finding->check, finding->consequence, finding->remedy);
+
     request->say (request->arg, is_task ? TXC_RM_SAY_TASK : TXC_RM_SAY_NOTE, text);
 }

@@ -21,10 +21,12 @@ bool numbers_read (const number_key_t *keys, txc_rm_config_fn *config, void *arg
         int64_t number;
         if (!text)
             continue;
+
         if (!unit_parse (text, key->kind, &number) || number < key->low || number > key->high) {
             s_refuse (key, text, error);
             return false;
         }
+
         *key->value = (uint32_t) number;
     }
     return true;

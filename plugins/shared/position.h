@@ -21,6 +21,7 @@ static inline void position_tell (const txc_rm_sink_t *sink, const char *kind, c
     size_t sizes[COLUMNS];
     for (int i = 0; i < COLUMNS; i++)
         sizes[i] = values[i] ? strlen (values[i]) : 0;
+
     if (sink->columns (sink->arg, COLUMNS, names, types) == 0 &&
         sink->row (sink->arg, COLUMNS, values, sizes) == 0)
         sink->done (sink->arg, -1, "");

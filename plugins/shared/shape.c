@@ -25,11 +25,13 @@ bool shape_allows_counts (const char *shape, size_t n_rows, size_t n_columns)
 static bool s_is_integer (const char *value, size_t size)
 {
     bool is_negative = value[0] == '-';
-    size_t n_digits = strspn (value + is_negative, "0123456789");
-    if (n_digits == 0 || n_digits > 20 || is_negative + n_digits != size)
+    const char *digits = is_negative ? value + 1 : value;
+    size_t n_digits = strspn (digits, "0123456789");
+    if (n_digits == 0 || n_digits > 20 || digits + n_digits != value + size)
         return false;
+
     errno = 0;
-    uint64_t magnitude = strtoull (value + is_negative, NULL, 10);
+    uint64_t magnitude = strtoull (digits, NULL, 10);
     return errno == 0 && (!is_negative || magnitude <= UINT64_C (1) << 63);
 }
 
@@ -38,6 +40,7 @@ bool shape_allows_value (const char *shape, size_t column, const char *value, si
     char type = shape[1 + column];
     if (!value)
         return type >= 'A' && type <= 'Z';
+
     switch (type) {
     case 'b':
     case 'B':

@@ -24,6 +24,7 @@ bool waiting_for (int fd, short events, int timeout_ms)
 {
     if (s_loop)
         return s_loop->wait (fd, events, timeout_ms);
+
     struct pollfd polled = {.fd = fd, .events = events};
     int ready;
     while ((ready = poll (&polled, 1, timeout_ms)) < 0 && errno == EINTR)

@@ -14,6 +14,17 @@
 
 #define NEVER_MS UINT64_MAX
 
+/* These return the earlier or the later of two times, or the shorter or longer of two durations. */
+static inline uint64_t earlier_ms (uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static inline uint64_t later_ms (uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
 typedef struct heap_node {
     uint64_t due_ms;
     size_t index; /* 1 + index; 0: not in a heap */

@@ -119,7 +119,7 @@ static void s_leave_core (txc_tx_t *self)
     loop_detach (loop, &self->waiter);
     loop_unlock (loop);
     ASSERT (!self->call.waiter || self->call.done);
-    statement_list_destroy (&self->list);
+    list_run_destroy (&self->list);
 }
 
 void txc_tx_destroy (txc_tx_t **self_p)

@@ -27,7 +27,7 @@ int txc_tx_exec_list_sized (txc_tx_t *self, int n, const txc_statement_t *statem
         return TXC_OK;
     self->has_statements = true;
     self->results = results;
-    if (statement_list_start (self, n, statements, size) != TXC_OK)
+    if (list_run_start (self, n, statements, size) != TXC_OK)
         return tx_refuse (self);
     return tx_operate (self, TX_STATE_EXECUTING);
 }

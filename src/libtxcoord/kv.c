@@ -96,8 +96,8 @@ static void *s_unpack (engine_answer_t *answer, size_t head, size_t *count)
                                  .size = item.size,
                                  .version = item.number,
                                  .position = answer->number,
-                                 .ephemeral = item.kind == NAME_EPHEMERAL,
-                                 .deleted = item.kind == NAME_DELETE};
+                                 .ephemeral = item.kind == KV_ITEM_EPHEMERAL,
+                                 .deleted = item.kind == KV_ITEM_DELETE};
         text = data + item.size + 1;
     }
     blob_destroy (&answer->body);
@@ -139,7 +139,7 @@ void txc_entry_destroy (txc_entry_t **self_p)
 int txc_entry_put (txc_client_t *client, const char *name, const void *data, size_t size, uint64_t expected,
                    unsigned flags, uint64_t *version)
 {
-    kv_item_t item = {.kind = flags ? NAME_EPHEMERAL : NAME_ENTRY, .number = expected};
+    kv_item_t item = {.kind = flags ? KV_ITEM_EPHEMERAL : KV_ITEM_ENTRY, .number = expected};
     client_event_t event = {.op = OP_KV_CHANGE, .item = &item};
     engine_answer_t answer;
     errinfo_t error;
@@ -155,7 +155,7 @@ int txc_entry_put (txc_client_t *client, const char *name, const void *data, siz
 
 int txc_entry_delete (txc_client_t *client, const char *name, uint64_t expected)
 {
-    kv_item_t item = {.kind = NAME_DELETE, .number = expected};
+    kv_item_t item = {.kind = KV_ITEM_DELETE, .number = expected};
     client_event_t event = {.op = OP_KV_CHANGE, .item = &item};
     errinfo_t error;
     return s_item (&item, name, NULL, 0, 0, &error) == TXC_OK ? s_run (client, &event, &item, NULL, NULL)
@@ -211,7 +211,7 @@ void txc_entries_destroy (txc_entries_t **self_p)
 int txc_lock_acquire (txc_client_t *client, const char *name, unsigned flags, uint32_t wait_ms,
                       txc_lock_t **lock)
 {
-    kv_item_t item = {.kind = flags ? NAME_LOCK_SHARED : NAME_LOCK, .number = wait_ms > 0};
+    kv_item_t item = {.kind = flags ? KV_ITEM_LOCK_SHARED : KV_ITEM_LOCK, .number = wait_ms > 0};
     errinfo_t error;
     if (lock)
         *lock = NULL;
@@ -320,23 +320,23 @@ static int s_add (txc_tx_t *tx, kv_item_t item, const char *name, unsigned other
 
 int txc_tx_guard (txc_tx_t *tx, const char *lock, uint64_t sequencer)
 {
-    return s_add (tx, (kv_item_t){.kind = NAME_GUARD, .number = sequencer}, lock, 0);
+    return s_add (tx, (kv_item_t){.kind = KV_ITEM_GUARD, .number = sequencer}, lock, 0);
 }
 
 int txc_tx_check_entry (txc_tx_t *tx, const char *name, uint64_t expected)
 {
-    return s_add (tx, (kv_item_t){.kind = NAME_CHECK, .number = expected}, name, 0);
+    return s_add (tx, (kv_item_t){.kind = KV_ITEM_CHECK, .number = expected}, name, 0);
 }
 
 int txc_tx_put_entry (txc_tx_t *tx, const char *name, const void *data, size_t size, uint64_t expected,
                       unsigned flags)
 {
     kv_item_t item = {
-        .kind = flags ? NAME_EPHEMERAL : NAME_ENTRY, .number = expected, .data = data, .size = size};
+        .kind = flags ? KV_ITEM_EPHEMERAL : KV_ITEM_ENTRY, .number = expected, .data = data, .size = size};
     return s_add (tx, item, name, flags & ~TXC_EPHEMERAL);
 }
 
 int txc_tx_delete_entry (txc_tx_t *tx, const char *name, uint64_t expected)
 {
-    return s_add (tx, (kv_item_t){.kind = NAME_DELETE, .number = expected}, name, 0);
+    return s_add (tx, (kv_item_t){.kind = KV_ITEM_DELETE, .number = expected}, name, 0);
 }

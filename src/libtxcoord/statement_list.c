@@ -27,7 +27,7 @@ typedef struct request {
     int n;  /* statements */
 } request_t;
 
-struct statement_list {
+struct list_run {
     statement_set_t set;
     txc_result_t **results; /* of the rounds that have ended; NULL: the program wants none */
     size_t results_size;    /* in bytes */
@@ -36,7 +36,7 @@ struct statement_list {
     request_t *requests; /* has room for each resource manager */
 };
 
-static void s_drop_requests (statement_list_t *self)
+static void s_drop_requests (list_run_t *self)
 {
     while (self->n_requests > 0) {
         client_call_t *call = &self->requests[--self->n_requests].call;
@@ -45,9 +45,9 @@ static void s_drop_requests (statement_list_t *self)
     }
 }
 
-void statement_list_destroy (statement_list_t **self_p)
+void list_run_destroy (list_run_t **self_p)
 {
-    statement_list_t *self = *self_p;
+    list_run_t *self = *self_p;
     if (!self)
         return;
     *self_p = NULL;
@@ -60,7 +60,7 @@ void statement_list_destroy (statement_list_t **self_p)
     free (self);
 }
 
-static bool s_allocate (statement_list_t *self, bool wants_results)
+static bool s_allocate (list_run_t *self, bool wants_results)
 {
     self->requests = malloc ((size_t) self->set.n_rms * sizeof *self->requests);
     if (!self->requests || !wants_results)
@@ -69,10 +69,10 @@ static bool s_allocate (statement_list_t *self, bool wants_results)
     return self->results != NULL;
 }
 
-int statement_list_start (txc_tx_t *tx, int n, const txc_statement_t *statements, size_t size)
+int list_run_start (txc_tx_t *tx, int n, const txc_statement_t *statements, size_t size)
 {
     ASSERT (!tx->list);
-    statement_list_t *self = calloc (1, sizeof *self);
+    list_run_t *self = calloc (1, sizeof *self);
     if (!self)
         return error_no_memory (&tx->error);
     int rc = statement_set_init (&self->set, n, statements, size, &tx->error);
@@ -80,7 +80,7 @@ int statement_list_start (txc_tx_t *tx, int n, const txc_statement_t *statements
         rc = error_no_memory (&tx->error);
     tx->failed_statement = self->set.failed;
     if (rc != TXC_OK)
-        statement_list_destroy (&self);
+        list_run_destroy (&self);
     tx->list = self;
     return rc;
 }
@@ -90,7 +90,7 @@ int statement_list_start (txc_tx_t *tx, int n, const txc_statement_t *statements
 /* Sends the statements that the round has for this resource manager, if there are any. */
 static void s_send (txc_tx_t *tx, int rm)
 {
-    statement_list_t *self = tx->list;
+    list_run_t *self = tx->list;
     request_t *request = &self->requests[self->n_requests];
     statement_group_t group = statement_set_group (&self->set, rm, self->first, self->end);
     if (group.n == 0)
@@ -113,7 +113,7 @@ static void s_send (txc_tx_t *tx, int rm)
 
 static void s_begin_round (txc_tx_t *tx)
 {
-    statement_list_t *self = tx->list;
+    list_run_t *self = tx->list;
     const statement_set_t *set = &self->set;
     self->first = self->end;
     if (tx->options.parallel)
@@ -126,7 +126,7 @@ static void s_begin_round (txc_tx_t *tx)
 
 /* --- the end of a round ---------------------------------------------------------------- */
 
-static bool s_is_answered (const statement_list_t *self)
+static bool s_is_answered (const list_run_t *self)
 {
     for (int i = 0; i < self->n_requests; i++)
         if (!self->requests[i].call.done)
@@ -136,7 +136,7 @@ static bool s_is_answered (const statement_list_t *self)
 
 /* Returns the request that has failed, or NULL.  The failure of one request gives TXC_EBRANCH to the others,
  * so any other error is the cause. */
-static const request_t *s_find_failure (const statement_list_t *self)
+static const request_t *s_find_failure (const list_run_t *self)
 {
     const request_t *failed = NULL;
     for (int i = 0; i < self->n_requests; i++) {
@@ -150,7 +150,7 @@ static const request_t *s_find_failure (const statement_list_t *self)
 }
 
 /* Returns the index of the statement that the error of a request names, or -1. */
-static int s_failed_statement (const statement_list_t *self, const request_t *request)
+static int s_failed_statement (const list_run_t *self, const request_t *request)
 {
     if (request->call.code == TXC_EBRANCH) /* This error can describe a statement of an earlier list. */
         return -1;
@@ -161,7 +161,7 @@ static int s_failed_statement (const statement_list_t *self, const request_t *re
     return -1;
 }
 
-static int s_read_results (statement_list_t *self, const request_t *request)
+static int s_read_results (list_run_t *self, const request_t *request)
 {
     txc_result_t **results = malloc ((size_t) request->n * sizeof *results), **next = results;
     int rc = results ? results_new (request->call.body, request->n, results) : TXC_ENOMEM;
@@ -175,7 +175,7 @@ static int s_read_results (statement_list_t *self, const request_t *request)
 
 static int s_end_round (txc_tx_t *tx)
 {
-    statement_list_t *self = tx->list;
+    list_run_t *self = tx->list;
     const request_t *failed = s_find_failure (self);
     if (failed) {
         tx->failed_statement = s_failed_statement (self, failed);
@@ -197,7 +197,7 @@ static int s_end_round (txc_tx_t *tx)
 
 static int s_finish (txc_tx_t *tx, int rc)
 {
-    statement_list_t *self = tx->list;
+    list_run_t *self = tx->list;
     if (rc == TXC_OK)
         memset (&tx->error, 0, sizeof tx->error);
     else
@@ -206,13 +206,13 @@ static int s_finish (txc_tx_t *tx, int rc)
         tx->results[i] = self->results[i];
         self->results[i] = NULL;
     }
-    statement_list_destroy (&tx->list);
+    list_run_destroy (&tx->list);
     return rc;
 }
 
-int statement_list_advance (txc_tx_t *tx)
+int list_run_advance (txc_tx_t *tx)
 {
-    const statement_list_t *self = tx->list;
+    const list_run_t *self = tx->list;
     while (s_is_answered (self)) {
         int rc = s_end_round (tx);
         if (rc != TXC_OK || self->end == self->set.n)

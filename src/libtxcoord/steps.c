@@ -282,7 +282,7 @@ static int s_advance (txc_tx_t *self, wait_t *wait)
         break;
     default:
         ASSERT (self->state == TX_STATE_EXECUTING);
-        rc = statement_list_advance (self);
+        rc = list_run_advance (self);
     }
     if (rc != TX_WAITS)
         self->state = TX_STATE_OPEN;

@@ -46,7 +46,7 @@ typedef enum tx_state {
 } tx_state_t;
 
 typedef struct tx_snapshot tx_snapshot_t;
-typedef struct statement_list statement_list_t;
+typedef struct list_run list_run_t;
 
 struct txc_tx {
     unsigned magic;
@@ -59,7 +59,7 @@ struct txc_tx {
     uint64_t deadline_ms;
     void *data; /* of txc_tx_set_data */
     /* The work */
-    statement_list_t *list;  /* while txc_tx_exec_list runs, or after a rollback has interrupted it */
+    list_run_t *list;        /* while txc_tx_exec_list runs, or after a rollback has interrupted it */
     enlisted_t *enlisted;    /* the application's connections in it */
     shot_t *shot;            /* while txc_tx_oneshot runs */
     txc_result_t **results;  /* the argument of the running list or one shot */
@@ -140,14 +140,14 @@ void tx_disarm (txc_tx_t *self);
 void tx_report_rollback (txc_tx_t *self);
 
 /* Copies the program's statements into tx->execution, or sets the last error.  size: of one statement. */
-int statement_list_start (txc_tx_t *tx, int n, const txc_statement_t *statements, size_t size);
+int list_run_start (txc_tx_t *tx, int n, const txc_statement_t *statements, size_t size);
 
 /* Each continues an operation, and returns its result or TX_WAITS. */
-int statement_list_advance (txc_tx_t *tx);
+int list_run_advance (txc_tx_t *tx);
 int tx_advance_snapshot (txc_tx_t *self);
 
 /* Frees the execution with its results.  The session must have completed its calls.  *self_p can be NULL. */
-void statement_list_destroy (statement_list_t **self_p);
+void list_run_destroy (list_run_t **self_p);
 
 void tx_snapshot_destroy (tx_snapshot_t **self_p);
 

@@ -142,12 +142,12 @@ const char *role_limit_hello (const principal_t *sender, msg_t *message, rm_entr
 static bool s_allows_item (const principal_t *sender, const kv_item_t *item, bool is_change)
 {
     /* A key may release a lock even after it has lost the right to this name. */
-    if (is_change && item->kind == NAME_UNLOCK && *sender->names)
+    if (is_change && item->kind == KV_ITEM_UNLOCK && *sender->names)
         return true;
     /* Caching needs a right to some name, because every cache makes a new leader wait. */
-    if (is_change && item->kind == NAME_CACHE)
+    if (is_change && item->kind == KV_ITEM_CACHE)
         return *sender->names || *sender->readable;
-    return principal_may_use (sender, item->name, item->kind != NAME_CHECK);
+    return principal_may_use (sender, item->name, item->kind != KV_ITEM_CHECK);
 }
 
 bool role_denies_names (const principal_t *sender, const msg_t *message)

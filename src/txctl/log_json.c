@@ -110,19 +110,19 @@ static json_t *s_item (const kv_item_t *item)
 {
     static const struct {
         const char *kind, *number; /* number: the JSON key for the item's number */
-    } kinds[] = {[NAME_ENTRY] = {"put", "expected"},
-                 [NAME_EPHEMERAL] = {"put-ephemeral", "expected"},
-                 [NAME_DELETE] = {"delete", "expected"},
-                 [NAME_CHECK] = {"check", "expected"},
-                 [NAME_GUARD] = {"guard", "sequencer"},
-                 [NAME_LOCK] = {"lock", "wait"},
-                 [NAME_LOCK_SHARED] = {"lock-shared", "wait"},
-                 [NAME_UNLOCK] = {"unlock", "request"},
-                 [NAME_CACHE] = {"cache", NULL},
-                 [NAME_BREAK] = {"break", NULL}};
-    ASSERT (item->kind >= NAME_ENTRY && item->kind < sizeof kinds / sizeof *kinds);
+    } kinds[] = {[KV_ITEM_ENTRY] = {"put", "expected"},
+                 [KV_ITEM_EPHEMERAL] = {"put-ephemeral", "expected"},
+                 [KV_ITEM_DELETE] = {"delete", "expected"},
+                 [KV_ITEM_CHECK] = {"check", "expected"},
+                 [KV_ITEM_GUARD] = {"guard", "sequencer"},
+                 [KV_ITEM_LOCK] = {"lock", "wait"},
+                 [KV_ITEM_LOCK_SHARED] = {"lock-shared", "wait"},
+                 [KV_ITEM_UNLOCK] = {"unlock", "request"},
+                 [KV_ITEM_CACHE] = {"cache", NULL},
+                 [KV_ITEM_BREAK] = {"break", NULL}};
+    ASSERT (item->kind >= KV_ITEM_ENTRY && item->kind < sizeof kinds / sizeof *kinds);
     json_t *one = json_pack ("{s:s}", "kind", kinds[item->kind].kind);
-    s_set_text (one, "name", item->kind == NAME_CACHE ? "" : item->name);
+    s_set_text (one, "name", item->kind == KV_ITEM_CACHE ? "" : item->name);
     if (kinds[item->kind].number && item->number != VERSION_ANY)
         json_object_set_new (one, kinds[item->kind].number, json_integer ((json_int_t) item->number));
     s_set_number (one, "bytes", item->size);
@@ -152,7 +152,7 @@ static void s_set_own (json_t *line, const rec_t *record)
         s_set_number (line, "replica", record->disk.replica);
         break;
     case REC_SESSION_OPEN:
-        s_set_hex (line, "owner", record->session_open.owner);
+        s_set_hex (line, "owner", record->session_open.principal);
         break;
     case REC_LOW_WATER:
         s_set_number (line, "low", record->low_water.low);

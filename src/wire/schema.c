@@ -121,7 +121,7 @@ SHAPE (s_rec_format, record, HEAD, ID (cluster))
 SHAPE (s_rec_disk, record, HEAD, U64 (number), U32 (replica), OWN_MEMBERS)
 #undef PART
 #define PART session_open.
-SHAPE (s_rec_session_open, record, HEAD, SESSION (false), U64 (nonce), U64 (owner))
+SHAPE (s_rec_session_open, record, HEAD, SESSION (false), U64 (nonce), U64 (principal))
 #undef PART
 #define PART session_close.
 SHAPE (s_rec_session_close, record, HEAD, SESSION (true), U64 (slot))

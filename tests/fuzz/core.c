@@ -38,7 +38,7 @@ static void s_use_names (liar_t *self, msg_t *lie)
     uint64_t number = random_next (&self->random) % 8, known = s_world.last[MSG_KV_REPLY].kv_reply.position;
     const char *name = s_one_in (self, 2) ? "/a" : "/b";
     buffer_t items = {0};
-    kv_items_add (&items, 1 + random_next (&self->random) % NAME_BREAK, name,
+    kv_items_add (&items, 1 + random_next (&self->random) % KV_ITEM_BREAK, name,
                   s_one_in (self, 2) ? known : number - 1, "x", 1);
     if (lie->type == MSG_KV_CHANGE)
         *lie = (msg_t){.type = lie->type,

@@ -203,7 +203,9 @@ static uint64_t s_expected (sim_t *sim, uint32_t entry)
 
 static void s_draw_change (sim_t *sim, kv_item_t *item, uint32_t entry)
 {
-    item->kind = sim_percent (sim, 60) ? NAME_ENTRY : sim_percent (sim, 50) ? NAME_EPHEMERAL : NAME_DELETE;
+    item->kind = sim_percent (sim, 60)   ? KV_ITEM_ENTRY
+                 : sim_percent (sim, 50) ? KV_ITEM_EPHEMERAL
+                                         : KV_ITEM_DELETE;
     item->number = s_expected (sim, entry);
     copy_text (item->name, sizeof item->name, sim_entry_names[entry]);
 }
@@ -226,7 +228,7 @@ static void s_draw_lock (sim_t *sim, sim_actor_t *actor, client_event_t *event)
     }
     event->op = OP_KV_CHANGE;
     event->timeout_ms = sim_percent (sim, 20) && !sim->grows ? UINT32_MAX : s_wait_ms (sim);
-    item->kind = sim_percent (sim, 70) ? NAME_LOCK : NAME_LOCK_SHARED;
+    item->kind = sim_percent (sim, 70) ? KV_ITEM_LOCK : KV_ITEM_LOCK_SHARED;
     item->number = sim_percent (sim, 80);
     copy_text (item->name, sizeof item->name, sim_lock_names[sim_below (sim, SIM_LOCKS)]);
 }
@@ -316,7 +318,7 @@ void sim_kv_completed (sim_t *sim, sim_client_t *client, const sim_pending_t *pe
     if (pending->op == OP_TX_ITEM || pending->op == OP_INTERRUPT)
         return;
     sim_actor_t *actor = &sim->names->actors[client->proc.index][pending->statement];
-    bool locks = actor->item.kind == NAME_LOCK || actor->item.kind == NAME_LOCK_SHARED;
+    bool locks = actor->item.kind == KV_ITEM_LOCK || actor->item.kind == KV_ITEM_LOCK_SHARED;
     if (locks && completion->code == TXC_OK) {
         actor->handle = completion->number;
         actor->lock_value = actor->value;
@@ -354,7 +356,7 @@ void sim_kv_add_items (sim_t *sim, sim_client_t *client, uint32_t index)
             lock = sim->names->actors[client->proc.index][i].lock;
     /* Use the last sequencer of the lock, even if another process holds it or it is released. */
     if (sim_percent (sim, 70)) {
-        kv_item_t item = {.kind = NAME_GUARD, .number = sim->names->sequencers[lock]};
+        kv_item_t item = {.kind = KV_ITEM_GUARD, .number = sim->names->sequencers[lock]};
         copy_text (item.name, sizeof item.name, sim_lock_names[lock]);
         sim_tx_get (sim, &slot->gtrid)->guard = item.number;
         s_add_item (sim, client, index, &item);
@@ -363,7 +365,7 @@ void sim_kv_add_items (sim_t *sim, sim_client_t *client, uint32_t index)
         uint64_t value = ++sim->statements;
         kv_item_t item = {.data = (const uint8_t *) &value, .size = sizeof value};
         s_draw_change (sim, &item, (entry + n) % SIM_ENTRIES);
-        item.kind = sim_percent (sim, 20) ? NAME_CHECK : item.kind;
+        item.kind = sim_percent (sim, 20) ? KV_ITEM_CHECK : item.kind;
         s_add_item (sim, client, index, &item);
     }
 }

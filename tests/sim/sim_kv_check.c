@@ -44,7 +44,7 @@ static bool s_take (const completion_t *completion, const char *prefix, uint64_t
         uint32_t i = sim_kv_index (sim_entry_names, SIM_ENTRIES, item.name);
         if (i == SIM_ENTRIES || !kv_name_has_prefix (item.name, prefix) || item.number < last)
             return false;
-        seen[i] = (sim_entry_t){item.number, sim_kv_value (&item), item.kind == NAME_EPHEMERAL};
+        seen[i] = (sim_entry_t){item.number, sim_kv_value (&item), item.kind == KV_ITEM_EPHEMERAL};
     }
     return items.left == 0;
 }

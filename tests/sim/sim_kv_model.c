@@ -126,7 +126,7 @@ static int s_lock (const step_t *step, sim_asked_t *request, const kv_item_t *it
 {
     bool is_free = true;
     request->lock = sim_kv_index (sim_lock_names, SIM_LOCKS, item->name);
-    request->shared = item->kind == NAME_LOCK_SHARED;
+    request->shared = item->kind == KV_ITEM_LOCK_SHARED;
     for (const sim_asked_t *one = step->model->requests; one < request; one++)
         is_free &= !one->queued || one->lock != request->lock || (one->shared && request->shared);
     if (!is_free && !item->number)
@@ -190,7 +190,7 @@ static int s_check (const step_t *step, const sim_moment_t *now)
     kv_items_t items = {step->record->items, step->record->n_items};
     int code = TXC_OK;
     for (kv_item_t item; kv_items_next (&items, &item);) {
-        if (item.kind == NAME_GUARD) {
+        if (item.kind == KV_ITEM_GUARD) {
             const sim_asked_t *holder = s_acquisition (step->model, item.number);
             if (!holder || holder->released || strcmp (sim_lock_names[holder->lock], item.name) != 0)
                 return TXC_ELOST;
@@ -215,16 +215,16 @@ static int s_change (const step_t *step, uint64_t session)
     kv_items_t items = {step->record->items, step->record->n_items};
     for (kv_item_t item; code == TXC_OK && kv_items_next (&items, &item);) {
         uint32_t i = sim_kv_index (sim_entry_names, SIM_ENTRIES, item.name);
-        if (item.kind == NAME_BREAK)
+        if (item.kind == KV_ITEM_BREAK)
             s_break (step, item.name);
-        if (!kv_item_changes_entry (&item) || (item.kind == NAME_DELETE && !next.entries[i].value) ||
+        if (!kv_item_changes_entry (&item) || (item.kind == KV_ITEM_DELETE && !next.entries[i].value) ||
             (!session && next.entries[i].version != item.number))
             continue;
-        created += item.kind != NAME_DELETE && !now->entries[i].value;
-        ephemeral |= item.kind == NAME_EPHEMERAL;
+        created += item.kind != KV_ITEM_DELETE && !now->entries[i].value;
+        ephemeral |= item.kind == KV_ITEM_EPHEMERAL;
         changed |= 1u << i;
-        next.entries[i] = (sim_entry_t){.value = item.kind == NAME_DELETE ? 0 : sim_kv_value (&item),
-                                        .session = item.kind == NAME_EPHEMERAL ? session : 0};
+        next.entries[i] = (sim_entry_t){.value = item.kind == KV_ITEM_DELETE ? 0 : sim_kv_value (&item),
+                                        .session = item.kind == KV_ITEM_EPHEMERAL ? session : 0};
     }
     if (code != TXC_OK || !changed)
         return code;
@@ -259,14 +259,14 @@ static void s_apply_request (const step_t *step)
     sim_asked_t *request = s_request_add (self, record->session, record->kv.number);
     const sim_entry_t *entries = self->moments[self->n_moments - 1].entries;
     request->value = sim_kv_value (&item);
-    if (item.kind == NAME_UNLOCK)
+    if (item.kind == KV_ITEM_UNLOCK)
         s_unlock (step, item.number);
-    else if (item.kind == NAME_LOCK || item.kind == NAME_LOCK_SHARED)
+    else if (item.kind == KV_ITEM_LOCK || item.kind == KV_ITEM_LOCK_SHARED)
         request->code = s_lock (step, request, &item);
-    else if (item.kind == NAME_DELETE &&
+    else if (item.kind == KV_ITEM_DELETE &&
              !entries[sim_kv_index (sim_entry_names, SIM_ENTRIES, item.name)].value)
         request->code = TXC_ENOENTRY;
-    else if (item.kind != NAME_CACHE && (request->code = s_change (step, record->session)) == TXC_OK)
+    else if (item.kind != KV_ITEM_CACHE && (request->code = s_change (step, record->session)) == TXC_OK)
         request->version = self->last;
     request->moment = self->n_moments - 1;
 }

@@ -46,6 +46,7 @@ void administrator_say (const administrator_t *self, txc_rm_say_t kind, const ch
     va_start (args, format);
     char *text = s_print (format, args);
     va_end (args);
+
     if (!administrator_failed (self))
         self->request->say (self->request->arg, kind, text);
     free (text);
@@ -82,6 +83,7 @@ bool administrator_ask (administrator_t *self, const char *format, ...)
     va_start (args, format);
     char *sql = s_print (format, args), value[8] = "";
     va_end (args);
+
     if (administrator_is_online (self))
         my_value (self->conn, sql, value, sizeof value, self->error);
     free (sql);
@@ -102,6 +104,7 @@ void administrator_each (administrator_t *self, const char *shape, my_row_fn *ro
     va_start (args, format);
     char *sql = s_print (format, args);
     va_end (args);
+
     if (administrator_is_online (self))
         my_query (self->conn, sql, shape, row, self, self->error);
     free (sql);

@@ -22,8 +22,10 @@ typedef struct administrator {
     txc_rm_conn_t *conn; /* NULL: the request is offline, and no query finds anything */
     bool is_mariadb;
     char database[ACCOUNT_NAME_SIZE];
-    char schema[SCHEMA_MAX +
-                1]; /* the name of the procedures' database, and of the locked account that runs them */
+
+    /* The name of the procedures' database, and of the locked account that runs them. */
+    char schema[SCHEMA_MAX + 1];
+
     accounts_t accounts;
     bool may_name_definer;      /* the administrator may create a procedure for another account */
     account_t *definer;         /* the locked account, or NULL */

@@ -49,13 +49,13 @@ static txc_rm_status_t s_check_version (const s_checking_t *checking)
 
 typedef enum s_family { S_BOTH, S_MARIADB, S_MYSQL } s_family_t;
 
-/* A question to the server, asked as one that is answered with 1 where something is wrong. */
+/* A query that the server answers with 1 if something is wrong. */
 typedef struct s_rule {
     s_family_t family;
     /* TXC_ERMFAIL: the server is not the primary, which is normal during a failover, so that transactions can
      * be tried again. */
     int refusal;
-    const char *question, *text;
+    const char *query, *text;
 } s_rule_t;
 
 #define S_IN_GROUP "LENGTH(@@group_replication_group_name) > 0"
@@ -77,7 +77,8 @@ static const s_rule_t s_rules[] = {
      "follows the primary, or run START GROUP_REPLICATION if the server has left the group"},
     {S_BOTH, TXC_ERMFAIL, "SELECT @@read_only",
      "the server is read-only: configure the primary, or run SET GLOBAL read_only=0"},
-    /* The first of them is that of the unnamed connection alone, and off while its primary is not reached. */
+    /* SLAVE_RUNNING covers only the unnamed connection, and is OFF while the primary cannot be reached.  So
+       SLAVES_RUNNING is read, too. */
     {S_MARIADB, TXC_ERMFAIL,
      "SELECT COUNT(*) > 0 FROM information_schema.GLOBAL_STATUS WHERE"
      " (VARIABLE_NAME = 'SLAVE_RUNNING' AND VARIABLE_VALUE = 'ON')"
@@ -88,20 +89,22 @@ static const s_rule_t s_rules[] = {
      "SELECT COUNT(*) > 0 FROM performance_schema.replication_connection_status WHERE SERVICE_STATE <> 'OFF'"
      " AND CHANNEL_NAME NOT IN ('group_replication_applier', 'group_replication_recovery')",
      "the server is a replica, and would differ from its primary: configure the primary, or run STOP REPLICA "
-     "if "
-     "this server is the new primary"},
+     "if this server is the new primary"},
 };
 
 static txc_rm_status_t s_check_rule (const s_checking_t *checking, const s_rule_t *rule)
 {
     char value[S_VALUE_SIZE];
-    int rc = my_value (checking->conn, rule->question, value, sizeof value, checking->error);
+    int rc = my_value (checking->conn, rule->query, value, sizeof value, checking->error);
     if (rc == MY_LOST)
         return TXC_RM_LOST;
-    /* Such an error says nothing about the setting, so the next check must ask again. */
+
+    /* The bit makes s_is_unchanged repeat this rule.  An interrupted query says nothing about the setting, so
+     * it must be repeated, too. */
     bool was_interrupted = rc != 0 && strcmp (checking->error->sqlstate, "70100") == 0;
     if (rc == 0 || was_interrupted)
         checking->conn->identified.rules |= 1u << (rule - s_rules);
+
     if (rc != 0 || strcmp (value, "1") != 0)
         return TXC_RM_OK; /* a setting that the server lacks or hides does not count as wrong */
     return my_fail (checking->error, TXC_RM_ERROR, rule->refusal, "%s", rule->text);
@@ -121,7 +124,7 @@ static txc_rm_status_t s_check_settings (const s_checking_t *checking)
     return TXC_RM_OK;
 }
 
-/* Tables of the branch's database whose engine cannot roll back. */
+/* Reports the tables of the database whose engine cannot roll back. */
 static txc_rm_status_t s_examine_engines (const s_checking_t *checking)
 {
     char value[S_VALUE_SIZE], text[S_VALUE_SIZE + 160];
@@ -134,6 +137,7 @@ static txc_rm_status_t s_examine_engines (const s_checking_t *checking)
                   value, sizeof value, checking->error);
     if (rc == MY_LOST)
         return TXC_RM_LOST;
+
     snprintf (text, sizeof text, "the engines of these tables have no transactions: %s", value);
     findings_judge (checking->findings, rc == 0 && *value, "all tables have transactions",
                     &(txc_rm_finding_t){.check = "tables",
@@ -146,7 +150,7 @@ static txc_rm_status_t s_examine_engines (const s_checking_t *checking)
 
 /* --- privileges --------------------------------------------------------------------------- */
 
-/* Without its privilege MySQL says only XAER_RMERR. */
+/* If an account lacks the privilege for XA RECOVER, MySQL says only XAER_RMERR. */
 static txc_rm_status_t s_check_recover (const s_checking_t *checking)
 {
     int rc = checking->conn->mariadb ? 0 : my_run (checking->conn, checking->error, "XA RECOVER");
@@ -200,6 +204,7 @@ static txc_rm_status_t s_read_row (const s_checking_t *checking, const char *sql
     txc_rm_status_t status =
         s_setup_status (checking, my_value (checking->conn, sql, value, sizeof value, checking->error));
     *number = strtoull (value, NULL, 10);
+
     if (status != TXC_RM_OK || *number != 0)
         return status;
     return my_fail (checking->error, TXC_RM_ERROR, TXC_ECONFIG, "%s is missing: run txctl setup", what);
@@ -212,8 +217,10 @@ static txc_rm_status_t s_read_identity (const s_checking_t *checking, uint64_t *
                                          "the version in txcoord_database", &version);
     if (status != TXC_RM_OK)
         return status;
+
     if (!schema_is_served (version, checking->error))
         return TXC_RM_ERROR;
+
     checking->conn->identified.version = version;
     return s_read_row (checking, "SELECT id FROM txcoord_database WHERE one = TRUE AND secret_0 IS NOT NULL",
                        "the row of txcoord_database", identity);
@@ -224,13 +231,17 @@ static txc_rm_status_t s_check_tables (const s_checking_t *checking)
 {
     uint64_t number;
     txc_rm_status_t status = s_read_identity (checking, &number);
-    if (status == TXC_RM_OK) /* In an empty table, the marker of one branch can lock out all others. */
+
+    /* In an empty table, the marker of one branch can lock out all others.  So one row is permanent. */
+    if (status == TXC_RM_OK)
         status = s_read_row (checking, "SELECT COUNT(*) FROM txcoord_branch WHERE rm = 0",
                              "the permanent row of txcoord_branch", &number);
+
     for (const my_right_t *right = my_rights; right->kinds; right++)
         for (const char *const *probe = right->probes; *probe && status == TXC_RM_OK; probe++)
             status = s_setup_status (
                 checking, my_run (checking->conn, checking->error, "PREPARE txc FROM '%s'", *probe));
+
     if (status == TXC_RM_OK)
         status = s_setup_status (checking, my_read_secret (checking->conn, checking->error));
 
@@ -239,12 +250,13 @@ static txc_rm_status_t s_check_tables (const s_checking_t *checking)
     return status == TXC_RM_RETRY && checking->error->native == MY_LOCK_WAIT_TIMEOUT ? TXC_RM_OK : status;
 }
 
-/* No agent has the lock 0, and no database has the identity 0.  So a procedure that works refuses this call.
- */
+/* No agent has the lock 0, and no database has the identity 0.  So a procedure that works must refuse this
+ * call. */
 static txc_rm_status_t s_check_procedure (const s_checking_t *checking)
 {
     my_steps_t steps = {0};
     my_sql_mark (&steps, &(my_marking_t){.schema = checking->conn->schema, .key.mode = 'p'}, false);
+
     int rc = my_run (checking->conn, checking->error, "%s", steps.sqls[0]);
     return s_setup_status (checking, rc == MY_OTHER_DATABASE ? 0 : rc);
 }
@@ -261,6 +273,7 @@ static txc_rm_status_t s_check_server (const s_checking_t *checking)
         status = s_check_recover (checking);
     if (status != TXC_RM_OK)
         return status;
+
     if (!my_info (conn->my).database)
         return s_refuse (checking, "txcoord's tables need a database: set the key database");
     return s_check_tables (checking);
@@ -276,6 +289,7 @@ static txc_rm_status_t s_examine_markers_are_hidden (const s_checking_t *checkin
                        account, sizeof account, checking->error);
     if (rc == MY_LOST)
         return TXC_RM_LOST;
+
     bool is_wrong = rc == 0 && *account;
     snprintf (text, sizeof text, "the account %s may%s use the tables of the markers",
               is_wrong ? account : my_info (checking->conn->my).user, is_wrong ? "" : " not");
@@ -329,22 +343,26 @@ txc_rm_status_t my_check (txc_rm_conn_t *conn, const char *instance, uint64_t lo
     txc_rm_status_t status = s_check_server (&recovery);
     if (status != TXC_RM_OK)
         return status;
+
     if (conn->rm->has_work_account && my_connect (conn->rm, TXC_RM_WORK, &work.conn, error) != TXC_RM_OK) {
         if (error->code != TXC_EOVERLOAD || !s_can_go_on_alone (conn))
             return error->code == TXC_ECONFIG ? TXC_RM_ERROR : TXC_RM_RETRY;
     }
+
     if (work.conn && strcmp (my_info (work.conn->my).user, my_info (conn->my).user) == 0)
         status =
             s_refuse (&work, "the statements of applications would run with the recovery account: create two "
                              "accounts with txctl setup, and correct user or recovery_user");
     if (status == TXC_RM_OK && work.conn)
         status = s_check_work_account (&work);
+
     if (status == TXC_RM_OK)
         status = my_lock (conn, instance, lock, error);
     if (status == TXC_RM_OK && work.conn)
         status = s_take_over_work (&work, lock);
     if (status == TXC_RM_OK)
         status = my_end_other_agents (conn, error);
+
     my_disconnect (&work.conn);
     return status == TXC_RM_LOST && !conn->lost ? TXC_RM_RETRY : status;
 }
@@ -368,6 +386,7 @@ static txc_rm_status_t s_examine_account (txc_rm_t *rm, txc_rm_account_t account
         status = s_examine_markers_are_hidden (&work);
     if (status == TXC_RM_OK && account == TXC_RM_WORK) /* the recovery account does not see the tables */
         status = s_examine_engines (&work);
+
     my_disconnect (&work.conn);
     return status == TXC_RM_LOST ? TXC_RM_RETRY : status;
 }
@@ -380,6 +399,7 @@ static txc_rm_status_t s_examine_ending (const s_checking_t *checking)
     int rc = my_find_kill_method (checking->conn, &ending, checking->error);
     if (rc != 0)
         return rc == MY_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
+
     const char *procedure = checking->conn->rm->kill_procedure;
     char delay[128];
     snprintf (delay, sizeof delay,
@@ -411,9 +431,11 @@ txc_rm_status_t my_examine_rights (txc_rm_conn_t *conn, const findings_t *findin
         status = my_connect (conn->rm, TXC_RM_WORK, &work.conn, error);
     if (work.conn)
         status = s_check_work_account (&work);
+
     my_disconnect (&work.conn);
     if (status != TXC_RM_OK && error->code != TXC_ECONFIG)
         return conn->lost ? TXC_RM_LOST : TXC_RM_RETRY;
+
     findings_rights (findings, status == TXC_RM_OK ? NULL : error->text);
     return TXC_RM_OK;
 }
@@ -436,6 +458,7 @@ txc_rm_status_t my_examine_accounts (txc_rm_conn_t *conn, const findings_t *find
         if (my_run (conn, error, "DO 0") == MY_LOST)
             return TXC_RM_LOST;
     }
+
     status = my_examine_jobs (conn, findings, error) == 0 ? s_examine_waits (&recovery) : TXC_RM_LOST;
     return status == TXC_RM_OK ? s_examine_ending (&recovery) : status;
 }
@@ -449,6 +472,7 @@ static int s_describe_server (txc_rm_conn_t *conn, txc_rm_identity_t *identity, 
     int rc = my_count_agents (conn, &max_connections, &n_agents, error);
     if (rc == 0)
         rc = my_value (conn, "SELECT @@log_bin", has_log, sizeof has_log, error);
+
     identity->connections = findings_connection_share (max_connections, n_agents);
     identity->logs_prepares = strcmp (has_log, "1") == 0;
     identity->lists_server = true;
@@ -474,6 +498,7 @@ static txc_rm_status_t s_identify_anew (txc_rm_conn_t *conn, txc_rm_identity_t *
         status = my_status (conn, my_read_row_secret (conn, error), error);
     if (status != TXC_RM_OK)
         return status == TXC_RM_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
+
     my_kill_method_t ending;
     int rc = my_find_kill_method (conn, &ending, error);
     identity->ends_sessions = ending.way != MY_ENDS_NEVER;
@@ -493,13 +518,15 @@ static bool s_is_unchanged (txc_rm_conn_t *conn, txc_rm_error_t *error)
     for (size_t i = 0; i < sizeof s_rules / sizeof *s_rules; i++) {
         if (known->rules & 1u << i) {
             my_append_text (&sql, " AND (");
-            my_append_text (&sql, s_rules[i].question);
+            my_append_text (&sql, s_rules[i].query);
             my_append (&sql, ") IS NOT TRUE");
         }
     }
+
     char row[S_VALUE_SIZE], *next = row;
     int rc = my_value (conn, (const char *) sql.bytes, row, sizeof row, error);
     free (sql.bytes);
+
     const uint64_t expected[] = {known->version, known->identity.database, secret.high, secret.low};
     for (size_t i = 0; i < sizeof expected / sizeof *expected; i++)
         if (strtoull (next, &next, 10) != expected[i])
@@ -523,8 +550,7 @@ txc_rm_status_t my_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, t
     }
     *identity = known->identity;
 
-    /* The agent can end branches without this secret.  The check of the rights reports if it cannot be read.
-     */
+    /* The agent can end branches without this secret.  So only the check "rights" reports an error here. */
     if (my_read_secret (conn, error) == MY_LOST)
         return TXC_RM_LOST;
     shared_secret_tell (&conn->rm->secret, identity);

@@ -16,7 +16,8 @@
 
 /* --- versions --------------------------------------------------------------------------- */
 
-/* MDEV-37141: statements behind a deadlock ran outside of the branch.  Fixed in these and in 12.0. */
+/* True if this MariaDB has MDEV-37141, by which statements after a deadlock run outside of the branch.  The
+ * fault is repaired in the listed versions, and in 12.0. */
 static bool s_has_deadlock_fault (unsigned long version)
 {
     static const struct {
@@ -34,6 +35,7 @@ static void s_examine_version (const txc_rm_conn_t *conn, const findings_t *find
     unsigned long version = my_server_version (conn);
     snprintf (text, sizeof text, "%s %lu.%lu.%lu", conn->mariadb ? "MariaDB" : "MySQL", version / 10000,
               version / 100 % 100, version % 100);
+
     findings_judge (findings, conn->mariadb && s_has_deadlock_fault (version), text,
                     &(txc_rm_finding_t){.check = "version",
                                         .result = TXC_RM_WARNING,
@@ -46,9 +48,9 @@ static void s_examine_version (const txc_rm_conn_t *conn, const findings_t *find
 
 /* --- settings ------------------------------------------------------------------------------ */
 
-/* Each question is an expression that is true if the setting is wrong, and NULL if the server lacks it. */
+/* Each query is an expression that is true if the setting is wrong, and NULL if the server lacks it. */
 static const struct {
-    const char *question, *fine;
+    const char *query, *fine;
     txc_rm_finding_t wrong;
 } s_rules[] = {
     {"@@innodb_flush_log_at_trx_commit NOT IN (1, 3)",
@@ -118,11 +120,13 @@ static int s_examine_settings (txc_rm_conn_t *conn, const findings_t *findings, 
     buffer_t sql = {0};
     my_append (&sql, "SELECT CONCAT(''");
     for (int i = 0; i < N_RULES; i++)
-        my_append (&sql, ", COALESCE((%s) <> 0, '-')", s_rules[i].question);
+        my_append (&sql, ", COALESCE((%s) <> 0, '-')", s_rules[i].query);
     my_append (&sql, ")");
+
     char answers[N_RULES + 1];
     int rc = my_value (conn, (const char *) sql.bytes, answers, sizeof answers, error);
     free (sql.bytes);
+
     for (int i = 0; answers[i]; i++)
         if (answers[i] != '-')
             findings_judge (findings, answers[i] == '1', s_rules[i].fine, &s_rules[i].wrong);
@@ -155,8 +159,10 @@ static void s_read_variable (void *arg, char **values, const unsigned long *size
 {
     s_replication_t *self = arg;
     (void) sizes;
+
     const char *name = values[0] ? values[0] : "", *value = values[1] ? values[1] : "";
     bool is_on = strcmp (value, "ON") == 0;
+
     if (s_ends_with (name, "_enabled"))
         self->is_enabled = is_on;
     else if (s_ends_with (name, "_status"))
@@ -178,7 +184,8 @@ static void s_read_session (void *arg, char **values, const unsigned long *sizes
     enum { COMMAND = 4 };
     s_replication_t *self = arg;
     (void) sizes;
-    self->has_readers |= values[COMMAND] && strncmp (values[COMMAND], "Binlog Dump", 11) == 0;
+    if (values[COMMAND] && strncmp (values[COMMAND], "Binlog Dump", 11) == 0)
+        self->has_readers = true;
 }
 
 #define S_SEMI_SYNC "Variable_name LIKE 'rpl_semi_sync_master%' OR Variable_name LIKE 'rpl_semi_sync_source%'"
@@ -195,6 +202,7 @@ static int s_read_replication (txc_rm_conn_t *conn, s_replication_t *self, txc_r
         rc = my_query (conn, MY_LIST_SESSIONS, MY_SESSIONS_SHAPE, s_read_session, self, error);
     if (rc != 0 || conn->mariadb)
         return rc;
+
     char members[24];
     rc = my_value (conn,
                    "SELECT COUNT(*) FROM performance_schema.replication_group_members WHERE "
@@ -222,6 +230,7 @@ static void s_examine_group (const s_replication_t *self, const findings_t *find
                                     .consequence = "after a failover, " FINDINGS_MIXED,
                                     .remedy = "let the other members join the group",
                                     .failover = FINDINGS_LOSES_LATEST});
+
     findings_judge (findings, self->is_eventual, "a new primary first applies all that it has received",
                     &(txc_rm_finding_t){
                         .check = "group_replication_consistency",
@@ -257,6 +266,7 @@ static void s_examine_semi_sync (const s_replication_t *self, const findings_t *
                                 .failover = "A failover loses nothing, if the semi-synchronous replica that "
                                             "has received most applies its relay log and is then promoted, "
                                             "and if no filter of the replication leaves this database out."});
+
     char text[128];
     if (self->waits_without_replica)
         snprintf (text, sizeof text, "the primary waits only %llu ms for a replica", self->timeout_ms);
@@ -274,6 +284,7 @@ static void s_examine_semi_sync (const s_replication_t *self, const findings_t *
                       "rpl_semi_sync_master_wait_no_slave = ON (in MySQL: source and replica)",
             .failover = "A failover can lose all that the primary has done after it stopped "
                         "waiting for a replica; txctl lost then lists the transactions."});
+
     findings_judge (
         findings, !self->is_after_sync, "the wait point is AFTER_SYNC",
         &(txc_rm_finding_t){.check = "semi_sync_wait_point",
@@ -283,6 +294,7 @@ static void s_examine_semi_sync (const s_replication_t *self, const findings_t *
                             .remedy = "set rpl_semi_sync_master_wait_point = AFTER_SYNC (in MySQL: "
                                       "rpl_semi_sync_source_wait_point)",
                             .failover = FINDINGS_LOSES_LATEST});
+
     if (!self->is_active)
         findings_add (findings, &(txc_rm_finding_t){
                                     .check = "replication",
@@ -345,16 +357,19 @@ txc_rm_status_t my_examine (txc_rm_conn_t *conn, txc_rm_scope_t scope, txc_rm_fi
         return my_examine_rights (conn, &findings, error);
     if (scope == TXC_RM_ACCOUNTS)
         return my_examine_accounts (conn, &findings, error);
+
     s_replication_t replication = {0};
     s_examine_version (conn, &findings);
     int rc = s_examine_settings (conn, &findings, error);
     if (rc == 0)
         rc = s_read_replication (conn, &replication, error);
+
     uint64_t max_connections, n_agents;
     if (rc == 0)
         rc = my_count_agents (conn, &max_connections, &n_agents, error);
     if (rc != 0)
         return rc == MY_LOST ? TXC_RM_LOST : TXC_RM_RETRY;
+
     findings_connections (&findings, max_connections, n_agents);
     findings_tls (&findings, conn->wire, mysql_get_ssl_cipher (conn->my) != NULL, conn->rm->tls.verify,
                   "set ssl_ca and ssl_verify = 1");

@@ -52,6 +52,7 @@ static void s_quote_pattern (administrator_t *self, char sql[ACCOUNT_QUOTED_SIZE
         *to++ = *at;
     }
     *to = '\0';
+
     account_quote (sql, pattern, '`');
 }
 
@@ -69,6 +70,7 @@ static void s_spell (administrator_t *self, const my_right_t *right, char sql[S_
         snprintf (database, sizeof database, "PROCEDURE %s", self->schema);
     else if (right->level == MY_ON_PERFORMANCE)
         strcpy (database, "performance_schema");
+
     snprintf (sql, S_RIGHT_SIZE, "%s ON %s.%s", right->privileges, database, right->object);
 }
 
@@ -89,6 +91,7 @@ static bool s_holds (administrator_t *self, const account_t *account, const my_r
         snprintf (procedure, sizeof procedure, "%s.%s", self->schema, right->object);
         return s_may_call (self, account, procedure);
     }
+
     const char *database = right->level == MY_ON_PERFORMANCE ? "'performance_schema'" : "DATABASE()";
     char rows[160] = "USER_PRIVILEGES WHERE TRUE", grantee[2 * ACCOUNT_NAME_SIZE + 8];
     if (strcmp (right->object, "*") != 0)
@@ -96,10 +99,13 @@ static bool s_holds (administrator_t *self, const account_t *account, const my_r
                   database, right->object);
     else if (right->level != MY_ON_SERVER)
         snprintf (rows, sizeof rows, "SCHEMA_PRIVILEGES WHERE %s LIKE TABLE_SCHEMA", database);
+
     snprintf (grantee, sizeof grantee, "'%s'@'%s'", account->name, account->host);
     int n_privileges = 1;
     for (const char *at = right->privileges; *at; at++)
-        n_privileges += *at == ',';
+        if (*at == ',')
+            n_privileges++;
+
     return administrator_ask (
         self,
         "SELECT COUNT(DISTINCT PRIVILEGE_TYPE) = %d FROM information_schema.%s"
@@ -119,6 +125,7 @@ static void s_grant_or_tell (administrator_t *self, const my_right_t *right, boo
     for (const account_t *account = self->accounts.all; account; account = account->next) {
         if (!account_is_among (account, right->kinds))
             continue;
+
         bool is_global = right->level == MY_ON_SERVER || right->level == MY_ON_PERFORMANCE;
         bool is_account_new = is_global ? account->state == ACCOUNT_NEW : account_is_arriving (account);
         if (is_object_new || is_account_new)
@@ -161,6 +168,7 @@ static const char *s_find_kill_procedure (administrator_t *self)
     static const char *const known[] = {"mysql.rds_kill", "mysql.az_kill"};
     if (self->request->kill_procedure)
         return self->request->kill_procedure;
+
     for (size_t i = 0; i < sizeof known / sizeof *known && administrator_is_online (self); i++) {
         bool sees;
         my_sees_procedure (self->conn, known[i], &sees, self->error);
@@ -210,17 +218,20 @@ static void s_grant_ending (administrator_t *self, const account_t *recovery)
     const txc_rm_setup_t *request = self->request;
     const char *right = self->is_mariadb ? "CONNECTION ADMIN ON *.*" : "CONNECTION_ADMIN ON *.*";
     bool is_new = recovery->state == ACCOUNT_NEW;
+
     if (!request->kill_procedure && s_has_kill (self, recovery))
         return;
     if (!request->kill_procedure && is_new && s_may_grant_kill (self)) {
         administrator_change (self, "GRANT %s TO %s", right, recovery->sql);
         return;
     }
+
     const char *procedure = s_find_kill_procedure (self);
     if (!procedure) {
         s_tell_idle_limit (self, right, recovery);
         return;
     }
+
     request->setting (request->arg, "kill_procedure", procedure);
     if (is_new)
         administrator_change (self, "GRANT EXECUTE ON PROCEDURE %s TO %s", procedure, recovery->sql);
@@ -325,10 +336,12 @@ void administrator_grant (administrator_t *self)
         if (applies && right->level != MY_ON_PROCEDURE)
             s_grant_or_tell (self, right, false);
     }
+
     s_grant_ending (self, self->accounts.chosen[ACCOUNT_RECOVERY]);
     const account_t *work = self->accounts.chosen[ACCOUNT_WORK];
     if (self->request->grants_tables && account_is_arriving (work))
         s_grant_tables (self, work);
+
     s_tell_definer (self);
     s_tell_writers (self);
     s_tell_grants (self);

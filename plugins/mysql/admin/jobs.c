@@ -45,9 +45,11 @@ static int s_judge_tables (txc_rm_conn_t *conn, const findings_t *findings, cons
                wrong.text, catalog, catalog, condition);
     s_append_database (&sql, my_info (conn->my).database);
     my_append (&sql, "/%%' ESCAPE '|'");
+
     txc_rm_error_t cause;
     int rc = my_value (conn, (const char *) sql.bytes, text, sizeof text, &cause);
     free (sql.bytes);
+
     wrong.text = text;
     if (rc == 0)
         findings_judge (findings, text[0] != '\0', fine, &wrong);
@@ -87,16 +89,18 @@ int my_examine_jobs (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_err
     char has_log[8];
     if (!my_info (conn->my).database)
         return 0;
+
     if (my_value (conn, "SELECT @@log_bin", has_log, sizeof has_log, error) == MY_LOST)
         return MY_LOST;
+
     findings_judge (findings, strcmp (has_log, "1") == 0, "the binary log is off", &s_seeding);
     int rc = s_judge_tables (conn, findings, "t.NAME REGEXP '/_.+_(new|gho)(#|$)'",
                              "no online schema change is running", s_schema_change, error);
 
     /* InnoDB generates this index for a table that has no unique key without NULLs.  A sequence of MariaDB
      * has it, too, but also has the flags of a table without transactions. */
-    return rc ? rc
-              : s_judge_tables (conn, findings,
-                                "@@log_bin AND i.NAME = 'GEN_CLUST_INDEX' AND t.FLAG & 0x3000 = 0",
-                                "the binary log is off, or each table has a primary key", s_keyless, error);
+    if (rc != 0)
+        return rc;
+    return s_judge_tables (conn, findings, "@@log_bin AND i.NAME = 'GEN_CLUST_INDEX' AND t.FLAG & 0x3000 = 0",
+                           "the binary log is off, or each table has a primary key", s_keyless, error);
 }

@@ -33,6 +33,7 @@ static void s_account_row (void *arg, char **values, const unsigned long *sizes)
     account_state_t state = ACCOUNT_FOREIGN;
     if (*values[KIND])
         state = *values[IS_HERE] == '1' ? ACCOUNT_HERE : ACCOUNT_ELSEWHERE;
+
     if (strcmp (values[USER], self->schema) == 0 && strcmp (values[HOST], "localhost") == 0)
         s_add_definer (self, ACCOUNT_HERE);
     else
@@ -71,6 +72,7 @@ static void s_choose_host (administrator_t *self, char host[ACCOUNT_NAME_SIZE])
 {
     const char *server = my_url_value (&self->url, "host");
     strcpy (host, !server || strcmp (server, "localhost") == 0 ? "localhost" : "%");
+
     bool is_loopback = server && (strncmp (server, "127.", 4) == 0 || strcmp (server, "::1") == 0);
     if (is_loopback && self->request->is_development && !administrator_failed (self))
         my_value (self->conn, "SELECT SUBSTRING_INDEX(USER(), '@', -1)", host, ACCOUNT_NAME_SIZE,
@@ -86,6 +88,7 @@ static void s_hash_password (const char *password, char hash[S_HASH_SIZE])
     unsigned char once[SHA_DIGEST_LENGTH], twice[SHA_DIGEST_LENGTH];
     if (!SHA1 ((const unsigned char *) password, strlen (password), once) || !SHA1 (once, sizeof once, twice))
         return;
+
     explicit_bzero (once, sizeof once);
     hash[0] = '*';
     for (size_t i = 0; i < sizeof twice; i++)
@@ -107,10 +110,12 @@ static void s_set_password (administrator_t *self, const account_t *account, boo
             account->sql);
         return;
     }
+
     const char *verb = is_new ? "CREATE USER" : "ALTER USER";
     char escaped[2 * SECRET_SIZE], hash[S_HASH_SIZE] = "", sql[sizeof account->sql + sizeof escaped + 160];
     ASSERT (strlen (password) <= SECRET_MAX);
     mysql_real_escape_string (self->conn->my, escaped, password, (unsigned long) strlen (password));
+
     if (self->is_mariadb && administrator_ask (self, "SELECT COUNT(*) = 0 FROM information_schema.PLUGINS"
                                                      " WHERE PLUGIN_TYPE = 'PASSWORD VALIDATION'"))
         s_hash_password (password, hash);
@@ -119,9 +124,11 @@ static void s_set_password (administrator_t *self, const account_t *account, boo
                            "The server must get the password of %s as text, so its general log and its "
                            "binary log can show it.",
                            account->sql);
+
     snprintf (sql, sizeof sql, "%s %s IDENTIFIED BY %s'%s'", verb, account->sql, *hash ? "PASSWORD " : "",
               *hash ? hash : escaped);
     administrator_send (self, sql, verb);
+
     explicit_bzero (sql, sizeof sql);
     explicit_bzero (escaped, sizeof escaped);
 }
@@ -140,10 +147,12 @@ static void s_make_account (administrator_t *self, const account_t *account)
 {
     if (account->state == ACCOUNT_NEW)
         administrator_comment (self, account_purpose (account->kind));
+
     if (account->kind != ACCOUNT_GROUP)
         s_make_login (self, account);
     else if (account->state == ACCOUNT_NEW)
         administrator_change (self, "CREATE ROLE %s", account->sql);
+
     if (account_is_arriving (account))
         administrator_change (self, "GRANT SELECT (`%s`) ON %s.label TO %s",
                               account_kind_name (account->kind), self->schema, account->sql);
@@ -153,11 +162,16 @@ static void s_definer_row (void *arg, char **values, const unsigned long *sizes)
 {
     static const char *const enough[] = {"ALL PRIVILEGES", "SUPER", "SET USER", "SET_USER_ID",
                                          "SET_ANY_DEFINER"};
-    const char *end = values[0] ? strstr (values[0], " ON *.* TO ") : NULL;
+    bool *may_name_definer = arg;
     (void) sizes;
-    for (size_t i = 0; end && i < sizeof enough / sizeof *enough; i++)
-        *(bool *) arg |=
-            memmem (values[0], (size_t) (end - values[0]), enough[i], strlen (enough[i])) != NULL;
+
+    /* Only a grant on the whole server counts.  Its privileges stand before these words. */
+    const char *end = values[0] ? strstr (values[0], " ON *.* TO ") : NULL;
+    if (!end)
+        return;
+    for (size_t i = 0; i < sizeof enough / sizeof *enough; i++)
+        if (memmem (values[0], (size_t) (end - values[0]), enough[i], strlen (enough[i])))
+            *may_name_definer = true;
 }
 
 /* An account that may create routines or views in the database can replace an object that the procedures use,
@@ -170,11 +184,13 @@ static void s_make_definer (administrator_t *self)
         my_query (self->conn, "SHOW GRANTS", "*T", s_definer_row, &self->may_name_definer, self->error);
     if (self->definer || !self->may_name_definer)
         return;
+
     char password[32] = "";
     if (!self->request->dry_run && administrator_is_online (self))
         my_value (self->conn,
                   "SELECT CONCAT('aZ-9', LEFT(TO_BASE64(UNHEX(SHA2(CONCAT(UUID(), RAND()), 256))), 24))",
                   password, sizeof password, self->error);
+
     administrator_comment (self, "The procedures run as this account, which nobody can log in to.");
     administrator_change (self, "CREATE USER %s@localhost IDENTIFIED BY '%s' ACCOUNT LOCK", self->schema,
                           password);
@@ -204,10 +220,12 @@ void administrator_make_logins (administrator_t *self)
     s_choose_host (self, self->accounts.host);
     self->accounts.group_host = self->is_mariadb ? "" : "%";
     administrator_read_accounts (self);
+
     if (!administrator_failed (self))
         accounts_choose (&self->accounts, self->request, self->database, self->error);
     if (self->request->dry_run)
         s_print_guards (self);
+
     s_make_labels (self);
     for (int kind = 0; kind < ACCOUNT_KINDS && !administrator_failed (self); kind++)
         if (self->accounts.chosen[kind])

@@ -69,6 +69,7 @@ static bool s_has_branch (administrator_t *self)
 {
     if (!administrator_has_table (self, "txcoord_branch"))
         return false;
+
     administrator_ask (self, "SELECT MAX(state) FROM txcoord_branch FOR UPDATE NOWAIT");
     bool is_locked = self->error->native == MY_LOCK_WAIT_TIMEOUT || self->error->native == MY_LOCK_NOWAIT;
     if (is_locked)
@@ -91,6 +92,7 @@ static void s_remove_account (administrator_t *self, const account_t *account)
                               account->sql);
         return;
     }
+
     administrator_say (self, TXC_RM_SAY_NOTE, "The account %s stays, because it has privileges elsewhere.",
                        account->sql);
     administrator_each (self, "*T", administrator_change_row,
@@ -130,6 +132,7 @@ void administrator_remove (administrator_t *self)
     s_refuse_if (self, s_has_branch (self), TXC_ENOTREADY, REMOVAL_HAS_BRANCH);
     s_refuse_if (self, has_agent, TXC_ELOCKED, REMOVAL_HAS_AGENT);
     s_refuse_if (self, !self->request->force && s_has_evidence (self), TXC_ERM, REMOVAL_HAS_EVIDENCE);
+
     s_remove_accounts (self);
     administrator_change (
         self, "DROP TABLE IF EXISTS txcoord_branch, txcoord_swept, txcoord_participant, txcoord_database");

@@ -42,16 +42,19 @@ static void s_each_statement (administrator_t *self, const char *script,
         const char *sql = script;
         while (*sql == '\n' || strncmp (sql, "--", 2) == 0)
             sql = strchr (sql, '\n') + 1;
+
         const char *end = strstr (sql, ";\n\n");
         if (!end)
             end = strrchr (sql, ';');
         ASSERT (end);
+
         s_statement_t statement = {strndup (script, (size_t) (sql - script)),
                                    strndup (sql, (size_t) (end - sql))};
         ASSERT (statement.comment && statement.sql);
         run (self, &statement);
         free (statement.comment);
         free (statement.sql);
+
         script = end + strlen (";\n");
     }
 }
@@ -81,13 +84,14 @@ static void s_refuse_views (administrator_t *self)
 
 static void s_note_three_phase (void *arg, const txc_rm_found_t *branch)
 {
+    bool *is_prepared = arg;
     gtrid_t gtrid;
-    *(bool *) arg |= gtrid_parse (branch->gtrid, strlen (branch->gtrid), &gtrid) && gtrid.mode == MODE_3PC;
+    if (gtrid_parse (branch->gtrid, strlen (branch->gtrid), &gtrid) && gtrid.mode == MODE_3PC)
+        *is_prepared = true;
 }
 
 /* A new table would lack the row with the vote of a prepared three-phase commit, so the agent would refuse
- * this branch falsely.  The server does not say in which database a branch is.
- */
+ * this branch falsely.  The server does not say in which database a branch is, so any such branch counts. */
 static void s_refuse_branches_without_rows (administrator_t *self)
 {
     bool is_prepared = false;
@@ -165,6 +169,7 @@ static void s_make_tables (administrator_t *self)
 {
     s_renew_identity (self);
     s_each_statement (self, my_tables_sql, s_run_statement);
+
     char secret[2 * S_SECRET_SIZE + 1];
     if (!self->request->dry_run)
         administrator_change (self,
@@ -216,11 +221,13 @@ static char *s_list_callers (administrator_t *self, const char *name)
     size_t size;
     FILE *list = open_memstream (&callers, &size);
     ASSERT (list);
+
     if (administrator_is_online (self))
         my_queryf (self->conn, "*t", s_caller_row, list, self->error,
                    "SELECT DISTINCT %s FROM mysql.procs_priv WHERE Db = '%s' AND Routine_name = '%s'"
                    " AND Routine_type = 'PROCEDURE' AND FIND_IN_SET('Execute', Proc_priv)",
                    SQL_ACCOUNT, self->schema, name);
+
     fclose (list);
     return callers;
 }
@@ -231,16 +238,18 @@ static void s_fill (const administrator_t *self, buffer_t *filled, const char *t
     char database[ACCOUNT_QUOTED_SIZE], secret[2 * S_SECRET_SIZE + 1];
     account_quote (database, self->database, '`');
     literal_t name = administrator_literal (self->database);
+
     const struct {
         const char *name, *value;
-    } places[] = {{"{database}", database},
-                  {"{database_bytes}", name.sql},
-                  {S_SECRET, self->request->dry_run ? S_SECRET : s_draw_secret (secret)}};
-    for (const char *place; (place = strchr (text, '{')) != NULL; text = strchr (place, '}') + 1) {
-        buffer_add (filled, text, (size_t) (place - text));
-        for (size_t i = 0; i < sizeof places / sizeof *places; i++)
-            if (strncmp (place, places[i].name, strlen (places[i].name)) == 0)
-                my_append_text (filled, places[i].value);
+    } placeholders[] = {{"{database}", database},
+                        {"{database_bytes}", name.sql},
+                        {S_SECRET, self->request->dry_run ? S_SECRET : s_draw_secret (secret)}};
+
+    for (const char *brace; (brace = strchr (text, '{')) != NULL; text = strchr (brace, '}') + 1) {
+        buffer_add (filled, text, (size_t) (brace - text));
+        for (size_t i = 0; i < sizeof placeholders / sizeof *placeholders; i++)
+            if (strncmp (brace, placeholders[i].name, strlen (placeholders[i].name)) == 0)
+                my_append_text (filled, placeholders[i].value);
     }
     my_append_text (filled, text);
 }
@@ -251,10 +260,12 @@ static void s_replace_procedure (administrator_t *self, const char *name, const 
     const char *begin = strstr (text, "\nBEGIN\n");
     char *callers = s_list_callers (self, name);
     buffer_t sql = {0};
+
     my_append (&sql, "CREATE %sDEFINER = %s PROCEDURE %s.", self->is_mariadb ? "OR REPLACE " : "",
                self->may_name_definer ? self->definer->sql : "CURRENT_USER", self->schema);
     my_append (&sql, "%.*s COMMENT 'txcoord %08x'", (int) (begin - text), text, s_checksum (text));
     s_fill (self, &sql, begin);
+
     if (!self->is_mariadb)
         administrator_change (self, "DROP PROCEDURE IF EXISTS %s.%s", self->schema, name);
     if (self->request->dry_run && strstr (text, S_SECRET))
@@ -265,6 +276,7 @@ static void s_replace_procedure (administrator_t *self, const char *name, const 
         administrator_change (self, "%s", (const char *) sql.bytes);
     if (*callers)
         administrator_change (self, "GRANT EXECUTE ON PROCEDURE %s.%s TO %s", self->schema, name, callers);
+
     free (callers);
     free (sql.bytes);
 }
@@ -277,11 +289,13 @@ static void s_make_procedure (administrator_t *self, const s_statement_t *statem
     const char *text = statement->sql + strlen ("CREATE PROCEDURE ");
     char name[32];
     snprintf (name, sizeof name, "%.*s", (int) strcspn (text, " "), text);
+
     bool is_current = self->definer && s_is_current (self, name, text, locked);
     if (!is_current && !self->may_name_definer) {
         self->runs_as_administrator = true;
         is_current = s_is_current (self, name, text, "CURRENT_USER()");
     }
+
     bool needs_txctl = self->request->dry_run && strstr (text, S_SECRET) && !s_server_draws (self);
     if (!is_current && needs_txctl) {
         administrator_say (self, TXC_RM_SAY_NOTE,
@@ -290,6 +304,7 @@ static void s_make_procedure (administrator_t *self, const s_statement_t *statem
                            "txcoord_secret, and the secret in txcoord_database.");
         return;
     }
+
     bool is_new = !is_current && !administrator_ask (self, S_COUNT_PROCEDURE, self->schema, name);
     if (!is_current) {
         s_print_comment (self, statement);
@@ -317,6 +332,7 @@ static void s_tell_settings (administrator_t *self)
     for (size_t i = 0; i < sizeof shared / sizeof *shared; i++)
         if (my_url_value (&self->url, shared[i]))
             request->setting (request->arg, shared[i], my_url_value (&self->url, shared[i]));
+
     if (self->accounts.chosen[ACCOUNT_WORK])
         request->setting (request->arg, "user", self->accounts.chosen[ACCOUNT_WORK]->name);
 }
@@ -327,8 +343,7 @@ static void s_tell_restart (administrator_t *self)
         administrator_say (
             self, TXC_RM_SAY_TASK,
             "set performance_schema = ON, and restart MySQL. Until then, the agent finds no deadlocks "
-            "between "
-            "databases, and does not notice that a server is a replica.");
+            "between databases, and does not notice that a server is a replica.");
     else if (self->conn)
         administrator_say (self, TXC_RM_SAY_NOTE, "No setting of the server needs a restart.");
 }
@@ -340,6 +355,7 @@ static void s_begin (administrator_t *self)
     static const char mode[] = "SET SESSION sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION'";
     char database[ACCOUNT_QUOTED_SIZE];
     account_quote (database, self->database, '`');
+
     if (administrator_is_online (self))
         my_run (self->conn, self->error, "%s", mode);
     if (administrator_ask (self, "SELECT @@read_only"))
@@ -354,6 +370,7 @@ static void s_explain_denial (administrator_t *self)
     if (error->native != S_DATABASE_DENIED && error->native != MY_TABLE_DENIED &&
         error->native != S_PRIVILEGE_DENIED)
         return;
+
     char said[sizeof error->text];
     copy_text (said, sizeof said, error->text);
     snprintf (error->text, sizeof error->text,
@@ -376,11 +393,13 @@ static void s_set_up (administrator_t *self)
     administrator_make_logins (self);
     if (administrator_failed (self))
         return;
+
     s_make_tables (self);
     s_each_statement (self, my_procedures_sql, s_make_procedure);
     administrator_change (self, "UPDATE txcoord_database SET version = %d", SCHEMA_VERSION);
     if (self->request->extra_sql)
         administrator_change (self, "%s", self->request->extra_sql);
+
     s_tell_settings (self);
     administrator_grant (self);
     s_tell_consequences (self);
@@ -404,16 +423,19 @@ static void s_run (administrator_t *self)
     s_begin (self);
     s_refuse_views (self);
     s_refuse_unknown_schema (self);
+
     if (self->request->must_be_new)
         administrator_require_new (self);
     if (self->request->remove)
         administrator_remove (self);
     else
         s_set_up (self);
+
     s_explain_denial (self);
 }
 
-/* `open` would try to derive the name of the recovery account from that of the administrator. */
+/* Gives my_open the settings of the URL.  Without a recovery_user, my_open would try to derive that name from
+ * the administrator's. */
 static const char *s_config (void *arg, const char *key)
 {
     administrator_t *self = arg;
@@ -425,6 +447,7 @@ txc_rm_status_t my_setup (const txc_rm_setup_t *request, txc_rm_error_t *error)
     administrator_t self = {.request = request, .error = error};
     txc_rm_t *rm = NULL;
     *error = (txc_rm_error_t){0};
+
     s_check_request (&self);
     if (!administrator_failed (&self) && request->is_offline)
         s_run (&self);
@@ -437,6 +460,7 @@ txc_rm_status_t my_setup (const txc_rm_setup_t *request, txc_rm_error_t *error)
         } else if (error->native == MY_ACCESS_DENIED)
             error->code = TXC_EPERM;
     }
+
     my_disconnect (&self.conn);
     my_close (&rm);
     accounts_fini (&self.accounts);

@@ -23,6 +23,7 @@ static uint64_t s_digest (const txc_rm_t *rm, const void *bytes, size_t size)
 {
     proof_key_t key = shared_secret_get (&rm->row_secret);
     const uint64_t secret[] = {htole64 (key.high), htole64 (key.low)};
+
     uint64_t proof;
     crypto_shorthash_siphash24 ((uint8_t *) &proof, bytes, size, (const uint8_t *) secret);
     return le64toh (proof);
@@ -43,6 +44,7 @@ uint64_t my_participant_proof (const txc_rm_t *rm, const txc_rm_participant_t *r
                         state->readers,
                         state->attempted,
                         state->outcome};
+
     for (size_t i = 0; i < sizeof words / sizeof *words; i++)
         words[i] = htole64 (words[i]);
     return s_digest (rm, words, sizeof words);

@@ -16,19 +16,21 @@
 
 /* --- XA RECOVER ------------------------------------------------------------------------ */
 
-/* Both parts lie one behind the other in the data, told apart by their lengths alone; of another's making
- * they may hold any byte.  False if it cannot be one of ours. */
+/* Reads a row of XA RECOVER.  Its data has the gtrid and then the bqual, which only their lengths tell apart.
+ * The name of another program's branch may have any bytes.  Returns false if txcoord cannot have made it. */
 static bool s_parse (char **values, const unsigned long *sizes, txc_rm_found_t *found)
 {
     *found = (txc_rm_found_t){0};
     long format_id = strtol (values[0], NULL, 10);
     unsigned long gtrid = strtoul (values[1], NULL, 10), bqual = strtoul (values[2], NULL, 10);
+
     if (format_id < 0 || format_id > INT32_MAX || gtrid >= sizeof found->gtrid ||
         bqual >= sizeof found->bqual || gtrid + bqual != sizes[3])
         return false;
     for (unsigned long i = 0; i < sizes[3]; i++)
         if (values[3][i] <= ' ' || values[3][i] > '~')
             return false;
+
     found->format_id = (int32_t) format_id;
     memcpy (found->gtrid, values[3], gtrid);
     memcpy (found->bqual, values[3] + gtrid, bqual);
@@ -46,6 +48,7 @@ static void s_recover_row (void *arg, char **values, const unsigned long *sizes)
     txc_rm_found_t branch;
     if (!s_parse (values, sizes, &branch))
         return;
+
     char remedy[sizeof branch.gtrid + sizeof branch.bqual + 128];
     snprintf (remedy, sizeof remedy,
               "the server does not tell who has prepared it. When that session has ended, run: XA ROLLBACK "
@@ -71,16 +74,19 @@ typedef struct s_search {
 static void s_search_found (void *arg, const txc_rm_found_t *branch)
 {
     s_search_t *search = arg;
-    search->seen |= branch->format_id == search->xid->format_id &&
-                    strcmp (branch->gtrid, search->xid->gtrid) == 0 &&
-                    strcmp (branch->bqual, search->xid->bqual) == 0;
+    const txc_rm_xid_t *xid = search->xid;
+    bool has_name = strcmp (branch->gtrid, xid->gtrid) == 0 && strcmp (branch->bqual, xid->bqual) == 0;
+    if (has_name && branch->format_id == xid->format_id)
+        search->seen = true;
 }
 
 txc_rm_status_t my_is_listed (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error)
 {
     s_search_t search = {xid, false};
     txc_rm_status_t status = my_xa_recover (conn, s_search_found, &search, error);
-    return status != TXC_RM_OK ? status : search.seen ? TXC_RM_OK : TXC_RM_ABSENT;
+    if (status != TXC_RM_OK)
+        return status;
+    return search.seen ? TXC_RM_OK : TXC_RM_ABSENT;
 }
 
 /* --- fencing ------------------------------------------------------------------------------ */
@@ -90,11 +96,12 @@ static txc_rm_status_t s_kill_dead (txc_rm_conn_t *conn, const txc_rm_conn_t *de
 {
     if (dead->server_start != conn->server_start || dead->session == conn->session)
         return TXC_RM_OK;
+
     txc_rm_status_t status = my_kill (conn, dead->session, error);
     return status == TXC_RM_ABSENT ? TXC_RM_OK : status;
 }
 
-/* Every account may end its own sessions, so the recovery account needs no privilege for this. */
+/* Ends the session of the lost connection `dead`, so that it cannot change its branch any more. */
 txc_rm_status_t my_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, txc_rm_error_t *error)
 {
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
@@ -102,14 +109,18 @@ txc_rm_status_t my_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, txc_rm_error
     txc_rm_status_t status = s_kill_dead (conn, dead, error);
     if (status != TXC_RM_RETRY || error->code != TXC_EPERM)
         return status;
+
+    /* The recovery account may not end that session, but a new session of the same account may. */
     txc_rm_conn_t *peer;
     if (my_connect (conn->rm, dead->account, &peer, error) != TXC_RM_OK)
         return TXC_RM_RETRY;
+
     if (peer->server_start == conn->server_start)
         status = s_kill_dead (peer, dead, error);
     else
         my_fail (error, TXC_RM_RETRY, TXC_ERMFAIL, "a new connection leads to another server");
     my_disconnect (&peer);
+
     return status == TXC_RM_OK ? TXC_RM_OK : TXC_RM_RETRY;
 }
 
@@ -128,6 +139,7 @@ txc_rm_status_t my_end_other_agents (txc_rm_conn_t *conn, txc_rm_error_t *error)
                    "SELECT ID FROM information_schema.PROCESSLIST WHERE IS_USED_LOCK(CONCAT('%s.', ID)) = ID",
                    conn->scope);
     txc_rm_status_t status = my_status (conn, rc, error);
+
     for (size_t at = 0; at < list.size && status == TXC_RM_OK; at += sizeof (unsigned long)) {
         unsigned long session;
         memcpy (&session, list.bytes + at, sizeof session);
@@ -136,6 +148,7 @@ txc_rm_status_t my_end_other_agents (txc_rm_conn_t *conn, txc_rm_error_t *error)
         if (status == TXC_RM_ABSENT)
             status = TXC_RM_OK;
     }
+
     free (list.bytes);
     return status;
 }

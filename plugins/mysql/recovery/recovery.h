@@ -56,14 +56,13 @@ txc_rm_status_t my_sweep (txc_rm_conn_t *conn, uint64_t rm, const txc_rm_cursor_
  * what: names the statement in an error. */
 int my_run_built (txc_rm_conn_t *conn, buffer_t *sql, const char *what, txc_rm_error_t *error);
 
-/* Rolls a transaction of the plugin itself back, if status says that it has failed.  Returns status, or LOST.
- */
+/* Rolls a transaction of the plugin itself back, if status says that it has failed.  Returns status, or
+ * LOST. */
 txc_rm_status_t my_end_own (txc_rm_conn_t *conn, txc_rm_status_t status);
 
 /* --- live.c --------------------------------------------------------------------- */
 
-/* Appends "txcoord_branch WHERE ...", with a condition that all markers of this rm (txc_rm_key_t) meet.
- */
+/* Appends "txcoord_branch WHERE ...", with a condition that all markers of this resource manager meet. */
 void my_live_append (const txc_rm_conn_t *conn, buffer_t *sql, uint64_t rm);
 
 /* Narrows that condition from time to time.  Call this before each use.  0, an error number, or MY_LOST. */

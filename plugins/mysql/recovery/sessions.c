@@ -42,6 +42,7 @@ int my_find_holder (txc_rm_conn_t *conn, const txc_rm_key_t *key, unsigned long 
 {
     char sql[400];
     *holder = 0;
+
     snprintf (sql, sizeof sql,
               "SELECT holder FROM " S_RUN ", txcoord_branch WHERE " MY_KEY_IS " AND " S_OF_THIS_RUN,
               MY_KEY (key), conn->server_start);
@@ -74,6 +75,7 @@ static void s_candidate_row (void *arg, char **values, const unsigned long *size
     list->has_markers = true;
     if (my_is_own_session (list->conn, holder))
         return;
+
     s_candidate_t one = {.session = {.session = holder, .key = my_key_of_row (list->rm, values)}};
     buffer_add (&list->buffer, &one, sizeof one);
     list->all = (void *) list->buffer.bytes;
@@ -92,6 +94,7 @@ static int s_read_candidates (txc_rm_conn_t *conn, s_candidates_t *list, txc_rm_
                " AND " S_OF_THIS_RUN " GROUP BY holder) h STRAIGHT_JOIN txcoord_branch FORCE INDEX (stamp)"
                " ON stamp = latest AND rm = %" PRId64,
                conn->server_start, (int64_t) list->rm);
+
     int rc = my_query_uncommitted (conn, (const char *) sql.bytes, "*iiini", s_candidate_row, list, error);
     free (sql.bytes);
 
@@ -107,7 +110,8 @@ static void s_committed_row (void *arg, char **values, const unsigned long *size
     (void) sizes;
     unsigned long holder = strtoul (values[0], NULL, 10);
     for (size_t i = 0; i < list->n; i++)
-        list->all[i].committed |= list->all[i].session.session == holder;
+        if (list->all[i].session.session == holder)
+            list->all[i].committed = true;
 }
 
 /* A list of keys is safe here, because the query takes no locks. */
@@ -117,6 +121,7 @@ static int s_find_committed (txc_rm_conn_t *conn, s_candidates_t *list, txc_rm_e
     my_append (&sql, "SELECT holder FROM txcoord_branch WHERE FALSE");
     for (size_t i = 0; i < list->n; i++)
         my_append (&sql, " OR (" MY_KEY_IS ")", MY_KEY (&list->all[i].session.key));
+
     int rc = my_query (conn, (const char *) sql.bytes, "*i", s_committed_row, list, error);
     free (sql.bytes);
     return rc;
@@ -131,6 +136,7 @@ static void s_prepared_found (void *arg, const txc_rm_found_t *branch)
     if (!gtrid_parse (branch->gtrid, strlen (branch->gtrid), &gtrid) ||
         !bqual_parse (branch->bqual, strlen (branch->bqual), name, &token))
         return;
+
     for (size_t i = 0; i < list->n; i++) {
         txc_rm_session_t *one = &list->all[i].session;
         if (one->key.token == token && one->key.session == gtrid.session && one->key.n == gtrid.n) {
@@ -146,7 +152,8 @@ static void s_connected_row (void *arg, char **values, const unsigned long *size
     (void) sizes;
     unsigned long session = strtoul (values[0], NULL, 10);
     for (size_t i = 0; i < list->n; i++)
-        list->all[i].connected |= list->all[i].session.session == session;
+        if (list->all[i].session.session == session)
+            list->all[i].connected = true;
 }
 
 /* An open branch ends with its session.  Only for a prepared one must the plugin ask whether the session is
@@ -156,6 +163,7 @@ static txc_rm_status_t s_classify (txc_rm_conn_t *conn, s_candidates_t *list, tx
     txc_rm_status_t status = my_xa_recover (conn, s_prepared_found, list, error);
     if (status != TXC_RM_OK)
         return status;
+
     int rc = s_find_committed (conn, list, error);
     if (rc == 0 && list->n_prepared > 0)
         rc = my_query (conn, MY_LIST_SESSIONS, MY_SESSIONS_SHAPE, s_connected_row, list, error);
@@ -170,12 +178,14 @@ txc_rm_status_t my_list_sessions (txc_rm_conn_t *conn, uint64_t rm, txc_rm_sessi
     txc_rm_status_t status = my_status_of_table (conn, s_read_candidates (conn, &list, error), error);
     if (status == TXC_RM_OK && list.n > 0)
         status = s_classify (conn, &list, error);
+
     for (size_t i = 0; i < list.n && status == TXC_RM_OK; i++) {
         const s_candidate_t *one = &list.all[i];
         bool has_left = one->session.prepared && !one->connected;
         if (!one->committed && !has_left)
             found (arg, &one->session);
     }
+
     free (list.buffer.bytes);
     return status;
 }
@@ -197,6 +207,7 @@ static txc_rm_status_t s_check_not_ending (txc_rm_conn_t *conn, unsigned long ho
               "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE ID = %lu"
               " AND INFO REGEXP '^(BEGIN NOT ATOMIC .*)?XA (PREPARE|COMMIT|ROLLBACK) '",
               holder);
+
     int rc = my_value (conn, sql, count, sizeof count, error);
     if (rc != 0 || strcmp (count, "0") == 0)
         return my_status (conn, rc, error);
@@ -212,6 +223,7 @@ static txc_rm_status_t s_end_holder (txc_rm_conn_t *conn, const txc_rm_xid_t *xi
     txc_rm_status_t status = s_check_not_ending (conn, holder, error);
     if (status != TXC_RM_OK)
         return status;
+
     status = my_settle (conn, &xid->key, false, error);
     if (status == TXC_RM_OK || status == TXC_RM_ABSENT)
         return s_none_ended (error);
@@ -222,11 +234,15 @@ static txc_rm_status_t s_end_holder (txc_rm_conn_t *conn, const txc_rm_xid_t *xi
     status = prepared ? TXC_RM_ABSENT : my_is_listed (conn, xid, error);
     if (status != TXC_RM_ABSENT)
         return status == TXC_RM_OK ? s_none_ended (error) : status;
+
     status = my_kill (conn, holder, error);
     if (status == TXC_RM_OK)
         return my_fail (error, TXC_RM_OK, TXC_OK, "connection %lu", holder);
-    /* A session has the privileges that its account had when it began, so only a new one sees a GRANT. */
-    conn->lost |= status == TXC_RM_RETRY && error->code == TXC_EPERM;
+
+    /* A session has the privileges that its account had when it began.  So after a refusal, the connection
+     * counts as lost: only a new one sees a GRANT. */
+    if (status == TXC_RM_RETRY && error->code == TXC_EPERM)
+        conn->lost = true;
     return status == TXC_RM_ABSENT ? s_none_ended (error) : status;
 }
 
@@ -237,11 +253,13 @@ txc_rm_status_t my_end_session (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bo
     txc_rm_status_t status = my_is_listed (conn, xid, error);
     if (status != TXC_RM_OK && status != TXC_RM_ABSENT)
         return status;
+
     /* In MySQL, the session that has prepared a branch may have released it, and have another transaction
      * now.  Only the answer HELD of finish shows that it has not. */
     bool listed = status == TXC_RM_OK;
     if (listed && !prepared)
         return s_none_ended (error);
+
     unsigned long holder = 0;
     int rc = my_find_holder (conn, &xid->key, &holder, error);
     if (rc != 0)
@@ -251,8 +269,8 @@ txc_rm_status_t my_end_session (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bo
 
 /* --- lock waits ------------------------------------------------------------------------------- */
 
-/* All of it needs the privilege PROCESS.  Session 0 is none: the branch is prepared, and the server does not
- * say which one it is. */
+/* These queries need the privilege PROCESS.  A blocker with the session 0 is a prepared branch without a
+ * session, and the server does not say which branch that is. */
 #define S_MARIADB                                                                                            \
     " FROM information_schema.INNODB_LOCK_WAITS w"                                                           \
     " JOIN information_schema.INNODB_TRX r ON r.trx_id = w.requesting_trx_id"                                \
@@ -269,8 +287,8 @@ txc_rm_status_t my_end_session (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bo
     ", CONCAT('session ', p.ID, ', ', p.USER, ': ', COALESCE(p.INFO, p.COMMAND))"                            \
     ", CONCAT('session ', q.ID, ', ', q.USER, ': ', COALESCE(q.INFO, q.COMMAND))"
 
-/* By describe, and by mariadb. */
-static const char *const s_questions[2][2] = {
+/* The first index says whether the query describes the sessions, and the second whether it is for MariaDB. */
+static const char *const s_wait_queries[2][2] = {
     {"SELECT r.PROCESSLIST_ID, b.PROCESSLIST_ID" S_MYSQL,
      "SELECT r.trx_mysql_thread_id, b.trx_mysql_thread_id" S_MARIADB " WHERE b.trx_mysql_thread_id <> 0"},
     {"SELECT r.PROCESSLIST_ID, b.PROCESSLIST_ID, 1000 * r.PROCESSLIST_TIME" S_TEXTS S_MYSQL S_WHO (
@@ -281,13 +299,13 @@ static const char *const s_questions[2][2] = {
 
 #define S_AWAITS_METADATA "Waiting for table metadata lock"
 
-/* The waits for the metadata locks of tables, by mariadb.  A statement queues behind an ALTER TABLE, and so
- * waits for each transaction that has used the table.
+/* The waits for the metadata locks of tables, in MySQL and in MariaDB.  A statement queues behind an ALTER
+ * TABLE, and so waits for each transaction that has used the table.
  *
  * With its default settings, MariaDB does not tell who has such a lock.  So each transaction that is older
  * than the wait counts.  After a wrong guess, a waiting transaction may be rolled back needlessly. */
 /* clang-format off */
-static const char *const s_metadata_questions[2] = {
+static const char *const s_metadata_queries[2] = {
     "SELECT DISTINCT p.ID, q.ID, 1000 * p.TIME" S_TEXTS " FROM performance_schema.metadata_locks w"
     " JOIN performance_schema.metadata_locks g USING (OBJECT_TYPE, OBJECT_SCHEMA, OBJECT_NAME)"
     " JOIN performance_schema.threads r ON r.THREAD_ID = w.OWNER_THREAD_ID"
@@ -306,7 +324,9 @@ static const char *const s_metadata_questions[2] = {
 static void s_metadata_waiter_row (void *arg, char **values, const unsigned long *sizes)
 {
     (void) sizes;
-    *(bool *) arg |= values[MY_SESSION_STATE] && strcmp (values[MY_SESSION_STATE], S_AWAITS_METADATA) == 0;
+    bool *awaits_metadata = arg;
+    if (values[MY_SESSION_STATE] && strcmp (values[MY_SESSION_STATE], S_AWAITS_METADATA) == 0)
+        *awaits_metadata = true;
 }
 
 typedef struct s_listing {
@@ -321,6 +341,7 @@ static void s_row (void *arg, char **values, const unsigned long *sizes)
     (void) sizes;
     if (!values[0] || !values[1])
         return;
+
     txc_rm_wait_t wait = {.waiter = strtoull (values[0], NULL, 10),
                           .blocker = strtoull (values[1], NULL, 10)};
     if (listing->describe) {
@@ -328,6 +349,7 @@ static void s_row (void *arg, char **values, const unsigned long *sizes)
         wait.waiter_is = values[3];
         wait.blocker_is = values[4];
     }
+
     listing->found (listing->arg, &wait);
 }
 
@@ -342,12 +364,16 @@ txc_rm_status_t my_lock_waits (txc_rm_conn_t *conn, bool describe, txc_rm_wait_f
     MAGIC_CHECK (conn, MY_CONN_MAGIC);
     s_listing_t listing = {describe, found, arg};
     const char *shape = describe ? "*IINTT" : "*II";
-    int rc = my_query (conn, s_questions[describe][conn->mariadb], shape, s_row, &listing, error);
+    int rc = my_query (conn, s_wait_queries[describe][conn->mariadb], shape, s_row, &listing, error);
+
     bool awaits_metadata = false;
     if (rc == 0)
         rc = my_query (conn, MY_LIST_SESSIONS, MY_SESSIONS_SHAPE, s_metadata_waiter_row, &awaits_metadata,
                        error);
     if (rc == 0 && awaits_metadata)
-        rc = my_query (conn, s_metadata_questions[conn->mariadb], shape, s_row, &listing, error);
-    return rc == 0 ? TXC_RM_OK : rc == MY_LOST ? TXC_RM_LOST : TXC_RM_UNKNOWN;
+        rc = my_query (conn, s_metadata_queries[conn->mariadb], shape, s_row, &listing, error);
+
+    if (rc == 0)
+        return TXC_RM_OK;
+    return rc == MY_LOST ? TXC_RM_LOST : TXC_RM_UNKNOWN;
 }

@@ -26,8 +26,7 @@ enum { PG_DEFAULT_CONNECTIONS = 64 }; /* the default of the agent's key connecti
 /* A role's label (accounts.h) is its comment, such as: txctl setup --recovery {bank} */
 #define PG_LABEL_PREFIX "txctl setup --"
 
-/* These two expressions read the label of the row r of pg_roles.  They are NULL for a role without a label.
- */
+/* These two expressions read the label of the row r of pg_roles.  For a role without one, they are NULL. */
 #define PG_LABEL_PART(pattern)                                                                               \
     "substring(shobj_description(r.oid, 'pg_authid') FROM '^" PG_LABEL_PREFIX pattern "$')"
 #define PG_LABEL_KIND      PG_LABEL_PART ("([a-z]+) [{].*[}]")
@@ -59,10 +58,12 @@ enum {
 
 txc_rm_status_t pg_check (txc_rm_conn_t *conn, const char *instance, uint64_t lock, txc_rm_warn_fn *warn,
                           void *arg, txc_rm_error_t *error);
-/* Does what pg_connect does.  For the role of a key, also checks the new session's settings and privileges.
- */
+
+/* Does what pg_connect does.  For the role of a key, it also checks the settings and the privileges of the
+ * new session. */
 txc_rm_status_t pg_connect_checked (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_t **conn,
                                     txc_rm_error_t *error);
+
 /* `examine` for TXC_RM_ACCOUNTS. */
 txc_rm_status_t pg_examine_roles (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error);
 
@@ -70,6 +71,7 @@ txc_rm_status_t pg_examine_roles (txc_rm_conn_t *conn, const findings_t *finding
  * that removes one, and its description.  $1 is the recovery role. */
 extern const char pg_excess_sql[];
 #define PG_EXCESS_SHAPE "*tt"
+
 txc_rm_status_t pg_examine_rights (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error);
 txc_rm_status_t pg_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, txc_rm_error_t *error);
 

@@ -45,17 +45,21 @@ static PGresult *s_check (administrator_t *self, const char *shape, PGresult *re
     }
     if (pg_ok (result) || PQresultStatus (result) == PGRES_COPY_OUT)
         return result;
+
     const char *text = PQresultErrorField (result, PG_DIAG_MESSAGE_PRIMARY);
     const char *detail = PQresultErrorField (result, PG_DIAG_MESSAGE_DETAIL);
-    if (!text) /* the connection may have been lost during COMMIT */
+    bool is_denied = pg_has_state (result, "42501");
+    if (!text) {
+        /* The connection may have been lost during COMMIT, so the setup may be done. */
         pg_fail (self->error, TXC_RM_ERROR, TXC_ERMFAIL, "the connection was lost: run the command again");
-    else if (detail &&
-             pg_has_state (result, "42501")) /* from version 16, the detail names the missing right */
+    } else if (is_denied && detail) {
+        /* From version 16, the detail names the missing right. */
         pg_fail (self->error, TXC_RM_ERROR, TXC_ERM, "%.80s; nothing was changed. %.150s", text, detail);
-    else
-        pg_fail (self->error, TXC_RM_ERROR, TXC_ERM, "%.150s; nothing was changed%s", text,
-                 pg_has_state (result, "42501") ? ": use a role that has CREATEROLE and owns the database"
-                                                : "");
+    } else {
+        const char *advice = is_denied ? ": use a role that has CREATEROLE and owns the database" : "";
+        pg_fail (self->error, TXC_RM_ERROR, TXC_ERM, "%.150s; nothing was changed%s", text, advice);
+    }
+
     PQclear (result);
     return NULL;
 }
@@ -88,6 +92,7 @@ void administrator_change (administrator_t *self, const char *format, ...)
     va_start (args, format);
     char *sql = s_print (format, args);
     va_end (args);
+
     if (self->request->dry_run)
         administrator_say (self, TXC_RM_SAY_SQL, "%s;", sql);
     else
@@ -115,17 +120,21 @@ bool administrator_finds (administrator_t *self, const char *table, const char *
 {
     if (!administrator_ask (self, "SELECT to_regclass($1) IS NOT NULL", table))
         return false;
+
     char sql[128], *line;
     snprintf (sql, sizeof sql, "COPY %s (%s) TO STDOUT", table, column);
     PQclear (administrator_query (self, NULL, sql, 0, NULL));
     if (administrator_failed (self))
         return false;
+
     bool is_found = false;
     while (PQgetCopyData (self->pg, &line, false) > 0) {
         line[strcspn (line, "\n")] = '\0';
-        is_found |= !s_is_among (line, harmless);
+        if (!s_is_among (line, harmless))
+            is_found = true;
         PQfreemem (line);
     }
+
     PGresult *end = PQgetResult (self->pg);
     if (!pg_ok (end))
         pg_fail (self->error, TXC_RM_ERROR, TXC_ERM, "cannot read %s: %.150s", table,

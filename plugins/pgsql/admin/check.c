@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * check.c - checks what would stop everything later, examines the roles, and
- * identifies the database.
+ * check.c - refuses a server or a role with which the agent cannot work, examines the roles, and identifies
+ * the database.
  */
 #include "pgsql/admin/admin.h"
 #include "pgsql/recovery/recovery.h"
@@ -57,6 +57,7 @@ static txc_rm_status_t s_refuse_session (const txc_rm_conn_t *conn, const PGresu
                         "default_transaction_read_only is on for the recovery role: run ALTER ROLE \"%s\" "
                         "SET default_transaction_read_only = off",
                         conn->user);
+
     if (pg_is_true (settings, S_NO_SYNC_COMMIT))
         return pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
                         "synchronous_commit is off, so a commit could be lost: run ALTER ROLE \"%s\" SET "
@@ -96,6 +97,7 @@ static void s_examine_freeze (const txc_rm_conn_t *work, const PGresult *setting
               "ALTER ROLE \"%s\" RESET default_transaction_read_only; also remove the setting IN DATABASE, "
               "and from conninfo",
               work->user);
+
     findings_judge (
         findings, pg_is_true (settings, S_IGNORES_FREEZE), fine,
         &(txc_rm_finding_t){.check = "freeze",
@@ -103,8 +105,10 @@ static void s_examine_freeze (const txc_rm_conn_t *work, const PGresult *setting
                             .text = wrong,
                             .consequence = "the agent would write through a freeze of the database",
                             .remedy = remedy});
+
     if (work->account != TXC_RM_WORK)
         return;
+
     findings_judge (
         findings, pg_is_true (settings, S_READ_ONLY), "new transactions may write",
         &(txc_rm_finding_t){.check = "read_only",
@@ -122,15 +126,18 @@ static void s_examine_role (const txc_rm_conn_t *work, const PGresult *settings,
     snprintf (wrong, sizeof wrong,
               "role \"%s\" is a superuser or a member of the recovery role, or owns the database",
               work->user);
+
     findings_judge (findings, pg_is_true (settings, S_MAY_RECOVER), fine,
                     &(txc_rm_finding_t){.check = "work_account",
                                         .result = TXC_RM_WARNING,
                                         .text = wrong,
                                         .consequence = "clients can harm each other",
                                         .remedy = "use a role with fewer privileges"});
+
     s_examine_freeze (work, settings, findings);
     if (work->account != TXC_RM_WORK)
         return;
+
     findings_judge (findings, pg_is_true (settings, S_IDLE_TIMEOUT), "the server lets branches wait",
                     &(txc_rm_finding_t){
                         .check = "idle_timeout",
@@ -148,12 +155,14 @@ static txc_rm_status_t s_check_session (txc_rm_conn_t *conn, const findings_t *f
     const char *recovery_user = conn->rm->recovery_user;
     txc_rm_status_t status =
         pg_query_rows (conn, "1ibbbbbbb", s_settings, 1, &recovery_user, &settings, error);
+
     if (status == TXC_RM_OK)
         status = s_refuse_session (conn, settings, error);
     if (status == TXC_RM_OK && conn->account != TXC_RM_RECOVERY)
         status = s_refuse_work (conn, settings, error);
     if (status == TXC_RM_OK && conn->account != TXC_RM_RECOVERY && findings)
         s_examine_role (conn, settings, findings);
+
     PQclear (settings);
     return status;
 }
@@ -164,10 +173,12 @@ static txc_rm_status_t s_check_role (txc_rm_t *rm, txc_rm_account_t account, con
 {
     if (account == TXC_RM_WORK && !rm->has_work_account)
         return TXC_RM_OK;
+
     txc_rm_conn_t *work;
     txc_rm_status_t status = pg_connect (rm, account, &work, error);
     if (status == TXC_RM_OK)
         status = s_check_session (work, findings, error);
+
     pg_disconnect (&work);
     return status == TXC_RM_LOST ? TXC_RM_RETRY : status; /* the caller's connection is not lost */
 }
@@ -177,10 +188,12 @@ txc_rm_status_t pg_connect_checked (txc_rm_t *rm, txc_rm_account_t account, txc_
 {
     txc_rm_error_t ignored;
     txc_rm_status_t status = pg_connect (rm, account, conn, error);
+
     bool needs_check =
         account == TXC_RM_WORK ? atomic_load (&rm->is_work_unchecked) : account >= TXC_RM_FIRST_KEY;
     if (status != TXC_RM_OK || !needs_check)
         return status;
+
     if (s_check_session (*conn, NULL, error ? error : &ignored) == TXC_RM_OK)
         return TXC_RM_OK;
     pg_disconnect (conn);
@@ -195,6 +208,7 @@ static txc_rm_status_t s_check_tables (txc_rm_conn_t *conn, txc_rm_error_t *erro
         " FROM unnest('{branch,branch_xid,swept,participant,secret}'::text[]) name";
     PGresult *result;
     txc_rm_status_t status = pg_query_rows (conn, "1B", sql, 0, NULL, &result, error);
+
     if (status == TXC_RM_OK && !pg_is_true (result, 0))
         status = pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
                           "the schema txcoord is incomplete, or txcoord.identity is empty: run txctl setup "
@@ -209,6 +223,7 @@ static txc_rm_status_t s_check_table_rights (txc_rm_conn_t *conn, txc_rm_error_t
     const char *user = conn->user;
     PGresult *held;
     txc_rm_status_t status = pg_query_rows (conn, PG_RIGHTS_SHAPE, sql, 1, &user, &held, error);
+
     for (int i = 0; status == TXC_RM_OK && i < PG_RIGHTS && i < PQntuples (held); i++) {
         const pg_right_t *right = &pg_rights[i];
         if (strcmp (right->type, "TABLE") == 0 && *PQgetvalue (held, i, PG_RIGHT_IS_HELD) != 't')
@@ -217,6 +232,7 @@ static txc_rm_status_t s_check_table_rights (txc_rm_conn_t *conn, txc_rm_error_t
                               "lists all that are missing",
                               right->privileges, right->object, user);
     }
+
     PQclear (held);
     free (sql);
     return status == TXC_RM_OK ? pg_read_secret (conn, error) : status;
@@ -237,6 +253,7 @@ static txc_rm_status_t s_check_rights (txc_rm_conn_t *conn, txc_rm_error_t *erro
 {
     ASSERT (conn->account == TXC_RM_RECOVERY);
     txc_rm_status_t status = s_check_session (conn, NULL, error);
+
     if (status == TXC_RM_OK)
         status = s_check_schema_version (conn, error);
     if (status == TXC_RM_OK)
@@ -258,6 +275,7 @@ txc_rm_status_t pg_check (txc_rm_conn_t *conn, const char *instance, uint64_t lo
     atomic_store (&conn->rm->is_work_unchecked, is_full);
     if (status == TXC_RM_OK || is_full)
         status = pg_lock (conn, instance, lock, warn, arg, error);
+
     if (status != TXC_RM_OK)
         pg_forget_host (conn);
     if (status == TXC_RM_OK)
@@ -288,7 +306,7 @@ static txc_rm_status_t s_examine_unlogged (txc_rm_conn_t *conn, const findings_t
     return status;
 }
 
-/* A burst can fill all places for a moment, so only old prepared transactions count. */
+/* A burst can fill all of max_prepared_transactions for a moment, so only old prepared transactions count. */
 static txc_rm_status_t s_examine_room (txc_rm_conn_t *conn, const findings_t *findings, txc_rm_error_t *error)
 {
     static const char sql[] = "SELECT count(*) >= current_setting('max_prepared_transactions')::int"
@@ -312,9 +330,11 @@ txc_rm_status_t pg_examine_rights (txc_rm_conn_t *conn, const findings_t *findin
     txc_rm_status_t status = s_check_rights (conn, error);
     if (status == TXC_RM_LOST || (status != TXC_RM_OK && error->code != TXC_ECONFIG))
         return status;
+
     findings_rights (findings, status == TXC_RM_OK ? NULL : error->text);
-    return conn->rm->last_resource || status != TXC_RM_OK ? TXC_RM_OK
-                                                          : s_examine_room (conn, findings, error);
+    if (conn->rm->last_resource || status != TXC_RM_OK)
+        return TXC_RM_OK;
+    return s_examine_room (conn, findings, error);
 }
 
 /* clang-format off */
@@ -377,6 +397,7 @@ static txc_rm_status_t s_examine_privileges (txc_rm_conn_t *conn, const findings
     PGresult *excess;
     const char *user = conn->user;
     txc_rm_status_t status = pg_query_rows (conn, PG_EXCESS_SHAPE, pg_excess_sql, 1, &user, &excess, error);
+
     bool is_wrong = PQntuples (excess) > 0;
     if (status == TXC_RM_OK)
         findings_judge (
@@ -418,6 +439,7 @@ static txc_rm_status_t s_examine_reserve (txc_rm_conn_t *conn, const findings_t 
                               " AND pg_has_role('" PG_RESERVE_ROLE "', 'USAGE')";
     if (PQserverVersion (conn->pg) < 160000)
         return TXC_RM_OK;
+
     PGresult *result;
     txc_rm_status_t status = pg_query_rows (conn, "1b", sql, 0, NULL, &result, error);
     if (status == TXC_RM_OK)
@@ -441,18 +463,19 @@ txc_rm_status_t pg_examine_roles (txc_rm_conn_t *conn, const findings_t *finding
     if (status == TXC_RM_LOST || (status != TXC_RM_OK && error->code != TXC_ECONFIG))
         return status;
 
-    /* A client can change the password and the settings of its role, which must not stop the other clients.
-     */
+    /* A client can change the password and the settings of its role.  That must not stop other clients. */
     for (uint32_t i = 0; i < rm->n_logins; i++) {
         txc_rm_error_t own = {0};
         status = s_check_role (rm, TXC_RM_FIRST_KEY + i, findings, &own);
         findings_key (findings, rm->logins[i].key, status == TXC_RM_OK ? NULL : own.text);
     }
+
     PGresult *jobs;
     status = pg_query_rows (conn, PG_JOBS_SHAPE, pg_jobs_sql, 0, NULL, &jobs, error);
     if (status == TXC_RM_OK)
         pg_judge_jobs (jobs, findings);
     PQclear (jobs);
+
     if (status == TXC_RM_OK)
         status = s_examine_privileges (conn, findings, error);
     if (status == TXC_RM_OK)
@@ -474,10 +497,12 @@ txc_rm_status_t pg_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, t
     txc_rm_status_t status = pg_query_rows (conn, "1IbiiI", s_identify, 0, NULL, &result, error);
     if (status != TXC_RM_OK)
         return status;
+
     /* The right to end a session depends on its role, so the library checks it for each connection. */
     *identity = (txc_rm_identity_t){.database = pg_get_int8 (result, 0, 0), .ends_sessions = true};
     identity->connections =
         findings_connection_share (pg_get_int8 (result, 0, 2), pg_get_int8 (result, 0, 3));
+
     if (!schema_is_served (pg_get_int8 (result, 0, 4), error))
         status = TXC_RM_RETRY;
     else if (identity->database == 0)
@@ -485,12 +510,13 @@ txc_rm_status_t pg_identify (txc_rm_conn_t *conn, txc_rm_identity_t *identity, t
                           "the table txcoord.identity is empty: run txctl setup in this database");
     else if (pg_is_true (result, 1))
         status = pg_fail (error, TXC_RM_RETRY, TXC_ERMFAIL, "the database has become read-only");
+
     PQclear (result);
 
-    /* The agent can end branches without the secret.  The check of the rights reports if it cannot be read.
-     */
+    /* The agent can end branches without the secret.  So only the check "rights" reports an error here. */
     if (status == TXC_RM_OK && pg_read_secret (conn, error) == TXC_RM_LOST)
         return TXC_RM_LOST;
+
     shared_secret_tell (&conn->rm->secret, identity);
     return status;
 }

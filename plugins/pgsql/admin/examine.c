@@ -69,6 +69,7 @@ static void s_examine_slots (const txc_rm_t *rm, const PGresult *settings, const
 {
     char fine[64], wrong[160], remedy[128];
     uint64_t slots = pg_get_int8 (settings, 0, S_MAX_PREPARED), needed = s_slots_needed (rm, settings);
+
     snprintf (fine, sizeof fine, "max_prepared_transactions is %" PRIu64, slots);
     snprintf (wrong, sizeof wrong,
               "max_prepared_transactions (%" PRIu64 ") is smaller than the %" PRIu64
@@ -76,6 +77,7 @@ static void s_examine_slots (const txc_rm_t *rm, const PGresult *settings, const
               slots, needed);
     snprintf (remedy, sizeof remedy,
               "raise it to %" PRIu64 ", and restart PostgreSQL; or lower connections in txagent.cfg", needed);
+
     findings_judge (
         findings, needed > slots && !rm->last_resource, fine,
         &(txc_rm_finding_t){.check = "max_prepared_transactions",
@@ -117,12 +119,14 @@ static void s_examine_settings (const PGresult *settings, const findings_t *find
 
 static void s_examine_tls (const txc_rm_conn_t *conn, const findings_t *findings)
 {
-    bool is_gss = PQgssEncInUse (conn->pg), is_verified = is_gss;
+    bool is_gss = PQgssEncInUse (conn->pg);
+    bool is_verified = is_gss;
     PQconninfoOption *options = PQconninfo (conn->pg);
     for (const PQconninfoOption *at = options; at && at->keyword; at++)
-        is_verified |=
-            strcmp (at->keyword, "sslmode") == 0 && at->val && strncmp (at->val, "verify-", 7) == 0;
+        if (strcmp (at->keyword, "sslmode") == 0 && at->val && strncmp (at->val, "verify-", 7) == 0)
+            is_verified = true;
     PQconninfoFree (options);
+
     findings_tls (findings, conn->wire, is_gss || PQsslInUse (conn->pg), is_verified,
                   "add sslmode=verify-full and sslrootcert to conninfo");
 }
@@ -139,6 +143,7 @@ static txc_rm_finding_t s_replication (const PGresult *settings)
             .consequence = "a wrong synchronous_standby_names is not noticed",
             .remedy = "GRANT pg_read_all_stats (or pg_monitor) TO the agent's recovery role",
             .failover = "It is not known whether a standby is synchronous, and so what a failover can lose."};
+
     if (names_standbys && pg_get_int8 (settings, 0, S_CONFIRMING_OTHERS) >= required)
         return (txc_rm_finding_t){
             .result = TXC_RM_WARNING,
@@ -146,11 +151,13 @@ static txc_rm_finding_t s_replication (const PGresult *settings)
             .consequence = "commits need not wait for a standby, so after a failover " FINDINGS_MIXED,
             .remedy = "name only the standbys in synchronous_standby_names, and do not use *",
             .failover = FINDINGS_LOSES_LATEST};
+
     if (names_standbys && confirming >= required)
         return (txc_rm_finding_t){
             .text = "commits wait for a synchronous standby",
             .failover = "A failover to the synchronous standby that has received most loses nothing; a "
                         "failover to any other standby can lose the latest branches."};
+
     if (names_standbys)
         return (txc_rm_finding_t){
             .result = TXC_RM_WARNING,
@@ -162,6 +169,7 @@ static txc_rm_finding_t s_replication (const PGresult *settings)
             .failover =
                 "A synchronous standby is missing, and a failover to a standby that is not synchronous "
                 "can lose prepared and committed branches."};
+
     if (pg_get_int8 (settings, 0, S_STANDBYS) + pg_get_int8 (settings, 0, S_SLOTS) > 0)
         return (txc_rm_finding_t){
             .result = TXC_RM_WARNING,
@@ -170,6 +178,7 @@ static txc_rm_finding_t s_replication (const PGresult *settings)
             .remedy =
                 "set synchronous_standby_names (in Patroni: synchronous_mode and synchronous_mode_strict)",
             .failover = FINDINGS_LOSES_LATEST};
+
     return (txc_rm_finding_t){.text = "no standby is connected",
                               .failover = "No standby is connected, so a failover or a restore loses all "
                                           "that the other copy lacks, unless the storage is replicated."};
@@ -184,10 +193,12 @@ txc_rm_status_t pg_examine (txc_rm_conn_t *conn, txc_rm_scope_t scope, txc_rm_fi
         return pg_examine_rights (conn, &findings, error);
     if (scope == TXC_RM_ACCOUNTS)
         return pg_examine_roles (conn, &findings, error);
+
     PGresult *settings;
     txc_rm_status_t status = pg_query_rows (conn, "1ibbbbnbiiiiiiii", s_settings, 0, NULL, &settings, error);
     if (status != TXC_RM_OK)
         return status;
+
     char version[128];
     snprintf (version, sizeof version, "PostgreSQL %s", PQgetvalue (settings, 0, S_VERSION));
     findings_add (&findings, &(txc_rm_finding_t){.check = "version", .text = version});
@@ -196,6 +207,7 @@ txc_rm_status_t pg_examine (txc_rm_conn_t *conn, txc_rm_scope_t scope, txc_rm_fi
     findings_connections (&findings, pg_get_int8 (settings, 0, S_MAX_CONNECTIONS),
                           pg_get_int8 (settings, 0, S_SERVED));
     s_examine_tls (conn, &findings);
+
     txc_rm_finding_t replication = s_replication (settings);
     replication.check = "replication";
     findings_add (&findings, &replication);

@@ -32,6 +32,7 @@ earlier_t administrator_read_earlier (administrator_t *self)
 {
     earlier_t earlier = {.has_schema =
                              administrator_ask (self, "SELECT to_regnamespace('txcoord') IS NOT NULL", NULL)};
+
     PGresult *rights = s_read_rights (self, "pg_database_owner");
     for (int i = 0; i < PG_RIGHTS; i++)
         earlier.is_undecided[i] = s_is_true (rights, i, PG_RIGHT_IS_UNDECIDED);
@@ -67,19 +68,23 @@ static void s_grant_rights (administrator_t *self, const account_t *role, const 
 {
     char database[ACCOUNT_QUOTED_SIZE], what[ACCOUNT_QUOTED_SIZE + 64];
     account_quote (database, self->database, '"');
+
     PGresult *held = role->state == ACCOUNT_NEW ? NULL : s_read_rights (self, role->name);
     for (int i = 0; i < PG_RIGHTS; i++) {
         const pg_right_t *right = &pg_rights[i];
         if (!account_is_among (role, right->kinds) || !s_exists (self, right))
             continue;
+
         bool is_role = strcmp (right->type, "ROLE") == 0;
         if (is_role)
             snprintf (what, sizeof what, "%s", right->privileges);
         else
             snprintf (what, sizeof what, "%s ON %s %s", right->privileges, right->type,
                       *right->object ? right->object : database);
-        bool is_new =
-            is_role ? role->state == ACCOUNT_NEW : account_is_arriving (role) || earlier->is_undecided[i];
+
+        bool is_new = account_is_arriving (role) || earlier->is_undecided[i];
+        if (is_role)
+            is_new = role->state == ACCOUNT_NEW;
         if (is_new && s_may_grant (self, right))
             administrator_change (self, "GRANT %s TO %s", what, role->sql);
         else if (!s_is_true (held, i, PG_RIGHT_IS_HELD))
@@ -103,6 +108,7 @@ static void s_grant_memberships (administrator_t *self, const account_t *recover
     for (const account_t *role = self->accounts.all; role; role = role->next) {
         if (!account_is_among (role, FOR_GROUP | FOR_WORK))
             continue;
+
         /* Two roles that were both here, or both elsewhere, may have been separated on purpose. */
         if (recovery->state == ACCOUNT_NEW || recovery->state != role->state)
             administrator_change (self, "GRANT %s TO %s", role->sql, recovery->sql);
@@ -176,6 +182,7 @@ static void s_grant_tables (administrator_t *self, const account_t *work)
 {
     const char *params[] = {work->name, self->request->is_development ? "true" : "false"};
     PGresult *grants = administrator_query (self, "*tB", s_table_grants, 2, params);
+
     for (int row = 0; row < PQntuples (grants); row++) {
         const char *sql = PQgetvalue (grants, row, 0);
         if (s_is_true (grants, row, 1)) {
@@ -186,6 +193,7 @@ static void s_grant_tables (administrator_t *self, const account_t *work)
                                "if transactions use this object, its owner must run: %s;", sql);
     }
     PQclear (grants);
+
     if (self->request->is_development)
         administrator_change (self, "GRANT %s TO SESSION_USER", self->accounts.chosen[ACCOUNT_GROUP]->sql);
 }
@@ -196,6 +204,7 @@ static void s_tell_grants (const administrator_t *self)
     const account_t *runner = chosen[ACCOUNT_KEY] ? chosen[ACCOUNT_KEY] : chosen[ACCOUNT_WORK];
     administrator_say (self, TXC_RM_SAY_NOTE, ACCOUNT_GRANT_GROUP "\n    GRANT %s TO your_application;",
                        chosen[ACCOUNT_GROUP]->sql);
+
     if (runner)
         administrator_say (self, TXC_RM_SAY_NOTE,
                            ACCOUNT_GRANT_TABLES "\n    GRANT USAGE ON SEQUENCE your_sequence TO %s;",
@@ -208,15 +217,18 @@ void administrator_grant (administrator_t *self, const earlier_t *earlier)
 {
     administrator_comment (
         self, "The rights of txcoord's roles.  Only the role that has prepared a branch can end it.");
+
     for (const account_t *role = self->accounts.all; role; role = role->next) {
         if (account_is_among (role, FOR_RECOVERY | FOR_WORK | FOR_GROUP))
             s_grant_rights (self, role, earlier);
         if (account_is_among (role, FOR_RECOVERY))
             s_grant_memberships (self, role);
     }
+
     const account_t *work = self->accounts.chosen[ACCOUNT_WORK];
     if (self->request->grants_tables && (account_is_arriving (work) || !earlier->has_schema))
         s_grant_tables (self, work);
+
     s_tell_missing_public (self);
     s_tell_excess (self);
     s_tell_grants (self);

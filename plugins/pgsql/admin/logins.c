@@ -31,6 +31,7 @@ static void s_read_roles (administrator_t *self)
 {
     enum { NAME, KIND, IS_HERE, HAS_MOVED };
     PGresult *roles = administrator_query (self, "*nTBB", s_roles, 0, NULL);
+
     for (int row = 0; row < PQntuples (roles); row++) {
         const char *name = PQgetvalue (roles, row, NAME), *kind = PQgetvalue (roles, row, KIND);
         account_state_t state = *kind ? ACCOUNT_ELSEWHERE : ACCOUNT_FOREIGN;
@@ -49,6 +50,7 @@ void administrator_label (administrator_t *self, const char *role, const char *k
         "SELECT format('COMMENT ON ROLE %I IS %L', rolname, format('" PG_LABEL_PREFIX "%s %s', $2::text,"
         " array_remove(" PG_LABEL_DATABASES ", current_database())"
         " || ARRAY(SELECT current_database() WHERE $3::bool))) FROM pg_roles r WHERE rolname = $1::text";
+
     const char *params[] = {role, kind, adds ? "true" : "false"};
     PGresult *statement = administrator_query (self, "1t", sql, 3, params);
     if (statement)
@@ -68,6 +70,7 @@ static void s_label_new (administrator_t *self, const account_t *role)
             *to++ = *at;
         *to++ = *at;
     }
+
     *to = '\0';
     administrator_change (self, "COMMENT ON ROLE %s IS E'" PG_LABEL_PREFIX "%s {\"%s\"}'", role->sql,
                           account_kind_name (role->kind), database);
@@ -83,6 +86,7 @@ static void s_set_password (administrator_t *self, const account_t *role, const 
                            role->sql);
         return;
     }
+
     char *hash = PQencryptPasswordConn (self->pg, password, role->name, "scram-sha-256");
     if (hash) /* the hash has only the characters of Base64, '$' and ':' */
         administrator_change (self, "ALTER ROLE %s PASSWORD '%s'", role->sql, hash);
@@ -112,11 +116,13 @@ static void s_make_role (administrator_t *self, const account_t *role)
 {
     const txc_rm_setup_t *request = self->request;
     bool is_new = role->state == ACCOUNT_NEW;
+
     if (strlen (role->name) > S_NAME_MAX) {
         pg_fail (self->error, TXC_RM_ERROR, TXC_EINVAL, "the name \"%.80s\" has more than %d bytes",
                  role->name, S_NAME_MAX);
         return;
     }
+
     if (is_new) {
         administrator_comment (self, account_purpose (role->kind));
         administrator_change (self, "CREATE ROLE %s %s", role->sql,
@@ -124,6 +130,7 @@ static void s_make_role (administrator_t *self, const account_t *role)
         s_label_new (self, role);
     } else if (account_is_arriving (role))
         administrator_label (self, role->name, account_kind_name (role->kind), true);
+
     if (role->kind == ACCOUNT_GROUP || administrator_failed (self))
         return;
 
@@ -139,8 +146,10 @@ void administrator_make_logins (administrator_t *self)
 {
     self->accounts = (accounts_t){.quote = '"', .host = "", .group_host = ""};
     s_read_roles (self);
+
     if (!administrator_failed (self))
         accounts_choose (&self->accounts, self->request, self->database, self->error);
+
     for (int kind = 0; kind < ACCOUNT_KINDS && !administrator_failed (self); kind++)
         if (self->accounts.chosen[kind])
             s_make_role (self, self->accounts.chosen[kind]);

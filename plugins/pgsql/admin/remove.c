@@ -91,6 +91,7 @@ static void s_drop_objects (administrator_t *self)
         " WHERE pronamespace = to_regnamespace('txcoord')"
         " AND proname IN ('version', 'settle', 'mark', 'mark_executed', 'mark_enlisted_branch') ORDER BY 1",
         NULL, "");
+
     administrator_change (self, "DROP VIEW IF EXISTS txcoord.enlisted");
     administrator_change (self, "DROP TABLE IF EXISTS txcoord.identity, txcoord.secret, txcoord.branch, "
                                 "txcoord.swept, txcoord.participant");
@@ -101,10 +102,12 @@ static void s_remove_role (administrator_t *self, const PGresult *roles, int row
 {
     const char *role = PQgetvalue (roles, row, S_SQL);
     s_change_each (self, s_revokes, PQgetvalue (roles, row, S_OID), role);
+
     if (*PQgetvalue (roles, row, S_IS_USED) != 't') {
         administrator_change (self, "DROP ROLE %s", role);
         return;
     }
+
     administrator_say (self, TXC_RM_SAY_NOTE,
                        "The role %s stays, because it owns something, or has privileges elsewhere.", role);
     administrator_label (self, PQgetvalue (roles, row, S_NAME), PQgetvalue (roles, row, S_KIND), false);
@@ -124,11 +127,14 @@ void administrator_require_new (administrator_t *self)
 void administrator_remove (administrator_t *self)
 {
     s_refuse_if (self, administrator_ask (self, s_has_branch, NULL), TXC_ENOTREADY, REMOVAL_HAS_BRANCH);
+
     administrator_change (self, "SET LOCAL lock_timeout = '5s'");
     if (administrator_ask (self, "SELECT to_regclass('txcoord.identity') IS NOT NULL", NULL))
         administrator_change (self, "LOCK txcoord.identity");
+
     s_refuse_if (self, administrator_ask (self, s_has_agent, NULL), TXC_ELOCKED, REMOVAL_HAS_AGENT);
     s_refuse_if (self, !self->request->force && s_has_evidence (self), TXC_ERM, REMOVAL_HAS_EVIDENCE);
+
     PGresult *roles = administrator_query (self, "*inttb", s_roles, 0, NULL);
     s_drop_objects (self);
     for (int row = 0; row < PQntuples (roles); row++)

@@ -48,6 +48,7 @@ char *pg_rights_query (void)
     size_t size;
     FILE *out = open_memstream (&sql, &size);
     ASSERT (out);
+
     fprintf (out, "%s FROM (VALUES ", s_columns);
     for (int i = 0; i < PG_RIGHTS; i++)
         fprintf (out, "%s(%d, '%s', '%s', '%s')", i ? ", " : "", i, pg_rights[i].privileges,

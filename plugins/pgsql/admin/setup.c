@@ -42,6 +42,7 @@ static void s_tell_restart (administrator_t *self)
         "SELECT setting, pending_restart FROM pg_settings WHERE name = 'max_prepared_transactions'", 0, NULL);
     if (!result)
         return;
+
     const char *slots = PQgetvalue (result, 0, 0);
     if (atoi (slots) >= PG_DEFAULT_CONNECTIONS)
         administrator_say (self, TXC_RM_SAY_NOTE, "No setting of the server needs a restart.");
@@ -53,9 +54,8 @@ static void s_tell_restart (administrator_t *self)
         administrator_say (
             self, TXC_RM_SAY_TASK,
             "max_prepared_transactions is %s. Set it to at least the agent's connections (%d by default), "
-            "with "
-            "ALTER SYSTEM or in the service's parameters, and restart PostgreSQL: first the standbys, then "
-            "the primary. A last resource does not need this.",
+            "with ALTER SYSTEM or in the service's parameters, and restart PostgreSQL: first the standbys, "
+            "then the primary. A last resource does not need this.",
             slots, PG_DEFAULT_CONNECTIONS);
     PQclear (result);
 }
@@ -97,8 +97,9 @@ static bool s_lists_any_server (const PQconninfoOption *options)
     for (const PQconninfoOption *at = options; at && at->keyword; at++) {
         if (!at->val || !*at->val)
             continue;
-        if (strcmp (at->keyword, "host") == 0 || strcmp (at->keyword, "hostaddr") == 0)
-            several |= strchr (at->val, ',') != NULL;
+        bool lists_hosts = strcmp (at->keyword, "host") == 0 || strcmp (at->keyword, "hostaddr") == 0;
+        if (lists_hosts && strchr (at->val, ','))
+            several = true;
         if (strcmp (at->keyword, "target_session_attrs") == 0)
             chooses = strcmp (at->val, "any") != 0;
     }
@@ -132,19 +133,23 @@ static void s_tell_conninfo (const administrator_t *self)
                                          "channel_binding",
                                          "gssencmode",
                                          "target_session_attrs"};
+
     buffer_t conninfo = {0};
     PQconninfoOption *options = s_options (self);
     for (size_t i = 0; i < sizeof shared / sizeof *shared; i++)
         for (const PQconninfoOption *at = options; at && at->keyword; at++)
             if (strcmp (at->keyword, shared[i]) == 0 && !s_is_default (at))
                 s_add_option (&conninfo, at->keyword, at->val);
+
     /* Without this option, the agent would stay with a standby that comes first in the list. */
     if (s_lists_any_server (options))
         s_add_option (&conninfo, "target_session_attrs", "read-write");
     PQconninfoFree (options);
+
     const account_t *work = self->accounts.chosen[ACCOUNT_WORK];
     if (work)
         s_add_option (&conninfo, "user", work->name);
+
     buffer_add (&conninfo, "", 1);
     self->request->setting (self->request->arg, "conninfo", (const char *) conninfo.bytes + 1);
     free (conninfo.bytes);
@@ -159,6 +164,7 @@ static void s_check_url (administrator_t *self)
     char *why = NULL;
     PQconninfoFree (PQconninfoParse (self->request->url, &why));
     bool is_safe = why && strstr (why, "invalid URI query parameter: ") == why;
+
     if (is_safe)
         pg_fail (self->error, TXC_RM_ERROR, TXC_EINVAL,
                  "the URL is not valid (%.*s): leave it out, or use libpq's name for it, such as sslmode",
@@ -175,6 +181,7 @@ static void s_connect (administrator_t *self)
     s_check_url (self);
     if (administrator_failed (self) || self->request->is_offline)
         return;
+
     const char *keywords[] = {"dbname", "password", "client_encoding", "fallback_application_name", NULL};
     const char *values[] = {self->request->url, self->request->password, "UTF8", "txctl setup", NULL};
     const char *weak = pg_tls_check_conninfo (self->request->url);
@@ -182,6 +189,7 @@ static void s_connect (administrator_t *self)
         self->pg = PQconnectdbParams (keywords, values, 1);
         weak = pg_tls_check (self->pg);
     }
+
     const char *why = PQerrorMessage (self->pg);
     if (weak)
         pg_fail (self->error, TXC_RM_ERROR, TXC_EINVAL, "cannot connect: %s", weak);
@@ -200,6 +208,7 @@ static void s_name_database (administrator_t *self)
             copy_text (self->database, sizeof self->database, name ? PQgetvalue (name, 0, 0) : at->val);
     PQconninfoFree (options);
     PQclear (name);
+
     if (!self->database[0] && !administrator_failed (self))
         pg_fail (self->error, TXC_RM_ERROR, TXC_EINVAL,
                  "the URL must name the database, as in postgres:///bank");
@@ -225,6 +234,7 @@ static void s_print_guard (administrator_t *self)
     char hex[2 * ACCOUNT_NAME_SIZE] = "";
     for (size_t i = 0; self->database[i]; i++)
         snprintf (hex + 2 * i, 3, "%02x", (unsigned char) self->database[i]);
+
     administrator_comment (self, "Run this script once, with: psql -v ON_ERROR_STOP=1 -d DATABASE -f FILE");
     administrator_change (self,
                           "DO $$\nBEGIN\n"
@@ -245,8 +255,7 @@ static void s_refuse_unknown_schema (administrator_t *self)
         schema_refuse (pg_get_int8 (result, 0, 0), self->error);
     PQclear (result);
 
-    /* Schemas before 0.5 have no version, so a function's name or its number of parameters identifies them.
-     */
+    /* Schemas before 0.5 have no version.  So the name or the parameters of a function identify them. */
     static const char is_too_old[] =
         "SELECT count(*) > 0 FROM pg_proc WHERE pronamespace = to_regnamespace('txcoord')"
         " AND (proname = 'mark_enlisted' OR proname = 'mark_enlisted_branch' AND pronargs = 11)";
@@ -264,9 +273,11 @@ static void s_drop_if_empty (administrator_t *self, const char *table, const cha
                                       table);
     if (!is_ours || administrator_finds (self, table, column, (const char *const[]){NULL}))
         return;
+
     administrator_change (self, "DROP TABLE %s", table);
     for (int i = 0; i < PG_RIGHTS; i++)
-        earlier->is_undecided[i] |= strcmp (pg_rights[i].object, table) == 0;
+        if (strcmp (pg_rights[i].object, table) == 0)
+            earlier->is_undecided[i] = true;
 }
 
 static void s_set_up (administrator_t *self)
@@ -274,16 +285,20 @@ static void s_set_up (administrator_t *self)
     const txc_rm_setup_t *request = self->request;
     if (request->is_development)
         s_require_prepared_transactions (self);
+
     administrator_make_logins (self);
     if (administrator_failed (self))
         return;
+
     earlier_t earlier = administrator_read_earlier (self);
     s_drop_if_empty (self, "txcoord.identity", "database", &earlier);
     s_drop_if_empty (self, "txcoord.secret", "only_row", &earlier);
     administrator_run_script (self, pg_schema_sql);
+
     if (request->extra_sql)
         administrator_change (self, "%s", request->extra_sql);
     administrator_grant (self, &earlier);
+
     s_tell_jobs (self);
     if (!request->is_development)
         s_tell_restart (self);
@@ -296,10 +311,12 @@ txc_rm_status_t pg_setup (const txc_rm_setup_t *request, txc_rm_error_t *error)
     if (request->kill_procedure)
         pg_fail (error, TXC_RM_ERROR, TXC_EINVAL,
                  "--kill-procedure is only for MariaDB and MySQL: leave it out");
+
     s_connect (&self);
     s_begin (&self);
     s_refuse_unknown_schema (&self);
     s_name_database (&self);
+
     if (request->dry_run)
         s_print_guard (&self);
     if (request->must_be_new)
@@ -308,9 +325,11 @@ txc_rm_status_t pg_setup (const txc_rm_setup_t *request, txc_rm_error_t *error)
         administrator_remove (&self);
     else
         s_set_up (&self);
+
     administrator_change (&self, "COMMIT");
     if (!administrator_failed (&self))
         s_tell_conninfo (&self);
+
     accounts_fini (&self.accounts);
     PQfinish (self.pg);
     return administrator_failed (&self) ? TXC_RM_ERROR : TXC_RM_OK;

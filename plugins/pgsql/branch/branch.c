@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * branch.c - start a branch and run its statements.
+ * branch.c - starts a branch, and runs its statements.
  */
 #include "pgsql/branch/branch.h"
 #include "pgsql/recovery/recovery.h"
@@ -32,7 +32,7 @@ typedef struct s_plan {
     const txc_rm_sink_t *sinks; /* can be NULL */
     pg_entry_t *entries[PG_PIPELINE_MAX];
     bool first;   /* BEGIN and PG_OPEN go before the statements */
-    bool ask;     /* PG_ASK goes after them */
+    bool ask;     /* PG_HAS_WRITTEN goes after them */
     bool prepare; /* the marker and PREPARE TRANSACTION go after them */
 } s_plan_t;
 
@@ -60,11 +60,12 @@ txc_rm_status_t pg_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
         return pg_fail (error, TXC_RM_ERROR, TXC_EPROTO, "the recovery role runs no branches");
     if (!pg_gid (xid, conn->gid) || options->isolation < 0 || options->isolation > TXC_ISOLATION_SERIALIZABLE)
         return pg_fail (error, TXC_RM_ERROR, TXC_EINVAL, "not a valid branch id or isolation level");
+
     conn->isolation = options->isolation;
     conn->refuses_writes = options->read_only;
     conn->lock_timeout_ms = options->lock_timeout_ms;
     conn->key = xid->key;
-    conn->writes = conn->doomed = conn->doubtful = false;
+    conn->writes = conn->doomed = conn->has_untried_sql = false;
     conn->branch++;
     conn->phase = PG_STARTED;
     return TXC_RM_OK;
@@ -84,6 +85,7 @@ uint32_t pg_send_cleanup (txc_rm_conn_t *conn)
         conn->dirty = false;
         return 1;
     }
+
     for (uint32_t i = 0; i < n; i++) {
         char sql[40];
         snprintf (sql, sizeof sql, "DEALLOCATE txc_s%u", conn->closing[i]);
@@ -98,7 +100,8 @@ void pg_read_cleanup (txc_rm_conn_t *conn, uint32_t n)
 {
     for (uint32_t i = 0; i < n; i++) {
         PGresult *result = pg_read (conn);
-        /* Already gone is as good; anything else leaves a session that nobody should use. */
+        /* A statement that is already gone does no harm.  After any other error, nobody should use the
+         * session. */
         if (!pg_ok (result) && !pg_has_state (result, "26000"))
             conn->lost = true;
         PQclear (result);
@@ -111,9 +114,11 @@ void pg_send_open (txc_rm_conn_t *conn, unsigned begin)
 {
     enum { PREFIX = sizeof "txc-0123456789abcdef-" - 1 };
     char timeout[PG_NUMBER_SIZE], name[PG_AGENT_NAME + 1 + GTRID_MAX + 1];
-    int size = (int) strcspn (conn->gid, ":"), skipped = size < PREFIX ? size : PREFIX;
+    int size = (int) strcspn (conn->gid, ":");
+    int skipped = size < PREFIX ? size : PREFIX;
     snprintf (name, sizeof name, "%s %.*s", conn->rm->application, size - skipped, conn->gid + skipped);
     const char *params[] = {conn->gid, name, pg_int8 (conn->lock_timeout_ms, timeout)};
+
     pg_send_own (conn, begin, 0, NULL);
     if (conn->lock_timeout_ms)
         pg_send_own (conn, PG_OPEN_WITH_TIMEOUT, 3, params);
@@ -124,19 +129,23 @@ void pg_send_open (txc_rm_conn_t *conn, unsigned begin)
 /* Returns the first error of BEGIN and PG_OPEN, or NULL.  The caller clears it. */
 static PGresult *s_read_open (txc_rm_conn_t *conn)
 {
-    PGresult *begun = pg_read (conn), *opened = pg_read (conn);
-    bool begun_ok = pg_ok (begun), opened_ok = pg_ok (opened);
-    PGresult *failed = !begun_ok ? begun : !opened_ok ? opened : NULL;
-    if (failed != begun)
-        PQclear (begun);
-    if (failed != opened)
+    PGresult *begun = pg_read (conn);
+    PGresult *opened = pg_read (conn);
+    if (!pg_ok (begun)) {
         PQclear (opened);
-    return failed;
+        return begun;
+    }
+
+    PQclear (begun);
+    if (!pg_ok (opened))
+        return opened;
+    PQclear (opened);
+    return NULL;
 }
 
 /* --- a statement --------------------------------------------------------- */
 
-/* pg_type.dat */
+/* The OIDs of built-in types, from PostgreSQL's pg_type.dat. */
 enum {
     S_INFERRED = 0,
     S_BOOL = 16,
@@ -163,8 +172,8 @@ static bool s_has_unknown_elements (const txc_rm_param_t *param)
     return size > 0 && pg_array_type (param->value, size) == 0;
 }
 
-/* The type that the value has where it stands in the statement itself: an inferred one would be that of the
- * column beside it, into which a larger number does not fit. */
+/* Returns the type that the value would have as a literal in the statement.  If the server inferred the type,
+ * it would take that of the column beside the parameter, into which a larger number may not fit. */
 static Oid s_type_of (const txc_rm_param_t *param)
 {
     if (!param->value)
@@ -173,10 +182,12 @@ static Oid s_type_of (const txc_rm_param_t *param)
     case TXC_INTEGER: {
         errno = 0;
         long long value = strtoll (param->value, NULL, 10);
-        return errno ? S_NUMERIC : value == (int32_t) value ? S_INT4 : S_INT8;
+        if (errno != 0)
+            return S_NUMERIC;
+        return value == (int32_t) value ? S_INT4 : S_INT8;
     }
     case TXC_DECIMAL:
-    case TXC_DOUBLE: /* exact until it meets another one */
+    case TXC_DOUBLE: /* A numeric stays exact until it meets a floating-point value. */
         return S_NUMERIC;
     case TXC_BOOLEAN:
         return S_BOOL;
@@ -190,7 +201,7 @@ static Oid s_type_of (const txc_rm_param_t *param)
     }
     case TXC_ARRAY:
         return pg_array_type (param->value, s_element_size (param));
-    default: /* a TIME may be an interval, too */
+    default: /* A TXC_TIME may also be an interval, so the server decides. */
         return S_INFERRED;
     }
 }
@@ -203,6 +214,7 @@ static void s_params_init (pg_params_t *params, const txc_rm_statement_t *statem
                             .types = mem_calloc (n, sizeof *params->types),
                             .sizes = mem_calloc (n, sizeof *params->sizes),
                             .formats = mem_calloc (n, sizeof *params->formats)};
+
     for (size_t i = 0; i < n; i++) {
         const txc_rm_param_t *param = &statement->params[i];
         params->values[i] = param->value;
@@ -210,7 +222,7 @@ static void s_params_init (pg_params_t *params, const txc_rm_statement_t *statem
             params->values[i] += s_element_size (param);
         params->types[i] = s_type_of (param);
         params->sizes[i] = (int) param->size;
-        params->formats[i] = param->type == TXC_BYTES; /* binary; else text */
+        params->formats[i] = param->type == TXC_BYTES; /* 1 is the binary format, and 0 is text. */
     }
 }
 
@@ -222,7 +234,7 @@ static void s_params_fini (pg_params_t *params)
     free (params->formats);
 }
 
-/* The first parameter that text cannot hold, from 1; 0: there is none. */
+/* Returns the number, from 1, of the first text parameter that contains a NUL byte.  0: there is none. */
 static int s_find_nul (const txc_rm_statement_t *statement)
 {
     for (int i = 0; i < statement->n_params; i++) {
@@ -237,17 +249,20 @@ static int s_find_nul (const txc_rm_statement_t *statement)
 
 static void s_send (txc_rm_conn_t *conn, const s_plan_t *plan)
 {
-    if (plan->first)
-        pg_send_open (conn,
-                      (conn->refuses_writes ? PG_BEGIN_READ_ONLY : PG_BEGIN) + (unsigned) conn->isolation);
+    if (plan->first) {
+        unsigned begin = conn->refuses_writes ? PG_BEGIN_READ_ONLY : PG_BEGIN;
+        pg_send_open (conn, begin + (unsigned) conn->isolation);
+    }
+
     for (int i = 0; i < plan->n; i++) {
         pg_params_t params;
         s_params_init (&params, &plan->statements[i]);
         pg_send_entry (conn, plan->entries[i], plan->statements[i].sql, &params);
         s_params_fini (&params);
     }
+
     if (plan->ask)
-        pg_send_ask (conn);
+        pg_send_has_written (conn);
     if (plan->prepare)
         pg_send_prepare (conn);
     pg_send_sync (conn);
@@ -257,20 +272,24 @@ static void s_read_statement (txc_rm_conn_t *conn, const s_plan_t *plan, int i, 
                               txc_rm_error_t *error)
 {
     PGresult *failed;
+
     if (outcome->status != TXC_RM_OK) {
         /* The server has skipped the statement, unless the problem was a result that the sink refused. */
         pg_stream (conn, NULL, &outcome->streamed, &failed, NULL);
         PQclear (failed);
         return;
     }
+
     outcome->status =
         pg_stream (conn, plan->sinks ? &plan->sinks[i] : NULL, &outcome->streamed, &failed, error);
-    outcome->n_done += outcome->status == TXC_RM_OK;
+    if (outcome->status == TXC_RM_OK)
+        outcome->n_done++;
     outcome->stale = pg_is_stale (conn, failed);
     if (pg_has_changed (conn, plan->entries[i], failed)) {
         outcome->stale = true;
         pg_fail (error, TXC_RM_ERROR, TXC_EBRANCH, S_CHANGED);
     }
+
     PQclear (failed);
 }
 
@@ -279,13 +298,16 @@ static s_outcome_t s_read (txc_rm_conn_t *conn, const s_plan_t *plan, txc_rm_err
 {
     s_outcome_t outcome = {.status = TXC_RM_OK, .vote = TXC_RM_ERROR};
     PGresult *failed = plan->first ? s_read_open (conn) : NULL;
+
     if (failed) {
         outcome.status = pg_fail_result (error, TXC_RM_ERROR, TXC_ERM, failed);
         outcome.stale = pg_is_stale (conn, failed);
         PQclear (failed);
     }
+
     for (int i = 0; i < plan->n; i++)
         s_read_statement (conn, plan, i, &outcome, error);
+
     if (plan->ask) {
         PGresult *asked = pg_read (conn);
         if (outcome.status == TXC_RM_OK && asked && !pg_ok (asked)) {
@@ -298,23 +320,26 @@ static s_outcome_t s_read (txc_rm_conn_t *conn, const s_plan_t *plan, txc_rm_err
             outcome.vote = TXC_RM_READ_ONLY;
         PQclear (asked);
     }
+
     if (plan->prepare) {
-        /* An error of the statement stays the one that is told. */
+        /* If a statement has failed, its error is reported, and not that of the vote. */
         txc_rm_error_t *vote_error = outcome.status == TXC_RM_OK ? error : NULL;
         outcome.vote = pg_read_vote (conn, vote_error);
     } else
         pg_read_sync (conn);
+
     if (conn->lost && outcome.status == TXC_RM_OK && !plan->prepare)
         outcome.status = pg_fail_lost (conn, error);
     return outcome;
 }
 
-/* A statement that the server no longer has fails before it did anything: once, while nothing but BEGIN lies
- * behind us, the pipeline may run again in a cleaned session. */
+/* A prepared statement that the server has forgotten fails before it does anything.  So if it was among the
+ * branch's first statements, and no result was passed on, the pipeline can run again in a cleaned session. */
 static bool s_may_repeat (txc_rm_conn_t *conn, const s_plan_t *plan, const s_outcome_t *outcome)
 {
     if (!outcome->stale || !plan->first || outcome->streamed.started || conn->lost)
         return false;
+
     if (PQtransactionStatus (conn->pg) != PQTRANS_IDLE)
         pg_roll_back (conn);
     return pg_is_alive (conn);
@@ -327,13 +352,15 @@ static void s_conclude (txc_rm_conn_t *conn, s_outcome_t *outcome, txc_rm_error_
         conn->phase = PG_IDLE;
         return;
     }
+
     if (outcome->streamed.refused)
         conn->doomed = true;
     if (outcome->escaped)
         pg_fail (error, TXC_RM_ERROR, TXC_EBRANCH,
                  "the statement ended its branch or changed its role; what it has committed stays committed");
+
     if (outcome->status == TXC_RM_ERROR && outcome->vote == TXC_RM_OK) {
-        /* Prepared in spite of a result that was cut off: it must not stay so. */
+        /* The server has prepared the branch although the sink refused a result, so this is undone. */
         txc_rm_status_t undone = pg_undo_prepared (conn, NULL);
         outcome->vote = undone == TXC_RM_OK ? TXC_RM_ROLLED_BACK : TXC_RM_LOST;
         if (undone != TXC_RM_OK)
@@ -346,6 +373,7 @@ static s_outcome_t s_attempt (txc_rm_conn_t *conn, const s_plan_t *plan, txc_rm_
     uint32_t cleanup = plan->first ? pg_send_cleanup (conn) : 0;
     s_send (conn, plan);
     conn->phase = PG_ACTIVE;
+
     pg_read_cleanup (conn, cleanup);
     return s_read (conn, plan, error);
 }
@@ -356,23 +384,28 @@ static s_outcome_t s_carry_out (txc_rm_conn_t *conn, const s_plan_t *plan, txc_r
     s_outcome_t outcome = s_attempt (conn, plan, error);
     if (s_may_repeat (conn, plan, &outcome))
         outcome = s_attempt (conn, plan, error);
+
     s_conclude (conn, &outcome, error);
+    /* A failure of the commands after the statements is blamed on the last statement. */
     if (outcome.status != TXC_RM_OK && outcome.n_done == plan->n)
-        outcome.n_done--; /* the last statement stands for the commands after it */
+        outcome.n_done--;
+
+    /* A statement that has failed has not shown that it is harmless. */
     for (int i = outcome.n_done; i < plan->n; i++)
-        plan->entries[i]->branch = 0; /* a statement that has failed has not shown that it is harmless */
+        plan->entries[i]->branch = 0;
     return outcome;
 }
 
 /* --- planning -------------------------------------------------------------- */
 
-/* OK if the branch can take a statement. */
+/* Returns OK if the branch can take a statement. */
 static txc_rm_status_t s_precheck (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     if (!pg_is_alive (conn))
         return pg_fail_lost (conn, error);
-    /* Outside of a transaction a statement would commit by itself: nothing runs there, whatever ended the
-     * branch. */
+
+    /* Outside of a transaction, a statement would commit by itself.  So none runs after the branch has ended,
+     * whatever has ended it. */
     bool ended = conn->phase == PG_ACTIVE && PQtransactionStatus (conn->pg) == PQTRANS_IDLE;
     if (conn->phase == PG_IDLE || conn->doomed || ended)
         return pg_fail (error, TXC_RM_ERROR, TXC_EBRANCH, "the branch can only be rolled back");
@@ -384,9 +417,11 @@ static txc_rm_status_t s_check_params (const txc_rm_statement_t *statement, txc_
     if (statement->n_params < 0 || statement->n_params > PG_PARAMS_MAX)
         return pg_fail (error, TXC_RM_ERROR, TXC_EINVAL, "a statement can have at most %d parameters",
                         PG_PARAMS_MAX);
+
     int nul = s_find_nul (statement);
     if (nul)
         return pg_fail (error, TXC_RM_ERROR, TXC_EINVAL, "parameter %d contains a NUL byte", nul);
+
     for (int i = 0; i < statement->n_params; i++)
         if (s_has_unknown_elements (&statement->params[i]))
             return pg_fail (
@@ -402,24 +437,31 @@ static pg_entry_t *s_admit (txc_rm_conn_t *conn, const txc_rm_statement_t *state
 {
     if (s_check_params (statement, error) != TXC_RM_OK)
         return NULL;
+
     uint32_t dropped;
     pg_entry_t *entry = pg_cache_find (conn->cache, statement->sql, statement->size, &dropped);
+
     if (dropped && conn->n_closing < PG_CLOSING_MAX)
         conn->closing[conn->n_closing++] = dropped;
     else if (dropped)
         conn->dirty = true;
+
     if (entry->verdict.refused) {
         pg_fail (error, TXC_RM_ERROR, TXC_EREFUSED, "%s", entry->verdict.refused);
         return NULL;
     }
-    if (statement->n_params > entry->verdict.params) { /* the server would let one pass whose type is given */
+
+    /* The server would accept a surplus parameter if its type is given. */
+    if (statement->n_params > entry->verdict.params) {
         pg_fail (error, TXC_RM_ERROR, TXC_EINVAL,
                  "the statement needs %d parameters, but got %d (they are written $1, $2, ...)",
                  entry->verdict.params, statement->n_params);
         return NULL;
     }
+
     entry->branch = conn->branch;
-    conn->doubtful |= !entry->harmless;
+    if (!entry->harmless)
+        conn->has_untried_sql = true;
     return entry;
 }
 
@@ -428,7 +470,9 @@ static pg_entry_t *s_admit (txc_rm_conn_t *conn, const txc_rm_statement_t *state
 static int s_count_fitting (const txc_rm_conn_t *conn, int n, const txc_rm_statement_t *statements)
 {
     uint32_t cache = conn->rm->statement_cache;
-    int most = cache > 0 && cache < PG_PIPELINE_MAX ? (int) cache : PG_PIPELINE_MAX, fitting = 1;
+    int most = cache > 0 && cache < PG_PIPELINE_MAX ? (int) cache : PG_PIPELINE_MAX;
+    int fitting = 1;
+
     for (size_t bytes = 0; fitting < n && fitting < most; fitting++) {
         const txc_rm_statement_t *statement = &statements[fitting];
         bytes += statement->size;
@@ -446,23 +490,30 @@ static int s_count_fitting (const txc_rm_conn_t *conn, int n, const txc_rm_state
 static bool s_make_plan (txc_rm_conn_t *conn, int n, bool ends_branch, s_plan_t *plan, txc_rm_error_t *error)
 {
     plan->first = conn->phase == PG_STARTED;
-    bool writes = conn->writes, only_reads = true;
+    bool writes = conn->writes;
+    bool only_reads = true;
+
     for (int fitting = s_count_fitting (conn, n, plan->statements); plan->n < fitting; plan->n++) {
         pg_entry_t *entry = s_admit (conn, &plan->statements[plan->n], plan->n == 0 ? error : NULL);
         if (!entry)
             break;
         plan->entries[plan->n] = entry;
-        /* A statement that writes by its text spares the question whether the branch has written.  If it
-         * changes no row, the branch is prepared in vain, which costs less than another round trip for all.
-         */
-        writes |= entry->verdict.kind == PG_WRITES;
-        only_reads &= entry->verdict.kind == PG_READS;
-        conn->writes |= plan->first && plan->n == 0 && writes;
+
+        /* If the text shows a write, the plugin need not ask whether the branch has written.  If no row has
+         * changed, the branch is prepared in vain, which costs less than a round trip for all branches. */
+        if (entry->verdict.kind == PG_WRITES)
+            writes = true;
+        if (entry->verdict.kind != PG_READS)
+            only_reads = false;
+        if (plan->first && plan->n == 0 && writes)
+            conn->writes = true;
     }
+
     bool last = ends_branch && plan->n == n;
     plan->prepare = last && writes && !conn->rm->last_resource;
     bool may_have_written = !conn->writes && (last || !only_reads);
-    /* If a statement had ended the branch in spite of the screen, the Sync would commit those after it.  So
+
+    /* If a statement had ended the branch in spite of sql_filter.c, the Sync would commit those after it.  So
      * several statements are always followed by a command that fails outside of the branch. */
     plan->ask = !plan->prepare && (may_have_written || plan->n > 1);
     return plan->n > 0;
@@ -474,9 +525,12 @@ static s_outcome_t s_run_some (txc_rm_conn_t *conn, int n, const txc_rm_statemen
 {
     s_plan_t plan = {.statements = statements, .sinks = sinks};
     txc_rm_status_t status = s_precheck (conn, error);
-    if (status == TXC_RM_OK && s_make_plan (conn, n, ends_branch, &plan, error))
-        return s_carry_out (conn, &plan, error);
-    return (s_outcome_t){.status = status == TXC_RM_OK ? TXC_RM_ERROR : status, .vote = TXC_RM_ERROR};
+    if (status != TXC_RM_OK)
+        return (s_outcome_t){.status = status, .vote = TXC_RM_ERROR};
+    if (!s_make_plan (conn, n, ends_branch, &plan, error))
+        return (s_outcome_t){.status = TXC_RM_ERROR, .vote = TXC_RM_ERROR};
+
+    return s_carry_out (conn, &plan, error);
 }
 
 txc_rm_status_t pg_execute (txc_rm_conn_t *conn, int n, const txc_rm_statement_t *statements,
@@ -488,11 +542,13 @@ txc_rm_status_t pg_execute (txc_rm_conn_t *conn, int n, const txc_rm_statement_t
     for (*n_done = 0; *n_done < n && outcome.status == TXC_RM_OK; *n_done += outcome.n_done)
         outcome = s_run_some (conn, n - *n_done, statements + *n_done, sinks ? sinks + *n_done : NULL,
                               prepare_status != NULL, error);
+
     if (prepare_status == NULL)
         return outcome.status;
     *prepare_status = outcome.status == TXC_RM_LOST ? TXC_RM_LOST : outcome.vote;
-    if (outcome.status == TXC_RM_OK &&
-        outcome.vote == TXC_RM_ERROR) /* the branch has written, and is not prepared yet */
+
+    /* Without a vote so far, the branch has written, and is not prepared yet. */
+    if (outcome.status == TXC_RM_OK && outcome.vote == TXC_RM_ERROR)
         *prepare_status = pg_prepare (conn, NULL, error);
     return outcome.status;
 }

@@ -20,12 +20,12 @@ bool pg_is_bloated (const txc_rm_conn_t *conn);
 Oid pg_array_type (const char *element, size_t size);
 
 typedef struct pg_streamed {
-    bool started; /* the sink was given something */
-    bool refused; /* the sink took no more */
+    bool started; /* the sink has got a part of the result */
+    bool refused; /* the sink has refused further rows */
 } pg_streamed_t;
 
-/* Reads the oldest command's result into sink.  OK, ERROR (error is filled), LOST.  *failed takes a result
- * that the caller clears, or NULL. */
+/* Reads the result of the oldest command into the sink, and returns OK, ERROR or LOST.  If the command has
+ * failed, *failed gets its result, which the caller clears.  Otherwise *failed is NULL. */
 txc_rm_status_t pg_stream (txc_rm_conn_t *conn, const txc_rm_sink_t *sink, pg_streamed_t *streamed,
                            PGresult **failed, txc_rm_error_t *error);
 
@@ -36,10 +36,12 @@ txc_rm_status_t pg_start (txc_rm_conn_t *conn, const txc_rm_xid_t *xid,
 txc_rm_status_t pg_execute (txc_rm_conn_t *conn, int n, const txc_rm_statement_t *statements,
                             const txc_rm_sink_t *sinks, int *n_done, txc_rm_status_t *prepare_status,
                             txc_rm_error_t *error);
+
 /* Puts commands into the pipeline that remove what earlier branches have left in the session.  Each has a
  * Sync of its own.  Returns their number, for pg_read_cleanup. */
 uint32_t pg_send_cleanup (txc_rm_conn_t *conn);
 void pg_read_cleanup (txc_rm_conn_t *conn, uint32_t n);
+
 /* Puts two commands into the pipeline: `begin` (a pg_own_t), and PG_OPEN. */
 void pg_send_open (txc_rm_conn_t *conn, unsigned begin);
 
@@ -54,15 +56,20 @@ txc_rm_status_t pg_snapshot (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_r
 txc_rm_status_t pg_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_error_t *error);
 txc_rm_status_t pg_end (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_end_t how,
                         txc_rm_error_t *error);
-/* Puts PG_ASK into the pipeline. */
-void pg_send_ask (txc_rm_conn_t *conn);
+
+/* Puts PG_HAS_WRITTEN into the pipeline. */
+void pg_send_has_written (txc_rm_conn_t *conn);
+
 /* Puts the marker and PREPARE TRANSACTION into the pipeline. */
 void pg_send_prepare (txc_rm_conn_t *conn);
+
 /* Reads their results and the Sync after them: OK, ROLLED_BACK, LOST; or ERROR if an earlier command has
  * failed, and the branch waits for its rollback. */
 txc_rm_status_t pg_read_vote (txc_rm_conn_t *conn, txc_rm_error_t *error);
+
 /* Rolls back the branch that this connection has just prepared: OK, LOST. */
 txc_rm_status_t pg_undo_prepared (txc_rm_conn_t *conn, txc_rm_error_t *error);
+
 /* Rolls back the open transaction, if there is one. */
 void pg_roll_back (txc_rm_conn_t *conn);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * prepare.c - mark and prepare a branch, or end it without preparing.
+ * prepare.c - marks and prepares a branch, or ends it without preparing it.
  *
  * In a failed transaction, or outside of one, PREPARE TRANSACTION and COMMIT
  * answer OK with the command tag ROLLBACK.  So they have succeeded only if the
@@ -20,10 +20,10 @@
 
 /* --- the marker ------------------------------------------------------------- */
 
-void pg_send_ask (txc_rm_conn_t *conn)
+void pg_send_has_written (txc_rm_conn_t *conn)
 {
     const char *params[] = {conn->gid, conn->user};
-    pg_send_own (conn, PG_ASK, 2, params);
+    pg_send_own (conn, PG_HAS_WRITTEN, 2, params);
 }
 
 /* Sends the call of txcoord.mark_executed, which must precede PREPARE TRANSACTION or COMMIT.  Unless
@@ -63,14 +63,15 @@ void pg_roll_back (txc_rm_conn_t *conn)
 
 txc_rm_status_t pg_undo_prepared (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
-    /* The standby that was not waited for is not waited for now either: this would hang as the PREPARE did.
-     */
+    /* This rollback must not wait for the synchronous standby, or it would hang as the PREPARE did. */
     char sql[PG_GID_SIZE + 32];
     snprintf (sql, sizeof sql, "ROLLBACK PREPARED '%s'", conn->gid);
+
     PQclear (pg_run (conn, "SET synchronous_commit = local", 0, NULL));
     PGresult *undone = conn->lost ? NULL : pg_run (conn, sql, 0, NULL);
     bool ok = undone && pg_ok (undone);
     PQclear (undone);
+
     if (!conn->lost)
         PQclear (pg_run (conn, "RESET synchronous_commit", 0, NULL));
     /* If the branch is still prepared, the agent's next scan finds it. */
@@ -94,9 +95,11 @@ static void s_explain_other (PGresult *result, txc_rm_error_t *error)
         return;
     }
     pg_fail_result (error, TXC_RM_ROLLED_BACK, TXC_EBRANCH, result);
+
     const char *function = PQresultErrorField (result, PG_DIAG_SOURCE_FUNCTION), *advice = NULL;
     if (!error || !function || strcmp (function, "MarkAsPreparing") != 0)
         return;
+
     if (pg_has_state (result, "55000"))
         advice = "max_prepared_transactions is 0: set it to at least the agent's connections, and restart "
                  "PostgreSQL";
@@ -114,6 +117,7 @@ static txc_rm_status_t s_refuse (txc_rm_conn_t *conn, PGresult *result, txc_rm_e
     txc_rm_status_t status = s_end_refused (conn, error);
     if (status != TXC_RM_ROLLED_BACK)
         return status;
+
     switch (pg_failure (result)) {
     case PG_SQL_IS_NOT_BRANCH:
         return pg_fail (error, status, TXC_EBRANCH, S_ENDED_BY_ITSELF);
@@ -141,6 +145,7 @@ static txc_rm_status_t s_read_end (txc_rm_conn_t *conn, const char *tag, txc_rm_
 {
     PGresult *result = pg_read_all (conn, 2); /* the marker, and the end */
     pg_read_clean (conn);
+
     txc_rm_status_t status = TXC_RM_OK;
     if (!pg_read_sync (conn))
         status = pg_fail_lost (conn, error);
@@ -150,6 +155,7 @@ static txc_rm_status_t s_read_end (txc_rm_conn_t *conn, const char *tag, txc_rm_
         conn->phase = PG_IDLE;
     else
         status = s_refuse (conn, result, error);
+
     PQclear (result);
     return status;
 }
@@ -159,6 +165,7 @@ txc_rm_status_t pg_read_vote (txc_rm_conn_t *conn, txc_rm_error_t *error)
     txc_rm_status_t vote = s_read_end (conn, "PREPARE TRANSACTION", error);
     if (vote != TXC_RM_OK || !conn->warned)
         return vote;
+
     if (pg_undo_prepared (conn, error) != TXC_RM_OK)
         return TXC_RM_LOST;
     return pg_fail (error, TXC_RM_ROLLED_BACK, TXC_EBRANCH,
@@ -171,9 +178,10 @@ txc_rm_status_t pg_read_vote (txc_rm_conn_t *conn, txc_rm_error_t *error)
  * commit. */
 static txc_rm_status_t s_ask (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
-    pg_send_ask (conn);
+    pg_send_has_written (conn);
     pg_send_sync (conn);
     PGresult *asked = pg_read (conn);
+
     txc_rm_status_t status;
     if (!pg_read_sync (conn))
         status = pg_fail_lost (conn, error);
@@ -181,20 +189,23 @@ static txc_rm_status_t s_ask (txc_rm_conn_t *conn, txc_rm_error_t *error)
         status = s_refuse (conn, asked, error);
     else
         status = pg_is_true (asked, 0) ? TXC_RM_OK : TXC_RM_READ_ONLY;
+
     PQclear (asked);
     return status;
 }
 
-/* OK if the branch can go on to its end; else why not, and the branch is rolled back (or lost). */
+/* Returns OK if the branch can go on to its end.  Otherwise the branch is rolled back or lost. */
 static txc_rm_status_t s_precheck (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     if (!pg_is_alive (conn))
         return pg_fail_lost (conn, error);
     if (conn->phase == PG_IDLE)
         return pg_fail (error, TXC_RM_LOST, TXC_EPROTO, "the connection has no branch");
+
     PGTransactionStatusType now = PQtransactionStatus (conn->pg);
     if (conn->phase == PG_STARTED || (now == PQTRANS_INTRANS && !conn->doomed))
         return TXC_RM_OK;
+
     pg_fail (error, TXC_RM_ROLLED_BACK, TXC_EBRANCH, "%s",
              now == PQTRANS_IDLE ? S_ENDED_BY_ITSELF
                                  : "a statement of the branch had failed: the branch is rolled back");
@@ -210,12 +221,14 @@ static txc_rm_status_t s_commit (txc_rm_conn_t *conn, bool one_phase, txc_rm_err
     pg_send_sql (conn, "COMMIT", 0, NULL);
     pg_send_clean (conn, true);
     pg_send_sync (conn);
+
     txc_rm_status_t status = s_read_end (conn, "COMMIT", error);
     if (status == TXC_RM_OK && conn->warned) {
         conn->lost = true;
         status = pg_fail (error, TXC_RM_LOST, TXC_ERMFAIL,
                           "the synchronous standby did not confirm the commit, which a failover could lose");
     }
+
     conn->unconfirmed = status == TXC_RM_LOST;
     return status;
 }
@@ -227,12 +240,17 @@ txc_rm_status_t pg_prepare (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm
     txc_rm_status_t status = s_precheck (conn, error);
     if (status != TXC_RM_OK)
         return status;
+
     if (conn->phase == PG_STARTED)
         return TXC_RM_READ_ONLY;
-    if (!conn->writes && (status = s_ask (conn, error)) != TXC_RM_OK)
+    if (!conn->writes)
+        status = s_ask (conn, error);
+    if (status != TXC_RM_OK)
         return status;
+
     if (conn->rm->last_resource)
         return s_commit (conn, false, error);
+
     pg_send_prepare (conn);
     pg_send_sync (conn);
     return pg_read_vote (conn, error);
@@ -245,6 +263,7 @@ static txc_rm_status_t s_commit_one_phase (txc_rm_conn_t *conn, txc_rm_error_t *
     txc_rm_status_t status = s_precheck (conn, error);
     if (status != TXC_RM_OK)
         return status;
+
     if (conn->phase == PG_ACTIVE)
         return s_commit (conn, true, error);
     conn->phase = PG_IDLE;
@@ -268,12 +287,15 @@ txc_rm_status_t pg_end (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_rm_end
     MAGIC_CHECK (conn, PG_CONN_MAGIC);
     if (how == TXC_RM_END_ONE_PHASE)
         return s_commit_one_phase (conn, error);
+
     if (!pg_is_alive (conn))
         return pg_fail_lost (conn, error);
+
     if (conn->phase == PG_ACTIVE && how == TXC_RM_END_READ_ONLY)
         s_commit_read_only (conn);
     else if (conn->phase == PG_ACTIVE)
         pg_roll_back (conn);
+
     conn->phase = PG_IDLE;
     if (conn->lost || PQtransactionStatus (conn->pg) != PQTRANS_IDLE)
         return pg_fail_lost (conn, error);

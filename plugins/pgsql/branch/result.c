@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * result.c - a statement's result into the agent's sink, row by row.
+ * result.c - passes a statement's result to the agent's sink, row by row.
  *
  * Rows are handed on as libpq reads them, so that a large result is never held
- * here.  When the sink takes no more, the statement is cancelled and what is
- * already under way is read over.
+ * here.  When the sink takes no more, the statement is cancelled, and the rows
+ * that are already on their way are read and dropped.
  */
 #include "pgsql/branch/branch.h"
 
@@ -13,8 +13,8 @@
 
 #include "base/mem.h"
 
-/* Types that every server has under the same OID (pg_type.dat); a type made by a user is told by its OID,
- * since to look it up would cost a round trip. */
+/* The types that have the same OID on every server (pg_type.dat), sorted by their OIDs.  A user's type is
+ * named by its OID, because looking it up would cost a round trip. */
 static const struct {
     Oid oid;
     const char *name;
@@ -70,22 +70,23 @@ static const char *s_type_name (Oid oid, char buffer[16])
         else
             high = middle;
     }
-    char *at = buffer + 15;
-    *at = '\0';
-    for (; oid > 0; oid /= 10)
-        *--at = (char) ('0' + oid % 10);
-    return at;
+
+    snprintf (buffer, 16, "%u", oid);
+    return buffer;
 }
 
 static int s_columns (const PGresult *result, const txc_rm_sink_t *sink)
 {
     int n = PQnfields (result);
-    const char **names = mem_calloc (2 * (size_t) n + 1, sizeof *names), **types = names + n;
+    const char **names = mem_calloc (2 * (size_t) n + 1, sizeof *names);
+    const char **types = names + n;
     char (*buffers)[16] = mem_alloc ((size_t) n * sizeof *buffers + 1);
+
     for (int i = 0; i < n; i++) {
         names[i] = PQfname (result, i);
         types[i] = s_type_name (PQftype (result, i), buffers[i]);
     }
+
     int rc = sink->columns (sink->arg, n, names, types);
     free (names);
     free (buffers);
@@ -100,6 +101,7 @@ static bool s_unescape (char *value, size_t *size)
     unsigned char *bytes = PQunescapeBytea ((const unsigned char *) value, size);
     if (!bytes)
         return false;
+
     memcpy (value, bytes, *size);
     value[*size] = '\0';
     PQfreemem (bytes);
@@ -123,7 +125,8 @@ static int s_row (const PGresult *result, int row, const char **values, size_t *
 
 static int s_rows (const PGresult *result, const txc_rm_sink_t *sink)
 {
-    size_t room = (size_t) PQnfields (result) + 1, *sizes = mem_alloc (room * sizeof *sizes);
+    size_t room = (size_t) PQnfields (result) + 1;
+    size_t *sizes = mem_alloc (room * sizeof *sizes);
     const char **values = mem_alloc (room * sizeof *values);
     int rc = 0;
     for (int row = 0; row < PQntuples (result) && rc == 0; row++)
@@ -133,7 +136,7 @@ static int s_rows (const PGresult *result, const txc_rm_sink_t *sink)
     return rc;
 }
 
-/* Rows changed, by the command tag; -1 for a tag that counts what was read. */
+/* Returns how many rows the statement has changed, or -1 if its command tag counts no changes. */
 static int64_t s_affected (PGresult *result)
 {
     static const char *const changing[] = {"INSERT", "UPDATE", "DELETE", "MERGE", "COPY"};
@@ -152,12 +155,14 @@ static void s_hand_on (txc_rm_conn_t *conn, PGresult *result, const txc_rm_sink_
     bool rows = status == PGRES_SINGLE_TUPLE || status == PGRES_TUPLES_OK;
     int rc = 0;
     streamed->started = true;
+
     if (rows && !*has_columns) {
         *has_columns = true;
         rc = s_columns (result, sink);
     }
     if (rows && rc == 0)
         rc = s_rows (result, sink);
+
     if (rc != 0) {
         streamed->refused = true;
         pg_cancel (conn);
@@ -179,10 +184,12 @@ txc_rm_status_t pg_stream (txc_rm_conn_t *conn, const txc_rm_sink_t *sink, pg_st
             bool good = status == PGRES_SINGLE_TUPLE || pg_ok (result);
             if (good && !streamed->refused && sink)
                 s_hand_on (conn, result, sink, &has_columns, streamed);
+
             if (good) {
                 PQclear (result);
                 continue;
             }
+
             pg_is_lost (conn, result);
             PQclear (*failed);
             *failed = result;
@@ -190,6 +197,7 @@ txc_rm_status_t pg_stream (txc_rm_conn_t *conn, const txc_rm_sink_t *sink, pg_st
         if (PQstatus (conn->pg) != CONNECTION_OK)
             conn->lost = true;
     }
+
     if (conn->lost)
         return pg_fail_lost (conn, error);
     if (streamed->refused)

@@ -29,6 +29,7 @@ static txc_rm_status_t s_reserve (txc_rm_conn_t *conn, txc_rm_error_t *error)
     txc_rm_status_t status = pg_end (conn, NULL, TXC_RM_END_ROLLBACK, error);
     if (status != TXC_RM_OK)
         return status;
+
     pg_read_cleanup (conn, pg_send_cleanup (conn));
     status = pg_ping (conn, conn->lock, error);
     return status == TXC_RM_ERROR && error->code == TXC_ELOCKED ? s_fail_not_served (error) : status;
@@ -38,6 +39,7 @@ static txc_rm_status_t s_tell_position (const PGresult *row, const txc_rm_sink_t
 {
     if (!pg_ok (row))
         return pg_fail_result (error, TXC_RM_ERROR, TXC_ERM, row);
+
     char timeline[PG_NUMBER_SIZE];
     pg_int8 (strtoul (PQgetvalue (row, 0, 1), NULL, 16), timeline);
     position_tell (sink, "postgresql", PQgetvalue (row, 0, 0), timeline, PQgetvalue (row, 0, 2));
@@ -49,6 +51,7 @@ static txc_rm_status_t s_take (txc_rm_conn_t *conn, const txc_rm_sink_t *sink, t
 {
     char lock[PG_NUMBER_SIZE];
     const char *params[] = {pg_int8 (conn->lock, lock)};
+
     pg_send_open (conn, PG_BEGIN_SNAPSHOT);
     pg_send_own (conn, PG_SERVED, 1, params);
     if (sink)
@@ -56,7 +59,9 @@ static txc_rm_status_t s_take (txc_rm_conn_t *conn, const txc_rm_sink_t *sink, t
     pg_send_sync (conn);
     conn->phase = PG_ACTIVE;
 
-    PGresult *served = pg_read_all (conn, 3), *position = sink ? pg_read (conn) : NULL;
+    PGresult *served = pg_read_all (conn, 3);
+    PGresult *position = sink ? pg_read (conn) : NULL;
+
     txc_rm_status_t status = TXC_RM_OK;
     if (!pg_read_sync (conn))
         status = pg_fail_lost (conn, error);
@@ -67,6 +72,7 @@ static txc_rm_status_t s_take (txc_rm_conn_t *conn, const txc_rm_sink_t *sink, t
         status = s_fail_not_served (error);
     else if (sink)
         status = s_tell_position (position, sink, error);
+
     conn->doomed = status != TXC_RM_OK;
     PQclear (served);
     PQclear (position);
@@ -81,5 +87,7 @@ txc_rm_status_t pg_snapshot (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, txc_r
     if (step == TXC_RM_RESERVE)
         return s_reserve (conn, error);
     txc_rm_status_t status = pg_start (conn, xid, options, error);
-    return status == TXC_RM_OK ? s_take (conn, step == TXC_RM_TAKE_POSITION ? sink : NULL, error) : status;
+    if (status != TXC_RM_OK)
+        return status;
+    return s_take (conn, step == TXC_RM_TAKE_POSITION ? sink : NULL, error);
 }

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * cache.c - verdicts and prepared statements by text, one cache a connection.
+ * cache.c - the cache of one connection, which finds the verdict of sql_filter.c and the prepared statement
+ * for a text.
  *
- * Bounded by a number of entries, the one used longest ago goes first; a long
- * text is judged each time, so that the memory is bounded too.
+ * The number of entries is limited, and the least recently used one is dropped first.  A long text is not
+ * kept, but judged each time, so that the memory is limited, too.
  */
 #include "pgsql/connection/connection.h"
 
@@ -59,6 +60,7 @@ void pg_cache_destroy (pg_cache_t **self_p)
     pg_cache_t *self = *self_p;
     if (self == NULL)
         return;
+
     MAGIC_CHECK (self, S_MAGIC);
     LIST_EACH (&self->used, node)
         s_drop (self, CONTAINER (node, s_node_t, list));
@@ -86,10 +88,12 @@ static s_node_t *s_add (pg_cache_t *self, uint64_t hash, const char *sql, size_t
             *dropped = oldest->entry.number;
         s_drop (self, oldest);
     }
+
     s_node_t *node = mem_calloc (1, sizeof *node + size);
     memcpy (node->text, sql, size);
     node->size = size;
     node->entry = (pg_entry_t){.verdict = pg_judge (sql, size), .hash = hash, .number = ++self->next_number};
+
     list_init (&node->list);
     hash_add (&self->texts, &node->hash, hash);
     return node;
@@ -103,10 +107,12 @@ pg_entry_t *pg_cache_find (pg_cache_t *self, const char *sql, size_t size, uint3
         self->loose = (pg_entry_t){.verdict = pg_judge (sql, size)};
         return &self->loose;
     }
+
     uint64_t hash = digest64 (0, sql, size);
     s_node_t *node = s_find (self, hash, sql, size);
     if (node == NULL)
         node = s_add (self, hash, sql, size, dropped);
+
     list_remove (&node->list);
     list_append (&self->used, &node->list);
     if (node->entry.uses < UINT32_MAX)
@@ -119,7 +125,8 @@ void pg_cache_trust (pg_cache_t *self, uint32_t branch)
     MAGIC_CHECK (self, S_MAGIC);
     LIST_EACH (&self->used, node) {
         pg_entry_t *entry = &CONTAINER (node, s_node_t, list)->entry;
-        entry->harmless |= entry->branch == branch;
+        if (entry->branch == branch)
+            entry->harmless = true;
     }
 }
 

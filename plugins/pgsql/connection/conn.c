@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * conn.c - connect and disconnect.
+ * conn.c - connects and disconnects.
  */
 #include <config.h>
 
@@ -25,9 +25,9 @@
     "-c tcp_keepalives_idle=30 -c tcp_keepalives_interval=10 -c tcp_keepalives_count=3 -c "                  \
     "tcp_user_timeout=60000 -c idle_session_timeout=0"
 
-/* The recovery role can change markers.  So it must never find a function or an operator
- * that an application has put into a schema.  S_RECOVERY_SETTINGS repeats this, in case conninfo has options.
- */
+/* The recovery role can change markers.  So it must never find a function or an operator that an application
+ * has put into a schema.  S_RECOVERY_SETTINGS repeats this setting, because conninfo may override the
+ * options. */
 #define S_RECOVERY_PATH " -c search_path=pg_catalog,pg_temp"
 
 /* Returns the login of a key's role, or NULL for the agent's two roles. */
@@ -63,18 +63,23 @@ PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg
 {
     bool recovers = account == TXC_RM_RECOVERY;
     char password[SECRET_SIZE] = "";
+    const char *user = recovers ? rm->recovery_user : NULL;
     const txc_rm_login_t *login = s_login (rm, account);
-    const char *user = login ? login->user : recovers ? rm->recovery_user : NULL;
+    if (login)
+        user = login->user;
     const char *file = login ? login->password_file : rm->password_files[account];
+
     const char *why = file ? secret_read_line (file, password) : NULL;
     if (why) {
         pg_fail (error, TXC_RM_ERROR, TXC_ECONFIG, "%spassword_file %s: %s", recovers ? "recovery_" : "",
                  file, why);
         return NULL;
     }
+
     char *hosts[PG_HOST_LISTS];
     for (int i = 0; i < PG_HOST_LISTS; i++)
         hosts[i] = pg_rotate_hosts (rm->hosts[i], first_host);
+
     /* A machine that is silent for 5 s counts as gone, because a failover takes hardly longer.  Its kernel
      * answers the probes however busy the server is. */
     const char *const options[][2] = {
@@ -94,12 +99,14 @@ PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg
         {"application_name", rm->application},
         {"client_encoding", "UTF8"},
     };
+
     enum { N = sizeof options / sizeof *options };
     const char *keys[N + 1] = {NULL}, *values[N + 1] = {NULL};
     for (size_t i = 0; i < N; i++) {
         keys[i] = options[i][0];
         values[i] = options[i][1];
     }
+
     PGconn *pg = dial (keys, values, 1);
     for (unsigned n_refused = 1; file && s_may_be_wrong_password (pg); n_refused++) {
         if (!secret_next_password (file, n_refused, password))
@@ -107,6 +114,7 @@ PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg
         PQfinish (pg);
         pg = dial (keys, values, 1);
     }
+
     explicit_bzero (password, sizeof password);
     for (int i = 0; i < PG_HOST_LISTS; i++)
         free (hosts[i]);
@@ -115,8 +123,8 @@ PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg
     return pg;
 }
 
-/* A cancelled wait for synchronous replication is the one notice that matters: the command is done here, but
- * its standby may not have it. */
+/* Only one notice matters: that the wait for a synchronous standby was cancelled.  The command is then done
+ * on this server, but the standby may not have it. */
 static void s_notice (void *arg, const PGresult *notice)
 {
     txc_rm_conn_t *conn = arg;
@@ -124,7 +132,8 @@ static void s_notice (void *arg, const PGresult *notice)
     const char *severity = PQresultErrorField (notice, PG_DIAG_SEVERITY_NONLOCALIZED);
     if (severity && strcmp (severity, "WARNING") == 0 && (file == NULL || strcmp (file, "syncrep.c") == 0))
         conn->warned = true;
-    conn->is_bloated |= PQresultMemorySize (notice) > TXC_RM_LARGE_ROW;
+    if (PQresultMemorySize (notice) > TXC_RM_LARGE_ROW)
+        conn->is_bloated = true;
 }
 
 enum { S_STANDBY, S_PID, S_USER, S_STARTED };
@@ -150,15 +159,18 @@ static txc_rm_status_t s_greet (txc_rm_conn_t *conn, txc_rm_error_t *error)
     if (version < 140000)
         return pg_fail (error, TXC_RM_LOST, TXC_ECONFIG, "PostgreSQL %d is too old: 14 or newer is needed",
                         version / 10000);
+
     PGresult *result = NULL;
     if (conn->account == TXC_RM_RECOVERY) {
         result = pg_run_in_time (conn, NULL, S_RECOVERY_SETTINGS, 0, NULL);
         conn->lost = !pg_ok (result);
         PQclear (result);
     }
+
     result = pg_run_in_time (conn, "1binI", S_GREETING, 0, NULL);
     if (result == NULL)
         return pg_fail_lost (conn, error);
+
     txc_rm_status_t status = TXC_RM_OK;
     if (PQntuples (result) != 1)
         status = pg_fail_result (error, TXC_RM_LOST, TXC_ERMFAIL, result);
@@ -172,6 +184,7 @@ static txc_rm_status_t s_greet (txc_rm_conn_t *conn, txc_rm_error_t *error)
         copy_text (conn->user, sizeof conn->user, PQgetvalue (result, 0, S_USER));
         conn->pooled = atoi (conn->pid) != PQbackendPID (conn->pg);
     }
+
     PQclear (result);
     return status;
 }
@@ -200,12 +213,14 @@ static txc_rm_status_t s_fail_connect (const txc_rm_conn_t *conn, txc_rm_error_t
     if (!refusal)
         return pg_fail (error, TXC_RM_LOST, s_is_full (text) ? TXC_EOVERLOAD : TXC_ERMFAIL,
                         "cannot connect: %.*s", (int) strcspn (text, "\n"), text);
+
     const txc_rm_login_t *login = s_login (conn->rm, conn->account);
     if (login)
         return pg_fail (error, TXC_RM_LOST, TXC_ECONFIG,
                         "cannot connect: %.*s: run txctl setup with --account %s, and check pg_hba.conf and "
                         "accounts/%s/password_file",
                         (int) strcspn (refusal, "\n"), refusal, login->user, login->key);
+
     return pg_fail (error, TXC_RM_LOST, TXC_ECONFIG,
                     "cannot connect: %.*s: run txctl setup, and check pg_hba.conf, %s",
                     (int) strcspn (refusal, "\n"), refusal,
@@ -220,11 +235,14 @@ txc_rm_status_t pg_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_
     *conn_p = NULL;
     txc_rm_error_t local = {0};
     error = error ? error : &local;
+
     if (account == TXC_RM_WORK && !rm->has_work_account)
         return pg_fail (error, TXC_RM_LOST, TXC_EPERM, ACCOUNT_NO_WORK);
+
     PGconn *pg = pg_dial (rm, account, atomic_load (&rm->first_host), PQconnectdbParams, error);
     if (pg == NULL)
         return TXC_RM_LOST;
+
     txc_rm_conn_t *conn = mem_calloc (1, sizeof *conn);
     MAGIC_SET (conn, PG_CONN_MAGIC);
     conn->rm = rm;
@@ -234,6 +252,7 @@ txc_rm_status_t pg_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_
     conn->wire = -1;
     conn->cache = pg_cache_new (rm->statement_cache);
     PQsetNoticeReceiver (pg, s_notice, conn);
+
     const char *weak = pg_tls_check (pg);
     txc_rm_status_t status;
     if (weak)
@@ -242,8 +261,11 @@ txc_rm_status_t pg_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_
         status = s_fail_connect (conn, error);
     else
         status = s_greet (conn, error);
-    if (status == TXC_RM_OK && (conn->wire = fcntl (PQsocket (pg), F_DUPFD_CLOEXEC, 0)) < 0)
+    if (status == TXC_RM_OK)
+        conn->wire = fcntl (PQsocket (pg), F_DUPFD_CLOEXEC, 0);
+    if (status == TXC_RM_OK && conn->wire < 0)
         status = pg_fail (error, TXC_RM_LOST, TXC_EIO, "too many open files: raise the limit of open files");
+
     if (status != TXC_RM_OK) {
         pg_disconnect (&conn);
         return status;
@@ -257,8 +279,10 @@ void pg_disconnect (txc_rm_conn_t **conn_p)
     txc_rm_conn_t *conn = *conn_p;
     if (conn == NULL)
         return;
+
     MAGIC_CHECK (conn, PG_CONN_MAGIC);
     MAGIC_CLEAR (conn, PG_CONN_MAGIC);
+
     pg_forget_host (conn);
     PQfinish (conn->pg);
     if (conn->wire >= 0)
@@ -268,5 +292,3 @@ void pg_disconnect (txc_rm_conn_t **conn_p)
     free (conn);
     *conn_p = NULL;
 }
-
-/* --- health -------------------------------------------------------------- */

@@ -2,16 +2,16 @@
 /*
  * connection.h - the state of a resource manager and of a connection, and the running of statements.
  *
- *     conn.c             connect and disconnect
- *     hosts.c            the order in which the hosts of a conninfo are tried
+ *     conn.c             connects and disconnects
+ *     hosts.c            chooses the order in which the hosts of a conninfo are tried
  *     deadline.c         waits for the server within a time limit
- *     side_connection.c  cancel and cut off a session, over another connection
- *     pipe.c             commands in libpq's pipeline, and their errors
- *     cache.c            verdicts and prepared statements, by their text
+ *     side_connection.c  cancels and cuts off a session, over another connection
+ *     pipe.c             sends commands through libpq's pipeline, and explains their errors
+ *     cache.c            keeps verdicts and prepared statements, by their text
  *     sql_filter.c       refuses SQL that would end a branch by mistake
  *     session.c          resets the session after each branch
- *     lock.c             the agent's locks
- *     fence.c            find and end sessions
+ *     lock.c             takes and tests the agent's locks
+ *     fence.c            finds and ends sessions
  *
  * A connection stays in libpq's pipeline mode.  The statements of one call are
  * sent together: a branch's first ones with BEGIN, and its last ones with the
@@ -48,9 +48,9 @@ enum {
     PG_RM_NAME = 16,    /* its first bytes, which all agents of the resource manager share */
     PG_HEARD_SIZE = 48, /* a time stamp as text */
     PG_TAKEOVER_MIN_MS = 3000,
-    PG_CLOSING_MAX = 32,
-    PG_CHANGING_MAX = 4096,
-    PG_PIPELINE_MAX = 64, /* statements of the application in one round trip */
+    PG_CLOSING_MAX = 32,    /* prepared statements that wait for their DEALLOCATE */
+    PG_CHANGING_MAX = 4096, /* bits of txc_rm.changing */
+    PG_PIPELINE_MAX = 64,   /* statements of the application in one round trip */
     PG_EXPECT_MAX = 2 * PG_CLOSING_MAX + 2 * PG_PIPELINE_MAX + 32
 };
 
@@ -62,7 +62,7 @@ enum { PG_HOST, PG_HOSTADDR, PG_PORT, PG_HOST_LISTS };
 typedef struct pg_cache pg_cache_t;
 typedef struct pg_entry pg_entry_t;
 
-enum { PG_SETTLING = 64 };
+enum { PG_SETTLING = 64 }; /* the number of mutexes in txc_rm.settling */
 
 struct txc_rm {
     uint32_t magic;
@@ -106,13 +106,13 @@ typedef enum pg_own {
     PG_BEGIN_READ_ONLY = PG_BEGIN + 4, /* + txc_isolation_t */
     PG_OPEN = PG_BEGIN_READ_ONLY + 4,  /* sets the branch's gid and settings */
     PG_OPEN_WITH_TIMEOUT,              /* also sets lock_timeout */
-    PG_ASK,   /* true if the branch has written; fails if the open transaction is not the branch */
-    PG_MARK,  /* inserts the marker, and makes the end of the branch durable */
-    PG_RESET, /* resets all settings */
-    PG_CLEAN, /* see session.c */
-    PG_CLEAN_DOUBTFUL,
-    PG_CLEAN_COMMITTED,
-    PG_SEQUENCES, /* resets currval and lastval */
+    PG_HAS_WRITTEN,      /* true if the branch has written; fails if the open transaction is not the branch */
+    PG_MARK,             /* inserts the marker, and makes the end of the branch durable */
+    PG_RESET,            /* resets all settings */
+    PG_CLEAN,            /* resets the session (session.c) */
+    PG_CLEAN_THOROUGHLY, /* also looks for statements that the application has prepared */
+    PG_CLEAN_COMMITTED,  /* also looks for what only a plain COMMIT can leave behind */
+    PG_SEQUENCES,        /* resets currval and lastval */
     PG_BEGIN_SNAPSHOT,
     PG_SERVED, /* true if the agent's lock is held */
     PG_OWNS
@@ -155,28 +155,28 @@ struct txc_rm_conn {
     char *live_below;               /* and those in this array; NULL: all markers must be read */
     txc_rm_cursor_t cursor;         /* that was read last */
 
-    /* the branch */
+    /* The present branch: */
     pg_phase_t phase;
     int isolation;
     int refuses_writes; /* the option read_only of the branch */
     uint32_t lock_timeout_ms;
-    bool doomed; /* a result was cut off: may only be rolled back */
+    bool doomed; /* the sink has refused a result, so the branch can only be rolled back */
     char gid[PG_GID_SIZE];
     txc_rm_key_t key;
     bool unconfirmed; /* COMMIT was sent, and has not ended with the confirmation of the standbys */
     bool writes;      /* the branch has written, or has begun with a statement that writes */
 
-    uint32_t branch; /* a number for it */
-    bool doubtful;   /* a text of it is not known to be harmless */
+    uint32_t branch;      /* counts the branches of this connection */
+    bool has_untried_sql; /* the branch has run a text that is not known to be harmless (pg_entry) */
 
-    /* statements prepared on the server */
-    uint32_t own_prepared; /* bits by pg_own_t */
+    /* What the session has on the server: */
+    uint32_t own_prepared; /* one bit for each pg_own_t that is prepared */
     pg_cache_t *cache;
-    bool dirty; /* the session has something of an earlier branch still: DISCARD ALL before the next one */
-    uint32_t trusted;                            /* so many branches were not asked about */
-    uint32_t closing[PG_CLOSING_MAX], n_closing; /* statements that the cache gave up */
+    bool dirty;       /* an earlier branch has left something, so DISCARD ALL precedes the next one */
+    uint32_t trusted; /* so many branches in a row were cleaned with PG_CLEAN only */
+    uint32_t closing[PG_CLOSING_MAX], n_closing; /* prepared statements that the cache has dropped */
 
-    /* results to come, oldest first */
+    /* The answers that are still to be read, oldest first: */
     pg_expected_t expect[PG_EXPECT_MAX];
     uint32_t n_expect, expect_head;
     bool warned; /* a wait for synchronous replication was given up, since last cleared */
@@ -187,8 +187,10 @@ struct txc_rm_conn {
 txc_rm_status_t pg_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm_conn_t **conn,
                             txc_rm_error_t *error);
 void pg_disconnect (txc_rm_conn_t **conn_p);
-/* A session with our settings, made by PQconnectdbParams or a function like it.  NULL with error:
- * it was not tried.  first_host: the position in conninfo of the host to begin with. */
+
+/* Opens a session with the plugin's settings, by calling `dial`, which is PQconnectdbParams or a function
+ * like it.  first_host is the position in conninfo of the host to begin with.  Returns NULL and sets *error
+ * if no connection could be tried. */
 typedef PGconn *(pg_dial_fn) (const char *const *keys, const char *const *values, int expand);
 PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg_dial_fn *dial,
                  txc_rm_error_t *error);
@@ -197,25 +199,33 @@ PGconn *pg_dial (txc_rm_t *rm, txc_rm_account_t account, uint32_t first_host, pg
 
 /* True if a connection must search several hosts for the primary. */
 bool pg_searches_hosts (const txc_rm_t *rm, uint32_t first_host);
+
 /* Returns the position in conninfo of the host that an open connection has reached. */
 uint32_t pg_host_of (const txc_rm_t *rm, const PGconn *pg);
+
 /* Returns a copy of one of rm->hosts that begins with the item `first`, or NULL if nothing would change. */
 char *pg_rotate_hosts (const char *list, uint32_t first);
+
 /* Makes new connections try the host of this one first. */
 void pg_prefer_host (txc_rm_conn_t *conn);
+
 /* Undoes pg_prefer_host, if that was called for this connection, which is now lost or closed. */
 void pg_forget_host (txc_rm_conn_t *conn);
 
 /* --- deadline.c -------------------------------------------------------- */
 
 void pg_sleep_ms (uint32_t ms);
+
 /* Waits for these events of poll on the socket.  False: the time is over. */
 bool pg_wait (PGconn *pg, short events, uint64_t until_ms);
+
 /* Waits until the next result can be read without waiting; false: not in time, or the connection is lost.
  * until_ms UINT64_MAX: no limit. */
 bool pg_answers (PGconn *pg, uint64_t until_ms);
+
 /* Takes the place of PQgetResult, which would block the agent's loop.  A failure marks conn as lost. */
 PGresult *pg_next_result (txc_rm_conn_t *conn);
+
 /* Does the same, and tells the sink, which may be NULL, if a large row is coming. */
 PGresult *pg_next_row (txc_rm_conn_t *conn, const txc_rm_sink_t *sink);
 
@@ -243,24 +253,30 @@ void pg_send_sync (txc_rm_conn_t *conn);
 
 /* The result of the oldest command; NULL once the connection is lost.  The caller clears it. */
 PGresult *pg_read (txc_rm_conn_t *conn);
+
 /* Reads the results of n commands.  Returns the first that has failed, or else the last; NULL if the
  * connection is lost.  The caller clears it. */
 PGresult *pg_read_all (txc_rm_conn_t *conn, int n);
-/* Reads over the Parse in front of the oldest command.  If it failed its result is returned (the caller
- * clears it), and the command itself, which the server skipped, is read over too. */
+
+/* Reads the result of the Parse that may precede the oldest command.  If the Parse has failed, this also
+ * reads the command, which the server has skipped, and returns the failed result.  The caller clears it. */
 PGresult *pg_read_parse (txc_rm_conn_t *conn);
-/* Counts the oldest command as read; its results were taken from libpq directly. */
+
+/* Counts the oldest command as read, after the caller has taken its results from libpq. */
 void pg_read_done (txc_rm_conn_t *conn);
-/* Reads over the oldest Sync.  False: the connection is lost. */
+
+/* Reads the oldest Sync.  False: the connection is lost. */
 bool pg_read_sync (txc_rm_conn_t *conn);
 
-/* One command in a Sync of its own, whose rows the caller ignores.  NULL if the connection is lost. */
+/* Runs one command with a Sync of its own.  The caller ignores its rows.  NULL: the connection is lost. */
 PGresult *pg_run (txc_rm_conn_t *conn, const char *sql, int n, const char *const *params);
+
 /* The same for a query.  The connection counts as lost if the server does not answer within ten seconds. */
 PGresult *pg_run_in_time (txc_rm_conn_t *conn, const char *shape, const char *sql, int n,
                           const char *const *params);
-/* pg_run for a query of the plugin, on a connection without a branch: OK and *result, which the caller
- * clears; else LOST or RETRY, and *result is NULL. */
+
+/* Runs a query of the plugin, on a connection without a branch.  Returns OK and *result, which the caller
+ * clears.  Otherwise returns LOST or RETRY, and *result is NULL. */
 txc_rm_status_t pg_query_rows (txc_rm_conn_t *conn, const char *shape, const char *sql, int n,
                                const char *const *params, PGresult **result, txc_rm_error_t *error);
 
@@ -268,39 +284,45 @@ bool pg_has_shape (const PGresult *result, const char *shape);
 
 #define PG_LOCK_TIMEOUT "55P03" /* an SQLSTATE */
 
-/* A number of 64 bits as the text of an int8 with the same bits, and back.  pg_int8 returns text. */
+/* These convert a number of 64 bits to the text of an int8 with the same bits, and back. */
 const char *pg_int8 (uint64_t number, char text[PG_NUMBER_SIZE]);
 uint64_t pg_get_int8 (const PGresult *result, int row, int column);
+
 /* True if this column of the first row is true. */
 bool pg_is_true (const PGresult *result, int column);
 
 bool pg_ok (const PGresult *result);
 pg_sql_failure_t pg_failure (const PGresult *result);
 bool pg_has_state (const PGresult *result, const char *sqlstate);
-/* True if result (may be NULL) means that the connection is gone or going; marks it. */
+
+/* True if the result, which may be NULL, shows that the connection is lost.  Then it sets conn->lost. */
 bool pg_is_lost (txc_rm_conn_t *conn, const PGresult *result);
 
 /* True if result says that the server no longer has a statement as we prepared it; the session is then
  * cleaned before its next branch. */
 bool pg_is_stale (txc_rm_conn_t *conn, const PGresult *result);
-/* True if result says that the columns of a prepared statement's result are others than before; from then on
- * nobody prepares it. */
+
+/* True if the result says that the columns of a prepared statement have changed.  From then on, no connection
+ * prepares this text. */
 bool pg_has_changed (txc_rm_conn_t *conn, const pg_entry_t *entry, const PGresult *result);
 
-/* Fill error (may be NULL); each returns status. */
+/* These fill *error, which may be NULL, and return status. */
 txc_rm_status_t pg_fail (txc_rm_error_t *error, txc_rm_status_t status, int code, const char *format, ...)
     __attribute__ ((format (printf, 4, 5)));
 txc_rm_status_t pg_fail_result (txc_rm_error_t *error, txc_rm_status_t status, int code,
                                 const PGresult *result);
-/* For a statement of the plugin itself: TXC_ECONFIG if it has missed an object of txctl setup, else TXC_ERM.
- */
+
+/* Is for a statement of the plugin itself.  The code is TXC_ECONFIG if an object of txctl setup is missing,
+ * and otherwise TXC_ERM. */
 txc_rm_status_t pg_fail_own (txc_rm_error_t *error, txc_rm_status_t status, const PGresult *result);
 txc_rm_status_t pg_fail_lost (txc_rm_conn_t *conn, txc_rm_error_t *error);
 
 bool pg_is_alive (const txc_rm_conn_t *conn);
-/* OK if conn works and has no branch; else LOST or RETRY. */
+
+/* Returns OK if the connection works and has no branch, and otherwise LOST or RETRY. */
 txc_rm_status_t pg_require_idle (txc_rm_conn_t *conn, txc_rm_error_t *error);
-/* If libpq has closed a lost connection the server is to notice, though we still have a descriptor. */
+
+/* Releases the plugin's second descriptor of a socket that libpq has closed, so that the server notices. */
 void pg_let_go (txc_rm_conn_t *conn);
 
 /* --- sql_filter.c --------------------------------------------------- */
@@ -338,26 +360,29 @@ struct pg_entry {
 
 pg_cache_t *pg_cache_new (uint32_t limit);
 void pg_cache_destroy (pg_cache_t **self_p);
-/* The entry of a text, judged; it may push out the one used longest ago.  So the entries of the last `limit`
- * calls are valid.  All texts that are not kept share one entry, which has the verdict of the latest.
- * dropped: the number of a prepared statement that was pushed out, 0: none. */
+
+/* Returns the entry of a text, with its verdict.  This may drop the least recently used entry, so the entries
+ * of the last `limit` calls are valid.  All texts that are not kept share one entry, which has the verdict of
+ * the latest.  *dropped gets the number of a prepared statement that was dropped, or 0. */
 pg_entry_t *pg_cache_find (pg_cache_t *self, const char *sql, size_t size, uint32_t *dropped);
+
 /* Notes that all texts of this branch are harmless. */
 void pg_cache_trust (pg_cache_t *self, uint32_t branch);
-/* The server has forgotten every prepared statement. */
+
+/* Notes that the server has forgotten every prepared statement. */
 void pg_cache_unprepare (pg_cache_t *self);
 
 /* --- session.c ------------------------------------------------------ */
 
-/* Puts the commands that reset the session into the pipeline, after the one that ends or prepares a branch.
- */
+/* Puts the commands that reset the session into the pipeline.  They follow the one that ends or prepares a
+ * branch. */
 void pg_send_clean (txc_rm_conn_t *conn, bool committed);
 void pg_read_clean (txc_rm_conn_t *conn);
 
 /* --- lock.c --------------------------------------------------------- */
 
-/* Takes both locks of `check`: OK, ERROR (TXC_ELOCKED: another agent that is alive holds them), RETRY, LOST.
- */
+/* Takes both locks of `check`.  Returns OK, RETRY or LOST; or ERROR with TXC_ELOCKED if a living agent holds
+ * them. */
 txc_rm_status_t pg_lock (txc_rm_conn_t *conn, const char *instance, uint64_t lock, txc_rm_warn_fn *warn,
                          void *arg, txc_rm_error_t *error);
 txc_rm_status_t pg_evict (txc_rm_conn_t *conn, txc_rm_error_t *error);
@@ -367,10 +392,12 @@ txc_rm_status_t pg_ping (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *err
 
 /* Waits until the synchronous standbys have all that this server has written: OK, RETRY, LOST. */
 txc_rm_status_t pg_await_standby (txc_rm_conn_t *conn, txc_rm_error_t *error);
+
 /* Ends the sessions of pg_stat_activity for which `where` holds, and waits until they are gone: OK, RETRY,
  * LOST.  With OK, error.text names one of them, or is empty if there was none. */
 txc_rm_status_t pg_end_sessions (txc_rm_conn_t *conn, const char *where, int n, const char *const *params,
                                  txc_rm_error_t *error);
+
 /* Ends the sessions that other agents and earlier runs have for this resource manager. */
 txc_rm_status_t pg_fence_others (txc_rm_conn_t *conn, txc_rm_error_t *error);
 txc_rm_status_t pg_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, txc_rm_error_t *error);

@@ -35,13 +35,16 @@ typedef struct arrival {
 static bool s_may_read_on (PGconn *pg, const txc_rm_sink_t *sink, arrival_t *arrival)
 {
     enum { SERVER_BUFFER = 8 << 10, MUCH = 64 << 10, ARRIVAL_MS = 20 };
-    int unread, rc = arrival->has_memory ? TXC_OK : TXC_ETIMEDOUT;
+    int unread;
+    int rc = arrival->has_memory ? TXC_OK : TXC_ETIMEDOUT;
     if (!sink || !sink->expect_large || ioctl (PQsocket (pg), FIONREAD, &unread) != 0)
         return true;
+
     if (rc != TXC_OK && arrival->size + (size_t) unread >= SERVER_BUFFER) {
         rc = sink->expect_large (sink->arg, ARRIVAL_MS);
         ioctl (PQsocket (pg), FIONREAD, &unread);
     }
+
     arrival->size += (size_t) unread;
     if (rc == TXC_ETIMEDOUT && arrival->size >= MUCH)
         rc = sink->expect_large (sink->arg, -1);
@@ -71,10 +74,12 @@ static bool s_answers (PGconn *pg, uint64_t until_ms, const txc_rm_sink_t *sink)
             return false;
         if (!PQisBusy (pg))
             break; /* PQflush also reads */
+
         const SSL *ssl = PQsslStruct (pg, "OpenSSL");
         bool has_bytes = ssl && SSL_pending (ssl) > 0;
         if (!has_bytes && !unsent && arrival.has_memory)
             has_bytes = s_await_rest (pg, sink, &arrival);
+
         if (!has_bytes && !pg_wait (pg, unsent ? POLLIN | POLLOUT : POLLIN, until_ms))
             return false;
         if (!s_may_read_on (pg, sink, &arrival))
@@ -102,7 +107,9 @@ PGresult *pg_next_row (txc_rm_conn_t *conn, const txc_rm_sink_t *sink)
         conn->lost = true;
         return NULL;
     }
+
     PGresult *result = PQgetResult (conn->pg);
-    conn->is_bloated |= result && PQresultMemorySize (result) > TXC_RM_LARGE_ROW;
+    if (result && PQresultMemorySize (result) > TXC_RM_LARGE_ROW)
+        conn->is_bloated = true;
     return result;
 }

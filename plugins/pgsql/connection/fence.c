@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * fence.c - find and end sessions: those of earlier agents, of lost connections,
+ * fence.c - finds and ends sessions: those of earlier agents, of lost connections,
  * and of applications with enlisted branches.
  */
 #include "pgsql/connection/connection.h"
@@ -23,6 +23,7 @@ txc_rm_status_t pg_await_standby (txc_rm_conn_t *conn, txc_rm_error_t *error)
     txc_rm_status_t status = pg_query_rows (
         conn, NULL, "SELECT pg_logical_emit_message(true, 'txcoord', 'fence'), " PG_SQL_DURABLE, 0, NULL,
         &result, error);
+
     PQclear (result);
     if (status == TXC_RM_OK && conn->warned)
         return pg_fail (error, TXC_RM_RETRY, TXC_ERM, "the wait for the synchronous standby was cancelled");
@@ -37,13 +38,15 @@ static txc_rm_status_t s_await_ended (txc_rm_conn_t *conn, txc_rm_error_t *error
     uint32_t ended = atomic_load (&rm->sessions_ended);
     if (ended == atomic_load (&rm->sessions_awaited))
         return TXC_RM_OK;
+
     txc_rm_status_t status = pg_await_standby (conn, error);
     if (status == TXC_RM_OK)
         atomic_store (&rm->sessions_awaited, ended);
     return status;
 }
 
-/* pg_terminate_backend can wait by itself, but for one session after the other, and 100 ms at least. */
+/* pg_terminate_backend can wait by itself.  But it waits for one session after the other, and at least 100 ms
+ * for each, so this function polls instead. */
 txc_rm_status_t pg_end_sessions (txc_rm_conn_t *conn, const char *where, int n, const char *const *params,
                                  txc_rm_error_t *error)
 {
@@ -53,6 +56,7 @@ txc_rm_status_t pg_end_sessions (txc_rm_conn_t *conn, const char *where, int n, 
                          " WHERE datname = current_database() AND pid <> pg_backend_pid() AND %s",
                          where);
     ASSERT (size < S_SQL_SIZE);
+
     pg_fail (error, TXC_RM_OK, TXC_OK, "%s", "");
     uint64_t until_ms = waiting_now_ms() + WAITING_FENCE_MS;
     for (uint32_t pause_ms = 1;; pause_ms = pause_ms < S_PAUSE_MAX_MS ? 2 * pause_ms : pause_ms) {
@@ -60,10 +64,12 @@ txc_rm_status_t pg_end_sessions (txc_rm_conn_t *conn, const char *where, int n, 
         txc_rm_status_t status = pg_query_rows (conn, "*i", sql, n, params, &result, error);
         uint64_t pid = PQntuples (result) > 0 ? pg_get_int8 (result, 0, 0) : 0;
         PQclear (result);
+
         if (status != TXC_RM_OK)
             return status;
         if (pid == 0)
             return s_await_ended (conn, error);
+
         atomic_fetch_add (&conn->rm->sessions_ended, 1);
         if (waiting_now_ms() >= until_ms)
             return pg_fail (error, TXC_RM_RETRY, TXC_ERM, "process %" PRIu64 " did not end within %d ms", pid,
@@ -75,8 +81,7 @@ txc_rm_status_t pg_end_sessions (txc_rm_conn_t *conn, const char *where, int n, 
 
 /* --- the sessions of agents ---------------------------------------------------------- */
 
-/* Any program can choose the name of an agent.  So sessions of roles that we have no part in are left alone.
- */
+/* Any program can choose the name of an agent.  So only the sessions of the agent's own roles are ended. */
 txc_rm_status_t pg_fence_others (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     char shared[PG_RM_NAME + 1];
@@ -93,6 +98,7 @@ txc_rm_status_t pg_fence (txc_rm_conn_t *conn, txc_rm_conn_t *dead, txc_rm_error
     MAGIC_CHECK (dead, PG_CONN_MAGIC);
     if (dead->unconfirmed) /* an administrator or a crash may have ended the session already */
         atomic_fetch_add (&conn->rm->sessions_ended, 1);
+
     const char *params[] = {dead->pid, dead->started_us};
     return pg_end_sessions (conn, PG_IS_SESSION, 2, params, error);
 }
@@ -122,8 +128,10 @@ txc_rm_status_t pg_list_sessions (txc_rm_conn_t *conn, uint64_t rm, txc_rm_sessi
     pg_sql_name (&(txc_rm_key_t){.rm = rm}, 0, prefix);
     prefix[PG_SQL_NAME_PREFIX] = '\0';
     const char *params[] = {prefix};
+
     PGresult *result;
     txc_rm_status_t status = pg_query_rows (conn, "*in", s_named, 1, params, &result, error);
+
     for (int row = 0; row < PQntuples (result); row++) {
         txc_rm_session_t session = {.session = pg_get_int8 (result, row, 0)};
         if (pg_sql_name_parse (PQgetvalue (result, row, 1), shared_secret_get (&conn->rm->secret),
@@ -147,11 +155,13 @@ txc_rm_status_t pg_end_session (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bo
     char name[PG_SQL_NAME_SIZE];
     pg_sql_name (&xid->key, proof_pad (shared_secret_session_key (&conn->rm->secret, &xid->key), xid->key.n),
                  name);
+
     const char *params[] = {name};
     txc_rm_status_t status = pg_end_sessions (
         conn, "application_name = $1 AND " S_MAY_ENLIST " AND " S_IS_ENDING " IS NOT TRUE", 1, params, error);
     if (status != TXC_RM_OK)
         return status;
+
     PGresult *left;
     status = pg_query_rows (conn, "*in", s_named, 1, params, &left, error);
     if (PQntuples (left) > 0)

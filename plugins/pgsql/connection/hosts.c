@@ -57,6 +57,7 @@ char *pg_rotate_hosts (const char *list, uint32_t first)
     const char *rest = s_from (list, first);
     if (first == 0 || !rest)
         return NULL;
+
     size_t size = strlen (list) + 1;
     char *rotated = mem_alloc (size);
     snprintf (rotated, size, "%s,%.*s", rest, (int) (rest - list - 1), list);

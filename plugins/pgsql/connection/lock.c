@@ -45,10 +45,12 @@ static bool s_is_silent (txc_rm_conn_t *conn, char pid[PG_NUMBER_SIZE])
     bool known = PQntuples (result) == 1 && !PQgetisnull (result, 0, 1);
     const char *heard = known ? PQgetvalue (result, 0, 1) : "";
     copy_text (pid, PG_NUMBER_SIZE, known ? PQgetvalue (result, 0, 0) : "");
+
     if (!known || strcmp (heard, rm->holder_heard) != 0) {
         copy_text (rm->holder_heard, sizeof rm->holder_heard, heard);
         rm->holder_since_ms = waiting_now_ms();
     }
+
     PQclear (result);
     return waiting_now_ms() - rm->holder_since_ms >= rm->takeover_ms;
 }
@@ -59,6 +61,7 @@ static txc_rm_status_t s_end_silent (txc_rm_conn_t *conn, txc_rm_warn_fn *warn, 
     char pid[PG_NUMBER_SIZE], text[256];
     if (!s_is_silent (conn, pid))
         return TXC_RM_OK;
+
     const char *params[] = {pid, conn->rm->holder_heard};
     txc_rm_error_t ended;
     txc_rm_status_t status =
@@ -66,6 +69,7 @@ static txc_rm_status_t s_end_silent (txc_rm_conn_t *conn, txc_rm_warn_fn *warn, 
     if (status != TXC_RM_OK)
         return pg_fail (error, status, ended.code, "cannot end the session of a silent agent: %.200s",
                         ended.text);
+
     snprintf (text, sizeof text,
               "took over from another agent, whose session (pid %s) had been silent for %" PRIu64 " s", pid,
               (waiting_now_ms() - conn->rm->holder_since_ms) / 1000);
@@ -93,6 +97,7 @@ static txc_rm_status_t s_take (txc_rm_conn_t *conn, const char *sql, const char 
         txc_rm_status_t status = pg_query_rows (conn, "1b", sql, 1, &param, &result, error);
         bool taken = pg_is_true (result, 0);
         PQclear (result);
+
         if (status != TXC_RM_OK || taken)
             return status;
         if (waiting_now_ms() >= until_ms)
@@ -136,6 +141,7 @@ txc_rm_status_t pg_lock (txc_rm_conn_t *conn, const char *instance, uint64_t loc
         status = s_take (conn, "SELECT pg_try_advisory_lock(" S_NUMBER ")", conn->rm->name, error);
     if (status == TXC_RM_OK)
         status = s_take (conn, "SELECT pg_try_advisory_lock($1)", pg_int8 (lock, number), error);
+
     if (status != TXC_RM_OK && s_blame_stranger (conn, error))
         return TXC_RM_ERROR;
     if (status == TXC_RM_HELD)
@@ -145,6 +151,7 @@ txc_rm_status_t pg_lock (txc_rm_conn_t *conn, const char *instance, uint64_t loc
             instance);
     if (status != TXC_RM_OK)
         return status;
+
     conn->lock = lock;
     conn->holds_lock = true;
     return TXC_RM_OK;
@@ -158,6 +165,7 @@ txc_rm_status_t pg_ping (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *err
     char number[PG_NUMBER_SIZE];
     const char *params[] = {pg_int8 (lock, number)};
     PGresult *result = pg_run_in_time (conn, "1b", "SELECT " PG_SQL_IS_SERVED ("$1"), 1, params);
+
     bool is_holder = conn->holds_lock && conn->lock == lock;
     txc_rm_status_t status = TXC_RM_OK;
     if (result == NULL)
@@ -171,6 +179,7 @@ txc_rm_status_t pg_ping (txc_rm_conn_t *conn, uint64_t lock, txc_rm_error_t *err
                      "changes nothing there");
     else if (!conn->holds_lock)
         conn->lock = lock;
+
     PQclear (result);
     return status;
 }

@@ -35,7 +35,7 @@ enum { S_ANSWER_MS = 10000 };
     " pg_catalog.set_config('extra_float_digits', '1', true), pg_catalog.set_config('application_name', "    \
     "$2, true)"
 
-/* The last column: something is left that only DISCARD ALL takes away.  Cursors WITH HOLD, LISTEN and
+/* The last column is true if something is left that only DISCARD ALL removes.  Cursors WITH HOLD, LISTEN and
  * temporary objects come with a plain COMMIT only.  A temporary schema stays for as long as its session. */
 #define S_CLEAN                                                                                              \
     "SELECT pg_catalog.pg_advisory_unlock_all(), pg_catalog.setseed($1),"                                    \
@@ -51,23 +51,20 @@ enum { S_ANSWER_MS = 10000 };
 static const char *const s_own[PG_OWNS] = {
     [PG_OPEN] = S_OPEN,
     [PG_OPEN_WITH_TIMEOUT] = S_OPEN ", pg_catalog.set_config('lock_timeout', $3, true)",
-    [PG_ASK] = "SELECT " PG_SQL_GUARDED (PG_SQL_IS_EXECUTED ("$1", "$2"), PG_SQL_WROTE),
+    [PG_HAS_WRITTEN] = "SELECT " PG_SQL_GUARDED (PG_SQL_IS_EXECUTED ("$1", "$2"), PG_SQL_WROTE),
     [PG_MARK] = "SELECT txcoord.mark_executed($1, $2, $3, $4, $5, $6, $7, $8, $9, $10)",
     [PG_RESET] = "RESET ALL",
     [PG_CLEAN] = S_CLEAN,
-    [PG_CLEAN_DOUBTFUL] = S_CLEAN S_PREPARED,
+    [PG_CLEAN_THOROUGHLY] = S_CLEAN S_PREPARED,
     [PG_CLEAN_COMMITTED] = S_CLEAN S_PREPARED S_COMMITTED,
     [PG_SEQUENCES] = "DISCARD SEQUENCES",
     [PG_BEGIN_SNAPSHOT] = PG_SQL_BEGIN_SNAPSHOT,
     [PG_SERVED] = "SELECT " PG_SQL_IS_SERVED ("$1"),
 };
 
-static const char *const s_own_shapes[PG_OWNS] = {[PG_ASK] = "1b",
-                                                  [PG_MARK] = "1b",
-                                                  [PG_CLEAN] = "1TTb",
-                                                  [PG_CLEAN_DOUBTFUL] = "1TTb",
-                                                  [PG_CLEAN_COMMITTED] = "1TTb",
-                                                  [PG_SERVED] = "1b"};
+static const char *const s_own_shapes[PG_OWNS] = {
+    [PG_HAS_WRITTEN] = "1b",       [PG_MARK] = "1b",  [PG_CLEAN] = "1TTb", [PG_CLEAN_THOROUGHLY] = "1TTb",
+    [PG_CLEAN_COMMITTED] = "1TTb", [PG_SERVED] = "1b"};
 
 /* --- sending ------------------------------------------------------------- */
 
@@ -77,6 +74,7 @@ static void s_sent (txc_rm_conn_t *conn, int sent, pg_expected_t expected)
         conn->lost = true;
         return;
     }
+
     ASSERT (conn->n_expect < PG_EXPECT_MAX);
     conn->expect[(conn->expect_head + conn->n_expect++) % PG_EXPECT_MAX] = expected;
 }
@@ -98,19 +96,23 @@ void pg_send_sql (txc_rm_conn_t *conn, const char *sql, int n, const char *const
 void pg_send_own (txc_rm_conn_t *conn, unsigned own, int n, const char *const *params)
 {
     ASSERT (own < PG_OWNS);
-    const char *sql = own < PG_BEGIN_READ_ONLY ? pg_sql_begin_text ((int) (own - PG_BEGIN)) : s_own[own];
+    const char *sql = s_own[own];
     char read_only[64];
-    if (own >= PG_BEGIN_READ_ONLY && own < PG_OPEN) {
+    if (own < PG_BEGIN_READ_ONLY)
+        sql = pg_sql_begin_text ((int) (own - PG_BEGIN));
+    else if (own < PG_OPEN) {
         snprintf (read_only, sizeof read_only, "%s READ ONLY",
                   pg_sql_begin_text ((int) (own - PG_BEGIN_READ_ONLY)));
         sql = read_only;
     }
+
     char name[16];
     snprintf (name, sizeof name, "txc_o%u", own);
     if (!conn->lost && !(conn->own_prepared & 1u << own)) {
         pg_expected_t parse = {.what = S_PARSE, .own = (uint8_t) own};
         s_sent (conn, PQsendPrepare (conn->pg, name, sql, 0, NULL), parse);
     }
+
     pg_expected_t query = {.what = S_COMMAND, .shape = s_own_shapes[own]};
     if (!conn->lost)
         s_sent (conn, PQsendQueryPrepared (conn->pg, name, n, params, NULL, NULL, 0), query);
@@ -129,7 +131,9 @@ void pg_send_entry (txc_rm_conn_t *conn, pg_entry_t *entry, const char *sql, con
     snprintf (name, sizeof name, "txc_s%u", entry->number);
     if (conn->lost)
         return;
-    /* A text that is seen once is not worth a name on the server; and a name is for one list of types. */
+
+    /* A text gets a named statement on the server from its second use.  That statement serves only one list
+     * of parameter types. */
     bool is_named = entry->prepared || entry->parsing;
     bool deserves_name = entry->number != 0 && entry->uses >= 2 && !s_is_changing (conn->rm, entry);
     if (!deserves_name || (is_named && entry->types != types)) {
@@ -139,12 +143,14 @@ void pg_send_entry (txc_rm_conn_t *conn, pg_entry_t *entry, const char *sql, con
                 s_command);
         return;
     }
+
     if (!is_named) {
         pg_expected_t parse = {.what = S_PARSE, .entry = entry};
         entry->types = types;
         entry->parsing = true;
         s_sent (conn, PQsendPrepare (conn->pg, name, sql, params->n, params->types), parse);
     }
+
     if (!conn->lost)
         s_sent (conn,
                 PQsendQueryPrepared (conn->pg, name, params->n, params->values, params->sizes,
@@ -180,6 +186,7 @@ static PGresult *s_one (txc_rm_conn_t *conn)
         if (PQresultStatus (next) == PGRES_PIPELINE_SYNC || pg_is_lost (conn, next))
             break;
     }
+
     if (PQstatus (conn->pg) != CONNECTION_OK)
         conn->lost = true;
     return last;
@@ -189,12 +196,15 @@ PGresult *pg_read_parse (txc_rm_conn_t *conn)
 {
     if (conn->lost || conn->expect[conn->expect_head].what != S_PARSE)
         return NULL;
+
     pg_expected_t parse = s_pop (conn, S_PARSE);
     PGresult *parsed = s_one (conn);
     if (parse.entry)
         parse.entry->parsing = false;
+
     if (pg_ok (parsed)) {
-        /* Only now is it known to be there: a Parse behind an error is skipped. */
+        /* Only this answer shows that the statement exists, because the server skips a Parse after an error.
+         */
         if (parse.entry)
             parse.entry->prepared = true;
         else
@@ -202,6 +212,7 @@ PGresult *pg_read_parse (txc_rm_conn_t *conn)
         PQclear (parsed);
         return NULL;
     }
+
     if (!conn->lost) {
         s_pop (conn, S_COMMAND);
         PQclear (s_one (conn));
@@ -224,8 +235,8 @@ PGresult *pg_read (txc_rm_conn_t *conn)
         if (shape && pg_ok (result) && !pg_has_shape (result, shape))
             conn->lost = conn->misshapen = true;
     }
+
     if (conn->lost) {
-        /* Keep the server's last words for the error's text only. */
         PQclear (result);
         return NULL;
     }
@@ -251,6 +262,7 @@ bool pg_read_sync (txc_rm_conn_t *conn)
 {
     if (conn->lost)
         return false;
+
     s_pop (conn, S_SYNC);
     PGresult *result = s_one (conn);
     if (PQresultStatus (result) != PGRES_PIPELINE_SYNC)
@@ -294,11 +306,13 @@ txc_rm_status_t pg_query_rows (txc_rm_conn_t *conn, const char *shape, const cha
     txc_rm_status_t status = pg_require_idle (conn, error);
     if (status != TXC_RM_OK)
         return status;
+
     pg_send_query (conn, shape, sql, n, params);
     pg_send_sync (conn);
     PGresult *rows = s_read_alone (conn);
     if (rows == NULL)
         return pg_fail_lost (conn, error);
+
     if (!pg_ok (rows)) {
         status = pg_fail_own (error, TXC_RM_RETRY, rows);
         PQclear (rows);
@@ -314,6 +328,7 @@ bool pg_has_shape (const PGresult *result, const char *shape)
 {
     if (!shape_allows_counts (shape, (size_t) PQntuples (result), (size_t) PQnfields (result)))
         return false;
+
     int n_columns = (int) shape_columns (shape);
     for (int row = 0; row < PQntuples (result); row++)
         for (int i = 0; i < n_columns; i++) {
@@ -360,29 +375,38 @@ bool pg_has_state (const PGresult *result, const char *sqlstate)
 
 bool pg_is_lost (txc_rm_conn_t *conn, const PGresult *result)
 {
-    if (conn->lost || PQstatus (conn->pg) != CONNECTION_OK)
-        return conn->lost = true;
+    if (PQstatus (conn->pg) != CONNECTION_OK)
+        conn->lost = true;
+    if (conn->lost)
+        return true;
+
+    /* COPY switches to another protocol, after which the pipeline's answers are out of step. */
     ExecStatusType status = PQresultStatus (result);
-    if (status == PGRES_COPY_IN || status == PGRES_COPY_OUT || status == PGRES_COPY_BOTH ||
-        status == PGRES_BAD_RESPONSE)
-        return conn->lost = true; /* another protocol from here on: no way back into step */
+    bool is_copy = status == PGRES_COPY_IN || status == PGRES_COPY_OUT || status == PGRES_COPY_BOTH;
+    if (is_copy || status == PGRES_BAD_RESPONSE) {
+        conn->lost = true;
+        return true;
+    }
     if (status != PGRES_FATAL_ERROR)
         return false;
+
     /* An error without SQLSTATE is libpq's own: the protocol is out of step.  FATAL ends the session,
      * whatever it had been doing.  Any other error is an answer: even one of class 08 may be a foreign
      * server's. */
     const char *state = PQresultErrorField (result, PG_DIAG_SQLSTATE);
     const char *severity = PQresultErrorField (result, PG_DIAG_SEVERITY_NONLOCALIZED);
-    if (state == NULL || (severity && (strcmp (severity, "FATAL") == 0 || strcmp (severity, "PANIC") == 0)))
+    bool is_fatal = severity && (strcmp (severity, "FATAL") == 0 || strcmp (severity, "PANIC") == 0);
+    if (state == NULL || is_fatal)
         conn->lost = true;
     return conn->lost;
 }
 
 bool pg_is_stale (txc_rm_conn_t *conn, const PGresult *result)
 {
-    /* No such statement; one of that name already. */
+    /* These states say that there is no such statement, or that its name is already taken. */
     bool stale = pg_has_state (result, "26000") || pg_has_state (result, "42P05");
-    conn->dirty |= stale;
+    if (stale)
+        conn->dirty = true;
     return stale;
 }
 
@@ -391,6 +415,7 @@ bool pg_has_changed (txc_rm_conn_t *conn, const pg_entry_t *entry, const PGresul
     const char *function = result ? PQresultErrorField (result, PG_DIAG_SOURCE_FUNCTION) : NULL;
     if (!pg_has_state (result, "0A000") || !function || strcmp (function, "RevalidateCachedQuery") != 0)
         return false;
+
     uint64_t bit = entry->hash % PG_CHANGING_MAX;
     conn->rm->changing[bit / 64] |= UINT64_C (1) << bit % 64;
     return true;
@@ -417,6 +442,7 @@ txc_rm_status_t pg_fail_result (txc_rm_error_t *error, txc_rm_status_t status, i
              detail ? detail : "");
     if (!error)
         return status;
+
     copy_text (error->constraint, sizeof error->constraint,
                PQresultErrorField (result, PG_DIAG_CONSTRAINT_NAME));
     copy_text (error->sqlstate, sizeof error->sqlstate, PQresultErrorField (result, PG_DIAG_SQLSTATE));
@@ -429,6 +455,7 @@ txc_rm_status_t pg_fail_own (txc_rm_error_t *error, txc_rm_status_t status, cons
         return pg_fail (error, status, TXC_ERM,
                         "another session has or waits for a lock in the schema txcoord, as REINDEX and "
                         "VACUUM FULL do: if this lasts, find it in pg_stat_activity, and cancel it");
+
     if (pg_failure (result) != PG_SQL_IS_NOT_SET_UP && !pg_has_state (result, "42501"))
         return pg_fail_result (error, status, TXC_ERM, result);
     return pg_fail (error, status, TXC_ECONFIG, "%.150s: run txctl setup in this database",
@@ -440,6 +467,7 @@ txc_rm_status_t pg_fail_lost (txc_rm_conn_t *conn, txc_rm_error_t *error)
     conn->lost = true;
     pg_let_go (conn);
     pg_forget_host (conn);
+
     const char *text = conn->misshapen ? SHAPE_WRONG_TEXT : PQerrorMessage (conn->pg);
     int length = (int) strcspn (text, "\n");
     return pg_fail (error, TXC_RM_LOST, TXC_ERMFAIL, "the connection to PostgreSQL was lost%s%.*s",
@@ -448,12 +476,16 @@ txc_rm_status_t pg_fail_lost (txc_rm_conn_t *conn, txc_rm_error_t *error)
 
 /* --- lost connections --------------------------------------------------- */
 
-/* The descriptor stays, since cut_off may be using it, but leads nowhere. */
+/* pg_cut_off may be using the descriptor, so it is not closed, but redirected to /dev/null. */
 void pg_let_go (txc_rm_conn_t *conn)
 {
-    int nowhere = conn->wire >= 0 && PQsocket (conn->pg) < 0 ? open ("/dev/null", O_RDONLY | O_CLOEXEC) : -1;
+    if (conn->wire < 0 || PQsocket (conn->pg) >= 0)
+        return;
+
+    int nowhere = open ("/dev/null", O_RDONLY | O_CLOEXEC);
     if (nowhere < 0)
         return;
+
     dup3 (nowhere, conn->wire, O_CLOEXEC);
     close (nowhere);
 }

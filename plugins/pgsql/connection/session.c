@@ -1,19 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * session.c - the session as new behind each branch.
+ * session.c - resets the session after each branch.
  *
- * The next branch may be another application's.  A function, a trigger or a DO
- * block may have left anything in the session, which no statement's text tells.
- * So settings, session locks, the state of random() and of sequences are reset
- * behind every branch, in the round trip that ends it.  For what is rare and
- * costs more (prepared statements, temporary tables, ...) the server is asked;
- * if there is any, DISCARD ALL goes in front of the next branch.  Looking for
- * prepared statements takes the longer the more of them the agent has; so that
- * is left out behind texts that left none before, but for every so many branches.
+ * The next branch may belong to another application.  A function, a trigger or a DO block may have left
+ * anything in the session, and the text of a statement does not show that.  So the round trip that ends a
+ * branch also resets the settings, the session's locks, and the state of random() and of the sequences.
  *
- * Two things cannot be taken back in PostgreSQL: current_setting of a name that
- * an application made up is '' from then on, not NULL; and what extensions and
- * procedural languages keep in the server's process (dblink, %_SHARED) stays.
+ * Other things are rare, and cost more to remove: prepared statements, temporary tables, and so on.  The
+ * plugin asks the server whether there are any, and then runs DISCARD ALL before the next branch.  The search
+ * for prepared statements is slow if the agent has many of its own.  So it is skipped after texts that have
+ * left none before, but for at most S_TRUSTED_MAX branches in a row.
+ *
+ * PostgreSQL cannot undo two things.  A setting that an application has made up stays '' instead of NULL.
+ * And what extensions and procedural languages keep in the server's process stays (dblink, %_SHARED).
  */
 #include "pgsql/connection/connection.h"
 
@@ -25,7 +24,7 @@
 
 enum { S_TRUSTED_MAX = 64 };
 
-/* A number from 0 to 1 that nobody can foresee. */
+/* Draws a number from 0 to 1 for setseed, which nobody can foresee. */
 static void s_draw_seed (char text[32])
 {
     uint64_t bits;
@@ -38,10 +37,11 @@ static unsigned s_choose (txc_rm_conn_t *conn, bool committed)
 {
     if (committed)
         return PG_CLEAN_COMMITTED;
-    if (!conn->doubtful && ++conn->trusted < S_TRUSTED_MAX)
+    if (!conn->has_untried_sql && ++conn->trusted < S_TRUSTED_MAX)
         return PG_CLEAN;
+
     conn->trusted = 0;
-    return PG_CLEAN_DOUBTFUL;
+    return PG_CLEAN_THOROUGHLY;
 }
 
 void pg_send_clean (txc_rm_conn_t *conn, bool committed)
@@ -49,21 +49,26 @@ void pg_send_clean (txc_rm_conn_t *conn, bool committed)
     char seed[32];
     s_draw_seed (seed);
     const char *params[] = {seed};
+
     unsigned clean = s_choose (conn, committed);
-    conn->doubtful = clean != PG_CLEAN;
+    conn->has_untried_sql = clean != PG_CLEAN;
     pg_send_own (conn, clean, 1, params);
     pg_send_own (conn, PG_SEQUENCES, 0, NULL);
 }
 
 void pg_read_clean (txc_rm_conn_t *conn)
 {
-    PGresult *cleaned = pg_read (conn), *sequences = pg_read (conn);
+    PGresult *cleaned = pg_read (conn);
+    PGresult *sequences = pg_read (conn);
     if (PQresultStatus (cleaned) == PGRES_TUPLES_OK) {
-        conn->dirty |= PQgetvalue (cleaned, 0, 2)[0] != 'f' || !pg_ok (sequences);
-        if (conn->doubtful && !conn->dirty)
+        bool has_remains = PQgetvalue (cleaned, 0, 2)[0] != 'f';
+        if (has_remains || !pg_ok (sequences))
+            conn->dirty = true;
+        if (conn->has_untried_sql && !conn->dirty)
             pg_cache_trust (conn->cache, conn->branch);
     } else if (PQresultStatus (cleaned) != PGRES_PIPELINE_ABORTED)
         conn->dirty = true;
+
     PQclear (cleaned);
     PQclear (sequences);
 }

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * side_connection.c - questions about a session, asked over another connection.
+ * side_connection.c - cancels a session's statement, or asks about the session, over another connection.
  *
- * Any thread asks them while the session's own connection is in use, and may
- * be silent.  So nothing here waits for longer than S_SIDE_MS, whatever a
- * server or a proxy in front of it does.  (PQcancel has no such limit.)
+ * Any thread may do this while the session's own connection is in use, and perhaps silent.  So nothing here
+ * waits for longer than S_SIDE_MS, whatever the server or a proxy does.  PQcancel has no such limit.
  */
 #include <config.h>
 
@@ -32,23 +31,27 @@ static PGconn *s_connect (const char *const *keys, const char *const *values, in
 
 /* --- asking ------------------------------------------------------------------------- */
 
-/* A query about conn's session, whose pid and start are $1 and $2.  The first column of the answer: 't', 'f',
- * or 0 if the server has no such session.  False: the server does not tell. */
+/* Runs a query about conn's session, whose pid and start are $1 and $2.  *answer gets the first column: 't',
+ * 'f', or 0 if the server has no such session.  Returns false if the server does not answer. */
 static bool s_ask (const txc_rm_conn_t *conn, const char *sql, char *answer)
 {
     uint64_t until_ms = waiting_now_ms() + S_SIDE_MS;
     txc_rm_error_t ignored;
     const char *params[] = {conn->pid, conn->started_us};
+
     /* A client must not escape a cancel by changing the password or the settings of its own role. */
     txc_rm_account_t account = conn->account < TXC_RM_FIRST_KEY ? conn->account : TXC_RM_RECOVERY;
     PGconn *pg = pg_dial (conn->rm, account, conn->host, s_connect, &ignored);
+
     PGresult *result = NULL;
     if (PQstatus (pg) == CONNECTION_OK && PQsendQueryParams (pg, sql, 2, NULL, params, NULL, NULL, 0) &&
         pg_answers (pg, until_ms))
         result = PQgetResult (pg);
+
     bool told = PQresultStatus (result) == PGRES_TUPLES_OK && pg_has_shape (result, "?B");
     if (told)
         *answer = PQntuples (result) == 1 ? PQgetvalue (result, 0, 0)[0] : '\0';
+
     PQclear (result);
     PQfinish (pg);
     return told;
@@ -79,6 +82,7 @@ static bool s_must_cut_off (txc_rm_conn_t *conn, txc_rm_cut_t when)
 {
     if (when == TXC_RM_CUT_ALWAYS)
         return true;
+
     char answered;
     if (!s_ask (conn, S_HAS_ANSWERED S_SESSION, &answered))
         return when == TXC_RM_CUT_UNLESS_WORKING;

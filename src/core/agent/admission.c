@@ -65,6 +65,7 @@ static group_t *s_group (admission_t *self, const permit_t *permit)
         if (s_is_kind_of (group, permit) && group->databases == databases)
             return group;
     }
+
     group_t *group = mem_alloc (sizeof *group);
     *group = (group_t){.sender = permit->sender, .has_holders = permit->is_holder, .databases = databases};
     list_init (&group->waiting);
@@ -78,6 +79,7 @@ static void s_enqueue (admission_t *self, permit_t *permit)
     list_t *older = group->waiting.prev;
     while (older != &group->waiting && CONTAINER (older, permit_t, link)->since_ms > permit->since_ms)
         older = older->prev;
+
     list_append (older->next, &permit->link);
     group->bytes += permit->size;
     permit->group = group;
@@ -92,6 +94,7 @@ static void s_remove (permit_t *permit)
         group->bytes -= permit->size;
     else
         group->n_granted--;
+
     if (group->n_granted > 0 || !list_is_empty (&group->waiting))
         return;
     list_remove (&group->link);
@@ -154,6 +157,7 @@ static usage_t s_usage (const admission_t *self, const permit_t *of_key)
     return usage;
 }
 
+/* True if the group may have another permit, by the rules in admission.h. */
 static bool s_allows (const usage_t *usage, const group_t *group)
 {
     if (usage->n_granted >= usage->capacity)
@@ -161,7 +165,7 @@ static bool s_allows (const usage_t *usage, const group_t *group)
     if (group->has_holders || usage->n_newcomers == 0)
         return true;
     if (usage->n_newcomers + 1 == usage->capacity)
-        return false;
+        return false; /* The last permit is kept for holders. */
 
     /* Many groups together would leave the holders next to nothing, so they count as one while a holder
      * waits. */
@@ -179,7 +183,9 @@ static bool s_key_allows (const admission_t *self, const permit_t *permit)
 
 static bool s_is_paused (const permit_t *permit, uint64_t paused_ms)
 {
-    return permit->is_holder ? permit->since_ms > paused_ms : paused_ms != NEVER_MS;
+    if (permit->is_holder)
+        return permit->since_ms > paused_ms;
+    return paused_ms != NEVER_MS;
 }
 
 const permit_t *admission_grant (admission_t *self, uint64_t paused_ms, uint64_t now_ms)
@@ -198,6 +204,7 @@ const permit_t *admission_grant (admission_t *self, uint64_t paused_ms, uint64_t
     }
     if (!oldest)
         return NULL;
+
     list_remove (&oldest->link);
     list_append (&self->granted, &oldest->link);
     oldest->group->bytes -= oldest->size;
@@ -211,6 +218,7 @@ void admission_requeue (admission_t *self, permit_t *permit)
     ASSERT (permit->granted_ms != NEVER_MS);
     s_remove (permit);
     s_enqueue (self, permit);
+
     uint32_t n_granted = s_usage (self, NULL).n_granted;
     if (n_granted < self->capacity)
         self->capacity = n_granted;

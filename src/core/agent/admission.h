@@ -2,8 +2,8 @@
 /*
  * admission.h - decides which branch gets the next connection of a resource manager.
  *
- * A branch occupies a permit from its first statement until it ends, also while it
- * is prepared.  There are as many permits as connections.  A permit_t has two states:
+ * A branch holds a permit from its first statement until it ends, also while it is prepared.  There are as
+ * many permits as connections.  A permit_t has two states:
  *
  *   waiting   admission_request or admission_requeue has put it into the queue.
  *   granted   admission_grant has returned it.
@@ -14,12 +14,11 @@
  * and may take any permit.  A newcomer must leave permits free for the holders.
  * Among those that may take a permit, the oldest goes first.
  *
- * Newcomers with the same key form a group.  One-shot transactions announce their
- * databases, and form a group for each set of them.  A group gets
- * another permit only while it has fewer than three times the free ones.  So one
- * group takes three quarters, and if it hangs, other groups share the rest.  This
- * is the rule of Choudhury and Hahne, "Dynamic queue length thresholds for
- * shared-memory packet switches", 1998.
+ * Newcomers with the same key form a group.  One-shot transactions announce their databases, and form a group
+ * for each set of them.  A group gets another permit only while it has fewer than three times the number of
+ * free permits.  So one group can take three quarters, and if it hangs, the other groups share the rest. This
+ * is the rule of Choudhury and Hahne, "Dynamic queue length thresholds for shared-memory packet switches",
+ * 1998.
  *
  * Holders can still wait for each other.  admission_blocker gives the deadlock
  * detector the means to find that.
@@ -63,14 +62,14 @@ bool admission_has_room (const admission_t *self, const permit_t *request);
 /* Queues and returns a copy of the request.  admission_leave frees the copy. */
 permit_t *admission_request (admission_t *self, const permit_t *request);
 
-/* The transaction of a waiting newcomer has got a branch elsewhere, at since_ms. */
+/* Turns a waiting newcomer into a holder, because its transaction has got a branch elsewhere, at since_ms. */
 void admission_promote (admission_t *self, permit_t *permit, uint64_t since_ms);
 
 /* Grants one waiting permit, and returns it.  NULL: all must go on waiting.  Unless paused_ms is NEVER_MS,
  * only the holders that are at least as old as this time are served. */
 const permit_t *admission_grant (admission_t *self, uint64_t paused_ms, uint64_t now_ms);
 
-/* The server has refused the connection for a granted permit.  The permit waits again, and the capacity
+/* Puts a granted permit back into the queue, because the server has refused its connection.  The capacity
  * shrinks to the permits that are still granted. */
 void admission_requeue (admission_t *self, permit_t *permit);
 
@@ -80,8 +79,8 @@ void admission_resize (admission_t *self, uint32_t most);
 /* Frees a waiting or granted permit.  *permit_p may be NULL. */
 void admission_leave (permit_t **permit_p);
 
-/* Returns a granted permit for which this holder waits, or NULL.  In a deadlock every occupant is stuck, so
- * any one of them leads to a cycle.  Without a deadlock, the choice should lead to none. */
+/* Returns a granted permit for which this holder waits, or NULL.  The holder really waits for any one of
+ * them.  In a deadlock all of them are stuck, so any choice leads to a cycle. */
 const permit_t *admission_blocker (const admission_t *self, const permit_t *waiter);
 
 /* Returns when the oldest granted permit was granted.  NEVER_MS: there is none. */

@@ -88,6 +88,7 @@ void agent_destroy (agent_t **self_p)
     *self_p = NULL;
     if (!self)
         return;
+
     MAGIC_CLEAR (self, AGENT_MAGIC);
     for (uint32_t rm = 0; rm < self->context.config.n_rms; rm++) {
         database_destroy (&self->databases[rm]);
@@ -115,6 +116,7 @@ static void s_prepare (agent_t *self, const branch_id_t *id, const msg_t *prepar
         context_drop (&self->context, prepare, "the agent does not serve this database now");
         return;
     }
+
     if (id->gtrid.mode == MODE_3PC &&
         three_phase_prepare (self->three_phase, id, prepare, open_is_active (self->open, id)))
         return;
@@ -139,6 +141,7 @@ static void s_without_token (agent_t *self, const branch_id_t *id, const msg_t *
         context_drop (context, request, "the request names no branch");
         return;
     }
+
     branch_id_t begun = *id;
     begun.token = open_token (self->open, id);
     if (begun.token != 0)
@@ -146,8 +149,8 @@ static void s_without_token (agent_t *self, const branch_id_t *id, const msg_t *
     context_acknowledge (context, id, false, context->rms[id->rm].lock);
 }
 
-/* A participant's row stays as long as its branch.  Otherwise the branch could insert another row, and vote.
- */
+/* Lets the participant delete its row, unless the branch still exists.  Without the row, such a branch could
+ * insert another one, and vote again. */
 static void s_release_participant (agent_t *self, const branch_id_t *id, bool is_forgotten)
 {
     if (!open_has (self->open, id) && !resolve_has (self->resolve, id))
@@ -169,6 +172,7 @@ static void s_branch_request (agent_t *self, const branch_id_t *id, const msg_t 
         s_without_token (self, id, request);
         return;
     }
+
     switch (request->type) {
     case MSG_EXEC:
         open_exec (self->open, id, request);
@@ -227,6 +231,7 @@ static void s_vote (agent_t *self, const note_t *note)
             three_phase_vote (self->three_phase, &note->id, prepare, cast);
         return;
     }
+
     msg_t *vote = context_message (context, MSG_VOTE, ROUTE_LEADER, &note->id);
     vote->epoch = prepare->epoch;
     vote->vote.vote = cast->vote;
@@ -243,10 +248,12 @@ static void s_inquire (agent_t *self, const note_t *note)
     context_t *context = &self->context;
     if (!context->registered || note->id.gtrid.cluster != context->cluster)
         return;
+
     context->inquiries++;
     msg_t *inquiry = context_message (context, MSG_INQUIRY, ROUTE_LEADER, &note->id);
     inquiry->inquiry = note->request->inquiry;
-    inquiry->inquiry.only |= three_phase_is_only (self->three_phase, &note->id);
+    if (three_phase_is_only (self->three_phase, &note->id))
+        inquiry->inquiry.only = true;
 }
 
 static void s_outcome (agent_t *self, const note_t *note)
@@ -322,6 +329,7 @@ static void s_sessions_closed (agent_t *self, const blob_t *body)
     size_t count = numbers_count (body);
     if (count == 0)
         return;
+
     uint64_t *numbers = update_alloc (context->update, count * sizeof *numbers);
     for (size_t i = 0; i < count; i++)
         numbers[i] = numbers_at (body, i);
@@ -340,6 +348,7 @@ static void s_welcome (agent_t *self, const msg_t *message, const char *from)
     welcome_t welcome = registration_welcome (self->registration, message, from);
     if (welcome == WELCOME_IGNORED)
         return;
+
     for (uint8_t rm = 0; welcome != WELCOME_AGAIN && rm < self->context.config.n_rms; rm++) {
         database_new_leader (self->databases[rm], welcome == WELCOME_NEW_CLUSTER);
         if (welcome == WELCOME_NEW_CLUSTER && had_cluster)
@@ -368,6 +377,7 @@ static void s_sweep (agent_t *self, uint8_t rm, const msg_t *message)
     uint8_t before = facts->rm_state;
     if (!database_sweep (self->databases[rm], message))
         return;
+
     if (facts->rm_state == RM_STATE_CHECKING)
         s_commit_listed (self, rm, message->body);
     if (facts->rm_state != before && context_serves (&self->context, rm))
@@ -425,9 +435,11 @@ static int s_from_participant (agent_t *self, const msg_t *message)
         context_drop (&self->context, message, "only three-phase commits have participants");
         return TXC_EPROTO;
     }
+
     bool is_from_group = message->epoch.round != 0;
     if (is_from_group && !registration_obeys (self->registration, message))
         return TXC_OK;
+
     if (message->type != MSG_PARTICIPANT_STATE && message->type != MSG_PRE_DECIDED)
         return s_rm_message (self, message);
     three_phase_answer (self->three_phase, message);
@@ -489,6 +501,7 @@ static void s_scanned (agent_t *self, const work_done_t *done, bool is_first)
         if (resolve_is_in_doubt (self->resolve, &id))
             three_phase_found (self->three_phase, &id);
     }
+
     resolve_scanned (self->resolve, rm, database_scan_began_ms (self->databases[rm]));
     db_sessions_scanned (self->sessions[rm], &done->scan);
 }
@@ -523,6 +536,7 @@ static void s_database_done (agent_t *self, const work_done_t *result)
         s_scanned (self, &done, news == DATABASE_FIRST_SCAN);
     else if (done.op != WORK_SWEEP)
         resolve_scanned (self->resolve, rm, 0);
+
     if (news == DATABASE_TAKEN)
         s_abandon (self, rm, true);
     if (news == DATABASE_DETACHED)
@@ -647,6 +661,7 @@ static int s_operator (agent_t *self, const branch_id_t *id, bool commit)
 {
     if (id->rm >= self->context.config.n_rms || id->token == 0)
         return TXC_EINVAL;
+
     if (open_release (self->open, id, TXC_ECANCELED, "an operator rolled the branch back"))
         return TXC_OK;
     if (resolve_operator (self->resolve, id, commit))
@@ -845,11 +860,13 @@ static bool s_count (void *arg, const branch_view_t *view)
     agent_status_t *status = arg;
     if (view->is_queued)
         return true;
+
     if (view->vote == VOTE_NONE)
         status->active++;
     else
         status->prepared++;
-    status->quarantined += view->quarantined;
+    if (view->quarantined)
+        status->quarantined++;
     return true;
 }
 

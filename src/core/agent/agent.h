@@ -10,7 +10,7 @@
  * The agent consists of eight machines, none of which knows another one:
  *
  *   registration.h registration with the coordinator, and its epoch
- *   principals.h       the key that may use each session
+ *   principals.h   the key that may use each session
  *   database.h     one for each resource manager: lock, scan, sweep
  *   open.h         open branches: statements, prepare, one-phase commit
  *   resolve.h      branches that may be prepared: carries out the decision
@@ -20,7 +20,7 @@
  *
  * agent.c routes the events, and passes the results of one machine to the next.
  *
- * Life: new -> step (START) -> step*.  One thread at a time.
+ * The order of calls is new, step with AGENT_START, and further steps.  Only one thread at a time may call.
  */
 #ifndef CORE_AGENT_AGENT_H
 #define CORE_AGENT_AGENT_H

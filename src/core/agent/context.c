@@ -160,6 +160,7 @@ size_t session_numbers_sort (uint64_t *numbers, size_t count)
 {
     if (count == 0)
         return 0;
+
     qsort (numbers, count, sizeof *numbers, s_compare);
     size_t kept = 1;
     for (size_t i = 1; i < count; i++)

@@ -30,8 +30,8 @@ enum {
 /* The text that operators see for a branch after DATABASE_SLOW_MS. */
 #define DATABASE_IS_SLOW "the database has not answered yet: it may wait for a lock, or for a standby"
 
-/* The conditions under which a leader knows every commit that can run in a database.  A branch that was
- * prepared before one of them changed may commit without this leader's knowledge. */
+/* A leader knows every commit that can run in a database only as long as these three values stay the same.  A
+ * branch that was prepared before one of them changed may commit without this leader's knowledge. */
 typedef struct basis {
     epoch_t epoch;
     uint64_t era; /* the leader begins a new one when it loses track of a commit */
@@ -60,8 +60,7 @@ typedef struct rm_facts {
     basis_t listed;       /* of the scan that has listed the leftovers (database.h) */
     gtrid_t leftover;     /* of a leftover that the last scan has still found; none: all have ended */
     /* Written by three_phase/: */
-    bool has_rows; /* the agent has read the rows of the participants under its present lock, and acts for
-                      them */
+    bool has_rows; /* the agent has read the participants' rows under its present lock, and acts for them */
     /* Written by open.c: */
     queue_totals_t queue;
 } rm_facts_t;
@@ -85,7 +84,7 @@ typedef enum note_kind {
 } note_kind_t;
 
 /* The vote that a branch casts in answer to PREPARE. */
-typedef struct cast {
+typedef struct branch_vote {
     uint8_t vote; /* vote_t */
     bool marked;
     uint64_t lock;        /* the agent's lock under which the database has answered */
@@ -204,15 +203,5 @@ bool closed_sessions_have (const closed_sessions_t *self, const gtrid_t *gtrid);
 
 /* Sorts the numbers of sessions, and removes duplicates.  Returns how many remain. */
 size_t session_numbers_sort (uint64_t *numbers, size_t count);
-
-static inline uint64_t earlier_ms (uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
-static inline uint64_t later_ms (uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
 
 #endif

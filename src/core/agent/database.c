@@ -100,7 +100,7 @@ static void s_forget_repair (database_t *self)
     self->repair = (repair_t){.pending = false};
 }
 
-/* The leader must judge this database anew. */
+/* Forgets what the leader has said about this database, so that the leader must judge it anew. */
 static void s_lose_rm_state (database_t *self)
 {
     self->facts->rm_state = RM_STATE_STANDBY;
@@ -139,7 +139,8 @@ static bool s_cursor_equal (const cursor_t *a, const cursor_t *b)
 
 static void s_set_cursor (database_t *self, const cursor_t *cursor)
 {
-    /* Behind a new gap the leader judges markers differently, so the findings are no longer complete. */
+    /* Once the cursor has a gap, the leader judges markers differently, so the findings are no longer
+     * complete. */
     if (cursor->gap && !self->cursor.gap) {
         s_forget_findings (self);
         self->markers_due_ms = self->gap_ms = self->context->now_ms;
@@ -152,13 +153,14 @@ static void s_set_cursor (database_t *self, const cursor_t *cursor)
     self->facts->swept_slot = is_reliable ? cursor->slot : 0;
 }
 
-/* error NULL: clears the last error. */
+/* Sets the error that operators see, or clears it if error is NULL. */
 static void s_set_last_error (database_t *self, const errinfo_t *error)
 {
     errinfo_t *last_error = &self->facts->last_error;
     bool is_newly_locked_out = error && error->code == TXC_ELOCKED && last_error->code != TXC_ELOCKED;
     if (last_error->code == TXC_OK || is_newly_locked_out)
         self->last_error_ms = self->context->now_ms;
+
     if (!error)
         *last_error = (errinfo_t){.code = TXC_OK};
     else if (error->code == TXC_OK || !error->text[0])
@@ -244,6 +246,7 @@ static void s_repair (database_t *self)
 {
     repair_t *repair = &self->repair;
     const marker_t *markers = (const marker_t *) (const void *) repair->markers.bytes;
+
     size_t left = repair->markers.size / sizeof *markers - repair->done;
     size_t count = left < SWEEP_MAX ? left : SWEEP_MAX;
     cursor_t to = self->cursor;
@@ -311,7 +314,7 @@ static msg_t *s_request (database_t *self)
     return request;
 }
 
-/* The cursor is where the leader's order says.  Asks for the rest, or reads the markers that remain. */
+/* Goes on after the leader's order is carried out: asks for the rest, or reads the markers that remain. */
 static void s_order_done (database_t *self)
 {
     const context_t *context = self->context;
@@ -321,10 +324,12 @@ static void s_order_done (database_t *self)
         self->request_due_ms = context->now_ms;
         return;
     }
+
     if (!self->config->markers) {
         self->findings.as_of_ms = self->requested_ms;
         return;
     }
+
     bool leader_waits = self->facts->rm_state != RM_STATE_ACCEPTED;
     if (!had_markers && (leader_waits || self->markers_due_ms <= context->now_ms))
         s_scan (self, true);
@@ -347,6 +352,7 @@ static void s_carry_out_order (database_t *self)
         s_order_done (self);
         return;
     }
+
     unsigned kinds =
         KIND (MARKER_COMMITTED) | KIND (MARKER_ONE_PHASE) | KIND (MARKER_UNSURE) | KIND (MARKER_HEURISTIC);
     blob_t *markers = s_select_packed (order->body, kinds);
@@ -368,6 +374,7 @@ static void s_advance (database_t *self)
         s_carry_out_order (self);
     if (self->state != IDLE)
         return;
+
     if (s_can_request (self) && self->request_due_ms <= context->now_ms) {
         self->requested_ms = context->now_ms;
         s_request (self);
@@ -388,6 +395,7 @@ static void s_take_rm_state (database_t *self, const msg_t *message)
         if (rm_state == RM_STATE_STANDBY) /* The leader may just be logging its choice of this agent. */
             self->request_due_ms = earlier_ms (self->request_due_ms, context->now_ms + UNSETTLED_LEAST_MS);
     }
+
     self->facts->is_refused = rm_state == RM_STATE_STANDBY && message->error;
     if (rm_state == RM_STATE_REJECTED) {
         errinfo_t error;
@@ -409,12 +417,13 @@ bool database_sweep (database_t *self, const msg_t *message)
         self->take_over = self->facts->attached ? 0 : message->sweep.take_over;
         return false;
     }
+
     if (!self->facts->attached || message->sweep.lock != self->facts->lock || !s_can_request (self)) {
         context_drop (context, message, "the agent no longer holds the lock of this request");
         return false;
     }
     if (message->sweep.rm_state > RM_STATE_BLOCKED || !markers_are_valid (message->body)) {
-        context_drop (context, message, "the standing or a marker is not valid");
+        context_drop (context, message, "the rm_state or a marker is not valid");
         return false;
     }
 
@@ -430,13 +439,14 @@ bool database_sweep (database_t *self, const msg_t *message)
         }
         return true;
     }
+
     if (message->sweep.has_markers) {
         blob_destroy (&self->findings.unlogged);
         self->findings.unlogged = s_select_packed (message->body, KIND (MARKER_UNLOGGED));
         self->findings.as_of_ms = self->requested_ms;
     }
 
-    /* A running sweep keeps its order.  An answer that arrives meanwhile is for the cursor before that sweep.
+    /* A running sweep keeps its order, because an answer that arrives meanwhile is for the cursor before it.
      */
     if (self->state != SWEEPING) {
         msg_destroy (&self->order);
@@ -455,6 +465,7 @@ void database_new_leader (database_t *self, bool new_cluster)
         self->scan_due_ms = now_ms;
         self->facts->listed = (basis_t){.lock = 0};
     }
+
     self->facts->era = 0;
     if (rm_state_gets_orders (self->facts->rm_state))
         self->facts->rm_state = RM_STATE_CHECKING;
@@ -468,7 +479,8 @@ static database_news_t s_detach (database_t *self, const errinfo_t *error, bool 
 {
     const context_t *context = self->context;
     self->state = DETACHED;
-    self->facts->attached = self->is_blocked = false;
+    self->facts->attached = false;
+    self->is_blocked = false;
     s_lose_rm_state (self);
     s_set_last_error (self, error);
 
@@ -482,8 +494,7 @@ static database_news_t s_detach (database_t *self, const errinfo_t *error, bool 
     }
     uint64_t most_ms = !has_answered && error->code != TXC_ECONFIG ? CONNECT_MOST_MS : ATTACH_MOST_MS;
 
-    /* The time of the attempt counts as a part of the pause, because it may have waited for a vanished host.
-     */
+    /* The attempt itself counts as a part of the pause, because it may have waited for a vanished host. */
     uint64_t again_ms = context_again_ms (context, self->last_error_ms, ATTACH_LEAST_MS, most_ms);
     self->scan_due_ms =
         later_ms (again_ms - (context->now_ms - self->scan_began_ms), context->now_ms + ATTACH_LEAST_MS);
@@ -501,31 +512,36 @@ static void s_keep_lost (findings_t *findings, const scan_t *scan)
         else if (marker->kind == MARKER_LOST || marker->kind == MARKER_UNSURE)
             buffer_add (&lost, marker, sizeof *marker);
     }
+
     blob_destroy (&findings->lost);
     findings->lost = markers_pack ((const void *) lost.bytes, lost.size / sizeof (marker_t));
     free (lost.bytes);
 }
 
-/* The lost commits are read last, so a long list of them hides no commit. */
+/* True if the scan has had no room for all markers of commits.  The markers of lost commits are read last, so
+ * a list that ends with one of those has all the others. */
 static bool s_is_flooded (const scan_t *scan)
 {
     uint8_t last_kind = scan->n_markers > 0 ? scan->markers[scan->n_markers - 1].kind : MARKER_COMMITTED;
     return scan->truncated && last_kind != MARKER_LOST && last_kind != MARKER_UNSURE;
 }
 
-/* A client can insert any number of markers for its own session.  The markers then cannot be compared with
- * the log, as under a lock.  They are in the order of their sessions. */
+/* Reports a flood of markers, and names the session that has the most.  A client can insert any number of
+ * markers for its own session.  They then cannot be compared with the log, as if their table were locked. The
+ * scan lists them in the order of their sessions. */
 static void s_set_flooded (database_t *self, const scan_t *scan)
 {
     uint64_t session = 0;
     uint32_t most = 0;
     for (uint32_t i = 0, count = 0; i < scan->n_markers; i++) {
-        count = i > 0 && scan->markers[i].session == scan->markers[i - 1].session ? count + 1 : 1;
+        bool is_same_session = i > 0 && scan->markers[i].session == scan->markers[i - 1].session;
+        count = is_same_session ? count + 1 : 1;
         if (count > most) {
             most = count;
             session = scan->markers[i].session;
         }
     }
+
     work_done_t flood = {.is_blocked = true};
     error_set (&flood.error, TXC_ELIMIT,
                "it has too many markers, at least %" PRIu32 " of session %" PRIx64
@@ -572,6 +588,7 @@ static void s_update_leftovers (database_t *self, const scan_t *scan)
     const found_t *candidates = is_new ? scan->prepared : (const void *) self->leftovers.bytes;
     size_t count = is_new ? scan->n_prepared : self->leftovers.size / sizeof *candidates;
     buffer_t kept = {0};
+
     self->facts->listed = self->scan_basis;
     self->facts->leftover = (gtrid_t){0};
     for (size_t i = 0; i < count; i++) {
@@ -582,6 +599,7 @@ static void s_update_leftovers (database_t *self, const scan_t *scan)
             self->facts->leftover = branch->gtrid;
         }
     }
+
     free (self->leftovers.bytes);
     self->leftovers = kept;
 }
@@ -592,6 +610,7 @@ static database_news_t s_scanned (database_t *self, const work_done_t *done)
     const scan_t *scan = &done->scan;
     uint64_t cluster = self->work.id.gtrid.cluster;
     bool is_first = self->state == ATTACHING || cluster != self->cluster;
+
     if (self->state == ATTACHING) {
         self->facts->attached = true;
         self->facts->lock = self->work.lock;
@@ -599,6 +618,7 @@ static database_news_t s_scanned (database_t *self, const work_done_t *done)
         self->take_over = 0;
         s_set_last_error (self, NULL);
     }
+
     self->state = IDLE;
     self->cluster = cluster;
     self->outlived = self->scan_rival;
@@ -606,6 +626,7 @@ static database_news_t s_scanned (database_t *self, const work_done_t *done)
     uint32_t share = scan->connections ? scan->connections : UINT32_MAX;
     admission_resize (context->admission[self->rm],
                       share < self->config->connections ? share : self->config->connections);
+
     self->facts->logs_prepares = scan->logs_prepares;
     self->facts->needs_prepare = scan->needs_prepare;
     self->secret = scan->secret;
@@ -614,6 +635,7 @@ static database_news_t s_scanned (database_t *self, const work_done_t *done)
     self->is_mariadb = scan->is_mariadb;
     if (!done->is_blocked || scan->n_foreign > 0)
         self->n_foreign = scan->n_foreign;
+
     if (cluster != context->cluster) { /* The agent has learned its cluster during the scan. */
         self->scan_due_ms = context->now_ms;
         return DATABASE_NO_NEWS;
@@ -625,6 +647,7 @@ static database_news_t s_scanned (database_t *self, const work_done_t *done)
         s_set_cursor (self, &scan->cursor);
     if (is_first)
         self->request_due_ms = context->now_ms;
+
     if (s_is_flooded (scan))
         s_set_flooded (self, scan);
     else if (self->work.read_markers || done->is_blocked)
@@ -641,6 +664,7 @@ static database_news_t s_swept (database_t *self, const work_done_t *done)
     self->state = IDLE;
     if (self->work.id.gtrid.cluster != self->context->cluster)
         return DATABASE_NO_NEWS;
+
     s_set_blocked (self, done);
     if (done->status != WORK_OK) {
         /* RETRY: a listed branch is still prepared, or the cursor has moved.  The next scan finds either. */
@@ -649,6 +673,7 @@ static database_news_t s_swept (database_t *self, const work_done_t *done)
         msg_destroy (&self->order);
         return DATABASE_NO_NEWS;
     }
+
     if (self->facts->rm_state != RM_STATE_REJECTED)
         s_set_last_error (self, NULL);
     s_set_cursor (self, &self->work.to);
@@ -668,8 +693,9 @@ database_news_t database_work_done (database_t *self, const work_done_t *done)
         error_set (&error, TXC_ELOCKED, "the coordinator has chosen another agent for this database");
         return s_detach (self, &error, true);
     }
-    return done->status == WORK_OK ? s_scanned (self, done)
-                                   : s_detach (self, &done->error, done->status != WORK_LOST);
+    if (done->status != WORK_OK)
+        return s_detach (self, &done->error, done->status != WORK_LOST);
+    return s_scanned (self, done);
 }
 
 uint64_t database_scan_began_ms (const database_t *self)
@@ -756,18 +782,20 @@ void database_describe (const database_t *self, rm_entry_t *entry)
     entry->markers = self->config->markers;
     entry->last_resource = self->config->last_resource;
     entry->no_snapshots = !self->config->snapshots;
+
     entry->up = facts->attached && context->stop_state < STOP_LEAVING;
     entry->lock = facts->attached && context->stop_state < STOP_STOPPED ? facts->lock : 0;
     bool has_left = context->stop_state >= STOP_LEAVING && context_serves (context, self->rm);
     if (has_left && admission_oldest_ms (context->admission[self->rm]) == NEVER_MS)
         entry->left = context->config.incarnation;
+
     entry->cursor = self->cursor;
     bool is_lasting = facts->last_error.code == TXC_ECONFIG || facts->last_error.code == TXC_ELOCKED;
     entry->code = !facts->attached && is_lasting ? facts->last_error.code : TXC_OK;
 
-    /* The leader knows why it has refused the database or was rejected by it, and says when that is over. */
-    bool is_leaders = facts->last_error.code == TXC_ELOGLOSS || (facts->attached && facts->is_refused);
-    if (facts->last_error.code == TXC_OK || is_leaders)
+    /* An error that comes from the leader is not sent back to it. */
+    bool is_from_leader = facts->last_error.code == TXC_ELOGLOSS || (facts->attached && facts->is_refused);
+    if (facts->last_error.code == TXC_OK || is_from_leader)
         return;
     memcpy (entry->last_error, facts->last_error.text, sizeof entry->last_error);
     entry->last_error_ms = self->context->now_ms - self->last_error_ms;

@@ -43,7 +43,7 @@ typedef struct database database_t;
 typedef enum database_news {
     DATABASE_NO_NEWS,
     DATABASE_SCANNED,    /* the lists of the scan are valid */
-    DATABASE_FIRST_SCAN, /* the same, for the first time under this lock or in this cluster */
+    DATABASE_FIRST_SCAN, /* like SCANNED, for the first time under this lock or in this cluster */
     DATABASE_DETACHED,   /* the database cannot be reached or used for now */
     DATABASE_TAKEN       /* another agent serves the database */
 } database_news_t;
@@ -63,13 +63,15 @@ uint64_t database_scan_began_ms (const database_t *self);
 /* Takes the leader's answer, or its order to take over.  Returns true if it is an answer that counts. */
 bool database_sweep (database_t *self, const msg_t *message);
 
-/* A new leader has welcomed the agent.  It has not compared this database with its log yet. */
+/* Call this when a new leader has welcomed the agent.  That leader has not compared the database with its log
+ * yet. */
 void database_new_leader (database_t *self, bool new_cluster);
 
 /* Scans, sweeps and reads the markers as soon as possible. */
 void database_look (database_t *self);
 
-/* A snapshot may wait for the leftovers: scans soon, unless they are listed and have ended. */
+/* Scans soon, because a snapshot may wait for the leftovers.  Does nothing if they are known to have ended.
+ */
 void database_hurry (database_t *self);
 
 /* Deletes the markers that an operator was shown, and clears the gap.  The database must be ACCEPTED. */

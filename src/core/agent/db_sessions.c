@@ -119,6 +119,7 @@ static uint64_t s_pause_ms (const db_sessions_t *self, work_status_t status)
     const context_t *context = self->context;
     if (status != WORK_OK)
         return status == WORK_UNKNOWN ? REFUSED_PAUSE_MS : PAUSE_MOST_MS;
+
     uint64_t took_ms = context->now_ms - self->asked_ms;
     uint64_t pause_ms = self->anybody_waits
                             ? earlier_ms (took_ms * WAITING_PAUSE_FACTOR, WAITING_PAUSE_MOST_MS)
@@ -126,7 +127,7 @@ static uint64_t s_pause_ms (const db_sessions_t *self, work_status_t status)
     return later_ms (pause_ms, context->config.rms[self->rm].waits_ms + PAUSE_LEAST_MS);
 }
 
-/* An empty report withdraws the one before. */
+/* Sends the waits to the leader.  An empty report withdraws the one before. */
 static msg_t *s_report (db_sessions_t *self, const lock_wait_t *waits, uint32_t n_waits)
 {
     msg_t *report =
@@ -143,6 +144,7 @@ void db_sessions_waits_seen (db_sessions_t *self, work_status_t status, const lo
     ASSERT (self->asking);
     if (n_waits > 0 || self->anybody_waits)
         s_report (self, waits, n_waits);
+
     self->asking = false;
     self->anybody_waits = n_waits > 0;
     self->allowed_ms = context->now_ms + s_pause_ms (self, status);
@@ -209,11 +211,14 @@ static void s_inquire_about_old_branches (db_sessions_t *self)
     context_t *context = self->context;
     if (context->now_ms < self->inquire_ms)
         return;
+
     self->inquire_ms = context->now_ms + OPEN_INQUIRY_MS;
-    for (uint32_t i = 0; i < self->n_open; i++)
-        if (self->open[i].seen_ms < context->now_ms)
-            context_inquire (context, &self->open[i].id)->inquiry.swept_slot =
-                context->rms[self->rm].swept_slot;
+    for (uint32_t i = 0; i < self->n_open; i++) {
+        if (self->open[i].seen_ms >= context->now_ms)
+            continue;
+        msg_t *inquiry = context_inquire (context, &self->open[i].id);
+        inquiry->inquiry.swept_slot = context->rms[self->rm].swept_slot;
+    }
 }
 
 static bool s_has_branches (const db_sessions_t *self, const scan_t *scan)
@@ -235,10 +240,12 @@ void db_sessions_scanned (db_sessions_t *self, const scan_t *scan)
             self->n_open ? bsearch (&open[i], self->open, self->n_open, sizeof *open, s_compare) : NULL;
         open[i].seen_ms = known ? known->seen_ms : context->now_ms;
     }
+
     qsort (open, n_open, sizeof *open, s_compare);
     free (self->open);
     self->open = open;
     self->n_open = n_open;
+
     if (scan && s_has_branches (self, scan))
         self->used_ms = context->now_ms;
     s_inquire_about_old_branches (self);
@@ -266,6 +273,7 @@ void db_sessions_closed (db_sessions_t *self, const closed_sessions_t *closed)
 {
     if (!context_serves (self->context, self->rm))
         return;
+
     uint32_t kept = 0;
     for (uint32_t i = 0; i < self->n_open; i++) {
         if (closed_sessions_have (closed, &self->open[i].id.gtrid))

@@ -38,7 +38,7 @@ uint64_t db_sessions_covered_ms (const db_sessions_t *self);
 /* oldest_ms: the first start of a running statement after db_sessions_covered_ms; NEVER_MS: there is none. */
 void db_sessions_tick (db_sessions_t *self, uint64_t oldest_ms);
 
-/* One of the agent's statements has begun, or may begin now. */
+/* Call this when one of the agent's statements has begun, or may begin now. */
 void db_sessions_statement_began (db_sessions_t *self);
 
 /* Takes the answer to LOCK_WAITS.  waits: allocated in the update. */
@@ -54,10 +54,10 @@ uint64_t db_sessions_stalls_due_ms (const db_sessions_t *self);
 void db_sessions_set_paused (db_sessions_t *self, const buffer_t *pairs);
 const buffer_t *db_sessions_paused (const db_sessions_t *self);
 
-/* waits: allocated in the update. */
+/* Sends the report of stalls to the leader.  waits must be allocated in the update. */
 void db_sessions_report_stalls (db_sessions_t *self, const lock_wait_t *waits, uint32_t n_waits);
 
-/* The leader has chosen an enlisted branch as the victim of a deadlock. */
+/* Ends the session of an enlisted branch that the leader has chosen as the victim of a deadlock. */
 void db_sessions_deadlock (db_sessions_t *self, const branch_id_t *id, const msg_t *message);
 
 /* Ends the session of an open enlisted branch.  Returns false if the last scan has not listed it. */

@@ -14,7 +14,7 @@
 #define BRANCH_MAGIC 0x7c0b4a9cu
 
 enum {
-    CLIENTS_MAX = 16384, /* beyond this number, the sessions without branches are forgotten */
+    SESSIONS_MAX = 16384, /* beyond this number, the sessions without branches are forgotten */
     /* The victim of a deadlock is told after a random pause.  If it began again at once, both transactions
      * would meet at the same locks again. */
     VICTIM_LEAST_MS = 100,
@@ -47,10 +47,10 @@ typedef struct branch {
     uint64_t number; /* work_t.branch */
     uint64_t key;    /* with which its first statement came (key_grant_t.key) */
     hash_node_t node;
-    list_t link;        /* in the list of the open branches, or of the ended ones */
-    list_t client_link; /* in its client's list, once the branch has ended */
-    permit_t *permit;   /* NULL once the branch has ended */
-    uint32_t waited_ms; /* for its permit */
+    list_t link;         /* in the list of the open branches, or of the ended ones */
+    list_t session_link; /* in its session's list, once the branch has ended */
+    permit_t *permit;    /* NULL once the branch has ended */
+    uint32_t waited_ms;  /* for its permit */
     heap_node_t timer;
     epoch_t epoch; /* under which the branch began */
     uint64_t began_ms, deadline_ms;
@@ -69,7 +69,7 @@ typedef struct branch {
 } branch_t;
 
 /* A session of an application, as far as its branches at this agent are concerned. */
-typedef struct client {
+typedef struct session {
     hash_node_t node;
     uint64_t floor; /* branches below this n have been forgotten, so they must not begin again */
     /* The latest low-water mark, and who has sent it.  The low-water mark shuts out only this sender's late
@@ -81,7 +81,7 @@ typedef struct client {
 struct open {
     context_t *context;
     hash_t branches;    /* by gtrid */
-    hash_t clients;     /* by the number of the session */
+    hash_t sessions;    /* by the number of the session */
     list_t open, ended; /* oldest first */
     uint32_t n_ended;
     heap_t timers;
@@ -120,7 +120,7 @@ open_t *open_new (context_t *context)
     open_t *self = mem_calloc (1, sizeof *self);
     self->context = context;
     hash_init (&self->branches);
-    hash_init (&self->clients);
+    hash_init (&self->sessions);
     list_init (&self->open);
     list_init (&self->ended);
     heap_init (&self->timers);
@@ -132,7 +132,7 @@ static void s_free (open_t *self, branch_t *branch)
     heap_set (&self->timers, &branch->timer, NEVER_MS);
     hash_remove (&self->branches, &branch->node);
     list_remove (&branch->link);
-    list_remove (&branch->client_link);
+    list_remove (&branch->session_link);
     admission_leave (&branch->permit);
     statements_fini (&branch->statements);
     msg_destroy (&branch->leader_request);
@@ -143,16 +143,16 @@ static void s_free (open_t *self, branch_t *branch)
     free (branch);
 }
 
-static void s_forget_idle_clients (open_t *self)
+static void s_forget_idle_sessions (open_t *self)
 {
     hash_cursor_t cursor;
-    for (hash_node_t *node = hash_begin (&self->clients, &cursor); node;
-         node = hash_step (&self->clients, &cursor)) {
-        session_t *client = CONTAINER (node, session_t, node);
-        if (!list_is_empty (&client->ended))
+    for (hash_node_t *node = hash_begin (&self->sessions, &cursor); node;
+         node = hash_step (&self->sessions, &cursor)) {
+        session_t *session = CONTAINER (node, session_t, node);
+        if (!list_is_empty (&session->ended))
             continue;
-        hash_remove (&self->clients, &client->node);
-        free (client);
+        hash_remove (&self->sessions, &session->node);
+        free (session);
     }
 }
 
@@ -164,9 +164,9 @@ void open_destroy (open_t **self_p)
         s_free (self, CONTAINER (link, branch_t, link));
     LIST_EACH (&self->ended, link)
         s_free (self, CONTAINER (link, branch_t, link));
-    s_forget_idle_clients (self);
+    s_forget_idle_sessions (self);
     hash_fini (&self->branches);
-    hash_fini (&self->clients);
+    hash_fini (&self->sessions);
     heap_fini (&self->timers);
     free (self);
 }
@@ -190,15 +190,16 @@ static branch_t *s_find (const open_t *self, const branch_id_t *id)
     return is_other ? NULL : branch;
 }
 
-static session_t *s_session (open_t *self, uint64_t session)
+static session_t *s_session (open_t *self, uint64_t number)
 {
-    hash_node_t *node = hash_first (&self->clients, mix64 (session)); /* mix64 is a bijection */
+    hash_node_t *node = hash_first (&self->sessions, mix64 (number)); /* mix64 is a bijection */
     if (node)
         return CONTAINER (node, session_t, node);
-    session_t *client = mem_calloc (1, sizeof *client);
-    list_init (&client->ended);
-    hash_add (&self->clients, &client->node, mix64 (session));
-    return client;
+
+    session_t *session = mem_calloc (1, sizeof *session);
+    list_init (&session->ended);
+    hash_add (&self->sessions, &session->node, mix64 (number));
+    return session;
 }
 
 static bool s_has_ended (const branch_t *branch)
@@ -211,25 +212,27 @@ static bool s_has_ended (const branch_t *branch)
 static void s_forget (open_t *self, branch_t *branch)
 {
     ASSERT (s_has_ended (branch));
-    session_t *client = s_session (self, branch->id.gtrid.session);
-    if (branch->id.gtrid.n >= client->floor)
-        client->floor = branch->id.gtrid.n + 1;
+
+    session_t *session = s_session (self, branch->id.gtrid.session);
+    if (branch->id.gtrid.n >= session->floor)
+        session->floor = branch->id.gtrid.n + 1;
     self->n_ended--;
     s_free (self, branch);
 }
 
 /* Takes the session's low-water mark from a statement, and forgets the ended branches below it. */
-static void s_take_mark (open_t *self, const msg_t *exec)
+static void s_take_low_water (open_t *self, const msg_t *exec)
 {
-    session_t *client = s_session (self, exec->gtrid.session);
-    bool is_known = exec->exec.low == client->low && exec->route == client->low_route;
-    if (is_known || exec->exec.low <= client->floor)
+    session_t *session = s_session (self, exec->gtrid.session);
+    bool is_known = exec->exec.low == session->low && exec->route == session->low_route;
+    if (is_known || exec->exec.low <= session->floor)
         return;
-    client->low = exec->exec.low;
-    client->low_route = exec->route;
-    LIST_EACH (&client->ended, link) {
-        branch_t *branch = CONTAINER (link, branch_t, client_link);
-        if (branch->id.gtrid.n < client->low)
+
+    session->low = exec->exec.low;
+    session->low_route = exec->route;
+    LIST_EACH (&session->ended, link) {
+        branch_t *branch = CONTAINER (link, branch_t, session_link);
+        if (branch->id.gtrid.n < session->low)
             s_forget (self, branch);
     }
 }
@@ -274,6 +277,7 @@ static void s_set_reason (open_t *self, branch_t *branch, const errinfo_t *error
 {
     if (branch->error)
         return;
+
     branch->error = mem_alloc (sizeof *error);
     *branch->error = *error;
     if (error->code == TXC_OK)
@@ -282,18 +286,18 @@ static void s_set_reason (open_t *self, branch_t *branch, const errinfo_t *error
 }
 
 /* Keeps a request until the database has answered.  A later request of the same sender replaces it. */
-static void s_defer (msg_t **permit, const msg_t *request)
+static void s_defer (msg_t **deferred, const msg_t *request)
 {
-    msg_destroy (permit);
-    *permit = msg_copy (request);
+    msg_destroy (deferred);
+    *deferred = msg_copy (request);
 }
 
-static void s_resume (open_t *self, const branch_t *branch, msg_t **permit)
+static void s_resume (open_t *self, const branch_t *branch, msg_t **deferred)
 {
-    if (!*permit)
+    if (!*deferred)
         return;
-    context_note (self->context, NOTE_REQUEST, &branch->id, NULL)->request = *permit;
-    *permit = NULL;
+    context_note (self->context, NOTE_REQUEST, &branch->id, NULL)->request = *deferred;
+    *deferred = NULL;
 }
 
 static void s_resume_requests (open_t *self, branch_t *branch)
@@ -329,6 +333,7 @@ static void s_reply (open_t *self, const branch_t *branch, branch_statement_t *s
     ASSERT (statement->state == STATEMENT_DONE);
     if (branch->reply_ms)
         return;
+
     msg_t *reply = context_message (context, MSG_EXEC_REPLY, statement->route, &branch->id);
     reply->epoch = branch->epoch;
     reply->exec_reply.seq = statement->seq;
@@ -340,11 +345,13 @@ static void s_reply (open_t *self, const branch_t *branch, branch_statement_t *s
     reply->exec_reply.lock = statement->lock;
     reply->exec_reply.waited_ms = branch->waited_ms;
     reply->exec_reply.needs_prepare = context->rms[branch->id.rm].needs_prepare;
+
     if (statement->snapshot == SNAPSHOT_RESERVE) {
         reply->epoch = statement->basis.epoch;
         reply->exec_reply.era = statement->basis.era;
         reply->exec_reply.lock = statement->basis.lock;
     }
+
     reply->exec_reply.has_result = statement->body != NULL;
     reply->body = blob_ref (statement->body);
     reply->error = context_error (context, error);
@@ -352,8 +359,8 @@ static void s_reply (open_t *self, const branch_t *branch, branch_statement_t *s
     /* The application needs both votes before it can go on, so they may as well share a frame. */
     reply->may_wait = statement->vote == VOTE_YES && open_is_preparing (self, &branch->id.gtrid);
 
-    /* Only a broken connection loses the result.  Otherwise it arrives before the answer to any repetition.
-     */
+    /* A large result is not kept for a repeated request.  Unless the connection breaks, it arrives before the
+     * answer to any repetition. */
     if (blob_size (statement->body) > KEPT_RESULT_MAX)
         statement_drop_result (statement);
 }
@@ -364,6 +371,7 @@ void open_refuse (open_t *self, const msg_t *exec, int code, const char *text)
     errinfo_t error;
     error_set (&error, code, "%s", text);
     memcpy (error.rm, exec->rm, sizeof error.rm);
+
     msg_t *reply = update_message (context->update, MSG_EXEC_REPLY, exec->route);
     reply->gtrid = exec->gtrid;
     reply->token = exec->token;
@@ -396,8 +404,11 @@ static void s_end (open_t *self, branch_t *branch, state_t to)
     context_t *context = self->context;
     s_move (self, branch, to);
     ASSERT (s_has_ended (branch));
-    context->commits += to == COMMITTED;
-    context->rollbacks += to == ROLLED_BACK && branch->snapshot == SNAPSHOT_NONE;
+    if (to == COMMITTED)
+        context->commits++;
+    if (to == ROLLED_BACK && branch->snapshot == SNAPSHOT_NONE)
+        context->rollbacks++;
+
     if (branch->pinned)
         s_work (self, branch, WORK_UNPIN);
     branch->pinned = false;
@@ -407,15 +418,17 @@ static void s_end (open_t *self, branch_t *branch, state_t to)
     /* The application may still need the result of a last statement, until the transaction is decided. */
     if (to != HANDED_OVER)
         statements_drop_results (&branch->statements);
+
     admission_leave (&branch->permit);
-    list_append (&s_session (self, branch->id.gtrid.session)->ended, &branch->client_link);
+    list_append (&s_session (self, branch->id.gtrid.session)->ended, &branch->session_link);
     list_remove (&branch->link);
     list_append (&self->ended, &branch->link);
     if (++self->n_ended > context->config.max_ended)
         s_forget (self, CONTAINER (self->ended.next, branch_t, link));
 }
 
-/* lock: under which the branch was prepared; 0: the database's answer was lost. */
+/* Passes the branch on to resolve.c.  lock is the one under which it was prepared, or 0 if the database's
+ * answer was lost. */
 static void s_hand_over (open_t *self, branch_t *branch, uint64_t lock)
 {
     handover_t *handover = &context_note (self->context, NOTE_HANDOVER, &branch->id, NULL)->handover;
@@ -449,12 +462,14 @@ static void s_count_wait (open_t *self, branch_t *branch)
     ASSERT (branch->state == WAITING);
     queue_totals_t *totals = &self->context->rms[branch->id.rm].queue;
     uint64_t now_ms = self->context->now_ms;
-    totals->n_waits += now_ms > branch->since_ms;
+    if (now_ms > branch->since_ms)
+        totals->n_waits++;
     totals->waited_ms += now_ms - branch->since_ms;
     branch->waited_ms = (uint32_t) (now_ms - branch->began_ms);
 }
 
-/* The ended branch remembers the answer.  Otherwise a late copy of its statement would run. */
+/* Ends a waiting branch with its error.  The ended branch remembers the answer, or a late copy of its
+ * statement would run. */
 static void s_leave_queue (open_t *self, branch_t *branch)
 {
     branch_statement_t *statement = statements_first (&branch->statements, STATEMENT_QUEUED);
@@ -471,6 +486,7 @@ static void s_give_up (open_t *self, branch_t *branch, const errinfo_t *error)
     ASSERT (branch->state < COMMITTING);
     bool is_canceled = branch->error != NULL;
     s_set_reason (self, branch, error);
+
     if (branch->state == WAITING) {
         s_leave_queue (self, branch);
         return;
@@ -479,6 +495,7 @@ static void s_give_up (open_t *self, branch_t *branch, const errinfo_t *error)
         s_roll_back (self, branch);
         return;
     }
+
     if (!is_canceled && statements_first (&branch->statements, STATEMENT_RUNNING))
         s_work (self, branch, WORK_CANCEL);
     s_set_timer (self, branch);
@@ -517,13 +534,14 @@ static bool s_refuses_commit (const branch_t *branch, uint32_t expected, errinfo
 /* TXC_OK if this is the first statement of a new branch, and not a late or repeated one. */
 static int s_check_is_first (open_t *self, const msg_t *exec, errinfo_t *error)
 {
-    const session_t *client = s_session (self, exec->gtrid.session);
+    const session_t *session = s_session (self, exec->gtrid.session);
     if (exec->token != 0)
         return error_set (error, TXC_ENOTA, "the branch is not known here: it was lost, or it ended");
     if (exec->exec.incarnation != self->context->config.incarnation)
         return error_set (error, TXC_ENOTA, "the agent was started anew");
-    bool is_passed = exec->gtrid.n < client->low && exec->route == client->low_route;
-    if (exec->exec.seq != 1 || exec->gtrid.n < client->floor || is_passed)
+
+    bool is_passed = exec->gtrid.n < session->low && exec->route == session->low_route;
+    if (exec->exec.seq != 1 || exec->gtrid.n < session->floor || is_passed)
         return error_set (error, TXC_ENOTA, "the branch has already ended");
     return TXC_OK;
 }
@@ -579,6 +597,7 @@ static int s_check_no_leftovers (const open_t *self, uint8_t rm, errinfo_t *erro
     const rm_facts_t *facts = &context->rms[rm];
     basis_t basis = context_basis (context, rm);
     char gtrid[GTRID_MAX + 1];
+
     if (!context->registered || !rm_state_gets_orders (facts->rm_state) ||
         !basis_equal (&basis, &facts->listed))
         return error_set (error, TXC_ENOTREADY,
@@ -597,6 +616,7 @@ static int s_check_step (const open_t *self, const branch_id_t *id, const branch
     uint8_t before = branch ? branch->snapshot : SNAPSHOT_NONE, step = exec->exec.snapshot;
     if (before == SNAPSHOT_NONE && step == SNAPSHOT_NONE)
         return TXC_OK;
+
     if (exec->exec.last)
         return error_set (error, TXC_EPROTO, "a snapshot cannot be prepared");
     if (branch && before == SNAPSHOT_NONE)
@@ -604,7 +624,8 @@ static int s_check_step (const open_t *self, const branch_id_t *id, const branch
     if (step == SNAPSHOT_RESERVE)
         return s_check_no_leftovers (self, id->rm, error);
     bool takes = step == SNAPSHOT_TAKE || step == SNAPSHOT_TAKE_POSITION;
-    if (before == SNAPSHOT_RESERVE ? !takes : step != SNAPSHOT_NONE)
+    bool is_in_order = before == SNAPSHOT_RESERVE ? takes : step == SNAPSHOT_NONE;
+    if (!is_in_order)
         return error_set (error, TXC_EPROTO, "a snapshot must be reserved, then taken, and then read");
     return TXC_OK;
 }
@@ -615,8 +636,8 @@ static uint64_t s_holder_since_ms (const open_t *self, const msg_t *exec)
     uint64_t now_ms = self->context->now_ms;
     uint64_t since_ms = exec->exec.held_ms ? now_ms - earlier_ms (now_ms, exec->exec.held_ms) : NEVER_MS;
 
-    /* The agent knows its own branches exactly.  A pause must not shut out a transaction for which it waits.
-     */
+    /* The agent's own branches count, too, whatever the client says.  Otherwise the pause of a planned stop
+     * could shut out a transaction for which the stop waits. */
     for (const branch_t *other = NULL; (other = s_next_of (self, &exec->gtrid, other)) != NULL;)
         if (other->state != WAITING)
             since_ms = earlier_ms (since_ms, other->began_ms + other->waited_ms);
@@ -645,8 +666,8 @@ static void s_promote (open_t *self, branch_t *branch, const msg_t *exec)
         admission_promote (admission, branch->permit, request.since_ms);
 }
 
-/* Under lasting overload, each branch would otherwise begin just before its time-out, and none would commit.
- */
+/* Lets a branch wait for a permit for at most half of its time-out.  Under lasting overload, each branch
+ * would otherwise begin just before its time-out, and none would commit. */
 static void s_limit_wait (open_t *self, branch_t *branch)
 {
     branch->review_ms = branch->deadline_ms - (branch->deadline_ms - branch->began_ms) / 2;
@@ -656,6 +677,7 @@ static void s_limit_wait (open_t *self, branch_t *branch)
 static branch_t *s_begin (open_t *self, const branch_id_t *id, const msg_t *exec, permit_t *request)
 {
     context_t *context = self->context;
+
     branch_t *branch = mem_calloc (1, sizeof *branch);
     MAGIC_SET (branch, BRANCH_MAGIC);
     branch->state = WAITING;
@@ -666,15 +688,18 @@ static branch_t *s_begin (open_t *self, const branch_id_t *id, const msg_t *exec
     branch->epoch = context->epoch;
     branch->began_ms = branch->since_ms = context->now_ms;
     branch->key = exec->grant.key;
+
     uint64_t timeout_ms = exec->exec.timeout_ms ? exec->exec.timeout_ms : context->config.timeout_ms;
     if (branch->key)
         timeout_ms = earlier_ms (timeout_ms, exec->grant.timeout_ms);
     branch->deadline_ms = context->now_ms + timeout_ms;
     branch->label = exec->exec.label[0] ? mem_strdup (exec->exec.label) : NULL;
+
     statements_init (&branch->statements);
     hash_add (&self->branches, &branch->node, gtrid_hash (&id->gtrid));
     list_append (&self->open, &branch->link);
-    list_init (&branch->client_link);
+    list_init (&branch->session_link);
+
     request->id = branch->id;
     branch->permit = admission_request (context->admission[id->rm], request);
     s_limit_wait (self, branch);
@@ -687,8 +712,10 @@ static void s_run_next_statement (open_t *self, branch_t *branch)
     branch_statement_t *statement = statements_first (&branch->statements, STATEMENT_QUEUED);
     if (!statement)
         return;
+
     statement->state = STATEMENT_RUNNING;
     s_move (self, branch, statement->last ? PREPARING : EXECUTING);
+
     work_t *work = s_work (self, branch, WORK_EXEC);
     work->sender = branch->sender;
     work->route = statement->route;
@@ -729,9 +756,9 @@ static void s_enqueue (open_t *self, branch_t *branch, const msg_t *exec)
     /* A participant of a three-phase commit needs the leader's request, which names the other participants.
      * A last resource must wait for all other votes. */
     const agent_rm_t *rm = &context->config.rms[branch->id.rm];
-    bool prepares_late = rm->early_prepare == EARLY_PREPARE_UNLESS_LOGGED
-                             ? context->rms[branch->id.rm].logs_prepares
-                             : rm->early_prepare == EARLY_PREPARE_NEVER;
+    bool prepares_late = rm->early_prepare == EARLY_PREPARE_NEVER;
+    if (rm->early_prepare == EARLY_PREPARE_UNLESS_LOGGED)
+        prepares_late = context->rms[branch->id.rm].logs_prepares;
     bool may_vote_early = branch->id.gtrid.mode != MODE_3PC && !rm->last_resource && !prepares_late;
     branch_statement_t *statement = statements_add (
         &branch->statements, exec, exec->exec.last && may_vote_early, context->config.max_queued);
@@ -739,6 +766,7 @@ static void s_enqueue (open_t *self, branch_t *branch, const msg_t *exec)
         open_refuse (self, exec, TXC_ELIMIT, "too many statements wait at this branch");
         return;
     }
+
     statement->basis = context_basis (context, branch->id.rm);
     if (statement->snapshot != SNAPSHOT_NONE)
         branch->snapshot = statement->snapshot;
@@ -757,6 +785,7 @@ static void s_exec_first (open_t *self, const branch_id_t *id, const msg_t *exec
         rc = s_check_is_ready (self, id, &error);
     if (rc == TXC_OK)
         rc = s_check_step (self, id, NULL, exec, &error);
+
     permit_t request = s_permit_request (self, id, exec);
     if (rc == TXC_OK && !admission_has_room (self->context->admission[id->rm], &request))
         rc = error_set (&error, TXC_ENOTREADY, "too many statements of this key wait for a connection");
@@ -769,7 +798,7 @@ static void s_exec_first (open_t *self, const branch_id_t *id, const msg_t *exec
 void open_exec (open_t *self, const branch_id_t *id, const msg_t *exec)
 {
     ASSERT (exec->type == MSG_EXEC);
-    s_take_mark (self, exec);
+    s_take_low_water (self, exec);
     branch_t *branch = s_find (self, id);
 
     /* The client would ignore a result for another incarnation.  The refusal tells it the right one. */
@@ -778,6 +807,7 @@ void open_exec (open_t *self, const branch_id_t *id, const msg_t *exec)
         s_exec_first (self, id, exec);
         return;
     }
+
     branch_statement_t *repeated = statements_find (&branch->statements, exec);
     if (repeated) {
         repeated->route = exec->route;
@@ -821,6 +851,7 @@ static void s_prepare_done (open_t *self, branch_t *branch, work_status_t status
 {
     context_t *context = self->context;
     ASSERT (branch->state == PREPARING);
+
     switch (status) {
     case WORK_OK:
         if (context->config.rms[branch->id.rm].last_resource) {
@@ -876,10 +907,12 @@ static void s_last_statement_done (open_t *self, branch_t *branch, branch_statem
         statement_finish (statement, NULL, &error);
     } else
         statement_finish (statement, done->body, NULL);
+
     if (!branch->error && (status == WORK_OK || status == WORK_READ_ONLY)) {
         statement->vote = status == WORK_OK ? VOTE_YES : VOTE_READ_ONLY;
         statement->lock = done->lock;
     }
+
     s_prepare_done (self, branch, status, done);
     s_reply (self, branch, statement);
 }
@@ -899,6 +932,7 @@ static void s_exec_done (open_t *self, branch_t *branch, const work_done_t *done
 {
     branch_statement_t *statement = statements_first (&branch->statements, STATEMENT_RUNNING);
     ASSERT (statement != NULL && branch->state == (statement->last ? PREPARING : EXECUTING));
+
     if (done->is_server_full) {
         s_requeue (self, branch, statement);
         return;
@@ -907,11 +941,13 @@ static void s_exec_done (open_t *self, branch_t *branch, const work_done_t *done
         s_statement_failed (self, branch, statement, done);
         return;
     }
+
     branch->count++;
     if (statement->last) {
         s_last_statement_done (self, branch, statement, done);
         return;
     }
+
     statement_finish (statement, done->body, NULL);
     s_reply (self, branch, statement);
     if (!branch->pinned) {
@@ -919,6 +955,7 @@ static void s_exec_done (open_t *self, branch_t *branch, const work_done_t *done
         error_set (&error, TXC_ERMFAIL, "the connection to the database was lost");
         s_set_reason (self, branch, &error);
     }
+
     if (branch->error) {
         s_roll_back (self, branch);
         return;
@@ -945,6 +982,7 @@ void open_work_done (open_t *self, const work_done_t *done)
     ASSERT (branch != NULL && branch->number == done->branch);
     if (done->connection_lost || done->status == WORK_LOST)
         branch->pinned = false;
+
     switch (done->op) {
     case WORK_EXEC:
         s_exec_done (self, branch, done);
@@ -972,6 +1010,7 @@ void open_branch_rollback (open_t *self, const branch_id_t *id, const msg_t *req
         context_tell_client (context, request->route, id, TXC_ENOTA, NULL);
         return;
     }
+
     switch (branch->state) {
     case WAITING:
     case ACTIVE:
@@ -999,6 +1038,7 @@ static void s_commit_one_phase (open_t *self, branch_t *branch, const msg_t *req
     errinfo_t error;
     s_defer (&branch->client_request, request);
     branch->client_request->branch_commit.first = false;
+
     if (s_refuses_commit (branch, request->branch_commit.count, &error))
         s_give_up (self, branch, &error);
     else if (!context_serves (self->context, branch->id.rm))
@@ -1026,8 +1066,10 @@ bool open_branch_commit (open_t *self, const branch_id_t *id, const msg_t *reque
         context_tell_client (context, request->route, id, TXC_ENOTA, &error);
         return true;
     }
+
     if (!branch || branch->state == HANDED_OVER)
         return false;
+
     switch (branch->state) {
     case WAITING:
     case ACTIVE:
@@ -1067,6 +1109,7 @@ static void s_prepare_active (open_t *self, branch_t *branch, const msg_t *prepa
         s_vote (self, branch, prepare, VOTE_NO, branch->error);
         return;
     }
+
     s_defer (&branch->leader_request, prepare);
     s_move (self, branch, PREPARING);
     s_work (self, branch, WORK_PREPARE)->timeout_ms = s_left_ms (self, branch);
@@ -1080,6 +1123,7 @@ static bool s_veto (open_t *self, const branch_t *branch, const msg_t *prepare)
     /* The commit of a last resource is the decision, and a new leader asks for it without a count. */
     if (self->context->config.rms[branch->id.rm].last_resource)
         return false;
+
     errinfo_t error;
     if (branch->error)
         error = *branch->error;
@@ -1100,6 +1144,7 @@ bool open_prepare (open_t *self, const branch_id_t *id, const msg_t *prepare)
         context_vote (context, id, prepare, VOTE_NO_NOT_FINAL, &error);
         return true;
     }
+
     branch_t *branch = s_find (self, id);
     if (!branch)
         return false;
@@ -1108,6 +1153,7 @@ bool open_prepare (open_t *self, const branch_id_t *id, const msg_t *prepare)
             s_vote (self, branch, prepare, VOTE_READ_ONLY, NULL);
         return true;
     }
+
     switch (branch->state) {
     case WAITING:
     case ACTIVE:
@@ -1153,6 +1199,7 @@ bool open_decide (open_t *self, const branch_id_t *id, const msg_t *order)
     branch_t *branch = s_find (self, id);
     if (!branch)
         return false;
+
     if (s_has_ended (branch)) {
         statements_drop_results (&branch->statements);
         bool left_nothing = branch->vote == VOTE_READ_ONLY || (branch->state == ROLLED_BACK && !commit);
@@ -1160,6 +1207,7 @@ bool open_decide (open_t *self, const branch_id_t *id, const msg_t *order)
             s_acknowledge (self, branch, order);
         return left_nothing;
     }
+
     if (commit && branch->vote != VOTE_READ_ONLY) {
         context_drop (self->context, order, "a branch that has not voted cannot be committed");
         return true;
@@ -1193,6 +1241,7 @@ bool open_deadlock (open_t *self, const branch_id_t *id, const msg_t *message)
     error_set (&error, TXC_ERM, "deadlock across databases with transaction %s: run the transaction again",
                gtrid_format (&message->deadlock.other, other));
     memcpy (error.sqlstate, "40P01", sizeof "40P01");
+
     if (branch->state != ACTIVE && !branch->error)
         branch->reply_ms =
             context->now_ms + VICTIM_LEAST_MS + context_draw (context) % (VICTIM_MOST_MS - VICTIM_LEAST_MS);
@@ -1239,8 +1288,8 @@ void open_abandon (open_t *self, uint8_t rm, bool keeps_votes)
 
 /* --- time and sessions --------------------------------------------------------------------------- */
 
-/* The transaction may have been aborted although the session is still open, and the order may have been lost.
- */
+/* Asks the leader about the branch.  Its transaction may have been aborted although the session is still
+ * open, and the order may have been lost. */
 static void s_inquire (open_t *self, branch_t *branch)
 {
     context_t *context = self->context;
@@ -1248,6 +1297,7 @@ static void s_inquire (open_t *self, branch_t *branch)
     branch->review_ms =
         has_voted ? context_again_ms (context, branch->since_ms, context->config.inquiry_ms, INQUIRY_MAX_MS)
                   : context->now_ms + OPEN_INQUIRY_MS;
+
     s_set_timer (self, branch);
     msg_t *inquiry = context_inquire (context, &branch->id);
     inquiry->inquiry.age_ms = context->now_ms - branch->began_ms;
@@ -1269,7 +1319,8 @@ static void s_send_withheld_replies (open_t *self, branch_t *branch)
     }
 }
 
-/* A stopping agent lets the branch wait on, because its own pause is no overload. */
+/* Refuses a branch that has got no permit in time.  A stopping agent lets it wait on, because its own pause
+ * is no overload. */
 static void s_waited_too_long (open_t *self, branch_t *branch)
 {
     context_t *context = self->context;
@@ -1311,8 +1362,8 @@ void open_tick (open_t *self)
 
     /* A forgotten floor lets a very late first statement begin a branch.  That branch gets a new token, so no
      * commit lists it. */
-    if (self->clients.count > CLIENTS_MAX)
-        s_forget_idle_clients (self);
+    if (self->sessions.count > SESSIONS_MAX)
+        s_forget_idle_sessions (self);
 }
 
 void open_list_sessions (const open_t *self, buffer_t *numbers)

@@ -52,7 +52,8 @@ void open_work_done (open_t *self, const work_done_t *done);
 /* Starts the branches that can have a permit now.  Call it at the end of each step. */
 void open_admit (open_t *self);
 
-/* The time of a stopping agent is up: rolls back the branches that have a permit, and have not voted. */
+/* Rolls back the branches that have a permit and have not voted, because the time of a stopping agent is up.
+ */
 void open_close (open_t *self);
 
 /* --- applications --- */
@@ -86,9 +87,9 @@ bool open_release (open_t *self, const branch_id_t *id, int code, const char *wh
 /* Rolls the branch back, unless it is being prepared or ended. */
 void open_revoke (open_t *self, const branch_id_t *id);
 
-/* Another agent has taken the resource manager over, or the agent has joined another cluster: rolls back the
- * branches there that have not voted yes.  keeps_votes: read-only branches keep their locks, because their
- * votes can still count. */
+/* Rolls back the branches at this resource manager that have not voted yes.  Call this when another agent has
+ * taken it over, or the agent has joined another cluster.  With keeps_votes, read-only branches keep their
+ * locks, because their votes can still count. */
 void open_abandon (open_t *self, uint8_t rm, bool keeps_votes);
 
 /* Adds the sessions of the open branches to the list for a heartbeat. */

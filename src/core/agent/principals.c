@@ -104,15 +104,18 @@ static bool s_has_room (principals_t *self, uint64_t sender)
     return count < WAITING_MAX && bytes < WAITING_BYTES_MAX;
 }
 
-/* Each repeated request asks again, so the query needs no timer. */
+/* Keeps the request, and asks the leader for the session's principal.  Each repeated request asks again, so
+ * the query needs no timer. */
 static void s_ask (principals_t *self, const msg_t *request)
 {
     context_t *context = self->context;
     s_drop_expired (self);
+
     if (!s_has_room (self, request->sender)) {
         context_drop (context, request, "too many requests of this key wait for the leader");
         return;
     }
+
     waiting_t *waiting = mem_calloc (1, sizeof *waiting);
     waiting->request = msg_copy (request);
     waiting->until_ms = context->now_ms + WAIT_MS;
@@ -121,8 +124,8 @@ static void s_ask (principals_t *self, const msg_t *request)
         request->gtrid.session;
 }
 
-/* principal is the digest of a role and name.  For a session that was opened over ipc, it is that of one key.
- */
+/* Checks that the request comes from the session's principal.  That is the digest of a role and name, or of
+ * one key if the session was opened over ipc. */
 static int s_compare (uint64_t principal, const msg_t *request, errinfo_t *error)
 {
     if (principal != 0 && (principal == request->sender || principal == request->grant.key))
@@ -137,12 +140,14 @@ int principals_check (principals_t *self, const msg_t *request, errinfo_t *error
     /* An agent that does not know its cluster has no open branch, and begins none. */
     if (request->sender == 0 || self->context->cluster == 0)
         return TXC_OK;
+
     known_t *known = s_find (self, request->gtrid.cluster, request->gtrid.session);
     if (known) {
         list_remove (&known->link);
         list_append (&self->known, &known->link);
         return s_compare (known->principal, request, error);
     }
+
     if (request->gtrid.cluster != self->context->cluster)
         return error_set (error, TXC_EFOREIGN, "this agent belongs to another cluster");
     s_ask (self, request);
@@ -155,6 +160,7 @@ static void s_learn (principals_t *self, const msg_principal_reply_t *reply)
         return;
     if (self->by_session.count == KNOWN_MAX)
         s_forget (self, CONTAINER (self->known.next, known_t, link));
+
     known_t *known = mem_alloc (sizeof *known);
     *known = (known_t){.cluster = reply->cluster, .session = reply->session, .principal = reply->principal};
     hash_add (&self->by_session, &known->node, mix64 (known->session));
@@ -167,6 +173,7 @@ void principals_reply (principals_t *self, const msg_t *message, principals_resu
     const msg_principal_reply_t *reply = &message->principal_reply;
     s_learn (self, reply);
     s_drop_expired (self);
+
     LIST_EACH (&self->waiting, link) {
         waiting_t *waiting = CONTAINER (link, waiting_t, link);
         const msg_t *request = waiting->request;

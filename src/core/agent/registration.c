@@ -18,9 +18,10 @@ struct registration {
     leader_t leader;
     uint64_t hello_due_ms;
     uint64_t answered_ms; /* when a leader has last welcomed or refused the agent */
-    uint64_t trusted_ms;  /* until then, the members named by a follower outrank those of other replicas */
-    uint64_t last_named;  /* the highest session of the last heartbeat, if that had no room for all */
-    errinfo_t refusal;    /* why the agent refuses the leader that answers; TXC_OK: it does not */
+    uint64_t
+        trusted_ms; /* until then, the members that a follower has named outrank those of other replicas */
+    uint64_t last_named; /* the highest session of the last heartbeat, if that had no room for all */
+    errinfo_t refusal;   /* why the agent refuses the leader that answers; TXC_OK: it does not */
     uint64_t reaches_until_ms[ANSWERER_BITS]; /* for each replica: until when its last answer counts */
 };
 
@@ -74,6 +75,7 @@ static blob_t *s_pack_sessions (registration_t *self, buffer_t *sessions)
     size_t count = session_numbers_sort (numbers, sessions->size / sizeof *numbers);
     if (count <= SESSIONS_NAMED)
         return numbers_pack (numbers, count);
+
     if (self->last_named >= numbers[count - 1])
         self->last_named = 0;
     size_t first = 0;
@@ -152,6 +154,7 @@ welcome_t registration_welcome (registration_t *self, const msg_t *message, cons
     context_t *context = self->context;
     self->answered_ms = context->now_ms;
     s_note_answer (self, message->epoch.replica);
+
     const char *objection = s_objection (self, message);
     if (objection) {
         context_drop (context, message, objection);
@@ -175,6 +178,7 @@ welcome_t registration_welcome (registration_t *self, const msg_t *message, cons
     context->epoch = message->epoch;
     context->registered = true;
     context->welcomed_ms = context->now_ms;
+
     s_learn_replicas (self, message->agent_welcome.members, message->agent_welcome.n_members);
     if (self->leader.n_members > 0)
         leader_is (&self->leader, message->epoch.replica);
@@ -199,6 +203,7 @@ void registration_not_leader (registration_t *self, const msg_t *message)
         leader_knows_newer (&self->leader, message->not_leader.members, message->not_leader.n_members);
     if (is_follower || (context->now_ms >= self->trusted_ms && !is_old))
         s_learn_replicas (self, message->not_leader.members, message->not_leader.n_members);
+
     if (context->registered) { /* A registered agent already knows the leader, and ignores this hint. */
         leader_is (&self->leader, context->epoch.replica);
         return;
@@ -217,6 +222,7 @@ bool registration_obeys (registration_t *self, const msg_t *message)
         context->registered = false;
         registration_hurry (self);
     }
+
     if (order == 0 && context->registered)
         return true;
     context_drop (context, message, "the agent is not registered with the leader of this epoch");

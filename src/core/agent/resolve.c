@@ -194,6 +194,7 @@ static branch_t *s_add (resolve_t *self, const branch_id_t *id)
         ASSERT (branch->state == ENDED);
         s_free (self, branch);
     }
+
     branch = mem_calloc (1, sizeof *branch);
     MAGIC_SET (branch, BRANCH_MAGIC);
     branch->state = UNKNOWN;
@@ -203,6 +204,7 @@ static branch_t *s_add (resolve_t *self, const branch_id_t *id)
     branch->doubt = (doubt_t){.began_ms = context->now_ms,
                               .deadline_ms = context->now_ms + context->config.timeout_ms,
                               .swept_slot = context->rms[id->rm].swept_slot};
+
     hash_add (&self->branches, &branch->node, gtrid_hash (&id->gtrid));
     list_append (&self->all, &branch->link);
     return branch;
@@ -244,6 +246,7 @@ static void s_disown (resolve_t *self, branch_t *branch)
 static void s_forget (resolve_t *self, branch_t *branch)
 {
     s_disown (self, branch);
+
     s_move (self, branch, ENDED);
     if (!self->context->rms[branch->id.rm].scanning)
         s_free (self, branch);
@@ -258,6 +261,7 @@ static branch_vote_t *s_vote (resolve_t *self, const branch_t *branch, const msg
     if (why)
         error_set (&error, TXC_EBRANCH, "%s", why);
     branch_vote_t *cast = context_vote (self->context, &branch->id, prepare, vote, why ? &error : NULL);
+
     cast->lock = lock;
     cast->marked = vote == VOTE_YES && branch->marked;
     cast->deadline_ms = branch->connection == CONNECTION_FOREIGN ? 0 : branch->doubt.deadline_ms;
@@ -269,6 +273,7 @@ static void s_answer_prepared (resolve_t *self, branch_t *branch)
 {
     const msg_t *request = branch->request;
     ASSERT (branch->lock != 0);
+
     if (request->type == MSG_BRANCH_COMMIT)
         context_tell_client (self->context, request->route, &branch->id, TXC_EPROTO, NULL);
     else if (branch->marked || !s_rm (self, branch)->markers)
@@ -288,6 +293,7 @@ static void s_answer_prepare (resolve_t *self, const branch_t *branch, answer_t 
         "the branch is not known here: it was lost, it ended, or it was prepared without its marker";
     const msg_t *prepare = branch->request;
     bool is_last = s_rm (self, branch)->last_resource;
+
     if (answer == ANSWER_COMMITTED)
         s_vote (self, branch, prepare, VOTE_YES, lock, NULL);
     else if (prepare->prepare.last_resource && !is_last)
@@ -300,6 +306,7 @@ static void s_answer_one_phase (resolve_t *self, const branch_t *branch, answer_
 {
     context_t *context = self->context;
     const msg_t *request = branch->request;
+
     if (answer != ANSWER_NEVER) {
         context_tell_client (context, request->route, &branch->id,
                              answer == ANSWER_COMMITTED ? TXC_OK : TXC_UNKNOWN, NULL);
@@ -314,6 +321,7 @@ static void s_answer_one_phase (resolve_t *self, const branch_t *branch, answer_
     errinfo_t error;
     error_set (&error, TXC_ERMFAIL, "the connection was lost, and the database has not committed the branch");
     memcpy (error.rm, s_rm (self, branch)->name, sizeof error.rm);
+
     context_tell_client (context, request->route, &branch->id, TXC_ROLLED_BACK, &error)
         ->branch_ended.unmarked = true;
 }
@@ -338,7 +346,9 @@ static void s_acknowledge (resolve_t *self, const branch_t *branch, bool commit,
     context_t *context = self->context;
     bool is_as_decided = end == (commit ? HEUR_COMMITTED : HEUR_ROLLED_BACK);
     bool tells_client = commit && is_as_decided && branch->verdict.client_route != 0;
-    if (tells_client) /* The application also waits for its other branches, so they may share a frame. */
+
+    /* The application also waits for its other branches, so their answers may share a frame. */
+    if (tells_client)
         context_tell_client (context, branch->verdict.client_route, &branch->id, TXC_OK, NULL)->may_wait =
             s_has_finishing_sibling (self, branch);
 
@@ -349,6 +359,7 @@ static void s_acknowledge (resolve_t *self, const branch_t *branch, bool commit,
     done->may_wait = tells_client && !branch->verdict.hurry;
     if (is_as_decided)
         return;
+
     errinfo_t error;
     if (branch->verdict.by_operator)
         error_set (&error, TXC_HAZARD, "%s by an operator",
@@ -367,6 +378,7 @@ static void s_acknowledge (resolve_t *self, const branch_t *branch, bool commit,
             "or lost in a failover or a restore");
     else
         error_set (&error, TXC_HAZARD, "the decision is rollback, but somebody has committed the branch");
+
     memcpy (error.rm, s_rm (self, branch)->name, sizeof error.rm);
     done->phase2_done.heur = (uint8_t) end;
     done->error = context_error (context, &error);
@@ -378,13 +390,16 @@ static void s_keep_heuristic (resolve_t *self, branch_t *branch, heur_t heur, ui
 {
     context_t *context = self->context;
     ASSERT (heur != HEUR_NONE && s_is_decided (branch));
+
     context->heuristics++;
     branch->heur = (uint8_t) heur;
     branch->since_ms = context->now_ms;
     msg_destroy (&branch->request);
+
     s_disown (self, branch);
     s_move (self, branch, HEURISTIC);
     heap_set (&self->timers, &branch->timer, context->now_ms + context->config.retry_ms);
+
     if (!branch->verdict.by_operator)
         s_acknowledge (self, branch, branch->verdict.outcome == VOTE_YES, heur, lock);
 }
@@ -404,9 +419,11 @@ static void s_settle (resolve_t *self, branch_t *branch)
     const msg_t *request = branch->request;
     bool needs_final_no =
         request && (request->type == MSG_BRANCH_COMMIT || s_rm (self, branch)->last_resource);
+
     work_t *work = s_work (self, branch, SETTLING, WORK_SETTLE);
     branch->asked_ms = self->context->now_ms;
     list_append (&self->queries, &branch->query);
+
     work->for_vote = request && request->type == MSG_PREPARE;
     work->refuse = needs_final_no && s_rm (self, branch)->markers;
 
@@ -426,6 +443,7 @@ static void s_finish (resolve_t *self, branch_t *branch)
      * the recovery account can tell when that connection has released the branch. */
     const agent_rm_t *rm = s_rm (self, branch);
     bool is_exposed = branch->connection == CONNECTION_FREE && rm->markers && !rm->detaches;
+
     work->own = branch->connection != CONNECTION_FOREIGN && !is_exposed;
     work->sender = branch->sender;
     label_traceparent (branch->label, work->traceparent);
@@ -443,26 +461,32 @@ static void s_advance (resolve_t *self, branch_t *branch)
 {
     const rm_facts_t *facts = &self->context->rms[branch->id.rm];
     ASSERT (branch->state == UNKNOWN || branch->state == PREPARED);
-    if (!facts->attached) /* resolve_scanned goes on when the database is back. */
+
+    /* resolve_scanned calls this function again when the database is back. */
+    if (!facts->attached)
         return;
 
     /* A service is not asked first.  It may not list a try that is still on its way, and only the rollback
      * stops such a try. */
     if (branch->state == UNKNOWN && s_rm (self, branch)->service && s_is_decided (branch))
         s_move (self, branch, PREPARED);
+
     if (branch->state == PREPARED && s_is_decided (branch)) {
         s_finish (self, branch);
         return;
     }
+
     if (branch->state == PREPARED && branch->request && branch->lock != facts->lock)
         s_move (self, branch, UNKNOWN);
     if (branch->state == UNKNOWN) {
         s_settle (self, branch);
         return;
     }
+
     if (branch->request)
         s_answer_prepared (self, branch);
-    if (branch->timer.index == 0)
+    bool has_timer = branch->timer.index != 0;
+    if (!has_timer)
         s_inquire_later (self, branch);
 }
 
@@ -487,6 +511,7 @@ static uint64_t s_longest_pause_ms (const resolve_t *self, const branch_t *branc
 static void s_retry (resolve_t *self, branch_t *branch, state_t state, uint64_t most_ms)
 {
     const context_t *context = self->context;
+
     s_move (self, branch, state);
     heap_set (&self->timers, &branch->timer,
               context_again_ms (context, branch->since_ms, context->config.retry_ms, most_ms));
@@ -535,12 +560,15 @@ static void s_conclude (resolve_t *self, branch_t *branch, heur_t end, uint64_t 
 /* The branch is neither prepared nor held: answers the waiting request, and the decision. */
 static void s_is_over (resolve_t *self, branch_t *branch, answer_t answer, uint64_t lock)
 {
-    branch->marked |= answer == ANSWER_COMMITTED;
+    if (answer == ANSWER_COMMITTED)
+        branch->marked = true;
     branch->is_unlisted = answer == ANSWER_UNLISTED;
+
     if (branch->request && branch->request->type == MSG_PREPARE)
         s_answer_prepare (self, branch, answer, lock);
     else if (branch->request)
         s_answer_one_phase (self, branch, answer);
+
     if (s_is_decided (branch))
         s_conclude (self, branch, s_end_of (branch, answer), lock);
     else
@@ -554,6 +582,7 @@ static void s_refuse_open (resolve_t *self, const branch_t *branch, uint64_t loc
 {
     if (branch->id.gtrid.mode != MODE_2PC || s_rm (self, branch)->last_resource)
         return; /* The leader repeats its PREPARE. */
+
     if (branch->request && !branch->request->prepare.last_resource)
         s_vote (self, branch, branch->request, VOTE_NO_NOT_FINAL, lock,
                 "the branch is still open in its session: it was not prepared before the commit");
@@ -585,14 +614,17 @@ static void s_settled (resolve_t *self, branch_t *branch, const work_done_t *don
 {
     /* The branch has outlived a lost connection, and may have held its locks during a whole failover. */
     bool has_waited = branch->lock != done->lock && !branch->request && !s_is_decided (branch);
+
     switch (done->status) {
     case WORK_PREPARED:
-        branch->marked |= done->marked;
+        if (done->marked)
+            branch->marked = true;
         branch->lock = done->lock;
         branch->seen_ms = self->context->now_ms;
         s_move (self, branch, PREPARED);
         if (has_waited)
             heap_set (&self->timers, &branch->timer, self->context->now_ms);
+
         s_advance (self, branch);
         break;
     case WORK_HELD:
@@ -618,12 +650,15 @@ static void s_finished (resolve_t *self, branch_t *branch, const work_done_t *do
     bool commit = branch->verdict.outcome == VOTE_YES;
     switch (done->status) {
     case WORK_OK:
-        context->commits += commit;
-        context->rollbacks += !commit;
+        if (commit)
+            context->commits++;
+        else
+            context->rollbacks++;
 
         /* A decision that was learned from the participants of a three-phase commit does not say who has a
-         * marker. But an agent has prepared this branch, and agents always insert one. */
-        branch->marked |= branch->id.gtrid.mode == MODE_3PC && s_rm (self, branch)->markers;
+         * marker.  But an agent has prepared this branch, and agents always insert one. */
+        if (branch->id.gtrid.mode == MODE_3PC && s_rm (self, branch)->markers)
+            branch->marked = true;
         s_conclude (self, branch, commit ? HEUR_COMMITTED : HEUR_ROLLED_BACK, done->lock);
         break;
     case WORK_ABSENT:
@@ -657,6 +692,7 @@ static void s_note_obstacle (branch_t *branch, const work_done_t *done)
     bool has_failed = done->status == WORK_RETRY || done->status == WORK_ERROR || done->status == WORK_LOST;
     if (!has_failed && done->status != WORK_HELD)
         return;
+
     if (!branch->obstacle)
         branch->obstacle = mem_alloc (sizeof *branch->obstacle);
     *branch->obstacle = done->error;
@@ -668,9 +704,11 @@ void resolve_work_done (resolve_t *self, const work_done_t *done)
 {
     branch_t *branch = s_find (self, &done->id);
     ASSERT (branch != NULL && branch->number == done->branch);
+
     s_note_obstacle (branch, done);
     if (branch->state == SETTLING || branch->state == SUPERSEDED)
         list_remove (&branch->query);
+
     bool lost_own_connection =
         branch->state == FINISHING && (done->connection_lost || done->status == WORK_LOST);
     if (lost_own_connection && branch->connection == CONNECTION_PINNED)
@@ -701,11 +739,13 @@ void resolve_adopt (resolve_t *self, const branch_id_t *id, const handover_t *ha
     const agent_rm_t *rm = &context->config.rms[id->rm];
     bool is_taken = s_find (self, id) != NULL; /* Only a client that has guessed the token can cause this. */
     bool keeps_connection = handover->pinned && handover->lock && !rm->detaches && !is_taken;
+
     if (handover->pinned && !keeps_connection)
         context_work (context, WORK_UNPIN, id, handover->number);
     permit_t *permit = handover->permit;
     if (is_taken) {
         admission_leave (&permit);
+
         return;
     }
 
@@ -714,10 +754,12 @@ void resolve_adopt (resolve_t *self, const branch_id_t *id, const handover_t *ha
     branch->sender = handover->sender;
     branch->connection = keeps_connection ? CONNECTION_PINNED : CONNECTION_FREE;
     branch->permit = permit;
+
     branch->doubt.began_ms = handover->began_ms;
     branch->doubt.deadline_ms = handover->deadline_ms;
     branch->doubt.epoch = handover->epoch;
     branch->label = handover->label[0] ? mem_strdup (handover->label) : NULL;
+
     branch->seen_ms = context->now_ms;
 
     /* A try whose answer was lost may still arrive at its service, so it counts as prepared. */
@@ -733,6 +775,7 @@ void resolve_adopt (resolve_t *self, const branch_id_t *id, const handover_t *ha
 void resolve_found (resolve_t *self, const branch_id_t *id, const found_t *found, bool is_first)
 {
     context_t *context = self->context;
+
     branch_t *branch = s_find_any (self, id);
     if (!branch) {
         branch = s_add (self, id);
@@ -747,10 +790,14 @@ void resolve_found (resolve_t *self, const branch_id_t *id, const found_t *found
         heap_set (&self->timers, &branch->timer,
                   context->now_ms + (has_waited ? 0 : context->config.inquiry_ms));
     }
+
     branch->seen_ms = context->now_ms;
-    if (!found->is_unverified) /* An earlier scan may have listed only a stranger's spelling of the name. */
+
+    /* An earlier scan may have listed only a stranger's spelling of the name. */
+    if (!found->is_unverified) {
         branch->id = *id;
-    branch->doubt.is_unverified &= found->is_unverified;
+        branch->doubt.is_unverified = false;
+    }
     branch->doubt.swept_slot = context->rms[id->rm].swept_slot;
 }
 
@@ -777,6 +824,7 @@ void resolve_scanned (resolve_t *self, uint8_t rm, uint64_t began_ms)
             continue;
         bool is_unlisted = branch->seen_ms < began_ms && !context->config.rms[rm].service;
         bool is_stalled = (branch->state == UNKNOWN || branch->state == PREPARED) && branch->timer.index == 0;
+
         if (branch->state == ENDED)
             s_free (self, branch);
         else if (s_is_in_doubt (branch) && is_unlisted && !branch->request)
@@ -804,11 +852,13 @@ void resolve_abandon (resolve_t *self, uint8_t rm)
 static branch_t *s_branch_for (resolve_t *self, const branch_id_t *id, const msg_t *request)
 {
     branch_t *branch = s_find (self, id);
-    if (branch &&
-        branch->doubt.is_unverified) /* The scan may have listed a stranger's spelling of the name. */
-        branch->id = *id;
-    if (branch)
+    if (branch) {
+        /* The scan may have listed a stranger's spelling of the name. */
+        if (branch->doubt.is_unverified)
+            branch->id = *id;
         return branch;
+    }
+
     if (!self->context->rms[id->rm].attached)
         context_drop (self->context, request, "the database cannot be asked now");
     else if (self->branches.count >= ASKED_MAX)
@@ -823,6 +873,7 @@ static void s_take_request (resolve_t *self, branch_t *branch, const msg_t *requ
     bool is_repeated = branch->request && branch->request->type == request->type;
     msg_destroy (&branch->request);
     branch->request = msg_copy (request);
+
     if (!is_repeated)
         s_wake (self, branch);
 }
@@ -834,15 +885,18 @@ void resolve_prepare (resolve_t *self, const branch_id_t *id, const msg_t *prepa
     branch_t *branch = s_branch_for (self, id, prepare);
     if (!branch)
         return;
+
     uint64_t lock = context->rms[id->rm].lock;
 
     /* Without a marker, the agent cannot find a session that holds the branch.  So an operator's order may
-     * wait for the application, which in turn waits for this vote.  The vote follows the order, to end that.
-     */
-    bool is_ordered =
-        branch->verdict.by_operator && !s_rm (self, branch)->markers && lock && branch->lock == lock;
-    bool commits = branch->state == HEURISTIC ? branch->heur == HEUR_COMMITTED
-                                              : is_ordered && branch->verdict.outcome == VOTE_YES;
+     * wait for the application, which in turn waits for this vote.  To end that wait, the vote follows the
+     * operator's order. */
+    bool is_prepared_under_lock = lock != 0 && branch->lock == lock;
+    bool is_ordered = branch->verdict.by_operator && !s_rm (self, branch)->markers && is_prepared_under_lock;
+    bool commits = is_ordered && branch->verdict.outcome == VOTE_YES;
+    if (branch->state == HEURISTIC)
+        commits = branch->heur == HEUR_COMMITTED;
+
     if (commits)
         s_vote (self, branch, prepare, VOTE_YES, lock, NULL);
     else if (branch->state == HEURISTIC || is_ordered)
@@ -859,7 +913,8 @@ static bool s_has_asked_too_much (const resolve_t *self, uint64_t sender)
     uint32_t count = 0;
     LIST_EACH (&self->all, link) {
         const branch_t *branch = CONTAINER (link, branch_t, link);
-        count += branch->request && branch->request->sender == sender;
+        if (branch->request && branch->request->sender == sender)
+            count++;
     }
     return sender != 0 && count >= ASKED_BY_KEY_MAX;
 }
@@ -868,17 +923,21 @@ void resolve_branch_commit (resolve_t *self, const branch_id_t *id, const msg_t 
 {
     ASSERT (request->type == MSG_BRANCH_COMMIT);
     context_t *context = self->context;
+
     if (!context_serves (context, id->rm) || id->gtrid.cluster != context->cluster) {
         context_drop (context, request, "the agent does not serve this database for this cluster");
         return;
     }
+
     if (s_has_asked_too_much (self, request->sender)) {
         context_drop (context, request, "the database is being asked about too many branches of this key");
         return;
     }
+
     branch_t *branch = s_branch_for (self, id, request);
     if (!branch)
         return;
+
     if (branch->state == HEURISTIC)
         context_tell_client (context, request->route, id, TXC_EPROTO, NULL);
     else
@@ -889,9 +948,11 @@ static void s_set_verdict (resolve_t *self, branch_t *branch, bool commit)
 {
     const context_t *context = self->context;
     INVARIANT (!s_is_decided (branch));
+
     branch->verdict.outcome = commit ? VOTE_YES : VOTE_NO;
     branch->verdict.end_session_ms = context->now_ms + context->config.enlisted_ms;
     branch->since_ms = context->now_ms;
+
     if (branch->request && branch->request->type == MSG_PREPARE)
         msg_destroy (&branch->request);
 }
@@ -913,6 +974,7 @@ void resolve_decide (resolve_t *self, const branch_id_t *id, const msg_t *order,
 {
     context_t *context = self->context;
     bool commit = order->type == MSG_PHASE2_COMMIT;
+
     if (order->phase2.read_only && !s_find (self, id)) { /* The branch has left nothing in its database. */
         context_acknowledge (context, id, commit, context->rms[id->rm].lock);
         return;
@@ -924,31 +986,40 @@ void resolve_decide (resolve_t *self, const branch_id_t *id, const msg_t *order,
      * an open one. */
     bool can_wait = commit && !order->phase2.hurry && !s_find (self, id);
     if (can_wait && s_has_backlog (self, id->rm)) {
-        context_drop (context, order, "the database has not answered the earlier questions yet");
+        context_drop (context, order, "the database has not answered the earlier queries yet");
         return;
     }
+
     branch_t *branch = s_branch_for (self, id, order);
     if (!branch)
         return;
+
     if (branch->state == HEURISTIC) {
         s_acknowledge (self, branch, commit, (heur_t) branch->heur, context->rms[id->rm].lock);
         return;
     }
+
     bool is_news = !s_is_decided (branch);
-    if (!is_news && (branch->verdict.by_operator || commit != (branch->verdict.outcome == VOTE_YES))) {
+    bool contradicts = commit != (branch->verdict.outcome == VOTE_YES);
+    if (!is_news && (branch->verdict.by_operator || contradicts)) {
         context_drop (context, order, "the branch is being ended by another decision");
         return;
     }
 
     if (is_news)
         s_set_verdict (self, branch, commit);
-    branch->marked |= order->phase2.marked && s_rm (self, branch)->markers;
-    branch->read_only |= order->phase2.read_only;
-    branch->verdict.hurry |= order->phase2.hurry;
+
+    if (order->phase2.marked && s_rm (self, branch)->markers)
+        branch->marked = true;
+    if (order->phase2.read_only)
+        branch->read_only = true;
+    if (order->phase2.hurry)
+        branch->verdict.hurry = true;
     if (order->phase2.tell_client)
         branch->verdict.client_route = client_route;
     if (order->phase2.session_closed)
         branch->verdict.end_session_ms = context->now_ms;
+
     if (is_news)
         s_wake (self, branch);
 }
@@ -958,9 +1029,11 @@ bool resolve_operator (resolve_t *self, const branch_id_t *id, bool commit)
     branch_t *branch = s_find (self, id);
     if (!branch || !s_is_in_doubt (branch))
         return false;
+
     s_set_verdict (self, branch, commit);
     branch->verdict.by_operator = true;
     branch->verdict.end_session_ms = self->context->now_ms;
+
     if (branch->state == QUARANTINED)
         s_move (self, branch, PREPARED);
     s_advance (self, branch);
@@ -974,6 +1047,7 @@ static void s_inquire (resolve_t *self, branch_t *branch)
     context_t *context = self->context;
     const doubt_t *doubt = &branch->doubt;
     s_inquire_later (self, branch);
+
     msg_t *inquiry = context_inquire (context, &branch->id);
 
     /* The leader aborts the transaction of an old branch, which a stranger must not bring about. */
@@ -991,12 +1065,15 @@ void resolve_pending (resolve_t *self, const branch_id_t *id, const msg_t *messa
     branch_t *branch = s_find (self, id);
     if (!branch || !s_is_in_doubt (branch) || branch->request)
         return;
+
     if (message->inquiry_pending.is_open && !branch->doubt.is_unverified)
         branch->doubt.open_until_ms = self->context->now_ms + STUCK_MS;
+
     int code = message->inquiry_pending.code;
     state_t state = code == TXC_EFOREIGN || code == TXC_FORGOTTEN ? QUARANTINED : PREPARED;
     if (state == branch->state)
         return;
+
     s_move (self, branch, state);
     s_inquire_later (self, branch);
 }
@@ -1007,6 +1084,7 @@ void resolve_ended (resolve_t *self, const branch_id_t *id, const msg_t *message
     branch_t *branch = s_find (self, id);
     if (!branch || branch->state != HEURISTIC || message->ended.heur != branch->heur)
         return;
+
     context_work (self->context, WORK_FORGET, id, 0);
     s_forget (self, branch);
 }
@@ -1054,7 +1132,7 @@ void resolve_tick (resolve_t *self)
     }
 }
 
-/* --- queries ----------------------------------------------------------------------------------- */
+/* --- queries ------------------------------------------------------------------------------------- */
 
 bool resolve_is_in_doubt (const resolve_t *self, const branch_id_t *id)
 {
@@ -1067,6 +1145,7 @@ bool resolve_has (const resolve_t *self, const branch_id_t *id)
     return s_find (self, id) != NULL;
 }
 
+/* Says for operators whom a branch in doubt waits for. */
 static const char *s_doubt_waits (const resolve_t *self, const branch_t *branch)
 {
     const context_t *context = self->context;
@@ -1084,6 +1163,7 @@ static void s_view (const resolve_t *self, const branch_t *branch, branch_view_t
 {
     const context_t *context = self->context;
     const rm_facts_t *facts = &context->rms[branch->id.rm];
+
     *view = (branch_view_t){.id = branch->id,
                             .number = branch->number,
                             .age_ms = context->now_ms - branch->doubt.began_ms,
@@ -1096,6 +1176,7 @@ static void s_view (const resolve_t *self, const branch_t *branch, branch_view_t
                             .phase = BRANCH_PREPARING,
                             .quarantined = branch->state == QUARANTINED,
                             .pinned = branch->connection == CONNECTION_PINNED};
+
     if (s_is_in_doubt (branch)) {
         view->state = "prepared";
         view->waits = s_doubt_waits (self, branch);
@@ -1105,11 +1186,13 @@ static void s_view (const resolve_t *self, const branch_t *branch, branch_view_t
         view->vote = VOTE_YES;
         return;
     }
+
     if (s_is_decided (branch)) {
         view->state = branch->verdict.outcome == VOTE_YES ? "committing" : "rolling back";
         view->phase = BRANCH_ENDING;
         view->vote = VOTE_YES;
     }
+
     if (!facts->attached)
         view->obstacle = facts->last_error.text;
     else if (!branch->obstacle && view->waits_ms >= DATABASE_SLOW_MS)
@@ -1122,6 +1205,7 @@ bool resolve_each (const resolve_t *self, branch_visit_fn *visit, void *arg)
         const branch_t *branch = CONTAINER (link, branch_t, link);
         if (branch->state == HEURISTIC || branch->state == ENDED)
             continue;
+
         branch_view_t view;
         s_view (self, branch, &view);
         if (!visit (arg, &view))

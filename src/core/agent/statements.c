@@ -89,6 +89,7 @@ void statement_finish (branch_statement_t *self, blob_t *result, const errinfo_t
     self->state = STATEMENT_DONE;
     blob_destroy (&self->body);
     self->body = blob_ref (result);
+
     if (!error)
         return;
     self->error = mem_alloc (sizeof *error);
@@ -98,7 +99,8 @@ void statement_finish (branch_statement_t *self, blob_t *result, const errinfo_t
 void statement_drop_result (branch_statement_t *self)
 {
     ASSERT (self->state == STATEMENT_DONE);
-    self->is_dropped |= self->body != NULL;
+    if (self->body)
+        self->is_dropped = true;
     blob_destroy (&self->body);
 }
 

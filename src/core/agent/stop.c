@@ -48,7 +48,7 @@ void stop_begin (stop_t *self, uint32_t limit_ms)
     s_move (self, STOP_DRAINING, self->began_ms + limit_ms);
 }
 
-/* Returns when the oldest branch got its place, or NEVER_MS.  The branches of a database that the agent does
+/* Returns when the oldest branch got its permit, or NEVER_MS.  The branches of a database that the agent does
  * not serve cannot end, so they do not count. */
 static uint64_t s_oldest_ms (const context_t *context)
 {
@@ -81,6 +81,7 @@ static void s_wait_for_branches (stop_t *self, bool has_open_branches, bool has_
     uint64_t oldest_ms = s_oldest_ms (context);
     bool is_late = context->now_ms >= self->until_ms;
     bool has_work = has_open_branches || (has_leader && oldest_ms != NEVER_MS);
+
     if (has_work && context->stop_state == STOP_DRAINING) {
         if (is_late)
             s_move (self, STOP_CLOSING, context->now_ms + DRAIN_SHORT_MS);

@@ -29,8 +29,8 @@ void stop_destroy (stop_t **self_p);
 /* Begins the stop.  Open branches have limit_ms to end. */
 void stop_begin (stop_t *self, uint32_t limit_ms);
 
-/* Takes the next state if it is due, and then returns true.  has_open_branches: without those that wait for a
- * place.  has_leader: a leader answers, so prepared branches can end. */
+/* Takes the next state if it is due, and then returns true.  has_open_branches does not count the branches
+ * that wait for a connection.  has_leader: a leader answers, so prepared branches can end. */
 bool stop_advance (stop_t *self, bool has_open_branches, bool has_leader);
 
 uint64_t stop_next_ms (const stop_t *self);

@@ -68,10 +68,14 @@ typedef struct database_view {
     uint8_t rm_state;       /* rm_state_t */
     const char *last_error; /* why the database is not served or not swept, or "" */
     cursor_t cursor;
-    uint64_t
-        gap_ms; /* if the cursor has a gap: how long ago the agent has found it, under its present lock */
-    uint64_t scanned_ms; /* how long ago the last complete scan began; UINT64_MAX: there was none */
-    /* how long ago the sweep began that the following lists rest on; UINT64_MAX: there was none */
+
+    /* If the cursor has a gap: how long ago the agent has found that gap, under its present lock. */
+    uint64_t gap_ms;
+
+    /* How long ago the last complete scan began.  UINT64_MAX: there was none. */
+    uint64_t scanned_ms;
+
+    /* How long ago the sweep began that the following lists rest on.  UINT64_MAX: there was none. */
     uint64_t swept_ms;
     const blob_t *lost;     /* markers of the kinds LOST and UNSURE (protocol/markers.h) */
     const blob_t *unlogged; /* markers of commits for which the coordinator's log has no outcome */

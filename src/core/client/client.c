@@ -31,20 +31,28 @@ struct client {
     client_parts_t parts;
 };
 
+static void s_default (uint32_t *setting, uint32_t value)
+{
+    if (*setting == 0)
+        *setting = value;
+}
+
 client_t *client_new (const client_config_t *config)
 {
     ASSERT (config->nonce != 0);
     client_t *self = calloc (1, sizeof *self);
     if (!self)
         return NULL;
+
     MAGIC_SET (self, CLIENT_MAGIC);
     self->context.config = *config;
     client_config_t *c = &self->context.config;
-    c->retry_ms = c->retry_ms ? c->retry_ms : 200;
-    c->retry_max_ms = c->retry_max_ms ? c->retry_max_ms : 5000;
-    c->timeout_ms = c->timeout_ms ? c->timeout_ms : DEFAULT_TX_TIMEOUT_MS;
-    c->max_transactions = c->max_transactions ? c->max_transactions : DEFAULT_TRANSACTIONS;
-    c->max_lag = c->max_lag ? c->max_lag : 4096;
+    s_default (&c->retry_ms, 200);
+    s_default (&c->retry_max_ms, 5000);
+    s_default (&c->timeout_ms, DEFAULT_TX_TIMEOUT_MS);
+    s_default (&c->max_transactions, DEFAULT_TRANSACTIONS);
+    s_default (&c->max_lag, 4096);
+
     self->context.random = config->seed ^ config->nonce;
     leader_init (&self->context.leader, (const char (*)[ENDPOINT_MAX + 1]) c->coordinators,
                  c->n_coordinators);
@@ -57,6 +65,7 @@ client_t *client_new (const client_config_t *config)
     parts->first_session = parts->sessions ? client_sessions_all (parts->sessions)[0] : NULL;
     parts->queries = queries_new (parts->context, parts->table);
     parts->kv = client_kv_new (parts->context, parts->first_session);
+
     bool has_tables = parts->table && parts->directory && parts->sessions;
     if (!has_tables || !parts->queries || !parts->kv)
         client_destroy (&self);
@@ -70,6 +79,7 @@ void client_destroy (client_t **self_p)
     if (!self)
         return;
     MAGIC_CHECK (self, CLIENT_MAGIC);
+
     if (self->parts.table) {
         TX_TABLE_EACH (self->parts.table, tx)
             client_snapshot_destroy (&tx->snapshot);
@@ -79,6 +89,7 @@ void client_destroy (client_t **self_p)
     client_sessions_destroy (&self->parts.sessions);
     client_directory_destroy (&self->parts.directory);
     tx_table_destroy (&self->parts.table);
+
     MAGIC_CLEAR (self, CLIENT_MAGIC);
     free (self);
 }
@@ -96,6 +107,7 @@ static void s_not_leader (client_parts_t *self, const msg_t *message)
     uint64_t after_ms = context_redirect (self->context, message);
     if (after_ms == NEVER_MS)
         return;
+
     CLIENT_SESSIONS_EACH (self->sessions, session)
         session_hurry (session, after_ms);
     client_directory_hurry (self->directory, after_ms);
@@ -104,10 +116,12 @@ static void s_not_leader (client_parts_t *self, const msg_t *message)
     client_kv_hurry (self->kv, after_ms);
 }
 
+/* Fails the active transactions of the session with this number, which the leader has closed. */
 static void s_fail_active (client_parts_t *self, uint64_t number)
 {
     errinfo_t error;
     error_set (&error, TXC_ESESSION, "the coordinator closed the session: its lease lapsed");
+
     TX_TABLE_EACH (self->table, tx) {
         if (tx->joined || tx->gtrid.session != number || tx->state != CLIENT_TX_ACTIVE)
             continue;
@@ -117,11 +131,12 @@ static void s_fail_active (client_parts_t *self, uint64_t number)
     }
 }
 
-/* The leader has closed the session, so its locks are lost, and its undecided transactions are rolled back.
- */
+/* The leader has closed the session.  So its locks are lost, and its undecided transactions are rolled
+ * back. */
 static void s_lost (client_parts_t *self, session_t *session)
 {
-    if (session_state (session) != CLIENT_SESSION_CLOSING) { /* otherwise s_close has ended both */
+    /* If the application has asked for the close, s_close has ended the locks and the transactions. */
+    if (session_state (session) != CLIENT_SESSION_CLOSING) {
         if (session == self->first_session)
             client_kv_end (self->kv);
         s_fail_active (self, session_number (session));
@@ -132,7 +147,10 @@ static void s_lost (client_parts_t *self, session_t *session)
 static void s_alive (client_parts_t *self, const msg_t *message)
 {
     session_t *session = client_sessions_find (self->sessions, message->session_alive.session);
-    int code = session ? session_alive (session, message) : TXC_ESTALE;
+    if (!session)
+        return;
+
+    int code = session_alive (session, message);
     if (code == TXC_ESESSION)
         s_lost (self, session);
     else if (code == TXC_OK && message->session_alive.probe)
@@ -144,6 +162,7 @@ static void s_close (client_parts_t *self, const client_event_t *event)
     TX_TABLE_EACH (self->table, tx)
         if (tx->state == CLIENT_TX_ACTIVE)
             client_commit_begin_rollback (self, tx);
+
     CLIENT_SESSIONS_EACH (self->sessions, session)
         if (session != self->first_session)
             session_close (session, &(client_event_t){.op = OP_CLOSE});
@@ -158,6 +177,7 @@ static void s_directory (client_parts_t *self, const msg_t *message)
 {
     if (!client_directory_receive (self->directory, message))
         return;
+
     TX_TABLE_EACH (self->table, tx) {
         if (client_tx_is_over (tx))
             continue;
@@ -165,6 +185,7 @@ static void s_directory (client_parts_t *self, const msg_t *message)
             exec_directory_changed (self, tx, &tx->branches[i]);
         client_commit_advance (self, tx);
     }
+
     session_complete_open (self->first_session);
 }
 
@@ -175,10 +196,27 @@ static bool s_is_of_leader (msg_type_t type)
            (msg_receivers (type) & PROCESS_CLIENT);
 }
 
+/* Takes the leader's OUTCOME or DECISION of a transaction. */
+static void s_outcome (client_parts_t *self, const msg_t *message)
+{
+    CLIENT_SESSIONS_EACH (self->sessions, session)
+        session_note_low_water (session, message->gtrid.session, message->outcome.low);
+
+    /* The votes of enlisted branches need the epoch of the present leader, which its directory has. */
+    if (epoch_compare (message->epoch, client_directory_epoch (self->directory)) > 0)
+        client_directory_request (self->directory);
+
+    if (message->type == MSG_OUTCOME)
+        answers_outcome (self, message);
+    else
+        answers_decision (self, message);
+}
+
 static int s_message (client_parts_t *self, const msg_t *message)
 {
     if (s_is_of_leader (message->type))
         context_leader_heard (self->context);
+
     switch (message->type) {
     case MSG_NOT_LEADER:
         s_not_leader (self, message);
@@ -199,12 +237,7 @@ static int s_message (client_parts_t *self, const msg_t *message)
         return TXC_OK;
     case MSG_OUTCOME:
     case MSG_DECISION:
-        CLIENT_SESSIONS_EACH (self->sessions, session)
-            session_note_low_water (session, message->gtrid.session, message->outcome.low);
-        if (epoch_compare (message->epoch, client_directory_epoch (self->directory)) > 0)
-            client_directory_request (
-                self->directory); /* the votes of enlisted branches need this leader's epoch */
-        (message->type == MSG_OUTCOME ? answers_outcome : answers_decision) (self, message);
+        s_outcome (self, message);
         return TXC_OK;
     case MSG_SNAPSHOT_READY:
     case MSG_SNAPSHOT_CLOSED:
@@ -245,8 +278,10 @@ static void s_tick (client_parts_t *self)
     CLIENT_SESSIONS_EACH (self->sessions, session)
         session_tick (session);
     client_directory_tick (self->directory);
+
     for (client_tx_t *tx; (tx = tx_table_take_due (self->table)) != NULL;)
         s_advance (self, exec_expire (self, tx));
+
     queries_tick (self->queries);
     client_kv_tick (self->kv);
 }
@@ -342,11 +377,14 @@ int client_step (client_t *self, const client_event_t *event, uint64_t *tx, upda
     MAGIC_CHECK (self, CLIENT_MAGIC);
     ASSERT (!self->context.update);
     uint64_t handle = 0;
+
     self->context.update = update;
     if (event->now_ms > self->context.now_ms)
         self->context.now_ms = event->now_ms;
+
     uint64_t seen = event->message ? event->message->clock : 0;
     self->clock = update->clock = hlc_next (hlc_seen (self->clock, seen, 0), 0);
+
     int rc = s_event (&self->parts, event, &handle);
     if (tx)
         *tx = handle;
@@ -354,19 +392,14 @@ int client_step (client_t *self, const client_event_t *event, uint64_t *tx, upda
     return rc;
 }
 
-static uint64_t s_min (uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 uint64_t client_next_ms (const client_t *self)
 {
     uint64_t next = tx_table_next_ms (self->parts.table);
     CLIENT_SESSIONS_EACH (self->parts.sessions, session)
-        next = s_min (next, session_next_ms (session));
-    next = s_min (next, client_directory_next_ms (self->parts.directory));
-    next = s_min (next, queries_next_ms (self->parts.queries));
-    return s_min (next, client_kv_next_ms (self->parts.kv));
+        next = earlier_ms (next, session_next_ms (session));
+    next = earlier_ms (next, client_directory_next_ms (self->parts.directory));
+    next = earlier_ms (next, queries_next_ms (self->parts.queries));
+    return earlier_ms (next, client_kv_next_ms (self->parts.kv));
 }
 
 /* --- queries ---------------------------------------------------------------------- */
@@ -426,12 +459,14 @@ client_enlistment_t client_enlistment (const client_t *self, uint64_t handle, co
     const client_branch_t *branch = tx ? client_tx_branch (tx, rm) : NULL;
     if (!branch)
         return (client_enlistment_t){0};
+
     client_enlistment_t facts = {.token = branch->ref.token,
                                  .lock = branch->enlisted.lock,
                                  .database = branch->enlisted.database,
                                  .proof = branch->enlisted.proof,
                                  .markers = branch->enlisted.markers,
                                  .left_ms = client_tx_left_ms (tx, self->context.now_ms)};
+
     const rm_entry_t *entry = client_directory_entry (self->parts.directory, rm);
     if (entry) {
         memcpy (facts.schema, entry->schema, sizeof facts.schema);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * client.h - the application's side of the protocols: a session and its
- * transactions.
+ * client.h - the application's side of the protocols: its sessions, its
+ * transactions, and its requests to the key-value store.
  *
- * This is the state machine of the library.  It opens the session and keeps it
+ * This is the state machine of the library.  It opens a session and keeps it
  * alive, numbers transactions, matches replies to statements, repeats requests
  * without an answer, and knows which outcome the application may be told.  It
  * is deterministic, like the other state machines.  The library calls it under
@@ -77,8 +77,9 @@ int client_outcome (const client_t *self, uint64_t tx);
  * not have ended yet.  TXC_UNKNOWN: no commit is known to be decided. */
 int client_progress (const client_t *self, uint64_t tx, const char *rm);
 
-/* The state of a lock at this time, which the caller has just read from the session's clock. */
+/* Returns the state of a lock at now_ms, which the caller has just read from the clock of its events. */
 lock_state_t client_lock_state (const client_t *self, uint64_t lock, uint64_t now_ms);
+
 /* Returns the position at which the lock was granted.  0: the handle is unknown. */
 uint64_t client_sequencer (const client_t *self, uint64_t lock);
 

@@ -23,6 +23,7 @@ void context_complete (client_context_t *self, uint64_t operation, int code, con
 {
     if (!operation)
         return;
+
     completion_t *completion = update_complete (self->update, operation, code);
     if (error)
         completion->error = *error;
@@ -33,6 +34,7 @@ void context_suspect_leader (client_context_t *self)
     uint64_t patience = self->config.retry_ms;
     if (self->now_ms < self->leader_heard_ms + patience || self->now_ms < self->suspected_ms + patience)
         return;
+
     self->suspected_ms = self->now_ms;
     leader_next (&self->leader);
 }
@@ -46,23 +48,31 @@ void context_leader_heard (client_context_t *self)
 uint64_t context_redirect (client_context_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_NOT_LEADER);
-    uint64_t after_ms = 0;
     const member_t *members = message->not_leader.members;
     uint32_t n_members = message->not_leader.n_members;
-    if (message->not_leader.replica != 0 || !leader_knows_newer (&self->leader, members, n_members))
+    bool names_leader = message->not_leader.replica != 0;
+    if (names_leader || !leader_knows_newer (&self->leader, members, n_members))
         leader_learn (&self->leader, members, n_members);
-    self->refusal = message->not_leader.replica == 0 ? TXC_ENOTLEADER : TXC_OK;
-    if (message->not_leader.replica == 0) { /* an election is running */
-        after_ms = self->config.retry_ms / 4 + 1;
+    self->refusal = names_leader ? TXC_OK : TXC_ENOTLEADER;
+
+    /* The sender knows no leader, so an election is running. */
+    uint64_t pause_ms = self->config.retry_ms / 4 + 1;
+    if (!names_leader) {
         context_suspect_leader (self);
-    } else if (!leader_is (&self->leader, message->not_leader.replica))
-        return NEVER_MS; /* this replica was already asked */
-    else if (self->now_ms < self->redirected_ms + self->config.retry_ms)
-        after_ms = self->config.retry_ms / 4 + 1; /* two replicas name each other */
+        self->redirected_ms = self->now_ms;
+        return pause_ms;
+    }
+
+    /* The requests already go to the replica that is named. */
+    if (!leader_is (&self->leader, message->not_leader.replica))
+        return NEVER_MS;
+
+    /* The named replica is asked before any other.  Two replicas may name each other for a moment, so a
+     * second redirection is followed only after a pause. */
+    bool follows_another = self->now_ms < self->redirected_ms + self->config.retry_ms;
     self->redirected_ms = self->now_ms;
-    if (message->not_leader.replica != 0)
-        self->suspected_ms = self->now_ms; /* the named replica is asked before any other */
-    return after_ms;
+    self->suspected_ms = self->now_ms;
+    return follows_another ? pause_ms : 0;
 }
 
 uint64_t context_secret_number (client_context_t *self)

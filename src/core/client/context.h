@@ -21,7 +21,9 @@ typedef struct client_context {
     uint64_t leader_heard_ms; /* when a leader was last heard */
     uint64_t suspected_ms;    /* when another replica was last tried */
     uint64_t redirected_ms;   /* when a replica last named another one as the leader */
-    int refusal;         /* why there is no session yet: TXC_OK: no answer; TXC_ENOTLEADER: no leader; ... */
+    /* Why there is no session yet.  TXC_OK: nobody has answered.  TXC_ENOTLEADER: the replicas have no
+     * leader.  Any other code is the leader's refusal. */
+    int refusal;
     bool pauses_results; /* see OP_PAUSE_RESULTS */
 } client_context_t;
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * events.h - the settings of a session, the events that it takes, and the values that it returns.  See
+ * events.h - the settings of a client, the events that it takes, and the values that it returns.  See
  * client.h.
  */
 #ifndef CORE_CLIENT_EVENTS_H
@@ -36,62 +36,123 @@ typedef struct client_config {
 
 /* Routes of messages: 0 is the leader (client_leader).  A number from 1 is an agent (client_endpoint). */
 
+/*
+ * The operations of a client.  Each comment says what the operation does, which fields of client_event_t it
+ * reads, and what its completion has.
+ */
 typedef enum op {
     OP_NONE,
-    OP_OPEN,  /* completes when the session is open and the directory is known */
-    OP_CLOSE, /* rolls open transactions back, and closes the session */
-    /* timeout_ms isolation read_only mode label flags(DECISION_LOGGED) -> tx; sends no message, and completes
-     * at once
-     */
+
+    /* Opens the session.  Completes when the session is open and the directory is known. */
+    OP_OPEN,
+
+    /* Rolls the open transactions back, and closes the sessions. */
+    OP_CLOSE,
+
+    /* Begins a transaction, with timeout_ms, isolation, read_only, mode, label and FLAG_DECISION_LOGGED.
+     * Sends no message, and completes at once.  The step returns the handle. */
     OP_BEGIN,
-    /* timeout_ms: follows a BEGIN that has failed with ENOTREADY or ESESSION.  Completes when BEGIN can
-       succeed, or with an error if waiting does not help */
+
+    /* Follows a BEGIN that has failed with TXC_ENOTREADY or TXC_ESESSION.  Completes when BEGIN can succeed,
+     * or with an error if waiting for timeout_ms does not help. */
     OP_AWAIT_WINDOW,
-    /* tx rm flags(LAST) body -> body: the encoded result; the statements of a branch run in order */
+
+    /* Runs the statement in `body` in the branch of tx at rm; FLAG_LAST marks the branch's last statement.
+     * The statements of a branch run in order.  The completion's body is the encoded result. */
     OP_EXEC,
-    /* tx flags(DECISION_LOGGED, if not set by BEGIN) -> TXC_OK, ROLLED_BACK, MIXED, HAZARD, UNKNOWN;
-     * EPROTO: nothing was done.  rm: probably the only branch that has written, or NULL */
+
+    /* Commits tx.  FLAG_DECISION_LOGGED can be set here if BEGIN has not set it.  rm is probably the only
+     * branch that has written, or NULL.  Completes with TXC_OK, TXC_ROLLED_BACK, TXC_MIXED, TXC_HAZARD or
+     * TXC_UNKNOWN; or with TXC_EPROTO if nothing was done. */
     OP_COMMIT,
-    OP_ROLLBACK, /* tx -> TXC_ROLLED_BACK; an error if a commit was sent */
-    /* tx: cancels its statements and begins to roll back; completes at once; an error if a commit was sent */
+
+    /* Rolls tx back.  Completes with TXC_ROLLED_BACK, or with an error if a commit was sent. */
+    OP_ROLLBACK,
+
+    /* Cancels the statements of tx, and begins its rollback.  Completes at once, with an error if a commit
+     * was sent. */
     OP_CANCEL,
-    /* tx error: a later commit rolls back, and reports the first such error; completes at once */
+
+    /* Makes a later commit of tx roll back, and report the first such `error`.  Completes at once. */
     OP_SET_ROLLBACK_ONLY,
-    /* gtrid flags(TWO_PHASE) -> TXC_OK, ROLLED_BACK, MIXED, HAZARD, UNKNOWN, FORGOTTEN, PENDING */
+
+    /* Asks the leader for the outcome of gtrid; see FLAG_TWO_PHASE.  Completes with an outcome of COMMIT, or
+     * with TXC_FORGOTTEN or TXC_PENDING. */
     OP_OUTCOME,
-    OP_FORGET, /* tx: the application releases the handle.  Pending operations on tx complete at once */
-    OP_EXPORT, /* tx -> body: the text of a ticket.  At once */
-    OP_JOIN,   /* text (a ticket) timeout_ms -> tx; number: its time left.  Completes with the leader's answer
-                */
-    OP_DETACH, /* tx: as COMMIT, for a callee -> TXC_OK: prepared; ROLLED_BACK, MIXED, HAZARD */
-    OP_RECEIPT,  /* tx, after its DETACH or ROLLBACK -> body: the text of the receipt.  At once */
-    OP_REATTACH, /* tx text (a receipt).  At once */
-    /* tx rm: adds a branch for the caller's own connection.  Completes when the directory says that the
+
+    /* Releases the handle tx.  Its pending operations complete at once. */
+    OP_FORGET,
+
+    /* Makes a ticket, with which a callee can join tx.  Completes at once, with the text in its body. */
+    OP_EXPORT,
+
+    /* Joins the transaction of the ticket in `text`, within timeout_ms.  The step returns the handle.
+     * Completes with the leader's answer, whose number is the time that the transaction has left. */
+    OP_JOIN,
+
+    /* Is a callee's COMMIT of tx.  Completes with TXC_OK when the callee's branches are prepared, or with
+     * TXC_ROLLED_BACK, TXC_MIXED or TXC_HAZARD. */
+    OP_DETACH,
+
+    /* Makes the receipt of tx, after its DETACH or ROLLBACK.  Completes at once, with the text in its body.
+     */
+    OP_RECEIPT,
+
+    /* Adds the callee's branches to tx, from the receipt in `text`.  Completes at once. */
+    OP_REATTACH,
+
+    /* Adds a branch at rm to tx, for the caller's own connection.  Completes when the directory says that the
      * resource manager is up.  The caller then reads client_enlistment, and begins the branch.  If the
      * agent's lock is not held in the database, the caller repeats ENLIST with this `lock`, which then
-     * completes when the directory has another one.  Any other failure to begin is reported with WORK_DONE */
+     * completes when the directory has another one.  Any other failure to begin is reported by WORK_DONE. */
     OP_ENLIST,
-    /* tx rm done: the result of the work that client_work has listed.  Or done.op is WORK_EXEC: the branch
-     * could not begin.  Completes at once */
+
+    /* Reports in `done` the result of the work that client_work has listed for tx at rm.  If done.op is
+     * WORK_EXEC, the branch could not begin.  Completes at once. */
     OP_WORK_DONE,
-    /* item: a put or a delete -> number: the version.  Or a lock, with timeout_ms if it waits (UINT32_MAX:
-     * for ever) -> number: its handle */
+
+    /* Puts or deletes the entry in `item`, and completes with the version as its number.  Or takes the lock
+     * in `item`, waiting for timeout_ms (UINT32_MAX: for ever), and completes with the lock's handle. */
     OP_KV_CHANGE,
-    OP_ENTRY_GET,    /* item: the name; flags(CACHED) -> body: the entry, as an item; number: the position */
-    OP_ENTRY_LIST,   /* item: the prefix -> likewise */
-    OP_ENTRY_WATCH,  /* item: the prefix and the position; timeout_ms -> likewise */
-    OP_LOCK_RELEASE, /* lock */
-    OP_LOCK_AWAIT,   /* lock seen timeout_ms -> number: its state, when that differs or the time has passed */
-    OP_INTERRUPT, /* caller: its read, LOCK_AWAIT or request for a lock ends with TXC_ECANCELED.  At once */
-    OP_TX_ITEM,   /* tx item: a guard or an entry, for the commit.  At once */
-    /* tx rm (names with commas; NULL: all databases) timeout_ms pause_ms flags(DURING, POSITIONS) -> TXC_OK:
-     * the transaction reads a whole snapshot, and COMMIT means ROLLBACK; CLIENT_COMMITS_PAUSE; or an error */
+
+    /* These three read the key-value store.  The completion's body has the entries as items, and its number
+     * is the position.  GET reads the entry that `item` names, from the cache with FLAG_CACHED.  LIST reads
+     * all entries with the prefix in `item`.  WATCH waits for timeout_ms until one of these changes after the
+     * item's position. */
+    OP_ENTRY_GET,
+    OP_ENTRY_LIST,
+    OP_ENTRY_WATCH,
+
+    /* Releases `lock`. */
+    OP_LOCK_RELEASE,
+
+    /* Waits until the state of `lock` differs from `seen`, or until timeout_ms has passed.  The completion's
+     * number is the state. */
+    OP_LOCK_AWAIT,
+
+    /* Ends the read, the LOCK_AWAIT or the request for a lock of the thread `caller` with TXC_ECANCELED.
+     * Completes at once. */
+    OP_INTERRUPT,
+
+    /* Adds `item`, a guard or an entry, to the commit of tx.  Completes at once. */
+    OP_TX_ITEM,
+
+    /* Takes a snapshot for tx of the databases in rm, which are names with commas, or NULL for all.  It also
+     * reads timeout_ms, pause_ms, FLAG_DURING and FLAG_POSITIONS.  Completes with CLIENT_COMMITS_PAUSE, with
+     * an error, or with TXC_OK: the transaction then reads the snapshot, and its COMMIT means ROLLBACK. */
     OP_SNAPSHOT,
-    OP_PAUSE_RESULTS, /* pauses: the agents hold large results back, or go on.  It has no completion */
-    /* route error: this agent refuses the client's key, so its statements fail.  It has no completion.  The
-     * step returns TXC_ENOTA if there are none */
+
+    /* Makes the agents hold large results back if `pauses` is set, or go on.  It has no completion. */
+    OP_PAUSE_RESULTS,
+
+    /* Reports that the agent at `route` refuses the client's key, so that its statements fail with `error`.
+     * It has no completion.  The step returns TXC_ENOTA if there are no such statements. */
     OP_REFUSED,
-    OP_MESSAGE, /* message */
+
+    /* Delivers `message`. */
+    OP_MESSAGE,
+
+    /* Does what is due at now_ms. */
     OP_TICK
 } op_t;
 
@@ -140,15 +201,20 @@ enum { FLAG_TWO_PHASE = 256 };
  * its own snapshots, and then repeats SNAPSHOT, whose arguments are ignored this time. */
 enum { CLIENT_COMMITS_PAUSE = 101 };
 
-/* Work on an enlisted branch, which the caller must do on the branch's connection.  Its results are:
+/* Work on an enlisted branch, which the caller must do on the branch's connection.  The caller reports one of
+ * these statuses:
  *
- *   PREPARE           OK, with `marked`, and in `lock` the lock that was tested in this transaction (with 0
- *                     the leader asks the agent); READ_ONLY: the branch is still open; ROLLED_BACK;
- *                     HEURISTIC; any other: the branch may be prepared
- *   COMMIT_ONE_PHASE  OK; ROLLED_BACK; HEURISTIC; ERROR: the connection was lost before the commit was sent;
- *                     any other: the branch may be committed
- *   COMMIT, ROLLBACK  OK; any other, also ABSENT: the agent must end the branch, or find out how it ended.
- *                     `heur` says that the resource manager may have ended it against the decision
+ *   PREPARE           OK: the branch is prepared.  `marked` is set, and `lock` is the agent's lock that was
+ *                     tested in this transaction; with 0, the leader asks the agent.
+ *                     READ_ONLY: the branch has written nothing, and is still open.
+ *                     ROLLED_BACK or HEURISTIC: the branch has ended so.
+ *                     Any other status: the branch may be prepared.
+ *   COMMIT_ONE_PHASE  OK, ROLLED_BACK or HEURISTIC: the branch has ended so.
+ *                     ERROR: the connection was lost before the commit was sent.
+ *                     Any other status: the branch may be committed.
+ *   COMMIT, ROLLBACK  OK: the branch has ended so.
+ *                     Any other status, also ABSENT: the agent must end the branch, or find out how it ended.
+ *                     `heur` says that the resource manager may have ended it against the decision.
  */
 typedef struct client_work {
     char rm[RM_NAME_MAX + 1];

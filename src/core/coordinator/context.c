@@ -33,12 +33,14 @@ msg_t *context_answer (replica_context_t *self, uint64_t route, const gtrid_t *g
 {
     if (!route)
         return NULL;
+
     msg_t *reply = update_message (self->update, MSG_OUTCOME, route);
     reply->gtrid = *gtrid;
     reply->epoch = self->epoch;
     reply->outcome.code = code;
     const state_session_t *session = state_session (self->state, gtrid->session);
     reply->outcome.low = session ? session->low : 0;
+
     if (error) {
         errinfo_t *copy = update_alloc (self->update, sizeof *copy);
         *copy = *error;

@@ -49,8 +49,8 @@ msg_t *context_answer (replica_context_t *self, uint64_t route, const gtrid_t *g
  * fails.  Returns their number: 0 in a group of one, whose endpoint the receiver already knows. */
 uint32_t context_members (replica_context_t *self, const member_t **copy_p);
 
-/* The message shows an epoch that this log does not have, so the replica must lead with a higher one.  This
- * can destroy the leadership, so the caller must return at once. */
+/* Starts an election above `epoch`, which the message has shown and this log does not have.  This can destroy
+ * the leadership, so the caller must return at once. */
 void context_campaign_above (replica_context_t *self, const msg_t *message, epoch_t epoch);
 
 #endif

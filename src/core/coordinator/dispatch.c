@@ -46,14 +46,14 @@ static void s_send_directory (leadership_t *self, const msg_t *request)
     directory_send (self->directory, request->route, session ? session->number : 0, entries, count);
 }
 
-static void s_tell_principal (leadership_t *self, const msg_t *query)
+static void s_send_principal (leadership_t *self, const msg_t *query)
 {
     const state_session_t *session = state_session (self->state, query->principal_query.session);
     if (!session)
         return;
     msg_t *reply = update_message (self->context->update, MSG_PRINCIPAL_REPLY, query->route);
     reply->principal_reply = (msg_principal_reply_t){
-        .session = session->number, .cluster = self->state->cluster, .principal = session->owner};
+        .session = session->number, .cluster = self->state->cluster, .principal = session->principal};
 }
 
 static void s_kv_request (leadership_t *self, const msg_t *message)
@@ -78,6 +78,7 @@ int dispatch_message (leadership_t *self, const msg_t *message)
         context_reject (self->context, message, "the session belongs to another client");
         return TXC_EPERM;
     }
+
     switch (message->type) {
     case MSG_SESSION_OPEN:
         sessions_open (self->sessions, message);
@@ -92,7 +93,7 @@ int dispatch_message (leadership_t *self, const msg_t *message)
         s_send_directory (self, message);
         return TXC_OK;
     case MSG_PRINCIPAL_QUERY:
-        s_tell_principal (self, message);
+        s_send_principal (self, message);
         return TXC_OK;
     case MSG_COMMIT:
         commit_request (self, message);
@@ -154,7 +155,7 @@ int dispatch_message (leadership_t *self, const msg_t *message)
 
 /* --- records --------------------------------------------------------------------- */
 
-/* A Loss record has closed the sessions of earlier leaderships. */
+/* Cleans up after a Loss record, which has closed the sessions of earlier leaderships. */
 static void s_loss_applied (leadership_t *self)
 {
     hash_cursor_t cursor;

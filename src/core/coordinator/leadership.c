@@ -23,11 +23,13 @@ leadership_t *leadership_new (replica_context_t *context, struct agents *agents,
                            .snapshots = snapshots,
                            .two_phase = hooks->two_phase,
                            .three_phase = hooks->three_phase};
+
     kv_server_config_t config = {.epoch = context->epoch,
                                  .lease_ms = context->config.lease_ms,
                                  .clock_skew = context->config.clock_skew,
                                  .arg = self,
                                  .propose = hooks->propose_items};
+
     snapshots_reset (snapshots, context->epoch, context->now_ms);
     self->databases = databases_new (context, agents, snapshots);
     self->trust = log_trust_new (context, self->databases);
@@ -47,6 +49,7 @@ void leadership_destroy (leadership_t **self_p)
     *self_p = NULL;
     if (!self)
         return;
+
     mixed_reports_destroy (&self->mixed_reports);
     read_index_destroy (&self->read_index);
     deadlock_destroy (&self->deadlock);

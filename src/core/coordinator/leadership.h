@@ -34,7 +34,8 @@ typedef struct leadership {
     struct mixed_reports *mixed_reports;
 } leadership_t;
 
-/* The functions of higher layers that lower ones call, and therefore must not name. */
+/* Lower layers call these functions of higher layers.  They get them as pointers, so that no include forms a
+ * cycle. */
 typedef struct leadership_hooks {
     const struct protocol *two_phase, *three_phase;
     uint64_t (*propose_items) (void *leadership, const kv_change_t *change);

@@ -65,6 +65,7 @@ static void s_apply_defaults (replica_config_t *settings)
 replica_t *replica_new (const replica_config_t *config)
 {
     ASSERT (config->codec != NULL);
+
     replica_t *self = mem_calloc (1, sizeof *self);
     MAGIC_SET (self, REPLICA_MAGIC);
     self->context.config = *config;
@@ -83,6 +84,7 @@ void replica_destroy (replica_t **self_p)
     *self_p = NULL;
     if (!self)
         return;
+
     MAGIC_CHECK (self, REPLICA_MAGIC);
     leadership_destroy (&self->leadership);
     snapshots_destroy (&self->snapshots);
@@ -120,49 +122,52 @@ int replica_force_new_group (replica_t *self, uint64_t *cluster)
     ASSERT (self->context.config.new_cluster);
     if (!paxos_disk (self->context.paxos))
         return TXC_ENOTREADY;
+
     paxos_force_alone (self->context.paxos);
     *cluster = self->state.cluster;
     if (!*cluster)
         return TXC_ENOTREADY;
+
     state_rename (&self->state, self->context.config.new_cluster);
     return TXC_OK;
 }
 
 /* Outcomes age in steps, by the leader's monotonic clock.  So a change of the system's time has no effect.  A
  * new leader counts from the last step that it has seen. */
-static void s_age_later (replica_t *self, uint64_t since_ms)
+static void s_schedule_aging (replica_t *self, uint64_t since_ms)
 {
     self->age_due_ms = since_ms + self->context.config.keep_ms / AGES + 1;
 }
 
-static void s_age (replica_t *self)
+static void s_propose_aging (replica_t *self)
 {
     const state_t *state = &self->state;
-    s_age_later (self, self->context.now_ms);
+    s_schedule_aging (self, self->context.now_ms);
     databases_record_cursors (self->leadership->databases);
     if (state->history.count == 0 && state->n_closed == 0 && !kv_has_deletions (state->kv))
         return;
+
     rec_t *record = context_record (&self->context, REC_AGE);
     record->age.max_history = self->context.config.max_history;
     context_propose (&self->context, record, false);
 }
 
-/* This replica has applied the barrier of its own leadership.  So it has applied everything that earlier
- * leaders have told anybody. */
+/* Begins the leadership.  This replica has applied the barrier of its own epoch, and therefore everything
+ * that earlier leaders have told anybody. */
 static void s_lead (replica_t *self)
 {
     INVARIANT (epoch_compare (self->state.barrier, self->context.epoch) == 0);
-    s_age_later (self, self->aged_ms);
+    s_schedule_aging (self, self->aged_ms);
     self->context.lead_slot = self->state.applied_slot;
     self->context.lead_ms = self->context.now_ms;
     self->leadership = leadership_new (&self->context, self->agents, self->snapshots, &dispatch_hooks);
     dispatch_start (self->leadership);
 }
 
-/* --- what the log says -------------------------------------------------------- */
+/* --- the hooks of the log ----------------------------------------------------- */
 
 /* Makes sure that everything that this replica does from now on has a higher timestamp. */
-static void s_see (replica_t *self, uint64_t stamp)
+static void s_advance_clock (replica_t *self, uint64_t stamp)
 {
     uint64_t *clock = self->context.update ? &self->context.update->clock : &self->clock;
     if (stamp > *clock)
@@ -178,6 +183,7 @@ static void s_applied (replica_t *self, const rec_t *record, bool valid)
         self->aged_ms = self->context.now_ms;
     if (record->type != REC_BARRIER)
         return;
+
     paxos_superseded (self->context.paxos, record->epoch);
     bool is_own =
         paxos_leads (self->context.paxos) && epoch_compare (record->epoch, self->context.epoch) == 0;
@@ -195,14 +201,17 @@ static bool s_on_chosen (void *arg, uint64_t slot, uint8_t kind, const uint8_t *
     const state_session_t *session;
     const outcome_t *outcome;
     bool valid = state_apply (&self->state, slot, &record, bytes, size, &session, &outcome);
+
     if (valid && record.type == REC_COMMIT && !outcome->commit) { /* a guard or a comparison has failed */
         record.type = REC_ABORT;
         record.abort.multi_branch = true;
         record.n_branches = 0;
     }
-    s_see (self, record.clock);
+
+    s_advance_clock (self, record.clock);
     if (valid && self->context.config.applied)
         self->context.config.applied (self->context.config.applied_arg, slot, &record);
+
     if (self->context.update) /* a replay has no effects */
         s_applied (self, &record, valid);
     if (self->leadership)
@@ -215,6 +224,7 @@ static void s_on_elected (void *arg, epoch_t ballot)
     replica_t *self = arg;
     INVARIANT (!self->leadership && epoch_compare (ballot, self->context.epoch) > 0);
     self->context.epoch = ballot;
+
     if (!self->state.cluster) {
         rec_t *record = context_record (&self->context, REC_FORMAT);
         record->format.cluster = self->context.config.new_cluster;
@@ -222,6 +232,7 @@ static void s_on_elected (void *arg, epoch_t ballot)
             record->format.cluster = mix64 (self->context.config.seed) | 1;
         context_propose (&self->context, record, true);
     }
+
     rec_t *barrier = context_record (&self->context, REC_BARRIER);
     barrier->barrier.number = RECORDS_VERSION;
     context_propose (&self->context, barrier, true);
@@ -263,6 +274,7 @@ static int s_on_load (void *arg, uint64_t slot, const void *bytes, size_t size)
     state_t loaded;
     ASSERT (!self->leadership); /* a leadership points into the state */
     state_init (&loaded, self->context.config.codec);
+
     int rc = state_restore (&loaded, bytes, size);
     if (rc == TXC_OK && loaded.applied_slot != slot)
         rc = TXC_ECORRUPT;
@@ -270,9 +282,10 @@ static int s_on_load (void *arg, uint64_t slot, const void *bytes, size_t size)
         state_fini (&loaded);
         return rc;
     }
+
     state_fini (&self->state);
     state_take_over (&self->state, &loaded);
-    s_see (self, self->state.clock);
+    s_advance_clock (self, self->state.clock);
     return TXC_OK;
 }
 
@@ -317,6 +330,7 @@ static void s_redirect (replica_t *self, const msg_t *message)
     uint32_t leader = paxos_leader (self->context.paxos);
     if (leader == self->context.config.id)
         return; /* this replica will lead in a moment */
+
     msg_t *reply = update_message (self->context.update, MSG_NOT_LEADER, message->route);
     reply->not_leader.n_members = context_members (&self->context, &reply->not_leader.members);
     reply->not_leader.replica = leader;
@@ -325,7 +339,7 @@ static void s_redirect (replica_t *self, const msg_t *message)
 
 /* Rounds begin at 1 and grow slowly.  A message with a very high round is refused: no higher round would be
  * left for the next leader. */
-static bool s_is_beyond (epoch_t epoch)
+static bool s_is_too_high (epoch_t epoch)
 {
     return epoch.round >= ROUND_MAX;
 }
@@ -349,25 +363,27 @@ static bool s_needs_answer (msg_type_t type)
 
 static int s_message (replica_t *self, const msg_t *message)
 {
-    if (s_is_beyond (message->epoch)) {
+    if (s_is_too_high (message->epoch)) {
         context_reject (&self->context, message, "its epoch leaves none above it");
         return TXC_EPROTO;
     }
+
     if (paxos_is_message (message->type)) {
         int rc = paxos_message (self->context.paxos, message);
         if (self->leadership && message->type == MSG_PAXOS_GRANT)
             log_trust_name_witness (self->leadership->trust);
         return rc;
     }
+
     if (!self->leadership && !paxos_leads (self->context.paxos)) {
         if (message->type == MSG_AGENT_HELLO)
             agents_note (self->agents, message);
         s_redirect (self, message);
         return TXC_ENOTLEADER;
     }
+
     if (!self->leadership)
-        return TXC_ENOTREADY; /* the barrier is not applied yet, so nobody is served; the sender will ask
-                                 again */
+        return TXC_ENOTREADY; /* The barrier is not applied yet.  The sender will ask again. */
     if (s_needs_answer (message->type) && !paxos_has_lease (self->context.paxos))
         return read_index_add (self->leadership->read_index, message);
     return dispatch_message (self->leadership, message);
@@ -390,6 +406,7 @@ static void s_resolve (replica_t *self, const event_t *event)
         context_answer (&self->context, event->route, &event->gtrid, error.code, &error);
         return;
     }
+
     resolution_t request = {.gtrid = event->gtrid,
                             .vote = event->vote,
                             .if_undecided = event->if_undecided,
@@ -405,15 +422,18 @@ static void s_tick (replica_t *self)
     paxos_tick (self->context.paxos);
     if (!self->leadership)
         return;
+
     for (gtx_t *gtx; (gtx = gtx_table_take_due (self->leadership->table)) != NULL;)
         votes_timer (self->leadership, gtx);
+
     if (sessions_next_ms (self->leadership->sessions) <= self->context.now_ms)
         sessions_tick (self->leadership->sessions);
     directory_t *directory = self->leadership->directory;
     if (directory_next_ms (directory) <= self->context.now_ms && directory_review (directory))
         sessions_announce_directory (self->leadership->sessions);
+
     if (self->age_due_ms <= self->context.now_ms)
-        s_age (self);
+        s_propose_aging (self);
     kv_server_tick (self->leadership->kv_server);
 }
 
@@ -444,14 +464,17 @@ int replica_step (replica_t *self, const event_t *event, update_t *update)
     MAGIC_CHECK (self, REPLICA_MAGIC);
     int rc = TXC_OK;
     self->context.update = update;
+
     if (event->now_ms > self->context.now_ms)
         self->context.now_ms = event->now_ms;
     if (event->wall_ms > self->context.wall_ms)
         self->context.wall_ms = event->wall_ms;
+
     update->clock = s_clock (self, event->message);
     paxos_begin (self->context.paxos, update, self->context.now_ms);
     if (self->leadership)
         kv_server_begin (self->leadership->kv_server, update, self->context.now_ms);
+
     switch (event->type) {
     case EVENT_START:
         self->aged_ms = self->context.now_ms;
@@ -522,9 +545,11 @@ int replica_step (replica_t *self, const event_t *event, update_t *update)
     default:
         rc = TXC_EINVAL;
     }
+
     s_serve_confirmed (self);
     if (self->leadership)
         snapshot_advance (self->leadership);
+
     paxos_end (self->context.paxos, event->type == EVENT_MESSAGE);
     s_check (self);
     self->clock = update->clock;
@@ -542,6 +567,7 @@ uint64_t replica_next_ms (const replica_t *self)
     uint64_t next = paxos_next_ms (self->context.paxos);
     if (!self->leadership)
         return next;
+
     next = s_min (next, gtx_table_next_ms (self->leadership->table));
     next = s_min (next, directory_next_ms (self->leadership->directory));
     next = s_min (next, sessions_next_ms (self->leadership->sessions));

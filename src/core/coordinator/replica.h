@@ -33,44 +33,55 @@
 
 typedef struct replica replica_t;
 
+/* The comment of each event names the fields of event_t that it uses, and the errors of replica_step.  Each
+ * request of an operator can also fail with TXC_ENOTLEADER. */
 typedef enum event_type {
-    EVENT_START,   /* the log is replayed; the replica starts */
-    EVENT_MESSAGE, /* message */
-    EVENT_DURABLE, /* all entries up to number are on disk here */
-    EVENT_TICK,    /* the time that replica_next_ms returned has come */
-    /* low: the log is almost full, so new commits are refused until it has space again */
-    EVENT_SPACE,
-    /* an operator decides: gtrid, vote (YES: commit, NO: roll back), text: the operator; the answer goes to
-       `route`.  For a commit without a record, `branches` has all that the databases show; those that have
-       committed are `marked` */
+    EVENT_START,   /* The log has been replayed, and the replica starts. */
+    EVENT_MESSAGE, /* `message` has arrived. */
+    EVENT_DURABLE, /* All entries up to `number` are on this replica's disk. */
+    EVENT_TICK,    /* The time that replica_next_ms returned has come. */
+    EVENT_SPACE, /* With `low`, the log is almost full, and new commits are refused until it has space again.
+                  */
+
+    /* The operator `text` decides the transaction `gtrid`: `vote` is YES to commit, and NO to roll back.  The
+     * answer goes to `route`.  To commit a transaction of which the log has no record, `branches` lists all
+     * its branches that the databases show.  Those that have already committed are `marked`. */
     EVENT_RESOLVE,
-    EVENT_DRAIN,         /* accept no new transactions, and let the running ones end */
-    EVENT_KEYRING,       /* the keyring has changed, so clients need the directory with the agents' keys */
-    EVENT_CHECKPOINTED,  /* the checkpoint at slot is durable */
-    EVENT_TRANSFER,      /* hand leadership over to `replica` (0: to any); TXC_ENOTLEADER, TXC_ENOTREADY */
-    EVENT_MEMBER_ADD,    /* member: a running replica with a new log */
-    EVENT_MEMBER_REMOVE, /* replica */
-    EVENT_MEMBER_MOVE,   /* member: id and its new endpoint */
-    EVENT_LOCK_BREAK, /* text: the lock; TXC_ENOTA: it waits for no transaction; TXC_ENOTLEADER, TXC_EINVAL */
-    /* text: the name of an agent.  Removes the resource managers for which it was chosen; if it may be alive,
-     * only those that it no longer lists.  TXC_ENOTLEADER; TXC_EINVAL: no such agent; TXC_ELOCKED: it may be
-     * alive, and lists them all */
+
+    EVENT_DRAIN,         /* The replica accepts no new transactions, and lets the running ones end. */
+    EVENT_KEYRING,       /* The keyring has changed, so clients need the directory with the agents' keys. */
+    EVENT_CHECKPOINTED,  /* The checkpoint at `slot` is durable. */
+    EVENT_TRANSFER,      /* Hands leadership over to `replica`, or to any for 0.  See paxos_transfer. */
+    EVENT_MEMBER_ADD,    /* Adds `member`, which is a running replica with a new log. */
+    EVENT_MEMBER_REMOVE, /* Removes the member `replica`. */
+    EVENT_MEMBER_MOVE,   /* Gives `member` its new endpoint. */
+
+    /* Lets the lock `text` pass on.  TXC_ENOTA: the lock waits for no transaction.  TXC_EINVAL: the name is
+     * not valid. */
+    EVENT_LOCK_BREAK,
+
+    /* Removes the resource managers for which the agent `text` was chosen.  If the agent may be alive, only
+     * those are removed that it no longer lists.  TXC_EINVAL: there is no such agent.  TXC_ELOCKED: the agent
+     * may be alive, and lists them all. */
     EVENT_AGENT_FORGET,
-    /* text: the name of a registered agent that has no key any more.  This replica drops its registration,
-     * and the log stays as it is. */
+
+    /* Drops the registration of the agent `text`, which has no key any more.  The log stays as it is. */
     EVENT_AGENT_DROP,
-    /* An operator has removed the resource manager `rm`.  TXC_ENOTLEADER; TXC_ENOTA: it is not on record;
-     * TXC_ELOCKED: its agent still offers it, or another record about an agent is not applied yet */
+
+    /* Removes the resource manager `rm`.  TXC_ENOTA: the log does not have it.  TXC_ELOCKED: its agent still
+     * offers it, or another record about an agent is not applied yet. */
     EVENT_RM_REMOVE,
-    /* an operator accepts that this log is an older copy: proposes a Loss record.  TXC_ENOTLEADER; TXC_ENOTA:
-     * no database has rejected the log */
+
+    /* An operator accepts that this log is an older copy, so the leader proposes a Loss record.  TXC_ENOTA:
+     * no database has rejected the log. */
     EVENT_ACCEPT_LOG,
-    /* an operator consents that the database which the agent `text` has reached is the one for the name `rm`.
-       TXC_ENOTLEADER; TXC_EINVAL: no such agent offers it; TXC_ELOCKED: the agent waits for its turn at the
-       lock; TXC_ENOTREADY: it holds no lock, and a wait for its turn would not help */
+
+    /* An operator confirms that the agent `text` has reached the right database for the name `rm`.
+     * TXC_EINVAL: no such agent offers it.  TXC_ELOCKED: the agent waits for its turn at the lock.
+     * TXC_ENOTREADY: the agent holds no lock, and waiting would not help. */
     EVENT_ACCEPT_DATABASE,
-    /* an operator has seen the damage up to `number`.  TXC_ENOTLEADER; TXC_EINVAL: no damage can have this
-       number yet */
+
+    /* An operator has seen the damage up to `number`.  TXC_EINVAL: no damage can have this number yet. */
     EVENT_ACKNOWLEDGE
 } event_type_t;
 
@@ -152,9 +163,9 @@ typedef struct replica_status {
     uint64_t proposed_slot, applied_slot, digest;
     uint64_t lag; /* decided slots that this replica has heard of, but has not applied */
     uint32_t sessions, transactions, outcomes, agents;
-    uint64_t history;   /* entries for ended transactions, kept for sweeps and later questions */
+    uint64_t history;   /* entries for ended transactions, kept for sweeps and later queries */
     epoch_t lost_epoch; /* of the latest Loss record, which covers all older epochs; round 0: there is none */
-    uint32_t questions; /* questions that wait until a majority has confirmed this leader */
+    uint32_t questions; /* requests that wait until a majority has confirmed this leader */
     uint64_t commits, aborts, ends, heuristics, voids, dropped, refused;
     uint64_t commits_of[MODES], aborts_of[MODES]; /* by mode, from MODE_2PC on */
     uint32_t elections; /* elections that this replica has won since the process started */
@@ -200,10 +211,16 @@ bool replica_find (const replica_t *self, const gtrid_t *gtrid, gtx_view_t *view
 const char *replica_awaited (const replica_t *self, uint32_t *i);
 /* Returns the damage that no operator has acknowledged, oldest first.  It is valid until the next step. */
 const damage_t *replica_damage (const replica_t *self, uint32_t *n);
-/* Says what follows if this leader has no outcome of the transaction, and no database has a marker of it.
- * TXC_ROLLED_BACK: no branch has committed.  TXC_ENOTREADY: the same, but only if every database was asked.
- * Otherwise it may have committed: TXC_PENDING (its participants decide), TXC_UNKNOWN (its last resource
- * decides), TXC_ELOGLOSS (the log is an older copy), TXC_FORGOTTEN, TXC_EFOREIGN, TXC_ENOTLEADER. */
+/* Says what can be concluded about a transaction of which the log has no outcome, and no database has a
+ * marker.
+ *
+ *   TXC_ROLLED_BACK  No branch has committed.
+ *   TXC_ENOTREADY    No branch has committed, provided that the caller has asked every database.
+ *   TXC_PENDING      It may have committed, because its participants decide.
+ *   TXC_UNKNOWN      It may have committed, because its last resource decides.
+ *   TXC_ELOGLOSS     It may have committed, because the log is an older copy.
+ *
+ * With TXC_FORGOTTEN, TXC_EFOREIGN and TXC_ENOTLEADER, this replica cannot tell. */
 int replica_unrecorded (const replica_t *self, const gtrid_t *gtrid);
 /* Returns the next agent, from *i on, that this leader has refused lately, or NULL. */
 const refusal_t *replica_refusal (const replica_t *self, uint32_t *i);

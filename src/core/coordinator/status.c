@@ -102,19 +102,24 @@ void replica_status (const replica_t *self, replica_status_t *status)
         .elections = paxos_elections (context->paxos),
         .snapshots = snapshots_view (replica_parts (self).snapshots),
     };
+
     for (int i = 0; i < MODES; i++) {
-        status->commits += status->commits_of[i] = state->commits[i];
-        status->aborts += status->aborts_of[i] = state->aborts[i];
+        status->commits_of[i] = state->commits[i];
+        status->aborts_of[i] = state->aborts[i];
+        status->commits += state->commits[i];
+        status->aborts += state->aborts[i];
     }
     const member_t *members = paxos_members (context->paxos, &status->n_members);
     memcpy (status->members, members, status->n_members * sizeof *members);
+
     if (!leadership)
         return;
     status->questions = read_index_count (leadership->read_index);
     hash_cursor_t cursor;
     for (const gtx_t *gtx = gtx_table_begin (leadership->table, &cursor); gtx;
          gtx = gtx_table_step (leadership->table, &cursor))
-        status->transactions += gtx->state != GTX_TOLD;
+        if (gtx->state != GTX_TOLD)
+            status->transactions++;
 }
 
 const char *replica_label (const replica_t *self, const gtrid_t *gtrid)
@@ -138,7 +143,7 @@ bool replica_serves (const replica_t *self, uint64_t now_ms, epoch_t *epoch)
 bool replica_is_of_sender (const replica_t *self, const gtrid_t *gtrid, uint64_t sender)
 {
     const state_session_t *session = state_session (s_state (self), gtrid->session);
-    return session && gtrid->cluster == s_state (self)->cluster && (!sender || session->owner == sender);
+    return session && gtrid->cluster == s_state (self)->cluster && (!sender || session->principal == sender);
 }
 
 bool replica_accepted (const replica_t *self, entry_t *entry)
@@ -150,20 +155,20 @@ static void s_view_outcome (const replica_t *self, const outcome_t *outcome, gtx
 {
     memset (view, 0, sizeof *view);
     view->gtrid = outcome->gtrid;
-    view->state = outcome->commit ? outcome->ended ? "ended" : "committed" : "rolled back";
+    const char *decided = outcome->commit ? "committed" : "rolled back";
+    view->state = outcome->commit && outcome->ended ? "ended" : decided;
     view->label = "";
     view->decision = explain_decision (outcome->commit);
     view->age_ms =
         s_context (self)->wall_ms > outcome->time_ms ? s_context (self)->wall_ms - outcome->time_ms : 0;
     view->outcome = outcome_code (outcome);
     view->n_branches = outcome->n_branches;
+
     for (uint32_t i = 0; i < outcome->n_branches; i++) {
         memcpy (view->branches[i].rm, outcome->branches[i].rm, sizeof view->branches[i].rm);
         view->branches[i].token = outcome->branches[i].token;
         view->branches[i].heur = outcome->heur[i];
-        view->branches[i].state = outcome->heur[i]  ? "heuristic"
-                                  : outcome->commit ? "committed"
-                                                    : "rolled back";
+        view->branches[i].state = outcome->heur[i] ? "heuristic" : decided;
         view->branches[i].waits = view->branches[i].agent = view->branches[i].endpoint =
             view->branches[i].last_error = "";
     }
@@ -200,6 +205,7 @@ void replica_each_running (const replica_t *self, uint64_t age_ms, replica_visit
     const leadership_t *leadership = s_leadership (self);
     if (!leadership)
         return;
+
     gtx_view_t view;
     hash_cursor_t cursor;
     for (const gtx_t *gtx = gtx_table_begin (leadership->table, &cursor); gtx;
@@ -248,6 +254,7 @@ int replica_unrecorded (const replica_t *self, const gtrid_t *gtrid)
         return TXC_ELOGLOSS;
     if (state_intent (s_state (self), gtrid))
         return TXC_UNKNOWN;
+
     switch (presumed_abort_meaning (leadership, gtrid, (evidence_t){0})) {
     case ABSENCE_FOREIGN: /* the lost part of the log has opened the session */
     case ABSENCE_LOST:
@@ -271,6 +278,7 @@ void replica_rm (const replica_t *self, const char *name, rm_view_t *view)
         databases_view (s_leadership (self)->databases, name, view);
         return;
     }
+
     const state_t *state = s_state (self);
     const state_rm_t *rm = state_rm (state, name);
     *view = (rm_view_t){.rm_state = RM_STATE_STANDBY, .why = ""};

@@ -53,8 +53,8 @@ typedef struct gtx_view {
     int outcome; /* TXC_PENDING, TXC_OK, TXC_ROLLED_BACK, TXC_MIXED, TXC_HAZARD, TXC_UNKNOWN, TXC_FORGOTTEN */
     uint32_t n_branches;
     gtx_branch_view_t branches[BRANCHES_MAX];
-    uint32_t majority; /* 3pc: how many of its participants (the branches and the group) are needed to end it;
-                          0: another mode, or decided */
+    /* In an undecided three-phase commit: how many participants are needed to end it.  Otherwise 0. */
+    uint32_t majority;
 } gtx_view_t;
 
 typedef enum damage_kind {
@@ -87,10 +87,10 @@ typedef struct refusal {
 /* The leader's view of the database of a resource manager. */
 typedef struct rm_view {
     uint8_t rm_state; /* rm_state_t of the chosen agent; STANDBY: no agent serves the database now */
-    const char
-        *why; /* why the database has rejected or questioned the log, or ""; valid until the next step */
-    /* The transaction whose marker questions the log.  It is none if the log has never opened its session,
-     * and so is an older copy. */
+    /* Why the database has rejected or questioned the log, or "".  The text is valid until the next step. */
+    const char *why;
+    /* The transaction of the marker that the log cannot explain.  It is empty if the log has never opened
+     * that session, which proves that the log is an older copy. */
     gtrid_t unexplained;
     bool gap;            /* the log has forgotten commits that were never checked in this database */
     uint64_t swept_slot; /* of the latest cursor that the leader knows */

@@ -18,8 +18,8 @@ enum {
     ROW_AGE,          /* position */
     ROW_USER,         /* session, low, lease, flags */
     ROW_RESULT,       /* session, number, code, version */
-    ROW_ENTRY,        /* session if it is ephemeral, owner; the entry */
-    ROW_ACQUISITION,  /* session, number, owner, released; the lock, with the sequencer */
+    ROW_ENTRY,        /* session if it is ephemeral, principal; the entry */
+    ROW_ACQUISITION,  /* session, number, principal, released; the lock, with the sequencer */
     ROW_FENCE         /* of the last acquisition: cluster, session, n, recorded */
 };
 enum { CACHES = 1, LAPSED = 2, FORGOTTEN = 4 };
@@ -49,8 +49,9 @@ static void s_save_lock (const kv_lock_t *lock, buffer_t *to)
 {
     LIST_EACH ((list_t *) &lock->queue, link) {
         acquisition_t *one = CONTAINER (link, acquisition_t, link);
-        s_row (to, (row_t){ROW_ACQUISITION, {one->session, one->number, one->owner, one->released}});
-        kv_items_add (to, one->shared ? NAME_LOCK_SHARED : NAME_LOCK, lock->name, one->sequencer, NULL, 0);
+        s_row (to, (row_t){ROW_ACQUISITION, {one->session, one->number, one->principal, one->released}});
+        kv_items_add (to, one->shared ? KV_ITEM_LOCK_SHARED : KV_ITEM_LOCK, lock->name, one->sequencer, NULL,
+                      0);
         LIST_EACH (&one->fences, fence) {
             const gtrid_t *gtrid = &CONTAINER (fence, kv_fence_t, link)->gtrid;
             s_row (to, (row_t){ROW_FENCE, {gtrid->cluster, gtrid->session, gtrid->n, gtrid->recorded}});
@@ -69,7 +70,7 @@ void kv_save (const kv_t *self, buffer_t *to)
         s_save_user (CONTAINER (at, kv_user_t, node), to);
     LIST_EACH ((list_t *) &self->changes, link) {
         const kv_entry_t *entry = CONTAINER (link, kv_entry_t, change_link);
-        s_row (to, (row_t){ROW_ENTRY, {entry->user ? entry->user->session : 0, entry->owner}});
+        s_row (to, (row_t){ROW_ENTRY, {entry->user ? entry->user->session : 0, entry->principal}});
         kv_entry_add_item (entry, to);
     }
     for (hash_node_t *at = hash_begin (&self->locks, &cursor); at; at = hash_step (&self->locks, &cursor))
@@ -82,12 +83,14 @@ static bool s_load_user (kv_t *self, const row_t *row)
 {
     if (kv_user (self, row->n[0]))
         return false;
+
     kv_user_t *user = kv_user_get (self, row->n[0]);
     user->low = row->n[1];
     user->lease_ms = (uint32_t) row->n[2];
     user->caches = row->n[3] & CACHES;
     user->lapsed = row->n[3] & LAPSED;
     user->forgotten = row->n[3] & FORGOTTEN;
+
     return user->lapsed || !user->forgotten;
 }
 
@@ -99,10 +102,12 @@ static bool s_load_entry (kv_t *self, const row_t *row, kv_items_t *rest)
     kv_item_t item;
     if (!kv_items_next (rest, &item) || !kv_item_changes_entry (&item) || kv_entry (self, item.name))
         return false;
-    bool has_right_owner = (user != NULL) == (item.kind == NAME_EPHEMERAL);
+
+    bool has_right_owner = (user != NULL) == (item.kind == KV_ITEM_EPHEMERAL);
     bool is_in_order = item.number >= last && item.number <= self->position;
     if (!has_right_owner || !is_in_order)
         return false;
+
     kv_entry_set (self, &item, item.number, row->n[1], user);
     if (user && user->lapsed && list_is_empty (&user->orphan_link))
         list_append (&self->orphans, &user->orphan_link);
@@ -112,13 +117,14 @@ static bool s_load_entry (kv_t *self, const row_t *row, kv_items_t *rest)
 static acquisition_t *s_load_acquisition (kv_t *self, const row_t *row, kv_items_t *rest)
 {
     acquisition_t model = {
-        .session = row->n[0], .number = row->n[1], .owner = row->n[2], .released = row->n[3]};
+        .session = row->n[0], .number = row->n[1], .principal = row->n[2], .released = row->n[3]};
     kv_user_t *user = model.released ? NULL : kv_user (self, model.session);
     kv_item_t item;
     if (!kv_items_next (rest, &item) || (!model.released && (!user || user->lapsed)))
         return NULL;
+
     model.sequencer = item.number;
-    model.shared = item.kind == NAME_LOCK_SHARED;
+    model.shared = item.kind == KV_ITEM_LOCK_SHARED;
     return kv_acquisition_add (self, item.name, user, &model);
 }
 
@@ -156,19 +162,27 @@ static bool s_load_row (kv_t *self, const row_t *row, kv_items_t *rest, acquisit
     }
 }
 
+/* A released acquisition stays in its queue only for the sake of its fences, so it must have one. */
+static bool s_lacks_fence (const acquisition_t *acquisition)
+{
+    return acquisition && acquisition->released && list_is_empty (&acquisition->fences);
+}
+
 bool kv_load (kv_t *self, const void *bytes, size_t size)
 {
     ASSERT (self->users.count == 0 && self->entries.count == 0 && !self->listener.changed);
     kv_items_t rest = {bytes, size};
     acquisition_t *last = NULL;
+
     for (row_t row; rest.left >= sizeof row;) {
         memcpy (&row, rest.at, sizeof row);
         rest.at += sizeof row;
         rest.left -= sizeof row;
-        if (row.what != ROW_FENCE && last && last->released && list_is_empty (&last->fences))
+        if (row.what != ROW_FENCE && s_lacks_fence (last))
             return false;
         if (!s_load_row (self, &row, &rest, &last))
             return false;
     }
-    return rest.left == 0 && !(last && last->released && list_is_empty (&last->fences));
+
+    return rest.left == 0 && !s_lacks_fence (last);
 }

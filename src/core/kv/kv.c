@@ -37,6 +37,7 @@ void kv_destroy (kv_t **self_p)
     *self_p = NULL;
     if (!self)
         return;
+
     kv_locks_fini (self);
     kv_entries_fini (self);
     hash_cursor_t cursor;
@@ -45,6 +46,7 @@ void kv_destroy (kv_t **self_p)
         user->forgotten = true;
         kv_user_tidy (self, user);
     }
+
     ASSERT (self->users.count == 0 && self->usages.count == 0 && self->n_results == 0);
     hash_fini (&self->users);
     hash_fini (&self->usages);
@@ -53,7 +55,8 @@ void kv_destroy (kv_t **self_p)
 
 uint64_t kv_next (kv_t *self, uint64_t position)
 {
-    return self->position = position > self->position ? position : self->position + 1;
+    self->position = position > self->position ? position : self->position + 1;
+    return self->position;
 }
 
 kv_counts_t kv_counts (const kv_t *self)
@@ -63,32 +66,35 @@ kv_counts_t kv_counts (const kv_t *self)
 
 /* --- quotas ------------------------------------------------------------------------ */
 
-static usage_t *s_usage (const kv_t *self, uint64_t owner)
+static usage_t *s_usage (const kv_t *self, uint64_t principal)
 {
-    hash_node_t *at = hash_first (&self->usages, mix64 (owner)); /* mix64 is a bijection */
+    hash_node_t *at = hash_first (&self->usages, mix64 (principal)); /* mix64 is a bijection */
     return at ? CONTAINER (at, usage_t, node) : NULL;
 }
 
-void kv_use (kv_t *self, uint64_t owner, int change)
+void kv_use (kv_t *self, uint64_t principal, int change)
 {
-    usage_t *usage = s_usage (self, owner);
+    usage_t *usage = s_usage (self, principal);
     ASSERT (change == 1 || (change == -1 && usage));
     if (!usage) {
         usage = mem_calloc (1, sizeof *usage);
-        hash_add (&self->usages, &usage->node, mix64 (owner));
+        hash_add (&self->usages, &usage->node, mix64 (principal));
     }
+
     usage->count += (uint64_t) change;
     self->usage += (uint64_t) change;
+
     if (usage->count > 0)
         return;
     hash_remove (&self->usages, &usage->node);
     free (usage);
 }
 
-/* The limits are in the record, so that every replica judges alike. */
-static bool s_has_room (const kv_t *self, uint64_t owner, const rec_t *record, uint64_t own, uint64_t all)
+/* True if the quotas allow `own` more items for this principal, and `all` more in the store.  The limits are
+ * in the record, so that every replica judges alike. */
+static bool s_has_room (const kv_t *self, uint64_t principal, const rec_t *record, uint64_t own, uint64_t all)
 {
-    const usage_t *usage = s_usage (self, owner);
+    const usage_t *usage = s_usage (self, principal);
     uint64_t used = usage ? usage->count : 0;
     bool fits_quota = !own || !record->quota || used + own <= record->quota;
     bool fits_store = !all || self->usage + all <= record->max_kv;
@@ -108,6 +114,7 @@ kv_user_t *kv_user_get (kv_t *self, uint64_t session)
     kv_user_t *user = kv_user (self, session);
     if (user)
         return user;
+
     user = mem_calloc (1, sizeof *user);
     user->session = session;
     list_init (&user->orphan_link);
@@ -138,6 +145,7 @@ void kv_user_tidy (kv_t *self, kv_user_t *user)
     list_remove (&user->orphan_link);
     if (!user->forgotten)
         return;
+
     ASSERT (list_is_empty (&user->acquisitions));
     s_forget_results (self, user, UINT64_MAX);
     hash_remove (&self->users, &user->node);
@@ -184,6 +192,7 @@ void kv_lapse (kv_t *self, uint64_t position, uint64_t session)
     kv_user_t *user = kv_user (self, session);
     if (!user || user->lapsed)
         return;
+
     user->lapsed = true;
     while (!list_is_empty (&user->acquisitions))
         kv_release (self, position, user, CONTAINER (user->acquisitions.prev, acquisition_t, user_link));
@@ -207,18 +216,20 @@ int kv_check (const kv_t *self, kv_items_t items, errinfo_t *error)
     kv_item_t item;
     /* A lost lock comes first: the transaction must not simply be run again. */
     for (kv_items_t guards = items; kv_items_next (&guards, &item);)
-        if (item.kind == NAME_GUARD && !kv_holder (self, item.name, item.number))
+        if (item.kind == KV_ITEM_GUARD && !kv_holder (self, item.name, item.number))
             return error_set (error, TXC_ELOST, "the lock %s is not held under this sequencer any more",
                               item.name);
+
     while (kv_items_next (&items, &item))
-        if (item.kind != NAME_GUARD && item.number != VERSION_ANY &&
+        if (item.kind != KV_ITEM_GUARD && item.number != VERSION_ANY &&
             item.number != kv_version (self, item.name))
             return error_set (error, TXC_ECONFLICT, "the entry %s does not have the expected version",
                               item.name);
     return TXC_OK;
 }
 
-/* All items are judged by the state before the first one. */
+/* Applies the items, all or none.  Their conditions and the quotas are checked against the state before the
+ * first item. */
 static int s_change_entries (kv_t *self, const kv_origin_t *origin, const rec_t *record, uint64_t *version)
 {
     const kv_items_t all = {record->items, record->n_items};
@@ -229,23 +240,32 @@ static int s_change_entries (kv_t *self, const kv_origin_t *origin, const rec_t 
     int code = kv_check (self, all, NULL);
     if (code != TXC_OK)
         return code;
+
     while (kv_items_next (&items, &item)) {
         const kv_entry_t *entry = kv_entry (self, item.name);
-        bool exists = entry && !entry->deleted, puts = item.kind == NAME_ENTRY || item.kind == NAME_EPHEMERAL;
-        created += puts && !exists;
-        own += puts && (!exists || entry->owner != origin->owner);
-        any |= puts || (item.kind == NAME_DELETE && exists);
-        ephemeral |= item.kind == NAME_EPHEMERAL;
+        bool exists = entry && !entry->deleted;
+        bool puts = item.kind == KV_ITEM_ENTRY || item.kind == KV_ITEM_EPHEMERAL;
+        if (puts && !exists)
+            created++;
+        if (puts && (!exists || entry->principal != origin->principal))
+            own++;
+        if (puts || (item.kind == KV_ITEM_DELETE && exists))
+            any = true;
+        if (item.kind == KV_ITEM_EPHEMERAL)
+            ephemeral = true;
     }
-    if (!s_has_room (self, origin->owner, record, own, created))
+
+    if (!s_has_room (self, origin->principal, record, own, created))
         return TXC_ELIMIT;
     kv_user_t *user = ephemeral ? kv_user_get (self, origin->session) : NULL;
     if (user && user->lapsed)
         return TXC_ESESSION;
+
     *version = any ? kv_next (self, origin->position) : 0;
     for (items = all; kv_items_next (&items, &item);)
-        if (kv_item_changes_entry (&item) && (item.kind != NAME_DELETE || kv_version (self, item.name)))
-            kv_entry_set (self, &item, *version, origin->owner, item.kind == NAME_EPHEMERAL ? user : NULL);
+        if (kv_item_changes_entry (&item) && (item.kind != KV_ITEM_DELETE || kv_version (self, item.name)))
+            kv_entry_set (self, &item, *version, origin->principal,
+                          item.kind == KV_ITEM_EPHEMERAL ? user : NULL);
     return TXC_OK;
 }
 
@@ -256,7 +276,7 @@ int kv_commit (kv_t *self, const kv_origin_t *origin, const rec_t *record)
     uint64_t version;
     int code = kv_items_fit_commit (items) ? s_change_entries (self, origin, record, &version) : TXC_EINVAL;
     for (kv_item_t item; code == TXC_OK && kv_items_next (&items, &item);)
-        if (item.kind == NAME_GUARD)
+        if (item.kind == KV_ITEM_GUARD)
             kv_fence_add (self, kv_holder (self, item.name, item.number), &record->gtrid);
     return code;
 }
@@ -265,6 +285,7 @@ void kv_age (kv_t *self)
 {
     if (self->position == 1)
         return;
+
     if (self->n_ages == self->max_ages) {
         kv_forget_deletions (self, self->ages[0]);
         memmove (self->ages, self->ages + 1, --self->n_ages * sizeof *self->ages);
@@ -283,7 +304,8 @@ static int s_compare (const void *one, const void *other)
            (*(const uint64_t *) one < *(const uint64_t *) other);
 }
 
-/* In the order of their numbers, not of a table: every replica must give the same sequencers. */
+/* The sessions lapse in the order of their numbers, because every replica must hand out the same sequencers,
+ * and the order of a hash table differs between replicas. */
 void kv_lost (kv_t *self, uint64_t position, uint64_t sessions)
 {
     uint64_t *numbers = mem_calloc (self->users.count + 1, sizeof *numbers);
@@ -291,10 +313,12 @@ void kv_lost (kv_t *self, uint64_t position, uint64_t sessions)
     hash_cursor_t cursor;
     for (hash_node_t *at = hash_begin (&self->users, &cursor); at; at = hash_step (&self->users, &cursor))
         numbers[n++] = CONTAINER (at, kv_user_t, node)->session;
+
     qsort (numbers, n, sizeof *numbers, s_compare);
     for (size_t i = 0; i < n && numbers[i] < sessions; i++)
         kv_lapse (self, position, numbers[i]);
     free (numbers);
+
     self->forgotten = kv_next (self, position);
 }
 
@@ -303,14 +327,15 @@ void kv_lost (kv_t *self, uint64_t position, uint64_t sessions)
 static int s_lock (kv_t *self, const kv_origin_t *origin, const rec_t *record, const kv_item_t *item,
                    kv_user_t *user)
 {
-    bool shared = item->kind == NAME_LOCK_SHARED, is_free = kv_lock_is_free (self, item->name, shared);
+    bool shared = item->kind == KV_ITEM_LOCK_SHARED, is_free = kv_lock_is_free (self, item->name, shared);
     if (!is_free && !item->number)
         return TXC_ELOCKED;
-    if (user->n_acquisitions == ACQUISITIONS_MAX || !s_has_room (self, origin->owner, record, 1, 1))
+    if (user->n_acquisitions == ACQUISITIONS_MAX || !s_has_room (self, origin->principal, record, 1, 1))
         return TXC_ELIMIT;
+
     acquisition_t model = {.session = user->session,
                            .number = record->kv.number,
-                           .owner = origin->owner,
+                           .principal = origin->principal,
                            .sequencer = is_free ? kv_next (self, origin->position) : 0,
                            .shared = shared};
     kv_acquisition_add (self, item->name, user, &model);
@@ -334,43 +359,50 @@ static bool s_apply_request (kv_t *self, const kv_origin_t *origin, const rec_t 
     if (!kv_items_fit_request ((kv_items_t){record->items, record->n_items}, &item) ||
         record->kv.number == UINT64_MAX || record->kv.low > record->kv.number)
         return false;
+
     kv_user_t *user = kv_user_get (self, origin->session);
     if (user->lapsed || record->kv.number < user->low || kv_result (user, record->kv.number))
         return false;
+
     if (user->lease_ms < record->kv.lease_ms)
         user->lease_ms = record->kv.lease_ms;
     if (user->low < record->kv.low) {
         user->low = record->kv.low;
         s_forget_results (self, user, user->low);
     }
+
     uint64_t version = 0;
     int code = TXC_OK;
-    if (item.kind == NAME_CACHE)
+    if (item.kind == KV_ITEM_CACHE)
         user->caches = true;
-    else if (item.kind == NAME_UNLOCK)
+    else if (item.kind == KV_ITEM_UNLOCK)
         code = s_unlock (self, origin->position, user, item.number, record->kv.number);
-    else if (name_kind_is_lock (item.kind))
+    else if (kv_item_kind_is_lock (item.kind))
         code = s_lock (self, origin, record, &item, user);
-    else if (item.kind == NAME_DELETE && !kv_version (self, item.name))
+    else if (item.kind == KV_ITEM_DELETE && !kv_version (self, item.name))
         code = TXC_ENOENTRY;
     else
         code = s_change_entries (self, origin, record, &version);
+
     kv_result_add (self, user, record->kv.number, code, version);
     return true;
 }
 
-/* The leader deletes the ephemeral entries of a session, each unless it has been replaced; or it breaks a
- * lock. */
+/* Applies a record of the leader itself.  Such a record breaks a lock, or deletes the ephemeral entries of a
+ * lapsed session.  An entry that has been replaced meanwhile has another version, and stays. */
 static bool s_apply_own (kv_t *self, uint64_t position, const rec_t *record)
 {
     kv_items_t items = {record->items, record->n_items};
     uint64_t version = 0;
     bool any = false;
     for (kv_item_t item; kv_items_next (&items, &item);)
-        if (item.kind == NAME_BREAK) {
-            any |= kv_break (self, position, item.name);
-        } else if (item.kind == NAME_DELETE && item.number && item.number == kv_version (self, item.name)) {
-            version = version ? version : kv_next (self, position);
+        if (item.kind == KV_ITEM_BREAK) {
+            if (kv_break (self, position, item.name))
+                any = true;
+        } else if (item.kind == KV_ITEM_DELETE && item.number &&
+                   item.number == kv_version (self, item.name)) {
+            if (!version)
+                version = kv_next (self, position);
             kv_entry_set (self, &item, version, 0, NULL);
         }
     return any || version;

@@ -16,16 +16,16 @@ typedef struct kv kv_t;
 
 /* The coordinator's state supplies these facts about the record that is being applied. */
 typedef struct kv_origin {
-    uint64_t position; /* the record's position, made from the round of the epoch and the slot */
-    uint64_t session;  /* the session that has requested the record; 0: the leader itself */
-    uint64_t owner;    /* digest of the owner of the key that opened this session; 0: no key was needed */
+    uint64_t position;  /* the record's position, made from the round of the epoch and the slot */
+    uint64_t session;   /* the session that has requested the record; 0: the leader itself */
+    uint64_t principal; /* digest of the principal whose key opened this session; 0: no key was needed */
 } kv_origin_t;
 
 /* ages: for how many calls of kv_age a deletion is remembered. */
 kv_t *kv_new (uint32_t ages);
 void kv_destroy (kv_t **self_p);
 
-/* Applies a Names record, of an open session or of the leader.  False: it is void. */
+/* Applies a KV record, of an open session or of the leader.  Returns false if the record is void. */
 bool kv_apply (kv_t *self, const kv_origin_t *origin, const rec_t *record);
 
 /* Applies the items of a Commit record: all of them, or none if a condition fails.  Returns TXC_OK, or what
@@ -42,19 +42,20 @@ bool kv_is_fenced (const kv_t *self, const gtrid_t *gtrid);
 /* True if the lock has been released, and waits for such a transaction. */
 bool kv_is_obstructed (const kv_t *self, const char *lock);
 
-/* The transaction has ended in all its resource managers. */
+/* Records that the transaction has ended in all its resource managers, so its locks can pass on. */
 void kv_ended (kv_t *self, uint64_t position, const gtrid_t *gtrid);
 
 /* Releases the locks of a session whose lease has ended.  Later changes from this session are void. */
 void kv_lapse (kv_t *self, uint64_t position, uint64_t session);
 
-/* The log no longer knows the session, which has lapsed. */
+/* Drops what is left of a lapsed session, because the log no longer knows it. */
 void kv_forget (kv_t *self, uint64_t session);
 
-/* One step of the time for which deletions are remembered has passed. */
+/* Forgets the oldest tombstones.  Each Age record calls this once. */
 void kv_age (kv_t *self);
 
-/* The log has lost records: sessions with a number below this one lapse, and every watch must begin again. */
+/* Handles a log that has lost records.  Sessions with a number below `sessions` lapse, and every watch must
+ * begin again. */
 void kv_lost (kv_t *self, uint64_t position, uint64_t sessions);
 
 /* True if kv_age has something to forget. */
@@ -84,7 +85,7 @@ kv_counts_t kv_counts (const kv_t *self);
 /* The result of a request whose record has just been applied.  TXC_PENDING: it has joined a lock's queue. */
 int kv_request_code (const kv_t *self, const rec_t *record);
 
-/* One place in the queue of a lock. */
+/* An acquisition is one request in the queue of a lock.  It holds the lock, or waits for it. */
 typedef struct acquisition_view {
     const char *lock;
     uint64_t session;

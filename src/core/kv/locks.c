@@ -1,9 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Locks.  A lock is its queue: the first acquisition holds it, and so do shared
- * ones behind shared ones.  A released acquisition keeps its place until every
- * transaction that it has guarded has ended: otherwise the next holder would
- * read rows that are about to change.
+ * locks.c - the locks of the store.
+ *
+ * A lock is a queue of acquisitions.  The first one holds the lock.  If it is shared, so do the shared ones
+ * directly behind it.
+ *
+ * A transaction can commit under a lock.  It then leaves a fence on the acquisition until it has ended in all
+ * its databases.  A released acquisition stays in the queue while it has fences, because otherwise the next
+ * holder would read rows that are about to change.
  */
 #include <stdlib.h>
 
@@ -38,6 +42,7 @@ acquisition_t *kv_acquisition_add (kv_t *self, const char *name, kv_user_t *user
         list_init (&lock->queue);
         hash_add (&self->locks, &lock->node, kv_hash (name));
     }
+
     acquisition_t *acquisition = mem_alloc (sizeof *acquisition);
     *acquisition = *model;
     acquisition->lock = lock;
@@ -54,7 +59,8 @@ acquisition_t *kv_acquisition_add (kv_t *self, const char *name, kv_user_t *user
         list_append (next, &acquisition->user_link);
         user->n_acquisitions++;
     }
-    kv_use (self, acquisition->owner, 1);
+
+    kv_use (self, acquisition->principal, 1);
     return acquisition;
 }
 
@@ -91,13 +97,14 @@ acquisition_t *kv_holder (const kv_t *self, const char *name, uint64_t sequencer
     return NULL;
 }
 
-/* Removes an acquisition that is over, and grants the lock to those whose turn it is. */
+/* Removes a released acquisition, and grants the lock to the next ones in the queue. */
 static void s_pass_on (kv_t *self, uint64_t position, kv_lock_t *lock, acquisition_t *over)
 {
     ASSERT (over->released && list_is_empty (&over->fences));
     list_remove (&over->link);
-    kv_use (self, over->owner, -1);
+    kv_use (self, over->principal, -1);
     free (over);
+
     LIST_EACH (&lock->queue, link) {
         acquisition_t *acquisition = CONTAINER (link, acquisition_t, link);
         if (!acquisition->shared && link != lock->queue.next)
@@ -110,6 +117,7 @@ static void s_pass_on (kv_t *self, uint64_t position, kv_lock_t *lock, acquisiti
         if (!acquisition->shared)
             break;
     }
+
     if (!list_is_empty (&lock->queue))
         return;
     hash_remove (&self->locks, &lock->node);
@@ -134,6 +142,7 @@ void kv_fence_add (kv_t *self, acquisition_t *acquisition, const gtrid_t *gtrid)
     if (!list_is_empty (&acquisition->fences) &&
         gtrid_equal (&CONTAINER (acquisition->fences.prev, kv_fence_t, link)->gtrid, gtrid))
         return; /* the same guard once more */
+
     kv_fence_t *fence = mem_alloc (sizeof *fence);
     fence->gtrid = *gtrid;
     fence->acquisition = acquisition;
@@ -161,6 +170,7 @@ static void s_fence_remove (kv_t *self, uint64_t position, kv_fence_t *fence)
     hash_remove (&self->fences, &fence->node);
     list_remove (&fence->link);
     free (fence);
+
     if (acquisition->released && list_is_empty (&acquisition->fences))
         s_pass_on (self, position, acquisition->lock, acquisition);
 }
@@ -202,7 +212,7 @@ bool kv_break (kv_t *self, uint64_t position, const char *name)
     return any;
 }
 
-/* --- the whole ---------------------------------------------------------------------- */
+/* --- all locks ---------------------------------------------------------------------- */
 
 void kv_each_acquisition (const kv_t *self, acquisition_visit_fn *visit, void *arg)
 {
@@ -216,6 +226,7 @@ void kv_each_acquisition (const kv_t *self, acquisition_visit_fn *visit, void *a
                                        .sequencer = one->sequencer,
                                        .shared = one->shared,
                                        .released = one->released};
+
             LIST_EACH (&one->fences, fence)
                 if (view.n_fences++ == 0)
                     view.fence = CONTAINER (fence, kv_fence_t, link)->gtrid;
@@ -234,12 +245,13 @@ void kv_locks_fini (kv_t *self)
         kv_lock_t *lock = CONTAINER (at, kv_lock_t, node);
         LIST_EACH (&lock->queue, link) {
             acquisition_t *acquisition = CONTAINER (link, acquisition_t, link);
-            kv_use (self, acquisition->owner, -1);
+            kv_use (self, acquisition->principal, -1);
             list_remove (&acquisition->user_link);
             free (acquisition);
         }
         free (lock);
     }
+
     hash_fini (&self->fences);
     hash_fini (&self->locks);
 }

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * private.h - the applied state of the store, shared by the files of this folder.
+ * private.h - the applied state of the store, shared by the files of this directory.
  *
- *   names.c     sessions, and what each record does
- *   entries.c     entries, and markers of deleted ones
- *   locks.c     queues and fences
+ *   kv.c          sessions, and what each record does
+ *   entries.c     entries, and the tombstones of deleted ones
+ *   locks.c       queues and fences
  *   checkpoint.c  the state as bytes
  *
- * The leader's files (server_private.h) only read it.
+ * The leader's files (server_private.h) only read this state.
  */
 #ifndef CORE_KV_PRIVATE_H
 #define CORE_KV_PRIVATE_H
@@ -20,21 +20,22 @@
 
 enum { KV_AGES_MAX = 64 };
 
-/* A session that has used names. */
+/* A session that has used the store.  The session has "lapsed" when its lease has ended. */
 typedef struct kv_user {
     hash_node_t node;
     list_t orphan_link; /* while it has lapsed, and still has ephemeral entries */
     uint64_t session;
     uint64_t low;     /* requests below it are ignored */
-    uint64_t highest; /* number of a request with a result */
+    uint64_t highest; /* the highest number of a request that has a result */
     uint32_t lease_ms;
     uint32_t n_results, n_acquisitions;
-    bool caches, lapsed;
-    bool
-        forgotten; /* the log has forgotten the session; this struct is freed with the last ephemeral entry */
+    bool caches; /* the client caches entries */
+    bool lapsed;
+    bool forgotten; /* the log has forgotten the session; the struct is freed with its last ephemeral entry */
     list_t results, acquisitions, ephemerals;
 } kv_user_t;
 
+/* The result of a request, which is kept so that a repeated request gets the same answer. */
 typedef struct kv_result {
     list_t link;
     uint64_t number;
@@ -44,11 +45,11 @@ typedef struct kv_result {
 
 typedef struct kv_entry {
     hash_node_t node;
-    list_t change_link; /* of all, in the order of versions */
-    list_t link;        /* of its user's ephemeral ones, or of the deleted ones */
+    list_t change_link; /* in the list of all entries, in the order of versions */
+    list_t link;        /* in the list of its user's ephemeral entries, or in that of the tombstones */
     uint64_t version;
-    uint64_t owner;  /* whose quota it counts against */
-    kv_user_t *user; /* NULL: it is not ephemeral */
+    uint64_t principal; /* the entry counts against this principal's quota */
+    kv_user_t *user;    /* NULL: it is not ephemeral */
     bool deleted;
     size_t size;
     uint8_t *data;
@@ -66,7 +67,7 @@ typedef struct acquisition {
     list_t fences;
     kv_lock_t *lock;
     uint64_t session, number; /* of its request */
-    uint64_t owner;
+    uint64_t principal;
     uint64_t sequencer; /* 0: it waits */
     bool shared, released;
 } acquisition_t;
@@ -79,7 +80,8 @@ typedef struct kv_fence {
     acquisition_t *acquisition;
 } kv_fence_t;
 
-/* Is told of effects while a record is applied.  It must not change the state. */
+/* The leader's callbacks for the effects of a record that is being applied.  They must not change the state.
+ */
 typedef struct kv_listener {
     void *arg;
     void (*granted) (void *arg, const acquisition_t *acquisition); /* to one that had to wait */
@@ -90,8 +92,8 @@ struct kv {
     uint64_t position;  /* the last number that was given as a version or a sequencer */
     uint64_t forgotten; /* deletions up to this position may be unknown */
     hash_t users, entries, locks, fences;
-    hash_t usages;  /* entries and acquisitions of each owner */
-    uint64_t usage; /* of all */
+    hash_t usages;  /* entries and acquisitions of each principal */
+    uint64_t usage; /* entries and acquisitions of all principals */
     uint64_t n_results, n_deleted;
     list_t changes, deleted, orphans;
     uint32_t max_ages, n_ages;
@@ -104,7 +106,7 @@ static inline uint64_t kv_hash (const char *name)
     return digest64 (0, name, strlen (name));
 }
 
-/* --- names.c */
+/* --- kv.c */
 kv_user_t *kv_user (const kv_t *self, uint64_t session);
 kv_user_t *kv_user_get (kv_t *self, uint64_t session); /* creates a missing user */
 /* Frees the user if nothing is left of it. */
@@ -113,14 +115,14 @@ const kv_result_t *kv_result (const kv_user_t *user, uint64_t number);
 void kv_result_add (kv_t *self, kv_user_t *user, uint64_t number, int code, uint64_t version);
 /* Returns a number that was never given: the record's position, if that is high enough. */
 uint64_t kv_next (kv_t *self, uint64_t position);
-/* An owner has one entry or acquisition more (1), or less (-1). */
-void kv_use (kv_t *self, uint64_t owner, int change);
+/* Counts one entry or acquisition more (change 1) or less (change -1) against the principal's quota. */
+void kv_use (kv_t *self, uint64_t principal, int change);
 
 /* --- entries.c */
 kv_entry_t *kv_entry (const kv_t *self, const char *name); /* also a deleted one */
 uint64_t kv_version (const kv_t *self, const char *name);  /* 0: there is no such entry */
 /* Puts or deletes, as the item says.  user: of an ephemeral entry. */
-void kv_entry_set (kv_t *self, const kv_item_t *item, uint64_t version, uint64_t owner, kv_user_t *user);
+void kv_entry_set (kv_t *self, const kv_item_t *item, uint64_t version, uint64_t principal, kv_user_t *user);
 /* Adds the entry to a list of items. */
 void kv_entry_add_item (const kv_entry_t *entry, buffer_t *to);
 /* Forgets the deletions up to this position. */

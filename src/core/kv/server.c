@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Requests of sessions, and changes on their way into the log. */
+/* server.c - the requests of sessions, and changes on their way into the log. */
 #include <stdlib.h>
 
 #include "base/check.h"
@@ -7,9 +7,10 @@
 #include "core/kv/server_private.h"
 
 enum {
-    CHANGES_MAX = 1024, /* of one session that are not applied yet */
-    ALL_CHANGES_MAX = 16384,
-    ALL_RESULTS_MAX = 1000000, /* from there on, a session may keep only a few: */
+    CHANGES_MAX = 1024,      /* changes of one session that are not applied yet */
+    ALL_CHANGES_MAX = 16384, /* such changes of all sessions */
+    /* If the store keeps ALL_RESULTS_MAX results, each session may keep only FEW_RESULTS. */
+    ALL_RESULTS_MAX = 1000000,
     FEW_RESULTS = 16,
     SKEW_MAX = 250 /* permille; assumed if the clocks are not trusted at all */
 };
@@ -19,7 +20,7 @@ typedef struct change {
     kv_change_t what;
     uint64_t route, sent_ms; /* from the latest copy of the request; route 0: no answer is sent */
     uint64_t slot;           /* 0: it waits for caches */
-    bool reaps;
+    bool reaps;              /* it deletes the ephemeral entries of lapsed sessions */
 } change_t;
 
 static void s_granted (void *arg, const acquisition_t *acquisition);
@@ -31,6 +32,7 @@ kv_server_t *kv_server_new (kv_t *kv, const kv_server_config_t *config, update_t
     self->kv = kv;
     self->config = *config;
     self->due_ms = NEVER_MS;
+
     hash_init (&self->peers);
     hash_init (&self->interests);
     hash_init (&self->kept);
@@ -41,6 +43,7 @@ kv_server_t *kv_server_new (kv_t *kv, const kv_server_config_t *config, update_t
     list_init (&self->untold);
     list_init (&self->by_age);
     list_init (&self->woken);
+
     kv->listener = (kv_listener_t){.arg = self, .granted = s_granted, .changed = kv_watches_changed};
     kv_server_begin (self, update, now_ms);
     kv_caches_init (self);
@@ -71,6 +74,7 @@ kv_peer_t *kv_peer_get (kv_server_t *self, uint64_t session)
     kv_peer_t *peer = kv_peer (self, session);
     if (peer)
         return peer;
+
     peer = mem_calloc (1, sizeof *peer);
     peer->session = session;
     list_init (&peer->changes);
@@ -116,18 +120,22 @@ uint32_t kv_lease_ms (const kv_server_t *self, uint64_t session)
     return lease_ms > 2 ? (uint32_t) lease_ms - 2 : 0; /* both clocks count whole milliseconds */
 }
 
-/* Tells what has come of a request.  result NULL: it has joined a queue.  sent_ms: of a copy of the request
- * that has renewed the session; 0: none has. */
+/* Sends the result of a request.  If result is NULL, the request is in the queue of a lock.  sent_ms is the
+ * client's time of a copy of the request that has renewed the session, or 0. */
 static void s_answer (kv_server_t *self, uint64_t route, const kv_user_t *user, uint64_t number,
                       const kv_result_t *result, uint64_t sent_ms)
 {
     msg_t *reply = kv_reply (self, route, user->session, number, result ? result->code : TXC_PENDING);
     if (reply->kv_reply.code == TXC_PENDING) {
         const acquisition_t *acquisition = kv_acquisition_of (user, number);
-        reply->kv_reply.code = !acquisition ? TXC_ELOST : acquisition->sequencer ? TXC_OK : TXC_PENDING;
+        if (!acquisition)
+            reply->kv_reply.code = TXC_ELOST;
+        else if (acquisition->sequencer)
+            reply->kv_reply.code = TXC_OK;
         reply->kv_reply.position = acquisition ? acquisition->sequencer : 0;
     } else
         reply->kv_reply.position = result->version;
+
     reply->kv_reply.sent_ms = sent_ms;
     reply->kv_reply.lease_ms = sent_ms ? kv_lease_ms (self, user->session) : 0;
 }
@@ -149,8 +157,11 @@ static void s_change_remove (kv_server_t *self, change_t *change)
     if (peer)
         peer->n_changes--;
     self->n_changes--;
-    self->n_waiting -= !change->slot;
-    self->reaping &= !change->reaps;
+    if (!change->slot)
+        self->n_waiting--;
+    if (change->reaps)
+        self->reaping = false;
+
     list_remove (&change->link);
     list_remove (&change->peer_link);
     kv_caches_release (self, change->what.items);
@@ -158,7 +169,7 @@ static void s_change_remove (kv_server_t *self, change_t *change)
     free (change);
 }
 
-static void s_try (kv_server_t *self, change_t *change)
+static void s_try_to_propose (kv_server_t *self, change_t *change)
 {
     ASSERT (!change->slot);
     uint64_t until_ms = kv_caches_used_until (self, change->what.items);
@@ -166,17 +177,18 @@ static void s_try (kv_server_t *self, change_t *change)
         self->due_ms = until_ms < self->due_ms ? until_ms : self->due_ms;
         return;
     }
+
     self->n_waiting--;
     list_remove (&change->link);
     list_append (&self->proposed, &change->link);
     change->slot = self->config.propose (self->config.arg, &change->what);
 }
 
-static void s_try_all (kv_server_t *self)
+static void s_try_to_propose_all (kv_server_t *self)
 {
     self->due_ms = NEVER_MS;
     LIST_EACH (&self->waiting, link)
-        s_try (self, CONTAINER (link, change_t, link));
+        s_try_to_propose (self, CONTAINER (link, change_t, link));
 }
 
 static change_t *s_submit (kv_server_t *self, const kv_change_t *what)
@@ -184,12 +196,14 @@ static change_t *s_submit (kv_server_t *self, const kv_change_t *what)
     change_t *change = mem_calloc (1, sizeof *change);
     change->what = *what;
     blob_ref (what->items);
+
     list_init (&change->peer_link);
     list_append (&self->waiting, &change->link);
     self->n_changes++;
     self->n_waiting++;
+
     kv_caches_hold (self, what->items);
-    s_try (self, change);
+    s_try_to_propose (self, change);
     return change;
 }
 
@@ -203,6 +217,7 @@ static void s_reap (kv_server_t *self)
 {
     if (self->reaping || list_is_empty (&self->kv->orphans))
         return;
+
     buffer_t items = {0};
     LIST_EACH (&self->kv->orphans, orphan) {
         const list_t *entries = &CONTAINER (orphan, kv_user_t, orphan_link)->ephemerals;
@@ -210,11 +225,13 @@ static void s_reap (kv_server_t *self)
             const kv_entry_t *entry = CONTAINER (link, const kv_entry_t, link);
             if (items.size + kv_item_size (entry->name, 0) > KV_ITEMS_MAX)
                 break;
-            kv_items_add (&items, NAME_DELETE, entry->name, entry->version, NULL, 0);
+            kv_items_add (&items, KV_ITEM_DELETE, entry->name, entry->version, NULL, 0);
         }
     }
+
     kv_change_t what = {.items = kv_items_finish (&items)};
-    self->reaping = s_submit (self, &what)->reaps = true;
+    s_submit (self, &what)->reaps = true;
+    self->reaping = true;
     blob_destroy (&what.items);
 }
 
@@ -230,11 +247,12 @@ void kv_server_applied (kv_server_t *self, uint64_t slot)
             s_answer (self, change->route, user, result->number, result, change->sent_ms);
         s_change_remove (self, change);
     }
+
     kv_watches_answer (self);
     s_reap (self);
 }
 
-static void s_say_lapsed (kv_server_t *self, uint64_t route, uint64_t session)
+static void s_send_lapsed (kv_server_t *self, uint64_t route, uint64_t session)
 {
     msg_t *message = update_message (self->update, MSG_KV_RENEWED, route);
     message->epoch = self->config.epoch;
@@ -247,10 +265,11 @@ void kv_server_forget (kv_server_t *self, uint64_t session)
     kv_peer_t *peer = kv_peer (self, session);
     if (!peer)
         return;
+
     if (peer->route) /* so that its library knows at once */
-        s_say_lapsed (self, peer->route, session);
+        s_send_lapsed (self, peer->route, session);
     s_peer_remove (self, peer);
-    s_try_all (self);
+    s_try_to_propose_all (self);
 }
 
 bool kv_server_knows (const kv_server_t *self, uint64_t session)
@@ -264,7 +283,8 @@ uint32_t kv_server_waits (const kv_server_t *self, cache_wait_t *waits, uint32_t
     for (const list_t *link = self->waiting.next; link != &self->waiting && n < max; link = link->next) {
         const change_t *change = CONTAINER (link, const change_t, link);
         waits[n].gtrid = change->what.gtrid;
-        n += kv_caches_explain (self, change->what.items, &waits[n]);
+        if (kv_caches_explain (self, change->what.items, &waits[n]))
+            n++;
     }
     return n;
 }
@@ -272,7 +292,7 @@ uint32_t kv_server_waits (const kv_server_t *self, cache_wait_t *waits, uint32_t
 void kv_server_tick (kv_server_t *self)
 {
     if (self->due_ms <= self->now_ms)
-        s_try_all (self);
+        s_try_to_propose_all (self);
 }
 
 uint64_t kv_server_next_ms (const kv_server_t *self)
@@ -300,52 +320,81 @@ static bool s_is_overloaded (const kv_server_t *self, const kv_peer_t *peer, con
     return has_its_share || is_beyond_window || (hoards && self->kv->n_results >= ALL_RESULTS_MAX);
 }
 
-/* A refusal that is not in the log says nothing of other copies of the request.  So the library takes only
- * those as final that every copy gets: TXC_EINVAL and TXC_EPERM. */
+/* Returns the code with which a new request is refused, or TXC_OK.  Such a refusal is not in the log, so
+ * another copy of the request may still succeed.  The client therefore takes only TXC_EINVAL and TXC_EPERM as
+ * final, which every copy gets. */
+static int s_check_new_change (const kv_server_t *self, const kv_peer_t *peer, const kv_user_t *user,
+                               const msg_t *message, int refusal)
+{
+    const msg_kv_change_t *request = &message->kv_change;
+    kv_item_t item;
+    if (!kv_items_fit_request (kv_items_of (message->body), &item))
+        return TXC_EINVAL;
+    if (request->low > request->number || request->number == UINT64_MAX)
+        return TXC_EINVAL;
+
+    /* A session may release its locks even after its key has lost the right to them. */
+    bool releases_own_lock = item.kind == KV_ITEM_UNLOCK && user && user->n_acquisitions > 0;
+    if (message->denied && !releases_own_lock)
+        return TXC_EPERM;
+
+    bool frees_space = item.kind == KV_ITEM_UNLOCK || item.kind == KV_ITEM_DELETE;
+    if (refusal != TXC_OK && !frees_space)
+        return refusal;
+    return s_is_overloaded (self, peer, user, message) ? TXC_EOVERLOAD : TXC_OK;
+}
+
+/* Handles a request of an open session that has no result yet. */
+static void s_start_change (kv_server_t *self, kv_peer_t *peer, const kv_user_t *user, const msg_t *message,
+                            int refusal)
+{
+    const msg_kv_change_t *request = &message->kv_change;
+    change_t *change = s_pending (peer, request->number);
+    if (change) {
+        /* The request is a repetition.  This answer tells the client that it still talks to the leader. */
+        kv_reply (self, message->route, request->session, request->number, TXC_ENOTREADY);
+    } else {
+        int code = s_check_new_change (self, peer, user, message, refusal);
+        if (code != TXC_OK) {
+            kv_reply (self, message->route, request->session, request->number, code);
+            return;
+        }
+
+        kv_change_t what = {request->session, request->number, request->low, .quota = message->grant.quota,
+                            .items = message->body};
+        change = s_submit (self, &what);
+        list_append (&peer->changes, &change->peer_link);
+        peer->n_changes++;
+    }
+
+    change->route = message->route;
+    change->sent_ms = request->sent_ms;
+}
+
 static void s_change (kv_server_t *self, kv_peer_t *peer, const msg_t *message, kv_session_t session,
                       int refusal)
 {
-    uint64_t number = message->kv_change.number, of = message->kv_change.session;
+    uint64_t number = message->kv_change.number, session_number = message->kv_change.session;
     uint64_t sent_ms = session == KV_SESSION_OPEN ? message->kv_change.sent_ms : 0;
-    const kv_user_t *user = kv_user (self->kv, of);
+    const kv_user_t *user = kv_user (self->kv, session_number);
     const kv_result_t *result = user ? kv_result (user, number) : NULL;
-    change_t *change = s_pending (peer, number);
-    bool has_acquisitions = user && user->n_acquisitions;
-    kv_item_t item;
-    if (session == KV_SESSION_CLOSED) /* first, so that its caller tries again in a new session */
-        s_say_lapsed (self, message->route, of);
+
+    /* This message goes first, so that the client tries again in a new session. */
+    if (session == KV_SESSION_CLOSED)
+        s_send_lapsed (self, message->route, session_number);
+
     if (result)
         s_answer (self, message->route, user, number, result, sent_ms);
     else if (user && number < user->low)
         update_refuse (self->update, message, TXC_OK, "the request is late");
     else if (session == KV_SESSION_CLOSED || session == KV_SESSION_UNKNOWN)
-        kv_reply (self, message->route, of, number,
+        kv_reply (self, message->route, session_number, number,
                   session == KV_SESSION_CLOSED ? TXC_ESESSION : TXC_UNKNOWN);
     else if (session == KV_SESSION_ENDING)
         update_refuse (self->update, message, TXC_OK,
                        "the session is being closed: the application asks again");
-    else if (!change && (!kv_items_fit_request (kv_items_of (message->body), &item) ||
-                         message->kv_change.low > number || number == UINT64_MAX))
-        kv_reply (self, message->route, of, number, TXC_EINVAL);
-    else if (!change && message->denied && !(item.kind == NAME_UNLOCK && has_acquisitions))
-        kv_reply (self, message->route, of, number, TXC_EPERM);
-    else if (!change && refusal != TXC_OK && item.kind != NAME_UNLOCK && item.kind != NAME_DELETE)
-        kv_reply (self, message->route, of, number, refusal); /* its library goes on asking */
-    else if (!change && s_is_overloaded (self, peer, user, message))
-        kv_reply (self, message->route, of, number, TXC_EOVERLOAD);
-    else {
-        if (change) /* so that its library knows that this is still the leader */
-            kv_reply (self, message->route, of, number, TXC_ENOTREADY);
-        else {
-            kv_change_t what = {of, number, message->kv_change.low, .quota = message->grant.quota,
-                                .items = message->body};
-            change = s_submit (self, &what);
-            list_append (&peer->changes, &change->peer_link);
-            peer->n_changes++;
-        }
-        change->route = message->route;
-        change->sent_ms = sent_ms;
-    }
+    else
+        s_start_change (self, peer, user, message, refusal);
 }
 
 static void s_get (kv_server_t *self, kv_peer_t *peer, const msg_t *message)
@@ -354,6 +403,7 @@ static void s_get (kv_server_t *self, kv_peer_t *peer, const msg_t *message)
     const kv_entry_t *entry = kv_entry (self->kv, name);
     bool exists = entry && !entry->deleted;
     bool keep = message->kv_read.keep && kv_cache_keep (self, peer, name);
+
     msg_t *reply =
         kv_reply (self, peer->route, peer->session, message->kv_read.number, exists ? TXC_OK : TXC_ENOENTRY);
     buffer_t items = {0};
@@ -369,6 +419,7 @@ static void s_read (kv_server_t *self, kv_peer_t *peer, const msg_t *message)
 {
     uint64_t number = message->kv_read.number;
     const kv_user_t *user = kv_user (self->kv, peer->session);
+
     if (message->kv_read.what == READ_LOCK && user)
         s_answer (self, peer->route, user, number, NULL, message->kv_read.sent_ms);
     else if (message->kv_read.what == READ_LOCK || !kv_name_is_valid (message->kv_read.name))
@@ -386,21 +437,22 @@ static void s_read (kv_server_t *self, kv_peer_t *peer, const msg_t *message)
 void kv_server_message (kv_server_t *self, const msg_t *message, kv_session_t session, int refusal)
 {
     ASSERT (message->type == MSG_KV_CHANGE || message->type == MSG_KV_READ || message->type == MSG_KV_RENEW);
-    uint64_t of = msg_kv_session (message);
-    kv_peer_t *peer = session == KV_SESSION_OPEN ? kv_peer_get (self, of) : NULL;
+    uint64_t session_number = msg_kv_session (message);
+    kv_peer_t *peer = session == KV_SESSION_OPEN ? kv_peer_get (self, session_number) : NULL;
     if (peer)
         peer->route = message->route;
+
     if (message->type == MSG_KV_CHANGE) {
         s_change (self, peer, message, session, refusal);
     } else if (!peer) {
-        s_say_lapsed (self, message->route, of);
+        s_send_lapsed (self, message->route, session_number);
     } else if (message->type == MSG_KV_READ) {
         s_read (self, peer, message);
     } else {
         uint64_t obstacles = self->n_copies + self->n_unheard;
         kv_cache_renew (self, peer, message);
         if (self->n_copies + self->n_unheard < obstacles)
-            s_try_all (self);
+            s_try_to_propose_all (self);
     }
 }
 
@@ -410,6 +462,7 @@ void kv_server_destroy (kv_server_t **self_p)
     *self_p = NULL;
     if (!self)
         return;
+
     LIST_EACH (&self->waiting, link)
         s_change_remove (self, CONTAINER (link, change_t, link));
     LIST_EACH (&self->proposed, link)
@@ -417,6 +470,7 @@ void kv_server_destroy (kv_server_t **self_p)
     hash_cursor_t cursor;
     for (hash_node_t *at = hash_begin (&self->peers, &cursor); at; at = hash_step (&self->peers, &cursor))
         s_peer_remove (self, CONTAINER (at, kv_peer_t, node));
+
     ASSERT (self->interests.count == 0 && self->n_copies == 0 && self->watches.count == 0);
     hash_fini (&self->peers);
     hash_fini (&self->interests);

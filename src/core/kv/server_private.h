@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * server_private.h - the leader's state for names.
+ * server_private.h - the leader's state for the key-value store.
  *
- *   server.c   requests and their answers; changes that wait
- *   caches.c   who may have which entry, and invalidations
- *   watches.c  reads of a prefix, and those that wait for a change
+ *   server.c   requests and their answers, and changes that wait for caches
+ *   caches.c   which client may have cached which entry, and invalidations
+ *   watches.c  lists of the entries with a prefix, and watches that wait for a change
  */
 #ifndef CORE_KV_SERVER_PRIVATE_H
 #define CORE_KV_SERVER_PRIVATE_H
@@ -13,11 +13,11 @@
 #include "core/kv/private.h"
 #include "core/kv/server.h"
 
-/* A session, as far as this leader has heard of it. */
+/* What this leader knows of a session that has used the store. */
 typedef struct kv_peer {
     hash_node_t node;
     uint64_t session, route;
-    list_t changes; /* that it has asked for, and that are not applied yet */
+    list_t changes; /* the session's changes that are not applied yet */
     uint32_t n_changes, n_watches;
     list_t watches;
     /* the session's cache */
@@ -27,7 +27,7 @@ typedef struct kv_peer {
     list_t kept;          /* copies that it may use, oldest first */
     list_t invalid;       /* copies whose invalidation it has not acknowledged, in order */
     uint32_t n_copies;
-    list_t untold_link; /* while an invalidation has not been sent */
+    list_t untold_link; /* in the server's list `untold`, while an invalidation is still to be sent */
 } kv_peer_t;
 
 struct kv_server {
@@ -42,15 +42,17 @@ struct kv_server {
     uint64_t due_ms; /* when a lease ends for which one of them waits */
     bool reaping;    /* one of them deletes ephemeral entries */
     /* caches */
-    hash_t interests, kept; /* by name; copies that may be used, by session and name */
+    hash_t interests; /* the names of entries that are cached or about to change */
+    hash_t kept;      /* the copies that caches may use, by session and name */
     list_t untold;
     uint64_t n_copies;
     uint32_t n_unheard;
     uint64_t unheard_until_ms;
     /* watches */
-    hash_t watches, watched; /* by session and number; by prefix */
-    list_t by_age, woken;
-    uint64_t busy_until_us;                 /* the time that lists and watches have taken, by an estimate */
+    hash_t watches;         /* by session and number */
+    hash_t watched;         /* the same watches, by prefix */
+    list_t by_age, woken;   /* each watch is in one of these two lists */
+    uint64_t busy_until_us; /* limits the time that the leader spends on lists and watches (watches.c) */
     uint32_t prefix_sizes[KV_NAME_MAX + 1]; /* how many watches have a prefix of each size */
 };
 
@@ -67,7 +69,8 @@ uint32_t kv_lease_ms (const kv_server_t *self, uint64_t session);
 void kv_caches_init (kv_server_t *self);
 /* Notes that the peer keeps the entry.  False: it must not. */
 bool kv_cache_keep (kv_server_t *self, kv_peer_t *peer, const char *name);
-/* These items will change entries: invalidates them, and lets nobody keep them until kv_caches_release. */
+/* Invalidates the cached copies of the entries that these items change.  No client may cache these entries
+ * until kv_caches_release. */
 void kv_caches_hold (kv_server_t *self, const blob_t *items);
 void kv_caches_release (kv_server_t *self, const blob_t *items);
 /* Returns 0 if no cache can use an entry that these items change.  Otherwise returns the time when one such

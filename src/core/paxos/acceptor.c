@@ -19,7 +19,7 @@
 
 void paxos_expect (paxos_t *self, const paxos_pending_t *pending)
 {
-    ASSERT (pending->number == self->entries); /* they become durable in the order of the ring */
+    ASSERT (pending->number == self->entries); /* Entries become durable in the order of the ring. */
     if (self->n_pending == self->pending_room) {
         size_t room = self->pending_room ? self->pending_room * 2 : 64;
         paxos_pending_t *ring = mem_alloc (room * sizeof *ring);
@@ -30,6 +30,7 @@ void paxos_expect (paxos_t *self, const paxos_pending_t *pending)
         self->pending_head = 0;
         self->pending_room = room;
     }
+
     self->pending[(self->pending_head + self->n_pending++) & (self->pending_room - 1)] = *pending;
 }
 
@@ -48,25 +49,30 @@ void paxos_accept (paxos_t *self, uint64_t slot, epoch_t ballot, uint8_t kind, c
     INVARIANT (self->voter && slot > self->chosen);
     INVARIANT (epoch_compare (ballot, self->promised) >= 0);
     INVARIANT (self->role < PAXOS_PREPARING || epoch_compare (ballot, self->ballot) == 0);
+
     entry_t *entry = paxos_log (self, ENTRY_ACCEPTED, forced, kind, bytes, size);
     entry->slot = slot;
     entry->epoch = ballot;
+
     paxos_slot_t *at = paxos_slot_set (self, slot, kind, bytes, size);
     at->ballot = ballot;
     at->number = entry->number;
     at->acks = 0;
     at->forced = forced;
     paxos_expect (self, &(paxos_pending_t){entry->number, slot, ballot, ENTRY_ACCEPTED});
+
     if (ballot.replica == self->config.id && !paxos_is_alone (self))
-        paxos_unsent (self, forced);
+        paxos_note_unsent (self, forced);
 }
 
 void paxos_promise (paxos_t *self, epoch_t ballot)
 {
     INVARIANT (self->voter && epoch_compare (ballot, self->promised) > 0);
     INVARIANT (self->role < PAXOS_PREPARING || epoch_compare (ballot, self->ballot) == 0);
+
     entry_t *entry = paxos_log (self, ENTRY_PROMISED, true, 0, NULL, 0);
     entry->epoch = ballot;
+
     self->promised = ballot;
     self->promised_number = entry->number;
     self->attempts++;
@@ -87,6 +93,7 @@ static void s_send_promise (paxos_t *self, paxos_peer_t *to)
     if (from < self->first)
         from = self->first;
     blob_t *body = paxos_pack (self, from, self->last, true, &high);
+
     msg_t *message = paxos_send (self, to, MSG_PAXOS_PROMISE);
     message->epoch = self->promised;
     message->paxos.promise.from = from;
@@ -102,21 +109,25 @@ int paxos_on_prepare (paxos_t *self, paxos_peer_t *from, const msg_t *message)
     ASSERT (message->type == MSG_PAXOS_PREPARE);
     if (message->epoch.replica != from->id || message->paxos.prepare.from == 0)
         return update_refuse (self->update, message, TXC_EPROTO, "not a ballot of its sender, or no slot");
-    paxos_hear_of (self, from, message->paxos.chosen_slot);
+
+    paxos_note_peer_ahead (self, from, message->paxos.chosen_slot);
     if (!self->voter)
         return update_refuse (self->update, message, TXC_ENOTREADY,
                               "this replica has no vote: its disk was never a member's");
+
     int order = epoch_compare (message->epoch, self->promised);
     if (order < 0) {
         s_reject (self, from);
         return update_refuse (self->update, message, TXC_ESTALE, "the ballot is below the promise");
     }
+
     if (order > 0) {
         if (!paxos_lease_allows (self, from, message->paxos.prepare.prior))
             return update_refuse (self->update, message, TXC_ELOCKED, "another leader has a lease");
         paxos_follow (self, 0);
         paxos_promise (self, message->epoch);
     }
+
     self->promise_from = message->paxos.prepare.from;
     if (self->promised_number <= self->durable)
         s_send_promise (self, from); /* a repeated request, or a request for the next part of the promise */
@@ -127,11 +138,13 @@ static void s_promise_durable (paxos_t *self, epoch_t ballot)
 {
     if (epoch_compare (ballot, self->promised) != 0)
         return; /* a higher promise was made meanwhile */
+
     paxos_election_reset (self);
     if (ballot.replica == self->config.id) {
         paxos_prepare (self);
         return;
     }
+
     paxos_peer_t *candidate = paxos_peer (self, ballot.replica);
     if (candidate && self->promise_from)
         s_send_promise (self, candidate);
@@ -140,42 +153,45 @@ static void s_promise_durable (paxos_t *self, epoch_t ballot)
 /* --- phase 2b -------------------------------------------------------------------------- */
 
 /* Slots that were accepted under the same ballot, and are reported in one message. */
-typedef struct s_run {
+typedef struct s_range {
     epoch_t ballot;
-    uint64_t from, to; /* from > to: the run is empty */
-} s_run_t;
+    uint64_t from, to; /* from > to: the range is empty */
+} s_range_t;
 
-static void s_tell (paxos_t *self, const s_run_t *run)
+static void s_send_accepted (paxos_t *self, const s_range_t *range)
 {
-    const paxos_peer_t *leader = paxos_peer (self, run->ballot.replica);
-    if (run->from > run->to || !leader || leader == &self->peers[0])
+    const paxos_peer_t *leader = paxos_peer (self, range->ballot.replica);
+    if (range->from > range->to || !leader || leader == &self->peers[0])
         return;
+
     msg_t *message = paxos_send (self, leader, MSG_PAXOS_ACCEPTED);
-    message->epoch = run->ballot;
-    message->paxos.accepted.from = run->from;
-    message->paxos.accepted.to = run->to;
+    message->epoch = range->ballot;
+    message->paxos.accepted.from = range->from;
+    message->paxos.accepted.to = range->to;
 }
 
-static void s_run_add (paxos_t *self, s_run_t *run, uint64_t slot, epoch_t ballot)
+static void s_range_add (paxos_t *self, s_range_t *range, uint64_t slot, epoch_t ballot)
 {
-    if (run->from <= run->to && slot == run->to + 1 && epoch_compare (run->ballot, ballot) == 0) {
-        run->to = slot;
+    if (range->from <= range->to && slot == range->to + 1 && epoch_compare (range->ballot, ballot) == 0) {
+        range->to = slot;
         return;
     }
-    s_tell (self, run);
-    *run = (s_run_t){ballot, slot, slot};
+    s_send_accepted (self, range);
+    *range = (s_range_t){ballot, slot, slot};
 }
 
 /* Accepts a value from the leader, unless it is already accepted.  True: it is on this replica's disk. */
-static bool s_take (paxos_t *self, const paxos_value_t *value, epoch_t ballot)
+static bool s_accept_value (paxos_t *self, const paxos_value_t *value, epoch_t ballot)
 {
     /* A chosen value cannot change, so it is not written again.  The leader may still count this replica,
      * because it tells every later candidate that the slot is chosen. */
     if (value->slot <= self->chosen)
         return true;
+
     const paxos_slot_t *at = paxos_slot (self, value->slot);
     if (at && epoch_compare (at->ballot, ballot) == 0)
         return at->number <= self->durable;
+
     paxos_accept (self, value->slot, ballot, value->kind, value->bytes, value->size, value->forced);
     paxos_mark_chosen (self, value->slot); /* the commit index has already passed this slot */
     return false;
@@ -184,11 +200,12 @@ static bool s_take (paxos_t *self, const paxos_value_t *value, epoch_t ballot)
 int paxos_on_accept (paxos_t *self, paxos_peer_t *from, const msg_t *message)
 {
     ASSERT (message->type == MSG_PAXOS_ACCEPT);
-    if (message->epoch.replica != from->id || !paxos_values_are_read (self, message->body))
+    if (message->epoch.replica != from->id || !paxos_can_decode_values (self, message->body))
         return update_refuse (self->update, message, TXC_EPROTO,
                               "not a ballot of its sender, or values that cannot be read");
     if (!self->voter)
         return update_refuse (self->update, message, TXC_ENOTREADY, "this replica has no vote");
+
     int order = epoch_compare (message->epoch, self->promised);
     if (order < 0) {
         s_reject (self, from);
@@ -197,44 +214,51 @@ int paxos_on_accept (paxos_t *self, paxos_peer_t *from, const msg_t *message)
     if (order > 0 && !paxos_lease_allows (self, from, EPOCH_NONE))
         return update_refuse (self->update, message, TXC_ELOCKED,
                               "another leader has a lease, and to accept is to promise");
+
     paxos_follow (self, from->id);
     if (order > 0)
         paxos_promise (self, message->epoch);
-    s_run_t run = {.from = 1};
+
+    s_range_t range = {.from = 1};
     paxos_value_t value;
     size_t at = 0;
     while (message->body && paxos_value_next (message->body, &at, &value))
-        if (value.slot <= self->chosen + PAXOS_WINDOW && s_take (self, &value, message->epoch))
-            s_run_add (self, &run, value.slot, message->epoch);
-    s_tell (self, &run);
+        if (value.slot <= self->chosen + PAXOS_WINDOW && s_accept_value (self, &value, message->epoch))
+            s_range_add (self, &range, value.slot, message->epoch);
+    s_send_accepted (self, &range);
+
     paxos_note_chosen (self, from, message->epoch, message->paxos.chosen_slot);
     return TXC_OK;
 }
 
-/* --- what became durable ------------------------------------------------------------------ */
+/* --- entries that have become durable ----------------------------------------------------- */
 
 void paxos_durable (paxos_t *self, uint64_t number)
 {
-    s_run_t run = {.from = 1};
+    s_range_t range = {.from = 1};
     if (number > self->entries)
         number = self->entries;
     if (number > self->durable)
         self->durable = number;
+
     while (self->n_pending && self->pending[self->pending_head].number <= number) {
         paxos_pending_t done = self->pending[self->pending_head];
         self->pending_head = (self->pending_head + 1) & (self->pending_room - 1);
         self->n_pending--;
+
         if (done.form == ENTRY_PROMISED) {
             s_promise_durable (self, done.ballot);
             continue;
         }
+
         const paxos_slot_t *at = paxos_slot (self, done.slot);
         if (at && at->number == done.number)
             paxos_acknowledge (self, &self->peers[0], done.slot, done.ballot);
         if (!paxos_is_alone (self))
-            s_run_add (self, &run, done.slot, done.ballot);
+            s_range_add (self, &range, done.slot, done.ballot);
     }
-    s_tell (self, &run);
+
+    s_send_accepted (self, &range);
     paxos_advance (self);
-    paxos_mark (self);
+    paxos_note_durable_slot (self);
 }

@@ -27,7 +27,7 @@ typedef struct own_header {
     uint32_t promised_replica, id;
 } own_header_t;
 
-/* --- what may go to another replica ----------------------------------------------------------- */
+/* --- the part that may go to another replica --------------------------------------------------- */
 
 void paxos_state_save (const paxos_t *self, buffer_t *to, parts_t *parts)
 {
@@ -37,6 +37,7 @@ void paxos_state_save (const paxos_t *self, buffer_t *to, parts_t *parts)
                              .slot = self->chosen,
                              .members_slot = self->members_slot,
                              .max_member = self->max_member};
+
     if (self->n_members) {
         rec_t *record = mem_calloc (1, sizeof *record);
         record->type = REC_MEMBERS;
@@ -45,15 +46,17 @@ void paxos_state_save (const paxos_t *self, buffer_t *to, parts_t *parts)
         header.members_size = (uint32_t) self->config.codec->encode (record, members);
         free (record);
     }
+
     buffer_extend (to, sizeof header);
     buffer_add (to, members, header.members_size);
+
     size_t app = to->size;
     self->hooks.save (self->hooks.arg, to, parts);
     header.app_size = to->size - app + parts->size;
     memcpy (to->bytes + start, &header, sizeof header);
 }
 
-parts_t paxos_join (buffer_t *head, parts_t *tail)
+parts_t paxos_concatenate (buffer_t *head, parts_t *tail)
 {
     parts_t whole = {0};
     blob_t *first = blob_new (head->bytes, head->size);
@@ -72,14 +75,17 @@ int paxos_state_load (paxos_t *self, const uint64_t *slot, const void *data, siz
     state_header_t header;
     if (size < sizeof header)
         return TXC_ECORRUPT;
+
     memcpy (&header, bytes, sizeof header);
     if (header.magic != STATE_MAGIC || header.members_size > size - sizeof header ||
         header.app_size != size - sizeof header - header.members_size || (slot && header.slot != *slot))
         return TXC_ECORRUPT;
+
     rec_t *record = &self->scratch;
     const uint8_t *members = bytes + sizeof header;
     if (header.members_size && !self->config.codec->decode (members, header.members_size, record))
         return TXC_ECORRUPT;
+
     rec_t *copy = mem_alloc (sizeof *copy);
     *copy = *record;
     int rc = self->hooks.load (self->hooks.arg, header.slot, members + header.members_size,
@@ -98,7 +104,7 @@ int paxos_state_load (paxos_t *self, const uint64_t *slot, const void *data, siz
     return rc;
 }
 
-/* --- this replica's own ------------------------------------------------------------------------- */
+/* --- this replica's own checkpoint -------------------------------------------------------------- */
 
 static size_t s_values_size (const paxos_t *self)
 {
@@ -120,6 +126,7 @@ parts_t paxos_checkpoint (const paxos_t *self)
                            .values_size = s_values_size (self),
                            .promised_replica = self->promised.replica,
                            .id = self->config.id};
+
     uint8_t *at = buffer_extend (&to, sizeof header + header.values_size) + sizeof header;
     for (uint64_t slot = self->chosen + 1; slot <= self->last; slot++) {
         const paxos_slot_t *value = paxos_slot (self, slot);
@@ -134,11 +141,12 @@ parts_t paxos_checkpoint (const paxos_t *self)
                                    at);
     }
     ASSERT (at == to.bytes + to.size);
+
     size_t state = to.size;
     paxos_state_save (self, &to, &parts);
     header.state_size = to.size - state + parts.size;
     memcpy (to.bytes, &header, sizeof header);
-    return paxos_join (&to, &parts);
+    return paxos_concatenate (&to, &parts);
 }
 
 static void s_keep (paxos_t *self, const paxos_value_t *value)
@@ -158,36 +166,42 @@ int paxos_restore (paxos_t *self, const void *data, size_t size)
     own_header_t header;
     if (size < sizeof header)
         return TXC_ECORRUPT;
+
     memcpy (&header, bytes, sizeof header);
     if (header.magic != OWN_MAGIC || header.state_size > size - sizeof header ||
         header.values_size != size - sizeof header - header.state_size)
         return TXC_ECORRUPT;
-    if (!paxos_is_of (self, header.id))
+    if (!paxos_log_belongs_to (self, header.id))
         return TXC_ECONFIG;
+
     self->disk = header.disk;
     self->promised = (epoch_t){header.promised_round, header.promised_replica};
     bytes += sizeof header;
     int rc = paxos_state_load (self, NULL, bytes + header.values_size, (size_t) header.state_size);
     if (rc)
         return rc;
+
     self->checkpointed = self->installed = self->chosen;
     if (header.values_size == 0)
         return TXC_OK;
+
     blob_t *body = blob_new (bytes, (size_t) header.values_size);
     if (!body)
         return TXC_ENOMEM;
+
     rc = paxos_values_check (body) ? TXC_OK : TXC_ECORRUPT;
     paxos_value_t value;
     size_t at = 0;
     while (rc == TXC_OK && paxos_value_next (body, &at, &value))
         if (value.slot > self->chosen)
             s_keep (self, &value);
+
     blob_destroy (&body);
     paxos_advance (self);
     return rc;
 }
 
-/* --- the log behind it ---------------------------------------------------------------------------- */
+/* --- replaying the log after the checkpoint ------------------------------------------------------- */
 
 static int s_replay_value (paxos_t *self, const entry_t *entry)
 {
@@ -200,9 +214,12 @@ static int s_replay_value (paxos_t *self, const entry_t *entry)
                            .bytes = entry->bytes};
     if (entry->slot <= self->chosen)
         return TXC_OK; /* the checkpoint contains it */
-    if (!self->config.codec->decode (entry->bytes, entry->size, &self->scratch) ||
-        (paxos_is_alone (self) && entry->slot != self->last + 1 && entry->slot > self->last))
+
+    /* The log of a group of one has no gaps between its slots. */
+    bool leaves_gap = paxos_is_alone (self) && entry->slot > self->last + 1;
+    if (!self->config.codec->decode (entry->bytes, entry->size, &self->scratch) || leaves_gap)
         return TXC_ECORRUPT;
+
     const paxos_slot_t *at = paxos_slot (self, entry->slot);
     bool older = at && epoch_compare (entry->epoch, at->ballot) < 0;
     if (value.chosen || !older)
@@ -216,6 +233,7 @@ int paxos_replay (paxos_t *self, const entry_t *entry)
     ASSERT (!self->started && self->entries == 0);
     if (entry->form != ENTRY_DISK && !self->disk)
         return TXC_ECORRUPT; /* the first entry of the log must name the disk */
+
     switch ((entry_form_t) entry->form) {
     case ENTRY_DISK:
         return paxos_disk_replay (self, entry);

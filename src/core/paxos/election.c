@@ -22,6 +22,7 @@
  * begin an election.  A follower has a lower limit, because the candidate may have died. */
 enum { CANDIDATE_DOUBLINGS = 8, FOLLOWER_DOUBLINGS = 4 };
 
+/* Returns the election time-out, without its random part. */
 static uint64_t s_patience_ms (const paxos_t *self)
 {
     uint32_t most = self->role == PAXOS_PREPARING ? CANDIDATE_DOUBLINGS : FOLLOWER_DOUBLINGS;
@@ -34,20 +35,21 @@ static bool s_is_writing_promise (const paxos_t *self)
     return self->promised_number > self->durable;
 }
 
-static uint64_t s_draw (paxos_t *self)
+static uint64_t s_random_delay_ms (paxos_t *self)
 {
     return random_next (&self->random) % (self->config.election_ms + 1u);
 }
 
 void paxos_election_reset (paxos_t *self)
 {
-    self->election_due_ms = self->now_ms + s_patience_ms (self) + s_draw (self);
+    self->election_due_ms = self->now_ms + s_patience_ms (self) + s_random_delay_ms (self);
 }
 
 void paxos_follow (paxos_t *self, uint32_t leader)
 {
     bool led = self->role == PAXOS_LEADING;
     ASSERT (!leader || leader != self->config.id);
+
     if (self->role != PAXOS_FOLLOWER) {
         self->role = PAXOS_FOLLOWER;
         self->members_open = 0;
@@ -57,6 +59,7 @@ void paxos_follow (paxos_t *self, uint32_t leader)
         paxos_forget_found (self);
         paxos_forget_held (self);
     }
+
     self->leader = leader;
     paxos_election_reset (self);
     if (led)
@@ -81,7 +84,7 @@ static uint64_t s_answered (const paxos_peer_t *peer)
     return peer->answered_ms;
 }
 
-static uint64_t s_beat_of (const paxos_peer_t *peer)
+static uint64_t s_last_heartbeat (const paxos_peer_t *peer)
 {
     return peer->beat;
 }
@@ -100,11 +103,12 @@ static uint64_t s_of_majority (const paxos_t *self, uint64_t own, uint64_t (*of)
             values[k] = values[k - 1];
         values[k] = value;
     }
+
     uint32_t majority = self->n_members / 2;
     return majority < n ? values[majority] : 0;
 }
 
-/* Returns the latest time of which a majority has granted the heartbeat. */
+/* Returns the time of the latest heartbeat that a majority has granted. */
 static uint64_t s_granted_by_majority (const paxos_t *self, uint64_t now_ms)
 {
     return s_of_majority (self, now_ms, s_granted);
@@ -116,6 +120,7 @@ bool paxos_has_lease_at (const paxos_t *self, uint64_t now_ms)
         return false;
     if (paxos_is_alone (self))
         return true;
+
     uint64_t stamp = s_granted_by_majority (self, now_ms);
     uint64_t skew = self->config.clock_skew;
     uint64_t lease_ms = (uint64_t) self->config.lease_ms * (1000 - skew) / (1000 + skew);
@@ -133,6 +138,7 @@ bool paxos_lease_allows (const paxos_t *self, const paxos_peer_t *candidate, epo
         return false;
     if (self->granted_until_ms <= self->now_ms)
         return true;
+
     if (!self->granted_to.round)
         return false; /* the replica has restarted, and may have granted a lease to any other one */
     bool handed_over = epoch_compare (prior, self->granted_to) == 0;
@@ -168,11 +174,12 @@ uint64_t paxos_confirmed (const paxos_t *self)
 {
     if (self->role != PAXOS_LEADING)
         return 0;
-    return paxos_is_alone (self) ? UINT64_MAX : s_of_majority (self, self->beats, s_beat_of);
+    return paxos_is_alone (self) ? UINT64_MAX : s_of_majority (self, self->beats, s_last_heartbeat);
 }
 
-/* Asks for a heartbeat.  The next one serves all requests that arrive while the previous one is running. */
-void paxos_ask (paxos_t *self)
+/* Sends a heartbeat if somebody waits for a confirmation.  Only one such heartbeat is in flight at a time,
+ * and the next one serves all requests that arrive meanwhile. */
+void paxos_send_confirmation (paxos_t *self)
 {
     if (self->role == PAXOS_LEADING && self->wanted > self->beats && paxos_confirmed (self) >= self->beats)
         paxos_send_heartbeats (self);
@@ -183,19 +190,23 @@ int paxos_on_heartbeat (paxos_t *self, paxos_peer_t *from, const msg_t *message)
     ASSERT (message->type == MSG_PAXOS_HEARTBEAT);
     if (message->epoch.replica != from->id)
         return update_refuse (self->update, message, TXC_EPROTO, "not a ballot of its sender");
+
     paxos_note_handover (self, message->paxos.heartbeat.handover_round);
     int order = epoch_compare (message->epoch, self->promised);
     if (order < 0) {
         paxos_send (self, from, MSG_PAXOS_REJECT)->epoch = self->promised;
         return update_refuse (self->update, message, TXC_ESTALE, "the ballot is below the promise");
     }
+
     /* The others have elected this leader without this replica's promise, possibly by the majority of earlier
      * members. */
     if (order > 0 && self->voter && !paxos_lease_allows (self, from, EPOCH_NONE))
         return update_refuse (self->update, message, TXC_ELOCKED, "another leader has a lease");
+
     paxos_follow (self, from->id);
     if (order > 0 && self->voter)
         paxos_promise (self, message->epoch);
+
     /* To grant a lease is to promise, and the promise must be on disk first.  So this replica also refuses
      * old messages of an earlier leader (heartbeats, transfers) after a restart, when it no longer knows what
      * it had granted. */
@@ -208,9 +219,10 @@ int paxos_on_heartbeat (paxos_t *self, paxos_peer_t *from, const msg_t *message)
         paxos_tell_condition (self, reply);
         reply->paxos.heartbeat.run = self->run;
     }
+
     paxos_note_chosen (self, from, message->epoch, message->paxos.chosen_slot);
     if (self->chosen > self->hinted)
-        paxos_hint (self, false); /* the log records what is chosen even if nothing happens */
+        paxos_log_commit_index (self, false); /* the log records what is chosen even if nothing happens */
     return TXC_OK;
 }
 
@@ -219,12 +231,14 @@ int paxos_on_grant (paxos_t *self, paxos_peer_t *from, const msg_t *message)
     ASSERT (message->type == MSG_PAXOS_GRANT);
     if (self->role < PAXOS_RECOVERING || epoch_compare (message->epoch, self->ballot) != 0)
         return update_refuse (self->update, message, TXC_ESTALE, "a lease for a ballot that does not lead");
+
     if (message->paxos.heartbeat.sent_ms > from->granted && message->paxos.heartbeat.sent_ms <= self->now_ms)
         from->granted = message->paxos.heartbeat.sent_ms;
     if (message->paxos.heartbeat.number > from->beat && message->paxos.heartbeat.number <= self->beats)
         from->beat = message->paxos.heartbeat.number;
     if (message->paxos.chosen_slot > from->chosen)
         from->chosen = message->paxos.chosen_slot;
+
     paxos_note_run (self, from, message);
     paxos_note_condition (self, from, message);
     return TXC_OK;
@@ -237,10 +251,11 @@ static void s_prevote (paxos_t *self)
     ASSERT (self->voter && self->role <= PAXOS_PREVOTING);
     self->role = PAXOS_PREVOTING;
     self->leader = 0;
-    self->election_due_ms = self->now_ms + self->config.election_ms / 2 + s_draw (self);
+    self->election_due_ms = self->now_ms + self->config.election_ms / 2 + s_random_delay_ms (self);
     epoch_t ballot = {self->promised.round > self->max_round ? self->promised.round : self->max_round,
                       self->config.id};
     ballot.round++;
+
     for (uint32_t i = 0; i < self->n_peers; i++)
         self->peers[i].prevoted = i == 0;
     for (uint32_t i = 1; i < self->n_peers; i++) {
@@ -255,16 +270,18 @@ static void s_prevote (paxos_t *self)
 int paxos_on_prevote (paxos_t *self, paxos_peer_t *from, const msg_t *message)
 {
     ASSERT (message->type == MSG_PAXOS_PREVOTE);
-    paxos_hear_of (self, from, message->paxos.chosen_slot);
+    paxos_note_peer_ahead (self, from, message->paxos.chosen_slot);
+
     /* A candidate that still needs a checkpoint is refused: it could not lead soon. */
-    bool would = self->voter && message->paxos.prevote.from >= self->first &&
-                 paxos_lease_allows (self, from, EPOCH_NONE);
+    bool would_promise = self->voter && message->paxos.prevote.from >= self->first &&
+                         paxos_lease_allows (self, from, EPOCH_NONE);
     if (s_is_writing_promise (self))
-        would = false; /* Another election is running, and a new one would undo it. */
+        would_promise = false; /* Another election is running, and a new one would undo it. */
+
     msg_t *reply = paxos_send (self, from, MSG_PAXOS_PREVOTED);
     reply->epoch = message->epoch;
     reply->paxos.prevoted.promised = self->promised;
-    reply->paxos.prevoted.code = would ? TXC_OK : TXC_ENOTREADY;
+    reply->paxos.prevoted.code = would_promise ? TXC_OK : TXC_ENOTREADY;
     return TXC_OK;
 }
 
@@ -274,22 +291,26 @@ int paxos_on_prevoted (paxos_t *self, paxos_peer_t *from, const msg_t *message)
     uint64_t promised = message->paxos.prevoted.promised.round;
     if (promised > self->max_round && promised < ROUND_MAX / 2)
         self->max_round = promised;
+
     /* The candidate may ask replicas that are no longer members, and only they know this. */
-    paxos_hear_of (self, from, message->paxos.chosen_slot);
+    paxos_note_peer_ahead (self, from, message->paxos.chosen_slot);
+
     /* This replica may have learned during the pre-vote that it is no longer a member. */
     if (self->role != PAXOS_PREVOTING || message->paxos.prevoted.code != TXC_OK || !self->voter)
         return TXC_OK;
+
     from->prevoted = true;
     uint32_t bits = 0;
     for (uint32_t i = 0; i < self->n_peers; i++)
-        bits |= self->peers[i].prevoted ? UINT32_C (1) << i : 0;
+        if (self->peers[i].prevoted)
+            bits |= UINT32_C (1) << i;
     if (paxos_is_quorum (self, bits))
         paxos_campaign (self, 0);
     return TXC_OK;
 }
 
-/* A leader steps down if no majority answers.  Late answers count, because a leader needs no lease to commit.
- */
+/* True if a majority has answered recently; otherwise the leader steps down.  Late answers count, because a
+ * leader needs no lease to commit. */
 static bool s_has_majority (const paxos_t *self)
 {
     uint64_t heard_ms = s_of_majority (self, self->now_ms, s_answered);
@@ -298,13 +319,14 @@ static bool s_has_majority (const paxos_t *self)
     return heard_ms + 2 * s_patience_ms (self) > self->now_ms;
 }
 
-static void s_beat (paxos_t *self)
+static void s_heartbeat_tick (paxos_t *self)
 {
     self->heartbeat_due_ms = self->now_ms + self->config.heartbeat_ms;
     if (self->role == PAXOS_PREPARING) {
         paxos_prepare (self);
         return;
     }
+
     if (paxos_is_alone (self)) {
         self->heartbeat_due_ms = NEVER_MS;
         return;
@@ -313,20 +335,22 @@ static void s_beat (paxos_t *self)
         paxos_follow (self, 0);
         return;
     }
+
     paxos_send_heartbeats (self);
     if (self->chosen > self->hinted)
-        paxos_hint (self, false);
+        paxos_log_commit_index (self, false);
     paxos_resend (self);
 }
 
 void paxos_election_tick (paxos_t *self)
 {
     if (self->heartbeat_due_ms <= self->now_ms)
-        s_beat (self);
+        s_heartbeat_tick (self);
     if (self->transfer_due_ms <= self->now_ms) {
         self->transfer_to = 0; /* the other replica did not take over in time, so this one keeps leading */
         self->transfer_due_ms = NEVER_MS;
     }
+
     if (self->election_due_ms > self->now_ms || self->role >= PAXOS_RECOVERING)
         return;
     if (!self->voter) {
@@ -335,11 +359,13 @@ void paxos_election_tick (paxos_t *self)
         self->election_due_ms = NEVER_MS;
         return;
     }
+
     if (s_is_writing_promise (self)) { /* The time-out begins when the promise is durable. */
         self->leader = 0;
         self->election_due_ms = NEVER_MS;
         return;
     }
+
     if (self->role == PAXOS_PREPARING)
         paxos_follow (self, 0);
     if (paxos_is_alone (self))

@@ -2,7 +2,7 @@
 /*
  * Handing leadership over: on request, or because another replica is better off.
  *
- * Each grant tells the leader the condition of its sender.  A replica is better
+ * Each lease grant tells the leader the condition of its sender.  A replica is better
  * off than the leader if its condition is worse in no respect, and better in one.
  * So the leadership cannot move in a circle while the conditions stay the same.
  *
@@ -17,8 +17,8 @@
 #include "base/check.h"
 
 enum {
-    NEARLY = 1024,    /* number of slots that a new leader can easily fetch in phase 1 */
-    STALL_MS = 1000,  /* a disk has stalled if an entry has waited for this time */
+    FETCHABLE_SLOTS = 1024, /* number of slots that a new leader can easily fetch in phase 1 */
+    STALL_MS = 1000,        /* a disk has stalled if an entry has waited for this time */
     BETTER_MS = 3000, /* an advantage must last this long: replicas notice an agent at different times */
     REST_MS = 60000
 };
@@ -54,6 +54,7 @@ void paxos_tell_condition (const paxos_t *self, msg_t *message)
     fields->handover_round = self->now_ms < self->rest_until_ms ? self->handover_round : 0;
     if (message->type != MSG_PAXOS_GRANT)
         return;
+
     paxos_condition_t own = s_own_condition (self);
     fields->space_low = own.is_low;
     fields->is_stalled = own.is_stalled;
@@ -86,7 +87,7 @@ bool paxos_is_alive (const paxos_t *self, uint32_t id)
 
 static bool s_can_take_over (const paxos_t *self, const paxos_peer_t *peer)
 {
-    return s_is_alive (self, peer) && peer->chosen + NEARLY >= self->chosen;
+    return s_is_alive (self, peer) && peer->chosen + FETCHABLE_SLOTS >= self->chosen;
 }
 
 static bool s_is_preferred (const paxos_t *self, const paxos_peer_t *one, const paxos_peer_t *other)
@@ -123,18 +124,19 @@ static bool s_can_elect (const paxos_t *self, paxos_condition_t own)
 
 /* --- handing over -------------------------------------------------------------------------- */
 
-/* Gives up the lease first.  From then on, this replica answers nobody. */
+/* The replica gives up its lease before it sends the transfer, so that it answers no client afterwards. */
 static void s_hand_over (paxos_t *self, const paxos_peer_t *peer, handover_reason_t reason)
 {
     epoch_t ballot = self->ballot;
     paxos_follow (self, peer->id);
     INVARIANT (!paxos_has_lease (self));
+
     msg_t *transfer = paxos_send (self, peer, MSG_PAXOS_TRANSFER);
     transfer->epoch = ballot;
     transfer->paxos.transfer.reason = reason;
 }
 
-static void s_transfer_on (paxos_t *self)
+static void s_continue_transfer (paxos_t *self)
 {
     const paxos_peer_t *peer = paxos_peer (self, self->transfer_to);
     if (peer && s_can_take_over (self, peer))
@@ -164,11 +166,12 @@ int paxos_transfer (paxos_t *self, uint32_t to)
     const paxos_peer_t *peer = to ? paxos_peer (self, to) : s_best (self);
     self->transfer_to = peer->id;
     self->transfer_due_ms = self->now_ms + 2 * (uint64_t) self->config.election_ms;
-    s_transfer_on (self);
+    s_continue_transfer (self);
     return TXC_OK;
 }
 
-static void s_give_way (paxos_t *self, const paxos_peer_t *peer, paxos_condition_t own)
+/* Hands over to a peer that has been in a better condition for long enough. */
+static void s_consider_handover (paxos_t *self, const paxos_peer_t *peer, paxos_condition_t own)
 {
     if (peer->condition.is_stalled || !s_can_take_over (self, peer) || !s_can_elect (self, own))
         return;
@@ -180,6 +183,7 @@ static void s_give_way (paxos_t *self, const paxos_peer_t *peer, paxos_condition
     }
     if (self->now_ms < peer->no_better_ms + BETTER_MS || self->now_ms < self->rest_until_ms)
         return;
+
     paxos_note_handover (self, self->ballot.round);
     paxos_send_heartbeats (self);
     s_hand_over (self, peer, own.is_stalled ? HANDOVER_DISK : HANDOVER_AGENTS);
@@ -198,10 +202,11 @@ void paxos_note_condition (paxos_t *self, paxos_peer_t *from, const msg_t *grant
         from->no_better_ms = self->now_ms;
     from->answered_ms = self->now_ms;
     paxos_note_handover (self, fields->handover_round);
+
     if (self->transfer_to)
-        s_transfer_on (self);
+        s_continue_transfer (self);
     else if (self->role == PAXOS_LEADING)
-        s_give_way (self, from, own);
+        s_consider_handover (self, from, own);
 }
 
 int paxos_on_transfer (paxos_t *self, paxos_peer_t *from, const msg_t *message)
@@ -211,6 +216,7 @@ int paxos_on_transfer (paxos_t *self, paxos_peer_t *from, const msg_t *message)
         epoch_compare (message->epoch, self->promised) < 0)
         return update_refuse (self->update, message, TXC_ESTALE,
                               "no vote here, or the ballot is below the promise");
+
     self->prior = message->epoch;
     paxos_campaign (self, 0);
     return TXC_OK;

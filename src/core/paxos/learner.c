@@ -16,12 +16,13 @@
 
 /* True if this program can decode all values in body.  A replica must not write any other value to the log,
  * because it could neither apply the value nor replay the log at the next start. */
-bool paxos_values_are_read (paxos_t *self, const blob_t *body)
+bool paxos_can_decode_values (paxos_t *self, const blob_t *body)
 {
     paxos_value_t value;
     size_t at = 0;
     if (!body)
         return true;
+
     while (paxos_value_next (body, &at, &value))
         if (!self->config.codec->decode (value.bytes, value.size, &self->scratch) ||
             self->scratch.type != value.kind)
@@ -43,6 +44,7 @@ int paxos_on_accepted (paxos_t *self, paxos_peer_t *from, const msg_t *message)
         message->paxos.accepted.from > self->chosen ? message->paxos.accepted.from : self->chosen + 1;
     if (message->paxos.chosen_slot > from->chosen)
         from->chosen = message->paxos.chosen_slot;
+
     for (; slot <= message->paxos.accepted.to && slot <= self->last; slot++)
         paxos_acknowledge (self, from, slot, message->epoch);
     paxos_advance (self);
@@ -62,17 +64,21 @@ void paxos_note_chosen (paxos_t *self, paxos_peer_t *from, epoch_t ballot, uint6
     ASSERT (self->role == PAXOS_FOLLOWER);
     if (order < 0)
         return;
+
     uint64_t seen = order == 0 ? self->noted : 0; /* avoids looking at the same slots again */
     if (order > 0 || slot > seen) {
         self->noted_ballot = ballot;
         self->noted = slot;
     }
-    for (uint64_t s = (seen > self->chosen ? seen : self->chosen) + 1; s <= self->noted && s <= self->last;
-         s++)
-        paxos_mark_chosen (self, s);
+
+    uint64_t first_new = (seen > self->chosen ? seen : self->chosen) + 1;
+    for (uint64_t next = first_new; next <= self->noted && next <= self->last; next++)
+        paxos_mark_chosen (self, next);
+
     paxos_advance (self);
     if (self->chosen >= self->noted)
         return;
+
     if (self->noted > self->behind)
         self->behind = self->noted;
     self->fetch_from = from->id;
@@ -85,11 +91,13 @@ void paxos_learn (paxos_t *self, uint64_t slot, uint8_t kind, const uint8_t *byt
     INVARIANT (self->role != PAXOS_LEADING); /* a leader proposes the values of these slots itself */
     if (slot <= self->chosen || slot > self->chosen + PAXOS_WINDOW)
         return;
+
     paxos_slot_t *at = paxos_slot (self, slot);
     if (at && (at->chosen || (at->size == size && memcmp (at->bytes, bytes, size) == 0))) {
         at->chosen = true;
         return;
     }
+
     entry_t *entry = paxos_log (self, ENTRY_LEARNED, false, kind, bytes, size);
     entry->slot = slot;
     at = paxos_slot_set (self, slot, kind, bytes, size);
@@ -121,28 +129,32 @@ static void s_apply (paxos_t *self, paxos_slot_t *at)
     uint8_t kind = at->kind;
     const uint8_t *bytes = at->bytes; /* the bytes do not move if the array of slots grows */
     uint32_t size = at->size;
+
     at->chosen = true;
     self->chosen = slot;
     self->attempts = 0;
     self->majority_ms = self->now_ms;
     self->kept_bytes += sizeof *at + size;
+
     bool valid = self->hooks.chosen (self->hooks.arg, slot, kind, bytes, size);
     INVARIANT (self->chosen == slot);
     if (kind == REC_MEMBERS)
         paxos_members_chosen (self, slot, valid, bytes, size);
+
     s_trim (self);
     paxos_outgoing_trim (self);
 }
 
 /* Records which values are chosen, so that a restarted replica need not ask.  While a checkpoint from another
  * replica is not on disk yet, nothing is recorded: the log may have other values for its slots, or none. */
-void paxos_hint (paxos_t *self, bool forced)
+void paxos_log_commit_index (paxos_t *self, bool forced)
 {
-    /* In a group of one, every durable value is chosen.  But the last change to one member was chosen by
-     * two. */
-    bool known = paxos_is_alone (self) && !forced;
-    if (!self->update || known || self->installed > self->checkpointed)
+    /* A group of one needs no record, because every durable value is chosen.  The exception is the forced
+     * record after the change to one member, which two members have chosen. */
+    bool is_needless = paxos_is_alone (self) && !forced;
+    if (!self->update || is_needless || self->installed > self->checkpointed)
         return;
+
     self->hinted = self->chosen;
     paxos_log (self, ENTRY_CHOSEN, forced, 0, NULL, 0)->slot = self->chosen;
 }
@@ -153,16 +165,18 @@ static void s_apply_chosen (paxos_t *self)
     for (paxos_slot_t *at; (at = paxos_slot (self, self->chosen + 1)) != NULL && s_is_chosen (self, at);)
         s_apply (self, at);
     self->applying = false;
+
     if (self->chosen >= self->behind)
         self->fetch_due_ms = NEVER_MS;
     if (self->chosen >= self->hinted + PAXOS_HINT)
-        paxos_hint (self, false);
+        paxos_log_commit_index (self, false);
 }
 
 void paxos_advance (paxos_t *self)
 {
     if (self->applying)
         return;
+
     s_apply_chosen (self);
     while (self->members_open && self->members_open <= self->chosen) {
         self->members_open = 0;

@@ -21,7 +21,8 @@
 #include "base/check.h"
 #include "base/mem.h"
 
-enum { NEARLY = 4096 /* a new replica has caught up if its disk lacks at most this number of slots */ };
+/* A new replica has caught up if its disk lacks at most this number of slots. */
+enum { CATCH_UP_SLOTS = 4096 };
 
 static const member_t *s_find (const member_t *members, uint32_t n, uint32_t id)
 {
@@ -60,12 +61,14 @@ void paxos_members_set (paxos_t *self, uint64_t slot, const rec_t *record)
     self->n_members = record->n_members;
     memcpy (self->members, record->members, record->n_members * sizeof *record->members);
     self->members_slot = slot;
+
     bool voter = s_is_mine (self, s_find (self->members, self->n_members, self->config.id));
     self->voters = 0;
     self->bound = true;
     for (uint32_t i = 0; i < self->n_members; i++)
         if (self->members[i].id > self->max_member)
             self->max_member = self->members[i].id;
+
     for (uint32_t i = 0; i < self->n_members; i++) {
         paxos_peer_t *peer = paxos_peer_add (self, self->members[i].id);
         ASSERT (peer != NULL);
@@ -74,8 +77,10 @@ void paxos_members_set (paxos_t *self, uint64_t slot, const rec_t *record)
             self->voters |= paxos_bit (self, peer);
         self->bound = self->bound && self->members[i].disk;
     }
+
     if (self->bound && !was_bound)
         s_forget_acks (self);
+
     if (voter == self->voter)
         return;
     self->voter = voter;
@@ -91,16 +96,19 @@ void paxos_members_chosen (paxos_t *self, uint64_t slot, bool valid, const uint8
     INVARIANT (slot == self->chosen);
     if (!valid)
         return; /* a void list of members has no effect */
+
     bool proposes = self->role >= PAXOS_RECOVERING;
     bool alone = paxos_is_alone (self);
     paxos_members_set (self, slot, record);
     /* After a restart, the replica must know the members without asking: the old ones may be gone. */
     if (!alone || !paxos_is_alone (self))
-        paxos_hint (self, true);
+        paxos_log_commit_index (self, true);
+
     if (!self->voter && self->role >= PAXOS_PREPARING) {
         paxos_follow (self, 0); /* this replica has been removed, and the others continue without it */
         return;
     }
+
     if (proposes && self->n_members > 1 && self->heartbeat_due_ms == NEVER_MS) {
         self->majority_ms = self->now_ms; /* this replica was the only member until now */
         self->heartbeat_due_ms = self->now_ms;
@@ -149,7 +157,8 @@ static int s_propose (paxos_t *self, const member_t *members, uint32_t n)
     record->clock = ++self->update->clock;
     record->n_members = n;
     memcpy (record->members, members, n * sizeof *members);
-    /* One change at a time, of one member: then any majorities before and after it meet. */
+
+    /* If only one member changes at a time, any majority before the change overlaps any majority after it. */
     INVARIANT (!self->members_open && list_is_empty (&self->held));
     INVARIANT (n > 0 && n <= self->n_members + 1 && n + 1 >= self->n_members);
     paxos_propose (self, record, true);
@@ -173,7 +182,7 @@ paxos_refusal_t paxos_check_add (paxos_t *self, uint32_t id)
     const paxos_peer_t *peer = paxos_peer (self, id);
     if (!peer || !peer->member.disk)
         return PAXOS_HAS_NOT_ASKED_TO_JOIN;
-    if (peer->durable + NEARLY < self->chosen)
+    if (peer->durable + CATCH_UP_SLOTS < self->chosen)
         return PAXOS_HAS_NOT_CAUGHT_UP;
     return PAXOS_ACCEPTS;
 }
@@ -224,19 +233,22 @@ int paxos_move (paxos_t *self, const member_t *member)
     paxos_refusal_t refusal = s_check_change (self);
     if (refusal)
         return paxos_refusal_code (refusal);
+
     const member_t *old = s_find (self->members, self->n_members, member->id);
     if (!old)
         return TXC_EINVAL;
+
     memcpy (members, self->members, sizeof members);
     copy_text (members[old - self->members].endpoint, sizeof old->endpoint, member->endpoint);
     return s_propose (self, members, self->n_members);
 }
 
-void paxos_bind (paxos_t *self)
+void paxos_record_disks (paxos_t *self)
 {
     member_t members[REPLICAS_MAX];
     if (self->bound)
         return;
+
     memcpy (members, self->members, sizeof members);
     for (uint32_t i = 0; i < self->n_members; i++) {
         const paxos_peer_t *peer = paxos_peer (self, members[i].id);
@@ -256,6 +268,7 @@ void paxos_force_alone (paxos_t *self)
     }
     paxos_slots_cut (self);
     self->next_slot = self->chosen + 1;
+
     rec_t *record = &self->scratch;
     memset (record, 0, offsetof (rec_t, branches));
     record->type = REC_MEMBERS;
@@ -266,9 +279,9 @@ void paxos_force_alone (paxos_t *self)
     INVARIANT (paxos_is_alone (self));
 }
 
-/* asking to join */
+/* --- asking to join ------------------------------------------------------------------------- */
 
-void paxos_mark (paxos_t *self)
+void paxos_note_durable_slot (paxos_t *self)
 {
     if (self->durable < self->mark_number)
         return;
@@ -291,10 +304,12 @@ static void s_ask (paxos_t *self, uint32_t id)
     const paxos_peer_t *to = paxos_peer_add (self, id);
     if (!to)
         return;
+
     member_t *me = update_alloc (self->update, sizeof *me);
     me->id = self->config.id;
     me->disk = self->disk;
     copy_text (me->endpoint, sizeof me->endpoint, self->config.endpoint);
+
     msg_t *message = paxos_send (self, to, MSG_PAXOS_JOIN);
     message->paxos.join.durable = s_durable_slot (self);
     message->paxos.join.members = me;
@@ -306,17 +321,20 @@ void paxos_join_tick (paxos_t *self)
 {
     if (self->join_due_ms > self->now_ms)
         return;
+
     if (self->disk_number > self->durable) {
         /* The identity of the disk is not durable yet.  A crash could lose it, so it must not be
          * announced. */
         self->join_due_ms = self->now_ms + self->config.heartbeat_ms;
         return;
     }
+
     self->join_due_ms = NEVER_MS;
-    paxos_mark (self);
+    paxos_note_durable_slot (self);
     const member_t *me = s_find (self->members, self->n_members, self->config.id);
     if (self->voter && me && strcmp (me->endpoint, self->config.endpoint) == 0)
         return;
+
     self->join_due_ms = self->now_ms + self->config.heartbeat_ms;
     for (uint32_t i = 0; i < self->config.n_members; i++)
         s_ask (self, self->config.members[i].id);
@@ -328,26 +346,30 @@ void paxos_join_tick (paxos_t *self)
 int paxos_on_join (paxos_t *self, paxos_peer_t *from, const msg_t *message)
 {
     ASSERT (message->type == MSG_PAXOS_JOIN);
-    if (message->paxos.join.n_members != 1 || message->paxos.join.members[0].id != from->id ||
-        !message->paxos.join.members[0].disk)
+    const member_t *joiner = message->paxos.join.members;
+    if (message->paxos.join.n_members != 1 || joiner->id != from->id || !joiner->disk)
         return update_refuse (self->update, message, TXC_EPROTO, "it does not name itself and its disk");
     if (self->role != PAXOS_LEADING)
         return update_refuse (self->update, message, TXC_ENOTLEADER, "this replica does not lead");
+
     const member_t *known = s_find (self->members, self->n_members, from->id);
     from->durable = message->paxos.join.durable;
-    if (!known)
-        from->member = message->paxos.join.members[0];
-    else if ((known->disk == 0 || known->disk == message->paxos.join.members[0].disk) &&
-             strcmp (known->endpoint, message->paxos.join.members[0].endpoint) != 0)
-        paxos_move (self, &message->paxos.join.members[0]);
-    /* the answer tells the replica how far the log is */
+    if (known) {
+        bool has_right_disk = known->disk == 0 || known->disk == joiner->disk;
+        if (has_right_disk && strcmp (known->endpoint, joiner->endpoint) != 0)
+            paxos_move (self, joiner);
+    } else {
+        from->member = *joiner;
+    }
+
+    /* The heartbeat tells the replica how far the log has come. */
     msg_t *reply = paxos_send (self, from, MSG_PAXOS_HEARTBEAT);
     reply->epoch = self->ballot;
     reply->paxos.heartbeat.sent_ms = self->now_ms;
     return TXC_OK;
 }
 
-/* whose disk this is */
+/* --- the identity of the disk --------------------------------------------------------------- */
 
 static void s_disk_take (paxos_t *self, const rec_t *record)
 {
@@ -365,6 +387,7 @@ void paxos_disk_entry (paxos_t *self)
     record->type = REC_MEMBERS;
     record->disk.number = self->config.new_disk;
     record->disk.replica = self->config.id;
+
     if (self->config.format) {
         record->n_members = self->config.n_members;
         memcpy (record->members, self->config.members, record->n_members * sizeof *record->members);
@@ -373,18 +396,20 @@ void paxos_disk_entry (paxos_t *self)
             me->id = self->config.id;
             copy_text (me->endpoint, sizeof me->endpoint, self->config.endpoint);
         }
+
+        /* The disks of the other members are not known yet. */
         for (uint32_t i = 0; i < record->n_members; i++)
             if (record->members[i].id == self->config.id)
-                record->members[i].disk =
-                    self->config.new_disk; /* the disks of the others are not known yet */
+                record->members[i].disk = self->config.new_disk;
     }
+
     size_t size = self->config.codec->encode (record, bytes);
     self->disk_number = paxos_log (self, ENTRY_DISK, true, REC_MEMBERS, bytes, size)->number;
     s_disk_take (self, record);
 }
 
 /* True if the log that is being replayed belongs to this replica. */
-bool paxos_is_of (paxos_t *self, uint32_t id)
+bool paxos_log_belongs_to (paxos_t *self, uint32_t id)
 {
     if (self->config.id == 0) /* the log is only read, so it may belong to any replica */
         self->config.id = self->peers[0].id = id;
@@ -396,8 +421,10 @@ int paxos_disk_replay (paxos_t *self, const entry_t *entry)
     rec_t *record = &self->scratch;
     if (!self->config.codec->decode (entry->bytes, entry->size, record) || !record->disk.number)
         return TXC_ECORRUPT;
-    if (!paxos_is_of (self, record->disk.replica))
+
+    if (!paxos_log_belongs_to (self, record->disk.replica))
         return TXC_ECONFIG;
+
     if (!self->disk) /* otherwise the checkpoint has the right one */
         s_disk_take (self, record);
     return TXC_OK;

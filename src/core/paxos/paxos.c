@@ -9,7 +9,7 @@
 
 #define PAXOS_MAGIC 0x7c09a405u
 
-/* --- life --------------------------------------------------------------------- */
+/* --- life cycle --------------------------------------------------------------- */
 
 paxos_t *paxos_new (const paxos_config_t *config, const paxos_hooks_t *hooks)
 {
@@ -35,6 +35,7 @@ void paxos_destroy (paxos_t **self_p)
     *self_p = NULL;
     if (!self)
         return;
+
     MAGIC_CHECK (self, PAXOS_MAGIC);
     paxos_forget_found (self);
     paxos_forget_held (self);
@@ -99,11 +100,14 @@ static uint64_t s_age_ms (const paxos_backlog_t *backlog, uint64_t now_ms)
 
 void paxos_end (paxos_t *self, bool more)
 {
-    paxos_ask (self);
+    paxos_send_confirmation (self);
     /* Values that are proposed at the same moment are sent together, so messages wait for the next tick.  But
      * if there are many, they are sent earlier, so that the other replicas can begin to work. */
-    if (self->role >= PAXOS_RECOVERING && (more ? self->unsent >= PAXOS_BATCH : paxos_flush_is_due (self)))
+
+    bool is_due = more ? self->unsent >= PAXOS_BATCH : paxos_flush_is_due (self);
+    if (self->role >= PAXOS_RECOVERING && is_due)
         paxos_flush (self);
+
     s_track (&self->unwritten, self->durable, self->entries, self->now_ms);
     s_track (&self->unchosen, self->chosen, self->role >= PAXOS_RECOVERING ? self->last : self->behind,
              self->now_ms);
@@ -131,6 +135,7 @@ paxos_slot_t *paxos_slot (const paxos_t *self, uint64_t slot)
 {
     if (slot < self->first || slot > self->last)
         return NULL;
+
     paxos_slot_t *at = s_at (self, slot);
     return at && at->size ? at : NULL;
 }
@@ -148,6 +153,7 @@ static void s_make_room (paxos_t *self, uint64_t slot)
         self->blocks = blocks;
         self->n_blocks = n;
     }
+
     paxos_slot_t **block = s_block (self, slot);
     if (!*block)
         *block = mem_calloc (PAXOS_BLOCK, sizeof **block);
@@ -160,12 +166,14 @@ paxos_slot_t *paxos_slot_set (paxos_t *self, uint64_t slot, uint8_t kind, const 
     paxos_slot_t *at = s_at (self, slot);
     if (slot > self->last)
         self->last = slot;
+
     if (at->size != size || memcmp (at->bytes, bytes, size) != 0) {
         uint8_t *copy = memcpy (mem_alloc (size), bytes, size);
         free (at->bytes);
         at->bytes = copy;
         at->size = size;
     }
+
     at->kind = kind;
     if (kind == REC_FORMAT && self->config.codec->decode (bytes, size, &self->scratch))
         self->cluster = self->scratch.format.cluster;
@@ -226,7 +234,8 @@ paxos_peer_t *paxos_peer (paxos_t *self, uint32_t id)
     return NULL;
 }
 
-/* Uses the place of a replica that is no longer needed, and forgets what it had acknowledged. */
+/* Returns the entry of a peer that is not a member, for reuse, and forgets what that peer had acknowledged.
+ */
 static paxos_peer_t *s_reuse (paxos_t *self)
 {
     for (uint32_t i = 1; i < self->n_peers; i++) {
@@ -247,9 +256,11 @@ paxos_peer_t *paxos_peer_add (paxos_t *self, uint32_t id)
     paxos_peer_t *peer = paxos_peer (self, id);
     if (peer)
         return peer;
+
     peer = self->n_peers < PAXOS_PEERS_MAX ? &self->peers[self->n_peers++] : s_reuse (self);
     if (!peer)
         return NULL;
+
     memset (peer, 0, sizeof *peer);
     peer->id = id;
     peer->next = peer->promise_next = self->chosen + 1;
@@ -261,6 +272,7 @@ bool paxos_is_quorum (const paxos_t *self, uint32_t bits)
     uint32_t count = 0;
     for (bits &= self->voters; bits; bits &= bits - 1)
         count++;
+
     if (!self->bound)
         return count == self->n_members;
     return count > self->n_members / 2;
@@ -288,8 +300,9 @@ static void s_see_accepted (paxos_t *self)
 {
     for (uint64_t number = self->chosen + 1; number <= self->last; number++) {
         const paxos_slot_t *at = paxos_slot (self, number);
-        if (at && self->config.codec->decode (at->bytes, at->size, &self->scratch) &&
-            self->scratch.clock > self->update->clock)
+        if (!at || !self->config.codec->decode (at->bytes, at->size, &self->scratch))
+            continue;
+        if (self->scratch.clock > self->update->clock)
             self->update->clock = self->scratch.clock;
     }
 }
@@ -298,14 +311,17 @@ void paxos_start (paxos_t *self)
 {
     ASSERT (!self->started && self->role == PAXOS_FOLLOWER && self->n_pending == 0);
     self->started = true;
+
     s_see_accepted (self);
     if (!self->disk)
         paxos_disk_entry (self);
     paxos_advance (self);
+
     if (paxos_is_alone (self)) {
         paxos_campaign (self, 0);
         return;
     }
+
     /* A restarted replica has forgotten the leases that it granted, so it waits for the length of a whole
      * lease. */
     self->granted_until_ms = self->now_ms + self->config.lease_ms;
@@ -329,6 +345,7 @@ uint64_t paxos_next_ms (const paxos_t *self)
 {
     if (!self->started)
         return NEVER_MS;
+
     uint64_t next = s_min (self->election_due_ms, self->heartbeat_due_ms);
     if (self->unsent && self->role >= PAXOS_RECOVERING)
         next = self->unsent_forced ? self->now_ms : s_min (next, self->unsent_due_ms);
@@ -369,6 +386,7 @@ int paxos_message (paxos_t *self, const msg_t *message)
         return update_refuse (self->update, message, TXC_EPROTO, "of no replica, or before the start");
     if (paxos_is_impostor (self, from) && !s_is_query (message->type))
         return update_refuse (self->update, message, TXC_EFOREIGN, "its disk is not the member's");
+
     if (message->epoch.round > self->max_round && message->epoch.round < ROUND_MAX / 2)
         self->max_round = message->epoch.round;
     switch (message->type) {
@@ -407,7 +425,7 @@ int paxos_message (paxos_t *self, const msg_t *message)
     }
 }
 
-/* --- what is known ---------------------------------------------------------------------- */
+/* --- queries ---------------------------------------------------------------------------- */
 
 bool paxos_leads (const paxos_t *self)
 {

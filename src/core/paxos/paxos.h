@@ -23,7 +23,8 @@
 
 typedef struct paxos paxos_t;
 
-/* The runs of replicas that the log has named as witnesses, the latest one first.  Unused places are 0. */
+/* A run is one process of a replica, from its start to its end, and has a random number.  These are the runs
+ * that the log has named as witnesses (witnesses.c), the latest one first.  Unused elements are 0. */
 enum { WITNESSES_MAX = 2 * REPLICAS_MAX };
 typedef struct witnesses {
     uint64_t runs[WITNESSES_MAX];
@@ -49,10 +50,10 @@ typedef struct paxos_config {
     uint64_t keep_bytes;
     uint32_t checkpoint_chunk;
     const codec_t *codec;
-    const witnesses_t *witnesses; /* a part of the applied state, which the owner keeps current */
+    const witnesses_t *witnesses; /* a part of the applied state, which the parent keeps current */
 } paxos_config_t;
 
-/* Functions of the owner that the log calls.  arg is the owner. */
+/* The functions of the parent, a replica_t, that the log calls.  arg is the parent. */
 typedef struct paxos_hooks {
     void *arg;
     /* The value of the next slot is chosen.  Returns true if it is valid, false if it is void. */
@@ -74,7 +75,7 @@ typedef struct paxos_hooks {
 paxos_t *paxos_new (const paxos_config_t *config, const paxos_hooks_t *hooks);
 void paxos_destroy (paxos_t **self_p);
 
-/* --- life: restore, replay, start; then every step of the owner is between begin and end. */
+/* --- The life cycle is restore, replay, start.  Then every step of the parent lies between begin and end. */
 parts_t paxos_checkpoint (const paxos_t *self);
 int paxos_restore (paxos_t *self, const void *bytes, size_t size);
 int paxos_replay (paxos_t *self, const entry_t *entry);
@@ -83,7 +84,7 @@ int paxos_replay (paxos_t *self, const entry_t *entry);
  * it permanent. */
 void paxos_force_alone (paxos_t *self);
 void paxos_begin (paxos_t *self, update_t *update, uint64_t now_ms);
-/* more: other events may follow at once.  After them, the owner must send a tick at the time of
+/* more: other events may follow at once.  After them, the parent must send a tick at the time of
  * paxos_next_ms. */
 void paxos_end (paxos_t *self, bool more);
 
@@ -159,7 +160,7 @@ uint64_t paxos_next_witness (const paxos_t *self);
 /* Returns how many replicas are witnesses, by the runs that this leader has heard last. */
 uint32_t paxos_count_witnesses (const paxos_t *self);
 
-/* --- what is known */
+/* --- queries */
 bool paxos_leads (const paxos_t *self);
 /* True if no other replica can have been elected.  Then this leader has applied everything that anybody was
  * told. */

@@ -77,7 +77,7 @@ typedef struct paxos_backlog {
     uint64_t reached_ms, took_ms; /* when a goal was last reached, and after which wait */
 } paxos_backlog_t;
 
-/* Another replica.  Place 0 is this replica itself. */
+/* What this replica knows of a replica.  The peer with index 0 is this replica itself. */
 typedef struct paxos_peer {
     uint32_t id;
     member_t member; /* from the latest list of members, or from its own request to join */
@@ -86,11 +86,11 @@ typedef struct paxos_peer {
     bool prevoted;
     bool promised;         /* all parts of its promise have arrived */
     uint64_t promise_next; /* the slot at which the next part of its promise begins */
-    uint64_t promised_run; /* that has sent all parts of the promise; 0: none has */
+    uint64_t promised_run; /* the run that has sent all parts of the promise; 0: no single run has */
     /* for a leader: */
     paxos_run_t run;
     uint64_t next;        /* the next slot to send */
-    uint64_t looked[2];   /* the last slots at the last two heartbeats */
+    uint64_t looked[2];   /* the last slot that had been sent at each of the last two heartbeats */
     uint64_t granted;     /* the time of the last heartbeat that it granted; 0: none */
     uint64_t beat;        /* the number of this heartbeat */
     uint64_t chosen;      /* its commit index */
@@ -119,7 +119,7 @@ typedef struct paxos_held {
     uint8_t bytes[];
 } paxos_held_t;
 
-/* A value from a promise. */
+/* A value that phase 1 has found in a promise. */
 typedef struct paxos_found {
     epoch_t ballot;
     uint32_t size; /* 0: none */
@@ -172,7 +172,7 @@ struct paxos {
     uint64_t members_slot;
     uint32_t max_member; /* the highest number that any member ever had */
     uint32_t voters;     /* the bits of the members */
-    bool bound;          /* the log names the disk of every member */
+    bool bound;          /* the log names the disk of every member; false only in a new group */
     paxos_peer_t peers[PAXOS_PEERS_MAX];
     uint32_t n_peers;
 
@@ -229,7 +229,7 @@ struct paxos {
     uint64_t installed;    /* the slot of the last checkpoint from another replica */
     uint64_t checkpointed; /* the slot of the last durable checkpoint */
     uint64_t join_due_ms;
-    /* when this log entry is durable, everything up to this slot is durable */
+    /* When the log entry mark_number is durable, all slots up to mark_slot are durable. */
     uint64_t mark_number, mark_slot;
     uint64_t durable_slot; /* everything up to this slot is durable */
 };
@@ -255,9 +255,8 @@ bool paxos_is_alone (const paxos_t *self); /* the group has one member, which is
 /* --- acceptor */
 entry_t *paxos_log (paxos_t *self, entry_form_t form, bool forced, uint8_t kind, const void *bytes,
                     size_t size);
-void paxos_expect (
-    paxos_t *self,
-    const paxos_pending_t *pending); /* notes what the completion of the next log entry means */
+/* Notes what to do when the latest log entry becomes durable. */
+void paxos_expect (paxos_t *self, const paxos_pending_t *pending);
 /* Accepts a value on this replica: the log entry and the slot. */
 void paxos_accept (paxos_t *self, uint64_t slot, epoch_t ballot, uint8_t kind, const uint8_t *bytes,
                    uint32_t size, bool forced);
@@ -273,7 +272,7 @@ int paxos_on_reject (paxos_t *self, paxos_peer_t *from, const msg_t *message);
 void paxos_recover (paxos_t *self);
 void paxos_release (paxos_t *self); /* proposes the values that had to wait */
 void paxos_flush (paxos_t *self);
-void paxos_unsent (paxos_t *self, bool forced); /* a value was proposed, and must be sent */
+void paxos_note_unsent (paxos_t *self, bool forced); /* a value was proposed, and must be sent */
 bool paxos_flush_is_due (const paxos_t *self);
 void paxos_resend (paxos_t *self);
 void paxos_forget_found (paxos_t *self);
@@ -289,14 +288,14 @@ void paxos_note_chosen (paxos_t *self, paxos_peer_t *from, epoch_t ballot, uint6
 /* Handles a value that is known to be chosen. */
 void paxos_learn (paxos_t *self, uint64_t slot, uint8_t kind, const uint8_t *bytes, uint32_t size);
 /* Records in the log up to which slot values are known to be chosen. */
-void paxos_hint (paxos_t *self, bool forced);
+void paxos_log_commit_index (paxos_t *self, bool forced);
 /* Applies the chosen values in order. */
 void paxos_advance (paxos_t *self);
 
 /* --- election */
 void paxos_follow (paxos_t *self, uint32_t leader); /* stops leading, or being a candidate */
 void paxos_election_reset (paxos_t *self);
-void paxos_ask (paxos_t *self); /* somebody waits for a confirmation that this leader still leads */
+void paxos_send_confirmation (paxos_t *self); /* sends a heartbeat if somebody waits for paxos_confirmed */
 /* True if no lease forbids a promise to this candidate. */
 bool paxos_lease_allows (const paxos_t *self, const paxos_peer_t *candidate, epoch_t prior);
 int paxos_on_prevote (paxos_t *self, paxos_peer_t *from, const msg_t *message);
@@ -323,7 +322,7 @@ void paxos_note_run (paxos_t *self, paxos_peer_t *from, const msg_t *grant);
 /* --- catching up */
 /* Another replica has chosen values up to this slot.  They are fetched from it: one of them may make this
  * replica a member, and without it nobody might be elected. */
-void paxos_hear_of (paxos_t *self, const paxos_peer_t *from, uint64_t slot);
+void paxos_note_peer_ahead (paxos_t *self, const paxos_peer_t *from, uint64_t slot);
 void paxos_fetch (paxos_t *self, uint32_t from);
 int paxos_on_fetch (paxos_t *self, paxos_peer_t *from, const msg_t *message);
 int paxos_on_chosen (paxos_t *self, paxos_peer_t *from, const msg_t *message);
@@ -343,25 +342,26 @@ void paxos_members_chosen (paxos_t *self, uint64_t slot, bool valid, const uint8
 int paxos_on_join (paxos_t *self, paxos_peer_t *from, const msg_t *message);
 void paxos_join_tick (paxos_t *self);
 /* Something became durable: notes up to which slot the log could be replayed. */
-void paxos_mark (paxos_t *self);
+void paxos_note_durable_slot (paxos_t *self);
 /* The first leader of a new group records the disks of the members. */
-void paxos_bind (paxos_t *self);
+void paxos_record_disks (paxos_t *self);
 /* True if the replica uses the number of a member, but has another disk. */
 bool paxos_is_impostor (const paxos_t *self, const paxos_peer_t *peer);
 void paxos_disk_entry (paxos_t *self); /* writes the first entry of an empty log */
 int paxos_disk_replay (paxos_t *self, const entry_t *entry);
-bool paxos_is_of (paxos_t *self, uint32_t id); /* true if the log belongs to the replica with this number */
+bool paxos_log_belongs_to (paxos_t *self,
+                           uint32_t id); /* true if the log belongs to the replica with this number */
 
 /* --- state as bytes */
 /* The part of the state that may be sent to another replica: the buffer, followed by the parts. */
 void paxos_state_save (const paxos_t *self, buffer_t *to, parts_t *parts);
 /* Combines both, and frees the buffer. */
-parts_t paxos_join (buffer_t *head, parts_t *tail);
+parts_t paxos_concatenate (buffer_t *head, parts_t *tail);
 /* Loads a state.  slot: the slot that it must have; NULL: any.  TXC_ECORRUPT if it is not valid; then nothing
  * has changed. */
 int paxos_state_load (paxos_t *self, const uint64_t *slot, const void *bytes, size_t size);
 
 /* True if this version can read all values in the body, so that it could apply them. */
-bool paxos_values_are_read (paxos_t *self, const blob_t *body);
+bool paxos_can_decode_values (paxos_t *self, const blob_t *body);
 
 #endif

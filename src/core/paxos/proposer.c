@@ -22,7 +22,7 @@ enum {
     ROUND_STEP = 4096 /* the smallest difference between the rounds of two leaderships */
 };
 
-/* --- what phase 1 found --------------------------------------------------------------- */
+/* --- the values that phase 1 finds ------------------------------------------------------ */
 
 void paxos_forget_found (paxos_t *self)
 {
@@ -37,6 +37,7 @@ static void s_found_add (paxos_t *self, const paxos_value_t *value)
 {
     if (value->slot < self->found_first || value->slot - self->found_first >= PAXOS_WINDOW)
         return;
+
     uint64_t index = value->slot - self->found_first;
     if (index >= self->found_room) {
         uint64_t room = (index + 1) * 2;
@@ -46,10 +47,12 @@ static void s_found_add (paxos_t *self, const paxos_value_t *value)
     }
     if (index >= self->n_found)
         self->n_found = index + 1;
+
     paxos_found_t *found = &self->found[index];
     bool higher = epoch_compare (value->ballot, found->ballot) > 0;
     if (found->size && (found->chosen || (!value->chosen && !higher)))
         return;
+
     free (found->bytes);
     *found = (paxos_found_t){.ballot = value->ballot,
                              .size = value->size,
@@ -72,6 +75,7 @@ void paxos_campaign (paxos_t *self, uint64_t round)
 {
     if (!self->voter)
         return;
+
     epoch_t prior = self->prior;
     paxos_follow (self, 0);
     self->prior = prior;
@@ -79,12 +83,14 @@ void paxos_campaign (paxos_t *self, uint64_t round)
         round = self->promised.round;
     if (round < self->max_round)
         round = self->max_round;
+
     /* The step is random, because a group that was restored from an old copy must not use an epoch again that
      * its agents already know.  It is large, because the numbers of sessions begin with the round
      * (state_number). */
     round += ROUND_STEP + (random_next (&self->random) & 0xffff);
     self->ballot = (epoch_t){round, self->config.id};
     INVARIANT (epoch_compare (self->ballot, self->promised) > 0);
+
     self->role = PAXOS_PREPARING;
     self->campaign_ms = self->now_ms;
     self->found_first = self->chosen + 1;
@@ -93,6 +99,7 @@ void paxos_campaign (paxos_t *self, uint64_t round)
         self->peers[i].run = (paxos_run_t){0};
         self->peers[i].promise_next = self->found_first;
     }
+
     if (paxos_is_alone (self)) {
         /* The candidate's own promise is durable before it sends anything. */
         self->promised = self->ballot;
@@ -122,12 +129,14 @@ void paxos_prepare (paxos_t *self)
 {
     if (self->role != PAXOS_PREPARING && self->role != PAXOS_RECOVERING)
         return;
+
     INVARIANT (self->promised_number <= self->durable);
     self->peers[0].promised = true;
     self->heartbeat_due_ms = self->now_ms + self->config.heartbeat_ms;
     for (uint32_t i = 1; i < self->n_peers; i++)
         if (self->voters & UINT32_C (1) << i && !self->peers[i].promised)
             s_send_prepare (self, &self->peers[i]);
+
     s_recover_and_apply (self);
 }
 
@@ -148,8 +157,9 @@ int paxos_on_promise (paxos_t *self, paxos_peer_t *from, const msg_t *message)
                   epoch_compare (message->epoch, self->ballot) == 0 && !from->promised;
     if (!wanted)
         return update_refuse (self->update, message, TXC_ESTALE, "a promise that nobody waits for");
-    if (!paxos_values_are_read (self, message->body) || message->paxos.promise.first == 0)
+    if (!paxos_can_decode_values (self, message->body) || message->paxos.promise.first == 0)
         return update_refuse (self->update, message, TXC_EPROTO, "values that cannot be read");
+
     if (s_must_catch_up (self, message)) {
         paxos_follow (self, 0);
         paxos_fetch (self, from->id);
@@ -157,13 +167,16 @@ int paxos_on_promise (paxos_t *self, paxos_peer_t *from, const msg_t *message)
     }
     if (message->paxos.promise.from > from->promise_next && message->paxos.promise.from > self->chosen + 1)
         return update_refuse (self->update, message, TXC_ESTALE, "a part before it was lost");
+
     paxos_value_t value;
     size_t at = 0;
     while (message->body && paxos_value_next (message->body, &at, &value))
         s_found_add (self, &value);
+
     bool is_one_run =
         from->promise_next == self->found_first || from->promised_run == message->paxos.promise.run;
     from->promised_run = is_one_run ? message->paxos.promise.run : 0;
+
     if (message->paxos.promise.to >= message->paxos.promise.last) {
         from->promised = true;
         s_recover_and_apply (self);
@@ -186,7 +199,7 @@ int paxos_on_reject (paxos_t *self, paxos_peer_t *from, const msg_t *message)
     return TXC_OK;
 }
 
-/* --- phase 2 of what was found -------------------------------------------------------------- */
+/* --- phase 2 for the values that were found ------------------------------------------------- */
 
 static void s_propose_nothing (paxos_t *self, uint64_t slot)
 {
@@ -208,11 +221,12 @@ static void s_propose_found (paxos_t *self, uint64_t slot)
     if (chosen || (found && found->chosen)) {
         if ((chosen ? own->kind : found->kind) == REC_MEMBERS)
             self->members_open =
-                slot; /* the members for later slots are known only when this value is applied */
+                slot; /* The members of later slots are unknown until this value is applied. */
         if (!chosen)
             paxos_learn (self, slot, found->kind, found->bytes, found->size);
         return;
     }
+
     bool mine = own && (!found || epoch_compare (own->ballot, found->ballot) >= 0);
     uint8_t kind = mine ? own->kind : found ? found->kind : (uint8_t) REC_NOOP;
     if (mine)
@@ -221,6 +235,7 @@ static void s_propose_found (paxos_t *self, uint64_t slot)
         paxos_accept (self, slot, self->ballot, kind, found->bytes, found->size, true);
     else
         s_propose_nothing (self, slot);
+
     if (kind == REC_MEMBERS)
         self->members_open = slot;
 }
@@ -229,7 +244,8 @@ static bool s_is_promised (const paxos_t *self)
 {
     uint32_t bits = 0;
     for (uint32_t i = 0; i < self->n_peers; i++)
-        bits |= self->peers[i].promised ? UINT32_C (1) << i : 0;
+        if (self->peers[i].promised)
+            bits |= UINT32_C (1) << i;
     return paxos_is_quorum (self, bits);
 }
 
@@ -261,12 +277,14 @@ void paxos_recover (paxos_t *self)
     while (!self->members_open && s_is_promised (self)) {
         if (self->role == PAXOS_PREPARING)
             s_begin_recovery (self);
+
         uint64_t end = self->last, found_end = self->found_first + self->n_found;
         if (found_end && found_end - 1 > end)
             end = found_end - 1;
         if (self->open_at <= self->chosen)
             self->open_at = self->chosen + 1;
         self->next_slot = self->open_at;
+
         if (self->open_at > end) {
             self->role = PAXOS_LEADING;
             self->prior = (epoch_t){0, 0};
@@ -275,15 +293,16 @@ void paxos_recover (paxos_t *self)
             /* The group's id comes first.  Until the disks of the members are recorded, all of them must
              * accept each value.  So every member knows its group before any other value is chosen. */
             self->hooks.elected (self->hooks.arg, self->ballot);
-            paxos_bind (self);
+            paxos_record_disks (self);
             return;
         }
+
         s_propose_found (self, self->open_at++);
         self->next_slot = self->open_at;
     }
 }
 
-/* --- phase 2 of what is new ------------------------------------------------------------------- */
+/* --- phase 2 for new values ------------------------------------------------------------------- */
 
 void paxos_forget_held (paxos_t *self)
 {
@@ -317,10 +336,13 @@ uint64_t paxos_propose (paxos_t *self, const rec_t *record, bool forced)
 {
     uint8_t bytes[RECORD_MAX];
     INVARIANT (self->role == PAXOS_LEADING);
-    INVARIANT (epoch_compare (record->epoch, self->ballot) == 0); /* by which barriers void it */
+    INVARIANT (epoch_compare (record->epoch, self->ballot) ==
+               0); /* A later barrier voids it by this epoch. */
+
     uint32_t size = (uint32_t) self->config.codec->encode (record, bytes);
     uint64_t slot = self->next_slot++;
     INVARIANT (slot > self->last);
+
     if (self->members_open)
         s_hold (self, slot, record->type, bytes, size, forced);
     else {
@@ -344,6 +366,7 @@ static blob_t *s_pack_accept (const paxos_t *self, uint64_t *next)
     *next = to;
     if (size == 0)
         return NULL;
+
     blob_t *body = blob_new (NULL, size);
     ASSERT (body != NULL);
     uint8_t *bytes = blob_edit (body);
@@ -368,11 +391,12 @@ static bool s_is_silent (const paxos_t *self, const paxos_peer_t *peer)
 
 /* Nobody waits for a value that need not be forced (an End, a LowWater).  It is sent together with the next
  * one that must be forced, or alone after a short time. */
-void paxos_unsent (paxos_t *self, bool forced)
+void paxos_note_unsent (paxos_t *self, bool forced)
 {
     if (self->unsent++ == 0)
         self->unsent_due_ms = self->now_ms + LAZY_MS;
-    self->unsent_forced |= forced;
+    if (forced)
+        self->unsent_forced = true;
 }
 
 bool paxos_flush_is_due (const paxos_t *self)
@@ -392,6 +416,7 @@ void paxos_flush (paxos_t *self)
         paxos_peer_t *peer = &self->peers[i];
         if (!(self->voters & UINT32_C (1) << i))
             continue;
+
         if (peer->next <= self->chosen)
             peer->next = self->chosen + 1; /* the peer fetches chosen values itself (catchup.c) */
         if (s_is_silent (self, peer))
@@ -431,6 +456,7 @@ void paxos_resend (paxos_t *self)
                 peer->next = slot;
             break;
         }
+
         peer->looked[1] = peer->looked[0];
         peer->looked[0] = peer->next - 1;
         if (self->role == PAXOS_RECOVERING && !peer->promised)

@@ -32,6 +32,7 @@ bool paxos_value_next (const blob_t *body, size_t *at, paxos_value_t *value)
     size_t left = blob_size (body) - *at;
     if (left == 0)
         return false;
+
     *value = (paxos_value_t){0};
     if (left >= PAXOS_VALUE_HEADER) {
         value->slot = bytes_get (bytes, 8);
@@ -42,11 +43,14 @@ bool paxos_value_next (const blob_t *body, size_t *at, paxos_value_t *value)
         value->size = (uint32_t) bytes_get (bytes + 22, 4);
         value->bytes = bytes + PAXOS_VALUE_HEADER;
     }
-    if (left < PAXOS_VALUE_HEADER || bytes[21] > FLAGS || value->slot == 0 || value->size == 0 ||
-        value->size > RECORD_MAX || value->size > left - PAXOS_VALUE_HEADER) {
+
+    bool has_valid_header = left >= PAXOS_VALUE_HEADER && bytes[21] <= FLAGS && value->slot != 0;
+    bool has_valid_size = value->size > 0 && value->size <= RECORD_MAX;
+    if (!has_valid_header || !has_valid_size || value->size > left - PAXOS_VALUE_HEADER) {
         *at = SIZE_MAX;
         return false;
     }
+
     *at += paxos_value_size (value);
     return true;
 }

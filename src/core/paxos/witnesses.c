@@ -38,6 +38,7 @@ bool paxos_awaits_witnesses (const paxos_t *self)
     for (uint32_t i = 1; i < self->n_peers; i++)
         if (!self->peers[i].promised)
             missing |= UINT32_C (1) << i;
+
     if (paxos_is_quorum (self, witnesses) || !paxos_is_quorum (self, witnesses | missing))
         return false;
 
@@ -81,6 +82,7 @@ uint64_t paxos_next_witness (const paxos_t *self)
     ASSERT (self->role == PAXOS_LEADING);
     if (!s_is_named (self, self->run))
         return self->run;
+
     for (uint32_t i = 1; i < self->n_peers; i++) {
         const paxos_peer_t *peer = &self->peers[i];
         const paxos_run_t *run = &peer->run;

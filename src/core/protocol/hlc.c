@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "core/protocol/hlc.h"
 
+#include <stdbool.h>
+
 enum { COUNTER_BITS = 16, AHEAD_MS = 3600 * 1000 };
 
 uint64_t hlc_next (uint64_t clock, uint64_t wall_ms)
@@ -13,7 +15,10 @@ uint64_t hlc_seen (uint64_t clock, uint64_t stamp, uint64_t wall_ms)
 {
     if (wall_ms && hlc_ms (stamp) > wall_ms + AHEAD_MS)
         return clock;
-    return stamp > clock && stamp <= UINT64_MAX / 2 ? stamp : clock; /* no clock of ours wraps */
+
+    /* A timestamp in the upper half of the range is ignored too, so that no clock can ever wrap around. */
+    bool is_newer = stamp > clock && stamp <= UINT64_MAX / 2;
+    return is_newer ? stamp : clock;
 }
 
 uint64_t hlc_ms (uint64_t stamp)

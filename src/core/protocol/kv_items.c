@@ -32,6 +32,7 @@ void kv_items_add (buffer_t *to, kv_item_kind_t kind, const char *name, uint64_t
 {
     size_t name_size = strlen (name);
     ASSERT (name_size <= KV_NAME_MAX && size <= KV_DATA_MAX);
+
     uint8_t head[HEAD] = {(uint8_t) kind, (uint8_t) name_size, (uint8_t) size, (uint8_t) (size >> 8)};
     bytes_put (head + 4, number, sizeof number);
     buffer_add (to, head, HEAD);
@@ -43,7 +44,8 @@ void kv_items_add (buffer_t *to, kv_item_kind_t kind, const char *name, uint64_t
 blob_t *kv_items_finish (buffer_t *from)
 {
     blob_t *body = from->size ? blob_new (from->bytes, from->size) : NULL;
-    ASSERT (body || !from->size); /* as mem_alloc: without its items a message would mean something else */
+    ASSERT (body ||
+            !from->size); /* Like mem_alloc, this aborts: without items a message means something else. */
     free (from->bytes);
     *from = (buffer_t){0};
     return body;
@@ -58,20 +60,24 @@ bool kv_items_next (kv_items_t *self, kv_item_t *item)
 {
     if (self->left < HEAD)
         return false;
+
     const uint8_t *head = self->at;
     size_t name_size = head[1], size = head[2] | (size_t) head[3] << 8;
-    bool is_known_kind = head[0] >= NAME_ENTRY && head[0] <= NAME_BREAK;
+    bool is_known_kind = head[0] >= KV_ITEM_ENTRY && head[0] <= KV_ITEM_BREAK;
     bool fits = name_size <= KV_NAME_MAX && size <= KV_DATA_MAX && name_size + size <= self->left - HEAD;
     if (!is_known_kind || !fits || memchr (head + HEAD, '\0', name_size))
         return false;
+
     memcpy (item->name, head + HEAD, name_size);
     item->name[name_size] = '\0';
     if (!kv_name_is_valid (item->name))
         return false;
+
     item->kind = head[0];
     item->number = bytes_get (head + 4, sizeof item->number);
     item->data = head + HEAD + name_size;
     item->size = size;
+
     self->at += HEAD + name_size + size;
     self->left -= HEAD + name_size + size;
     return true;
@@ -80,7 +86,7 @@ bool kv_items_next (kv_items_t *self, kv_item_t *item)
 bool kv_items_fit_commit (kv_items_t items)
 {
     for (kv_item_t item; kv_items_next (&items, &item);)
-        if (item.kind > NAME_GUARD)
+        if (item.kind > KV_ITEM_GUARD)
             return false;
     return items.left == 0;
 }
@@ -89,5 +95,5 @@ bool kv_items_fit_request (kv_items_t items, kv_item_t *item)
 {
     if (!kv_items_next (&items, item) || items.left != 0)
         return false;
-    return item->kind != NAME_CHECK && item->kind != NAME_GUARD && item->kind != NAME_BREAK;
+    return item->kind != KV_ITEM_CHECK && item->kind != KV_ITEM_GUARD && item->kind != KV_ITEM_BREAK;
 }

@@ -9,14 +9,14 @@
 static uint32_t s_find (const leader_t *self, const char *endpoint)
 {
     uint32_t i = 0;
-    while (i < self->n && strcmp (self->places[i].endpoint, endpoint) != 0)
+    while (i < self->n && strcmp (self->candidates[i].endpoint, endpoint) != 0)
         i++;
     return i;
 }
 
 static void s_check (const leader_t *self)
 {
-    ASSERT (self->n_members <= self->n && self->n <= sizeof self->places / sizeof *self->places);
+    ASSERT (self->n_members <= self->n && self->n <= sizeof self->candidates / sizeof *self->candidates);
     ASSERT (self->current < self->n || self->n == 0);
 }
 
@@ -26,9 +26,10 @@ static void s_add_configured (leader_t *self)
     for (uint32_t i = 0; i < self->n_configured; i++) {
         if (s_find (self, self->configured[i]) < self->n)
             continue;
-        member_t *index = &self->places[self->n++];
-        *index = (member_t){.id = 0};
-        memcpy (index->endpoint, self->configured[i], sizeof index->endpoint);
+        member_t *candidate = &self->candidates[self->n++];
+        *candidate = (member_t){.id = 0};
+
+        memcpy (candidate->endpoint, self->configured[i], sizeof candidate->endpoint);
     }
 }
 
@@ -43,7 +44,7 @@ void leader_init (leader_t *self, const char endpoints[][ENDPOINT_MAX + 1], uint
 
 const char *leader_nth (const leader_t *self, uint32_t i)
 {
-    return i < self->n ? self->places[i].endpoint : NULL;
+    return i < self->n ? self->candidates[i].endpoint : NULL;
 }
 
 const char *leader_endpoint (const leader_t *self)
@@ -51,7 +52,7 @@ const char *leader_endpoint (const leader_t *self)
     return leader_nth (self, self->current);
 }
 
-/* A group of one need not name its endpoint. */
+/* True if every member has an endpoint.  A group of one need not name its endpoint. */
 static bool s_is_complete (const member_t *members, uint32_t n)
 {
     for (uint32_t i = 0; i < n; i++)
@@ -65,10 +66,12 @@ void leader_learn (leader_t *self, const member_t *members, uint32_t n)
     char asked[ENDPOINT_MAX + 1];
     if (!s_is_complete (members, n))
         return;
+
     copy_text (asked, sizeof asked, leader_endpoint (self));
     self->n = self->n_members = n;
-    memcpy (self->places, members, n * sizeof *self->places);
+    memcpy (self->candidates, members, n * sizeof *self->candidates);
     s_add_configured (self);
+
     self->current = s_find (self, asked);
     if (self->current == self->n)
         self->current = 0; /* the replica that was being asked is no longer a member */
@@ -85,16 +88,16 @@ static uint32_t s_highest (const member_t *members, uint32_t n)
 
 bool leader_knows_newer (const leader_t *self, const member_t *members, uint32_t n)
 {
-    return s_highest (self->places, self->n_members) > s_highest (members, n);
+    return s_highest (self->candidates, self->n_members) > s_highest (members, n);
 }
 
 bool leader_is (leader_t *self, uint32_t id)
 {
     for (uint32_t i = 0; i < self->n_members; i++)
-        if (self->places[i].id == id) {
-            bool news = self->current != i;
+        if (self->candidates[i].id == id) {
+            bool is_news = self->current != i;
             self->current = i;
-            return news;
+            return is_news;
         }
     return false;
 }

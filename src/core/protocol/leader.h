@@ -3,10 +3,9 @@
  * leader.h - finds the leading replica of the coordinator, for a client or an
  * agent.
  *
- * At first it knows the configured endpoints.  It learns the members from any
- * replica that answers.  Configured endpoints that belong to no member are
- * tried last, but never forgotten, because the members may have moved without
- * its knowledge.
+ * At first, only the configured endpoints are known.  Any replica that answers names the members of the
+ * group. Configured endpoints that belong to no member are tried last.  They are never forgotten, because the
+ * members may have moved in the meantime.
  */
 #ifndef CORE_PROTOCOL_LEADER_H
 #define CORE_PROTOCOL_LEADER_H
@@ -14,8 +13,10 @@
 #include "core/protocol/message.h"
 
 typedef struct leader {
-    uint32_t n, n_members, current;
-    member_t places[2 * REPLICAS_MAX]; /* first the members, then the others, with id 0 */
+    uint32_t n, n_members; /* of the candidates */
+    uint32_t current;      /* the index of the candidate that is being asked */
+    member_t
+        candidates[2 * REPLICAS_MAX]; /* first the members, then the other configured endpoints, with id 0 */
     uint32_t n_configured;
     char configured[REPLICAS_MAX][ENDPOINT_MAX + 1];
 } leader_t;
@@ -36,13 +37,14 @@ void leader_learn (leader_t *self, const member_t *members, uint32_t n);
  * been removed, and then names former members.  Each new member gets a higher id than all before it. */
 bool leader_knows_newer (const leader_t *self, const member_t *members, uint32_t n);
 
-/* This replica leads.  True if this was not known. */
+/* Records that the replica with this id leads.  Returns true if another replica was being asked until now. */
 bool leader_is (leader_t *self, uint32_t id);
 
-/* The only replica, which does not name its endpoint, was found at this one. */
+/* Records the endpoint at which a group of one has answered.  Such a replica does not name its own endpoint.
+ */
 void leader_is_at (leader_t *self, const char *endpoint);
 
-/* The replica that was asked is silent: asks the next one. */
+/* Moves on to the next candidate, because the current one is silent. */
 void leader_next (leader_t *self);
 
 #endif

@@ -27,8 +27,10 @@ blob_t *markers_pack (const marker_t *markers, size_t count)
 {
     if (count == 0)
         return NULL;
+
     blob_t *self = blob_new (NULL, count * MARKER_SIZE);
     ASSERT (self != NULL); /* as in mem_alloc: an empty list in its place would skip markers */
+
     uint8_t *bytes = blob_edit (self);
     for (size_t i = 0; i < count; i++, bytes += MARKER_SIZE) {
         bytes_put (bytes + AT_SESSION, markers[i].session, 8);
@@ -37,6 +39,7 @@ blob_t *markers_pack (const marker_t *markers, size_t count)
         bytes[AT_LETTER] = (uint8_t) markers[i].letter;
         bytes[AT_KIND] = markers[i].kind;
     }
+
     return self;
 }
 

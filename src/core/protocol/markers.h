@@ -26,8 +26,8 @@ typedef enum marker_kind {
     MARKER_UNLOGGED,      /* -                                keep the marker: the log has no outcome */
     MARKER_REPAIRED,      /* -                                delete it in any state: an operator said so */
     MARKER_OPEN,          /* an enlisted branch is open       - */
-    MARKER_PARTICIPANT,        /* COMMITTED, and a participant of a     -
-                             three-phase commit reports it */
+    MARKER_PARTICIPANT,   /* like COMMITTED, reported by a    -
+                             three-phase participant */
     MARKER_KINDS
 } marker_kind_t;
 /* clang-format on */
@@ -40,8 +40,9 @@ typedef struct marker {
     uint8_t kind; /* marker_kind_t */
 } marker_t;
 
-/* `txagent --restored-to` leaves a note in the database: a LOST marker of this session, which no transaction
- * has.  Its n is the time of the point, and its token the time of the restore, in seconds since 1970. */
+/* `txagent --restored-to` leaves a note in the database.  The note is a LOST marker of this session, which no
+ * transaction has.  Its n is the time to which the database was restored, and its token the time of the
+ * restore, both in seconds since 1970. */
 enum { RESTORE_NOTE_SESSION = 0 };
 
 marker_t marker_of (const gtrid_t *gtrid, uint64_t token, marker_kind_t kind);

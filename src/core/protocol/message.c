@@ -32,8 +32,9 @@ void branch_ref_learn_read_only (branch_ref_t *branch, const branch_ref_t *known
 {
     for (uint32_t i = 0; i < n_known; i++) {
         const branch_ref_t *listed = &known[i];
-        if (listed->token == branch->token && strcmp (listed->rm, branch->rm) == 0)
-            branch->read_only |= listed->read_only && !branch->marked;
+        bool is_same = listed->token == branch->token && strcmp (listed->rm, branch->rm) == 0;
+        if (is_same && listed->read_only && !branch->marked)
+            branch->read_only = true;
     }
 }
 
@@ -51,16 +52,20 @@ const char *heur_name (heur_t heur)
 
 uint64_t msg_kv_session (const msg_t *self)
 {
-    return self->type == MSG_KV_CHANGE ? self->kv_change.session
-           : self->type == MSG_KV_READ ? self->kv_read.session
-                                       : self->kv_renew.session;
+    if (self->type == MSG_KV_CHANGE)
+        return self->kv_change.session;
+    if (self->type == MSG_KV_READ)
+        return self->kv_read.session;
+    return self->kv_renew.session;
 }
 
 uint64_t msg_kv_cluster (const msg_t *self)
 {
-    return self->type == MSG_KV_CHANGE ? self->kv_change.cluster
-           : self->type == MSG_KV_READ ? self->kv_read.cluster
-                                       : self->kv_renew.cluster;
+    if (self->type == MSG_KV_CHANGE)
+        return self->kv_change.cluster;
+    if (self->type == MSG_KV_READ)
+        return self->kv_read.cluster;
+    return self->kv_renew.cluster;
 }
 
 /* --- copies ------------------------------------------------------------------ */
@@ -95,11 +100,12 @@ msg_t *msg_copy (const msg_t *self)
         *error = *self->error;
         copy->error = error;
     }
+
     s_list_t list = s_list (copy);
-    if (list.items)
-        *list.items = *list.count ? memcpy (mem_alloc (*list.count * list.item_size), *list.items,
-                                            *list.count * list.item_size)
-                                  : NULL;
+    if (list.items) {
+        size_t size = *list.count * list.item_size;
+        *list.items = size > 0 ? memcpy (mem_alloc (size), *list.items, size) : NULL;
+    }
     return copy;
 }
 
@@ -109,6 +115,7 @@ void msg_destroy (msg_t **self_p)
     *self_p = NULL;
     if (!self)
         return;
+
     s_list_t list = s_list (self);
     if (list.items)
         free ((void *) (uintptr_t) *list.items);

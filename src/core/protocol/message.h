@@ -33,8 +33,8 @@ enum { PROCESS_CLIENT = 1, PROCESS_REPLICA = 2, PROCESS_AGENT = 4, PROCESS_TOOL 
 unsigned msg_senders (msg_type_t type);
 unsigned msg_receivers (msg_type_t type);
 
-/* A branch's vote.  NO is final: the branch can never be prepared.  NO_NOT_FINAL says only "absent here,
- * now": the leader chooses an Abort record before it tells anybody. */
+/* A branch's vote.  NO is final: the branch can never be prepared.  NO_NOT_FINAL says only that the database
+ * does not have the branch now.  Then the leader logs an Abort record before it tells anybody the outcome. */
 typedef enum vote { VOTE_NONE, VOTE_YES, VOTE_READ_ONLY, VOTE_NO, VOTE_NO_NOT_FINAL } vote_t;
 
 /* X/Open's heuristic kinds, at a branch. */
@@ -106,10 +106,10 @@ typedef enum kv_read {
     READ_LIST,
     READ_WATCH,
     READ_LOCK /* whether the request with this number has got its lock */
-} names_read_t;
+} kv_read_t;
 
-/* The steps by which a branch gets its snapshot for a snapshot (coordinator/tables/snapshots.h).  Each step
- * is a statement. */
+/* The steps by which a branch joins a snapshot (coordinator/tables/snapshots.h).  The client sends each step
+ * like a statement. */
 typedef enum snapshot_step {
     SNAPSHOT_NONE,
     SNAPSHOT_RESERVE,      /* takes a connection and checks it, but fixes no snapshot */
@@ -117,7 +117,8 @@ typedef enum snapshot_step {
     SNAPSHOT_TAKE_POSITION /* fixes the snapshot, and returns the position of the database's log */
 } snapshot_step_t;
 
-/* Routes that mean something to every shell; all others are numbers that the shell gave. */
+/* These routes have a fixed meaning.  Every other route is a number that the I/O shell has given to a peer.
+ */
 #define ROUTE_LEADER      UINT64_C (0) /* clients and agents: the replica believed to lead */
 #define ROUTE_ALL         UINT64_MAX   /* clients and agents: every replica that is known */
 #define ROUTE_PEER(i)     (UINT64_C (1) << 62 | (uint64_t) (i))  /* an agent: agent_peer (i) */
@@ -125,23 +126,24 @@ typedef enum snapshot_step {
 
 /* The limits that the keyring sets for the key of a message's sender.  All 0: the sender needed no key. */
 typedef struct key_grant {
-    uint64_t key;        /* digest of the key itself; msg_t.sender is the same for all keys of one owner */
-    uint32_t quota;      /* of entries and locks */
-    uint32_t branches;   /* at one resource manager; 0: no limit */
+    uint64_t key;      /* digest of the key itself; msg_t.sender is the same for all keys of one principal */
+    uint32_t quota;    /* of entries and locks */
+    uint32_t branches; /* at one resource manager; 0: no limit */
     uint32_t timeout_ms; /* after this time, an agent rolls back a branch that has not voted */
     bool is_operator;    /* the key may ask for a longer pause than snapshot/pause */
 } key_grant_t;
 
 typedef struct msg {
-    uint8_t type;   /* msg_type_t */
-    uint64_t route; /* where it came from or goes to, given by the shell; 0: the leader (for C and A) */
-    uint64_t peer;  /* names the process or the address that it came from, given by the shell; 0: not known */
-    uint64_t sender;   /* digest of the owner of the sender's key, given by the shell; 0: no key was needed */
+    uint8_t type; /* msg_type_t */
+    /* The I/O shell sets the fields from `route` to `grant`, except `clock`, when a message arrives. */
+    uint64_t route;    /* where the message came from, or goes to; see ROUTE_LEADER */
+    uint64_t peer;     /* identifies the sending process or its address; 0: not known */
+    uint64_t sender;   /* digest of the principal that owns the sender's key; 0: no key was needed */
     uint64_t clock;    /* the sender's hybrid clock at the time of sending (protocol/hlc.h) */
-    bool denied;       /* this key may not use one of the message's names, given by the shell */
-    key_grant_t grant; /* of this key, given by the shell */
-    bool may_wait;     /* in an update: it may wait up to 20 ms for other messages to the same peer */
-    epoch_t epoch;     /* the ballot that its sender leads, stands or follows under */
+    bool denied;       /* the keyring forbids this key a database or an entry that the message names */
+    key_grant_t grant; /* the limits of the sender's key */
+    bool may_wait;     /* in an update: the message may wait up to 20 ms for others to the same peer */
+    epoch_t epoch;     /* the epoch in which the sender leads, campaigns or follows */
     gtrid_t gtrid;     /* with rm and token: the branch that it is about */
     char rm[RM_NAME_MAX + 1];
     uint64_t token;
@@ -153,7 +155,7 @@ typedef struct msg {
     };
 } msg_t;
 
-/* The session and its cluster, of KV_CHANGE, KV_READ or KV_RENEW. */
+/* These two return the session and the cluster of a KV_CHANGE, KV_READ or KV_RENEW. */
 uint64_t msg_kv_session (const msg_t *self);
 uint64_t msg_kv_cluster (const msg_t *self);
 
@@ -170,7 +172,7 @@ void msg_destroy (msg_t **self_p);
  * original. */
 void msg_strip (msg_t *self);
 
-/* Returns the bit that stands for a branch in a set.  A new leader may list the branches in other places, so
+/* Returns the bit that stands for a branch in a set.  A new leader may list the branches in another order, so
  * the bit comes from the token, which is random and odd.  Two branches can share a bit, so a set may seem to
  * have too many. */
 static inline uint64_t token_bit (uint64_t token)

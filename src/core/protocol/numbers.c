@@ -8,9 +8,14 @@ enum { SIZE = 8 };
 
 blob_t *numbers_pack (const uint64_t *numbers, size_t count)
 {
-    blob_t *self = count ? blob_new (NULL, count * SIZE) : NULL;
-    uint8_t *bytes = self ? blob_edit (self) : NULL;
-    for (size_t i = 0; bytes && i < count; i++)
+    if (count == 0)
+        return NULL;
+    blob_t *self = blob_new (NULL, count * SIZE);
+    if (!self)
+        return NULL;
+
+    uint8_t *bytes = blob_edit (self);
+    for (size_t i = 0; i < count; i++)
         bytes = bytes_put (bytes, numbers[i], SIZE);
     return self;
 }

@@ -11,7 +11,7 @@
 /* Returns a new blob with these numbers.  NULL if count is 0, or if there is no memory. */
 blob_t *numbers_pack (const uint64_t *numbers, size_t count);
 
-/* Returns their number; 0 for NULL.  Additional bytes at the end are ignored. */
+/* Returns how many numbers the list has; 0 for NULL.  Additional bytes at the end are ignored. */
 size_t numbers_count (const blob_t *self);
 
 /* Returns the number at this index, which must exist. */

@@ -16,6 +16,7 @@ blob_t *participant_rows_finish (buffer_t *list)
 {
     if (list->size == 0)
         return NULL;
+
     blob_t *blob = blob_new (list->bytes, list->size);
     ASSERT (blob != NULL); /* as in mem_alloc: an empty list in its place would hide participants */
     free (list->bytes);
@@ -27,6 +28,7 @@ bool participant_rows_next (const blob_t *list, size_t *at, participant_row_t *r
 {
     if (*at == blob_size (list))
         return false;
+
     memcpy (row, blob_data (list) + *at, sizeof *row);
     row->roster = (const char *) blob_data (list) + *at + sizeof *row;
     *at += sizeof *row + row->roster_size;

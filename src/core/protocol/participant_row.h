@@ -15,7 +15,7 @@
 
 typedef struct row_state {
     uint64_t elected, attempt; /* last_elected and last_attempt (quorum.h) */
-    uint32_t readers;          /* bit i: branch i of the roster is known to have written nothing */
+    uint32_t readers;          /* bit i is set if branch i of the roster is known to have written nothing */
     uint8_t kind;              /* of the last attempt: VOTE_YES, VOTE_NO; VOTE_NONE: there was none */
     uint8_t outcome;           /* VOTE_YES: committed, VOTE_NO: aborted, VOTE_NONE: not stored */
     bool refused;              /* the row was inserted as aborted, so that the branch cannot vote */

@@ -37,9 +37,11 @@ void quorum_heard (quorum_t *self, uint32_t participant, uint64_t attempt, uint8
 {
     ASSERT (self->phase == QUORUM_ELECTING && participant < self->n_participants);
     self->heard |= UINT64_C (1) << participant;
+
     if (attempt < self->attempt || attempt == 0)
         return;
-    /* "All of those are pre-committed" */
+
+    /* E3PC commits only if all participants with the highest last_attempt are pre-committed. */
     self->committing = kind == VOTE_YES && (attempt > self->attempt || self->committing);
     self->attempt = attempt;
 }
@@ -59,8 +61,9 @@ void quorum_attempt (quorum_t *self, uint64_t number, uint8_t kind, uint32_t n_b
 {
     ASSERT (n_branches >= 1 && n_branches <= BRANCHES_MAX);
     ASSERT (kind == VOTE_YES || (kind == VOTE_NO && number > NUMBER_FIRST));
-    /* But for the first one, a terminator is elected, and has no choice. */
+    /* Except under NUMBER_FIRST, a terminator must be elected, and must follow the rule of quorum_choice. */
     INVARIANT (number == NUMBER_FIRST || (number == self->number && kind == quorum_choice (self)));
+
     memset (self, 0, sizeof *self);
     self->phase = QUORUM_ATTEMPTING;
     self->number = number;

@@ -31,8 +31,8 @@ enum {
     NUMBER_FIRST = NUMBER_PARTICIPANTS /* (1, group): for the leader in whose epoch all branches have voted */
 };
 #define NUMBER_MAX (UINT64_C (1) << 48) /* no valid number is higher */
-/* Nor so far above what a participant has granted: after one near the maximum nobody could be elected any
- * more. */
+/* A number may exceed a participant's last_elected by at most this step.  Otherwise one faulty message with a
+ * number near NUMBER_MAX would prevent all further elections. */
 #define NUMBER_STEP (UINT64_C (1) << 32)
 
 static inline bool number_is_near (uint64_t number, uint64_t granted)
@@ -55,9 +55,10 @@ typedef struct quorum {
     uint8_t kind;  /* of the current attempt: VOTE_YES, VOTE_NO */
     uint32_t n_participants;
     uint64_t number;
-    uint64_t heard, acked; /* bit i stands for participant i */
-    uint64_t attempt;      /* the highest last_attempt of all participants that answered */
-    bool committing;       /* a participant has pre-committed under this number */
+    uint64_t heard;   /* the participants that have granted the number; bit i stands for participant i */
+    uint64_t acked;   /* the participants that have accepted the attempt */
+    uint64_t attempt; /* the highest last_attempt of all participants that answered */
+    bool committing;  /* all participants with that last_attempt are pre-committed */
 } quorum_t;
 
 /* Begins an election.  The participants are n branches and the group. */

@@ -66,7 +66,7 @@ typedef struct rec {
         /* SESSION_OPEN (in a checkpoint: session): a session is opened. */
         struct {
             uint64_t nonce;
-            uint64_t owner; /* digest of the key that opened it; 0: no key was needed */
+            uint64_t principal; /* digest of the key that opened it; 0: no key was needed */
         } session_open;
 
         /* SESSION_CLOSE (session): the session is closed. */
@@ -111,9 +111,10 @@ typedef struct rec {
          * From now on only its own answer can roll the transaction back.  The list has the branches that
          * voted yes, and the last resource. */
 
-        /* ELECTED (gtrid): the group, as a 3pc participant, grants this number, also to
-         * itself. PRE_DECIDED (gtrid, branches): the group accepts PreCommit or PreAbort under this number.
-         * The list has the branches that have only read. */
+        /* ELECTED (gtrid): the group, as a participant of a three-phase commit, grants this number.
+         *
+         * PRE_DECIDED (gtrid, branches): the group accepts PreCommit or PreAbort under this number.  The list
+         * has the branches that have only read. */
         struct {
             uint64_t number; /* of a terminator (protocol/quorum.h) */
             uint8_t vote;    /* PRE_DECIDED.  VOTE_YES: PreCommit, VOTE_NO: PreAbort */
@@ -143,8 +144,8 @@ typedef struct rec {
         /* COPY (rm): the database has more than one writable copy, and only one of them may be served. */
         struct {
             uint64_t lock; /* is held on the copy that is served */
-            char name[AGENT_NAME_MAX +
-                      1];  /* the agent that has reached another copy; "": an operator has chosen */
+            /* The agent that has reached another copy; "": an operator has chosen. */
+            char name[AGENT_NAME_MAX + 1];
             uint64_t slot; /* only in a checkpoint: state_rm_t.floor */
         } copy;
 
@@ -174,11 +175,13 @@ typedef struct rec {
             uint32_t lease_ms;
         } kv;
 
-        /* LAPSE (session): the lease is over, and SessionClose must wait.  The session's locks are released.
-         */
+        /* LAPSE (session): the session's lease has expired, so its locks are released.  The session itself
+         * cannot be closed yet. */
     };
 
-    uint32_t quota, max_kv; /* with items: entries and locks of the session's key (0: no limit), and of all */
+    /* With items: the most entries and locks for the session's key (0: no limit), and for all keys together.
+     */
+    uint32_t quota, max_kv;
     uint32_t n_branches, n_members, n_items;
     /* The lists are large, so only the fields above them are cleared. */
     branch_ref_t branches[BRANCHES_MAX];

@@ -16,6 +16,7 @@ void roster_add (buffer_t *text, const roster_entry_t *entry)
     char bqual[BQUAL_MAX + 1], head[BQUAL_MAX + IDENTITY_DIGITS + 2];
     int size = snprintf (head, sizeof head, "%s %016" PRIx64, bqual_format (entry->rm, entry->token, bqual),
                          entry->database);
+
     buffer_add (text, head, (size_t) size);
     for (uint32_t i = 0; i < entry->n_endpoints; i++) {
         buffer_add (text, " ", 1);
@@ -43,6 +44,7 @@ static uint8_t s_word (const blob_t *roster, size_t *at, char word[ENDPOINT_MAX 
         end++;
     if (end == start || end == blob_size (roster) || end - start > ENDPOINT_MAX)
         return 0;
+
     memcpy (word, bytes + start, end - start);
     word[end - start] = '\0';
     *at = end + 1;
@@ -67,9 +69,11 @@ bool roster_next (const blob_t *roster, size_t *at, roster_entry_t *entry)
     char word[ENDPOINT_MAX + 1];
     if (s_word (roster, at, word) != ' ' || !bqual_parse (word, strlen (word), entry->rm, &entry->token))
         return false;
+
     uint8_t separator = s_word (roster, at, word);
     if (!separator || !s_parse_identity (word, &entry->database))
         return false;
+
     entry->n_endpoints = 0;
     while (separator == ' ' && entry->n_endpoints < ROSTER_AGENTS_MAX)
         separator = s_word (roster, at, entry->endpoints[entry->n_endpoints++]);

@@ -37,6 +37,7 @@ bool update_reserve (update_t *self, uint32_t count)
     self->completions = malloc (count * sizeof *self->completions);
     self->max_messages = self->max_completions = count;
     self->keeps_arrays = true;
+
     arena_block_t *block = self->arena = calloc (1, sizeof *block + ARENA_BLOCK);
     if (block)
         block->size = ARENA_BLOCK;
@@ -55,6 +56,7 @@ void *update_alloc (update_t *self, size_t size)
         block->size = room;
         self->arena = block;
     }
+
     void *memory = block->bytes + block->used;
     block->used += size;
     ASSERT (block->used <= block->size);
@@ -67,6 +69,7 @@ static void *s_trim (const update_t *self, void *array, uint32_t *max, size_t si
 {
     if (*max * size <= ARRAY_KEPT || self->keeps_arrays)
         return array;
+
     free (array);
     *max = 0;
     return NULL;
@@ -80,12 +83,14 @@ void update_clear (update_t *self)
         blob_destroy (&self->work[i].body);
     for (uint32_t i = 0; i < self->n_completions; i++)
         blob_destroy (&self->completions[i].body);
+
     self->n_entries = self->n_messages = self->n_work = self->n_completions = 0;
     self->entries = s_trim (self, self->entries, &self->max_entries, sizeof *self->entries);
     self->messages = s_trim (self, self->messages, &self->max_messages, sizeof *self->messages);
     self->work = s_trim (self, self->work, &self->max_work, sizeof *self->work);
     self->completions = s_trim (self, self->completions, &self->max_completions, sizeof *self->completions);
     self->checkpoint = false;
+
     arena_block_t *block = self->arena;
     while (block && block->next) {
         arena_block_t *next = block->next;
@@ -154,10 +159,12 @@ entry_t *update_entry (update_t *self, uint64_t number, bool forced, uint8_t kin
 {
     ASSERT (size <= RECORD_MAX);
     ASSERT (self->n_entries == 0 || number > self->entries[self->n_entries - 1].number);
+
     self->entries = s_room (self->entries, self->n_entries, &self->max_entries, sizeof *self->entries);
     uint8_t *copy = update_alloc (self, size);
     if (size)
         memcpy (copy, bytes, size);
+
     entry_t *entry = &self->entries[self->n_entries++];
     *entry = (entry_t){.number = number,
                        .slot = number,

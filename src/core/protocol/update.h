@@ -69,9 +69,9 @@ typedef struct update {
     uint32_t max_entries, max_messages, max_work, max_completions;
     bool keeps_arrays; /* set by update_reserve: even a large array stays for the next step */
     uint64_t clock;    /* hybrid timestamp (protocol/hlc.h) of the messages that are added */
-    bool checkpoint; /* a replica: take a checkpoint (replica_checkpoint) as soon as the log is ready for one
-                      */
-    void *arena;     /* memory to which messages point */
+    /* The replica should take a checkpoint (replica_checkpoint) as soon as the log is ready for one. */
+    bool checkpoint;
+    void *arena; /* memory to which messages point */
 } update_t;
 
 void update_init (update_t *self);

@@ -158,12 +158,11 @@ typedef struct work {
     /* Items that concern the whole resource manager have only rm and gtrid.cluster, which is 0 until the
      * agent knows its cluster */
     branch_id_t id;
-    uint64_t branch; /* the core's number for the branch, unique in this incarnation; 0: there is none */
-    uint64_t lock;   /* see rm_entry_t; RECOVER takes this lock */
-    uint64_t sender; /* EXEC, and with `own`: the client that owns the branch (msg_t.sender) */
-    uint64_t route;  /* EXEC: to the client that gets the result */
-    uint64_t
-        take_over; /* RECOVER: if the database has this identity, first end the session that holds the lock */
+    uint64_t branch;     /* the core's number for the branch, unique in this incarnation; 0: there is none */
+    uint64_t lock;       /* see rm_entry_t; RECOVER takes this lock */
+    uint64_t sender;     /* EXEC, and with `own`: the client that owns the branch (msg_t.sender) */
+    uint64_t route;      /* EXEC: to the client that gets the result */
+    uint64_t take_over;  /* RECOVER: in a database with this identity, first end the lock's holder */
     uint32_t timeout_ms; /* EXEC, PREPARE: cancel it after this time; 0: never */
     bool read_only;      /* EXEC */
     uint8_t isolation;   /* EXEC */

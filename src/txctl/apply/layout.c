@@ -20,14 +20,14 @@ FIELDS_DEFINE (layout, LAYOUT)
 
 layout_t layout_empty (void)
 {
-    static const layout_principal_t no_principal;
-    static const described_database_t no_database;
+    static layout_principal_t no_principal;
+    static described_database_t no_database;
     return (layout_t){
         .history = "", .paths = "", .principals = {&no_principal, 0}, .databases = {&no_database, 0}};
 }
 
 /* Layouts share their lists, so a list is never changed in place. */
-static const void *s_with (const void *items, size_t n, const void *item, size_t size, region_t *region)
+static void *s_with (const void *items, size_t n, const void *item, size_t size, region_t *region)
 {
     char *longer = region_alloc (region, n + 1, size);
     memcpy (longer, items, n * size);

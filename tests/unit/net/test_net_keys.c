@@ -529,7 +529,7 @@ static bool s_denies (const principal_t *sender, msg_type_t type, kv_item_kind_t
 {
     buffer_t items = {0};
     if (*sender->names)
-        kv_items_add (&items, NAME_CHECK, "/mine/first", 1, NULL, 0);
+        kv_items_add (&items, KV_ITEM_CHECK, "/mine/first", 1, NULL, 0);
     kv_items_add (&items, kind, name, 1, NULL, 0);
     msg_t message = {.type = (uint8_t) type, .body = kv_items_finish (&items)};
     bool denied = role_denies_names (sender, &message);
@@ -546,18 +546,18 @@ static void test_each_item_needs_its_right (void **state)
                       plain = {.names = none, .readable = none};
     static const msg_type_t types[] = {MSG_KV_CHANGE, MSG_COMMIT};
     for (size_t i = 0; i < sizeof types / sizeof *types; i++)
-        for (kv_item_kind_t kind = NAME_ENTRY; kind <= NAME_LOCK_SHARED; kind++) {
+        for (kv_item_kind_t kind = KV_ITEM_ENTRY; kind <= KV_ITEM_LOCK_SHARED; kind++) {
             assert_false (s_denies (&shop, types[i], kind, "/mine/a"));
-            assert_int_equal (s_denies (&shop, types[i], kind, "/read/a"), kind != NAME_CHECK);
+            assert_int_equal (s_denies (&shop, types[i], kind, "/read/a"), kind != KV_ITEM_CHECK);
             assert_true (s_denies (&shop, types[i], kind, "/other"));
             assert_true (s_denies (&plain, types[i], kind, "/mine/a"));
         }
-    assert_false (s_denies (&shop, MSG_KV_CHANGE, NAME_UNLOCK, "/other"));
-    assert_true (s_denies (&plain, MSG_KV_CHANGE, NAME_UNLOCK, "/other"));
-    assert_false (s_denies (&reader, MSG_KV_CHANGE, NAME_CACHE, "/"));
-    assert_true (s_denies (&plain, MSG_KV_CHANGE, NAME_CACHE, "/"));
-    assert_true (s_denies (&shop, MSG_COMMIT, NAME_UNLOCK, "/other"));
-    assert_true (s_denies (&reader, MSG_COMMIT, NAME_CACHE, "/other"));
+    assert_false (s_denies (&shop, MSG_KV_CHANGE, KV_ITEM_UNLOCK, "/other"));
+    assert_true (s_denies (&plain, MSG_KV_CHANGE, KV_ITEM_UNLOCK, "/other"));
+    assert_false (s_denies (&reader, MSG_KV_CHANGE, KV_ITEM_CACHE, "/"));
+    assert_true (s_denies (&plain, MSG_KV_CHANGE, KV_ITEM_CACHE, "/"));
+    assert_true (s_denies (&shop, MSG_COMMIT, KV_ITEM_UNLOCK, "/other"));
+    assert_true (s_denies (&reader, MSG_COMMIT, KV_ITEM_CACHE, "/other"));
     assert_false (role_denies_names (&plain, &(msg_t){.type = MSG_COMMIT}));
 }
 

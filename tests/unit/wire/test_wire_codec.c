@@ -50,7 +50,7 @@ static void s_record (rec_t *record, rec_type_t type)
     case REC_SESSION_OPEN:
         record->session = wire_sample_u64();
         record->session_open.nonce = wire_sample_u64();
-        record->session_open.owner = wire_sample_u64();
+        record->session_open.principal = wire_sample_u64();
         break;
     case REC_SESSION_CLOSE:
         record->session = wire_sample_u64() | 1;

@@ -33,8 +33,10 @@ static void s_free (participants_t *self, agent_participant_t *participant)
 {
     heap_set (&self->timers, &participant->timer, NEVER_MS);
     hash_remove (&self->table, &participant->node);
+
     list_remove (&participant->link);
-    self->n_refusals -= participant->row.refused || participant->write.what == PARTICIPANT_REFUSING;
+    if (participant->row.refused || participant->write.what == PARTICIPANT_REFUSING)
+        self->n_refusals--;
     msg_destroy (&participant->write.request);
     blob_destroy (&participant->roster);
     free (participant);
@@ -72,6 +74,7 @@ agent_participant_t *participants_add (participants_t *self, const branch_id_t *
 {
     uint32_t n = roster_count (roster);
     agent_participant_t *participant = mem_calloc (1, sizeof *participant + n * sizeof participant->peers[0]);
+
     roster_entry_t entry;
     for (size_t at = 0; participant->n_peers < n && roster_next (roster, &at, &entry);) {
         branch_ref_t *peer = &participant->peers[participant->n_peers++];
@@ -80,10 +83,12 @@ agent_participant_t *participants_add (participants_t *self, const branch_id_t *
         if (entry.token == id->token && strcmp (entry.rm, self->context->config.rms[id->rm].name) == 0)
             participant->index = participant->n_peers;
     }
+
     if (participant->index == 0) {
         free (participant);
         return NULL;
     }
+
     participant->id = *id;
     participant->roster = blob_ref (roster);
     list_init (&participant->link);
@@ -108,10 +113,14 @@ void participant_write (participants_t *self, agent_participant_t *participant, 
 {
     INVARIANT (participant->write.what == PARTICIPANT_IDLE && state.elected >= participant->row.elected);
     INVARIANT (!participant->row.outcome || what == PARTICIPANT_LEAVING);
+
+    /* The row has one bit for each branch that has only read. */
     for (uint32_t i = 0; i < participant->n_peers; i++)
-        state.readers |= (uint32_t) participant->peers[i].read_only << i;
+        if (participant->peers[i].read_only)
+            state.readers |= UINT32_C (1) << i;
     participant->write = (participant_write_t){(uint8_t) what, state, request ? msg_copy (request) : NULL};
-    self->n_refusals += what == PARTICIPANT_REFUSING;
+    if (what == PARTICIPANT_REFUSING)
+        self->n_refusals++;
 
     row_store_t *store = &self->stores[participant->id.rm];
     uint64_t wait_ms = what == PARTICIPANT_LEAVING ? LEAVING_MS : 0;
@@ -151,9 +160,11 @@ static void s_start_work (participants_t *self, uint8_t rm)
     context_t *context = self->context;
     row_store_t *store = &self->stores[rm];
     bool writes = context->rms[rm].has_rows;
+
     branch_id_t id = context_rm_id (context, rm);
     work_t *work = context_work (context, writes ? WORK_WRITE_ROWS : WORK_READ_ROWS, &id, store->number);
     work->body = writes ? s_take_batch (store) : NULL;
+
     store->is_busy = true;
     if (list_is_empty (&store->queued))
         store->due_ms = NEVER_MS;
@@ -180,6 +191,7 @@ void participants_advance (participants_t *self)
         row_store_t *store = &self->stores[rm];
         bool acts = context->config.rms[rm].markers && facts->attached && !facts->is_refused;
         uint64_t lock = acts ? facts->lock : 0;
+
         if (store->lock != lock) {
             s_drop_rows (self, rm);
             store->lock = lock;
@@ -187,6 +199,7 @@ void participants_advance (participants_t *self)
             store->error.code = TXC_OK;
             store->refuses_writes = false;
         }
+
         if (!store->is_busy && store->due_ms <= context->now_ms)
             s_start_work (self, rm);
     }
@@ -217,18 +230,22 @@ static void s_load (participants_t *self, uint8_t rm, const participant_row_t *r
     branch_id_t id = {row->gtrid, row->token, rm};
     if (!s_is_valid (row) || participants_find (self, &id))
         return;
+
     blob_t *roster = blob_new (row->roster, row->roster_size);
     ASSERT (roster != NULL); /* as in mem_alloc */
     agent_participant_t *participant = participants_add (self, &id, roster);
     blob_destroy (&roster);
     if (!participant)
         return;
+
     participant->row = row->state;
     participant->final = row->state.outcome;
     participant->deadline_ms = self->context->now_ms;
     for (uint32_t i = 0; i < participant->n_peers; i++)
         participant->peers[i].read_only = row->state.readers >> i & 1;
-    self->n_refusals += row->state.refused;
+
+    if (row->state.refused)
+        self->n_refusals++;
     heap_set (&self->timers, &participant->timer, self->context->now_ms);
 }
 
@@ -240,6 +257,7 @@ static void s_written (participants_t *self, agent_participant_t *participant,
         s_free (self, participant);
         return;
     }
+
     participant->row = write.state;
     participant->write = (participant_write_t){.what = PARTICIPANT_IDLE};
     written (self, participant, &write);
@@ -254,14 +272,17 @@ static void s_failed (participants_t *self, uint8_t rm, const errinfo_t *error)
     row_store_t *store = &self->stores[rm];
     if (store->error.code == TXC_OK)
         store->error_ms = context->now_ms;
+
     error_set (&store->error, TXC_EBRANCH, "cannot use the table of three-phase commits: %.200s",
                error->text);
+
     LIST_EACH (&store->running, link) {
         const agent_participant_t *participant = CONTAINER (link, agent_participant_t, link);
         if (participant->write.what == PARTICIPANT_JOINING)
             context_vote (context, &participant->id, participant->write.request, VOTE_NO_NOT_FINAL,
                           &store->error);
     }
+
     s_drop_rows (self, rm);
     store->due_ms = context_again_ms (context, store->error_ms, READ_LEAST_MS, READ_MOST_MS);
 }
@@ -272,24 +293,30 @@ void participants_work_done (participants_t *self, const work_done_t *done, part
     row_store_t *store = &self->stores[rm];
     ASSERT (store->is_busy);
     store->is_busy = false;
+
     if (done->lock != store->lock)
         return; /* The rows are read again under the present lock. */
+
     if (done->op == WORK_WRITE_ROWS)
         store->refuses_writes = done->status != WORK_OK && done->status != WORK_LOST;
     if (done->status != WORK_OK) {
         s_failed (self, rm, &done->error);
         return;
     }
+
     if (!store->refuses_writes)
         store->error.code = TXC_OK;
+
     if (done->op == WORK_WRITE_ROWS) {
         for (list_t *link; (link = list_take_first (&store->running)) != NULL;)
             s_written (self, CONTAINER (link, agent_participant_t, link), written);
         return;
     }
+
     participant_row_t row;
     for (size_t at = 0; participant_rows_next (done->body, &at, &row);)
         s_load (self, rm, &row);
+
     self->context->rms[rm].has_rows = true;
     store->due_ms = NEVER_MS;
 }
@@ -313,12 +340,14 @@ void participant_conclude (participants_t *self, agent_participant_t *participan
     ASSERT (participant->final != VOTE_NONE);
     if (participant->write.what != PARTICIPANT_IDLE || participant->row.refused)
         return;
+
     if (participant->row.outcome == VOTE_NONE) {
         row_state_t state = participant->row;
         state.outcome = participant->final;
         participant_write (self, participant, PARTICIPANT_DECIDING, state, NULL);
         return;
     }
+
     msg_t order = {.type = participant->final == VOTE_YES ? MSG_PHASE2_COMMIT : MSG_PHASE2_ROLLBACK};
     context_note (self->context, NOTE_OUTCOME, &participant->id, &order);
 }

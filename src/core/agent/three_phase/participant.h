@@ -59,7 +59,7 @@ typedef struct agent_participant {
     quorum_t quorum;
     uint64_t highest; /* the highest number of a terminator that the participant has heard of */
     blob_t *roster;
-    uint32_t index; /* its own place among the participants: the group has 0, and peers[i] has i + 1 */
+    uint32_t index; /* its own index: the group has 0, and peers[i] has i + 1 */
     uint32_t n_peers;
     branch_ref_t peers[]; /* all branches of the transaction, also this one */
 } agent_participant_t;

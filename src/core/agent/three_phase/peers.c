@@ -32,6 +32,7 @@ static peer_agent_t *s_add (peers_t *self, uint64_t now_ms)
                 oldest = &self->agents[i];
         return oldest->used_ms < now_ms ? oldest : NULL;
     }
+
     if (self->count == self->room) {
         self->room = self->room ? self->room * 2 : 4;
         self->agents = mem_realloc (self->agents, self->room * sizeof *self->agents);
@@ -43,11 +44,13 @@ uint64_t peers_route (peers_t *self, const char *endpoint, uint64_t now_ms)
 {
     if (!endpoint[0])
         return 0;
+
     peer_agent_t *peer = s_find (self, endpoint);
     if (!peer)
         peer = s_add (self, now_ms);
     if (!peer)
         return 0;
+
     copy_text (peer->endpoint, sizeof peer->endpoint, endpoint);
     peer->used_ms = now_ms;
     return ROUTE_PEER (peer - self->agents);

@@ -13,6 +13,9 @@ enum {
     ATTEMPT_TRIES = 4 /* then the terminator begins a new election */
 };
 
+/* The coordinator group takes part like a branch, and has the first index. */
+enum { GROUP_INDEX = 0 };
+
 /* One request of a terminator to the other participants. */
 typedef struct request {
     participants_t *participants;
@@ -37,6 +40,7 @@ static void s_send_to_agent (const request_t *request, const roster_entry_t *pee
     uint64_t route = peers_route (&participants->peers, endpoint, participants->context->now_ms);
     if (route == 0)
         return;
+
     msg_t *message = s_send (request, route);
     memcpy (message->rm, peer->rm, sizeof message->rm);
     message->token = peer->token;
@@ -53,6 +57,11 @@ static bool s_lists_endpoint (const blob_t *roster, const char *endpoint)
     return false;
 }
 
+static bool s_has_bit (uint64_t set, uint32_t index)
+{
+    return (set & UINT64_C (1) << index) != 0;
+}
+
 /* Sends a request to every other participant whose bit in `done` is not set.  Any agent of a database may
  * hold its lock by now, so all of them get the request.  That includes this agent, if it came after the
  * roster. */
@@ -61,15 +70,17 @@ static void s_tell (participants_t *participants, const agent_participant_t *par
 {
     const context_t *context = participants->context;
     const request_t request = {participants, participant, type, vote};
-    if (!(done & 1))
+    if (!s_has_bit (done, GROUP_INDEX))
         s_send (&request, ROUTE_LEADER);
 
     bool is_newcomer = !s_lists_endpoint (participant->roster, context->config.endpoint);
     roster_entry_t peer = {.token = 0};
     size_t at = 0;
+
     for (uint32_t index = 1; roster_next (participant->roster, &at, &peer); index++) {
-        if (index == participant->index || done & UINT64_C (1) << index)
+        if (index == participant->index || s_has_bit (done, index))
             continue;
+
         for (uint32_t i = 0; i < peer.n_endpoints; i++)
             s_send_to_agent (&request, &peer, peer.endpoints[i]);
         uint8_t rm;
@@ -82,8 +93,8 @@ static void s_tell (participants_t *participants, const agent_participant_t *par
 static void s_wait (participants_t *participants, agent_participant_t *participant)
 {
     context_t *context = participants->context;
-    uint64_t wait_ms =
-        earlier_ms ((uint64_t) RETRY_MS << (participant->tries < 8 ? participant->tries : 8), RETRY_MOST_MS);
+    uint32_t doublings = participant->tries < 8 ? participant->tries : 8;
+    uint64_t wait_ms = earlier_ms ((uint64_t) RETRY_MS << doublings, RETRY_MOST_MS);
     participant->tries++;
     heap_set (&participants->timers, &participant->timer,
               context->now_ms + wait_ms + context_draw (context) % (wait_ms + 1));
@@ -102,6 +113,7 @@ void terminate_begin (participants_t *participants, agent_participant_t *partici
     row_state_t state = participant->row;
     uint64_t highest = state.elected > participant->highest ? state.elected : participant->highest;
     state.elected = participant->highest = number_above (highest, participant->index);
+
     participant->quorum.phase = QUORUM_NONE;
     participant->tries = 0;
     participants->context->terminations++;
@@ -112,10 +124,12 @@ static void s_attempt (participants_t *participants, agent_participant_t *partic
 {
     if (participant->write.what != PARTICIPANT_IDLE || participant->row.elected != participant->quorum.number)
         return; /* The participant is granting another terminator's number. */
+
     INVARIANT (quorum_is_elected (&participant->quorum));
     uint64_t number = participant->quorum.number;
     uint8_t kind = quorum_choice (&participant->quorum);
     quorum_attempt (&participant->quorum, number, kind, participant->n_peers);
+
     participant_write (participants, participant, PARTICIPANT_ATTEMPTING,
                        (row_state_t){.elected = number, .attempt = number, .kind = kind}, NULL);
 }
@@ -140,6 +154,7 @@ void terminate_durable (participants_t *participants, agent_participant_t *parti
 {
     const row_state_t *row = &participant->row;
     INVARIANT (!participant->final);
+
     if (what == PARTICIPANT_GRANTING) {
         quorum_elect (&participant->quorum, row->elected, participant->n_peers);
         quorum_heard (&participant->quorum, participant->index, row->attempt, row->kind);
@@ -147,12 +162,15 @@ void terminate_durable (participants_t *participants, agent_participant_t *parti
         s_wait (participants, participant);
         return;
     }
+
     if (participant->quorum.phase != QUORUM_ATTEMPTING)
         return; /* The terminator has yielded meanwhile. */
+
     INVARIANT (row->attempt == participant->quorum.number && row->kind == participant->quorum.kind);
     participant->tries = 0;
     s_tell (participants, participant, MSG_PRE_DECIDE, 0, row->kind);
     s_wait (participants, participant);
+
     s_accepted (participants, participant, participant->index);
 }
 
@@ -160,6 +178,7 @@ void terminate_repeat (participants_t *participants, agent_participant_t *partic
 {
     const quorum_t *quorum = &participant->quorum;
     ASSERT (quorum->phase != QUORUM_NONE && participant->write.what == PARTICIPANT_IDLE);
+
     s_wait (participants, participant);
     if (quorum->phase == QUORUM_ELECTING && quorum_is_elected (quorum))
         s_attempt (participants, participant);
@@ -171,11 +190,11 @@ void terminate_repeat (participants_t *participants, agent_participant_t *partic
         terminate_begin (participants, participant);
 }
 
-/* Returns the place of the participant that has sent the answer, or -1. */
+/* Returns the index of the participant that has sent the answer, or -1. */
 static int s_index_of_sender (const agent_participant_t *participant, const msg_t *answer)
 {
     if (answer->rm[0] == '\0')
-        return 0;
+        return GROUP_INDEX;
     for (uint32_t i = 0; i < participant->n_peers; i++)
         if (participant->peers[i].token == answer->token &&
             strcmp (participant->peers[i].rm, answer->rm) == 0)
@@ -189,19 +208,23 @@ static void s_take_answer (participants_t *participants, agent_participant_t *pa
     quorum_t *quorum = &participant->quorum;
     uint8_t vote = answer->participant.vote;
     participant_learn_peers (participant, answer);
+
     if (answer->type == MSG_PARTICIPANT_STATE && answer->participant.final) {
         if (vote == VOTE_YES || vote == VOTE_NO)
             s_decide (participants, participant, vote);
         return;
     }
-    if (answer->participant.elected > quorum->number) {
-        if (answer->participant.elected > participant->highest &&
-            number_is_near (answer->participant.elected, participant->highest))
-            participant->highest = answer->participant.elected;
+
+    /* The sender has elected a terminator with a higher number. */
+    uint64_t elected = answer->participant.elected;
+    if (elected > quorum->number) {
+        if (elected > participant->highest && number_is_near (elected, participant->highest))
+            participant->highest = elected;
         terminate_yield (participants, participant);
         return;
     }
-    if (answer->participant.elected < quorum->number)
+
+    if (elected < quorum->number)
         return; /* The sender has not elected this terminator yet. */
 
     if (answer->type == MSG_PARTICIPANT_STATE && quorum->phase == QUORUM_ELECTING) {
@@ -220,6 +243,7 @@ void terminate_answer (participants_t *participants, const msg_t *answer)
         if (participant->quorum.phase == QUORUM_NONE ||
             participant->quorum.number != answer->participant.number)
             continue;
+
         int index = s_index_of_sender (participant, answer);
         if (index >= 0)
             s_take_answer (participants, participant, (uint32_t) index, answer);

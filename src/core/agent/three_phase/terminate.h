@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * terminate.h - a participant as the terminator of its three-phase commit.  Only the
- * files of this folder use it.
+ * files of this directory use it.
  *
  * The terminator follows E3PC (protocol/quorum.h).  It draws a number above all
  * that it knows, grants it to itself, and asks the other participants for their

@@ -67,6 +67,7 @@ static void s_send_state (participants_t *participants, const agent_participant_
     msg_t *state = participant_message (participants, &participant->id, MSG_PARTICIPANT_STATE, route);
     state->participant.number = number;
     participant_list_peers (participants, participant, state);
+
     if (participant->final) {
         state->participant.final = true;
         state->participant.vote = participant->final;
@@ -96,22 +97,27 @@ static void s_written (participants_t *participants, agent_participant_t *partic
 {
     context_t *context = participants->context;
     const msg_t *request = write->request;
+
     if (write->what == PARTICIPANT_REFUSING) {
         participant->final = VOTE_NO;
         s_send_state (participants, participant, s_route_back (request), request->participant.number);
         context_note (context, NOTE_REFUSAL, &participant->id, &(msg_t){.type = MSG_PHASE2_ROLLBACK});
         return;
     }
+
     if (participant->final) {
         participant_conclude (participants, participant);
         return;
     }
+
     if (!request) {
         terminate_durable (participants, participant, (participant_writing_t) write->what);
         return;
     }
+
     if (participant->quorum.phase != QUORUM_NONE && participant->row.elected > participant->quorum.number)
         terminate_yield (participants, participant);
+
     switch (write->what) {
     case PARTICIPANT_JOINING:
         participant->may_vote = true;
@@ -158,6 +164,7 @@ static void s_join (three_phase_t *self, const branch_id_t *id, const msg_t *pre
                       "the request does not name the participants, so they could not decide alone");
         return;
     }
+
     participant->deadline_ms = context->now_ms + context->config.timeout_ms;
     participant_write (&self->participants, participant, PARTICIPANT_JOINING,
                        (row_state_t){.elected = NUMBER_FIRST}, prepare);
@@ -170,6 +177,7 @@ bool three_phase_prepare (three_phase_t *self, const branch_id_t *id, const msg_
     const agent_participant_t *participant = participants_find (&self->participants, id);
     if (!participant && !is_active)
         return false;
+
     if (!context->rms[id->rm].has_rows)
         context_drop (context, prepare, "the agent has not read the database's rows yet");
     else if (!participant)
@@ -190,6 +198,7 @@ void three_phase_vote (three_phase_t *self, const branch_id_t *id, const msg_t *
 {
     context_t *context = self->context;
     ASSERT (cast->vote == VOTE_YES || cast->vote == VOTE_READ_ONLY);
+
     if (three_phase_prepare (self, id, prepare, false))
         return;
 
@@ -204,11 +213,13 @@ void three_phase_vote (three_phase_t *self, const branch_id_t *id, const msg_t *
         context_vote (context, id, prepare, VOTE_NO_NOT_FINAL, &error)->lock = cast->lock;
         return;
     }
+
     if (participant->epoch.round == 0) {
         participant->epoch = prepare->epoch;
         participant->peers[participant->index - 1].read_only = cast->vote == VOTE_READ_ONLY;
         participant->deadline_ms = cast->deadline_ms;
     }
+
     s_send_vote (&self->participants, participant);
 }
 
@@ -217,11 +228,14 @@ void three_phase_decide (three_phase_t *self, const branch_id_t *id, msg_t *orde
     agent_participant_t *participant = participants_find (&self->participants, id);
     if (!participant)
         return;
-    order->phase2.read_only |= participant_is_read_only (participant);
+
+    if (participant_is_read_only (participant))
+        order->phase2.read_only = true;
 
     /* The agent that has voted knows whether the branch wrote, and every PreCommit tells it. */
     bool is_known = participant->epoch.round != 0 || participant->row.kind == VOTE_YES;
-    order->phase2.marked |= is_known && !order->phase2.read_only;
+    if (is_known && !order->phase2.read_only)
+        order->phase2.marked = true;
 
     /* The order is carried out even if the row has another outcome.  That can be a refusal of a late
      * query, or follow from a row that a failover has lost. */
@@ -239,6 +253,7 @@ void three_phase_release (three_phase_t *self, const branch_id_t *id, bool is_fo
      * forgotten then, because a database without the row refuses, which gives the same answer. */
     if (is_forgotten && participant->final != VOTE_NO && participant->n_peers > 1)
         return;
+
     participant->quorum.phase = QUORUM_NONE;
     participant_write (&self->participants, participant, PARTICIPANT_LEAVING, participant->row, NULL);
 }
@@ -298,6 +313,7 @@ static void s_refuse (three_phase_t *self, const branch_id_t *id, const msg_t *r
         context_drop (self->context, request, "the log has not recorded too many earlier refusals");
         return;
     }
+
     blob_t *roster = s_roster_of (request);
     agent_participant_t *participant = participants_add (&self->participants, id, roster);
     blob_destroy (&roster);
@@ -305,6 +321,7 @@ static void s_refuse (three_phase_t *self, const branch_id_t *id, const msg_t *r
         context_drop (self->context, request, "the request does not name the participants");
         return;
     }
+
     row_state_t state = {.elected = NUMBER_FIRST, .outcome = VOTE_NO, .refused = true};
     participant_write (&self->participants, participant, PARTICIPANT_REFUSING, state, request);
     s_wake_later (self, participant);
@@ -317,12 +334,15 @@ static void s_terminate (three_phase_t *self, agent_participant_t *participant, 
         context_drop (self->context, request, "the terminator's number is not valid");
         return;
     }
+
     if (number > participant->highest)
         participant->highest = number;
+
     if (participant->final || number <= participant->row.elected) {
         s_send_state (&self->participants, participant, s_route_back (request), number);
         return;
     }
+
     row_state_t state = participant->row;
     state.elected = number;
     participant_write (&self->participants, participant, PARTICIPANT_GRANTING, state, request);
@@ -332,16 +352,19 @@ static void s_pre_decide (three_phase_t *self, agent_participant_t *participant,
 {
     uint64_t number = request->participant.number;
     uint8_t kind = request->participant.vote;
+
     if (participant->final) {
         s_send_state (&self->participants, participant, s_route_back (request), number);
         return;
     }
+
     bool is_elected = number == participant->row.elected;
     bool is_repeated = participant->row.attempt == number && participant->row.kind == kind;
     if (!is_elected || is_repeated) {
         s_send_pre_decided (&self->participants, participant, request);
         return;
     }
+
     participant_write (&self->participants, participant, PARTICIPANT_ATTEMPTING,
                        (row_state_t){.elected = number, .attempt = number, .kind = kind}, request);
 }
@@ -352,6 +375,7 @@ static void s_decided (three_phase_t *self, agent_participant_t *participant, co
         context_drop (self->context, message, "the participant has another outcome");
         return;
     }
+
     if (!participant->final)
         participant_set_final (participant, message->participant.vote == VOTE_YES);
     participant_conclude (&self->participants, participant);
@@ -364,6 +388,7 @@ static const char *s_objection (const three_phase_t *self, uint8_t rm, const msg
     bool has_kind = request->participant.vote == VOTE_YES || request->participant.vote == VOTE_NO;
     if (request->type != MSG_TERMINATE && !has_kind)
         return "the request says neither commit nor abort";
+
     if (!facts->has_rows)
         return "the agent does not act for this database now";
 
@@ -382,15 +407,18 @@ void three_phase_request (three_phase_t *self, const branch_id_t *id, const msg_
         context_drop (context, request, objection);
         return;
     }
+
     agent_participant_t *participant = participants_find (&self->participants, id);
     if (!participant && request->type != MSG_DECIDED) {
         s_refuse (self, id, request);
         return;
     }
+
     if (!participant || !participant_has_row (participant)) {
         context_drop (context, request, "the branch has not voted");
         return;
     }
+
     participant_learn_peers (participant, request);
     if (request->type == MSG_DECIDED)
         s_decided (self, participant, request);
@@ -429,6 +457,7 @@ static void s_call_leader (three_phase_t *self, const agent_participant_t *parti
     context_t *context = self->context;
     if (!context->registered || participant->id.gtrid.cluster != context->cluster)
         return;
+
     if (participant->final) {
         msg_t *report =
             participant_message (&self->participants, &participant->id, MSG_DECIDED, ROUTE_LEADER);
@@ -436,6 +465,7 @@ static void s_call_leader (three_phase_t *self, const agent_participant_t *parti
         participant_list_peers (&self->participants, participant, report);
         return;
     }
+
     msg_t *inquiry = context_message (context, MSG_INQUIRY, ROUTE_LEADER, &participant->id);
     inquiry->inquiry.read_only = participant_is_read_only (participant);
     inquiry->inquiry.only = participant->n_peers == 1;
@@ -446,11 +476,13 @@ static void s_participant_due (three_phase_t *self, agent_participant_t *partici
     s_wake_later (self, participant);
     if (participant->write.what != PARTICIPANT_IDLE)
         return;
+
     if (participant->quorum.phase != QUORUM_NONE) {
         s_call_leader (self, participant); /* The log may know the outcome, or release the participant. */
         terminate_repeat (&self->participants, participant);
         return;
     }
+
     s_call_leader (self, participant);
     if (participant->final && !participant->row.outcome)
         participant_conclude (&self->participants, participant);

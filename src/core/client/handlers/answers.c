@@ -15,6 +15,7 @@ static void s_keep_reason (client_tx_t *tx, int code, const errinfo_t *error)
 {
     if (!error || code == TXC_OK || tx->error.code != TXC_OK)
         return;
+
     tx->error = *error;
     if (tx->error.code == TXC_OK)
         tx->error.code = code;
@@ -34,11 +35,15 @@ void answers_decision (client_parts_t *self, const msg_t *message)
         return;
     if (!s_is_decision (code) || (code == TXC_OK && tx->state == CLIENT_TX_ROLLING_BACK))
         return;
+
     if (tx->decision == TXC_PENDING)
         tx->decision = code;
     if (message->error)
         tx->waits = *message->error;
-    tx->hurry |= message->outcome.hurry;
+
+    if (message->outcome.hurry)
+        tx->hurry = true;
+
     enlisted_report_all (self, tx);
     client_commit_limit_wait (self, tx);
     client_commit_advance (self, tx);
@@ -62,10 +67,12 @@ static int s_rollback_outcome (const client_tx_t *tx, int code)
 /* Returns what the leader's answer to COMMIT means for the application. */
 static int s_commit_outcome (const client_tx_t *tx, int code)
 {
-    if (code == TXC_EFOREIGN) /* a restored log may have lost the session, together with this outcome */
+    /* A restored log may have lost the session, together with this outcome. */
+    if (code == TXC_EFOREIGN)
         return TXC_UNKNOWN;
     if (code != TXC_FORGOTTEN || tx->decision == TXC_PENDING)
         return code;
+
     /* The low-water mark has passed the transaction.  All its branches have ended, but perhaps not as
      * decided. */
     return tx->decision == TXC_OK && tx->decision_logged ? TXC_OK : TXC_UNKNOWN;
@@ -93,6 +100,7 @@ void answers_outcome (client_parts_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_OUTCOME);
     s_answer_parts (self, message);
+
     client_tx_t *tx = tx_table_by_gtrid (self->table, &message->gtrid);
     if (!tx || client_tx_is_over (tx)) {
         queries_receive (self->queries, message);
@@ -102,8 +110,10 @@ void answers_outcome (client_parts_t *self, const msg_t *message)
         }
         return;
     }
+
     if (!client_commit_asks_leader (tx) || tx->outcome != TXC_PENDING)
         return;
+
     int code = tx->state == CLIENT_TX_COMMITTING ? s_commit_outcome (tx, message->outcome.code)
                                                  : s_rollback_outcome (tx, message->outcome.code);
     if (code == TXC_PENDING) {
@@ -111,17 +121,20 @@ void answers_outcome (client_parts_t *self, const msg_t *message)
             tx->waits = *message->error;
         return;
     }
+
     if (!s_is_final (code) && code != TXC_EINVAL && code != TXC_UNKNOWN) {
         /* The request is refused for now, and is repeated.  The caller hears this reason if it gives up. */
         if (message->error)
             tx->error = *message->error;
         return;
     }
+
     tx->outcome = code;
     tx->presumed_set = message->outcome.presumed_set;
     s_keep_reason (tx, code, message->error);
     if (tx->decision == TXC_PENDING && s_is_decision (code))
         tx->decision = code;
+
     if (tx->decision == TXC_PENDING && tx->state == CLIENT_TX_COMMITTING)
         enlisted_leave_prepared (self, tx);
     client_commit_advance (self, tx);
@@ -159,6 +172,7 @@ static void s_unmarked (client_parts_t *self, client_tx_t *tx, const msg_t *mess
         s_end_unknowable (self, tx);
         return;
     }
+
     s_keep_reason (tx, TXC_ROLLED_BACK, message->error);
     tx->probe_epoch = message->epoch;
     tx->probe = session_probe (session);
@@ -170,10 +184,15 @@ void answers_probed (client_parts_t *self, const msg_t *message)
     TX_TABLE_EACH (self->table, tx) {
         if (tx->state != CLIENT_TX_ONE_PHASE || tx->gtrid.session != message->session_alive.session)
             continue;
+
+        /* An answer that is older than the agent's proves nothing. */
         if (!tx->probe || message->session_alive.probe < tx->probe)
-            continue; /* this answer is older than the agent's */
+            continue;
+
+        /* Another leader may have a restored log, in which a closed session is open again. */
         if (epoch_compare (message->epoch, tx->probe_epoch) != 0)
-            continue; /* another leader may have a restored log, in which a closed session is open again */
+            continue;
+
         if (message->session_alive.low > tx->gtrid.n)
             s_end_unknowable (self, tx);
         else
@@ -189,6 +208,7 @@ static void s_one_phase_ended (client_parts_t *self, client_tx_t *tx, const msg_
      * overtaken that one, and committed the branch. */
     if (code == TXC_ENOTA && client_tx_writer (tx)->asked_once)
         code = TXC_ROLLED_BACK;
+
     if (code == TXC_ROLLED_BACK && message->branch_ended.unmarked)
         s_unmarked (self, tx, message);
     else if (s_is_final (code)) {
@@ -204,6 +224,7 @@ static void s_canceled (client_tx_t *tx, client_branch_t *branch, const msg_t *m
         branch->phase = BRANCH_ENDED; /* also if the agent does not know the branch */
         return;
     }
+
     /* The branch may be prepared.  The vote makes the leader delay its answer until the branch has ended. */
     branch->phase = BRANCH_LEFT;
     branch->ref.token = message->token;
@@ -220,14 +241,18 @@ void answers_branch_ended (client_parts_t *self, const msg_t *message)
         return;
     if (branch->ref.token && message->token != branch->ref.token)
         return;
+
     if (tx->state == CLIENT_TX_ONE_PHASE && branch->phase == BRANCH_COMMITTING) {
         if (tx->outcome == TXC_PENDING)
             s_one_phase_ended (self, tx, message);
         return;
     }
-    bool is_agents = branch->enlisted.state == ENLISTED_NONE || branch->enlisted.state == ENLISTED_IN_DOUBT;
-    if (!is_agents && branch->enlisted.state != ENLISTED_DETACHED)
+
+    bool is_with_agent =
+        branch->enlisted.state == ENLISTED_NONE || branch->enlisted.state == ENLISTED_IN_DOUBT;
+    if (!is_with_agent && branch->enlisted.state != ENLISTED_DETACHED)
         return;
+
     if (tx->state == CLIENT_TX_COMMITTING && message->branch_ended.code == TXC_OK)
         branch->phase = BRANCH_ENDED;
     else if (branch->phase == BRANCH_CANCELING)

@@ -31,6 +31,7 @@ static void s_give (client_parts_t *self, client_tx_t *tx, const client_event_t 
         update_complete (self->context->update, event->operation, TXC_OK)->body = text;
         return;
     }
+
     errinfo_t error;
     error_no_memory (&error);
     s_refuse (self, tx, event, &error);
@@ -41,8 +42,11 @@ static void s_give (client_parts_t *self, client_tx_t *tx, const client_event_t 
 static int s_check_export (const client_parts_t *self, client_tx_t *tx, errinfo_t *error)
 {
     int code = exec_check_open (self, tx, error);
-    if (code != TXC_OK)
-        return error->code = code;
+    if (code != TXC_OK) {
+        error->code = code;
+        return code;
+    }
+
     if (tx->snapshot)
         return error_set (error, TXC_EPROTO, "a snapshot cannot be exported: read it in this process");
     if (tx->gtrid.mode != MODE_2PC)
@@ -50,7 +54,10 @@ static int s_check_export (const client_parts_t *self, client_tx_t *tx, errinfo_
                           "only a two-phase commit can call services: begin the transaction as 2pc");
     if (!tx->joined && !client_sessions_find (self->sessions, tx->gtrid.session))
         return error_set (error, TXC_ESESSION, "the transaction's session is closed");
-    return buffer_reserve (&tx->calls, sizeof (uint64_t)) ? TXC_OK : error_no_memory (error);
+
+    if (!buffer_reserve (&tx->calls, sizeof (uint64_t)))
+        return error_no_memory (error);
+    return TXC_OK;
 }
 
 void join_export (client_parts_t *self, const client_event_t *event)
@@ -58,17 +65,21 @@ void join_export (client_parts_t *self, const client_event_t *event)
     ASSERT (event->op == OP_EXPORT);
     client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
     errinfo_t error;
+
     if (s_check_export (self, tx, &error) != TXC_OK) {
         s_refuse (self, tx, event, &error);
         return;
     }
+
     ticket_t ticket = {.gtrid = tx->gtrid};
     if (tx->joined)
         ticket = *tx->joined;
     else
         ticket.seal = session_seal (client_sessions_find (self->sessions, tx->gtrid.session), &tx->gtrid);
+
     ticket.call = context_secret_number (self->context);
     ticket.left_ms = client_tx_left_ms (tx, self->context->now_ms);
+
     ASSERT (ticket.n_rms + tx->n_branches <= BRANCHES_MAX);
     for (uint32_t i = 0; i < tx->n_branches; i++)
         memcpy (ticket.rms[ticket.n_rms++], tx->branches[i].ref.rm, sizeof *ticket.rms);
@@ -99,17 +110,22 @@ static int s_read_ticket (const client_parts_t *self, const char *text, ticket_t
 uint64_t join_attach (client_parts_t *self, const client_event_t *event)
 {
     ASSERT (event->op == OP_JOIN);
+
     ticket_t *ticket = malloc (sizeof *ticket);
     client_tx_t *tx = NULL;
     errinfo_t error;
-    if (s_read_ticket (self, event->text, ticket, &error) == TXC_OK &&
-        !(tx = tx_table_add (self->table, &ticket->gtrid)))
-        error_no_memory (&error);
+    if (s_read_ticket (self, event->text, ticket, &error) == TXC_OK) {
+        tx = tx_table_add (self->table, &ticket->gtrid);
+        if (!tx)
+            error_no_memory (&error);
+    }
+
     if (!tx) {
         free (ticket);
         s_refuse (self, NULL, event, &error);
         return 0;
     }
+
     uint64_t now_ms = self->context->now_ms;
     uint64_t most_ms = event->timeout_ms ? event->timeout_ms : self->context->config.timeout_ms;
     tx->joined = ticket;
@@ -117,6 +133,7 @@ uint64_t join_attach (client_parts_t *self, const client_event_t *event)
     tx->deadline_ms = now_ms + (ticket->left_ms < most_ms ? ticket->left_ms : most_ms);
     tx->overdue_ms = now_ms + ENLISTED_GRACE_MS / 2; /* The callee does not hear of the root's rollback. */
     tx->operation = event->operation;
+
     client_tx_move (tx, CLIENT_TX_JOINING);
     client_commit_advance (self, tx);
     return tx->handle;
@@ -128,7 +145,11 @@ static client_tx_t *s_asker (const client_parts_t *self, const msg_t *message)
     client_tx_t *tx = tx_table_next_part (self->table, &message->gtrid, NULL);
     while (tx && tx->part != message->join_reply.part)
         tx = tx_table_next_part (self->table, &message->gtrid, tx);
-    const char *rm = tx ? callee_query (tx) : NULL;
+
+    if (!tx)
+        return NULL;
+
+    const char *rm = callee_query (tx);
     return rm && strcmp (rm, message->rm) == 0 ? tx : NULL;
 }
 
@@ -136,10 +157,13 @@ void join_reply (client_parts_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_JOIN_REPLY);
     client_tx_t *tx = s_asker (self, message);
+
     int code = message->join_reply.code;
-    bool lacks_branch = code == TXC_OK && message->rm[0] && !(message->token && message->join_reply.voucher);
+    bool grants_branch = code == TXC_OK && message->rm[0] != '\0';
+    bool lacks_branch = grants_branch && (!message->token || !message->join_reply.voucher);
     if (!tx || code == TXC_ENOTREADY || lacks_branch)
         return;
+
     tx->retry = (retry_t){0};
     if (code != TXC_OK) {
         client_tx_set_reason (tx, code, message->error, NULL);
@@ -151,6 +175,7 @@ void join_reply (client_parts_t *self, const msg_t *message)
         tx->operation = 0;
     } else
         enlisted_granted (self, tx, client_tx_branch (tx, message->rm), message);
+
     client_commit_advance (self, tx);
 }
 
@@ -162,13 +187,18 @@ void join_receipt (client_parts_t *self, const client_event_t *event)
         context_complete (self->context, event->operation, TXC_EPROTO, NULL);
         return;
     }
+
     receipt_t receipt = {
         .gtrid = tx->gtrid, .call = tx->joined->call, .outcome = tx->code, .error = tx->error};
     if (!receipt.error.text[0])
         error_set (&receipt.error, TXC_ECALL, "it has rolled its work back");
+
+    /* After a failure, the receipt lists the branches that still need a rollback. */
     for (uint32_t i = 0; i < tx->n_branches; i++) {
         const client_branch_t *branch = &tx->branches[i];
-        if (tx->code == TXC_OK ? branch->enlisted.state != ENLISTED_DETACHED : !enlisted_is_left (branch))
+        bool is_prepared = branch->enlisted.state == ENLISTED_DETACHED;
+        bool is_listed = tx->code == TXC_OK ? is_prepared : enlisted_is_left (branch);
+        if (!is_listed)
             continue;
         receipt_branch_t *listed = &receipt.branches[receipt.n_branches++];
         memcpy (listed->rm, branch->ref.rm, sizeof listed->rm);
@@ -191,6 +221,7 @@ static bool s_close_call (client_tx_t *tx, uint64_t call)
     for (size_t i = 0; i < n; i++) {
         if (calls[i] != call)
             continue;
+
         calls[i] = calls[n - 1];
         tx->calls.size -= sizeof *calls;
         return true;
@@ -203,6 +234,7 @@ static void s_add_branch (client_tx_t *tx, const receipt_branch_t *listed, errin
 {
     if (client_tx_check_new_branch (tx, listed->rm, error) != TXC_OK)
         return;
+
     client_branch_t *branch = client_tx_branch_add (tx, listed->rm);
     if (branch)
         enlisted_adopt (branch, listed);
@@ -217,6 +249,7 @@ static void s_explain_failure (const receipt_t *receipt, errinfo_t *error)
     bool is_of_database = cause->code == TXC_ERM || cause->code == TXC_ERMFAIL || cause->code == TXC_EBRANCH;
     int code = is_of_database && receipt->outcome == TXC_ROLLED_BACK ? cause->code : TXC_ECALL;
     error_set (error, code, "a called service has failed: %.220s", cause->text);
+
     error->native = cause->native;
     memcpy (error->sqlstate, cause->sqlstate, sizeof error->sqlstate);
     memcpy (error->rm, cause->rm, sizeof error->rm);
@@ -227,6 +260,7 @@ static void s_note_mixed (client_tx_t *tx, const receipt_t *receipt)
     bool is_mixed = receipt->outcome == TXC_MIXED || receipt->outcome == TXC_HAZARD;
     if (!is_mixed || tx->callee_outcome == TXC_MIXED)
         return;
+
     tx->callee_outcome = receipt->outcome;
     s_explain_failure (receipt, &tx->error);
 }
@@ -239,6 +273,7 @@ static void s_take_late_receipt (client_tx_t *tx, const char *text)
     if (!receipt_parse (text, &receipt) || !gtrid_equal (&receipt.gtrid, &tx->gtrid) ||
         !s_close_call (tx, receipt.call))
         return;
+
     s_note_mixed (tx, &receipt);
     if (client_tx_is_over (tx))
         mixed_take_from_callees (tx);
@@ -260,6 +295,7 @@ static int s_take_receipt (client_tx_t *tx, const char *text, errinfo_t *error)
     *error = (errinfo_t){.code = TXC_OK};
     for (uint64_t i = 0; i < receipt.n_branches; i++)
         s_add_branch (tx, &receipt.branches[i], error);
+
     if (receipt.outcome != TXC_OK)
         s_explain_failure (&receipt, error);
     s_note_mixed (tx, &receipt);
@@ -271,10 +307,16 @@ void join_reattach (client_parts_t *self, const client_event_t *event)
     ASSERT (event->op == OP_REATTACH);
     client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
     errinfo_t error;
-    if (tx && tx->state != CLIENT_TX_ACTIVE)
-        s_take_late_receipt (tx, event->text);
-    int code = tx && tx->state == CLIENT_TX_ACTIVE ? s_take_receipt (tx, event->text, &error)
-                                                   : exec_check_open (self, tx, &error);
+
+    int code;
+    if (tx && tx->state == CLIENT_TX_ACTIVE)
+        code = s_take_receipt (tx, event->text, &error);
+    else {
+        if (tx)
+            s_take_late_receipt (tx, event->text);
+        code = exec_check_open (self, tx, &error);
+    }
+
     if (code == TXC_OK)
         context_complete (self->context, event->operation, TXC_OK, NULL);
     else

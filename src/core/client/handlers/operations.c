@@ -19,9 +19,11 @@ static void s_end_straggler (client_parts_t *self, const session_t *session)
 {
     if (!session_is_open (session) || session_lag (session) < self->context->config.max_lag)
         return;
+
     client_tx_t *tx = session_oldest (session);
     if (self->context->now_ms < tx->deadline_ms || tx->operation || enlisted_holds (tx))
         return;
+
     if (tx->state == CLIENT_TX_ACTIVE && !client_tx_is_busy (tx)) {
         client_tx_set_reason (tx, TXC_ETIMEDOUT, NULL,
                               "the transaction's time-out passed before it was committed");
@@ -41,8 +43,10 @@ uint64_t operations_begin (client_parts_t *self, const client_event_t *event)
     errinfo_t error;
     int code = TXC_OK;
     uint64_t n = 0;
+
     CLIENT_SESSIONS_EACH (self->sessions, each)
         s_end_straggler (self, each);
+
     session_t *session = client_sessions_choose (self->sessions);
     if (!session_is_open (session))
         code = error_set (&error, TXC_ESESSION, "no session is open");
@@ -51,10 +55,12 @@ uint64_t operations_begin (client_parts_t *self, const client_event_t *event)
                           self->context->config.max_transactions);
     else if ((n = session_next_n (session)) == 0)
         code = error_set (&error, TXC_ENOTREADY, "too many transactions beyond the low-water mark on record");
+
     if (code != TXC_OK) {
         context_complete (self->context, event->operation, code, &error);
         return 0;
     }
+
     gtrid_t gtrid = {session_cluster (session), session_number (session), n,
                      event->mode ? event->mode : MODE_2PC, event->flags & FLAG_RECORDED};
     client_tx_t *tx = tx_table_add (self->table, &gtrid);
@@ -62,14 +68,17 @@ uint64_t operations_begin (client_parts_t *self, const client_event_t *event)
         context_complete (self->context, event->operation, error_no_memory (&error), &error);
         return 0;
     }
+
     client_tx_move (tx, CLIENT_TX_ACTIVE);
     session_add (session, tx);
+
     tx->isolation = event->isolation;
     tx->read_only = event->read_only;
     copy_text (tx->label, sizeof tx->label, event->label);
     tx->decision_logged = (event->flags & FLAG_DECISION_LOGGED) != 0;
     tx->deadline_ms =
         self->context->now_ms + (event->timeout_ms ? event->timeout_ms : self->context->config.timeout_ms);
+
     context_complete (self->context, event->operation, TXC_OK, NULL);
     return tx->handle;
 }
@@ -80,11 +89,13 @@ void operations_add_item (client_parts_t *self, const client_event_t *event)
     client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
     const kv_item_t *item = event->item;
     errinfo_t error = {0};
+
     if (!tx || tx->state != CLIENT_TX_ACTIVE) {
         error_set (&error, TXC_EPROTO, "the transaction is over, or being ended");
         context_complete (self->context, event->operation, error.code, &error);
         return;
     }
+
     if (tx->joined)
         error_set (&error, TXC_EPROTO,
                    "only the process that began a transaction can add guards and entries");
@@ -100,7 +111,9 @@ void operations_add_item (client_parts_t *self, const client_event_t *event)
         error_no_memory (&error);
     else
         kv_items_add (&tx->items, item->kind, item->name, item->number, item->data, item->size);
-    if (error.code != TXC_OK) /* otherwise the transaction could commit without the guard */
+
+    /* The transaction must not commit without an item that was refused. */
+    if (error.code != TXC_OK)
         client_tx_set_reason (tx, error.code, &error, NULL);
     context_complete (self->context, event->operation, error.code, &error);
 }
@@ -110,10 +123,12 @@ static bool s_repeat_outcome (client_parts_t *self, client_tx_t *tx, const clien
 {
     if (!tx || !client_tx_is_over (tx))
         return false;
+
     if (tx->operation || !mixed_is_unreported (tx)) {
         context_complete (self->context, event->operation, tx->code, &tx->error);
         return true;
     }
+
     bool has_less_time = event->timeout_ms && event->timeout_ms < ROLLBACK_WAIT_MS;
     tx->operation = event->operation;
     tx->wait_ms = self->context->now_ms + (has_less_time ? event->timeout_ms : ROLLBACK_WAIT_MS);
@@ -147,24 +162,33 @@ void operations_commit (client_parts_t *self, const client_event_t *event)
 {
     client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
     ASSERT (!tx || event->op == (tx->joined ? OP_DETACH : OP_COMMIT));
+
     if (tx && tx->snapshot) { /* a snapshot has nothing to commit */
         operations_rollback (self, event);
         return;
     }
     if (s_repeat_outcome (self, tx, event))
         return;
+
     errinfo_t error;
     int code = s_check_commit (tx, &error);
     if (code != TXC_OK) {
         context_complete (self->context, event->operation, code, &error);
         return;
     }
+
     tx->operation = event->operation;
-    tx->decision_logged |= (event->flags & FLAG_DECISION_LOGGED) != 0;
+    if (event->flags & FLAG_DECISION_LOGGED)
+        tx->decision_logged = true;
+
+    /* By default, the caller waits until some time after the transaction's time-out. */
     tx->wait_ms = self->context->now_ms + (event->timeout_ms ? event->timeout_ms : DEFAULT_GRACE_MS);
     if (!event->timeout_ms && tx->deadline_ms > self->context->now_ms)
         tx->wait_ms += tx->deadline_ms - self->context->now_ms;
-    client_commit_follow_enlisted (self, tx); /* the time-out may have passed without a tick */
+
+    /* The time-out may have passed without a tick. */
+    client_commit_follow_enlisted (self, tx);
+
     if (tx->state == CLIENT_TX_ACTIVE) {
         if (s_is_empty (tx) && !tx->rollback_only) {
             client_commit_end (self, tx, TXC_OK);
@@ -172,6 +196,7 @@ void operations_commit (client_parts_t *self, const client_event_t *event)
         }
         client_commit_enter (self, tx, event->rm);
     }
+
     client_commit_limit_wait (self, tx);
     client_commit_advance (self, tx);
 }
@@ -193,14 +218,17 @@ void operations_rollback (client_parts_t *self, const client_event_t *event)
     client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
     if (s_repeat_outcome (self, tx, event))
         return;
+
     errinfo_t error;
     int code = s_check_rollback (tx, &error);
     if (code != TXC_OK) {
         context_complete (self->context, event->operation, code, &error);
         return;
     }
+
     tx->operation = event->operation;
     tx->wait_ms = self->context->now_ms + (event->timeout_ms ? event->timeout_ms : ROLLBACK_WAIT_MS);
+
     if (tx->state == CLIENT_TX_ACTIVE)
         client_commit_enter_rollback (self, tx);
     client_commit_advance (self, tx);
@@ -213,8 +241,10 @@ void operations_cancel (client_parts_t *self, const client_event_t *event)
     bool active = tx && tx->state == CLIENT_TX_ACTIVE;
     bool rolls_back = tx && (tx->state == CLIENT_TX_ROLLING_BACK || tx->state == CLIENT_TX_ROLLED_BACK);
     context_complete (self->context, event->operation, active || rolls_back ? TXC_OK : TXC_EPROTO, NULL);
+
     if (!active)
         return;
+
     errinfo_t error;
     error_set (&error, TXC_ECANCELED, "the transaction was canceled");
     client_tx_set_reason (tx, TXC_ECANCELED, &error, NULL);
@@ -238,12 +268,15 @@ void operations_forget (client_parts_t *self, const client_event_t *event)
     ASSERT (event->op == OP_FORGET);
     client_tx_t *tx = tx_table_by_handle (self->table, event->tx);
     context_complete (self->context, event->operation, tx ? TXC_OK : TXC_EPROTO, NULL);
+
     if (!tx)
         return;
+
     tx->released = true;
     context_complete (self->context, tx->operation, client_tx_is_over (tx) ? tx->code : TXC_UNKNOWN, NULL);
     tx->operation = 0;
     tx->wait_ms = self->context->now_ms + ROLLBACK_WAIT_MS;
+
     if (tx->state == CLIENT_TX_ACTIVE || tx->state == CLIENT_TX_PREPARING)
         client_commit_enter_rollback (self, tx);
     enlisted_leave_all (self, tx);
@@ -257,8 +290,10 @@ void operations_work_done (client_parts_t *self, const client_event_t *event)
     client_branch_t *branch = tx ? client_tx_branch (tx, event->rm) : NULL;
     bool is_taken = branch && enlisted_take_result (self, tx, branch, event->done);
     context_complete (self->context, event->operation, is_taken ? TXC_OK : TXC_EPROTO, NULL);
+
     if (!is_taken)
         return;
+
     if (event->done->is_unconfirmed && tx->state == CLIENT_TX_PREPARING) {
         errinfo_t error;
         error_set (&error, TXC_EBRANCH,
@@ -267,5 +302,6 @@ void operations_work_done (client_parts_t *self, const client_event_t *event)
         client_tx_set_reason (tx, TXC_EBRANCH, &error, NULL);
         client_commit_enter_rollback (self, tx);
     }
+
     client_commit_advance (self, tx);
 }

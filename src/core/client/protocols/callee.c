@@ -19,8 +19,10 @@ uint64_t callee_send_due (client_parts_t *self, client_tx_t *tx)
     const char *rm = callee_query (tx);
     if (!rm)
         return NEVER_MS;
+
     if (tx->retry.due_ms > self->context->now_ms)
         return tx->retry.due_ms;
+
     if (tx->retry.tries > 0)
         context_suspect_leader (self->context);
     tx->retry.due_ms = self->context->now_ms + context_leader_backoff (self->context, tx->retry.tries++);

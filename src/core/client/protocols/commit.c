@@ -22,11 +22,6 @@ enum {
     GATHER_MS = 500   /* how long a ROLLBACK is delayed for the facts that it should list */
 };
 
-static uint64_t s_min (uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 bool client_commit_asks_leader (const client_tx_t *tx)
 {
     if (tx->joined) /* The root asks for the end of the branches in the receipt. */
@@ -42,8 +37,8 @@ static bool s_has_branch_in (const client_tx_t *tx, client_phase_t phase)
     return false;
 }
 
-/* Only the writer's state gives the outcome of a commit in one phase.  A reader can fail after that commit.
- */
+/* Only the state of the branch that wrote gives the outcome of a commit in one phase.  A branch that has only
+ * read can still fail after that commit. */
 static bool s_writer_is (const client_tx_t *tx, enlisted_state_t state)
 {
     return tx->state == CLIENT_TX_ONE_PHASE && client_tx_writer (tx)->enlisted.state == state;
@@ -64,22 +59,25 @@ static client_tx_state_t s_state_of (const client_tx_t *tx)
     }
 }
 
-/* Advances a transaction that is over: reports a mixed outcome, answers the caller, and frees a released
- * transaction.
- */
+/* Advances a transaction that is over: reports a mixed outcome, answers the caller, and frees the
+ * transaction if its handle is released. */
 static void s_advance_ended (client_parts_t *self, client_tx_t *tx)
 {
     bool is_reporting = mixed_is_unreported (tx);
     uint64_t next = is_reporting ? mixed_send_due (self, tx) : NEVER_MS;
+
     if (is_reporting && tx->operation && self->context->now_ms < tx->wait_ms) {
-        tx_table_set_timer (self->table, tx, s_min (next, tx->wait_ms));
+        tx_table_set_timer (self->table, tx, earlier_ms (next, tx->wait_ms));
         return;
     }
+
     tx_table_set_timer (self->table, tx, next);
     context_complete (self->context, tx->operation, tx->code, tx->error.code != TXC_OK ? &tx->error : NULL);
     tx->operation = 0;
+
     if (is_reporting || !tx->released)
         return;
+
     queries_remember (self->queries, tx);
     client_tx_move (tx, CLIENT_TX_GONE);
     client_snapshot_destroy (&tx->snapshot);
@@ -97,14 +95,18 @@ static void s_forbid_retry (client_tx_t *tx)
 void client_commit_end (client_parts_t *self, client_tx_t *tx, int code)
 {
     ASSERT (!enlisted_holds (tx));
+
     tx->code = enlisted_outcome (tx, code, &tx->error);
     mixed_take_from_callees (tx);
+
     if (tx->code == TXC_ROLLED_BACK && tx->calls.size > 0)
         s_forbid_retry (tx);
     if (tx->code == TXC_OK)
         memset (&tx->error, 0, sizeof tx->error);
+
     client_tx_move (tx, s_state_of (tx));
-    tx->wait_ms = s_min (tx->wait_ms, self->context->now_ms + ROLLBACK_WAIT_MS);
+    tx->wait_ms = earlier_ms (tx->wait_ms, self->context->now_ms + ROLLBACK_WAIT_MS);
+
     if (!tx->joined)
         queries_answer_all (self->queries, tx);
     s_advance_ended (self, tx);
@@ -116,7 +118,9 @@ static bool s_is_all_committed (const client_tx_t *tx)
     for (uint32_t i = 0; i < tx->n_branches; i++)
         if (tx->branches[i].enlisted.state != ENLISTED_COMMITTED && tx->branches[i].phase != BRANCH_ENDED)
             return false;
-    return tx->n_branches > 0; /* only the leader knows the outcome of guards and entries without a branch */
+
+    /* Without a branch, only the leader knows the outcome of the guards and entries. */
+    return tx->n_branches > 0;
 }
 
 /* True if a rollback needs no confirmation: no branch can be prepared, so nobody can commit one by hand. */
@@ -127,6 +131,7 @@ static bool s_is_rollback_certain (const client_tx_t *tx)
     for (uint32_t i = 0; i < tx->n_branches; i++)
         if (tx->branches[i].last && tx->branches[i].phase != BRANCH_ENDED)
             return false;
+
     return !enlisted_holds (tx) && !client_tx_has_enlisted (tx, ENLISTED_IN_DOUBT) &&
            !client_tx_has_enlisted (tx, ENLISTED_MISSING);
 }
@@ -169,12 +174,14 @@ static const errinfo_t *s_why_unknown (const client_parts_t *self, const client_
     char since[DURATION_SIZE];
     uint64_t silent_ms = self->context->now_ms - self->context->leader_heard_ms;
     const char *endpoint = leader_endpoint (&self->context->leader);
+
     if (silent_ms >= SILENT_MS + session_lease_ms (self->first_session) / 2) {
         error_set (error, TXC_UNKNOWN,
                    "no coordinator has answered for %s; the last one that was asked is %s",
                    duration_format (silent_ms, since), endpoint ? endpoint : "the only one");
         return error;
     }
+
     if (tx->error.code != TXC_OK)
         return &tx->error;
     return tx->waits.code != TXC_OK ? &tx->waits : NULL;
@@ -199,6 +206,7 @@ static void s_fill_commit (client_parts_t *self, const client_tx_t *tx, msg_t *m
     message->commit.decision_logged = tx->decision_logged &&
                                       !client_tx_has_enlisted (tx, ENLISTED_PREPARED) &&
                                       !client_tx_has_enlisted (tx, ENLISTED_MISSING);
+
     message->commit.tell_client = !tx->exported; /* a callee's agent does not know the root */
     const session_t *session = client_sessions_find (self->sessions, tx->gtrid.session);
     message->commit.low = session ? session_low_water (session) : 0;
@@ -214,16 +222,24 @@ static void s_ask_leader (client_parts_t *self, client_tx_t *tx)
     if (tx->retry.tries > 0)
         context_suspect_leader (self->context);
     tx->retry.due_ms = self->context->now_ms + context_leader_backoff (self->context, tx->retry.tries++);
+
+    /* The transaction must not commit without its guards.  So without memory, the request counts as lost. */
     blob_t *items = NULL;
-    if (commit && tx->items.size && !(items = blob_new (tx->items.bytes, tx->items.size)))
-        return; /* the transaction must not commit without its guards, so the request counts as lost */
+    if (commit && tx->items.size > 0) {
+        items = blob_new (tx->items.bytes, tx->items.size);
+        if (!items)
+            return;
+    }
+
     msg_t *message = update_message (self->context->update, commit ? MSG_COMMIT : MSG_ROLLBACK, ROUTE_LEADER);
     message->body = items;
     message->gtrid = tx->gtrid;
+
     if (commit) {
         s_fill_commit (self, tx, message);
         return;
     }
+
     message->rollback.branches = s_refs (self, tx);
     message->rollback.n_branches = tx->n_branches;
 }
@@ -235,6 +251,7 @@ static bool s_is_gathering (const client_tx_t *tx)
 {
     if (tx->state != CLIENT_TX_ROLLING_BACK || tx->retry.tries > 0)
         return false;
+
     for (uint32_t i = 0; i < tx->n_branches; i++) {
         const client_branch_t *branch = &tx->branches[i];
         if (branch->phase == BRANCH_CANCELING && (branch->last || !branch->ref.token))
@@ -248,6 +265,7 @@ static uint64_t s_send_to_leader (client_parts_t *self, client_tx_t *tx)
 {
     if (!client_commit_asks_leader (tx) || tx->outcome != TXC_PENDING)
         return NEVER_MS;
+
     bool is_first = tx->retry.tries == 0 && !s_is_gathering (tx);
     if (is_first || tx->retry.due_ms <= self->context->now_ms)
         s_ask_leader (self, tx);
@@ -260,10 +278,13 @@ static msg_type_t s_agent_request (const client_tx_t *tx, const client_branch_t 
 {
     if (tx->state == CLIENT_TX_ROLLING_BACK)
         return branch->phase == BRANCH_CANCELING ? MSG_BRANCH_ROLLBACK : MSG_NONE;
+
     if (tx->state != CLIENT_TX_ONE_PHASE || tx->outcome != TXC_PENDING)
         return MSG_NONE;
-    bool is_agents = branch->enlisted.state == ENLISTED_NONE || branch->enlisted.state == ENLISTED_IN_DOUBT;
-    return is_agents ? MSG_BRANCH_COMMIT : MSG_NONE;
+
+    bool is_with_agent =
+        branch->enlisted.state == ENLISTED_NONE || branch->enlisted.state == ENLISTED_IN_DOUBT;
+    return is_with_agent ? MSG_BRANCH_COMMIT : MSG_NONE;
 }
 
 static void s_ask_agent (client_parts_t *self, const client_tx_t *tx, client_branch_t *branch,
@@ -272,14 +293,18 @@ static void s_ask_agent (client_parts_t *self, const client_tx_t *tx, client_bra
     if (branch->retry.tries > 0)
         client_directory_suspect_agent (self->directory);
     branch->retry.due_ms = self->context->now_ms + context_backoff (self->context, branch->retry.tries++);
+
     if (!branch->route)
         return;
+
     msg_t *message = update_message (self->context->update, type, branch->route);
     message->gtrid = tx->gtrid;
     message->token = branch->ref.token;
     memcpy (message->rm, branch->ref.rm, sizeof message->rm);
+
     if (type != MSG_BRANCH_COMMIT)
         return;
+
     message->branch_commit.count = branch->ref.count;
     branch->asked_once = branch->phase == BRANCH_ACTIVE && branch->enlisted.state == ENLISTED_NONE;
     message->branch_commit.first = branch->asked_once;
@@ -297,7 +322,7 @@ static uint64_t s_send_to_agents (client_parts_t *self, client_tx_t *tx)
             continue;
         if (branch->retry.due_ms <= self->context->now_ms)
             s_ask_agent (self, tx, branch, type);
-        next = s_min (next, branch->retry.due_ms);
+        next = earlier_ms (next, branch->retry.due_ms);
     }
     return next;
 }
@@ -309,6 +334,7 @@ void client_commit_hurry (client_parts_t *self, uint64_t after_ms)
                     mixed_is_unreported (tx) || callee_query (tx);
         if (!asks || tx->retry.due_ms <= self->context->now_ms + after_ms)
             continue;
+
         tx->retry.due_ms = self->context->now_ms + after_ms;
         tx_table_set_timer (self->table, tx, tx->retry.due_ms);
     }
@@ -329,17 +355,24 @@ void client_commit_enter_rollback (client_parts_t *self, client_tx_t *tx)
     errinfo_t error;
     error_set (&error, TXC_EBRANCH, "the transaction is being rolled back");
     exec_fail_all (self, tx, TXC_EBRANCH, &error);
-    if (tx->state != CLIENT_TX_ACTIVE) /* a commit has failed, and the caller repeats it to hear the end */
+
+    /* If a commit has failed, the caller repeats it to hear the end.  That is no mistake of the caller. */
+    if (tx->state != CLIENT_TX_ACTIVE)
         tx->rollback_only = true;
+
     /* The rollback goes through the log if a branch may be prepared, also by a callee. */
     tx->by_leader = tx->exported || tx->state == CLIENT_TX_PREPARING;
     for (uint32_t i = 0; i < tx->n_branches; i++) {
         client_branch_t *branch = &tx->branches[i];
         branch->phase = (uint8_t) s_rollback_phase (branch);
-        tx->by_leader |= branch->last && branch->phase != BRANCH_ENDED;
+        if (branch->last && branch->phase != BRANCH_ENDED)
+            tx->by_leader = true;
     }
+
     client_tx_move (tx, CLIENT_TX_ROLLING_BACK);
-    if (tx->overdue_ms == NEVER_MS) /* The other half allows for a leader that has decided first. */
+    /* The agents grant an enlisted branch ENLISTED_GRACE_MS after the decision.  Only half of that time is
+     * counted here, because the leader may have decided earlier. */
+    if (tx->overdue_ms == NEVER_MS)
         tx->overdue_ms = self->context->now_ms + ENLISTED_GRACE_MS / 2;
     tx->retry.due_ms = self->context->now_ms + GATHER_MS;
 }
@@ -360,8 +393,10 @@ void client_commit_enter (client_parts_t *self, client_tx_t *tx, const char *wri
 {
     ASSERT (tx->state == CLIENT_TX_ACTIVE);
     tx->waits.code = TXC_OK;
+
     if (tx->calls.size > 0)
         client_tx_set_reason (tx, TXC_ECALL, NULL, CLIENT_TX_NO_RECEIPT);
+
     if (tx->rollback_only)
         client_commit_enter_rollback (self, tx);
     else if (tx->joined)
@@ -411,6 +446,7 @@ static void s_time_out (client_parts_t *self, client_tx_t *tx)
                               "sessions of its enlisted connections");
         client_commit_enter_rollback (self, tx);
     }
+
     tx->by_leader = true;
     tx->retry.due_ms = self->context->now_ms;
 }
@@ -421,12 +457,14 @@ static void s_follow_votes (client_parts_t *self, client_tx_t *tx)
     bool is_deferred = writer && writer->enlisted.votes_last;
     bool is_refused =
         client_tx_has_enlisted (tx, ENLISTED_ROLLED_BACK) || client_tx_has_enlisted (tx, ENLISTED_HEURISTIC);
+
     if (is_refused || (tx->joined && client_tx_has_enlisted (tx, ENLISTED_IN_DOUBT)))
         client_commit_enter_rollback (self, tx);
     else if (is_deferred && client_tx_others_have_read (tx, writer))
         client_tx_move (tx, CLIENT_TX_ONE_PHASE);
     else if (!client_tx_has_enlisted (tx, ENLISTED_OPEN))
         client_tx_move (tx, tx->joined ? CLIENT_TX_DETACHING : CLIENT_TX_COMMITTING);
+
     if (tx->state == CLIENT_TX_DETACHING)
         enlisted_detach (tx);
 }
@@ -435,12 +473,14 @@ void client_commit_follow_enlisted (client_parts_t *self, client_tx_t *tx)
 {
     if (s_watches_deadline (tx) && tx->deadline_ms <= self->context->now_ms)
         s_time_out (self, tx);
+
     if (s_one_phase_deadline (tx) <= self->context->now_ms) {
         if (tx->error.code == TXC_OK)
             error_set (&tx->error, TXC_ETIMEDOUT,
                        "the transaction's time-out passed during its commit: the agent ends the session");
         enlisted_leave_all (self, tx);
     }
+
     if (tx->state == CLIENT_TX_PREPARING)
         s_follow_votes (self, tx);
     if (s_writer_is (tx, ENLISTED_DISCONNECTED) || s_writer_is (tx, ENLISTED_HEURISTIC))
@@ -452,7 +492,7 @@ void client_commit_follow_enlisted (client_parts_t *self, client_tx_t *tx)
 void client_commit_limit_wait (const client_parts_t *self, client_tx_t *tx)
 {
     if (tx->state == CLIENT_TX_ROLLING_BACK || tx->decision == TXC_ROLLED_BACK)
-        tx->wait_ms = s_min (tx->wait_ms, self->context->now_ms + ROLLBACK_WAIT_MS);
+        tx->wait_ms = earlier_ms (tx->wait_ms, self->context->now_ms + ROLLBACK_WAIT_MS);
 }
 
 /* Answers a caller who has waited long enough.  Returns the outcome if that ends the
@@ -460,15 +500,19 @@ void client_commit_limit_wait (const client_parts_t *self, client_tx_t *tx)
 static int s_expire (client_parts_t *self, client_tx_t *tx)
 {
     /* A released transaction would otherwise hold the low-water mark for as long as its agent is silent. */
-    if (!(tx->operation || tx->released) || tx->wait_ms > self->context->now_ms)
+    bool has_deadline = tx->operation || tx->released;
+    if (!has_deadline || tx->wait_ms > self->context->now_ms)
         return TXC_PENDING;
+
     if (s_is_rollback_certain (tx))
         return TXC_ROLLED_BACK;
+
     /* Callers take an unconfirmed rollback for a whole one, so they must hear of a known mixed outcome
      * instead. client_commit_end makes this outcome "mixed" or "hazard". */
     bool is_mixed = client_tx_has_enlisted (tx, ENLISTED_HEURISTIC) || tx->callee_outcome != TXC_OK;
     if (is_mixed && !enlisted_holds (tx))
         return TXC_ROLLED_BACK;
+
     errinfo_t error;
     context_complete (self->context, tx->operation, TXC_UNKNOWN, s_why_unknown (self, tx, &error));
     tx->operation = 0;
@@ -481,10 +525,12 @@ static void s_advance_joining (client_parts_t *self, client_tx_t *tx)
     if (tx->deadline_ms <= self->context->now_ms)
         client_tx_set_reason (tx, TXC_ETIMEDOUT, NULL,
                               "the time-out passed before a coordinator checked the ticket");
+
     if (!tx->rollback_only) {
-        tx_table_set_timer (self->table, tx, s_min (callee_send_due (self, tx), tx->deadline_ms));
+        tx_table_set_timer (self->table, tx, earlier_ms (callee_send_due (self, tx), tx->deadline_ms));
         return;
     }
+
     context_complete (self->context, tx->operation, tx->error.code, &tx->error);
     tx->operation = 0;
     tx->released = true;
@@ -501,8 +547,10 @@ void client_commit_advance (client_parts_t *self, client_tx_t *tx)
         s_advance_ended (self, tx);
         return;
     }
+
     client_commit_follow_enlisted (self, tx);
     enlisted_wake (self, tx);
+
     int code = s_conclusion (tx);
     if (code == TXC_PENDING)
         code = s_expire (self, tx);
@@ -510,15 +558,17 @@ void client_commit_advance (client_parts_t *self, client_tx_t *tx)
         client_commit_end (self, tx, code);
         return;
     }
+
     uint64_t next = tx->state == CLIENT_TX_ACTIVE ? exec_send_due (self, tx) : NEVER_MS;
-    next = s_min (next, s_send_to_agents (self, tx));
-    next = s_min (next, s_send_to_leader (self, tx));
-    next = s_min (next, callee_send_due (self, tx));
-    next = s_min (next, s_one_phase_deadline (tx));
+    next = earlier_ms (next, s_send_to_agents (self, tx));
+    next = earlier_ms (next, s_send_to_leader (self, tx));
+    next = earlier_ms (next, callee_send_due (self, tx));
+    next = earlier_ms (next, s_one_phase_deadline (tx));
     if (s_watches_deadline (tx) || enlisted_awaits_agent (self, tx))
-        next = s_min (next, tx->deadline_ms);
+        next = earlier_ms (next, tx->deadline_ms);
     if (tx->operation || (tx->released && tx->wait_ms > self->context->now_ms))
-        next = s_min (next, tx->wait_ms);
+        next = earlier_ms (next, tx->wait_ms);
+
     tx_table_set_timer (self->table, tx, next);
 }
 

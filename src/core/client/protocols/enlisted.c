@@ -88,6 +88,7 @@ bool enlisted_needs_leader (const client_tx_t *tx)
 void enlisted_describe (const client_branch_t *branch, branch_ref_t *ref)
 {
     ASSERT (branch->enlisted.state != ENLISTED_NONE);
+
     /* A request has no field for a heuristic end.  With `with_library` the leader sends its decision at once,
      * and the library's answer reports that end. */
     ref->with_library = s_is_held (branch) || branch->enlisted.state == ENLISTED_HEURISTIC;
@@ -146,20 +147,26 @@ int enlisted_outcome (const client_tx_t *tx, int code, errinfo_t *error)
     /* The leader sees heuristic ends, but for the application this is an ordinary rollback. */
     if ((code == TXC_OK || code == TXC_MIXED) && s_is_undone (tx))
         return TXC_ROLLED_BACK;
+
     /* The agent may have answered first, and cannot see the rollback of a branch without a marker. */
     if (code == TXC_OK && s_has_heur (tx, HEUR_ROLLED_BACK))
         return s_contradicted (error, "the outcome is commit, but a resource manager has rolled back");
+
     /* A leader with a restored log can contradict the decision that the library has carried out. */
     if (code == TXC_OK && s_has_voter (tx, ENLISTED_ROLLED_BACK))
         return s_contradicted (error, "the outcome is commit, but an enlisted branch was rolled back before");
+
     /* The caller must hear of a branch's heuristic end even if the leader cannot tell the outcome. */
     bool is_unknown = code == TXC_UNKNOWN || code == TXC_FORGOTTEN;
     if (code != TXC_OK && code != TXC_ROLLED_BACK && !is_unknown)
         return code;
+
     if (code == TXC_ROLLED_BACK && s_has_voter (tx, ENLISTED_COMMITTED))
         return s_contradicted (error, "the outcome is rollback, but an enlisted branch was committed before");
+
     if (s_has_heur (tx, HEUR_MIXED))
         return TXC_MIXED;
+
     const client_branch_t *vanished = s_vanished (tx);
     if (code == TXC_OK && vanished)
         return error_set (
@@ -176,13 +183,14 @@ const client_branch_t *enlisted_mixed_branch (const client_tx_t *tx)
         const client_branch_t *branch = &tx->branches[i];
         if (branch->enlisted.heur != HEUR_NONE)
             return branch;
-        /* Without a heuristic end, a restored log has contradicted the decision that the library has obeyed.
-         */
+
+        /* Without a heuristic end, a restored log has contradicted a decision that was carried out. */
         bool has_obeyed =
             branch->enlisted.state == ENLISTED_COMMITTED || branch->enlisted.state == ENLISTED_ROLLED_BACK;
         if (!found && has_obeyed && branch->ref.vote == VOTE_YES)
             found = branch;
     }
+
     ASSERT (found != NULL);
     return found;
 }
@@ -195,6 +203,7 @@ static bool s_find_proof (client_parts_t *self, const client_tx_t *tx, client_br
 {
     if (tx->joined)
         return branch->ref.token != 0;
+
     proof_key_t key;
     if (!client_directory_key (self->directory, entry, tx->gtrid.session, &key))
         return false;
@@ -214,12 +223,14 @@ static bool s_try_open (client_parts_t *self, client_tx_t *tx, client_branch_t *
         return false;
     if (!s_find_proof (self, tx, branch, entry))
         return false;
+
     branch->enlisted.lock = entry->lock;
     branch->enlisted.database = entry->database;
     branch->enlisted.markers = entry->markers;
     branch->needs_prepare = entry->needs_prepare;
     branch->route = client_directory_route (self->directory, entry->endpoint);
     branch->incarnation = entry->incarnation;
+
     client_tx_hold (tx, self->context->now_ms, self->context->now_ms);
     s_move (branch, ENLISTED_OPEN);
     context_complete (self->context, branch->enlisted.operation, TXC_OK, NULL);
@@ -234,6 +245,7 @@ void enlisted_begin (client_parts_t *self, client_tx_t *tx, client_branch_t *bra
         uint64_t random = proof_pad (self->context->config.secret, random_next (&self->context->random));
         branch->ref.token = token_make (&tx->gtrid, random);
     }
+
     s_move (branch, ENLISTED_WAITING);
     branch->enlisted.operation = event->operation;
     branch->enlisted.since_ms = self->context->now_ms;
@@ -266,14 +278,19 @@ void enlisted_detach (client_tx_t *tx)
 uint64_t enlisted_send_due (client_parts_t *self, const client_tx_t *tx, client_branch_t *branch)
 {
     ASSERT (branch->enlisted.state == ENLISTED_WAITING);
+
     if (branch->retry.due_ms <= self->context->now_ms) {
         if (!tx->joined)
             client_directory_request_keys (self->directory, tx->gtrid.session);
-        else if (branch->ref.token ||
-                 branch->retry.tries > 0) /* At first, a callee waits only for its token. */
+        else if (branch->ref.token || branch->retry.tries > 0) {
+            /* At its first try, a callee waits only for its token. */
             client_directory_request (self->directory);
-        branch->retry.due_ms =
-            self->context->now_ms + context_backoff (self->context, branch->retry.tries++ > 0);
+        }
+
+        /* The pause doubles only once. */
+        uint32_t doublings = branch->retry.tries > 0 ? 1 : 0;
+        branch->retry.tries++;
+        branch->retry.due_ms = self->context->now_ms + context_backoff (self->context, doublings);
     }
     return branch->retry.due_ms;
 }
@@ -286,6 +303,7 @@ static bool s_is_lock_elsewhere (const client_parts_t *self, const client_branch
 {
     if (!entry->up || entry->lock != branch->enlisted.lock)
         return false;
+
     uint64_t waited_ms = self->context->now_ms - branch->enlisted.since_ms;
     return waited_ms >= LOCK_LOSS_REPORTED_MS && entry->age_ms <= waited_ms - LOCK_LOSS_REPORTED_MS;
 }
@@ -332,6 +350,7 @@ int enlisted_directory (client_parts_t *self, client_tx_t *tx, client_branch_t *
     ASSERT (branch->enlisted.state == ENLISTED_WAITING);
     if (s_try_open (self, tx, branch))
         return TXC_OK;
+
     int code = s_obstacle (self, branch, error);
     copy_text (error->rm, sizeof error->rm, branch->ref.rm);
     return code;
@@ -346,8 +365,8 @@ void enlisted_fail (client_parts_t *self, client_branch_t *branch, int code, con
 
 /* --- reports to the leader -------------------------------------------------------------- */
 
-/* True if somebody waits until the leader has heard of the end: a lock that the transaction guards, a reader
- * of a snapshot, or the caller, whose answer must come from the leader. */
+/* True if somebody waits until the leader has heard of the end: a lock that the transaction guards, a
+ * snapshot, or the caller, whose answer must come from the leader. */
 static bool s_is_end_awaited (const client_tx_t *tx)
 {
     return tx->items.size > 0 || tx->hurry || enlisted_needs_leader (tx);
@@ -357,11 +376,13 @@ static bool s_is_end_awaited (const client_tx_t *tx)
 static void s_report (client_parts_t *self, const client_tx_t *tx, const client_branch_t *branch)
 {
     ASSERT (!s_is_held (branch));
+
     msg_t *message = update_message (self->context->update, MSG_ENLISTED_DONE, ROUTE_LEADER);
     message->gtrid = tx->gtrid;
     message->epoch = client_directory_epoch (self->directory);
     message->token = branch->ref.token;
     memcpy (message->rm, branch->ref.rm, sizeof message->rm);
+
     if (branch->enlisted.state == ENLISTED_MISSING && branch->enlisted.heur != HEUR_NONE) {
         /* The resource manager may keep no trace of this, so the agent would count it as committed. */
         errinfo_t *why = update_alloc (self->context->update, sizeof *why);
@@ -373,14 +394,17 @@ static void s_report (client_parts_t *self, const client_tx_t *tx, const client_
         message->error = why;
         return;
     }
+
     if (enlisted_is_left (branch))
         return; /* the outcome is VOTE_NONE */
+
     if (branch->enlisted.state == ENLISTED_COMMITTED) {
         message->phase2_done.outcome = VOTE_YES;
         message->phase2_done.client_told = true;
         message->may_wait = !s_is_end_awaited (tx);
         return;
     }
+
     message->phase2_done.outcome = VOTE_NO;
     message->phase2_done.heur = branch->enlisted.heur;
     if (branch->enlisted.state == ENLISTED_HEURISTIC) {
@@ -420,6 +444,7 @@ void enlisted_leave_prepared (client_parts_t *self, client_tx_t *tx)
 void enlisted_leave_all (client_parts_t *self, client_tx_t *tx)
 {
     enlisted_leave_prepared (self, tx);
+
     for (uint32_t i = 0; i < tx->n_branches; i++) {
         client_branch_t *branch = &tx->branches[i];
         bool may_commit = tx->state == CLIENT_TX_ONE_PHASE && branch == client_tx_writer (tx);
@@ -435,6 +460,7 @@ void enlisted_leave_all (client_parts_t *self, client_tx_t *tx)
 void enlisted_defer_vote (client_tx_t *tx, const char *rm)
 {
     client_branch_t *branch = client_tx_branch (tx, rm);
+
     if (!branch || branch->needs_prepare)
         return;
     if (branch->enlisted.markers && !client_tx_has_enlisted (tx, ENLISTED_NONE))
@@ -448,7 +474,9 @@ static work_op_t s_one_phase_work (const client_tx_t *tx, const client_branch_t 
         return WORK_COMMIT_ONE_PHASE;
     if (tx->outcome != TXC_PENDING)
         return tx->outcome == TXC_OK ? WORK_COMMIT : WORK_ROLLBACK;
-    /* A reader's commit can have effects, such as NOTIFY.  So it also waits for the agent's answer. */
+
+    /* The commit of a branch that has only read can have effects, such as NOTIFY.  So it waits until the
+     * writer's end is known. */
     if (s_is_held (writer) || writer->enlisted.state == ENLISTED_IN_DOUBT)
         return WORK_NONE;
     return writer->enlisted.state == ENLISTED_COMMITTED ? WORK_COMMIT : WORK_ROLLBACK;
@@ -463,8 +491,9 @@ static work_op_t s_work (const client_tx_t *tx, const client_branch_t *branch)
     case CLIENT_TX_ONE_PHASE:
         return s_one_phase_work (tx, branch);
     case CLIENT_TX_PREPARING:
-        return branch->enlisted.state == ENLISTED_OPEN && !branch->enlisted.votes_last ? WORK_PREPARE
-                                                                                       : WORK_NONE;
+        if (branch->enlisted.state == ENLISTED_OPEN && !branch->enlisted.votes_last)
+            return WORK_PREPARE;
+        return WORK_NONE;
     case CLIENT_TX_DETACHING:
     case CLIENT_TX_ROLLING_BACK:
         return WORK_ROLLBACK;
@@ -473,6 +502,7 @@ static work_op_t s_work (const client_tx_t *tx, const client_branch_t *branch)
             return tx->decision == TXC_OK ? WORK_COMMIT : WORK_ROLLBACK;
         if (tx->outcome == TXC_PENDING)
             return WORK_NONE;
+
         /* The leader's last answer has no decision, so the prepared branches were left to their agents. */
         ASSERT (branch->enlisted.state == ENLISTED_READ_ONLY);
         return WORK_ROLLBACK;
@@ -487,6 +517,7 @@ bool enlisted_awaits_agent (const client_parts_t *self, const client_tx_t *tx)
         return false;
     for (uint32_t i = 0; i < tx->n_branches; i++) {
         const client_branch_t *branch = &tx->branches[i];
+
         work_op_t op = s_work (tx, branch);
         if (op != WORK_PREPARE && op != WORK_COMMIT_ONE_PHASE)
             continue;
@@ -520,6 +551,7 @@ uint32_t enlisted_work (const client_parts_t *self, uint64_t handle, client_work
         work_op_t op = s_work (tx, branch);
         if (op == WORK_NONE)
             continue;
+
         const rm_entry_t *entry = client_directory_entry (self->directory, branch->ref.rm);
         work[n] = (client_work_t){.op = (uint8_t) op,
                                   .prepared = branch->enlisted.state == ENLISTED_PREPARED,
@@ -562,8 +594,9 @@ static enlisted_state_t s_after_vote (const client_branch_t *branch, const work_
         return ENLISTED_ROLLED_BACK;
     if (branch->enlisted.state == ENLISTED_READ_ONLY)
         return ENLISTED_DISCONNECTED;
-    return done->status == WORK_ABSENT || done->heur == HEUR_ROLLED_BACK ? ENLISTED_MISSING
-                                                                         : ENLISTED_IN_DOUBT;
+    if (done->status == WORK_ABSENT || done->heur == HEUR_ROLLED_BACK)
+        return ENLISTED_MISSING;
+    return ENLISTED_IN_DOUBT;
 }
 
 /* The transaction can be canceled, or can pass its time-out, while the caller begins or prepares a branch. */
@@ -583,8 +616,10 @@ static void s_keep_reason (client_tx_t *tx, const work_done_t *done, enlisted_st
     if (done->op == WORK_EXEC)
         client_tx_set_reason (tx, TXC_EBRANCH, done->error.code != TXC_OK ? &done->error : NULL,
                               "an enlisted branch could not begin");
+
     if (done->error.code == TXC_OK)
         return;
+
     bool was_to_commit = done->op == WORK_PREPARE || done->op == WORK_COMMIT_ONE_PHASE;
     bool is_mixed = to == ENLISTED_HEURISTIC || done->heur == HEUR_MIXED || done->heur == HEUR_HAZARD;
     if (is_mixed || (was_to_commit && tx->error.code == TXC_OK))
@@ -606,22 +641,28 @@ bool enlisted_take_result (client_parts_t *self, client_tx_t *tx, client_branch_
 {
     if (done->status == WORK_HEURISTIC && branch->enlisted.state == ENLISTED_IN_DOUBT)
         s_take_late_heuristic (tx, branch, done);
+
     if (!s_is_requested (tx, branch, (work_op_t) done->op))
         return false;
+
     enlisted_state_t to =
         branch->enlisted.state == ENLISTED_OPEN ? s_after_open (done) : s_after_vote (branch, done);
     s_keep_reason (tx, done, to);
+
     if (to == ENLISTED_HEURISTIC)
         branch->enlisted.heur = done->heur == HEUR_MIXED ? HEUR_MIXED : HEUR_HAZARD;
     else if (to == ENLISTED_MISSING || to == ENLISTED_IN_DOUBT)
         branch->enlisted.heur = done->heur;
+
     client_branch_t *writer = client_tx_writer (tx);
     if (writer && done->op == WORK_PREPARE && to != ENLISTED_READ_ONLY)
         writer->enlisted.votes_last = false; /* another branch may have written, too */
+
     if (to != ENLISTED_PREPARED && to != ENLISTED_READ_ONLY) {
         s_release (self, tx, branch, to);
         return true;
     }
+
     /* The vote names the lock that the database has tested, which may be older than the directory's. */
     branch->ref.vote = to == ENLISTED_PREPARED ? VOTE_YES : VOTE_READ_ONLY;
     branch->ref.lock = done->lock;

@@ -6,7 +6,7 @@
  * branch, prepares it, votes for it, and ends it.  The agent knows nothing of
  * the branch until the leader asks it to end one that the library could not end.
  *
- * The session never touches a connection.  It derives the next operation from
+ * The state machine never touches a connection.  It derives the next operation from
  * the states of the branch and of its transaction (client_work).  The caller
  * runs this operation, and its result (OP_WORK_DONE) changes the branch's state.
  *

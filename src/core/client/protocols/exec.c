@@ -40,6 +40,7 @@ int exec_check_open (const client_parts_t *self, const client_tx_t *tx, errinfo_
         *error = tx->error;
         return TXC_ECANCELED;
     }
+
     bool is_late = tx->deadline_ms <= self->context->now_ms;
     /* The library itself begins the rollback at the time-out, which is no mistake of the caller. */
     if (tx->state != CLIENT_TX_ACTIVE && !(is_late && tx->rollback_only))
@@ -48,6 +49,7 @@ int exec_check_open (const client_parts_t *self, const client_tx_t *tx, errinfo_
         *error = tx->error;
         return TXC_EBRANCH;
     }
+
     if (is_late)
         return error_set (error, TXC_ETIMEDOUT, "the transaction's time-out passed");
     return TXC_OK;
@@ -81,6 +83,7 @@ static int s_check_enlist (const client_tx_t *tx, const client_branch_t *branch,
         return error_set (error, TXC_EMODE,
                           "connections can be enlisted only in two-phase commit: begin the transaction as "
                           "2pc, or run the statement with txc_tx_exec");
+
     bool is_retry = branch && event->lock && branch->enlisted.state == ENLISTED_OPEN;
     if (branch && !is_retry)
         return error_set (error, TXC_EPROTO, "the transaction has a branch at this resource manager already");
@@ -92,20 +95,30 @@ static client_branch_t *s_admit (client_parts_t *self, client_tx_t *tx, const cl
 {
     errinfo_t error;
     client_branch_t *branch = tx ? client_tx_branch (tx, event->rm) : NULL;
-    if (branch && branch->enlisted.state == ENLISTED_DETACHED) /* This process cannot work in that branch. */
+
+    /* This process cannot work in a branch that a callee has prepared. */
+    if (branch && branch->enlisted.state == ENLISTED_DETACHED)
         branch = NULL;
+
     int code = exec_check_open (self, tx, &error);
     if (code == TXC_OK && !name_is_valid (event->rm))
         code = error_set (&error, TXC_ENORM, "not the name of a resource manager");
-    if (code == TXC_OK)
-        code = event->op == OP_ENLIST ? s_check_enlist (tx, branch, event, &error)
-                                      : s_check_statement (tx, branch, &error);
+    if (code == TXC_OK && event->op == OP_ENLIST)
+        code = s_check_enlist (tx, branch, event, &error);
+    else if (code == TXC_OK)
+        code = s_check_statement (tx, branch, &error);
+
     if (code == TXC_OK && !branch)
         code = client_tx_check_new_branch (tx, event->rm, &error);
-    if (code == TXC_OK && !branch && !(branch = client_tx_branch_add (tx, event->rm)))
-        code = error_no_memory (&error);
+    if (code == TXC_OK && !branch) {
+        branch = client_tx_branch_add (tx, event->rm);
+        if (!branch)
+            code = error_no_memory (&error);
+    }
+
     if (code == TXC_OK)
         return branch;
+
     /* A part of the work is missing now, so the transaction can only be rolled back. */
     if (tx && tx->state == CLIENT_TX_ACTIVE)
         client_tx_set_reason (tx, code, &error, NULL);
@@ -120,6 +133,7 @@ client_tx_t *exec_statement (client_parts_t *self, const client_event_t *event)
     client_branch_t *branch = s_admit (self, tx, event);
     if (!branch)
         return NULL;
+
     client_statement_t *statement = calloc (1, sizeof *statement);
     if (!statement) {
         errinfo_t error;
@@ -127,12 +141,15 @@ client_tx_t *exec_statement (client_parts_t *self, const client_event_t *event)
         context_complete (self->context, event->operation, error.code, &error);
         return NULL;
     }
+
     client_tx_queue (tx, branch, statement);
     tx->databases = event->databases;
     statement->operation = event->operation;
-    /* In 3pc the prepare request names the participants, so a branch cannot be prepared with its statement. A
-     * snapshot is never prepared. */
-    statement->flags = tx->gtrid.mode == MODE_3PC || tx->snapshot ? 0 : event->flags & FLAG_LAST;
+
+    /* In 3pc the prepare request names the participants, so a branch cannot be prepared with its statement.
+     * A snapshot is never prepared. */
+    bool may_be_last = tx->gtrid.mode != MODE_3PC && !tx->snapshot;
+    statement->flags = may_be_last ? event->flags & FLAG_LAST : 0;
     statement->body = blob_ref (event->body);
     branch->last = statement->flags & FLAG_LAST;
     return tx;
@@ -163,6 +180,7 @@ static bool s_locate (client_parts_t *self, client_tx_t *tx, client_branch_t *br
 {
     if (branch->route)
         return true;
+
     const rm_entry_t *entry = client_directory_entry (self->directory, branch->ref.rm);
     branch->not_ready = entry && !s_takes_statements (entry);
     if (branch->not_ready) {
@@ -171,22 +189,26 @@ static bool s_locate (client_parts_t *self, client_tx_t *tx, client_branch_t *br
                                         : "no agent serves the database now: see txctl status");
         memcpy (tx->waits.rm, entry->rm, sizeof tx->waits.rm);
     }
+
     /* Many statements can wait, and the leader announces the next agent anyway.  So they ask seldom. */
     if (entry && entry->code == TXC_ENOTREADY) {
         client_directory_suspect_agent (self->directory);
         return false;
     }
+
     if (!s_takes_statements (entry) || (branch->refused && client_directory_is_requested (self->directory))) {
         client_directory_request (self->directory);
         return false;
     }
+
     branch->route = client_directory_route (self->directory, entry->endpoint);
     branch->incarnation = entry->incarnation;
     branch->lock = entry->up ? entry->lock : 0;
     return branch->route != 0;
 }
 
-/* A callee may have a branch of an exported transaction. */
+/* Returns for how long the transaction has held a branch, for Exec.held_ms.  An exported transaction counts
+ * as holding one, because a callee may do so. */
 static uint32_t s_held_ms (const client_tx_t *tx, uint64_t now_ms)
 {
     if (tx->holder_ms == NEVER_MS)
@@ -197,10 +219,12 @@ static uint32_t s_held_ms (const client_tx_t *tx, uint64_t now_ms)
 static void s_send_exec (client_parts_t *self, const client_tx_t *tx, const client_branch_t *branch)
 {
     const client_statement_t *statement = CONTAINER (branch->statements.next, client_statement_t, link);
+
     msg_t *message = update_message (self->context->update, MSG_EXEC, branch->route);
     message->gtrid = tx->gtrid;
     message->token = branch->ref.token;
     memcpy (message->rm, branch->ref.rm, sizeof message->rm);
+
     message->exec.seq = statement->seq;
     message->exec.acked = branch->acked;
     message->exec.incarnation = branch->incarnation;
@@ -211,12 +235,15 @@ static void s_send_exec (client_parts_t *self, const client_tx_t *tx, const clie
     message->exec.isolation = statement->isolation;
     message->exec.last = (statement->flags & FLAG_LAST) != 0;
     message->exec.snapshot = statement->snapshot;
+
     if (statement->seq == 1)
         memcpy (message->exec.label, tx->label, sizeof message->exec.label);
+
     if (!branch->ref.token) {
         message->exec.held_ms = s_held_ms (tx, self->context->now_ms);
         message->exec.databases = tx->databases;
     }
+
     message->exec.pauses_results = self->context->pauses_results;
     message->body = blob_ref (statement->body);
 }
@@ -227,11 +254,14 @@ static void s_send_statement (client_parts_t *self, client_tx_t *tx, client_bran
     branch->retry.due_ms = self->context->now_ms + context_backoff (self->context, branch->retry.tries);
     if (!s_locate (self, tx, branch))
         return;
+
     if (branch->retry.tries > 0)
         client_directory_suspect_agent (self->directory);
+
     /* A statement often takes longer than a message needs.  So it is repeated late, which costs the agent
      * little. */
     branch->retry.due_ms = self->context->now_ms + 2 * context_backoff (self->context, branch->retry.tries++);
+
     if (!branch->sent || branch->not_ready)
         branch->sent_ms = self->context->now_ms;
     branch->sent = true;
@@ -253,7 +283,10 @@ static uint64_t s_send_due (client_parts_t *self, client_tx_t *tx, client_branch
 uint64_t exec_send_due (client_parts_t *self, client_tx_t *tx)
 {
     ASSERT (tx->state == CLIENT_TX_ACTIVE);
-    uint64_t next = client_snapshot_send_due (self, tx); /* first, because it queues statements */
+
+    /* The snapshot comes first, because it queues statements. */
+    uint64_t next = client_snapshot_send_due (self, tx);
+
     if (client_tx_is_busy (tx) && tx->deadline_ms < next)
         next = tx->deadline_ms;
     for (uint32_t i = 0; i < tx->n_branches; i++) {
@@ -274,6 +307,7 @@ void exec_pause_results (client_parts_t *self, bool pauses)
 {
     if (self->context->pauses_results == pauses)
         return;
+
     self->context->pauses_results = pauses;
     TX_TABLE_EACH (self->table, tx) {
         for (uint32_t i = 0; tx->state == CLIENT_TX_ACTIVE && i < tx->n_branches; i++) {
@@ -291,11 +325,11 @@ bool exec_refused (client_parts_t *self, client_tx_t *tx, const client_event_t *
         client_branch_t *branch = &tx->branches[i];
         if (!s_awaits_reply (branch) || branch->route != event->route)
             continue;
+
         errinfo_t error = *event->error;
         memcpy (error.rm, branch->ref.rm, sizeof error.rm);
 
-        /* The rollback cannot reach this agent either.  The agent ends the branches of a revoked key itself.
-         */
+        /* A rollback cannot reach this agent either, which itself ends the branches of a revoked key. */
         if (!branch->ref.token)
             branch->route = 0;
         s_fail (self, tx, &error);
@@ -304,43 +338,50 @@ bool exec_refused (client_parts_t *self, client_tx_t *tx, const client_event_t *
     return false;
 }
 
-/* Another incarnation of the agent may have run the first statement and prepared the branch with it.  If
- * another agent got the statement, there could be two prepared branches with the same name. */
+/* True if the branch's first statement is also its last, and was sent more than `tries` times without an
+ * answer.  Another incarnation of the agent may then have run it and prepared the branch.  If the next agent
+ * got the statement too, there could be two prepared branches with the same name. */
 static bool s_may_be_prepared (const client_branch_t *branch, uint32_t tries)
 {
     const client_statement_t *first = CONTAINER (branch->statements.next, const client_statement_t, link);
     return !branch->ref.token && first->flags & FLAG_LAST && branch->retry.tries > tries;
 }
 
-/* The agent was restarted, and the branch had not begun there: the statement is sent again to the new
- * incarnation. */
+/* Returns true if the reply says that the agent was restarted before the branch began.  The statement is then
+ * sent again, to the new incarnation. */
 static bool s_is_renewed (client_parts_t *self, client_branch_t *branch, const msg_t *message)
 {
     if (message->exec_reply.code != TXC_ENOTA || branch->ref.token || !message->exec_reply.incarnation)
         return false;
-    bool same = message->exec_reply.incarnation == branch->incarnation;
-    if (same && branch->stale > 0) { /* the next copy that was meant for the earlier one */
+
+    /* The new incarnation refuses each copy of the statement that was meant for the earlier one. */
+    if (message->exec_reply.incarnation == branch->incarnation) {
+        if (branch->stale == 0)
+            return false;
         branch->stale--;
         return true;
     }
-    if (same)
-        return false;
-    if (s_may_be_prepared (branch, 1)) { /* The directory tells whether the earlier one has left no branch. */
+
+    /* The directory tells whether the earlier incarnation has left without a branch. */
+    if (s_may_be_prepared (branch, 1)) {
         client_directory_request (self->directory);
         return true;
     }
+
     branch->incarnation = message->exec_reply.incarnation;
     branch->stale = branch->retry.tries > 0 ? branch->retry.tries - 1 : 0;
     branch->retry.due_ms = 0;
     return true;
 }
 
-/* The agent does not serve this resource manager.  The directory is asked once for another agent. */
+/* Returns true if the reply says that the agent does not serve this resource manager.  The directory is then
+ * asked for another agent, but only once. */
 static bool s_is_elsewhere (client_parts_t *self, client_branch_t *branch, const msg_t *message)
 {
     bool stranger = message->exec_reply.code == TXC_ENORM || message->exec_reply.code == TXC_EFOREIGN;
     if (!stranger || branch->ref.token || branch->refused || s_may_be_prepared (branch, 1))
         return false;
+
     branch->refused = true;
     branch->route = 0;
     client_directory_request (self->directory);
@@ -350,24 +391,31 @@ static bool s_is_elsewhere (client_parts_t *self, client_branch_t *branch, const
 client_tx_t *exec_reply (client_parts_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_EXEC_REPLY);
+
     client_tx_t *tx = tx_table_by_gtrid (self->table, &message->gtrid);
     client_branch_t *branch = tx ? client_tx_branch (tx, message->rm) : NULL;
     if (!branch || tx->state != CLIENT_TX_ACTIVE || list_is_empty (&branch->statements))
         return NULL;
+
     const client_statement_t *statement = CONTAINER (branch->statements.next, client_statement_t, link);
     if (message->exec_reply.seq != statement->seq || !branch->sent)
         return NULL;
+
     branch->not_ready = message->exec_reply.code == TXC_ENOTREADY;
     if (branch->not_ready && message->error)
         tx->waits = *message->error;
-    if (branch->not_ready || s_is_renewed (self, branch, message) || s_is_elsewhere (self, branch, message)) {
-        return tx; /* sent again, at once or a little later */
-    }
+
+    /* In these cases the statement is sent again, at once or a little later. */
+    if (branch->not_ready || s_is_renewed (self, branch, message) || s_is_elsewhere (self, branch, message))
+        return tx;
+
     if (branch->ref.token && message->token != branch->ref.token)
         return NULL;
+
     bool has_begun = message->token != 0 || message->exec_reply.code == TXC_OK;
     if (!branch->ref.token && has_begun && message->exec_reply.incarnation != branch->incarnation)
         return NULL; /* an earlier branch at another agent, which is no longer needed */
+
     if (message->exec_reply.code == TXC_OK) {
         branch->ref.token = message->token;
         branch->incarnation = message->exec_reply.incarnation;
@@ -378,6 +426,7 @@ client_tx_t *exec_reply (client_parts_t *self, const msg_t *message)
         branch->ref.lock = message->exec_reply.lock;
         branch->ref.marked = message->exec_reply.marked;
         branch->needs_prepare = message->exec_reply.needs_prepare;
+
         if (statement->snapshot)
             client_snapshot_answered (tx, branch, message);
         queues_answer_first (self, branch, TXC_OK, NULL,
@@ -387,6 +436,7 @@ client_tx_t *exec_reply (client_parts_t *self, const msg_t *message)
             branch->route = 0; /* The statement will never run, so the rollback need not add to the load. */
         if (!branch->ref.token)
             branch->ref.token = message->token;
+
         int code = message->exec_reply.code == TXC_ENOTA ? TXC_EBRANCH : message->exec_reply.code;
         client_tx_set_reason (tx, code, message->error, NULL);
         queues_answer_first (self, branch, code, message->error ? message->error : &tx->error, NULL);
@@ -403,11 +453,15 @@ static void s_follow (client_parts_t *self, client_tx_t *tx, client_branch_t *br
         branch->lock = entry->lock;
         branch->retry.due_ms = 0;
     }
+
     uint64_t route = client_directory_route (self->directory, entry->endpoint);
     bool is_other_process = route != branch->route || entry->incarnation != branch->incarnation;
     if (!route || !is_other_process)
         return;
-    if (!list_is_empty (&branch->statements) && s_may_be_prepared (branch, route == branch->route)) {
+
+    /* The same endpoint has had the first try, so that one does not count. */
+    uint32_t harmless_tries = route == branch->route ? 1 : 0;
+    if (!list_is_empty (&branch->statements) && s_may_be_prepared (branch, harmless_tries)) {
         errinfo_t error;
         error_set (
             &error, TXC_EBRANCH,
@@ -417,10 +471,13 @@ static void s_follow (client_parts_t *self, client_tx_t *tx, client_branch_t *br
         s_fail (self, tx, &error);
         return;
     }
+
     if (route == branch->route)
         return; /* The new incarnation's refusal follows. */
+
     branch->route = route;
-    branch->incarnation = branch->ref.token ? branch->incarnation : entry->incarnation;
+    if (!branch->ref.token)
+        branch->incarnation = entry->incarnation;
     branch->retry = (retry_t){0};
 }
 
@@ -447,8 +504,10 @@ void exec_directory_changed (client_parts_t *self, client_tx_t *tx, client_branc
 {
     const rm_entry_t *entry = client_directory_entry (self->directory, branch->ref.rm);
     errinfo_t error;
+
     if (entry && s_was_left_behind (branch, entry))
         s_start_anew (branch);
+
     if (branch->enlisted.state == ENLISTED_WAITING) {
         if (enlisted_directory (self, tx, branch, &error) != TXC_OK)
             s_fail (self, tx, &error);
@@ -472,6 +531,7 @@ static void s_too_late (const client_parts_t *self, const client_tx_t *tx, errin
     const client_branch_t *branch = tx->branches;
     while (list_is_empty (&branch->statements) && branch->enlisted.state != ENLISTED_WAITING)
         branch++;
+
     const char *endpoint = client_directory_endpoint (self->directory, branch->route);
     if (branch->enlisted.state == ENLISTED_WAITING)
         error_set (error, TXC_ETIMEDOUT,

@@ -16,35 +16,44 @@ enum {
     AGAIN_MS = 1000 /* a request that waits at the leader is repeated so often */
 };
 
-#define FIRST_READ                                                                                           \
-    (UINT64_C (1) << 62) /* numbers of reads are apart from those of changes, which have a low-water mark */
+/* The numbers of reads begin here.  They are apart from those of changes, which have a low-water mark. */
+#define FIRST_READ (UINT64_C (1) << 62)
 
 typedef enum request_state {
-    REQUEST_CHANGING, /* a change without an answer */
-    REQUEST_READING,
-    REQUEST_QUEUED, /* for a lock */
-    REQUEST_GRANTED,
-    REQUEST_LOST,
-    REQUEST_AWAITING /* no message: it waits for the state of a lock to change */
+    REQUEST_CHANGING, /* A change has no answer yet. */
+    REQUEST_READING,  /* A read or a watch has no answer yet. */
+    REQUEST_QUEUED,   /* The leader has queued the request for a lock. */
+    REQUEST_GRANTED,  /* The application has the lock. */
+    REQUEST_LOST,     /* The lock has ended with the session. */
+    REQUEST_AWAITING  /* A caller waits for the state of a lock to change, which needs no message. */
 } request_state_t;
 
 typedef struct request {
     hash_node_t node;
-    list_t link, list_link; /* list_link: unanswered; awaiting; or the ring of watches that ask the same */
+    list_t link; /* in client_kv.all */
+
+    /* A change is in client_kv.unanswered, and an AWAITING request in client_kv.awaiting.  Watches that ask
+     * the same form a ring. */
+    list_t list_link;
     heap_node_t timer;
-    uint8_t state;   /* request_state_t */
-    uint8_t kind;    /* kv_item_kind_t of a change, names_read_t of a read, lock_state_t that was seen */
-    bool keep;       /* the answer of a read */
-    bool tries_only; /* a lock that is not waited for */
+    uint8_t state; /* request_state_t */
+
+    /* For a change, this is its kv_item_kind_t.  For a read, it says what is read.  For AWAITING, it is the
+     * lock_state_t that the caller has seen. */
+    uint8_t kind;
+    bool keep;       /* the answer of this read is for the cache */
+    bool tries_only; /* the caller does not wait for this lock */
     bool overdue;    /* the time-out has passed, but the request still waits for the leader's first answer */
-    int refusal;     /* why the leader does not take it yet */
+    int refusal;     /* why the leader does not take the request yet */
     uint64_t number, session, cluster;
     uint64_t operation; /* the operation to complete; 0: no caller waits for the request */
     uint64_t caller;    /* identifies the waiting thread; 0: the request cannot be interrupted */
     uint64_t deadline_ms;
-    uint64_t heard_ms; /* when a leader has last said that it waits; 0: never */
+    uint64_t heard_ms; /* when a leader has last said that the request waits there; 0: never */
     retry_t retry;
-    uint64_t position; /* of a watch; the sequencer of a lock; the number of the lock that is awaited */
+
+    /* A watch has its position here, a lock its sequencer, and an AWAITING request the number of its lock. */
+    uint64_t position;
     blob_t *items;
     char name[KV_NAME_MAX + 1];
 } request_t;
@@ -70,7 +79,7 @@ struct client_kv {
 static bool s_is_lock (const request_t *request)
 {
     return request->state != REQUEST_READING && request->state != REQUEST_AWAITING &&
-           name_kind_is_lock (request->kind);
+           kv_item_kind_is_lock (request->kind);
 }
 
 static bool s_is_watch (const request_t *request)
@@ -92,7 +101,9 @@ static void s_remove (client_kv_t *self, request_t *request)
         next->retry.due_ms = 0;
         heap_set (&self->timers, &next->timer, 0);
     }
-    self->n_locks -= s_is_lock (request) && request->state != REQUEST_LOST;
+
+    if (s_is_lock (request) && request->state != REQUEST_LOST)
+        self->n_locks--;
     hash_remove (&self->requests, &request->node);
     heap_set (&self->timers, &request->timer, NEVER_MS);
     list_remove (&request->link);
@@ -106,10 +117,12 @@ client_kv_t *client_kv_new (client_context_t *context, session_t *session)
     client_kv_t *self = calloc (1, sizeof *self);
     if (!self)
         return NULL;
+
     self->context = context;
     self->session = session;
     self->reads = FIRST_READ;
     self->renewal.due_ms = NEVER_MS;
+
     hash_init (&self->requests);
     heap_init (&self->timers);
     list_init (&self->all);
@@ -125,9 +138,11 @@ void client_kv_destroy (client_kv_t **self_p)
     *self_p = NULL;
     if (!self)
         return;
+
     LIST_EACH (&self->all, link)
         s_remove (self, CONTAINER (link, request_t, link));
     ASSERT (self->n_locks == 0);
+
     hash_fini (&self->requests);
     heap_fini (&self->timers);
     client_cache_fini (&self->cache);
@@ -152,8 +167,7 @@ uint64_t client_kv_sequencer (const client_kv_t *self, uint64_t lock)
 
 static void s_set_timer (client_kv_t *self, request_t *request)
 {
-    heap_set (&self->timers, &request->timer,
-              request->retry.due_ms < request->deadline_ms ? request->retry.due_ms : request->deadline_ms);
+    heap_set (&self->timers, &request->timer, earlier_ms (request->retry.due_ms, request->deadline_ms));
 }
 
 /* Completes the call if the state is no longer the one that its caller has seen. */
@@ -165,6 +179,7 @@ static void s_look (client_kv_t *self, request_t *request)
         s_set_timer (self, request);
         return;
     }
+
     update_complete (self->context->update, request->operation, TXC_OK)->number = state;
     s_remove (self, request);
 }
@@ -180,6 +195,7 @@ static void s_leased (client_kv_t *self, uint64_t sent_ms, uint32_t lease_ms)
 {
     if (!lease_ms || sent_ms > self->context->now_ms || sent_ms + lease_ms <= self->until_ms)
         return;
+
     self->until_ms = sent_ms + lease_ms;
     s_look_all (self);
 }
@@ -189,23 +205,25 @@ static void s_renew (client_kv_t *self)
     self->renewal.due_ms = NEVER_MS;
     if (self->n_locks == 0 && self->caching != CACHE_ON)
         return;
+
     ASSERT (session_is_open (self->session));
     if (self->renewal.tries > 0)
         context_suspect_leader (self->context);
+
     msg_t *message = update_message (self->context->update, MSG_KV_RENEW, ROUTE_LEADER);
     message->epoch = self->cache.epoch;
     message->kv_renew.session = session_number (self->session);
     message->kv_renew.cluster = session_cluster (self->session);
     message->kv_renew.sent_ms = self->context->now_ms;
     message->kv_renew.invalidated = self->cache.invalidated;
-    uint64_t wait = context_backoff (self->context, self->renewal.tries++);
-    self->renewal.due_ms =
-        self->context->now_ms +
-        (wait < session_lease_ms (self->session) / 10 ? wait : session_lease_ms (self->session) / 10) + 1;
+
+    uint64_t wait_ms = context_backoff (self->context, self->renewal.tries++);
+    uint64_t most_ms = session_lease_ms (self->session) / 10;
+    self->renewal.due_ms = self->context->now_ms + earlier_ms (wait_ms, most_ms) + 1;
 }
 
-/* Returns true if it is the epoch of the cache.  A new leader waits until it hears that the cache is empty.
- */
+/* Takes the epoch of a leader's answer, and returns true if the cache now belongs to that epoch.  Sets
+ * *is_new if the cache was emptied for a new leader, which waits until it hears of this. */
 static bool s_epoch (client_kv_t *self, epoch_t epoch, bool *is_new)
 {
     int order = epoch_compare (epoch, self->cache.epoch);
@@ -222,21 +240,28 @@ bool client_kv_renewed (client_kv_t *self, const msg_t *message)
     if (!session_is_open (self->session) || message->kv_renewed.session != session_number (self->session) ||
         sent_ms > self->context->now_ms)
         return true;
+
     if (message->kv_renewed.code != TXC_OK)
         return false;
+
     s_leased (self, sent_ms, message->kv_renewed.lease_ms);
-    bool is_new, is_current = s_epoch (self, message->epoch, &is_new);
+    bool is_new;
+    bool is_current = s_epoch (self, message->epoch, &is_new);
     bool acknowledges = is_current && client_cache_renewed (&self->cache, message);
+
     /* An acknowledgement that is lost is repeated, until the list of invalidations is empty. */
     if (sent_ms && !(is_current && message->body)) {
         uint32_t lease_ms =
             message->kv_renewed.lease_ms ? message->kv_renewed.lease_ms : session_lease_ms (self->session);
         self->renewal.tries = 0;
-        /* A new leader changes no entry until each cache has found it. */
-        uint64_t due_ms =
-            sent_ms + (self->caching == CACHE_ON && lease_ms / 3 > AGAIN_MS ? AGAIN_MS : lease_ms / 3);
-        self->renewal.due_ms = due_ms > self->context->now_ms ? due_ms : self->context->now_ms + 1;
+
+        /* A new leader changes no entry until each cache has found it.  So a cache renews more often. */
+        uint64_t pause_ms = lease_ms / 3;
+        if (self->caching == CACHE_ON)
+            pause_ms = earlier_ms (pause_ms, AGAIN_MS);
+        self->renewal.due_ms = later_ms (sent_ms + pause_ms, self->context->now_ms + 1);
     }
+
     if (is_new || acknowledges) {
         self->renewal.tries = 0;
         s_renew (self);
@@ -251,6 +276,7 @@ static void s_send_change (client_kv_t *self, const request_t *request)
     uint64_t low = CONTAINER (self->unanswered.next, request_t, list_link)->number;
     if (request->number - low >= KV_WINDOW)
         return;
+
     msg_t *message = update_message (self->context->update, MSG_KV_CHANGE, ROUTE_LEADER);
     message->kv_change.session = request->session;
     message->kv_change.cluster = request->cluster;
@@ -279,12 +305,14 @@ static void s_send (client_kv_t *self, request_t *request, bool quiet)
 {
     if (request->retry.tries > 0)
         context_suspect_leader (self->context);
+
     if (request->state == REQUEST_CHANGING)
         s_send_change (self, request);
     else
         s_send_read (self, request, !quiet);
+
     uint64_t wait = quiet ? AGAIN_MS : context_backoff (self->context, request->retry.tries++);
-    request->retry.due_ms = self->context->now_ms + (wait < AGAIN_MS ? wait : AGAIN_MS);
+    request->retry.due_ms = self->context->now_ms + earlier_ms (wait, AGAIN_MS);
     s_set_timer (self, request);
 }
 
@@ -297,6 +325,7 @@ static request_t *s_add (client_kv_t *self, request_state_t state, uint64_t oper
     request->cluster = session_cluster (self->session);
     request->operation = operation;
     request->deadline_ms = wait_ms == UINT32_MAX ? NEVER_MS : self->context->now_ms + wait_ms;
+
     hash_add (&self->requests, &request->node, mix64 (request->number));
     list_append (&self->all, &request->link);
     list_init (&request->list_link);
@@ -331,6 +360,7 @@ static blob_t *s_encode (const kv_item_t *item)
     blob_t *items = blob_new (NULL, kv_item_size (item->name, item->size));
     if (!items)
         return NULL;
+
     buffer_t room = {.bytes = blob_edit (items), .room = blob_size (items)};
     kv_items_add (&room, item->kind, item->name, item->number, item->data, item->size);
     return items;
@@ -339,9 +369,10 @@ static blob_t *s_encode (const kv_item_t *item)
 /* Gives up a lock, or the request for it.  The unlock is repeated until the leader knows. */
 static void s_unlock (client_kv_t *self, request_t *lock, uint64_t operation, uint32_t wait_ms)
 {
-    kv_item_t item = {.kind = NAME_UNLOCK, .number = lock->number};
+    kv_item_t item = {.kind = KV_ITEM_UNLOCK, .number = lock->number};
     ASSERT (s_is_lock (lock) && lock->state != REQUEST_LOST &&
             lock->session == session_number (self->session));
+
     memcpy (item.name, lock->name, sizeof item.name);
     s_remove (self, lock);
     s_look_all (self);
@@ -373,22 +404,27 @@ static void s_introduce (client_kv_t *self)
 static void s_begin_change (client_kv_t *self, const client_event_t *event)
 {
     const kv_item_t *item = event->item;
-    bool locks = name_kind_is_lock (item->kind);
+    bool locks = kv_item_kind_is_lock (item->kind);
     ASSERT (locks || kv_item_changes_entry (item));
     bool waits = locks && item->number;
+
     blob_t *items = s_encode (item);
     if (!items) {
         context_complete (self->context, event->operation, TXC_ENOMEM, NULL);
         return;
     }
+
     request_t *request =
         s_change (self, item, items, event->operation, waits ? event->timeout_ms : s_wait_ms (self));
     request->tries_only = locks && !waits;
     request->caller = locks ? event->caller : 0;
-    self->n_locks += locks;
-    if (locks)
-        s_introduce (self);
-    if (locks && self->renewal.due_ms == NEVER_MS)
+
+    if (!locks)
+        return;
+
+    self->n_locks++;
+    s_introduce (self);
+    if (self->renewal.due_ms == NEVER_MS)
         self->renewal.due_ms = self->context->now_ms + session_lease_ms (self->session) / 4;
 }
 
@@ -401,6 +437,7 @@ static bool s_join (client_kv_t *self, request_t *watch)
         if (!s_is_watch (other) || other->position != watch->position ||
             strcmp (other->name, watch->name) != 0)
             continue;
+
         list_append (&other->list_link, &watch->list_link);
         watch->retry.due_ms = NEVER_MS;
         s_set_timer (self, watch);
@@ -412,25 +449,32 @@ static bool s_join (client_kv_t *self, request_t *watch)
 static void s_begin_read (client_kv_t *self, const client_event_t *event)
 {
     const kv_item_t *item = event->item;
-    bool keep = event->flags & FLAG_CACHED, watches = event->op == OP_ENTRY_WATCH;
+    bool keep = event->flags & FLAG_CACHED;
+    bool watches = event->op == OP_ENTRY_WATCH;
+
     if (keep && client_cache_answer (&self->cache, item->name, self->context->now_ms, self->context->update,
                                      event->operation))
         return;
+
     if (keep && self->caching == CACHE_UNUSED) {
         self->caching = CACHE_ASKED;
         s_introduce (self);
-        s_own_change (self, &(kv_item_t){.kind = NAME_CACHE, .name = "/"}, 0, UINT32_MAX);
+        s_own_change (self, &(kv_item_t){.kind = KV_ITEM_CACHE, .name = "/"}, 0, UINT32_MAX);
     }
-    /* A watch that cannot wait long is answered at once, so that its caller learns whether there is a leader.
-     */
+
+    /* A watch that cannot wait long is answered at once, so its caller learns whether there is a leader. */
     bool quiet = watches && event->timeout_ms > 2 * AGAIN_MS;
+
     request_t *request =
         s_add (self, REQUEST_READING, event->operation, watches ? event->timeout_ms : s_wait_ms (self));
-    request->kind = watches ? READ_WATCH : event->op == OP_ENTRY_LIST ? READ_LIST : READ_ENTRY;
+    request->kind = event->op == OP_ENTRY_LIST ? READ_LIST : READ_ENTRY;
+    if (watches)
+        request->kind = READ_WATCH;
     request->keep = keep;
     request->caller = event->caller;
     request->position = item->number;
     memcpy (request->name, item->name, sizeof request->name);
+
     if (!quiet || !s_join (self, request))
         s_send (self, request, quiet);
 }
@@ -443,6 +487,7 @@ static void s_release (client_kv_t *self, const client_event_t *event)
         s_unlock (self, lock, event->operation, s_wait_ms (self));
         return;
     }
+
     s_remove (self, lock);
     s_fail (self, event->operation, TXC_ELOST, "the lock was lost before: the session's lease has ended");
 }
@@ -454,6 +499,7 @@ static void s_interrupt (client_kv_t *self, uint64_t caller)
         request_t *request = CONTAINER (link, request_t, link);
         if (request->caller != caller || !request->operation)
             continue;
+
         s_fail (self, request->operation, TXC_ECANCELED, "the call was interrupted");
         if (s_is_lock (request))
             s_unlock (self, request, 0, UINT32_MAX); /* the leader may have granted it already */
@@ -486,9 +532,14 @@ void client_kv_event (client_kv_t *self, const client_event_t *event)
 
 /* --- answers ---------------------------------------------------------------------------------- */
 
-static const char *s_text (int code)
+/* Returns the explanation of the code with which the leader has refused the request. */
+static const char *s_text (const request_t *request, int code)
 {
     switch (code) {
+    case TXC_ELIMIT:
+        if (request->state == REQUEST_READING)
+            return "the entries have more than 16 MiB: use a longer prefix";
+        return KV_QUOTA_TEXT;
     case TXC_ELOCKED:
         return "another acquisition holds the lock, or waits for it";
     case TXC_ECONFLICT:
@@ -508,15 +559,12 @@ static void s_finish (client_kv_t *self, request_t *request, int code, const msg
 {
     if (request->operation) {
         completion_t *completion = update_complete (self->context->update, request->operation, code);
-        bool reads = request->state == REQUEST_READING;
         if (code != TXC_OK)
-            error_set (&completion->error, code, "%s: %s", request->name,
-                       code != TXC_ELIMIT ? s_text (code)
-                       : reads            ? "the entries have more than 16 MiB: use a longer prefix"
-                                          : KV_QUOTA_TEXT);
+            error_set (&completion->error, code, "%s: %s", request->name, s_text (request, code));
         completion->number = reply ? reply->kv_reply.position : request->position;
         completion->body = reply ? blob_ref (reply->body) : NULL;
     }
+
     s_remove (self, request);
 }
 
@@ -527,6 +575,7 @@ static void s_waits (client_kv_t *self, request_t *request)
     request->heard_ms = self->context->now_ms + 1;
     if (request->overdue)
         request->deadline_ms = self->context->now_ms;
+
     request->retry.tries = 0;
     request->retry.due_ms = self->context->now_ms + AGAIN_MS;
     s_set_timer (self, request);
@@ -540,17 +589,20 @@ static void s_lock_reply (client_kv_t *self, request_t *lock, const msg_t *reply
         s_finish (self, lock, code == TXC_ELOST || code == TXC_UNKNOWN ? TXC_ESESSION : code, NULL);
         return;
     }
+
     lock->state = REQUEST_QUEUED;
     list_remove (&lock->list_link);
     s_waits (self, lock);
     if (code == TXC_PENDING)
         return;
+
     if (self->until_ms <= self->context->now_ms) {
         lock->retry.due_ms =
             self->context->now_ms + (reply->kv_reply.sent_ms ? self->context->config.retry_ms : 0);
         s_set_timer (self, lock);
         return;
     }
+
     lock->state = REQUEST_GRANTED;
     lock->position = reply->kv_reply.position;
     heap_set (&self->timers, &lock->timer, NEVER_MS);
@@ -567,6 +619,7 @@ static void s_share (client_kv_t *self, request_t *watch, const msg_t *reply)
             s_finish (self, other, reply->kv_reply.code, reply);
             continue;
         }
+
         other->heard_ms = self->context->now_ms + 1;
         if (other->position < reply->kv_reply.position)
             other->position = reply->kv_reply.position;
@@ -577,8 +630,10 @@ static void s_take_reply (client_kv_t *self, request_t *request, const msg_t *me
 {
     int code = message->kv_reply.code;
     bool later = code == TXC_ENOTREADY || code == TXC_EOVERLOAD || code == TXC_ENOSPACE;
+
     if (s_is_watch (request) && !later)
         s_share (self, request, message);
+
     if (later) {
         request->refusal = code; /* another copy of the request may be taken */
         request->retry.tries = 0;
@@ -588,7 +643,7 @@ static void s_take_reply (client_kv_t *self, request_t *request, const msg_t *me
         if (s_is_watch (request) && request->position < message->kv_reply.position)
             request->position = message->kv_reply.position;
         s_waits (self, request);
-    } else if (request->state == REQUEST_CHANGING && request->kind == NAME_UNLOCK) {
+    } else if (request->state == REQUEST_CHANGING && request->kind == KV_ITEM_UNLOCK) {
         s_finish (self, request, code == TXC_OK ? TXC_OK : TXC_ELOST, NULL);
     } else {
         if (request->state == REQUEST_READING && request->keep)
@@ -605,15 +660,17 @@ void client_kv_reply (client_kv_t *self, const msg_t *message)
         s_leased (self, message->kv_reply.sent_ms, message->kv_reply.lease_ms);
         s_epoch (self, message->epoch, &renews);
     }
+
     request_t *request = s_find (self, message->kv_reply.number);
     if (request && request->session == message->kv_reply.session && request->state <= REQUEST_QUEUED) {
-        if (request->state == REQUEST_CHANGING && request->kind == NAME_CACHE &&
+        if (request->state == REQUEST_CHANGING && request->kind == KV_ITEM_CACHE &&
             message->kv_reply.code == TXC_OK) {
             self->caching = CACHE_ON;
             renews = true;
         }
         s_take_reply (self, request, message);
     }
+
     if (renews)
         s_renew (self);
 }
@@ -624,39 +681,45 @@ void client_kv_end (client_kv_t *self)
 {
     LIST_EACH (&self->all, link) {
         request_t *request = CONTAINER (link, request_t, link);
-        bool changes_entry = request->state == REQUEST_CHANGING && request->kind <= NAME_DELETE;
+        bool changes_entry = request->state == REQUEST_CHANGING && request->kind <= KV_ITEM_DELETE;
         if (request->state == REQUEST_GRANTED) {
             request->state = REQUEST_LOST;
             self->n_locks--;
-        } else if (request->state == REQUEST_CHANGING && request->kind == NAME_UNLOCK)
+        } else if (request->state == REQUEST_CHANGING && request->kind == KV_ITEM_UNLOCK)
             s_finish (self, request,
                       session_state (self->session) == CLIENT_SESSION_CLOSING ? TXC_OK : TXC_ELOST, NULL);
         else if (request->state <= REQUEST_QUEUED && !changes_entry)
             s_finish (self, request, TXC_ESESSION, NULL);
     }
+
     ASSERT (self->n_locks == 0);
     s_look_all (self);
+
     self->until_ms = self->renewal.tries = 0;
     self->renewal.due_ms = NEVER_MS;
     self->caching = CACHE_UNUSED;
     client_cache_reset (&self->cache, (epoch_t){0});
 }
 
-/* A watch knows that there is a leader only if it has heard of one lately: its process may have been paused.
- */
+/* True if a leader is known to have the request.  For a watch, only a recent answer counts, because its
+ * process may have been paused. */
 static bool s_is_heard (const client_kv_t *self, const request_t *request)
 {
-    return request->heard_ms &&
-           (!s_is_watch (request) || self->context->now_ms < request->heard_ms + 3 * AGAIN_MS);
+    if (!request->heard_ms)
+        return false;
+    return !s_is_watch (request) || self->context->now_ms < request->heard_ms + 3 * AGAIN_MS;
 }
 
 static void s_give_up (client_kv_t *self, request_t *request)
 {
     uint64_t operation = request->operation;
-    const char *why = request->refusal && request->refusal != TXC_ENOTREADY ? txc_strerror (request->refusal)
-                      : request->refusal ? "the change waits for a cache, or for the log"
-                                         : "no leader has answered in time";
+    const char *why = "no leader has answered in time";
+    if (request->refusal == TXC_ENOTREADY)
+        why = "the change waits for a cache, or for the log";
+    else if (request->refusal != TXC_OK)
+        why = txc_strerror (request->refusal);
     errinfo_t error;
+
     if (s_is_watch (request) && s_is_heard (self, request)) {
         s_finish (self, request, TXC_OK, NULL);
     } else if (s_is_lock (request)) {
@@ -665,7 +728,7 @@ static void s_give_up (client_kv_t *self, request_t *request)
                    busy ? "the lock was not free in time" : why);
         context_complete (self->context, operation, error.code, &error);
         s_unlock (self, request, 0, UINT32_MAX);
-    } else if (request->state == REQUEST_CHANGING && request->kind == NAME_UNLOCK) {
+    } else if (request->state == REQUEST_CHANGING && request->kind == KV_ITEM_UNLOCK) {
         s_fail (self, operation, TXC_ETIMEDOUT,
                 "no leader has answered in time: the library goes on releasing the lock");
         request->operation = 0;
@@ -685,18 +748,20 @@ void client_kv_tick (client_kv_t *self)
     for (heap_node_t *node; (node = heap_pop (&self->timers, self->context->now_ms)) != NULL;) {
         request_t *request = CONTAINER (node, request_t, timer);
         bool waits = s_is_watch (request) || (s_is_lock (request) && !request->tries_only);
+
         if (request->state == REQUEST_AWAITING)
             s_look (self, request);
         else if (request->deadline_ms > self->context->now_ms)
             s_send (self, request, false);
         else if (!s_is_heard (self, request) && !request->overdue && waits) {
-            /* A short wait is for a change or for the lock, not for the first answer. */
+            /* The caller's time-out limits the wait for a change or a lock, but not for the first answer. */
             request->overdue = true;
             request->deadline_ms = self->context->now_ms + s_wait_ms (self);
             s_send (self, request, false);
         } else
             s_give_up (self, request);
     }
+
     if (self->renewal.due_ms <= self->context->now_ms)
         s_renew (self);
 }
@@ -709,15 +774,16 @@ void client_kv_hurry (client_kv_t *self, uint64_t after_ms)
         if (request->state > REQUEST_QUEUED || request->retry.due_ms <= due_ms ||
             request->retry.due_ms == NEVER_MS)
             continue;
+
         request->retry.due_ms = due_ms;
         s_set_timer (self, request);
     }
+
     if (self->renewal.due_ms != NEVER_MS && self->renewal.due_ms > due_ms)
         self->renewal.due_ms = due_ms;
 }
 
 uint64_t client_kv_next_ms (const client_kv_t *self)
 {
-    uint64_t next = heap_next_ms (&self->timers);
-    return next < self->renewal.due_ms ? next : self->renewal.due_ms;
+    return earlier_ms (heap_next_ms (&self->timers), self->renewal.due_ms);
 }

@@ -20,6 +20,7 @@ void mixed_take_from_callees (client_tx_t *tx)
 {
     if (tx->callee_outcome == TXC_OK)
         return;
+
     if (!s_is_mixed (tx->code))
         tx->outcome = tx->callee_outcome;
     if (tx->code != TXC_MIXED)
@@ -31,6 +32,7 @@ uint64_t mixed_send_due (client_parts_t *self, client_tx_t *tx)
     ASSERT (mixed_is_unreported (tx));
     if (tx->retry.due_ms > self->context->now_ms)
         return tx->retry.due_ms;
+
     if (tx->retry.tries > 0)
         context_suspect_leader (self->context);
     tx->retry.due_ms = self->context->now_ms + context_backoff (self->context, tx->retry.tries++);
@@ -51,6 +53,7 @@ uint64_t mixed_send_due (client_parts_t *self, client_tx_t *tx)
 void mixed_answered (client_tx_t *tx, int code)
 {
     ASSERT (mixed_is_unreported (tx));
+
     /* A log that lacks the session can never accept the report. */
     if (s_is_mixed (code) || code == TXC_EFOREIGN)
         tx->outcome = tx->code;

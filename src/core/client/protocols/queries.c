@@ -23,7 +23,7 @@ typedef struct query {
     bool is_two_phase; /* the caller has said so */
 } query_t;
 
-/* number of outcomes that are kept for txc_client_outcome after their handle was released */
+/* So many outcomes are kept for txc_client_outcome after their handles were released. */
 enum { REMEMBERED = 1024 };
 
 struct queries {
@@ -44,6 +44,7 @@ queries_t *queries_new (client_context_t *context, const tx_table_t *table)
     queries_t *self = calloc (1, sizeof *self);
     if (!self)
         return NULL;
+
     self->context = context;
     self->table = table;
     list_init (&self->queries);
@@ -65,6 +66,7 @@ void queries_remember (queries_t *self, const client_tx_t *tx)
 {
     if (tx->code == TXC_UNKNOWN || tx->joined)
         return; /* the leader may know more */
+
     uint32_t index = self->n_remembered++ % REMEMBERED;
     self->remembered[index].gtrid = tx->gtrid;
     self->remembered[index].code = tx->code;
@@ -90,16 +92,22 @@ void queries_receive (queries_t *self, const msg_t *message)
 {
     const client_tx_t *tx = tx_table_by_gtrid (self->table, &message->gtrid);
     int code = message->outcome.code;
+
     errinfo_t unused = {0};
-    if (tx) /* the leader may not have heard of a heuristic end yet */
+
+    /* The leader may not have heard of a heuristic end yet. */
+    if (tx)
         code = enlisted_outcome (tx, code, &unused);
+
     LIST_EACH (&self->queries, link) {
         query_t *query = CONTAINER (link, query_t, link);
         if (!gtrid_equal (&query->gtrid, &message->gtrid))
             continue;
+
         /* "Pending" was true when it was sent.  A caller who has asked since then needs a newer answer. */
         if (code != TXC_PENDING || message->outcome.query >= query->query)
             query->code = code;
+
         if (code == TXC_PENDING || code == TXC_EOVERLOAD || code == TXC_ENOSPACE)
             continue; /* repeated until the caller has waited long enough */
         s_complete (self, query, code, message->error);
@@ -121,12 +129,15 @@ static void s_ask (queries_t *self, query_t *query)
         context_suspect_leader (self->context);
     query->retry.due_ms =
         self->context->now_ms + context_leader_backoff (self->context, query->retry.tries++);
+
     const client_tx_t *tx = tx_table_by_gtrid (self->table, &query->gtrid);
     if (tx && !client_tx_is_over (tx))
         return; /* this process is already asking */
+
     msg_t *message = update_message (self->context->update, MSG_OUTCOME_QUERY, 0);
     message->gtrid = query->gtrid;
     message->outcome_query.query = query->query;
+
     /* If no branch can have committed in one phase, a missing record proves a rollback. */
     bool has_two_phases = tx && tx->n_branches >= 2 && !client_tx_writer (tx);
     message->outcome_query.multi_branch = has_two_phases || query->is_two_phase;
@@ -136,6 +147,7 @@ void queries_begin (queries_t *self, const client_event_t *event)
 {
     ASSERT (event->op == OP_OUTCOME);
     client_tx_t *tx = tx_table_by_gtrid (self->table, &event->gtrid);
+
     /* If the outcome was unknown, it may be known by now. */
     if (tx && client_tx_is_over (tx) && tx->code != TXC_UNKNOWN) {
         context_complete (self->context, event->operation, tx->code, NULL);
@@ -150,22 +162,26 @@ void queries_begin (queries_t *self, const client_event_t *event)
         context_complete (self->context, event->operation, enlisted_outcome (tx, TXC_OK, &unused), NULL);
         return;
     }
+
     for (uint32_t i = 0; i < self->n_remembered && i < REMEMBERED; i++)
         if (!tx && gtrid_equal (&self->remembered[i].gtrid, &event->gtrid)) {
             context_complete (self->context, event->operation, self->remembered[i].code, NULL);
             return;
         }
+
     query_t *query = calloc (1, sizeof *query);
     if (!query) {
         context_complete (self->context, event->operation, TXC_ENOMEM, NULL);
         return;
     }
+
     query->gtrid = event->gtrid;
     query->operation = event->operation;
     query->query = ++self->asked;
     query->wait_ms = self->context->now_ms + (event->timeout_ms ? event->timeout_ms : OUTCOME_WAIT_MS);
     query->code = TXC_UNKNOWN;
     query->is_two_phase = (event->flags & FLAG_TWO_PHASE) != 0;
+
     list_append (&self->queries, &query->link);
     s_ask (self, query);
 }
@@ -186,9 +202,7 @@ uint64_t queries_next_ms (const queries_t *self)
     uint64_t next = NEVER_MS;
     for (const list_t *link = self->queries.next; link != &self->queries; link = link->next) {
         const query_t *query = CONTAINER (link, const query_t, link);
-        uint64_t due = query->retry.due_ms < query->wait_ms ? query->retry.due_ms : query->wait_ms;
-        if (due < next)
-            next = due;
+        next = earlier_ms (next, earlier_ms (query->retry.due_ms, query->wait_ms));
     }
     return next;
 }

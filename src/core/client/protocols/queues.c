@@ -11,12 +11,15 @@ void queues_answer_first (client_parts_t *self, client_branch_t *branch, int cod
     ASSERT (!list_is_empty (&branch->statements));
     client_statement_t *statement = CONTAINER (branch->statements.next, client_statement_t, link);
     uint64_t operation = statement->operation;
+
     branch->acked = statement->seq;
     branch->retry = (retry_t){0};
     branch->sent = false;
     client_tx_drop_statement (statement);
+
     if (!operation)
         return;
+
     completion_t *completion = update_complete (self->context->update, operation, code);
     if (error) {
         completion->error = *error;

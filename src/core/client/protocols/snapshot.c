@@ -16,12 +16,12 @@
 
 enum {
     WAIT_MS = 30000, /* how long the caller waits by default */
-    REPEAT_MS = 250, /* never grows, because the leader drops a reader that is silent for a second */
+    REPEAT_MS = 250, /* never grows, because the leader drops a snapshot that is silent for a second */
     BACKOFF_STEP_MS = 25,
     BACKOFF_MAX_MS = 250
 };
 
-typedef enum reader_state {
+typedef enum snapshot_state {
     LISTING,
     RESERVING,
     OPENING,
@@ -30,8 +30,8 @@ typedef enum reader_state {
     BACKING_OFF,
     READING,
     FAILED,
-    READER_STATES
-} reader_state_t;
+    SNAPSHOT_STATES
+} snapshot_state_t;
 
 /* The answers of one branch's agent in the latest attempt. */
 typedef struct reservation {
@@ -41,7 +41,7 @@ typedef struct reservation {
 } reservation_t;
 
 struct client_snapshot {
-    reader_state_t state;
+    snapshot_state_t state;
     uint32_t flags, pause_ms;
     uint64_t operation; /* the caller's SNAPSHOT; 0 in TAKING: the caller is taking its own snapshots */
     uint64_t began_ms, wait_ms; /* the first SNAPSHOT came at began_ms, and fails at wait_ms */
@@ -56,7 +56,7 @@ const transitions_t *client_snapshot_transitions (void)
 {
     static _Thread_local transitions_t table = {
         .machine = "snapshot",
-        .n_states = READER_STATES,
+        .n_states = SNAPSHOT_STATES,
         .names = {"listing", "reserving", "opening", "taking", "closing", "backing off", "reading", "failed"},
         .allowed =
             {
@@ -72,7 +72,7 @@ const transitions_t *client_snapshot_transitions (void)
     return &table;
 }
 
-static void s_move (client_tx_t *tx, reader_state_t to)
+static void s_move (client_tx_t *tx, snapshot_state_t to)
 {
     INVARIANT (tx->state == CLIENT_TX_ACTIVE);
     INVARIANT (to == FAILED ? tx->rollback_only : !client_tx_is_busy (tx));
@@ -124,6 +124,7 @@ static void s_send (client_parts_t *self, const client_tx_t *tx, msg_type_t type
         refs[i] = (branch_ref_t){.lock = snapshot->reservations[i].lock};
         memcpy (refs[i].rm, tx->branches[i].ref.rm, sizeof refs[i].rm);
     }
+
     msg_t *message = update_message (self->context->update, type, ROUTE_LEADER);
     message->gtrid = tx->gtrid;
     message->epoch = snapshot->reservations[0].epoch;
@@ -153,9 +154,11 @@ void client_snapshot_fail (client_parts_t *self, client_tx_t *tx)
 {
     if (!s_is_trying (tx))
         return;
-    /* Commits may be waiting for this reader.  If the message is lost, the pause ends at its limit. */
+
+    /* Commits may be waiting for this snapshot.  If the message is lost, the pause ends at its limit. */
     if (client_snapshot_asks_leader (tx) || tx->snapshot->state == TAKING)
         s_send (self, tx, MSG_SNAPSHOT_CLOSE, 0);
+
     client_tx_set_reason (tx, TXC_EPROTO, NULL, "the transaction was ended before it had its snapshot");
     s_move (tx, FAILED);
     s_complete (self, tx, tx->error.code, &tx->error);
@@ -173,6 +176,7 @@ static void s_fail (client_parts_t *self, client_tx_t *tx, const errinfo_t *erro
 static void s_explain (const client_tx_t *tx, errinfo_t *why)
 {
     *why = tx->waits;
+
     for (uint32_t i = 0; i < tx->n_branches; i++) {
         const client_branch_t *branch = &tx->branches[i];
         if (list_is_empty (&branch->statements) || branch->not_ready)
@@ -184,6 +188,7 @@ static void s_explain (const client_tx_t *tx, errinfo_t *why)
             return;
         }
     }
+
     if (!tx->snapshot->operation)
         error_set (why, TXC_ETIMEDOUT, "the program was still taking its own snapshots");
     else if (why->code == TXC_OK || tx->retry.tries > 2)
@@ -194,11 +199,13 @@ void client_snapshot_expire (client_parts_t *self, client_tx_t *tx)
 {
     if (!s_is_trying (tx) || tx->snapshot->wait_ms > self->context->now_ms)
         return;
+
     const client_snapshot_t *snapshot = tx->snapshot;
     char waited[DURATION_SIZE];
     duration_format (snapshot->wait_ms - snapshot->began_ms, waited);
     errinfo_t why, error;
     s_explain (tx, &why);
+
     if (snapshot->attempt > 1)
         error_set (&error, TXC_ETIMEDOUT, "no snapshot within %s and %u attempts: %s", waited,
                    snapshot->attempt, why.text);
@@ -230,6 +237,7 @@ static void s_reserve (client_tx_t *tx)
 static void s_back_off (client_parts_t *self, client_tx_t *tx)
 {
     s_move (tx, BACKING_OFF);
+
     uint64_t most_ms = (uint64_t) (tx->snapshot->attempt - 1) * BACKOFF_STEP_MS;
     if (most_ms > BACKOFF_MAX_MS)
         most_ms = BACKOFF_MAX_MS;
@@ -244,6 +252,7 @@ static void s_reserved (client_parts_t *self, client_tx_t *tx)
         if (epoch_compare (reservations[i].epoch, reservations[0].epoch) == 0 &&
             reservations[i].era == reservations[0].era)
             continue;
+
         error_set (&tx->waits, TXC_ESTALE,
                    "the agent of \"%s\" or of \"%s\" has not heard the leader lately: see \"txctl status\"",
                    tx->branches[0].ref.rm, tx->branches[i].ref.rm);
@@ -268,6 +277,7 @@ void client_snapshot_answered (client_tx_t *tx, const client_branch_t *branch, c
     ASSERT (message->type == MSG_EXEC_REPLY && message->exec_reply.code == TXC_OK);
     reservation_t *reservation = &tx->snapshot->reservations[branch - tx->branches];
     blob_destroy (&reservation->position);
+
     if (tx->snapshot->state == RESERVING) {
         reservation->epoch = message->epoch;
         reservation->era = message->exec_reply.era;
@@ -280,7 +290,8 @@ client_tx_t *client_snapshot_reply (client_parts_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_SNAPSHOT_READY || message->type == MSG_SNAPSHOT_CLOSED);
     client_tx_t *tx = tx_table_by_gtrid (self->table, &message->gtrid);
-    reader_state_t asked_in = message->type == MSG_SNAPSHOT_READY ? OPENING : CLOSING;
+    snapshot_state_t asked_in = message->type == MSG_SNAPSHOT_READY ? OPENING : CLOSING;
+
     if (!tx || !tx->snapshot || tx->snapshot->state != asked_in)
         return NULL;
     if (message->snapshot_reply.attempt != tx->snapshot->attempt)
@@ -289,6 +300,7 @@ client_tx_t *client_snapshot_reply (client_parts_t *self, const msg_t *message)
     int code = message->snapshot_reply.code;
     if (code != TXC_OK)
         error_set (&tx->waits, code, "%s", message->error ? message->error->text : txc_strerror (code));
+
     if (code == TXC_OK && asked_in == OPENING)
         s_take (self, tx, message->snapshot_reply.number);
     else if (code == TXC_OK) {
@@ -322,10 +334,12 @@ static int s_add_named (client_tx_t *tx, const char *names, errinfo_t *error)
         size_t size = strcspn (at, ",");
         if (size <= RM_NAME_MAX)
             memcpy (rm, at, size);
+
         if (!name_is_valid (rm))
             return error_set (error, TXC_EINVAL,
                               "the names of a snapshot's databases must be 1 to 31 characters of "
                               "[a-z0-9_-], with a comma and no space between them");
+
         int code = s_add_rm (tx, rm, error);
         at += size;
         if (code != TXC_OK || !*at)
@@ -348,9 +362,11 @@ static int s_add_all (const client_parts_t *self, client_tx_t *tx, errinfo_t *er
         copy_text (error->rm, sizeof error->rm, rm);
         return TXC_PENDING;
     }
+
     for (uint32_t i = 0; i < count; i++)
         if (!entries[i].no_snapshots && s_add_rm (tx, entries[i].rm, error) != TXC_OK)
             return error->code;
+
     if (tx->n_branches == 0)
         return error_set (error, TXC_ENORM,
                           "no agent serves a database that has snapshots: see \"txctl status\"");
@@ -379,6 +395,7 @@ uint64_t client_snapshot_send_due (client_parts_t *self, client_tx_t *tx)
     client_snapshot_t *snapshot = tx->snapshot;
     if (!s_is_trying (tx))
         return NEVER_MS;
+
     if (snapshot->state == LISTING)
         s_list (self, tx);
     if (snapshot->state == RESERVING && !client_tx_is_busy (tx))
@@ -389,9 +406,12 @@ uint64_t client_snapshot_send_due (client_parts_t *self, client_tx_t *tx)
         s_move (tx, CLOSING);
     if (client_snapshot_asks_leader (tx) && tx->retry.due_ms <= self->context->now_ms)
         s_ask_leader (self, tx);
+
     if (snapshot->state == FAILED)
         return NEVER_MS;
-    return tx->retry.due_ms && tx->retry.due_ms < snapshot->wait_ms ? tx->retry.due_ms : snapshot->wait_ms;
+    if (!tx->retry.due_ms)
+        return snapshot->wait_ms;
+    return earlier_ms (tx->retry.due_ms, snapshot->wait_ms);
 }
 
 /* Checks that the transaction can become a snapshot, or waits for the end of the caller's own snapshots. */
@@ -438,15 +458,17 @@ client_tx_t *client_snapshot_request (client_parts_t *self, const client_event_t
         context_complete (self->context, event->operation, TXC_EPROTO, NULL);
         return NULL;
     }
+
     errinfo_t error;
     int code = s_check_request (self, tx, &error);
     if (code == TXC_OK && !tx->snapshot)
         code = s_begin (self, tx, event, &error);
+
     if (code == TXC_OK)
         tx->snapshot->operation = event->operation;
     else {
-        if (tx->state ==
-            CLIENT_TX_ACTIVE) /* a caller that overlooks the error must not read without a snapshot */
+        /* A caller that overlooks the error must not read without a snapshot. */
+        if (tx->state == CLIENT_TX_ACTIVE)
             s_fail (self, tx, &error);
         context_complete (self->context, event->operation, code, &error);
     }

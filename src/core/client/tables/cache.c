@@ -67,6 +67,7 @@ bool client_cache_answer (const client_cache_t *self, const char *name, uint64_t
     const cached_t *entry = now_ms < self->until_ms ? s_find (self, name) : NULL;
     if (!entry)
         return false;
+
     completion_t *completion = update_complete (update, operation, entry->body ? TXC_OK : TXC_ENOENTRY);
     completion->body = blob_ref (entry->body);
     completion->number = entry->position;
@@ -80,10 +81,12 @@ void client_cache_fill (client_cache_t *self, const char *name, const msg_t *rep
     if (!reply->kv_reply.keep || epoch_compare (reply->epoch, self->epoch) != 0 ||
         reply->kv_reply.invalidated < self->invalidated)
         return;
+
     s_drop (self, s_find (self, name));
     cached_t *entry = calloc (1, sizeof *entry + strlen (name) + 1);
     if (!entry)
         return;
+
     memcpy (entry->name, name, strlen (name));
     entry->body = blob_ref (reply->body);
     entry->position = reply->kv_reply.position;
@@ -94,13 +97,17 @@ bool client_cache_renewed (client_cache_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_KV_RENEWED && epoch_compare (message->epoch, self->epoch) == 0);
     bool is_news = message->kv_renewed.invalidated > self->invalidated;
-    kv_items_t items = kv_items_of (message->body);
-    for (kv_item_t item; is_news && kv_items_next (&items, &item);)
-        s_drop (self, s_find (self, item.name));
-    if (is_news && (message->kv_renewed.drop_all || items.left > 0))
-        s_drop_all (self);
-    if (is_news)
+    if (is_news) {
+        kv_items_t items = kv_items_of (message->body);
+        for (kv_item_t item; kv_items_next (&items, &item);)
+            s_drop (self, s_find (self, item.name));
+
+        /* A list that cannot be read to its end may have named any entry. */
+        if (message->kv_renewed.drop_all || items.left > 0)
+            s_drop_all (self);
         self->invalidated = message->kv_renewed.invalidated;
+    }
+
     uint64_t until_ms = message->kv_renewed.sent_ms + message->kv_renewed.lease_ms;
     if (self->until_ms < until_ms)
         self->until_ms = until_ms;

@@ -10,10 +10,8 @@
 #include "core/client/context.h"
 #include "core/protocol/numbers.h"
 
-enum {
-    DIRECTORY_FRESH_MS =
-        500 /* for this time, the directory is not asked again about an agent that does not answer */
-};
+/* For this time, the directory is not asked again about an agent that does not answer. */
+enum { DIRECTORY_FRESH_MS = 500 };
 
 typedef struct session_key {
     uint64_t session;
@@ -44,6 +42,7 @@ client_directory_t *client_directory_new (client_context_t *context)
     client_directory_t *self = calloc (1, sizeof *self);
     if (!self)
         return NULL;
+
     self->context = context;
     self->due_ms = NEVER_MS;
     return self;
@@ -55,6 +54,7 @@ void client_directory_destroy (client_directory_t **self_p)
     *self_p = NULL;
     if (!self)
         return;
+
     free (self->entries);
     free (self->endpoints);
     free (self->keys.bytes);
@@ -65,6 +65,7 @@ void client_directory_request (client_directory_t *self)
 {
     if (client_directory_is_requested (self))
         return;
+
     self->due_ms = self->context->now_ms + self->context->config.retry_ms;
     update_message (self->context->update, MSG_DIRECTORY, 0)->directory.session = self->session;
 }
@@ -134,11 +135,13 @@ uint64_t client_directory_route (client_directory_t *self, const char *endpoint)
     for (uint32_t i = 0; i < self->n_endpoints; i++)
         if (strcmp (self->endpoints[i], endpoint) == 0)
             return i + 1;
+
     if (self->n_endpoints == AGENTS_MAX * 4)
         return 0;
     void *grown = realloc (self->endpoints, (self->n_endpoints + 1) * sizeof *self->endpoints);
     if (!grown)
         return 0;
+
     self->endpoints = grown;
     copy_text (self->endpoints[self->n_endpoints], sizeof *self->endpoints, endpoint);
     return ++self->n_endpoints;
@@ -158,9 +161,11 @@ static bool s_take_entries (client_directory_t *self, const msg_t *message)
         malloc ((message->directory_reply.n_entries + self->n_entries + 1) * sizeof *entries);
     if (!entries)
         return false;
+
     uint32_t n = message->directory_reply.n_entries;
     if (n)
         memcpy (entries, message->directory_reply.entries, n * sizeof *entries);
+
     for (uint32_t i = 0; i < self->n_entries && n < AGENTS_MAX * RMS_MAX; i++) {
         bool named = false;
         for (uint32_t k = 0; k < message->directory_reply.n_entries && !named; k++)
@@ -171,6 +176,7 @@ static bool s_take_entries (client_directory_t *self, const msg_t *message)
         entries[n].up = false;
         entries[n++].code = TXC_ENOTREADY;
     }
+
     free (self->entries);
     self->entries = entries;
     self->n_entries = n;
@@ -203,6 +209,7 @@ static void s_take_keys (client_directory_t *self, const msg_t *message)
             .session = reply->session,
             .key = {numbers_at (message->body, 2 * i), numbers_at (message->body, 2 * i + 1)}};
         memcpy (fresh.rm, reply->entries[i].rm, sizeof fresh.rm);
+
         session_key_t *known = s_find_key (self, fresh.session, fresh.rm);
         if (known)
             *known = fresh;
@@ -214,13 +221,17 @@ static void s_take_keys (client_directory_t *self, const msg_t *message)
 bool client_directory_receive (client_directory_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_DIRECTORY_REPLY);
-    if (s_is_same_version (self, message)) /* The leader announces each version to each session. */
+    /* The leader announces each version to each session, with the keys of that session. */
+    if (s_is_same_version (self, message))
         s_take_keys (self, message);
+
     if (s_is_outdated (self, message) || !s_take_entries (self, message))
         return false;
+
     if (!s_is_same_version (self, message))
         self->keys.size = 0;
     s_take_keys (self, message);
+
     self->epoch = message->epoch;
     self->known = true;
     self->due_ms = NEVER_MS;

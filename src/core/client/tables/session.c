@@ -11,6 +11,9 @@
 #include "core/client/tables/transaction.h"
 
 enum {
+    OPEN_WAIT_MS = 5000,      /* how long the caller waits for the opening, by default */
+    CLOSE_WAIT_MS = 2000,     /* the same for the close */
+    DEFAULT_LEASE_MS = 10000, /* if the leader names no lease */
     CLOSE_TRIES = 5,
     WINDOW_POLL_MS = 20, /* how often the leader is asked for its low-water mark while callers wait */
     KEEPALIVES = 3       /* in the time of one lease */
@@ -47,6 +50,7 @@ session_t *session_new (client_context_t *context, client_directory_t *directory
     session_t *self = calloc (1, sizeof *self);
     if (!self)
         return NULL;
+
     self->context = context;
     self->directory = directory;
     self->nonce = nonce;
@@ -63,6 +67,7 @@ void session_destroy (session_t **self_p)
     *self_p = NULL;
     if (!self)
         return;
+
     for (list_t *link; (link = list_take_first (&self->waiters)) != NULL;)
         free (CONTAINER (link, waiter_t, link));
     free (self);
@@ -102,7 +107,9 @@ uint64_t session_next_n (session_t *self)
 {
     if (self->next_n < self->low_water + WINDOW)
         return self->next_n++;
-    self->retry.due_ms = self->context->now_ms; /* tells the leader the new low-water mark */
+
+    /* The next keepalive tells the leader the new low-water mark, so it is sent at once. */
+    self->retry.due_ms = self->context->now_ms;
     return 0;
 }
 
@@ -130,9 +137,9 @@ void session_add (session_t *self, client_tx_t *tx)
 
 client_tx_t *session_oldest (const session_t *self)
 {
-    return list_is_empty (&self->transactions)
-               ? NULL
-               : CONTAINER (self->transactions.next, client_tx_t, session_link);
+    if (list_is_empty (&self->transactions))
+        return NULL;
+    return CONTAINER (self->transactions.next, client_tx_t, session_link);
 }
 
 uint64_t session_lag (const session_t *self)
@@ -151,11 +158,15 @@ uint64_t session_low_water_for_agents (const session_t *self)
 static void s_request (session_t *self)
 {
     ASSERT (self->state != CLIENT_SESSION_IDLE);
-    msg_type_t type = self->state == CLIENT_SESSION_OPENING   ? MSG_SESSION_OPEN
-                      : self->state == CLIENT_SESSION_CLOSING ? MSG_SESSION_CLOSE
-                                                              : MSG_SESSION_KEEPALIVE;
+    msg_type_t type = MSG_SESSION_KEEPALIVE;
+    if (self->state == CLIENT_SESSION_OPENING)
+        type = MSG_SESSION_OPEN;
+    else if (self->state == CLIENT_SESSION_CLOSING)
+        type = MSG_SESSION_CLOSE;
+
     if (self->retry.tries > 0)
         context_suspect_leader (self->context);
+
     msg_t *message = update_message (self->context->update, type, 0);
     if (type == MSG_SESSION_OPEN)
         message->session_open = (msg_session_open_t){.nonce = self->nonce, .key = self->context->config.key};
@@ -170,6 +181,7 @@ static void s_request (session_t *self)
         memcpy (message->session_keepalive.client, self->context->config.client,
                 sizeof message->session_keepalive.client);
     }
+
     uint64_t wait = context_backoff (self->context, self->retry.tries++);
     if (self->state == CLIENT_SESSION_OPEN && wait > self->lease_ms / 4)
         wait = self->lease_ms / 4;
@@ -179,6 +191,7 @@ static void s_request (session_t *self)
 uint64_t session_probe (session_t *self)
 {
     ASSERT (session_is_registered (self));
+
     self->probe++;
     if (self->state == CLIENT_SESSION_OPEN)
         s_request (self);
@@ -199,12 +212,16 @@ void session_open (session_t *self, const client_event_t *event)
         context_complete (self->context, event->operation, TXC_OK, NULL);
         return;
     }
-    if (self->opening.operation) { /* one at a time, because all threads of the library share the session */
+
+    /* Only one caller can wait, because all threads of the library share the session. */
+    if (self->opening.operation) {
         context_complete (self->context, event->operation, TXC_EPROTO, NULL);
         return;
     }
+
     self->opening.operation = event->operation;
-    self->opening.wait_ms = self->context->now_ms + (event->timeout_ms ? event->timeout_ms : 5000);
+    self->opening.wait_ms = self->context->now_ms + (event->timeout_ms ? event->timeout_ms : OPEN_WAIT_MS);
+
     if (self->state != CLIENT_SESSION_IDLE)
         return;
     self->state = CLIENT_SESSION_OPENING;
@@ -223,11 +240,13 @@ void session_complete_open (session_t *self)
 void session_close (session_t *self, const client_event_t *event)
 {
     self->closing.operation = event->operation;
-    self->closing.wait_ms = self->context->now_ms + (event->timeout_ms ? event->timeout_ms : 2000);
+    self->closing.wait_ms = self->context->now_ms + (event->timeout_ms ? event->timeout_ms : CLOSE_WAIT_MS);
+
     if (!session_is_registered (self)) {
         s_close_completed (self);
         return;
     }
+
     self->state = CLIENT_SESSION_CLOSING;
     self->retry.tries = 0;
     s_request (self);
@@ -239,6 +258,7 @@ void session_lost (session_t *self)
         s_close_completed (self);
         return;
     }
+
     self->state = CLIENT_SESSION_OPENING;
     self->number = 0;
     self->nonce = context_secret_number (self->context);
@@ -251,22 +271,27 @@ int session_opened (session_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_SESSION_OPENED);
     const msg_session_opened_t *opened = &message->session_opened;
+
     if (self->state != CLIENT_SESSION_OPENING || opened->nonce != self->nonce)
         return TXC_ESTALE;
     if (opened->code == TXC_ESESSION)
         return TXC_ESESSION;
+
     self->context->refusal = opened->code;
     if (opened->code != TXC_OK || !opened->session || !opened->cluster)
-        return opened->code; /* refused for now, and repeated later */
+        return opened->code; /* The request is repeated later. */
+
     leader_learn (&self->context->leader, opened->members, opened->n_members);
     self->state = CLIENT_SESSION_OPEN;
     while (list_take_first (&self->transactions)) /* They belong to the session before. */
         continue;
+
     self->number = opened->session;
     self->cluster = opened->cluster;
-    self->lease_ms = opened->lease_ms ? opened->lease_ms : 10000;
+    self->lease_ms = opened->lease_ms ? opened->lease_ms : DEFAULT_LEASE_MS;
     self->next_n = self->low_water = 1;
     self->retry = (retry_t){.due_ms = self->context->now_ms + self->lease_ms / KEEPALIVES};
+
     client_directory_request_keys (self->directory, self->number);
     session_complete_open (self);
     return TXC_OK;
@@ -276,16 +301,20 @@ int session_alive (session_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_SESSION_ALIVE);
     const msg_session_alive_t *alive = &message->session_alive;
+
     if (!session_is_registered (self) || alive->session != self->number || alive->cluster != self->cluster)
         return TXC_ESTALE;
     if (alive->code == TXC_ESESSION)
         return TXC_ESESSION;
+
     leader_learn (&self->context->leader, alive->members, alive->n_members);
-    if (alive->lease_ms) /* this leader may have a shorter one than the last */
+    if (alive->lease_ms) /* This leader may have a shorter lease than the last one. */
         self->lease_ms = alive->lease_ms;
     session_note_low_water (self, alive->session, alive->low);
+
     if (self->state == CLIENT_SESSION_CLOSING)
         return alive->code;
+
     if (alive->directory != client_directory_version (self->directory))
         client_directory_request (self->directory);
     self->retry = (retry_t){.due_ms = self->context->now_ms + self->lease_ms / KEEPALIVES};
@@ -338,14 +367,17 @@ static int s_check_window (const session_t *self, const waiter_t *waiter, errinf
         return TXC_PENDING;
     if (!session_is_open (self))
         return error_set (error, TXC_ESESSION, "no session is open");
+
     if (self->next_n < self->low_water + WINDOW)
         return TXC_OK;
+
     /* The waiting thread may be the one that has to end the old transaction. */
     if (self->next_n >= session_low_water (self) + WINDOW)
         return error_set (error, TXC_EOVERLOAD,
                           "%d transactions have begun since the oldest open one of this client, and it gets "
                           "no further session: end that one",
                           WINDOW);
+
     if (waiter->wait_ms <= self->context->now_ms)
         return error_set (
             error, TXC_EOVERLOAD,
@@ -363,10 +395,12 @@ static void s_poll_window (session_t *self)
         int code = s_check_window (self, waiter, &error);
         if (code == TXC_PENDING)
             continue;
+
         context_complete (self->context, waiter->operation, code, code == TXC_OK ? NULL : &error);
         list_remove (link);
         free (waiter);
     }
+
     self->poll_ms = self->context->now_ms + WINDOW_POLL_MS;
     if (!list_is_empty (&self->waiters))
         session_renew_soon (self);
@@ -380,6 +414,7 @@ void session_await_window (session_t *self, const client_event_t *event)
         context_complete (self->context, event->operation, TXC_ENOMEM, NULL);
         return;
     }
+
     waiter->operation = event->operation;
     waiter->wait_ms =
         self->context->now_ms + (event->timeout_ms ? event->timeout_ms : self->context->config.timeout_ms);
@@ -392,10 +427,11 @@ void session_tick (session_t *self)
     if (self->poll_ms <= self->context->now_ms)
         s_poll_window (self);
     s_expire (self);
+
     if (self->retry.due_ms > self->context->now_ms)
         return;
     if (self->state == CLIENT_SESSION_CLOSING && self->retry.tries > CLOSE_TRIES)
-        s_close_completed (self); /* the session closes anyway when its lease ends */
+        s_close_completed (self); /* The leader closes the session when its lease ends. */
     else
         s_request (self);
 }
@@ -404,6 +440,7 @@ uint64_t session_next_ms (const session_t *self)
 {
     uint64_t next = self->retry.due_ms;
     INVARIANT ((self->state == CLIENT_SESSION_IDLE) == (next == NEVER_MS)); /* each request is repeated */
+
     if (self->opening.operation && self->opening.wait_ms < next)
         next = self->opening.wait_ms;
     if (self->closing.operation && self->closing.wait_ms < next)

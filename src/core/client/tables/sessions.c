@@ -21,6 +21,7 @@ client_sessions_t *client_sessions_new (client_context_t *context, client_direct
         return NULL;
     self->context = context;
     self->directory = directory;
+
     self->all[self->count++] = session_new (context, directory, context->config.nonce);
     if (!self->all[0])
         client_sessions_destroy (&self);
@@ -54,8 +55,10 @@ static void s_open_another (client_sessions_t *self)
     for (uint32_t i = 0; i < self->count; i++)
         if (session_state (self->all[i]) == CLIENT_SESSION_OPENING)
             return;
+
     if (self->count == SESSIONS_MAX)
         return;
+
     session_t *session = session_new (self->context, self->directory, context_secret_number (self->context));
     if (!session)
         return;
@@ -68,6 +71,7 @@ session_t *client_sessions_choose (client_sessions_t *self)
     session_t *best = self->all[0];
     if (!session_is_open (best))
         return best;
+
     for (uint32_t i = 0; i < self->count; i++) {
         session_t *session = self->all[i];
         if (!session_is_open (session) || session_cluster (session) != session_cluster (best))
@@ -77,6 +81,7 @@ session_t *client_sessions_choose (client_sessions_t *self)
         if (session_lag (session) < session_lag (best))
             best = session;
     }
+
     s_open_another (self);
     return best;
 }

@@ -17,7 +17,7 @@
 
 typedef struct client_sessions client_sessions_t;
 
-/* Visits the lease of each session, beginning with the first one. */
+/* Visits each session, beginning with the first one. */
 #define CLIENT_SESSIONS_EACH(sessions, session)                                                              \
     for (session_t *const *session##_at = client_sessions_all (sessions), *session;                          \
          (session = *session##_at) != NULL; session##_at++)
@@ -29,11 +29,11 @@ void client_sessions_destroy (client_sessions_t **self_p);
 /* Returns an array that ends with NULL. */
 session_t *const *client_sessions_all (const client_sessions_t *self);
 
-/* Returns the lease of this session.  NULL: the session is lost, or is another client's. */
+/* Returns the session with this number.  NULL: that session is lost, or is another client's. */
 session_t *client_sessions_find (const client_sessions_t *self, uint64_t number);
 
-/* Returns the lease for a new transaction.  If all are held back, this opens another session.  Nobody waits
- * for that one: the lease that is held back least serves meanwhile. */
+/* Returns the session for a new transaction.  If old transactions hold all sessions back, this opens another
+ * one.  Nobody waits for it: the session that is held back least serves meanwhile. */
 session_t *client_sessions_choose (client_sessions_t *self);
 
 #endif

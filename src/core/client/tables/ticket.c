@@ -81,6 +81,7 @@ blob_t *receipt_format (const receipt_t *self)
         s_put_number (&line, self->branches[i].voucher);
     }
     s_put_number (&line, (uint64_t) self->outcome);
+
     if (self->outcome != TXC_OK) {
         s_put_number (&line, self->error.code < 0 ? 0u - (uint32_t) self->error.code : 0);
         s_put_number (&line, (uint32_t) self->error.native);
@@ -99,42 +100,54 @@ typedef struct reader {
     bool is_valid;
 } reader_t;
 
+static void s_require (reader_t *reader, bool condition)
+{
+    if (!condition)
+        reader->is_valid = false;
+}
+
 static void s_get_word (reader_t *reader, char *word, size_t size)
 {
     size_t length = strcspn (reader->at, " ");
-    reader->is_valid &= length > 0 && length < size;
+    s_require (reader, length > 0 && length < size);
     word[0] = '\0';
     if (!reader->is_valid)
         return;
+
     copy_text (word, length + 1, reader->at);
-    reader->at += length + (reader->at[length] == ' ');
+    reader->at += length;
+    if (*reader->at == ' ')
+        reader->at++;
 }
 
 static uint64_t s_get_number (reader_t *reader, uint64_t least, uint64_t most)
 {
     char word[NUMBER_SIZE];
     s_get_word (reader, word, sizeof word);
+    s_require (reader, word[strspn (word, "0123456789abcdef")] == '\0');
+
     uint64_t number = strtoull (word, NULL, 16);
-    reader->is_valid &= !word[strspn (word, "0123456789abcdef")] && number >= least && number <= most;
+    s_require (reader, number >= least && number <= most);
     return reader->is_valid ? number : 0;
 }
 
 static void s_get_rm (reader_t *reader, char rm[RM_NAME_MAX + 1])
 {
     s_get_word (reader, rm, RM_NAME_MAX + 1);
-    reader->is_valid &= name_is_valid (rm);
+    s_require (reader, name_is_valid (rm));
 }
 
 static reader_t s_get_head (const char *text, const char *kind, gtrid_t *gtrid, uint64_t *call)
 {
     reader_t reader = {.at = text ? text : "", .is_valid = true};
     for (const char *at = reader.at; *at; at++)
-        reader.is_valid &= *at >= ' ' && *at <= '~';
+        s_require (&reader, *at >= ' ' && *at <= '~');
+
     char word[GTRID_MAX + 1];
     s_get_word (&reader, word, sizeof word);
-    reader.is_valid &= strcmp (word, kind) == 0;
+    s_require (&reader, strcmp (word, kind) == 0);
     s_get_word (&reader, word, sizeof word);
-    reader.is_valid &= gtrid_parse (word, strlen (word), gtrid);
+    s_require (&reader, gtrid_parse (word, strlen (word), gtrid));
     *call = s_get_number (&reader, 0, UINT64_MAX);
     return reader;
 }
@@ -154,9 +167,11 @@ static void s_get_error (reader_t *reader, errinfo_t *error)
 {
     error->code = -(int) s_get_number (reader, 0, INT32_MAX);
     error->native = (int32_t) s_get_number (reader, 0, UINT32_MAX);
+
     s_get_word (reader, error->sqlstate, sizeof error->sqlstate);
     if (strchr (error->sqlstate, '?'))
         error->sqlstate[0] = '\0';
+
     s_get_word (reader, error->rm, sizeof error->rm);
     if (!name_is_valid (error->rm))
         error->rm[0] = '\0';
@@ -166,16 +181,20 @@ static void s_get_error (reader_t *reader, errinfo_t *error)
 bool receipt_parse (const char *text, receipt_t *self)
 {
     reader_t reader = s_get_head (text, s_receipt, &self->gtrid, &self->call);
+
     self->n_branches = s_get_number (&reader, 0, BRANCHES_MAX);
     for (uint64_t i = 0; i < self->n_branches; i++) {
         s_get_rm (&reader, self->branches[i].rm);
         self->branches[i].token = s_get_number (&reader, 1, UINT64_MAX);
         self->branches[i].voucher = s_get_number (&reader, 1, UINT64_MAX);
     }
+
     self->outcome = (int) s_get_number (&reader, 0, INT32_MAX);
     self->error = (errinfo_t){0};
+
     if (self->outcome == TXC_OK)
         return reader.is_valid && !*reader.at;
+
     s_get_error (&reader, &self->error);
     bool is_mixed = self->outcome == TXC_MIXED || self->outcome == TXC_HAZARD;
     return reader.is_valid && (is_mixed || self->outcome == TXC_ROLLED_BACK);

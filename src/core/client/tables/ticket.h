@@ -1,6 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * ticket.h - the two texts of a call between services.
+ * ticket.h - the two texts that carry a transaction through a call between services.
+ *
+ * The caller sends a ticket, with which the callee joins the transaction.  The callee answers with a receipt,
+ * which lists the branches that it has prepared.
  *
  * Both are one line of printable ASCII, and fit into a header of HTTP.  All numbers are hexadecimal.
  *

@@ -123,10 +123,12 @@ static void s_check (const client_tx_t *tx)
 void client_tx_move (client_tx_t *tx, client_tx_state_t to)
 {
     transitions_check (client_tx_transitions(), tx->state, to);
+
     tx->state = (uint8_t) to;
     tx->retry = (retry_t){0};
     for (uint32_t i = 0; i < tx->n_branches; i++)
         tx->branches[i].retry = (retry_t){0};
+
     if (client_tx_is_over (tx))
         list_remove (&tx->session_link);
     s_check (tx);
@@ -172,15 +174,18 @@ client_branch_t *client_tx_branch_add (client_tx_t *tx, const char *rm)
 {
     ASSERT (!client_tx_branch (tx, rm));
     ASSERT (tx->n_branches < (tx->snapshot ? SNAPSHOT_RMS_MAX : BRANCHES_MAX));
+
     client_branch_t *grown = calloc (tx->n_branches + 1, sizeof *grown);
     if (!grown)
         return NULL;
+
     for (uint32_t i = 0; i < tx->n_branches; i++) {
         grown[i] = tx->branches[i];
         s_move_list (&grown[i].statements, &tx->branches[i].statements);
     }
     free (tx->branches);
     tx->branches = grown;
+
     client_branch_t *branch = &grown[tx->n_branches++];
     copy_text (branch->ref.rm, sizeof branch->ref.rm, rm);
     list_init (&branch->statements);
@@ -198,6 +203,7 @@ void client_tx_hold (client_tx_t *tx, uint64_t since_ms, uint64_t now_ms)
 {
     if (tx->holder_ms != NEVER_MS)
         return;
+
     tx->holder_ms = since_ms < now_ms ? since_ms : now_ms;
 
     /* The statements that are already on their way tell their agents by a repetition. */
@@ -211,6 +217,7 @@ void client_tx_set_reason (client_tx_t *tx, int code, const errinfo_t *error, co
     tx->rollback_only = true;
     if (tx->error.code != TXC_OK)
         return;
+
     if (error)
         tx->error = *error;
     else
@@ -237,9 +244,13 @@ int client_tx_progress (client_tx_t *tx, const char *rm)
     const client_branch_t *branch = tx ? client_tx_branch (tx, rm) : NULL;
     if (!branch || tx->joined)
         return TXC_UNKNOWN;
-    if (tx->code != TXC_OK && (tx->code != TXC_PENDING || tx->decision != TXC_OK))
+
+    bool is_committed = tx->code == TXC_OK;
+    bool is_committing = tx->code == TXC_PENDING && tx->decision == TXC_OK;
+    if (!is_committed && !is_committing)
         return TXC_UNKNOWN;
+
     if (branch->phase == BRANCH_ENDED || branch->enlisted.state == ENLISTED_COMMITTED)
         return TXC_OK;
-    return tx->code == TXC_OK && !tx->decision_logged ? TXC_OK : TXC_PENDING;
+    return is_committed && !tx->decision_logged ? TXC_OK : TXC_PENDING;
 }

@@ -92,11 +92,13 @@ typedef struct client_branch {
     uint8_t phase;         /* client_phase_t */
     enlistment_t enlisted; /* ENLISTED_NONE: the agent runs the statements */
     bool needs_prepare;    /* a crash of the database could undo a commit in one phase */
+
     /* The agent, and the request that it has not answered */
     uint64_t route, incarnation;
     uint64_t lock; /* the agent's lock when the directory last listed the resource manager as up */
     retry_t retry;
     bool asked_once; /* the only BRANCH_COMMIT so far said `first` */
+
     /* Statements */
     list_t statements; /* the first one is running, the others wait */
     uint64_t sent_ms;  /* when the running one was first sent to this agent */
@@ -118,9 +120,8 @@ typedef struct client_snapshot client_snapshot_t;
 typedef struct client_tx {
     hash_node_t node; /* by handle */
     hash_node_t gtrid_node;
-    list_t link; /* in the table, oldest first */
-    list_t
-        session_link; /* in the list of its session, until the transaction is over or the session is lost */
+    list_t link;         /* in the table, oldest first */
+    list_t session_link; /* in the list of its session, until either of the two has ended */
     heap_node_t timer;
     uint64_t handle;
     gtrid_t gtrid;
@@ -136,25 +137,27 @@ typedef struct client_tx {
     uint32_t n_branches;
     client_branch_t *branches;
     client_snapshot_t *snapshot; /* NULL: the transaction can write */
+
     /* Calls between services (handlers/join.h) */
     ticket_t *joined;   /* the ticket with which this callee has joined; NULL: this is the root */
     uint64_t part;      /* see JoinRequest in txcoord.proto */
     bool exported;      /* a callee may have a branch, even if no receipt lists it */
     buffer_t calls;     /* a uint64_t for each ticket whose receipt is missing */
-    int callee_outcome; /* TXC_MIXED or TXC_HAZARD of a receipt, which that callee reports itself; or TXC_OK
-                         */
+    int callee_outcome; /* TXC_MIXED or TXC_HAZARD if a receipt has said so; otherwise TXC_OK */
     /* The caller */
     uint64_t operation, wait_ms; /* the operation that waits for the end, and until when; 0: none */
     bool decision_logged;        /* the caller waits for the decision only, not for the branches */
     bool released;               /* the application has released its handle */
     /* The request to the leader */
     bool by_leader; /* ROLLING_BACK: the rollback goes through the log */
-    bool hurry;     /* the leader's DECISION has asked for prompt reports, because a reader waits for them */
+    bool hurry; /* the leader's DECISION has asked for prompt reports, because a snapshot waits for them */
     retry_t retry;
+
     /* ONE_PHASE: the agent has found no marker under the leader of this epoch, and the answer to this probe
      * must confirm that (answers.c).  0: the agent has not said so */
     uint64_t probe;
     epoch_t probe_epoch;
+
     /* The result.  Each of the three codes is TXC_PENDING until it is known, and then stays */
     bool rollback_only;
     uint64_t presumed_set; /* has the token_bit of each branch that its agent has not found */
@@ -195,8 +198,8 @@ client_branch_t *client_tx_branch_add (client_tx_t *tx, const char *rm);
 /* Appends a statement from calloc to the branch's queue, which then owns it. */
 void client_tx_queue (const client_tx_t *tx, client_branch_t *branch, client_statement_t *statement);
 
-/* The transaction has got a branch at since_ms.  From then on, its first statements go ahead at the agents.
- */
+/* Notes that the transaction has held a branch since since_ms.  The agents prefer the first statements of
+ * such a transaction, because it keeps others waiting. */
 void client_tx_hold (client_tx_t *tx, uint64_t since_ms, uint64_t now_ms);
 
 /* Makes the transaction rollback-only.  Keeps the first reason: error, or else code and text. */

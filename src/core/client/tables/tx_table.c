@@ -21,6 +21,7 @@ tx_table_t *tx_table_new (client_context_t *context)
     tx_table_t *self = calloc (1, sizeof *self);
     if (!self)
         return NULL;
+
     self->context = context;
     hash_init (&self->by_handle);
     hash_init (&self->by_gtrid);
@@ -35,9 +36,11 @@ void tx_table_destroy (tx_table_t **self_p)
     *self_p = NULL;
     if (!self)
         return;
+
     TX_TABLE_EACH (self, tx)
         tx_table_remove (self, tx);
     ASSERT (self->by_handle.count == 0 && self->by_gtrid.count == 0 && self->timers.count == 0);
+
     hash_fini (&self->by_handle);
     hash_fini (&self->by_gtrid);
     heap_fini (&self->timers);
@@ -51,11 +54,13 @@ client_tx_t *tx_table_add (tx_table_t *self, const gtrid_t *gtrid)
     client_tx_t *tx = calloc (1, sizeof *tx);
     if (!tx)
         return NULL;
+
     tx->handle = ++self->handles;
     tx->gtrid = *gtrid;
     tx->holder_ms = tx->overdue_ms = NEVER_MS;
     list_init (&tx->session_link);
     tx->code = tx->outcome = tx->decision = TXC_PENDING;
+
     hash_add (&self->by_handle, &tx->node, mix64 (tx->handle));
     hash_add (&self->by_gtrid, &tx->gtrid_node, gtrid_hash (gtrid));
     list_append (&self->transactions, &tx->link);
@@ -97,6 +102,7 @@ void tx_table_remove (tx_table_t *self, client_tx_t *tx)
         LIST_EACH (&tx->branches[i].statements, link)
             client_tx_drop_statement (CONTAINER (link, client_statement_t, link));
     }
+
     heap_set (&self->timers, &tx->timer, NEVER_MS);
     hash_remove (&self->by_handle, &tx->node);
     hash_remove (&self->by_gtrid, &tx->gtrid_node);
@@ -115,13 +121,16 @@ bool tx_table_is_full (const tx_table_t *self)
 
 client_tx_t *tx_table_first (const tx_table_t *self)
 {
-    return list_is_empty (&self->transactions) ? NULL
-                                               : CONTAINER (self->transactions.next, client_tx_t, link);
+    if (list_is_empty (&self->transactions))
+        return NULL;
+    return CONTAINER (self->transactions.next, client_tx_t, link);
 }
 
 client_tx_t *tx_table_after (const tx_table_t *self, const client_tx_t *tx)
 {
-    return !tx || tx->link.next == &self->transactions ? NULL : CONTAINER (tx->link.next, client_tx_t, link);
+    if (!tx || tx->link.next == &self->transactions)
+        return NULL;
+    return CONTAINER (tx->link.next, client_tx_t, link);
 }
 
 void tx_table_set_timer (tx_table_t *self, client_tx_t *tx, uint64_t due_ms)

@@ -23,6 +23,7 @@ static int s_check_offer (const rm_entry_t *offer, errinfo_t *error)
             error, TXC_EMODE,
             "\"%s\" has no markers, or cannot prepare: only the service that begins a transaction can use it",
             offer->rm);
+
     if (!offer || (offer->secret.high | offer->secret.low) == 0)
         return error_set (error, TXC_ENOTREADY, "no agent serves the database now: see txctl status");
     return TXC_OK;
@@ -38,6 +39,7 @@ static bool s_is_open (const leadership_t *self, const state_session_t *session,
     if (sessions_lease_state (self->sessions, session) != LEASE_RUNNING ||
         gtrid->n < sessions_low_water (self->sessions, session))
         return false;
+
     decision_t decision;
     return !gtx_table_find (self->table, gtrid) && !state_recall (self->state, gtrid, &decision);
 }
@@ -52,6 +54,7 @@ static int s_check_ticket (const leadership_t *self, const msg_t *message, errin
             error, TXC_EINVAL,
             "the ticket is not from a running program of this cluster: pass it on unchanged, and "
             "give all services the same coordinators");
+
     if (!s_is_open (self, session, gtrid))
         return error_set (error, TXC_ENOTA, "the call has come too late: its transaction is no longer open");
     return TXC_OK;
@@ -97,8 +100,11 @@ static int s_check_voucher (const leadership_t *self, const msg_t *message, cons
     errinfo_t unused;
     const rm_entry_t *offer = s_offer (self, rm);
     int code = s_check_offer (offer, &unused);
+    if (code == TXC_ENOTREADY && state_rm (self->state, rm))
+        return TXC_ENOTREADY;
     if (code != TXC_OK)
-        return code == TXC_ENOTREADY && state_rm (self->state, rm) ? TXC_ENOTREADY : TXC_EPERM;
+        return TXC_EPERM;
+
     uint64_t right = proof_voucher (offer->secret, &message->gtrid, rm, token);
     if (message->type == MSG_ROLLBACK && voucher == proof_rollback_voucher (right))
         return TXC_OK;
@@ -121,12 +127,14 @@ void callees_check (const leadership_t *self, const msg_t *message, vouched_t *v
     uint32_t n = is_commit ? message->commit.n_branches : message->rollback.n_branches;
     vouched->code = TXC_OK;
     vouched->n = 0;
+
     for (uint32_t i = 0; i < n && i < BRANCHES_MAX; i++) {
         const branch_ref_t *ref = &refs[i];
         if (!ref->voucher || message->gtrid.mode != MODE_2PC) {
             vouched->branches[vouched->n++] = *ref;
             continue;
         }
+
         int code = s_check_voucher (self, message, ref->rm, ref->token, ref->voucher);
         if (code != TXC_OK) {
             vouched->code = code;

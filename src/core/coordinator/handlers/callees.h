@@ -2,9 +2,9 @@
 /*
  * callees.h - lets a called service add a branch to another client's transaction.
  *
- * The leader stores nothing about callees.  It gives each branch a voucher, which returns to the
- * transaction's owner in the receipt.  With this voucher, the owner may name the branch although it has no
- * grant for the database.
+ * The leader stores nothing about callees.  It gives each branch a voucher, which is a message authentication
+ * code. The callee returns it to the caller in its receipt.  With this voucher, the caller may name the
+ * branch in its commit, although its own key has no grant for the database.
  */
 #ifndef CORE_COORDINATOR_HANDLERS_CALLEES_H
 #define CORE_COORDINATOR_HANDLERS_CALLEES_H

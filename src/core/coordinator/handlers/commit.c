@@ -19,27 +19,30 @@
 #include "core/coordinator/tables/log_trust.h"
 #include "core/coordinator/tables/sessions.h"
 
-/* The transaction is rolled back, but this leader does not know how its branches ended, so it asks them.
- * False: the client does not need to know. */
+/* Handles a commit request for a transaction that is already rolled back.  This leader does not know how the
+ * branches have ended, so it asks them.  Returns false if the client does not need to know. */
 static bool s_roll_back_again (leadership_t *self, const msg_t *message)
 {
     if ((message->commit.decision_logged || message->commit.n_branches == 0) && !message->body)
         return false;
+
     vouched_t vouched;
     callees_check (self, message, &vouched);
     gtx_t *gtx = phase2_begin_again (self, message, vouched.branches, vouched.n);
     if (!gtx)
         return false;
+
     gtx->decision_logged = message->commit.decision_logged;
-    if (message->body && !message->denied) /* the reason would tell of entries that it may not read */
+    if (message->body && !message->denied) /* The reason could name entries that the client may not read. */
         kv_records_set_reason (self, gtx, message->body, false);
     phase2_rolled_back (self, gtx);
     return true;
 }
 
-/* The caller of commit still waits: its library learns for what, to say so if it gives up.  Not if another
- * leader may have told more than "pending": this one has no lease, or has found the Abort. */
-static void s_tell_why (leadership_t *self, const gtx_t *gtx)
+/* Tells a waiting client what its commit waits for, so that the client can report this if it gives up.  The
+ * message means "pending", so it is not sent if another leader may already have told more.  That is possible
+ * if this leader has no lease, or has found an Abort record. */
+static void s_send_reason_of_delay (leadership_t *self, const gtx_t *gtx)
 {
     errinfo_t error;
     bool commits = gtx->state == GTX_COMMITTING;
@@ -47,32 +50,38 @@ static void s_tell_why (leadership_t *self, const gtx_t *gtx)
     bool knows_best = !gtx->recovered && paxos_has_lease_at (self->context->paxos, self->context->now_ms);
     if (!is_awaited || !knows_best || !explain_delay (self, gtx, &error))
         return;
+
     msg_t *message = replies_answer (self, gtx->route, &gtx->gtrid, commits ? TXC_OK : TXC_PENDING, &error);
     if (commits)
         message->type = MSG_DECISION;
 }
 
 /* Answers a repeated request from the recorded or kept outcome.  True if it was answered. */
-static bool s_repeated (leadership_t *self, const msg_t *message)
+static bool s_answer_repeated (leadership_t *self, const msg_t *message)
 {
     gtx_t *gtx = gtx_table_find (self->table, &message->gtrid);
     if (gtx) {
-        gtx->decision_logged |= message->commit.decision_logged;
-        if (gtx->state == GTX_COMMITTING) /* a repeated request: the client may have missed BRANCH_ENDED */
+        if (message->commit.decision_logged)
+            gtx->decision_logged = true;
+        if (gtx->state ==
+            GTX_COMMITTING) /* The client may have missed BRANCH_ENDED, so the leader answers. */
             gtx->tell_client = false;
-        bool logged = gtx->state == GTX_COMMITTING && gtx->decision_logged;
-        if (gtx->answer != TXC_PENDING || logged)
-            replies_answer (self, message->route, &gtx->gtrid,
-                            gtx->answer != TXC_PENDING ? gtx->answer : TXC_OK, gtx->error);
+
+        if (gtx->answer != TXC_PENDING)
+            replies_answer (self, message->route, &gtx->gtrid, gtx->answer, gtx->error);
+        else if (gtx->state == GTX_COMMITTING && gtx->decision_logged)
+            replies_answer (self, message->route, &gtx->gtrid, TXC_OK, gtx->error);
         else {
             gtx->route = message->route;
-            s_tell_why (self, gtx);
+            s_send_reason_of_delay (self, gtx);
         }
+
         phase2_take_enlisted (gtx, message->commit.branches, message->commit.n_branches);
         if (gtx_is_with_library (gtx))
             replies_tell_decision (self, gtx);
         for (uint32_t i = 0; i < gtx->n_branches; i++)
             replies_tell_branch_ended (self, gtx, &gtx->branches[i]);
+
         if (gtx->state == GTX_PREPARING) {
             votes_take_from_request (self, gtx, message);
             votes_go_on (self, gtx);
@@ -80,6 +89,7 @@ static bool s_repeated (leadership_t *self, const msg_t *message)
             phase2_go_on (self, gtx);
         return true;
     }
+
     decision_t decision;
     bool decided = state_recall (self->state, &message->gtrid, &decision);
     if (decided && (decision.commit || !s_roll_back_again (self, message)))
@@ -99,22 +109,29 @@ static bool s_is_pointless (const msg_t *message)
     return message->commit.n_branches == 0 && !message->body && !message->gtrid.recorded;
 }
 
-/* The group may learn a three-phase commit from any agent before the request arrives.  A real participant
- * knows the token of a branch that the request lists; an agent that lies cannot guess one. */
+/* True if a three-phase commit counts as committed here, but with none of the branches of this request.  The
+ * group may learn such a commit from any agent before the request arrives.  A real participant knows the
+ * token of a branch that the request lists, and an agent that lies cannot guess one. */
 static bool s_is_invented (const leadership_t *self, const msg_t *message)
 {
     if (!s_has_participants (self, message))
         return false;
+
     const gtx_t *gtx = gtx_table_find (self->table, &message->gtrid);
     decision_t decision;
-    bool commits =
-        gtx && (gtx->state == GTX_COMMIT_LOGGING || gtx->state == GTX_COMMITTING || gtx->state == GTX_ENDING);
-    if (gtx ? !commits : !state_recall (self->state, &message->gtrid, &decision) || decision.code != TXC_OK)
+    bool commits;
+    if (gtx)
+        commits = gtx->state == GTX_COMMIT_LOGGING || gtx_is_committed (gtx);
+    else
+        commits = state_recall (self->state, &message->gtrid, &decision) && decision.code == TXC_OK;
+    if (!commits)
         return false;
+
     for (uint32_t i = 0; i < message->commit.n_branches; i++) {
         const branch_ref_t *ref = &message->commit.branches[i];
-        if (gtx ? gtx_find (gtx, ref->rm, ref->token) >= 0
-                : decision_commits (&decision, ref->rm, ref->token))
+        bool is_known = gtx ? gtx_find (gtx, ref->rm, ref->token) >= 0
+                            : decision_commits (&decision, ref->rm, ref->token);
+        if (is_known)
             return false;
     }
     return true;
@@ -137,11 +154,13 @@ static void s_refuse_late (leadership_t *self, const msg_t *message, absence_t m
         s_refuse (self, message, TXC_FORGOTTEN, "the outcome of this transaction is no longer kept");
         return;
     }
+
     if (meaning == ABSENCE_UNCHECKED) {
         context_reject (self->context, message,
                         "not every database has accepted the log yet: the application asks again");
         return;
     }
+
     bool needs_record = message->commit.n_branches >= 2 || message->gtrid.recorded || message->body;
     s_refuse (self, message, needs_record ? TXC_ROLLED_BACK : TXC_UNKNOWN,
               "the session was closed before the transaction was decided");
@@ -179,6 +198,7 @@ static const state_session_t *s_admit (leadership_t *self, const msg_t *message)
 {
     if (!s_admit_missing (self, message))
         return NULL;
+
     const gtrid_t *gtrid = &message->gtrid;
     const state_session_t *session = state_session (self->state, gtrid->session);
     if (gtrid->n < sessions_low_water (self->sessions, session))
@@ -203,7 +223,7 @@ static const state_session_t *s_admit (leadership_t *self, const msg_t *message)
     return NULL;
 }
 
-static bool s_has_twins (const msg_t *message)
+static bool s_names_rm_twice (const msg_t *message)
 {
     for (uint32_t i = 0; i < message->commit.n_branches; i++)
         for (uint32_t k = 0; k < i; k++)
@@ -220,6 +240,7 @@ static bool s_refuse_overdue (leadership_t *self, const msg_t *message)
         const char *rm = message->commit.branches[i].rm;
         if (!databases_is_overdue (self->databases, rm))
             continue;
+
         errinfo_t error;
         error_set (
             &error, TXC_EOVERLOAD,
@@ -232,7 +253,8 @@ static bool s_refuse_overdue (leadership_t *self, const msg_t *message)
     return false;
 }
 
-/* Takes the items of a commit request.  False: its sender may not use them, and it is being aborted. */
+/* Takes the items of a commit request.  If the sender may not use them, aborts the transaction and returns
+ * false. */
 static bool s_admit_items (leadership_t *self, gtx_t *gtx, const msg_t *message)
 {
     ASSERT (gtx->state == GTX_PREPARING && gtx->gtrid.mode == MODE_2PC);
@@ -240,16 +262,19 @@ static bool s_admit_items (leadership_t *self, gtx_t *gtx, const msg_t *message)
     gtx->items = blob_ref (message->body);
     gtx->quota = message->grant.quota;
     gtx->tell_client = false; /* the transaction may have no branch, so the leader answers */
+
     if (!message->denied)
         return true;
+
     error_set (&error, TXC_EPERM, "the keyring does not grant one of its entries or locks (names=, read=)");
     gtx_set_reason (gtx, &error);
     phase2_propose_abort (self, gtx);
     return false;
 }
 
-/* A request with a wrong voucher is aborted, unless this function refuses it for now.  The voucher may have
- * been right before the database's secret was replaced, so an older copy of the log may lack a Commit. */
+/* Refuses, for now, a request with a voucher that is wrong or cannot be checked.  If this returns false, the
+ * caller aborts such a transaction.  That must wait until the log is trusted: the voucher may have been right
+ * before the database's secret was replaced, so an older copy of the log may lack a Commit. */
 static bool s_refuse_unvouched (leadership_t *self, const msg_t *message, const vouched_t *vouched)
 {
     if (vouched->code == TXC_OK)
@@ -284,23 +309,28 @@ void commit_request (leadership_t *self, const msg_t *message)
                   "an agent has reported a commit of this transaction with other branches: tell an operator");
         return;
     }
-    if (s_repeated (self, message))
+    if (s_answer_repeated (self, message))
         return;
+
     const state_session_t *session = s_admit (self, message);
     if (!session)
         return;
-    if (s_has_twins (message)) {
+    if (s_names_rm_twice (message)) {
         s_refuse (self, message, TXC_EINVAL, "a commit names each resource manager once");
         return;
     }
+
     vouched_t vouched;
     callees_check (self, message, &vouched);
     if (s_refuse_unvouched (self, message, &vouched) || s_refuse_overdue (self, message))
         return;
+
     sessions_extend (self->sessions, session);
+
+    /* The low-water mark must not pass the transaction that is committed now. */
     uint64_t low = message->commit.low, n = message->gtrid.n;
-    sessions_take_low_water (self->sessions, session, low < n ? low : n,
-                             false); /* no low-water mark passes what is committed now */
+    sessions_take_low_water (self->sessions, session, low < n ? low : n, false);
+
     gtx_t *gtx = gtx_new (&message->gtrid, vouched.n, vouched.branches, self->context->now_ms);
     if (message->commit.label[0])
         gtx->label = mem_strdup (message->commit.label);
@@ -309,20 +339,23 @@ void commit_request (leadership_t *self, const msg_t *message)
     gtx->route = message->route;
     gtx->decision_logged = message->commit.decision_logged;
     gtx->tell_client = message->commit.tell_client;
-    gtx->deadline_ms =
-        self->context->now_ms +
-        (message->commit.timeout_ms ? message->commit.timeout_ms : self->context->config.timeout_ms);
+    uint32_t timeout_ms =
+        message->commit.timeout_ms ? message->commit.timeout_ms : self->context->config.timeout_ms;
+    gtx->deadline_ms = self->context->now_ms + timeout_ms;
+
     if (session->closed) { /* 3pc: an earlier leader may have sent PreCommit */
         protocol_of (self, &gtx->gtrid)->terminate (self, gtx);
         return;
     }
     gtx_move (gtx, GTX_PREPARING);
+
     if (vouched.code != TXC_OK) {
         s_abort_unvouched (self, gtx, &vouched);
         return;
     }
     if (message->body && !s_admit_items (self, gtx, message))
         return;
+
     votes_take_from_request (self, gtx, message);
     votes_go_on (self, gtx);
 }

@@ -12,18 +12,20 @@
 #include "core/coordinator/tables/databases.h"
 #include "core/coordinator/tables/sessions.h"
 
-/* error: why the agent is refused, or NULL. */
+/* Answers a hello.  error is the reason why the agent is refused, or NULL. */
 static void s_welcome (leadership_t *self, const char *name, uint64_t route, const errinfo_t *error)
 {
     msg_t *reply = update_message (self->context->update, MSG_AGENT_WELCOME, route);
     reply->epoch = self->context->epoch;
     reply->agent_welcome.cluster = self->state->cluster;
+
     if (error) {
         errinfo_t *copy = update_alloc (self->context->update, sizeof *copy);
         *copy = *error;
         reply->error = copy;
         reply->agent_welcome.code = error->code;
     }
+
     copy_text (reply->agent_welcome.agent, sizeof reply->agent_welcome.agent, name);
     const known_agent_t *agent = agents_find (self->agents, name);
     reply->agent_welcome.incarnation = agent ? agent->incarnation : 0;
@@ -42,12 +44,15 @@ static void s_tell_closed (leadership_t *self, const blob_t *sessions)
         const state_session_t *session = state_session (self->state, number);
         session_state_t state = state_of_session (self->state, number);
         bool is_lost = state == SESSION_NEVER && number < state_first_number (self->state);
-        if (state == SESSION_CLOSED || is_lost ||
-            (session && sessions_lease_state (self->sessions, session) == LEASE_AWAITS_LAST))
+        bool is_closing = session && sessions_lease_state (self->sessions, session) == LEASE_AWAITS_LAST;
+        if (state == SESSION_CLOSED || is_lost || is_closing)
             closed[n++] = number;
     }
-    ASSERT (self->context->update->messages[self->context->update->n_messages - 1].type == MSG_AGENT_WELCOME);
-    self->context->update->messages[self->context->update->n_messages - 1].body = numbers_pack (closed, n);
+
+    update_t *update = self->context->update;
+    msg_t *welcome = &update->messages[update->n_messages - 1];
+    ASSERT (welcome->type == MSG_AGENT_WELCOME);
+    welcome->body = numbers_pack (closed, n);
 }
 
 static void s_order_takeovers (leadership_t *self, const known_agent_t *agent)
@@ -56,6 +61,7 @@ static void s_order_takeovers (leadership_t *self, const known_agent_t *agent)
         const rm_entry_t *offer = &agent->rms[i];
         if (!databases_grant_takeover (self->databases, offer))
             continue;
+
         msg_t *order = update_message (self->context->update, MSG_SWEEP, agent->route);
         order->epoch = self->context->epoch;
         memcpy (order->rm, offer->rm, sizeof order->rm);
@@ -73,30 +79,35 @@ void hello_receive (leadership_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_AGENT_HELLO);
     const known_agent_t *agent = agents_find (self->agents, message->agent_hello.agent);
-    if (!message->agent_hello.agent[0] || message->agent_hello.n_entries > RMS_MAX ||
-        (!agent && agents_count (self->agents) >= AGENTS_MAX)) {
+    bool has_room = agent || agents_count (self->agents) < AGENTS_MAX;
+    if (!message->agent_hello.agent[0] || message->agent_hello.n_entries > RMS_MAX || !has_room) {
         context_reject (self->context, message, "no name, or too many agents");
         return;
     }
+
     errinfo_t error;
     if (!agents_admit (self->agents, message, &error)) {
         self->context->refused++;
         s_welcome (self, message->agent_hello.agent, message->route, &error);
         return;
     }
+
     if (epoch_compare (message->epoch, self->context->epoch) > 0) {
         context_campaign_above (self->context, message, message->epoch);
         return;
     }
+
     bool is_news = agents_is_news (self->agents, agent, message);
     bool has_moved = agent && agent->route != message->route;
     agent = agents_register (self->agents, message);
     s_welcome (self, agent->name, agent->route, NULL);
     s_tell_closed (self, message->body);
+
     if (is_news)
         sessions_announce_directory (self->sessions);
     databases_consider (self->databases, agent);
     s_order_takeovers (self, agent);
+
     for (uint32_t i = 0; has_moved && i < agent->n_rms; i++)
         if (databases_server_of (self->databases, agent->rms[i].rm) == agent)
             votes_wake (self, agent->rms[i].rm);

@@ -46,13 +46,14 @@ static void s_tell_undecidable (leadership_t *self, const msg_t *query, int code
         s_tell_pending (self, query, code);
 }
 
-/* The vote with which the branch committed; NULL: it is no longer kept. */
+/* Returns the vote with which the branch has committed, or NULL if it is no longer kept. */
 static const branch_ref_t *s_vote (const leadership_t *self, const msg_t *query)
 {
     const outcome_t *outcome = state_outcome (self->state, &query->gtrid);
     int index = outcome ? outcome_find (outcome, query->rm, query->token) : -1;
     if (index >= 0)
         return &outcome->branches[index];
+
     const gtx_t *gtx = gtx_table_find (self->table, &query->gtrid);
     index = gtx ? gtx_find (gtx, query->rm, query->token) : -1;
     return index < 0 ? NULL : &gtx->branches[index].ref;
@@ -66,6 +67,11 @@ static void s_tell_outcome (leadership_t *self, const msg_t *query, bool commit)
     reply->phase2.marked = vote && vote->marked;
 }
 
+static bool s_has_recorded_heuristic (const gtx_branch_t *branch, const msg_t *query)
+{
+    return query->inquiry.heur != HEUR_NONE && branch->heur == query->inquiry.heur && branch->done;
+}
+
 /* The transaction is still running here.  It may not list the branch's token, because the agent was lost
  * together with the reply to the branch's first statement.  Such a branch is rolled back as soon as the
  * transaction is decided. */
@@ -76,20 +82,19 @@ static void s_inquiry_in_flight (leadership_t *self, const msg_t *query, const g
     switch (gtx->state) {
     case GTX_COMMITTING:
     case GTX_ENDING:
-        if (!query->inquiry.finished || index < 0)
-            s_tell_outcome (self, query,
-                            state_recall (self->state, &gtx->gtrid, &decision)
-                                ? decision_commits (&decision, query->rm, query->token)
-                                : index >= 0);
-        else if (gtx->branches[index].vote == VOTE_READ_ONLY)
+        if (!query->inquiry.finished || index < 0) {
+            bool commit = index >= 0;
+            if (state_recall (self->state, &gtx->gtrid, &decision))
+                commit = decision_commits (&decision, query->rm, query->token);
+            s_tell_outcome (self, query, commit);
+        } else if (gtx->branches[index].vote == VOTE_READ_ONLY)
             s_tell_ended (self, query, TXC_OK);
         else if (gtx->state == GTX_COMMITTING && !gtx->branches[index].done)
             s_tell_pending (self, query, TXC_PENDING);
         break; /* already acknowledged; the End record will answer */
     case GTX_ABORTING:
     case GTX_TOLD:
-        if (query->inquiry.heur && index >= 0 && gtx->branches[index].heur == query->inquiry.heur &&
-            gtx->branches[index].done) /* its heuristic end is recorded */
+        if (index >= 0 && s_has_recorded_heuristic (&gtx->branches[index], query))
             s_tell_ended (self, query, TXC_OK);
         else
             s_tell_outcome (self, query, gtx->state == GTX_TOLD && gtx->answer == TXC_OK && index >= 0);
@@ -99,8 +104,8 @@ static void s_inquiry_in_flight (leadership_t *self, const msg_t *query, const g
     }
 }
 
-/* Answers an agent that asks whether it may forget a heuristic end.  True: not yet, and the query is
- * handled.  decision: NULL if none is recorded. */
+/* Handles an agent that asks whether it may forget a heuristic end.  Returns true if the agent must still
+ * wait; the query is then handled.  decision is NULL if the log has none. */
 static bool s_takes_heuristic (leadership_t *self, const msg_t *query, const decision_t *decision)
 {
     const state_session_t *session = state_session (self->state, query->gtrid.session);
@@ -110,8 +115,10 @@ static bool s_takes_heuristic (leadership_t *self, const msg_t *query, const dec
         s_tell_pending (self, query, TXC_PENDING); /* the transaction may still be decided */
         return true;
     }
+
     if (!heuristic_is_news (query, decision))
         return false;
+
     heuristic_propose (self, &query->gtrid, query->rm, query->token, (heur_t) query->inquiry.heur,
                        decision ? "told after the transaction was over"
                                 : "how its transaction ended is off the record",
@@ -119,9 +126,9 @@ static bool s_takes_heuristic (leadership_t *self, const msg_t *query, const dec
     return true; /* the answer follows when the record is applied */
 }
 
-/* True if the log cannot have forgotten a commit of this branch.  Either it has forgotten no outcome of that
- * age.  Or all that it has forgotten was swept in this copy of the database, where the branch would have
- * ended. */
+/* True if the log cannot have forgotten a commit of this branch.  That holds if the log has forgotten no
+ * outcome of that age.  It also holds if this copy of the database has swept all that the log has forgotten,
+ * because the branch would then have ended. */
 static bool s_is_swept (const leadership_t *self, const msg_t *query)
 {
     uint64_t swept_slot = query->inquiry.swept_slot;
@@ -140,8 +147,8 @@ static bool s_cannot_commit (const leadership_t *self, const msg_t *query)
     if (state_is_passed (session, gtrid->n)) /* a commit below the low-water mark has ended everywhere */
         return true;
 
-    /* With only one branch, the group belongs to every majority.  It has granted nothing, and no longer will.
-     */
+    /* With only one branch, the group belongs to every majority.  It has granted no number, and will grant
+     * none. */
     return query->inquiry.only && state_is_over (self->state, session, gtrid->n) &&
            !state_is_participant (self->state, gtrid);
 }
@@ -164,9 +171,10 @@ static void s_limit_voting (leadership_t *self, const msg_t *query, gtx_t *gtx)
 {
     if (gtx->state != GTX_PREPARING || gtx->gtrid.mode != MODE_2PC)
         return;
+
     int index = gtx_find (gtx, query->rm, query->token);
-    bool is_owners = index >= 0 && !gtx->branches[index].ref.voucher;
-    if (!is_owners && s_is_overdue (self, &query->inquiry))
+    bool is_callers = index >= 0 && !gtx->branches[index].ref.voucher;
+    if (!is_callers && s_is_overdue (self, &query->inquiry))
         gtx->deadline_ms = self->context->now_ms;
 }
 
@@ -186,6 +194,7 @@ static void s_answer_open (leadership_t *self, const msg_t *query, evidence_t ev
         s_tell_pending (self, query, TXC_PENDING);
         return;
     }
+
     branch_ref_t branch = {.token = query->token};
     copy_text (branch.rm, sizeof branch.rm, query->rm);
     phase2_begin_abort (self, state_session (self->state, query->gtrid.session), &query->gtrid, 1, &branch,
@@ -277,6 +286,7 @@ void inquiry_from_agent (leadership_t *self, const msg_t *message)
         s_tell_undecidable (self, message, TXC_EFOREIGN);
         return;
     }
+
     gtx_t *gtx = gtx_table_find (self->table, gtrid);
     decision_t decision;
     if (gtx) {
@@ -299,8 +309,9 @@ static int s_unrecorded (const leadership_t *self, const msg_t *message)
     const gtrid_t *gtrid = &message->gtrid;
     switch (presumed_abort_meaning (self, gtrid, (evidence_t){0})) {
     case ABSENCE_FOREIGN: /* the lost part of a restored log may have opened the session */
-        return gtrid->cluster == self->state->cluster && gtrid->session < self->state->lost ? TXC_UNKNOWN
-                                                                                            : TXC_EFOREIGN;
+        if (gtrid->cluster == self->state->cluster && gtrid->session < self->state->lost)
+            return TXC_UNKNOWN;
+        return TXC_EFOREIGN;
     case ABSENCE_FORGOTTEN:
         return TXC_FORGOTTEN;
     case ABSENCE_LOST:
@@ -328,14 +339,18 @@ void inquiry_from_client (leadership_t *self, const msg_t *message)
     decision_t decision;
     bool decided = state_recall (self->state, &message->gtrid, &decision);
     int code;
+
     /* An operator may have committed a branch by hand.  (An earlier leader may already have answered that
      * none was committed.) */
     if (gtx && gtx->state == GTX_ABORTING && gtx->answer == TXC_PENDING)
         code = gtx->recovered ? replies_result (self, gtx, false) : TXC_PENDING;
     else if (decided) {
         code = decision.code;
-        if (code == TXC_ROLLED_BACK && !decision.multi_branch && !message->outcome_query.multi_branch &&
-            !message->gtrid.recorded)
+
+        /* A transaction with a single branch may have committed in one phase, despite its Abort record. */
+        bool needed_record =
+            decision.multi_branch || message->outcome_query.multi_branch || message->gtrid.recorded;
+        if (code == TXC_ROLLED_BACK && !needed_record)
             code = TXC_UNKNOWN;
     } else if (gtx && gtx->answer != TXC_PENDING)
         code = gtx->answer;
@@ -343,9 +358,10 @@ void inquiry_from_client (leadership_t *self, const msg_t *message)
         code = gtx->state == GTX_COMMITTING ? TXC_OK : TXC_PENDING;
     else
         code = s_unrecorded (self, message);
+
     /* The reason can name entries and quote a database: only the transaction's own client gets it. */
     const state_session_t *session = state_session (self->state, message->gtrid.session);
-    bool own = !message->sender || (session && session->owner == message->sender);
+    bool own = !message->sender || (session && session->principal == message->sender);
     msg_t *reply = replies_answer (self, message->route, &message->gtrid, code,
                                    gtx && own && code != TXC_OK ? gtx->error : NULL);
     if (reply)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * inquiry.h - questions about the outcome of a transaction.
+ * inquiry.h - queries for the outcome of a transaction.
  *
  * If the outcome is not known, the answer is never "rolled back".
  */

@@ -16,7 +16,7 @@
 #include "core/coordinator/tables/log_trust.h"
 #include "core/coordinator/tables/sessions.h"
 
-static void s_resolved (leadership_t *self, const resolution_t *request, int code, const char *text)
+static void s_answer (leadership_t *self, const resolution_t *request, int code, const char *text)
 {
     errinfo_t error;
     error_set (&error, code, "%s", text);
@@ -31,19 +31,20 @@ static void s_resolve_waiting (leadership_t *self, gtx_t *gtx, const resolution_
         gtx_branch_t *branch = &gtx->branches[i];
         if (branch->done || branch->heur || branch->vote != VOTE_YES)
             continue;
+
         branch->heur = request->vote == VOTE_YES ? HEUR_COMMITTED : HEUR_ROLLED_BACK;
         char text[TEXT_MAX + 1];
         snprintf (text, sizeof text, "resolved by %s", request->text ? request->text : "operator");
         heuristic_propose (self, &gtx->gtrid, branch->ref.rm, branch->ref.token, (heur_t) branch->heur, text,
                            WITNESS_OPERATOR);
     }
-    s_resolved (self, request, TXC_OK,
-                "the heuristic is being recorded for every branch that had not acknowledged");
+    s_answer (self, request, TXC_OK,
+              "the heuristic is being recorded for every branch that had not acknowledged");
 }
 
-/* A database has questioned the log for a marker of this transaction, which can no longer get an Abort
- * record. The operator says that the branch was committed by hand, and a Heuristic record then explains the
- * marker. False: no database has questioned the log for this transaction, or it can still be decided.
+/* Handles a transaction whose marker a database has reported, and which can no longer get an Abort record.
+ * The operator says that the branch was committed by hand, and a Heuristic record then explains the marker.
+ * Returns false if no database has reported such a marker, or if the transaction can still be decided.
  *
  * A three-phase commit is refused, because its participants may have committed it.  The record would let the
  * participant with this marker forget its commit while the others still ask for it. */
@@ -54,9 +55,11 @@ static bool s_resolve_unexplained (leadership_t *self, const resolution_t *reque
     bool can_abort = state == SESSION_OPEN && request->gtrid.n >= session->low;
     if (state == SESSION_NEVER || can_abort || protocol_of (self, &request->gtrid)->participants_decide)
         return false;
+
     char text[TEXT_MAX + 1];
     snprintf (text, sizeof text, "resolved by %s", request->text ? request->text : "operator");
     bool is_found = false;
+
     for (uint32_t i = 0; i < self->state->n_rms; i++) {
         const database_check_t *database = databases_known (self->databases, &self->state->rms[i]);
         if (database->check != CHECK_FAILED_MARKER || !gtrid_equal (&database->unexplained, &request->gtrid))
@@ -110,17 +113,20 @@ static bool s_resolve_committed (leadership_t *self, const resolution_t *request
     if (state_is_forgotten (self->state, gtrid) || state_is_beyond (session, gtrid->n) ||
         protocol_of (self, gtrid)->participants_decide)
         return false;
+
     gtx_t *requested = gtx_table_find (self->table, gtrid);
     if (requested && !s_waits_in_vain (self, requested))
         return false;
     if (requested)
         phase2_unknown (self, requested);
+
     gtx_t *gtx = gtx_new (gtrid, request->n_branches, request->branches, self->context->now_ms);
     gtx->by_operator = true;
     for (uint32_t i = 0; i < gtx->n_branches; i++) {
         gtx->branches[i].vote = VOTE_YES;
         gtx->branches[i].ref.marked = s_has_marker (self, &request->branches[i]);
     }
+
     gtx_table_add (self->table, gtx);
     phase2_propose_commit (self, gtx);
     heuristic_propose (self, gtrid, committed->rm, committed->token, HEUR_HAZARD,
@@ -148,48 +154,77 @@ void operator_resolve (leadership_t *self, const resolution_t *request)
     const state_session_t *session = state_session (self->state, request->gtrid.session);
     bool commit = request->vote == VOTE_YES;
     bool is_committing = gtx && (gtx->state == GTX_COMMITTING || gtx->state == GTX_LAST_ASKED);
-    if (is_committing && request->if_undecided)
-        s_resolved (self, request, TXC_ESTALE, "its commit has begun meanwhile, so nothing was done");
-    else if (gtx && gtx->state == GTX_COMMITTING)
+    bool is_undecided =
+        !state_recall (self->state, &request->gtrid, &decision) && (!gtx || gtx_is_open (gtx));
+    bool is_open =
+        request->gtrid.cluster == self->state->cluster && state_is_open (session, request->gtrid.n);
+    const protocol_t *protocol = protocol_of (self, &request->gtrid);
+
+    /* The first cases are transactions whose commit has begun, or is over. */
+    if (is_committing && request->if_undecided) {
+        s_answer (self, request, TXC_ESTALE, "its commit has begun meanwhile, so nothing was done");
+        return;
+    }
+    if (gtx && gtx->state == GTX_COMMITTING) {
         s_resolve_waiting (self, gtx, request);
-    else if (gtx && gtx->state == GTX_LAST_ASKED) {
+        return;
+    }
+    if (gtx && gtx->state == GTX_LAST_ASKED) {
         last_resolve (self, gtx, commit);
-        s_resolved (self, request, TXC_OK, "what the last resource did is being recorded");
-    } else if (state_recall (self->state, &request->gtrid, &decision) || (gtx && !gtx_is_open (gtx)))
-        s_resolved (self, request, TXC_EPROTO,
-                    "nothing is in doubt: the outcome is on record or being recorded");
-    else if (log_trust (self->trust, &request->gtrid) == TRUST_REJECTED)
-        s_resolved (self, request, TXC_ELOGLOSS,
-                    "the log is an older copy, and may lack this transaction's commit: see txctl status");
-    else if (commit && s_resolve_committed (self, request))
-        s_resolved (self, request, TXC_OK,
-                    "the commit is recorded, and the prepared branches are being committed");
-    else if (!gtx && !commit && s_resolve_unexplained (self, request))
-        s_resolved (self, request, TXC_OK,
-                    "the branch that was committed by hand is being recorded as heuristic");
-    else if (gtx && gtx->state != GTX_PREPARING)
-        s_resolved (self, request, TXC_EPROTO, participants_decide);
-    else if (request->gtrid.cluster != self->state->cluster || !session || session->closed ||
-             request->gtrid.n < session->low)
-        s_resolved (self, request, TXC_ENOTA, "this is no open transaction of this group");
-    else if (commit)
-        s_resolved (
+        s_answer (self, request, TXC_OK, "what the last resource did is being recorded");
+        return;
+    }
+    if (!is_undecided) {
+        s_answer (self, request, TXC_EPROTO,
+                  "nothing is in doubt: the outcome is on record or being recorded");
+        return;
+    }
+
+    /* The log has no outcome, but a database may show a commit. */
+    if (log_trust (self->trust, &request->gtrid) == TRUST_REJECTED) {
+        s_answer (self, request, TXC_ELOGLOSS,
+                  "the log is an older copy, and may lack this transaction's commit: see txctl status");
+        return;
+    }
+    if (commit && s_resolve_committed (self, request)) {
+        s_answer (self, request, TXC_OK,
+                  "the commit is recorded, and the prepared branches are being committed");
+        return;
+    }
+    if (!gtx && !commit && s_resolve_unexplained (self, request)) {
+        s_answer (self, request, TXC_OK,
+                  "the branch that was committed by hand is being recorded as heuristic");
+        return;
+    }
+
+    /* No branch has committed, so an operator can only roll the transaction back. */
+    if (gtx && gtx->state != GTX_PREPARING) {
+        s_answer (self, request, TXC_EPROTO, participants_decide);
+        return;
+    }
+    if (!is_open) {
+        s_answer (self, request, TXC_ENOTA, "this is no open transaction of this group");
+        return;
+    }
+    if (commit) {
+        s_answer (
             self, request, TXC_EPROTO,
             "it cannot be committed yet: not every branch has voted yes. Try again when its application has "
             "stopped waiting");
-    else if (!gtx && protocol_of (self, &request->gtrid)->participants_decide)
-        s_resolved (self, request, TXC_EPROTO, participants_decide);
-    else if (protocol_of (self, &request->gtrid)->participants_decide &&
-             !protocol_of (self, &gtx->gtrid)->may_abort_alone (self, gtx)) {
-        protocol_of (self, &gtx->gtrid)->terminate (self, gtx);
-        s_resolved (self, request, TXC_EPROTO, participants_decide);
-    } else {
-        if (gtx)
-            protocol_of (self, &gtx->gtrid)->give_up (self, gtx);
-        else
-            s_abort_unrequested (self, request);
-        s_resolved (self, request, TXC_OK, "the Abort record is being written");
+        return;
     }
+    if (protocol->participants_decide && (!gtx || !protocol->may_abort_alone (self, gtx))) {
+        if (gtx)
+            protocol->terminate (self, gtx);
+        s_answer (self, request, TXC_EPROTO, participants_decide);
+        return;
+    }
+
+    if (gtx)
+        protocol->give_up (self, gtx);
+    else
+        s_abort_unrequested (self, request);
+    s_answer (self, request, TXC_OK, "the Abort record is being written");
 }
 
 int operator_accept_log (leadership_t *self)
@@ -198,6 +233,7 @@ int operator_accept_log (leadership_t *self)
         return TXC_OK; /* the operator's request was repeated */
     if (log_trust_of_databases (self->trust) >= TRUST_UNCHECKED)
         return TXC_ENOTA;
+
     rec_t *record = context_record (self->context, REC_LOSS);
     record->loss.since_ms = log_trust_lost_since_ms (self->trust);
     context_propose (self->context, record, true);
@@ -208,6 +244,7 @@ int operator_acknowledge (leadership_t *self, uint64_t number)
 {
     if (number == 0 || number > self->state->applied_slot)
         return TXC_EINVAL;
+
     rec_t *record = context_record (self->context, REC_ACKNOWLEDGE);
     record->acknowledge.slot = number;
     context_propose (self->context, record, true);
@@ -227,10 +264,12 @@ int operator_forget_agent (leadership_t *self, const char *name)
     const known_agent_t *agent = agents_find (self->agents, name);
     if (!name[0] || (!agent && !s_is_chosen (self, name)))
         return TXC_EINVAL;
+
     bool may_be_alive =
         self->context->now_ms < (agent ? agent->heard_ms : self->context->lead_ms) + AGENT_SILENT_MS;
     if (may_be_alive)
         return agent && databases_release (self->databases, name, agent) > 0 ? TXC_OK : TXC_ELOCKED;
+
     if (agent) {
         agents_remove (self->agents, name);
         sessions_announce_directory (self->sessions);
@@ -245,8 +284,9 @@ int operator_break_lock (leadership_t *self, const char *lock)
         return TXC_EINVAL;
     if (!kv_is_obstructed (self->state->kv, lock))
         return TXC_ENOTA;
+
     buffer_t items = {0};
-    kv_items_add (&items, NAME_BREAK, lock, 0, NULL, 0);
+    kv_items_add (&items, KV_ITEM_BREAK, lock, 0, NULL, 0);
     kv_change_t change = {.items = kv_items_finish (&items)};
     kv_server_submit (self->kv_server, &change);
     blob_destroy (&change.items);

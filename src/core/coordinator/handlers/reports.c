@@ -34,6 +34,7 @@ static void s_acknowledged (leadership_t *self, gtx_t *gtx, gtx_branch_t *branch
     ASSERT (message->type == MSG_PHASE2_DONE || message->type == MSG_ENLISTED_DONE);
     if (branch->done || branch->heur || !s_awaits_report (gtx, message))
         return;
+
     branch->client_told = message->phase2_done.client_told;
     branch->presumed = message->phase2_done.presumed;
     if (message->phase2_done.heur != HEUR_NONE && branch->vote != VOTE_READ_ONLY)
@@ -49,16 +50,20 @@ void reports_from_agent (leadership_t *self, const msg_t *message)
     int index = gtx ? gtx_find (gtx, message->rm, message->token) : -1;
     if (epoch_compare (message->epoch, self->context->epoch) != 0)
         return;
+
     bool is_read_only = index >= 0 && gtx->branches[index].vote == VOTE_READ_ONLY;
     if (!is_read_only && !databases_lock_counts (self->databases, message->rm, message->phase2_done.lock)) {
         context_reject (self->context, message, "the report is not from the database's accepted agent");
         return;
     }
+
     heuristic_seen (self, message);
     if (index < 0)
         return; /* after End a sweep may have deleted the marker, so a missing marker means nothing */
+
     gtx_branch_t *branch = &gtx->branches[index];
-    branch->ref.marked |= message->phase2_done.marked;
+    if (message->phase2_done.marked)
+        branch->ref.marked = true;
 
     /* A participant can report before this leader knows the decision.  Its marker shows that it had voted
      * yes, so the answer to the application must wait until it reports again. */
@@ -78,10 +83,12 @@ void reports_from_library (leadership_t *self, const msg_t *message)
         context_reject (self->context, message, "only a two-phase commit has enlisted branches");
         return;
     }
+
     if (message->phase2_done.outcome != VOTE_NONE) {
         s_acknowledged (self, gtx, &gtx->branches[index], message);
         return;
     }
+
     phase2_leave_to_agent (&gtx->branches[index]);
     if (gtx->state == GTX_COMMITTING || gtx->state == GTX_ABORTING)
         phase2_go_on (self, gtx);
@@ -105,6 +112,7 @@ static void s_mixed_without_outcome (leadership_t *self, const state_session_t *
     absence_t meaning = presumed_abort_meaning (self, &message->gtrid, (evidence_t){0});
     if (meaning == ABSENCE_UNCHECKED || gtx_table_find (self->table, &message->gtrid))
         return;
+
     if (meaning != ABSENCE_OPEN)
         s_record_mixed (self, message);
     else if (gtx_table_has_room_for (self->table, session->number))
@@ -131,10 +139,12 @@ void reports_mixed (leadership_t *self, const msg_t *message)
         replies_answer (self, message->route, gtrid, TXC_EFOREIGN, NULL);
         return;
     }
+
     if (gtrid->mode != MODE_2PC || state_is_beyond (session, gtrid->n)) {
         context_reject (self->context, message, "this transaction cannot have had an enlisted branch");
         return;
     }
+
     int code = message->mixed_report.voucher ? callees_check_mixed_report (self, message) : TXC_OK;
     if (code != TXC_OK) {
         if (code == TXC_EPERM) /* This answer ends the repeats.  The receipt still tells the caller. */
@@ -142,6 +152,7 @@ void reports_mixed (leadership_t *self, const msg_t *message)
         context_reject (self->context, message, "the callee's voucher is wrong, or cannot be checked yet");
         return;
     }
+
     decision_t decision;
     if (state_damage_has_transaction (self->state, gtrid))
         replies_answer (self, message->route, gtrid, message->mixed_report.is_hazard ? TXC_HAZARD : TXC_MIXED,

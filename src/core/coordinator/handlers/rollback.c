@@ -15,9 +15,11 @@ static bool s_roll_back_again (leadership_t *self, const msg_t *message)
 {
     bool has_prepared = false;
     for (uint32_t i = 0; i < message->rollback.n_branches; i++)
-        has_prepared |= message->rollback.branches[i].vote == VOTE_YES;
+        if (message->rollback.branches[i].vote == VOTE_YES)
+            has_prepared = true;
     if (!has_prepared)
         return false;
+
     gtx_t *gtx = phase2_begin_again (self, message, message->rollback.branches, message->rollback.n_branches);
     if (gtx)
         phase2_rolled_back (self, gtx);
@@ -78,6 +80,7 @@ static void s_roll_back (leadership_t *self, const msg_t *message)
             replies_answer (self, message->route, &gtx->gtrid, gtx->answer, gtx->error);
         else
             gtx->route = message->route;
+
         if (gtx->state == GTX_ABORT_LOGGING || gtx->state == GTX_ABORTING)
             s_note_prepared (gtx, message);
         phase2_take_enlisted (gtx, message->rollback.branches, message->rollback.n_branches);
@@ -89,6 +92,7 @@ static void s_roll_back (leadership_t *self, const msg_t *message)
             phase2_go_on (self, gtx);
         return;
     }
+
     bool decided = state_recall (self->state, &message->gtrid, &decision);
     if (decided && !decision.commit && s_roll_back_again (self, message))
         return;
@@ -104,6 +108,7 @@ static bool s_runs_without_callee (const leadership_t *self, const msg_t *messag
     const gtx_t *gtx = gtx_table_find (self->table, &message->gtrid);
     if (!gtx || (gtx->state != GTX_ABORT_LOGGING && gtx->state != GTX_ABORTING))
         return false;
+
     for (uint32_t i = 0; i < message->rollback.n_branches; i++) {
         const branch_ref_t *ref = &message->rollback.branches[i];
         if (ref->voucher && gtx_find (gtx, ref->rm, ref->token) < 0)
@@ -121,8 +126,8 @@ void rollback_request (leadership_t *self, const msg_t *message)
     checked.rollback.branches = vouched.branches;
     checked.rollback.n_branches = vouched.n;
 
-    /* The other branches end now.  The library gets no answer, and asks again for the one that is left out.
-     */
+    /* A callee's branch that cannot be included yet is left out.  The other branches end now, but the client
+     * gets no answer, so that it repeats its request. */
     if (vouched.code == TXC_ENOTREADY || s_runs_without_callee (self, &checked))
         checked.route = 0;
     s_roll_back (self, &checked);

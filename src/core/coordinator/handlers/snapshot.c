@@ -24,6 +24,7 @@ static int s_check (const leadership_t *self, const msg_t *request, uint32_t *rm
         return error_set (error, TXC_EPERM,
                           "only an operator's key may pause commits for more than %s (snapshot/pause)",
                           duration_format (self->context->config.snapshot_pause_ms, text));
+
     for (uint32_t i = 0; i < request->snapshot.n_branches; i++) {
         const char *name = request->snapshot.branches[i].rm;
         const state_rm_t *rm = state_rm (self->state, name);
@@ -54,6 +55,7 @@ void snapshot_advance (leadership_t *self)
 {
     if (!snapshots_advance (self->snapshots, self->context->now_ms, self->context->update))
         return;
+
     list_t released;
     list_init (&released);
     gtx_table_release (self->table, &released);

@@ -10,8 +10,8 @@
 /* Takes SNAPSHOT_OPEN or SNAPSHOT_CLOSE. */
 void snapshot_request (leadership_t *self, const msg_t *request);
 
-/* Ends a step: answers the readers whose moment has come, and lets the commits go on that a pause has held.
- */
+/* Call this at the end of each step.  It answers the readers whose snapshot can be taken now, and resumes the
+ * commits that a pause has held. */
 void snapshot_advance (leadership_t *self);
 
 #endif

@@ -87,7 +87,9 @@ static void s_collect (void *arg, const past_t *past)
 
 static int s_order (uint64_t a, uint64_t b)
 {
-    return a < b ? -1 : a > b;
+    if (a != b)
+        return a < b ? -1 : 1;
+    return 0;
 }
 
 static marker_kind_t s_kind_of (const state_t *log, const state_rm_t *rm, const past_t *past)
@@ -103,8 +105,8 @@ static marker_kind_t s_kind_of (const state_t *log, const state_rm_t *rm, const 
     return past->session < log->lost ? MARKER_UNSURE : MARKER_COMMITTED;
 }
 
-/* Lists the entries after the cursor.  The list ends with a whole slot, because the cursor has only a slot.
- */
+/* Lists the due markers after the cursor.  The list ends with a whole slot, because the cursor cannot point
+ * into one. */
 static void s_list_due (s_sweep_t *sweep)
 {
     const state_t *log = sweep->leadership->state;
@@ -113,6 +115,7 @@ static void s_list_due (s_sweep_t *sweep)
                       &found);
     past_t *due = (past_t *) (void *) found.bytes;
     size_t count = found.size / sizeof *due;
+
     if (count > 0)
         qsort (due, count, sizeof *due, past_by_slot);
     sweep->more = count > SWEEP_MAX;
@@ -122,6 +125,7 @@ static void s_list_due (s_sweep_t *sweep)
             count--; /* a slot has at most BRANCHES_MAX due entries */
         sweep->to.slot = due[count - 1].slot;
     }
+
     for (size_t i = 0; i < count; i++)
         s_add (sweep, s_marker_of (&due[i]), s_kind_of (log, sweep->rm, &due[i]));
     free (found.bytes);
@@ -145,7 +149,9 @@ static int s_by_key (const void *left, const void *right)
     const marker_t *a = &((const s_row_t *) left)->marker, *b = &((const s_row_t *) right)->marker;
     if (a->session != b->session)
         return s_order (a->session, b->session);
-    return a->n != b->n ? s_order (a->n, b->n) : s_order (a->token, b->token);
+    if (a->n != b->n)
+        return s_order (a->n, b->n);
+    return s_order (a->token, b->token);
 }
 
 static void s_note_due (void *arg, const past_t *past)
@@ -174,15 +180,20 @@ static s_rows_t s_judge (const s_sweep_t *sweep)
     }
     if (rows.count == 0)
         return rows;
+
     qsort (rows.rows, rows.count, sizeof *rows.rows, s_by_key);
     history_each_due (&sweep->leadership->state->history, sweep->rm->number, sweep->database->swept_slot,
                       SIZE_MAX, s_note_due, &rows);
+
     for (size_t i = 0; i < rows.count; i++) {
         s_row_t *row = &rows.rows[i];
         gtrid_t gtrid = s_gtrid_of (sweep, row);
-        row->verdict = row->is_due ? VERDICT_WAIT
-                                   : (uint8_t) verdict_of_marker (sweep->leadership, &gtrid, sweep->rm->rm,
-                                                                  row->marker.token, sweep->database->gap);
+        if (row->is_due) {
+            row->verdict = VERDICT_WAIT;
+            continue;
+        }
+        row->verdict = (uint8_t) verdict_of_marker (sweep->leadership, &gtrid, sweep->rm->rm,
+                                                    row->marker.token, sweep->database->gap);
         if (row->verdict == VERDICT_UNEXPLAINED && row->marker.kind == MARKER_PARTICIPANT)
             row->verdict = (uint8_t) verdict_of_participant (sweep->leadership, &gtrid);
     }
@@ -211,7 +222,8 @@ static void s_accept_or_question (s_sweep_t *sweep, const s_rows_t *rows)
             s_question (sweep, &rows->rows[i]);
             return;
         }
-        must_learn |= rows->rows[i].verdict == VERDICT_UNLEARNED;
+        if (rows->rows[i].verdict == VERDICT_UNLEARNED)
+            must_learn = true;
     }
     sweep->database->check = must_learn ? CHECK_RUNNING : CHECK_PASSED;
 }
@@ -228,8 +240,9 @@ static void s_report (s_sweep_t *sweep, const s_rows_t *rows)
         marker_verdict_t verdict = row->verdict;
         if (verdict == VERDICT_UNEXPLAINED && is_accepted) /* the branch has committed after the check */
             verdict = verdict_presumed (sweep->leadership, &gtrid);
-        /* An operator may delete a listed marker, and the phase 2 after a participant's report would miss it.
-         */
+
+        /* A participant's marker is not listed while the log can still learn its commit.  An operator could
+         * delete a listed marker, and phase 2 would then miss it. */
         bool is_reported = row->marker.kind == MARKER_PARTICIPANT &&
                            sweep->leadership->three_phase->may_learn (sweep->leadership, &gtrid);
         if (verdict == VERDICT_UNEXPLAINED || (verdict == VERDICT_UNLOGGED && !is_reported))
@@ -294,12 +307,14 @@ static void s_answer (s_sweep_t *sweep, bool has_table)
     s_check_cursor (sweep);
     if (database->check == CHECK_RUNNING && sweep->request->sweep_request.is_blocked)
         database->check = CHECK_BLOCKED;
+
     if (has_table && has_markers)
         s_take_markers (sweep);
     if (!has_table && database->check != CHECK_FAILED_CURSOR) {
         database->check = CHECK_PASSED;
         database->gap = false;
     }
+
     bool is_rejected = database->check == CHECK_FAILED_CURSOR;
     rm_state_t rm_state = databases_rm_state (self->databases, sweep->rm->rm);
     sweep->to =
@@ -308,6 +323,7 @@ static void s_answer (s_sweep_t *sweep, bool has_table)
         s_list_due (sweep);
     if (has_markers && rm_state_gets_orders (rm_state) && !sweep->more)
         s_list_one_phase (sweep);
+
     msg_t *reply =
         s_reply (self, sweep->request, rm_state, database_has_failed (database) ? &database->error : NULL);
     reply->sweep.rival = sweep->rival;
@@ -333,15 +349,18 @@ void sweep_request (leadership_t *self, const msg_t *request)
         context_reject (self->context, request, "the request has no lock, or its markers are not valid");
         return;
     }
+
     const known_agent_t *agent = agents_holder (self->agents, request->rm, request->sweep_request.lock);
     if (!agent) {
         s_reply (self, request, RM_STATE_STANDBY, NULL);
         return;
     }
+
     agents_heard (self->agents, agent->name, request->rm, &request->sweep_request.cursor);
     const rm_entry_t *offer = agents_offer (agent, request->rm);
     const state_rm_t *rm = state_rm (self->state, request->rm);
     uint64_t rival = databases_compare_locks (self->databases, agent, offer, request->sweep_request.outlived);
+
     errinfo_t error;
     bool needs_consent = agents_needs_consent (self->agents, agent, offer, &error);
     if (!rm || strcmp (rm->agent, agent->name) != 0 || rm->database != offer->database || needs_consent) {
@@ -349,10 +368,12 @@ void sweep_request (leadership_t *self, const msg_t *request)
         s_reply (self, request, RM_STATE_STANDBY, needs_consent ? &error : NULL)->sweep.rival = rival;
         return;
     }
+
     if (s_is_ahead (self, &request->sweep_request.cursor)) {
         context_campaign_above (self->context, request, request->sweep_request.cursor.epoch);
         return;
     }
+
     rm_state_t before = databases_rm_state (self->databases, rm->rm);
     s_sweep_t sweep = {.leadership = self,
                        .request = request,
@@ -363,10 +384,13 @@ void sweep_request (leadership_t *self, const msg_t *request)
     sweep.database->identity = offer->database;
     s_answer (&sweep, offer->markers);
     free (sweep.answer.bytes);
+
     rm_state_t after = databases_rm_state (self->databases, rm->rm);
-    if (rm_state_serves (after) != rm_state_serves (before) ||
-        (after == RM_STATE_REJECTED) != (before == RM_STATE_REJECTED))
+    bool serving_has_changed = rm_state_serves (after) != rm_state_serves (before);
+    bool rejection_has_changed = (after == RM_STATE_REJECTED) != (before == RM_STATE_REJECTED);
+    if (serving_has_changed || rejection_has_changed)
         sessions_announce_directory (self->sessions);
+
     if (!rm_state_gets_orders (after))
         return;
     if (after != before)

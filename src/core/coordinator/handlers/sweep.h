@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * sweep.h - answers SWEEP_REQUEST: tells the chosen agent which markers are due,
- * and compares its database with the log.
+ * sweep.h - answers SWEEP_REQUEST: tells the chosen agent which markers it can delete, and compares its
+ * database with the log.
  *
- * The cursor is stored in the database.  If the database is restored, its cursor
- * goes back, and the sweep finds the commits that it has lost.  If the log is
- * restored, the database reveals that in one of two ways:
+ * A marker is "due" when its transaction has ended everywhere.  The database stores a cursor, which is the
+ * position in the log up to which the due markers have been deleted.  If the database is restored, its cursor
+ * goes back, and the sweep finds the commits that the database has lost.
+ *
+ * If the log is restored, the database reveals that in one of two ways:
  *
  *   - Its cursor names an epoch or a slot that the log lacks.
  *   - It has a marker that the log cannot explain (verdict.c).  The markers must

@@ -19,6 +19,7 @@ static marker_verdict_t s_of_decided (const gtx_t *gtx, const decision_t *decisi
 {
     if (!decision->ended)
         return VERDICT_WAIT;
+
     int index = gtx && gtx->state == GTX_ABORTING ? gtx_find (gtx, rm, token) : -1;
     if (index >= 0 && !gtx->branches[index].done)
         return VERDICT_WAIT; /* phase 2 will report the heuristic commit, and tell the client */
@@ -39,19 +40,23 @@ marker_verdict_t verdict_of_marker (const leadership_t *self, const gtrid_t *gtr
     decision_t decision;
     if (gtrid->session == 0 || gtrid->n == 0 || gtrid->n != PAST_N (gtrid->n))
         return VERDICT_UNLOGGED; /* no transaction has such a name */
+
     if (state_recall (log, gtrid, &decision))
         return s_of_decided (gtx, &decision, rm, token);
     if (gtx && s_commits (gtx))
         return VERDICT_WAIT;
-    /* An Intent explains only the marker of the last resource.  All other branches commit after the Commit.
+
+    /* An Intent explains only the last resource's marker, because all other branches commit after the Commit.
      */
     const intent_t *intent = state_intent (log, gtrid);
     if (intent && intent->token == token && strcmp (intent->rm, rm) == 0)
         return VERDICT_WAIT;
+
     if (gtrid->session < log->lost)
         return intent ? VERDICT_WAIT : VERDICT_UNLOGGED;
     if (has_gap && s_may_be_forgotten (log, gtrid))
         return VERDICT_UNLOGGED;
+
     /* Only a session of an earlier leadership can reject the log.  A lost later leadership would show in the
      * cursor, so a marker with a higher session number is forged, and no Loss would cover it. */
     if (gtrid->session < state_first_number (log) && log_trust (self->trust, gtrid) < TRUST_CERTAIN)
@@ -66,10 +71,12 @@ marker_verdict_t verdict_presumed (const leadership_t *self, const gtrid_t *gtri
     session_state_t state = state_of_session (log, gtrid->session);
     if (state == SESSION_NEVER)
         return VERDICT_UNLOGGED;
+
     if (state_intent (log, gtrid) || (state == SESSION_OPEN && gtrid->n >= session->low))
         return VERDICT_WAIT;
-    if (protocol_of (self, gtrid)
-            ->participants_decide) /* the participants may have committed it without the group */
+
+    /* The participants may have committed the transaction without the group. */
+    if (protocol_of (self, gtrid)->participants_decide)
         return state_is_over (log, session, gtrid->n) ? VERDICT_UNLOGGED : VERDICT_WAIT;
     return log_trust (self->trust, gtrid) >= TRUST_ACCEPTED ? VERDICT_HEURISTIC : VERDICT_UNLOGGED;
 }
@@ -79,6 +86,7 @@ marker_verdict_t verdict_of_participant (const leadership_t *self, const gtrid_t
     const state_t *log = self->state;
     if (state_of_session (log, gtrid->session) == SESSION_NEVER)
         return VERDICT_UNEXPLAINED;
+
     bool can_learn = state_session (log, gtrid->session) && !state_is_forgotten (log, gtrid);
     return can_learn ? VERDICT_UNLEARNED : VERDICT_UNLOGGED;
 }

@@ -14,7 +14,8 @@
 #include "core/coordinator/tables/gtx_table.h"
 #include "core/coordinator/tables/log_trust.h"
 
-enum { EXTENSIONS = 6 /* of the deadline, while a database that must accept the log is away */ };
+/* The deadline is extended this often while a database that must accept the log is unreachable. */
+enum { EXTENSIONS = 6 };
 
 void votes_go_on (leadership_t *self, gtx_t *gtx)
 {
@@ -36,7 +37,7 @@ static bool s_is_held_back (const leadership_t *self, const gtx_t *gtx, const ch
 
 /* True if a vote that the library has passed on counts.  An enlisted branch has run no statement at the
  * agent. */
-static bool s_counts (const leadership_t *self, const branch_ref_t *ref)
+static bool s_passed_vote_counts (const leadership_t *self, const branch_ref_t *ref)
 {
     if (ref->voucher) /* A receipt is no vote: the agent must find the branch. */
         return false;
@@ -52,30 +53,34 @@ void votes_take_from_request (leadership_t *self, gtx_t *gtx, const msg_t *messa
     ASSERT (message->type == MSG_COMMIT && gtx->state == GTX_PREPARING);
     if (!protocol_of (self, &gtx->gtrid)->votes_travel)
         return;
+
     for (uint32_t i = 0; i < message->commit.n_branches; i++) {
         const branch_ref_t *ref = &message->commit.branches[i];
         int index = gtx_find (gtx, ref->rm, ref->token);
         if (index < 0 || gtx->branches[index].vote != VOTE_NONE)
             continue;
+
         /* No branch can have begun at a resource manager that was never up, so a rollback must not wait for
          * it. */
         if (!state_rm (self->state, ref->rm))
             gtx->branches[index].ref.vote = VOTE_NONE;
         if (ref->token == 0)
             continue; /* no agent would acknowledge the commit of such a branch */
-        if (!s_counts (self, ref) || s_is_held_back (self, gtx, ref->rm))
+        if (!s_passed_vote_counts (self, ref) || s_is_held_back (self, gtx, ref->rm))
             continue;
+
         gtx->branches[index].vote = ref->vote;
         gtx->branches[index].ref.marked = ref->marked;
     }
 }
 
-/* A yes, or "the branch is not here", is true only of the server on which the agent holds this lock.  An open
- * branch votes read-only or a final no without asking the database, unless it is a last resource. */
+/* True if an agent's vote counts.  A yes, or "the branch is not here", is true only of the server on which
+ * the agent holds this lock.  An open branch votes read-only or a final no without asking the database, so
+ * the lock does not matter for these votes.  The exception is a last resource. */
 static bool s_vote_counts (const leadership_t *self, const gtx_t *gtx, const msg_t *message)
 {
-    bool is_own_word = message->vote.vote == VOTE_READ_ONLY || message->vote.vote == VOTE_NO;
-    if (is_own_word && gtx->state != GTX_LAST_ASKED)
+    bool is_from_memory = message->vote.vote == VOTE_READ_ONLY || message->vote.vote == VOTE_NO;
+    if (is_from_memory && gtx->state != GTX_LAST_ASKED)
         return databases_server_of (self->databases, message->rm) != NULL;
     return databases_lock_counts (self->databases, message->rm, message->vote.lock) &&
            !s_is_held_back (self, gtx, message->rm);
@@ -86,20 +91,22 @@ void votes_receive (leadership_t *self, const msg_t *message)
     ASSERT (message->type == MSG_VOTE);
     gtx_t *gtx = gtx_table_find (self->table, &message->gtrid);
     int index = gtx ? gtx_find (gtx, message->rm, message->token) : -1;
-    bool mine = epoch_compare (message->epoch, self->context->epoch) == 0;
+    bool is_this_epoch = epoch_compare (message->epoch, self->context->epoch) == 0;
     if (index >= 0 && !s_vote_counts (self, gtx, message)) {
         context_reject (self->context, message,
                         "the vote is not from the database's accepted agent: it is requested again");
         return;
     }
-    if (index >= 0 && mine && gtx->state == GTX_LAST_ASKED && index == gtx->last) {
+
+    if (index >= 0 && is_this_epoch && gtx->state == GTX_LAST_ASKED && index == gtx->last) {
         last_vote (self, gtx, message);
         return;
     }
-    if (index < 0 || !mine || gtx->state != GTX_PREPARING) {
+    if (index < 0 || !is_this_epoch || gtx->state != GTX_PREPARING) {
         context_reject (self->context, message, "nobody waits for this vote");
         return;
     }
+
     gtx_branch_t *branch = &gtx->branches[index];
     const protocol_t *protocol = protocol_of (self, &gtx->gtrid);
     if (protocol->participants_decide && message->vote.vote == VOTE_YES &&
@@ -109,6 +116,7 @@ void votes_receive (leadership_t *self, const msg_t *message)
         protocol->terminate (self, gtx);
         return;
     }
+
     branch->vote = message->vote.vote;
     switch (message->vote.vote) {
     case VOTE_YES:
@@ -150,6 +158,7 @@ static void s_wake (leadership_t *self, gtx_t *gtx, const char *rm)
         if (strcmp (branch->ref.rm, rm) != 0 || branch->retry.tries == 0 ||
             orders_needed_by (self, gtx, branch) == MSG_NONE)
             continue;
+
         branch->retry.due_ms = 0;
         branch->retry.tries = 0;
         orders_send_due (self, gtx);
@@ -170,6 +179,7 @@ void votes_timer (leadership_t *self, gtx_t *gtx)
         protocol_of (self, &gtx->gtrid)->timer (self, gtx);
         return;
     }
+
     bool waits = gtx->state == GTX_PREPARING;
     if (waits && gtx->deadline_ms <= self->context->now_ms && !log_trust_may_abort (self->trust, gtx)) {
         gtx->deadline_ms = self->context->now_ms + self->context->config.retry_max_ms;
@@ -180,6 +190,7 @@ void votes_timer (leadership_t *self, gtx_t *gtx)
             return;
         }
     }
+
     if (waits && gtx->deadline_ms <= self->context->now_ms) {
         errinfo_t error;
         error_set (&error, TXC_ETIMEDOUT, "the time-out passed before every branch had voted");
@@ -187,6 +198,7 @@ void votes_timer (leadership_t *self, gtx_t *gtx)
         protocol_of (self, &gtx->gtrid)->give_up (self, gtx);
         return;
     }
+
     replies_tell_decision (self, gtx);
     phase2_go_on (self, gtx);
 }

@@ -25,9 +25,11 @@ static const char *s_branch_state (const gtx_t *gtx, const gtx_branch_t *branch)
     default:
         break;
     }
+
     uint64_t bit = UINT64_C (2) << (branch - gtx->branches);
     if (gtx->quorum.phase == QUORUM_ATTEMPTING && gtx->quorum.acked & bit)
         return gtx->quorum.kind == VOTE_YES ? "pre-committed" : "pre-aborted";
+
     switch (branch->vote) {
     case VOTE_YES:
         return "prepared";
@@ -53,6 +55,7 @@ static const char *s_branch_waits (const leadership_t *self, const gtx_t *gtx, c
     bool votes = gtx->state == GTX_PREPARING && branch->vote == VOTE_NONE;
     bool acknowledges = (gtx->state == GTX_COMMITTING && branch->vote == VOTE_YES) ||
                         (gtx->state == GTX_ABORTING && branch->vote != VOTE_NO);
+
     if (s_is_held (gtx))
         return "the end of a pause for a snapshot";
     if (gtx->waits_for_caches)
@@ -60,16 +63,20 @@ static const char *s_branch_waits (const leadership_t *self, const gtx_t *gtx, c
     if (gtx->state == GTX_COMMIT_LOGGING || gtx->state == GTX_ABORT_LOGGING ||
         gtx->state == GTX_INTENT_LOGGING)
         return "the log";
+
     if (votes && orders_is_last_resource (self, gtx, branch))
         return "the votes of all others: it is the last resource";
-    votes = votes || (gtx->state == GTX_LAST_ASKED && branch - gtx->branches == gtx->last);
-    uint64_t bit = UINT64_C (2) << (branch - gtx->branches);
+
+    bool is_asked_last = gtx->state == GTX_LAST_ASKED && branch - gtx->branches == gtx->last;
+    votes = votes || is_asked_last;
+    uint64_t bit = UINT64_C (2) << (branch - gtx->branches); /* Bit 0 stands for the group. */
     bool states = gtx->state == GTX_ELECTING && !(gtx->quorum.heard & bit);
-    bool attempts = gtx->state == GTX_PRECOMMITTING || gtx->state == GTX_TERMINATING;
-    attempts = attempts && !(gtx->quorum.acked & bit);
+    bool is_attempting = gtx->state == GTX_PRECOMMITTING || gtx->state == GTX_TERMINATING;
+    bool attempts = is_attempting && !(gtx->quorum.acked & bit);
     bool is_awaited = votes || acknowledges || states || attempts;
     if (branch->done || branch->heur || !is_awaited)
         return "";
+
     if (!agent)
         return "an agent that serves it: none has registered";
     rm_state_t rm_state = databases_rm_state (self->databases, branch->ref.rm);
@@ -77,6 +84,7 @@ static const char *s_branch_waits (const leadership_t *self, const gtx_t *gtx, c
         return "its database to be compared with the coordinator's log";
     if (rm_state == RM_STATE_REJECTED)
         return "an operator, because its database has rejected the coordinator's log (see txctl status)";
+
     if (states)
         return "its state, for the group to terminate it";
     if (attempts)
@@ -91,6 +99,7 @@ static void s_view_agent (const leadership_t *self, const char *rm, gtx_branch_v
     view->agent = view->endpoint = view->last_error = "";
     if (!agent)
         return;
+
     view->agent = agent->name;
     view->silent_ms = agents_silent_ms (self->agents, agent);
     view->reachable = view->silent_ms == 0;
@@ -125,6 +134,7 @@ void explain_transaction (const leadership_t *self, const gtx_t *gtx, gtx_view_t
     view->outcome = gtx->answer;
     if (gtx->answer == TXC_PENDING && (gtx->state == GTX_COMMITTING || gtx->state == GTX_ENDING))
         view->outcome = replies_result (self, gtx, true);
+
     view->n_branches = gtx->n_branches;
     for (uint32_t i = 0; i < gtx->n_branches; i++) {
         const gtx_branch_t *branch = &gtx->branches[i];
@@ -136,6 +146,7 @@ void explain_transaction (const leadership_t *self, const gtx_t *gtx, gtx_view_t
         view->branches[i].waits = s_branch_waits (self, gtx, branch);
         view->branches[i].heur = branch->heur;
     }
+
     if (protocol_of (self, &gtx->gtrid)->participants_decide && gtx_is_open (gtx))
         view->majority = (gtx->n_branches + 1) / 2 + 1;
 }
@@ -153,12 +164,14 @@ bool explain_delay (const leadership_t *self, const gtx_t *gtx, errinfo_t *error
             databases_rm_state (self->databases, branch->rm) != RM_STATE_REJECTED && branch->reachable;
         if (!branch->waits[0] || (is_served && !branch->last_error[0]))
             continue;
+
         gtx_branch_explain (branch, text, sizeof text);
-        error_set (error, TXC_UNKNOWN, "the transaction %s; it waits for %s",
-                   !gtx_is_decided (gtx)        ? "is not decided yet"
-                   : gtx->state == GTX_ABORTING ? "is being rolled back"
-                                                : "will be committed",
-                   text);
+        const char *progress = "will be committed";
+        if (!gtx_is_decided (gtx))
+            progress = "is not decided yet";
+        else if (gtx->state == GTX_ABORTING)
+            progress = "is being rolled back";
+        error_set (error, TXC_UNKNOWN, "the transaction %s; it waits for %s", progress, text);
         memcpy (error->rm, branch->rm, sizeof error->rm);
         return true;
     }

@@ -44,26 +44,29 @@ void heuristic_reported (leadership_t *self, const gtx_t *gtx, gtx_branch_t *bra
     decision_t decision;
     ASSERT (!branch->done && branch->heur == HEUR_NONE);
     branch->heur = (uint8_t) s_reported (self, message);
+
     if (gtx->state != GTX_COMMITTING && !state_recall (self->state, &gtx->gtrid, &decision)) {
         rec_t *record = context_record (self->context, REC_ABORT);
         record->gtrid = gtx->gtrid;
         record->abort.multi_branch = gtx->multi_branch;
         context_propose (self->context, record, true);
     }
+
     heuristic_propose (self, &gtx->gtrid, branch->ref.rm, branch->ref.token, (heur_t) branch->heur,
                        message->error ? message->error->text : "", WITNESS_AGENT);
 }
 
-bool heuristic_is_news (const msg_t *question, const decision_t *decision)
+bool heuristic_is_news (const msg_t *inquiry, const decision_t *decision)
 {
     const outcome_t *outcome = decision ? decision->outcome : NULL;
-    int index = outcome ? outcome_find (outcome, question->rm, question->token) : -1;
-    bool commit = decision && decision_commits (decision, question->rm, question->token);
-    if (question->inquiry.heur == (commit ? HEUR_COMMITTED : HEUR_ROLLED_BACK))
+    int index = outcome ? outcome_find (outcome, inquiry->rm, inquiry->token) : -1;
+    bool commit = decision && decision_commits (decision, inquiry->rm, inquiry->token);
+    if (inquiry->inquiry.heur == (commit ? HEUR_COMMITTED : HEUR_ROLLED_BACK))
         return false;
+
     if (decision && !outcome) /* the history knows only that the transaction did not end in one way */
         return decision->code != TXC_MIXED && decision->code != TXC_HAZARD;
-    return index < 0 || outcome->heur[index] != question->inquiry.heur;
+    return index < 0 || outcome->heur[index] != inquiry->inquiry.heur;
 }
 
 void heuristic_seen (leadership_t *self, const msg_t *message)
@@ -73,9 +76,10 @@ void heuristic_seen (leadership_t *self, const msg_t *message)
     int index = outcome ? outcome_find (outcome, message->rm, message->token) : -1;
     if (index < 0 || !outcome_is_unseen (outcome, (uint32_t) index))
         return;
-    heur_t heur = message->phase2_done.heur                  ? s_reported (self, message)
-                  : message->phase2_done.outcome == VOTE_YES ? HEUR_COMMITTED
-                                                             : HEUR_ROLLED_BACK;
+
+    heur_t heur = message->phase2_done.outcome == VOTE_YES ? HEUR_COMMITTED : HEUR_ROLLED_BACK;
+    if (message->phase2_done.heur)
+        heur = s_reported (self, message);
     heuristic_propose (self, &message->gtrid, message->rm, message->token, heur,
                        "told by its agent, behind the operator",
                        message->phase2_done.marked ? WITNESS_MARKER : WITNESS_AGENT);

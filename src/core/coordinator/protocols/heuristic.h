@@ -16,23 +16,22 @@
 
 /* The source of a report that a branch has ended heuristically. */
 typedef enum witness {
-    WITNESS_OPERATOR, /* answers for the branch until its agent reports */
-    WITNESS_AGENT,
-    WITNESS_MARKER /* the agent, which also knows that the branch has a marker */
+    WITNESS_OPERATOR, /* an operator, whose answer stands until the branch's agent reports */
+    WITNESS_AGENT,    /* the branch's agent */
+    WITNESS_MARKER    /* the branch's agent, which also knows that the branch has a marker */
 } witness_t;
 
 /* Records a heuristic end. */
 void heuristic_propose (leadership_t *self, const gtrid_t *gtrid, const char *rm, uint64_t token, heur_t heur,
                         const char *text, witness_t witness);
 
-/* A branch reports that it did not end as decided.
- * The heuristic counts as the branch's acknowledgement once it is recorded.  It needs a recorded outcome, so
- * a presumed abort is recorded first. */
+/* Records a branch's report that it did not end as decided.  Once it is recorded, the report counts as the
+ * branch's acknowledgement.  The record needs a recorded outcome, so a presumed abort is recorded first. */
 void heuristic_reported (leadership_t *self, const gtx_t *gtx, gtx_branch_t *branch, const msg_t *message);
 
 /* True if the INQUIRY reports an end that differs from the decision, and is not recorded yet.  A decision of
  * NULL counts as a rollback. */
-bool heuristic_is_news (const msg_t *question, const decision_t *decision);
+bool heuristic_is_news (const msg_t *inquiry, const decision_t *decision);
 
 /* Takes PHASE2_DONE.  If an operator had answered for the branch, records the agent's report instead. */
 void heuristic_seen (leadership_t *self, const msg_t *message);

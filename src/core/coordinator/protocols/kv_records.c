@@ -30,13 +30,14 @@ uint64_t kv_records_propose (void *arg, const kv_change_t *change)
         gtx_t *gtx = gtx_table_find (self->table, &change->gtrid);
         if (gtx)
             gtx->waits_for_caches = false;
-        /* Only the Abort of an earlier request can have decided it meanwhile. */
-        record = gtx && gtx->state == GTX_COMMIT_LOGGING
-                     ? gtx_fill_commit (gtx, context_record (self->context, REC_COMMIT))
-                     : NULL;
-        if (!record)
+
+        /* An Abort of an earlier request may have decided the transaction meanwhile.  The caller still needs
+         * a slot. */
+        if (!gtx || gtx->state != GTX_COMMIT_LOGGING)
             return context_propose (self->context, context_record (self->context, REC_NOOP), true);
+        record = gtx_fill_commit (gtx, context_record (self->context, REC_COMMIT));
     }
+
     s_fill (self, record, change->items, change->quota);
     return context_propose (self->context, record, true);
 }

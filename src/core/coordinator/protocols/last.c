@@ -18,6 +18,7 @@ static void s_propose_intent (leadership_t *self, gtx_t *gtx, int index)
     gtx_table_pass (self->table, gtx);
     gtx_move (gtx, GTX_INTENT_LOGGING);
     gtx_table_set_timer (self->table, gtx, NEVER_MS);
+
     rec_t *record = context_record (self->context, REC_INTENT);
     record->gtrid = gtx->gtrid;
     record->token = gtx->branches[index].ref.token;
@@ -34,23 +35,31 @@ bool last_try (leadership_t *self, gtx_t *gtx)
     bool two = false;
     if (gtx->state != GTX_PREPARING)
         return false;
+
     for (uint32_t i = 0; i < gtx->n_branches; i++)
         if (orders_is_last_resource (self, gtx, &gtx->branches[i])) {
-            two = two || last >= 0;
+            if (last >= 0)
+                two = true;
             last = (int) i;
         }
+
     if (two || (last >= 0 && gtx->items)) {
         errinfo_t error;
-        error_set (
-            &error, two ? TXC_EINVAL : TXC_EMODE, "%s",
-            two ? "two of its resource managers are last resources: a transaction can have one"
-                : "a transaction with guards or entries cannot have a last resource, which would decide it");
+        if (two)
+            error_set (&error, TXC_EINVAL,
+                       "two of its resource managers are last resources: a transaction can have one");
+        else
+            error_set (
+                &error, TXC_EMODE,
+                "a transaction with guards or entries cannot have a last resource, which would decide it");
         gtx_set_reason (gtx, &error);
         phase2_propose_abort (self, gtx);
         return true;
     }
+
     if (last < 0 || !gtx_is_agreed_but (gtx, last))
         return false;
+
     gtx->branches[last].vote = VOTE_NONE;
     if (!gtx_table_hold (self->table, gtx))
         s_propose_intent (self, gtx, last);
@@ -63,15 +72,18 @@ void last_intent_applied (leadership_t *self, const rec_t *record, bool valid)
     gtx_t *gtx = gtx_table_find (self->table, &record->gtrid);
     if (!gtx || gtx->state != GTX_INTENT_LOGGING)
         return;
+
     if (valid) {
         gtx_move (gtx, GTX_LAST_ASKED);
         orders_send_due (self, gtx);
         return;
     }
+
     if (!log_trust_may_abort (self->trust, gtx)) { /* an earlier leader may have asked the last resource */
         phase2_unknown (self, gtx);
         return;
     }
+
     /* The Intent record is void, so the last resource was never asked. */
     errinfo_t error;
     error_set (&error, TXC_ESESSION, "the session was closed before the transaction was decided");
@@ -91,6 +103,7 @@ void last_resume_all (leadership_t *self)
         ASSERT (gtx->last >= 0);
         for (uint32_t i = 0; i < gtx->n_branches; i++)
             gtx->branches[i].vote = (int) i == gtx->last ? VOTE_NONE : VOTE_YES;
+
         gtx_table_add (self->table, gtx);
         gtx_table_pass (self->table, gtx);
         gtx_move (gtx, GTX_LAST_ASKED);
@@ -127,5 +140,8 @@ void last_resolve (leadership_t *self, gtx_t *gtx, bool committed)
     ASSERT (gtx->state == GTX_LAST_ASKED);
     gtx->branches[gtx->last].vote = committed ? VOTE_YES : VOTE_NO;
     gtx->branches[gtx->last].ref.marked = committed; /* so the sweep finds out if the operator is wrong */
-    (committed ? phase2_propose_commit : phase2_propose_abort) (self, gtx);
+    if (committed)
+        phase2_propose_commit (self, gtx);
+    else
+        phase2_propose_abort (self, gtx);
 }

@@ -47,8 +47,10 @@ static void s_send (leadership_t *self, gtx_t *gtx, gtx_branch_t *branch, msg_ty
     const replica_config_t *config = &self->context->config;
     branch->retry.due_ms = self->context->now_ms +
                            retry_backoff_ms (branch->retry.tries++, config->retry_ms, config->retry_max_ms);
+
     if (!agent || !agent->route)
         return;
+
     if (type == MSG_PHASE2_COMMIT || type == MSG_PHASE2_ROLLBACK) {
         bool commit = type == MSG_PHASE2_COMMIT;
         msg_t *message = orders_end (self, agent->route, &gtx->gtrid, ref->rm, ref->token, commit);
@@ -57,9 +59,11 @@ static void s_send (leadership_t *self, gtx_t *gtx, gtx_branch_t *branch, msg_ty
         message->phase2.tell_client = commit && gtx->tell_client && gtx->route;
         return;
     }
+
     const protocol_t *protocol = protocol_of (self, &gtx->gtrid);
     if (type == MSG_PREPARE && protocol->is_ready && !protocol->is_ready (self, gtx))
         return;
+
     msg_t *message = s_order (self, type, agent->route, &gtx->gtrid, ref->rm, ref->token);
     if (type == MSG_PREPARE) {
         message->prepare.count = ref->count;
@@ -83,12 +87,13 @@ msg_type_t orders_needed_by (const leadership_t *self, const gtx_t *gtx, const g
     case GTX_ABORTING:
         return branch->done || branch->heur || branch->vote == VOTE_NO ? MSG_NONE : MSG_PHASE2_ROLLBACK;
     case GTX_TOLD: /* all branches were read-only and have voted, so they can end */
-        return branch->retry.tries == 0 && gtx->answer == TXC_OK && !branch->ref.with_library
-                   ? MSG_PHASE2_COMMIT
-                   : MSG_NONE;
+        if (branch->retry.tries == 0 && gtx->answer == TXC_OK && !branch->ref.with_library)
+            return MSG_PHASE2_COMMIT;
+        return MSG_NONE;
     default:
-        return protocol->message_for ? protocol->message_for (gtx, (uint32_t) (branch - gtx->branches))
-                                     : MSG_NONE;
+        if (!protocol->message_for)
+            return MSG_NONE;
+        return protocol->message_for (gtx, (uint32_t) (branch - gtx->branches));
     }
 }
 
@@ -105,18 +110,21 @@ void orders_send_due (leadership_t *self, gtx_t *gtx)
         if (branch->retry.due_ms < next && gtx->state != GTX_TOLD)
             next = branch->retry.due_ms;
     }
+
     gtx_table_set_timer (self->table, gtx, next);
 }
 
 void orders_tell_ended (leadership_t *self, const gtrid_t *gtrid, const char *rm, uint64_t token, heur_t heur)
 {
     const known_agent_t *agent = agents_of_rm (self->agents, rm);
-    /* An operator has answered for this participant.  It may come back and ask the others, so it needs the
-     * outcome. */
+
+    /* While an operator's answer stands for a participant, the others must keep the outcome.  That
+     * participant may come back and ask them. */
     const outcome_t *outcome = state_outcome (self->state, gtrid);
     bool awaited = protocol_of (self, gtrid)->participants_decide && outcome && outcome->unseen;
     if (!agent || !agent->route || awaited)
         return;
+
     msg_t *message = update_message (self->context->update, MSG_ENDED, agent->route);
     message->may_wait = true;
     message->gtrid = *gtrid;
@@ -131,6 +139,7 @@ void orders_ask_unseen (leadership_t *self, const char *rm)
     const known_agent_t *agent = databases_server_of (self->databases, rm);
     if (!agent || !agent->route || self->state->heuristics == 0)
         return;
+
     hash_cursor_t cursor;
     for (hash_node_t *node = hash_begin (&self->state->outcomes, &cursor); node;
          node = hash_step (&self->state->outcomes, &cursor)) {
@@ -139,6 +148,7 @@ void orders_ask_unseen (leadership_t *self, const char *rm)
             const branch_ref_t *branch = &outcome->branches[i];
             if (!outcome_is_unseen (outcome, i) || strcmp (branch->rm, rm) != 0)
                 continue;
+
             bool commit = outcome->heur[i] == HEUR_COMMITTED;
             msg_t *order = orders_end (self, agent->route, &outcome->gtrid, rm, branch->token, commit);
             order->phase2.marked = branch->marked;

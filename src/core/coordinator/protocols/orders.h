@@ -11,14 +11,14 @@
 #include "core/coordinator/leadership.h"
 #include "core/coordinator/tables/transaction.h"
 
-/* The branch's agent has reported that the resource manager cannot prepare, and the protocol allows this. */
+/* True if the branch's resource manager cannot prepare, and the protocol allows such a last resource. */
 bool orders_is_last_resource (const leadership_t *self, const gtx_t *gtx, const gtx_branch_t *branch);
 
 /* Sends PHASE2_COMMIT or PHASE2_ROLLBACK.  Returns the message, to which more can be added. */
 msg_t *orders_end (leadership_t *self, uint64_t route, const gtrid_t *gtrid, const char *rm, uint64_t token,
                    bool commit);
 
-/* The message that a branch needs in this state of the transaction, or NONE. */
+/* Returns the message that a branch needs in this state of the transaction, or MSG_NONE. */
 msg_type_t orders_needed_by (const leadership_t *self, const gtx_t *gtx, const gtx_branch_t *branch);
 
 /* Sends the messages that are due, and sets the timer. */

@@ -10,8 +10,8 @@
 #include "core/coordinator/tables/gtx_table.h"
 
 enum {
-    ROLLBACK_TRIES = 5, /* then the branches learn the outcome by asking (presumed abort) */
-    ENLISTED_MS = 500   /* after this time the agent is asked to do what the library has not reported */
+    ROLLBACK_TRIES = 5, /* After so many orders, a branch must ask for the outcome itself (presumed abort). */
+    ENLISTED_MS = 500   /* After this time, the agent is asked to do what the library has not reported. */
 };
 
 /* Gives the library some time to end its branches, before their agents are asked. */
@@ -35,6 +35,7 @@ void phase2_take_enlisted (gtx_t *gtx, const branch_ref_t *refs, uint32_t count)
         int index = gtx_find (gtx, refs[i].rm, refs[i].token);
         if (index < 0 || refs[i].voucher)
             continue;
+
         gtx_branch_t *branch = &gtx->branches[index];
         if (refs[i].with_library)
             branch->ref.with_library = true;
@@ -43,9 +44,10 @@ void phase2_take_enlisted (gtx_t *gtx, const branch_ref_t *refs, uint32_t count)
     }
 }
 
-/* "Rolled back" is true only when every branch that had voted yes has reported its rollback.  The answer does
- * not wait for that if the session is closed, or if the client wants only the decision. */
-static bool s_waits (const leadership_t *self, const gtx_t *gtx)
+/* True if the client's answer must still wait.  "Rolled back" is true only when every branch that had voted
+ * yes has reported its rollback.  The answer does not wait if the session is closed, or if the client wants
+ * only the decision. */
+static bool s_answer_waits (const leadership_t *self, const gtx_t *gtx)
 {
     return gtx->answer == TXC_PENDING && gtx_is_awaited (gtx) && !gtx->decision_logged &&
            state_of_session (self->state, gtx->gtrid.session) == SESSION_OPEN;
@@ -58,6 +60,7 @@ static void s_aborting_done (leadership_t *self, gtx_t *gtx)
     bool lacks_report = gtx_is_awaited (gtx) && !gtx->decision_logged;
     if (gtx->answer == TXC_PENDING)
         replies_answer_waiting (self, gtx, lacks_report ? TXC_UNKNOWN : replies_result (self, gtx, false));
+
     if (state_recall (self->state, &gtx->gtrid, &decision) ||
         state_of_session (self->state, gtx->gtrid.session) != SESSION_OPEN)
         gtx_table_remove (self->table, gtx);
@@ -67,7 +70,7 @@ static void s_aborting_done (leadership_t *self, gtx_t *gtx)
 
 static bool s_aborting_is_over (const leadership_t *self, const gtx_t *gtx)
 {
-    if (s_waits (self, gtx))
+    if (s_answer_waits (self, gtx))
         return false;
     for (uint32_t i = 0; i < gtx->n_branches; i++)
         if (orders_needed_by (self, gtx, &gtx->branches[i]) != MSG_NONE &&
@@ -81,6 +84,7 @@ void phase2_go_on (leadership_t *self, gtx_t *gtx)
     orders_send_due (self, gtx);
     if (gtx->state != GTX_ABORTING || !s_aborting_is_over (self, gtx))
         return;
+
     gtx_table_set_timer (self->table, gtx, NEVER_MS);
     s_aborting_done (self, gtx);
 }
@@ -90,9 +94,11 @@ void phase2_rolled_back (leadership_t *self, gtx_t *gtx)
     gtx_move (gtx, GTX_ABORTING);
     gtx_stop_running (gtx);
     gtx_table_measure (self->table, gtx, PHASE_DECIDED);
+
     if (state_of_session (self->state, gtx->gtrid.session) == SESSION_OPEN)
         s_leave_to_library (self, gtx);
-    if (!s_waits (self, gtx))
+
+    if (!s_answer_waits (self, gtx))
         replies_answer_waiting (self, gtx, replies_result (self, gtx, false));
     else if (gtx_is_with_library (gtx))
         replies_tell_decision (self, gtx);
@@ -139,6 +145,7 @@ void phase2_begin_abort (leadership_t *self, const state_session_t *session, con
     for (uint32_t i = 0; i < n_branches; i++) /* the library knows which are prepared, and which have ended */
         if (branches[i].vote == VOTE_YES || branches[i].vote == VOTE_NO)
             gtx->branches[i].vote = branches[i].vote;
+
     gtx->multi_branch = true;
     gtx->route = route;
     phase2_propose_abort (self, gtx);
@@ -151,6 +158,7 @@ gtx_t *phase2_begin_again (leadership_t *self, const msg_t *request, const branc
     bool is_open = session && !session->closed; /* the history can outlive the session */
     if (!is_open || n_branches > BRANCHES_MAX || gtx_table_is_full (self->table))
         return NULL;
+
     gtx_t *gtx = gtx_new (&request->gtrid, n_branches, branches, self->context->now_ms);
     gtx_table_add (self->table, gtx);
     gtx->route = request->route;
@@ -165,6 +173,7 @@ void phase2_propose_commit (leadership_t *self, gtx_t *gtx)
     gtx_table_pass (self->table, gtx);
     gtx_move (gtx, GTX_COMMIT_LOGGING);
     gtx_table_set_timer (self->table, gtx, NEVER_MS);
+
     if (gtx->items)
         kv_records_submit (self, gtx);
     else
@@ -172,7 +181,7 @@ void phase2_propose_commit (leadership_t *self, gtx_t *gtx)
                          true);
 }
 
-/* The client knows of each branch that it is committed, and does not wait for an answer. */
+/* True if the agents have told the client of every branch's commit, so that it waits for no answer. */
 static bool s_is_told (const gtx_t *gtx)
 {
     for (uint32_t i = 0; i < gtx->n_branches; i++)
@@ -196,18 +205,21 @@ static uint32_t s_marked (const leadership_t *self, const gtx_t *gtx)
     return marked;
 }
 
-/* Every branch has ended.  The End record must follow the record that it completes. */
+/* Answers the client, and proposes the End record, because every branch has ended. */
 static void s_propose_end (leadership_t *self, gtx_t *gtx)
 {
     INVARIANT (gtx->state == GTX_COMMITTING && gtx_is_acknowledged (gtx));
     gtx_stop_running (gtx); /* a last resource that has voted read-only sends no report */
+
     if (gtx->tell_client && s_is_told (gtx))
         gtx->route = 0;
     if (gtx->answer == TXC_PENDING)
         replies_answer_waiting (self, gtx, replies_result (self, gtx, true));
+
     gtx_move (gtx, GTX_ENDING);
     gtx_table_measure (self->table, gtx, PHASE_ENDED);
     gtx_table_set_timer (self->table, gtx, NEVER_MS);
+
     rec_t *record = context_record (self->context, REC_END);
     record->gtrid = gtx->gtrid;
     record->end.marked = s_marked (self, gtx);
@@ -221,10 +233,12 @@ static void s_committed (leadership_t *self, gtx_t *gtx)
     gtx_move (gtx, GTX_COMMITTING);
     gtx_table_measure (self->table, gtx, PHASE_DECIDED);
     s_leave_to_library (self, gtx);
+
     if (gtx->decision_logged)
         replies_answer_waiting (self, gtx, TXC_OK);
     else if (gtx_awaits_enlisted (gtx))
         replies_tell_decision (self, gtx);
+
     orders_send_due (self, gtx);
     if (gtx_is_acknowledged (gtx))
         s_propose_end (self, gtx);
@@ -235,10 +249,14 @@ void phase2_outcome_applied (leadership_t *self, const rec_t *record, const outc
     gtx_t *gtx = gtx_table_find (self->table, &record->gtrid);
     if (!gtx || (gtx->state != GTX_COMMIT_LOGGING && gtx->state != GTX_ABORT_LOGGING))
         return;
+
     if (outcome && outcome->commit) {
         s_committed (self, gtx);
         return;
     }
+
+    /* Without an outcome, the record was void, because the log has closed or forgotten the session meanwhile.
+     */
     if (!outcome && record->type == REC_COMMIT && protocol_of (self, &gtx->gtrid)->participants_decide) {
         phase2_forgotten (self, gtx);
         return;
@@ -247,11 +265,12 @@ void phase2_outcome_applied (leadership_t *self, const rec_t *record, const outc
         phase2_unknown (self, gtx);
         return;
     }
-    if (!outcome && gtx->items && gtx->state == GTX_COMMIT_LOGGING &&
-        state_is_lost (self->state, &gtx->gtrid)) { /* while it waited for caches */
+    bool has_waited_for_caches = gtx->items && gtx->state == GTX_COMMIT_LOGGING;
+    if (!outcome && has_waited_for_caches && state_is_lost (self->state, &gtx->gtrid)) {
         phase2_unknown (self, gtx);
         return;
     }
+
     if (outcome && gtx->items)
         kv_records_set_reason (self, gtx, gtx->items, record->n_items > 0);
     if (!outcome) {
@@ -268,7 +287,8 @@ static void s_resume (leadership_t *self, const outcome_t *outcome)
     INVARIANT (outcome->commit && !outcome->ended);
     uint64_t age_ms =
         self->context->wall_ms > outcome->time_ms ? self->context->wall_ms - outcome->time_ms : 0;
-    /* The clock may have begun later: only differences count. */
+
+    /* The subtraction may wrap around, which is harmless, because only differences of times are used. */
     gtx_t *gtx =
         gtx_new (&outcome->gtrid, outcome->n_branches, outcome->branches, self->context->now_ms - age_ms);
     for (uint32_t i = 0; i < gtx->n_branches; i++) {
@@ -277,6 +297,7 @@ static void s_resume (leadership_t *self, const outcome_t *outcome)
         gtx->branches[i].heur = outcome->heur[i];
         gtx->branches[i].done = outcome->heur[i] != HEUR_NONE;
     }
+
     gtx_table_add (self->table, gtx);
     s_committed (self, gtx);
 }
@@ -296,12 +317,14 @@ void phase2_branch_done (leadership_t *self, gtx_t *gtx, gtx_branch_t *branch)
 {
     branch->done = true;
     snapshots_ended (&branch->running);
+
     if (gtx->state == GTX_ABORTING && gtx->answer == TXC_PENDING && !gtx_is_awaited (gtx))
         replies_answer_waiting (self, gtx, replies_result (self, gtx, false));
     if (gtx->state == GTX_COMMITTING && gtx_is_acknowledged (gtx)) {
         s_propose_end (self, gtx);
         return;
     }
+
     /* The agent of an enlisted branch has run no statement, and so has no route to the client. */
     if (gtx_branch_is_enlisted (branch))
         replies_tell_branch_ended (self, gtx, branch);
@@ -313,11 +336,14 @@ void phase2_heuristic_applied (leadership_t *self, const rec_t *record)
     ASSERT (record->type == REC_HEURISTIC);
     if (record->heuristic.unseen) /* an operator has answered for a branch that may still be prepared */
         snapshots_new_era (self->snapshots);
+
     gtx_t *gtx = gtx_table_find (self->table, &record->gtrid);
     int index = gtx ? gtx_find (gtx, record->rm, record->token) : -1;
-    if (!gtx || gtx->state == GTX_ABORTING ||
-        gtx->state == GTX_TOLD) /* otherwise the End record will answer the agent */
+
+    /* For a commit, the End record will answer the agent. */
+    if (!gtx || gtx->state == GTX_ABORTING || gtx->state == GTX_TOLD)
         orders_tell_ended (self, &record->gtrid, record->rm, record->token, (heur_t) record->heuristic.heur);
+
     if (index < 0)
         return;
     gtx->branches[index].heur = record->heuristic.heur;
@@ -329,11 +355,13 @@ void phase2_end_applied (leadership_t *self, const gtrid_t *gtrid)
     gtx_t *gtx = gtx_table_find (self->table, gtrid);
     if (!gtx || gtx->state != GTX_ENDING)
         return;
+
     /* An agent remembers only the participants of three-phase commits, and heuristic ends. */
     for (uint32_t i = 0; i < gtx->n_branches; i++) {
         const gtx_branch_t *branch = &gtx->branches[i];
         if (branch->vote == VOTE_YES && (protocol_of (self, gtrid)->participants_decide || branch->heur))
             orders_tell_ended (self, gtrid, branch->ref.rm, branch->ref.token, (heur_t) branch->heur);
     }
+
     gtx_table_remove (self->table, gtx);
 }

@@ -17,10 +17,11 @@
 #include "core/coordinator/leadership.h"
 #include "core/coordinator/tables/transaction.h"
 
-/* The library no longer has this enlisted branch, so the order for its agent is due at once. */
+/* Makes the order for the branch's agent due at once, because the library no longer has this enlisted branch.
+ */
 void phase2_leave_to_agent (gtx_branch_t *branch);
 
-/* A repeated request says which branches the library still has. */
+/* Updates which branches the library still has, from the list of a repeated request. */
 void phase2_take_enlisted (gtx_t *gtx, const branch_ref_t *refs, uint32_t count);
 
 /* Sends what is due in phase 2.  This can free gtx if a rollback has no branch left to tell. */
@@ -53,19 +54,20 @@ gtx_t *phase2_begin_again (leadership_t *self, const msg_t *request, const branc
 /* Proposes a Commit record, which decides. */
 void phase2_propose_commit (leadership_t *self, gtx_t *gtx);
 
-/* An outcome record was applied.  The first recorded outcome counts, so it may differ from this record. */
+/* Starts phase 2 after a Commit or Abort record.  The first recorded outcome counts, so `outcome` may differ
+ * from this record. */
 void phase2_outcome_applied (leadership_t *self, const rec_t *record, const outcome_t *outcome);
 
 /* Continues phase 2 of every transaction with a Commit record but no End record. */
 void phase2_resume_all (leadership_t *self);
 
-/* The branch has acknowledged phase 2, or its heuristic end was recorded. */
+/* Notes that the branch has acknowledged phase 2, or that its heuristic end was recorded. */
 void phase2_branch_done (leadership_t *self, gtx_t *gtx, gtx_branch_t *branch);
 
-/* A Heuristic record was applied, which counts as the acknowledgement of its branch. */
+/* Counts an applied Heuristic record as the acknowledgement of its branch. */
 void phase2_heuristic_applied (leadership_t *self, const rec_t *record);
 
-/* An End record was applied. */
+/* Frees the transaction, whose End record was applied. */
 void phase2_end_applied (leadership_t *self, const gtrid_t *gtrid);
 
 #endif

@@ -12,7 +12,7 @@
 #include "core/coordinator/leadership.h"
 
 /* The meanings, in the order in which they are tested.  The first one that applies counts. */
-typedef enum missing {
+typedef enum absence {
     /* This log has never opened the session. */
     ABSENCE_FOREIGN,
     /* The log may have had the outcome, and has forgotten those of that age. */

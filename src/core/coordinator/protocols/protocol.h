@@ -12,10 +12,9 @@
 #include "core/coordinator/tables/transaction.h"
 
 typedef struct protocol {
-    bool
-        participants_decide; /* the agents can decide without the coordinator, and report the outcome later */
-    bool votes_travel;       /* a vote can come with the reply to the last statement */
-    bool may_be_unknown;     /* if an agent stays away, the application is told "unknown" after some time */
+    bool participants_decide; /* the agents can decide without the coordinator, and report later */
+    bool votes_travel;        /* a vote can come with the reply to the last statement */
+    bool may_be_unknown;      /* if an agent stays away, the application is told "unknown" after some time */
     bool takes_last; /* one resource manager that cannot prepare can take part, as the last resource */
     /* Whether prepare requests can be sent.  NULL: always. */
     bool (*is_ready) (const leadership_t *self, const gtx_t *gtx);
@@ -30,7 +29,7 @@ typedef struct protocol {
 
     /* Only a protocol with participants_decide has the following functions. */
 
-    /* Returns the message that the branch at this place needs between the votes and the decision, or
+    /* Returns the message that the branch with this index needs between the votes and the decision, or
      * MSG_NONE. */
     msg_type_t (*message_for) (const gtx_t *gtx, uint32_t index);
     /* The transaction's timer is due between the votes and the decision. */

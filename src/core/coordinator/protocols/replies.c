@@ -34,6 +34,7 @@ void replies_answer_waiting (leadership_t *self, gtx_t *gtx, int code)
 {
     INVARIANT (gtx->answer == TXC_PENDING && s_is_true (gtx, code));
     gtx->answer = code;
+
     msg_t *answer = replies_answer (self, gtx->route, &gtx->gtrid, code, code == TXC_OK ? NULL : gtx->error);
     for (uint32_t i = 0; answer && i < gtx->n_branches; i++)
         if (gtx->branches[i].presumed)
@@ -45,6 +46,7 @@ void replies_tell_decision (leadership_t *self, const gtx_t *gtx)
 {
     if (!gtx->route || !gtx_is_decided (gtx))
         return;
+
     int code = gtx->state == GTX_ABORTING ? TXC_ROLLED_BACK : TXC_OK;
     msg_t *message = replies_answer (self, gtx->route, &gtx->gtrid, code, NULL);
     message->type = MSG_DECISION;
@@ -56,6 +58,7 @@ void replies_tell_branch_ended (leadership_t *self, const gtx_t *gtx, const gtx_
         return;
     if (!branch->done || branch->heur != HEUR_NONE)
         return;
+
     msg_t *message = update_message (self->context->update, MSG_BRANCH_ENDED, gtx->route);
     message->gtrid = gtx->gtrid;
     message->epoch = self->context->epoch;
@@ -68,13 +71,17 @@ int replies_result (const leadership_t *self, const gtx_t *gtx, bool commit)
 {
     decision_t decision;
     if (state_recall (self->state, &gtx->gtrid, &decision) && decision.commit == commit)
-        return decision.code; /* (the history does not know the mode) */
+        return decision.code;
+
+    /* The log's state has no outcome, so the branches' own reports count. */
+    heur_t as_decided = commit ? HEUR_COMMITTED : HEUR_ROLLED_BACK;
     int code = commit ? TXC_OK : TXC_ROLLED_BACK;
-    for (uint32_t i = 0; i < gtx->n_branches && code != TXC_HAZARD; i++) /* the outcome is not in the table */
-        if (gtx->branches[i].heur == HEUR_HAZARD)
-            code = TXC_HAZARD;
-        else if (gtx->branches[i].heur != HEUR_NONE &&
-                 gtx->branches[i].heur != (commit ? HEUR_COMMITTED : HEUR_ROLLED_BACK))
+    for (uint32_t i = 0; i < gtx->n_branches; i++) {
+        heur_t heur = gtx->branches[i].heur;
+        if (heur == HEUR_HAZARD)
+            return TXC_HAZARD;
+        if (heur != HEUR_NONE && heur != as_decided)
             code = TXC_MIXED;
+    }
     return code;
 }

@@ -15,9 +15,8 @@
 #include "core/coordinator/tables/databases.h"
 #include "core/coordinator/tables/gtx_table.h"
 
-enum {
-    ELECTIONS_MAX = 6, /* without a majority; then the participants have to end it without this leader */
-};
+/* After so many elections without a majority, the leader leaves the transaction to its participants. */
+enum { ELECTIONS_MAX = 6 };
 
 /* --- records --------------------------------------------------------------------------- */
 
@@ -73,11 +72,12 @@ static void s_learn_branches (gtx_t *gtx, const branch_ref_t *known, uint32_t n_
         branch_ref_learn_read_only (&gtx->branches[i].ref, known, n_known);
 }
 
-/* The participants have decided: records the outcome. */
+/* Proposes the outcome that the participants have decided. */
 static void s_learn (leadership_t *self, gtx_t *gtx, uint8_t kind)
 {
     INVARIANT (gtx->gtrid.mode == MODE_3PC && (gtx->state == GTX_NEW || gtx_is_open (gtx)));
     gtx->elect_ms = NEVER_MS;
+
     if (kind == VOTE_NO) {
         errinfo_t error;
         error_set (&error, TXC_ETIMEDOUT,
@@ -86,25 +86,29 @@ static void s_learn (leadership_t *self, gtx_t *gtx, uint8_t kind)
         phase2_propose_abort (self, gtx);
         return;
     }
+
     for (uint32_t i = 0; i < gtx->n_branches; i++)
         gtx->branches[i].vote = VOTE_YES;
     phase2_propose_commit (self, gtx);
 }
 
-/* --- what is sent ---------------------------------------------------------------------------- */
+/* --- messages to the branches ---------------------------------------------------------------- */
 
-/* The message that a branch needs in this state, or NONE. */
+/* Returns the message that a branch needs in this state, or MSG_NONE. */
 static msg_type_t s_message_for (const gtx_t *gtx, uint32_t index)
 {
-    uint64_t bit = UINT64_C (1) << (index + 1);
+    const uint64_t group_bit = 1, bit = UINT64_C (1) << (index + 1);
     ASSERT (gtx->state != GTX_ELECTING || gtx->quorum.phase == QUORUM_ELECTING);
     ASSERT (gtx->state != GTX_TERMINATING || gtx->quorum.phase == QUORUM_ATTEMPTING);
+
     switch (gtx->state) {
     case GTX_PRECOMMITTING:
     case GTX_TERMINATING:
         return gtx->quorum.acked & bit ? MSG_NONE : MSG_PRE_DECIDE;
-    case GTX_ELECTING: /* the number may be sent only after it is recorded */
-        return gtx->quorum.heard & bit || !(gtx->quorum.heard & 1) ? MSG_NONE : MSG_TERMINATE;
+    case GTX_ELECTING:
+        if (!(gtx->quorum.heard & group_bit))
+            return MSG_NONE; /* The number may be sent only after the log has recorded it. */
+        return gtx->quorum.heard & bit ? MSG_NONE : MSG_TERMINATE;
     default:
         return MSG_NONE;
     }
@@ -138,6 +142,7 @@ static void s_list_agents (const leadership_t *self, roster_entry_t *entry)
         const rm_entry_t *offer = agents_offer (agent, entry->rm);
         if (!offer || agent == chosen || !agents_is_ours (self->agents, agent))
             continue;
+
         bool is_gone = agents_silent_ms (self->agents, agent) > 0;
         bool is_rival = strcmp (agent->name, state_rm (self->state, entry->rm)->rival) == 0;
         if ((!offer->lock || is_gone) && !is_rival)
@@ -165,12 +170,14 @@ static void s_fill (leadership_t *self, gtx_t *gtx, msg_t *message)
         message->body = s_roster (self, gtx);
         return;
     }
+
     branch_ref_t *participants = update_alloc (self->context->update, gtx->n_branches * sizeof *participants);
     for (uint32_t i = 0; i < gtx->n_branches; i++) {
         memcpy (participants[i].rm, gtx->branches[i].ref.rm, sizeof participants[i].rm);
         participants[i].token = gtx->branches[i].ref.token;
         participants[i].read_only = gtx->branches[i].ref.read_only;
     }
+
     message->participant.number = gtx->quorum.number;
     message->participant.vote = gtx->quorum.kind;
     message->participant.branches = participants;
@@ -190,6 +197,7 @@ static void s_precommit (leadership_t *self, gtx_t *gtx)
 {
     if (gtx_table_hold (self->table, gtx))
         return;
+
     gtx_table_pass (self->table, gtx);
     quorum_attempt (&gtx->quorum, NUMBER_FIRST, VOTE_YES, gtx->n_branches);
     gtx_move (gtx, GTX_PRECOMMITTING);
@@ -198,8 +206,8 @@ static void s_precommit (leadership_t *self, gtx_t *gtx)
     orders_send_due (self, gtx);
 }
 
-/* For a transaction that is preparing: true if nobody can have sent PreCommit, so the leader may abort alone.
- */
+/* True if nobody can have sent PreCommit for this preparing transaction, so that the leader may abort it
+ * alone. */
 static bool s_is_first_terminator (const leadership_t *self, const gtx_t *gtx)
 {
     /* This leader may have sent PreCommit, and forgotten the transaction.  The log has a grant then. */
@@ -209,7 +217,7 @@ static bool s_is_first_terminator (const leadership_t *self, const gtx_t *gtx)
     /* No other leader can have all votes if the session was opened under this one.  The same holds if a
      * branch has voted for this leader, because a branch votes only once. */
     const state_session_t *session = state_session (self->state, gtx->gtrid.session);
-    if ((session && session->slot > self->context->lead_slot))
+    if (session && session->slot > self->context->lead_slot)
         return true;
     for (uint32_t i = 0; i < gtx->n_branches; i++)
         if (gtx->branches[i].vote == VOTE_YES)
@@ -219,17 +227,19 @@ static bool s_is_first_terminator (const leadership_t *self, const gtx_t *gtx)
 
 /* --- the group as a terminator ------------------------------------------------------------------ */
 
-static void s_again (const leadership_t *self, gtx_t *gtx)
+/* Sets the time of the next election.  The wait doubles with each election, up to a limit. */
+static void s_schedule_election (const leadership_t *self, gtx_t *gtx)
 {
-    uint64_t wait = (uint64_t) self->context->config.retry_ms
-                    << (2 + (gtx->elections < 6 ? gtx->elections : 6));
-    gtx->elect_ms = self->context->now_ms + (wait < 4 * (uint64_t) self->context->config.retry_max_ms
-                                                 ? wait
-                                                 : 4 * (uint64_t) self->context->config.retry_max_ms);
+    const replica_config_t *config = &self->context->config;
+    uint32_t doublings = 2 + (gtx->elections < 6 ? gtx->elections : 6);
+    uint64_t wait_ms = (uint64_t) config->retry_ms << doublings;
+    uint64_t max_ms = 4 * (uint64_t) config->retry_max_ms;
+    gtx->elect_ms = self->context->now_ms + (wait_ms < max_ms ? wait_ms : max_ms);
 }
 
-/* Participants that do not answer, or that never were, must not keep the others from being served.  (What the
- * group has granted stays recorded, so it goes on as a participant.) */
+/* True if the leader should stop terminating this transaction.  Participants that do not answer, or that were
+ * invented, must not keep other transactions from being served.  The group's grants stay in the log, so it
+ * still answers as a participant. */
 static bool s_is_in_vain (leadership_t *self, gtx_t *gtx)
 {
     const state_session_t *session = state_session (self->state, gtx->gtrid.session);
@@ -238,8 +248,8 @@ static bool s_is_in_vain (leadership_t *self, gtx_t *gtx)
     return !gtx_table_admit_termination (self->table, gtx);
 }
 
-/* Ends a transaction of which only the branches are known.  If no majority of them answers, or the session
- * has too many of them, it is forgotten (gtx is freed then). */
+/* Starts an election in which the group is the terminator.  If earlier elections have found no majority, or
+ * the session has too many such transactions, the function frees gtx instead. */
 static void s_terminate (leadership_t *self, gtx_t *gtx)
 {
     /* A PreCommit is not forgotten before the log has a grant, or a repeated request could abort alone. */
@@ -248,13 +258,16 @@ static void s_terminate (leadership_t *self, gtx_t *gtx)
         gtx_table_forget (self->table, gtx);
         return;
     }
+
     uint64_t elected = state_participant (self->state, &gtx->gtrid).elected;
     gtx->highest = number_above (gtx->highest > elected ? gtx->highest : elected, 0);
     INVARIANT (gtx->highest > elected && gtx->highest > gtx->quorum.number);
+
     gtx_move (gtx, GTX_ELECTING);
     quorum_elect (&gtx->quorum, gtx->highest, gtx->n_branches);
     gtx->elections++;
-    s_again (self, gtx);
+    s_schedule_election (self, gtx);
+
     s_propose_grant (self, &gtx->gtrid, gtx->highest);
     orders_send_due (self, gtx);
 }
@@ -275,7 +288,7 @@ static void s_attempt (leadership_t *self, gtx_t *gtx)
     uint8_t kind = quorum_choice (&gtx->quorum);
     gtx_move (gtx, GTX_TERMINATING);
     quorum_attempt (&gtx->quorum, number, kind, gtx->n_branches);
-    s_again (self, gtx);
+    s_schedule_election (self, gtx);
     s_propose_own_attempt (self, gtx);
     orders_send_due (self, gtx);
 }
@@ -291,10 +304,12 @@ void three_phase_record_applied (leadership_t *self, const rec_t *record, bool v
             phase2_forgotten (self, gtx);
         return;
     }
+
     if (record->participant.number > gtx->highest)
         gtx->highest = record->participant.number;
     if (record->participant.number != gtx->quorum.number)
         return;
+
     if (record->type == REC_PRE_DECIDED && gtx->quorum.phase == QUORUM_ATTEMPTING &&
         record->participant.vote == gtx->quorum.kind)
         s_acked (self, gtx, 0);
@@ -312,12 +327,16 @@ static void s_timer (leadership_t *self, gtx_t *gtx)
         s_terminate (self, gtx);
         return;
     }
+
     bool late = false;
     for (uint32_t i = 0; i < gtx->n_branches; i++)
-        late |= gtx->branches[i].retry.tries >= 2;
+        if (gtx->branches[i].retry.tries >= 2)
+            late = true;
+
     /* An acknowledgement of a branch is missing, so the group's own is needed for a majority. */
-    if (gtx->state == GTX_PRECOMMITTING && late && !(gtx->quorum.acked & 1) &&
-        state_participant (self->state, &gtx->gtrid).elected == NUMBER_FIRST)
+    bool group_has_acked = gtx->quorum.acked & 1;
+    bool group_is_free = state_participant (self->state, &gtx->gtrid).elected == NUMBER_FIRST;
+    if (gtx->state == GTX_PRECOMMITTING && late && !group_has_acked && group_is_free)
         s_propose_own_attempt (self, gtx);
     orders_send_due (self, gtx);
 }
@@ -345,7 +364,7 @@ static void s_list_branches (leadership_t *self, msg_t *reply, const branch_ref_
 
 /* Sends the recorded outcome to the branch that the message names.  The list tells a standby agent whether
  * this branch has only read. */
-static void s_say_outcome (leadership_t *self, const msg_t *message, const decision_t *decision)
+static void s_send_outcome (leadership_t *self, const msg_t *message, const decision_t *decision)
 {
     msg_t *reply = s_reply (self, message, MSG_DECIDED);
     reply->token = message->token;
@@ -375,18 +394,20 @@ static bool s_may_learn (const leadership_t *self, const gtrid_t *gtrid)
 }
 
 /* A branch acts as the terminator.  The log must grant its number first.  The answer follows when the branch
- * repeats its question. */
-static void s_asked (leadership_t *self, const msg_t *message)
+ * repeats its request. */
+static void s_on_terminate (leadership_t *self, const msg_t *message)
 {
     state_participant_t own = state_participant (self->state, &message->gtrid);
     if (message->participant.number <= NUMBER_FIRST || message->participant.number > NUMBER_MAX)
         return;
+
     if (message->participant.number > own.elected) {
         if (!number_is_near (message->participant.number, own.elected))
             return;
         s_propose_grant (self, &message->gtrid, message->participant.number);
         return;
     }
+
     msg_t *reply = s_reply (self, message, MSG_PARTICIPANT_STATE);
     reply->participant.elected = own.elected;
     reply->participant.attempt = own.attempt;
@@ -394,16 +415,18 @@ static void s_asked (leadership_t *self, const msg_t *message)
     s_list_branches (self, reply, own.read_only, own.n_read_only);
 }
 
-static void s_pre_decide (leadership_t *self, const msg_t *message)
+static void s_on_pre_decide (leadership_t *self, const msg_t *message)
 {
     state_participant_t own = state_participant (self->state, &message->gtrid);
     bool done = own.attempt == message->participant.number && own.kind == message->participant.vote;
     if (message->participant.number <= NUMBER_FIRST || message->participant.number > NUMBER_MAX)
         return;
+
     if (message->participant.number == own.elected && !done) {
         s_propose_attempt_of (self, message);
         return;
     }
+
     msg_t *reply = s_reply (self, message, MSG_PRE_DECIDED);
     reply->participant.elected = own.elected;
     reply->participant.vote = message->participant.vote;
@@ -420,28 +443,29 @@ static bool s_believes (leadership_t *self, const gtx_t *gtx, const msg_t *messa
     return false;
 }
 
-static void s_answered (leadership_t *self, gtx_t *gtx, const msg_t *message)
+static void s_on_answer (leadership_t *self, gtx_t *gtx, const msg_t *message)
 {
     int index = gtx_find (gtx, message->rm, message->token);
     if (index < 0)
         return;
+
     if (message->participant.final && message->type == MSG_PARTICIPANT_STATE) {
         /* A final abort is no vote: the branch may be prepared, and must still say how it has ended. */
         if (s_believes (self, gtx, message))
             s_learn (self, gtx, message->participant.vote);
         return;
     }
+
     if (message->participant.number != gtx->quorum.number)
         return;
     uint32_t participant = (uint32_t) index + 1;
-    if (message->participant.elected >
-        message->participant.number) { /* another terminator has a higher number, and goes first */
-        gtx->highest = message->participant.elected > gtx->highest &&
-                               number_is_near (message->participant.elected, gtx->highest)
-                           ? message->participant.elected
-                           : gtx->highest;
+    if (message->participant.elected > message->participant.number) {
+        /* Another terminator has a higher number, and goes first. */
+        uint64_t elected = message->participant.elected;
+        if (elected > gtx->highest && number_is_near (elected, gtx->highest))
+            gtx->highest = elected;
         if (gtx->elect_ms == NEVER_MS) {
-            s_again (self, gtx);
+            s_schedule_election (self, gtx);
             orders_send_due (self, gtx);
         }
     } else if (message->participant.elected != message->participant.number)
@@ -476,6 +500,7 @@ static void s_record_report (leadership_t *self, const msg_t *message, gtx_t *gt
             s_learn (self, gtx, message->participant.vote);
         return;
     }
+
     if (!s_may_learn (self, &message->gtrid)) {
         /* The commit may have ended long ago.  A second phase 2 would miss the swept markers, and report
          * them. */
@@ -483,6 +508,7 @@ static void s_record_report (leadership_t *self, const msg_t *message, gtx_t *gt
                         "the log may have forgotten this commit, so the participant keeps it");
         return;
     }
+
     if (message->participant.n_branches == 0 || gtx_table_is_full (self->table))
         return;
     gtx = gtx_new (&message->gtrid, message->participant.n_branches, message->participant.branches,
@@ -491,6 +517,7 @@ static void s_record_report (leadership_t *self, const msg_t *message, gtx_t *gt
         gtx_destroy (&gtx);
         return;
     }
+
     gtx_table_add (self->table, gtx);
     s_learn_branches (gtx, message->participant.branches, message->participant.n_branches);
     s_learn (self, gtx, message->participant.vote);
@@ -521,7 +548,7 @@ static void s_abort_reported (leadership_t *self, const msg_t *message, gtx_t *g
 
 /* A branch reports the final state, and repeats this until it is released.  A participant that reports a
  * commit may be the last one that knows it, so it is released only when every branch has the outcome. */
-static void s_reported (leadership_t *self, const msg_t *message, gtx_t *gtx, const decision_t *decision)
+static void s_on_decided (leadership_t *self, const msg_t *message, gtx_t *gtx, const decision_t *decision)
 {
     if (decision) {
         bool has_unseen = decision->outcome && decision->outcome->unseen;
@@ -529,6 +556,7 @@ static void s_reported (leadership_t *self, const msg_t *message, gtx_t *gtx, co
             s_release (self, message);
         return;
     }
+
     if (state_is_passed (state_session (self->state, message->gtrid.session), message->gtrid.n))
         s_release (self, message); /* the application knew the outcome, so every branch had one */
     else if (message->participant.vote == VOTE_NO)
@@ -548,6 +576,7 @@ void three_phase_receive (leadership_t *self, const msg_t *message)
         context_reject (self->context, message, "not of a three-phase commit of this group");
         return;
     }
+
     const state_session_t *session = state_session (self->state, gtrid->session);
     if (session && state_is_beyond (session, gtrid->n)) {
         context_reject (self->context, message, "no client can have begun this transaction yet");
@@ -557,33 +586,35 @@ void three_phase_receive (leadership_t *self, const msg_t *message)
         context_reject (self->context, message, "the sender is not the chosen agent of its database");
         return;
     }
+
     gtx_t *gtx = gtx_table_find (self->table, gtrid);
     if (gtx)
         s_learn_branches (gtx, message->participant.branches, message->participant.n_branches);
     decision_t decision;
     bool decided = state_recall (self->state, gtrid, &decision);
+
     switch (message->type) {
     case MSG_TERMINATE:
     case MSG_PRE_DECIDE:
         if (decided)
-            s_say_outcome (self, message, &decision);
+            s_send_outcome (self, message, &decision);
         else if (s_abstains (self, gtrid) || log_trust (self->trust, gtrid) < TRUST_UNCHECKED)
             break;
         else if (message->type == MSG_TERMINATE)
-            s_asked (self, message);
+            s_on_terminate (self, message);
         else
-            s_pre_decide (self, message);
+            s_on_pre_decide (self, message);
         break;
     case MSG_DECIDED:
-        s_reported (self, message, gtx, decided ? &decision : NULL);
+        s_on_decided (self, message, gtx, decided ? &decision : NULL);
         break;
     default:
-        /* Participants that have ended a commit refuse like those that never voted, and this log cannot tell.
-         */
+        /* A participant that has ended a commit refuses like one that never voted.  A log that may be an
+         * older copy cannot tell the two apart, so the leader stops terminating. */
         if (gtx && gtx_is_open (gtx) && gtx->terminates && log_trust (self->trust, gtrid) < TRUST_UNCHECKED)
             gtx_table_forget (self->table, gtx);
         else if (gtx && gtx_is_open (gtx))
-            s_answered (self, gtx, message);
+            s_on_answer (self, gtx, message);
     }
 }
 

@@ -9,7 +9,7 @@
 #include "core/coordinator/tables/sessions.h"
 
 /* Rolls the transaction back without waiting for the Abort record, which only serves to answer later
- * questions. */
+ * queries. */
 static void s_refused (leadership_t *self, gtx_t *gtx)
 {
     const state_session_t *session = state_session (self->state, gtx->gtrid.session);
@@ -29,6 +29,7 @@ static void s_agreed (leadership_t *self, gtx_t *gtx)
             phase2_propose_commit (self, gtx);
         return;
     }
+
     replies_answer_waiting (self, gtx, TXC_OK);
     gtx_move (gtx, GTX_TOLD);
     orders_send_due (self, gtx);

@@ -104,6 +104,7 @@ void history_swept (history_t *self, uint32_t number, uint64_t slot)
     rm->swept_slot = slot;
     if (swept == 0)
         return;
+
     rm->forgotten_slot = s_unswept (rm)[swept - 1].slot;
     buffer_t rest = {0};
     if (swept < s_n_unswept (rm))
@@ -147,7 +148,9 @@ static s_block_t *s_open (history_t *self)
 
 static int s_order (uint64_t a, uint64_t b)
 {
-    return a < b ? -1 : a > b;
+    if (a != b)
+        return a < b ? -1 : 1;
+    return 0;
 }
 
 static int s_by_transaction (const past_t *a, const past_t *b)
@@ -184,6 +187,7 @@ void history_seal (history_t *self)
     s_block_t *block = s_last (self);
     if (!block || block->sealed)
         return;
+
     qsort (block->entries, block->count, sizeof *block->entries, s_by_transaction_and_slot);
     block->sealed = s_blob (block->entries, block->count);
     free (block->entries);
@@ -225,6 +229,7 @@ void history_add (history_t *self, uint64_t newest, const past_t *past)
         history_seal (self);
     if (!block || block->sealed)
         block = s_open (self);
+
     block->last_slot = past->slot;
     block->last_session = newest;
     s_append (self, block, past);
@@ -249,6 +254,7 @@ static void s_keep_unswept (history_t *self, const s_block_t *block)
         else if (past->slot > rm->forgotten_slot)
             rm->forgotten_slot = past->slot;
     }
+
     qsort (kept, n_kept, sizeof *kept, past_by_slot);
     for (size_t i = 0; i < n_kept; i++)
         buffer_add (&s_rm (self, kept[i].rm)->unswept, &kept[i], sizeof kept[i]);
@@ -261,6 +267,7 @@ void history_forget (history_t *self, uint64_t slot, history_visit_fn *gone, voi
         s_block_t *block = CONTAINER (link, s_block_t, link);
         if (!block->sealed || block->last_slot > slot)
             return;
+
         for (uint32_t i = 0; i < block->count; i++)
             if (s_entries (block)[i].decides)
                 gone (arg, &s_entries (block)[i]);
@@ -276,6 +283,7 @@ void history_cancel_sweeps (history_t *self)
         free (self->rms[i].unswept.bytes);
         self->rms[i] = (history_rm_t){0};
     }
+
     LIST_EACH (&self->blocks, link) {
         s_block_t *block = CONTAINER (link, s_block_t, link);
         past_t *entries = block->entries;
@@ -291,7 +299,7 @@ void history_cancel_sweeps (history_t *self)
     }
 }
 
-/* --- looking ------------------------------------------------------------------- */
+/* --- searching ----------------------------------------------------------------- */
 
 /* Returns the index after the last entry of a sealed block that can belong to this transaction. */
 static uint32_t s_end_of (const s_block_t *block, const past_t *key)
@@ -307,11 +315,13 @@ static uint32_t s_end_of (const s_block_t *block, const past_t *key)
     return low;
 }
 
-/* In both orders of a block, the latest group of a transaction comes last. */
+/* Copies the transaction's latest group in this block, and returns its size.  The search goes backwards,
+ * because that group comes last both in a sorted block and in an open one. */
 static uint32_t s_find (const s_block_t *block, const past_t *key, past_t group[BRANCHES_MAX])
 {
     if (key->session < block->min_session || key->session > block->max_session)
         return 0;
+
     const past_t *entries = s_entries (block);
     uint32_t size = 0;
     for (uint32_t i = block->sealed ? s_end_of (block, key) : block->count; i-- > 0 && size < BRANCHES_MAX;) {
@@ -344,8 +354,10 @@ void history_each_due (const history_t *self, uint32_t number, uint64_t slot, si
     size_t visited = 0;
     if (rm->last_slot <= slot)
         return;
+
     for (size_t i = s_unswept_after (rm, slot); i < s_n_unswept (rm) && visited <= enough; i++, visited++)
         visit (arg, &s_unswept (rm)[i]);
+
     for (const list_t *link = self->blocks.next; link != &self->blocks && visited <= enough;
          link = link->next) {
         const s_block_t *block = CONTAINER (link, const s_block_t, link);
@@ -383,6 +395,7 @@ void history_save (const history_t *self, buffer_t *headers, parts_t *entries)
     for (const list_t *link = self->blocks.next; link != &self->blocks; link = link->next)
         counts.n_blocks++;
     buffer_add (headers, &counts, sizeof counts);
+
     for (uint32_t i = 0; i < self->n_rms; i++) {
         const history_rm_t *rm = &self->rms[i];
         s_rm_header_t header = {rm->swept_slot, rm->last_slot, rm->forgotten_slot, s_n_unswept (rm)};
@@ -390,6 +403,7 @@ void history_save (const history_t *self, buffer_t *headers, parts_t *entries)
         if (rm->unswept.size > 0)
             buffer_add (headers, rm->unswept.bytes, rm->unswept.size);
     }
+
     for (const list_t *link = self->blocks.next; link != &self->blocks; link = link->next) {
         const s_block_t *block = CONTAINER (link, const s_block_t, link);
         s_block_header_t header = {.last_slot = block->last_slot,
@@ -423,6 +437,7 @@ static bool s_load_rm (history_rm_t *rm, s_input_t *input)
     const uint8_t *bytes = s_take (input, 1, sizeof header);
     if (!bytes)
         return false;
+
     memcpy (&header, bytes, sizeof header);
     rm->swept_slot = header.swept_slot;
     rm->last_slot = header.last_slot;
@@ -438,17 +453,22 @@ static bool s_load_block (history_t *self, const s_block_header_t *header, s_inp
     const uint8_t *bytes = s_take (input, header->count, sizeof (past_t));
     if (!bytes || header->count == 0)
         return false;
+
     s_block_t *block = s_open (self);
     block->last_slot = header->last_slot;
     block->last_session = header->last_session;
     if (header->sealed)
         block->sealed = s_blob (bytes, header->count);
+
     for (uint32_t i = 0; i < header->count; i++) {
         past_t past;
         memcpy (&past, bytes + i * sizeof past, sizeof past);
         if (past.due && (past.rm == 0 || past.rm > self->n_rms))
             return false;
-        (header->sealed ? s_count : s_append) (self, block, &past);
+        if (header->sealed)
+            s_count (self, block, &past);
+        else
+            s_append (self, block, &past);
     }
     return true;
 }
@@ -459,13 +479,16 @@ bool history_load (history_t *self, const uint8_t *bytes, size_t size)
     s_header_t counts;
     if (!s_take (&input, 1, sizeof counts))
         return false;
+
     memcpy (&counts, bytes, sizeof counts);
     for (uint32_t number = 1; number <= counts.n_rms; number++)
         if (!s_load_rm (s_rm (self, number), &input))
             return false;
+
     const uint8_t *headers = s_take (&input, counts.n_blocks, sizeof (s_block_header_t));
     if (!headers)
         return false;
+
     for (uint32_t i = 0; i < counts.n_blocks; i++) {
         s_block_header_t header;
         memcpy (&header, headers + i * sizeof header, sizeof header);

@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * history.h - the transactions that have ended, for later questions and for the
- * sweeps of markers.
+ * history.h - the transactions that have ended, kept for later queries and for the sweeps of markers.
  *
- * An entry has 32 bytes.  It can have two purposes:
+ * The history can hold millions of entries, so an entry has only 32 bytes.  It has one or both of two
+ * purposes:
  *
- *   - The entries that `decide` and were added in one slot form a group, which
- *     tells how one transaction ended: one entry for each branch of a commit,
- *     or a single entry.  A later group replaces an earlier one.
- *   - An entry that is `due` tells the sweep of one database to delete a marker.
+ *   - An entry with `decides` tells how a transaction has ended.  A commit has one such entry for each
+ * branch, and a rollback has a single one.  The entries of one transaction that were added in one slot form a
+ * group.  A later group replaces an earlier one.
+ *   - An entry with `due` tells the sweep of one database to delete a marker.
  *
- * The entries are in blocks, in the order of the log.  A full block is sorted.
- * From then on it never changes, is shared with checkpoints, and is forgotten as a
- * whole.  Due entries that a database has not swept yet outlive their block.  So
- * a database that is down loses nothing, and does not stop the forgetting.
+ * The entries are stored in blocks, in the order of the log.  A full block is sorted and sealed.  From then
+ * on it never changes, is shared with checkpoints, and is forgotten as a whole.  Due entries that a database
+ * has not swept yet are copied out before that.  So a database that is down loses nothing, and does not stop
+ * the forgetting.
  */
 #ifndef CORE_COORDINATOR_STATE_HISTORY_H
 #define CORE_COORDINATOR_STATE_HISTORY_H
@@ -82,8 +82,8 @@ typedef void (history_visit_fn) (void *arg, const past_t *past);
 void history_init (history_t *self);
 void history_fini (history_t *self);
 
-/* Adds an entry.  The slots of the entries never decrease.  newest: the highest number of a session so far.
- */
+/* Adds an entry, whose slot must not be below that of the last one.  newest is the highest number of a
+ * session so far. */
 void history_add (history_t *self, uint64_t newest, const past_t *past);
 
 /* Copies the latest group of this transaction, and returns its size.  0: there is none. */

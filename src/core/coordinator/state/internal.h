@@ -18,14 +18,16 @@ uint32_t state_rm_number (const state_t *self, const char *name);
  * number is recognised by its token alone. */
 bool state_group_lists (const past_t *group, uint32_t size, uint32_t rm, uint64_t token);
 
-/* End was applied; the outcome leaves the table; a Heuristic record is about to
- * change the outcome; a Heuristic record has no outcome in the table. */
+/* Adds the entries for a commit whose End record was applied. */
 void state_history_ended (state_t *self, const outcome_t *outcome);
+/* Adds the entries for an outcome that leaves the table. */
 void state_history_archive (state_t *self, const outcome_t *outcome);
+/* Adds the entries for a Heuristic record.  Call this before the record changes the outcome. */
 void state_history_heuristic (state_t *self, const outcome_t *outcome, const rec_t *record);
+/* Adds the entries for a Heuristic record whose transaction has no outcome in the table. */
 void state_history_late_heuristic (state_t *self, const rec_t *record);
 
-/* Applies a record without checking its epoch. */
+/* Applies a record without checking its epoch.  Slot 0 stands for a record of a checkpoint. */
 bool state_take (state_t *self, uint64_t slot, const rec_t *record, state_session_t **session,
                  outcome_t **outcome);
 /* Applies an ELECTED or PRE_DECIDED record.  True: it is valid. */
@@ -37,7 +39,7 @@ void state_participants_fini (state_t *self);
 /* Gives the i-th record (0 to 2) that restores this state.  False: this record is not needed. */
 bool state_participant_record (const state_participant_t *self, int i, rec_t *record);
 
-/* Apply returns true if the record is valid.  remove accepts NULL. */
+/* state_intent_apply returns true if the record is valid.  state_intent_remove accepts NULL. */
 bool state_intent_apply (state_t *self, state_session_t *session, const rec_t *record);
 void state_intent_remove (state_t *self, intent_t *intent);
 /* Gives the record that restores the Intent. */

@@ -1,18 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Questions to the applied state.  state_apply.c changes it. */
+/* state.c - queries to the applied state.  Only state_apply.c changes the state. */
 #include "core/coordinator/state/internal.h"
 
 #include <string.h>
 
 #include "base/check.h"
 
-enum { ROUND_SHIFT = 28 /* two leaderships are at least 4,096 rounds apart (paxos_campaign) */ };
+/* A position is the epoch's round, shifted by this many bits, plus the slot.  Two leaderships are at least
+ * 4,096 rounds apart (paxos_campaign), so their positions cannot overlap. */
+enum { ROUND_SHIFT = 28 };
 
 const state_session_t *state_session (const state_t *self, uint64_t number)
 {
+    /* mix64 is a bijection, so equal hashes mean equal numbers. */
     hash_node_t *node = hash_first (&self->sessions, mix64 (number));
-    return node ? CONTAINER (node, state_session_t, node)
-                : NULL; /* mix64 is a bijection, so equal hashes mean equal numbers */
+    return node ? CONTAINER (node, state_session_t, node) : NULL;
 }
 
 const state_session_t *state_nonce (const state_t *self, uint64_t nonce)
@@ -47,9 +49,14 @@ uint64_t state_followed (const state_t *self, epoch_t epoch)
     /* If the epoch is no longer in the list, it is only known that the first one in the list came later. */
     if (n == BARRIERS_MAX && epoch_compare (epoch, all[0].epoch) < 0)
         return all[0].slot;
-    for (uint32_t i = n; i-- > 0;)
-        if (epoch_compare (all[i].epoch, epoch) == 0)
-            return all[i].break_slot ? all[i].break_slot : i + 1 < n ? all[i + 1].slot : UINT64_MAX;
+
+    for (uint32_t i = n; i-- > 0;) {
+        if (epoch_compare (all[i].epoch, epoch) != 0)
+            continue;
+        if (all[i].break_slot)
+            return all[i].break_slot;
+        return i + 1 < n ? all[i + 1].slot : UINT64_MAX;
+    }
     return 0;
 }
 
@@ -58,6 +65,7 @@ uint64_t state_common_slot (const state_t *self, epoch_t epoch, uint64_t slot)
     uint64_t followed = state_followed (self, epoch);
     if (followed)
         return slot < followed ? slot : followed - 1;
+
     /* This log never had that leadership.  The last one before it may already belong to the restored copy. */
     for (uint32_t i = self->n_barriers; i-- > 0;)
         if (epoch_compare (self->barriers[i].epoch, epoch) < 0)
@@ -108,8 +116,9 @@ uint64_t state_number (const state_t *self, epoch_t epoch, uint64_t slot)
 
 uint64_t state_first_number (const state_t *self)
 {
-    return self->n_barriers ? state_position (self->barrier, self->barriers[self->n_barriers - 1].slot) + 1
-                            : 0;
+    if (self->n_barriers == 0)
+        return 0;
+    return state_position (self->barrier, self->barriers[self->n_barriers - 1].slot) + 1;
 }
 
 bool state_is_foreign (const state_t *self, const gtrid_t *gtrid)
@@ -180,7 +189,10 @@ int outcome_code (const outcome_t *outcome)
         if (outcome->heur[i] != HEUR_NONE && outcome->heur[i] != agreed)
             mixed = true;
     }
-    return mixed ? TXC_MIXED : outcome->commit ? TXC_OK : TXC_ROLLED_BACK;
+
+    if (mixed)
+        return TXC_MIXED;
+    return outcome->commit ? TXC_OK : TXC_ROLLED_BACK;
 }
 
 int outcome_find (const outcome_t *outcome, const char *rm, uint64_t token)
@@ -244,7 +256,7 @@ bool state_has_forgotten_after (const state_t *self, const char *rm, uint64_t sl
     return history_rm (&self->history, state_rm_number (self, rm))->forgotten_slot > slot;
 }
 
-/* --- how it was decided -------------------------------------------------------- */
+/* --- decisions ----------------------------------------------------------------- */
 
 bool state_recall (const state_t *self, const gtrid_t *gtrid, decision_t *decision)
 {
@@ -258,7 +270,8 @@ bool state_recall (const state_t *self, const gtrid_t *gtrid, decision_t *decisi
                                  .outcome = outcome};
         return true;
     }
-    if ((session && !session->closed && gtrid->n >= session->low) || gtrid->cluster != self->cluster)
+
+    if (state_is_open (session, gtrid->n) || gtrid->cluster != self->cluster)
         return false; /* an outcome of this transaction would still be in the table, so there is none */
     return s_history_recall (self, gtrid, decision);
 }
@@ -267,9 +280,11 @@ bool decision_commits (const decision_t *self, const char *rm, uint64_t token)
 {
     if (!self->outcome)
         return self->commit && s_history_lists (self->state, &self->gtrid, rm, token);
+
     int index = outcome_find (self->outcome, rm, token);
-    if (index >= 0 &&
-        outcome_is_unseen (self->outcome, (uint32_t) index)) /* the agent must do what the operator said */
+
+    /* If an operator has answered for the branch, its agent must do what the operator said. */
+    if (index >= 0 && outcome_is_unseen (self->outcome, (uint32_t) index))
         return self->outcome->heur[index] == HEUR_COMMITTED;
     return self->commit && index >= 0;
 }

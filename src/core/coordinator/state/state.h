@@ -39,7 +39,7 @@
 enum {
     AGES = 60, /* an outcome is kept for at least this number of Age records */
     HORIZON =
-        10, /* after this number of Age records, the log accepts no three-phase commit of a closed session */
+        10, /* this many Age records after a session's close, the log accepts none of its 3pc outcomes */
     STATE_RMS_MAX = AGENTS_MAX * RMS_MAX /* names of resource managers, including removed ones */
 };
 
@@ -86,9 +86,9 @@ typedef struct state_session {
     list_t link; /* closed sessions, in the order of closing */
     list_t outcomes, intents;
     uint64_t number, nonce, low;
-    uint64_t owner; /* digest of whose key opened it; 0: none was needed */
-    /* below this number, "no record" means "not committed": equal to low, unless a database has not accepted
-     * the log yet */
+    uint64_t principal; /* digest of the principal whose key opened it; 0: no key was needed */
+    /* Below this number, "no record" means "not committed".  It equals `low`, unless the mark has moved while
+     * a database had not accepted the log yet. */
     uint64_t sure;
     uint64_t slot;        /* of its SessionOpen */
     uint64_t known;       /* outcomes below this number may have been forgotten */
@@ -254,10 +254,10 @@ bool decision_commits (const decision_t *self, const char *rm, uint64_t token);
 /* The result of the whole transaction: TXC_OK, TXC_ROLLED_BACK, TXC_MIXED, TXC_HAZARD. */
 int outcome_code (const outcome_t *outcome);
 
-/* Returns the place of a branch in a commit's list, or -1. */
+/* Returns the index of a branch in a commit's list, or -1. */
 int outcome_find (const outcome_t *outcome, const char *rm, uint64_t token);
 
-/* True if an operator has answered for the branch at this place, and its agent has not. */
+/* True if an operator has answered for the branch with this index, and its agent has not. */
 bool outcome_is_unseen (const outcome_t *outcome, uint32_t index);
 
 /* True if this branch must commit although the transaction is forgotten.  The log keeps such a branch until

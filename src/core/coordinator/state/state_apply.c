@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* This file creates the state, and applies the log's records.  The functions that only read are in state.c.
- */
+/* state_apply.c - creates the state, and applies the log's records.  The functions that only read are in
+ * state.c.
+ *
+ * A checkpoint is also a list of records.  Most of them are applied with the slot 0. */
 #include "core/coordinator/state/internal.h"
 
 #include <stdlib.h>
@@ -50,6 +52,7 @@ static void s_session_remove (state_t *self, state_session_t *session)
         s_outcome_remove (self, CONTAINER (link, outcome_t, link));
     LIST_EACH (&session->intents, intent)
         state_intent_remove (self, CONTAINER (intent, intent_t, link));
+
     hash_remove (&self->sessions, &session->node);
     hash_remove (&self->nonces, &session->nonce_node);
     if (session->closed) {
@@ -71,6 +74,7 @@ void state_fini (state_t *self)
     }
     ASSERT (self->n_open == 0 && self->n_closed == 0 && list_is_empty (&self->closed));
     ASSERT (self->outcomes.count == 0 && self->intents.count == 0); /* all of them were some session's */
+
     state_participants_fini (self);
     history_fini (&self->history);
     kv_destroy (&self->kv);
@@ -107,13 +111,15 @@ static state_session_t *s_apply_open (state_t *self, uint64_t slot, const rec_t 
         session->number = state_number (self, record->epoch, slot);
     if (session->number > self->newest)
         self->newest = session->number;
+
     session->slot = slot;
     session->nonce = record->session_open.nonce;
-    session->owner = record->session_open.owner;
+    session->principal = record->session_open.principal;
     session->low = session->sure = 1;
     list_init (&session->link);
     list_init (&session->outcomes);
     list_init (&session->intents);
+
     hash_add (&self->sessions, &session->node, mix64 (session->number));
     hash_add (&self->nonces, &session->nonce_node, mix64 (record->session_open.nonce));
     self->n_open++;
@@ -134,12 +140,14 @@ static void s_apply_close (state_t *self, state_session_t *session, uint64_t slo
 static bool s_apply_kv (state_t *self, uint64_t slot, const state_session_t *session, const rec_t *record)
 {
     kv_origin_t origin = {state_position (record->epoch, slot), session ? session->number : 0,
-                          session ? session->owner : 0};
-    return record->type == REC_KV ? kv_apply (self->kv, &origin, record)
-                                  : kv_commit (self->kv, &origin, record) == TXC_OK;
+                          session ? session->principal : 0};
+    if (record->type == REC_KV)
+        return kv_apply (self->kv, &origin, record);
+    return kv_commit (self->kv, &origin, record) == TXC_OK;
 }
 
-/* Locks pass on when each branch is known to have ended: an operator's word for it is not enough. */
+/* Lets the locks of a transaction pass on, if each branch is known to have ended.  An operator's answer for a
+ * branch is not enough. */
 static void s_lift_fences (state_t *self, uint64_t slot, const rec_t *record, const outcome_t *outcome)
 {
     if (outcome && outcome->ended && !outcome->unseen)
@@ -150,6 +158,7 @@ static outcome_t *s_apply_outcome (state_t *self, uint64_t slot, state_session_t
                                    const rec_t *record)
 {
     bool refused = record->type == REC_COMMIT && record->n_items && !s_apply_kv (self, slot, session, record);
+
     outcome_t *outcome = mem_calloc (1, sizeof *outcome);
     outcome->gtrid = record->gtrid;
     outcome->commit = record->type == REC_COMMIT && !refused;
@@ -159,6 +168,7 @@ static outcome_t *s_apply_outcome (state_t *self, uint64_t slot, state_session_t
     outcome->n_branches = refused ? 0 : record->n_branches;
     outcome->branches = mem_calloc (outcome->n_branches, sizeof *outcome->branches);
     memcpy (outcome->branches, record->branches, outcome->n_branches * sizeof *outcome->branches);
+
     hash_add (&self->outcomes, &outcome->node, gtrid_hash (&outcome->gtrid));
     list_append (&session->outcomes, &outcome->link);
     unsigned mode = (unsigned) outcome->gtrid.mode - MODE_2PC;
@@ -167,15 +177,15 @@ static outcome_t *s_apply_outcome (state_t *self, uint64_t slot, state_session_t
     return outcome;
 }
 
-/* The table no longer needs the outcome.  (Outcomes of closed sessions leave the table later, by
- * s_retire.) */
+/* True if the client knows the outcome, so that the table no longer needs it.  The outcomes of closed
+ * sessions leave the table later, in s_retire. */
 static bool s_is_settled (const state_t *self, const outcome_t *outcome)
 {
     const state_session_t *session = state_session (self, outcome->gtrid.session);
     return session && outcome->gtrid.n < session->low;
 }
 
-/* An Abort lists no branches, so a branch that ended differently takes the next free place.  A branch that a
+/* An Abort lists no branches, so a branch that ended differently is added to its list.  A branch that a
  * Commit does not list was not part of the transaction, and is not added. */
 static void s_apply_heuristic (outcome_t *outcome, const rec_t *record)
 {
@@ -189,14 +199,20 @@ static void s_apply_heuristic (outcome_t *outcome, const rec_t *record)
         branch->token = record->token;
         index = (int) outcome->n_branches++;
     }
+
     if (index < 0)
         return;
+
     if (outcome->heur[index] == HEUR_NONE)
         outcome->heuristics++;
     outcome->heur[index] = record->heuristic.heur;
-    outcome->branches[index].marked |= outcome->commit && record->heuristic.marked;
+    if (outcome->commit && record->heuristic.marked)
+        outcome->branches[index].marked = true;
     uint32_t bit = UINT32_C (1) << index;
-    outcome->unseen = record->heuristic.unseen ? outcome->unseen | bit : outcome->unseen & ~bit;
+    if (record->heuristic.unseen)
+        outcome->unseen |= bit;
+    else
+        outcome->unseen &= ~bit;
 }
 
 static void s_apply_end (state_t *self, uint64_t slot, outcome_t *outcome, const rec_t *record)
@@ -204,7 +220,8 @@ static void s_apply_end (state_t *self, uint64_t slot, outcome_t *outcome, const
     outcome->ended = true;
     outcome->end_slot = slot ? slot : record->end.slot;
     for (uint32_t i = 0; i < outcome->n_branches; i++)
-        outcome->branches[i].marked |= (record->end.marked >> i & 1) != 0;
+        if (record->end.marked >> i & 1)
+            outcome->branches[i].marked = true;
     self->ends++;
     if (slot != 0)
         state_history_ended (self, outcome);
@@ -219,6 +236,7 @@ static void s_apply_low_water (state_t *self, state_session_t *session, const re
         session->sure = low;
     if (low <= session->low)
         return;
+
     session->low = low;
     LIST_EACH (&session->outcomes, link) {
         outcome_t *outcome = CONTAINER (link, outcome_t, link);
@@ -250,9 +268,11 @@ static bool s_apply_copy (state_t *self, uint64_t slot, const rec_t *record)
     state_rm_t *rm = (state_rm_t *) state_rm (self, record->rm);
     if (!rm)
         return false;
+
     rm->lock = record->copy.lock;
     rm->floor = slot ? state_position (record->epoch, slot) - 1 : record->copy.slot;
     memcpy (rm->rival, record->copy.name, sizeof rm->rival);
+
     if (slot == 0 || !rm->rival[0])
         return true;
     damage_t damage = {.kind = DAMAGE_COPY, .number = slot, .time_ms = record->time_ms};
@@ -277,11 +297,13 @@ static bool s_apply_agent (state_t *self, uint64_t slot, const rec_t *record)
         return false;
     if (!rm)
         rm = s_rm_add (self, record->rm);
+
     bool was_served = rm->agent[0] != '\0', is_served = record->agent.name[0] != '\0';
     bool is_other_agent = strcmp (rm->agent, record->agent.name) != 0;
     bool is_other_database = is_served && rm->database != 0 && rm->database != record->agent.database;
     if (was_served && is_other_agent && is_other_database && !record->agent.consent)
         return false; /* two agents have offered two databases under this name, and the other one was first */
+
     memcpy (rm->agent, record->agent.name, sizeof rm->agent);
     if (slot == 0)
         rm->replaced_slot = record->agent.slot;
@@ -291,6 +313,7 @@ static bool s_apply_agent (state_t *self, uint64_t slot, const rec_t *record)
     }
     if (record->agent.database != 0)
         rm->database = record->agent.database;
+
     /* The history keeps nothing for the sweep of a removed resource manager. */
     if (slot != 0 && was_served != is_served)
         history_swept (&self->history, rm->number, is_served ? 0 : UINT64_MAX);
@@ -306,8 +329,8 @@ static bool s_apply_swept (state_t *self, const rec_t *record)
     return true;
 }
 
-/* Recorded commits count.  All other transactions of the sessions below this number may have been committed.
- */
+/* Notes that the log has lost records of the sessions below this number, and closes these sessions.  Their
+ * recorded commits still count, and any other transaction of theirs may have been committed, too. */
 static void s_lose (state_t *self, uint64_t first_number)
 {
     uint64_t position = state_position (self->barrier, self->applied_slot);
@@ -315,6 +338,7 @@ static void s_lose (state_t *self, uint64_t first_number)
     if (self->newest < self->lost)
         self->newest = self->lost;
     kv_lost (self->kv, position, self->lost);
+
     hash_cursor_t cursor;
     for (hash_node_t *node = hash_begin (&self->sessions, &cursor); node;
          node = hash_step (&self->sessions, &cursor)) {
@@ -354,19 +378,22 @@ static void s_apply_barrier (state_t *self, uint64_t slot, const rec_t *record)
     /* In a checkpoint, the record has no timestamp of its own, and time_ms is that of the value before it. */
     uint64_t before_ms = record->clock ? hlc_ms (self->clock) : record->time_ms;
     self->barrier = record->epoch;
+
     if (self->n_barriers == BARRIERS_MAX)
         memmove (self->barriers, self->barriers + 1, --self->n_barriers * sizeof *self->barriers);
     if (self->n_barriers == self->max_barriers) {
         self->max_barriers = self->max_barriers ? self->max_barriers * 2 : 8;
         self->barriers = mem_realloc (self->barriers, self->max_barriers * sizeof *self->barriers);
     }
+
     self->barriers[self->n_barriers++] = (state_barrier_t){
         .epoch = record->epoch, .slot = slot, .before_ms = before_ms, .version = record->barrier.number};
 }
 
 /* --- time ------------------------------------------------------------------ */
 
-/* The session has neither a commit that has not ended, nor a last resource that may have committed. */
+/* True if the session has neither a commit that has not ended, nor a last resource that may have committed.
+ */
 static bool s_is_at_rest (const state_session_t *session)
 {
     for (const list_t *link = session->outcomes.next; link != &session->outcomes; link = link->next) {
@@ -389,17 +416,21 @@ static void s_retire (state_t *self)
             return;
         if (!s_is_at_rest (session))
             continue;
+
         LIST_EACH (&session->outcomes, old)
             s_archive (self, CONTAINER (old, outcome_t, link));
-        if (!many ||
-            session->closed_slot == self->applied_slot) /* state_apply returns a session that it closes */
+
+        /* A session that this very record closes must stay, because state_apply returns it. */
+        if (!many || session->closed_slot == self->applied_slot)
             continue;
+
         state_participants_remove (self, session->number);
         kv_forget (self->kv, session->number);
         s_session_remove (self, session);
     }
 }
 
+/* Notes in the session that the history has forgotten this transaction. */
 static void s_gone (void *arg, const past_t *past)
 {
     state_session_t *session = (state_session_t *) state_session (arg, past->session);
@@ -419,13 +450,14 @@ static void s_forget_step (state_t *self)
     self->n_ages--;
 }
 
-/* A sixtieth of transaction/keep has passed. */
+/* Applies an Age record, which says that a sixtieth of transaction/keep has passed. */
 static void s_apply_age (state_t *self, uint64_t slot, const rec_t *record)
 {
     history_seal (&self->history);
     kv_age (self->kv);
     if (self->n_ages == AGES)
         s_forget_step (self);
+
     uint64_t max = record->age.max_history;
     while (max && self->history.count > max && self->n_ages > 0)
         s_forget_step (self);
@@ -435,8 +467,10 @@ static void s_apply_age (state_t *self, uint64_t slot, const rec_t *record)
 
 /* --- valid or void ---------------------------------------------------------------- */
 
-/* After the close of its session, or below its low-water mark, a transaction can no longer be decided.
- * Exceptions: the participants have decided a three-phase commit, or a last resource may have committed. */
+/* True if the record comes too late.  After the close of its session, or below its low-water mark, a
+ * transaction can no longer be decided.  The exceptions are outcomes that were decided elsewhere: by the
+ * participants of a three-phase commit, by a last resource, or by a branch that has committed without a
+ * record. */
 static bool s_is_late (const state_t *self, const state_session_t *session, const rec_t *record)
 {
     if (record->gtrid.mode == MODE_3PC || (record->type == REC_COMMIT && record->commit.by_operator))
@@ -446,11 +480,38 @@ static bool s_is_late (const state_t *self, const state_session_t *session, cons
     return session->closed || record->gtrid.n < session->low;
 }
 
-/* An outcome is recorded, or was.  (slot 0: a record from a checkpoint, which is always valid.) */
+/* True if the table or the history has an outcome.  A record of a checkpoint (slot 0) is always valid. */
 static bool s_is_decided (const state_t *self, uint64_t slot, const rec_t *record)
 {
     decision_t decision;
     return slot != 0 && state_recall (self, &record->gtrid, &decision);
+}
+
+/* Applies a Heuristic record.  *outcome is the transaction's entry in the table, or NULL.  It becomes NULL if
+ * the entry moves to the history. */
+static void s_take_heuristic (state_t *self, uint64_t slot, const rec_t *record, outcome_t **outcome)
+{
+    bool is_from_log = slot != 0;
+    if (is_from_log)
+        state_damage_heuristic (self, slot, record);
+    if (!*outcome) {
+        if (is_from_log)
+            state_history_late_heuristic (self, record);
+        self->heuristics++;
+        return;
+    }
+
+    if (is_from_log)
+        state_history_heuristic (self, *outcome, record);
+
+    /* A branch can be reported twice, so the counter takes the difference. */
+    self->heuristics -= (*outcome)->heuristics;
+    s_apply_heuristic (*outcome, record);
+    self->heuristics += (*outcome)->heuristics;
+
+    s_lift_fences (self, slot, record, *outcome);
+    if (is_from_log && s_is_settled (self, *outcome) && s_archive (self, *outcome))
+        *outcome = NULL;
 }
 
 bool state_take (state_t *self, uint64_t slot, const rec_t *record, state_session_t **session,
@@ -459,6 +520,7 @@ bool state_take (state_t *self, uint64_t slot, const rec_t *record, state_sessio
     bool of_gtrid = !gtrid_is_none (&record->gtrid);
     *session = (state_session_t *) state_session (self, of_gtrid ? record->gtrid.session : record->session);
     *outcome = of_gtrid ? (outcome_t *) state_outcome (self, &record->gtrid) : NULL;
+
     switch (record->type) {
     case REC_FORMAT:
         if (self->cluster)
@@ -481,9 +543,11 @@ bool state_take (state_t *self, uint64_t slot, const rec_t *record, state_sessio
         return true;
     case REC_COMMIT:
     case REC_ABORT:
-        if (*outcome || !*session || (slot != 0 && s_is_late (self, *session, record)) ||
-            s_is_decided (self, slot, record))
+        if (*outcome || !*session)
             return false;
+        if ((slot != 0 && s_is_late (self, *session, record)) || s_is_decided (self, slot, record))
+            return false;
+
         *outcome = s_apply_outcome (self, slot, *session, record);
         if (record->type == REC_COMMIT && record->commit.by_operator)
             state_damage_operator_commit (self, slot, record);
@@ -509,19 +573,7 @@ bool state_take (state_t *self, uint64_t slot, const rec_t *record, state_sessio
         s_apply_low_water (self, *session, record);
         return true;
     case REC_HEURISTIC:
-        if (slot != 0)
-            state_damage_heuristic (self, slot, record);
-        self->heuristics -= *outcome ? (*outcome)->heuristics : 0;
-        if (*outcome && slot != 0)
-            state_history_heuristic (self, *outcome, record);
-        if (*outcome)
-            s_apply_heuristic (*outcome, record);
-        else if (slot != 0)
-            state_history_late_heuristic (self, record);
-        self->heuristics += *outcome ? (*outcome)->heuristics : 1; /* a branch can be told twice */
-        s_lift_fences (self, slot, record, *outcome);
-        if (slot != 0 && *outcome && s_is_settled (self, *outcome) && s_archive (self, *outcome))
-            *outcome = NULL;
+        s_take_heuristic (self, slot, record, outcome);
         return true;
     case REC_AGE:
         s_apply_age (self, slot, record);
@@ -543,8 +595,9 @@ bool state_take (state_t *self, uint64_t slot, const rec_t *record, state_sessio
     case REC_DAMAGE:
         return state_damage_restore (self, slot, record);
     case REC_KV:
-        return (!record->session || (*session && !(*session)->closed)) && !of_gtrid &&
-               s_apply_kv (self, slot, *session, record);
+        if (of_gtrid || (record->session && (!*session || (*session)->closed)))
+            return false;
+        return s_apply_kv (self, slot, *session, record);
     case REC_LAPSE:
         kv_lapse (self->kv, state_position (record->epoch, slot), record->session);
         return true;
@@ -562,22 +615,27 @@ bool state_apply (state_t *self, uint64_t slot, const rec_t *record, const void 
     state_session_t *session = NULL;
     outcome_t *outcome = NULL;
     INVARIANT (slot == self->applied_slot + 1);
+
     self->applied_slot = slot;
     self->digest = digest64 (self->digest, bytes, size);
+
     bool valid = epoch_compare (record->epoch, self->barrier) >= 0;
     if (record->type != REC_BARRIER && epoch_compare (record->epoch, self->barrier) != 0)
         state_note_break (self, slot);
     valid = valid && state_take (self, slot, record, &session, &outcome);
     if (record->clock > self->clock)
         self->clock = record->clock;
+
     if (session_p)
         *session_p = session;
     if (outcome_p)
         *outcome_p = outcome;
+
     if (!valid)
         self->voids++;
     if (record->type == REC_SESSION_CLOSE && self->n_closed > CLOSED_MAX)
         s_retire (self);
+
     ASSERT (self->n_open + self->n_closed == self->sessions.count);
     return valid;
 }

@@ -5,7 +5,7 @@
  * A checkpoint is a list of records, each with its slot and size.  If they are
  * applied in this order, the result is the same state: a session, its low-water mark, its
  * outcomes, its close.  The header has what records cannot express.  The
- * names and the history follow in forms of their own.
+ * key-value store and the history follow in forms of their own.
  */
 #include "core/coordinator/state/internal.h"
 
@@ -19,7 +19,7 @@ typedef struct checkpoint_header {
         lost_round, n_ages;
     uint64_t commits[MODES], reserved_commits, aborts[MODES], reserved_aborts, ends, heuristics, voids;
     uint64_t ages[AGES];
-    uint32_t lost_replica, names_size;
+    uint32_t lost_replica, kv_size;
 } checkpoint_header_t;
 
 #define CHECKPOINT_MAGIC 0x3330706e73637874u /* "txcsnp03" */
@@ -48,6 +48,7 @@ static void s_save_outcome (const checkpoint_t *to, const outcome_t *outcome, re
     record->n_branches = outcome->n_branches;
     memcpy (record->branches, outcome->branches, outcome->n_branches * sizeof *outcome->branches);
     s_save (to, 0, record);
+
     for (uint32_t i = 0; i < outcome->n_branches; i++) {
         if (outcome->heur[i] == HEUR_NONE)
             continue;
@@ -60,7 +61,8 @@ static void s_save_outcome (const checkpoint_t *to, const outcome_t *outcome, re
         copy_text (record->rm, sizeof record->rm, outcome->branches[i].rm);
         s_save (to, 0, record);
     }
-    if (outcome->commit && outcome->ended) { /* (an Abort always has this) */
+
+    if (outcome->commit && outcome->ended) { /* An Abort has ended without a record. */
         memset (record, 0, offsetof (rec_t, branches));
         record->type = REC_END;
         record->end.slot = outcome->end_slot;
@@ -74,13 +76,15 @@ static void s_save_session (const checkpoint_t *to, const state_session_t *sessi
     memset (record, 0, offsetof (rec_t, branches));
     record->type = REC_SESSION_OPEN;
     record->session_open.nonce = session->nonce;
-    record->session_open.owner = session->owner;
+    record->session_open.principal = session->principal;
     record->session = session->number;
     s_save (to, session->slot, record);
+
     for (const list_t *link = session->intents.next; link != &session->intents; link = link->next) {
         state_intent_record (CONTAINER (link, const intent_t, link), record);
         s_save (to, 0, record);
     }
+
     memset (record, 0, offsetof (rec_t, branches));
     record->type = REC_LOW_WATER;
     record->session = session->number;
@@ -90,8 +94,9 @@ static void s_save_session (const checkpoint_t *to, const state_session_t *sessi
     record->low_water.low = session->low;
     record->low_water.unsure = true;
     s_save (to, 0, record);
-    /* These outcomes come after the low-water mark, which would remove them: they have
-     * ended below it. */
+
+    /* The outcomes must follow the low-water mark, because applying the mark would move the ended ones to the
+     * history. */
     for (const list_t *link = session->outcomes.next; link != &session->outcomes; link = link->next)
         s_save_outcome (to, CONTAINER (link, const outcome_t, link), record);
 }
@@ -116,6 +121,7 @@ static void s_save_rm (const checkpoint_t *to, const state_rm_t *rm, rec_t *reco
     s_save (to, 0, record);
     if (rm->floor == 0)
         return;
+
     record->type = REC_COPY;
     record->copy.lock = rm->lock;
     record->copy.slot = rm->floor;
@@ -167,10 +173,12 @@ void state_checkpoint (const state_t *self, buffer_t *buffer, parts_t *parts)
         .heuristics = self->heuristics,
         .voids = self->voids,
     };
+
     memcpy (header.commits, self->commits, sizeof header.commits);
     memcpy (header.aborts, self->aborts, sizeof header.aborts);
     memcpy (header.ages, self->ages, sizeof header.ages);
     buffer_extend (buffer, sizeof header);
+
     rec_t *record = mem_alloc (sizeof *record);
     hash_cursor_t cursor;
     for (hash_node_t *node = hash_begin (&self->sessions, &cursor); node;
@@ -193,17 +201,20 @@ void state_checkpoint (const state_t *self, buffer_t *buffer, parts_t *parts)
             if (state_participant_record (CONTAINER (node, state_participant_t, node), i, record))
                 s_save (&to, 0, record);
     free (record);
+
     size_t kv = buffer->size;
     kv_save (self->kv, buffer);
     size_t history = buffer->size;
-    header.names_size = (uint32_t) (history - kv);
+    header.kv_size = (uint32_t) (history - kv);
     history_save (&self->history, buffer, parts);
+
     header.history_size = buffer->size - history + parts->size - before;
     header.size = buffer->size - start + parts->size - before;
     memcpy (buffer->bytes + start, &header, sizeof header);
 }
 
-/* The effects of the other records are saved in the header, the key-value store or the history. */
+/* True if a checkpoint can contain this record.  The effects of the others are saved in the header, the
+ * key-value store or the history. */
 static bool s_is_of_checkpoint (const rec_t *record)
 {
     return record->n_items == 0 && record->type != REC_LOSS && record->type != REC_SWEPT &&
@@ -216,12 +227,15 @@ int state_restore (state_t *self, const void *data, size_t size)
     checkpoint_header_t header;
     if (size < sizeof header)
         return TXC_ECORRUPT;
+
     memcpy (&header, bytes, sizeof header);
-    if (header.magic != CHECKPOINT_MAGIC || header.size != size ||
-        header.history_size > size - sizeof header ||
-        header.names_size > size - sizeof header - header.history_size || header.n_ages > AGES)
+    if (header.magic != CHECKPOINT_MAGIC || header.size != size || header.n_ages > AGES)
         return TXC_ECORRUPT;
-    size -= header.history_size + header.names_size;
+    size_t body_size = size - sizeof header;
+    if (header.history_size > body_size || header.kv_size > body_size - header.history_size)
+        return TXC_ECORRUPT;
+
+    size -= header.history_size + header.kv_size;
     rec_t *record = mem_alloc (sizeof *record);
     state_session_t *session;
     outcome_t *outcome;
@@ -246,10 +260,13 @@ int state_restore (state_t *self, const void *data, size_t size)
         at += length;
     }
     free (record);
-    if (rc == TXC_OK &&
-        (!kv_load (self->kv, bytes + size, header.names_size) ||
-         !history_load (&self->history, bytes + size + header.names_size, header.history_size)))
+
+    const uint8_t *kv = bytes + size, *history = kv + header.kv_size;
+    if (rc == TXC_OK && !kv_load (self->kv, kv, header.kv_size))
         rc = TXC_ECORRUPT;
+    if (rc == TXC_OK && !history_load (&self->history, history, header.history_size))
+        rc = TXC_ECORRUPT;
+
     self->cluster = header.cluster;
     self->applied_slot = header.applied_slot;
     self->digest = header.digest;
@@ -265,6 +282,7 @@ int state_restore (state_t *self, const void *data, size_t size)
     self->ends = header.ends;
     self->heuristics = header.heuristics;
     self->voids = header.voids;
+
     /* The reserved counters were those of a removed mode, whose records cannot be decoded. */
     bool has_removed_mode = header.reserved_commits > 0 || header.reserved_aborts > 0;
     return rc == TXC_ECORRUPT && has_removed_mode ? TXC_EVERSION : rc;

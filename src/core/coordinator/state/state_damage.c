@@ -2,6 +2,7 @@
 /*
  * state_damage.c - the list of damage that no operator has acknowledged yet.
  *
+ * Damage is an event that may have made the databases differ, such as a mixed outcome (damage_t in view.h).
  * The list is a part of the applied state, so it outlives leaders and the outcomes that it is about.
  */
 #include "core/coordinator/state/internal.h"
@@ -10,7 +11,9 @@
 
 #include "base/mem.h"
 
-enum { TRANSACTIONS_MAX = 1000 /* that are listed one by one */ };
+/* At most so many transactions are listed one by one.  One DAMAGE_UNLISTED entry stands for all further ones.
+ */
+enum { TRANSACTIONS_MAX = 1000 };
 
 static bool s_is_of_transaction (const damage_t *damage)
 {
@@ -44,11 +47,13 @@ void state_damage_add (state_t *self, damage_t damage)
                             .time_ms = damage.time_ms};
         known = s_find (self, &damage);
     }
+
     if (!known) {
         self->damage = mem_realloc (self->damage, (self->n_damage + 1) * sizeof *self->damage);
         self->damage[self->n_damage++] = damage;
         return;
     }
+
     if (known->since_ms < damage.since_ms)
         damage.since_ms = known->since_ms;
     if (known->kind == DAMAGE_HAZARD)
@@ -66,6 +71,7 @@ static heur_t s_expected (const state_t *self, const rec_t *record)
             state_is_foreign (self, gtrid) || state_is_forgotten (self, gtrid) || state_is_lost (self, gtrid);
         return is_unknown ? HEUR_NONE : HEUR_ROLLED_BACK;
     }
+
     bool is_listed = decision.outcome ? outcome_find (decision.outcome, record->rm, record->token) >= 0
                                       : decision_commits (&decision, record->rm, record->token);
     return decision.commit && is_listed ? HEUR_COMMITTED : HEUR_ROLLED_BACK;
@@ -76,6 +82,7 @@ void state_damage_heuristic (state_t *self, uint64_t slot, const rec_t *record)
     heur_t expected = s_expected (self, record);
     if (record->heuristic.heur == expected)
         return;
+
     bool is_hazard = expected == HEUR_NONE || record->heuristic.heur == HEUR_HAZARD;
     damage_t damage = {.kind = is_hazard ? DAMAGE_HAZARD : DAMAGE_MIXED,
                        .number = slot,
@@ -86,7 +93,8 @@ void state_damage_heuristic (state_t *self, uint64_t slot, const rec_t *record)
     state_damage_add (self, damage);
 }
 
-/* A Heuristic record follows this commit, but a crash of the leader can lose that one. */
+/* Lists an operator's commit as a hazard.  A Heuristic record follows the Commit, but a crash of the leader
+ * can lose that record. */
 void state_damage_operator_commit (state_t *self, uint64_t slot, const rec_t *record)
 {
     damage_t damage = {.kind = DAMAGE_HAZARD,
@@ -136,6 +144,7 @@ bool state_damage_restore (state_t *self, uint64_t slot, const rec_t *record)
 {
     if (record->damage.number >= DAMAGE_KINDS)
         return false;
+
     damage_t damage = {.kind = (uint8_t) record->damage.number,
                        .number = slot,
                        .since_ms = record->damage.since_ms,

@@ -1,15 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * state_history.c - which entries the state adds to the history, and when.
+ * state_history.c - decides which entries are added to the history (history.h), and when.
  *
- * A marker must stay until every branch has acknowledged the commit, because
- * phase 2 takes a missing marker for a heuristic rollback.  So the branches of a
- * commit become due when End is applied.  Each branch becomes due as committed
- * only once: a second sweep would miss the marker, and call the commit lost.
+ * The history has two jobs.  It remembers how a transaction has ended, in a "group" of entries.  And it tells
+ * each database which markers to delete, in entries that are "due".  For an ordinary commit, the same entries
+ * do both: one for each branch, added when the End record is applied.
  *
- * The same entries usually also tell how the transaction ended.  A further group
- * is added only if the result has changed since, or if the first group would be
- * forgotten too early.
+ * Two rules say when a branch becomes due:
+ *
+ *   - Not before End.  Until every branch has acknowledged the commit, phase 2 may ask again, and it would
+ * take a missing marker for a rollback by hand.
+ *   - Only once as DUE_COMMITTED.  A second sweep would not find the marker, and would report a lost commit.
+ *
+ * The rest of this file handles heuristic ends.  They can change the result of a transaction after its group
+ * was added, and can leave a marker where none was expected.
  */
 #include <string.h>
 
@@ -25,6 +29,8 @@ static unsigned s_past_outcome (const outcome_t *outcome)
     return past;
 }
 
+/* Returns an entry of this transaction for the current slot, which is neither due nor a part of a group yet.
+ * In this file, masks such as & 7 only show the compiler that a value fits its bit field. */
 static past_t s_entry (const state_t *self, const gtrid_t *gtrid)
 {
     return (past_t){.session = gtrid->session,
@@ -35,14 +41,14 @@ static past_t s_entry (const state_t *self, const gtrid_t *gtrid)
 
 /* --- adding -------------------------------------------------------------------- */
 
-/* A resource manager that is not on record has no sweep.  Neither has a cluster that this log had before
- * state_rename: the sweep would not find its markers, and would call them lost. */
+/* True if some sweep will read this entry.  A resource manager that the log does not list has no sweep.  And
+ * the markers of a cluster from before state_rename are not swept, because the sweep would not find them. */
 static bool s_has_sweep (const state_t *self, const gtrid_t *gtrid, const past_t *past)
 {
     return past->rm != 0 && gtrid->cluster == self->cluster;
 }
 
-/* Adds an entry that only serves the sweep. */
+/* Adds an entry that only tells the sweep to delete a marker. */
 static void s_add_due (state_t *self, const gtrid_t *gtrid, const char *rm, uint64_t token, unsigned due)
 {
     past_t past = s_entry (self, gtrid);
@@ -53,7 +59,7 @@ static void s_add_due (state_t *self, const gtrid_t *gtrid, const char *rm, uint
         history_add (&self->history, self->newest, &past);
 }
 
-/* Adds the group of an outcome.  with_due: the branches that have markers also become due. */
+/* Adds the group that records an outcome.  With with_due, the branches that have markers also become due. */
 static void s_add_group (state_t *self, const outcome_t *outcome, bool with_due)
 {
     past_t past = s_entry (self, &outcome->gtrid);
@@ -61,10 +67,12 @@ static void s_add_group (state_t *self, const outcome_t *outcome, bool with_due)
     past.commit = outcome->commit;
     past.outcome = s_past_outcome (outcome) & 3;
     past.multi_branch = outcome->multi_branch;
+
     if (!outcome->commit || outcome->n_branches == 0) {
         history_add (&self->history, self->newest, &past);
         return;
     }
+
     for (uint32_t i = 0; i < outcome->n_branches; i++) {
         const branch_ref_t *branch = &outcome->branches[i];
         past.listed = true;
@@ -76,7 +84,7 @@ static void s_add_group (state_t *self, const outcome_t *outcome, bool with_due)
     }
 }
 
-/* Returns what the sweep must expect of a branch of a commit, after its agent has answered. */
+/* Returns what the sweep should expect of the marker of a committed transaction's branch, as a DUE_ value. */
 static unsigned s_due_of (const outcome_t *outcome, uint32_t index)
 {
     if (outcome->branches[index].marked)
@@ -84,8 +92,9 @@ static unsigned s_due_of (const outcome_t *outcome, uint32_t index)
     if (outcome->gtrid.mode != MODE_3PC || outcome->branches[index].read_only)
         return DUE_NEVER;
 
-    /* A Commit that was learned from participants does not say who has a marker, so the agent's report
-     * counts. */
+    /* If the log has learned a three-phase commit from its participants, the Commit does not say which
+     * branches have markers.  A branch that its agent reports as rolled back must have had one, and a hazard
+     * may have. */
     if (outcome->heur[index] == HEUR_ROLLED_BACK)
         return DUE_COMMITTED;
     return outcome->heur[index] == HEUR_HAZARD ? DUE_UNSURE : DUE_NEVER;
@@ -98,8 +107,10 @@ void state_history_ended (state_t *self, const outcome_t *outcome)
         s_add_group (self, outcome, true);
         return;
     }
-    /* The sweep commits a listed branch that is still prepared.  So a branch for which an operator has
-     * answered is not due before its agent has answered, too. */
+
+    /* With heuristic ends, the group is added later, by state_history_archive.  The branches become due now,
+     * except those for which only an operator has answered.  Such a branch may still be prepared, and the
+     * sweep would commit it. */
     for (uint32_t i = 0; i < outcome->n_branches; i++) {
         const branch_ref_t *branch = &outcome->branches[i];
         const state_rm_t *rm = state_rm (self, branch->rm);
@@ -115,14 +126,17 @@ void state_history_ended (state_t *self, const outcome_t *outcome)
 
 void state_history_archive (state_t *self, const outcome_t *outcome)
 {
+    /* The group that End has added will do, unless an Age record has come since.  That group would then be
+     * forgotten too early. */
     uint64_t aged_slot = self->n_ages ? self->ages[self->n_ages - 1] : 0;
     bool has_group = outcome->commit && outcome->heuristics == 0 && outcome->end_slot > aged_slot;
     if (!has_group)
         s_add_group (self, outcome, false);
 }
 
-/* A branch that ended in another way than by a rollback may have left a marker. */
-static void s_add_stray (state_t *self, const rec_t *record)
+/* Makes the marker due that a heuristic end may have left, which is the case unless the branch was rolled
+ * back. */
+static void s_add_possible_marker (state_t *self, const rec_t *record)
 {
     if (record->heuristic.heur != HEUR_ROLLED_BACK && !record->heuristic.unseen)
         s_add_due (self, &record->gtrid, record->rm, record->token, DUE_HEURISTIC);
@@ -133,29 +147,39 @@ void state_history_heuristic (state_t *self, const outcome_t *outcome, const rec
     int index = outcome->commit ? outcome_find (outcome, record->rm, record->token) : -1;
     if (index >= 0 && !outcome->ended)
         return; /* End will make the branch due */
+
     bool was_unseen = index >= 0 && outcome_is_unseen (outcome, (uint32_t) index);
+
+    /* If only an operator had answered for the branch, End has not made it due.  So its agent's report does.
+     */
     bool is_seen_now = was_unseen && !record->heuristic.unseen;
     if (is_seen_now && (outcome->branches[index].marked || record->heuristic.marked))
         s_add_due (self, &record->gtrid, record->rm, record->token, DUE_COMMITTED);
     else
-        s_add_stray (self, record);
+        s_add_possible_marker (self, record);
 }
 
 void state_history_late_heuristic (state_t *self, const rec_t *record)
 {
     past_t group[BRANCHES_MAX];
     uint32_t size = history_find (&self->history, record->gtrid.session, record->gtrid.n, group);
-    s_add_stray (self, record);
+    s_add_possible_marker (self, record);
+
+    /* Nothing more is needed if the branch has ended as the history says. */
     bool must_commit = state_group_lists (group, size, state_rm_number (self, record->rm), record->token);
     if (record->heuristic.heur == (must_commit ? HEUR_COMMITTED : HEUR_ROLLED_BACK))
         return;
+
     if (size == 0) {
-        /* The new group says "not committed".  The log cannot say that if it may have had a Commit. */
+        /* The history has no group, so a new one says "not committed".  That must not be said if the log may
+         * have had a Commit. */
         if (state_is_forgotten (self, &record->gtrid) || state_is_lost (self, &record->gtrid))
             return;
         group[size++] = s_entry (self, &record->gtrid);
         group[0].decides = group[0].multi_branch = true;
     }
+
+    /* A copy of the group, with the new result, replaces the old one. */
     bool is_hazard = record->heuristic.heur == HEUR_HAZARD || group[0].outcome == PAST_HAZARD;
     for (uint32_t i = 0; i < size; i++) {
         group[i].slot = PAST_SLOT (self->applied_slot);

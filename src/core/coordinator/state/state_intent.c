@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Transactions with an Intent: their last resource may have been asked to commit, and no outcome is
- * recorded. */
+/* state_intent.c - the transactions with an Intent.  Their last resource may have been asked to commit, and
+ * no outcome is recorded yet. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -30,9 +30,11 @@ static bool s_names_its_last (const rec_t *record)
 bool state_intent_apply (state_t *self, state_session_t *session, const rec_t *record)
 {
     ASSERT (record->type == REC_INTENT);
-    if (session->closed || record->gtrid.n < session->low || !s_names_its_last (record) ||
-        state_intent (self, &record->gtrid))
+    if (!state_is_open (session, record->gtrid.n) || !s_names_its_last (record))
         return false;
+    if (state_intent (self, &record->gtrid))
+        return false;
+
     intent_t *intent = mem_calloc (1, sizeof *intent);
     intent->gtrid = record->gtrid;
     intent->token = record->token;

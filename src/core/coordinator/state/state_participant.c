@@ -38,12 +38,14 @@ bool state_participant_apply (state_t *self, const rec_t *record)
     bool right = elects ? record->participant.number > elected : record->participant.number == elected;
     if (!right || (!elects && record->participant.vote != VOTE_YES && record->participant.vote != VOTE_NO))
         return false;
+
     if (!participant) {
         participant = mem_calloc (1, sizeof *participant);
         participant->gtrid = record->gtrid;
         participant->elected = NUMBER_FIRST;
         hash_add (&self->participants, &participant->node, gtrid_hash (&record->gtrid));
     }
+
     if (elects)
         participant->elected = record->participant.number;
     else {
@@ -98,14 +100,26 @@ void state_participants_fini (state_t *self)
 
 bool state_participant_record (const state_participant_t *self, int i, rec_t *record)
 {
-    bool attempted = self->attempt != 0;
     memset (record, 0, sizeof *record);
     record->gtrid = self->gtrid;
-    record->type = i == 1 ? REC_PRE_DECIDED : REC_ELECTED;
-    record->participant.number = i < 2 ? self->attempt : self->elected;
-    record->participant.vote = i == 1 ? self->kind : VOTE_NONE;
-    record->n_branches = i == 1 ? self->n_read_only : 0;
-    for (uint32_t index = 0; index < record->n_branches; index++)
-        record->branches[index] = self->read_only[index];
-    return i == 0 ? self->attempt > NUMBER_FIRST : i == 1 ? attempted : self->elected > self->attempt;
+
+    /* The records repeat the history of the state: the grant for the last attempt, that attempt, and a later
+     * grant. */
+    if (i == 0) {
+        record->type = REC_ELECTED;
+        record->participant.number = self->attempt;
+        return self->attempt > NUMBER_FIRST;
+    }
+    if (i == 1) {
+        record->type = REC_PRE_DECIDED;
+        record->participant.number = self->attempt;
+        record->participant.vote = self->kind;
+        record->n_branches = self->n_read_only;
+        for (uint32_t index = 0; index < record->n_branches; index++)
+            record->branches[index] = self->read_only[index];
+        return self->attempt != 0;
+    }
+    record->type = REC_ELECTED;
+    record->participant.number = self->elected;
+    return self->elected > self->attempt;
 }

@@ -109,6 +109,7 @@ const known_agent_t *agents_of_rm (const agents_t *self, const char *name)
         const known_agent_t *chosen = agents_find (self, rm->agent);
         return chosen && agents_offer (chosen, name) ? chosen : NULL;
     }
+
     const known_agent_t *first = NULL;
     AGENTS_EACH (self, agent) {
         if (agents_offer (agent, name) && (!first || strcmp (agent->name, first->name) < 0))
@@ -117,7 +118,8 @@ const known_agent_t *agents_of_rm (const agents_t *self, const char *name)
     return first;
 }
 
-/* Without markers a database has no cursor, so only the agent's name tells the other copy. */
+/* True if the agent has reached another writable copy than the one that a Copy record has chosen.  A database
+ * without markers has no cursor, so only the agent's name identifies the other copy. */
 static bool s_is_other_copy (const state_rm_t *rm, const known_agent_t *agent, const rm_entry_t *offer)
 {
     if (rm->floor == 0 || offer->lock == 0 || offer->lock == rm->lock)
@@ -133,9 +135,11 @@ bool agents_needs_consent (const agents_t *self, const known_agent_t *agent, con
     const state_rm_t *rm = state_rm (self->state, offer->rm);
     if (!rm || !offer->database)
         return false;
+
     bool is_other_database = offer->database != rm->database;
     if (!is_other_database && !s_is_other_copy (rm, agent, offer))
         return false;
+
     if (error)
         error_set (error, TXC_ECONFIG,
                    "the agent has reached another %s than the one that is on record as %s. If it is the "
@@ -156,36 +160,41 @@ const known_agent_t *agents_holder (const agents_t *self, const char *rm, uint64
     return NULL;
 }
 
-/* Another agent of this name is alive: a machine was cloned, or a configuration copied.  One that has moved
- * is heard at one place only. */
+/* Returns another living agent with the same name, or NULL.  That happens when a machine was cloned, or a
+ * configuration copied.  An agent that has merely moved is heard at only one endpoint. */
 static const known_agent_t *s_twin (const agents_t *self, const msg_t *message)
 {
-    const known_agent_t *twin = s_find (self, message->agent_hello.agent);
-    bool is_twin = twin && twin->n_rms > 0 && message->agent_hello.n_entries > 0 &&
-                   twin->incarnation != message->agent_hello.incarnation && !agents_silent_ms (self, twin) &&
-                   strcmp (twin->rms[0].endpoint, message->agent_hello.entries[0].endpoint) != 0;
-    return is_twin && twin->rms[0].left != twin->incarnation ? twin : NULL;
+    const msg_agent_hello_t *hello = &message->agent_hello;
+    const known_agent_t *twin = s_find (self, hello->agent);
+    if (!twin || twin->n_rms == 0 || hello->n_entries == 0)
+        return NULL;
+
+    bool is_other_process = twin->incarnation != hello->incarnation;
+    bool is_elsewhere = strcmp (twin->rms[0].endpoint, hello->entries[0].endpoint) != 0;
+    bool is_running = !agents_silent_ms (self, twin) && twin->rms[0].left != twin->incarnation;
+    return is_other_process && is_elsewhere && is_running ? twin : NULL;
 }
 
-/* For operators: why the agent is refused; text "": it no longer is.  The oldest refusal makes room for
- * another. */
+/* Notes for operators why the agent is refused.  An empty text withdraws the refusal.  If the table is full,
+ * the oldest refusal is replaced. */
 static void s_note_refusal (agents_t *self, const char *agent, const char *text)
 {
-    refusal_t *index = &self->refusals[0];
+    refusal_t *target = &self->refusals[0];
     for (uint32_t i = 0; i < REFUSALS; i++) {
         refusal_t *refusal = &self->refusals[i];
-        if (refusal->heard_ms < index->heard_ms)
-            index = refusal;
+        if (refusal->heard_ms < target->heard_ms)
+            target = refusal;
         if (strcmp (refusal->agent, agent) == 0) {
-            index = refusal;
+            target = refusal;
             break;
         }
     }
-    if (!*text && strcmp (index->agent, agent) != 0)
+
+    if (!*text && strcmp (target->agent, agent) != 0)
         return;
-    copy_text (index->agent, sizeof index->agent, agent);
-    copy_text (index->text, sizeof index->text, text);
-    index->heard_ms = *text ? self->context->now_ms : 0;
+    copy_text (target->agent, sizeof target->agent, agent);
+    copy_text (target->text, sizeof target->text, text);
+    target->heard_ms = *text ? self->context->now_ms : 0;
 }
 
 const refusal_t *agents_refusal (const agents_t *self, uint32_t *i)
@@ -198,8 +207,9 @@ const refusal_t *agents_refusal (const agents_t *self, uint32_t *i)
     return NULL;
 }
 
-/* All offers of a resource manager name the incarnation that has left it last.  So a client learns of a
- * handover from any later directory, even if it has missed the one that announced it. */
+/* Keeps the field `left` equal in all offers of a resource manager.  It names the incarnation that has last
+ * handed the resource manager over.  So a client learns of a handover from any later directory, even if it
+ * has missed the one that announced it. */
 static void s_share_left (agents_t *self, rm_entry_t *offer)
 {
     LIST_EACH (&self->registrations, link) {
@@ -220,15 +230,17 @@ static known_agent_t *s_register (agents_t *self, known_agent_t *old, const msg_
     agent->n_rms = message->agent_hello.n_entries;
     if (agent->n_rms > 0)
         memcpy (agent->rms, message->agent_hello.entries, agent->n_rms * sizeof agent->rms[0]);
+
     for (uint32_t i = 0; i < agent->n_rms; i++)
         s_share_left (self, &agent->rms[i]);
+
     if (old)
         s_remove (old);
     list_append (&self->registrations, &agent->link);
     return agent;
 }
 
-static void s_take (agents_t *self, known_agent_t *agent, const msg_t *message)
+static void s_update_from_hello (agents_t *self, known_agent_t *agent, const msg_t *message)
 {
     agent->incarnation = message->agent_hello.incarnation;
     agent->route = message->route;
@@ -251,7 +263,7 @@ bool agents_admit (agents_t *self, const msg_t *hello, errinfo_t *error)
 const known_agent_t *agents_register (agents_t *self, const msg_t *hello)
 {
     known_agent_t *agent = s_register (self, s_find (self, hello->agent_hello.agent), hello);
-    s_take (self, agent, hello);
+    s_update_from_hello (self, agent, hello);
     return agent;
 }
 
@@ -295,6 +307,7 @@ bool agents_is_news (const agents_t *self, const known_agent_t *agent, const msg
     if (!agent || agent->incarnation != hello->agent_hello.incarnation ||
         agent->n_rms != hello->agent_hello.n_entries)
         return true;
+
     for (uint32_t i = 0; i < agent->n_rms; i++)
         if (s_differ (&agent->rms[i], &hello->agent_hello.entries[i]) &&
             agents_of_rm (self, agent->rms[i].rm) == agent)
@@ -322,6 +335,7 @@ uint32_t agents_list (const agents_t *self, rm_entry_t *entries, uint32_t max)
         entries[count].silent_ms = agents_silent_ms (self, agent);
         copy_text (entries[count++].agent, sizeof entries->agent, agent->name);
     }
+
     for (uint32_t i = 0; i < self->state->n_rms && count < max; i++) {
         const char *name = self->state->rms[i].agent;
         if (name[0] && !s_is_listed (entries, count, name))
@@ -338,6 +352,7 @@ rm_entry_t agents_entry (const agents_t *self, const known_agent_t *agent, const
     entry.age_ms = self->context->now_ms - agent->heard_ms;
     entry.silent_ms = agents_silent_ms (self, agent);
     copy_text (entry.agent, sizeof entry.agent, agent->name);
+
     errinfo_t error;
     if (agents_needs_consent (self, agent, offer, &error)) {
         entry.up = false;

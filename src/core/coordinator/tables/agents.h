@@ -68,7 +68,8 @@ const known_agent_t *agents_holder (const agents_t *self, const char *rm, uint64
 /* See replica_refusal. */
 const refusal_t *agents_refusal (const agents_t *self, uint32_t *i);
 
-/* Judges a hello, and notes a refusal for operators.  False, with *error: the agent may be a clone. */
+/* Checks a hello.  Returns false, with *error, if the agent may be a clone of another one.  The refusal is
+ * then noted for operators. */
 bool agents_admit (agents_t *self, const msg_t *hello, errinfo_t *error);
 
 /* Adds the agent of this hello, or replaces its registration. */

@@ -93,11 +93,13 @@ static void s_propose_agent (databases_t *self, const char *rm, const char *agen
     self->choice_slot = context_propose (self->context, record, true);
 }
 
-static bool s_wins (const databases_t *self, const known_agent_t *agent, const rm_entry_t *offer)
+/* True if this agent should now be chosen for the resource manager that it offers. */
+static bool s_should_choose (const databases_t *self, const known_agent_t *agent, const rm_entry_t *offer)
 {
     const state_rm_t *rm = state_rm (self->state, offer->rm);
     if (!offer->up || !offer->database)
         return false;
+
     if (!rm)
         return self->state->n_rms < STATE_RMS_MAX;
     if (strcmp (rm->agent, agent->name) == 0 || !s_holds (self, agent, rm->rm))
@@ -113,16 +115,17 @@ void databases_consider (databases_t *self, const known_agent_t *agent)
             databases_for_sweep (self, rm)->held_ms = self->context->now_ms;
     }
 
-    /* s_wins sees only applied Agent records, so the previous one must be applied first.  The agent's next
-     * heartbeat repeats this call. */
+    /* s_should_choose sees only applied Agent records, so the previous one must be applied first.  The
+     * agent's next heartbeat repeats this call. */
     if (self->state->applied_slot < self->choice_slot || !agents_is_ours (self->agents, agent))
         return;
     for (uint32_t i = 0; i < agent->n_rms; i++)
-        if (s_wins (self, agent, &agent->rms[i]))
+        if (s_should_choose (self, agent, &agent->rms[i]))
             s_propose_agent (self, agent->rms[i].rm, agent->name, agent->rms[i].database, false);
 }
 
-/* rival: "" if an operator has chosen the copy. */
+/* Proposes to serve only the copy that has this lock.  rival is the agent of the other copy, or "" if an
+ * operator has chosen. */
 static void s_propose_copy (databases_t *self, const char *rm, uint64_t lock, const char *rival)
 {
     rec_t *record = context_record (self->context, REC_COPY);
@@ -143,11 +146,13 @@ uint64_t databases_compare_locks (databases_t *self, const known_agent_t *agent,
         return 0;
     if (state_damage_has_copy (self->state, rm))
         return 0; /* If the other copy is still writable after the acknowledgement, it is found again. */
+
     database_check_t *database = databases_for_sweep (self, rm);
     const known_agent_t *rival =
         database->rival_lock ? agents_holder (self->agents, rm->rm, database->rival_lock) : NULL;
     if (rival == chosen || (rival && agents_silent_ms (self->agents, rival)))
         rival = NULL;
+
     if (agent != chosen) {
         if (rival && rival != agent)
             return 0; /* One rival is examined at a time. */
@@ -155,6 +160,7 @@ uint64_t databases_compare_locks (databases_t *self, const known_agent_t *agent,
         database->rival_outlived = outlived;
         return agents_offer (chosen, rm->rm)->lock;
     }
+
     if (!rival)
         return 0;
     bool is_proven = outlived == database->rival_lock && database->rival_outlived == offer->lock;
@@ -177,6 +183,7 @@ bool databases_grant_takeover (databases_t *self, const rm_entry_t *offer)
      * some time to tell this one. */
     database_check_t *database = databases_for_sweep (self, rm);
     uint64_t since_ms = database->held_ms ? database->held_ms : self->context->lead_ms;
+
     if (self->context->now_ms < since_ms + AGENT_SILENT_MS)
         return false;
     database->held_ms = self->context->now_ms;
@@ -198,12 +205,14 @@ int databases_consent (databases_t *self, const char *name, const char *agent_na
     const rm_entry_t *offer = agent ? agents_offer (agent, name) : NULL;
     if (!rm || !offer)
         return TXC_EINVAL;
+
     bool is_heard = !agents_silent_ms (self->agents, agent);
     if (is_heard && offer->code == TXC_ELOCKED && s_may_need_consent (rm, offer))
         return TXC_ELOCKED;
     bool is_usable = is_heard && offer->up && offer->database;
     if (!is_usable || self->state->applied_slot < self->choice_slot)
         return TXC_ENOTREADY;
+
     if (offer->database == rm->database && rm->floor != 0)
         s_propose_copy (self, name, offer->lock, "");
     s_propose_agent (self, name, agent_name, offer->database, true);
@@ -215,6 +224,7 @@ void databases_agent_applied (databases_t *self, const rec_t *record)
     ASSERT (record->type == REC_AGENT);
     const state_rm_t *rm = state_rm (self->state, record->rm);
     database_check_t *database = databases_for_sweep (self, rm);
+
     /* An agent can be chosen again with its old lock.  Its server can then have prepared branches whose ends
      * another agent has reported. */
     if (database->lock)
@@ -244,6 +254,7 @@ int databases_remove (databases_t *self, const char *name)
         return TXC_ENOTA;
     if (agents_of_rm (self->agents, name) || self->state->applied_slot < self->choice_slot)
         return TXC_ELOCKED;
+
     s_propose_agent (self, name, "", 0, false);
     return TXC_OK;
 }
@@ -254,10 +265,12 @@ rm_state_t databases_rm_state (const databases_t *self, const char *name)
     const database_check_t *database = databases_known (self, rm);
     const known_agent_t *agent = database->lock ? agents_of_rm (self->agents, name) : NULL;
     const rm_entry_t *offer = agent ? agents_offer (agent, name) : NULL;
+
     if (!offer || offer->lock != database->lock) /* an agent that drains is not up, but keeps its lock */
         return RM_STATE_STANDBY;
     if (offer->database != rm->database)
         return RM_STATE_STANDBY;
+
     switch ((check_t) database->check) {
     case CHECK_RUNNING:
         return RM_STATE_CHECKING;
@@ -323,6 +336,7 @@ void databases_record_cursors (databases_t *self)
             continue;
         if (database->swept_slot >= recorded->last_slot && recorded->swept_slot >= recorded->last_slot)
             continue; /* both cursors have passed every due entry */
+
         rec_t *record = context_record (self->context, REC_SWEPT);
         memcpy (record->rm, self->state->rms[i].rm, sizeof record->rm);
         record->swept.slot = database->swept_slot;

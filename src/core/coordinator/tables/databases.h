@@ -62,14 +62,14 @@ const database_check_t *databases_known (const databases_t *self, const state_rm
 /* Returns the check of a database for sweep.c, which carries it out and writes its result. */
 database_check_t *databases_for_sweep (databases_t *self, const state_rm_t *rm);
 
-/* Proposes to choose the agent for each resource manager where it holds its lock and the place is free.
+/* Proposes to choose the agent for each resource manager where it holds its lock and no other agent serves.
  * Call this when the agent has just been heard: it also notes that these locks have a holder. */
 void databases_consider (databases_t *self, const known_agent_t *agent);
 
-/* Takes a request of an agent that holds its lock.  An agent has "outlived" another lock if it still held its
- * own one in a scan that began after it had heard of the other.  Returns the lock of
- * another agent, which this one shall try to outlive, or 0.  Proposes a Copy record when each of two agents
- * has outlived the other one's lock. */
+/* Looks for a second writable copy of a database.  Call this for each sweep request of an agent that holds
+ * its lock.  `outlived` is the lock of a rival: the agent still held its own lock in a scan that began after
+ * it had heard of that one.  If each of two agents has outlived the other one's lock, the function proposes a
+ * Copy record. Returns the lock that this agent should try to outlive next, or 0. */
 uint64_t databases_compare_locks (databases_t *self, const known_agent_t *agent, const rm_entry_t *offer,
                                   uint64_t outlived);
 
@@ -80,7 +80,7 @@ bool databases_grant_takeover (databases_t *self, const rm_entry_t *offer);
 /* See EVENT_ACCEPT_DATABASE. */
 int databases_consent (databases_t *self, const char *rm, const char *agent);
 
-/* A valid Agent record was applied. */
+/* Call this when a valid Agent record was applied. */
 void databases_agent_applied (databases_t *self, const rec_t *record);
 
 /* Proposes to remove the resource managers of this agent, except those that `alive` (unless NULL) still
@@ -99,7 +99,7 @@ const known_agent_t *databases_server_of (const databases_t *self, const char *r
 /* True if this is the lock of the chosen agent, whether or not its database has accepted the log. */
 bool databases_is_chosen (const databases_t *self, const char *rm, uint64_t lock);
 
-/* True if an answer of the database counts that was given under this lock. */
+/* True if the database's answers under this lock count. */
 bool databases_lock_counts (const databases_t *self, const char *rm, uint64_t lock);
 
 /* True if the history keeps too many entries for the sweep of this database. */
@@ -111,7 +111,7 @@ void databases_view (const databases_t *self, const char *name, rm_view_t *view)
 /* Proposes a Swept record for each cursor that has moved past entries of the history, in either direction. */
 void databases_record_cursors (databases_t *self);
 
-/* A Loss record was applied, so the markers of all databases are judged anew. */
+/* Call this when a Loss record was applied.  The markers of all databases are then judged anew. */
 void databases_loss_applied (databases_t *self);
 
 #endif

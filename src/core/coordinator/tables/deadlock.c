@@ -11,12 +11,12 @@
 
 enum {
     LATE_MS = 20,   /* a report that comes so soon after another one may have been made before it */
-    STALE_MS = 1000 /* agents report oftener than that while there are waits */
+    STALE_MS = 1000 /* an older report is dropped, because agents report more often while there are waits */
 };
 
 typedef struct reported {
     lock_wait_t wait;
-    uint64_t since_ms; /* when it was first reported, without a pause since */
+    uint64_t since_ms; /* since when every report has listed the wait */
 } reported_t;
 
 /* One report about a resource manager: the waits for locks, or the waits inside the agent. */
@@ -79,8 +79,8 @@ static uint64_t s_since (const rm_waits_t *before, const lock_wait_t *wait, uint
     return now_ms;
 }
 
-/* The report takes the place of the one before. */
-static void s_take (deadlock_t *self, const msg_t *message)
+/* Stores the report in place of the previous one, and drops the stale reports of other agents. */
+static void s_store_report (deadlock_t *self, const msg_t *message)
 {
     rm_waits_t *before = NULL;
     LIST_EACH (&self->waits, link) {
@@ -90,6 +90,7 @@ static void s_take (deadlock_t *self, const msg_t *message)
         else if (waits->told_ms + STALE_MS < self->context->now_ms)
             s_forget (waits);
     }
+
     uint32_t n = message->lock_waits.n_waits;
     if (n > 0) {
         rm_waits_t *waits = mem_calloc (1, sizeof *waits + n * sizeof waits->waits[0]);
@@ -103,6 +104,7 @@ static void s_take (deadlock_t *self, const msg_t *message)
         }
         list_append (&self->waits, &waits->link);
     }
+
     if (before)
         s_forget (before);
 }
@@ -115,14 +117,14 @@ enum { NONE = UINT32_MAX };
 typedef struct edge {
     const rm_waits_t *rm;
     reported_t *reported;
-    uint32_t to; /* the node of the other transaction; NONE: that one goes on */
+    uint32_t to; /* the node of the other transaction; NONE: that one does not wait */
 } edge_t;
 
 /* A transaction that waits, with its edges. */
 typedef struct node {
     uint32_t next, end; /* edges that the search has not followed yet */
     uint32_t index;     /* on the path, from 1; 0: the search was not here */
-    bool left;          /* the search is through with it */
+    bool left;          /* the search has followed all its edges */
 } node_t;
 
 typedef struct graph {
@@ -136,7 +138,9 @@ static int s_compare (const gtrid_t *one, const gtrid_t *other)
 {
     if (one->session != other->session)
         return one->session < other->session ? -1 : 1;
-    return one->n < other->n ? -1 : one->n > other->n;
+    if (one->n != other->n)
+        return one->n < other->n ? -1 : 1;
+    return 0;
 }
 
 static const gtrid_t *s_waiter (const edge_t *edge)
@@ -172,6 +176,7 @@ static void s_connect (graph_t *self)
         node_of[i] = self->n_nodes - 1;
         self->nodes[node_of[i]].end = i + 1;
     }
+
     for (uint32_t i = 0; i < self->n_edges; i++)
         self->edges[i].to = s_find (self, &self->edges[i].reported->wait.blocker.gtrid, node_of);
     free (node_of);
@@ -185,6 +190,7 @@ static void s_roll_back (deadlock_t *self, const char *rm, const lock_party_t *p
     const known_agent_t *agent = agents_of_rm (self->agents, rm);
     if (!agent || !agent->route)
         return;
+
     msg_t *message = update_message (self->context->update, MSG_DEADLOCK, agent->route);
     message->epoch = self->context->epoch;
     message->gtrid = party->gtrid;
@@ -195,14 +201,16 @@ static void s_roll_back (deadlock_t *self, const char *rm, const lock_party_t *p
     message->deadlock.other = *other;
 }
 
-/* Rolls back the branch that waits, and those that others wait for: its application is told a moment later.
- */
+/* Rolls back the victim's waiting branch, and also those of its branches that others wait for.  So the others
+ * can go on before the victim's application has heard of it. */
 static void s_end (deadlock_t *self, const graph_t *graph, const edge_t *victim)
 {
     const lock_wait_t *wait = &victim->reported->wait;
-    victim->reported->since_ms =
-        self->context->now_ms; /* if a message is lost, the cycle is found once more */
+
+    /* The wait counts as new, so that the cycle is found once more if a message is lost. */
+    victim->reported->since_ms = self->context->now_ms;
     s_roll_back (self, victim->rm->rm, &wait->waiter, true, &wait->blocker.gtrid);
+
     for (uint32_t i = 0; i < graph->n_edges; i++) {
         const lock_party_t *blocker = &graph->edges[i].reported->wait.blocker;
         if (gtrid_equal (&blocker->gtrid, &wait->waiter.gtrid) && blocker->token != wait->waiter.token)
@@ -210,14 +218,15 @@ static void s_end (deadlock_t *self, const graph_t *graph, const edge_t *victim)
     }
 }
 
-/* Was there a moment at which all of them waited?  The newest wait has to be reported once, and the others
- * before and after it; if several are as new, all once more. */
-static bool s_is_true (edge_t *const *cycle, uint32_t n, const edge_t *newest)
+/* True if there was a moment at which all waits of the cycle existed; see deadlock.h. */
+static bool s_existed_at_once (edge_t *const *cycle, uint32_t n, const edge_t *newest)
 {
     uint64_t complete_ms = newest->reported->since_ms;
     bool several = false;
     for (uint32_t i = 0; i < n; i++)
-        several |= cycle[i] != newest && cycle[i]->reported->since_ms + LATE_MS > complete_ms;
+        if (cycle[i] != newest && cycle[i]->reported->since_ms + LATE_MS > complete_ms)
+            several = true;
+
     for (uint32_t i = 0; i < n; i++)
         if ((several || cycle[i] != newest) && cycle[i]->rm->told_ms < complete_ms + LATE_MS)
             return false;
@@ -227,19 +236,21 @@ static bool s_is_true (edge_t *const *cycle, uint32_t n, const edge_t *newest)
 static void s_break (deadlock_t *self, const graph_t *graph, edge_t *const *cycle, uint32_t n)
 {
     const edge_t *victim = cycle[0], *newest = cycle[0];
-    bool across = false; /* a single resource manager sees its own deadlocks, and need not end a session */
+    bool across = false; /* A cycle within one resource manager is left to that resource manager. */
     for (uint32_t i = 1; i < n; i++) {
-        across |= cycle[i]->rm != cycle[0]->rm;
+        if (cycle[i]->rm != cycle[0]->rm)
+            across = true;
         if (cycle[i]->reported->since_ms > newest->reported->since_ms)
             newest = cycle[i];
         if (gtrid_hash (s_waiter (cycle[i])) < gtrid_hash (s_waiter (victim)))
             victim = cycle[i];
     }
-    if (across && s_is_true (cycle, n, newest))
+
+    if (across && s_existed_at_once (cycle, n, newest))
         s_end (self, graph, victim);
 }
 
-/* Depth first from this node: an edge back to the path closes a cycle. */
+/* Searches depth first from this node.  An edge that leads back to the path closes a cycle. */
 static void s_search (deadlock_t *self, graph_t *graph, node_t *start)
 {
     uint32_t length = 0;
@@ -248,16 +259,19 @@ static void s_search (deadlock_t *self, graph_t *graph, node_t *start)
             graph->path[length++] = node;
             node->index = length;
         }
+
         if (node->next == node->end) {
             node->left = true;
             length--;
             node = length ? graph->path[length - 1] : NULL;
             continue;
         }
+
         edge_t *edge = &graph->edges[node->next++];
         node_t *next = edge->to == NONE ? NULL : &graph->nodes[edge->to];
         if (!next || next->left)
             continue;
+
         graph->followed[length - 1] = edge;
         if (next->index == 0)
             node = next;
@@ -273,6 +287,7 @@ static void s_find_cycles (deadlock_t *self)
         graph.n_edges += CONTAINER (link, rm_waits_t, link)->n;
     if (graph.n_edges == 0)
         return;
+
     graph.edges = mem_calloc (graph.n_edges, sizeof *graph.edges);
     graph.nodes = mem_calloc (graph.n_edges, sizeof *graph.nodes);
     graph.path = mem_calloc (graph.n_edges, sizeof *graph.path);
@@ -283,11 +298,13 @@ static void s_find_cycles (deadlock_t *self)
         for (uint32_t i = 0; i < rm->n; i++)
             graph.edges[n++] = (edge_t){.rm = rm, .reported = &rm->waits[i]};
     }
+
     qsort (graph.edges, n, sizeof *graph.edges, s_compare_edges);
     s_connect (&graph);
     for (uint32_t i = 0; i < graph.n_nodes; i++)
         if (graph.nodes[i].index == 0)
             s_search (self, &graph, &graph.nodes[i]);
+
     free (graph.edges);
     free (graph.nodes);
     free (graph.path);
@@ -302,6 +319,7 @@ void deadlock_report (deadlock_t *self, const msg_t *message)
         context_reject (self->context, message, "its sender does not serve the resource manager");
         return;
     }
-    s_take (self, message);
+
+    s_store_report (self, message);
     s_find_cycles (self);
 }

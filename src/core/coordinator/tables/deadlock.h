@@ -5,14 +5,15 @@
  * While statements wait for locks, the agents tell the leader which transaction
  * waits for which other one, several times a second.  If transactions wait for
  * each other in a cycle, one is rolled back, and its application can run it again.
+ *
  * The victim is the transaction whose id has the lowest hash.  If the youngest always lost, a transaction
  * that is run again would lose against every one that has begun meanwhile.
  *
- * Reports come late, so the waits of a cycle may never have existed at the same
- * time.  Therefore a cycle counts only if its waits were reported before and after
- * the newest one; if several are as new, all of them once more.
+ * Reports come late, so the waits of a cycle may never have existed at the same time.  Therefore a cycle
+ * counts only if each of its older waits was reported both before and after the newest one began.  If several
+ * waits are equally new, all waits must be reported once more.
  *
- * Nothing of this is in the log: a wrong victim is only run again.
+ * Nothing of this is in the log, because a wrong victim does no harm: it is run again.
  */
 #ifndef CORE_COORDINATOR_TABLES_DEADLOCK_H
 #define CORE_COORDINATOR_TABLES_DEADLOCK_H

@@ -71,6 +71,7 @@ static void s_set_rm_state (const databases_t *databases, rm_entry_t *entry)
         databases_view (databases, entry->rm, &view);
     if (databases && !rm_state_serves (view.rm_state))
         entry->up = false;
+
     if (view.rm_state == RM_STATE_REJECTED) {
         entry->code = TXC_ELOGLOSS;
         copy_text (entry->last_error, sizeof entry->last_error, view.why);
@@ -92,6 +93,7 @@ uint32_t directory_list (const state_t *state, const agents_t *agents, const dat
             s_set_rm_state (databases, &entries[count++]);
         }
     }
+
     for (uint32_t i = 0; i < state->n_rms && count < max; i++) {
         const state_rm_t *rm = &state->rms[i];
         if (!rm->agent[0] || agents_of_rm (agents, rm->rm))
@@ -135,6 +137,7 @@ bool directory_review (directory_t *self)
     self->outages = mem_realloc (self->outages, self->state->n_rms * sizeof *self->outages);
     while (self->n_outages < self->state->n_rms)
         self->outages[self->n_outages++] = (outage_t){.since_ms = NEVER_MS};
+
     bool has_changed = false;
     for (uint32_t i = 0; i < self->n_outages; i++) {
         outage_t *outage = &self->outages[i];
@@ -142,9 +145,11 @@ bool directory_review (directory_t *self)
         if (from_ms == NEVER_MS || outage->since_ms == NEVER_MS)
             outage->since_ms = from_ms;
         bool is_down = from_ms != NEVER_MS && context->now_ms >= outage->since_ms + context->config.outage_ms;
-        has_changed |= is_down != outage->is_down;
+        if (is_down != outage->is_down)
+            has_changed = true;
         outage->is_down = is_down;
     }
+
     self->review_ms = context->now_ms + REVIEW_MS;
     return has_changed;
 }
@@ -156,8 +161,10 @@ const rm_entry_t *directory_entries (directory_t *self, uint32_t *count)
         max += agent->n_rms;
     if (max > AGENTS_MAX * RMS_MAX)
         max = AGENTS_MAX * RMS_MAX;
+
     rm_entry_t *entries = update_alloc (self->context->update, (max + 1) * sizeof *entries);
     *count = directory_list (self->state, self->agents, self->databases, entries, max);
+
     for (uint32_t i = 0; i < *count; i++) {
         bool needs_operator = entries[i].code == TXC_ECONFIG || entries[i].code == TXC_ELOGLOSS;
         if (!needs_operator && s_is_down (self, entries[i].rm)) {
@@ -187,6 +194,7 @@ static blob_t *s_session_keys (const directory_t *self, uint64_t session, const 
         halves[2 * i] = key.high;
         halves[2 * i + 1] = key.low;
     }
+
     blob_t *keys = numbers_pack (halves, 2 * count);
     free (halves);
     return keys;

@@ -6,14 +6,13 @@
 #include "base/check.h"
 #include "base/mem.h"
 
-enum {
-    TERMINATING_PART = 8 /* of all transactions: so many can be terminated at the same time for one session */
-};
+/* The terminations of one session's three-phase commits may fill an eighth of the table. */
+enum { TERMINATING_PART = 8 };
 
 /* The transactions of one session.  A share exists while the session has a transaction. */
 typedef struct share {
     hash_node_t node;
-    uint64_t owner; /* of the session */
+    uint64_t principal; /* of the session */
     list_t transactions;
     uint32_t count;
     uint32_t terminating; /* how many of them the group terminates */
@@ -53,6 +52,7 @@ void gtx_table_destroy (gtx_table_t **self_p)
     hash_cursor_t cursor;
     for (gtx_t *gtx = gtx_table_begin (self, &cursor); gtx; gtx = gtx_table_step (self, &cursor))
         gtx_table_forget (self, gtx);
+
     ASSERT (self->shares.count == 0 && self->timers.count == 0);
     hash_fini (&self->transactions);
     hash_fini (&self->shares);
@@ -70,7 +70,7 @@ static share_t *s_share (const gtx_table_t *self, uint64_t session)
 static uint64_t s_principal (const gtx_table_t *self, uint64_t number)
 {
     const state_session_t *session = state_session (self->state, number);
-    return session ? session->owner : 0;
+    return session ? session->principal : 0;
 }
 
 gtx_t *gtx_table_find (const gtx_table_t *self, const gtrid_t *gtrid)
@@ -88,13 +88,15 @@ void gtx_table_add (gtx_table_t *self, gtx_t *gtx)
 {
     INVARIANT (state_session (self->state, gtx->gtrid.session) != NULL);
     INVARIANT (!gtx_table_find (self, &gtx->gtrid)); /* or it could be decided twice */
+
     share_t *share = s_share (self, gtx->gtrid.session);
     if (!share) {
         share = mem_calloc (1, sizeof *share);
-        share->owner = s_principal (self, gtx->gtrid.session);
+        share->principal = s_principal (self, gtx->gtrid.session);
         list_init (&share->transactions);
         hash_add (&self->shares, &share->node, mix64 (gtx->gtrid.session));
     }
+
     hash_add (&self->transactions, &gtx->node, gtrid_hash (&gtx->gtrid));
     list_append (&share->transactions, &gtx->link);
     share->count++;
@@ -106,6 +108,7 @@ static void s_leave_share (gtx_table_t *self, gtx_t *gtx)
     ASSERT (share && share->terminating >= gtx->terminates);
     list_remove (&gtx->link);
     share->terminating -= gtx->terminates;
+
     if (--share->count > 0)
         return;
     hash_remove (&self->shares, &share->node);
@@ -161,26 +164,31 @@ bool gtx_table_is_full (const gtx_table_t *self)
     return self->transactions.count >= self->context->config.max_transactions;
 }
 
-static uint32_t s_count_of (const gtx_table_t *self, uint64_t owner)
+static uint32_t s_count_of (const gtx_table_t *self, uint64_t principal)
 {
     uint32_t count = 0;
     hash_cursor_t cursor;
     for (hash_node_t *node = hash_begin (&self->shares, &cursor); node;
          node = hash_step (&self->shares, &cursor)) {
         const share_t *share = CONTAINER (node, share_t, node);
-        count += share->owner == owner ? share->count : 0;
+        if (share->principal == principal)
+            count += share->count;
     }
     return count;
 }
 
 bool gtx_table_has_room_for (const gtx_table_t *self, uint64_t session)
 {
-    uint32_t of_one_key = self->context->config.max_transactions - self->context->config.max_transactions / 4;
-    uint64_t owner = self->transactions.count >= of_one_key ? s_principal (self, session) : 0;
-    if (owner != 0 && s_count_of (self, owner) >= of_one_key)
-        return false;
+    uint32_t max = self->context->config.max_transactions;
+    uint32_t max_of_principal = max - max / 4;
+    if (self->transactions.count >= max_of_principal) {
+        uint64_t principal = s_principal (self, session);
+        if (principal != 0 && s_count_of (self, principal) >= max_of_principal)
+            return false;
+    }
+
     const share_t *share = s_share (self, session);
-    return self->transactions.count + (share ? share->count : 0) < self->context->config.max_transactions;
+    return self->transactions.count + (share ? share->count : 0) < max;
 }
 
 bool gtx_table_admit_termination (gtx_table_t *self, gtx_t *gtx)
@@ -189,6 +197,7 @@ bool gtx_table_admit_termination (gtx_table_t *self, gtx_t *gtx)
     share_t *share = s_share (self, gtx->gtrid.session);
     if (share->terminating > self->context->config.max_transactions / TERMINATING_PART)
         return false;
+
     gtx->terminates = true;
     share->terminating++;
     return true;
@@ -232,6 +241,7 @@ bool gtx_table_hold (gtx_table_t *self, gtx_t *gtx)
     ASSERT (gtx->state == GTX_PREPARING && !gtx->passed);
     if (!s_must_wait (self, gtx))
         return false;
+
     heap_set (&self->timers, &gtx->timer, NEVER_MS); /* the votes came in time, so no time-out applies */
     if (list_is_empty (&gtx->held_link)) {
         list_append (&self->held, &gtx->held_link);
@@ -246,8 +256,10 @@ void gtx_table_pass (gtx_table_t *self, gtx_t *gtx)
         return;
     gtx->passed = true;
     list_remove (&gtx->held_link);
+
     if (gtx_is_read_only (gtx))
         return;
+
     uint64_t number = snapshots_next_number (self->snapshots);
     for (uint32_t i = 0; i < gtx->n_branches; i++) {
         gtx_branch_t *branch = &gtx->branches[i];

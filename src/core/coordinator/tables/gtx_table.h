@@ -48,8 +48,9 @@ gtx_t *gtx_table_after (const gtx_table_t *self, const gtx_t *gtx);
 
 bool gtx_table_is_full (const gtx_table_t *self);
 
-/* True if the session may begin another commit or rollback.  It may have as many as it leaves for the other
- * sessions.  All sessions of one key name leave a quarter of the table to the others. */
+/* True if the session may begin another commit or rollback.  A session may have at most as many transactions
+ * as the table has free entries.  All sessions of one principal together may fill three quarters of the
+ * table. */
 bool gtx_table_has_room_for (const gtx_table_t *self, uint64_t session);
 
 /* Sets gtx->terminates.  False: the group already terminates too many transactions of this session. */
@@ -68,8 +69,8 @@ uint64_t gtx_table_next_ms (const gtx_table_t *self);
  * commit of which no branch can have committed may be held. */
 bool gtx_table_hold (gtx_table_t *self, gtx_t *gtx);
 
-/* Numbers the commit, before anything is proposed or sent that lets a branch commit.  A second call does
- * nothing. */
+/* Lets the commit pass the barrier for snapshots, which gives it a number (snapshots.h).  Call this before
+ * anything is proposed or sent that lets a branch commit.  A second call does nothing. */
 void gtx_table_pass (gtx_table_t *self, gtx_t *gtx);
 
 /* Moves the held commits that no longer have to wait to this list, by their held_link, oldest first. */

@@ -61,6 +61,7 @@ trust_t log_trust_of_databases (const log_trust_t *self)
                                      [CHECK_FAILED_MARKER] = TRUST_QUESTIONED};
     trust_t lowest = TRUST_ACCEPTED;
     bool has_any = false;
+
     for (uint32_t i = 0; i < self->state->n_rms; i++) {
         const state_rm_t *rm = &self->state->rms[i];
         if (!rm->agent[0])
@@ -70,6 +71,7 @@ trust_t log_trust_of_databases (const log_trust_t *self)
         if (level < lowest)
             lowest = level;
     }
+
     /* A log without any resource manager may be a copy from before the first registration. */
     return has_any ? lowest : TRUST_UNCHECKED;
 }
@@ -93,6 +95,7 @@ bool log_trust_may_abort (const log_trust_t *self, const gtx_t *gtx)
         return true;
     if (state_is_lost (self->state, &gtx->gtrid))
         return false;
+
     for (uint32_t i = 0; i < gtx->n_branches; i++)
         if (s_check (self, state_rm (self->state, gtx->branches[i].ref.rm)) != CHECK_PASSED)
             return false;
@@ -138,6 +141,7 @@ void log_trust_name_witness (log_trust_t *self)
     replica_context_t *context = self->context;
     if (self->state->applied_slot < self->witness_slot)
         return;
+
     uint64_t run = 0;
     if (log_trust_is_whole (self)) {
         /* If the log has been suspect, only the databases count for the rest of this leadership. */
@@ -145,9 +149,11 @@ void log_trust_name_witness (log_trust_t *self)
         context->log_is_suspect = false;
         run = paxos_next_witness (context->paxos);
     }
+
     bool must_dismiss = context->log_is_suspect && self->state->witnesses.runs[0] != 0;
     if (run == 0 && !must_dismiss)
         return;
+
     rec_t *record = context_record (context, REC_WITNESS);
     record->witness.nonce = run; /* 0 dismisses all witnesses. */
     self->witness_slot = context_propose (context, record, true);

@@ -49,6 +49,7 @@ uint64_t mixed_reports_take (mixed_reports_t *self, const gtrid_t *gtrid)
     report_t *report = s_find (self, gtrid);
     if (!report)
         return 0;
+
     uint64_t route = report->route;
     *report = self->reports[--self->count];
     return route;

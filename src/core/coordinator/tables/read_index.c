@@ -54,9 +54,10 @@ void read_index_destroy (read_index_t **self_p)
 int read_index_add (read_index_t *self, const msg_t *message)
 {
     if (self->count == WAITING_MAX) {
-        context_reject (self->context, message, "too many questions wait for a majority");
+        context_reject (self->context, message, "too many requests wait for a majority");
         return TXC_ENOTREADY;
     }
+
     waiting_t *waiting = mem_alloc (sizeof *waiting);
     waiting->message = msg_copy (message);
     waiting->heartbeat = paxos_confirm (self->context->paxos);
@@ -69,6 +70,7 @@ msg_t *read_index_take (read_index_t *self)
 {
     if (self->count == 0)
         return NULL;
+
     const paxos_t *paxos = self->context->paxos;
     const waiting_t *first = CONTAINER (self->waiting.next, waiting_t, link);
     bool is_confirmed = paxos_has_lease (paxos) || first->heartbeat <= paxos_confirmed (paxos);

@@ -11,11 +11,13 @@
 #include "core/coordinator/tables/log_trust.h"
 
 enum {
-    LOW_WATER_STEP =
-        1024, /* a LowWater record is written after this number of transactions, or at a keepalive */
+    /* A LowWater record is written when the mark has moved by this many transactions, or at a keepalive. */
+    LOW_WATER_STEP = 1024,
+    /* A peer that has used up its share of sessions is refused for this long, without counting them again. */
     GREEDY_MS = 1000,
-    SWEEP_PART = 8 /* ended transactions are searched when the low-water mark has passed this part of the
-                      session's transactions */
+    /* The leader looks for ended transactions when the mark has passed an eighth of the session's
+       transactions. */
+    SWEEP_PART = 8
 };
 
 /* A session that was proposed, but is not open yet. */
@@ -84,6 +86,7 @@ static void s_free_forgotten (sessions_t *self)
 {
     if (self->leases.count < 2 * self->state->sessions.count)
         return;
+
     hash_cursor_t cursor;
     for (hash_node_t *node = hash_begin (&self->leases, &cursor); node;
          node = hash_step (&self->leases, &cursor)) {
@@ -108,6 +111,7 @@ sessions_t *sessions_new (replica_context_t *context, const log_trust_t *trust, 
     hash_init (&self->leases);
     list_init (&self->openings);
     self->lease_due_ms = NEVER_MS;
+
     hash_cursor_t cursor;
     for (hash_node_t *node = hash_begin (&self->state->sessions, &cursor); node;
          node = hash_step (&self->state->sessions, &cursor)) {
@@ -115,10 +119,11 @@ sessions_t *sessions_new (replica_context_t *context, const log_trust_t *trust, 
         lease_t *lease = s_add_lease (self, session);
         if (session->closed)
             continue;
-        /* Its library may count on a longer lease of an earlier leader. */
+        /* The client may count on a longer lease that an earlier leader has given. */
         lease->until_ms = self->context->now_ms + kv_session_info (self->state->kv, session->number).lease_ms;
         sessions_renew (self, session);
     }
+
     return self;
 }
 
@@ -153,7 +158,7 @@ uint64_t sessions_next_ms (const sessions_t *self)
     return self->lease_due_ms;
 }
 
-static void s_say_opened (sessions_t *self, const state_session_t *session, uint64_t route)
+static void s_send_opened (sessions_t *self, const state_session_t *session, uint64_t route)
 {
     msg_t *reply = update_message (self->context->update, MSG_SESSION_OPENED, route);
     reply->session_opened.nonce = session->nonce;
@@ -174,10 +179,11 @@ static void s_refuse (sessions_t *self, const msg_t *message, int code)
 }
 
 /* Returns the message, or NULL if the client has no route. */
-static msg_t *s_say_alive (sessions_t *self, const state_session_t *session, uint64_t number, uint64_t route)
+static msg_t *s_send_alive (sessions_t *self, const state_session_t *session, uint64_t number, uint64_t route)
 {
     if (!route)
         return NULL;
+
     msg_t *reply = update_message (self->context->update, MSG_SESSION_ALIVE, route);
     reply->epoch = self->context->epoch;
     reply->session_alive.session = number;
@@ -208,13 +214,14 @@ void sessions_extend (sessions_t *self, const state_session_t *session)
 void sessions_renew (sessions_t *self, const state_session_t *session)
 {
     lease_t *lease = s_lease (self, session);
-    INVARIANT (!session->closed && lease->state == LEASE_RUNNING); /* its lease is over, for good */
+    INVARIANT (!session->closed &&
+               lease->state == LEASE_RUNNING); /* A lease that has ended is never renewed. */
     sessions_extend (self, session);
     if (lease->until_ms < self->lease_due_ms)
         self->lease_due_ms = lease->until_ms;
 }
 
-/* Returns the peer that a session counts against: the owner of the key, or without a key the sender's process
+/* Returns the peer that a session counts against: the key's principal, or without a key the sender's process
  * or address. */
 static uint64_t s_peer (const msg_t *message)
 {
@@ -225,28 +232,34 @@ static uint32_t s_count_of (const sessions_t *self, uint64_t peer)
 {
     uint32_t count = 0;
     LIST_EACH ((list_t *) &self->openings, link)
-        count += CONTAINER (link, opening_t, link)->peer == peer;
+        if (CONTAINER (link, opening_t, link)->peer == peer)
+            count++;
+
     hash_cursor_t cursor;
     for (hash_node_t *node = hash_begin (&self->state->sessions, &cursor); node;
          node = hash_step (&self->state->sessions, &cursor)) {
         const state_session_t *session = CONTAINER (node, state_session_t, node);
-        count += !session->closed && s_lease (self, session)->peer == peer;
+        if (!session->closed && s_lease (self, session)->peer == peer)
+            count++;
     }
     return count;
 }
 
-/* A peer may have as many sessions as it leaves free for others.  They are counted only if that matters, and
- * not for each request of a peer that has its share. */
+/* True if the peer may open another session.  A peer may have as many sessions as are still free for others.
+ * Counting them is slow, so it happens only when half of all sessions are in use, and its result is kept for
+ * GREEDY_MS.  `pending` is the number of sessions that are being opened. */
 static bool s_has_room (sessions_t *self, uint64_t peer, uint32_t pending)
 {
     uint32_t used = self->state->n_open + pending;
     uint32_t left = used < self->context->config.max_sessions ? self->context->config.max_sessions - used : 0;
+
     if (!peer || left == 0 || used < left)
         return left > 0;
     if (peer == self->greedy && self->context->now_ms < self->greedy_until_ms)
         return false;
     if (s_count_of (self, peer) < left)
         return true;
+
     self->greedy = peer;
     self->greedy_until_ms = self->context->now_ms + GREEDY_MS;
     return false;
@@ -293,25 +306,28 @@ bool sessions_is_foreign (const sessions_t *self, const msg_t *message)
     default:
         return false;
     }
+
     const state_session_t *session = state_session (self->state, number);
     if (!session || (session->closed && !also_closed))
         return false;
-    return message->sender && session->owner != message->sender;
+    return message->sender && session->principal != message->sender;
 }
 
 void sessions_open (sessions_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_SESSION_OPEN);
     const state_session_t *session = state_nonce (self->state, message->session_open.nonce);
+
     if (!message->session_open.nonce) {
         s_refuse (self, message, TXC_EINVAL);
         return;
     }
     if (session) {
         s_lease (self, session)->route = message->route;
-        s_say_opened (self, session, message->route);
+        s_send_opened (self, session, message->route);
         return;
     }
+
     uint32_t pending = 0;
     LIST_EACH (&self->openings, link) {
         opening_t *opening = CONTAINER (link, opening_t, link);
@@ -321,14 +337,17 @@ void sessions_open (sessions_t *self, const msg_t *message)
             return;
         }
     }
+
     if (self->context->space_low || self->context->draining ||
         !s_has_room (self, s_peer (message), pending)) {
         s_refuse (self, message, self->context->space_low ? TXC_ENOSPACE : TXC_EOVERLOAD);
         return;
     }
+
     rec_t *record = context_record (self->context, REC_SESSION_OPEN);
     record->session_open.nonce = message->session_open.nonce;
-    record->session_open.owner = message->sender ? message->sender : message->session_open.key;
+    record->session_open.principal = message->sender ? message->sender : message->session_open.key;
+
     opening_t *opening = mem_calloc (1, sizeof *opening);
     opening->slot = context_propose (self->context, record, true);
     opening->peer = s_peer (message);
@@ -361,7 +380,7 @@ void sessions_open_applied (sessions_t *self, const state_session_t *session, ui
     lease->peer = opening.peer;
     sessions_renew (self, session);
     if (opening.route)
-        s_say_opened (self, session, opening.route);
+        s_send_opened (self, session, opening.route);
 }
 
 void sessions_keepalive (sessions_t *self, const msg_t *message)
@@ -379,7 +398,8 @@ void sessions_keepalive (sessions_t *self, const msg_t *message)
             sessions_renew (self, session);
         sessions_take_low_water (self, session, message->session_keepalive.low, true);
     }
-    msg_t *reply = s_say_alive (self, session, message->session_keepalive.session, message->route);
+
+    msg_t *reply = s_send_alive (self, session, message->session_keepalive.session, message->route);
     if (reply)
         reply->session_alive.probe = message->session_keepalive.probe;
 }
@@ -401,11 +421,12 @@ static bool s_awaits_last (const sessions_t *self, const state_session_t *sessio
     return false;
 }
 
-/* The session's close must wait: releases its locks now. */
+/* Releases the locks of a session whose close must wait. */
 static void s_release_locks (sessions_t *self, const state_session_t *session)
 {
     if (!kv_server_knows (self->kv_server, session->number))
         return;
+
     rec_t *record = context_record (self->context, REC_LAPSE);
     record->session = session->number;
     context_propose (self->context, record, true);
@@ -417,6 +438,7 @@ static void s_close (sessions_t *self, const state_session_t *session)
     session_lease_state_t before = lease->state;
     if (before == LEASE_CLOSE_PROPOSED)
         return;
+
     s_check (session, lease);
     if (s_awaits_last (self, session)) {
         lease->state = LEASE_AWAITS_LAST;
@@ -424,6 +446,7 @@ static void s_close (sessions_t *self, const state_session_t *session)
             s_release_locks (self, session);
         return;
     }
+
     lease->state = LEASE_CLOSE_PROPOSED;
     rec_t *record = context_record (self->context, REC_SESSION_CLOSE);
     record->session = session->number;
@@ -441,9 +464,10 @@ void sessions_close (sessions_t *self, const msg_t *message)
     ASSERT (message->type == MSG_SESSION_CLOSE);
     const state_session_t *session = state_session (self->state, message->session_close.session);
     if (!session || session->closed || message->session_close.cluster != self->state->cluster) {
-        s_say_alive (self, NULL, message->session_close.session, message->route);
+        s_send_alive (self, NULL, message->session_close.session, message->route);
         return;
     }
+
     s_lease (self, session)->route = message->route;
     s_close (self, session);
 }
@@ -451,7 +475,7 @@ void sessions_close (sessions_t *self, const msg_t *message)
 void sessions_tell_closed (sessions_t *self, const state_session_t *session)
 {
     INVARIANT (session->closed);
-    s_say_alive (self, session, session->number, s_lease (self, session)->route);
+    s_send_alive (self, session, session->number, s_lease (self, session)->route);
 }
 
 static void s_expire (sessions_t *self, const state_session_t *session)
@@ -501,7 +525,7 @@ void sessions_announce_members (sessions_t *self)
         if (session->closed || lease->state != LEASE_RUNNING || !lease->route)
             continue;
         sessions_renew (self, session);
-        s_say_alive (self, session, session->number, lease->route);
+        s_send_alive (self, session, session->number, lease->route);
     }
 }
 
@@ -531,7 +555,7 @@ static bool s_is_only_here (const sessions_t *self, const state_session_t *sessi
 
 /* Forgets the transactions below the low-water mark whose outcome the client knows.  This looks at all
  * transactions of the session, so it does not happen at every commit. */
-static void s_sweep (sessions_t *self, const state_session_t *session)
+static void s_forget_ended (sessions_t *self, const state_session_t *session)
 {
     lease_t *lease = s_lease (self, session);
     lease->swept_low = lease->told_low;
@@ -549,14 +573,17 @@ void sessions_take_low_water (sessions_t *self, const state_session_t *session, 
     lease_t *lease = s_lease (self, session);
     if (low > session->low + 2 * (uint64_t) WINDOW)
         return; /* no valid client can send such a low-water mark */
+
     if (low > lease->told_low)
         lease->told_low = low;
     uint64_t passed = lease->told_low - lease->swept_low;
     if (!eager && (passed == 0 || passed < lease->swept_left / SWEEP_PART))
         return;
-    s_sweep (self, session);
+
+    s_forget_ended (self, session);
     if (lease->told_low < session->low + (eager ? 1 : LOW_WATER_STEP))
         return;
+
     low = state_clamp_low (session, lease->told_low);
     GTX_EACH_OF_SESSION (self->table, session->number, gtx) {
         if (!gtx_is_decided (gtx) && gtx->gtrid.n < low)
@@ -564,8 +591,10 @@ void sessions_take_low_water (sessions_t *self, const state_session_t *session, 
     }
     if (low <= session->low || low <= lease->proposed_low)
         return;
+
     lease->proposed_low = low;
     s_check (session, lease);
+
     rec_t *record = context_record (self->context, REC_LOW_WATER);
     record->session = session->number;
     record->low_water.low = low;

@@ -2,6 +2,9 @@
 /*
  * sessions.h - the sessions of clients: their opening, leases, low-water marks and close.
  *
+ * A client numbers its transactions.  Its low-water mark says that it knows the outcomes of all lower
+ * numbers, so the coordinator can forget them.
+ *
  * The log records the opening, the low-water marks and the close (state_session_t).  This table has the facts
  * that only the leader knows.  A new leader gives every open session a new lease.
  */
@@ -48,7 +51,7 @@ bool sessions_is_foreign (const sessions_t *self, const msg_t *message);
 /* Handles SESSION_OPEN. */
 void sessions_open (sessions_t *self, const msg_t *message);
 
-/* A SessionOpen record was applied in this slot: answers the client that waits for it. */
+/* Answers the client that waits for the SessionOpen record which was applied in this slot. */
 void sessions_open_applied (sessions_t *self, const state_session_t *session, uint64_t slot);
 
 /* Handles SESSION_KEEPALIVE. */

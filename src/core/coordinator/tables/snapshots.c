@@ -17,7 +17,7 @@ enum {
 };
 
 typedef struct s_rm {
-    list_t running;       /* the branchs, in the order of their numbers */
+    list_t running;       /* the running branches, in the order of their numbers */
     uint64_t last_passed; /* the number of the last commit with a branch here */
     uint32_t holders;     /* its draining and taking readers */
 } s_rm_t;
@@ -32,9 +32,8 @@ typedef struct s_reader {
     uint32_t attempt, limit_ms;
     uint64_t route, heard_ms;
     uint64_t era;
-    uint64_t
-        number;  /* of the last commit that had passed when the reader began to wait, or at SNAPSHOT_READY */
-    bool missed; /* a pause has reached the reader's limit before the commits had ended */
+    uint64_t number; /* of the last commit that had passed when the reader began to wait, or was answered */
+    bool missed;     /* a pause has reached the reader's limit before the commits had ended */
     uint32_t n_rms;
     uint32_t rms[SNAPSHOT_RMS_MAX];
     uint64_t locks[SNAPSHOT_RMS_MAX];
@@ -77,6 +76,7 @@ void snapshots_destroy (snapshots_t **self_p)
     *self_p = NULL;
     if (!self)
         return;
+
     snapshots_reset (self, EPOCH_NONE, self->pause_ms);
     for (uint32_t i = 0; i < self->n_rms; i++)
         free (self->rms[i]);
@@ -135,6 +135,7 @@ void snapshots_pass (snapshots_t *self, uint32_t rm, uint64_t number, snapshots_
     known->last_passed = number;
     if (!branch)
         return;
+
     ASSERT (list_is_empty (&branch->link));
     branch->number = number;
     list_append (&known->running, &branch->link);
@@ -213,8 +214,8 @@ void snapshots_refuse (const snapshots_t *self, const msg_t *request, const erri
     s_answer (self, request, error, update);
 }
 
-static void s_tell (const snapshots_t *self, const s_reader_t *reader, const errinfo_t *error,
-                    update_t *update)
+static void s_send_ready (const snapshots_t *self, const s_reader_t *reader, const errinfo_t *error,
+                          update_t *update)
 {
     msg_t *reply = s_send (self, MSG_SNAPSHOT_READY, reader->route, error, update);
     reply->gtrid = reader->gtrid;
@@ -222,7 +223,8 @@ static void s_tell (const snapshots_t *self, const s_reader_t *reader, const err
     reply->snapshot_reply.number = error ? 0 : reader->number;
 }
 
-/* Says for what the reader waits.  Only an operator learns the gtrid of another client's transaction. */
+/* Fills error with the reason why the reader waits.  Only an operator learns the gtrid of another client's
+ * transaction. */
 static void s_explain (snapshots_t *self, const s_reader_t *reader, const msg_t *request, const uint32_t *rms,
                        errinfo_t *error)
 {
@@ -232,6 +234,7 @@ static void s_explain (snapshots_t *self, const s_reader_t *reader, const msg_t 
                   duration_format (reader->limit_ms, limit));
     else if (reader->limit_ms == 0)
         snprintf (advice, sizeof advice, "; they do not pause for snapshots: raise snapshot/pause");
+
     bool needs_all = reader->state == READER_DRAINING || reader->limit_ms == 0;
     for (uint32_t i = 0; i < request->snapshot.n_branches; i++) {
         const snapshots_branch_t *branch =
@@ -247,6 +250,7 @@ static void s_explain (snapshots_t *self, const s_reader_t *reader, const msg_t 
         copy_text (error->rm, sizeof error->rm, rm);
         return;
     }
+
     error_set (error, TXC_PENDING, "commits are catching up after a pause%s", advice);
 }
 
@@ -301,13 +305,14 @@ static bool s_has_room (snapshots_t *self, uint64_t client)
 {
     uint32_t own = 0;
     LIST_EACH (&self->readers, link)
-        own += CONTAINER (link, s_reader_t, link)->client == client;
+        if (CONTAINER (link, s_reader_t, link)->client == client)
+            own++;
     return self->n_readers < SNAPSHOT_REQUESTS_MAX && own < SNAPSHOT_REQUESTS_OF_CLIENT_MAX;
 }
 
-/* The agents have found no leftover branch in the reader's era, on the servers that its locks name.  That
- * proves nothing in a later era, or if commits now go to another server.  A stale reader is told so, and is
- * dropped. */
+/* Drops a reader whose reservations are out of date, and tells it so.  The agents have found no leftover
+ * branch in the reader's era, on the servers that its locks name.  That proves nothing in a later era, or if
+ * commits now go to another server. */
 static bool s_drop_if_stale (snapshots_t *self, s_reader_t *reader, update_t *update)
 {
     const char *why = reader->era != self->era ? "the agents have yet to look for unfinished commits" : NULL;
@@ -316,9 +321,10 @@ static bool s_drop_if_stale (snapshots_t *self, s_reader_t *reader, update_t *up
             why = "a database has changed its server or its agent: see txctl status";
     if (!why)
         return false;
+
     errinfo_t error;
     error_set (&error, TXC_ESTALE, "%s", why);
-    s_tell (self, reader, &error, update);
+    s_send_ready (self, reader, &error, update);
     s_drop (self, reader);
     return true;
 }
@@ -360,33 +366,38 @@ void snapshots_open (snapshots_t *self, const msg_t *request, const uint32_t *rm
     ASSERT (request->type == MSG_SNAPSHOT_OPEN && request->snapshot.n_branches <= SNAPSHOT_RMS_MAX);
     errinfo_t error;
     s_reader_t *reader = s_find (self, &request->gtrid);
+
     if (reader && request->snapshot.attempt < reader->attempt) {
         update_refuse (update, request, TXC_OK, "the reader has begun a later attempt");
         return;
     }
+
     bool is_repeated = reader && request->snapshot.attempt == reader->attempt;
     if (reader && !is_repeated)
         s_drop (self, reader);
     if (s_refuse_other_epoch (self, request, update))
         return;
+
     if (!is_repeated && !s_has_room (self, s_client (request))) {
         error_set (&error, TXC_EOVERLOAD, "too many readers wait for a snapshot");
         snapshots_refuse (self, request, &error, update);
         return;
     }
+
     if (!is_repeated)
         reader = s_add (self, request, rms, limit_ms);
     reader->route = request->route;
     reader->heard_ms = now_ms;
     self->hurry_until_ms = now_ms + SILENCE_MS;
+
     if (s_drop_if_stale (self, reader, update) || !is_repeated)
         return;
     if (reader->state == READER_TAKING) {
-        s_tell (self, reader, NULL, update);
+        s_send_ready (self, reader, NULL, update);
         return;
     }
     s_explain (self, reader, request, rms, &error);
-    s_tell (self, reader, &error, update);
+    s_send_ready (self, reader, &error, update);
 }
 
 /* The verdict needs no reader, so a late or repeated request gets a true answer, too. */
@@ -397,12 +408,14 @@ void snapshots_close (snapshots_t *self, const msg_t *request, const uint32_t *r
     s_reader_t *reader = s_find (self, &request->gtrid);
     if (reader && reader->attempt <= request->snapshot.attempt)
         s_drop (self, reader);
+
     if (request->snapshot.number == 0)
         return; /* the reader has given up, and waits for no answer */
     if (s_refuse_other_epoch (self, request, update)) {
         self->counters.voided++;
         return;
     }
+
     for (uint32_t i = 0; i < request->snapshot.n_branches; i++) {
         if (s_rm (self, rms[i])->last_passed <= request->snapshot.number)
             continue;
@@ -414,6 +427,7 @@ void snapshots_close (snapshots_t *self, const msg_t *request, const uint32_t *r
         snapshots_refuse (self, request, &error, update);
         return;
     }
+
     self->counters.whole++;
     s_answer (self, request, NULL, update);
 }
@@ -455,6 +469,7 @@ static void s_end_pause (snapshots_t *self, uint64_t now_ms)
     self->paused = false;
     /* The clock counts whole milliseconds, so the pause may have been almost 1 ms longer. */
     self->rest_until_ms = now_ms + REST_FACTOR * (length_ms + 1);
+
     self->counters.pauses++;
     self->counters.paused_ms += length_ms;
     if (length_ms > self->counters.longest_ms)
@@ -467,8 +482,9 @@ static void s_ready_if_drained (snapshots_t *self, s_reader_t *reader, update_t 
         return;
     if (!s_have_ended (self, reader, self->number) || s_drop_if_stale (self, reader, update))
         return;
+
     reader->number = self->number;
-    s_tell (self, reader, NULL, update);
+    s_send_ready (self, reader, NULL, update);
     if (reader->state == READER_DRAINING)
         reader->state = READER_TAKING;
     else
@@ -490,12 +506,15 @@ bool snapshots_advance (snapshots_t *self, uint64_t now_ms, update_t *update)
     MAGIC_CHECK (self, SNAPSHOTS_MAGIC);
     LIST_EACH (&self->readers, link)
         s_expire (self, CONTAINER (link, s_reader_t, link), now_ms);
+
     if (!self->paused && now_ms >= self->rest_until_ms)
         s_begin_pause_if_due (self, now_ms);
+
     LIST_EACH (&self->readers, link)
         s_ready_if_drained (self, CONTAINER (link, s_reader_t, link), update);
     if (self->paused && self->n_pausing == 0)
         s_end_pause (self, now_ms);
+
     self->next_ms = s_next_ms (self, now_ms);
     bool released = self->released;
     self->released = false;
@@ -516,6 +535,7 @@ void snapshots_reset (snapshots_t *self, epoch_t epoch, uint64_t now_ms)
         s_end_pause (self, now_ms);
     for (uint32_t i = 0; i < self->n_rms; i++)
         ASSERT (list_is_empty (&self->rms[i]->running) && self->rms[i]->holders == 0);
+
     self->epoch = epoch;
     self->era = 0;
     self->next_ms = NEVER_MS;

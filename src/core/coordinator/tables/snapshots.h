@@ -7,21 +7,24 @@
  * commit.  It runs in a resource manager until its branch there has ended.
  * Safety rests on these numbers.  The pause only lets a snapshot succeed under load.
  *
- *   machine  open      Commits pass.  A pause begins as soon as a reader is due.
- *            paused    Commits with a branch in a resource manager of a draining or taking reader are held.
- *                      The pause ends with its last reader.
- *            resting   Commits pass, for three times the length of the last pause.
+ * A "reader" is a client that has asked for a snapshot.  The table as a whole is in one of three states:
  *
- *   reader   waiting   The reader is due when the commits that ran at its arrival have ended in its resource
- *                      managers.  So a stuck commit delays only readers.
- *            draining  The reader belongs to the pause, and commits still run.  At its limit it waits again.
- *            taking    SNAPSHOT_READY was sent.  The reader is dropped at SNAPSHOT_CLOSE, or at its limit.
+ *   open      Commits pass.  A pause begins as soon as a reader is due.
+ *   paused    Commits are held if they have a branch in a resource manager of a draining or taking reader.
+ * The pause ends with its last reader. resting   Commits pass, for three times the length of the last pause.
  *
- * A reader that becomes due during a pause takes the next one.  A reader with
- * the limit 0 causes no pause: it gets SNAPSHOT_READY when no commit happens to run.
+ * Each reader is in one of these states:
  *
- * The era grows when the leader loses track of a branch that may still commit.
- * The agents then look for prepared branches before they serve a reader again.
+ *   waiting   The reader is due when the commits that ran at its arrival have ended in its resource managers.
+ * So a stuck commit delays only readers. draining  The reader belongs to the pause, and commits still run. At
+ * its time limit, it waits again. taking    SNAPSHOT_READY was sent.  The reader is dropped at
+ * SNAPSHOT_CLOSE, or at its time limit.
+ *
+ * A reader that becomes due during a pause takes the next one.  A reader with the limit 0 causes no pause: it
+ * gets SNAPSHOT_READY when no commit happens to run.
+ *
+ * The "era" is a counter that grows when the leader loses track of a branch that may still commit.  The
+ * agents then look for prepared branches before they serve a reader again.
  *
  * A resource manager is named by its number in the state, from 1.
  */

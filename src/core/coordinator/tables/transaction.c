@@ -23,8 +23,7 @@ const transitions_t *gtx_transitions (void)
         .allowed =
             {
                 [GTX_NEW] = {[GTX_PREPARING] = true,      /* a commit request */
-                             [GTX_ABORT_LOGGING] = true,  /* a rollback, a branch's question about an old
-                                                             transaction, an operator */
+                             [GTX_ABORT_LOGGING] = true,  /* a rollback, an overdue inquiry, an operator */
                              [GTX_ELECTING] = true,       /* 3pc: the session is closed */
                              [GTX_COMMIT_LOGGING] = true, /* 3pc: the participants have decided */
                              [GTX_ABORTING] = true,       /* rolled back under an earlier leader */
@@ -53,8 +52,7 @@ const transitions_t *gtx_transitions (void)
                                      [GTX_GONE] = true}, /* the session is no longer known */
                 [GTX_INTENT_LOGGING] = {[GTX_LAST_ASKED] = true,
                                         [GTX_ABORTING] = true, /* the record is void */
-                                        [GTX_GONE] =
-                                            true}, /* the record is void, and the log is an older copy */
+                                        [GTX_GONE] = true},    /* it is void, and the log is an older copy */
                 [GTX_LAST_ASKED] = {[GTX_COMMIT_LOGGING] = true, [GTX_ABORT_LOGGING] = true},
                 [GTX_COMMIT_LOGGING] = {[GTX_COMMITTING] = true,
                                         [GTX_ABORTING] = true, /* the record is void */
@@ -90,11 +88,12 @@ gtx_t *gtx_new (const gtrid_t *gtrid, uint32_t n_branches, const branch_ref_t *b
     self->last = -1;
     list_init (&self->link);
     list_init (&self->held_link);
+
     for (uint32_t i = 0; i < n_branches; i++) {
         self->branches[i].ref = branches[i];
-        self->branches[i].ref.with_library &=
-            gtrid->mode == MODE_2PC;             /* no other mode has enlisted branches */
-        self->branches[i].ref.read_only = false; /* an application cannot tell this */
+        if (gtrid->mode != MODE_2PC)
+            self->branches[i].ref.with_library = false; /* Only two-phase commit has enlisted branches. */
+        self->branches[i].ref.read_only = false;        /* The application cannot know this. */
         list_init (&self->branches[i].running.link);
         self->branches[i].running.gtrid = &self->gtrid;
     }
@@ -107,6 +106,7 @@ void gtx_destroy (gtx_t **self_p)
     *self_p = NULL;
     if (!self)
         return;
+
     MAGIC_CHECK (self, GTX_MAGIC);
     ASSERT (self->timer.index == 0 && list_is_empty (&self->link) && list_is_empty (&self->held_link));
     MAGIC_CLEAR (self, GTX_MAGIC);
@@ -162,6 +162,7 @@ static void s_check (const gtx_t *self)
     INVARIANT (!allowed->mode || allowed->mode == self->gtrid.mode);
     ASSERT (self->answer == TXC_PENDING || !self->route);
     INVARIANT (self->passed || !s_may_commit (self->state)); /* or a snapshot could see half of it */
+
     switch (self->state) {
     case GTX_INTENT_LOGGING:
     case GTX_LAST_ASKED:
@@ -171,8 +172,8 @@ static void s_check (const gtx_t *self)
         INVARIANT (gtx_is_agreed (self));
         break;
     case GTX_COMMIT_LOGGING:
-        INVARIANT (gtx_is_agreed (self) &&
-                   (!gtx_is_read_only (self) || self->gtrid.recorded || self->items || self->last >= 0));
+        INVARIANT (gtx_is_agreed (self));
+        INVARIANT (!gtx_is_read_only (self) || self->gtrid.recorded || self->items || self->last >= 0);
         break;
     case GTX_ABORT_LOGGING: /* After an Intent, only the last resource's no can abort the transaction. */
         INVARIANT (self->last < 0 || self->branches[self->last].vote == VOTE_NO);
@@ -199,6 +200,7 @@ void gtx_set_reason (gtx_t *self, const errinfo_t *error)
 {
     if (self->error || !error || (error->code == TXC_OK && !error->text[0]))
         return;
+
     self->error = mem_alloc (sizeof *error);
     *self->error = *error;
 }
@@ -207,7 +209,8 @@ bool gtx_stop_running (gtx_t *self)
 {
     bool was_running = false;
     for (uint32_t i = 0; i < self->n_branches; i++)
-        was_running |= snapshots_ended (&self->branches[i].running);
+        if (snapshots_ended (&self->branches[i].running))
+            was_running = true;
     return was_running;
 }
 
@@ -283,8 +286,8 @@ bool gtx_is_awaited (const gtx_t *self)
 {
     for (uint32_t i = 0; i < self->n_branches; i++) {
         const gtx_branch_t *branch = &self->branches[i];
-        /* A yes that the library has passed on says that the branch was prepared, even if it does not count.
-         */
+        /* A yes that the library has passed on may not count as a vote, but it shows that the branch was
+         * prepared. */
         bool was_prepared =
             branch->vote == VOTE_YES || (branch->ref.vote == VOTE_YES && branch->vote != VOTE_NO);
         if (was_prepared && !branch->done)

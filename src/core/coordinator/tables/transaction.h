@@ -43,10 +43,11 @@ typedef enum gtx_state { GTX_MAP (GTX_ENUM) GTX_STATES } gtx_state_t;
 typedef struct gtx_branch {
     branch_ref_t ref;
     uint8_t vote; /* vote_t, cast in the leader's epoch */
-    /* heuristic end that the agent reported; counts as the acknowledgement once it is recorded */
+    /* The heuristic end that the agent has reported.  Once it is recorded, it counts as the acknowledgement.
+     */
     uint8_t heur;
-    bool done;        /* has acknowledged phase 2 */
-    bool client_told; /* and the client knows that it is committed */
+    bool done;        /* the branch has acknowledged phase 2 */
+    bool client_told; /* the client knows that the branch is committed */
     bool presumed;    /* the agent found the branch gone, and presumes that it ended as decided */
     retry_t retry;    /* of the message that the branch needs now */
     snapshots_branch_t running;
@@ -73,15 +74,15 @@ typedef struct gtx {
     int answer;            /* TXC_PENDING until the client may be told */
     errinfo_t *error;      /* the reason for the rollback; NULL: not known */
     char *label;           /* the application's name for the transaction, or NULL */
-    bool waits_for_caches; /* its Commit is not proposed yet */
-    blob_t *items;         /* its guards and entries; NULL: none */
-    uint32_t quota;        /* of its client's key, for them */
+    bool waits_for_caches; /* the Commit is not proposed yet, because clients have cached its entries */
+    blob_t *items;         /* the guards and entries of the key-value store that commit with it; NULL: none */
+    uint32_t quota;        /* of the client's key, for these items */
     quorum_t quorum;       /* 3pc: the state of this terminator */
     uint64_t highest;      /* 3pc: the highest number that was received */
     uint64_t elect_ms;     /* 3pc: when the group becomes a terminator (again) */
     uint32_t elections;
     bool terminates; /* 3pc: it counts among those that the group terminates */
-    int last;        /* the place of the last resource after Intent was proposed; -1 before */
+    int last;        /* the index of the last resource after Intent was proposed; -1 before */
     uint32_t n_branches;
     gtx_branch_t branches[];
 } gtx_t;
@@ -104,7 +105,7 @@ branch_ref_t gtx_branch_recorded (const gtx_branch_t *branch);
 /* Fills in an empty Commit record, and returns it. */
 rec_t *gtx_fill_commit (const gtx_t *self, rec_t *record);
 
-/* Returns the place of a branch, or -1. */
+/* Returns the index of a branch, or -1. */
 int gtx_find (const gtx_t *self, const char *rm, uint64_t token);
 
 /* True if every branch has voted yes or read-only. */

@@ -340,7 +340,7 @@ static void s_start_caching (void)
 {
     s_send_item ((msg_t){.type = MSG_KV_CHANGE,
                          .kv_change = {.session = w.session, .cluster = CLUSTER, .number = 1, .low = 1}},
-                 NAME_CACHE);
+                 KV_ITEM_CACHE);
     assert_int_equal (s_expect (MSG_KV_REPLY)->kv_reply.code, TXC_OK);
 }
 
@@ -350,7 +350,7 @@ static void a_commit_that_waits_for_caches_rolls_back_with_its_session (void **s
     s_start_caching();
     s_restore_log (w.log_size);
     s_serve();
-    s_send_item ((msg_t){.type = MSG_COMMIT, .gtrid = s_gtrid (1), .commit.timeout_ms = 5000}, NAME_ENTRY);
+    s_send_item ((msg_t){.type = MSG_COMMIT, .gtrid = s_gtrid (1), .commit.timeout_ms = 5000}, KV_ITEM_ENTRY);
     assert_null (s_sent (MSG_OUTCOME));
     s_close();
     assert_int_equal (s_expect (MSG_OUTCOME)->outcome.code, TXC_ROLLED_BACK);
@@ -366,7 +366,7 @@ static void a_commit_that_waits_for_caches_is_unknown_after_a_loss (void **state
     s_sweep (A);
     s_restore_log (copy);
     s_hello();
-    s_send_item ((msg_t){.type = MSG_COMMIT, .gtrid = s_gtrid (2), .commit.timeout_ms = 5000}, NAME_ENTRY);
+    s_send_item ((msg_t){.type = MSG_COMMIT, .gtrid = s_gtrid (2), .commit.timeout_ms = 5000}, KV_ITEM_ENTRY);
     assert_null (s_sent (MSG_OUTCOME));
     assert_int_equal (s_sweep (A)->sweep.rm_state, RM_STATE_REJECTED);
     assert_int_equal (s_accept_log(), TXC_OK);

@@ -104,10 +104,10 @@ static const msg_t *s_change (bench_t *self, uint64_t session, kv_item_kind_t ki
 
 static int s_put (bench_t *self, uint64_t session, const char *name)
 {
-    return s_change (self, session, NAME_ENTRY, name, VERSION_ANY, 1)->kv_reply.code;
+    return s_change (self, session, KV_ITEM_ENTRY, name, VERSION_ANY, 1)->kv_reply.code;
 }
 
-static const msg_t *s_read (bench_t *self, names_read_t what, const char *name, uint64_t after)
+static const msg_t *s_read (bench_t *self, kv_read_t what, const char *name, uint64_t after)
 {
     msg_t message = {
         .type = MSG_KV_READ,
@@ -148,7 +148,7 @@ static void a_quota_counts_the_entries_and_locks_of_one_key (void **state)
     bench_t *b = *state;
     b->quota = 2;
     assert_int_equal (s_put (b, ANNA, "/a"), TXC_OK);
-    assert_int_equal (s_change (b, ANNA, NAME_LOCK, "/lock", 0, 0)->kv_reply.code, TXC_OK);
+    assert_int_equal (s_change (b, ANNA, KV_ITEM_LOCK, "/lock", 0, 0)->kv_reply.code, TXC_OK);
     assert_int_equal (s_put (b, ANNA, "/b"), TXC_ELIMIT);
     assert_int_equal (s_put (b, ANNA, "/a"), TXC_OK);
     assert_int_equal (s_put (b, BEN, "/b"), TXC_OK);
@@ -161,7 +161,7 @@ static void a_quota_counts_the_entries_and_locks_of_one_key (void **state)
 static void a_change_whose_number_is_below_its_own_low_mark_is_refused (void **state)
 {
     buffer_t items = {0};
-    kv_items_add (&items, NAME_ENTRY, "/entry", VERSION_ANY, "x", 1);
+    kv_items_add (&items, KV_ITEM_ENTRY, "/entry", VERSION_ANY, "x", 1);
     msg_t change = {.type = MSG_KV_CHANGE,
                     .kv_change = {.session = ANNA, .number = 1, .low = 2},
                     .body = kv_items_finish (&items)};
@@ -173,8 +173,8 @@ static void an_unlock_does_not_cancel_a_later_request (void **state)
 {
     bench_t *b = *state;
     uint64_t later = b->numbers + 2;
-    s_change (b, ANNA, NAME_UNLOCK, "/lock", later, 0);
-    assert_int_equal (s_change (b, ANNA, NAME_LOCK, "/lock", 0, 0)->kv_reply.code, TXC_OK);
+    s_change (b, ANNA, KV_ITEM_UNLOCK, "/lock", later, 0);
+    assert_int_equal (s_change (b, ANNA, KV_ITEM_LOCK, "/lock", 0, 0)->kv_reply.code, TXC_OK);
     assert_int_equal (b->numbers, later);
 }
 
@@ -182,7 +182,7 @@ static void a_watch_that_is_far_behind_gets_pages (void **state)
 {
     bench_t *b = *state;
     for (unsigned i = 0; i < 100; i++)
-        s_change (b, ANNA, NAME_ENTRY, s_name (i), 0, KV_DATA_MAX);
+        s_change (b, ANNA, KV_ITEM_ENTRY, s_name (i), 0, KV_DATA_MAX);
     const msg_t *reply = s_read (b, READ_WATCH, "/n/", 1);
     unsigned first = s_count (reply);
     assert_in_range (first, 1, 99);
@@ -194,8 +194,8 @@ static void a_watch_that_is_far_behind_gets_pages (void **state)
 static void a_watch_before_a_forgotten_deletion_begins_again (void **state)
 {
     bench_t *b = *state;
-    uint64_t put = s_change (b, ANNA, NAME_ENTRY, "/a", 0, 1)->kv_reply.position;
-    uint64_t deleted = s_change (b, ANNA, NAME_DELETE, "/a", put, 0)->kv_reply.position;
+    uint64_t put = s_change (b, ANNA, KV_ITEM_ENTRY, "/a", 0, 1)->kv_reply.position;
+    uint64_t deleted = s_change (b, ANNA, KV_ITEM_DELETE, "/a", put, 0)->kv_reply.position;
     for (unsigned i = 0; i <= AGES; i++) {
         assert_int_equal (s_count (s_read (b, READ_WATCH, "/", put)), 1);
         kv_age (b->kv);
@@ -209,7 +209,7 @@ static void lists_leave_the_leader_time_for_other_work (void **state)
 {
     bench_t *b = *state;
     for (unsigned i = 0; i < 100; i++)
-        s_change (b, ANNA, NAME_ENTRY, s_name (i), 0, KV_DATA_MAX);
+        s_change (b, ANNA, KV_ITEM_ENTRY, s_name (i), 0, KV_DATA_MAX);
     unsigned answered = 0;
     while (s_read (b, READ_LIST, "/", 0)->kv_reply.code == TXC_OK)
         assert_true (++answered < 100);
@@ -221,7 +221,7 @@ static void lists_leave_the_leader_time_for_other_work (void **state)
 static void a_full_cache_drops_its_oldest_entry (void **state)
 {
     bench_t *b = *state;
-    s_change (b, BEN, NAME_CACHE, "/", 0, 0);
+    s_change (b, BEN, KV_ITEM_CACHE, "/", 0, 0);
     s_renew (b, 0);
     unsigned kept = 0;
     while (s_read (b, READ_ENTRY, s_name (kept), 0)->kv_reply.keep)
@@ -238,7 +238,7 @@ static void a_full_cache_drops_its_oldest_entry (void **state)
 static void many_invalidations_empty_the_cache (void **state)
 {
     bench_t *b = *state;
-    s_change (b, BEN, NAME_CACHE, "/", 0, 0);
+    s_change (b, BEN, KV_ITEM_CACHE, "/", 0, 0);
     for (unsigned i = 0; i < 100; i++)
         s_read (b, READ_ENTRY, s_name (i), 0);
     for (unsigned i = 0; i < 100; i++) /* the cache has no lease, so nothing waits for it */
@@ -251,21 +251,22 @@ static void many_invalidations_empty_the_cache (void **state)
 
 static void s_fill (bench_t *b)
 {
-    s_change (b, BEN, NAME_CACHE, "/", 0, 0);
-    s_change (b, ANNA, NAME_EPHEMERAL, "/a", 0, 3);
+    s_change (b, BEN, KV_ITEM_CACHE, "/", 0, 0);
+    s_change (b, ANNA, KV_ITEM_EPHEMERAL, "/a", 0, 3);
     s_put (b, ANNA, "/b");
-    s_change (b, ANNA, NAME_DELETE, "/b", VERSION_ANY, 0);
-    uint64_t sequencer = s_change (b, ANNA, NAME_LOCK, "/lock", 0, 0)->kv_reply.position, number = b->numbers;
+    s_change (b, ANNA, KV_ITEM_DELETE, "/b", VERSION_ANY, 0);
+    uint64_t sequencer = s_change (b, ANNA, KV_ITEM_LOCK, "/lock", 0, 0)->kv_reply.position,
+             number = b->numbers;
     rec_t *commit = b->proposed;
     buffer_t items = {0};
-    kv_items_add (&items, NAME_GUARD, "/lock", sequencer, NULL, 0);
+    kv_items_add (&items, KV_ITEM_GUARD, "/lock", sequencer, NULL, 0);
     *commit =
         (rec_t){.type = REC_COMMIT, .gtrid = {1, ANNA, 1, MODE_2PC, false}, .n_items = (uint32_t) items.size};
     memcpy (commit->items, items.bytes, items.size);
     free (items.bytes);
     assert_int_equal (kv_commit (b->kv, &(kv_origin_t){++b->slot, ANNA, ANNA}, commit), TXC_OK);
-    s_change (b, ANNA, NAME_UNLOCK, "/lock", number, 0);
-    assert_int_equal (s_change (b, BEN, NAME_LOCK_SHARED, "/lock", 1, 0)->kv_reply.code, TXC_PENDING);
+    s_change (b, ANNA, KV_ITEM_UNLOCK, "/lock", number, 0);
+    assert_int_equal (s_change (b, BEN, KV_ITEM_LOCK_SHARED, "/lock", 1, 0)->kv_reply.code, TXC_PENDING);
     kv_age (b->kv);
 }
 
@@ -287,7 +288,7 @@ static void a_checkpoint_has_the_fences (void **state)
     kv_ended (b->kv, ++b->slot, &(gtrid_t){1, ANNA, 1, MODE_2PC, false});
     assert_int_equal (s_send (b, ask)->kv_reply.code, TXC_OK);
     /* The change must wait, because a client may still cache the entry under a lease of an earlier leader. */
-    assert_null (s_change (b, ANNA, NAME_ENTRY, "/c", 0, 1));
+    assert_null (s_change (b, ANNA, KV_ITEM_ENTRY, "/c", 0, 1));
 }
 
 static bool s_loads (const buffer_t *saved, size_t size)
@@ -327,10 +328,10 @@ static void a_damaged_checkpoint_does_no_harm (void **state)
 static void an_operators_word_does_not_pass_a_lock_on (void **state)
 {
     world_t *w = *state;
-    kv_item_t item = {.kind = NAME_LOCK, .name = "/lock"};
+    kv_item_t item = {.kind = KV_ITEM_LOCK, .name = "/lock"};
     assert_int_equal (world_code (w, (client_event_t){.op = OP_KV_CHANGE, .item = &item}), TXC_OK);
     kv_item_t guard = {
-        .kind = NAME_GUARD, .name = "/lock", .number = w->last[MSG_KV_REPLY].kv_reply.position};
+        .kind = KV_ITEM_GUARD, .name = "/lock", .number = w->last[MSG_KV_REPLY].kv_reply.position};
     uint64_t lock = w->last[MSG_KV_REPLY].kv_reply.number, tx = world_transfer (w);
     gtrid_t gtrid = world_gtrid (w, tx);
     assert_int_equal (world_code (w, (client_event_t){.op = OP_TX_ITEM, .tx = tx, .item = &guard}), TXC_OK);
