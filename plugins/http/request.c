@@ -18,6 +18,7 @@ txc_rm_status_t http_fail (txc_rm_error_t *error, txc_rm_status_t status, int co
 {
     va_list args;
     *error = (txc_rm_error_t){.code = code};
+
     va_start (args, format);
     vsnprintf (error->text, sizeof error->text, format, args);
     va_end (args);
@@ -40,6 +41,7 @@ static const char *s_set_token (txc_rm_conn_t *conn)
 {
     char token[SECRET_SIZE];
     const char *why = secret_read_line (conn->rm->token_file, token);
+
     curl_easy_setopt (conn->curl, CURLOPT_HTTPAUTH, CURLAUTH_BEARER);
     curl_easy_setopt (conn->curl, CURLOPT_XOAUTH2_BEARER, token);
     explicit_bzero (token, sizeof token);
@@ -72,25 +74,30 @@ http_answer_t http_request (txc_rm_conn_t *conn, const char *method, const char 
     http_answer_t answer = {0};
     buffer_t received = {0};
     struct curl_slist *headers = curl_slist_append (NULL, "Cache-Control: no-cache");
+
     json_decref (body);
     snprintf (url, sizeof url, "%s%s", conn->rm->url, path);
     curl_easy_reset (conn->curl); /* keeps its connection */
     s_set_options (conn);
+
     if (traceparent && traceparent[0]) {
         char header[sizeof "traceparent: " + TRACEPARENT_SIZE];
         snprintf (header, sizeof header, "traceparent: %s", traceparent);
         curl_slist_append (headers, header); /* makes a copy */
     }
+
     if (text) {
         curl_slist_append (headers, "Content-Type: application/json");
         curl_slist_append (headers, "Expect:");
         curl_easy_setopt (conn->curl, CURLOPT_POSTFIELDS, text);
     }
+
     curl_easy_setopt (conn->curl, CURLOPT_URL, url);
     curl_easy_setopt (conn->curl, CURLOPT_CUSTOMREQUEST, method);
     curl_easy_setopt (conn->curl, CURLOPT_HTTPHEADER, headers);
     curl_easy_setopt (conn->curl, CURLOPT_ERRORBUFFER, reason);
     curl_easy_setopt (conn->curl, CURLOPT_WRITEDATA, &received);
+
     const char *no_token = conn->rm->token_file ? s_set_token (conn) : NULL;
     CURLcode rc = no_token ? CURLE_READ_ERROR : curl_easy_perform (conn->curl);
     if (no_token)
@@ -104,11 +111,13 @@ http_answer_t http_request (txc_rm_conn_t *conn, const char *method, const char 
         curl_easy_getinfo (conn->curl, CURLINFO_RESPONSE_CODE, &answer.status);
         answer.body = json_loadb ((const char *) received.bytes, received.size,
                                   JSON_REJECT_DUPLICATES | JSON_ALLOW_NUL, NULL);
-        /* For a caller that does not accept the answer. */
+
+        /* The caller reports this error if it does not accept the answer. */
         http_fail (error, TXC_RM_LOST, TXC_ERMFAIL,
                    "the service answered %s %.170s with status %ld, not as doc/guide/tcc.md requires", method,
                    path, answer.status);
     }
+
     curl_easy_reset (conn->curl); /* the handle points to the memory that is freed below */
     curl_slist_free_all (headers);
     free (received.bytes);

@@ -58,8 +58,11 @@ static char *s_copy (const char *text)
 
 static bool s_is_url (const char *url)
 {
-    return url && (strncmp (url, "http://", 7) == 0 || strncmp (url, "https://", 8) == 0) &&
-           strlen (url) <= URL_MAX && !strpbrk (url, "?#@ ");
+    if (!url || strlen (url) > URL_MAX)
+        return false;
+
+    bool has_scheme = strncmp (url, "http://", 7) == 0 || strncmp (url, "https://", 8) == 0;
+    return has_scheme && !strpbrk (url, "?#@ ");
 }
 
 /* libcurl would ignore these keys with http://, and a key file without its certificate. */
@@ -82,6 +85,7 @@ static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void 
     uint32_t timeout_ms = 10000;
     const number_key_t numbers[] = {{"timeout", UNIT_MS, 100, 600000, &timeout_ms}, {0}};
     (void) name;
+
     if (!s_is_url (url))
         return http_fail (error, TXC_RM_ERROR, TXC_ECONFIG,
                           "url must be http://HOST/PATH or https://HOST/PATH, without a user or a query");
@@ -89,6 +93,7 @@ static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void 
         return TXC_RM_ERROR;
     if (s_check_tls (url, config, arg, error) != TXC_RM_OK)
         return TXC_RM_ERROR;
+
     pthread_once (&once, s_init);
     txc_rm_t *rm = *rm_p = mem_alloc (sizeof *rm);
     *rm = (txc_rm_t){.url = mem_strdup (url),
@@ -109,6 +114,7 @@ static txc_rm_status_t s_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm
     CURL *curl = curl_easy_init();
     if (!curl)
         return http_fail (error, TXC_RM_LOST, TXC_ERMFAIL, "libcurl cannot be initialized");
+
     *conn_p = mem_alloc (sizeof **conn_p);
     **conn_p = (txc_rm_conn_t){.rm = rm, .curl = curl};
     return TXC_RM_OK;
@@ -148,6 +154,7 @@ static state_t s_ask (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, const char *
     char branch[sizeof conn->branch], path[PATH_SIZE];
     snprintf (branch, sizeof branch, "%s:%s", xid->gtrid, xid->bqual);
     snprintf (path, sizeof path, "/branches/%s/%s", branch, verb);
+
     http_answer_t answer = http_request (conn, "POST", path, xid->traceparent, json_object(), error);
     state_t state = s_state (&answer, branch);
     json_decref (answer.body);
@@ -179,12 +186,14 @@ static json_t *s_try_request (const txc_rm_conn_t *conn, const txc_rm_statement_
                    CALL_MAX);
         return NULL;
     }
+
     json_t *body =
         param && param->value ? json_loadb (param->value, param->size, JSON_DECODE_ANY, NULL) : NULL;
     if (!body) {
         http_fail (error, TXC_RM_ERROR, TXC_EINVAL, "a call takes one parameter: its body, in JSON");
         return NULL;
     }
+
     json_int_t deadline = time (NULL) + conn->rm->timeout_ms / 1000 + CLOCK_SKEW_S;
     return json_pack ("{ss sI so}", "call", statement->sql, "deadline", deadline, "body", body);
 }
@@ -196,6 +205,7 @@ static bool s_give_result (const json_t *result, const txc_rm_sink_t *sink)
     size_t size = strlen (text);
     bool fits = sink->columns (sink->arg, 1, (const char *[]){"result"}, (const char *[]){"json"}) == 0 &&
                 sink->row (sink->arg, 1, (const char *[]){text}, &size) == 0;
+
     if (fits)
         sink->done (sink->arg, -1, "");
     free (text);
@@ -221,12 +231,15 @@ static txc_rm_status_t s_execute (txc_rm_conn_t *conn, int n, const txc_rm_state
     *n_done = 0;
     if (n != 1 || !prepare_status)
         return http_fail (error, TXC_RM_ERROR, TXC_EINVAL, "a call must be the only statement of its branch");
+
     json_t *request = s_try_request (conn, statements, error);
     if (!request)
         return TXC_RM_ERROR;
+
     snprintf (path, sizeof path, "/branches/%s", conn->branch);
     http_answer_t answer = http_request (conn, "PUT", path, conn->traceparent, request, error);
     state_t state = s_state (&answer, conn->branch);
+
     txc_rm_status_t status = TXC_RM_LOST;
     if (state == CANCELLED)
         status = s_refused (&answer, error);
@@ -234,6 +247,7 @@ static txc_rm_status_t s_execute (txc_rm_conn_t *conn, int n, const txc_rm_state
         status = *prepare_status = TXC_RM_OK;
     else if (state == TRIED)
         http_fail (error, TXC_RM_LOST, TXC_ELIMIT, "the result is larger than the agent's result_size");
+
     *n_done = status == TXC_RM_OK;
     json_decref (answer.body);
     return status;
@@ -279,7 +293,7 @@ static txc_rm_status_t s_cancel (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, t
 static txc_rm_status_t s_finish (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool commit,
                                  txc_rm_error_t *error)
 {
-    return (commit ? s_confirm : s_cancel) (conn, xid, error);
+    return commit ? s_confirm (conn, xid, error) : s_cancel (conn, xid, error);
 }
 
 static txc_rm_status_t s_list_prepared (txc_rm_conn_t *conn, txc_rm_found_fn *found, void *arg,
@@ -288,6 +302,7 @@ static txc_rm_status_t s_list_prepared (txc_rm_conn_t *conn, txc_rm_found_fn *fo
     http_answer_t answer = http_request (conn, "GET", "/branches", NULL, NULL, error);
     json_t *list = json_object_get (answer.body, "tried");
     bool valid = answer.status == 200 && json_is_array (list);
+
     for (size_t i = 0; valid && i < json_array_size (list); i++) {
         txc_rm_found_t branch = {.format_id = FORMAT_ID};
         const char *name = json_string_value (json_array_get (list, i));
@@ -295,6 +310,7 @@ static txc_rm_status_t s_list_prepared (txc_rm_conn_t *conn, txc_rm_found_fn *fo
         if (name && sscanf (name, "%64[^:]:%64s", branch.gtrid, branch.bqual) == 2)
             found (arg, &branch);
     }
+
     json_decref (answer.body);
     return valid ? TXC_RM_OK : TXC_RM_RETRY;
 }
@@ -333,6 +349,7 @@ static txc_rm_status_t s_identify (txc_rm_conn_t *conn, txc_rm_identity_t *ident
     http_answer_t answer = http_request (conn, "GET", "/branches", NULL, NULL, error);
     const char *name = s_text (answer.body, "service");
     bool valid = answer.status == 200 && name[0];
+
     *identity = (txc_rm_identity_t){.database = digest64 (0, name, strlen (name)) | 1, .ends_sessions = true};
     json_decref (answer.body);
     return valid ? TXC_RM_OK : TXC_RM_RETRY;

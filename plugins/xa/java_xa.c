@@ -12,6 +12,7 @@
 #include <jni.h>
 #include <limits.h>
 #include <pthread.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -58,9 +59,11 @@ static void s_start_vm (void)
         snprintf (s_no_vm, sizeof s_no_vm, "%s: set JAVA_HOME to Java 17 or later", dlerror());
         return;
     }
+
     jint (*create) (JavaVM **, void **, void *);
     memcpy (&create, &symbol, sizeof create);
     snprintf (class_path, sizeof class_path, "-Djava.class.path=%s", s_setting ("TXCOORD_JAR", DEFAULT_JAR));
+
     /* -Xrs leaves SIGTERM, SIGINT and SIGHUP to the agent.  The other options keep the JVM small. */
     JavaVMOption options[] = {{.optionString = class_path},
                               {.optionString = (char[]){"-Xrs"}},
@@ -68,6 +71,7 @@ static void s_start_vm (void)
                               {.optionString = (char[]){"-XX:+UseSerialGC"}},
                               {.optionString = (char[]){"-XX:TieredStopAtLevel=1"}},
                               {.optionString = (char[]){"-XX:-UsePerfData"}}};
+
     JavaVMInitArgs arguments = {
         .version = JNI_VERSION_10, .nOptions = sizeof options / sizeof *options, .options = options};
     if (create (&s_vm, (void **) &s_env, &arguments) != JNI_OK) {
@@ -78,12 +82,12 @@ static void s_start_vm (void)
 
 /* Returns true if Java has thrown an exception.  AgentResource catches the exceptions of the driver, so
  * the cause is a missing class or a lack of memory. */
-static int s_has_thrown (void)
+static bool s_has_thrown (void)
 {
     if (!(*s_env)->ExceptionCheck (s_env))
-        return 0;
+        return false;
     (*s_env)->ExceptionDescribe (s_env);
-    return 1;
+    return true;
 }
 
 /* Calls a method of the thread's resource that takes an array of bytes, and returns an XA code or a count.
@@ -113,9 +117,10 @@ static const char *s_make_resource (void)
     jmethodID constructor = class ? (*s_env)->GetMethodID (s_env, class, "<init>", "()V") : NULL;
     s_resource = constructor ? (*s_env)->NewObject (s_env, class, constructor) : NULL;
     (*s_env)->ExceptionClear (s_env);
-    return s_resource ? NULL
-                      : "cannot load txcoord.AgentResource, which needs Java 17: install " DEFAULT_JAR
-                        ", or name the jar in TXCOORD_JAR";
+    if (s_resource)
+        return NULL;
+    return "cannot load txcoord.AgentResource, which needs Java 17: install " DEFAULT_JAR
+           ", or name the jar in TXCOORD_JAR";
 }
 
 static int s_open (char *file, int rmid, long flags)
@@ -123,17 +128,20 @@ static int s_open (char *file, int rmid, long flags)
     (void) rmid, (void) flags;
     int fd;
     const char *why = secret_open (file, &fd);
+
     if (!why) {
         close (fd);
         pthread_once (&s_once, s_start_vm);
         why = s_vm ? NULL : s_no_vm;
     }
+
     if (!why && (*s_vm)->AttachCurrentThreadAsDaemon (s_vm, (void **) &s_env, NULL) != JNI_OK)
         why = "the JVM refuses another thread";
     if (why) {
         s_report (file, why);
         return XAER_RMERR;
     }
+
     why = s_make_resource();
     if (why)
         s_report (file, why);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* xa_conn.c - a connection: the thread that makes the switch's calls. */
+/* xa_conn.c - a connection of the XA plugin, which is a thread that makes the calls of the switch. */
 #include "config.h"
 
 #include <stdlib.h>
@@ -42,10 +42,12 @@ static void *s_run (void *arg)
     char info[MAXINFOSIZE]; /* switches take it without const */
     memcpy (info, self->rm->open_info, sizeof info);
     int opened = self->rm->xa->xa_open_entry (info, self->rm->rmid, TMNOFLAGS);
+
     pthread_mutex_lock (&self->mutex);
     self->opened = opened;
     self->call = NULL; /* xa_conn_new waits for this */
     pthread_cond_broadcast (&self->changed);
+
     while (!self->stopping) {
         xa_call_t *call = self->call;
         if (!call) {
@@ -58,6 +60,7 @@ static void *s_run (void *arg)
         self->call = NULL;
         pthread_cond_broadcast (&self->changed);
     }
+
     pthread_mutex_unlock (&self->mutex);
     memcpy (info, self->rm->close_info, sizeof info);
     if (opened == XA_OK)
@@ -77,19 +80,23 @@ txc_rm_conn_t *xa_conn_new (txc_rm_t *rm)
     txc_rm_conn_t *self = calloc (1, sizeof *self);
     if (!self)
         return NULL;
+
     MAGIC_SET (self, CONN_MAGIC);
     self->rm = rm;
     xa_call_t open = {.function = XA_FN_OPEN};
     self->call = &open;
     int rc = pthread_mutex_init (&self->mutex, NULL);
-    rc = rc ? rc : pthread_cond_init (&self->changed, NULL);
     ASSERT (rc == 0);
+    rc = pthread_cond_init (&self->changed, NULL);
+    ASSERT (rc == 0);
+
     if (pthread_create (&self->thread, NULL, s_run, self) != 0) {
         pthread_cond_destroy (&self->changed);
         pthread_mutex_destroy (&self->mutex);
         free (self);
         return NULL;
     }
+
     pthread_mutex_lock (&self->mutex);
     s_await (self);
     pthread_mutex_unlock (&self->mutex);
@@ -103,11 +110,13 @@ void xa_conn_destroy (txc_rm_conn_t **self_p)
     *self_p = NULL;
     if (!self)
         return;
+
     MAGIC_CHECK (self, CONN_MAGIC);
     pthread_mutex_lock (&self->mutex);
     self->stopping = true;
     pthread_cond_broadcast (&self->changed);
     pthread_mutex_unlock (&self->mutex);
+
     int rc = pthread_join (self->thread, NULL);
     ASSERT (rc == 0);
     pthread_cond_destroy (&self->changed);

@@ -35,6 +35,7 @@ static txc_rm_status_t s_fail (txc_rm_error_t *error, txc_rm_status_t status, in
 {
     if (!error)
         return status;
+
     memset (error, 0, sizeof *error);
     error->code = code;
     error->native = native;
@@ -70,10 +71,12 @@ static txc_rm_status_t s_load (txc_rm_t *rm, const char *path, const char *symbo
     if (!path || !symbol)
         return s_fail (error, TXC_RM_ERROR, TXC_ECONFIG, 0,
                        "switch or symbol is missing: the shared object, and the name of its xa_switch_t");
+
     /* Symbols are bound lazily, because the switch may refer to ax_reg, which only the application has. */
     rm->library = dlopen (path, RTLD_LAZY | RTLD_LOCAL);
     if (!rm->library)
         return s_fail (error, TXC_RM_ERROR, TXC_ECONFIG, 0, "cannot load the switch: %.200s", dlerror());
+
     rm->xa = dlsym (rm->library, symbol);
     if (!rm->xa)
         return s_fail (error, TXC_RM_ERROR, TXC_ECONFIG, 0, "%.120s has no symbol '%.60s'", path, symbol);
@@ -96,11 +99,13 @@ static txc_rm_status_t s_open (const char *name, txc_rm_config_fn *config, void 
     MAGIC_SET (rm, RM_MAGIC);
     rm->name = mem_strdup (name);
     rm->rmid = atomic_fetch_add (&last_rmid, 1) + 1;
+
     txc_rm_status_t status = s_load (rm, config (arg, "switch"), config (arg, "symbol"), error);
     if (status == TXC_RM_OK && (!s_copy_info (rm->open_info, config (arg, "open_info")) ||
                                 !s_copy_info (rm->close_info, config (arg, "close_info"))))
         status = s_fail (error, TXC_RM_ERROR, TXC_ECONFIG, 0,
                          "open_info and close_info are at most %d bytes long", MAXINFOSIZE - 1);
+
     if (status == TXC_RM_OK)
         *rm_p = rm;
     else
@@ -118,6 +123,7 @@ static txc_rm_status_t s_connect (txc_rm_t *rm, txc_rm_account_t account, txc_rm
     *conn = xa_conn_new (rm);
     if (!*conn)
         return s_fail (error, TXC_RM_LOST, TXC_ERMFAIL, 0, "cannot create a thread");
+
     int rc = (*conn)->opened;
     if (rc == XA_OK)
         return TXC_RM_OK;
@@ -132,14 +138,21 @@ static txc_rm_status_t s_call (txc_rm_conn_t *conn, xa_call_t *call, txc_rm_erro
     if (!conn->alive)
         return s_fail (error, TXC_RM_LOST, TXC_ERMFAIL, XAER_RMFAIL,
                        "the resource manager has already failed");
+
     xa_conn_call (conn, call);
     int heuristic;
     txc_rm_status_t status = xa_code_meaning (call->function, call->rc, &heuristic);
     if (status == TXC_RM_OK)
         return status;
+
     if (call->rc == XAER_RMFAIL)
         conn->alive = false;
-    int code = status == TXC_RM_LOST ? TXC_ERMFAIL : status == TXC_RM_ABSENT ? TXC_ENOTA : TXC_ERM;
+
+    int code = TXC_ERM;
+    if (status == TXC_RM_LOST)
+        code = TXC_ERMFAIL;
+    else if (status == TXC_RM_ABSENT)
+        code = TXC_ENOTA;
     return s_fail (error, status, code, heuristic ? heuristic : call->rc, "%s of %s: %s (%d)",
                    xa_function_name (call->function), conn->rm->xa->name, xa_code_name (call->rc), call->rc);
 }
@@ -189,6 +202,7 @@ static bool s_xid (const txc_rm_xid_t *from, XID *to)
     size_t gtrid = strlen (from->gtrid), bqual = strlen (from->bqual);
     if (gtrid == 0 || gtrid > MAXGTRIDSIZE || bqual == 0 || bqual > MAXBQUALSIZE)
         return false;
+
     memset (to, 0, sizeof *to);
     to->formatID = from->format_id;
     to->gtrid_length = (long) gtrid;
@@ -222,12 +236,17 @@ static txc_rm_status_t s_forget (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, t
 static bool s_found (const XID *xid, txc_rm_found_t *found)
 {
     long size = xid->gtrid_length + xid->bqual_length;
-    if (xid->formatID < 0 || xid->formatID > INT32_MAX || xid->gtrid_length < 1 || xid->bqual_length < 1 ||
-        xid->gtrid_length > MAXGTRIDSIZE || xid->bqual_length > MAXBQUALSIZE)
+    if (xid->formatID < 0 || xid->formatID > INT32_MAX)
         return false;
+    if (xid->gtrid_length < 1 || xid->gtrid_length > MAXGTRIDSIZE)
+        return false;
+    if (xid->bqual_length < 1 || xid->bqual_length > MAXBQUALSIZE)
+        return false;
+
     for (long i = 0; i < size; i++)
         if (!isprint ((unsigned char) xid->data[i]))
             return false;
+
     memset (found, 0, sizeof *found);
     found->format_id = (int32_t) xid->formatID;
     memcpy (found->gtrid, xid->data, (size_t) xid->gtrid_length);
@@ -263,10 +282,12 @@ static txc_rm_status_t s_list_prepared (txc_rm_conn_t *conn, txc_rm_found_fn *fo
         txc_rm_status_t status = s_call (conn, &call, error);
         if (status != TXC_RM_OK)
             return status;
+
         const char *fault = s_scan_fault (&call, &first);
         if (fault)
             return s_fail (error, TXC_RM_RETRY, TXC_ERM, call.rc, "xa_recover of %s is faulty: %s",
                            conn->rm->xa->name, fault);
+
         if (call.flags == TMSTARTRSCAN)
             first = room[0];
         txc_rm_found_t one;
@@ -275,6 +296,7 @@ static txc_rm_status_t s_list_prepared (txc_rm_conn_t *conn, txc_rm_found_fn *fo
                 found (arg, &one);
         call.flags = TMNOFLAGS;
     } while (call.rc == RECOVER_AT_ONCE); /* a shorter answer is the last one */
+
     call.n_found = 0;
     call.flags = TMENDRSCAN;
     s_call (conn, &call, NULL); /* ends the scan; the list is complete even if this fails */

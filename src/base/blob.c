@@ -23,6 +23,7 @@ blob_t *blob_new (const void *data, size_t size)
     blob_t *self = malloc (sizeof *self + size);
     if (!self)
         return NULL;
+
     MAGIC_SET (self, BLOB_MAGIC);
     atomic_init (&self->references, 1);
     self->size = size;
@@ -46,6 +47,7 @@ void blob_destroy (blob_t **self_p)
     *self_p = NULL;
     if (!self)
         return;
+
     MAGIC_CHECK (self, BLOB_MAGIC);
     if (atomic_fetch_sub_explicit (&self->references, 1, memory_order_acq_rel) == 1) {
         MAGIC_CLEAR (self, BLOB_MAGIC);

@@ -13,11 +13,11 @@
 
 typedef struct blob blob_t;
 
-/* A copy of data (or size bytes to fill in, if data is NULL), with one reference.  NULL if there is no
- * memory. */
+/* Returns a blob with one reference, or NULL if there is no memory.  It has a copy of data; if data is NULL,
+ * it has `size` bytes for the caller to fill in. */
 blob_t *blob_new (const void *data, size_t size);
 
-/* One more reference; returns self.  NULL stays NULL. */
+/* Takes one more reference, and returns self, which may be NULL. */
 blob_t *blob_ref (blob_t *self);
 
 /* Gives up one reference and nulls the caller's pointer. */

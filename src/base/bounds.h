@@ -24,7 +24,7 @@ enum {
     TRACEPARENT_SIZE = 55,  /* bytes of a traceparent of W3C Trace Context */
     TEXT_MAX = 255,         /* bytes of an error's text on its way between processes */
     SQLSTATE_MAX = 5,
-    CONSTRAINT_MAX = 64,              /* bytes of its name */
+    CONSTRAINT_MAX = 64,              /* bytes of the name of a violated constraint */
     LOCK_WAITS_MAX = 1024,            /* waits for locks in one report of an agent */
     WINDOW = 65536,                   /* transactions of a session beyond its low-water mark */
     SESSIONS_NAMED = 4096,            /* sessions that one heartbeat of an agent asks about */

@@ -13,9 +13,11 @@ bool buffer_reserve (buffer_t *self, size_t size)
     size_t need = self->size + size;
     if (need <= self->room)
         return true;
+
     uint8_t *bytes = realloc (self->bytes, need);
     if (!bytes)
         return false;
+
     self->bytes = bytes;
     self->room = need;
     return true;
@@ -28,6 +30,7 @@ uint8_t *buffer_extend (buffer_t *self, size_t size)
         self->room = need < ROOM_FIRST ? ROOM_FIRST : need + need / 2;
         self->bytes = mem_realloc (self->bytes, self->room);
     }
+
     uint8_t *added = self->bytes + self->size;
     self->size = need;
     return added;

@@ -9,7 +9,8 @@
 
 enum { DURATION_SIZE = 24 };
 
-/* "1 ms", "2.0 s", "40 s", "3 min", "4 h", "5 days": as exact as an operator needs.  Returns text. */
+/* Writes a time as exactly as an operator needs it: "1 ms", "2.0 s", "40 s", "3 min", "4 h", "5 days".
+ * Returns text. */
 const char *duration_format (uint64_t ms, char text[DURATION_SIZE]);
 
 #endif

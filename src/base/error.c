@@ -9,6 +9,7 @@ int error_set (errinfo_t *self, int code, const char *format, ...)
 {
     if (!self)
         return code;
+
     memset (self, 0, sizeof *self);
     self->code = code;
     va_list args;

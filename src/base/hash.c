@@ -32,6 +32,7 @@ static void s_grow (hash_t *self)
     hash_node_t **grown = calloc (buckets, sizeof *grown);
     if (!grown)
         return;
+
     for (size_t i = 0; i <= self->mask; i++) {
         hash_node_t *node = s_chain (self, i);
         while (node) {
@@ -42,6 +43,7 @@ static void s_grow (hash_t *self)
             node = next;
         }
     }
+
     free (self->grown);
     self->grown = grown;
     self->mask = buckets - 1;
@@ -51,6 +53,7 @@ void hash_add (hash_t *self, hash_node_t *node, uint64_t hash)
 {
     if (self->count > self->mask)
         s_grow (self);
+
     hash_node_t **head = &s_buckets (self)[hash & self->mask];
     node->hash = hash;
     node->next = *head;
@@ -65,6 +68,7 @@ void hash_remove (hash_t *self, hash_node_t *node)
         ASSERT (*at != NULL);
         at = &(*at)->next;
     }
+
     *at = node->next;
     node->next = NULL;
     self->count--;
@@ -101,6 +105,7 @@ hash_node_t *hash_step (const hash_t *self, hash_cursor_t *cursor)
             return NULL;
         cursor->next = s_chain (self, ++cursor->bucket);
     }
+
     hash_node_t *node = cursor->next;
     cursor->next = node->next;
     return node;

@@ -38,12 +38,12 @@ void hash_add (hash_t *self, hash_node_t *node, uint64_t hash);
 
 void hash_remove (hash_t *self, hash_node_t *node);
 
-/* The first node with this hash, and the next one after it; NULL at the end. */
+/* These return the first node with this hash, and the next such node.  NULL: there is none. */
 hash_node_t *hash_first (const hash_t *self, uint64_t hash);
 hash_node_t *hash_next (const hash_node_t *node);
 
-/* All nodes, in table order.  Between two steps the node returned last may be removed and freed; nothing may
- * be added. */
+/* A cursor visits all nodes, in the order of the table.  Between two steps, the caller may remove and free
+ * the node that was returned last, but may add none. */
 typedef struct hash_cursor {
     size_t bucket;
     hash_node_t *next;

@@ -51,10 +51,12 @@ static void s_take (heap_t *self, heap_node_t *node)
 {
     size_t index = node->index - 1;
     ASSERT (index < self->count && self->nodes[index] == node);
+
     heap_node_t *last = self->nodes[--self->count];
     node->index = 0;
     if (last == node)
         return;
+
     s_put (self, index, last);
     s_up (self, index);
     s_down (self, last->index - 1);
@@ -64,9 +66,11 @@ bool heap_reserve (heap_t *self, size_t count)
 {
     if (count <= self->room)
         return true;
+
     heap_node_t **nodes = realloc (self->nodes, 2 * count * sizeof *nodes);
     if (!nodes)
         return false;
+
     self->nodes = nodes;
     self->room = 2 * count;
     return true;
@@ -76,13 +80,16 @@ void heap_set (heap_t *self, heap_node_t *node, uint64_t due_ms)
 {
     if (node->index)
         s_take (self, node);
+
     node->due_ms = due_ms;
     if (due_ms == NEVER_MS)
         return;
+
     if (self->count == self->room) {
         self->room = self->room ? self->room * 2 : 16;
         self->nodes = mem_realloc (self->nodes, self->room * sizeof *self->nodes);
     }
+
     s_put (self, self->count++, node);
     s_up (self, node->index - 1);
 }
@@ -96,6 +103,7 @@ heap_node_t *heap_pop (heap_t *self, uint64_t now_ms)
 {
     if (!self->count || self->nodes[0]->due_ms > now_ms)
         return NULL;
+
     heap_node_t *node = self->nodes[0];
     s_take (self, node);
     return node;

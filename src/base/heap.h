@@ -27,7 +27,7 @@ static inline uint64_t later_ms (uint64_t a, uint64_t b)
 
 typedef struct heap_node {
     uint64_t due_ms;
-    size_t index; /* 1 + index; 0: not in a heap */
+    size_t index; /* the index in heap.nodes, plus 1; 0: the node is in no heap */
 } heap_node_t;
 
 typedef struct heap {
@@ -44,7 +44,7 @@ bool heap_reserve (heap_t *self, size_t count);
 /* Sets the node's due time, and inserts or moves the node.  NEVER_MS removes the node from the heap. */
 void heap_set (heap_t *self, heap_node_t *node, uint64_t due_ms);
 
-/* The earliest due time; NEVER_MS if there is none. */
+/* Returns the earliest due time, or NEVER_MS if the heap is empty. */
 uint64_t heap_next_ms (const heap_t *self);
 
 /* Takes out and returns the earliest node that is due; NULL if none is. */

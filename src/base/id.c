@@ -61,6 +61,7 @@ bool gtrid_set_letter (gtrid_t *gtrid, char letter)
     int mode = recorded ? letter - RECORDED : letter;
     if (mode != MODE_2PC && mode != MODE_3PC)
         return false;
+
     gtrid->recorded = recorded;
     gtrid->mode = (uint8_t) mode;
     return true;
@@ -128,7 +129,7 @@ static size_t s_hex (const char *text, size_t size, size_t *at, uint64_t *value)
     return *at - begin;
 }
 
-/* A number in the one spelling: 1 to 16 digits, no leading zero, not zero. */
+/* Reads a number in its only valid spelling: 1 to 16 digits, of which the first is not 0. */
 static bool s_number (const char *text, size_t size, size_t *at, uint64_t *value)
 {
     size_t begin = *at;
@@ -142,6 +143,7 @@ bool gtrid_parse (const char *text, size_t size, gtrid_t *gtrid)
     memset (gtrid, 0, sizeof *gtrid);
     if (size > GTRID_MAX || size < at || memcmp (text, s_prefix, at) != 0)
         return false;
+
     if (s_hex (text, size, &at, &gtrid->cluster) != 16 || gtrid->cluster == 0)
         return false;
     if (at >= size || text[at++] != '.' || !s_number (text, size, &at, &gtrid->session))
@@ -167,9 +169,11 @@ bool bqual_parse (const char *text, size_t size, char *rm, uint64_t *token)
 {
     if (size < 1 + 1 + 16 || size > RM_NAME_MAX + 1 + 16)
         return false;
+
     size_t name = size - 17, at = name + 1;
     if (text[name] != '.' || s_hex (text, size, &at, token) != 16 || *token == 0)
         return false;
+
     memcpy (rm, text, name);
     rm[name] = '\0';
     return name_is_valid (rm);
@@ -186,12 +190,16 @@ bool traceparent_is_valid (const char *text)
 {
     static const char zeros[] = "00000000000000000000000000000000";
     for (int i = 0; i < TRACEPARENT_SIZE; i++) {
-        bool dash = i == 2 || i == 35 || i == 52;
-        if (dash ? text[i] != '-' : !text[i] || !strchr ("0123456789abcdef", text[i]))
+        bool must_be_dash = i == 2 || i == 35 || i == 52;
+        bool is_digit = text[i] != '\0' && strchr ("0123456789abcdef", text[i]) != NULL;
+        if (must_be_dash ? text[i] != '-' : !is_digit)
             return false;
     }
-    return !text[TRACEPARENT_SIZE] && strncmp (text, "00-", 3) == 0 && strncmp (text + 3, zeros, 32) != 0 &&
-           strncmp (text + 36, zeros, 16) != 0;
+    if (text[TRACEPARENT_SIZE] != '\0' || strncmp (text, "00-", 3) != 0)
+        return false;
+
+    /* Neither the trace nor the parent may be zero. */
+    return strncmp (text + 3, zeros, 32) != 0 && strncmp (text + 36, zeros, 16) != 0;
 }
 
 void label_format (const char *name, const char *traceparent, char label[LABEL_MAX + 1])
@@ -210,6 +218,7 @@ void label_traceparent (const char *label, char traceparent[TRACEPARENT_SIZE + 1
     traceparent[0] = '\0';
     if (size < prefix_size + TRACEPARENT_SIZE)
         return;
+
     const char *text = label + size - TRACEPARENT_SIZE;
     if (memcmp (text - prefix_size, s_trace_prefix, prefix_size) == 0 && traceparent_is_valid (text))
         memcpy (traceparent, text, TRACEPARENT_SIZE + 1);
@@ -219,7 +228,9 @@ int epoch_compare (epoch_t a, epoch_t b)
 {
     if (a.round != b.round)
         return a.round < b.round ? -1 : 1;
-    return a.replica == b.replica ? 0 : a.replica < b.replica ? -1 : 1;
+    if (a.replica != b.replica)
+        return a.replica < b.replica ? -1 : 1;
+    return 0;
 }
 
 uint64_t mix64 (uint64_t x)
@@ -246,6 +257,7 @@ uint64_t digest64 (uint64_t digest, const void *data, size_t size)
         hash = (hash ^ word) * 0x100000001b3u;
         hash ^= hash >> 32; /* multiplication never carries high bits into low ones, so mix them down */
     }
+
     for (size_t i = 0; i < size; i++)
         hash = (hash ^ bytes[i]) * 0x100000001b3u;
     return hash;

@@ -1,12 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * id.h - identities: transactions, branches, epochs.
+ * id.h - the identities of transactions, branches and leaders.
  *
- * A gtrid is printed as  txc-<cluster>.<session>.<n><mode>  with <cluster> in
- * 16 hexadecimal digits, <session> and <n> in hexadecimal without leading
- * zeros: at most 55 bytes.  <mode> is p, q or r; s, t or u if it is recorded.  A bqual is <rm>.<token>, the
- * token in 16 digits. There is exactly one spelling of each; any other is foreign.
+ * The text of a gtrid is txc-<cluster>.<session>.<n><letter>, with at most 55 bytes.  <cluster> has 16
+ * hexadecimal digits.  <session> and <n> are hexadecimal without leading zeros.  The letter is p for 2pc and
+ * q for 3pc, or s and t if the transaction is recorded.
+ *
+ * The text of a bqual is <rm>.<token>, with 16 hexadecimal digits for the token.
+ *
+ * Each id has exactly one spelling.  A branch with any other spelling is not txcoord's.
  */
+
 #ifndef BASE_ID_H
 #define BASE_ID_H
 
@@ -16,8 +20,8 @@
 
 #include "base/bounds.h"
 
-/* The protocol that ends the transaction: part of the gtrid, since recovery differs.  The letters follow one
- * another, as the values of txc_mode_t do. */
+/* The protocol that ends the transaction.  It is a part of the gtrid, because recovery depends on it.  The
+ * letters are consecutive, like the values of txc_mode_t. */
 typedef enum commit_mode {
     MODE_2PC = 'p', /* two-phase commit with presumed abort */
     MODE_3PC = 'q'  /* three-phase commit, ended by a quorum of its participants */
@@ -49,10 +53,10 @@ bool gtrid_equal (const gtrid_t *a, const gtrid_t *b);
 bool gtrid_is_none (const gtrid_t *gtrid);
 uint64_t gtrid_hash (const gtrid_t *gtrid);
 
-/* "2pc" or "3pc"; "?" for anything else.  The string is static. */
+/* Returns the static string "2pc" or "3pc", or "?" for any other mode. */
 const char *mode_name (unsigned mode);
 
-/* The mode of that name; 0: no transaction can choose such a mode. */
+/* Returns the mode with this name, or 0. */
 unsigned mode_of_name (const char *name);
 
 /* Returns the last letter of the gtrid's text.  The letter encodes `mode` and `recorded`. */
@@ -68,7 +72,7 @@ uint64_t token_make (const gtrid_t *gtrid, uint64_t random);
 /* True if the token was made for a gtrid with this one's letter. */
 bool token_fits (const gtrid_t *gtrid, uint64_t token);
 
-/* The number under which a database keeps the markers of this resource manager of this cluster. */
+/* Returns the number under which a database keeps the markers of this resource manager and cluster. */
 uint64_t rm_key (uint64_t cluster, const char *rm);
 
 /* Prints a gtrid; text has room for GTRID_MAX + 1 bytes.  Returns text. */
@@ -96,14 +100,14 @@ void label_format (const char *name, const char *traceparent, char label[LABEL_M
 /* Copies the valid traceparent with which a label ends, or else "".  label may be NULL. */
 void label_traceparent (const char *label, char traceparent[TRACEPARENT_SIZE + 1]);
 
-/* -1, 0, 1: by round, then by replica. */
+/* Compares the rounds, and then the replicas.  Returns -1, 0 or 1. */
 int epoch_compare (epoch_t a, epoch_t b);
 
-/* splitmix64: a bijection of 64 bits; its numbers can be predicted, so none of them is a secret. */
+/* These two are splitmix64.  mix64 is a bijection.  The numbers can be predicted, so none is a secret. */
 uint64_t mix64 (uint64_t x);
 uint64_t random_next (uint64_t *state);
 
-/* The running digest of applied values, begun at the previous digest: FNV-1a in steps of eight bytes. */
+/* Continues a digest with these bytes.  It is FNV-1a in steps of eight bytes, and not cryptographic. */
 uint64_t digest64 (uint64_t digest, const void *data, size_t size);
 
 #endif

@@ -41,7 +41,7 @@ static inline void list_remove (list_t *node)
     list_init (node);
 }
 
-/* The first node taken off, or NULL. */
+/* Removes the first node and returns it, or NULL if the list is empty. */
 static inline list_t *list_take_first (list_t *self)
 {
     list_t *node = self->next;

@@ -14,6 +14,7 @@ void parts_add (parts_t *self, blob_t *blob)
         self->room = self->room ? self->room * 2 : 4;
         self->blobs = mem_realloc (self->blobs, self->room * sizeof *self->blobs);
     }
+
     self->blobs[self->n++] = blob;
     self->size += blob_size (blob);
 }

@@ -69,5 +69,7 @@ uint64_t proof_voucher (proof_key_t secret, const gtrid_t *gtrid, const char *rm
 uint64_t proof_rollback_voucher (uint64_t voucher)
 {
     /* The lowest bit tells the two kinds apart, because a failed receipt can pass through several callers. */
-    return voucher & 1 ? s_digest (&voucher, 1).high << 2 | 2 : voucher;
+    if (!(voucher & 1))
+        return voucher;
+    return s_digest (&voucher, 1).high << 2 | 2;
 }

@@ -37,7 +37,7 @@ typedef struct branch_proof {
 
 branch_proof_t proof_of_branch (proof_key_t session_key, uint64_t n, uint64_t token);
 
-/* --- calls between services */
+/* --- calls between services --- */
 
 /* Shows that a ticket comes from the process that began the transaction.  nonce: of its session. */
 uint64_t proof_seal (uint64_t nonce, const gtrid_t *gtrid);

@@ -19,11 +19,13 @@ static inline int sized_copy (void *to, size_t to_size, const void *from, size_t
     memset (to, 0, to_size);
     if (!from)
         return TXC_OK;
+
     for (size_t i = to_size; i < from_size; i++)
         if (((const char *) from)[i] != 0)
             return error_set (
                 error, TXC_EVERSION,
                 "the program sets a field that this version of libtxcoord lacks: upgrade the library");
+
     memcpy (to, from, from_size < to_size ? from_size : to_size);
     return TXC_OK;
 }

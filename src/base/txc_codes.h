@@ -32,7 +32,7 @@ extern "C" {
     X (TXC_ECONN, -4, "no connection to the peer")                                                   \
     X (TXC_ENOTA, -5, "no such branch or transaction (XAER_NOTA)")                                   \
     X (TXC_EPROTO, -6, "the function cannot be called in this state (XAER_PROTO)")                   \
-    X (TXC_EOVERLOAD, -7, "overloaded"                 )                                             \
+    X (TXC_EOVERLOAD, -7, "overloaded")                                                              \
     X (TXC_ELIMIT, -8, "a limit was reached")                                                        \
     X (TXC_ERM, -9, "the resource manager refused the statement")                                    \
     X (TXC_EBRANCH, -10, "the branch can only be rolled back")                                       \

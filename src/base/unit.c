@@ -26,14 +26,17 @@ bool unit_parse (const char *text, unit_kind_t kind, int64_t *number)
     size_t digits = strspn (text, "0123456789");
     if (digits == 0 || digits > 15)
         return false;
+
     *number = 0;
     for (size_t i = 0; i < digits; i++)
         *number = *number * 10 + (text[i] - '0');
+
     const char *name = text + digits;
     if (*number == 0 && *name == 0)
         return true;
     if (*name == ' ' && name[1])
         name++;
+
     for (const s_unit_t *unit = s_kinds[kind].units; unit->name; unit++)
         if (strcmp (name, unit->name) == 0)
             return !__builtin_mul_overflow (*number, unit->factor, number);

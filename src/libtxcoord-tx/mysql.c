@@ -72,12 +72,14 @@ static bool s_connect (opened_t *self, const txc_xopen_rm_t *rm, char *error)
         snprintf (error, TXC_TX_ERROR_SIZE, "%s: out of memory", rm->name);
         return false;
     }
+
     s_options (mysql, rm);
     const char *why = rm->password_file ? secret_read_line (rm->password_file, password) : NULL;
     if (why) {
         snprintf (error, TXC_TX_ERROR_SIZE, "%s: password_file %.100s: %s", rm->name, rm->password_file, why);
         return false;
     }
+
     my_tls_t tls = {0};
     why = my_tls_demand (&tls, mysql, rm->host, rm->default_file, rm->default_group);
     bool good = !why && mysql_real_connect (mysql, rm->host, rm->user, rm->password_file ? password : NULL,
@@ -91,6 +93,7 @@ static bool s_connect (opened_t *self, const txc_xopen_rm_t *rm, char *error)
         mysql_init (mysql);
         return false;
     }
+
     self->connected = good && s_settle (mysql, rm);
     if (!self->connected)
         snprintf (error, TXC_TX_ERROR_SIZE, "%s: %.200s", rm->name, mysql_error (mysql));
@@ -117,6 +120,7 @@ static void *s_open (const txc_xopen_rm_t *rm, char *error)
         snprintf (error, TXC_TX_ERROR_SIZE, "%s: " MY_LIBRARY_MISMATCH, rm->name);
         return NULL;
     }
+
     pthread_once (&s_once, s_init);
     opened_t *self = calloc (1, sizeof *self);
     if (!self) {
@@ -175,9 +179,9 @@ static const char *s_outside (void *conn)
         return "the results of a statement were not read on its connection";
     if (my_info (mysql).status & SERVER_STATUS_IN_TRANS)
         return "another transaction is open on its connection";
-    return my_info (mysql).status & SERVER_STATUS_AUTOCOMMIT
-               ? NULL
-               : "autocommit is off on its connection, so every statement begins another transaction";
+    if (!(my_info (mysql).status & SERVER_STATUS_AUTOCOMMIT))
+        return "autocommit is off on its connection, so every statement begins another transaction";
+    return NULL;
 }
 
 /* Most errors undo only their statement, but a deadlock undoes the whole branch. */

@@ -34,6 +34,7 @@ static int s_settle (PGconn *conn, const txc_xopen_rm_t *rm, char *error)
     }
     if (rm->isolation == TXC_ISOLATION_DEFAULT)
         return TXC_OK;
+
     char sql[100];
     snprintf (sql, sizeof sql, "SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL %s",
               levels[rm->isolation]);
@@ -52,10 +53,13 @@ static void *s_open (const txc_xopen_rm_t *rm, char *error)
         s_say (error, rm->name, why);
         return NULL;
     }
+
     char seconds[16];
     snprintf (seconds, sizeof seconds, "%u", (rm->connect_timeout_ms + 999) / 1000);
+
     /* A connect_timeout in conninfo overrides this default, because libpq reads conninfo later. */
-    const char *keys[] = {"connect_timeout", "dbname", NULL}, *values[] = {seconds, rm->conninfo, NULL};
+    const char *keys[] = {"connect_timeout", "dbname", NULL};
+    const char *values[] = {seconds, rm->conninfo, NULL};
     PGconn *conn = PQconnectdbParams (keys, values, 1);
     if (!conn)
         snprintf (error, TXC_TX_ERROR_SIZE, "%s: out of memory", rm->name);
@@ -85,8 +89,9 @@ static const char *s_outside (void *conn)
         return "its connection is non-blocking";
     if (PQtransactionStatus (conn) == PQTRANS_ACTIVE)
         return "a statement is still running on its connection, or its results were not read";
-    return PQtransactionStatus (conn) == PQTRANS_IDLE ? NULL
-                                                      : "another transaction is open on its connection";
+    if (PQtransactionStatus (conn) != PQTRANS_IDLE)
+        return "another transaction is open on its connection";
+    return NULL;
 }
 
 static int s_spoiled (void *conn)
@@ -109,7 +114,8 @@ static void s_close (void *conn)
  * replaced with /dev/null. */
 static void s_abandon (void *conn)
 {
-    int socket = PQsocket (conn), nobody = open ("/dev/null", O_RDWR | O_CLOEXEC);
+    int socket = PQsocket (conn);
+    int nobody = open ("/dev/null", O_RDWR | O_CLOEXEC);
     if (socket >= 0 && (nobody < 0 || dup2 (nobody, socket) < 0))
         close (socket);
     if (nobody >= 0)

@@ -50,14 +50,17 @@ static int s_connect (errinfo_t *error)
     int rc = xo_config_load (&s_config, error);
     if (rc != TXC_OK)
         return rc;
+
     txc_client_options_t options = {.connect_timeout_ms = s_config.connect_timeout_ms};
     if (s_config.file) {
         options.key = config_string (s_config.file, "key");
         options.keyring = config_string (s_config.file, "keyring");
     }
+
     s_client = txc_client_new (s_config.coordinator, &options);
     if (s_client)
         return TXC_OK;
+
     txc_error_info_t why = txc_last_error();
     error_set (error, why.code, "%s", why.text);
     xo_config_fini (&s_config);
@@ -69,11 +72,13 @@ int xo_process_open (errinfo_t *error)
     pthread_once (&s_once, s_init);
     if (!s_has_handlers)
         return error_no_memory (error);
+
     s_lock();
     if (s_owner != getpid()) {
         s_drop(); /* in a forked child, this only frees the memory of the parent's client */
         s_owner = getpid();
     }
+
     int rc = s_open > 0 ? TXC_OK : s_connect (error);
     if (rc == TXC_OK)
         s_open++;

@@ -28,7 +28,7 @@ typedef struct xo_rms {
  * receives the reason for a failure. */
 int xo_rms_open_switches (xo_rms_t *self, const xo_config_t *config, char *why);
 
-/* The connection to the resource manager of that name; NULL: it was not opened. */
+/* Returns the connection to the resource manager with this name, or NULL if none was opened. */
 void *xo_rms_find (const xo_rms_t *self, const char *name);
 
 /* Opens a connection that is not in the list yet, and enlists it in tx unless tx is NULL.  Returns NULL on

@@ -95,12 +95,14 @@ static int s_check (const config_t *config, const char *rm, const char *kind, er
     unsigned k = 0;
     while (s_kinds[k].kind && strcmp (s_kinds[k].kind, kind) != 0)
         k++;
+
     snprintf (section, sizeof section, "rm/%.31s", rm);
     for (size_t i = 0; (key = config_child (config, section, i)) != NULL; i++)
         if (strcmp (key, "kind") != 0 && !s_has (s_kinds[k].keys, key))
             return error_set (error, TXC_ECONFIG,
                               "rm/%.31s/%.31s (line %u): unknown key for the kind '%.31s'", rm, key,
                               config_line (config, s_path (rm, key, path)), kind);
+
     for (const char *const *one = s_kinds[k].required; *one; one++)
         if (!s_text (config, rm, *one))
             return error_set (error, TXC_ECONFIG, "rm/%.31s (line %u): the kind '%.31s' needs the key '%s'",
@@ -143,6 +145,7 @@ static int s_rms (xo_config_t *self, errinfo_t *error)
             return rc;
         s_fill (rm, self->file, self);
     }
+
     if (self->n_rms > 0 && self->mode != TXC_MODE_2PC)
         return error_set (error, TXC_ECONFIG,
                           "set mode = 2pc, or remove the section rm: only two-phase commit can use the "
@@ -171,7 +174,8 @@ static void s_defaults (xo_config_t *self)
 int xo_config_load (xo_config_t *self, errinfo_t *error)
 {
     memset (self, 0, sizeof *self);
-    const char *file = getenv (XO_CONFIG_VARIABLE), *endpoints = getenv ("TXCOORD");
+    const char *file = getenv (XO_CONFIG_VARIABLE);
+    const char *endpoints = getenv ("TXCOORD");
     bool named = file && *file;
     if (!named && access (DEFAULT_FILE, F_OK) != 0)
         s_defaults (self);
@@ -186,6 +190,7 @@ int xo_config_load (xo_config_t *self, errinfo_t *error)
             return rc;
         }
     }
+
     if (endpoints && *endpoints) {
         free (self->coordinator);
         self->coordinator = mem_strdup (endpoints);

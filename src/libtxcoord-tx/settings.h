@@ -27,14 +27,14 @@ typedef struct xo_config {
     txc_xopen_rm_t rms[BRANCHES_MAX]; /* in the file's order */
 } xo_config_t;
 
-/* Reads the file that $TXCOORD_TX_CONFIG names, or /etc/txcoord/tx.cfg; if there is no such file, everything
- * is at its default.  $TXCOORD overrides the file's coordinator, as with the tools.  TXC_OK, TXC_ECONFIG,
- * TXC_EIO; after an error self is empty. */
+/* Reads the file that $TXCOORD_TX_CONFIG names, or else /etc/txcoord/tx.cfg.  Without that file, each setting
+ * has its default.  $TXCOORD overrides the file's coordinator, as with the tools.  Returns TXC_OK,
+ * TXC_ECONFIG or TXC_EIO.  After an error, self is empty. */
 int xo_config_load (xo_config_t *self, errinfo_t *error);
 
 void xo_config_fini (xo_config_t *self);
 
-/* The resource manager of that name; NULL: the file has no such section. */
+/* Returns the resource manager with this name, or NULL if the file has no such section. */
 const txc_xopen_rm_t *xo_config_rm (const xo_config_t *self, const char *name);
 
 #endif

@@ -55,6 +55,7 @@ xo_state_t xo_next (xo_state_t state, xo_call_t call, int rc)
     int to = s_cell (state, call);
     if (to == NONE)
         return state;
+
     if (call == XO_COMMIT || call == XO_ROLLBACK) {
         if (s_is_end_of_chain (rc)) {
             ASSERT (state == XO_S4);
@@ -95,7 +96,9 @@ int xo_of_commit (int outcome)
 int xo_of_rollback (int outcome)
 {
     int rc = xo_of_commit (outcome);
-    return rc == TX_OK ? TX_COMMITTED : rc == TX_ROLLBACK ? TX_OK : rc;
+    if (rc == TX_OK)
+        return TX_COMMITTED;
+    return rc == TX_ROLLBACK ? TX_OK : rc;
 }
 
 int xo_of_error (int code)

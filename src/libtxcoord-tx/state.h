@@ -41,7 +41,7 @@ bool xo_allows (xo_state_t state, xo_call_t call);
  * the state. */
 xo_state_t xo_next (xo_state_t state, xo_call_t call, int rc);
 
-/* Whether rc says that the transaction has ended. */
+/* True if rc says that the transaction has ended. */
 bool xo_is_end (int rc);
 
 bool xo_is_chained (xo_state_t state);

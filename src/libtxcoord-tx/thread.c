@@ -28,7 +28,7 @@ int xo_thread_say (xo_thread_t *self, int rc, const char *format, ...)
     return rc;
 }
 
-/* --- life ----------------------------------------------------------------------- */
+/* --- creation and destruction ------------------------------------------------- */
 
 static pthread_once_t s_once = PTHREAD_ONCE_INIT;
 static pthread_key_t s_key;
@@ -78,6 +78,7 @@ xo_thread_t *xo_thread_self (void)
     pthread_once (&s_once, s_make_key);
     if (!s_has_key)
         return NULL;
+
     xo_thread_t *self = pthread_getspecific (s_key);
     if (!self) {
         self = calloc (1, sizeof *self);
@@ -89,6 +90,7 @@ xo_thread_t *xo_thread_self (void)
         }
         s_reset (self);
     }
+
     MAGIC_CHECK (self, THREAD_MAGIC);
     if (self->pid != getpid())
         s_reset (self);
@@ -100,10 +102,12 @@ int xo_thread_open (xo_thread_t *self)
     errinfo_t error;
     if (xo_process_open (&error) != TXC_OK)
         return xo_thread_say (self, xo_of_error (error.code), "%s", error.text);
+
     char why[TXC_TX_ERROR_SIZE] = "";
     int rc = xo_rms_open_switches (&self->rms, xo_process_config(), why);
     if (rc == TX_OK)
         return TX_OK;
+
     s_close_all (self);
     xo_process_close();
     return xo_thread_say (self, rc, "%s", why);
@@ -146,9 +150,10 @@ static int s_begin (xo_thread_t *self, bool *lost, char *why)
         snprintf (why, TXC_TX_ERROR_SIZE, "cannot begin a transaction: %s", error.text);
         return xo_of_error (error.code);
     }
+
     self->deadline_ms = s_now_ms() + timeout_ms;
     self->bounded = bounded;
-    self->doubtful = false;
+    self->is_outcome_unknown = false;
     int rc = xo_rms_enlist (&self->rms, self->tx, lost, why);
     if (rc != TX_OK)
         txc_tx_destroy (&self->tx); /* this rolls back the branches that have begun */
@@ -182,16 +187,18 @@ static int s_ended (xo_thread_t *self, int rc)
     return rc;
 }
 
-/* Asks the coordinator for the outcome of the thread's transaction, and sets `doubtful` and the reason. */
+/* Asks the coordinator for the outcome of the thread's transaction, and sets `is_outcome_unknown` and the
+ * reason. */
 static int s_ask (xo_thread_t *self)
 {
     uint32_t wait_ms = xo_process_config()->outcome_wait_ms;
+
     /* A commit that has reached its limit may still have to read a reply on this thread's connections. */
-    bool is_suspended = self->doubtful && !txc_tx_has_ended (self->tx);
+    bool is_suspended = self->is_outcome_unknown && !txc_tx_has_ended (self->tx);
     int outcome = is_suspended ? txc_tx_commit_within (self->tx, wait_ms)
                                : txc_client_outcome (xo_process_client(), txc_tx_gtrid (self->tx), wait_ms);
-    self->doubtful = xo_of_commit (outcome) == TX_FAIL;
-    if (self->doubtful)
+    self->is_outcome_unknown = xo_of_commit (outcome) == TX_FAIL;
+    if (self->is_outcome_unknown)
         xo_thread_say (self, TX_FAIL,
                        "the outcome of %s is not known: %s; call the function again, or txc_client_outcome",
                        txc_tx_gtrid (self->tx), txc_strerror (outcome));
@@ -207,10 +214,11 @@ static int s_roll_back (xo_thread_t *self)
     if (rc == TXC_OK)
         return TX_OK;
     xo_thread_say (self, TX_FAIL, "%s", txc_tx_error (self->tx).text);
+
     /* If a commit was requested before, only the coordinator knows the outcome.  Otherwise even an
      * unconfirmed rollback counts as done, because a transaction without a commit request never commits
      * (presumed abort). */
-    if (self->doubtful || rc == TXC_EPROTO)
+    if (self->is_outcome_unknown || rc == TXC_EPROTO)
         return xo_of_rollback (s_ask (self));
     if (rc > 0) /* heuristic */
         return xo_of_rollback (rc);
@@ -222,7 +230,7 @@ static int s_roll_back (xo_thread_t *self)
 int xo_thread_rollback (xo_thread_t *self)
 {
     int rc = s_roll_back (self);
-    return s_ended (self, rc == TX_FAIL && self->doubtful ? TX_HAZARD : rc);
+    return s_ended (self, rc == TX_FAIL && self->is_outcome_unknown ? TX_HAZARD : rc);
 }
 
 /* Commits, and waits for outcome_wait plus the rest of the program's time-out, if there is one.  The limit
@@ -241,21 +249,30 @@ static int s_commit_failed (xo_thread_t *self, int code)
         return xo_of_commit (s_ask (self));
     if (code == TXC_EFORKED || code == TXC_EINVAL)
         return TX_FAIL;
+
     /* The commit did not start.  tx_commit must end the transaction all the same, so roll it back. */
     int rc = s_roll_back (self);
-    return rc == TX_OK ? TX_ROLLBACK : rc == TX_COMMITTED ? TX_OK : rc;
+    if (rc == TX_OK)
+        return TX_ROLLBACK;
+    return rc == TX_COMMITTED ? TX_OK : rc;
 }
 
 int xo_thread_commit (xo_thread_t *self)
 {
-    txc_tx_set_commit_return (self->tx, self->when_return == TX_COMMIT_DECISION_LOGGED ? TXC_DECISION_LOGGED
-                                                                                       : TXC_COMPLETED);
+    bool returns_early = self->when_return == TX_COMMIT_DECISION_LOGGED;
+    txc_tx_set_commit_return (self->tx, returns_early ? TXC_DECISION_LOGGED : TXC_COMPLETED);
+
     int rc = s_commit (self);
     if (rc != TXC_OK)
         xo_thread_say (self, rc, "%s: %s", txc_tx_gtrid (self->tx), txc_tx_error (self->tx).text);
+    if (rc == TXC_UNKNOWN || rc == TXC_PENDING)
+        self->is_outcome_unknown = true;
+
+    if (rc < 0)
+        return s_ended (self, s_commit_failed (self, rc));
+
     bool nobody_knows = rc == TXC_UNKNOWN && txc_tx_has_ended (self->tx);
-    self->doubtful = self->doubtful || rc == TXC_UNKNOWN || rc == TXC_PENDING;
-    return s_ended (self, rc < 0 ? s_commit_failed (self, rc) : nobody_knows ? TX_HAZARD : xo_of_commit (rc));
+    return s_ended (self, nobody_knows ? TX_HAZARD : xo_of_commit (rc));
 }
 
 /* --- connections --------------------------------------------------------------------- */
@@ -291,9 +308,11 @@ void *xo_thread_connection (xo_thread_t *self, const char *rm, const txc_xopen_d
     const txc_xopen_rm_t *configured = s_configured (self, rm, driver);
     if (!configured)
         return NULL;
+
     void *conn = xo_rms_find (&self->rms, rm);
     if (conn)
         return conn;
+
     char why[TXC_TX_ERROR_SIZE] = "";
     conn = xo_rms_add (&self->rms, configured, driver, self->tx, why);
     if (!conn)
@@ -321,11 +340,13 @@ void xo_thread_describe (const xo_thread_t *self, TXINFO *info)
     info->transaction_state = TX_ACTIVE;
     if (!self->tx)
         return;
+
     const char *gtrid = txc_tx_gtrid (self->tx);
     size_t size = strlen (gtrid);
     ASSERT (size > 0 && size <= GTRID_MAX);
     info->xid.formatID = FORMAT_ID;
     info->xid.gtrid_length = (long) size;
+
     /* This XID names the whole transaction and no branch.  But an XID needs a bqual of at least one byte. */
     info->xid.bqual_length = 1;
     memcpy (info->xid.data, gtrid, size);

@@ -25,7 +25,7 @@ typedef struct xo_thread {
     txc_tx_t *tx;                /* NULL except in the states S3 and S4 */
     uint64_t deadline_ms;        /* of tx */
     bool bounded;                /* deadline_ms comes from a time-out that the program has set */
-    bool doubtful;               /* a commit was requested, and the outcome is not known */
+    bool is_outcome_unknown;     /* a commit was requested, and the outcome is not known */
     xo_rms_t rms;                /* empty in the state S0 */
     char reason[TEXT_MAX + 1];
     int guest_state; /* of the running call, for guest_leave */

@@ -25,10 +25,13 @@ static int s_enter (xo_call_t call, const char *name, xo_thread_t **self)
         (*self)->guest_state = guest_enter();
         return TX_OK;
     }
-    return xo_thread_say (*self, TX_PROTOCOL_ERROR, "%s: %s", name,
-                          state == XO_S0                 ? "tx_open was not called"
-                          : xo_is_in_transaction (state) ? "the thread is in a transaction"
-                                                         : "the thread is in no transaction");
+
+    const char *why = "the thread is in no transaction";
+    if (state == XO_S0)
+        why = "tx_open was not called";
+    else if (xo_is_in_transaction (state))
+        why = "the thread is in a transaction";
+    return xo_thread_say (*self, TX_PROTOCOL_ERROR, "%s: %s", name, why);
 }
 
 /* Ends a call with rc: the table says which state follows. */
@@ -170,6 +173,7 @@ void *txc_xopen_connection_sized (const char *rm, const txc_xopen_driver_t *give
     xo_thread_t *self = xo_thread_self();
     if (!self)
         return NULL;
+
     self->reason[0] = 0;
     txc_xopen_driver_t driver;
     errinfo_t error;
@@ -177,6 +181,7 @@ void *txc_xopen_connection_sized (const char *rm, const txc_xopen_driver_t *give
         xo_thread_say (self, 0, "%s", error.text);
         return NULL;
     }
+
     int guest_state = guest_enter();
     void *conn = xo_thread_connection (self, rm, &driver);
     guest_leave (guest_state);

@@ -26,8 +26,9 @@ static int s_call_open (const opened_t *self)
     char info[MAXINFOSIZE]; /* a copy, because the switch's parameter is not const */
     memcpy (info, self->open_info, sizeof info);
     int code = self->xa->xa_open_entry (info, self->rmid, TMNOFLAGS);
+
+    /* A registration from before the last xa_close is no longer valid. */
     if (code == XA_OK)
-        /* A registration from before the last xa_close is no longer valid. */
         ax_unreg (self->rmid, TMNOFLAGS);
     return code;
 }
@@ -42,7 +43,9 @@ static int s_call_close (const opened_t *self)
 /* Maps a result of xa_open or xa_close to the result that the TX specification prescribes. */
 static int s_rc (int code)
 {
-    return code == XA_OK ? TX_OK : code == XAER_RMERR || code == XAER_RMFAIL ? TX_ERROR : TX_FAIL;
+    if (code == XA_OK)
+        return TX_OK;
+    return code == XAER_RMERR || code == XAER_RMFAIL ? TX_ERROR : TX_FAIL;
 }
 
 static bool s_info (char to[MAXINFOSIZE], const char *from)
@@ -73,6 +76,7 @@ int xo_xa_open (const txc_xopen_rm_t *rm, int rmid, void **conn_p, char *why)
         snprintf (why, TXC_TX_ERROR_SIZE, "%s: out of memory", rm->name);
         return TX_FAIL;
     }
+
     self->rmid = rmid;
     self->xa = s_load (rm, why);
     int rc = TX_FAIL;
@@ -85,6 +89,7 @@ int xo_xa_open (const txc_xopen_rm_t *rm, int rmid, void **conn_p, char *why)
         snprintf (why, TXC_TX_ERROR_SIZE, "%s: xa_open of %.32s: %s (%d)", rm->name, self->xa->name,
                   xa_code_name (code), code);
     }
+
     if (rc == TX_OK)
         *conn_p = self;
     else

@@ -78,6 +78,7 @@ void batches_arrive (batches_t *self, batch_call_t *call, uint64_t now_ms)
 {
     if (self->n_expected > 0 && !call->is_alone)
         self->n_expected--;
+
     LIST_EACH (&self->lanes, link) {
         lane_t *lane = CONTAINER (link, lane_t, link);
         if (!s_is_same_kind (lane->leader, call))
@@ -88,12 +89,14 @@ void batches_arrive (batches_t *self, batch_call_t *call, uint64_t now_ms)
         self->n_waiting++;
         return;
     }
+
     lane_t *lane = calloc (1, sizeof *lane);
     if (!lane) { /* without a lane, the call runs alone */
         call->state = BATCH_LEADS;
         call->lane = NULL;
         return;
     }
+
     list_init (&lane->waiting);
     list_append (&self->lanes, &lane->link);
     s_give_turn (lane, call, now_ms);
@@ -156,10 +159,13 @@ int batches_gather (batches_t *self, batch_call_t *leader, uint64_t now_ms, batc
     int n = 0, n_statements = leader->n_statements;
     size_t size = leader->size;
     batch[n++] = leader;
-    if (leader->lane) /* The wait for further calls does not make the batch slow. */
+
+    /* The wait for further calls does not make the batch slow. */
+    if (leader->lane)
         leader->lane->since_ms = now_ms;
     if (!leader->lane || leader->is_alone || leader->deadline_ms <= now_ms)
         return n;
+
     LIST_EACH (&leader->lane->waiting, link) {
         batch_call_t *call = CONTAINER (link, batch_call_t, link);
         if (call->is_alone || call->deadline_ms <= now_ms)
@@ -183,6 +189,7 @@ int batches_gather (batches_t *self, batch_call_t *leader, uint64_t now_ms, batc
 bool batch_may_overlap (const batch_call_t *leader, uint64_t now_ms)
 {
     const lane_t *lane = leader->lane;
+
     /* A batch with a snapshot would fail on each row that the batch before it has not committed yet. */
     if (!lane || leader->options->isolation >= TXC_ISOLATION_REPEATABLE_READ)
         return false;
@@ -195,12 +202,14 @@ batch_call_t *batches_pass (batches_t *self, batch_call_t *leader, uint64_t now_
     lane_t *lane = leader->lane;
     if (!lane)
         return NULL;
+
     if (list_is_empty (&lane->waiting)) {
         leader->lane = NULL;
         list_remove (&lane->link);
         free (lane);
         return NULL;
     }
+
     batch_call_t *next = CONTAINER (lane->waiting.next, batch_call_t, link);
     s_stop_waiting (self, next, BATCH_LEADS);
     s_give_turn (lane, next, now_ms);

@@ -22,6 +22,7 @@ txc_tx_t *tx_new (engine_t *engine, uint64_t handle, const txc_tx_options_t *opt
 {
     txc_tx_t *self = calloc (1, sizeof *self);
     gtrid_t gtrid = client_gtrid (loop_lock (&engine->loop), handle);
+
     if (!self || !loop_attach (&engine->loop, &self->waiter)) {
         s_forget (&engine->loop, handle);
         loop_unlock (&engine->loop);
@@ -31,6 +32,7 @@ txc_tx_t *tx_new (engine_t *engine, uint64_t handle, const txc_tx_options_t *opt
         return NULL;
     }
     loop_unlock (&engine->loop);
+
     MAGIC_SET (self, TX_MAGIC);
     self->state = TX_STATE_OPEN;
     self->engine = engine;
@@ -43,25 +45,30 @@ txc_tx_t *tx_new (engine_t *engine, uint64_t handle, const txc_tx_options_t *opt
         .state = options->batch ? CANCEL_TOO_LATE : CANCEL_POSSIBLE, .tx = handle, .waiter = &self->waiter};
     self->outcome = TXC_PENDING;
     self->failed_statement = -1;
+
     if (!options->batch)
         gtrid_format (&gtrid, self->gtrid);
     return self;
 }
 
-/* Begins a transaction in the session.  Returns a reference to its engine, or NULL. */
+/* Begins a transaction in the core.  Returns a reference to its engine, or NULL. */
 static engine_t *s_begin (txc_client_t *client, const txc_tx_options_t *options, engine_answer_t *answer,
                           errinfo_t *error)
 {
     if (options->batch)
         return client_acquire (client, error);
+
     client_event_t event = options_begin_event (options);
     engine_t *engine;
-    if (options->nonblocking) { /* a lost session opens again by itself, and the error is retryable */
+
+    /* The error is retryable, and a lost session opens again by itself.  So this call need not wait. */
+    if (options->nonblocking) {
         engine = client_acquire (client, error);
         if (engine && engine_run (engine, &event, answer, error) != TXC_OK)
             engine_unref (&engine);
         return engine;
     }
+
     int rc = client_run (client, &event, answer, &engine, error);
     client_event_t wait = {.op = OP_AWAIT_WINDOW, .timeout_ms = options->timeout_ms};
     while (rc == TXC_ENOTREADY && client_run (client, &wait, NULL, NULL, error) == TXC_OK)
@@ -85,6 +92,7 @@ txc_tx_t *txc_tx_begin_sized (txc_client_t *client, const txc_tx_options_t *give
         engine_t *engine = s_begin (client, &options, &answer, &error);
         self = engine ? tx_new (engine, answer.tx, &options, &error) : NULL;
     }
+
     if (!self)
         client_set_last_error (&error);
     return self;
@@ -101,6 +109,7 @@ static void s_end_enlisted (txc_tx_t *self)
             tx_operate (self, TX_STATE_DETACHING);
         txc_tx_rollback (self);
     }
+
     if (self->state != TX_STATE_SUSPENDED)
         enlist_suspend (self);
     enlist_abandon (self);
@@ -112,12 +121,14 @@ static void s_leave_core (txc_tx_t *self)
     tx_disarm (self);
     if (enlist_has_callbacks (self))
         s_end_enlisted (self);
+
     loop_lock (loop);
     if (self->shot)
         shots_release (&self->engine->shots, self->shot);
     s_forget (loop, self->handle);
     loop_detach (loop, &self->waiter);
     loop_unlock (loop);
+
     ASSERT (!self->call.waiter || self->call.done);
     list_run_destroy (&self->list);
 }
@@ -129,10 +140,13 @@ void txc_tx_destroy (txc_tx_t **self_p)
     txc_tx_t *self = *self_p;
     *self_p = NULL;
     MAGIC_CHECK (self, TX_MAGIC);
+
     int guest_state = guest_enter();
-    /* In a forked child the calls under way are the parent's memory, as the engine is. */
+
+    /* In a forked child, the running calls belong to the parent, as the engine does. */
     if (!engine_is_foreign (self->engine))
         s_leave_core (self);
+
     MAGIC_CLEAR (self, TX_MAGIC);
     enlist_destroy (self);
     engine_unref (&self->engine);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * call.h - one operation of the session, from its beginning to its result.
+ * call.h - one operation of the client's core, from its beginning to its result.
  *
  * A call begins under the loop's lock, and is completed by the thread that receives its answer.  It belongs
  * to its caller, and must stay valid until it is done.  OP_FORGET completes all calls of a transaction.

@@ -60,7 +60,7 @@ txc_error_info_t txc_last_error (void)
     return client_error_info (&s_last_error, s_last_gtrid);
 }
 
-/* --- the engine of the moment --------------------------------------------------- */
+/* --- the present engine ----------------------------------------------------- */
 
 static engine_t *s_make_engine (const txc_client_t *self, errinfo_t *error)
 {
@@ -89,6 +89,7 @@ static int s_open (txc_client_t *self, errinfo_t *error)
         *error = self->opened;
         return error->code;
     }
+
     self->opening = true;
     self->opening_generation = fork_generation();
     engine_t *engine = self->engine ? engine_ref (self->engine) : NULL;
@@ -116,12 +117,14 @@ engine_t *client_acquire (txc_client_t *self, errinfo_t *error)
     MAGIC_CHECK (self, CLIENT_MAGIC);
     fork_lock();
     engine_t *foreign = NULL, *engine = NULL;
+
     if (self->engine && engine_is_foreign (self->engine)) {
         foreign = self->engine;
         self->engine = NULL;
     }
     if (self->engine || s_open (self, error) == TXC_OK)
         engine = engine_ref (self->engine);
+
     fork_unlock();
     engine_unref (&foreign);
     return engine;
@@ -150,13 +153,20 @@ int client_run (txc_client_t *self, client_event_t *event, engine_answer_t *answ
     MAGIC_CHECK (self, CLIENT_MAGIC);
     if (engine_p)
         *engine_p = NULL;
+
     engine_t *engine = client_acquire (self, error);
     if (!engine)
         return error->code;
+
     int rc = engine_run (engine, event, answer, error);
+
     /* The session has expired, for example while the process was paused.  Try once more in a new session. */
-    if (rc == TXC_ESESSION && (rc = s_reopen (self, error)) == TXC_OK)
-        rc = engine_run (engine, event, answer, error);
+    if (rc == TXC_ESESSION) {
+        rc = s_reopen (self, error);
+        if (rc == TXC_OK)
+            rc = engine_run (engine, event, answer, error);
+    }
+
     if (rc == TXC_OK && engine_p)
         *engine_p = engine;
     else
@@ -164,7 +174,7 @@ int client_run (txc_client_t *self, client_event_t *event, engine_answer_t *answ
     return rc;
 }
 
-/* --- life ---------------------------------------------------------------------------- */
+/* --- creation and destruction ------------------------------------------------------ */
 
 /* Returns a client without an engine, or NULL if there is no memory. */
 static txc_client_t *s_new (const char *endpoints, const txc_client_options_t *options)
@@ -172,6 +182,7 @@ static txc_client_t *s_new (const char *endpoints, const txc_client_options_t *o
     txc_client_t *self = fork_init() ? calloc (1, sizeof *self) : NULL;
     if (!self)
         return NULL;
+
     MAGIC_SET (self, CLIENT_MAGIC);
     self->endpoints = strdup (endpoints);
     self->options = *options;
@@ -179,6 +190,7 @@ static txc_client_t *s_new (const char *endpoints, const txc_client_options_t *o
     self->options.keyring = options->keyring ? strdup (options->keyring) : NULL;
     if (self->options.connect_timeout_ms == 0)
         self->options.connect_timeout_ms = CONNECT_TIMEOUT_MS;
+
     bool lacks_key = options->key && !self->options.key;
     bool lacks_keyring = options->keyring && !self->options.keyring;
     if (!self->endpoints || lacks_key || lacks_keyring)
@@ -188,13 +200,20 @@ static txc_client_t *s_new (const char *endpoints, const txc_client_options_t *o
 
 static txc_client_t *s_connect (const char *endpoints, const txc_client_options_t *options, errinfo_t *error)
 {
-    txc_client_t *self = NULL;
-    if (!endpoints || !*endpoints)
+    if (!endpoints || !*endpoints) {
         error_set (error, TXC_EINVAL,
                    "the coordinator's endpoint is missing, for example \"tcp://host:port\"");
-    else if (!(self = s_new (endpoints, options)))
+        return NULL;
+    }
+
+    txc_client_t *self = s_new (endpoints, options);
+    if (!self) {
         error_no_memory (error);
-    else if (!(self->engine = s_make_engine (self, error)))
+        return NULL;
+    }
+
+    self->engine = s_make_engine (self, error);
+    if (!self->engine)
         txc_client_destroy (&self);
     return self;
 }
@@ -218,9 +237,11 @@ void txc_client_destroy (txc_client_t **self_p)
     txc_client_t *self = *self_p;
     *self_p = NULL;
     MAGIC_CLEAR (self, CLIENT_MAGIC);
+
     if (self->engine && !engine_is_foreign (self->engine))
         engine_close (self->engine, self->options.connect_timeout_ms);
     engine_unref (&self->engine);
+
     free (self->endpoints);
     free ((char *) (uintptr_t) self->options.key);
     free ((char *) (uintptr_t) self->options.keyring);
@@ -236,9 +257,11 @@ static int s_outcome (txc_client_t *self, const char *gtrid, uint32_t wait_ms, u
     MAGIC_CHECK (self, CLIENT_MAGIC);
     if (wait_ms == TXC_DEFAULT_WAIT)
         wait_ms = OUTCOME_TIMEOUT_MS;
+
     client_event_t event = {.op = OP_OUTCOME, .flags = flags, .timeout_ms = wait_ms ? wait_ms : 1};
     if (!gtrid_parse (gtrid, strlen (gtrid), &event.gtrid))
         return TXC_EINVAL;
+
     errinfo_t error;
     return client_run (self, &event, NULL, NULL, &error);
 }

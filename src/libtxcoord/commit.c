@@ -16,6 +16,7 @@ int txc_tx_set_commit_return (txc_tx_t *self, txc_commit_return_t commit_return)
         return rc;
     if ((unsigned) commit_return > TXC_DECISION_LOGGED)
         return tx_fail (self, TXC_EINVAL, "commit_return is not one of txc_commit_return_t");
+
     self->options.commit_return = commit_return;
     return TXC_OK;
 }
@@ -29,6 +30,7 @@ int txc_tx_commit_start (txc_tx_t *self, uint32_t wait_ms)
         tx_fail (self, TXC_EPROTO, "a called service cannot commit: detach, and return the receipt");
         return tx_refuse (self);
     }
+
     if (self->state == TX_STATE_OPEN)
         tx_find_cause (self, true);
     tx_set_limit (self, wait_ms);
@@ -54,6 +56,7 @@ int txc_tx_progress (txc_tx_t *self, const char *rm)
 {
     if (!self || !rm || engine_is_foreign (self->engine))
         return TXC_UNKNOWN;
+
     int progress = client_progress (loop_lock (&self->engine->loop), self->handle, rm);
     loop_unlock (&self->engine->loop);
     return progress;
@@ -66,6 +69,7 @@ int txc_tx_rollback_start (txc_tx_t *self)
     int rc = tx_enter (self);
     if (rc != TXC_OK)
         return rc;
+
     tx_find_cause (self, false);
     tx_set_limit (self, TXC_DEFAULT_WAIT);
     self->state = TX_STATE_ROLLING_BACK;
@@ -76,6 +80,7 @@ int txc_tx_rollback (txc_tx_t *self)
 {
     if (tx_is_in (self, TX_STATE_ENLISTING) && !self->options.nonblocking)
         tx_operate (self, TX_STATE_ENLISTING);
+
     int rc = tx_is_in (self, TX_STATE_ROLLING_BACK) ? TXC_OK : txc_tx_rollback_start (self);
     return rc == TXC_OK ? tx_operate (self, TX_STATE_ROLLING_BACK) : rc;
 }

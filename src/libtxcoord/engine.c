@@ -18,19 +18,20 @@
 
 enum { ENGINE_MAGIC = 0x7c0e9619 };
 
-/* Draws the session's random numbers from the kernel. */
+/* Draws the core's random numbers from the kernel. */
 static int s_draw (client_config_t *config, errinfo_t *error)
 {
     uint64_t numbers[4];
     if (getentropy (numbers, sizeof numbers) != 0)
         return error_set (error, TXC_EIO, "the system gives no random numbers: %s", strerror (errno));
+
     config->nonce = numbers[0] | 1;
     config->seed = numbers[1];
     config->secret = (proof_key_t){numbers[2], numbers[3]};
     return TXC_OK;
 }
 
-/* Nobody answered. */
+/* Sets the error for an attempt to open the session that nobody has answered. */
 static void s_explain (engine_t *self, const char *endpoints, uint32_t timeout_ms, errinfo_t *error)
 {
     loop_lock (&self->loop);
@@ -45,7 +46,7 @@ static void s_explain (engine_t *self, const char *endpoints, uint32_t timeout_m
     loop_unlock (&self->loop);
 }
 
-/* "program[pid]@host", in printable ASCII. */
+/* Writes "program[pid]@host", in printable ASCII. */
 static void s_name_process (char *text, size_t size)
 {
     char host[33] = "";
@@ -63,6 +64,7 @@ int engine_open (engine_t *self, const char *endpoints, uint32_t timeout_ms, err
     client_call_t call;
     client_event_t event = {.op = OP_OPEN, .timeout_ms = timeout_ms};
     loop_run (&self->loop, &event, &call, NULL);
+
     int rc = call.code;
     if (rc == TXC_ETIMEDOUT)
         s_explain (self, endpoints, timeout_ms, error);
@@ -78,6 +80,7 @@ static int s_start_loop (engine_t *self, client_config_t *config, const txc_clie
     link_t *link = link_new (options->key, options->keyring, error);
     if (!link)
         return error->code;
+
     config->key = link_key (link);
     client_t *core = client_new (config);
     if (core)
@@ -94,6 +97,7 @@ engine_t *engine_new (const char *endpoints, const txc_client_options_t *options
         return NULL;
     if (s_draw (&config, error) != TXC_OK)
         return NULL;
+
     s_name_process (config.client, sizeof config.client);
     engine_t *self = calloc (1, sizeof *self);
     session_cache_t *cache = self ? session_cache_new() : NULL;
@@ -103,11 +107,13 @@ engine_t *engine_new (const char *endpoints, const txc_client_options_t *options
         free (self);
         return NULL;
     }
+
     MAGIC_SET (self, ENGINE_MAGIC);
     self->generation = fork_generation();
     atomic_init (&self->references, 1);
     self->session_cache = cache;
     shots_init (&self->shots, &self->loop, options);
+
     if (engine_open (self, endpoints, options->connect_timeout_ms, error) != TXC_OK)
         engine_unref (&self);
     return self;
@@ -127,17 +133,20 @@ void engine_unref (engine_t **self_p)
         return;
     MAGIC_CHECK (self, ENGINE_MAGIC);
     *self_p = NULL;
+
     if (engine_is_foreign (self)) {
         fork_abandon (self);
         return;
     }
     if (atomic_fetch_sub_explicit (&self->references, 1, memory_order_acq_rel) > 1)
         return;
+
     int guest_state = guest_enter();
     loop_fini (&self->loop);
     guest_leave (guest_state);
     shots_fini (&self->shots);
     session_cache_destroy (&self->session_cache);
+
     MAGIC_CLEAR (self, ENGINE_MAGIC);
     free (self);
 }
@@ -148,6 +157,7 @@ int engine_run (engine_t *self, client_event_t *event, engine_answer_t *answer, 
     client_call_t call;
     uint64_t tx = 0;
     loop_run (&self->loop, event, &call, &tx);
+
     *error = call.error;
     error->code = call.code;
     if (answer)

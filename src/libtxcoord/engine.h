@@ -25,8 +25,8 @@ typedef struct engine {
     session_cache_t *session_cache; /* of enlisted connections */
 } engine_t;
 
-/* Connects to the coordinators at endpoints and opens a session; waits at most connect_timeout_ms.  One
- * reference is the caller's.  NULL on failure, told in *error. */
+/* Connects to the coordinators at these endpoints, and opens a session within connect_timeout_ms.  Returns
+ * the engine with one reference, or NULL with *error. */
 engine_t *engine_new (const char *endpoints, const txc_client_options_t *options, errinfo_t *error);
 
 engine_t *engine_ref (engine_t *self);
@@ -34,8 +34,8 @@ engine_t *engine_ref (engine_t *self);
 /* Gives up one reference and nulls the caller's pointer; the last one frees it. */
 void engine_unref (engine_t **self_p);
 
-/* Opens the session; TXC_OK at once if it is open.  Otherwise waits at most timeout_ms; *error tells why not
- * (TXC_ECONN: nobody answered; the text names the endpoints).  One thread at a time. */
+/* Opens the session, or returns TXC_OK at once if it is open.  Waits at most timeout_ms.  TXC_ECONN means
+ * that nobody has answered.  Only one thread at a time may call this. */
 int engine_open (engine_t *self, const char *endpoints, uint32_t timeout_ms, errinfo_t *error);
 
 /* Rolls back all open transactions and closes the session.  Waits at most timeout_ms.  Later operations

@@ -18,13 +18,17 @@ int txc_tx_exec_list_sized (txc_tx_t *self, int n, const txc_statement_t *statem
         results[i] = NULL;
     if (self)
         self->failed_statement = -1;
+
     int rc = tx_enter (self);
     if (rc != TXC_OK)
         return rc;
-    if (self->list) /* A rollback has interrupted the previous list, and is not confirmed yet. */
+
+    /* A list is left if a rollback has interrupted it, and is not confirmed yet. */
+    if (self->list)
         return tx_fail (self, TXC_EPROTO, "the transaction is being rolled back");
     if (n == 0)
         return TXC_OK;
+
     self->has_statements = true;
     self->results = results;
     if (list_run_start (self, n, statements, size) != TXC_OK)
@@ -59,6 +63,7 @@ static int s_savepoint (txc_tx_t *self, const char *rm, const char *verb, const 
                  "the name of a savepoint must have the form [A-Za-z_][A-Za-z0-9_]*, with at most 63 bytes");
         return tx_refuse (self);
     }
+
     char sql[sizeof "ROLLBACK TO SAVEPOINT " + SAVEPOINT_NAME_MAX];
     snprintf (sql, sizeof sql, "%s %s", verb, name);
     return txc_tx_exec (self, rm, sql, 0, NULL, NULL);

@@ -73,6 +73,7 @@ void fork_abandon (void *memory)
     s_abandoned_t *entry = malloc (sizeof *entry);
     if (!entry)
         return;
+
     entry->memory = memory;
     fork_lock();
     entry->next = s_abandoned;

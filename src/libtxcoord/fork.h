@@ -10,14 +10,14 @@
 
 #include <stdbool.h>
 
-/* Installs the handlers, once; before the first object is made.  False: there was no memory for them. */
+/* Installs the handlers, once.  Call it before the first object is made.  False: there was no memory. */
 bool fork_init (void);
 
-/* 0 in the first process, one more in each child. */
+/* Returns 0 in the first process, and one more in each child. */
 unsigned fork_generation (void);
 
-/* The lock of every client's choice of its engine.  It is held across fork, so that a child never sees it
- * taken, nor a choice half made.  Never held while waiting for anything. */
+/* This lock protects each client's pointer to its engine.  It is held across fork, so that a child never sees
+ * it taken, or a pointer half changed.  No thread may hold it while it waits for anything. */
 void fork_lock (void);
 void fork_unlock (void);
 
@@ -25,8 +25,7 @@ void fork_unlock (void);
 void fork_wait (void);
 void fork_wake_all (void);
 
-/* Takes note of memory of the parent's that this child can never free: it stays reachable for leak checkers.
- */
+/* Keeps a pointer to memory of the parent that this child can never free, for the sake of leak checkers. */
 void fork_abandon (void *memory);
 
 #endif

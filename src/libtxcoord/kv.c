@@ -23,11 +23,12 @@ enum { LOCK_MAGIC = 0x7c010cc5 };
 struct txc_lock {
     unsigned magic;
     engine_t *engine;
-    uint64_t handle; /* the session's */
+    uint64_t handle; /* the core's */
     uint64_t sequencer;
 };
 
-/* Fills in an item from a program's arguments.  others: the flags that the function does not take. */
+/* Fills in an item from a program's arguments.  others: those of the program's flags that the calling
+ * function does not take. */
 static int s_item (kv_item_t *item, const char *name, const void *data, size_t size, unsigned others,
                    errinfo_t *error)
 {
@@ -43,6 +44,7 @@ static int s_item (kv_item_t *item, const char *name, const void *data, size_t s
         return error_set (error, TXC_EINVAL, "%s: the data is missing", name);
     if (others)
         return error_set (error, TXC_EINVAL, "%s: this function does not take the flags %#x", name, others);
+
     copy_text (item->name, sizeof item->name, name);
     item->data = data;
     item->size = size;
@@ -71,15 +73,15 @@ static int s_run (txc_client_t *client, client_event_t *event, const void *resul
 
 /* --- entries --------------------------------------------------------------------------- */
 
-/* Returns one block: `head` bytes, the entries of the answer, their names and data.  Takes the answer's body.
- * NULL: there is no memory, which is then the last error.
- */
+/* Returns one block of memory: `head` bytes for the caller, the entries of the answer, and then their names
+ * and data.  Frees the answer's body.  NULL: there is no memory, which is then the last error. */
 static void *s_unpack (engine_answer_t *answer, size_t head, size_t *count)
 {
     kv_item_t item;
     *count = 0;
     for (kv_items_t items = kv_items_of (answer->body); kv_items_next (&items, &item);)
         ++*count;
+
     /* An item's head is larger than the two NUL bytes that take its place. */
     char *block = calloc (1, head + *count * sizeof (txc_entry_t) + blob_size (answer->body) + 1);
     if (!block) {
@@ -87,6 +89,7 @@ static void *s_unpack (engine_answer_t *answer, size_t head, size_t *count)
         s_fail (&(errinfo_t){.code = TXC_ENOMEM});
         return NULL;
     }
+
     txc_entry_t *entry = (txc_entry_t *) (void *) (block + head);
     char *text = (char *) (entry + *count);
     for (kv_items_t items = kv_items_of (answer->body); kv_items_next (&items, &item);) {
@@ -100,6 +103,7 @@ static void *s_unpack (engine_answer_t *answer, size_t head, size_t *count)
                                  .deleted = item.kind == KV_ITEM_DELETE};
         text = data + item.size + 1;
     }
+
     blob_destroy (&answer->body);
     return block;
 }
@@ -112,17 +116,20 @@ int txc_entry_get (txc_client_t *client, const char *name, unsigned flags, txc_e
         *entry = NULL;
     if (s_item (&item, name, NULL, 0, flags & ~TXC_CACHED, &error) != TXC_OK)
         return s_fail (&error);
+
     client_event_t event = {.op = OP_ENTRY_GET, .item = &item, .flags = flags ? FLAG_CACHED : 0};
     engine_answer_t answer;
     int rc = s_run (client, &event, entry, &answer, NULL);
     if (rc != TXC_OK)
         return rc;
+
     size_t count;
     *entry = s_unpack (&answer, 0, &count);
     if (!*entry)
         return TXC_ENOMEM;
     if (count == 1)
         return TXC_OK;
+
     txc_entry_destroy (entry);
     error_set (&error, TXC_EPROTO, "%s: the coordinator's answer is not one entry", name);
     return s_fail (&error);
@@ -143,9 +150,12 @@ int txc_entry_put (txc_client_t *client, const char *name, const void *data, siz
     client_event_t event = {.op = OP_KV_CHANGE, .item = &item};
     engine_answer_t answer;
     errinfo_t error;
-    int rc = s_item (&item, name, data, size, flags & ~TXC_EPHEMERAL, &error) == TXC_OK
-                 ? s_run (client, &event, &answer, &answer, NULL)
-                 : s_fail (&error);
+    int rc = s_item (&item, name, data, size, flags & ~TXC_EPHEMERAL, &error);
+    if (rc == TXC_OK)
+        rc = s_run (client, &event, &answer, &answer, NULL);
+    else
+        client_set_last_error (&error);
+
     if (rc == TXC_OK)
         blob_destroy (&answer.body);
     if (version)
@@ -158,8 +168,9 @@ int txc_entry_delete (txc_client_t *client, const char *name, uint64_t expected)
     kv_item_t item = {.kind = KV_ITEM_DELETE, .number = expected};
     client_event_t event = {.op = OP_KV_CHANGE, .item = &item};
     errinfo_t error;
-    return s_item (&item, name, NULL, 0, 0, &error) == TXC_OK ? s_run (client, &event, &item, NULL, NULL)
-                                                              : s_fail (&error);
+    if (s_item (&item, name, NULL, 0, 0, &error) != TXC_OK)
+        return s_fail (&error);
+    return s_run (client, &event, &item, NULL, NULL);
 }
 
 static int s_by_name (const void *one, const void *other)
@@ -176,16 +187,19 @@ int txc_entry_watch (txc_client_t *client, const char *prefix, uint64_t after, u
         *entries = NULL;
     if (s_item (&item, prefix, NULL, 0, 0, &error) != TXC_OK)
         return s_fail (&error);
+
     client_event_t event = {
         .op = after ? OP_ENTRY_WATCH : OP_ENTRY_LIST, .item = &item, .timeout_ms = wait_ms};
     engine_answer_t answer;
     int rc = s_run (client, &event, entries, &answer, NULL);
     if (rc != TXC_OK)
         return rc;
+
     size_t count;
     *entries = s_unpack (&answer, sizeof **entries, &count);
     if (!*entries)
         return TXC_ENOMEM;
+
     txc_entry_t *items = (txc_entry_t *) (*entries + 1);
     if (!after)
         qsort (items, count, sizeof *items, s_by_name);
@@ -217,16 +231,20 @@ int txc_lock_acquire (txc_client_t *client, const char *name, unsigned flags, ui
         *lock = NULL;
     if (s_item (&item, name, NULL, 0, flags & ~TXC_SHARED, &error) != TXC_OK)
         return s_fail (&error);
+
     client_event_t event = {.op = OP_KV_CHANGE, .item = &item, .timeout_ms = wait_ms};
     engine_answer_t answer;
     engine_t *engine;
     txc_lock_t *self = calloc (1, sizeof *self);
-    int rc =
-        self ? s_run (client, &event, lock, &answer, &engine) : s_fail (&(errinfo_t){.code = TXC_ENOMEM});
+    if (!self)
+        return s_fail (&(errinfo_t){.code = TXC_ENOMEM});
+
+    int rc = s_run (client, &event, lock, &answer, &engine);
     if (rc != TXC_OK) {
         free (self);
         return rc;
     }
+
     ASSERT (!answer.body);
     *lock = self;
     MAGIC_SET (self, LOCK_MAGIC);
@@ -244,6 +262,7 @@ int txc_lock_release (txc_lock_t **self_p)
     txc_lock_t *self = *self_p;
     *self_p = NULL;
     MAGIC_CLEAR (self, LOCK_MAGIC);
+
     client_event_t event = {.op = OP_LOCK_RELEASE, .lock = self->handle};
     errinfo_t error;
     int rc = engine_is_foreign (self->engine) ? TXC_OK : engine_run (self->engine, &event, NULL, &error);
@@ -281,15 +300,19 @@ txc_lock_state_t txc_lock_await (txc_lock_t *self, txc_lock_state_t seen, uint32
 {
     if (!s_is_usable (self))
         return TXC_LOCK_LOST;
+
     client_event_t event = {.op = OP_LOCK_AWAIT,
                             .lock = self->handle,
                             .seen = (uint8_t) seen,
                             .timeout_ms = wait_ms,
                             .caller = (uintptr_t) pthread_self()};
+
     errinfo_t error;
-    if (seen != TXC_LOCK_LOST) /* nothing follows that */
+    if (seen != TXC_LOCK_LOST) /* A lost lock never changes its state again. */
         engine_run (self->engine, &event, NULL, &error);
-    return txc_lock_state (self); /* of now: this thread may have waited for the processor */
+
+    /* The state is read again, because this thread may have waited for the processor since its wake-up. */
+    return txc_lock_state (self);
 }
 
 /* --- ending a wait ------------------------------------------------------------------- */
@@ -314,6 +337,7 @@ static int s_add (txc_tx_t *tx, kv_item_t item, const char *name, unsigned other
         return rc;
     if (s_item (&item, name, item.data, item.size, others, &tx->error) != TXC_OK)
         return tx_refuse (tx);
+
     client_event_t event = {.op = OP_TX_ITEM, .item = &item};
     return tx_run (tx, &event, NULL);
 }

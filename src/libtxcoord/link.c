@@ -25,7 +25,7 @@ enum {
 };
 
 typedef struct s_agent {
-    uint64_t number; /* the session's */
+    uint64_t number; /* the core's */
     uint64_t route;  /* the net's */
     char endpoint[ENDPOINT_MAX + 1];
 } s_agent_t;
@@ -68,20 +68,24 @@ static uint64_t s_agent_route (link_t *self, uint64_t number, const char *endpoi
     for (int i = 0; i < self->n_agents; i++)
         if (self->agents[i].number == number && strcmp (self->agents[i].endpoint, endpoint) == 0)
             return self->agents[i].route;
+
     if (self->n_agents == ROUTES_MAX)
         return 0;
+
     s_agent_t *agents = realloc (self->agents, (size_t) (self->n_agents + 1) * sizeof *agents);
     if (!agents) {
         s_note_no_memory (self);
         return 0;
     }
     self->agents = agents;
+
     errinfo_t error;
     uint64_t route = net_connect (self->net, endpoint, &error);
     if (route == 0) {
         s_note_shortage (self, &error);
         return 0;
     }
+
     s_agent_t *agent = &self->agents[self->n_agents++];
     agent->number = number;
     agent->route = route;
@@ -90,7 +94,7 @@ static uint64_t s_agent_route (link_t *self, uint64_t number, const char *endpoi
     return route;
 }
 
-/* Returns the session's number for the agent on this route, or 0 if the route does not lead to an agent. */
+/* Returns the core's number for the agent on this route, or 0 if the route does not lead to an agent. */
 static uint64_t s_agent_number (const link_t *self, uint64_t route)
 {
     for (int i = 0; i < self->n_agents; i++)
@@ -110,9 +114,12 @@ void link_send (link_t *self, const char *endpoint, const msg_t *message)
 {
     MAGIC_CHECK (self, LINK_MAGIC);
     errno = 0;
-    uint64_t route = message->route == ROUTE_LEADER
-                         ? replica_links_route (&self->coordinators, self->net, endpoint)
-                         : s_agent_route (self, message->route, endpoint);
+    uint64_t route;
+    if (message->route == ROUTE_LEADER)
+        route = replica_links_route (&self->coordinators, self->net, endpoint);
+    else
+        route = s_agent_route (self, message->route, endpoint);
+
     if (route == 0 && errno == ENOMEM)
         s_note_no_memory (self);
     else if (route != 0 && net_send (self->net, route, message) == TXC_ENOMEM)
@@ -151,6 +158,7 @@ void link_flush (link_t *self, uint64_t now_ms)
     MAGIC_CHECK (self, LINK_MAGIC);
     net_flush_due (self->net, now_ms);
     self->now_ms = now_ms;
+
     net_counters_t counters;
     net_counters (self->net, &counters);
     if (counters.no_memory != self->n_no_memory)
@@ -169,12 +177,19 @@ static void s_visit (void *arg, const msg_t *received)
 {
     link_t *self = arg;
     msg_t message = *received;
-    bool of_agent = message.type == MSG_EXEC_REPLY || message.type == MSG_BRANCH_ENDED;
     message.route = s_agent_number (self, received->route);
-    bool of_coordinator = replica_links_endpoint (&self->coordinators, received->route) != NULL;
-    if (of_coordinator && message.type == MSG_AGENT_KEYS)
+    bool is_from_agent = message.route != 0;
+    bool is_from_coordinator = replica_links_endpoint (&self->coordinators, received->route) != NULL;
+
+    if (is_from_coordinator && message.type == MSG_AGENT_KEYS) {
         net_take_agent_keys (self->net, received);
-    else if (message.route ? of_agent : of_coordinator && message.type != MSG_EXEC_REPLY)
+        return;
+    }
+
+    bool is_accepted = is_from_coordinator && message.type != MSG_EXEC_REPLY;
+    if (is_from_agent)
+        is_accepted = message.type == MSG_EXEC_REPLY || message.type == MSG_BRANCH_ENDED;
+    if (is_accepted)
         self->visit (self->visit_arg, &message);
 }
 
@@ -222,6 +237,7 @@ const char *link_refusal (const link_t *self, const char *leader)
     for (int i = 0; i < self->n_agents; i++)
         if (net_is_refused (self->net, self->agents[i].route))
             return net_last_error_of (self->net, self->agents[i].route);
+
     for (uint32_t i = 0; i < self->coordinators.n; i++) {
         uint64_t route = self->coordinators.items[i].route;
         bool is_asked = !leader || strcmp (self->coordinators.items[i].endpoint, leader) == 0;
@@ -231,13 +247,14 @@ const char *link_refusal (const link_t *self, const char *leader)
     return NULL;
 }
 
-/* --- life -------------------------------------------------------------------------- */
+/* --- creation and destruction ---------------------------------------------------- */
 
 link_t *link_new (const char *key, const char *keyring, errinfo_t *error)
 {
     if (resources_check_fds (START_FDS, error) != TXC_OK ||
         resources_check_threads (START_THREADS, error) != TXC_OK)
         return NULL;
+
     net_config_t config = {.linger_ms = LINGER_MS};
     net_t *net = net_new (&config);
     if (!net) {
@@ -245,16 +262,19 @@ link_t *link_new (const char *key, const char *keyring, errinfo_t *error)
                    strerror (errno));
         return NULL;
     }
+
     if (net_use_client_key (net, key, keyring, error) != TXC_OK) {
         net_destroy (&net);
         return NULL;
     }
+
     link_t *self = calloc (1, sizeof *self);
     if (!self) {
         error_no_memory (error);
         net_destroy (&net);
         return NULL;
     }
+
     MAGIC_SET (self, LINK_MAGIC);
     self->net = net;
     return self;

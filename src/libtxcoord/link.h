@@ -23,18 +23,19 @@ uint64_t link_key (const link_t *self);
 /* Closes the connections, after a short wait for flushed messages to leave. */
 void link_destroy (link_t **self_p);
 
-/* Queues a message for the coordinator at endpoint (route ROUTE_LEADER), or for the agent there, whose
- * number is message->route.  Connects if it is not yet, without waiting.  A message that cannot be queued is
- * dropped: requests are repeated. */
+/* Queues a message for the coordinator or the agent at this endpoint.  message->route is ROUTE_LEADER, or the
+ * agent's number.  This connects if necessary, without waiting.  A message that cannot be queued is dropped,
+ * because the core repeats its requests. */
 void link_send (link_t *self, const char *endpoint, const msg_t *message);
 
 /* Closes the routes to former coordinators, and the blocked ones, which the next message opens again.  Must
  * not be called while messages are received. */
 void link_close_others (link_t *self, const client_t *core);
 
-/* Sends what is queued, but for messages that may wait a little for others. */
+/* Sends the queued messages, except those that may wait a little for others. */
 void link_flush (link_t *self, uint64_t now_ms);
-/* When link_flush is needed for those; UINT64_MAX: there are none. */
+
+/* Returns when link_flush must send those, or UINT64_MAX if there are none. */
 uint64_t link_next_ms (const link_t *self);
 
 /* Calls visit for each message that has arrived.  message->route is 0 for a coordinator, or else the agent's
@@ -43,14 +44,14 @@ uint64_t link_next_ms (const link_t *self);
 typedef void (link_visit_fn) (void *arg, const msg_t *message);
 bool link_receive (link_t *self, link_visit_fn *visit, void *arg);
 
-/* Fills fds with what to poll, at most max, which is enough for all; returns how many. */
+/* Fills fds with the descriptors to poll, and returns their number.  max must be enough for all routes. */
 int link_fds (const link_t *self, struct pollfd *fds, int max);
 
 /* Takes the results of poll (2) for these descriptors.  The thread that has polled calls this before
  * link_receive. */
 void link_polled (link_t *self, const struct pollfd *fds, int n);
 
-/* A number that changes whenever those descriptors do. */
+/* Returns a number that changes whenever those descriptors do. */
 unsigned link_version (const link_t *self);
 
 /* Returns why this process may not reach a peer: its keys, DNS, or a lack of resources.  Or "". */
@@ -60,7 +61,7 @@ const char *link_last_error (const link_t *self);
  * key in its keyring; otherwise NULL.  leader NULL: any replica. */
 const char *link_refusal (const link_t *self, const char *leader);
 
-/* Visits each agent that refuses this process's key.  agent: the session's route.  If `visit` returns true,
+/* Visits each agent that refuses this process's key.  agent: the core's route.  If `visit` returns true,
  * the connection is closed, so that the next statement asks the agent anew. */
 typedef bool link_refusal_fn (void *arg, uint64_t agent, const char *why);
 void link_visit_refusals (link_t *self, link_refusal_fn *visit, void *arg);

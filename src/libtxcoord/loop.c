@@ -71,7 +71,7 @@ void loop_wake (loop_t *self, waiter_t *waiter)
     }
 }
 
-/* Announces the calls that the session has completed.  Their callbacks can begin and complete more. */
+/* Announces the calls that the core has completed.  Their callbacks can begin and complete more. */
 static void s_announce (loop_t *self)
 {
     for (list_t *node; (node = list_take_first (&self->shell.done)) != NULL;) {
@@ -92,9 +92,11 @@ bool loop_cancel (loop_t *self, cancel_t *cancel)
     int state = CANCEL_POSSIBLE;
     if (!atomic_compare_exchange_strong (&cancel->state, &state, CANCEL_REQUESTED))
         return state == CANCEL_REQUESTED;
+
     cancel->next = self->cancels;
     while (!atomic_compare_exchange_weak (&self->cancels, &cancel->next, cancel))
         continue;
+
     s_signal (self->call_poller.fd);
     s_signal (self->background_poller.fd);
     return true;
@@ -132,6 +134,7 @@ static void s_turn (loop_t *self)
         shell_turn (&self->shell);
         s_announce (self);
     } while (self->shell.unsent > 0);
+
     for (heap_node_t *timer; (timer = heap_pop (&self->timers, shell_now_ms())) != NULL;)
         loop_wake (self, CONTAINER (timer, waiter_t, timer));
 }
@@ -148,8 +151,7 @@ static void s_settle (loop_t *self)
 
 static uint64_t s_next_ms (const loop_t *self)
 {
-    uint64_t shell_ms = shell_next_ms (&self->shell), timer_ms = heap_next_ms (&self->timers);
-    return timer_ms < shell_ms ? timer_ms : shell_ms;
+    return earlier_ms (shell_next_ms (&self->shell), heap_next_ms (&self->timers));
 }
 
 /* Interrupts the polling thread if the descriptors have changed or a timer is due earlier.  Wakes the
@@ -160,8 +162,9 @@ static void s_check_poller (loop_t *self)
     poller_t *poller = self->polling ? &self->call_poller : &self->background_poller;
     if (poller->polls && (poller->version != link_version (self->shell.link) || next_ms < poller->until))
         s_end_poll (poller);
-    if (!self->polling && self->background_sleeps &&
-        (self->n_armed > 0 || next_ms < self->background_until)) {
+
+    bool has_work = self->n_armed > 0 || next_ms < self->background_until;
+    if (!self->polling && self->background_sleeps && has_work) {
         pthread_cond_signal (&self->background_wake);
         self->background_sleeps = false;
     }
@@ -177,13 +180,17 @@ static void s_enter (loop_t *self)
 static void s_leave (loop_t *self)
 {
     ASSERT (list_is_empty (&self->shell.done));
+
     /* If any thread sleeps, another one must poll for it. */
     ASSERT (self->polling || list_is_empty (&self->sleeping));
+
     s_check_poller (self);
     list_t wakes;
     list_take (&wakes, &self->wakes);
+
     int rc = pthread_mutex_unlock (&self->lock);
     ASSERT (rc == 0);
+
     /* After sem_post, the woken thread may free the waiter at once, so it is taken off the list first. */
     for (list_t *node; (node = list_take_first (&wakes)) != NULL;)
         sem_post (&CONTAINER (node, waiter_t, node)->wake);
@@ -214,6 +221,7 @@ void loop_poll (struct pollfd *fds, int n, int timeout_ms)
 {
     if (poll (fds, (nfds_t) n, timeout_ms) >= 0 || errno == EINTR)
         return;
+
     nanosleep (&(struct timespec){.tv_nsec = REFUSED_MS * 1000000}, NULL);
     for (int i = 0; i < n; i++)
         fds[i].revents = fds[i].events;
@@ -225,6 +233,7 @@ static void s_poll (loop_t *self, poller_t *poller)
     struct pollfd fds[POLL_FDS];
     fds[0] = (struct pollfd){.fd = poller->fd, .events = POLLIN};
     int n = 1 + link_fds (self->shell.link, fds + 1, POLL_FDS - 1);
+
     uint64_t now_ms = shell_now_ms();
     poller->version = link_version (self->shell.link);
     poller->until = s_next_ms (self);
@@ -233,10 +242,12 @@ static void s_poll (loop_t *self, poller_t *poller)
         timeout = 0;
     else if (poller->until - now_ms < INT32_MAX)
         timeout = (int) (poller->until - now_ms);
+
     poller->polls = true;
     s_leave (self);
     loop_poll (fds, n, timeout);
     s_enter (self);
+
     poller->polls = false;
     link_polled (self->shell.link, fds + 1, n - 1);
     if (fds[0].revents)
@@ -274,6 +285,7 @@ static bool s_sleep (loop_t *self, waiter_t *waiter)
     waiter->state = WAITER_SLEEPS;
     list_append (&self->sleeping, &waiter->node);
     s_leave (self);
+
     while (sem_wait (&waiter->wake) != 0)
         ASSERT (errno == EINTR);
     if (waiter->state != WAITER_PROMOTED)
@@ -287,6 +299,7 @@ static void s_wait (loop_t *self, waiter_t *waiter)
 {
     int guest_state = self->guest_state;
     s_settle (self);
+
     while (!waiter->is_woken) {
         /* A thread that was woken to poll and is not awake yet gives way to a thread that is. */
         if (!self->polling || self->polling->state == WAITER_PROMOTED) {
@@ -296,9 +309,11 @@ static void s_wait (loop_t *self, waiter_t *waiter)
             return;
         }
     }
+
     waiter->is_woken = false;
     waiter->state = WAITER_IDLE;
     heap_set (&self->timers, &waiter->timer, NEVER_MS);
+
     if (self->polling == waiter)
         s_hand_over (self);
     s_leave (self);
@@ -343,9 +358,11 @@ void loop_run (loop_t *self, client_event_t *event, client_call_t *call, uint64_
     waiter_t waiter;
     s_waiter_init (&waiter);
     *call = (client_call_t){.waiter = &waiter};
+
     loop_lock (self);
     shell_begin (&self->shell, event, call, tx);
     s_wait (self, &waiter);
+
     call->waiter = NULL;
     sem_destroy (&waiter.wake);
 }
@@ -371,17 +388,22 @@ void loop_arm (loop_t *self, waiter_t *waiter, uint64_t until_ms, const struct p
 {
     loop_lock (self);
     ASSERT (waiter->state == WAITER_IDLE);
+
     for (int i = 0; i < n; i++) {
         struct epoll_event event = {.events = EPOLLONESHOT, .data.ptr = waiter};
-        event.events |= sockets[i].events & POLLIN ? EPOLLIN : 0;
-        event.events |= sockets[i].events & POLLOUT ? EPOLLOUT : 0;
+        if (sockets[i].events & POLLIN)
+            event.events |= EPOLLIN;
+        if (sockets[i].events & POLLOUT)
+            event.events |= EPOLLOUT;
         if (epoll_ctl (self->epoll_fd, EPOLL_CTL_ADD, sockets[i].fd, &event) != 0)
             until_ms = shell_now_ms() + REFUSED_MS;
     }
+
     self->n_sockets += n;
     self->n_armed++;
     waiter->state = WAITER_ARMED;
     heap_set (&self->timers, &waiter->timer, until_ms);
+
     if (waiter->is_woken)
         loop_wake (self, waiter);
     loop_unlock (self);
@@ -401,6 +423,7 @@ void loop_disarm (loop_t *self, waiter_t *waiter, const struct pollfd *sockets, 
     for (int i = 0; i < n; i++)
         epoll_ctl (self->epoll_fd, EPOLL_CTL_DEL, sockets[i].fd, NULL);
     self->n_sockets -= n;
+
     if (waiter->state == WAITER_ARMED)
         self->n_armed--;
     else if (waiter->state == WAITER_READY)
@@ -416,9 +439,11 @@ waiter_t *loop_next_ready (loop_t *self)
     struct epoll_event events[BRANCHES_MAX];
     loop_lock (self);
     int n = self->n_sockets > 0 ? epoll_wait (self->epoll_fd, events, BRANCHES_MAX, 0) : 0;
+
     for (int i = 0; i < n; i++)
         if (events[i].data.ptr)
             loop_wake (self, events[i].data.ptr);
+
     waiter_t *waiter = list_is_empty (&self->ready) ? NULL : CONTAINER (self->ready.next, waiter_t, node);
     if (waiter)
         s_leave_queue (self, waiter);
@@ -444,14 +469,17 @@ static void s_background_poll (loop_t *self)
 static void s_background_sleep (loop_t *self)
 {
     ASSERT (list_is_empty (&self->shell.done) && list_is_empty (&self->wakes));
-    uint64_t next_ms = s_next_ms (self), now_ms = shell_now_ms();
-    self->background_until = next_ms < now_ms + NAP_MS ? next_ms : now_ms + NAP_MS;
+    uint64_t now_ms = shell_now_ms();
+    self->background_until = earlier_ms (s_next_ms (self), now_ms + NAP_MS);
+
     self->background_sleeps = true;
-    struct timespec until; /* a condition variable cannot use the session's CLOCK_BOOTTIME */
+    struct timespec until; /* a condition variable cannot use the core's CLOCK_BOOTTIME */
     clock_gettime (CLOCK_MONOTONIC, &until);
-    until.tv_nsec += self->background_until > now_ms ? (long) (self->background_until - now_ms) * 1000000 : 0;
+    if (self->background_until > now_ms)
+        until.tv_nsec += (long) (self->background_until - now_ms) * 1000000;
     until.tv_sec += until.tv_nsec / 1000000000;
     until.tv_nsec %= 1000000000;
+
     pthread_cond_timedwait (&self->background_wake, &self->lock, &until);
     self->background_sleeps = false;
 }
@@ -491,7 +519,7 @@ static void s_background_stop (loop_t *self)
     pthread_join (self->background_thread, NULL);
 }
 
-/* --- life ------------------------------------------------------------------------ */
+/* --- creation and destruction -------------------------------------------------- */
 
 static void s_free (loop_t *self)
 {
@@ -520,6 +548,7 @@ static bool s_open_fds (loop_t *self)
 int loop_init (loop_t *self, client_t *core, link_t *link, errinfo_t *error)
 {
     memset (self, 0, sizeof *self);
+
     pthread_condattr_t monotonic;
     int rc = pthread_condattr_init (&monotonic);
     ASSERT (rc == 0);
@@ -530,11 +559,13 @@ int loop_init (loop_t *self, client_t *core, link_t *link, errinfo_t *error)
     pthread_condattr_destroy (&monotonic);
     rc = pthread_mutex_init (&self->lock, NULL);
     ASSERT (rc == 0);
+
     list_init (&self->sleeping);
     list_init (&self->wakes);
     list_init (&self->ready);
     heap_init (&self->timers);
     self->call_poller.fd = self->background_poller.fd = self->ready_fd = self->epoll_fd = -1;
+
     if (!shell_init (&self->shell, core, link))
         error_no_memory (error);
     else if (!s_open_fds (self))
@@ -543,6 +574,7 @@ int loop_init (loop_t *self, client_t *core, link_t *link, errinfo_t *error)
         error_set (error, TXC_EIO, "cannot start a thread: %s", strerror (rc));
     else
         return TXC_OK;
+
     s_free (self);
     return error->code;
 }

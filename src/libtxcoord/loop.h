@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * loop.h - the event loop of a session, run by the threads that wait at it.
+ * loop.h - the event loop of the core, run by the threads that wait at it.
  *
  * Of the threads that wait for a call, one polls the sockets; the others sleep,
  * each on a semaphore of its own.  The polling thread completes the calls of
@@ -59,7 +59,7 @@ typedef enum cancel_state { CANCEL_POSSIBLE, CANCEL_REQUESTED, CANCEL_TOO_LATE }
 /* Decides without a lock whether a transaction's cancellation or its commit has come first. */
 typedef struct cancel {
     atomic_int state; /* cancel_state_t */
-    uint64_t tx;      /* the session's handle */
+    uint64_t tx;      /* the core's handle */
     waiter_t *waiter;
     struct cancel *next;
 } cancel_t;
@@ -68,21 +68,24 @@ typedef struct loop {
     pthread_mutex_t lock;
     int guest_state;           /* of the thread in loop_lock, for guest_leave */
     atomic_int arriving;       /* threads that are about to take the lock */
-    cancel_t *_Atomic cancels; /* requests that the session has not seen yet */
+    cancel_t *_Atomic cancels; /* requests that the core has not seen yet */
     shell_t shell;
     heap_t timers; /* of waiters; has room for all attached ones */
     size_t n_attached;
+
     /* Threads that wait */
     list_t sleeping;   /* the longest waiting first */
     list_t wakes;      /* waiters whose threads are woken when the lock is given back */
     waiter_t *polling; /* POLLS or PROMOTED; NULL: the background thread polls, or nobody */
     poller_t call_poller, background_poller;
+
     /* The program's event loop */
     unsigned n_armed;
     list_t ready;
     int ready_fd; /* an eventfd that is readable while `ready` has a waiter */
     int epoll_fd; /* the client's descriptor: it has ready_fd, and the sockets of armed waiters */
     int n_sockets;
+
     /* The background thread */
     bool background_sleeps, stopping;
     uint64_t background_until; /* how long it sleeps */
@@ -90,7 +93,7 @@ typedef struct loop {
     pthread_t background_thread;
 } loop_t;
 
-/* Takes session and link, whatever it returns, and starts the background thread.  TXC_EIO if the system has
+/* Takes core and link, whatever it returns, and starts the background thread.  TXC_EIO if the system has
  * no thread or descriptor left; TXC_ENOMEM. */
 int loop_init (loop_t *self, client_t *core, link_t *link, errinfo_t *error);
 
@@ -123,23 +126,25 @@ bool loop_cancel (loop_t *self, cancel_t *cancel);
  * pauses, and reports all descriptors as ready. */
 void loop_poll (struct pollfd *fds, int n, int timeout_ms);
 
-/* Sends a message to the leader once, past the session.  Does not wait, and the message can be lost. */
+/* Sends a message to the leader once, past the core.  Does not wait, and the message can be lost. */
 void loop_tell_leader (loop_t *self, const msg_t *message);
 
 const client_t *loop_lock (loop_t *self);
+
 /* Announces the completed calls, sends the queued messages, and gives the lock back. */
 void loop_unlock (loop_t *self);
 
-/* --- These functions need the lock. */
+/* --- These functions need the lock. --- */
 
 /* Initializes a waiter.  False: there is no memory for its timer. */
 bool loop_attach (loop_t *self, waiter_t *waiter);
+
 /* Announces the completed calls, and then forgets a waiter that is not armed. */
 void loop_detach (loop_t *self, waiter_t *waiter);
 
 void loop_wake (loop_t *self, waiter_t *waiter);
 
-/* Must precede OP_COMMIT.  Afterwards the session has seen the cancellation, or none is possible. */
+/* Must precede OP_COMMIT.  Afterwards the core has seen the cancellation, or none is possible. */
 void loop_forbid_cancel (loop_t *self, cancel_t *cancel);
 
 #endif

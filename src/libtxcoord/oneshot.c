@@ -47,21 +47,26 @@ static int s_make_shot (txc_tx_t *self, int n, const txc_statement_t *statements
     shot_t *shot = calloc (1, sizeof *shot);
     if (!shot)
         return error_no_memory (&self->error);
+
     int rc = statement_set_init (&shot->set, n, statements, size, &self->error);
     if (rc == TXC_OK)
         rc = s_group (shot, &self->error);
-    if (rc == TXC_OK && self->results && !(shot->results = calloc ((size_t) n, sizeof *shot->results)))
-        rc = error_no_memory (&self->error);
+    if (rc == TXC_OK && self->results) {
+        shot->results = calloc ((size_t) n, sizeof *shot->results);
+        if (!shot->results)
+            rc = error_no_memory (&self->error);
+    }
     if (rc != TXC_OK) {
         self->failed_statement = shot->set.failed;
         shot_destroy (&shot);
         return rc;
     }
+
     shot->may_share = self->options.batch && s_fits_batch (n, statements, size);
     shot->options = self->options;
     shot->options.name = memcpy (shot->label, self->label, sizeof shot->label);
     shot->deadline_ms = self->deadline_ms;
-    shot->owner = &self->cancel;
+    shot->caller = &self->cancel;
     self->shot = shot;
     return TXC_OK;
 }
@@ -71,18 +76,22 @@ int txc_tx_oneshot_sized (txc_tx_t *self, int n, const txc_statement_t *statemen
 {
     for (int i = 0; i < n && results; i++)
         results[i] = NULL;
+
     int rc = tx_enter_oneshot (self);
     if (rc != TXC_OK)
         return rc;
+
     const char *obstacle = s_obstacle (self);
     if (obstacle) {
         tx_fail (self, TXC_EPROTO, obstacle);
         return tx_refuse (self);
     }
+
     self->has_statements = true;
     self->results = results;
     if (s_make_shot (self, n, statements, size) != TXC_OK)
         return tx_refuse (self);
+
     tx_set_limit (self, TXC_DEFAULT_WAIT);
     return tx_operate (self, TX_STATE_ONESHOT);
 }

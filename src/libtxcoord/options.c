@@ -46,9 +46,13 @@ int options_read (txc_tx_options_t *self, const txc_tx_options_t *given, size_t 
 {
     if (sized_copy (self, sizeof *self, given, size, error) != TXC_OK || !s_options_are_valid (self, error))
         return error->code;
-    self->timeout_ms = self->timeout_ms ? self->timeout_ms : DEFAULT_TX_TIMEOUT_MS;
-    self->grace_ms = self->grace_ms ? self->grace_ms : DEFAULT_GRACE_MS;
-    self->tries = self->tries ? self->tries : DEFAULT_TRIES;
+
+    if (self->timeout_ms == 0)
+        self->timeout_ms = DEFAULT_TX_TIMEOUT_MS;
+    if (self->grace_ms == 0)
+        self->grace_ms = DEFAULT_GRACE_MS;
+    if (self->tries == 0)
+        self->tries = DEFAULT_TRIES;
     return TXC_OK;
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * options.h - the options of a transaction, and the session's events that follow from them.
+ * options.h - the options of a transaction, and the core's events that follow from them.
  */
 #ifndef LIBTXCOORD_OPTIONS_H
 #define LIBTXCOORD_OPTIONS_H

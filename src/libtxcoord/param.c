@@ -29,17 +29,20 @@ txc_param_t txc_param_int (int64_t value)
     return self;
 }
 
-/* The shortest text that reads as the same number: 0.1, not 0.10000000000000001, which a column with decimals
- * would take for what it says. */
+/* Writes the shortest text that reads as the same number: 0.1, and not 0.10000000000000001, which a decimal
+ * column would store exactly. */
 txc_param_t txc_param_double (double value)
 {
     txc_param_t self = {.type = TXC_DOUBLE};
-    locale_t plain = newlocale (LC_NUMERIC_MASK, "C", (locale_t) 0), own = uselocale (plain);
+    locale_t plain = newlocale (LC_NUMERIC_MASK, "C", (locale_t) 0);
+    locale_t own = uselocale (plain);
+
     for (int digits = 15; digits <= 17; digits++) {
         snprintf (self.number, sizeof self.number, "%.*g", digits, value);
         if (strtod (self.number, NULL) == value)
             break;
     }
+
     uselocale (own);
     if (plain)
         freelocale (plain);

@@ -15,8 +15,11 @@ static int s_get_text (txc_tx_t *self, op_t op, char **text)
         return tx_fail (self, TXC_EINVAL, "the argument for the ticket or the receipt is missing");
     blob_t *body = NULL;
     int rc = tx_run (self, &(client_event_t){.op = (uint8_t) op}, &body);
-    if (rc == TXC_OK && !(*text = strdup ((const char *) blob_data (body))))
-        rc = error_no_memory (&self->error);
+    if (rc == TXC_OK) {
+        *text = strdup ((const char *) blob_data (body));
+        if (!*text)
+            rc = error_no_memory (&self->error);
+    }
     blob_destroy (&body);
     return rc;
 }
@@ -63,6 +66,7 @@ static txc_tx_t *s_join (txc_client_t *client, const char *ticket, txc_tx_option
     if (s_check_options (options, error) != TXC_OK ||
         client_run (client, &event, &answer, &engine, error) != TXC_OK)
         return NULL;
+
     options->timeout_ms = (uint32_t) answer.number;
     options->traceparent = NULL;
     txc_tx_t *self = tx_new (engine, answer.tx, options, error);
@@ -81,6 +85,7 @@ txc_tx_t *txc_tx_join_sized (txc_client_t *client, const char *ticket, const txc
         error_set (&error, TXC_EINVAL, "the client is missing");
     else if (options_read (&options, given, size, &error) == TXC_OK)
         self = s_join (client, ticket, &options, &error);
+
     if (!self)
         client_set_last_error (&error);
     return self;
@@ -93,6 +98,7 @@ int txc_tx_detach_start (txc_tx_t *self)
         return rc;
     if (self->role != TX_CALLEE)
         return tx_fail (self, TXC_EPROTO, "only a called service detaches: commit this transaction");
+
     tx_find_cause (self, true);
     tx_set_limit (self, TXC_DEFAULT_WAIT);
     self->state = TX_STATE_DETACHING;
@@ -108,12 +114,15 @@ int txc_tx_detach (txc_tx_t *self, char **receipt)
 {
     if (receipt)
         *receipt = NULL;
-    int rc = TXC_OK;
-    if (!s_has_receipt (self) && (rc = txc_tx_detach_start (self)) == TXC_OK)
-        rc = tx_operate (self, TX_STATE_DETACHING);
-    if (!s_has_receipt (self))
-        return rc;
-    rc = s_get_text (self, OP_RECEIPT, receipt);
+    if (!s_has_receipt (self)) {
+        int code = txc_tx_detach_start (self);
+        if (code == TXC_OK)
+            code = tx_operate (self, TX_STATE_DETACHING);
+        if (!s_has_receipt (self))
+            return code;
+    }
+
+    int rc = s_get_text (self, OP_RECEIPT, receipt);
     if (rc != TXC_OK)
         return rc;
     self->error = self->reason;

@@ -18,10 +18,12 @@ int resources_check_fds (int n, errinfo_t *error)
     int fds[RESOURCES_MAX], opened = 0, rc = TXC_OK;
     while (opened < n && (fds[opened] = eventfd (0, EFD_CLOEXEC)) >= 0)
         opened++;
+
     if (opened < n)
         rc = error_set (error, TXC_EIO,
                         "a client needs %d descriptors, and got only %d: %s; raise the limit (ulimit -n)", n,
                         opened, strerror (errno));
+
     while (opened > 0)
         close (fds[--opened]);
     return rc;
@@ -41,14 +43,17 @@ int resources_check_threads (int n, errinfo_t *error)
     pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
     pthread_t threads[RESOURCES_MAX];
     int started = 0, cause = 0;
+
     sigset_t all, before;
     sigfillset (&all);
     pthread_sigmask (SIG_SETMASK, &all, &before);
+
     pthread_mutex_lock (&mutex);
     while (started < n && (cause = pthread_create (&threads[started], NULL, s_wait, &mutex)) == 0)
         started++;
     pthread_mutex_unlock (&mutex);
     pthread_sigmask (SIG_SETMASK, &before, NULL);
+
     for (int i = 0; i < started; i++)
         pthread_join (threads[i], NULL);
     pthread_mutex_destroy (&mutex);

@@ -33,6 +33,7 @@ int results_new (const blob_t *body, int n, txc_result_t **results)
         else
             rc = TXC_ENOMEM;
     }
+
     if (rc == TXC_OK && body)
         rc = rows_list_read (blob_data (body), blob_size (body), n, rows);
     for (int i = 0; i < n; i++) {
@@ -41,6 +42,7 @@ int results_new (const blob_t *body, int n, txc_result_t **results)
         else
             txc_result_destroy (&results[i]);
     }
+
     free (rows);
     return rc;
 }
@@ -56,7 +58,7 @@ void txc_result_destroy (txc_result_t **self_p)
     free (self);
 }
 
-/* NULL, for the accessors: no rows. */
+/* Returns the rows of a result, or NULL.  The accessors treat a NULL result as one without rows. */
 static const rows_t *s_rows (const txc_result_t *self)
 {
     if (!self)
@@ -109,7 +111,8 @@ const char *txc_result_type (const txc_result_t *self, int column)
     return rows ? rows_type (rows, column) : "";
 }
 
-/* By the names that the plugins give: PostgreSQL's in small letters, MariaDB's and MySQL's in capitals. */
+/* The names of types that the plugins give: PostgreSQL's in small letters, MariaDB's and MySQL's in capitals.
+ */
 static const struct {
     const char *names; /* each between two spaces */
     txc_type_t type;
@@ -170,9 +173,11 @@ static int s_text (const txc_result_t *self, int row, int column, const char **t
     bool has_row = row >= 0 && row < txc_result_rows (self);
     if (!has_row || column < 0 || column >= txc_result_columns (self))
         return TXC_EINVAL;
+
     *text = txc_result_value (self, row, column, NULL);
     if (!*text)
         return TXC_ENULL;
+
     /* The bytes of a BIT column could look like digits. */
     bool is_text = txc_result_kind (self, column) != TXC_BYTES;
     return is_text && isgraph ((unsigned char) **text) ? TXC_OK : TXC_ETYPE;
@@ -183,10 +188,12 @@ int txc_result_int (const txc_result_t *self, int row, int column, int64_t *valu
     if (!value)
         return TXC_EINVAL;
     *value = 0;
+
     const char *text;
     int rc = s_text (self, row, column, &text);
     if (rc != TXC_OK)
         return rc;
+
     char *end;
     errno = 0;
     long long number = strtoll (text, &end, 10);
@@ -201,13 +208,16 @@ int txc_result_double (const txc_result_t *self, int row, int column, double *va
     if (!value)
         return TXC_EINVAL;
     *value = 0;
+
     const char *text;
     int rc = s_text (self, row, column, &text);
     if (rc != TXC_OK)
         return rc;
+
     locale_t plain = newlocale (LC_NUMERIC_MASK, "C", (locale_t) 0);
     if (!plain)
         return TXC_ENOMEM;
+
     char *end;
     errno = 0;
     double number = strtod_l (text, &end, plain);
@@ -224,10 +234,12 @@ int txc_result_bool (const txc_result_t *self, int row, int column, int *value)
     if (!value)
         return TXC_EINVAL;
     *value = 0;
+
     const char *text;
     int rc = s_text (self, row, column, &text);
     if (rc != TXC_OK)
         return rc;
+
     if (text[1] || !strchr ("tf10", text[0]))
         return TXC_ETYPE;
     *value = text[0] == 't' || text[0] == '1';

@@ -6,19 +6,28 @@
 
 #include <txcoord/txcoord.h>
 
-/* SQLSTATEs of PostgreSQL, and of MariaDB where it has one of its own: serialization failures and deadlocks
- * (class 40), lost connections (class 08), a server that starts or stops (57P01 to 57P03), a lock that was
- * not to be had (55P03), no free connection (53300), no free slot for a prepared transaction (53200); a
- * server that only reads (25006), as in the middle of a planned switch to another one; a session that
- * had been idle for too long (25P03, 57P05). */
+/* True for the SQLSTATEs of temporary failures.  Most are PostgreSQL's, since MariaDB has few of its own. */
 static int s_sqlstate_is_retryable (const char *sqlstate)
 {
-    static const char *const list[] = {"40001", "40P01", "55P03", "57P01", "57P02", "57P03",
-                                       "53300", "53200", "25006", "25P03", "57P05"};
+    static const char *const list[] = {
+        "40001", /* serialization_failure */
+        "40P01", /* deadlock_detected */
+        "55P03", /* lock_not_available */
+        "57P01", /* admin_shutdown */
+        "57P02", /* crash_shutdown */
+        "57P03", /* cannot_connect_now */
+        "53300", /* too_many_connections */
+        "53200", /* out_of_memory, as when max_prepared_transactions is used up */
+        "25006", /* read_only_sql_transaction, as during a planned switch to another server */
+        "25P03", /* idle_in_transaction_session_timeout */
+        "57P05", /* idle_session_timeout */
+    };
     for (size_t i = 0; i < sizeof list / sizeof *list; i++)
         if (strcmp (sqlstate, list[i]) == 0)
             return 1;
-    /* 08P01 is a protocol violation, such as a wrong number of parameters, and not a lost connection. */
+
+    /* Class 08 has the lost connections.  But 08P01 is a protocol violation, such as a wrong number of
+     * parameters, and not a lost connection. */
     return strncmp (sqlstate, "08", 2) == 0 && strcmp (sqlstate, "08P01") != 0;
 }
 
@@ -91,6 +100,7 @@ int txc_error_is_retryable (const txc_error_info_t *error)
 {
     if (!error)
         return 0;
+
     switch (error->code) {
     case TXC_ERM:
     case TXC_ROLLED_BACK:

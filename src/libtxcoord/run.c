@@ -57,22 +57,29 @@ static int s_end_work (txc_tx_t *tx, int code)
         tx->error = tx->reason;
     if (tx->outcome != TXC_PENDING)
         return tx->outcome;
+
     if (tx->options.batch) /* the work has not run txc_tx_oneshot, so there is no transaction */
         return code == TXC_OK ? TXC_OK : tx_fail (tx, TXC_ROLLED_BACK, "the program's work has failed");
     if (code == TXC_OK)
         return txc_tx_commit (tx);
+
     tx_find_cause (tx, false);
     errinfo_t reason = tx->error;
-    /* The session keeps an earlier reason, such as a deadlock. */
+
+    /* The core keeps an earlier reason, such as a deadlock. */
     error_set (&tx->error, TXC_ECANCELED, "the program's work has returned %d", code);
     if (reason.code == TXC_OK)
         reason = tx->error;
     tx_refuse (tx);
+
     int rc = txc_tx_rollback (tx);
     if (tx->outcome != TXC_PENDING)
         return tx->outcome;
-    if (rc != TXC_ETIMEDOUT)
-        return tx->error.code = TXC_UNKNOWN;
+    if (rc != TXC_ETIMEDOUT) {
+        tx->error.code = TXC_UNKNOWN;
+        return TXC_UNKNOWN;
+    }
+
     /* The rollback is not confirmed yet, but nobody has requested a commit. */
     tx->error = reason;
     if (tx->role == TX_ROOT) /* A receipt may be missing, so another try is not known to be safe. */
@@ -85,13 +92,16 @@ static int s_end_try (txc_tx_t **tx_p, int code, bool *is_retryable)
 {
     txc_tx_t *tx = *tx_p;
     int outcome = s_end_work (tx, code);
+
     if (outcome == TXC_OK)
         memset (&tx->error, 0, sizeof tx->error);
     else if (tx->error.code == TXC_OK)
         tx->error.code = outcome;
+
     txc_error_info_t error = txc_tx_error (tx);
     if (outcome == TXC_ROLLED_BACK && tx->cancel.state != CANCEL_REQUESTED)
         *is_retryable = txc_error_is_retryable (&error);
+
     client_set_last_error (&tx->error);
     client_set_last_gtrid (tx->gtrid);
     s_note_discards (tx);
@@ -113,7 +123,11 @@ static int s_try (txc_client_t *client, const txc_tx_options_t *options, txc_wor
 {
     *is_retryable = false;
     __attribute__ ((cleanup (s_unwind))) txc_tx_t *tx = txc_tx_begin (client, options);
-    return tx ? s_end_try (&tx, work (tx, arg), is_retryable) : txc_last_error().code;
+    if (!tx)
+        return txc_last_error().code;
+
+    int code = work (tx, arg);
+    return s_end_try (&tx, code, is_retryable);
 }
 
 static void s_leave_guest (const int *state)
@@ -151,6 +165,7 @@ int txc_run_sized (txc_client_t *client, const txc_tx_options_t *given, txc_work
         client_set_last_error (&error);
         return rc;
     }
+
     __attribute__ ((cleanup (s_leave_guest), unused)) int guest_state = guest_enter();
     uint64_t deadline_ms = shell_now_ms() + options.timeout_ms;
     for (uint32_t tries = 1;; tries++) {
@@ -158,6 +173,7 @@ int txc_run_sized (txc_client_t *client, const txc_tx_options_t *given, txc_work
         rc = s_try (client, &options, work, arg, &is_retryable);
         if (!is_retryable || tries == options.tries)
             break;
+
         uint64_t pause_us = s_pause_us (tries);
         if (shell_now_ms() + pause_us / 1000 + LEAST_TRY_MS >= deadline_ms)
             break;

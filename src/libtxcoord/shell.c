@@ -7,9 +7,10 @@
 #include <time.h>
 
 #include "base/check.h"
+#include "base/heap.h"
 #include "base/mem.h"
 
-/* A step of the session with at most so many messages and completions needs no memory for them. */
+/* A step of the core with at most so many messages and completions needs no memory for them. */
 enum { STEP_ROOM = 64 };
 
 uint64_t shell_now_ms (void)
@@ -21,7 +22,8 @@ uint64_t shell_now_ms (void)
 
 uint32_t shell_left_ms (uint64_t until_ms)
 {
-    uint64_t now_ms = shell_now_ms(), left_ms = until_ms > now_ms ? until_ms - now_ms : 1;
+    uint64_t now_ms = shell_now_ms();
+    uint64_t left_ms = until_ms > now_ms ? until_ms - now_ms : 1;
     return left_ms < UINT32_MAX ? (uint32_t) left_ms : UINT32_MAX;
 }
 
@@ -58,9 +60,12 @@ static void s_explain_silence (const shell_t *self, client_call_t *call)
     errinfo_t *error = &call->error;
     if (error->code != TXC_UNKNOWN && error->code != TXC_ETIMEDOUT)
         return;
-    const char *refusal = s_refusal (self), *last_error = refusal ? refusal : link_last_error (self->link);
+
+    const char *refusal = s_refusal (self);
+    const char *last_error = refusal ? refusal : link_last_error (self->link);
     if (!*last_error)
         return;
+
     char text[2 * sizeof error->text + 2];
     snprintf (text, sizeof text, "%s; %s", last_error, error->text);
     copy_text (error->text, sizeof error->text, text);
@@ -80,10 +85,12 @@ static void s_complete (shell_t *self, completion_t *completion)
     call->code = completion->code;
     call->error = completion->error;
     s_explain_silence (self, call);
+
     /* A rollback keeps the code of its cause.  Other outcomes replace this code, so that they never look
      * retryable. */
     if (call->error.code == TXC_OK || (call->code > 0 && call->code != TXC_ROLLED_BACK))
         call->error.code = call->code;
+
     call->number = completion->number;
     call->body = completion->body;
     completion->body = NULL;
@@ -101,6 +108,7 @@ static void s_carry_out (shell_t *self)
         link_send (self->link, endpoint, message);
         self->unsent++;
     }
+
     for (uint32_t i = 0; i < update->n_completions; i++)
         s_complete (self, &update->completions[i]);
     update_clear (update);
@@ -160,6 +168,5 @@ void shell_turn (shell_t *self)
 
 uint64_t shell_next_ms (const shell_t *self)
 {
-    uint64_t core_ms = client_next_ms (self->core), link_ms = link_next_ms (self->link);
-    return link_ms < core_ms ? link_ms : core_ms;
+    return earlier_ms (client_next_ms (self->core), link_next_ms (self->link));
 }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * shell.h - steps of the session and their effects on the sockets.
+ * shell.h - runs the steps of the client's core (core/client), and carries out their effects on the sockets.
  *
- * Not locked: the loop (loop.h) calls it under its lock.
+ * These functions take no lock: the loop (loop.h) calls them under its own.
  */
 #ifndef LIBTXCOORD_SHELL_H
 #define LIBTXCOORD_SHELL_H
@@ -19,7 +19,7 @@ typedef struct shell {
     unsigned unsent; /* messages queued since the last flush */
 } shell_t;
 
-/* Takes session and link.  False: there is no memory; shell_fini must still follow. */
+/* Takes core and link.  False: there is no memory; shell_fini must still follow. */
 bool shell_init (shell_t *self, client_t *core, link_t *link);
 void shell_fini (shell_t *self);
 

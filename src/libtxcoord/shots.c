@@ -19,7 +19,7 @@ typedef struct run {
     shots_t *all;
     int n;
     shot_t *shots[BATCH_CALLS]; /* the leader comes first */
-    uint64_t tx;                /* the session's handle; 0: the batch has not begun */
+    uint64_t tx;                /* the core's handle; 0: the batch has not begun */
     uint64_t deadline_ms;
     uint8_t databases;      /* see s_databases */
     int n_sent, n_answered; /* resource managers */
@@ -71,7 +71,7 @@ static void s_pass_turn (shots_t *self, shot_t *leader)
 {
     batch_call_t *next = batches_pass (&self->batches, &leader->batch, shell_now_ms());
     if (next)
-        loop_wake (self->loop, CONTAINER (next, shot_t, batch)->owner->waiter);
+        loop_wake (self->loop, CONTAINER (next, shot_t, batch)->caller->waiter);
 }
 
 /* Removes the shot from the queue, whether the shot has the turn or still waits. */
@@ -98,8 +98,9 @@ static void s_run_free (run_t *run)
     for (int rm = 0; rm < run->n_sent; rm++)
         blob_destroy (&run->execs[rm].body);
     for (int i = 0; i < run->n; i++)
-        if (!run->shots[i]->owner)
+        if (!run->shots[i]->caller)
             shot_destroy (&run->shots[i]);
+
     list_remove (&run->link);
     run->all->n_runs--;
     run->all->n_runs_of[run->databases]--;
@@ -119,13 +120,16 @@ static void s_answer (const run_t *run, shot_t *shot)
         shot->state = SHOT_NEW;
         return;
     }
+
     shot->state = SHOT_DONE;
     shot->code = code;
     shot->error = run->call.error;
+
     if (!shot->options.batch || !run->tx)
         return;
     gtrid_t gtrid = client_gtrid (run->all->loop->shell.core, run->tx);
     gtrid_format (&gtrid, shot->gtrid);
+
     /* The text could be about the statement of another call. */
     if (run->n > 1 && code != TXC_OK && code != TXC_ROLLED_BACK)
         error_set (&shot->error, code, "%s; %d callers share the transaction %s", txc_strerror (code), run->n,
@@ -137,11 +141,13 @@ static void s_finish (void *arg)
     run_t *run = arg;
     if (run->call.code == TXC_ROLLED_BACK)
         shots_blame (run->n, run->shots, &run->call.error);
+
     for (int i = 0; i < run->n; i++) {
         s_answer (run, run->shots[i]);
-        if (run->shots[i]->owner)
-            loop_wake (run->all->loop, run->shots[i]->owner->waiter);
+        if (run->shots[i]->caller)
+            loop_wake (run->all->loop, run->shots[i]->caller->waiter);
     }
+
     if (run->shots[0]->may_share && run->call.code == TXC_OK)
         batches_expect (&run->all->batches, (uint32_t) run->n, shell_now_ms());
     if (run->shots[0]->options.batch)
@@ -151,7 +157,7 @@ static void s_finish (void *arg)
 
 /* --- the statements and the commit of a run -------------------------------------------- */
 
-/* The session keeps the first reason, so an error that another one has caused never replaces that one. */
+/* The core keeps the first reason, so an error that another one has caused never replaces that one. */
 static void s_set_rollback_only (run_t *run, const errinfo_t *reason)
 {
     s_call (run, (client_event_t){.op = OP_SET_ROLLBACK_ONLY, .tx = run->tx, .error = reason}, NULL, NULL);
@@ -166,9 +172,12 @@ static int s_take_results (run_t *run, int rm)
         is_wanted |= run->shots[i]->results != NULL;
         count += run->shots[i]->groups[rm].n;
     }
+
     if (!is_wanted)
         return TXC_OK;
-    txc_result_t **results = malloc ((size_t) count * sizeof *results), **next = results;
+
+    txc_result_t **results = malloc ((size_t) count * sizeof *results);
+    txc_result_t **next = results;
     int rc = results ? results_new (run->execs[rm].body, count, results) : TXC_ENOMEM;
     for (int i = 0; i < run->n && rc == TXC_OK; i++) {
         shot_t *shot = run->shots[i];
@@ -191,16 +200,22 @@ static void s_commit (run_t *run)
     shot_t *leader = run->shots[0];
     for (int rm = 0; rm < run->n_sent; rm++) {
         client_call_t *exec = &run->execs[rm];
-        if (exec->code == TXC_OK && (exec->code = s_take_results (run, rm)) != TXC_OK)
-            error_set (&exec->error, exec->code, "the statements ran, but their results cannot be read: %s",
-                       txc_strerror (exec->code));
+        if (exec->code == TXC_OK) {
+            exec->code = s_take_results (run, rm);
+            if (exec->code != TXC_OK)
+                error_set (&exec->error, exec->code,
+                           "the statements ran, but their results cannot be read: %s",
+                           txc_strerror (exec->code));
+        }
         if (exec->code != TXC_OK)
             s_set_rollback_only (run, &exec->error);
     }
+
     if (batch_may_overlap (&leader->batch, shell_now_ms()))
         s_pass_turn (run->all, leader);
-    if (leader->owner)
-        loop_forbid_cancel (run->all->loop, leader->owner);
+    if (leader->caller)
+        loop_forbid_cancel (run->all->loop, leader->caller);
+
     uint64_t limit_ms = run->deadline_ms + leader->options.grace_ms;
     s_call (run, options_commit_event (&leader->options, run->tx, limit_ms), &run->call, s_finish);
 }
@@ -224,11 +239,13 @@ static bool s_send_next (run_t *run)
     blob_t *bodies[BATCH_CALLS];
     for (int i = 0; i < run->n; i++)
         bodies[i] = run->shots[i]->groups[rm].body;
+
     blob_t *body = statement_list_join (run->n, bodies);
     if (!body) {
         s_set_rollback_only (run, &(errinfo_t){.code = TXC_ENOMEM});
         return false;
     }
+
     /* The only branch is not prepared, so that it can commit in one phase. */
     client_event_t event = {.op = OP_EXEC,
                             .tx = run->tx,
@@ -241,10 +258,11 @@ static bool s_send_next (run_t *run)
     return true;
 }
 
-/* Sends more statements, or commits.  After a failed statement, the session refuses the later ones. */
+/* Sends more statements, or commits.  After a failed statement, the core refuses the later ones. */
 static void s_execute (run_t *run)
 {
     const shot_t *leader = run->shots[0];
+
     /* The calls of a failed batch often need the same rows. */
     bool is_ordered = !leader->options.parallel || leader->batch.is_alone;
     while (run->n_sent < leader->set.n_rms && s_send_next (run))
@@ -259,11 +277,12 @@ static void s_on_exec (void *arg)
     run_t *run = arg;
     if (++run->n_answered < run->n_sent)
         return;
+
     const shot_t *leader = run->shots[0];
-    if (leader->owner || leader->options.batch)
+    if (leader->caller || leader->options.batch)
         s_execute (run);
     else
-        s_run_free (run); /* the owner has destroyed the transaction */
+        s_run_free (run); /* the caller has destroyed the transaction */
 }
 
 /* --- the beginning of a run ------------------------------------------------------------ */
@@ -285,12 +304,14 @@ static void s_on_begin (void *arg)
 static void s_begin_batch (void *arg)
 {
     run_t *run = arg;
-    if (run->call.code != TXC_OK) { /* the wait for the session has failed */
+    if (run->call.code != TXC_OK) { /* the wait for an open session has failed */
         s_finish (run);
         return;
     }
+
     client_event_t event = options_begin_event (&run->shots[0]->options);
     event.timeout_ms = shell_left_ms (run->deadline_ms);
+
     /* One call may wait for a lock until the batch's time-out.  The others then need time to run alone. */
     if (run->n > 1)
         event.timeout_ms -= event.timeout_ms / 2;
@@ -307,13 +328,15 @@ static int s_launch (shots_t *self, shot_t *leader)
                           "%u one-shot transactions already wait for these databases: raise "
                           "max_transactions, or begin fewer",
                           self->n_runs_of[databases]);
+
     run_t *run = calloc (1, sizeof *run + (size_t) leader->set.n_rms * sizeof *run->execs);
     if (!run)
         return error_no_memory (&leader->error);
+
     batch_call_t *batch[BATCH_CALLS];
     run->all = self;
     run->n = batches_gather (&self->batches, &leader->batch, shell_now_ms(), batch);
-    run->tx = leader->owner->tx;
+    run->tx = leader->caller->tx;
     run->deadline_ms = leader->deadline_ms;
     for (int i = 0; i < run->n; i++) {
         shot_t *shot = run->shots[i] = CONTAINER (batch[i], shot_t, batch);
@@ -321,10 +344,12 @@ static int s_launch (shots_t *self, shot_t *leader)
         if (shot->deadline_ms < run->deadline_ms)
             run->deadline_ms = shot->deadline_ms;
     }
+
     list_append (&self->runs, &run->link);
     run->databases = databases;
     self->n_runs++;
     self->n_runs_of[databases]++;
+
     if (leader->options.batch)
         s_begin_batch (run);
     else
@@ -346,12 +371,14 @@ static void s_arrive (shots_t *self, shot_t *shot, uint64_t now_ms)
                                  .state = BATCH_LEADS};
     if (shot->may_share)
         batches_arrive (&self->batches, &shot->batch, now_ms);
+
     shot->state = SHOT_AWAITS_BATCH;
     if (shot->batch.state != BATCH_WAITS)
         return;
+
     shot_t *leader = CONTAINER (batch_leader (&shot->batch), shot_t, batch);
     if (leader->state == SHOT_AWAITS_BATCH && !batches_linger_ms (&self->batches, &leader->batch, now_ms))
-        loop_wake (self->loop, leader->owner->waiter);
+        loop_wake (self->loop, leader->caller->waiter);
 }
 
 static int s_await_batch (shots_t *self, shot_t *shot, uint64_t now_ms, uint64_t *until_ms)
@@ -360,9 +387,11 @@ static int s_await_batch (shots_t *self, shot_t *shot, uint64_t now_ms, uint64_t
         *until_ms = batches_review (&self->batches, &shot->batch, now_ms);
     if (shot->batch.state == BATCH_WAITS)
         return TXC_OK;
+
     if (shot->options.batch && now_ms >= shot->deadline_ms)
         return error_set (&shot->error, TXC_ETIMEDOUT,
                           "the transaction's time-out passed while it waited for a batch, or in one");
+
     *until_ms = batches_linger_ms (&self->batches, &shot->batch, now_ms);
     return *until_ms ? TXC_OK : s_launch (self, shot);
 }
@@ -375,6 +404,7 @@ uint64_t shots_advance (shots_t *self, shot_t *shot)
         s_arrive (self, shot, now_ms);
     if (shot->state == SHOT_AWAITS_BATCH)
         rc = s_await_batch (self, shot, now_ms, &until_ms);
+
     if (rc != TXC_OK) {
         s_leave_queue (self, shot);
         shot->state = SHOT_DONE;
@@ -385,7 +415,7 @@ uint64_t shots_advance (shots_t *self, shot_t *shot)
 
 void shots_release (shots_t *self, shot_t *shot)
 {
-    shot->owner = NULL;
+    shot->caller = NULL;
     if (shot->state == SHOT_RUNS)
         return;
     s_leave_queue (self, shot);

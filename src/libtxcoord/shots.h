@@ -6,10 +6,10 @@
  *
  *   NEW           It has not joined a queue yet, or must run again after its batch has failed.
  *   AWAITS_BATCH  It waits until it leads a batch, or is taken into one (batch.h).
- *   RUNS          It is in a run, which is one transaction of the session.
- *   DONE          It has the session's answer to the commit, or the reason why it could not run.
+ *   RUNS          It is in a run, which is one transaction of the core.
+ *   DONE          It has the core's answer to the commit, or the reason why it could not run.
  *
- * Until RUNS, a shot has no branch, and only its owner moves it on (shots_advance).  A run needs no owner:
+ * Until RUNS, a shot has no branch, and only its caller moves it on (shots_advance).  A run needs no caller:
  * the thread that receives the last reply also requests the commit.  This saves a wake-up, and commits whose
  * replies arrive together share one fsync.
  *
@@ -27,7 +27,7 @@ typedef enum shot_state { SHOT_NEW, SHOT_AWAITS_BATCH, SHOT_RUNS, SHOT_DONE } sh
 enum { SHOT_NOT_RUN = 201 }; /* as the answer's code: no statement of the shot has taken effect */
 
 typedef struct shot {
-    /* The owner allocates a shot with calloc, and sets these. */
+    /* The caller allocates a shot with calloc, and sets these. */
     statement_set_t set;
     statement_group_t groups[BRANCHES_MAX]; /* one for each resource manager of the set */
     bool may_share;                         /* the shot may be in a batch with others */
@@ -36,13 +36,13 @@ typedef struct shot {
     char label[LABEL_MAX + 1];
     uint64_t deadline_ms;
     /* The `cancel` of the txc_tx_t that has made the call.  It leads to the waiter that is woken, and without
-     * the option batch to the session's transaction.  NULL: the program has destroyed that txc_tx_t. */
-    cancel_t *owner;
+     * the option batch to the core's transaction.  NULL: the program has destroyed that txc_tx_t. */
+    cancel_t *caller;
 
     shot_state_t state;
     batch_call_t batch;
 
-    /* The answer.  Only with the option batch is it final; otherwise the owner continues the commit. */
+    /* The answer.  Only with the option batch is it final; otherwise the caller continues the commit. */
     int code;
     errinfo_t error;
     char gtrid[GTRID_MAX + 1];
@@ -61,7 +61,7 @@ void shots_init (shots_t *self, loop_t *loop, const txc_client_options_t *option
 /* Frees the runs of released shots.  The loop must have stopped. */
 void shots_fini (shots_t *self);
 
-/* Moves a shot on.  Unless it is DONE, call again when its owner is woken, or at the returned time. */
+/* Moves a shot on.  Unless it is DONE, call again when its caller is woken, or at the returned time. */
 uint64_t shots_advance (shots_t *self, shot_t *shot);
 
 /* Frees a shot, at once or when its run has ended. */

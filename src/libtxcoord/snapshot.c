@@ -18,7 +18,7 @@ typedef struct snapshot_rm {
     txc_result_t *position;
 } snapshot_rm_t;
 
-/* The handle keeps copies of the session's facts, because the application holds pointers to them. */
+/* The handle keeps copies of the core's facts, because the application holds pointers to them. */
 struct tx_snapshot {
     int n_rms;
     snapshot_rm_t rms[SNAPSHOT_RMS_MAX];
@@ -44,8 +44,11 @@ void tx_snapshot_destroy (tx_snapshot_t **self_p)
 /* Copies the facts of the latest attempt.  Positions exist only after the last one. */
 static int s_describe (txc_tx_t *tx)
 {
-    if (!tx->snapshot && !(tx->snapshot = calloc (1, sizeof *tx->snapshot)))
+    if (!tx->snapshot)
+        tx->snapshot = calloc (1, sizeof *tx->snapshot);
+    if (!tx->snapshot)
         return TXC_ENOMEM;
+
     tx_snapshot_t *self = tx->snapshot;
     int rc = TXC_OK;
     const client_t *core = loop_lock (&tx->engine->loop);
@@ -68,6 +71,7 @@ int tx_advance_snapshot (txc_tx_t *self)
     int rc = tx_end_call (self);
     if (rc != TXC_OK && rc != CLIENT_COMMITS_PAUSE)
         return rc;
+
     memset (&self->error, 0, sizeof self->error);
     int code = s_describe (self);
     if (code != TXC_OK) {
@@ -120,6 +124,7 @@ const char *const *txc_tx_snapshot_sql (txc_tx_t *self, const char *name, txc_se
 {
     if (tx_enter (self) != TXC_OK)
         return NULL;
+
     const snapshot_rm_t *rm = s_find (self, name);
     if (!self->snapshot)
         tx_fail (self, TXC_EPROTO, "the transaction has no snapshot: call txc_tx_snapshot first");

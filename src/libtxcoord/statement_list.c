@@ -50,10 +50,12 @@ void list_run_destroy (list_run_t **self_p)
     list_run_t *self = *self_p;
     if (!self)
         return;
+
     *self_p = NULL;
     s_drop_requests (self);
     for (int i = 0; self->results && i < self->set.n; i++)
         txc_result_destroy (&self->results[i]);
+
     statement_set_fini (&self->set);
     free (self->requests);
     free (self->results);
@@ -75,6 +77,7 @@ int list_run_start (txc_tx_t *tx, int n, const txc_statement_t *statements, size
     list_run_t *self = calloc (1, sizeof *self);
     if (!self)
         return error_no_memory (&tx->error);
+
     int rc = statement_set_init (&self->set, n, statements, size, &tx->error);
     if (rc == TXC_OK && !s_allocate (self, tx->results != NULL))
         rc = error_no_memory (&tx->error);
@@ -95,6 +98,7 @@ static void s_send (txc_tx_t *tx, int rm)
     statement_group_t group = statement_set_group (&self->set, rm, self->first, self->end);
     if (group.n == 0)
         return;
+
     *request = (request_t){.call.waiter = &tx->waiter, .rm = rm, .n = group.n};
     self->n_requests++;
     if (!group.body) {
@@ -102,6 +106,7 @@ static void s_send (txc_tx_t *tx, int rm)
         request->call.done = true;
         return;
     }
+
     client_event_t event = {.op = OP_EXEC,
                             .tx = tx->handle,
                             .rm = self->set.rms[rm],
@@ -163,11 +168,13 @@ static int s_failed_statement (const list_run_t *self, const request_t *request)
 
 static int s_read_results (list_run_t *self, const request_t *request)
 {
-    txc_result_t **results = malloc ((size_t) request->n * sizeof *results), **next = results;
+    txc_result_t **results = malloc ((size_t) request->n * sizeof *results);
+    txc_result_t **next = results;
     int rc = results ? results_new (request->call.body, request->n, results) : TXC_ENOMEM;
     for (int i = self->first; rc == TXC_OK && i < self->end; i++)
         if (self->set.all[i].rm == request->rm)
             self->results[i] = *next++;
+
     free (results);
     self->results_size += blob_size (request->call.body);
     return rc;
@@ -181,12 +188,14 @@ static int s_end_round (txc_tx_t *tx)
         tx->failed_statement = s_failed_statement (self, failed);
         return tx_take (tx, &failed->call);
     }
+
     for (int i = 0; self->results && i < self->n_requests; i++) {
         int rc = s_read_results (self, &self->requests[i]);
         if (rc != TXC_OK)
             return error_set (&tx->error, rc, "the statement ran, but its result cannot be read: %s",
                               txc_strerror (rc));
     }
+
     s_drop_requests (self);
     if (self->end < self->set.n && self->results_size > EARLIER_RESULTS_MAX)
         return error_set (&tx->error, TXC_ELIMIT,
@@ -202,6 +211,7 @@ static int s_finish (txc_tx_t *tx, int rc)
         memset (&tx->error, 0, sizeof tx->error);
     else
         tx_refuse (tx);
+
     for (int i = 0; rc == TXC_OK && self->results && i < self->set.n; i++) {
         tx->results[i] = self->results[i];
         self->results[i] = NULL;

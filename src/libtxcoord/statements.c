@@ -13,12 +13,14 @@
 
 enum { FEW_PARAMS = 16 };
 
-/* The wire's form of the parameters; in few if they fit, else from malloc.  NULL: no memory. */
+/* Returns the parameters in the form of the wire: in `few` if they fit there, and otherwise from calloc.
+ * NULL: there is no memory. */
 static value_t *s_values (int n_params, const txc_param_t *params, value_t *few)
 {
-    value_t *values = few;
-    if (n_params > FEW_PARAMS && !(values = calloc ((size_t) n_params, sizeof *values)))
+    value_t *values = n_params > FEW_PARAMS ? calloc ((size_t) n_params, sizeof *values) : few;
+    if (!values)
         return NULL;
+
     for (int i = 0; i < n_params; i++) {
         const txc_param_t *param = &params[i];
         bool is_text = param->type != TXC_BYTES;
@@ -60,10 +62,12 @@ static int s_encode (const txc_statement_t *statement, blob_t **body, errinfo_t 
         return error_set (error, TXC_EINVAL, "the statement or its list of parameters is missing");
     if (n_params > PARAMS_MAX)
         return s_pack_failed (error, TXC_ELIMIT);
+
     value_t few[FEW_PARAMS] = {0};
     value_t *values = s_values (n_params, params, few);
     if (!values)
         return s_pack_failed (error, TXC_ENOMEM);
+
     int64_t rows = statement->rows == TXC_ANY_ROWS ? ANY_ROWS : statement->rows - TXC_ROWS (0);
     int rc = statement_pack (sql, strlen (sql), (uint32_t) n_params, values, rows, body);
     if (values != few)
@@ -84,6 +88,7 @@ static int s_note_rm (statement_set_t *self, int i, const char *rm, errinfo_t *e
         return TXC_OK;
     if (self->n_rms == BRANCHES_MAX)
         return error_set (error, TXC_ELIMIT, "a transaction has at most %d branches", BRANCHES_MAX);
+
     memmove (&self->rms[at + 1], &self->rms[at], (size_t) (self->n_rms - at) * sizeof *self->rms);
     copy_text (self->names[self->n_rms], sizeof *self->names, rm);
     self->rms[at] = self->names[self->n_rms++];
@@ -100,6 +105,7 @@ static int s_add (statement_set_t *self, int i, const txc_statement_t *statement
     int rc = s_encode (statement, &one->body, error);
     if (rc != TXC_OK)
         return rc;
+
     self->size += blob_size (one->body);
     if (self->size > STATEMENT_MAX)
         return error_set (error, TXC_ELIMIT,
@@ -132,9 +138,11 @@ int statement_set_init (statement_set_t *self, int n, const txc_statement_t *sta
         return error_set (error, TXC_EINVAL, "the list of statements is missing or empty");
     if (n > STATEMENT_LIST_MAX)
         return error_set (error, TXC_ELIMIT, "a list has at most %d statements", STATEMENT_LIST_MAX);
+
     self->all = calloc ((size_t) n, sizeof *self->all);
     if (!self->all)
         return error_no_memory (error);
+
     self->n = n;
     int rc = TXC_OK;
     for (int i = 0; i < n && rc == TXC_OK; i++) {
@@ -166,6 +174,7 @@ statement_group_t statement_set_group (const statement_set_t *self, int rm, int 
         bodies[group.n++] = self->all[i].body;
         group.has_last = self->all[i].is_last;
     }
+
     if (group.n > 0)
         group.body = statement_list_join (group.n, bodies);
     return group;

@@ -42,8 +42,7 @@ int statement_set_init (statement_set_t *self, int n, const txc_statement_t *sta
                         errinfo_t *error);
 void statement_set_fini (statement_set_t *self);
 
-/* Joins those of the statements first to end - 1 that have this resource manager.  The caller owns the body.
- */
+/* Joins the statements first to end - 1 that have this resource manager.  The caller owns the body. */
 statement_group_t statement_set_group (const statement_set_t *self, int rm, int first, int end);
 
 /* result.c: makes handles for the n results in the body of a reply.  All are NULL after an error. */

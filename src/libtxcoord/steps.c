@@ -5,7 +5,7 @@
  * s_advance does all work that is possible now.  A blocking call then waits, and repeats it.  A non-blocking
  * call arms the transaction, and txc_tx_poll repeats it.
  *
- * Enlist, commit and rollback alternate between a call of the session and steps on the application's
+ * Enlist, commit and rollback alternate between a call of the core and steps on the application's
  * connections.
  */
 #include "config.h"
@@ -24,14 +24,14 @@
  * this much more time, because giving up costs the connection. */
 enum { CANCEL_MS = 250 };
 
-/* --- calls of the session ------------------------------------------------------------------------ */
+/* --- calls of the core ------------------------------------------------------------------------ */
 
 void tx_set_limit (txc_tx_t *self, uint32_t wait_ms)
 {
     uint64_t now_ms = shell_now_ms();
     self->wait_ms = wait_ms;
     if (wait_ms == TXC_DEFAULT_WAIT)
-        self->limit_ms = (self->deadline_ms > now_ms ? self->deadline_ms : now_ms) + self->options.grace_ms;
+        self->limit_ms = later_ms (self->deadline_ms, now_ms) + self->options.grace_ms;
     else
         self->limit_ms = wait_ms == TXC_FOREVER ? NEVER_MS : now_ms + wait_ms;
 }
@@ -54,7 +54,7 @@ static client_event_t s_event (const txc_tx_t *self)
     return (client_event_t){.op = OP_ENLIST, .rm = script->rm, .lock = script->lock};
 }
 
-/* Makes or continues the operation's call of the session, which keeps the limit by itself. */
+/* Makes or continues the operation's call of the core, which keeps the limit by itself. */
 static int s_call_core (txc_tx_t *self)
 {
     if (!self->call.waiter)
@@ -85,6 +85,7 @@ static void s_end_shot (txc_tx_t *self, int outcome)
         memcpy (self->gtrid, shot->gtrid, sizeof self->gtrid);
     else if (outcome == TXC_ROLLED_BACK)
         shots_blame (1, &shot, &self->error);
+
     tx_note_refused_write (self);
     self->failed_statement = shot->set.failed;
     for (int i = 0; outcome == TXC_OK && shot->results && i < shot->set.n; i++) {
@@ -123,7 +124,7 @@ static void s_suspend (txc_tx_t *self)
 /* After an error without effect, or while the outcome is not known yet, commit can be called again. */
 static int s_commit_result (txc_tx_t *self, int rc)
 {
-    /* The session rolls every snapshot back.  The commit succeeds if no error has caused this. */
+    /* The core rolls every snapshot back.  The commit succeeds if no error has caused this. */
     if (self->snapshot && rc == TXC_ROLLED_BACK && self->error.code == TXC_ROLLED_BACK)
         rc = TXC_OK;
     if (rc == TXC_OK)
@@ -148,13 +149,14 @@ static int s_rollback_result (txc_tx_t *self, int rc)
         return rc;
     if (rc == TXC_UNKNOWN)
         return tx_fail (self, TXC_ETIMEDOUT, "the rollback is not confirmed yet, and continues by itself");
+
     s_end (self, rc);
     if (rc == TXC_OK)
         return tx_fail (self, TXC_EPROTO, "the transaction cannot be rolled back: it is already committed");
     if (rc != TXC_ROLLED_BACK)
         return rc;
-    /* This error only repeats the outcome.  Any other one stays, because it says why a commit was impossible.
-     */
+
+    /* This error only repeats the outcome.  Any other one stays, as it says why a commit was impossible. */
     if (self->error.code == TXC_ROLLED_BACK)
         memset (&self->error, 0, sizeof self->error);
     return TXC_OK;
@@ -162,7 +164,7 @@ static int s_rollback_result (txc_tx_t *self, int rc)
 
 /* --- the operations ------------------------------------------------------------------------------ */
 
-/* What an operation waits for, besides its calls of the session and the sockets of enlisted connections. */
+/* What an operation waits for, besides its calls of the core and the sockets of enlisted connections. */
 typedef struct wait {
     uint64_t until_ms;
     txc_step_t *steps; /* the binding must run these */
@@ -200,8 +202,9 @@ static int s_advance_enlist (txc_tx_t *self, wait_t *wait)
     const script_t *script = &self->enlisted->script;
     if (self->cancel.state == CANCEL_REQUESTED && shell_left_ms (self->limit_ms) > CANCEL_MS)
         tx_set_limit (self, CANCEL_MS);
+
     while (s_run_steps (self, wait) == TXC_OK) {
-        /* After TXC_ENOTREADY the agent may have a new lock, so the session waits for the next directory. */
+        /* After TXC_ENOTREADY the agent may have a new lock, so the core waits for the next directory. */
         if (script->over && script->done.error.code != TXC_ENOTREADY) {
             self->error = script->done.error;
             return script->done.status == WORK_OK ? enlist_succeed (self) : enlist_give_up (self);
@@ -216,21 +219,27 @@ static int s_advance_enlist (txc_tx_t *self, wait_t *wait)
     return TX_WAITS;
 }
 
-/* Continues a commit, a detach or a rollback.  Returns the session's answer, or TX_WAITS. */
+/* Continues a commit, a detach or a rollback.  Returns the core's answer, or TX_WAITS. */
 static int s_advance_end (txc_tx_t *self, wait_t *wait)
 {
-    int rc;
-    while ((rc = s_run_steps (self, wait)) == TXC_OK && (rc = s_call_core (self)) != TX_WAITS) {
+    for (;;) {
+        int rc = s_run_steps (self, wait);
+        if (rc != TXC_OK)
+            return rc;
+
+        rc = s_call_core (self);
+        if (rc == TX_WAITS)
+            return rc;
         if (rc == CLIENT_WORK_IS_DUE) {
             self->error.code = TXC_OK; /* The program must not see this code while the call is pending. */
             enlist_start_work (self);
             continue;
         }
-        /* After a cleanup, the session repeats the outcome. */
+
+        /* After a cleanup, the core repeats the outcome. */
         if (!self->enlisted || !s_is_final (self, rc) || !enlist_start_cleanup (self))
-            break;
+            return rc;
     }
-    return rc;
 }
 
 static int s_advance_commit (txc_tx_t *self, wait_t *wait)
@@ -252,10 +261,12 @@ static int s_advance_oneshot (txc_tx_t *self, wait_t *wait)
     int rc = self->shot->code;
     if (self->options.batch)
         return s_commit_result (self, rc == SHOT_NOT_RUN ? TXC_ROLLED_BACK : rc);
+
     if (rc == SHOT_NOT_RUN)
         tx_refuse (self);
     else if (!self->enlisted || rc == TXC_UNKNOWN)
         return s_commit_result (self, rc);
+
     wait->until_ms = NEVER_MS;
     self->state = TX_STATE_COMMITTING;
     return s_advance_commit (self, wait);
@@ -284,6 +295,7 @@ static int s_advance (txc_tx_t *self, wait_t *wait)
         ASSERT (self->state == TX_STATE_EXECUTING);
         rc = list_run_advance (self);
     }
+
     if (rc != TX_WAITS)
         self->state = TX_STATE_OPEN;
     return rc;
@@ -324,9 +336,11 @@ static void s_block (txc_tx_t *self, uint64_t until_ms)
 /* Continues the started operation as txc_tx_step or txc_tx_step_wait does. */
 static int s_step (txc_tx_t *self, bool blocks, txc_step_t **steps)
 {
-    int guest_state = guest_enter(), rc;
+    int rc;
+    int guest_state = guest_enter();
     tx_disarm (self);
-    /* A binding may have taken any time for its steps, and the session still needs time for its answer. */
+
+    /* A binding may have taken any time for its steps, and the core still needs time for its answer. */
     if (self->wait_ms == TXC_DEFAULT_WAIT && enlist_needs_binding (self) && !enlist_awaited_rm (self))
         tx_set_limit (self, TXC_DEFAULT_WAIT);
     wait_t wait;
@@ -337,6 +351,7 @@ static int s_step (txc_tx_t *self, bool blocks, txc_step_t **steps)
         }
         s_block (self, wait.until_ms);
     }
+
     guest_leave (guest_state);
     *steps = wait.steps;
     return rc == TX_WAITS ? TXC_PENDING : rc;
@@ -368,6 +383,8 @@ static int s_check_pending (txc_tx_t *self)
 {
     if (tx_is_in (self, TX_STATE_OPEN))
         return tx_fail (self, TXC_EPROTO, "no call is pending");
+
+    /* tx_enter has the right error for each other state. */
     bool is_usable = self && !engine_is_foreign (self->engine);
     return is_usable && self->state < TX_STATE_SUSPENDED ? TXC_OK : tx_enter (self);
 }
@@ -405,6 +422,7 @@ int txc_client_fd (txc_client_t *client)
         client_set_last_error (&error);
         return error.code;
     }
+
     int fd = engine->loop.epoll_fd;
     engine_unref (&engine);
     return fd;
@@ -428,7 +446,7 @@ void txc_client_pause_results (txc_client_t *client, int pauses)
 
 /* --- snapshots ----------------------------------------------------------------------------------- */
 
-/* Checks those options of txc_tx_begin that mean nothing to the session. */
+/* Checks those options of txc_tx_begin that mean nothing to the core. */
 static int s_check_snapshot_options (txc_tx_t *self, const txc_snapshot_options_t *options)
 {
     if (self->options.nonblocking && options->during)
@@ -450,6 +468,7 @@ int txc_tx_snapshot_sized (txc_tx_t *self, const char *rms, const txc_snapshot_o
     if (sized_copy (&options, sizeof options, given, size, &self->error) != TXC_OK ||
         s_check_snapshot_options (self, &options) != TXC_OK)
         return tx_refuse (self);
+
     client_event_t event = {.op = OP_SNAPSHOT,
                             .rm = rms,
                             .timeout_ms = options.wait_ms,
@@ -471,6 +490,7 @@ int txc_tx_enlist_start_sized (txc_tx_t *self, const char *rm, const txc_connect
     if (sized_copy (&connection, sizeof connection, given, size, &self->error) != TXC_OK ||
         enlist_add (self, rm, &connection) != TXC_OK)
         return tx_refuse (self);
+
     tx_set_limit (self, shell_left_ms (self->deadline_ms));
     self->state = TX_STATE_ENLISTING;
     return TXC_OK;
@@ -479,7 +499,8 @@ int txc_tx_enlist_start_sized (txc_tx_t *self, const char *rm, const txc_connect
 static int s_check_driver (txc_tx_t *self, const txc_enlist_driver_t *driver)
 {
     bool runs_sql = driver->send ? driver->receive && driver->socket : driver->run != NULL;
-    if (driver->dialect >= TXC_DIALECT_XA ? !driver->call : !runs_sql)
+    bool is_complete = driver->dialect >= TXC_DIALECT_XA ? driver->call != NULL : runs_sql;
+    if (!is_complete)
         return tx_fail (self, TXC_EINVAL,
                         "the driver must have a dialect, and one of: run; send, receive and socket; call");
     return TXC_OK;
@@ -492,7 +513,9 @@ static int s_start_with_driver (txc_tx_t *self, const char *rm, const txc_enlist
     int rc = tx_enter (self);
     if (rc != TXC_OK)
         return rc;
-    txc_enlist_driver_t copy = {0}, *driver = &copy;
+
+    txc_enlist_driver_t copy = {0};
+    txc_enlist_driver_t *driver = &copy;
     if (!given)
         rc = tx_fail (
             self, TXC_EINVAL,
@@ -501,6 +524,7 @@ static int s_start_with_driver (txc_tx_t *self, const char *rm, const txc_enlist
         rc = sized_copy (driver, sizeof *driver, given, size, &self->error);
     if (rc != TXC_OK || s_check_driver (self, driver) != TXC_OK)
         return tx_refuse (self);
+
     uint64_t session = driver->session ? driver->session (arg) : 0;
     if (session) /* The upper half is the server's pid, which must stay. */
         session ^= (uint32_t) digest64 (0, &arg, sizeof arg);
@@ -510,6 +534,7 @@ static int s_start_with_driver (txc_tx_t *self, const char *rm, const txc_enlist
     rc = txc_tx_enlist_start (self, rm, &connection);
     if (rc != TXC_OK)
         return rc;
+
     self->enlisted->driver = *driver;
     self->enlisted->arg = arg;
     return TXC_OK;

@@ -48,10 +48,11 @@ int txc_tx_is_rollback_only (const txc_tx_t *self)
     MAGIC_CHECK (self, TX_MAGIC);
     if (engine_is_foreign (self->engine))
         return 0;
+
     const client_t *core = loop_lock (&self->engine->loop);
-    bool is = client_rollback_only (core, self->handle);
+    bool is_rollback_only = client_rollback_only (core, self->handle);
     loop_unlock (&self->engine->loop);
-    return is;
+    return is_rollback_only;
 }
 
 int txc_tx_has_ended (const txc_tx_t *self)
@@ -83,6 +84,7 @@ int tx_enter_oneshot (txc_tx_t *self)
         return tx_fail (self, TXC_EPROTO, "the transaction is being committed");
     if (self->state == TX_STATE_OPEN)
         return TXC_OK;
+
     tx_fail (self, TXC_EPROTO,
              "an earlier call is still pending: first poll for its result, or send the replies to its steps");
     return tx_refuse (self);
@@ -157,6 +159,7 @@ void tx_report_rollback (txc_tx_t *self)
     errinfo_t reason = self->error;
     if (!reason.text[0]) /* with TXC_EBRANCH, the console prefers any cause that a daemon knows */
         error_set (&reason, TXC_EBRANCH, "the application has rolled the transaction back");
+
     /* The application's driver can give any SQLSTATE, and the leader refuses a frame with an invalid one. */
     if (reason.sqlstate[strspn (reason.sqlstate, "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ")])
         reason.sqlstate[0] = '\0';
@@ -173,8 +176,10 @@ int tx_refuse (txc_tx_t *self)
     if (self->options.batch) {
         self->state = TX_STATE_OVER;
         self->reason = self->error;
-        return self->outcome = self->error.code;
+        self->outcome = self->error.code;
+        return self->outcome;
     }
+
     errinfo_t reason = self->error;
     client_event_t event = {.op = OP_SET_ROLLBACK_ONLY, .error = &reason};
     tx_run (self, &event, NULL);
@@ -216,6 +221,7 @@ int txc_tx_set_rollback_only (txc_tx_t *self, const char *reason)
     int rc = tx_enter (self);
     if (rc != TXC_OK)
         return rc;
+
     tx_find_cause (self, false);
     errinfo_t error; /* TXC_EPROTO is not retryable, because the program would decide the same again */
     error_set (&error, TXC_EPROTO, "%s",
@@ -231,7 +237,9 @@ int txc_tx_cancel (txc_tx_t *self)
     MAGIC_CHECK (self, TX_MAGIC);
     if (engine_is_foreign (self->engine))
         return TXC_EFORKED;
-    int saved = errno, guest_state = guest_enter();
+
+    int saved = errno;
+    int guest_state = guest_enter();
     bool is_canceled = loop_cancel (&self->engine->loop, &self->cancel);
     guest_leave (guest_state);
     errno = saved;

@@ -4,16 +4,16 @@
  *
  * Each file calls only those above it:
  *
- *   transaction.c  errors, and calls of the session
- *   statement_list.c    a running list of statements
- *   snapshot.c     the facts of a transaction that reads a snapshot
- *   steps.c        the course of each operation, and its waits
- *   exec.c         statements and savepoints
- *   oneshot.c      all statements and the commit in one call
- *   commit.c       the calls that commit and roll back
- *   begin.c         begin and destroy
- *   propagation.c        one transaction across services
- *   run.c          txc_run
+ *   transaction.c     keeps the errors, and calls the client's core
+ *   statement_list.c  runs a list of statements
+ *   snapshot.c        keeps the facts of a transaction that reads a snapshot
+ *   steps.c           drives each operation, and waits for it
+ *   exec.c            has the functions for statements and savepoints
+ *   oneshot.c         runs all statements and the commit in one call
+ *   commit.c          has the functions that commit and roll back
+ *   begin.c           begins and destroys a transaction
+ *   propagation.c     carries a transaction across services
+ *   run.c             has txc_run
  *
  * Each function that can wait starts an operation, and calls tx_operate.  The code of an operation never
  * waits: it returns TX_WAITS, and is called again later.
@@ -52,12 +52,13 @@ struct txc_tx {
     unsigned magic;
     tx_state_t state;
     engine_t *engine;
-    uint64_t handle; /* the session's; 0 with the option batch, where shots.c begins the transaction */
+    uint64_t handle;          /* the core's; 0 with the option batch, where shots.c begins the transaction */
     txc_tx_options_t options; /* its name is `label`, which includes the traceparent */
     char label[LABEL_MAX + 1];
     char gtrid[GTRID_MAX + 1];
     uint64_t deadline_ms;
     void *data; /* of txc_tx_set_data */
+
     /* The work */
     list_run_t *list;        /* while txc_tx_exec_list runs, or after a rollback has interrupted it */
     enlisted_t *enlisted;    /* the application's connections in it */
@@ -66,6 +67,7 @@ struct txc_tx {
     tx_snapshot_t *snapshot; /* NULL until txc_tx_snapshot has returned TXC_PENDING or TXC_OK */
     enum { TX_ALONE, TX_ROOT, TX_CALLEE } role; /* in calls between services */
     bool has_statements;                        /* a function that runs statements was called */
+
     /* The started operation */
     client_call_t call; /* call.waiter is NULL unless the call has begun, and its result was not taken */
     uint32_t wait_ms;   /* the argument of tx_set_limit */
@@ -73,6 +75,7 @@ struct txc_tx {
     waiter_t waiter;
     bool is_armed; /* loop_disarm is due */
     cancel_t cancel;
+
     /* The results */
     int outcome;          /* as txc_tx_commit has returned it, or would have; TXC_PENDING: there is none */
     errinfo_t error;      /* of the last call */
@@ -109,7 +112,7 @@ int tx_take (txc_tx_t *self, const client_call_t *call);
  * this function makes the last error TXC_EREFUSED there.  True if it has done so. */
 bool tx_note_refused_write (txc_tx_t *self);
 
-/* Runs an operation that the session completes at once; returns its code.  *body, if not NULL, becomes the
+/* Runs an operation that the core completes at once; returns its code.  *body, if not NULL, becomes the
  * caller's. */
 int tx_run (txc_tx_t *self, client_event_t *event, blob_t **body);
 
@@ -124,7 +127,7 @@ int tx_operate (txc_tx_t *self, tx_state_t state);
 /* Sets the limit of an operation.  wait_ms: as for txc_tx_commit_within. */
 void tx_set_limit (txc_tx_t *self, uint32_t wait_ms);
 
-/* Begins the operation's call of the session. */
+/* Begins the operation's call of the core. */
 void tx_begin_call (txc_tx_t *self, client_event_t event);
 
 /* Returns the code of that call as tx_take does, or TX_WAITS. */
@@ -139,14 +142,14 @@ void tx_disarm (txc_tx_t *self);
  * counts.  Call it before enlist_release. */
 void tx_report_rollback (txc_tx_t *self);
 
-/* Copies the program's statements into tx->execution, or sets the last error.  size: of one statement. */
+/* Copies the program's statements into tx->list, or sets the last error.  size: of one statement. */
 int list_run_start (txc_tx_t *tx, int n, const txc_statement_t *statements, size_t size);
 
 /* Each continues an operation, and returns its result or TX_WAITS. */
 int list_run_advance (txc_tx_t *tx);
 int tx_advance_snapshot (txc_tx_t *self);
 
-/* Frees the execution with its results.  The session must have completed its calls.  *self_p can be NULL. */
+/* Frees a list with its results.  The core must have completed its calls.  *self_p can be NULL. */
 void list_run_destroy (list_run_t **self_p);
 
 void tx_snapshot_destroy (tx_snapshot_t **self_p);

@@ -6,8 +6,7 @@
 #define OS_EMBED_H
 
 /* Defines `name`, a string with the file's bytes, and name_end, which is the address of its final zero.  The
- * path begins at the top of the source tree.  make does not see this dependency, so local.mk must state it.
- */
+ * path begins at the top of the source tree.  make cannot see the dependency, so local.mk must state it. */
 /* clang-format off */
 #define EMBED_FILE(name, path)                                  \
     __asm__ (".section .rodata\n"                               \

@@ -46,6 +46,7 @@ int tool_file_replace (const char *path, mode_t mode, const char *text)
     char draft[PATH_MAX];
     if (snprintf (draft, sizeof draft, "%s.new", path) >= (int) sizeof draft)
         return ENAMETOOLONG;
+
     unlink (draft); /* a crash may have left one */
     int failure = s_write (draft, mode, text);
     if (failure)

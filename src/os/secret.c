@@ -41,6 +41,7 @@ static const char *s_read_line (int fd, char line[SECRET_SIZE])
     ssize_t got;
     while ((got = read (fd, line + n_read, SECRET_SIZE - n_read)) > 0)
         n_read += (size_t) got;
+
     if (got < 0)
         return strerror (errno);
     while (size < n_read && line[size] != '\r' && line[size] != '\n')
@@ -64,6 +65,7 @@ const char *secret_read_line (const char *path, char line[SECRET_SIZE])
         why = s_read_line (fd, line);
         close (fd);
     }
+
     if (why)
         explicit_bzero (line, SECRET_SIZE);
     return why;

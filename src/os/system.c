@@ -38,8 +38,7 @@ uint64_t clock_wall_ms (void)
     return s_clock (CLOCK_REALTIME, 1000);
 }
 
-/* glibc would otherwise move blocks of up to 32 MB into its heaps, and keep their memory when they are freed.
- */
+/* Without this, glibc would move blocks of up to 32 MB into its heaps, and keep them after they are freed. */
 static void s_map_large_blocks (void)
 {
 #ifdef M_MMAP_THRESHOLD
@@ -103,11 +102,13 @@ int signals_open (void)
 {
     if (signal (SIGPIPE, SIG_IGN) == SIG_ERR)
         return -1;
+
     sigset_t set;
     sigemptyset (&set);
     sigaddset (&set, SIGTERM);
     sigaddset (&set, SIGINT);
     sigaddset (&set, SIGHUP);
+
     errno = pthread_sigmask (SIG_BLOCK, &set, NULL);
     return errno ? -1 : signalfd (-1, &set, SFD_NONBLOCK | SFD_CLOEXEC);
 }

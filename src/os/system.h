@@ -16,6 +16,7 @@ uint64_t clock_wall_ms (void); /* since 1970, UTC */
  * work in parallel need their own heaps, and each of these heaps keeps a little free memory. */
 void memory_use_one_heap (void);
 void memory_use_thread_heaps (void);
+
 /* Gives free memory back to the system, at most every few seconds: a burst of messages can leave much of it.
  * Called in each round of a daemon's loop, by one thread. */
 void memory_give_back (uint64_t now_ms);
@@ -24,15 +25,15 @@ void memory_give_back (uint64_t now_ms);
  * would get this number, and then the program's messages.  Call it before anything is opened. */
 void standard_files_reserve (void);
 
-/* A random number from the kernel, never 0. */
+/* Returns a random number from the kernel, which is never 0. */
 uint64_t random64 (void);
 
-/* Blocks SIGTERM, SIGINT and SIGHUP in this thread, hence in those that it creates, and gives a descriptor
- * that becomes readable when one arrives; ignores SIGPIPE.  To be called before any thread exists.  -1:
- * errno. */
+/* Ignores SIGPIPE, and blocks SIGTERM, SIGINT and SIGHUP.  Returns a descriptor that becomes readable when
+ * one of these three arrives, or -1 with errno.  Call it before any other thread exists, so that all threads
+ * inherit the mask. */
 int signals_open (void);
 
-/* The next signal that has arrived (SIGTERM, SIGINT, SIGHUP), or 0. */
+/* Returns the next signal that has arrived, or 0. */
 int signals_next (int fd);
 
 #endif

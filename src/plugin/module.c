@@ -24,8 +24,11 @@ static char *s_find (const char *directories, const char *name)
         snprintf (path, size, "%.*s/txc_rm_%s.so", (int) length, directories, name);
         if (length && access (path, F_OK) == 0)
             return path;
-        directories += length + (directories[length] == ':');
+        directories += length;
+        if (*directories == ':')
+            directories++;
     }
+
     free (path);
     return NULL;
 }
@@ -91,20 +94,24 @@ int module_load (module_t *self, const char *directories, const char *name, erri
         s_default_directories (defaults, sizeof defaults);
         directories = defaults;
     }
+
     char *path = s_find (directories, name);
     if (!path)
         return error_set (error, TXC_ECONFIG,
                           "there is no plugin '%.31s': no txc_rm_%.31s.so in %.120s (Debian: txcoord-agent)",
                           name, name, directories);
+
     self->handle = dlopen (path, RTLD_NOW | RTLD_LOCAL);
     const txc_rm_switch_t *(*entry) (void) = NULL;
     if (self->handle)
         *(void **) &entry = dlsym (self->handle, "txc_rm_switch");
+
     int rc = TXC_OK;
     if (!entry)
         rc = error_set (error, TXC_ECONFIG, "cannot load the plugin: %.200s", dlerror());
     else
         rc = s_check (self->plugin = entry(), path, name, error);
+
     free (path);
     if (rc != TXC_OK)
         module_unload (self);

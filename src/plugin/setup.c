@@ -44,6 +44,7 @@ void setup_draw_password (char password[SETUP_PASSWORD_SIZE])
     uint8_t bytes[RANDOM_BYTES];
     if (getrandom (bytes, sizeof bytes, 0) != (ssize_t) sizeof bytes)
         NEVER();
+
     char *at = stpcpy (password, "Tx1-");
     for (size_t i = 0; i < sizeof bytes; i++)
         at += sprintf (at, "%02x", bytes[i]);
@@ -54,14 +55,18 @@ void setup_draw_password (char password[SETUP_PASSWORD_SIZE])
 static bool s_name_file (const char *directory, const char *user, char path[PATH_MAX])
 {
     char name[3 * NAME_SIZE], *at = name;
-    for (; *user; user++)
-        at += strchr ("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-", *user)
-                  ? sprintf (at, "%c", *user)
-                  : sprintf (at, "%%%02X", (unsigned char) *user);
+    for (; *user; user++) {
+        if (strchr ("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-", *user))
+            *at++ = *user;
+        else
+            at += sprintf (at, "%%%02X", (unsigned char) *user);
+    }
     *at = '\0';
+
     char *absolute = realpath (directory, NULL);
     if (!absolute)
         return false;
+
     int size = snprintf (path, PATH_MAX, "%s/%s.password", absolute, name);
     free (absolute);
     errno = ENAMETOOLONG;
@@ -76,6 +81,7 @@ static const char *s_write_password (const char *path, char password[SETUP_PASSW
     int fd = open (path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0)
         return strerror (errno);
+
     const char *why = dprintf (fd, "%s\n", password) < 0 || fsync (fd) != 0 ? strerror (errno) : NULL;
     close (fd);
     if (why)
@@ -90,15 +96,18 @@ static const char *s_use_file (setup_t *self, login_t *login, bool is_new)
     if ((mkdir (options->passwords, 0700) != 0 && errno != EEXIST) ||
         !s_name_file (options->passwords, login->user, login->file))
         return strerror (errno);
-    if (access (login->file, F_OK) == 0)
-        return is_new || options->database.sets_passwords ? secret_read_line (login->file, self->password)
-                                                          : NULL;
+
+    if (access (login->file, F_OK) == 0) {
+        bool needs_password = is_new || options->database.sets_passwords;
+        return needs_password ? secret_read_line (login->file, self->password) : NULL;
+    }
+
     if (errno != ENOENT || options->database.sets_passwords)
         return strerror (errno);
     if (!is_new && options->passwords_as)
         return "the account exists: write its password into ACCOUNT.password there, or name another account "
-               "as "
-               "\"work\" in cluster.cfg";
+               "as \"work\" in cluster.cfg";
+
     if (!is_new) {
         fprintf (options->notes,
                  "The account %s exists, and keeps its password. There is no file %s: write the password "
@@ -107,6 +116,7 @@ static const char *s_use_file (setup_t *self, login_t *login, bool is_new)
         login->file[0] = '\0';
         return NULL;
     }
+
     const char *why = s_write_password (login->file, self->password);
     if (!why && !options->passwords_as)
         fprintf (options->notes, "The password of %s is in %s: make the agent's user its owner.\n",
@@ -123,8 +133,10 @@ static const char *s_login (void *arg, txc_rm_account_t account, const char *use
     login_t *login = &self->logins[account];
     copy_text (login->user, sizeof login->user, user);
     explicit_bzero (self->password, sizeof self->password);
+
     if (options->database.dry_run)
         return self->password;
+
     if (options->is_served && is_new && account == TXC_RM_RECOVERY) {
         error->code = TXC_ECONFIG;
         snprintf (error->text, sizeof error->text,
@@ -133,6 +145,7 @@ static const char *s_login (void *arg, txc_rm_account_t account, const char *use
                   user);
         return NULL;
     }
+
     const char *why = options->passwords ? s_use_file (self, login, is_new) : NULL;
     if (why) {
         error->code = TXC_EIO;
@@ -140,6 +153,7 @@ static const char *s_login (void *arg, txc_rm_account_t account, const char *use
                   options->passwords, why);
         return NULL;
     }
+
     if (is_new && !options->passwords) {
         setup_draw_password (self->password);
         fprintf (options->notes, "The password of %s, which is not shown again: %s\n", user, self->password);
@@ -173,7 +187,13 @@ bool setup_print_line (FILE *out, int depth, const char *key, const char *value)
         fputs ("\n", out);
         return false;
     }
-    const char *quote = strchr (value, '"') ? "'" : !*value || strpbrk (value, " #'") ? "\"" : "";
+
+    const char *quote = "";
+    if (strchr (value, '"'))
+        quote = "'";
+    else if (!*value || strpbrk (value, " #'"))
+        quote = "\"";
+
     fprintf (out, " %s", quote);
     for (const char *at = value; *at; at++)
         fprintf (out, "%s%c", strncmp (at, "${", 2) == 0 ? "$" : "", *at);
@@ -209,12 +229,14 @@ static void s_print_section (setup_t *self, const char *plugin, const char *sett
     const login_t *recovery = &self->logins[TXC_RM_RECOVERY], *key = &self->logins[TXC_RM_FIRST_KEY];
     if (!options->passwords_as)
         fprintf (options->notes, "These lines belong below \"rm\" in txagent.cfg:\n");
+
     fprintf (self->section, "    %s\n        plugin = %s\n%s", options->rm ? options->rm : plugin, plugin,
              settings);
     if (self->logins[TXC_RM_WORK].user[0])
         s_print_password_file (self, 2, "password_file", &self->logins[TXC_RM_WORK]);
     s_print_line (self, self->section, 2, "recovery_user", recovery->user);
     s_print_password_file (self, 2, "recovery_password_file", recovery);
+
     if (!key->user[0])
         return;
     fprintf (self->section, "        accounts\n            KEY    # the name of the key in the keyring\n");
@@ -253,15 +275,18 @@ static int s_check_options (const setup_options_t *options, url_t *url, errinfo_
             return error_set (error, TXC_EINVAL,
                               "the name of an account must have 1 to %d bytes, and no control characters",
                               NAME_SIZE - 1);
+
     if (database->force && !database->remove)
         return error_set (error, TXC_EINVAL, "--force needs --remove");
     if (database->remove && (database->account || database->group || database->is_offline))
         return error_set (
             error, TXC_EINVAL,
             "--remove removes all of txcoord from the database: leave --account, --group and --script out");
+
     if (options->rm && !name_is_valid (options->rm))
         return error_set (error, TXC_EINVAL, "\"%.64s\" is not a valid name of a resource manager",
                           options->rm);
+
     if (!url_split (database->url, url) || *url->driver)
         return error_set (error, TXC_EINVAL, URL_SCHEME_REMEDY);
     if (url->is_ambiguous)
@@ -273,6 +298,7 @@ static int s_call (setup_t *self, const txc_rm_switch_t *plugin, errinfo_t *erro
 {
     if (!plugin->setup)
         return error_set (error, TXC_EVERSION, "the plugin %s cannot set a database up", plugin->name);
+
     txc_rm_setup_t database = self->options->database;
     database.arg = self;
     database.login = s_login;
@@ -286,6 +312,7 @@ static int s_call (setup_t *self, const txc_rm_switch_t *plugin, errinfo_t *erro
     txc_rm_error_t failure = {0};
     txc_rm_status_t status = plugin->setup (&database, &failure);
     fclose (self->settings);
+
     if (status == TXC_RM_OK && database.remove && !database.dry_run)
         s_say (self, TXC_RM_SAY_NOTE,
                "txcoord is removed from this database. Unless it is only a clone, take it out of each "
@@ -293,6 +320,7 @@ static int s_call (setup_t *self, const txc_rm_switch_t *plugin, errinfo_t *erro
     else if (status == TXC_RM_OK && !database.remove)
         s_print_section (self, plugin->name, settings);
     free (settings);
+
     if (status != TXC_RM_OK)
         return error_set (error, failure.code, "%s", failure.text);
     return self->is_writable || database.remove ? TXC_OK : s_refuse_value (self, error);
@@ -309,6 +337,7 @@ int setup_run (const setup_options_t *options, uint32_t *n_tasks, errinfo_t *err
         rc = module_load (&module, options->plugins, url.plugin, error);
     if (rc == TXC_OK)
         rc = s_call (&self, module.plugin, error);
+
     explicit_bzero (self.password, sizeof self.password);
     module_unload (&module);
     *n_tasks = self.n_tasks;

@@ -11,7 +11,8 @@ static bool s_is_local (const char *address)
 {
     static const char *const beginnings[] = {"/",    "?",     ":",          "%2F",
                                              "127.", "[::1]", "localhost/", "localhost:"};
-    const char *at = memrchr (address, '@', strcspn (address, "/?")), *host = at ? at + 1 : address;
+    const char *at = memrchr (address, '@', strcspn (address, "/?"));
+    const char *host = at ? at + 1 : address;
     for (size_t i = 0; i < sizeof beginnings / sizeof *beginnings; i++)
         if (strncasecmp (host, beginnings[i], strlen (beginnings[i])) == 0)
             return true;
@@ -42,11 +43,14 @@ bool url_split (const char *text, url_t *url)
     for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++)
         if (strlen (kinds[i].scheme) == scheme_size && strncmp (text, kinds[i].scheme, scheme_size) == 0)
             *url = kinds[i];
+
     if (!url->plugin || strncmp (text + head_size, "://", strlen ("://")) != 0)
         return false;
+
     if (head_size > scheme_size)
         snprintf (url->driver, sizeof url->driver, "%.*s", (int) (head_size - scheme_size - 1),
                   text + scheme_size + 1);
+
     url->address = text + head_size + strlen ("://");
     url->is_local = s_is_local (url->address);
     url->has_password = s_has_password (url->address);

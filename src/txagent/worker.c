@@ -203,8 +203,8 @@ static bool s_is_usable (worker_t *self, uint64_t lock)
     txc_rm_error_t error = {0};
     if (!self->conn || !s_calls (self)->is_alive (self->conn))
         return false;
-    bool is_doubtful = self->group->losses != self->seen_losses || clock_ms() - self->used_ms > IDLE_MS;
-    return (self->lock == lock && !is_doubtful) || s_ping (self, &error) == TXC_RM_OK;
+    bool may_be_stale = self->group->losses != self->seen_losses || clock_ms() - self->used_ms > IDLE_MS;
+    return (self->lock == lock && !may_be_stale) || s_ping (self, &error) == TXC_RM_OK;
 }
 
 static bool s_connect_and_ping (worker_t *self, uint64_t lock, txc_rm_error_t *error)

@@ -454,6 +454,7 @@ txc_rm_status_t my_examine_accounts (txc_rm_conn_t *conn, const findings_t *find
         txc_rm_error_t own = {0};
         status = s_examine_account (rm, TXC_RM_FIRST_KEY + i, findings, &own);
         findings_key (findings, rm->logins[i].key, status == TXC_RM_OK ? NULL : own.text);
+
         /* The server would end the session that holds the lock, if it were idle during many checks. */
         if (my_run (conn, error, "DO 0") == MY_LOST)
             return TXC_RM_LOST;

@@ -196,6 +196,7 @@ static void s_tell_idle_limit (administrator_t *self, const char *right, const a
         administrator_say (self, TXC_RM_SAY_NOTE,
                            "The agent may not end the sessions of the key's account. If an agent's machine "
                            "fails, the next agent waits until somebody ends them.");
+
     if (idle_s <= MY_IDLE_LIMIT_MAX_S)
         administrator_say (self, TXC_RM_SAY_NOTE,
                            "The agent may not end sessions. An application that stops keeps its locks until "
@@ -287,6 +288,7 @@ static void s_tell_grants (const administrator_t *self)
             "\n    GRANT %s TO your_application;\n    SET DEFAULT ROLE %s TO your_application;\n"
             "If the account already has default roles, list them, too.",
             group, group);
+
     if (runner)
         administrator_say (self, TXC_RM_SAY_NOTE, ACCOUNT_GRANT_TABLES, runner->sql);
     else

@@ -100,6 +100,7 @@ static void s_refuse_branches_without_rows (administrator_t *self)
                   " WHERE TABLE_SCHEMA = DATABASE()"
                   " AND TABLE_NAME IN ('txcoord_branch', 'txcoord_participant')"))
         return;
+
     if (my_xa_recover (self->conn, s_note_three_phase, &is_prepared, self->error) == TXC_RM_OK && is_prepared)
         my_fail (self->error, TXC_RM_ERROR, TXC_ERM,
                  "a three-phase commit is prepared, and its table was dropped: end the branch in the "

@@ -68,6 +68,7 @@ static void s_preamble_init (s_preamble_t *preamble, const txc_rm_conn_t *conn, 
             preamble->sqls[preamble->n++] = preamble->begin.sqls[i];
         preamble->start = preamble->sqls[preamble->n - 1];
     }
+
     /* A procedure can end the branch and start another one with the same XID, and no answer of the server
      * shows this.  A savepoint disappears with its transaction, so s_guard_check can detect the case. */
     if (kind == MY_CALLS) {
@@ -256,6 +257,7 @@ static txc_rm_status_t s_settle (txc_rm_conn_t *conn, my_kind_t kind, const my_o
         return TXC_RM_OK;
 
     conn->failed = true;
+
     /* A failed statement may have stopped before it changed the session.  So a clean session must not mark
      * this branch's SQL texts as harmless. */
     conn->n_texts = 0;

@@ -160,6 +160,7 @@ static void s_keepalive (const txc_rm_t *rm, MYSQL *my)
     setsockopt (fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
     setsockopt (fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle_s, sizeof idle_s);
     setsockopt (fd, IPPROTO_TCP, TCP_KEEPINTVL, &interval_s, sizeof interval_s);
+
     /* This limit holds both for probes and for data. */
     unsigned int unacknowledged_ms =
         rm->connect_timeout_ms > S_SILENCE_MS ? rm->connect_timeout_ms : S_SILENCE_MS;

@@ -341,6 +341,7 @@ static void s_print_moment (buffer_t *sql, txc_type_t type, const MYSQL_TIME *ti
     else
         my_append (sql, "%s'%04u-%02u-%02u", type == TXC_DATE ? "DATE" : "TIMESTAMP", time->year, time->month,
                    time->day);
+
     if (type == TXC_DATETIME)
         my_append (sql, " %02u", time->hour);
     if (type != TXC_DATE)

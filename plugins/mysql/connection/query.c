@@ -357,6 +357,7 @@ int my_send (txc_rm_conn_t *conn, const char *sql, size_t size, txc_rm_error_t *
     }
 
     my_thread_begin();
+
     /* Answers come in order, so the answer to the cleaning query must be read first. */
     if (conn->session_state == MY_SESSION_CLEANING)
         my_session_enter (conn, MY_SESSION_LEFT);

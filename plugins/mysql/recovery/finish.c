@@ -34,6 +34,7 @@ static txc_rm_status_t s_make_ready (txc_rm_conn_t *conn, txc_rm_error_t *error)
         return TXC_RM_OK;
 
     my_session_renew (conn);
+
     /* The server's own time-out may be a day, in which nobody would learn why the branch does not end.  With
      * autocommit off the server would take the session as being inside a transaction (1400). */
     uint32_t wait_s = conn->lock_timeout_s == MY_LOCK_TIMEOUT_UNSET ? S_LOCK_WAIT_S : conn->lock_timeout_s;
@@ -252,6 +253,7 @@ txc_rm_status_t my_finish (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool co
     txc_rm_status_t ready = own ? TXC_RM_OK : s_make_ready (conn, error);
     if (ready == TXC_RM_OK && is_foreign && !conn->detaches_on_prepare)
         ready = s_reads_markers (conn) ? s_check_holder (conn, xid, error) : s_await_ending (conn, error);
+
     /* Maintenance of the markers' table may itself wait for this branch, so the branch is ended without a
      * look at its marker.  s_verify checks the result in any case. */
     if (ready == TXC_RM_BLOCKED)

@@ -92,6 +92,7 @@ static void s_survivor_row (void *arg, char **values, const unsigned long *sizes
     uint64_t stamp = strtoull (values[0], NULL, 10);
     if (stamp >= survivors->floor)
         return;
+
     if (++survivors->n_read > S_BELOW_MAX)
         survivors->floor = stamp;
     else

@@ -260,6 +260,7 @@ static int s_delete (txc_rm_conn_t *conn, const s_treatment_t *treatment, size_t
                MY_KEY (&keys[0]));
     for (size_t i = 1; i < n; i++)
         my_append (&sql, " UNION ALL SELECT %" PRId64 ",%" PRId64 ",%" PRId64 ",%" PRId64, MY_KEY (&keys[i]));
+
     my_append (&sql,
                ") k STRAIGHT_JOIN txcoord_branch b FORCE INDEX (PRIMARY)"
                " ON (b.rm, b.session, b.n, b.token) = (k.r, k.s, k.n, k.t) WHERE %s",
@@ -374,6 +375,7 @@ static txc_rm_status_t s_sweep (txc_rm_conn_t *conn, const s_sweep_t *sweep, con
 
     if (rc == 0)
         rc = s_read_cursor (conn, sweep->rm, " FOR UPDATE", &cursor, error);
+
     /* A repeated sweep would find none of its markers, and would call all these commits lost. */
     if (rc == 0 && !s_cursor_equal (&cursor, from))
         return my_fail (error, TXC_RM_RETRY, TXC_ERM, "the cursor has moved since the sweep was planned");

@@ -100,6 +100,7 @@ void pg_read_cleanup (txc_rm_conn_t *conn, uint32_t n)
 {
     for (uint32_t i = 0; i < n; i++) {
         PGresult *result = pg_read (conn);
+
         /* A statement that is already gone does no harm.  After any other error, nobody should use the
          * session. */
         if (!pg_ok (result) && !pg_has_state (result, "26000"))
@@ -386,6 +387,7 @@ static s_outcome_t s_carry_out (txc_rm_conn_t *conn, const s_plan_t *plan, txc_r
         outcome = s_attempt (conn, plan, error);
 
     s_conclude (conn, &outcome, error);
+
     /* A failure of the commands after the statements is blamed on the last statement. */
     if (outcome.status != TXC_RM_OK && outcome.n_done == plan->n)
         outcome.n_done--;

@@ -74,6 +74,7 @@ txc_rm_status_t pg_undo_prepared (txc_rm_conn_t *conn, txc_rm_error_t *error)
 
     if (!conn->lost)
         PQclear (pg_run (conn, "RESET synchronous_commit", 0, NULL));
+
     /* If the branch is still prepared, the agent's next scan finds it. */
     return ok ? TXC_RM_OK : pg_fail_lost (conn, error);
 }

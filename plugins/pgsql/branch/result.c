@@ -131,6 +131,7 @@ static int s_rows (const PGresult *result, const txc_rm_sink_t *sink)
     int rc = 0;
     for (int row = 0; row < PQntuples (result) && rc == 0; row++)
         rc = s_row (result, row, values, sizes, sink);
+
     free (values);
     free (sizes);
     return rc;

@@ -1,19 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * sql_filter.c - the screen, which refuses SQL that a branch must not run, and tells whether a statement
- * writes.
+ * sql_filter.c - refuses SQL that a branch must not run, and tells whether a statement writes.
  *
- * The screen guards against mistakes, such as a COMMIT in a branch.  It is not
+ * The filter guards against mistakes, such as a COMMIT in a branch.  It is not
  * a security boundary: a DO block or a function gets around it.  Only the
  * privileges of the database's role limit a client.
  *
- * The screen refuses statements that would end the branch, hand it to another
+ * The filter refuses statements that would end the branch, hand it to another
  * role, outlive its rollback, or change the protocol of the connection.  The
  * server reports syntax errors, and objects that only prevent PREPARE TRANSACTION
  * (temporary tables, WITH HOLD).  The statement that marks a branch fails if
- * the branch has ended in spite of the screen.
+ * the branch has ended in spite of the filter.
  *
- * The screen reads tokens from left to right, and builds no tree.  So its time
+ * The filter reads tokens from left to right, and builds no tree.  So its time
  * is linear, and its memory is constant, however deep or long a statement is.
  * The rules for tokens are those of PostgreSQL's manual ("Lexical Structure"),
  * with standard_conforming_strings = on.
@@ -67,8 +66,7 @@ static bool s_is_letter (char c)
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_' || (unsigned char) c >= 0x80;
 }
 
-/* Each s_skip function returns the place after the construct that begins at `at`, or NULL if it has no end.
- */
+/* Each s_skip function returns the end of the construct that begins at `at`, or NULL if it has no end. */
 
 static const char *s_skip_comment (const char *at)
 {
@@ -177,7 +175,9 @@ static bool s_is (s_token_t token, const char *words)
         size_t size = strcspn (words, " ");
         if (size == token.size && strncasecmp (token.text, words, size) == 0)
             return true;
-        words += size + (words[size] == ' ');
+        words += size;
+        if (*words == ' ')
+            words++;
     }
     return false;
 }
@@ -215,7 +215,8 @@ static bool s_is_guarded (s_token_t setting)
                        "standard_conforming_strings transaction_isolation transaction_read_only");
 }
 
-/* A keyword that this list lacks counts as a function.  That only costs a question to the server. */
+/* A keyword that this list lacks counts as a function.  That only costs a query whether the branch has
+ * written. */
 static bool s_is_function (s_token_t token)
 {
     return token.type == S_NAME ||
@@ -235,6 +236,7 @@ static const char *s_judge_call (s_token_t function, s_token_t parenthesis)
         return S_LOCK;
     if (!s_is (name, "set_config"))
         return NULL;
+
     s_token_t setting = s_next (parenthesis);
     if (setting.type != S_STRING)
         return "in a branch, the first argument of set_config must be a plain string";
@@ -276,7 +278,11 @@ static const char *s_read_all (s_token_t first, s_findings_t *findings)
                 return refused;
             findings->may_write = true;
         }
-        parentheses += (token.type == '(') - (token.type == ')');
+
+        if (token.type == '(')
+            parentheses++;
+        else if (token.type == ')')
+            parentheses--;
         has_body |= s_is (previous, "begin") && s_is (token, "atomic");
         s_note (findings, previous, token, parentheses == 0);
     }
@@ -317,8 +323,7 @@ static const char *s_judge_prepared_name (s_token_t name)
 {
     if (s_is (name, "all") || s_begins (s_unquoted (name), "txc_"))
         return "the agent's own prepared statements are named txc_...: a branch cannot use these names, or "
-               "run "
-               "DEALLOCATE ALL";
+               "run DEALLOCATE ALL";
     return NULL;
 }
 
@@ -378,6 +383,7 @@ pg_verdict_t pg_judge (const char *sql, size_t size)
     ASSERT (sql[size] == '\0');
     if (strlen (sql) != size)
         return (pg_verdict_t){.refused = "the statement contains a NUL byte"};
+
     s_token_t first = s_first (sql);
     s_findings_t findings = {0};
     const char *refused = s_read_all (first, &findings);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * finish.c - list and finish prepared branches, from any connection.
+ * finish.c - lists and finishes prepared branches, from any connection.
  *
  * An error is never an outcome.  A branch is either absent, and then its marker
  * tells how it has ended; or the agent tries again.
@@ -28,6 +28,7 @@ bool pg_gid (const txc_rm_xid_t *xid, char gid[PG_GID_SIZE])
 {
     if (strlen (xid->gtrid) > GTRID_MAX || strlen (xid->bqual) > BQUAL_MAX)
         return false;
+
     snprintf (gid, PG_GID_SIZE, "%s:%s", xid->gtrid, xid->bqual);
     for (const char *at = gid; *at; at++)
         if (*at <= ' ' || *at > '~' || *at == '\'' || *at == '\\')
@@ -42,6 +43,7 @@ bool pg_gid_parse (const char *gid, txc_rm_found_t *found)
         return false;
     if (colon - gid > GTRID_MAX || strlen (colon + 1) > BQUAL_MAX)
         return false;
+
     *found = (txc_rm_found_t){.format_id = FORMAT_ID};
     snprintf (found->gtrid, sizeof found->gtrid, "%.*s", (int) (colon - gid), gid);
     copy_text (found->bqual, sizeof found->bqual, colon + 1);
@@ -57,6 +59,7 @@ txc_rm_status_t pg_list_prepared (txc_rm_conn_t *conn, txc_rm_found_fn *found, v
         txc_rm_found_t branch;
         if (!pg_gid_parse (PQgetvalue (result, row, 0), &branch))
             continue;
+
         branch.age_ms = pg_get_int8 (result, row, 1);
         branch.remedy = PQgetvalue (result, row, 2);
         found (arg, &branch);
@@ -72,6 +75,7 @@ static txc_rm_status_t s_run (txc_rm_conn_t *conn, const char *gid, bool commit,
     char sql[PG_GID_SIZE + 32];
     snprintf (sql, sizeof sql, "%s PREPARED '%s'", commit ? "COMMIT" : "ROLLBACK", gid);
     PGresult *result = pg_run (conn, sql, 0, NULL);
+
     txc_rm_status_t status = TXC_RM_OK;
     if (result == NULL)
         status = pg_fail_lost (conn, error);
@@ -98,6 +102,7 @@ static txc_rm_status_t s_run_as_owner (txc_rm_conn_t *conn, const char *gid, boo
     txc_rm_status_t status = pg_query_rows (conn, "?BN", s_become_owner, 1, &gid, &owner, error);
     if (status != TXC_RM_OK)
         return status;
+
     if (PQntuples (owner) == 0)
         status = pg_fail (error, TXC_RM_ABSENT, TXC_ENOTA, "the branch is not prepared");
     else if (PQgetisnull (owner, 0, 1))
@@ -115,6 +120,7 @@ static txc_rm_status_t s_run_as_owner (txc_rm_conn_t *conn, const char *gid, boo
         conn->lost = !pg_ok (reset); /* nobody may use a session that has kept the role */
         PQclear (reset);
     }
+
     PQclear (owner);
     return status;
 }
@@ -124,9 +130,11 @@ txc_rm_status_t pg_finish (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool co
     txc_rm_status_t status = pg_require_idle (conn, error);
     if (status != TXC_RM_OK)
         return status;
+
     char gid[PG_GID_SIZE];
     if (!pg_gid (xid, gid))
         return pg_fail (error, TXC_RM_ABSENT, TXC_EINVAL, "not a valid branch id");
+
     /* The branches of a last resource are not prepared.  Looking first spares the server's log an error for
      * each. */
     if (conn->account == TXC_RM_RECOVERY || conn->rm->last_resource)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * markers.c - settle, list and sweep the markers in txcoord.branch.
+ * markers.c - settles, lists and sweeps the markers in txcoord.branch.
  *
  * A query cannot see the marker of a transaction that is open or prepared.  But an
  * INSERT with the same key waits for that transaction.  So settle and sweep both
@@ -49,6 +49,7 @@ static PGresult *s_run_all (txc_rm_conn_t *conn, const char *shape, const s_comm
         pg_send_query (conn, commands[n + 1].sql ? NULL : shape, commands[n].sql, commands[n].n_params,
                        params);
     pg_send_sync (conn);
+
     PGresult *result = pg_read_all (conn, n);
     if (pg_read_sync (conn))
         return result;
@@ -68,6 +69,7 @@ static txc_rm_status_t s_begin (txc_rm_conn_t *conn, txc_rm_status_t failure, tx
                                            {"SET LOCAL enable_seqscan = off", 0},
                                            {NULL, 0}};
     PGresult *result = s_run_all (conn, NULL, commands, NULL);
+
     txc_rm_status_t status = TXC_RM_OK;
     if (pg_has_state (result, PG_LOCK_TIMEOUT))
         status = pg_fail_own (error, TXC_RM_BLOCKED, result);
@@ -90,14 +92,15 @@ txc_rm_status_t pg_end_own (txc_rm_conn_t *conn, bool commit, txc_rm_status_t st
 
 /* --- the secret ------------------------------------------------------------------------- */
 
-/* Each branch has read this table, so maintenance can wait there for a branch that only this agent can end.
- */
+/* Each branch has read this table, so maintenance may wait there for a branch that only this agent can end.
+ * The query must not queue behind it for long. */
 txc_rm_status_t pg_read_secret (txc_rm_conn_t *conn, txc_rm_error_t *error)
 {
     static const s_command_t commands[] = {{"SELECT set_config('lock_timeout', '200', true)", 0},
                                            {"SELECT high, low FROM txcoord.secret", 0},
                                            {NULL, 0}};
     PGresult *result = s_run_all (conn, "?ii", commands, NULL);
+
     txc_rm_status_t status = TXC_RM_OK;
     if (result == NULL)
         status = pg_fail_lost (conn, error);
@@ -121,6 +124,7 @@ static txc_rm_status_t s_settled (txc_rm_conn_t *conn, const PGresult *result, t
     if (!pg_ok (result))
         return pg_fail_own (error, pg_has_state (result, PG_LOCK_TIMEOUT) ? TXC_RM_BLOCKED : TXC_RM_RETRY,
                             result);
+
     const char *state = PQgetvalue (result, 0, 0);
     if (PQgetisnull (result, 0, 0))
         return pg_fail (error, TXC_RM_RETRY, TXC_ERM, "the table of the markers is busy");
@@ -143,6 +147,7 @@ txc_rm_status_t pg_settle (txc_rm_conn_t *conn, const txc_rm_key_t *key, bool re
     txc_rm_status_t status = pg_require_idle (conn, error);
     if (status != TXC_RM_OK)
         return status;
+
     pg_key_text_t text;
     const char *params[] = {[PG_KEY_PARAMS] = refuse ? "t" : "f"};
     pg_key_params (key, &text, params);
@@ -156,6 +161,7 @@ txc_rm_status_t pg_settle (txc_rm_conn_t *conn, const txc_rm_key_t *key, bool re
     PGresult *result = s_run_all (conn, "1N", commands, params);
     if (!refuse)
         pthread_mutex_unlock (turn);
+
     status = s_settled (conn, result, error);
     PQclear (result);
     return status;
@@ -171,6 +177,7 @@ static txc_rm_status_t s_read_cursor (txc_rm_conn_t *conn, const char *rm, txc_r
                                             "SELECT round, replica, slot, gap, rm <> $1 FROM txcoord.swept "
                                             "WHERE rm = $1 OR slot <> 0 ORDER BY 5 LIMIT 1",
                                             1, &rm, &result, error);
+
     *cursor = (txc_rm_cursor_t){0};
     if (PQntuples (result) == 1 && pg_is_true (result, 4))
         cursor->is_foreign = true;
@@ -228,6 +235,7 @@ static PGresult *s_read_markers (txc_rm_conn_t *conn, const char *rm, const char
     PGresult *live = s_run_all (conn, "1it", s_find_live, params);
     if (PQntuples (live) != 1)
         return live;
+
     free (conn->live_below);
     copy_text (conn->live_from, sizeof conn->live_from, PQgetvalue (live, 0, 0));
     conn->live_below = mem_strdup (PQgetvalue (live, 0, 1));
@@ -243,6 +251,7 @@ txc_rm_status_t pg_list_markers (txc_rm_conn_t *conn, uint64_t rm, txc_rm_cursor
     txc_rm_status_t status = s_read_cursor (conn, pg_int8 (rm, numbers[0]), cursor, error);
     if (status != TXC_RM_OK)
         return status;
+
     if (cursor_needs_all_markers (&conn->cursor, cursor)) {
         free (conn->live_below);
         conn->live_below = NULL;
@@ -250,12 +259,14 @@ txc_rm_status_t pg_list_markers (txc_rm_conn_t *conn, uint64_t rm, txc_rm_cursor
     conn->cursor = *cursor;
     if (found == NULL)
         return TXC_RM_OK;
+
     PGresult *result = s_read_markers (conn, numbers[0], pg_int8 (max, numbers[1]));
     if (pg_has_state (result, PG_LOCK_TIMEOUT))
         status = pg_fail_own (error, TXC_RM_BLOCKED, result);
     else if (!pg_ok (result))
         status = pg_fail_own (error, TXC_RM_RETRY, result);
     status = pg_end_own (conn, status == TXC_RM_OK, status, error);
+
     for (int row = 0; row < PQntuples (result); row++)
         found (arg, &(txc_rm_marker_t){.key = {.rm = rm,
                                                .session = pg_get_int8 (result, row, 0),
@@ -291,6 +302,7 @@ static txc_rm_status_t s_move (txc_rm_conn_t *conn, uint64_t rm, const txc_rm_cu
     const char *params[PARAMS];
     for (int i = 0; i < PARAMS; i++)
         params[i] = pg_int8 (numbers[i], texts[i]);
+
     PGresult *result = s_run_all (conn, "?b", commands, params);
     txc_rm_status_t status = TXC_RM_OK;
     if (pg_has_state (result, PG_LOCK_TIMEOUT))
@@ -308,7 +320,8 @@ enum { S_SESSIONS, S_NS, S_TOKENS, S_MODES, S_KINDS, S_COLUMNS };
 /* Returns one column of the markers as the text of an array.  The caller frees it. */
 static char *s_array (const txc_rm_marker_t *markers, uint32_t n, int column)
 {
-    char *text = mem_alloc (((size_t) n + 1) * PG_NUMBER_SIZE), *end = text;
+    char *text = mem_alloc (((size_t) n + 1) * PG_NUMBER_SIZE);
+    char *end = text;
     for (uint32_t i = 0; i < n; i++) {
         const txc_rm_key_t *key = &markers[i].key;
         const uint64_t values[S_COLUMNS] = {key->session, key->n, key->token, (unsigned char) key->mode,
@@ -316,6 +329,7 @@ static char *s_array (const txc_rm_marker_t *markers, uint32_t n, int column)
         *end++ = i ? ',' : '{';
         end += strlen (pg_int8 (values[column], end));
     }
+
     strcpy (end, "}");
     return text;
 }
@@ -368,6 +382,7 @@ static PGresult *s_delete_listed (txc_rm_conn_t *conn, uint32_t n, const char *c
     PGresult *result = s_run_all (conn, NULL, quickly, params);
     if (!pg_ok (result) || strtoul (PQcmdTuples (result), NULL, 10) == n)
         return result;
+
     PQclear (result);
     return s_run_all (conn, NULL, carefully, params);
 }
@@ -383,19 +398,23 @@ static txc_rm_status_t s_carry_out (txc_rm_conn_t *conn, uint64_t rm, uint32_t n
     s_live_params (conn, params + S_LIST_PARAMS);
     for (int i = 0; i < S_COLUMNS; i++)
         params[1 + i] = arrays[i] = s_array (markers, n, i);
+
     uint32_t one_phase = 0;
     for (uint32_t i = 0; i < n; i++)
         one_phase += markers[i].kind == TXC_RM_MARKER_ONE_PHASE;
+
     PGresult *result = s_delete_listed (conn, n - one_phase, params);
     if (pg_ok (result) && one_phase > 0) {
         PQclear (result);
         result = s_run_all (conn, NULL, delete_one_phase, params);
     }
+
     txc_rm_status_t status = TXC_RM_OK;
     if (pg_has_state (result, PG_LOCK_TIMEOUT))
         status = pg_fail (error, TXC_RM_RETRY, TXC_ERM, "a branch of the list is still prepared");
     else if (!pg_ok (result))
         status = pg_fail_own (error, TXC_RM_ERROR, result);
+
     PQclear (result);
     for (int i = 0; i < S_COLUMNS; i++)
         free (arrays[i]);
@@ -409,6 +428,7 @@ txc_rm_status_t pg_sweep (txc_rm_conn_t *conn, uint64_t rm, const txc_rm_cursor_
     txc_rm_status_t status = pg_require_idle (conn, error);
     if (status != TXC_RM_OK)
         return status;
+
     status = s_begin (conn, TXC_RM_ERROR, error);
     if (status == TXC_RM_OK)
         status = s_move (conn, rm, from, to, error);

@@ -65,6 +65,7 @@ static void s_report_row (const PGresult *rows, int i, txc_rm_participant_fn *fo
                                           .readers = (uint32_t) pg_get_int8 (rows, i, S_READERS)},
                                 .roster = PQgetvalue (rows, i, S_ROSTER),
                                 .roster_size = (size_t) PQgetlength (rows, i, S_ROSTER)};
+
     if (direction_parse (PQgetvalue (rows, i, S_ATTEMPTED), &row.state.attempted) &&
         direction_parse (PQgetvalue (rows, i, S_OUTCOME), &row.state.outcome))
         found (arg, &row);
@@ -76,14 +77,17 @@ txc_rm_status_t pg_read_participants (txc_rm_conn_t *conn, txc_rm_participant_fn
     txc_rm_status_t status = pg_require_idle (conn, error);
     if (status != TXC_RM_OK)
         return status;
+
     const char *name = conn->rm->name;
     s_send_begin (conn);
     pg_send_sql (conn, "SELECT " PG_SQL_DURABLE, 0, NULL);
     pg_send_query (conn, "*iiiiiiinnnt", s_rewrite, 1, &name);
     pg_send_sync (conn);
+
     PGresult *rows = pg_read_all (conn, S_BEGIN_COMMANDS + 2);
     pg_read_sync (conn);
     status = s_end (conn, pg_ok (rows) ? TXC_RM_OK : pg_fail_own (error, TXC_RM_RETRY, rows), error);
+
     for (int i = 0; status == TXC_RM_OK && i < PQntuples (rows); i++)
         s_report_row (rows, i, found, arg);
     PQclear (rows);
@@ -144,12 +148,14 @@ static void s_send_change (txc_rm_conn_t *conn, const txc_rm_change_t *change)
     const txc_rm_participant_t *row = &change->row;
     const uint64_t numbers[] = {row->cluster,       row->session,      row->n, row->token, row->state.elected,
                                 row->state.attempt, row->state.readers};
+
     s_params_t params = {.n = 0};
     s_add_text (&params, conn->rm->name);
     for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++)
         s_add_number (&params, numbers[i]);
     s_add_text (&params, direction_word (row->state.attempted));
     s_add_text (&params, direction_word (row->state.outcome));
+
     if (change->kind == TXC_RM_INSERT)
         s_send_insert (conn, row, &params);
     else if (change->kind == TXC_RM_UPDATE)
@@ -175,6 +181,7 @@ txc_rm_status_t pg_write_participants (txc_rm_conn_t *conn, uint32_t n, const tx
     txc_rm_status_t status = pg_require_idle (conn, error);
     if (status != TXC_RM_OK)
         return status;
+
     char number[PG_NUMBER_SIZE];
     const char *lock = pg_int8 (conn->lock, number);
     s_send_begin (conn);
@@ -190,7 +197,9 @@ txc_rm_status_t pg_write_participants (txc_rm_conn_t *conn, uint32_t n, const tx
             changes[i].kind == TXC_RM_DELETE || (result && strcmp (PQcmdTuples (result), "1") == 0);
         s_take (result, is_made ? NULL : "another session has changed a row", &status, error);
     }
+
     PGresult *served = pg_read (conn);
+
     /* The query cannot detect a lock that its own session holds. */
     bool has_lock = conn->holds_lock || pg_is_true (served, 0);
     s_take (served, has_lock ? NULL : "the agent has lost its lock", &status, error);

@@ -2,10 +2,10 @@
 /*
  * recovery.h - prepared branches and their markers, from any connection.
  *
- *     finish.c        list and finish prepared branches
- *     markers.c       settle, list and sweep markers
- *     participants.c  the rows of three-phase commits
- *     waits.c         sessions that wait for locks
+ *     finish.c        lists and finishes prepared branches
+ *     markers.c       settles, lists and sweeps markers
+ *     participants.c  reads and writes the rows of three-phase commits
+ *     waits.c         lists the sessions that wait for locks
  */
 #ifndef PGSQL_RECOVERY_H
 #define PGSQL_RECOVERY_H
@@ -17,8 +17,11 @@
 txc_rm_status_t pg_list_prepared (txc_rm_conn_t *conn, txc_rm_found_fn *found, void *arg,
                                   txc_rm_error_t *error);
 txc_rm_status_t pg_finish (txc_rm_conn_t *conn, const txc_rm_xid_t *xid, bool commit, txc_rm_error_t *error);
-/* gtrid ":" bqual.  False if they are not as the ABI says. */
+
+/* Writes the branch's name in PostgreSQL: gtrid ":" bqual.  False: a part is too long, or has a character
+ * that would need quoting. */
 bool pg_gid (const txc_rm_xid_t *xid, char gid[PG_GID_SIZE]);
+
 /* Splits gtrid ":" bqual.  False: the gid has another form. */
 bool pg_gid_parse (const char *gid, txc_rm_found_t *found);
 
@@ -43,8 +46,7 @@ typedef struct pg_key_text {
 /* Fills text, and points params to its values. */
 void pg_key_params (const txc_rm_key_t *key, pg_key_text_t *text, const char *params[PG_KEY_PARAMS]);
 
-/* Reads rm->secret: OK, RETRY, LOST.  If maintenance locks the table, the result is OK, and the value stays.
- */
+/* Reads rm->secret: OK, RETRY, LOST.  If maintenance locks the table, the old value stays, with OK. */
 txc_rm_status_t pg_read_secret (txc_rm_conn_t *conn, txc_rm_error_t *error);
 
 /* --- participants.c ------------------------------------------------- */

@@ -59,6 +59,7 @@ txc_rm_status_t pg_lock_waits (txc_rm_conn_t *conn, bool describe, txc_rm_wait_f
         txc_rm_found_t prepared;
         txc_rm_wait_t wait = {.waiter = pg_get_int8 (result, row, S_WAITER),
                               .blocker = pg_get_int8 (result, row, S_BLOCKER)};
+
         if (pg_gid_parse (PQgetvalue (result, row, S_GID), &prepared))
             wait.prepared = &prepared;
         if (describe) {
@@ -68,6 +69,7 @@ txc_rm_status_t pg_lock_waits (txc_rm_conn_t *conn, bool describe, txc_rm_wait_f
         }
         found (arg, &wait);
     }
+
     PQclear (result);
     return status == TXC_RM_RETRY ? TXC_RM_UNKNOWN : status;
 }

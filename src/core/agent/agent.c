@@ -309,6 +309,7 @@ static void s_hello (agent_t *self)
         database_describe (self->databases[rm], &entries[rm]);
         db_sessions_list (self->sessions[rm], &sessions);
     }
+
     open_list_sessions (self->open, &sessions);
     resolve_list_sessions (self->resolve, &sessions);
     three_phase_list_sessions (self->three_phase, &sessions);
@@ -413,6 +414,7 @@ static void s_serve_client (void *arg, const msg_t *request, const errinfo_t *re
         s_pass_notes (self); /* Another request may follow in this step. */
         return;
     }
+
     self->context.denied++;
     context_drop (&self->context, request, "the session belongs to another client");
     if (request->type == MSG_EXEC)

@@ -162,6 +162,7 @@ void open_destroy (open_t **self_p)
     *self_p = NULL;
     LIST_EACH (&self->open, link)
         s_free (self, CONTAINER (link, branch_t, link));
+
     LIST_EACH (&self->ended, link)
         s_free (self, CONTAINER (link, branch_t, link));
     s_forget_idle_sessions (self);
@@ -735,6 +736,7 @@ void open_admit (open_t *self)
     context_t *context = self->context;
     if (context->stop_state > STOP_DRAINING)
         return;
+
     for (uint8_t rm = 0; rm < context->config.n_rms; rm++) {
         if (!context_serves (context, rm))
             continue;
@@ -1329,6 +1331,7 @@ static void s_waited_too_long (open_t *self, branch_t *branch)
         s_set_timer (self, branch);
         return;
     }
+
     context->rms[branch->id.rm].queue.n_refused++;
     s_give_up_because (self, branch, TXC_EOVERLOAD,
                        branch->permit->key_limit
@@ -1508,6 +1511,7 @@ static void s_view (const open_t *self, const branch_t *branch, branch_view_t *v
     if (branch->snapshot != SNAPSHOT_NONE && view->phase == BRANCH_ACTIVE)
         view->state = "snapshot";
     bool is_ending = view->phase == BRANCH_PREPARING || view->phase == BRANCH_ENDING;
+
     /* A last statement shares its round trip with the prepare, and may wait for a row for any time. */
     bool runs_statement = statements_first (&branch->statements, STATEMENT_RUNNING) != NULL;
     if (is_ending && !runs_statement && view->waits_ms >= DATABASE_SLOW_MS)

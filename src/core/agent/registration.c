@@ -134,6 +134,7 @@ static const char *s_objection (const registration_t *self, const msg_t *message
         return NULL;
     if (cluster == context->cluster)
         return epoch_compare (message->epoch, context->epoch) < 0 ? "the leader's epoch is stale" : NULL;
+
     /* A configuration that names the replicas of two clusters must not make the agent change between them. */
     return s_leader_is_silent (self) ? NULL : "the agent's own cluster still has a leader";
 }

@@ -1153,6 +1153,7 @@ static const char *s_doubt_waits (const resolve_t *self, const branch_t *branch)
         return "an operator: its database rejects the coordinator's log";
     if (branch->state == QUARANTINED)
         return "an operator";
+
     uint64_t heard_ms = later_ms (context->welcomed_ms, context->started_ms);
     if (context->now_ms >= heard_ms + context->config.terminate_ms)
         return "the coordinator, which is silent";

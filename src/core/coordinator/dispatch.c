@@ -179,6 +179,7 @@ static void s_applied (leadership_t *self, uint64_t slot, const rec_t *record, b
      * leader decides its running transactions by its own records. */
     if (epoch_compare (record->epoch, self->state->barrier) < 0)
         return;
+
     switch (record->type) {
     case REC_SESSION_OPEN:
         if (valid)

@@ -66,6 +66,7 @@ void kv_save (const kv_t *self, buffer_t *to)
         s_row (to, (row_t){ROW_POSITION, {self->position, self->forgotten}});
     for (uint32_t i = 0; i < self->n_ages; i++)
         s_row (to, (row_t){ROW_AGE, {self->ages[i]}});
+
     for (hash_node_t *at = hash_begin (&self->users, &cursor); at; at = hash_step (&self->users, &cursor))
         s_save_user (CONTAINER (at, kv_user_t, node), to);
     LIST_EACH ((list_t *) &self->changes, link) {

@@ -214,6 +214,7 @@ void kv_forget (kv_t *self, uint64_t session)
 int kv_check (const kv_t *self, kv_items_t items, errinfo_t *error)
 {
     kv_item_t item;
+
     /* A lost lock comes first: the transaction must not simply be run again. */
     for (kv_items_t guards = items; kv_items_next (&guards, &item);)
         if (item.kind == KV_ITEM_GUARD && !kv_holder (self, item.name, item.number))

@@ -87,6 +87,7 @@ acquisition_t *kv_holder (const kv_t *self, const char *name, uint64_t sequencer
     kv_lock_t *lock = s_find (self, name);
     if (!lock)
         return NULL;
+
     LIST_EACH (&lock->queue, link) {
         acquisition_t *acquisition = CONTAINER (link, acquisition_t, link);
         if (!acquisition->sequencer)
@@ -191,6 +192,7 @@ static kv_fence_t *s_obstacle (const kv_t *self, const char *name)
     kv_lock_t *lock = s_find (self, name);
     if (!lock)
         return NULL;
+
     LIST_EACH (&lock->queue, link) {
         const acquisition_t *acquisition = CONTAINER (link, acquisition_t, link);
         if (acquisition->released)

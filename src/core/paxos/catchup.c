@@ -177,6 +177,7 @@ int paxos_on_chosen (paxos_t *self, paxos_peer_t *from, const msg_t *message)
     ASSERT (message->type == MSG_PAXOS_CHOSEN);
     if (!paxos_can_decode_values (self, message->body))
         return update_refuse (self->update, message, TXC_EPROTO, "values that cannot be read");
+
     /* A leader learns nothing from others.  It relies only on values that were accepted under its own
      * ballot. */
     if (self->role >= PAXOS_RECOVERING)
@@ -299,6 +300,7 @@ void paxos_catchup_tick (paxos_t *self)
 
     if (self->role >= PAXOS_RECOVERING || (self->behind <= self->chosen && !self->incoming.whole))
         return;
+
     /* The leader may be gone, although the election timer has not yet said so. */
     const paxos_peer_t *leader = paxos_peer (self, self->leader);
     bool is_there = leader && leader->heard_ms + self->config.election_ms > self->now_ms;

@@ -64,6 +64,7 @@ parts_t paxos_concatenate (buffer_t *head, parts_t *tail)
     parts_add (&whole, first);
     for (uint32_t i = 0; i < tail->n; i++)
         parts_add (&whole, blob_ref (tail->blobs[i]));
+
     free (head->bytes);
     parts_clear (tail);
     return whole;

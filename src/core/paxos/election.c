@@ -152,6 +152,7 @@ void paxos_send_heartbeats (paxos_t *self)
     for (uint32_t i = 1; i < self->n_peers; i++) {
         if (!(self->voters & UINT32_C (1) << i))
             continue;
+
         /* A grant or a confirmation can only answer an earlier heartbeat. */
         INVARIANT (self->peers[i].granted <= self->now_ms && self->peers[i].beat < self->beats);
         ASSERT (self->peers[i].next <= self->last + 1);

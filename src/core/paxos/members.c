@@ -100,6 +100,7 @@ void paxos_members_chosen (paxos_t *self, uint64_t slot, bool valid, const uint8
     bool proposes = self->role >= PAXOS_RECOVERING;
     bool alone = paxos_is_alone (self);
     paxos_members_set (self, slot, record);
+
     /* After a restart, the replica must know the members without asking: the old ones may be gone. */
     if (!alone || !paxos_is_alone (self))
         paxos_log_commit_index (self, true);

@@ -63,15 +63,19 @@ static void s_check (const paxos_t *self)
     INVARIANT (self->first <= self->chosen + 1 && self->chosen <= self->last);
     ASSERT (self->durable <= self->entries);
     ASSERT (self->durable_slot <= self->mark_slot && self->mark_slot <= self->chosen);
+
     /* To grant a lease is to promise. */
     INVARIANT (epoch_compare (self->granted_to, self->promised) <= 0);
+
     /* A candidate or leader becomes a follower before it promises a ballot of another replica. */
     INVARIANT (self->role < PAXOS_PREPARING ||
                (self->voter && epoch_compare (self->ballot, self->promised) == 0));
     INVARIANT (self->role != PAXOS_LEADING || self->next_slot > self->last);
+
     /* Values are held behind a membership that is not chosen, and nowhere else. */
     INVARIANT (!self->members_open || (proposes && self->members_open > self->chosen));
     INVARIANT (self->members_open || list_is_empty (&self->held));
+
     /* A replica that recovers or leads has no election timer.  Without heartbeats it could wait for ever. */
     INVARIANT (!proposes || paxos_is_alone (self) || self->heartbeat_due_ms != NEVER_MS);
     ASSERT (!proposes || self->leader == self->config.id);
@@ -85,6 +89,7 @@ static void s_track (paxos_backlog_t *backlog, uint64_t done, uint64_t wanted, u
         backlog->reached_ms = now_ms;
         backlog->took_ms = now_ms - backlog->since_ms;
     }
+
     if (done >= wanted)
         backlog->goal = 0;
     else if (done >= backlog->goal || wanted < backlog->goal) {
@@ -101,6 +106,7 @@ static uint64_t s_age_ms (const paxos_backlog_t *backlog, uint64_t now_ms)
 void paxos_end (paxos_t *self, bool more)
 {
     paxos_send_confirmation (self);
+
     /* Values that are proposed at the same moment are sent together, so messages wait for the next tick.  But
      * if there are many, they are sent earlier, so that the other replicas can begin to work. */
 

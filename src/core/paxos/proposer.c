@@ -193,6 +193,7 @@ int paxos_on_reject (paxos_t *self, paxos_peer_t *from, const msg_t *message)
     (void) from;
     if (self->role >= PAXOS_PREPARING && epoch_compare (message->epoch, self->ballot) > 0) {
         paxos_follow (self, 0);
+
         /* The higher ballot may be of a replica that is gone, so the next attempt comes sooner than usual. */
         self->election_due_ms -= self->config.election_ms;
     }
@@ -290,6 +291,7 @@ void paxos_recover (paxos_t *self)
             self->prior = (epoch_t){0, 0};
             self->barrier_slot = self->next_slot;
             paxos_forget_found (self);
+
             /* The group's id comes first.  Until the disks of the members are recorded, all of them must
              * accept each value.  So every member knows its group before any other value is chosen. */
             self->hooks.elected (self->hooks.arg, self->ballot);

@@ -61,6 +61,7 @@ void quorum_attempt (quorum_t *self, uint64_t number, uint8_t kind, uint32_t n_b
 {
     ASSERT (n_branches >= 1 && n_branches <= BRANCHES_MAX);
     ASSERT (kind == VOTE_YES || (kind == VOTE_NO && number > NUMBER_FIRST));
+
     /* Except under NUMBER_FIRST, a terminator must be elected, and must follow the rule of quorum_choice. */
     INVARIANT (number == NUMBER_FIRST || (number == self->number && kind == quorum_choice (self)));
 

@@ -52,6 +52,7 @@ static bool s_take_reply (enlisted_t *self)
         reply->n_values = step->reply.n_values;
         memcpy (reply->values, step->reply.values, sizeof reply->values);
     }
+
     step->reply = *reply;
     self->answered = s_joins (self) ? step->n_sqls : self->answered + 1;
     return reply->lost || !script_ok (reply) || self->answered == step->n_sqls;
@@ -63,13 +64,16 @@ bool callbacks_advance (enlisted_t *self)
         self->driver.call (self->arg, &self->script.step);
         return true;
     }
+
     if (self->state == CONNECTION_DUE) {
         self->answered = 0;
         self->state = CONNECTION_SENDING;
     }
+
     int events;
     while ((events = s_exchange (self)) <= 0) {
         self->reply.lost |= events < 0;
+
         /* The session may still be alive, and must not take the application's next statements. */
         if (self->reply.lost && self->driver.socket)
             shutdown (self->driver.socket (self->arg), SHUT_RDWR);

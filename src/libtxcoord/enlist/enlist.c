@@ -128,7 +128,7 @@ int enlist_succeed (txc_tx_t *tx)
 int enlist_give_up (txc_tx_t *tx)
 {
     script_t *script = &tx->enlisted->script;
-    /* A part of the work is missing, so the report leaves only a rollback.  If the session itself has refused
+    /* A part of the work is missing, so the report leaves only a rollback.  If the core itself has refused
      * the branch, it ignores the report. */
     script->done.error = tx->error;
     s_report (tx, script);
@@ -136,7 +136,7 @@ int enlist_give_up (txc_tx_t *tx)
     return tx->error.code;
 }
 
-/* --- the session's requests ---------------------------------------------------------- */
+/* --- the core's requests ---------------------------------------------------------- */
 
 static void s_start_script (enlisted_t *one, uint8_t op, bool prepared)
 {
@@ -230,7 +230,8 @@ static bool s_is_last_of_commit (const txc_tx_t *tx)
         const script_t *script = &one->script;
         if (script->op != WORK_COMMIT && script->op != WORK_COMMIT_ONE_PHASE)
             return false;
-        if (script->over ? script->done.status != WORK_OK : !script->step.is_last)
+        bool is_at_end = script->over ? script->done.status == WORK_OK : script->step.is_last;
+        if (!is_at_end)
             return false;
     }
     return true;
@@ -298,6 +299,7 @@ const char *enlist_probable_writer (const txc_tx_t *tx)
             return NULL;
         writer = one;
     }
+
     /* If all are readers, one of them commits in one phase, which saves the request to the leader. */
     if (!writer)
         writer = tx->enlisted;
@@ -411,6 +413,7 @@ int txc_tx_enlist_failed (txc_tx_t *tx, const char *rm, const txc_error_info_t *
         tx_fail (tx, TXC_ENORM, "no connection is enlisted for that resource manager");
         return tx_refuse (tx);
     }
+
     errinfo_t reason;
     error_set (&reason, TXC_ERM, "the application said that a statement of the enlisted branch had failed");
     copy_text (reason.rm, sizeof reason.rm, rm);

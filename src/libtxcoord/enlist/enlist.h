@@ -2,9 +2,9 @@
 /*
  * enlist.h - the enlisted connections of a transaction.
  *
- * The session says which work is due on each connection.  A script (script.h) turns this work
+ * The core says which work is due on each connection.  A script (script.h) turns this work
  * into steps.  Either the connection's callbacks run them (callbacks.c), or the binding does
- * (txc_steps.h).  The script's result goes back to the session.
+ * (txc_steps.h).  The script's result goes back to the core.
  */
 #ifndef LIBTXCOORD_ENLIST_ENLIST_H
 #define LIBTXCOORD_ENLIST_ENLIST_H
@@ -51,16 +51,16 @@ int enlist_succeed (txc_tx_t *tx);
 /* Ends the enlisting of the newest connection with the transaction's last error, and returns its code. */
 int enlist_give_up (txc_tx_t *tx);
 
-/* Starts the scripts for all work that the session requests. */
+/* Starts the scripts for all work that the core requests. */
 void enlist_start_work (txc_tx_t *tx);
 
-/* Starts to roll back the branches that are still open after the outcome, because the session has stopped
+/* Starts to roll back the branches that are still open after the outcome, because the core has stopped
  * waiting for them.  Also restores the roles that prepared branches have left.  False: there is nothing to
  * do. */
 bool enlist_start_cleanup (txc_tx_t *tx);
 
 /* Reads the replies to the last steps, and runs the steps of connections with callbacks.  Returns the steps
- * for the binding.  NULL: a driver waits for its socket; or all scripts are over, and the session has the
+ * for the binding.  NULL: a driver waits for its socket; or all scripts are over, and the core has the
  * results of its work. */
 txc_step_t *enlist_advance (txc_tx_t *tx);
 

@@ -115,11 +115,13 @@ static int s_send (void *arg, const char *sql)
             return 0;
         self->state = PROBING;
     }
+
     if (self->state == PROBING) {
         if (!s_is_readable (self->conn))
             return POLLIN;
         self->state = s_read_probe (self->conn) ? IN_STEP : OUT_OF_STEP;
     }
+
     if (self->state == IN_STEP)
         s_send_query (self, sql);
     return 0;
@@ -141,11 +143,13 @@ static int s_receive (void *arg, txc_sql_reply_t *reply)
     }
     if (mysql_errno (conn) == 0 && !s_is_readable (conn))
         return POLLIN;
+
     reply->lost = 0;
     if (mysql_errno (conn) != 0 || mysql_read_query_result (conn) != 0) {
         s_error (conn, reply);
         return 0;
     }
+
     MYSQL_RES *result = mysql_store_result (conn);
     if (result) {
         s_row (result, reply);
@@ -192,9 +196,11 @@ int txc_tx_enlist_mysql (txc_tx_t *tx, const char *rm, MYSQL *conn)
     pthread_once (&once, s_check_library);
     if (!s_library_matches)
         return txc_tx_enlist_refuse (tx, TXC_ECONFIG, MY_LIBRARY_MISMATCH);
+
     connection_t *self = conn ? calloc (1, sizeof *self) : NULL;
     if (!self)
         return txc_tx_enlist_cb (tx, rm, NULL, NULL);
+
     self->conn = conn;
     if (mysql_get_option (conn, MYSQL_OPT_RECONNECT, &self->reconnects) == 0 && self->reconnects)
         s_renew (conn);

@@ -82,17 +82,19 @@ static void s_take (const PGresult *result, txc_sql_reply_t *reply)
     if (status != PGRES_COMMAND_OK && status != PGRES_TUPLES_OK) {
         s_copy (reply->sqlstate, sizeof reply->sqlstate, PQresultErrorField (result, PG_DIAG_SQLSTATE));
         s_copy (reply->text, sizeof reply->text, PQresultErrorField (result, PG_DIAG_MESSAGE_PRIMARY));
-        /* An error without a SQLSTATE is libpq's own, such as a lack of memory.  The statement may be done.
-         */
+
+        /* An error without a SQLSTATE is libpq's own, such as no memory.  The statement may be done. */
         reply->lost = !reply->sqlstate[0];
         if (reply->lost)
             s_refuse (reply, "08006", PQresultErrorMessage (result));
         return;
     }
+
     s_copy (reply->tag, sizeof reply->tag, PQcmdStatus ((PGresult *) result));
     int n = PQntuples (result) > 0 ? PQnfields (result) : 0;
     if (n == 0)
         return;
+
     reply->n_values = n < TXC_SQL_VALUES ? n : TXC_SQL_VALUES;
     for (int i = 0; i < reply->n_values; i++)
         s_copy (reply->values[i], sizeof reply->values[i], PQgetvalue (result, 0, i));
@@ -123,10 +125,12 @@ static int s_end_copy (PGconn *conn, ExecStatusType status)
         return PQputCopyEnd (conn, "the transaction ends while a COPY is still open") == 1 ? 0 : -1;
     if (status != PGRES_COPY_OUT || !PQconsumeInput (conn))
         return -1;
+
     char *row = NULL;
     int size;
     while ((size = PQgetCopyData (conn, &row, 1)) > 0)
         PQfreemem (row);
+
     if (size == 0)
         return POLLIN;
     return size == -1 ? 0 : -1;
@@ -182,6 +186,7 @@ static int s_receive (void *arg, txc_sql_reply_t *reply)
                   "(PQexitPipelineMode) before the transaction");
         return 0;
     }
+
     bool replaces = s_may_replace_receiver (conn);
     if (replaces)
         PQsetNoticeReceiver (conn, s_receive_notice, NULL);
@@ -192,6 +197,7 @@ static int s_receive (void *arg, txc_sql_reply_t *reply)
         PQsetNoticeReceiver (conn, s_default_receiver, NULL);
     if (events > 0)
         return events;
+
     reply->lost |= events < 0 || PQstatus (conn) != CONNECTION_OK;
     if (reply->lost)
         s_copy (reply->text, sizeof reply->text, PQerrorMessage (conn));
@@ -234,16 +240,23 @@ static int s_keep_error (PGEventId event, void *info, void *unused)
         free (PQinstanceData (((PGEventConnDestroy *) info)->conn, s_keep_error));
     if (event != PGEVT_RESULTCREATE)
         return 1;
+
     const PGEventResultCreate *made = info;
     txc_sql_reply_t *kept = PQinstanceData (made->conn, s_keep_error);
+
     /* A refused COMMIT proves a rollback only while no other work has followed it. */
     if (s_is_stray_commit (kept) && strcmp (PQcmdStatus (made->result), "ROLLBACK") != 0)
         *kept = (txc_sql_reply_t){0};
     if (PQresultStatus (made->result) != PGRES_FATAL_ERROR ||
         s_has_field (made->result, PG_DIAG_SQLSTATE, "25P02"))
         return 1;
-    if (!kept && (kept = calloc (1, sizeof *kept)) != NULL)
-        PQsetInstanceData (made->conn, s_keep_error, kept);
+
+    if (!kept) {
+        kept = calloc (1, sizeof *kept);
+        if (kept)
+            PQsetInstanceData (made->conn, s_keep_error, kept);
+    }
+
     if (kept)
         s_refuse (kept, PQresultErrorField (made->result, PG_DIAG_SQLSTATE),
                   PQresultErrorField (made->result, PG_DIAG_MESSAGE_PRIMARY));

@@ -23,7 +23,7 @@ static xa_branch_t *s_of_thread (int rmid)
     return one;
 }
 
-/* One that was started has registered thereby. */
+/* Adds the branch to the thread's list.  A branch that xa_start has begun counts as registered. */
 static void s_keep (xa_branch_t *self, bool registered)
 {
     self->registered = registered;
@@ -42,7 +42,7 @@ static void s_forget (xa_branch_t *self)
     self->listed = false;
 }
 
-/* Those that have registered for work outside of transactions, which is not over. */
+/* The resource managers that have registered for work outside of transactions, and have not ended it. */
 static _Thread_local struct {
     unsigned n;
     int rmids[OUTSIDE_MAX];
@@ -77,6 +77,7 @@ __attribute__ ((visibility ("default"))) int ax_reg (int rmid, XID *xid, long fl
         return s_register_outside (rmid);
     if (branch->registered)
         return TMER_PROTO;
+
     branch->registered = true;
     *xid = branch->xid;
     return TM_OK;
@@ -143,6 +144,7 @@ static int s_call (xa_branch_t *self, txc_step_t *step)
     s_forget (self);
     if (!self->registered) /* the resource manager has no work, and does not know the branch */
         return step->call == TXC_XA_PREPARE ? XA_RDONLY : XA_OK;
+
     int (*const entries[]) (XID *, int, long) = {[TXC_XA_END] = self->xa->xa_end_entry,
                                                  [TXC_XA_PREPARE] = self->xa->xa_prepare_entry,
                                                  [TXC_XA_COMMIT] = self->xa->xa_commit_entry,
@@ -161,6 +163,7 @@ void xa_branch_call (void *arg, txc_step_t *step)
                   "this function");
         return;
     }
+
     snprintf (reply->text, sizeof reply->text, "from the switch %.32s", self->xa->name);
     reply->native = s_call (self, step);
     reply->lost = 0;
@@ -196,9 +199,12 @@ const struct xa_switch_t *txc_xa_load (const char *file, const char *symbol, cha
 {
     void *library = file && symbol ? dlopen (file, RTLD_NOW | RTLD_LOCAL) : NULL;
     const struct xa_switch_t *xa = library ? dlsym (library, symbol) : NULL;
-    const char *why = !file || !symbol ? "the shared object or the name of its switch is missing"
-                      : xa             ? ""
-                                       : dlerror();
+    const char *why = "";
+    if (!file || !symbol)
+        why = "the shared object or the name of its switch is missing";
+    else if (!xa)
+        why = dlerror();
+
     if (error && size)
         snprintf (error, size, "%s", why ? why : "");
     if (!xa && library)

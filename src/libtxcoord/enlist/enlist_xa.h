@@ -9,7 +9,7 @@
 #include <txcoord/txc_xa.h>
 
 typedef struct xa_branch {
-    struct xa_branch *next; /* of those of this thread */
+    struct xa_branch *next; /* in the list of this thread's branches */
     const struct xa_switch_t *xa;
     int rmid;
     pthread_t thread;

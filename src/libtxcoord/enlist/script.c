@@ -22,7 +22,7 @@ void script_start (script_t *self, uint8_t op, bool prepared)
     memset (&self->done, 0, sizeof self->done);
     self->done.op = self->op = op;
     self->prepared = prepared;
-    self->over = self->doubtful = self->gone = false;
+    self->over = self->may_have_ended = self->gone = false;
     self->state = self->tries = 0;
     if (op == SCRIPT_BEGIN && self->connection.in_transaction)
         script_refuse (self, TXC_EPROTO, NULL, SCRIPT_IS_BUSY);

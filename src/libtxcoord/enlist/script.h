@@ -6,11 +6,11 @@
  * reads the step's reply, and then makes the next step or ends.  Bindings pass the codes
  * of a database on unchanged.  The scripts judge them, for all languages.
  *
- *   script.c      runs the script of the connection's dialect
- *   script_step.c the parts that all dialects share
- *   script_pg.c   PostgreSQL
- *   script_my.c   MariaDB and MySQL
- *   script_xa.c   XA switches and Java's XAResource
+ *   script.c       runs the script of the connection's dialect
+ *   script_step.c  has the parts that all dialects share
+ *   script_pg.c    is for PostgreSQL
+ *   script_my.c    is for MariaDB and MySQL
+ *   script_xa.c    is for XA switches and Java's XAResource
  */
 #ifndef LIBTXCOORD_ENLIST_SCRIPT_H
 #define LIBTXCOORD_ENLIST_SCRIPT_H
@@ -28,7 +28,7 @@ enum { SCRIPT_SQLS = PG_SQL_STATEMENTS, SCRIPT_TEXT_SIZE = 4096, SCRIPT_ROLE_SIZ
 
 #define SCRIPT_IS_BUSY "the connection is in a transaction of its own: commit or roll it back first"
 
-/* The session does not request these two scripts.  Any other one is named by the requested work_op_t. */
+/* The core does not request these two scripts.  Any other one is named by the requested work_op_t. */
 enum {
     SCRIPT_BEGIN = WORK_EXEC,  /* enlists a connection */
     SCRIPT_RESTORE = WORK_NONE /* restores the role of a session whose prepared branch is left to the agent */
@@ -36,8 +36,7 @@ enum {
 
 typedef enum habit { HABIT_UNKNOWN, HABIT_READS, HABIT_WRITES } habit_t;
 
-/* Facts about a session of PostgreSQL, which are kept for its next branches.
- */
+/* Facts about a session of PostgreSQL, which are kept for its next branches. */
 typedef struct pg_session {
     uint64_t checked_lock; /* the agent with this lock can finish the session's branches; 0: not checked */
     uint64_t checked_ms;
@@ -85,11 +84,11 @@ typedef struct script {
     bool must_restore_role;
 
     /* The script that runs, or has run last. */
-    uint8_t op;       /* work_op_t, SCRIPT_BEGIN or SCRIPT_RESTORE */
-    bool prepared;    /* the branch was prepared before this script */
-    bool doubtful;    /* the script has sent a statement that may have prepared or committed the branch */
-    bool gone;        /* the script has found that the branch is no longer the connection's transaction */
-    int state, tries; /* each dialect has its own states; 0: no step was made yet */
+    uint8_t op;          /* work_op_t, SCRIPT_BEGIN or SCRIPT_RESTORE */
+    bool prepared;       /* the branch was prepared before this script */
+    bool may_have_ended; /* the script has sent a statement that may have prepared or committed the branch */
+    bool gone;           /* the script has found that the branch is no longer the connection's transaction */
+    int state, tries;    /* each dialect has its own states; 0: no step was made yet */
     txc_step_t step;
     const char *sqls[SCRIPT_SQLS];
     char text[SCRIPT_TEXT_SIZE]; /* holds the statements of sqls */
@@ -99,16 +98,18 @@ typedef struct script {
 
 /* Begins a script.  Afterwards either self->over is set, or self->step must be run. */
 void script_start (script_t *self, uint8_t op, bool prepared);
+
 /* Takes the error of the application's last statement, after script_start.  If that error proves that the
  * branch is rolled back, the script is over. */
 void script_pg_take_last_error (script_t *self, const txc_sql_reply_t *error);
+
 /* Reads the reply in self->step.  Afterwards the same holds as after script_start. */
 void script_next (script_t *self);
 
 /* True if the open branch will probably vote read-only.  A wrong guess only costs time. */
 bool script_probably_reads (const script_t *self);
 
-/* --- for the dialects */
+/* --- for the dialects --- */
 
 /* reply is NULL at the start of a script. */
 void script_pg (script_t *self, const txc_sql_reply_t *reply);
@@ -117,6 +118,7 @@ void script_xa (script_t *self, const txc_sql_reply_t *reply);
 
 /* Makes an empty step, and enters the state that reads its reply. */
 void script_step (script_t *self, int state);
+
 /* Adds a statement to the step. */
 void script_add (script_t *self, const char *format, ...) __attribute__ ((format (printf, 2, 3)));
 
@@ -128,13 +130,17 @@ void script_set_reason (script_t *self, int code, const txc_sql_reply_t *reply, 
 /* Ends the script.  The connection may still have a transaction.  WORK_LOST becomes WORK_ERROR if a commit in
  * one phase was not sent. */
 void script_end (script_t *self, work_status_t status);
+
 /* Ends the script, and the connection is reusable. */
 void script_end_reusable (script_t *self, work_status_t status);
+
 /* Ends SCRIPT_BEGIN with this error.  The connection is as it was before. */
 void script_refuse (script_t *self, int code, const txc_sql_reply_t *reply, const char *text);
+
 /* Ends the script, because a part of the branch's work may be committed.  The text replaces any earlier
  * error. */
 void script_end_mixed (script_t *self, heur_t heur, const char *text);
+
 /* Ends the script, because the connection is lost. */
 void script_lose (script_t *self, const txc_sql_reply_t *reply);
 

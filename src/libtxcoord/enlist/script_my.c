@@ -132,6 +132,7 @@ static void s_send (script_t *self, int state, const my_steps_t *steps)
             script_add (self, "%s", steps->sqls[i]);
         return;
     }
+
     char sql[MY_JOINED_SIZE];
     my_sql_join (steps, sql);
     script_add (self, "%s", sql);
@@ -153,7 +154,7 @@ static void s_abandon (script_t *self)
 
 /* A server that has become read-only, as in a switchover, refuses to end a branch that has written.  The
  * session would keep the branch and its locks, and answer a pool's ping, but could never be enlisted again.
- */
+ * So the script ends the session. */
 static void s_end_session (script_t *self, const txc_sql_reply_t *reply)
 {
     script_set_reason (self, TXC_ERMFAIL, reply, NULL);
@@ -170,7 +171,7 @@ static work_status_t s_rolled_back (const script_t *self, const txc_sql_reply_t 
     case WORK_PREPARE:
         return WORK_ROLLED_BACK;
     case WORK_COMMIT_ONE_PHASE: /* the server does not know a committed branch either */
-        return self->doubtful && reply->native == XA_NOTA ? WORK_LOST : WORK_ROLLED_BACK;
+        return self->may_have_ended && reply->native == XA_NOTA ? WORK_LOST : WORK_ROLLED_BACK;
     default:
         return WORK_OK;
     }
@@ -179,7 +180,7 @@ static work_status_t s_rolled_back (const script_t *self, const txc_sql_reply_t 
 static void s_abandoned (script_t *self, const txc_sql_reply_t *reply)
 {
     if (script_ok (reply))
-        self->doubtful = false; /* the branch was still active, so no commit has reached it */
+        self->may_have_ended = false; /* the branch was still active, so no commit has reached it */
     if (self->op == WORK_ROLLBACK)
         self->gone = s_is_gone (reply);
     s_send_xa (self, STEP_ROLLBACK, "ROLLBACK", "");
@@ -245,7 +246,7 @@ static bool s_has_database_of_rm (const script_t *self, const txc_sql_reply_t *r
     return strcmp (reply->values[SERVER_SCHEMA], self->my.schema) == 0;
 }
 
-/* Writes the advice with the statements that grant the group.  Returns false if they are doubtful or do not
+/* Writes the advice with the statements that grant the group.  Returns false if they may be wrong or do not
  * fit, because an administrator will run them as they are.  The account cannot see whether the setup has
  * added a number to the group's name, so the advice also refers to the setup's output. */
 static bool s_write_grants (const script_t *self, const txc_sql_reply_t *reply, char text[TEXT_MAX + 1])
@@ -334,8 +335,8 @@ static void s_started (script_t *self, const txc_sql_reply_t *reply)
         script_refuse (self, TXC_EPROTO, reply, SCRIPT_IS_BUSY);
     else if (reply->native == XA_DUPID) /* a rollback by name would end the other branch */
         script_refuse (self, TXC_ERM, reply, NULL);
-    else if (reply->native == SYNTAX_ERROR &&
-             self->my.is_mariadb) { /* the connection may lead to a server of MySQL */
+    else if (reply->native == SYNTAX_ERROR && self->my.is_mariadb) {
+        /* The connection may lead to a server of MySQL, which lacks MariaDB's compound statements. */
         self->my.is_mariadb = false;
         s_start (self);
     } else
@@ -373,9 +374,10 @@ static void s_send_end (script_t *self)
         if (s_is_read_only (self))
             steps.n--; /* XA END alone shows that the branch is still the active one */
     }
+
     s_send (self, STEP_VERB, &steps);
     self->step.is_last = true;
-    self->doubtful = true;
+    self->may_have_ended = true;
     self->my.warnings = 0;
 }
 
@@ -387,8 +389,9 @@ static void s_ended (script_t *self)
     }
     self->done.marked = self->my.marked;
     self->done.lock = self->my.tested_lock;
-    self->is_reusable =
-        self->op == WORK_COMMIT_ONE_PHASE; /* a prepared branch can stay bound to its session */
+
+    /* A prepared branch can stay bound to its session. */
+    self->is_reusable = self->op == WORK_COMMIT_ONE_PHASE;
     if (!self->is_callee || self->my.is_mariadb) {
         script_end (self, WORK_OK);
         return;
@@ -438,8 +441,8 @@ static void s_end_failed (script_t *self, const txc_sql_reply_t *reply)
         script_set_reason (self, TXC_EBRANCH, reply, NULL);
 
     if (self->gone || s_is_misplaced (reply) || s_is_rollback (reply))
-        self->doubtful = false;
-    if (self->op == WORK_COMMIT_ONE_PHASE && self->doubtful)
+        self->may_have_ended = false;
+    if (self->op == WORK_COMMIT_ONE_PHASE && self->may_have_ended)
         s_ask_warning (self);
     else
         s_abandon (self);

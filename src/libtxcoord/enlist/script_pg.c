@@ -114,8 +114,9 @@ static void s_list (const script_t *self, state_t state, const pg_sql_branch_t *
 /* True if the session had the owner's role already when the branch began. */
 static bool s_is_owner (const script_t *self)
 {
-    return strcmp (self->pg.role, "none") == 0 ? self->pg.is_owner
-                                               : strcmp (self->pg.role, self->pg.owner) == 0;
+    if (strcmp (self->pg.role, "none") == 0)
+        return self->pg.is_owner;
+    return strcmp (self->pg.role, self->pg.owner) == 0;
 }
 
 /* True if the session is to keep the owner's role after the prepare. */
@@ -196,6 +197,7 @@ static bool s_refuse_role (script_t *self, const txc_sql_reply_t *reply)
     errinfo_t why;
     if (strcmp (verdict, PG_VERDICT_OK) == 0)
         return false;
+
     if (!*owner)
         error_set (&why, TXC_ECONFIG,
                    "the agent is a member of no group that may call txcoord.mark: run txctl setup in this "
@@ -238,15 +240,18 @@ static void s_checked (script_t *self, const txc_sql_reply_t *reply)
     }
     if (s_refuse_role (self, reply))
         return;
+
     self->pg.checked_lock = self->lock;
     self->pg.checked_ms = self->began_ms;
     self->pg.has_idle_limit = s_is_true (reply, PG_CHECK_HAS_IDLE_LIMIT);
     self->pg.is_deferrable = s_is_true (reply, PG_CHECK_IS_DEFERRABLE);
+
     /* A pooler tells the driver another pid than that of the server's process. */
     self->pg.is_direct = strtoull (reply->values[PG_CHECK_PID], NULL, 10) == self->connection.session >> 32;
     self->pg.changes_role &= self->pg.is_direct;
     self->pg.is_owner = strcmp (reply->values[PG_CHECK_LOGIN], reply->values[PG_CHECK_OWNER]) == 0;
     copy_text (self->pg.owner, sizeof self->pg.owner, reply->values[PG_CHECK_OWNER]);
+
     /* Some bindings pass no row of a joined step, so only this reset corrects their habit. */
     self->pg.habit = HABIT_UNKNOWN;
     s_keep_role (self, reply->values[PG_CHECK_ROLE]);
@@ -263,6 +268,7 @@ static void s_begun (script_t *self, const txc_sql_reply_t *reply)
         s_send (self, STEP_GIVE_UP);
         return;
     }
+
     if (reply->n_values > 0)
         s_keep_role (self, reply->values[0]);
     script_end (self, WORK_OK);
@@ -342,6 +348,7 @@ static void s_rolled_back (script_t *self, const txc_sql_reply_t *reply)
         s_send (self, STEP_FIND_PREPARED);
         return;
     }
+
     self->is_reusable = script_ok (reply);
     if (self->gone)
         s_end_hazard (self);
@@ -357,6 +364,7 @@ static void s_found_prepared (script_t *self, const txc_sql_reply_t *reply)
         s_lose (self, reply);
         return;
     }
+
     self->is_reusable = true;
     if (reply->values[0][0]) {
         char text[TEXT_MAX + 1];
@@ -372,8 +380,8 @@ static void s_found_prepared (script_t *self, const txc_sql_reply_t *reply)
                           "stays committed, and everything else is rolled back");
 }
 
-/* The marker, PREPARE TRANSACTION or COMMIT has failed.  Without a SQLSTATE, TXC_EBRANCH invites another try.
- */
+/* The marker, PREPARE TRANSACTION or COMMIT has failed.  TXC_EBRANCH without a SQLSTATE invites the
+ * application to try again. */
 static void s_end_failed (script_t *self, const txc_sql_reply_t *reply)
 {
     switch (pg_sql_failure (reply->sqlstate, reply->text)) {
@@ -428,8 +436,8 @@ static void s_took_role (script_t *self, const txc_sql_reply_t *reply)
     else if (reply->n_values == 0) /* The former role is not known, so the connection must be discarded. */
         script_end (self, WORK_LOST);
     else {
-        if (strcmp (reply->values[0], self->pg.owner) !=
-            0) /* The owner's role may be left from the prepare. */
+        /* The owner's role may be left from the prepare, and is then not the one to restore. */
+        if (strcmp (reply->values[0], self->pg.owner) != 0)
             s_keep_role (self, reply->values[0]);
         self->must_restore_role = true;
         s_send (self, STEP_FINISH);
@@ -447,8 +455,7 @@ static void s_end_finish (script_t *self, work_status_t status)
     s_send (self, STEP_RESTORE_ROLE);
 }
 
-/* After any other result than OK, the agent finishes the branch, or tells from its marker how it has ended.
- */
+/* After any other result than OK, the agent finishes the branch, or reads from its marker how it ended. */
 static void s_finished (script_t *self, const txc_sql_reply_t *reply)
 {
     bool may_take_role = self->pg.is_direct && !self->pg.changes_role;
@@ -472,7 +479,7 @@ static void s_finished (script_t *self, const txc_sql_reply_t *reply)
 /* From now on, a lost connection no longer proves a rollback. */
 static void s_send_commit (script_t *self)
 {
-    self->doubtful = true;
+    self->may_have_ended = true;
     self->done.marked = true;
     self->done.lock = self->lock;
     s_send (self, STEP_MARK_AND_COMMIT);
@@ -519,12 +526,14 @@ static bool s_is_done (const txc_sql_reply_t *reply)
 static void s_prepared (script_t *self, const txc_sql_reply_t *reply)
 {
     s_note_habit (self, reply);
+
     /* PostgreSQL cannot prepare after NOTIFY, for example.  If the branch may only have read, the next try
      * asks that first, and can succeed. */
     if (self->state == STEP_MARK_AND_PREPARE && s_has_state (reply, "0A000") && !s_is_true (reply, 0)) {
         self->pg.habit = HABIT_UNKNOWN;
         script_set_reason (self, TXC_EBRANCH, NULL, reply->text);
     }
+
     if (pg_sql_failure (reply->sqlstate, reply->text) == PG_SQL_IS_READ_ONLY) {
         /* A READ ONLY transaction cannot insert a marker.  It has failed now, but had nothing to commit. */
         self->pg.habit = HABIT_READS;

@@ -67,6 +67,7 @@ void script_set_reason (script_t *self, int code, const txc_sql_reply_t *reply, 
     errinfo_t *error = &self->done.error;
     if (error->code != TXC_OK)
         return;
+
     if (!text)
         text =
             reply->text[0] ? reply->text : "a statement of the library failed, and the driver gave no reason";
@@ -80,7 +81,7 @@ void script_set_reason (script_t *self, int code, const txc_sql_reply_t *reply, 
 
 void script_end (script_t *self, work_status_t status)
 {
-    bool commit_was_not_sent = self->op == WORK_COMMIT_ONE_PHASE && !self->doubtful && !self->gone;
+    bool commit_was_not_sent = self->op == WORK_COMMIT_ONE_PHASE && !self->may_have_ended && !self->gone;
     self->over = true;
     self->done.status = (uint8_t) (status == WORK_LOST && commit_was_not_sent ? WORK_ERROR : status);
     if (status == WORK_OK || status == WORK_READ_ONLY)

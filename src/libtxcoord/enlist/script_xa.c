@@ -111,7 +111,7 @@ static void s_ended (script_t *self, returned_t returned)
         s_call (self, STEP_ROLL_BACK_OPEN);
         return;
     }
-    self->doubtful = true;
+    self->may_have_ended = true;
     s_call (self, self->op == WORK_PREPARE ? STEP_PREPARE : STEP_ONE_PHASE);
 }
 
@@ -238,6 +238,7 @@ void script_xa (script_t *self, const txc_sql_reply_t *reply)
         s_first_step (self);
         return;
     }
+
     switch ((state_t) self->state) {
     case STEP_START:
         s_started (self, s_read (self, reply));

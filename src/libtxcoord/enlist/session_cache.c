@@ -59,6 +59,7 @@ void session_cache_destroy (session_cache_t **self_p)
     *self_p = NULL;
     if (!self)
         return;
+
     LIST_EACH (&self->by_age, node)
         s_drop (self, CONTAINER (node, s_entry_t, list));
     hash_fini (&self->sessions);
@@ -103,6 +104,7 @@ static s_entry_t *s_add (session_cache_t *self, const s_key_t *key)
     s_entry_t *one = calloc (1, sizeof *one);
     if (!one)
         return NULL;
+
     one->key = *key;
     list_init (&one->list);
     hash_add (&self->sessions, &one->hash, digest64 (0, key, sizeof *key));
@@ -114,6 +116,7 @@ void session_cache_save (session_cache_t *self, const script_t *script)
     s_key_t key;
     if (!s_make_key (script, &key))
         return;
+
     pthread_mutex_lock (&self->mutex);
     s_entry_t *one = s_find (self, &key);
     if (!one)

@@ -313,7 +313,7 @@ static batch_call_t *s_drop_turn (turn_t *self)
 {
     batch_call_t *next = batches_pass (s_lock (self), &self->shot.batch, shell_now_ms());
     if (next)
-        loop_wake (&self->engine->loop, CONTAINER (next, shot_t, batch)->owner->waiter);
+        loop_wake (&self->engine->loop, CONTAINER (next, shot_t, batch)->caller->waiter);
     s_unlock (self);
     engine_unref (&self->engine);
     return next;

@@ -532,6 +532,7 @@ const char *three_phase_waits (const three_phase_t *self, const branch_id_t *id)
         return "the coordinator; it has refused to vote";
     if (participant->quorum.phase != QUORUM_NONE)
         return "a majority of the participants that it asks";
+
     if (participant->row.kind != VOTE_NONE)
         return participant->row.kind == VOTE_YES ? "the outcome; it is pre-committed"
                                                  : "the outcome; it is pre-aborted";

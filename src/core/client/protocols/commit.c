@@ -143,6 +143,7 @@ static int s_conclusion (const client_tx_t *tx)
         return TXC_PENDING;
     if (tx->outcome != TXC_PENDING)
         return tx->outcome;
+
     switch (tx->state) {
     case CLIENT_TX_ONE_PHASE:
         if (s_writer_is (tx, ENLISTED_COMMITTED))
@@ -151,6 +152,7 @@ static int s_conclusion (const client_tx_t *tx)
     case CLIENT_TX_COMMITTING:
         if (s_is_all_committed (tx))
             return TXC_OK;
+
         /* A missing branch may have been rolled back by hand, which the caller must hear. */
         if (tx->decision_logged && tx->decision == TXC_OK && !client_tx_has_enlisted (tx, ENLISTED_MISSING))
             return TXC_OK;
@@ -370,6 +372,7 @@ void client_commit_enter_rollback (client_parts_t *self, client_tx_t *tx)
     }
 
     client_tx_move (tx, CLIENT_TX_ROLLING_BACK);
+
     /* The agents grant an enlisted branch ENLISTED_GRACE_MS after the decision.  Only half of that time is
      * counted here, because the leader may have decided earlier. */
     if (tx->overdue_ms == NEVER_MS)

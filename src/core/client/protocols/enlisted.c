@@ -568,6 +568,7 @@ static enlisted_state_t s_after_open (const work_done_t *done)
         return ENLISTED_ROLLED_BACK;
     if (done->status == WORK_HEURISTIC)
         return ENLISTED_HEURISTIC;
+
     switch (done->op) {
     case WORK_EXEC:
         return done->status == WORK_LOST ? ENLISTED_DISCONNECTED : ENLISTED_ROLLED_BACK;

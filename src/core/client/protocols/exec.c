@@ -42,6 +42,7 @@ int exec_check_open (const client_parts_t *self, const client_tx_t *tx, errinfo_
     }
 
     bool is_late = tx->deadline_ms <= self->context->now_ms;
+
     /* The library itself begins the rollback at the time-out, which is no mistake of the caller. */
     if (tx->state != CLIENT_TX_ACTIVE && !(is_late && tx->rollback_only))
         return error_set (error, TXC_EPROTO, "the transaction is over, or being ended");

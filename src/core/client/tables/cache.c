@@ -77,6 +77,7 @@ bool client_cache_answer (const client_cache_t *self, const char *name, uint64_t
 void client_cache_fill (client_cache_t *self, const char *name, const msg_t *reply)
 {
     ASSERT (reply->type == MSG_KV_REPLY);
+
     /* An invalidation that has overtaken the answer may have been about this entry. */
     if (!reply->kv_reply.keep || epoch_compare (reply->epoch, self->epoch) != 0 ||
         reply->kv_reply.invalidated < self->invalidated)

@@ -221,6 +221,7 @@ static void s_take_keys (client_directory_t *self, const msg_t *message)
 bool client_directory_receive (client_directory_t *self, const msg_t *message)
 {
     ASSERT (message->type == MSG_DIRECTORY_REPLY);
+
     /* The leader announces each version to each session, with the keys of that session. */
     if (s_is_same_version (self, message))
         s_take_keys (self, message);

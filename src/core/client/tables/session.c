@@ -341,6 +341,7 @@ static void s_expire (session_t *self)
         context_complete (self->context, self->opening.operation, code, &error);
         self->opening.operation = 0;
     }
+
     if (self->closing.operation && self->closing.wait_ms <= self->context->now_ms) {
         context_complete (self->context, self->closing.operation, TXC_ETIMEDOUT, NULL);
         self->closing.operation = 0;

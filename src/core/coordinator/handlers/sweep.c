@@ -98,9 +98,11 @@ static marker_kind_t s_kind_of (const state_t *log, const state_rm_t *rm, const 
         return MARKER_HEURISTIC;
     if (past->due == DUE_UNSURE)
         return MARKER_UNSURE;
+
     /* A new identity may only mean new tables of txcoord, beside data that still has this commit. */
     if (past->slot < rm->replaced_slot)
         return MARKER_UNSURE;
+
     /* A sweep that the lost part of the log has ordered may have deleted the marker already. */
     return past->session < log->lost ? MARKER_UNSURE : MARKER_COMMITTED;
 }

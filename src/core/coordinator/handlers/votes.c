@@ -154,6 +154,7 @@ static void s_wake (leadership_t *self, gtx_t *gtx, const char *rm)
         return;
     for (uint32_t i = 0; i < gtx->n_branches; i++) {
         gtx_branch_t *branch = &gtx->branches[i];
+
         /* A branch without any try is not due yet: its library has some time left. */
         if (strcmp (branch->ref.rm, rm) != 0 || branch->retry.tries == 0 ||
             orders_needed_by (self, gtx, branch) == MSG_NONE)
@@ -183,6 +184,7 @@ void votes_timer (leadership_t *self, gtx_t *gtx)
     bool waits = gtx->state == GTX_PREPARING;
     if (waits && gtx->deadline_ms <= self->context->now_ms && !log_trust_may_abort (self->trust, gtx)) {
         gtx->deadline_ms = self->context->now_ms + self->context->config.retry_max_ms;
+
         /* The client is told "unknown", so that its low-water mark can pass the transaction.  The branches
          * ask later, and wait until the missing database has accepted the log. */
         if (gtx->extended++ == EXTENSIONS && protocol_of (self, &gtx->gtrid)->may_be_unknown) {
@@ -228,6 +230,7 @@ void votes_session_lost (leadership_t *self, const state_session_t *session)
     GTX_EACH_OF_SESSION (self->table, session->number, gtx) {
         if (gtx->state != GTX_PREPARING)
             continue;
+
         /* Participants end the transaction by themselves, and its client's next request is told "unknown". */
         if (protocol_of (self, &gtx->gtrid)->participants_decide)
             gtx_table_forget (self->table, gtx);

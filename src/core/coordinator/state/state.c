@@ -46,6 +46,7 @@ uint64_t state_followed (const state_t *self, epoch_t epoch)
 {
     const state_barrier_t *all = self->barriers;
     uint32_t n = self->n_barriers;
+
     /* If the epoch is no longer in the list, it is only known that the first one in the list came later. */
     if (n == BARRIERS_MAX && epoch_compare (epoch, all[0].epoch) < 0)
         return all[0].slot;
@@ -229,6 +230,7 @@ static bool s_history_recall (const state_t *self, const gtrid_t *gtrid, decisio
     past_t group[BRANCHES_MAX];
     if (history_find (&self->history, gtrid->session, gtrid->n, group) == 0)
         return false;
+
     *decision = (decision_t){.commit = group[0].commit,
                              .multi_branch = group[0].multi_branch,
                              .ended = true,

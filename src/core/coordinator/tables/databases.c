@@ -229,6 +229,7 @@ void databases_agent_applied (databases_t *self, const rec_t *record)
      * another agent has reported. */
     if (database->lock)
         snapshots_new_era (self->snapshots);
+
     /* Another database, or another copy, has not checked the log yet. */
     if (!rm->agent[0] || database->identity != rm->database || record->agent.consent)
         *database = (database_check_t){0};

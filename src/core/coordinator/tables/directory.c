@@ -171,6 +171,7 @@ const rm_entry_t *directory_entries (directory_t *self, uint32_t *count)
             entries[i].up = false;
             entries[i].code = TXC_EDOWN;
         }
+
         /* A library keeps the directory for long while all is up, so an error would be stale. */
         if (entries[i].up)
             entries[i].last_error[0] = '\0';

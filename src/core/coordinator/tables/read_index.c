@@ -44,6 +44,7 @@ void read_index_destroy (read_index_t **self_p)
     *self_p = NULL;
     if (!self)
         return;
+
     while (self->count > 0) {
         msg_t *message = s_take_first (self);
         msg_destroy (&message);

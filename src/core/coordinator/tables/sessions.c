@@ -119,6 +119,7 @@ sessions_t *sessions_new (replica_context_t *context, const log_trust_t *trust, 
         lease_t *lease = s_add_lease (self, session);
         if (session->closed)
             continue;
+
         /* The client may count on a longer lease that an earlier leader has given. */
         lease->until_ms = self->context->now_ms + kv_session_info (self->state->kv, session->number).lease_ms;
         sessions_renew (self, session);
@@ -133,10 +134,12 @@ void sessions_destroy (sessions_t **self_p)
     *self_p = NULL;
     if (!self)
         return;
+
     hash_cursor_t cursor;
     for (hash_node_t *node = hash_begin (&self->leases, &cursor); node;
          node = hash_step (&self->leases, &cursor))
         free (CONTAINER (node, lease_t, node));
+
     hash_fini (&self->leases);
     LIST_EACH (&self->openings, link)
         free (CONTAINER (link, opening_t, link));

@@ -343,6 +343,7 @@ static s_reader_t *s_add (snapshots_t *self, const msg_t *request, const uint32_
         reader->rms[i] = rms[i];
         reader->locks[i] = request->snapshot.branches[i].lock;
     }
+
     list_append (&self->readers, &reader->link);
     self->n_readers++;
     return reader;
@@ -467,6 +468,7 @@ static void s_end_pause (snapshots_t *self, uint64_t now_ms)
 {
     uint64_t length_ms = now_ms - self->pause_ms;
     self->paused = false;
+
     /* The clock counts whole milliseconds, so the pause may have been almost 1 ms longer. */
     self->rest_until_ms = now_ms + REST_FACTOR * (length_ms + 1);
 

@@ -286,6 +286,7 @@ bool gtx_is_awaited (const gtx_t *self)
 {
     for (uint32_t i = 0; i < self->n_branches; i++) {
         const gtx_branch_t *branch = &self->branches[i];
+
         /* A yes that the library has passed on may not count as a vote, but it shows that the branch was
          * prepared. */
         bool was_prepared =
